@@ -91,7 +91,7 @@ func TestCommandLine(t *testing.T) {
 		{"check explains a subscription", []string{"check", "--set", "aclFile=" + acl, "--topic", "a/#"}, "", 0, "subscribe no, since no rule matches\n", ""},
 		{"check counts rules", []string{"check", "--set", "aclFile=" + acl}, "", 0, "# --set; rules: 2", ""},
 		{"check says who gets in", []string{"check", "--set", "username=fleet", "--set", "secretKey=s3cret", "--set", "mqttLogin=anonymous"}, "", 0, "\n  1883  MQTT            localhost        without login\n  8888  WebSocket       all interfaces   signature, as user fleet\n", ""},
-		{"check says what clients may use", []string{"check", "--set", "maxConnPerUser=3"}, "", 0, "\n  connections             100000        any number        3\n", ""},
+		{"check says what clients may use", []string{"check", "--set", "maxConnPerUser=3"}, "", 0, "\n  connections             100000        90000             3\n", ""},
 		{"check has nothing to explain", []string{"check", "--client", "c"}, "", 2, "", "need a --topic"},
 		{"serve finds a mistake", []string{"serve", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
 		{"serve refuses to be open", []string{"--set", "bindAddress=*"}, "", 2, "", "allowAnonymous=true"},

@@ -73,7 +73,7 @@ type Config struct {
 	ControlCharacters bool // topics may have them
 
 	// What clients may take from the others; 0: no limit.
-	AddressConnections, AddressConnects int // at a time, and new ones a second, of one address
+	AddressConnections, AddressConnects int // at a time, and new ones a second, of one address; see ConnectionQuotas
 	UserConnections, UserConnects       int // and of one user
 	FailedLogins                        int // in a row, from one address
 	PublishRate                         int // messages a second of one client

@@ -108,12 +108,13 @@ func quotaKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000), func(c *Config) *int { return &c.AddressConnects },
 			"Connects a second from one address, on average over 100 s: 100000 may come at once. One more is refused with 0x9F (3 in MQTT 3). 0: any number."),
-		key(ConnectConf, "maxConnPerAddress", "0", ints(0, 100_000_000), func(c *Config) *int { return &c.AddressConnections },
-			"Connections of one address at a time, of IPv6 of one /64 network. One more is refused with 0x97 (3 in MQTT 3). 0: as many as maxConn. Behind a load balancer all clients have its address, unless proxyProtocolTrustedIPs is set."),
+		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.AddressConnections },
+			"Connections of one address at a time, of IPv6 of one /64 network. One more is refused with 0x97 (3 in MQTT 3). auto: nine tenths of maxConn, at least 90000. 0: as many as maxConn. "+
+				"Behind a load balancer all clients have its address, unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.UserConnects },
 			"Connects a second of one user that has logged in, on average over 100 s. One more is refused with 0x9F (3 in MQTT 3). 0: any number."),
-		key(ConnectConf, "maxConnPerUser", "0", ints(0, 100_000_000), func(c *Config) *int { return &c.UserConnections },
-			"Connections of one user at a time. 0: as many as maxConn."),
+		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.UserConnections },
+			"Connections of one user at a time. auto: nine tenths of maxConn, at least 90000; as many as maxConn when username is set, since a whole fleet has that user. 0: as many as maxConn."),
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.FailedLogins },
 			"Logins from one address that may fail one after the other. Then ten a second are looked at, until one succeeds; the others are refused with 0x9F (3 in MQTT 3). 0: any number."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.PublishRate },

@@ -44,7 +44,8 @@ func (l *loader) summary() (access, limits []string) {
 		limits = append(limits, fmt.Sprintf("%-24s%-14s%-18s%s", what, all, address, user))
 	}
 	row("", "all clients", "of one address", "of one user")
-	row("connections", upTo(int64(c.MaxConnections)), upTo(int64(c.AddressConnections)), upTo(int64(c.UserConnections)))
+	ofAddress, ofUser := c.ConnectionQuotas()
+	row("connections", upTo(int64(c.MaxConnections)), upTo(int64(ofAddress)), upTo(int64(ofUser)))
 	row("connects a second", "any number", upTo(int64(c.AddressConnects)), upTo(int64(c.UserConnects)))
 	row("failed logins in a row", "any number", upTo(int64(c.FailedLogins)), "any number")
 	bytes := "any number"

@@ -131,6 +131,7 @@ func (p *Proxy) start(ctx context.Context) (err error) {
 
 func (p *Proxy) sessionOptions() session.Options {
 	c := p.cfg
+	ofAddress, ofUser := c.ConnectionQuotas()
 	o := session.Options{
 		Event:    p.tellEvent,
 		Report:   p.console.history.OnReport,
@@ -162,8 +163,8 @@ func (p *Proxy) sessionOptions() session.Options {
 			Sessions:       int64(c.MaxSessions),
 			SessionExpiry:  orNever(c.MaxSessionExpiry),
 			KeepAlive:      c.MaxKeepAlive,
-			Address:        session.Quota{Connections: c.AddressConnections, ConnectRate: c.AddressConnects},
-			User:           session.Quota{Connections: c.UserConnections, ConnectRate: c.UserConnects},
+			Address:        session.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
+			User:           session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
 			FailedLogins:   c.FailedLogins,
 			PublishRate:    c.PublishRate,
 			PublishBytes:   c.PublishBytes,
