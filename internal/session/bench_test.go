@@ -128,20 +128,35 @@ func benchRules(b *testing.B, users int) func(*broker) {
 	}
 }
 
-// BenchmarkConnect is CONNECT and the end of the connection, with 20,000 rules and without.
+// BenchmarkConnect is the CONNECTs of 10,000 clients that stay, each with a user of its own, with 20,000 rules and without.
 func BenchmarkConnect(b *testing.B) {
-	for _, users := range []int{0, 10_000} {
+	const fleet = 10_000
+	packets := make([][]byte, fleet)
+	for i := range packets {
+		packets[i] = (&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: fmt.Append(nil, "c", i), HasUsername: true, Username: fmt.Append(nil, "user", i)}).Append(nil, mqtt.V311)
+	}
+	for _, users := range []int{0, fleet} {
 		b.Run(fmt.Sprint(2*users, " rules"), func(b *testing.B) {
 			br := newBroker(b, benchRules(b, users))
-			packet := (&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte("c"), HasUsername: true, Username: []byte("user7")}).Append(nil, mqtt.V311)
+			clients := make([]*Client, fleet)
 			b.ReportAllocs()
 			for b.Loop() {
-				c := br.m.Accept(&sink{}, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1")})
-				feed(c, packet)
-				c.end(0, "")
-				c.Closed("")
-				<-c.gone
+				for i, packet := range packets {
+					clients[i] = br.m.Accept(&sink{}, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1")})
+					feed(clients[i], packet)
+				}
+				b.StopTimer()
+				for i, c := range clients {
+					if c.principal != fmt.Sprint("user", i) {
+						b.Fatalf("client %d is logged in as %q", i, c.principal)
+					}
+					c.end(0, "")
+					c.Closed("")
+					<-c.gone
+				}
+				b.StartTimer()
 			}
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/fleet, "ns/client")
 		})
 	}
 }
