@@ -129,7 +129,7 @@ Two processors were measured; that more of them do as much each is an assumption
 		b.WriteString("\n")
 	}
 	for _, g := range c.growths {
-		if each := c.bytesEach(g); each > 0 && g.apart == nil && g.name != "fanout" && g.name != "log" {
+		if each := c.bytesEach(g); each > 0 && g.apart == nil && g.deliver == nil && !g.stays {
 			line(g.things, func(h host) float64 { return (forBroker*h.memory - float64(c.base[baseStart].memory)) / each })
 		}
 	}
@@ -137,6 +137,19 @@ Two processors were measured; that more of them do as much each is an assumption
 		{"deliveries of QoS 0 a second", baseQoS0}, {"deliveries of QoS 1 a second", baseQoS1}, {"CONNECTs of persistent sessions a second", baseConnect},
 	} {
 		line(s.what, func(h host) float64 { return forBroker * h.processors * 1e6 / c.base[s.base].perMsg })
+	}
+	b.WriteString("\nThe kernel's memory for sockets comes on top. `maxConn`, `maxPublishRate` and the other [limits](configuration.md) have to allow these numbers.\n")
+	c.stored(b)
+}
+
+// stored lists the things that are on disk. Their memory is that of caches, so it cannot be divided by their number.
+func (c *capacity) stored(b *strings.Builder) {
+	b.WriteString("\nWhat the broker stores is limited by the disk, on each of these machines. It takes memory for caches:\n\n")
+	for _, g := range c.growths {
+		if all := c.steps[g.name]; g.stays && len(all) > 0 {
+			last := all[len(all)-1]
+			fmt.Fprintf(b, "- %s %s: %s MiB\n", count(last.n), g.things, number(float64(last.memory)/(1<<20)))
+		}
 	}
 }
 
@@ -171,11 +184,14 @@ func (c *capacity) section(b *strings.Builder, g growth) {
 	}
 	fmt.Fprintf(b, "| %s | memory MiB | bytes each | CPU µs | start ms |\n| --- | --- | --- | --- | --- |\n", g.things)
 	for _, s := range steps {
-		start := "-"
+		memory, each, start := "-", "-", "-"
+		if g.deliver == nil { // else the things come with the deliveries, after the memory was measured
+			memory, each = number(float64(s.memory)/(1<<20)), number(float64(s.memory)/float64(s.n))
+		}
 		if s.start > 0 {
 			start = number(float64(s.start) / float64(time.Millisecond))
 		}
-		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", count(s.n), number(float64(s.memory)/(1<<20)), number(float64(s.memory)/float64(s.n)), number(s.beside.perMsg), start)
+		fmt.Fprintf(b, "| %s | %s | %s | %s | %s |\n", count(s.n), memory, each, number(s.beside.perMsg), start)
 	}
 	if end := c.ends[g.name]; end != "" {
 		fmt.Fprintf(b, "\n%s\n", end)

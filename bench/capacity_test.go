@@ -30,20 +30,20 @@ func TestCapacity(t *testing.T) {
 	}
 }
 
-// What a machine carries is its share of memory and processors, divided by what one thing takes.
+// What a machine carries is its share of memory and processors, divided by what one thing takes. Things on disk have no such row.
 func TestWhatMachinesCarry(t *testing.T) {
 	c := &capacity{
-		growths: []growth{{name: "connections", things: "idle connections"}},
-		steps:   map[string][]step{"connections": {{n: 1000, memory: 1000 * 4096}}},
+		growths: []growth{{name: "connections", things: "idle connections"}, {name: "retained", things: "retained messages", stays: true}},
+		steps:   map[string][]step{"connections": {{n: 1000, memory: 1000 * 4096}}, "retained": {{n: 1000, memory: 50 << 20}}},
 		base:    map[string]*outcome{baseStart: {memory: 24 << 20}, baseQoS0: {perMsg: 1}, baseQoS1: {perMsg: 2.5}, baseConnect: {perMsg: 100}},
 	}
 	var b strings.Builder
 	c.hosts(&b)
 	for _, row := range []string{
-		"| idle connections | 250,000 | 510,000 | 8,300,000 |",
-		"| deliveries of QoS 0 a second | 500,000 | 1,000,000 | 8,000,000 |",
+		"| idle connections | 250,000 | 510,000 | 8,300,000 |\n| deliveries of QoS 0 a second | 500,000 | 1,000,000 | 8,000,000 |",
 		"| deliveries of QoS 1 a second | 200,000 | 400,000 | 3,200,000 |",
 		"| CONNECTs of persistent sessions a second | 5,000 | 10,000 | 80,000 |",
+		"- 1,000 retained messages: 50.0 MiB",
 	} {
 		if !strings.Contains(b.String(), row) {
 			t.Errorf("%s is not in %s", row, b.String())
