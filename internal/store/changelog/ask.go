@@ -31,25 +31,11 @@ func (c *Changelog) answer(q int, hp *happening, e *effects) error {
 	if hp.base != none || hp.at == 0 || hp.mine || hp.kind == kindState || c.begins[q] != 0 && c.begins[q] >= hp.at {
 		return nil
 	}
-	judges := c.queues[q].newest >= hp.at+graveTime // the writer: what is new, and what it has read from its begin on
-	if judges && hp.valid {
+	if hp.valid && c.queues[q].newest >= hp.at+graveTime { // the writer has read enough to tell that the name is new
 		return nil
 	}
 	h, err := c.headOf(hp.name)
-	if err != nil || h.last == none || h.old || judges && h.since >= hp.at {
-		return err
-	}
-	return c.again(c.db, hp.name, &h, e)
-}
-
-// correct appends the state of a name again when one that this node wrote came too late, behind a record that was built on the same one: a node that has read less takes it for the last record (old.go). Another state that has
-// counted since is as good. mu is held.
-func (c *Changelog) correct(hp *happening, e *effects) error {
-	if hp.kind != kindState || !hp.mine || hp.valid || hp.was == nil || hp.was.old || hp.was.isBase(&hp.record) {
-		return nil
-	}
-	h, err := c.headOf(hp.name)
-	if err != nil || h.last == none || h.old || h.knew != 0 || h.since > hp.at {
+	if err != nil || h.last == none || h.old {
 		return err
 	}
 	return c.again(c.db, hp.name, &h, e)

@@ -325,6 +325,7 @@ func (c *Changelog) sendChanges(ch *chain, e *effects) {
 		body = view.AppendBytes(body, items[i].body)
 	}
 	c.send(ch, kindChanges, body, items, e)
+	ch.under.late = ch.role == outsider && ch.head.owner != 0
 }
 
 // send puts a record under way.
@@ -413,6 +414,9 @@ func (c *Changelog) changed(ch *chain, f *flight, valid bool, e *effects) {
 		}
 		c.end(it, valid, ch.name, e)
 		ended = ended || ends
+	}
+	if !valid && ch.role == outsider { // what waits behind them is as outdated
+		c.endQueued(ch, func(*item) bool { return true }, e)
 	}
 	if valid && ended && (ch.role == owner || ch.role == leaving) {
 		ch.role = outsider

@@ -143,6 +143,7 @@ type queue struct {
 	live   time.Time // since when
 	peers  map[uint64]*peer
 	beats  beats
+	late   lateStates
 
 	sessions int64
 	repair   repairing // guarded by mu

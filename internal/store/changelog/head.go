@@ -109,6 +109,7 @@ func (h *head) decode(b []byte) error {
 //	"t" queue time client     a head that is gone, by its time
 //	"p" queue filter          a shared subscription group (share.go)
 //	"u" queue client          a client id that owes a will
+//	"v" queue client          the writer of a state that came late, and the time of its base (late.go)
 const (
 	keyPeer   = 'b'
 	keyHead   = 'c'
@@ -118,6 +119,7 @@ const (
 	keyGrave  = 't'
 	keyShare  = 'p'
 	keyOwes   = 'u'
+	keyLate   = 'v'
 )
 
 func headKey(name string) []byte { return append([]byte{keyHead}, name...) }

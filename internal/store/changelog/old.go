@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"errors"
 	"slices"
 	"time"
 )
@@ -8,7 +9,7 @@ import (
 // A node that begins to read a queue whose oldest records were dropped does not know what the names were that stood there, and so cannot judge what is
 // written about them. It waits for the state that is written of each name again before its records are dropped (Changelog.Renew), and judges nothing before that.
 // What it sees of their bases until then tells whether a state counts: not if a record before it was built on a later one. If one was built on the same, that may not have counted, and the state is taken. When it was the state
-// that did not count, its writer appends it again (Changelog.correct), and this node learns from that, whatever was built on the first one (isMistaken).
+// that did not count, it is appended again (late.go), and this node learns from that, whatever was built on the first one (isMistaken).
 //
 // As for what stands at the very begin, within graveTime, a record of it may be a second copy of one that was dropped. So no name is taken for a new one
 // there, and a state counts for certain only when something was built on it. Every name that is left was written again since.
@@ -70,17 +71,38 @@ func (x *txn) isNotNew(r *record, was *head) bool {
 }
 
 // isMistaken says whether a state shows that the one before it, which this node took for the last record, did not count: its writer has read more, and has counted a later record than that one was built on, but not that one.
-// What the log has lost, and gets again, shows nothing; nor does a base that is later than all that counted here, since it may be lost.
+// What the log has lost, and gets again, shows nothing; nor does a base that is later than all that counted here and was not read, since it may be lost.
 func (x *txn) isMistaken(r *record, was *head) bool {
-	if r.kind != kindState || was.below == none || r.base <= was.below || r.base >= was.last || !x.allJudgeBy(1) {
+	if r.kind != kindState || was.below == none || r.base <= was.below || !x.hasReadMore(r.node) || !x.allJudgeBy(1) {
 		return false
 	}
-	if p := x.peers[r.node]; p == nil || p.fenced || p.from >= x.origin {
+	if r.base >= was.last && (!slices.Contains(was.seen, r.base) || !x.allJudgeBy(4)) {
 		return false
 	}
 	var then head
 	d := newDecoder(r.body)
 	return then.decode(d.Bytes()) == nil && then.last == r.base && then.time == r.at && then.since < was.since
+}
+
+// hasReadMore reports whether a node lives, and began to read the queue before this one.
+func (x *txn) hasReadMore(node uint64) bool {
+	p := x.peers[node]
+	return p != nil && !p.fenced && p.from < x.origin
+}
+
+// noteOtherBase remembers a record that is void by its base, if this node knows the name from a state: the record may count for nodes that have read more (isMistaken).
+func (x *txn) noteOtherBase(r *record, was *head) error {
+	if was == nil || was.old || was.below == none {
+		return nil
+	}
+	h := *was
+	h.remember(x.rec.Offset)
+	return x.put(r.name, was, &h)
+}
+
+// remember adds the offset of a record to seen. The oldest one makes room.
+func (h *head) remember(offset int64) {
+	h.seen = append(slices.Clone(h.seen[max(0, len(h.seen)+1-seenMost):]), offset)
 }
 
 // isOld says whether a record is about a name of which this node cannot know what it was before: it has not read all of its records.
@@ -120,17 +142,14 @@ func (x *txn) judgeOld(r *record, h *head) (judge bool, err error) {
 			return false, err
 		}
 	}
-	if len(h.seen) == seenMost {
-		h.seen = h.seen[1:]
-	}
-	h.seen = append(slices.Clone(h.seen), x.rec.Offset)
+	h.remember(x.rec.Offset)
 	return false, nil
 }
 
 // isBaseLost reports whether the base of a record was lost for certain when the log went back: this node has read that offset, and would remember a record of the name there.
 // Such a record is void for all nodes that have read more, a state too.
 func (x *txn) isBaseLost(r *record, h *head) bool {
-	if h.last != none || r.base < x.origin || x.rec.Time-r.at >= graveTime || slices.Contains(h.seen, r.base) {
+	if r.base < x.origin || x.rec.Time-r.at >= graveTime || slices.Contains(h.seen, r.base) {
 		return false
 	}
 	return h.below == none && len(h.seen) < seenMost || len(h.seen) > 0 && h.seen[0] < r.base
@@ -142,4 +161,32 @@ func (x *txn) putOld(name string, was, h *head) error {
 		h.gone, h.time = true, x.rec.Time
 	}
 	return x.put(name, was, h)
+}
+
+// doubtNamesOf is told of a fence that this node cannot judge. If it stands in the first seconds of the log, it may have changed the node's sessions and groups for all who have read more.
+// So this node waits for their next states, as if it had begun to read behind the fence.
+func (x *txn) doubtNamesOf(node uint64, fence *record) error {
+	if fence.base >= x.origin || x.rec.Time >= x.since+silentTime || !x.isKnown(x.origin-1, fence.node) {
+		return nil
+	}
+	if err := x.eachOwned(node, x.doubt); err != nil {
+		return err
+	}
+	return x.eachShare(func(filter string, s *share) error {
+		if !s.fence(node, x.rec.Offset) {
+			return nil
+		}
+		return x.doubt(shareName(filter))
+	})
+}
+
+// doubt drops what this node knows of a name, but for the offset of its last record.
+func (x *txn) doubt(name string) error {
+	was, err := x.head(name, x.rec.Time)
+	if err != nil || was == nil {
+		return err
+	}
+	h := x.unknown()
+	h.old, h.below, h.seen = true, was.last-1, []int64{was.last}
+	return errors.Join(x.removeAll(name), x.putOld(name, was, &h))
 }

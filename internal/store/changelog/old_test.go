@@ -32,6 +32,19 @@ func (w *world) skip(n *node) {
 	}
 }
 
+// startBehindAll drops all that the nodes have read, and starts a node that knows nothing of it.
+func (w *world) startBehindAll() *node {
+	w.t.Helper()
+	w.dropAll()
+	for _, n := range w.nodes {
+		w.skip(n)
+	}
+	w.run()
+	n := w.start(vfs.NewMem())
+	w.run()
+	return n
+}
+
 // tries has a client connect at n every minute, for at most so many; it fails when the client is not served then.
 func (w *world) tries(n *node, client string, minutes int) *answer {
 	w.t.Helper()
@@ -103,30 +116,58 @@ func TestSessionIsNotNew(t *testing.T) {
 	w.sameEverywhere("c")
 }
 
-// A state whose base the log has lost is void, also for a node that has read nothing else of the name.
+// appendState has a node append the state of a name; with lost, on a base that the log does not have.
+func (w *world) appendState(n *node, name string, lost bool) {
+	w.t.Helper()
+	h, err := n.c.headOf(name)
+	check(w.t, err)
+	if lost {
+		h.last, h.time = int64(len(w.log[n.c.queueOf(name)])-1), w.now.UnixMilli() // a beat stands there now
+	}
+	var e effects
+	check(w.t, n.c.again(n.c.db, name, &h, &e))
+	e.run(n.c)
+}
+
+// A state whose base the log has lost is void, also for a node that has read nothing else of the name, or one state at the log's beginning.
 func TestStateOnALostBase(t *testing.T) {
+	for _, renewed := range []bool{false, true} {
+		w := newWorld(t, 1)
+		a := w.nodes[0]
+		w.owns(a, "c")
+		w.dropAll()
+		w.skip(a)
+		last := none
+		if renewed {
+			w.appendState(a, "c", false)
+			last = w.first
+		}
+		for range 2 * graveTime / 1000 {
+			w.run()
+		}
+		w.appendState(a, "c", true)
+		if got, err := w.start(vfs.NewMem()).c.headOf("c"); err != nil || got.last != last {
+			t.Errorf("renewed %v: the state counts: %+v, %v", renewed, got, err)
+		}
+		w.run()
+		w.sameEverywhere("c")
+	}
+}
+
+// A record on a lost base makes a node take a new name for one whose records were dropped. It is answered, though it has read all records of the name.
+func TestNewNameIsTakenForOld(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	w.dropAll()
-	w.skip(a)
+	w.startBehindAll()
 	for range 2 * graveTime / 1000 {
 		w.run()
 	}
-	h, err := a.c.headOf("c")
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.last, h.time = int64(len(w.log[a.c.queueOf("c")])-1), w.now.UnixMilli() // a beat stands there now
-	var e effects
-	if err := a.c.again(a.c.db, "c", &h, &e); err != nil {
-		t.Fatal(err)
-	}
-	e.run(a.c)
-	if got, err := w.start(vfs.NewMem()).c.headOf("c"); err != nil || got.last != none {
-		t.Errorf("the state counts: %+v, %v", got, err)
-	}
-	w.run()
+	q := a.c.queueOf("c")
+	lost := record{kind: kindChanges, node: a.c.nodes[q], base: int64(len(w.log[q]) - 1), at: w.now.UnixMilli(), name: "c"}
+	w.append(q, lost.append(nil))
+	w.settle()
+	w.owns(a, "c")
+	a.change(subscribe("c", "f")).is(w).must(t)
 	w.sameEverywhere("c")
 }
 
@@ -268,11 +309,7 @@ func answerTooLate(t *testing.T) (w *world, owner, begins *node) {
 	w = newWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
-	w.dropAll()
-	w.skip(a)
-	w.run()
-	b := w.start(vfs.NewMem())
-	w.run()
+	b := w.startBehindAll()
 	a.held = true
 	changed := a.change(subscribe("c", "f"))
 	b.connect("c", store.Change{Expiry: 1000})
@@ -327,4 +364,24 @@ func TestMistakenBesideAnEarlierVersion(t *testing.T) {
 	if was.last == knows.last || was.old {
 		t.Fatalf("it is not judged as before: %+v; who knows has %+v", was, knows)
 	}
+}
+
+// The log begins with the state of a session and the fence of its owner, whose last beat was dropped. A new node cannot judge the fence, so it asks for the session.
+func TestLogBeginsJustBeforeAFence(t *testing.T) {
+	w := newWorld(t, 2)
+	a, dies := w.nodes[0], w.nodes[1]
+	w.owns(dies, "c")
+	dies.stop(t)
+	for range 4 {
+		w.run()
+	}
+	w.dropAll()
+	w.skip(a)
+	w.appendState(a, "c", false)
+	for a.c.Stats().Fences.Load() == 0 {
+		w.run()
+	}
+	w.start(vfs.NewMem())
+	w.run()
+	w.sameEverywhere("c")
 }

@@ -53,7 +53,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 				qu.note = d.B
 			}
 		}
-		qu.repair = repairing{any: true}
+		qu.repair, qu.late = repairing{any: true}, lateStates{any: true}
 		c.noteBegins(q)
 		c.sessions.Add(qu.sessions)
 		if err := c.loadPeers(q); err != nil {

@@ -128,6 +128,8 @@ func (c *Changelog) connected(ch *chain, o *outcome, e *effects) {
 		c.endQueued(ch, func(*item) bool { return true }, e)
 	case !o.valid: // it is made again, on the record that came first
 		j.void = true
+	case ch.head.owner != c.nodes[ch.q]: // the queue was read again, and has a later connect
+		c.giveUp(ch, e)
 	case ch.head.former != 0:
 		j.present = o.present
 		ch.role, ch.until = waiting, c.opts.Now().Add(c.opts.Handover)

@@ -28,7 +28,8 @@ type peer struct {
 //	1	isMistaken, isUnjudged
 //	2	isSilent, of fences
 //	3	knowsLast, of fences: a beat that was repeated
-const rules = 3
+//	4	isMistaken, of a state on a record that was void here
+const rules = 4
 
 // allJudgeBy says whether every node that lives knows these rules.
 func (x *txn) allJudgeBy(rules int64) bool {
@@ -176,12 +177,17 @@ func (x *txn) fence(r *record) (bool, error) {
 	}
 	node := binary.BigEndian.Uint64([]byte(r.name))
 	p := x.peerOf(node)
-	leaves := r.node == node
-	if p.fenced || !leaves && (!x.knowsLast(r.base, p) || !x.followsBeat(r.base, p)) {
+	switch {
+	case p.fenced:
+		return false, nil
+	case r.node == node:
+	case !x.knowsLast(r.base, p):
+		return false, x.doubtNamesOf(node, r)
+	case !x.followsBeat(r.base, p):
 		return false, nil
 	}
 	p.fenced, p.time = true, x.rec.Time
-	if err := x.orphan(node); err != nil {
+	if err := x.eachOwned(node, x.orphanOne); err != nil {
 		return false, err
 	}
 	if err := x.fenceShares(node); err != nil {
@@ -196,8 +202,8 @@ func (x *txn) fence(r *record) (bool, error) {
 // orphanChunk bounds the memory that the end of a node with many clients takes.
 const orphanChunk = 1000
 
-// orphan takes everything from a node that is fenced: its sessions have lost their connection.
-func (x *txn) orphan(node uint64) error {
+// eachOwned calls disown with each name that a node owns. disown has to end that ownership.
+func (x *txn) eachOwned(node uint64, disown func(name string) error) error {
 	prefix := numberKey(keyOwned, x.q, node, "")
 	for {
 		var names []string
@@ -213,7 +219,7 @@ func (x *txn) orphan(node uint64) error {
 			return err
 		}
 		for _, name := range names {
-			if err := x.orphanOne(name); err != nil {
+			if err := disown(name); err != nil {
 				return err
 			}
 		}
@@ -226,6 +232,7 @@ func (x *txn) orphan(node uint64) error {
 	}
 }
 
+// orphanOne takes a name from a node that is fenced: its session has lost the connection.
 func (x *txn) orphanOne(name string) error {
 	was, err := x.head(name, x.rec.Time)
 	if err != nil || was == nil {

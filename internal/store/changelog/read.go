@@ -95,6 +95,9 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 		if !hp.valid {
 			c.stats.Void.Add(1)
 		}
+		if err := qu.noteLateState(x, &hp); err != nil {
+			return nil, err
+		}
 		c.noteNode(qu, q, &hp)
 		hp.shares = x.shares
 		c.noteShares(hp.shares, x.now)
@@ -187,7 +190,7 @@ func (c *Changelog) happened(q int, hp *happening, e *effects) {
 		return
 	}
 	c.ask(q, hp, e)
-	if err := errors.Join(c.answer(q, hp, e), c.correct(hp, e)); err != nil {
+	if err := errors.Join(c.answer(q, hp, e), c.correctOwnState(hp, e)); err != nil {
 		c.keeper.Fail(err)
 	}
 	ch := c.chains[hp.name]

@@ -76,7 +76,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 			return err
 		}
 	}
-	letters := []byte{keyOwned, keyGrave, keyPeer, keyShare, keyOwes}
+	letters := []byte{keyOwned, keyGrave, keyPeer, keyShare, keyOwes, keyLate}
 	if gap {
 		letters = append(letters, keyRepair)
 	}

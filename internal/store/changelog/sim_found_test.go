@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -180,4 +181,34 @@ func (w *world) readAgain(q int) {
 			w.t.Fatal(err)
 		}
 	}
+}
+
+// A node reads its queue again, and finds a later connect behind its own. Its client gets no CONNACK.
+func TestTakenWhileTheQueueIsReadAgain(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	a.deaf = true
+	x := a.connect("c", store.Change{Expiry: 1000})
+	w.settle()
+	b.connect("c", store.Change{Expiry: 1000, Clean: true})
+	w.settle()
+	q := a.c.queueOf("c")
+	w.goBack(q, len(w.log[q]))
+	if !errors.Is(x.err, store.ErrTaken) {
+		t.Errorf("told %+v", x)
+	}
+}
+
+// What a node changes while another one serves the client is not made again when that connection is over.
+func TestChangesBesideAnotherOwner(t *testing.T) {
+	w := newWorld(t, 2)
+	a, b := w.nodes[0], w.nodes[1]
+	w.owns(b, "c")
+	a.held = true
+	first, second := a.change(subscribe("c", "f")), a.change(subscribe("c", "g"))
+	b.change(detach("c", 3)).is(w).must(t)
+	a.release()
+	w.settle()
+	first.mustFail(t, store.ErrTaken)
+	second.mustFail(t, store.ErrTaken)
 }

@@ -293,10 +293,21 @@ func (s *sim) sameRecord(n, m *simNode, name string) bool {
 	if !s.calmed && (a.old || b.old) {
 		return false
 	}
+	if a.old && a.last == none && s.graves[name] == b.since && n.isAsking(name) { // the node of fromNothing ends before the answer
+		return false
+	}
 	if a.last != b.last && a.last != none && b.last != none {
 		s.failf("nodes %d and %d take different records of %q for the last one:\n%+v\n%+v", m.slot, n.slot, name, b, a)
 	}
 	return true
+}
+
+// isAsking reports whether a question for the state of a name is on its way from the node to the log.
+func (n *simNode) isAsking(name string) bool {
+	return slices.ContainsFunc(n.net[n.c.queueOf(name)], func(p simPacket) bool {
+		var r record
+		return r.parse(p.data) == nil && r.name == name && r.base == none
+	})
 }
 
 // all is all that a node has of a client.

@@ -3,6 +3,8 @@ package changelog
 import (
 	"math"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // simQueue is one queue of the modelled log. Offsets that were lost are given to other records, as RocketMQ does.
@@ -243,8 +245,25 @@ func (s *sim) trim() {
 		}
 	}
 	s.drain()
+	s.noteGraves()
 	for q := range s.log {
 		s.trimQueue(q)
+	}
+}
+
+// noteGraves notes the names that are over. Nobody writes them again, and one may be in use again before it is forgotten.
+func (s *sim) noteGraves() {
+	s.graves = map[string]int64{}
+	err := view.Each(s.nodes[0].c.db, []byte{keyHead}, func(key, value []byte) error {
+		var h head
+		err := h.decode(value)
+		if h.gone {
+			s.graves[string(key[1:])] = h.since
+		}
+		return err
+	})
+	if err != nil {
+		s.failf("%v", err)
 	}
 }
 

@@ -24,6 +24,8 @@ var simEpoch = time.UnixMilli(1_700_000_000_000)
 // sim is one simulation: nodes that share a log in which everything happens that may, in virtual time, as a seed says. It runs on one goroutine; all that it
 // chooses comes from rng.
 type sim struct {
+	graves map[string]int64 // head.since of the names that were over when the log was trimmed last
+
 	rng     *mathrand.Rand
 	odds    simOdds
 	now     time.Time

@@ -65,8 +65,11 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		o.was = &h
 		return o, err
 	}
-	if !judge || !x.lives(r.node) {
+	if !x.lives(r.node) {
 		return o, nil
+	}
+	if !judge {
+		return o, x.noteOtherBase(r, o.was)
 	}
 	h.last, h.time, h.knew = x.rec.Offset, x.rec.Time, 0
 	switch r.kind {

@@ -1,0 +1,56 @@
+package changelog
+
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// The writer of a late answer dies before it has read that. Another node appends the state, also one that reads the answer while it starts.
+func TestWriterOfALateStateDies(t *testing.T) {
+	w := newWorld(t, 2)
+	writer, knows := w.nodes[0], w.nodes[1]
+	w.owns(writer, "c")
+	begins := w.startBehindAll()
+	knows.stop(t)
+	writer.held = true
+	writer.change(subscribe("c", "f"))
+	begins.connect("c", store.Change{Expiry: 1000})
+	begins.c.Abandon("c")
+	w.settle()
+	writer.release()
+	writer.stop(t)
+	w.settle()
+	w.start(knows.fs)
+	for range 10 {
+		w.run()
+	}
+	w.sameEverywhere("c")
+	if s := w.owns(begins, "c"); s == nil || len(s.Subscriptions) != 1 {
+		t.Errorf("the session is %+v", s)
+	}
+}
+
+// A node has built on a late answer, and the owner has written behind that. The node learns from a state whose base it took for void.
+func TestOwnerIsAheadOfAMistakenNode(t *testing.T) {
+	w := newWorld(t, 1)
+	owner := w.nodes[0]
+	w.owns(owner, "c")
+	begins := w.startBehindAll()
+	owner.held = true
+	owner.change(subscribe("c", "f"))
+	begins.connect("c", store.Change{Expiry: 1000})
+	w.settle()
+	change, answer := owner.back[0], owner.back[1]
+	owner.back = nil
+	w.append(change.q, change.record)
+	w.read(owner)
+	owner.change(subscribe("c", "g"))
+	owner.deaf = true
+	w.append(answer.q, answer.record)
+	w.settle()
+	owner.release()
+	owner.deaf = false
+	w.settle()
+	w.sameEverywhere("c")
+}
