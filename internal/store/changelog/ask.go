@@ -10,6 +10,9 @@ import (
 // also those that were not written again yet. So the first record that such a node writes of a name asks, and nodes that have read more answer with the state: that there is a session,
 // or that the writer's own record has begun one. Of names that others write about it asks by a record without a body.
 
+// isQuestion reports whether the record does nothing but ask.
+func (r *record) isQuestion() bool { return r.kind == kindWill && r.base == none }
+
 // begins is when the record was stored that this node began with, in Unix milliseconds; 0: with the first one that there ever was. qu.reading is held.
 func (qu *queue) begins() int64 {
 	if qu.origin == 0 {
@@ -28,10 +31,11 @@ func (c *Changelog) noteBegins(q int) {
 
 // answer appends the state of a name when the writer of a record has asked for it, and this node has read more. Its queue is not read meanwhile. mu is held.
 func (c *Changelog) answer(q int, hp *happening, e *effects) error {
-	if hp.base != none || hp.at == 0 || hp.mine || hp.kind == kindState || c.begins[q] != 0 && c.begins[q] >= hp.at {
+	if hp.base != none || hp.at == 0 || hp.mine || c.begins[q] != 0 && c.begins[q] >= hp.at {
 		return nil
 	}
-	if hp.valid && c.queues[q].newest >= hp.at+graveTime { // the writer has read enough to tell that the name is new
+	// The writer has read enough to tell that the name is new. But a state from its old view (repair.go) may name nodes whose fences it has not read.
+	if hp.valid && hp.kind != kindState && c.queues[q].newest >= hp.at+graveTime {
 		return nil
 	}
 	h, err := c.headOf(hp.name)
@@ -43,7 +47,7 @@ func (c *Changelog) answer(q int, hp *happening, e *effects) error {
 
 // ask appends a record that does nothing but ask, when another node has written of a name that this one cannot judge: at the first time, and when that happens again and again. mu is held.
 func (c *Changelog) ask(q int, hp *happening, e *effects) {
-	if c.begins[q] == 0 || hp.mine || hp.valid || hp.kind == kindState || hp.kind == kindWill && hp.base == none || hp.was == nil || !hp.was.old || hp.was.last != none || bits.OnesCount(uint(len(hp.was.seen))) != 1 {
+	if c.begins[q] == 0 || hp.mine || hp.valid || hp.kind == kindState || hp.isQuestion() || hp.was == nil || !hp.was.old || hp.was.last != none || bits.OnesCount(uint(len(hp.was.seen))) != 1 {
 		return
 	}
 	c.askFor(q, hp.name, e)

@@ -3,6 +3,7 @@ package changelog
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -383,5 +384,51 @@ func TestLogBeginsJustBeforeAFence(t *testing.T) {
 	}
 	w.start(vfs.NewMem())
 	w.run()
+	w.sameEverywhere("c")
+}
+
+// A question comes when the last node that could answer has left. It does not begin the name anew, so that node comes back with the session.
+func TestQuestionThatNobodyAnswers(t *testing.T) {
+	w := newWorld(t, 1)
+	a := w.nodes[0]
+	w.owns(a, "c")
+	b := w.startBehindAll()
+	for range listenTime / time.Second {
+		w.run()
+	}
+	b.held = true
+	a.change(detach("c", 3)).is(w).must(t)
+	a.c.Leave()
+	a.stop(t)
+	b.release()
+	w.settle()
+	w.start(a.fs)
+	w.run()
+	if w.owns(b, "c") == nil {
+		t.Error("there is no session")
+	}
+	w.sameEverywhere("c")
+}
+
+// A node appends a session from its old view, whose owner was fenced in a part of the log that is dropped. A node that has read the fence tells it.
+func TestOldStateNamesAFencedOwner(t *testing.T) {
+	w := newWorld(t, 2)
+	a, left := w.nodes[0], w.nodes[1]
+	q := a.c.queueOf("c")
+	was := head{owner: left.c.nodes[q], principal: "p"}
+	left.c.Leave()
+	w.settle()
+	left.stop(t)
+	w.nodes = w.nodes[:1]
+	b := w.startBehindAll()
+	for range 2 * graveTime / 1000 {
+		w.run()
+	}
+	body, err := stateOf(b.c.db, q, "c", &was)
+	check(t, err)
+	old := record{kind: kindState, node: b.c.nodes[q], base: none, at: b.c.begins[q], name: "c", body: body}
+	w.append(q, old.append(nil))
+	w.settle()
+	mustOwnNothing(t, b, "c")
 	w.sameEverywhere("c")
 }

@@ -28,7 +28,7 @@ type peer struct {
 //	1	isMistaken, isUnjudged
 //	2	isSilent, of fences
 //	3	knowsLast, of fences: a beat that was repeated
-//	4	isMistaken, of a state on a record that was void here
+//	4	isMistaken, of a state on a record that was void here; a question never counts
 const rules = 4
 
 // allJudgeBy says whether every node that lives knows these rules.

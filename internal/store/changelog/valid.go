@@ -46,6 +46,9 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	if o.was, err = x.head(r.name, x.rec.Time); err != nil {
 		return o, err
 	}
+	if r.isQuestion() && !x.isOld(r, o.was) && x.allJudgeBy(4) { // also when nobody lives to answer: a node that comes back still knows the name
+		return o, nil
+	}
 	h := x.unknown()
 	if o.was == nil {
 		x.Absent(r.name)
