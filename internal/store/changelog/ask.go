@@ -29,20 +29,15 @@ func (c *Changelog) noteBegins(q int) {
 	c.begins[q] = begins
 }
 
-// answer appends the state of a name when the writer of a record has asked for it, and this node has read more. Its queue is not read meanwhile. mu is held.
-func (c *Changelog) answer(q int, hp *happening, e *effects) error {
+// isAsked reports whether the writer of a record asks for the state of its name, and this node has read more. mu is held.
+func (c *Changelog) isAsked(q int, hp *happening) bool {
 	if hp.base != none || hp.at == 0 || hp.mine || c.begins[q] != 0 && c.begins[q] >= hp.at {
-		return nil
+		return false
 	}
-	// The writer has read enough to tell that the name is new. But a state from its old view (repair.go) may name nodes whose fences it has not read.
-	if hp.valid && hp.kind != kindState && c.queues[q].newest >= hp.at+graveTime {
-		return nil
+	if hp.kind == kindState { // it is from the writer's old view (repair.go), and may name nodes whose fences the writer has not read
+		return true
 	}
-	h, err := c.headOf(hp.name)
-	if err != nil || h.last == none || h.old {
-		return err
-	}
-	return c.again(c.db, hp.name, &h, e)
+	return !hp.valid || c.queues[q].newest < hp.at+graveTime // later the writer can tell that a name is new
 }
 
 // ask appends a record that does nothing but ask, when another node has written of a name that this one cannot judge: at the first time, and when that happens again and again. mu is held.

@@ -121,6 +121,7 @@ type Changelog struct {
 	begins    []int64             // by queue: see queue.begins
 	ready     []bool              // by queue: it was read to its end, and chains follow what is read
 	sent      [][]sent            // by queue: the records of chains that may be under way, in the order of their numbers
+	due       []view.Due          // by queue: what Renew was told last; nil: it was not called yet
 	seq       uint64
 	pending   int64    // bytes of changes that have not come back
 	vectors   []vector // by queue

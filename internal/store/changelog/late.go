@@ -8,7 +8,7 @@ import (
 )
 
 // A state is late when it stands behind another record on the same base. It is void, but a node that has read less takes it for the last record (old.go). So its writer appends
-// the state again at once. The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
+// the state again at once (tellState). The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
 
 // lateMost is how many late states are looked at in one Tick.
 const lateMost = 1000
@@ -38,18 +38,6 @@ func (qu *queue) noteLateState(x *txn, hp *happening) error {
 	}
 	qu.late.any = true
 	return x.Set(lateKey(x.q, hp.name), binary.AppendVarint(binary.BigEndian.AppendUint64(nil, hp.node), hp.at))
-}
-
-// correctOwnState appends the state of a name again when this node has read a late one of its own. mu is held.
-func (c *Changelog) correctOwnState(hp *happening, e *effects) error {
-	if !hp.mine || !hp.isLateState() {
-		return nil
-	}
-	h, err := c.headOf(hp.name)
-	if err != nil || !h.needsStateSince(hp.at) {
-		return err
-	}
-	return c.again(c.db, hp.name, &h, e)
 }
 
 // correctLateStates appends the states that dead writers have left late, once in each Options.Beat. reading and mu are held.

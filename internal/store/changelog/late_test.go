@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -51,6 +52,25 @@ func TestOwnerIsAheadOfAMistakenNode(t *testing.T) {
 	w.settle()
 	owner.release()
 	owner.deaf = false
+	w.settle()
+	w.sameEverywhere("c")
+}
+
+// A node builds on a late answer whose writer lives, and does not read. Another node tells it the state.
+func TestMisledNodeIsTold(t *testing.T) {
+	w := newWorld(t, 2)
+	writer, knows := w.nodes[0], w.nodes[1]
+	w.owns(writer, "c")
+	begins := w.startBehindAll()
+	for range listenTime / time.Second {
+		w.run()
+	}
+	writer.deaf, knows.held = true, true
+	writer.change(subscribe("c", "f"))
+	w.appendState(writer, "c", false)
+	w.settle()
+	knows.back, knows.held = nil, false // its answer to the question about the change is lost
+	begins.connect("c", store.Change{Expiry: 1000})
 	w.settle()
 	w.sameEverywhere("c")
 }

@@ -2,7 +2,6 @@ package changelog
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -190,7 +189,7 @@ func (c *Changelog) happened(q int, hp *happening, e *effects) {
 		return
 	}
 	c.ask(q, hp, e)
-	if err := errors.Join(c.answer(q, hp, e), c.correctOwnState(hp, e)); err != nil {
+	if err := c.tellState(q, hp, e); err != nil {
 		c.keeper.Fail(err)
 	}
 	ch := c.chains[hp.name]

@@ -251,7 +251,7 @@ func (s *sim) trim() {
 	}
 }
 
-// noteGraves notes the names that are over. Nobody writes them again, and one may be in use again before it is forgotten.
+// noteGraves notes the names that are over. When a node that has started since puts one to use again, it has no state until the next Renew.
 func (s *sim) noteGraves() {
 	s.graves = map[string]int64{}
 	err := view.Each(s.nodes[0].c.db, []byte{keyHead}, func(key, value []byte) error {

@@ -1,6 +1,8 @@
 package changelog
 
 import (
+	"slices"
+
 	"github.com/cespare/xxhash/v2"
 	"github.com/cockroachdb/pebble/v2"
 
@@ -24,6 +26,10 @@ func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) 
 	if err != nil {
 		return "", err
 	}
+	c.mu.Lock()
+	ready := slices.Clone(c.ready) // the view of a queue that is still being read may be days old
+	c.due = slices.Clone(due)
+	c.mu.Unlock()
 	snap := c.db.NewSnapshot()
 	var e effects
 	defer func() {
@@ -42,7 +48,7 @@ func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) 
 		if err := h.decode(value); err != nil {
 			return err
 		}
-		if !c.isDue(name, &h, due[c.queueOf(name)]) {
+		if q := c.queueOf(name); !ready[q] || !c.isDue(name, &h, due[q]) {
 			return nil
 		}
 		c.mu.Lock()
@@ -58,6 +64,25 @@ func (c *Changelog) isDue(name string, h *head, due view.Due) bool {
 		return false
 	}
 	return h.owner == 0 && h.since < due.Dropped || c.isMine(name, h)
+}
+
+// revivesDue reports whether a record of this node has put a name to use again that Renew has passed over, since it was over then. mu is held.
+func (c *Changelog) revivesDue(q int, hp *happening) bool {
+	return hp.mine && hp.valid && hp.kind != kindState && hp.was != nil && hp.was.gone && !hp.is.gone && c.due != nil && hp.is.since < c.due[q].Before
+}
+
+// tellState appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
+func (c *Changelog) tellState(q int, hp *happening, e *effects) error {
+	needed := hp.misled || c.isAsked(q, hp) || c.revivesDue(q, hp)
+	ownLate := hp.mine && hp.isLateState()
+	if !needed && !ownLate {
+		return nil
+	}
+	h, err := c.headOf(hp.name)
+	if err != nil || h.last == none || h.old || !needed && !h.needsStateSince(hp.at) {
+		return err
+	}
+	return c.again(c.db, hp.name, &h, e)
 }
 
 // isMine says whether this node is to renew a name.

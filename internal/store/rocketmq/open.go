@@ -103,9 +103,7 @@ func (s *Store) build() {
 func (s *Store) renewOthers(due bool) {
 	s.logs.RenewNotes(s.ctx)
 	s.RenewRetained()
-	if due { // what the log has lost of sessions is known at once, to package changelog
-		s.RenewOld()
-	}
+	s.RenewOld(due)
 }
 
 // neededTopics lists the topics that this node cannot do without.

@@ -28,6 +28,7 @@ type sharedLog struct {
 	names  []cluster.QueueName
 	queues []*nodelog.Queue
 	events atomic.Pointer[store.Events]
+	begun  atomic.Bool // a queue was read to its end since renewOld ran
 
 	dir     string // of the view
 	failing sync.Once
@@ -64,12 +65,20 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	from.Read(ctx, l.Changelog)
+	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.keep)
 	k.cluster.Tasks.Go(l.repeatBeats)
 	k.pulse = pulse.New(pauseLimit, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.keepPulse)
 	return l, nil
+}
+
+// Begin implements nodelog.View. Renew has passed over the queue while it was being read, so it runs again.
+func (l *sharedLog) Begin(n int) error {
+	err := l.Changelog.Begin(n)
+	l.begun.Store(true)
+	l.k.registry.RenewLater()
+	return err
 }
 
 // Append implements changelog.Log. What waits is bounded by changelog.Options.MaxPending, and a few records for each client.
@@ -134,8 +143,8 @@ func (l *sharedLog) repeatBeats() {
 }
 
 // renewOld writes again what brokers are about to drop, some at a time. l may be nil.
-func (l *sharedLog) renewOld() {
-	if l == nil {
+func (l *sharedLog) renewOld(isDue bool) {
+	if l == nil || !l.begun.Swap(false) && !isDue { // what the log has lost is known at once, to package changelog
 		return
 	}
 	due := make([]view.Due, len(l.queues))

@@ -149,8 +149,8 @@ func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 	return nil
 }
 
-// RenewOld writes again what brokers are about to drop of the changelog.
-func (k *Keeper) RenewOld() { k.shared.renewOld() }
+// RenewOld writes again what brokers are about to drop of the changelog. due: more of it is about to be dropped than at the last call.
+func (k *Keeper) RenewOld(due bool) { k.shared.renewOld(due) }
 
 // FailView ends the store, since the view of a log failed that is in dir: without its views the store cannot tell what counts. log is its name, for people.
 func (k *Keeper) FailView(log, dir string, err error) { k.shared.failView(log, dir, err) }
