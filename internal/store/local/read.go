@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -84,7 +85,7 @@ func (s *Store) readRecent(from, end int64, q *store.Query, maxBytes int) ([]sto
 	if !ok {
 		return nil, from, false
 	}
-	var recs []store.Record
+	found := make([]*store.Record, 0, 64) // records are large: a slice of them that grows makes several times its size of garbage
 	next := from
 	for i := range list {
 		if list[i].first >= end {
@@ -95,14 +96,22 @@ func (s *Store) readRecent(from, end int64, q *store.Query, maxBytes int) ([]sto
 			if rec.Offset < from || !matches(q, rec.Topic) {
 				continue
 			}
-			if maxBytes -= weight(rec); maxBytes < 0 && len(recs) > 0 {
-				return recs, rec.Offset, true
+			if maxBytes -= weight(rec); maxBytes < 0 && len(found) > 0 {
+				return copyRecords(found), rec.Offset, true
 			}
-			recs = append(recs, *rec)
+			found = append(found, rec)
 		}
 		next = list[i].next
 	}
-	return recs, next, true
+	return copyRecords(found), next, true
+}
+
+func copyRecords(found []*store.Record) (recs []store.Record) {
+	recs = slices.Grow(recs, len(found))
+	for _, rec := range found {
+		recs = append(recs, *rec)
+	}
+	return recs
 }
 
 func weight(r *store.Record) int {
