@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
@@ -243,7 +244,7 @@ func ownPath(to string) string {
 
 // Waiting answers while the node starts or stops. ready says what it waits for.
 func Waiting(ready func() error) http.Handler {
-	mux, all, program := http.NewServeMux(), parsePages(), api.Waiting(ready)
+	mux, all, program := http.NewServeMux(), sync.OnceValue(parsePages), api.Waiting(ready)
 	mux.Handle("GET /static/", static())
 	mux.Handle(api.Prefix+"/", program)
 	mux.HandleFunc("/", func(w http.ResponseWriter, _ *http.Request) {
@@ -253,7 +254,7 @@ func Waiting(ready func() error) http.Handler {
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = all["waiting"].ExecuteTemplate(w, "waiting", reason) // the browser's matter
+		_ = all()["waiting"].ExecuteTemplate(w, "waiting", reason) // the browser's matter
 	})
 	return mux
 }
