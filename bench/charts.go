@@ -48,10 +48,14 @@ func (t *table) charts() (map[string][]byte, error) {
 		for _, s := range scenarios {
 			bars.Groups = append(bars.Groups, s.title)
 		}
-		for _, k := range t.kinds {
-			row := chart.Series{Name: k.Name}
+		for i, k := range t.kinds {
+			row := chart.Series{Name: k.Name, Color: i}
 			for _, s := range scenarios {
-				row.Values = append(row.Values, of(t.outcomes[s.name][k.Name], g.figure).Median)
+				rounds := t.outcomes[s.name][k.Name]
+				if slices.ContainsFunc(rounds, func(o *outcome) bool { return o.short }) { // its delay grows with the length of the run, and would dwarf the other bars
+					rounds = nil
+				}
+				row.Values = append(row.Values, of(rounds, g.figure).Median)
 			}
 			if slices.Max(row.Values) > 0 {
 				bars.Series = append(bars.Series, row)

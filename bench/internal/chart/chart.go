@@ -23,6 +23,9 @@ const (
 	groupGap = 22
 	margins  = 70 // title, legend and names of the value axis, beside bars that lie
 	lineHigh = 300
+	textGap  = 8
+
+	withLegend = 1.3 // length of the value axis, in longest bars: the legend stands behind them
 )
 
 // Chart is what all of them have.
@@ -34,6 +37,7 @@ type Chart struct {
 // Series is the figures of one broker.
 type Series struct {
 	Name   string
+	Color  int       // which of the colors: a broker has the same in all charts
 	Values []float64 // by group; 0: there is none
 }
 
@@ -55,7 +59,7 @@ func (b *Bars) SVG() ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("draw %s: %w", s.Name, err)
 		}
-		bars.Horizontal, bars.Color, bars.LineStyle.Width = true, colorOf(i), 0
+		bars.Horizontal, bars.Color, bars.LineStyle.Width = true, colorOf(s.Color), 0
 		bars.Offset = vg.Length(float64(len(b.Series)-1)/2-float64(i)) * barWidth
 		p.Add(bars)
 		p.Legend.Add(s.Name, bars)
@@ -64,6 +68,9 @@ func (b *Bars) SVG() ([]byte, error) {
 	slices.Reverse(groups)
 	p.NominalY(groups...)
 	p.X.Label.Text, p.X.Min, p.X.Tick.Marker = b.Value, 0, plot.TickerFunc(whole)
+	p.X.Max *= withLegend
+	p.Y.Padding, p.Title.Padding = 3*textGap, textGap // a browser without the font draws names wider
+	p.Legend.XOffs, p.Legend.Padding = -textGap, 1
 	return draws(p, margins+vg.Length(len(b.Groups)*(len(b.Series)*barWidth+groupGap)))
 }
 
@@ -160,7 +167,8 @@ func draws(p *plot.Plot, height vg.Length) ([]byte, error) {
 	if _, err := c.WriteTo(&b); err != nil {
 		return nil, fmt.Errorf("write the drawing: %w", err)
 	}
-	return b.Bytes(), nil
+	// Few machines have the library's font. Arial has the same widths.
+	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans"), []byte("Liberation Sans,Arial,sans-serif")), nil
 }
 
 // colorOf is the color of a series. They are told apart by those who see no red or green, too.

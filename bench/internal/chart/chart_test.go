@@ -22,7 +22,7 @@ func TestLabel(t *testing.T) {
 func TestDrawings(t *testing.T) {
 	bars := &Bars{
 		Chart: Chart{Title: "Throughput <of> all", Value: "deliveries/s"}, Groups: []string{"one to one", "fan-out"},
-		Series: []Series{{"rocketmqtt", []float64{2, 3}}, {"mosquitto", []float64{1, 0}}},
+		Series: []Series{{"rocketmqtt", 0, []float64{2, 3}}, {"mosquitto", 1, []float64{1, 0}}},
 	}
 	curve := &Curve{
 		Chart: Chart{Title: "Memory", Value: "KiB"}, Below: "connections",
