@@ -11,6 +11,7 @@ import (
 
 	"github.com/eclipse/paho.golang/autopaho"
 	"github.com/eclipse/paho.golang/paho"
+	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -73,7 +74,7 @@ func (c *autopahoClient) connect(o connectOptions) (connected, error) {
 		OnConnectError:   func(err error) { keepFirst(failed, refusal(err)) },
 		OnConnectionDown: func() bool { return o.reconnect },
 	}
-	cfg.ClientID = o.id
+	cfg.ClientID, cfg.Session = o.id, &pahoSession{State: state.NewInMemory()}
 	if w := o.will; w != nil {
 		cfg.WillMessage = &paho.WillMessage{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain}
 		cfg.WillProperties = &paho.WillProperties{WillDelayInterval: &o.willDelay}

@@ -1,0 +1,45 @@
+package e2e
+
+import (
+	"io"
+	"sync"
+
+	"github.com/eclipse/paho.golang/packets"
+	"github.com/eclipse/paho.golang/paho/session/state"
+)
+
+// pahoSession is Paho's session, without a race of v0.23.0: it panics when it answers a PUBREC or PUBREL of a connection that it has just given up.
+// Here such a packet is lost with its connection.
+type pahoSession struct {
+	*state.State
+
+	mu   sync.Mutex
+	lost bool
+}
+
+func (s *pahoSession) ConAckReceived(conn io.Writer, connect *packets.Connect, ack *packets.Connack) error {
+	s.setLost(false)
+	return s.State.ConAckReceived(conn, connect, ack)
+}
+
+func (s *pahoSession) ConnectionLost(p *packets.Disconnect) error {
+	s.setLost(true)
+	return s.State.ConnectionLost(p)
+}
+
+func (s *pahoSession) setLost(lost bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.lost = lost
+}
+
+func (s *pahoSession) PacketReceived(p *packets.ControlPacket, publishes chan<- *packets.Publish) error {
+	if p.Type == packets.PUBREC || p.Type == packets.PUBREL {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if s.lost {
+			return nil
+		}
+	}
+	return s.State.PacketReceived(p, publishes)
+}
