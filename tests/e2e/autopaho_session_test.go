@@ -8,7 +8,7 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 )
 
-// pahoSession is Paho's session, without a race of v0.23.0: it panics when it answers a PUBREC or PUBREL of a connection that it has just given up.
+// pahoSession is Paho's session, without a race of v0.23.0: it panics when it answers a PUBREC of a connection that it has just given up.
 // Here such a packet is lost with its connection.
 type pahoSession struct {
 	*state.State
@@ -34,7 +34,7 @@ func (s *pahoSession) setLost(lost bool) {
 }
 
 func (s *pahoSession) PacketReceived(p *packets.ControlPacket, publishes chan<- *packets.Publish) error {
-	if p.Type == packets.PUBREC || p.Type == packets.PUBREL {
+	if p.Type == packets.PUBREC {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		if s.lost {
