@@ -190,8 +190,8 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, will *store.Will) (
 		}
 		a := c.connack(p, c.expiry)
 		a.SessionPresent = old != nil // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
+		c.live.Store(true)            // first: a client that has its CONNACK is found by Manager.Client
 		c.sendPacketLocked(a)
-		c.live.Store(true)
 		if c.overtaken {
 			c.endLocked(mqtt.SessionTakenOver, connectedAgain)
 		}

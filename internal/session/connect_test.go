@@ -236,3 +236,25 @@ func TestConnectMaxSessions(t *testing.T) {
 		t.Fatal("an existing session is gone")
 	}
 }
+
+// sendHook is a connection that calls a function when a packet is sent to it.
+type sendHook struct {
+	sink
+	sent func()
+}
+
+func (s *sendHook) Send([]byte) { s.sent() }
+
+// A client counts as connected before its CONNACK leaves: whoever it tells finds it in the API.
+func TestConnectedBeforeConnack(t *testing.T) {
+	conn, connected := &sendHook{}, false
+	c := newBroker(t).m.Accept(conn, Peer{})
+	conn.sent = func() { connected = c.Connected() }
+	feed(c, (&mqtt.Connect{Version: mqtt.V311, CleanStart: true, ClientID: []byte("c")}).Append(nil, mqtt.V311))
+	if !connected {
+		t.Error("CONNACK was sent to a client that is not connected")
+	}
+	c.end(0, "")
+	c.Closed("")
+	<-c.gone
+}
