@@ -245,7 +245,7 @@ type sendHook struct {
 
 func (s *sendHook) Send([]byte) { s.sent() }
 
-// A client counts as connected before its CONNACK leaves: whoever it tells finds it in the API.
+// A client counts as connected before its CONNACK leaves: the API finds every client that has its CONNACK.
 func TestConnectedBeforeConnack(t *testing.T) {
 	conn, connected := &sendHook{}, false
 	c := newBroker(t).m.Accept(conn, Peer{})
