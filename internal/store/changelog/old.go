@@ -178,12 +178,7 @@ func (x *txn) doubtNamesOf(node uint64, fence *record) error {
 	if err := x.eachOwned(node, x.doubt); err != nil {
 		return err
 	}
-	return x.eachShare(func(filter string, s *share) error {
-		if !s.fence(node, x.rec.Offset) {
-			return nil
-		}
-		return x.doubt(shareName(filter))
-	})
+	return x.fenceShares(node, func(filter string, _ *share) error { return x.doubt(shareName(filter)) })
 }
 
 // doubt drops what this node knows of a name, but for the offset of its last record.

@@ -190,7 +190,7 @@ func (x *txn) fence(r *record) (bool, error) {
 	if err := x.eachOwned(node, x.orphanOne); err != nil {
 		return false, err
 	}
-	if err := x.fenceShares(node); err != nil {
+	if err := x.fenceShares(node, x.putShare); err != nil {
 		return false, err
 	}
 	if err := x.EndCheckpoint(int64(node)); err != nil {

@@ -100,18 +100,8 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 	return s, x.PassExact(filter, s.below, s.pending())
 }
 
-// fenceShares ends the part of a dead node in all groups of the queue.
-func (x *txn) fenceShares(node uint64) error {
-	return x.eachShare(func(filter string, s *share) error {
-		if !s.fence(node, x.rec.Offset) {
-			return nil
-		}
-		return x.putShare(filter, s)
-	})
-}
-
-// eachShare calls f with a copy of each group of the queue. f may write to the view.
-func (x *txn) eachShare(f func(filter string, s *share) error) error {
+// fenceShares calls changed with each group of the queue in which a node has a part, as the group is without that node. changed writes to the view.
+func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) error) error {
 	prefix := queueKey(keyShare, x.q)
 	var filters []string
 	err := x.Each(prefix, func(key, _ []byte) error {
@@ -123,8 +113,8 @@ func (x *txn) eachShare(f func(filter string, s *share) error) error {
 		if err == nil {
 			s, err = x.share(filter)
 		}
-		if err == nil && s != nil {
-			err = f(filter, s)
+		if err == nil && s != nil && s.fence(node, x.rec.Offset) {
+			err = changed(filter, s)
 		}
 	}
 	return err
