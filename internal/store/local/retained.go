@@ -16,7 +16,7 @@ import (
 
 // Retained messages are a part of the view: for each topic the record that was retained last, whole, so that it
 // outlives the segment it came in. A message of QoS 1 or 2 is its own record; one of QoS 0, which is not in the log, is
-// written beside its way to the sink as kindRetained. view.WalkTopics finds them.
+// written beside its way to the sink as kindRetained. view.FindRetained finds them.
 
 func retainedKey(name string) []byte { return view.TopicKey(keyRetained, name) }
 
@@ -108,15 +108,11 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 // MayRetain is false when there is no retained message; see store.Store. Once one was published it stays true.
 func (s *Store) MayRetain() bool { return s.retains.Load() || s.view.retained.Load() > 0 }
 
-// retainedOK says that a retained message has not expired.
-func (s *Store) retainedOK(value []byte, now int64) (bool, error) {
-	h, p, err := s.parseStored(value)
+// hasExpired reports whether the retained message rec, which has the header h, is over at now.
+func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {
 	keep := s.opts.RetainFor.Milliseconds()
-	return (p.rec.Expires == 0 || now <= p.rec.Expires) && (keep <= 0 || now-h.time <= keep), err
+	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-h.time > keep
 }
-
-// retainedSteps bounds how many keys one call of Retained looks at.
-const retainedSteps = 10_000
 
 // FindRetained returns retained messages that filter matches; see store.Store.
 func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes int) ([]store.Record, string, error) {
@@ -129,40 +125,20 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 		return nil, after, store.ErrClosed
 	}
 	defer s.gate.leave()
-	it, err := s.view.db.NewIter(&pebble.IterOptions{LowerBound: []byte{keyRetained}, UpperBound: []byte{keyRetained + 1}})
-	if err != nil {
-		return nil, after, fmt.Errorf("read retained messages: %w", err)
-	}
-	w := retainedWalk{s: s, left: maxBytes, now: s.now()}
-	next, err := view.WalkTopics(it, keyRetained, filter, after, retainedSteps, w.take)
-	if err = errors.Join(err, it.Close()); err != nil {
-		return nil, after, fmt.Errorf("read retained messages: %w", err)
-	}
-	return w.recs, next, nil
-}
-
-// retainedWalk is one call of Retained.
-type retainedWalk struct {
-	s    *Store
-	left int // bytes that may still be returned
-	now  int64
-	recs []store.Record
-}
-
-// take copies the record in value to the result; full when there was no room for it.
-func (w *retainedWalk) take(value []byte) (full bool, err error) {
-	if valid, err := w.s.retainedOK(value, w.now); !valid || err != nil {
-		return false, err
-	}
-	if w.left -= recordWeight + len(value); w.left < 0 && len(w.recs) > 0 {
+	now := s.now()
+	return view.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
+		h, p, err := s.parseStored(value)
+		if err != nil || s.hasExpired(&h, &p.rec, now) {
+			return false, err
+		}
+		if !h.bodyOK(value[recordHeader:], s.salt) {
+			return false, errStored
+		}
+		if *rec = p.rec; rec.QoS == 0 {
+			rec.Offset = -1 // the log does not deliver it
+		}
 		return true, nil
-	}
-	rec, err := w.s.storedRecord(value)
-	if rec.QoS == 0 {
-		rec.Offset = -1 // it does not come from there
-	}
-	w.recs = append(w.recs, rec)
-	return false, err
+	})
 }
 
 // storedRecord is the record in a copy of value.
@@ -239,8 +215,8 @@ func (s *Store) expiredRetained(from string) (over []store.Record, next string, 
 			next = string(key[1:])
 			return view.Stop
 		}
-		valid, err := s.retainedOK(value, now)
-		if err != nil || valid {
+		h, p, err := s.parseStored(value)
+		if err != nil || !s.hasExpired(&h, &p.rec, now) {
 			return err
 		}
 		rec, err := s.storedRecord(value)

@@ -23,11 +23,11 @@ func TopicKey(kind byte, name string) []byte {
 	return b
 }
 
-// WalkTopics calls take with the values of the topics that filter (without $share) matches, in the order of their keys, from behind after on; "" is the first. It
+// walkTopics calls take with the values of the topics that filter (without $share) matches, in the order of their keys, from behind after on; "" is the first. It
 // returns where to go on, "" at the end: after take has said that it is full, which leaves that topic to the next walk, or when so many keys were looked at.
 // What it costs follows what matches: for each "+" the values of that level are visited, and below them only what may match. The value is valid
 // during the call; it must be bounded to the kind.
-func WalkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error)) (next string, err error) {
+func walkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error)) (next string, err error) {
 	f := newTopicFilter(filter)
 	w := walk{it: it, kind: kind, last: []byte(after)}
 	from := f.below(nil, 0)
@@ -59,7 +59,7 @@ func WalkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int,
 	return string(w.last), nil
 }
 
-// walk is one call of WalkTopics.
+// walk is one call of walkTopics.
 type walk struct {
 	it   *pebble.Iterator
 	kind byte
