@@ -17,7 +17,7 @@ func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
 type starter func(t testing.TB, o broker.Options) *broker.Broker
 
 // onStores asks its question with messages in the embedded log, and then with messages in RocketMQ. Tests of retained messages and wills do not call it:
-// on RocketMQ there are none yet, and TestMetaOff and TestMosquittoMeta say how they are refused. Nor does TestReadme, whose command says the store.
+// its node in front of RocketMQ has the meta module off, and TestMetaOff and TestMosquittoMeta say how they are refused. Nor does TestReadme, whose command says the store.
 func onStores(t *testing.T, f func(t *testing.T, start starter)) {
 	t.Helper()
 	t.Run("embedded", func(t *testing.T) { f(t, broker.Start) })
