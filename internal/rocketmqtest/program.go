@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"time"
 )
 
@@ -29,8 +30,23 @@ func Program(ctx context.Context, version, source, dir string, args ...string) (
 	return cmd, nil
 }
 
+// adminTries is how often mqadmin is run while its requests time out. Their limit of 5 s cannot be set, and the first one loads Netty and the JSON
+// parser within it, which takes longer on a busy machine.
+const adminTries = 5
+
 // Admin runs mqadmin, RocketMQ's own tool, on the cluster. What it prints is in the error, when it fails or says so.
 func (c *Cluster) Admin(ctx context.Context, command string, args ...string) error {
+	for try := 1; ; try++ {
+		err := c.runAdmin(ctx, command, args)
+		if err == nil || try == adminTries || !timedOut.MatchString(err.Error()) {
+			return err
+		}
+	}
+}
+
+var timedOut = regexp.MustCompile(`Remoting(Timeout|Connect)Exception`)
+
+func (c *Cluster) runAdmin(ctx context.Context, command string, args []string) error {
 	args = append([]string{"org.apache.rocketmq.tools.command.MQAdminStartup", command, "-n", c.Namesrv()}, args...)
 	cmd, err := Program(ctx, c.opts.Version, args[0], c.dir, args[1:]...)
 	if err != nil {

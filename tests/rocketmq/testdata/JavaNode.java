@@ -38,6 +38,7 @@ import org.apache.rocketmq.remoting.protocol.header.UpdateConsumerOffsetRequestH
  * disconnect CLIENT              commits its offsets
  */
 public class JavaNode {
+    private static final int TIMEOUT = 30_000; // ms, of a request; the default of 3,000 is short on a busy machine
     private static DefaultMQPullConsumer reader;
     private static DefaultMQProducer producer;
     private static MQClientInstance instance;
@@ -56,6 +57,7 @@ public class JavaNode {
     public static void main(String[] args) throws Exception {
         DefaultMQPushConsumer events = new DefaultMQPushConsumer("CID_RMQ_SYS_mqtt_event");
         events.setNamesrvAddr(args[0]);
+        events.setMqClientApiTimeout(TIMEOUT);
         for (int i = 1; i < args.length; i++) {
             events.subscribe(args[i], "*");
         }
@@ -63,11 +65,14 @@ public class JavaNode {
         events.start();
         producer = new DefaultMQProducer("GID_LMQ_SEND");
         producer.setNamesrvAddr(args[0]);
+        producer.setMqClientApiTimeout(TIMEOUT);
+        producer.setSendMsgTimeout(TIMEOUT);
         producer.setVipChannelEnabled(false);
         producer.setRetryTimesWhenSendFailed(0);
         producer.start();
         reader = new DefaultMQPullConsumer("CID_RMQ_SYS_LMQ_PULL");
         reader.setNamesrvAddr(args[0]);
+        reader.setMqClientApiTimeout(TIMEOUT);
         reader.start();
         // Light queues have no route: the brokers are known by that of the first topic.
         instance = reader.getDefaultMQPullConsumerImpl().getRebalanceImpl().getmQClientFactory();
@@ -157,7 +162,7 @@ public class JavaNode {
             lmqs.add(lmq("/p2p/" + level[2] + "/"));
         } else {
             lmqs.add(lmq(topic));
-            for (String filter : instance.getMQClientAPIImpl().getKVConfigValue("LMQ", first, 3000).split(",")) {
+            for (String filter : instance.getMQClientAPIImpl().getKVConfigValue("LMQ", first, TIMEOUT).split(",")) {
                 if (matches(filter.split("/"), level)) {
                     lmqs.add(lmq(filter));
                 }
@@ -216,14 +221,14 @@ public class JavaNode {
         header.setQueueId(0);
         long offset = Long.MAX_VALUE;
         try {
-            offset = api().queryConsumerOffset(brokers.get(broker), header, 3000);
+            offset = api().queryConsumerOffset(brokers.get(broker), header, TIMEOUT);
         } catch (MQBrokerException e) {
             if (e.getResponseCode() != ResponseCode.QUERY_NOT_FOUND) {
                 throw e;
             }
         }
         if (offset == Long.MAX_VALUE) {
-            offset = api().getMaxOffset(brokers.get(broker), new MessageQueue(lmq, broker, 0), 3000);
+            offset = api().getMaxOffset(brokers.get(broker), new MessageQueue(lmq, broker, 0), TIMEOUT);
         }
         return offset;
     }
@@ -235,7 +240,7 @@ public class JavaNode {
         header.setConsumerGroup("%LMQ%" + one.client);
         header.setQueueId(0);
         header.setCommitOffset(one.offset);
-        api().updateConsumerOffset(brokers.get(one.lmq.getBrokerName()), header, 3000);
+        api().updateConsumerOffset(brokers.get(one.lmq.getBrokerName()), header, TIMEOUT);
     }
 
     private static MQClientAPIImpl api() {
