@@ -73,12 +73,22 @@ func pullLimit(hold time.Duration) time.Duration {
 // AwaitPull waits for the answer, or for the end of ctx. After a broker's restart, the answer may come from another log
 // than answers before.
 func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullAnswer) (remoting.PullResult, error) {
+	return c.AwaitPoll(ctx, q, answer, nil)
+}
+
+// ErrOverdue says that a long poll was not answered, though its queue has a message.
+var ErrOverdue = errors.New("the answer to a long poll is overdue")
+
+// AwaitPoll is AwaitPull for a long poll. It returns ErrOverdue when it receives from overdue.
+func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
 	select {
 	case a := <-answer:
 		if a.Err != nil {
 			return a.PullResult, c.ReadError(q, a.Err)
 		}
 		return a.PullResult, nil
+	case <-overdue:
+		return remoting.PullResult{}, ErrOverdue
 	case <-ctx.Done():
 		return remoting.PullResult{}, c.ReadError(q, ctx.Err())
 	}

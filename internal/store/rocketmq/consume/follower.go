@@ -52,6 +52,7 @@ func (c *Consumer) newFollower(q *queuelog.Log, since int64, order *ordering) *f
 	f := &follower{c: c, q: q, order: order, lane: order.join(q.Queue), next: c.tail.nextOf(q.Queue), since: since, end: queuelog.Checkpoint{Offset: -1}, begun: make(chan struct{}), tried: make(chan struct{}), decoder: codec.NewDecoder()}
 	f.recent.total, f.recent.most = &c.tail.recent, c.opts.MaxRecentBytes
 	f.puller = c.logs.NewPuller(q, 0)
+	f.puller.Overdue = f.lane.overdue
 	f.doubles = queuelog.Duplicates{L: c.logs, Q: q}
 	f.indexing = indexing{x: c.index, q: q.Queue}
 	return f

@@ -21,8 +21,11 @@ import (
 // left. Either that queue's follower holds a newer message, or the broker has told the queue's end since the message
 // was read. Followers of different brokers do not wait for each other.
 
-// orderPatience is how long messages wait for older ones that do not come.
-const orderPatience = time.Second
+// Messages wait for older ones in steps. Steps are counted, not the time, so that a process that stood still does not give up at once.
+const (
+	orderStep  = 100 * time.Millisecond // after a step, a queue whose message has not come is pulled again
+	orderSteps = 30                     // after so many, nobody waits for that queue
+)
 
 // ordering keeps the order of one topic on one broker.
 type ordering struct {
@@ -44,6 +47,8 @@ type lane struct {
 	clear  int64 // messages that were not read when this was set have higher physical offsets
 	coming bool  // the queue has a message that was not read
 	silent bool  // that message did not come in time: nobody waits for this queue until it has an answer
+
+	overdue chan struct{} // see queuelog.Puller.Overdue
 }
 
 func newOrdering(c *Consumer, spread *atomic.Bool) *ordering {
@@ -76,7 +81,7 @@ func orderOf(q *cluster.Queue, m *message.Message) store.Order {
 func (o *ordering) join(q *cluster.Queue) *lane {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l := &lane{q: q, held: -1, next: -1}
+	l := &lane{q: q, held: -1, next: -1, overdue: make(chan struct{})}
 	o.lanes = append(o.lanes, l)
 	return l
 }
@@ -105,8 +110,8 @@ func (o *ordering) read(l *lane, next int64, held []int64) {
 // await waits until l may hand over some of its messages, and returns how many; all of them if ctx ends. places are
 // their physical offsets.
 func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
-	patience := time.NewTimer(orderPatience)
-	defer patience.Stop()
+	step, steps := time.NewTicker(orderStep), 0
+	defer step.Stop()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for {
@@ -123,10 +128,12 @@ func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
 		select {
 		case <-changed:
 			o.mu.Lock()
-		case <-patience.C:
+		case <-step.C:
 			o.mu.Lock()
-			o.giveUp(l, places[0])
-			patience.Reset(orderPatience)
+			o.urgeLanes()
+			if steps++; steps%orderSteps == 0 {
+				o.giveUp(l, places[0])
+			}
 		case <-ctx.Done():
 			o.mu.Lock()
 			return len(places)
@@ -184,6 +191,19 @@ func (o *ordering) ask(ctx context.Context, lanes []*lane) {
 	}
 	o.asking = false
 	o.notify()
+}
+
+// urgeLanes ends the long polls of queues that have a message. The caller holds mu.
+func (o *ordering) urgeLanes() {
+	for _, l := range o.lanes {
+		if !l.coming {
+			continue
+		}
+		select {
+		case l.overdue <- struct{}{}:
+		default: // its follower is not in a long poll
+		}
+	}
 }
 
 // giveUp ends the waiting for queues whose messages do not come. The caller holds mu.

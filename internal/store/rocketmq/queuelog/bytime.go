@@ -17,7 +17,7 @@ import (
 // there is none, it returns the end of the queue.
 func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) {
 	wait := func(ctx context.Context, _ *cluster.Queue, answer <-chan cluster.PullAnswer) (remoting.PullResult, error) {
-		return l.awaitPull(ctx, q, answer)
+		return l.awaitPull(ctx, q, answer, nil)
 	}
 	return l.findByTime(ctx, q, ms, wait)
 }

@@ -2,6 +2,7 @@ package queuelog
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
@@ -12,9 +13,9 @@ import (
 // pullAhead is how many pulls a reader has under way while it is behind.
 const pullAhead = 4
 
-// awaitPull waits for the answer, or for the end of ctx. The answer comes from the log that the offsets of q are about.
-func (l *Logs) awaitPull(ctx context.Context, q *Log, answer <-chan cluster.PullAnswer) (remoting.PullResult, error) {
-	res, err := l.cluster.AwaitPull(ctx, q.Queue, answer)
+// awaitPull waits as cluster.AwaitPoll does. The answer comes from the log that the offsets of q are about.
+func (l *Logs) awaitPull(ctx context.Context, q *Log, answer <-chan cluster.PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
+	res, err := l.cluster.AwaitPoll(ctx, q.Queue, answer, overdue)
 	if err == nil {
 		err = l.checkGeneration(ctx, q, res.Generation)
 	}
@@ -23,7 +24,7 @@ func (l *Logs) awaitPull(ctx context.Context, q *Log, answer <-chan cluster.Pull
 
 // PullOnce pulls at most so many messages at RocketMQ's offset of q. The answer comes from the log that the offsets of q are about.
 func (l *Logs) PullOnce(ctx context.Context, q *Log, offset int64, most int32) (remoting.PullResult, error) {
-	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, most, 0))
+	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, most, 0), nil)
 }
 
 // Puller reads a queue onwards. While it is behind, it has several pulls under way, because a broker answers each with
@@ -39,6 +40,10 @@ type Puller struct {
 	shared *sharedPull // whose answer Pull has returned last; nil: of no other reader's
 	step   int64       // messages in a full answer, as far as is known
 	single int         // pulls to come one by one, because it guessed wrong where the next answer begins
+
+	// Overdue tells that the queue has a message which the long poll has not brought; nil: nobody tells. A broker misses a message that comes
+	// while it puts the poll aside, and looks again only with the next message or after up to 5 s (PullRequestHoldService).
+	Overdue <-chan struct{}
 }
 
 type flight struct {
@@ -55,12 +60,17 @@ func (l *Logs) NewPuller(q *Log, next int64) Puller {
 // Pull returns the messages at p.Next. The broker may wait for some for as long as hold. Then the caller calls Advance.
 // The error is ErrMoved if the queue was truncated meanwhile.
 func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullResult, error) {
+	var overdue <-chan struct{}
 	if len(p.flying) == 0 {
 		p.startPull(p.Next, hold)
+		overdue = p.Overdue
 	}
 	f := p.flying[0]
 	p.flying, p.shared = p.flying[1:], f.shared
-	res, err := p.L.awaitPull(ctx, p.Q, f.answer)
+	res, err := p.L.awaitPull(ctx, p.Q, f.answer, overdue)
+	if errors.Is(err, cluster.ErrOverdue) {
+		res, err = p.L.PullOnce(ctx, p.Q, p.Next, cluster.PullMost)
+	}
 	if err == nil && p.Epoch != p.Q.Offsets.Epoch() {
 		err = ErrMoved
 	}

@@ -14,7 +14,8 @@ func AppendStored(dst []byte, topic string, offset int, at int64, e message.Batc
 	b = be.AppendUint32(b, crc32.ChecksumIEEE(e.Body)&0x7fffffff)
 	b = append(b, make([]byte, 8)...) // queue, flag
 	b = be.AppendUint64(b, uint64(offset))
-	b = append(b, make([]byte, 8+4+8+8)...) // physical offset, flags, born
+	b = be.AppendUint64(b, uint64(at))    // physical offset: it grows with the time
+	b = append(b, make([]byte, 4+8+8)...) // flags, born
 	b = be.AppendUint64(b, uint64(at))
 	b = append(b, make([]byte, 8+4+8)...) // store host, times, prepared
 	b = append(be.AppendUint32(b, uint32(len(e.Body))), e.Body...)

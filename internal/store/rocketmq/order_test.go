@@ -1,0 +1,52 @@
+package rocketmq
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+)
+
+// sendToTwoQueues has an application send "older" to queue 0 and "newer" to queue 1. The broker does not answer the pulls of queue 0 that isStuck names.
+func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool) *handed {
+	t.Helper()
+	f := testkit.StartFarm(t, 1, "t")
+	f.Topics["t"] = 2
+	b := f.Brokers[0]
+	b.Hook = func(r *remotingtest.Request) bool {
+		return r.Code == testkit.AskPull && r.Fields["queueId"] == "0" && isStuck(r)
+	}
+	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})
+	h := &handed{t: t}
+	s.Start(store.Events{Records: h.take})
+	_, err := s.Watch("t/#")
+	testkit.Must(t, err)
+	now := time.Now().UnixMilli()
+	b.Mu.Lock()
+	defer b.Mu.Unlock()
+	b.Log["t/0"] = []testkit.Sent{{Raw: message.BatchEntry{Body: []byte("older")}, At: now}}
+	b.Log["t/1"] = []testkit.Sent{{Raw: message.BatchEntry{Body: []byte("newer")}, At: now + 1}}
+	return h
+}
+
+// A broker does not answer a long poll for a message that came while it put the poll aside (PullRequestHoldService).
+func TestOrderHoldsWhenALongPollMissesItsMessage(t *testing.T) {
+	t.Parallel()
+	h := sendToTwoQueues(t, func(pull *remotingtest.Request) bool { return pull.Fields["suspendTimeoutMillis"] != "0" })
+	testkit.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
+		t.Errorf("handed over: %q, want %q", h.payloads, want)
+	}
+}
+
+func TestAQueueThatIsStuckDoesNotStopTheOthers(t *testing.T) {
+	t.Parallel()
+	h := sendToTwoQueues(t, func(*remotingtest.Request) bool { return true })
+	testkit.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+}
