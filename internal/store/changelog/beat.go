@@ -90,7 +90,7 @@ func (c *Changelog) tick(q int, now time.Time, e *effects) {
 	if !c.closed && qu.begun {
 		c.beat(q, now, e)
 		c.watch(q, now, e)
-		if err := errors.Join(c.repairSome(q, e), c.correctLateStates(q, now, e)); err != nil {
+		if err := errors.Join(c.repairSome(q, e), c.correctLateStates(q, now, e), c.endForks(q, now, e)); err != nil {
 			c.keeper.Fail(err)
 		}
 	}

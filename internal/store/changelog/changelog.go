@@ -145,6 +145,7 @@ type queue struct {
 	peers  map[uint64]*peer
 	beats  beats
 	late   lateStates
+	forks  forks
 
 	sessions int64
 	repair   repairing // guarded by mu

@@ -7,12 +7,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The writer of a late answer dies before it has read that. Another node appends the state, also one that reads the answer while it starts.
-func TestWriterOfALateStateDies(t *testing.T) {
-	w := newWorld(t, 2)
+// leaveLateState has the owner of "c" answer the node begins too late, and die. The node knows, which could judge that, is stopped.
+func leaveLateState(t *testing.T) (w *world, knows, begins *node) {
+	t.Helper()
+	w = newWorld(t, 2)
 	writer, knows := w.nodes[0], w.nodes[1]
 	w.owns(writer, "c")
-	begins := w.startBehindAll()
+	begins = w.startBehindAll()
 	knows.stop(t)
 	writer.held = true
 	writer.change(subscribe("c", "f"))
@@ -22,6 +23,12 @@ func TestWriterOfALateStateDies(t *testing.T) {
 	writer.release()
 	writer.stop(t)
 	w.settle()
+	return w, knows, begins
+}
+
+// The writer of a late answer dies before it has read that. Another node appends the state, also one that reads the answer while it starts.
+func TestWriterOfALateStateDies(t *testing.T) {
+	w, knows, begins := leaveLateState(t)
 	w.start(knows.fs)
 	for range 10 {
 		w.run()
@@ -72,5 +79,6 @@ func TestMisledNodeIsTold(t *testing.T) {
 	knows.back, knows.held = nil, false // its answer to the question about the change is lost
 	begins.connect("c", store.Change{Expiry: 1000})
 	w.settle()
+	w.run()
 	w.sameEverywhere("c")
 }

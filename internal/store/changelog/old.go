@@ -84,12 +84,6 @@ func (x *txn) isMistaken(r *record, was *head) bool {
 	return then.decode(d.Bytes()) == nil && then.last == r.base && then.time == r.at && then.since < was.since
 }
 
-// isMisled is the other side of isMistaken: the writer has read less than this node, and has built on a record that did not count here. It needs a state.
-func (x *txn) isMisled(r *record, was *head) bool {
-	p := x.peers[r.node]
-	return was != nil && r.base > was.last && p != nil && p.from > x.origin
-}
-
 // hasReadMore reports whether a node lives, and began to read the queue before this one.
 func (x *txn) hasReadMore(node uint64) bool {
 	p := x.peers[node]

@@ -29,7 +29,8 @@ type peer struct {
 //	2	isSilent, of fences
 //	3	knowsLast, of fences: a beat that was repeated
 //	4	isMistaken, of a state on a record that was void here; a question never counts
-const rules = 4
+//	5	endsFork
+const rules = 5
 
 // allJudgeBy says whether every node that lives knows these rules.
 func (x *txn) allJudgeBy(rules int64) bool {

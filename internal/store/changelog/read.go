@@ -98,6 +98,7 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 			return nil, err
 		}
 		c.noteNode(qu, q, &hp)
+		qu.forks.note(x, &hp)
 		hp.shares = x.shares
 		c.noteShares(hp.shares, x.now)
 		hp.body = nil // the entry's

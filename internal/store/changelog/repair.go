@@ -94,7 +94,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	}
 	c.mu.Unlock()
 	qu.next, qu.origin, qu.since, qu.buried, qu.note, qu.begun = from, from, 0, 0, nil, false
-	qu.peers, qu.beats = map[uint64]*peer{}, beats{}
+	qu.peers, qu.beats, qu.forks = map[uint64]*peer{}, beats{}, forks{}
 	if err := c.commit(x, qu); err != nil {
 		return err
 	}

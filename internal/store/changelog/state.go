@@ -73,7 +73,7 @@ func (c *Changelog) revivesDue(q int, hp *happening) bool {
 
 // tellState appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
 func (c *Changelog) tellState(q int, hp *happening, e *effects) error {
-	needed := hp.misled || c.isAsked(q, hp) || c.revivesDue(q, hp)
+	needed := c.isAsked(q, hp) || c.revivesDue(q, hp)
 	ownLate := hp.mine && hp.isLateState()
 	if !needed && !ownLate {
 		return nil
@@ -137,15 +137,15 @@ func weigh(name string, node uint64) uint64 {
 	return xxhash.Sum64String(name + nodeName(node))
 }
 
-// again appends the state of a name. mu is held.
-func (c *Changelog) again(r pebble.Reader, name string, h *head, e *effects) error {
+// again appends the state of a name, with its encoded second base if it has one (fork.go). mu is held.
+func (c *Changelog) again(r pebble.Reader, name string, h *head, e *effects, secondBase ...byte) error {
 	q := c.queueOf(name)
 	body, err := stateOf(r, q, name, h)
 	if err != nil {
 		return err
 	}
 	c.seq++
-	rec := record{kind: kindState, node: c.nodes[q], seq: c.seq, base: h.last, at: h.time, name: name, body: body}
+	rec := record{kind: kindState, node: c.nodes[q], seq: c.seq, base: h.last, at: h.time, name: name, body: append(body, secondBase...)}
 	e.appends = append(e.appends, appended{q, rec.append(nil)})
 	return nil
 }

@@ -31,7 +31,6 @@ type outcome struct {
 	present bool  // of a connect: there was a session, and it goes on
 	passing bool  // of a connect: it has no will, and its session ends with the connection
 	refused bool  // of a connect: the client id belongs to somebody else
-	misled  bool  // of a record that is void: see isMisled
 }
 
 // apply judges a record and applies what is valid. An error is the view's.
@@ -61,7 +60,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 			return o, err
 		}
 	}
-	judge := h.isBase(r) // the base rule
+	judge := h.isBase(r) || x.endsFork(r, &h) // the base rule
 	if !x.isOld(r, o.was) {
 		h.old, h.seen = false, nil
 	} else if judge, err = x.judgeOld(r, &h); err != nil || !judge {
@@ -73,7 +72,6 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		return o, nil
 	}
 	if !judge {
-		o.misled = x.isMisled(r, o.was)
 		return o, x.noteOtherBase(r, o.was)
 	}
 	h.last, h.time, h.knew = x.rec.Offset, x.rec.Time, 0
