@@ -54,10 +54,12 @@ func (p *page) take(value []byte) (full bool, err error) {
 	if len(p.piece)+len(value) > cap(p.piece) {
 		p.piece = make([]byte, 0, max(len(value), min(2*cap(p.piece), pieceBytes)))
 	}
-	recs, piece := p.recs[:n+1], append(p.piece, value...)
-	valid, err := p.decode(slices.Clip(piece[len(p.piece):]), &recs[n])
-	if valid { // else the next message takes its memory
-		p.recs, p.piece, p.left = recs, piece, p.left-weight
+	start := len(p.piece)
+	p.recs, p.piece = p.recs[:n+1], append(p.piece, value...)
+	if valid, err := p.decode(slices.Clip(p.piece[start:]), &p.recs[n]); !valid || err != nil {
+		p.recs, p.piece = p.recs[:n], p.piece[:start] // the next message takes its memory
+		return false, err
 	}
-	return false, err
+	p.left -= weight
+	return false, nil
 }
