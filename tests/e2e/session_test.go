@@ -128,7 +128,11 @@ func testReconnect(t *testing.T, start starter) {
 				stays := connectOptions{version: v, id: prefix(t) + "-sub", keep: true, reconnect: true}
 				mustConnect(t, pub, connectOptions{version: v, id: prefix(t) + "-pub", keep: true, reconnect: true})
 				mustConnect(t, sub, stays)
-				mustSubscribe(t, sub, "#", 2)
+				filter := prefix(t) + "/#"
+				if l.name == "autopaho" { // one library is enough: for "#" a node follows the topics of all tests on this RocketMQ
+					filter = "#"
+				}
+				mustSubscribe(t, sub, filter, 2)
 
 				const total, before = 40, 10
 				progress := make(chan int, total)
