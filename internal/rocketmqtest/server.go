@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	startTimeout = 90 * time.Second // 2 to 5 s on an idle machine of two cores
+	startTimeout = 5 * time.Minute  // a broker that was killed recovers its store first: over 90 s on a slow, busy machine
 	stopTimeout  = 60 * time.Second // brokers take up to 20 s
 )
 
