@@ -43,6 +43,13 @@ type lmqSite struct {
 	addr string
 }
 
+// node starts a node whose publishes wait as long as the test does. Messages for light queues are sent one by one, so on a slow machine the broker
+// says for longer than the default of queueFailover that it is busy.
+func (s *lmqSite) node(set ...string) *broker.Broker {
+	s.t.Helper()
+	return node(s.t, s.c, append(set, "queueFailover=60s")...)
+}
+
 // max is the end of a light queue; 0 also when there is none.
 func (s *lmqSite) max(lmq string) int64 {
 	s.t.Helper()
@@ -55,7 +62,7 @@ func (s *lmqSite) max(lmq string) int64 {
 func (s *lmqSite) never() {
 	t := s.t
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "never", "never/+"))
-	n := node(t, s.c, "lmqDispatch=never")
+	n := s.node("lmqDispatch=never")
 	var box inbox
 	client := connect(t, n.TCP, "never", &box)
 	must(t, client.subscribe(1, "never/#"))
@@ -80,7 +87,7 @@ func (s *lmqSite) poison() {
 	t := s.t
 	filters := manyFilters()
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
-	n := node(t, s.c, "lmqDispatch=always", "queueFailover=60s")
+	n := s.node("lmqDispatch=always")
 	var box inbox
 	client := connect(t, n.TCP, "poison", &box)
 	must(t, client.subscribe(1, "poison/#"))
@@ -151,7 +158,7 @@ func manyFilters() []string {
 // read has clients of ours get what a RocketMQ application wrote for clients of Java proxies, and what these proxies wrote.
 func (s *lmqSite) read() {
 	t := s.t
-	n := node(t, s.c)
+	n := s.node()
 	must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
 	eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), "rmq"); return err == nil })
 	var box inbox
@@ -182,7 +189,7 @@ func (s *lmqSite) read() {
 func (s *lmqSite) golden() {
 	t := s.t
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
-	n := node(t, s.c, "lmqDispatch=always")
+	n := s.node("lmqDispatch=always")
 	client := connect(t, n.TCP, "golden", &inbox{}, v3)
 	const lmqs = "%LMQ%golden%a%,%LMQ%golden%+%,%LMQ%golden%#%"
 	for i, want := range []struct{ topic, payload, body, empty, lmqs, offsets string }{
@@ -240,7 +247,7 @@ func (s *lmqSite) readers() *javaNode {
 	t := s.t
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "java", "java/+,java/#"))
-	nodes := []*broker.Broker{node(t, s.c), node(t, s.c)}
+	nodes := []*broker.Broker{s.node(), s.node()}
 	must(t, connect(t, nodes[0].TCP, "before", &inbox{}).publish("java/before", "before", 1))
 	reader := startJava(t, s.c, "java")
 	for _, lmq := range []string{"%LMQ%java%+%", "%LMQ%java%#%", "%LMQ%java%p0%", "%LMQ%%p2p%device%"} {

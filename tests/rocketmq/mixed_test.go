@@ -25,7 +25,7 @@ func (s *lmqSite) mixed(java *javaNode) {
 	}
 	must(t, s.rmq.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
 	set := []string{"staticFirstTopics=mixed", "clientRetryTopic=mqtt_client_retry"}
-	m := &mixedSite{lmqSite: s, java: java, nodes: [2]*broker.Broker{node(t, s.c, set...), node(t, s.c, set...)}}
+	m := &mixedSite{lmqSite: s, java: java, nodes: [2]*broker.Broker{s.node(set...), s.node(set...)}}
 	m.pub = connect(t, m.nodes[1].TCP, "mixed-pub", &inbox{})
 	m.live()
 	m.stranger()
