@@ -110,8 +110,7 @@ func (s *Store) MayRetain() bool { return s.retains.Load() || s.view.retained.Lo
 
 // hasExpired reports whether the retained message rec, which has the header h, is over at now.
 func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {
-	keep := s.opts.RetainFor.Milliseconds()
-	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-h.time > keep
+	return view.HasExpired(rec, h.time, now, s.opts.RetainFor.Milliseconds())
 }
 
 // FindRetained returns retained messages that filter matches; see store.Store.

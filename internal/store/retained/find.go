@@ -5,7 +5,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Find returns retained messages as store.Store.FindRetained does, of what was read so far.
+// Find returns retained messages as store.Store.FindRetained does. It knows the records that this node has read so far.
 func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -24,7 +24,7 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 }
 
 func (v *View) isOver(e *entry, now int64) bool {
-	return e.rec.isOver(now, v.opts.KeepFor.Milliseconds())
+	return view.HasExpired(&e.rec.Record, e.rec.time, now, v.opts.KeepFor.Milliseconds())
 }
 
 // Get returns the retained message that stands at a place; found is false when there is none.

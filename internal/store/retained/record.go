@@ -72,11 +72,6 @@ func (r *record) decode(b []byte) error {
 	return nil
 }
 
-// isOver says that the message has expired at now, Unix milliseconds. keep is how long it is kept at most, in milliseconds; 0: no limit.
-func (r *record) isOver(now, keep int64) bool {
-	return r.Expires != 0 && now > r.Expires || keep > 0 && now-r.time > keep
-}
-
 // TopicOf is the topic of a record that the view has returned.
 func TopicOf(rec []byte) string {
 	var r record

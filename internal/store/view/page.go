@@ -16,6 +16,11 @@ const (
 	pieceBytes   = 16 << 10 // small values share pieces of memory of at most this size
 )
 
+// HasExpired reports whether a retained message is over at now. Times are Unix milliseconds. keep is how long a message is kept at most, in milliseconds; 0: no limit.
+func HasExpired(rec *store.Record, published, now, keep int64) bool {
+	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-published > keep
+}
+
 // DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a message that has expired.
 type DecodeRetained func(value []byte, rec *store.Record) (valid bool, err error)
 
