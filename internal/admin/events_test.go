@@ -2,6 +2,7 @@ package admin_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -106,6 +107,37 @@ func TestMessages(t *testing.T) {
 	}
 	_, err = n.Admin.Messages("one/more")
 	mustFail(t, err, admin.Unavailable)
+}
+
+// Somebody who begins to look while messages come sees each of them once: from the log, or as it is delivered.
+func TestMessagesWhileTheyCome(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	const messages = 50
+	for round := range 8 {
+		name := fmt.Sprint("a/", round)
+		var want []string
+		for i := range messages {
+			want = append(want, fmt.Sprint(messages-1-i))
+			c.Do(&mqtt.Publish{PacketID: uint16(i + 1), QoS: 1, Topic: []byte(name), Payload: fmt.Append(nil, i)})
+		}
+		admintest.Await[*mqtt.Ack](c)
+		if _, err := n.Admin.Messages(name); err != nil {
+			t.Fatal(err)
+		}
+		for range messages - 1 {
+			admintest.Await[*mqtt.Ack](c)
+		}
+		c.Publish("other", "") // the batches before this one are delivered
+		w, err := n.Admin.Messages(name)
+		var got []string
+		for _, m := range w.Messages {
+			got = append(got, *m.Payload)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Fatalf("%s: %v, %v", name, got, err)
+		}
+	}
 }
 
 // The overview tells problems with what to do about them, and rates.

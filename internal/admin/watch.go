@@ -53,6 +53,9 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if !w.sub.Wants(rec.Position) { // it is read from the log
+		return
+	}
 	w.count++
 	if now.Unix() != w.second {
 		w.second, w.taken = now.Unix(), 0
@@ -116,10 +119,7 @@ func (a *Admin) begin(w *watch) error {
 	ws := &a.watches
 	_, err := a.opts.Store.Watch(w.sub.Filter)
 	if err == nil {
-		old := a.readBack(w.sub.Filter)
-		w.mu.Lock()
-		w.messages = old
-		w.mu.Unlock()
+		w.putFirst(a.readBack(w.sub.Filter, a.route(w)))
 	}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -130,9 +130,27 @@ func (a *Admin) begin(w *watch) error {
 	case ws.closed:
 		return storeError(store.ErrClosed)
 	}
-	a.opts.Router.Add(&w.sub)
 	w.timer = time.AfterFunc(watchIdle, func() { a.unwatch(w) })
 	return nil
+}
+
+// route has the router hand messages to w, and returns from where on. Older messages are in the log: so none is shown twice, and none is left out.
+func (a *Admin) route(w *watch) []store.Position {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	a.opts.Router.Add(&w.sub)
+	for _, queue := range a.opts.Store.Queues(w.sub.Filter) {
+		w.sub.Start = append(w.sub.Start, store.Position{Queue: queue, Offset: a.opts.Store.Next(queue)})
+	}
+	return w.sub.Start
+}
+
+// putFirst puts messages from the log before those that came meanwhile.
+func (w *watch) putFirst(older []Seen) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := slices.Concat(older, w.messages)
+	w.messages = slices.Clone(all[max(0, len(all)-mostWatched):])
 }
 
 func (a *Admin) unwatch(w *watch) {
@@ -159,15 +177,15 @@ func (ws *watches) close() {
 	ws.all = nil
 }
 
-// readBack looks for messages at the end of the log: a few records first, then more, for as long as somebody waits gladly.
-func (a *Admin) readBack(filter string) []Seen {
+// readBack looks for the last messages below ends: in a few records first, then more, for as long as somebody waits gladly.
+func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
 	until := time.Now().Add(readBackTime)
 	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
 	var found []Seen
 	for back := int64(firstReadBack); back <= mostReadBack && len(found) < mostWatched/2 && time.Now().Before(until); back *= 10 {
 		found = found[:0]
-		for _, queue := range a.opts.Store.Queues(filter) {
-			found = append(found, a.readEnd(queue, back, q, until)...)
+		for _, end := range ends {
+			found = append(found, a.readEnd(end, back, q, until)...)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b Seen) int {
@@ -176,19 +194,20 @@ func (a *Admin) readBack(filter string) []Seen {
 		}
 		return a.Time.Compare(*b.Time)
 	})
-	return slices.Clone(found[max(0, len(found)-mostWatched):])
+	return found
 }
 
-// readEnd reads the last offsets of one queue.
-func (a *Admin) readEnd(queue store.Queue, back int64, q *store.Query, until time.Time) (found []Seen) {
-	end := a.opts.Store.Next(queue)
-	for at := max(0, end-back); at < end && time.Now().Before(until); {
-		recs, next, _, err := a.opts.Store.Read(store.Position{Queue: queue, Offset: at}, q, readBackBytes)
+// readEnd reads the last offsets below end.
+func (a *Admin) readEnd(end store.Position, back int64, q *store.Query, until time.Time) (found []Seen) {
+	for at := max(0, end.Offset-back); at < end.Offset && time.Now().Before(until); {
+		recs, next, _, err := a.opts.Store.Read(store.Position{Queue: end.Queue, Offset: at}, q, readBackBytes)
 		if err != nil || next <= at {
 			return found
 		}
 		for i := range recs {
-			found = append(found, seenOf(&recs[i], time.Time{}))
+			if recs[i].Offset < end.Offset {
+				found = append(found, seenOf(&recs[i], time.Time{}))
+			}
 		}
 		found = found[max(0, len(found)-mostWatched):]
 		at = next
