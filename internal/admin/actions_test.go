@@ -46,7 +46,7 @@ func TestEndSession(t *testing.T) {
 		c.Subscribe("a")
 		if away {
 			c.Do(&mqtt.Disconnect{})
-			admintest.Eventually(t, "it has left", func() bool { return n.Sessions.Client("dev-1") == nil })
+			n.AwaitEnd("dev-1")
 		}
 		done := make(chan error, 1)
 		go func() { done <- n.Admin.EndSession(t.Context(), "dev-1") }()

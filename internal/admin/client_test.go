@@ -18,7 +18,8 @@ func TestClient(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1", func(p *mqtt.Connect) { p.HasUsername, p.Username, p.KeepAlive = true, []byte("alice"), 60 })
 	c.Subscribe("a/+", "$share/g/b/#")
-	c.Publish("a/1", "x") // comes back, and is not acknowledged
+	c.Do(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
+	admintest.Await[*mqtt.Publish](c) // it comes back, and is not acknowledged
 
 	one, err := n.Admin.Client("dev-1")
 	if err != nil {

@@ -27,6 +27,7 @@ func TestClients(t *testing.T) {
 			n.Connect(id, noSession)
 		case 2:
 			n.Connect(id).Do(&mqtt.Disconnect{})
+			n.AwaitEnd(id)
 			want[i] = id + " away"
 		}
 	}

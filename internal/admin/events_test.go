@@ -29,6 +29,7 @@ func TestEvents(t *testing.T) {
 	}
 	c.Do(&mqtt.Publish{Topic: []byte("a/+")}) // not allowed by MQTT: it is cut off
 	admintest.Await[*mqtt.Disconnect](c)
+	n.AwaitEnd("dev-1")
 	n.Connect("dev-2").Do(&mqtt.Disconnect{})
 
 	var p admin.EventPage

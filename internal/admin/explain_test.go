@@ -68,7 +68,7 @@ func TestExplain(t *testing.T) {
 		"nothing published": {"fleet/7/get", "", publish, "nothing was published to this topic lately"},
 		"may not publish":   {"secret/a", "", func(n *admintest.Node) { tryPublish(n.Connect("7"), "secret/a") }, `a message of client "7" to it was refused 0 s ago: `},
 		"nobody":            {topic, "7", publish, "no client with this id was here"},
-		"left":              {topic, "7", func(n *admintest.Node) { publish(n); leave(t, n, "7", noSession) }, "the client left 0 s ago"},
+		"left":              {topic, "7", func(n *admintest.Node) { publish(n); leave(n, "7", noSession) }, "the client left 0 s ago"},
 		"refused":           {topic, "7", func(n *admintest.Node) { publish(n); refuse(t, n, "7") }, "the client was refused 0 s ago: "},
 		"no subscription":   {topic, "7", subscribed(), "the client has subscribed to nothing"},
 		"another level":     {topic, "7", subscribed("fleet/+/temp"), `none of its filters matches: fleet/+/temp (level 3 is "set", not "temp")`},
@@ -89,7 +89,7 @@ func TestExplain(t *testing.T) {
 			c.Do(&mqtt.Disconnect{})
 			n.Connect("all", as("all")).Publish("secret/b", "x")
 		}, "its subscription was refused 0 s ago"},
-		"away": {topic, "7", func(n *admintest.Node) { publish(n); leave(t, n, "7") }, "the client is away: its messages wait in its session"},
+		"away": {topic, "7", func(n *admintest.Node) { publish(n); leave(n, "7") }, "the client is away: its messages wait in its session"},
 		"shared": {topic, "7", func(n *admintest.Node) {
 			subscribed("$share/g/fleet/#")(n)
 			n.Connect("8").Subscribe("$share/g/fleet/#")
@@ -127,12 +127,11 @@ func TestExplain(t *testing.T) {
 func narrow(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 
 // leave has a client connect, subscribe to all of a fleet, and go.
-func leave(t *testing.T, n *admintest.Node, id string, change ...func(*mqtt.Connect)) {
-	t.Helper()
+func leave(n *admintest.Node, id string, change ...func(*mqtt.Connect)) {
 	c := n.Connect(id, change...)
 	c.Subscribe("fleet/#")
 	c.Do(&mqtt.Disconnect{})
-	admintest.Eventually(t, "it has left", func() bool { return n.Sessions.Client(id) == nil })
+	n.AwaitEnd(id)
 }
 
 // refuse has a client connect that may not.

@@ -146,6 +146,7 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 	c.Subscribe("a/#", "$share/g/b")
 	c.Publish("a/b", "on", func(p *mqtt.Publish) { p.Retain = true })
 	s.node.Connect("dev-2").Do(&mqtt.Disconnect{})
+	s.node.AwaitEnd("dev-2")
 	s.node.Connect("dev-3")
 
 	var doc struct{ Paths map[string]*huma.PathItem }

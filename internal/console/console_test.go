@@ -118,7 +118,7 @@ func TestNamesAreText(t *testing.T) {
 		c.Publish(evil+"/loud", evil)
 	}
 	b.node.Connect(evil + "2").Do(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
-	admintest.Eventually(t, "it has left", func() bool { return b.node.Sessions.Client(evil+"2") == nil })
+	b.node.AwaitEnd(evil + "2")
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true, "/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
@@ -174,6 +174,7 @@ func TestActions(t *testing.T) {
 	if _, _, page := b.send("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The connection has ended.") {
 		t.Errorf("after disconnecting:\n%s", page)
 	}
+	b.node.AwaitEnd("pump-7")
 	if _, at, _ := b.send("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
 	}

@@ -161,6 +161,14 @@ func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *Client {
 	return c
 }
 
+// AwaitEnd waits until the end of a client's connection is among the events. Nothing answers a DISCONNECT, so the client cannot know when that is.
+func (n *Node) AwaitEnd(id string) {
+	n.t.Helper()
+	Eventually(n.t, id+" has left", func() bool {
+		return n.Sessions.Client(id) == nil && len(n.Admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
+	})
+}
+
 // Do sends packets.
 func (c *Client) Do(packets ...wire.Packet) {
 	c.t.Helper()
@@ -194,7 +202,7 @@ func (c *Client) Subscribe(filters ...string) {
 	Await[*mqtt.Suback](c)
 }
 
-// Publish publishes at QoS 1 and waits until that is acknowledged.
+// Publish publishes at QoS 1 and waits until that is acknowledged. Subscribers get the message later.
 func (c *Client) Publish(topic, payload string, change ...func(*mqtt.Publish)) {
 	c.t.Helper()
 	p := &mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte(topic), Payload: []byte(payload)}
