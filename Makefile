@@ -17,10 +17,11 @@ build: ## bin/rocketmqtt, static
 	CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o bin/rocketmqtt ./cmd/rocketmqtt
 
 # The end to end tests start the binary, which Go's test cache does not know of: so nothing is taken from the cache.
+# go vet is part of lint and check; here it would go through all dependencies once more.
 test: tools ## all tests, end to end ones included, with the race detector
 	flags=$$(tests/raceflags) && go build $$flags ./cmd/... ./internal/... # first: no test waits for the compiler while others use the processors
 	CGO_ENABLED=0 go build -trimpath -o tests/.bin/ ./cmd/rocketmqtt
-	RACEFLAGS=$$(tests/raceflags) && export RACEFLAGS && go test $$RACEFLAGS -count=1 -timeout 55m -p $(TESTPROCS) $(TESTFLAGS) $(LONGTESTS) ./...
+	RACEFLAGS=$$(tests/raceflags) && export RACEFLAGS && go test $$RACEFLAGS -vet=off -count=1 -timeout 55m -p $(TESTPROCS) $(TESTFLAGS) $(LONGTESTS) ./...
 	CGO_ENABLED=0 go -C bench test -trimpath -count=1 -timeout 10m . ./internal/...
 	CGO_ENABLED=0 go -C tests/console test -trimpath -count=1 -timeout 5m .
 
