@@ -50,7 +50,7 @@ func (t *topCommand) run(stdout, stderr io.Writer) (code int) {
 	file, _ := stdout.(*os.File)
 	live := !t.Once && !t.JSON && file != nil && term.IsTerminal(int(file.Fd())) //nolint:gosec // a descriptor fits
 	for {
-		found, err := t.look(ctx, a)
+		found, err := t.fetchFigures(ctx, a)
 		if ctx.Err() != nil {
 			return exitStopped
 		}
@@ -66,7 +66,7 @@ func (t *topCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 }
 
-func (t *topCommand) look(ctx context.Context, a *asker) (*topAnswer, error) {
+func (t *topCommand) fetchFigures(ctx context.Context, a *asker) (*topAnswer, error) {
 	var found topAnswer
 	by := map[string]string{"lag": admin.ByLag, "in": admin.ByReceived, "out": admin.BySent, "unacked": admin.ByUnacknowledged}[t.Sort]
 	if err := a.get(ctx, "/overview", nil, &found.Overview); err != nil {

@@ -80,7 +80,7 @@ func (a *Admin) Client(id string) (*Client, error) {
 	}
 	one := &Client{ID: id, State: Away, Filters: []Filter{}}
 	if stored != nil {
-		one.take(stored)
+		one.fillFromSession(stored)
 	}
 	if c := a.opts.Sessions.Client(id); c != nil {
 		if s, is := c.State(); is {
@@ -101,8 +101,8 @@ func noClient(id string) *Error {
 	}
 }
 
-// take fills in what is stored of the session.
-func (c *Client) take(s *store.Session) {
+// fillFromSession fills in what is stored of the session.
+func (c *Client) fillFromSession(s *store.Session) {
 	c.User = s.Principal
 	if s.Served {
 		c.State = Elsewhere

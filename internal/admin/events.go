@@ -110,17 +110,17 @@ func (r *ring) at(i int) *Event {
 	return r.slot((r.next + 2*r.length - 1 - i) % r.length)
 }
 
-// add returns a new event of r, with an id and a time. mu is held.
-func (ev *events) add(r *ring) *Event {
+// addEventLocked returns a new event of r, with an id and a time.
+func (ev *events) addEventLocked(r *ring) *Event {
 	e := r.add()
 	ev.last++
 	e.ID, e.Time, e.Count = ev.last, ev.now(), 1
 	return e
 }
 
-// put adds a copy of e, with an id and a time. mu is held.
-func (ev *events) put(r *ring, e *Event) {
-	to := ev.add(r)
+// putEventLocked adds a copy of e, with an id and a time.
+func (ev *events) putEventLocked(r *ring, e *Event) {
+	to := ev.addEventLocked(r)
 	e.ID, e.Time, e.Count = to.ID, to.Time, max(e.Count, to.Count)
 	*to = *e
 }
@@ -137,20 +137,20 @@ func (ev *events) connection(e *session.Event) {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	if e.Ending.By == session.ByServer {
-		if cut := ev.cutOffOf(e); cut != nil {
+		if cut := ev.findCutOffLocked(e); cut != nil {
 			cut.What, cut.By = disconnected, by
 			return
 		}
 	}
-	to := ev.add(&ev.endings)
+	to := ev.addEventLocked(&ev.endings)
 	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, shortOwn(e.Client), short(e.Principal), e.Peer.Addr, by, shortOwn(e.Ending.Reason)
 	if e.Ending.By != session.Network {
 		to.code, to.coded = e.Ending.Code, true
 	}
 }
 
-// cutOffOf finds what was said when the server decided to end this connection: that has the hint. nil: nothing was. mu is held.
-func (ev *events) cutOffOf(end *session.Event) *Event {
+// findCutOffLocked finds what was said when the server decided to end this connection: that has the hint. nil: nothing was.
+func (ev *events) findCutOffLocked(end *session.Event) *Event {
 	const near = 64 // others may have ended meanwhile
 	if ev.cutOffs == 0 {
 		return nil
@@ -180,7 +180,7 @@ func (ev *events) report(r *session.Report) {
 	defer ev.mu.Unlock()
 	if r.What == cutOff {
 		ev.cutOffs++
-		ev.put(&ev.endings, &e)
+		ev.putEventLocked(&ev.endings, &e)
 		return
 	}
 	key.client, key.reason = e.Client, e.Reason // copies
@@ -188,7 +188,7 @@ func (ev *events) report(r *session.Report) {
 	if out := ev.refusals.replaced(); out != nil && ev.repeated[out.key] == out.ID {
 		delete(ev.repeated, out.key)
 	}
-	ev.put(&ev.refusals, &e)
+	ev.putEventLocked(&ev.refusals, &e)
 	ev.repeated[key] = ev.last
 }
 
@@ -284,7 +284,7 @@ func (h *History) Note(e Event) {
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
 	e.Client, e.User, e.About, e.Reason = short(e.Client), short(e.User), short(e.About), short(e.Reason)
-	h.events.put(&h.events.actions, &e)
+	h.events.putEventLocked(&h.events.actions, &e)
 }
 
 // spell makes the text that connection and report left out.

@@ -118,7 +118,7 @@ type Broker struct {
 
 // Storage says how the store is.
 func (a *Admin) Storage() Storage {
-	now, before := a.look()
+	now, before := a.takeSnapshots()
 	st := Storage{Kind: "embedded"}
 	st.PowerLoss, st.Durability = a.opts.Promise()
 	if a.opts.Brokers != nil {

@@ -62,8 +62,8 @@ const (
 // looks are the last snapshots that were taken for somebody who looks.
 type looks struct{ now, before, base sample }
 
-// look returns how the node is now, and at least two seconds ago.
-func (a *Admin) look() (now, before sample) {
+// takeSnapshots returns how the node is now, and at least two seconds ago.
+func (a *Admin) takeSnapshots() (now, before sample) {
 	a.looking.Lock()
 	defer a.looking.Unlock()
 	l, at := &a.looks, time.Now()
@@ -82,7 +82,7 @@ func (a *Admin) look() (now, before sample) {
 
 // Overview says how the node is.
 func (a *Admin) Overview() Overview {
-	now, before := a.look()
+	now, before := a.takeSnapshots()
 	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: Well, Problems: []Problem{}}
 	if err := a.opts.Ready(); err != nil {
 		o.Health = Ill

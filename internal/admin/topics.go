@@ -33,12 +33,12 @@ func (h *History) OnPublish(topic string, bytes, times int) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.turn(now)
+	t.turnWindowLocked(now)
 	one := t.counts[topic]
 	if one == nil {
 		one = &loudness{}
 		if len(t.counts) >= mostLoud {
-			t.forgetQuiet()
+			t.forgetQuietLocked()
 		}
 		t.counts[strings.Clone(topic)] = one
 	}
@@ -46,8 +46,8 @@ func (h *History) OnPublish(topic string, bytes, times int) {
 	one.bytes += int64(times * bytes)
 }
 
-// forgetQuiet makes room: it forgets the quietest of a few topics. A loud one that is forgotten is soon there again. mu is held.
-func (t *topics) forgetQuiet() {
+// forgetQuietLocked makes room: it forgets the quietest of a few topics. A loud one that is forgotten is soon there again.
+func (t *topics) forgetQuietLocked() {
 	const few = 8
 	quietest, looked := "", 0
 	for name, l := range t.counts {
@@ -61,8 +61,8 @@ func (t *topics) forgetQuiet() {
 	delete(t.counts, quietest)
 }
 
-// turn begins a new window when the time for it has come. mu is held.
-func (t *topics) turn(now time.Time) {
+// turnWindowLocked begins a new window when the time for it has come.
+func (t *topics) turnWindowLocked(now time.Time) {
 	lasted := now.Sub(t.begun)
 	if lasted < loudWindow {
 		return
@@ -87,7 +87,7 @@ func (a *Admin) Loudest(byBytes bool, limit int) []Loud {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.turn(now)
+	t.turnWindowLocked(now)
 	seconds := now.Sub(t.begun).Seconds()
 	total := map[string]loudness{}
 	for name, l := range t.counts {

@@ -110,12 +110,12 @@ func (a *Admin) watch(filter string) (*watch, error) {
 	ws.all[filter] = w
 	ws.mu.Unlock()
 	defer close(w.begun)
-	w.fault = a.begin(w)
+	w.fault = a.beginWatch(w)
 	return w, w.fault
 }
 
-// begin has messages come to w, and looks for older ones.
-func (a *Admin) begin(w *watch) error {
+// beginWatch has messages come to w, and looks for older ones.
+func (a *Admin) beginWatch(w *watch) error {
 	ws := &a.watches
 	_, err := a.opts.Store.Watch(w.sub.Filter)
 	if err == nil {

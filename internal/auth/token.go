@@ -95,7 +95,7 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 	}
 	for _, c := range t.Claims {
 		want, ok := c.wanted(r)
-		if !ok || !says(claims[c.Name], want) {
+		if !ok || !claimHasText(claims[c.Name], want) {
 			return Identity{}, fmt.Errorf("claim %s is not what jwtClaims wants", c.Name)
 		}
 	}
@@ -116,8 +116,8 @@ func (c Claim) wanted(r *Request) (value string, ok bool) {
 	return strings.NewReplacer("${clientid}", r.ClientID, "${username}", r.Username).Replace(c.Value), true
 }
 
-// says reports whether a claim is that text, or a list with it.
-func says(claim any, text string) bool {
+// claimHasText reports whether a claim is that text, or a list with it.
+func claimHasText(claim any, text string) bool {
 	list, ok := claim.([]any)
 	return claim == any(text) || ok && slices.Contains(list, any(text))
 }

@@ -29,7 +29,7 @@ func (c *Client) Publish(ctx context.Context, p *mqtt.Publish, done func(*mqtt.A
 		}
 		done(ack, err)
 	}
-	id, err := c.begin(&exchange{done: told})
+	id, err := c.assignPacketID(&exchange{done: told})
 	if err != nil {
 		<-c.slots
 		return err
@@ -66,7 +66,7 @@ func (c *Client) Subscribe(ctx context.Context, s *mqtt.Subscribe) (*mqtt.Suback
 		err error
 	}
 	answered := make(chan result, 1)
-	id, err := c.begin(&exchange{done: func(answer any, err error) {
+	id, err := c.assignPacketID(&exchange{done: func(answer any, err error) {
 		ack, ok := answer.(*mqtt.Suback)
 		if ok {
 			err = refusedFilter(s, ack)
@@ -119,8 +119,8 @@ func (c *Client) lost() error {
 	return fmt.Errorf("the connection is closed")
 }
 
-// begin gives an exchange a packet id.
-func (c *Client) begin(e *exchange) (uint16, error) {
+// assignPacketID gives an exchange a packet id.
+func (c *Client) assignPacketID(e *exchange) (uint16, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	select {

@@ -45,7 +45,7 @@ func Load(o Options) (*Config, *Report, error) {
 	l.index = index(l.keys)
 	l.defaults()
 	for _, layer := range l.layers(o) {
-		l.take(layer)
+		l.applyLayer(layer)
 	}
 	l.apply()
 	if len(l.errs) == 0 { // rules between keys say nothing useful about keys that are wrong alone
@@ -117,8 +117,8 @@ func (l *loader) layers(o Options) [][]setting {
 	return layers
 }
 
-// take lets the settings of one source replace what weaker ones said.
-func (l *loader) take(layer []setting) {
+// applyLayer lets the settings of one source replace what weaker ones said.
+func (l *loader) applyLayer(layer []setting) {
 	here := map[string]string{}
 	for _, s := range layer {
 		k := l.find(s.key)

@@ -20,8 +20,8 @@ type turns struct {
 	more   int // messages to come
 }
 
-// append adds some messages, each to any queue. mu is held.
-func (s *turns) append(n int) {
+// appendLocked adds some messages, each to any queue.
+func (s *turns) appendLocked(n int) {
 	for range min(n, s.more) {
 		s.more--
 		s.place++
@@ -46,8 +46,8 @@ func (s *turns) Spread(store.Queue) (all []store.Queue) {
 func (s *turns) Read(from store.Position, _ *store.Query, _ int) (recs []store.Record, next, missed int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.append(s.random.IntN(4))
-	defer s.append(s.random.IntN(4))
+	s.appendLocked(s.random.IntN(4))
+	defer s.appendLocked(s.random.IntN(4))
 	next = from.Offset
 	most := 1 + s.random.IntN(5)
 	for _, r := range s.queues[from.Queue] {
@@ -72,7 +72,7 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 			const all = 200
 			s := &turns{random: rand.New(rand.NewPCG(seed, 0)), more: all}
 			s.queues = make([][]store.Record, 2+s.random.IntN(7))
-			s.append(s.random.IntN(all))
+			s.appendLocked(s.random.IntN(all))
 			ps := make(List, len(s.queues))
 			for q := range ps {
 				ps[q].Queue = store.Queue(q)

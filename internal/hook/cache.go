@@ -57,7 +57,7 @@ func (c *cache) put(q question, a Answer) Answer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.all) >= c.most {
-		c.makeRoom(now)
+		c.makeRoomLocked(now)
 	}
 	a.Until = now.Add(c.keep)
 	c.all[d] = a
@@ -70,8 +70,8 @@ func (c *cache) forget() {
 	clear(c.all)
 }
 
-// makeRoom looks at a few: a full cache must not cost each login a walk through it. c.mu is held.
-func (c *cache) makeRoom(now time.Time) {
+// makeRoomLocked looks at a few: a full cache must not cost each login a walk through it.
+func (c *cache) makeRoomLocked(now time.Time) {
 	looked := 0
 	for d, a := range c.all {
 		looked++

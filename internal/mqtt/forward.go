@@ -63,7 +63,7 @@ type forwarder struct {
 
 // add takes up the property last read.
 func (f *forwarder) add(r *reader) {
-	from, to := r.place()
+	from, to := r.lastPropertySpan()
 	switch {
 	case f.out == nil:
 		f.from = from

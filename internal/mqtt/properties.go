@@ -193,8 +193,8 @@ func (r *reader) checkValue(ok bool, reason string) {
 	}
 }
 
-// place is where in the block the property last read stands.
-func (r *reader) place() (from, to int) { return r.from, len(r.block) - len(r.b) }
+// lastPropertySpan is where in the block the property last read stands.
+func (r *reader) lastPropertySpan() (from, to int) { return r.from, len(r.block) - len(r.b) }
 
 // user appends the user property last read to dst.
 func (r *reader) user(dst []UserProperty) []UserProperty {

@@ -114,7 +114,7 @@ func (a *Accounts) fail(from netip.Addr, now time.Time) {
 	t := a.tries[from]
 	if t == nil {
 		if len(a.tries) >= mostTries {
-			a.forgetOld(now)
+			a.forgetOldLocked(now)
 		}
 		t = &tries{}
 		a.tries[from] = t
@@ -123,8 +123,8 @@ func (a *Accounts) fail(from netip.Addr, now time.Time) {
 	t.next = now.Add(tryEvery)
 }
 
-// forgetOld makes room: it forgets addresses that have not tried for long, or else any. mu is held.
-func (a *Accounts) forgetOld(now time.Time) {
+// forgetOldLocked makes room: it forgets addresses that have not tried for long, or else any.
+func (a *Accounts) forgetOldLocked(now time.Time) {
 	for from, t := range a.tries {
 		if now.Sub(t.next) > forgetTry {
 			delete(a.tries, from)

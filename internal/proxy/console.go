@@ -64,7 +64,7 @@ func (p *Proxy) useConsole(ctx context.Context) {
 	c := &p.console
 	o := admin.Options{
 		Node: nodeName(p.cfg.LocalAddress), Started: c.started, Sessions: p.sessions, Store: p.store, Router: p.router, History: c.history, Follow: p.following.Follower, Locate: p.locator(),
-		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Warnings: p.warnings, Promise: p.promise,
+		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Warnings: p.warnings, Promise: p.describeDurability,
 	}
 	for _, v := range p.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))

@@ -23,8 +23,8 @@ func (p *Proxy) openEvents() error {
 	return nil
 }
 
-// tellEvent is told what happens to clients.
-func (p *Proxy) tellEvent(e *session.Event) {
+// onClientEvent is told what happens to clients.
+func (p *Proxy) onClientEvent(e *session.Event) {
 	p.console.history.OnEvent(e)
 	if p.events != nil {
 		p.events.Tell(e)

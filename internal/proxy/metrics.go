@@ -58,7 +58,7 @@ func (p *Proxy) snapshot() *metrics.Snapshot {
 	}
 	s.Sessions.Stored = p.store.CountSessions()
 	s.Sessions.Filters = int64(p.router.Filters())
-	s.SurvivesPowerLoss, _ = p.promise()
+	s.SurvivesPowerLoss, _ = p.describeDurability()
 	s.Failed = p.store.Err() != nil
 	if p.events != nil {
 		s.Events = &metrics.Events{}

@@ -124,7 +124,7 @@ func (p *Proxy) start(ctx context.Context) (err error) {
 		return err
 	}
 	p.complete.Store(true)
-	p.status.tell(p)
+	p.status.publishValues(p)
 	p.useConsole(ctx)
 	return nil
 }
@@ -133,7 +133,7 @@ func (p *Proxy) sessionOptions() session.Options {
 	c := p.cfg
 	ofAddress, ofUser := c.ConnectionQuotas()
 	o := session.Options{
-		Event:    p.tellEvent,
+		Event:    p.onClientEvent,
 		Report:   p.console.history.OnReport,
 		Sample:   p.console.history.OnPublish,
 		Follow:   p.following.Follower,

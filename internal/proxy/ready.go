@@ -30,12 +30,12 @@ func (p *Proxy) ready() []any {
 	if p.rocketmq != nil {
 		args = append(args, "namesrv", strings.Join(p.cfg.NamesrvAddr, ";"))
 	}
-	_, promise := p.promise()
+	_, promise := p.describeDurability()
 	return append(args, "data", p.cfg.DataDir, "sessions", p.store.CountSessions(), "promise", promise)
 }
 
-// promise says whether an acknowledged message survives a power loss, and, in words, what it survives.
-func (p *Proxy) promise() (powerLoss bool, text string) {
+// describeDurability says whether an acknowledged message survives a power loss, and, in words, what it survives.
+func (p *Proxy) describeDurability() (powerLoss bool, text string) {
 	switch {
 	case p.rocketmq != nil:
 		return p.rocketmq.Promise()

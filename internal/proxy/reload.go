@@ -58,7 +58,7 @@ func (p *Proxy) follow(ctx context.Context, reload <-chan *config.Config) {
 			p.reload(next)
 			p.control.ready(p)
 		case <-status.C:
-			p.status.tell(p)
+			p.status.publishValues(p)
 			if p.control.Works != nil {
 				p.control.Works()
 			}

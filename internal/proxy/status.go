@@ -36,8 +36,8 @@ func (l *load) add(count int64, since time.Duration) {
 	l.before = count
 }
 
-// tell hands the values of now to the sessions, which publish them.
-func (st *status) tell(p *Proxy) {
+// publishValues hands the values of now to the sessions, which publish them.
+func (st *status) publishValues(p *Proxy) {
 	s, now := p.snapshot(), time.Now()
 	if s == nil {
 		return

@@ -41,7 +41,7 @@ func New(limit time.Duration, now func() time.Time) *Pulse {
 	p := &Pulse{limit: limit, now: now, began: now()}
 	p.open.L = &p.mu
 	p.last = p.began
-	p.raise()
+	p.keepOpenLocked()
 	return p
 }
 
@@ -74,7 +74,7 @@ func (p *Pulse) Stopped() time.Duration {
 	}
 	if !p.Alive() {
 		p.mu.Lock()
-		p.notice(p.now())
+		p.noticeStopLocked(p.now())
 		p.mu.Unlock()
 	}
 	return time.Duration(p.stopped.Load())
@@ -86,18 +86,18 @@ func (p *Pulse) Tick() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	p.notice(now)
+	p.noticeStopLocked(now)
 	p.last = now
 	if p.woke.IsZero() {
-		p.raise()
+		p.keepOpenLocked()
 	}
 	gap := p.gap
 	p.gap = 0
 	return gap
 }
 
-// notice shuts the gate when the process was stopped until now. mu is held.
-func (p *Pulse) notice(now time.Time) {
+// noticeStopLocked shuts the gate when the process was stopped until now.
+func (p *Pulse) noticeStopLocked(now time.Time) {
 	gap := now.Sub(p.last)
 	if gap <= p.limit {
 		return
@@ -123,7 +123,7 @@ func (p *Pulse) Open() {
 		return
 	}
 	p.woke = time.Time{}
-	p.raise()
+	p.keepOpenLocked()
 }
 
 // Close opens the gate for ever: there is nothing left to act on.
@@ -134,8 +134,8 @@ func (p *Pulse) Close() {
 	p.open.Broadcast()
 }
 
-// raise keeps the gate open for limit after the last tick. mu is held.
-func (p *Pulse) raise() {
+// keepOpenLocked keeps the gate open for limit after the last tick.
+func (p *Pulse) keepOpenLocked() {
 	p.until.Store(int64(p.last.Add(p.limit).Sub(p.began)))
 	p.open.Broadcast()
 }

@@ -158,12 +158,12 @@ func (c *Client) conn(addr string, link Link) (*conn, error) {
 		return nil, fmt.Errorf("no new attempt yet, the last failed: %w", p.cause)
 	}
 	c.begun++
-	p.conn = c.begin(key, c.begun)
+	p.conn = c.newConnLocked(key, c.begun)
 	return p.conn, nil
 }
 
-// begin makes a connection and its goroutines. mu held.
-func (c *Client) begin(key peerKey, gen uint64) *conn {
+// newConnLocked makes a connection and its goroutines.
+func (c *Client) newConnLocked(key peerKey, gen uint64) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	cn := &conn{
 		addr: key.addr, link: key.link, gen: gen, opts: &c.opts, stats: &c.stats, lost: c.forget,

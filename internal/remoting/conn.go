@@ -67,7 +67,7 @@ func (c *conn) do(req *command, p *pending) (opaque int32, err error) {
 	case len(c.out)+c.writing+size > c.opts.MaxQueued && len(c.out)+c.writing > 0:
 		return 0, fmt.Errorf("%w: %d bytes are not written", ErrFull, len(c.out)+c.writing)
 	}
-	opaque = c.newOpaque()
+	opaque = c.newOpaqueLocked()
 	before := len(c.out)
 	c.out = appendFrame(c.out, req, opaque)
 	p.start, p.size = c.base+uint64(before), len(c.out)-before
@@ -82,8 +82,8 @@ func (c *conn) do(req *command, p *pending) (opaque int32, err error) {
 	return opaque, nil
 }
 
-// newOpaque is a number that no pending request has. mu held.
-func (c *conn) newOpaque() int32 {
+// newOpaqueLocked is a number that no pending request has.
+func (c *conn) newOpaqueLocked() int32 {
 	for {
 		c.opaque = (c.opaque + 1) & (1<<31 - 1)
 		if _, used := c.pending[c.opaque]; !used {
@@ -116,7 +116,7 @@ func (c *conn) drop(opaque int32, cause error) {
 	delete(c.pending, opaque)
 	queued := ok && p.start >= c.base
 	if queued {
-		c.unqueue([]pending{p})
+		c.unqueueFramesLocked([]pending{p})
 	}
 	c.mu.Unlock()
 	switch {
@@ -127,8 +127,8 @@ func (c *conn) drop(opaque int32, cause error) {
 	}
 }
 
-// unqueue cuts the frames of ps out of what is queued. The frames behind them move up in the stream. mu held.
-func (c *conn) unqueue(ps []pending) {
+// unqueueFramesLocked cuts the frames of ps out of what is queued. The frames behind them move up in the stream.
+func (c *conn) unqueueFramesLocked(ps []pending) {
 	slices.SortFunc(ps, func(a, b pending) int { return cmp.Compare(a.start, b.start) })
 	first := int(ps[0].start - c.base)
 	kept := c.out[:first]

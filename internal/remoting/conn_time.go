@@ -64,7 +64,7 @@ func (c *conn) expire(now time.Time) {
 		delete(c.pending, opaque)
 	}
 	if len(queued) > 0 {
-		c.unqueue(queued)
+		c.unqueueFramesLocked(queued)
 	}
 	c.mu.Unlock()
 

@@ -33,7 +33,7 @@ func (c *conn) run(readers *sync.WaitGroup) {
 	c.mu.Unlock()
 	readers.Go(func() { c.read(nc) })
 	for {
-		for buf := c.take(); buf != nil; buf = c.take() {
+		for buf := c.takeQueuedFrames(); buf != nil; buf = c.takeQueuedFrames() {
 			if !c.write(nc, buf) {
 				return
 			}
@@ -73,8 +73,8 @@ func (c *conn) dial() (net.Conn, error) {
 	return tc, nil
 }
 
-// take hands over all that is queued, in one piece; nil, when there is nothing or the connection is lost.
-func (c *conn) take() []byte {
+// takeQueuedFrames hands over all that is queued, in one piece; nil, when there is nothing or the connection is lost.
+func (c *conn) takeQueuedFrames() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.writing = 0

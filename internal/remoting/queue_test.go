@@ -44,7 +44,7 @@ func TestExpiredInTheQueue(t *testing.T) {
 	c, queue := queueing(t)
 	var errs [8]error
 	queue("written", 1, &errs[0])
-	if got := frames(t, c.take()); fmt.Sprint(got) != "[written]" {
+	if got := frames(t, c.takeQueuedFrames()); fmt.Sprint(got) != "[written]" {
 		t.Fatalf("%q", got)
 	}
 	for i, body := range []string{"a", "late", "bb", "later!", "latest", "ccc"} {
@@ -64,7 +64,7 @@ func TestExpiredInTheQueue(t *testing.T) {
 		}
 	}
 	// Positions are right: after the first two frames were taken by the socket, only the third is known to be not sent.
-	c.take()
+	c.takeQueuedFrames()
 	sent := c.base - uint64(len("ccc")+frameHead+binaryHead)
 	c.failAt(errSilent, &sent)
 	for i, want := range map[int]error{1: ErrUnknown, 3: ErrUnknown, 6: ErrNotSent} {
@@ -85,7 +85,7 @@ func TestDropInTheQueue(t *testing.T) {
 	if got := fmt.Sprint(frames(t, c.out)); got != "[a c]" || !errors.Is(errs[1], ErrNotSent) {
 		t.Errorf("queued %s, %v", got, errs[1])
 	}
-	c.take()
+	c.takeQueuedFrames()
 	c.drop(1, context.Canceled)
 	if !errors.Is(errs[0], ErrUnknown) {
 		t.Errorf("%v", errs[0])

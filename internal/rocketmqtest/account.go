@@ -24,19 +24,19 @@ func (c *Cluster) Account(by ACL, rights map[string][]string) error {
 		entries = append(entries, entry{resource, actions, "Allow"})
 	}
 	subject := "User:" + by.AccessKey
-	err := c.tellAll(createUser, map[string]string{"username": by.AccessKey}, map[string]any{
+	err := c.askAllBrokers(createUser, map[string]string{"username": by.AccessKey}, map[string]any{
 		"username": by.AccessKey, "password": by.SecretKey, "userType": "Normal",
 	})
 	if err != nil {
 		return err
 	}
-	return c.tellAll(createACL, map[string]string{"subject": subject}, map[string]any{
+	return c.askAllBrokers(createACL, map[string]string{"subject": subject}, map[string]any{
 		"subject": subject, "policies": []any{map[string]any{"policyType": "Custom", "entries": entries}},
 	})
 }
 
-// tellAll sends a signed request to every broker.
-func (c *Cluster) tellAll(code int, header map[string]string, what any) error {
+// askAllBrokers sends a signed request to every broker.
+func (c *Cluster) askAllBrokers(code int, header map[string]string, what any) error {
 	body, err := json.Marshal(what)
 	if err != nil {
 		return err

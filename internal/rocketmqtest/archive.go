@@ -77,14 +77,14 @@ func Archive(ctx context.Context, versions ...string) error {
 	errs := make([]error, len(versions))
 	var wg sync.WaitGroup
 	for i, v := range versions {
-		wg.Go(func() { errs[i] = makeArchives(v, archives(libs[i], java)) })
+		wg.Go(func() { errs[i] = makeArchivesLocked(v, archives(libs[i], java)) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// makeArchives makes them in a directory beside their place and renames it when they are whole. The lock is held.
-func makeArchives(version, place string) error {
+// makeArchivesLocked makes them in a directory beside their place and renames it when they are whole.
+func makeArchivesLocked(version, place string) error {
 	if _, err := os.Stat(place); err == nil || place == "" {
 		return nil
 	}

@@ -82,7 +82,7 @@ func Fetch(ctx context.Context, version string) (string, error) {
 	if lib, err := Cached(version); err == nil {
 		return lib, nil // by whom we waited for
 	}
-	if err := removeHalves(dir); err != nil {
+	if err := removeHalvesLocked(dir); err != nil {
 		return "", err
 	}
 	return fetch(ctx, dir, version)
@@ -117,8 +117,8 @@ func fetch(ctx context.Context, dir, version string) (string, error) {
 	return Cached(version)
 }
 
-// removeHalves removes what processes left that were killed while they fetched. The lock is held.
-func removeHalves(dir string) error {
+// removeHalvesLocked removes what processes left that were killed while they fetched.
+func removeHalvesLocked(dir string) error {
 	halves, err := filepath.Glob(filepath.Join(dir, half+"*"))
 	for _, name := range halves {
 		err = errors.Join(err, os.RemoveAll(name))

@@ -161,7 +161,7 @@ func (c *conn) end() {
 		c.in = nil
 	}
 	if c.closeNext.Load() {
-		c.tellSession()
+		c.notifySession()
 		c.await(func() bool { return c.closing || c.dead })
 	}
 	c.shut("closed by the server")
@@ -170,7 +170,7 @@ func (c *conn) end() {
 	c.lingers = true
 	dead := c.dead
 	c.mu.Unlock()
-	c.tellSession()
+	c.notifySession()
 	if ws, ok := c.stream.(*wsStream); ok {
 		if !dead {
 			ws.goodbye(websocket.StatusNormalClosure)
@@ -185,8 +185,8 @@ func (c *conn) end() {
 	c.s.goroutines.Done()
 }
 
-// tellSession calls Closed, once.
-func (c *conn) tellSession() {
+// notifySession calls Closed, once.
+func (c *conn) notifySession() {
 	c.mu.Lock()
 	told, reason := c.ended, c.reason
 	c.ended = true
@@ -213,8 +213,8 @@ func (c *conn) shut(reason string) {
 	}
 	c.closeAt.Store(c.s.now())
 	c.stop.Store(true)
-	start := c.wantWriter()
-	c.signal()
+	start := c.wantWriterLocked()
+	c.wakeWaitersLocked()
 	c.mu.Unlock()
 	if start {
 		c.startWriter()
@@ -238,7 +238,7 @@ func (c *conn) kill(reason string, abort bool) {
 	c.unpark()
 }
 
-// dieLocked marks c dead. mu held.
+// dieLocked marks c dead.
 func (c *conn) dieLocked(reason string) {
 	c.dead = true
 	if c.reason == "" {
@@ -248,7 +248,7 @@ func (c *conn) dieLocked(reason string) {
 	if c.writer == writerIdle {
 		c.out.drop(&c.s.outPool)
 	}
-	c.signal()
+	c.wakeWaitersLocked()
 }
 
 // await waits until ok, which is called with mu held, says yes.
@@ -266,8 +266,8 @@ func (c *conn) await(ok func() bool) {
 	}
 }
 
-// signal wakes who waits in await. mu held.
-func (c *conn) signal() {
+// wakeWaitersLocked wakes who waits in await.
+func (c *conn) wakeWaitersLocked() {
 	if c.wake != nil {
 		close(c.wake)
 		c.wake = nil

@@ -18,7 +18,7 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	eventually(t, "the worker that wrote CONNACK is done, and this test is the next one", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.wantWriter()
+		return c.wantWriterLocked()
 	})
 
 	packet := frame(mqtt.PUBLISH, 0, make([]byte, size))
@@ -31,7 +31,7 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	}
 	queue()
 	op := newWriteOp(pieces)
-	if !c.take(op) {
+	if !c.gatherOutput(op) {
 		t.Fatal("dead")
 	}
 	if err := c.write(op); err != nil {

@@ -111,7 +111,7 @@ func (l *listener) serve() {
 		if err != nil {
 			return
 		}
-		if !l.s.begin(c) {
+		if !l.s.startConn(c) {
 			_ = c.sock.Close()
 		}
 	}

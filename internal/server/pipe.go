@@ -14,7 +14,7 @@ func (s *Server) Dial() (net.Conn, error) {
 	if c == nil {
 		return nil, fmt.Errorf("connect to the broker: it stops, or serves as many clients as it may: %w", net.ErrClosed)
 	}
-	if !s.begin(c) {
+	if !s.startConn(c) {
 		_ = c.sock.Close()
 		return nil, fmt.Errorf("connect to the broker: it stops: %w", net.ErrClosed)
 	}

@@ -44,7 +44,7 @@ func (s *Server) scan() {
 		for i := 0; ; i += scanBatch {
 			n := s.batch(batch[:], i)
 			for _, c := range batch[:n] {
-				c.look(now)
+				c.checkDeadlines(now)
 			}
 			if n < scanBatch {
 				break
@@ -60,8 +60,8 @@ func (s *Server) batch(b []*conn, i int) int {
 	return copy(b, s.conns[min(i, len(s.conns)):])
 }
 
-// look closes or wakes c when it is time.
-func (c *conn) look(now uint32) {
+// checkDeadlines closes or wakes c when it is time.
+func (c *conn) checkDeadlines(now uint32) {
 	t := &c.s.limits
 	if by := c.connectBy.Load(); by != 0 && since(now, by) >= 0 {
 		c.connectBy.Store(0)

@@ -148,8 +148,8 @@ func (s *Server) remove(c *conn) {
 	}
 }
 
-// begin starts c's goroutine; false: the server stops.
-func (s *Server) begin(c *conn) bool {
+// startConn starts c's goroutine; false: the server stops.
+func (s *Server) startConn(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping {

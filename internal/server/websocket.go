@@ -67,7 +67,7 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 	}
 	ws.SetReadLimit(-1) // a message has no meaning in MQTT; packets are limited
 	c.stream = &wsStream{Conn: ws, c: c, tls: r.TLS}
-	if !l.s.begin(c) {
+	if !l.s.startConn(c) {
 		_ = ws.CloseNow()
 	}
 }

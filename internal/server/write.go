@@ -43,8 +43,8 @@ func (c *conn) send(b, payload []byte) {
 	} else {
 		c.out.reference(pool, payload)
 	}
-	start := c.wantWriter()
-	if !c.mark(len(b) + len(payload)) {
+	start := c.wantWriterLocked()
+	if !c.noteQueuedLocked(len(b) + len(payload)) {
 		c.s.stats.slow.Add(1)
 		e := &mqtt.Error{Reason: "too much was queued that the client did not read", Facts: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", tooSlow}}
 		c.dieLocked(e.Reason)
@@ -56,8 +56,8 @@ func (c *conn) send(b, payload []byte) {
 	}
 }
 
-// mark notes that n bytes were queued; false: more than may ever be. mu held.
-func (c *conn) mark(n int) bool {
+// noteQueuedLocked notes that n bytes were queued; false: more than may ever be.
+func (c *conn) noteQueuedLocked(n int) bool {
 	o := &c.s.opts
 	if c.full.Load() {
 		c.over += n
@@ -91,7 +91,7 @@ func (c *conn) StopReading() {
 	}
 	c.closeNext.Store(true)
 	c.stop.Store(true)
-	c.signal()
+	c.wakeWaitersLocked()
 	c.mu.Unlock()
 	c.poke()
 }
@@ -101,8 +101,8 @@ const closedBySession = "closed by the session"
 // Close implements session.Conn.
 func (c *conn) Close() { c.shut(closedBySession) }
 
-// wantWriter reports that startWriter is to be called once mu is released. mu held.
-func (c *conn) wantWriter() bool {
+// wantWriterLocked reports that startWriter is to be called once mu is released.
+func (c *conn) wantWriterLocked() bool {
 	if c.writer != writerIdle {
 		return false
 	}
@@ -126,7 +126,7 @@ func (c *conn) direct() bool { return c.sock.raw != nil && c.stream == &c.sock }
 func (c *conn) writeAll() {
 	op := newWriteOp(pieces / 4)
 	op.wait = true
-	for c.take(op) {
+	for c.gatherOutput(op) {
 		err := c.write(op)
 		if !c.settle(op.n, err) {
 			return
@@ -136,7 +136,7 @@ func (c *conn) writeAll() {
 
 // flush writes once without waiting, on a worker.
 func (c *conn) flush(op *writeOp) {
-	if !c.take(op) {
+	if !c.gatherOutput(op) {
 		return
 	}
 	err := c.write(op)
@@ -149,13 +149,13 @@ func (c *conn) flush(op *writeOp) {
 	}
 }
 
-// take gathers what is to be written; false: the connection is dead and the writer has ended.
-func (c *conn) take(op *writeOp) bool {
+// gatherOutput gathers what is to be written; false: the connection is dead and the writer has ended.
+func (c *conn) gatherOutput(op *writeOp) bool {
 	c.s.opts.Pulse.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.dead {
-		c.idle()
+		c.endWriterLocked()
 		return false
 	}
 	op.bufs = c.out.gather(op.bufs[:0], turnBytes)
@@ -199,18 +199,18 @@ func (c *conn) settle(n int, err error) bool {
 	c.writing = 0
 	c.out.advance(&c.s.outPool, n)
 	if err != nil || c.dead {
-		c.idle()
+		c.endWriterLocked()
 		c.mu.Unlock()
 		if err != nil {
 			c.kill(writeReason(err), false)
 		}
 		return false
 	}
-	c.unmark()
+	c.noteRoomLocked()
 	more := c.out.size > 0
 	finish := !more && c.closing
 	if !more && !finish {
-		c.idle()
+		c.endWriterLocked()
 	}
 	c.mu.Unlock()
 	if finish {
@@ -219,8 +219,8 @@ func (c *conn) settle(n int, err error) bool {
 	return more
 }
 
-// unmark lets the session and the reader go on when there is room again. mu held.
-func (c *conn) unmark() {
+// noteRoomLocked lets the session and the reader go on when there is room again.
+func (c *conn) noteRoomLocked() {
 	if !c.full.Load() || c.out.size > c.s.opts.LowWater {
 		return
 	}
@@ -230,18 +230,18 @@ func (c *conn) unmark() {
 		c.asked = false
 		c.callLocked(c.client.Drained)
 	}
-	c.signal()
+	c.wakeWaitersLocked()
 }
 
-// idle ends the writer. mu held.
-func (c *conn) idle() {
+// endWriterLocked ends the writer.
+func (c *conn) endWriterLocked() {
 	c.writer = writerIdle
 	c.pending.Store(0)
 	if c.dead {
 		c.out.drop(&c.s.outPool)
 	}
 	if c.stop.Load() {
-		c.signal()
+		c.wakeWaitersLocked()
 	}
 }
 
@@ -258,7 +258,7 @@ func (c *conn) finish() {
 	c.poke() // before flushed is set, when lingering sets a deadline of its own
 	c.mu.Lock()
 	c.flushed = true
-	c.idle()
+	c.endWriterLocked()
 	c.mu.Unlock()
 }
 

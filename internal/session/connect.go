@@ -48,7 +48,7 @@ func (c *Client) welcome(p *mqtt.Connect, fault *mqtt.Error) bool {
 		fault = c.permitWill(p) // no failed login: the guard must not count it
 	}
 	if fault == nil {
-		fault = c.begin(p)
+		fault = c.beginSession(p)
 	}
 	if fault != nil {
 		c.report(refused, fault)
@@ -104,8 +104,8 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-// begin takes the client id over, begins or resumes the session and answers. Not nil: it is refused.
-func (c *Client) begin(p *mqtt.Connect) *mqtt.Error {
+// beginSession takes the client id over, begins or resumes the session and answers. Not nil: it is refused.
+func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.m.claim(c); fault != nil {
 		return fault
 	}
@@ -119,7 +119,7 @@ func (c *Client) begin(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.followRules() // they may have changed before SetRules could find this client
-	early, fault := c.look(p)
+	early, fault := c.checkStoredSession(p)
 	if fault != nil {
 		return fault
 	}

@@ -123,7 +123,7 @@ func (c *Client) beginCursorLocked(q store.Queue, d *delivery) *cursor.Cursor {
 	if d.p2p && !slices.Contains(c.m.opts.Store.Queues(store.P2P), q) {
 		return c.out.cursors.At(q) // it is read because of others: what was there before is not for this session
 	}
-	return c.out.begin(q)
+	return c.out.addCursor(q)
 }
 
 // hasRoomLocked reports whether one more message of QoS 1 or 2 may be sent [MQTT-3.3.4-9].

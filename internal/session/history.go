@@ -52,8 +52,8 @@ func parseSince(text string, now time.Time) (ms int64, ok bool) {
 	return max(t.UnixMilli(), 0), err == nil
 }
 
-// begin has s begin there, or refuses it.
-func (h *history) begin(s *subscription, code mqtt.ReasonCode) (*subscription, mqtt.ReasonCode) {
+// setStart has s begin there, or refuses it.
+func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription, mqtt.ReasonCode) {
 	if h.wrong || s.share != "" || s.QoS == 0 {
 		e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, Facts: []any{"filter", s.name()}}
 		h.c.report(subscribeFailed, e)

@@ -145,7 +145,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		again := time.After(time.Minute)
 		if old.principal == c.principal {
 			if old.giveWay() {
-				m.tellTwins(c, old.peer.Addr)
+				m.noteTakeover(c, old.peer.Addr)
 			}
 		} else {
 			again = time.After(10 * time.Millisecond) // it may turn out to be the owner, or not

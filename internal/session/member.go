@@ -131,7 +131,7 @@ func (c *Client) leaveGroups() {
 }
 
 // takeSharedLocked takes what groups handed to this client and another member may have instead out of the window, by group: QoS 1, and
-// QoS 2 that was not sent. c.mu is held and nothing is sent any more.
+// QoS 2 that was not sent. Nothing is sent any more.
 func (c *Client) takeSharedLocked() map[string][]inflight.Entry {
 	var back map[string][]inflight.Entry
 	for _, e := range c.out.window.InOrder() {

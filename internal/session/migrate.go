@@ -105,7 +105,7 @@ func (c *Client) rewindLocked(s *subscription) {
 	}
 }
 
-// recordAllLocked has the QoS 2 messages recorded that wait for it, before s goes back. c.mu is held, and released in between.
+// recordAllLocked has the QoS 2 messages recorded that wait for it, before s goes back. It releases c.mu in between.
 func (c *Client) recordAllLocked(s *subscription) {
 	for len(s.missing) > 0 && len(c.out.records) > 0 && !c.ended {
 		c.mu.Unlock()

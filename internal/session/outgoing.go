@@ -48,8 +48,8 @@ type outgoing struct {
 	held    int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
 }
 
-// begin adds the cursor of a queue that came to be known.
-func (o *outgoing) begin(q store.Queue) *cursor.Cursor {
+// addCursor adds the cursor of a queue that came to be known.
+func (o *outgoing) addCursor(q store.Queue) *cursor.Cursor {
 	o.cursors = append(o.cursors, cursor.Cursor{Queue: q, Live: o.since == 0, Since: o.since})
 	return &o.cursors[len(o.cursors)-1]
 }

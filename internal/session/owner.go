@@ -10,9 +10,9 @@ import (
 // A client id has one owner. In this process that is who claimed it (Manager.claim); among the processes that share the store, who the store
 // says: it is asked once, before CONNACK, and tells when another process has become the owner. What is read of a session before that may be old.
 
-// look checks what can be known of the session before its owner is settled. early is the session as it is stored now; another process may be
+// checkStoredSession checks what can be known of the session before its owner is settled. early is the session as it is stored now; another process may be
 // changing it.
-func (c *Client) look(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
+func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
 	early, err := c.m.opts.Store.Load(c.id)
 	if err != nil {
 		return nil, c.storeRefuses(err)
@@ -121,7 +121,7 @@ func (m *Manager) taken(client string) {
 	defer c.mu.Unlock()
 	if c.live.Load() {
 		c.endLocked(mqtt.SessionTakenOver, takenElsewhere)
-		m.tellTwins(c, "another server")
+		m.noteTakeover(c, "another server")
 	} else {
 		c.refuseLocked(mqtt.ServerBusy, takenElsewhere)
 	}

@@ -25,8 +25,8 @@ func (o *pendingWills) init() {
 	o.busy = map[string]struct{}{}
 }
 
-// take has a will be on its way; false: it is already.
-func (o *pendingWills) take(name string) bool {
+// markUnderWay has a will be on its way; false: it is already.
+func (o *pendingWills) markUnderWay(name string) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if _, is := o.busy[name]; is {
@@ -106,7 +106,7 @@ func (m *Manager) publishAtOnce(c *Client) {
 // beginPendingWill begins to publish a will; false: it is on its way already. The caller has taken a slot.
 func (m *Manager) beginPendingWill(o store.PendingWill) bool {
 	name := strconv.FormatUint(o.Will.ID, 16) + o.Client
-	if !m.wills.take(name) {
+	if !m.wills.markUnderWay(name) {
 		<-m.wills.slots
 		return false
 	}

@@ -21,7 +21,7 @@ func (m *Manager) tick() {
 		if !m.inGrace() {
 			m.sweep()
 		}
-		drops.tell(m)
+		drops.logDrops(m)
 		m.guard.tidy(time.Now())
 		m.ticked.Add(1)
 	})

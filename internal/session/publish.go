@@ -337,7 +337,7 @@ func (c *Client) ackPacketLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) m
 		a.Reason = reasonOf[code]
 	}
 	if c.in.stored != nil {
-		c.tellPlaceLocked(&a)
+		c.addPlaceToAckLocked(&a)
 	}
 	return a
 }

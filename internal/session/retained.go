@@ -148,12 +148,12 @@ func (c *Client) unsettledCursor(s *subscription, rec *store.Record) (p cursor.C
 		if !slices.Contains(c.m.opts.Store.Queues(s.Filter), rec.Queue) { // it has gone: nothing is read there
 			return cursor.Cursor{}, false
 		}
-		at = c.out.begin(rec.Queue)
+		at = c.out.addCursor(rec.Queue)
 	}
 	return *at, at.Since != 0 && !at.Away
 }
 
-// beginReplayLocked owes s its retained messages, once more when that has begun already. c.mu is held; the task is to be scheduled.
+// beginReplayLocked owes s its retained messages, once more when that has begun already. The caller schedules the task.
 func (c *Client) beginReplayLocked(s *subscription) *replay {
 	c.forgetAheadLocked()
 	o := &c.out

@@ -125,7 +125,7 @@ type dropLog struct {
 	last time.Time
 }
 
-func (d *dropLog) tell(m *Manager) {
+func (d *dropLog) logDrops(m *Manager) {
 	const interval = 10 * time.Second
 	now := m.opts.Now()
 	if now.Sub(d.last) < interval {

@@ -31,8 +31,8 @@ func (c *Client) noteStoredLocked(owed *inflight.Ring, token uint64, at store.Po
 	}
 }
 
-// tellPlaceLocked writes it into the acknowledgement.
-func (c *Client) tellPlaceLocked(a *mqtt.Ack) {
+// addPlaceToAckLocked writes it into the acknowledgement.
+func (c *Client) addPlaceToAckLocked(a *mqtt.Ack) {
 	at, known := c.in.stored[a.PacketID]
 	if !known || a.Type != mqtt.PUBACK && a.Type != mqtt.PUBREC {
 		return

@@ -26,7 +26,7 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 			return err
 		}
 		if subs[i] != nil && history != nil {
-			subs[i], codes[i] = history.begin(subs[i], codes[i])
+			subs[i], codes[i] = history.setStart(subs[i], codes[i])
 		}
 	}
 	if c.judged != nil {

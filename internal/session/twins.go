@@ -34,8 +34,8 @@ func (t *twins) overtaken(id string, now time.Time) (again bool) {
 	return known && now.Sub(at) < twinsWithin
 }
 
-// tellTwins is told that the client id of c goes from one connection to another: other is where one of them comes from.
-func (m *Manager) tellTwins(c *Client, other any) {
+// noteTakeover is told that the client id of c goes from one connection to another: other is where one of them comes from.
+func (m *Manager) noteTakeover(c *Client, other any) {
 	if m.twins.overtaken(c.id, m.opts.Now()) {
 		m.log.Warn("client id is used by two connections", "client", c.id, "address", c.peer.Addr, "other", other,
 			"hint", "give each device a client id of its own")

@@ -34,29 +34,29 @@ func New(getenv func(string) string, log *slog.Logger) *Service {
 // Ready says that the service has started, or has read its configuration again.
 func (s *Service) Ready() {
 	s.ready.Store(true)
-	s.tell("READY=1")
+	s.notifySystemd("READY=1")
 }
 
 // Reloading says that the configuration is being read again: Ready follows. During the start it says nothing.
 func (s *Service) Reloading() {
 	if s.ready.Load() {
-		s.tell("RELOADING=1")
+		s.notifySystemd("RELOADING=1")
 	}
 }
 
 // Works says that the service is not stuck.
 func (s *Service) Works() {
 	if s.Patience > 0 {
-		s.tell("WATCHDOG=1")
+		s.notifySystemd("WATCHDOG=1")
 	}
 }
 
 // Stopping says that the service ends, and within which time; else systemd would kill it after TimeoutStopSec.
 func (s *Service) Stopping(within time.Duration) {
-	s.tell(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", within.Microseconds()))
+	s.notifySystemd(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", within.Microseconds()))
 }
 
-func (s *Service) tell(state string) {
+func (s *Service) notifySystemd(state string) {
 	if s.socket == "" {
 		return
 	}

@@ -70,7 +70,7 @@ func (l *Logger) Log(level slog.Level, msg string, args ...any) {
 	if !l.log.Enabled(context.Background(), level) {
 		return
 	}
-	reason, who := look(args)
+	reason, who := findReasonAndSubject(args)
 	kept, ok := l.pass(level, about{msg, reason}, who)
 	if !ok {
 		return
@@ -85,8 +85,8 @@ func (l *Logger) Log(level slog.Level, msg string, args ...any) {
 	l.log.Log(context.Background(), level, msg, short...)
 }
 
-// look finds the reason in args, and who the line is about; empty: it does not say.
-func look(args []any) (reason, who string) {
+// findReasonAndSubject finds the reason in args, and who the line is about; empty: it does not say.
+func findReasonAndSubject(args []any) (reason, who string) {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch v := args[i+1].(type) {
 		case string:

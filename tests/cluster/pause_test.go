@@ -68,7 +68,7 @@ func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) 
 			eventually(t, "the node ends what is another's by now", func() bool { return isClosed(l.ended) })
 			r.mu.Lock()
 			for _, p := range l.late {
-				c.late(r, unanswered[r.session], p, tally)
+				c.checkLateLocked(r, unanswered[r.session], p, tally)
 			}
 			r.mu.Unlock()
 		}
@@ -93,8 +93,8 @@ func (c *crowd) idsSince(t time.Time) map[*session]map[uint16]bool {
 	return all
 }
 
-// late looks at what a node sent over a connection whose client has gone on. session.mu is held.
-func (c *crowd) late(r *roamer, ids map[uint16]bool, p any, tally map[string]int) {
+// checkLateLocked looks at what a node sent over a connection whose client has gone on. session.mu is held.
+func (c *crowd) checkLateLocked(r *roamer, ids map[uint16]bool, p any, tally map[string]int) {
 	if m, ok := p.(*mqtt.Publish); ok {
 		tally[fmt.Sprint("PUBLISH of QoS ", m.QoS)]++
 		return

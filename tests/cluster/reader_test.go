@@ -80,7 +80,7 @@ func (r *reader) packet(l *link, p any) {
 			return
 		}
 	}
-	r.fault("a packet that has no place here: %T %+v", p, p)
+	r.noteFaultLocked("a packet that has no place here: %T %+v", p, p)
 }
 
 func (r *reader) publication(l *link, p *mqtt.Publish) {
@@ -88,9 +88,9 @@ func (r *reader) publication(l *link, p *mqtt.Publish) {
 	s := r.streams[name]
 	switch {
 	case err != nil || s == nil || s.topic != string(p.Topic):
-		r.fault("%q came on %s", p.Payload, p.Topic)
+		r.noteFaultLocked("%q came on %s", p.Payload, p.Topic)
 	case p.QoS != min(s.qos, r.qos):
-		r.fault("%s came with QoS %d", p.Payload, p.QoS)
+		r.noteFaultLocked("%s came with QoS %d", p.Payload, p.QoS)
 	case p.QoS == 1:
 		r.take(s, n, p)
 		l.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
@@ -108,11 +108,11 @@ func (r *reader) publication2(l *link, s *stream, n int, p *mqtt.Publish) {
 		is = &receipt{payload: string(p.Payload)}
 		r.open[p.PacketID] = is
 	case is.payload != string(p.Payload):
-		r.fault("%s came under packet id %d of %s, which is not released", p.Payload, p.PacketID, is.payload)
+		r.noteFaultLocked("%s came under packet id %d of %s, which is not released", p.Payload, p.PacketID, is.payload)
 	case is.conn == l.number:
-		r.fault("%s came twice over one connection", p.Payload) // [MQTT-4.4.0-1]
+		r.noteFaultLocked("%s came twice over one connection", p.Payload) // [MQTT-4.4.0-1]
 	case !p.Dup:
-		r.fault("%s came again without DUP", p.Payload) // [MQTT-3.3.1-1]
+		r.noteFaultLocked("%s came again without DUP", p.Payload) // [MQTT-3.3.1-1]
 	}
 	is.conn = l.number
 	l.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
@@ -129,18 +129,18 @@ func (r *reader) take(s *stream, n int, p *mqtt.Publish) {
 	a.times[n]++
 	switch {
 	case a.times[n] == 1 && n < a.last && r.ordered:
-		r.fault("%s came after number %d", p.Payload, a.last)
+		r.noteFaultLocked("%s came after number %d", p.Payload, a.last)
 	case a.times[n] == 1:
 		a.last = max(a.last, n)
 	case p.QoS == 2:
-		r.fault("%s came %d times at QoS 2, DUP %t", p.Payload, a.times[n], p.Dup)
+		r.noteFaultLocked("%s came %d times at QoS 2, DUP %t", p.Payload, a.times[n], p.Dup)
 	default:
 		r.again++
 		if p.Dup {
 			return
 		}
 		if a.plain[n]++; a.plain[n] >= s.attempts(n) {
-			r.fault("%s came %d times without DUP, and was sent %d times", p.Payload, a.plain[n]+1, s.attempts(n)) // [MQTT-3.3.1-1]
+			r.noteFaultLocked("%s came %d times without DUP, and was sent %d times", p.Payload, a.plain[n]+1, s.attempts(n)) // [MQTT-3.3.1-1]
 		}
 	}
 }

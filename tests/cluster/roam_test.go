@@ -58,7 +58,7 @@ func (r *roamer) roam(ctx context.Context, l *link) error {
 			began := time.Now()
 			if r.stable {
 				r.mu.Lock()
-				r.fault("the connection ended: %v, DISCONNECT %+v", l.err, l.bye)
+				r.noteFaultLocked("the connection ended: %v, DISCONNECT %+v", l.err, l.bye)
 				r.mu.Unlock()
 			}
 			next, err := r.come(ctx, r.node()+1)
@@ -121,7 +121,7 @@ func (r *roamer) refusedWith(err error) {
 	}
 	r.refused[why]++
 	if r.stable {
-		r.fault("a CONNECT failed: %v", err)
+		r.noteFaultLocked("a CONNECT failed: %v", err)
 	}
 }
 
@@ -155,7 +155,7 @@ func (r *roamer) move(ctx context.Context, l *link, o order) (*link, error) {
 	defer r.mu.Unlock()
 	r.takeover = append(r.takeover, time.Since(began))
 	if r.version == mqtt.V5 && (l.bye == nil || l.bye.Code != mqtt.SessionTakenOver) && r.stable {
-		r.fault("the connection that was taken over ended with %+v: %v", l.bye, l.err)
+		r.noteFaultLocked("the connection that was taken over ended with %+v: %v", l.bye, l.err)
 	}
 	return next, nil
 }

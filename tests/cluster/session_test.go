@@ -56,8 +56,8 @@ func newSession(id string, v mqtt.Version, r role) *session {
 	return &session{id: id, version: v, role: r}
 }
 
-// fault notes what is wrong. mu is held.
-func (s *session) fault(format string, args ...any) {
+// noteFaultLocked notes what is wrong.
+func (s *session) noteFaultLocked(format string, args ...any) {
 	if len(s.faults) < 10 {
 		s.faults = append(s.faults, fmt.Sprintf("%s %s (MQTT %d, connection %d): %s", time.Now().Format("15:04:05.000"), s.id, s.version, s.conns, fmt.Sprintf(format, args...)))
 	}
@@ -94,10 +94,10 @@ func (s *session) connect(addr string) (*link, error) {
 	s.waits = append(s.waits, time.Since(began))
 	s.conns++
 	if s.begun && !ack.SessionPresent {
-		s.fault("its session is gone")
+		s.noteFaultLocked("its session is gone")
 	}
 	if !tried && ack.SessionPresent {
-		s.fault("there is a session that it never began")
+		s.noteFaultLocked("there is a session that it never began")
 	}
 	s.begun = true
 	l := &link{conn: conn, number: s.conns, ended: make(chan struct{})}
@@ -152,7 +152,7 @@ func (s *session) read(l *link) {
 		if err != nil {
 			l.err = err
 			if bad := new(mqtt.Error); errors.As(err, &bad) {
-				s.fault("the node sent what is no packet: %v", err)
+				s.noteFaultLocked("the node sent what is no packet: %v", err)
 			}
 			if s.link == l {
 				s.link = nil

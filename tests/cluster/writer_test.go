@@ -98,12 +98,12 @@ func pubrel(id uint16) *mqtt.Ack { return &mqtt.Ack{Type: mqtt.PUBREL, PacketID:
 func (w *writer) packet(l *link, p any) {
 	a, ok := p.(*mqtt.Ack)
 	if !ok {
-		w.fault("a packet that has no place here: %T %+v", p, p)
+		w.noteFaultLocked("a packet that has no place here: %T %+v", p, p)
 		return
 	}
 	i := w.under(a.PacketID)
 	if i < 0 {
-		w.fault("%s of packet id %d, which is not under way", a.Type, a.PacketID)
+		w.noteFaultLocked("%s of packet id %d, which is not under way", a.Type, a.PacketID)
 		return
 	}
 	s := w.flight[i]
@@ -118,7 +118,7 @@ func (w *writer) packet(l *link, p any) {
 	case a.Type == mqtt.PUBACK && w.qos == 1, a.Type == mqtt.PUBREC && w.qos == 2:
 		w.answered(s.n, a.Code)
 	default:
-		w.fault("%s with %s of packet id %d", a.Type, a.Code, a.PacketID)
+		w.noteFaultLocked("%s with %s of packet id %d", a.Type, a.Code, a.PacketID)
 		return
 	}
 	w.flight = slices.Delete(w.flight, i, i+1)

@@ -174,7 +174,7 @@ func (r *relay) request(p *passage, f frame) bool {
 		return true
 	}
 	p.held, p.late = append(p.held, f...), true
-	r.reach()
+	r.reachStageLocked()
 	return false
 }
 
@@ -194,12 +194,12 @@ func (r *relay) answer(p *passage, f frame) bool {
 	if r.stage != unanswered {
 		return true
 	}
-	r.reach()
+	r.reachStageLocked()
 	return false
 }
 
-// reach says that the stage is reached. mu held.
-func (r *relay) reach() {
+// reachStageLocked says that the stage is reached.
+func (r *relay) reachStageLocked() {
 	if r.reached != nil {
 		close(r.reached)
 		r.reached = nil

@@ -101,11 +101,11 @@ func (l *link) read() {
 		l.p.side.mu.Lock()
 		if err != nil {
 			l.ended = true
-			l.put(packet{kind: closed, text: whyClosed(err)})
+			l.notePacketLocked(packet{kind: closed, text: whyClosed(err)})
 			l.p.side.mu.Unlock()
 			return
 		}
-		answer := l.take(got)
+		answer := l.answerPacketLocked(got)
 		l.p.side.mu.Unlock()
 		if answer != nil {
 			_ = l.wire.Send(answer) // fails when the connection is over, which the next read says
@@ -121,34 +121,34 @@ func whyClosed(err error) string {
 	return err.Error()
 }
 
-// put notes a packet. side.mu is held.
-func (l *link) put(p packet) {
+// notePacketLocked notes a packet. side.mu is held.
+func (l *link) notePacketLocked(p packet) {
 	p.conn = l.n
 	p.order = p.orderOn(l.n)
 	l.p.got = append(l.p.got, p)
-	l.p.side.changed()
+	l.p.side.wakeWaitersLocked()
 }
 
-// take notes a packet and returns the answer to it, if any. side.mu is held.
-func (l *link) take(got any) wire.Packet {
+// answerPacketLocked notes a packet and returns the answer to it, if any. side.mu is held.
+func (l *link) answerPacketLocked(got any) wire.Packet {
 	switch got := got.(type) {
 	case wire.Ping:
 		l.pongs++
-		l.p.side.changed()
+		l.p.side.wakeWaitersLocked()
 	case *mqtt.Connack:
 		l.accepted = true
-		l.put(connackPacket(l.p.version, got))
+		l.notePacketLocked(connackPacket(l.p.version, got))
 	case *mqtt.Suback:
 		about := l.p.over(got.PacketID)
-		l.put(packet{kind: got.Type, about: about, text: codes(got)})
+		l.notePacketLocked(packet{kind: got.Type, about: about, text: codes(got)})
 	case *mqtt.Disconnect:
-		l.put(packet{kind: mqtt.DISCONNECT, code: got.Code})
+		l.notePacketLocked(packet{kind: mqtt.DISCONNECT, code: got.Code})
 	case *mqtt.Publish:
 		return l.publish(got)
 	case *mqtt.Ack:
 		return l.ack(got)
 	default:
-		l.put(packet{kind: mqtt.AUTH, text: "unexpected"})
+		l.notePacketLocked(packet{kind: mqtt.AUTH, text: "unexpected"})
 	}
 	return nil
 }
@@ -172,7 +172,7 @@ func (l *link) publish(got *mqtt.Publish) wire.Packet {
 		name = l.aliases[got.TopicAlias]
 	}
 	p := publishPacket(got, name, l.p.side.messages)
-	l.put(p)
+	l.notePacketLocked(p)
 	switch {
 	case got.QoS == 2:
 		l.p.delivered[got.PacketID] = p.about
@@ -208,7 +208,7 @@ func (l *link) ack(got *mqtt.Ack) wire.Packet {
 	default:
 		p.about = l.p.over(got.PacketID)
 	}
-	l.put(p)
+	l.notePacketLocked(p)
 	return answer
 }
 

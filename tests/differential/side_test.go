@@ -57,8 +57,8 @@ func (s *side) leave() error {
 	return nil
 }
 
-// changed wakes who waits. mu is held.
-func (s *side) changed() {
+// wakeWaitersLocked wakes who waits.
+func (s *side) wakeWaitersLocked() {
 	close(s.more)
 	s.more = make(chan struct{})
 }

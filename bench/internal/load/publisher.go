@@ -41,7 +41,7 @@ func newPublisher(c *Conn, which, window int) *publisher {
 func (p *publisher) publish(qos byte, at int64) {
 	id := uint16(0)
 	if qos > 0 {
-		id = p.take(at)
+		id = p.takePacketID(at)
 	}
 	s := &p.streams[p.next]
 	if p.next++; p.next == len(p.streams) {
@@ -51,7 +51,7 @@ func (p *publisher) publish(qos byte, at int64) {
 	s.sent++
 }
 
-func (p *publisher) take(at int64) uint16 {
+func (p *publisher) takePacketID(at int64) uint16 {
 	id := p.free[p.head]
 	if p.head++; p.head == len(p.free) {
 		p.head = 0

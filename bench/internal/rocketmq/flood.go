@@ -73,8 +73,8 @@ func newTurns(all []Message) (t turns) {
 	return t
 }
 
-// take appends the messages of a request to dst: n of the queue whose turn it is, so that each queue has the share that it has of the messages.
-func (t *turns) take(dst []*Message, n int) []*Message {
+// takeMessages appends the messages of a request to dst: n of the queue whose turn it is, so that each queue has the share that it has of the messages.
+func (t *turns) takeMessages(dst []*Message, n int) []*Message {
 	q := &t.queues[t.all[t.next].queue]
 	t.next = (t.next + 1) % len(t.all)
 	for range n {
@@ -141,7 +141,7 @@ func (f *flood) newSlot() *slot {
 func (s *slot) send() {
 	f := s.f
 	f.mu.Lock()
-	s.messages = f.turns.take(s.messages[:0], f.spec.Batch)
+	s.messages = f.turns.takeMessages(s.messages[:0], f.spec.Batch)
 	f.mu.Unlock()
 	if err := s.encode(); err != nil {
 		f.gaveUp(err)

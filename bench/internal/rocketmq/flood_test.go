@@ -9,7 +9,7 @@ func TestTurns(t *testing.T) {
 	count := map[*Message]int{}
 	for range 4 {
 		for i := range all {
-			got := turns.take(nil, 2)
+			got := turns.takeMessages(nil, 2)
 			if len(got) != 2 || got[0].queue != all[i].queue || got[1].queue != all[i].queue {
 				t.Fatalf("request %d: %v", i, got)
 			}

@@ -33,7 +33,7 @@ func (r *reader) pulled(res remoting.PullResult, err error) {
 		err = fmt.Errorf("queue %d has no offset %d, it has %d to %d", r.queue, r.at, res.MinOffset, res.MaxOffset)
 	}
 	if err == nil && res.Status == remoting.Found {
-		err = r.take(res.Body)
+		err = r.decodeAnswer(res.Body)
 		r.at = res.NextOffset
 	}
 	if err != nil {
@@ -43,8 +43,8 @@ func (r *reader) pulled(res remoting.PullResult, err error) {
 	r.pull()
 }
 
-// take takes the messages of one answer.
-func (r *reader) take(body []byte) error {
+// decodeAnswer takes the messages of one answer.
+func (r *reader) decodeAnswer(body []byte) error {
 	t := r.t
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -66,8 +66,8 @@ func (r *reader) take(body []byte) error {
 			t.result.Reordered++ // two were under way, and the broker's threads took the second first
 		}
 		r.seq = max(r.seq, p.Seq+1)
-		t.arrived(p)
+		t.noteArrivalLocked(p)
 	}
-	t.check()
+	t.checkCompleteLocked()
 	return nil
 }

@@ -169,7 +169,7 @@ func (t *tail) edge(begin bool) {
 	}
 	t.end, t.stopped = t.now(), true
 	t.result.Elapsed = time.Duration(t.end - t.begin)
-	t.check()
+	t.checkCompleteLocked()
 }
 
 // send sends message i, which was to be sent at this time.
@@ -197,14 +197,14 @@ func (t *tail) answered(at int64, err error) {
 	defer t.mu.Unlock()
 	if err != nil {
 		t.refused++
-	} else if t.acked++; t.counts(at) {
+	} else if t.acked++; t.isMeasuredLocked(at) {
 		t.result.Ack.Add(time.Duration(t.now() - at))
 	}
-	t.check()
+	t.checkCompleteLocked()
 }
 
-// arrived takes what was in one message. mu held.
-func (t *tail) arrived(p wire.Payload) {
+// noteArrivalLocked takes what was in one message.
+func (t *tail) noteArrivalLocked(p wire.Payload) {
 	t.got++
 	select {
 	case t.arrival <- struct{}{}:
@@ -213,18 +213,18 @@ func (t *tail) arrived(p wire.Payload) {
 	if t.begin > 0 && t.end == 0 {
 		t.result.Delivered++
 	}
-	if t.counts(p.Time) {
+	if t.isMeasuredLocked(p.Time) {
 		t.result.Latency.Add(time.Duration(t.now() - p.Time))
 	}
 }
 
-// counts reports whether a message that was to be sent at this time is one of those measured. mu held.
-func (t *tail) counts(at int64) bool {
+// isMeasuredLocked reports whether a message that was to be sent at this time is one of those measured.
+func (t *tail) isMeasuredLocked(at int64) bool {
 	return t.begin > 0 && at >= t.begin && (t.end == 0 || at < t.end)
 }
 
-// check ends the waiting when nothing is missing. mu held.
-func (t *tail) check() {
+// checkCompleteLocked ends the waiting when nothing is missing.
+func (t *tail) checkCompleteLocked() {
 	if t.stopped && t.acked+t.refused == t.sent && t.got == t.acked {
 		t.stopped = false // once
 		close(t.over)

@@ -118,7 +118,7 @@ func (d *Decompressor) inflate(dst, src []byte) ([]byte, error) {
 		z = new(inflater)
 	}
 	z.src.Reset(src)
-	if err := z.begin(); err != nil {
+	if err := z.readStreamHeader(); err != nil {
 		return dst, err
 	}
 	dst, err := appendAll(dst, z, d.limit)
@@ -129,8 +129,8 @@ func (d *Decompressor) inflate(dst, src []byte) ([]byte, error) {
 	return dst, err
 }
 
-// begin reads the header of the stream in src.
-func (z *inflater) begin() (err error) {
+// readStreamHeader reads the header of the stream in src.
+func (z *inflater) readStreamHeader() (err error) {
 	if r, ok := z.ReadCloser.(zlib.Resetter); ok {
 		return r.Reset(&z.src, nil)
 	}

@@ -13,24 +13,24 @@ import (
 // isQuestion reports whether the record does nothing but ask.
 func (r *record) isQuestion() bool { return r.kind == kindWill && r.base == none }
 
-// begins is when the record was stored that this node began with, in Unix milliseconds; 0: with the first one that there ever was. qu.reading is held.
-func (qu *queue) begins() int64 {
+// beginTimeLocked is when the record was stored that this node began with, in Unix milliseconds; 0: with the first one that there ever was. qu.reading is held.
+func (qu *queue) beginTimeLocked() int64 {
 	if qu.origin == 0 {
 		return 0
 	}
 	return max(qu.since, 1)
 }
 
-// noteBegins has chains know that. qu.reading is held.
-func (c *Changelog) noteBegins(q int) {
-	begins := c.queues[q].begins()
+// noteBeginTimeLocked has chains know that. qu.reading is held.
+func (c *Changelog) noteBeginTimeLocked(q int) {
+	begins := c.queues[q].beginTimeLocked()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.begins[q] = begins
 }
 
-// isAsked reports whether the writer of a record asks for the state of its name, and this node has read more. mu is held.
-func (c *Changelog) isAsked(q int, hp *happening) bool {
+// isAskedLocked reports whether the writer of a record asks for the state of its name, and this node has read more. mu is held.
+func (c *Changelog) isAskedLocked(q int, hp *happening) bool {
 	if hp.base != none || hp.at == 0 || hp.mine || c.begins[q] != 0 && c.begins[q] >= hp.at {
 		return false
 	}
@@ -40,8 +40,8 @@ func (c *Changelog) isAsked(q int, hp *happening) bool {
 	return !hp.valid || c.queues[q].newest < hp.at+graveTime // later the writer can tell that a name is new
 }
 
-// ask appends a record that does nothing but ask, when another node has written of a name that this one cannot judge: at the first time, and when that happens again and again. mu is held.
-func (c *Changelog) ask(q int, hp *happening, e *effects) {
+// askForStateLocked appends a record that does nothing but ask, when another node has written of a name that this one cannot judge: at the first time, and when that happens again and again. mu is held.
+func (c *Changelog) askForStateLocked(q int, hp *happening, e *effects) {
 	if c.begins[q] == 0 || hp.mine || hp.valid || hp.kind == kindState || hp.isQuestion() || hp.was == nil || !hp.was.old || hp.was.last != none || bits.OnesCount(uint(len(hp.was.seen))) != 1 {
 		return
 	}
@@ -54,8 +54,8 @@ func (c *Changelog) askFor(q int, name string, e *effects) {
 	e.appends = append(e.appends, appended{q, r.append(nil)})
 }
 
-// askForAll is ask for what was read before the queue's end was reached; for a bounded number of names. reading and mu are held.
-func (c *Changelog) askForAll(q int, e *effects) error {
+// askForAllStatesLocked is askForStateLocked for what was read before the queue's end was reached; for a bounded number of names. reading and mu are held.
+func (c *Changelog) askForAllStatesLocked(q int, e *effects) error {
 	if c.begins[q] == 0 {
 		return nil
 	}
@@ -77,8 +77,8 @@ func (c *Changelog) askForAll(q int, e *effects) error {
 	})
 }
 
-// await waits for the answer to a connect. mu is held.
-func (c *Changelog) await(ch *chain) {
+// awaitAnswerLocked waits for the answer to a connect. mu is held.
+func (c *Changelog) awaitAnswerLocked(ch *chain) {
 	ch.asked = ch.head.seen[len(ch.head.seen)-1] + 1
 	ch.until = c.opts.Now().Add(askPatience * c.opts.Handover)
 	c.waiting[ch] = struct{}{}
@@ -90,8 +90,8 @@ const askPatience = 3
 // askMost is how many names are asked for at once. Of the others is asked when something is written, or somebody comes.
 const askMost = 10_000
 
-// answered is told of the state of a name for which this node has asked. If that follows its own connect, it owns the client id by that, and there was no session. mu is held.
-func (c *Changelog) answered(ch *chain, r *record, e *effects) {
+// noteAnswerLocked is told of the state of a name for which this node has asked. If that follows its own connect, it owns the client id by that, and there was no session. mu is held.
+func (c *Changelog) noteAnswerLocked(ch *chain, r *record, e *effects) {
 	mine := r.base == ch.asked-1 && ch.head.owner == c.nodes[ch.q]
 	c.askNoMore(ch)
 	if mine {

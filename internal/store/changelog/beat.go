@@ -88,9 +88,9 @@ func (c *Changelog) tick(q int, now time.Time, e *effects) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed && qu.begun {
-		c.beat(q, now, e)
-		c.watch(q, now, e)
-		if err := errors.Join(c.repairSome(q, e), c.correctLateStates(q, now, e), c.endForks(q, now, e)); err != nil {
+		c.appendHeartbeatLocked(q, now, e)
+		c.fenceSilentNodesLocked(q, now, e)
+		if err := errors.Join(c.repairSomeLocked(q, e), c.correctLateStatesLocked(q, now, e), c.endForksLocked(q, now, e)); err != nil {
 			c.keeper.Fail(err)
 		}
 	}
@@ -105,12 +105,12 @@ func (c *Changelog) Begin(q int) error {
 	c.queues[q].reading.Lock()
 	c.mu.Lock()
 	var e effects
-	c.live(q)
+	c.goLiveLocked(q)
 	c.ready[q] = true
-	err = c.reopen(q, &e)
+	err = c.reopenChainsLocked(q, &e)
 	c.mu.Unlock()
 	if err == nil {
-		err = c.loadShares(q, &e)
+		err = c.loadSharesLocked(q, &e)
 	}
 	c.queues[q].reading.Unlock()
 	done()
@@ -118,22 +118,22 @@ func (c *Changelog) Begin(q int) error {
 	return err
 }
 
-// live has this node live in queue q. reading and mu are held.
-func (c *Changelog) live(q int) {
+// goLiveLocked has this node live in queue q. reading and mu are held.
+func (c *Changelog) goLiveLocked(q int) {
 	now := c.opts.Now()
-	c.queues[q].listen(now)
+	c.queues[q].beginListeningLocked(now)
 	c.queues[q].begun, c.queues[q].live = true, now
 }
 
-// listen begins to wait for beats: nothing was heard of other nodes for a while, but then nobody listened. reading is held.
-func (qu *queue) listen(now time.Time) {
+// beginListeningLocked begins to wait for beats: nothing was heard of other nodes for a while, but then nobody listened. reading is held.
+func (qu *queue) beginListeningLocked(now time.Time) {
 	for _, p := range qu.peers {
 		p.seen, p.knew = now, now
 	}
 }
 
-// deafFor says that for so long, until now, one's own beats did not come back: that is no time in which others were not heard of. reading is held.
-func (qu *queue) deafFor(d time.Duration, now time.Time) {
+// noteDeafTimeLocked says that for so long, until now, one's own beats did not come back: that is no time in which others were not heard of. reading is held.
+func (qu *queue) noteDeafTimeLocked(d time.Duration, now time.Time) {
 	for _, p := range qu.peers {
 		for _, at := range []*time.Time{&p.seen, &p.knew} {
 			if *at = at.Add(d); at.After(now) {
@@ -159,9 +159,9 @@ func (c *Changelog) acted(q int) {
 	b.known = b.heard
 }
 
-// heardAll is when the oldest of the last beats was appended that this node has read back, over all queues: what others wrote before that to any queue is in the view.
+// heardAllLocked is when the oldest of the last beats was appended that this node has read back, over all queues: what others wrote before that to any queue is in the view.
 // Zero: there is a queue whose first beat has not come back. The reading of all queues is held.
-func (c *Changelog) heardAll() time.Time {
+func (c *Changelog) heardAllLocked() time.Time {
 	oldest := c.queues[0].beats.heard
 	for q := range c.queues {
 		if h := c.queues[q].beats.heard; h.Before(oldest) {
@@ -171,8 +171,8 @@ func (c *Changelog) heardAll() time.Time {
 	return oldest
 }
 
-// beat appends a beat when it is time. reading and mu are held.
-func (c *Changelog) beat(q int, now time.Time, e *effects) {
+// appendHeartbeatLocked appends a beat when it is time. reading and mu are held.
+func (c *Changelog) appendHeartbeatLocked(q int, now time.Time, e *effects) {
 	b := &c.queues[q].beats
 	if b.under || now.Before(b.next) || c.leaves { // RepeatBeats repeats one that is under way
 		return
@@ -190,10 +190,10 @@ func (c *Changelog) beat(q int, now time.Time, e *effects) {
 	e.appends = append(e.appends, appended{q, r.append(nil)})
 }
 
-// watch fences the nodes that were not heard of. reading and mu are held.
-func (c *Changelog) watch(q int, now time.Time, e *effects) {
+// fenceSilentNodesLocked fences the nodes that were not heard of. reading and mu are held.
+func (c *Changelog) fenceSilentNodesLocked(q int, now time.Time, e *effects) {
 	qu := &c.queues[q]
-	if !c.hears(q, now) {
+	if !c.hearsItselfLocked(q, now) {
 		return
 	}
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {

@@ -55,7 +55,7 @@ type item struct {
 // ends says whether it ends a session, or a connection.
 func (i *item) ends() bool { return i.kind == store.Detach || i.kind == store.Remove }
 
-func (i *item) tell(err error) {
+func (i *item) notifyCaller(err error) {
 	if i.done != nil {
 		i.done.Appended(i.token, store.Position{Offset: -1}, err)
 	}
@@ -121,21 +121,21 @@ const (
 func (c *Changelog) Change(ch *store.Change, done store.Completion, token uint64) {
 	it := item{kind: ch.Kind, done: done, token: token, stops: ch.Stops}
 	if err := view.Sound(ch); err != nil {
-		it.tell(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
+		it.notifyCaller(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
 		return
 	}
 	if ch.Kind == store.Checkpoint {
 		c.setVector(ch.Cursor)
-		it.tell(nil)
+		it.notifyCaller(nil)
 		return
 	}
 	if ch.Kind == store.Note || ch.Kind == store.GroupProgress {
-		it.tell(c.local(ch))
+		it.notifyCaller(c.local(ch))
 		return
 	}
 	it.body = view.AppendChange(nil, ch)
 	if err := c.enqueue(ch.Client, it); err != nil {
-		it.tell(err)
+		it.notifyCaller(err)
 	}
 }
 
@@ -175,7 +175,7 @@ func (c *Changelog) enqueue(client string, it item) error {
 		return err
 	}
 	var e effects
-	err = c.take(ch, it, &e)
+	err = c.acceptChange(ch, it, &e)
 	c.mu.Unlock()
 	e.run(c)
 	return err
@@ -199,13 +199,13 @@ func (c *Changelog) lockChain(client string) (*chain, error) {
 	}
 	ch := c.chains[client]
 	if ch == nil {
-		ch = c.newChain(client, c.queueOf(client), &h)
+		ch = c.newChainLocked(client, c.queueOf(client), &h)
 	}
 	return ch, nil
 }
 
-// take takes a change of the session.
-func (c *Changelog) take(ch *chain, it item, e *effects) error {
+// acceptChange takes a change of the session.
+func (c *Changelog) acceptChange(ch *chain, it item, e *effects) error {
 	switch ends := it.ends(); {
 	case ch.role == leaving && ends:
 		ch.final = &it
@@ -223,8 +223,8 @@ func (c *Changelog) take(ch *chain, it item, e *effects) error {
 	return nil
 }
 
-// chainsOf lists the chains of a queue. mu is held.
-func (c *Changelog) chainsOf(q int) []*chain {
+// listChainsLocked lists the chains of a queue. mu is held.
+func (c *Changelog) listChainsLocked(q int) []*chain {
 	var list []*chain
 	for _, ch := range c.chains {
 		if ch.q == q {
@@ -295,7 +295,7 @@ func (c *Changelog) leave(ch *chain, e *effects) {
 // left is told when what was to be said to the new owner was said.
 func (c *Changelog) left(ch *chain, e *effects) {
 	final := ch.final
-	e.call(func() { final.tell(nil) })
+	e.call(func() { final.notifyCaller(nil) })
 	ch.final, ch.role, ch.refused = nil, outsider, false
 	switch {
 	case ch.head.owner == c.nodes[ch.q]: // by a connect that was refused, and came twice: then it counted; or by one that was abandoned
@@ -427,7 +427,7 @@ func (c *Changelog) changed(ch *chain, f *flight, valid bool, e *effects) {
 func (c *Changelog) endAll(items []item, err error, e *effects) {
 	for i := range items {
 		c.pending -= int64(len(items[i].body))
-		e.call(func() { items[i].tell(err) })
+		e.call(func() { items[i].notifyCaller(err) })
 	}
 }
 
@@ -449,7 +449,7 @@ func (c *Changelog) end(it *item, valid bool, name string, e *effects) {
 	if !valid {
 		err = fmt.Errorf("client %.200q: %w", name, store.ErrTaken)
 	}
-	e.call(func() { it.tell(err) })
+	e.call(func() { it.notifyCaller(err) })
 }
 
 // failAll ends all that a chain has to do.
@@ -460,10 +460,10 @@ func (c *Changelog) failAll(ch *chain, err error, e *effects) {
 	}
 	for i := range items {
 		c.unqueue(ch.q, &items[i])
-		e.call(func() { items[i].tell(err) })
+		e.call(func() { items[i].notifyCaller(err) })
 	}
 	if final := ch.final; final != nil {
-		e.call(func() { final.tell(err) })
+		e.call(func() { final.notifyCaller(err) })
 	}
 	for _, j := range []*join{ch.join, ch.after} {
 		if j != nil {

@@ -160,7 +160,7 @@ func Open(o Options) (*Changelog, error) {
 		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), vectors: make([]vector, o.Queues), begins: make([]int64, o.Queues), ready: make([]bool, o.Queues), sent: make([][]sent, o.Queues),
 	}
 	for q := range c.nodes {
-		c.renewID(q)
+		c.renewIDLocked(q)
 	}
 	if err := c.openView(); err != nil {
 		return nil, err

@@ -46,8 +46,8 @@ func (f *forks) note(x *txn, hp *happening) {
 	}
 }
 
-// endForks appends the states that end the forks of queue q. reading and mu are held.
-func (c *Changelog) endForks(q int, now time.Time, e *effects) error {
+// endForksLocked appends the states that end the forks of queue q. reading and mu are held.
+func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
 	found := qu.forks.found
 	qu.forks.found = nil
@@ -60,7 +60,7 @@ func (c *Changelog) endForks(q int, now time.Time, e *effects) error {
 		}
 		h, err := c.headOf(f.name)
 		if err == nil && h.last != none && !h.old {
-			err = c.again(c.db, f.name, &h, e, binary.AppendVarint(binary.AppendVarint(nil, f.offset), f.time)...)
+			err = c.appendStateLocked(c.db, f.name, &h, e, binary.AppendVarint(binary.AppendVarint(nil, f.offset), f.time)...)
 		}
 		if err != nil {
 			return err

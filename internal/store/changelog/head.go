@@ -92,7 +92,7 @@ func (h *head) decode(b []byte) error {
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
 		h.seen = append(h.seen, d.Int())
 	}
-	h.moved, h.owed = d.Uint(), d.owed()
+	h.moved, h.owed = d.Uint(), d.decodePendingWills()
 	if len(d.B) > 0 { // else an earlier version has written it
 		h.knew = d.Int()
 	}
@@ -241,8 +241,8 @@ func (x *txn) bury(now int64) (done bool, err error) {
 	return len(names) < most, err
 }
 
-// bury has names be forgotten, when it is time. reading is held.
-func (qu *queue) bury(x *txn, now int64) error {
+// buryNamesLocked has names be forgotten, when it is time. reading is held.
+func (qu *queue) buryNamesLocked(x *txn, now int64) error {
 	if now < qu.buried+buryEvery {
 		return nil
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // A state is late when it stands behind another record on the same base. It is void, but a node that has read less takes it for the last record (old.go). So its writer appends
-// the state again at once (tellState). The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
+// the state again at once (appendNeededStateLocked). The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
 
 // lateMost is how many late states are looked at in one Tick.
 const lateMost = 1000
@@ -31,8 +31,8 @@ func (h *head) needsStateSince(at int64) bool {
 
 func lateKey(q uint16, name string) []byte { return append(queueKey(keyLate, q), name...) }
 
-// noteLateState keeps the writer of a late state and the time of its base: one entry for each name. reading is held.
-func (qu *queue) noteLateState(x *txn, hp *happening) error {
+// noteLateStateLocked keeps the writer of a late state and the time of its base: one entry for each name. reading is held.
+func (qu *queue) noteLateStateLocked(x *txn, hp *happening) error {
 	if !hp.isLateState() {
 		return nil
 	}
@@ -40,10 +40,10 @@ func (qu *queue) noteLateState(x *txn, hp *happening) error {
 	return x.Set(lateKey(x.q, hp.name), binary.AppendVarint(binary.BigEndian.AppendUint64(nil, hp.node), hp.at))
 }
 
-// correctLateStates appends the states that dead writers have left late, once in each Options.Beat. reading and mu are held.
-func (c *Changelog) correctLateStates(q int, now time.Time, e *effects) error {
+// correctLateStatesLocked appends the states that dead writers have left late, once in each Options.Beat. reading and mu are held.
+func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
-	if !qu.late.any || now.Before(qu.late.next) || !c.hears(q, now) {
+	if !qu.late.any || now.Before(qu.late.next) || !c.hearsItselfLocked(q, now) {
 		return nil
 	}
 	x := view.Begin(c.db)
@@ -62,7 +62,7 @@ func (c *Changelog) correctLateStates(q int, now time.Time, e *effects) error {
 		case !h.needsStateSince(at):
 			return x.Delete(key)
 		case writer == nil || writer.fenced:
-			return c.again(c.db, name, &h, e)
+			return c.appendStateLocked(c.db, name, &h, e)
 		}
 		return nil
 	})

@@ -126,7 +126,7 @@ func (w *world) appendState(n *node, name string, lost bool) {
 		h.last, h.time = int64(len(w.log[n.c.queueOf(name)])-1), w.now.UnixMilli() // a beat stands there now
 	}
 	var e effects
-	check(w.t, n.c.again(n.c.db, name, &h, &e))
+	check(w.t, n.c.appendStateLocked(n.c.db, name, &h, &e))
 	e.run(n.c)
 }
 

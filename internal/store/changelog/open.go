@@ -54,7 +54,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 			}
 		}
 		qu.repair, qu.late = repairing{any: true}, lateStates{any: true}
-		c.noteBegins(q)
+		c.noteBeginTimeLocked(q)
 		c.sessions.Add(qu.sessions)
 		if err := c.loadPeers(q); err != nil {
 			return err

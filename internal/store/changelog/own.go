@@ -122,7 +122,7 @@ func (c *Changelog) connected(ch *chain, o *outcome, e *effects) {
 	case !o.valid && j.abandoned:
 		ch.join, ch.role = nil, outsider
 	case !o.valid && ch.head.old && ch.head.last == none:
-		c.await(ch)
+		c.awaitAnswerLocked(ch)
 	case !o.valid && j.outrun && ch.hasEnded():
 		ch.join, ch.role = nil, outsider
 		c.endQueued(ch, func(*item) bool { return true }, e)
@@ -172,7 +172,7 @@ func (c *Changelog) joined(ch *chain, e *effects) {
 func (c *Changelog) heard(ch *chain, hp *happening, e *effects) {
 	r, me := &hp.record, c.nodes[ch.q]
 	if ch.asked != 0 && r.kind == kindState {
-		c.answered(ch, r, e)
+		c.noteAnswerLocked(ch, r, e)
 	}
 	switch {
 	case ch.role == waiting && ch.head.owner == me && ch.head.former == 0: // final, or take
@@ -300,7 +300,7 @@ func (c *Changelog) takeOver() {
 func (c *Changelog) stray(name string, h *head, e *effects) {
 	ch := c.chains[name]
 	if ch == nil {
-		ch = c.newChain(name, c.queueOf(name), h)
+		ch = c.newChainLocked(name, c.queueOf(name), h)
 	}
 	if ch.role == outsider {
 		ch.role = giving

@@ -130,8 +130,8 @@ func (x *txn) followsBeat(base int64, p *peer) bool {
 	return true
 }
 
-// beat applies a node's beat.
-func (x *txn) beat(r *record) (bool, error) {
+// applyHeartbeat applies a node's beat.
+func (x *txn) applyHeartbeat(r *record) (bool, error) {
 	p := x.peerOf(r.node)
 	if p.fenced {
 		return false, nil

@@ -14,8 +14,8 @@ import (
 //
 // A process that was fenced somewhere is another one from then on. Its ids in other queues stay what they are, until they are fenced as well.
 
-// renewID gives this node a new id in a queue, where it was fenced. mu is held.
-func (c *Changelog) renewID(q int) {
+// renewIDLocked gives this node a new id in a queue, where it was fenced. mu is held.
+func (c *Changelog) renewIDLocked(q int) {
 	id := c.opts.NewID()
 	if c.processes[q] == c.process {
 		c.process = id
@@ -32,8 +32,8 @@ func processIn(r *record) uint64 {
 	return binary.BigEndian.Uint64([]byte(r.name))
 }
 
-// halfDead says whether a process that is dead in one queue lives in another one, or may. With each, its ids that live are handed to f. The reading of all queues is held.
-func (c *Changelog) halfDead(f func(q int, node uint64, p *peer)) (any bool) {
+// isHalfDeadLocked says whether a process that is dead in one queue lives in another one, or may. With each, its ids that live are handed to f. The reading of all queues is held.
+func (c *Changelog) isHalfDeadLocked(f func(q int, node uint64, p *peer)) (any bool) {
 	dead := map[uint64]bool{}
 	for q := range c.queues {
 		for _, p := range c.queues[q].peers {
@@ -55,20 +55,20 @@ func (c *Changelog) halfDead(f func(q int, node uint64, p *peer)) (any bool) {
 	return any
 }
 
-// finish fences in all queues whoever is dead in one, as far as this node hears of it there. It returns false when that is not read yet. The reading of all queues is held.
-func (c *Changelog) finish(now time.Time, e *effects) bool {
+// fenceEverywhereLocked fences in all queues whoever is dead in one, as far as this node hears of it there. It returns false when that is not read yet. The reading of all queues is held.
+func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.halfDead(func(q int, node uint64, p *peer) {
-		if p.process != 0 && c.hears(q, now) && now.Sub(p.try) >= c.opts.Beat { // else it was not heard of yet: watch
+	return !c.isHalfDeadLocked(func(q int, node uint64, p *peer) {
+		if p.process != 0 && c.hearsItselfLocked(q, now) && now.Sub(p.try) >= c.opts.Beat { // else it was not heard of yet: watch
 			p.try = now
 			c.fence(q, node, p.last, e)
 		}
 	})
 }
 
-// hears says whether this node's beats come back in a queue: else nothing is known of others there. reading is held.
-func (c *Changelog) hears(q int, now time.Time) bool {
+// hearsItselfLocked says whether this node's beats come back in a queue: else nothing is known of others there. reading is held.
+func (c *Changelog) hearsItselfLocked(q int, now time.Time) bool {
 	qu := &c.queues[q]
 	return qu.begun && now.Sub(qu.beats.seen) <= 2*c.opts.Beat
 }

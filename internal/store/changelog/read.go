@@ -25,7 +25,7 @@ func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error 
 	c.mu.Lock()
 	if !c.closed {
 		for i := range read {
-			c.happened(q, &read[i], &e)
+			c.advanceChainsLocked(q, &read[i], &e)
 		}
 	}
 	c.mu.Unlock()
@@ -67,7 +67,7 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 	if len(entries) > 0 && qu.since == 0 {
 		qu.since = entries[0].Time
 	}
-	x := c.begin(q)
+	x := c.beginTxnLocked(q)
 	defer x.Close()
 	read := make([]happening, 0, len(entries))
 	for i := range entries {
@@ -94,27 +94,27 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 		if !hp.valid {
 			c.stats.Void.Add(1)
 		}
-		if err := qu.noteLateState(x, &hp); err != nil {
+		if err := qu.noteLateStateLocked(x, &hp); err != nil {
 			return nil, err
 		}
-		c.noteNode(qu, q, &hp)
+		c.noteNodeLocked(qu, q, &hp)
 		qu.forks.note(x, &hp)
 		hp.shares = x.shares
-		c.noteShares(hp.shares, x.now)
+		c.noteSharesLocked(hp.shares, x.now)
 		hp.body = nil // the entry's
 		read = append(read, hp)
 	}
 	if len(entries) > 0 {
-		if err := qu.bury(x, entries[len(entries)-1].Time); err != nil {
+		if err := qu.buryNamesLocked(x, entries[len(entries)-1].Time); err != nil {
 			return nil, err
 		}
 	}
-	c.tellDropped(x)
+	c.countDroppedWills(x)
 	qu.next, qu.note = max(qu.next, next), note
 	if err := c.commit(x, qu); err != nil {
 		return nil, err
 	}
-	c.noteBegins(q)
+	c.noteBeginTimeLocked(q)
 	return read, c.keeper.Failed()
 }
 
@@ -124,8 +124,8 @@ func (c *Changelog) passOver(q int, offset int64, err error) {
 	c.log.Warn("a record of the sessions' changelog is passed over, or a part of it", "queue", q, "offset", offset, "err", err)
 }
 
-// begin begins a transaction of queue q. reading is held.
-func (c *Changelog) begin(q int) *txn {
+// beginTxnLocked begins a transaction of queue q. reading is held.
+func (c *Changelog) beginTxnLocked(q int) *txn {
 	t := view.Begin(c.db)
 	t.Groups = &c.groups
 	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, since: c.queues[q].since, peers: c.queues[q].peers, now: c.opts.Now()}
@@ -144,8 +144,8 @@ func (c *Changelog) commit(x *txn, qu *queue) error {
 	return nil
 }
 
-// noteNode notes what a record says of the nodes. reading is held.
-func (c *Changelog) noteNode(qu *queue, q int, hp *happening) {
+// noteNodeLocked notes what a record says of the nodes. reading is held.
+func (c *Changelog) noteNodeLocked(qu *queue, q int, hp *happening) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	me := c.nodes[q]
@@ -154,7 +154,7 @@ func (c *Changelog) noteNode(qu *queue, q int, hp *happening) {
 	case hp.kind == kindBeat && hp.mine:
 		now := c.opts.Now()
 		if gap := now.Sub(qu.beats.seen); gap > 2*c.opts.Beat && !qu.beats.seen.IsZero() { // as those of others are about to
-			qu.deafFor(gap, now)
+			qu.noteDeafTimeLocked(gap, now)
 		}
 		qu.beats.landed(hp.valid, hp.seq, now)
 	case hp.kind == kindFence && hp.valid && hp.name == nodeName(me):
@@ -162,13 +162,13 @@ func (c *Changelog) noteNode(qu *queue, q int, hp *happening) {
 		if !hp.mine {
 			c.stats.Fenced.Add(1)
 		}
-		c.renewID(q) // what is read from here on is told apart
+		c.renewIDLocked(q) // what is read from here on is told apart
 		qu.beats = beats{}
 	}
 }
 
-// happened has the chains follow what was read. mu is held.
-func (c *Changelog) happened(q int, hp *happening, e *effects) {
+// advanceChainsLocked has the chains follow what was read. mu is held.
+func (c *Changelog) advanceChainsLocked(q int, hp *happening, e *effects) {
 	switch {
 	case !c.ready[q]: // what was read before is read again: chains follow when it was read to its end
 		if ch := c.chains[hp.name]; ch != nil && hp.mine && ch.under != nil && ch.under.seq == hp.seq && ch.under.read == nil {
@@ -177,7 +177,7 @@ func (c *Changelog) happened(q int, hp *happening, e *effects) {
 		return
 	case hp.fenced:
 		c.fenced(q, hp.mine, e)
-		c.tellShared(hp, e)
+		c.notifyGroups(hp, e)
 		return
 	case hp.kind == kindBeat && hp.mine:
 		c.overtaken(q, hp.seq, e)
@@ -185,12 +185,12 @@ func (c *Changelog) happened(q int, hp *happening, e *effects) {
 		c.log.Warn("a node is taken for dead: it was not heard of for too long", "queue", q, "node", hex.EncodeToString([]byte(hp.name)),
 			"hint", "its clients' sessions can be taken over")
 	}
-	defer c.tellShared(hp, e)
+	defer c.notifyGroups(hp, e)
 	if hp.kind == kindBeat || hp.kind == kindFence {
 		return
 	}
-	c.ask(q, hp, e)
-	if err := c.tellState(q, hp, e); err != nil {
+	c.askForStateLocked(q, hp, e)
+	if err := c.appendNeededStateLocked(q, hp, e); err != nil {
 		c.keeper.Fail(err)
 	}
 	ch := c.chains[hp.name]
@@ -213,8 +213,8 @@ func (c *Changelog) happened(q int, hp *happening, e *effects) {
 	}
 }
 
-// tellShared tells of the groups that a record has changed.
-func (c *Changelog) tellShared(hp *happening, e *effects) {
+// notifyGroups tells of the groups that a record has changed.
+func (c *Changelog) notifyGroups(hp *happening, e *effects) {
 	for i := range hp.shares {
 		filter := hp.shares[i].filter
 		e.call(func() { c.opts.Shared(filter) })
@@ -228,7 +228,7 @@ func (c *Changelog) fenced(q int, left bool, e *effects) {
 			"hint", "it did not write to the sessions' changelog in time: look for a process that was stopped, or for a slow broker")
 	}
 	e.appends = nil // what was read before the fence, together with it, led to records under the new id, as if it were the former one
-	for _, ch := range c.chainsOf(q) {
+	for _, ch := range c.listChainsLocked(q) {
 		c.unsend(ch, e) // it will come back under the former id, and says nothing then
 		c.askNoMore(ch)
 		ch.head.owner, ch.head.former = 0, 0 // nearly: what is not so makes the next record void, which is made again

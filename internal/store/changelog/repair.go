@@ -58,7 +58,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	if err != nil {
 		return err
 	}
-	x := c.begin(q)
+	x := c.beginTxnLocked(q)
 	defer x.Close()
 	x.rec = &view.Record{}
 	for i, name := range names {
@@ -98,7 +98,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	if err := c.commit(x, qu); err != nil {
 		return err
 	}
-	c.noteBegins(q)
+	c.noteBeginTimeLocked(q)
 	return nil
 }
 
@@ -152,9 +152,9 @@ func (c *Changelog) repairOf(q int, name string) (*repair, error) {
 	return r, r.decode(value)
 }
 
-// reopen has the chains of a queue that was read again go on from what it has now. reading and mu are held.
-func (c *Changelog) reopen(q int, e *effects) error {
-	chains := c.chainsOf(q)
+// reopenChainsLocked has the chains of a queue that was read again go on from what it has now. reading and mu are held.
+func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
+	chains := c.listChainsLocked(q)
 	for _, ch := range chains {
 		h, err := c.headOf(ch.name)
 		if err != nil {
@@ -163,15 +163,15 @@ func (c *Changelog) reopen(q int, e *effects) error {
 		ch.head = h
 		c.askNoMore(ch)
 		c.resume(ch, e)
-		c.findLost(ch)
+		c.findLostLocked(ch)
 	}
-	if err := c.repairSome(q, e); err != nil {
+	if err := c.repairSomeLocked(q, e); err != nil {
 		return err
 	}
-	if err := c.strays(q, e); err != nil {
+	if err := c.releaseStraysLocked(q, e); err != nil {
 		return err
 	}
-	if err := c.askForAll(q, e); err != nil {
+	if err := c.askForAllStatesLocked(q, e); err != nil {
 		return err
 	}
 	for _, ch := range chains {
@@ -191,8 +191,8 @@ type repairing struct {
 	when time.Time // of the next round
 }
 
-// repairSome appends again what the log has lost of some names, and forgets what it has. reading and mu are held.
-func (c *Changelog) repairSome(q int, e *effects) error {
+// repairSomeLocked appends again what the log has lost of some names, and forgets what it has. reading and mu are held.
+func (c *Changelog) repairSomeLocked(q int, e *effects) error {
 	r, now := &c.queues[q].repair, c.opts.Now()
 	if !r.any || now.Before(r.when) || len(c.sent[q]) >= repairMost {
 		return nil
@@ -241,22 +241,22 @@ func (c *Changelog) repairOne(q int, name string, value []byte, e *effects) (nee
 	}
 	ch := c.chains[name]
 	if ch == nil {
-		ch = c.newChain(name, q, &h)
+		ch = c.newChainLocked(name, q, &h)
 	}
 	c.settle(ch, e)
 	return true, nil
 }
 
-// newChain makes the chain of a name. mu is held.
-func (c *Changelog) newChain(name string, q int, h *head) *chain {
+// newChainLocked makes the chain of a name. mu is held.
+func (c *Changelog) newChainLocked(name string, q int, h *head) *chain {
 	ch := &chain{name: name, q: q, head: *h}
 	c.chains[name] = ch
-	c.findLost(ch)
+	c.findLostLocked(ch)
 	return ch
 }
 
-// findLost has a chain append first what the log has lost of its name: who comes for a session must not find that there is none. mu is held, and the database open.
-func (c *Changelog) findLost(ch *chain) {
+// findLostLocked has a chain append first what the log has lost of its name: who comes for a session must not find that there is none. mu is held, and the database open.
+func (c *Changelog) findLostLocked(ch *chain) {
 	if ch.lost = nil; !c.queues[ch.q].repair.any {
 		return
 	}
@@ -274,7 +274,7 @@ func (c *Changelog) repaired(ch *chain, valid bool, e *effects) {
 	switch {
 	case valid:
 	case !ch.head.old || ch.head.last != none:
-		c.findLost(ch)
+		c.findLostLocked(ch)
 	case ch.role == joining:
 		c.fail(ch, store.ErrAway, e)
 	}
@@ -293,8 +293,8 @@ func (c *Changelog) resume(ch *chain, e *effects) {
 	}
 }
 
-// strays gives up what this node owns and has no use for. reading and mu are held.
-func (c *Changelog) strays(q int, e *effects) error {
+// releaseStraysLocked gives up what this node owns and has no use for. reading and mu are held.
+func (c *Changelog) releaseStraysLocked(q int, e *effects) error {
 	return view.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(key, _ []byte) error {
 		_, name := splitNumber(key)
 		if c.chains[name] != nil {

@@ -34,8 +34,8 @@ func (w *watched) note(n *shareNote, now time.Time) {
 	note(w.idle, n.idle)
 }
 
-// noteShares notes what became of groups. The reading of their queue is held.
-func (c *Changelog) noteShares(notes []shareNote, now time.Time) {
+// noteSharesLocked notes what became of groups. The reading of their queue is held.
+func (c *Changelog) noteSharesLocked(notes []shareNote, now time.Time) {
 	if len(notes) == 0 {
 		return
 	}
@@ -67,7 +67,7 @@ func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token ui
 		err = c.enqueue(shareName(r.Filter), it)
 	}
 	if err != nil {
-		it.tell(err)
+		it.notifyCaller(err)
 	}
 }
 
@@ -91,7 +91,7 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 		return nil, err
 	}
 	out := s.part(me, filter, seen)
-	if at, torn := c.watched.torn[filter]; torn && (!c.heardAll().After(at) || c.halfDead(func(int, uint64, *peer) {})) {
+	if at, torn := c.watched.torn[filter]; torn && (!c.heardAllLocked().After(at) || c.isHalfDeadLocked(func(int, uint64, *peer) {})) {
 		out.Take &^= s.tornUnits()
 	}
 	out.Exact, err = view.Exact(c.db, filter)
@@ -168,9 +168,9 @@ func (c *Changelog) watchShares(e *effects) {
 		return
 	}
 	w.next = now.Add(c.opts.Beat)
-	heard := c.heardAll()
+	heard := c.heardAllLocked()
 	torn := due(w.torn, heard)
-	if len(torn) > 0 && !c.finish(now, e) {
+	if len(torn) > 0 && !c.fenceEverywhereLocked(now, e) {
 		torn = nil
 	}
 	for _, filter := range torn {
@@ -178,7 +178,7 @@ func (c *Changelog) watchShares(e *effects) {
 		e.call(func() { c.opts.Shared(filter) })
 	}
 	for _, filter := range due(w.idle, heard) {
-		if c.unused(filter) {
+		if c.isGroupUnusedLocked(filter) {
 			w.idle[filter] = now // once more, if it is lost
 			e.call(func() { c.endShare(filter) })
 		} else {
@@ -201,9 +201,9 @@ func due(times map[string]time.Time, heard time.Time) (filters []string) {
 	return filters
 }
 
-// unused says whether a group that no node has members of is over, and this node is to say so: no session that is away is a member either, as far as
+// isGroupUnusedLocked says whether a group that no node has members of is over, and this node is to say so: no session that is away is a member either, as far as
 // sessions were written when the last connected member left. reading is held.
-func (c *Changelog) unused(filter string) bool {
+func (c *Changelog) isGroupUnusedLocked(filter string) bool {
 	h, err := c.headOf(shareName(filter))
 	if err != nil || !c.isMyName(shareName(filter), &h) {
 		return false
@@ -219,8 +219,8 @@ func (c *Changelog) endShare(filter string) {
 	}
 }
 
-// loadShares has the groups of a queue that was read to its end followed from now on. reading is held.
-func (c *Changelog) loadShares(q int, e *effects) error {
+// loadSharesLocked has the groups of a queue that was read to its end followed from now on. reading is held.
+func (c *Changelog) loadSharesLocked(q int, e *effects) error {
 	prefix := queueKey(keyShare, uint16(q))
 	now := c.opts.Now()
 	return view.Each(c.db, prefix, func(key, value []byte) error {
@@ -229,7 +229,7 @@ func (c *Changelog) loadShares(q int, e *effects) error {
 		if err != nil {
 			return fmt.Errorf("the shared subscription %.200q: %w", filter, err)
 		}
-		c.noteShares([]shareNote{{filter, s.torn(), len(s.nodes) == 0}}, now)
+		c.noteSharesLocked([]shareNote{{filter, s.torn(), len(s.nodes) == 0}}, now)
 		e.call(func() { c.opts.Shared(filter) })
 		return nil
 	})

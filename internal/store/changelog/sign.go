@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// signs are this node's last beats, which it repeats while no newer one is appended. Other nodes learn from a repeated beat that this node lives (txn.beat).
+// signs are this node's last beats, which it repeats while no newer one is appended. Other nodes learn from a repeated beat that this node lives (txn.applyHeartbeat).
 type signs struct {
 	mu sync.Mutex // nothing else is locked while it is held
 	of []sign     // by queue

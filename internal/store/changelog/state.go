@@ -53,7 +53,7 @@ func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) 
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.again(snap, name, &h, &e)
+		return c.appendStateLocked(snap, name, &h, &e)
 	})
 	return next, err
 }
@@ -66,14 +66,14 @@ func (c *Changelog) isDue(name string, h *head, due view.Due) bool {
 	return h.owner == 0 && h.since < due.Dropped || c.isMine(name, h)
 }
 
-// revivesDue reports whether a record of this node has put a name to use again that Renew has passed over, since it was over then. mu is held.
-func (c *Changelog) revivesDue(q int, hp *happening) bool {
+// revivesDueLocked reports whether a record of this node has put a name to use again that Renew has passed over, since it was over then. mu is held.
+func (c *Changelog) revivesDueLocked(q int, hp *happening) bool {
 	return hp.mine && hp.valid && hp.kind != kindState && hp.was != nil && hp.was.gone && !hp.is.gone && c.due != nil && hp.is.since < c.due[q].Before
 }
 
-// tellState appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
-func (c *Changelog) tellState(q int, hp *happening, e *effects) error {
-	needed := c.isAsked(q, hp) || c.revivesDue(q, hp)
+// appendNeededStateLocked appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
+func (c *Changelog) appendNeededStateLocked(q int, hp *happening, e *effects) error {
+	needed := c.isAskedLocked(q, hp) || c.revivesDueLocked(q, hp)
 	ownLate := hp.mine && hp.isLateState()
 	if !needed && !ownLate {
 		return nil
@@ -82,7 +82,7 @@ func (c *Changelog) tellState(q int, hp *happening, e *effects) error {
 	if err != nil || h.last == none || h.old || !needed && !h.needsStateSince(hp.at) {
 		return err
 	}
-	return c.again(c.db, hp.name, &h, e)
+	return c.appendStateLocked(c.db, hp.name, &h, e)
 }
 
 // isMine says whether this node is to renew a name.
@@ -106,7 +106,7 @@ func (c *Changelog) isMyName(name string, h *head) bool {
 	if p := qu.peers[h.owner]; h.owner != 0 && (p == nil || !p.fenced) {
 		return h.owner == me
 	}
-	return qu.isChosen(name, me)
+	return qu.isChosenLocked(name, me)
 }
 
 // Chosen says whether this node is the one that a name falls to, among those that live as far as it knows. While it knows of none, none is.
@@ -118,11 +118,11 @@ func (c *Changelog) Chosen(name string) bool {
 	c.mu.Lock()
 	me := c.nodes[q]
 	c.mu.Unlock()
-	return qu.begun && qu.isChosen(name, me)
+	return qu.begun && qu.isChosenLocked(name, me)
 }
 
-// isChosen is Chosen for a name of the queue, in which this node is me. qu.reading is held.
-func (qu *queue) isChosen(name string, me uint64) bool {
+// isChosenLocked is Chosen for a name of the queue, in which this node is me. qu.reading is held.
+func (qu *queue) isChosenLocked(name string, me uint64) bool {
 	best, most := me, weigh(name, me)
 	for node, p := range qu.peers {
 		if w := weigh(name, node); !p.fenced && (w > most || w == most && node > best) {
@@ -137,8 +137,8 @@ func weigh(name string, node uint64) uint64 {
 	return xxhash.Sum64String(name + nodeName(node))
 }
 
-// again appends the state of a name, with its encoded second base if it has one (fork.go). mu is held.
-func (c *Changelog) again(r pebble.Reader, name string, h *head, e *effects, secondBase ...byte) error {
+// appendStateLocked appends the state of a name, with its encoded second base if it has one (fork.go). mu is held.
+func (c *Changelog) appendStateLocked(r pebble.Reader, name string, h *head, e *effects, secondBase ...byte) error {
 	q := c.queueOf(name)
 	body, err := stateOf(r, q, name, h)
 	if err != nil {

@@ -37,7 +37,7 @@ type outcome struct {
 func (x *txn) apply(r *record) (o outcome, err error) {
 	switch r.kind {
 	case kindBeat:
-		o.valid, err = x.beat(r)
+		o.valid, err = x.applyHeartbeat(r)
 		return o, err
 	case kindFence:
 		o.valid, err = x.fence(r)
@@ -88,7 +88,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	if err != nil || !o.valid {
 		return o, err
 	}
-	if err := x.mark(r.name, &h); err != nil {
+	if err := x.noteWhetherEmpty(r.name, &h); err != nil {
 		return o, err
 	}
 	o.is = &h
@@ -98,8 +98,8 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 // unknown is the head of a name that a record begins.
 func (x *txn) unknown() head { return head{last: none, below: none, since: x.rec.Time} }
 
-// mark notes whether anything is left of a name.
-func (x *txn) mark(name string, h *head) error {
+// noteWhetherEmpty notes whether anything is left of a name.
+func (x *txn) noteWhetherEmpty(name string, h *head) error {
 	if h.gone = false; h.owner != 0 {
 		return nil
 	}

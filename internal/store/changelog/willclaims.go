@@ -171,7 +171,7 @@ func (c *Changelog) will(client string, s *willStep, done store.Completion) {
 	it := item{body: s.append(nil), done: done}
 	ch, err := c.lockChain(client)
 	if err != nil {
-		it.tell(err)
+		it.notifyCaller(err)
 		return
 	}
 	if c.pending+int64(len(it.body)) > c.opts.MaxPending {
@@ -186,7 +186,7 @@ func (c *Changelog) will(client string, s *willStep, done store.Completion) {
 	c.mu.Unlock()
 	e.run(c)
 	if err != nil {
-		it.tell(err)
+		it.notifyCaller(err)
 	}
 }
 
@@ -227,12 +227,12 @@ func (c *Changelog) willsLanded(ch *chain, f *flight, valid bool, e *effects) {
 	for i := range f.items {
 		it := &f.items[i]
 		c.unqueue(ch.q, it)
-		e.call(func() { it.tell(err) })
+		e.call(func() { it.notifyCaller(err) })
 	}
 }
 
-// tellDropped counts the wills that are published no more, since their client had too many.
-func (c *Changelog) tellDropped(x *txn) {
+// countDroppedWills counts the wills that are published no more, since their client had too many.
+func (c *Changelog) countDroppedWills(x *txn) {
 	if x.dropped > 0 {
 		c.stats.WillsDropped.Add(x.dropped)
 		c.log.Warn("wills are dropped: too many of one client wait", "queue", x.q, "wills", x.dropped,

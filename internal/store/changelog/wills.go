@@ -98,7 +98,7 @@ func appendOwed(b []byte, list []owedWill) []byte {
 	return b
 }
 
-func (d *decoder) owed() (list []owedWill) {
+func (d *decoder) decodePendingWills() (list []owedWill) {
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
 		var w owedWill
 		if will := d.Will(); will != nil {

@@ -62,18 +62,18 @@ func (s *Store) put(f *messageForm, m *store.Message, done store.Completion, tok
 	n := int(f.h.size())
 	now := s.now()
 	s.mu.Lock()
-	b, err := s.roomFor(n)
+	b, err := s.awaitBatchLocked(n)
 	for err == nil && s.disk.lacks(int64(s.writing+b.size+n)) && !s.disk.takes(m) {
-		if err = s.awaitRoom(int64(s.writing + b.size + n)); err == nil {
-			b, err = s.roomFor(n)
+		if err = s.awaitRoomLocked(int64(s.writing + b.size + n)); err == nil {
+			b, err = s.awaitBatchLocked(n)
 		}
 	}
 	if err != nil {
 		s.mu.Unlock()
 		return err
 	}
-	f.h.offset, f.h.time = s.assign(b), now
-	rec := s.slab.take(b, n)
+	f.h.offset, f.h.time = s.assignOffsetLocked(b), now
+	rec := s.slab.allocateRecord(b, n)
 	if r := f.write(rec, m, s.salt); f.h.kind == kindMessage {
 		b.recs = append(b.recs, r)
 	}
@@ -111,12 +111,12 @@ func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uin
 	h := header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noPromise, kind: kind, time: s.now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b, err := s.roomFor(recordHeader + len(body))
+	b, err := s.awaitBatchLocked(recordHeader + len(body))
 	if err != nil {
 		return err
 	}
-	h.offset = s.assign(b)
-	rec := s.slab.take(b, recordHeader+len(body))
+	h.offset = s.assignOffsetLocked(b)
+	rec := s.slab.allocateRecord(b, recordHeader+len(body))
 	h.put(rec, s.salt)
 	copy(rec[recordHeader:], body)
 	b.add(rec, done, token)
@@ -124,8 +124,8 @@ func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uin
 	return nil
 }
 
-// roomFor waits until the pending batch can take n bytes and returns it. mu held; released while waiting.
-func (s *Store) roomFor(n int) (*batch, error) {
+// awaitBatchLocked waits until the pending batch can take n bytes and returns it. It releases mu while it waits.
+func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 	for {
 		if s.refuse != nil {
 			return nil, s.refuse
@@ -139,8 +139,8 @@ func (s *Store) roomFor(n int) (*batch, error) {
 	}
 }
 
-// assign gives out the next offset, for a record of b. mu held.
-func (s *Store) assign(b *batch) int64 {
+// assignOffsetLocked gives out the next offset, for a record of b.
+func (s *Store) assignOffsetLocked(b *batch) int64 {
 	offset := s.tail.Load()
 	s.tail.Store(offset + 1)
 	if len(b.items) == 0 {

@@ -59,8 +59,8 @@ func (c *clock) resume(last, ahead int64) (jump time.Duration) {
 	return away
 }
 
-// look compares the clocks; jump is by how much the machine's was set since the last time, 0 when that is not worth a word.
-func (c *clock) look() (jump time.Duration) {
+// detectJump compares the clocks; jump is by how much the machine's was set since the last time, 0 when that is not worth a word.
+func (c *clock) detectJump() (jump time.Duration) {
 	if c.fixed != nil {
 		return 0
 	}

@@ -212,11 +212,11 @@ func (s *Store) roll(offset int64) error {
 	if err := w.close(); err != nil {
 		return err
 	}
-	return s.begin(offset, offset)
+	return s.beginSegment(offset, offset)
 }
 
-// begin makes the segment at base the last one.
-func (s *Store) begin(base, prevEnd int64) error {
+// beginSegment makes the segment at base the last one.
+func (s *Store) beginSegment(base, prevEnd int64) error {
 	seg := &segment{
 		path: s.opts.FS.PathJoin(s.logDir, segmentName(base)),
 		base: base, prevBase: -1, prevEnd: prevEnd, created: s.now(), salt: s.salt,
@@ -273,7 +273,7 @@ func (s *Store) finish() {
 		s.complete(b)
 		if b.err == nil {
 			s.handed.Store(b.next())
-			s.handing.tell()
+			s.handing.wakeWaiters()
 		}
 		b.reset() // nobody else holds it; its records and bytes live on
 		select {
@@ -290,7 +290,7 @@ func (s *Store) show(b *batch) error {
 	}
 	s.recent.add(b)
 	s.next.Store(b.next())
-	s.shows.tell()
+	s.shows.wakeWaiters()
 	if b.segment != s.shown {
 		s.shown = b.segment
 		s.flushSoon()

@@ -22,7 +22,7 @@ func (s *Store) Connect(c *store.Change) (*store.Session, error) {
 	if c.Clean {
 		old = nil
 	}
-	ch := begin(c, was != nil, old != nil)
+	ch := connectChange(c, was != nil, old != nil)
 	if ch == nil {
 		return nil, nil
 	}
@@ -41,8 +41,8 @@ func (s *Store) isWillOwed(was *store.Session, resumes bool) bool {
 	return !s.opts.DropWills && was != nil && was.Will != nil && was.WillAt != 0 && !lostByServer(was) && (!resumes || was.WillAt <= s.now())
 }
 
-// begin is what is written of a connection; nil: nothing. there says that something is stored, resumes that it is gone on with.
-func begin(c *store.Change, there, resumes bool) *store.Change {
+// connectChange is what is written of a connection; nil: nothing. there says that something is stored, resumes that it is gone on with.
+func connectChange(c *store.Change, there, resumes bool) *store.Change {
 	switch {
 	case resumes || c.Expiry != 0 || c.Will != nil:
 		ch := *c

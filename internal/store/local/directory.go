@@ -7,7 +7,7 @@ import (
 
 // Clients lists clients with a session; see store.Directory.
 func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
-	err = s.look(func() error { found, next, err = view.Clients(s.view.db, q); return err })
+	err = s.withView(func() error { found, next, err = view.Clients(s.view.db, q); return err })
 	return found, next, err
 }
 

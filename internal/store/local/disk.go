@@ -41,8 +41,8 @@ func (d *disk) init(o *Options) {
 	d.fs, d.dir, d.reserve = o.FS, o.Dir, o.DiskReserve
 }
 
-// look measures the free space and returns the level.
-func (d *disk) look() fullness {
+// measureLevel measures the free space and returns the level.
+func (d *disk) measureLevel() fullness {
 	now := enough
 	if d.reserve < 0 {
 		return now
@@ -69,7 +69,7 @@ func (d *disk) wrote(n int64) (looked bool) {
 		return false
 	}
 	d.written = 0
-	d.look()
+	d.measureLevel()
 	return true
 }
 

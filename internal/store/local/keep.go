@@ -24,7 +24,7 @@ func (s *Store) keep() {
 		case <-s.flushes:
 			s.flushView()
 		case <-check.C:
-			if err := s.noteJump(s.clock.look()); err != nil {
+			if err := s.noteJump(s.clock.detectJump()); err != nil {
 				s.fail("note that the clock was set", err) //nolint:errcheck // it is the failure itself
 			}
 			swept = s.sweepRetained(swept)

@@ -240,7 +240,7 @@ func (s *Store) tidyKept() error {
 	l := &inventory{each: func(visit func(h *header, body []byte) error) error {
 		return s.eachKept(0, k.first, func(h *header, value []byte) error { return visit(h, value[recordHeader:]) }, s.skipDamaged)
 	}}
-	lowest, err := s.survey(k.first, l)
+	lowest, err := s.markOwedRecords(k.first, l)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errSurvey, err)
 	}

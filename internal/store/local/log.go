@@ -152,7 +152,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.handed.Store(s.next.Load())
-	s.disk.look()
+	s.disk.measureLevel()
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.keep)

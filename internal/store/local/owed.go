@@ -107,8 +107,8 @@ type inventory struct {
 
 func (l *inventory) marked(i int) bool { return i/64 < len(l.marks) && l.marks[i/64]&(1<<(i%64)) != 0 }
 
-// mark marks what c claims.
-func (l *inventory) mark(c *claims, now int64) error {
+// markClaimed marks what c claims.
+func (l *inventory) markClaimed(c *claims, now int64) error {
 	i := -1
 	return l.each(func(h *header, body []byte) error {
 		if i++; l.marked(i) || !c.want(h, body, now) {
@@ -124,8 +124,8 @@ func (l *inventory) mark(c *claims, now int64) error {
 	})
 }
 
-// survey marks in lists, whose records are below end, what anybody is owed. No session stands below lowest.
-func (s *Store) survey(end int64, lists ...*inventory) (lowest int64, err error) {
+// markOwedRecords marks in lists, whose records are below end, what anybody is owed. No session stands below lowest.
+func (s *Store) markOwedRecords(end int64, lists ...*inventory) (lowest int64, err error) {
 	now := s.now()
 	lowest = math.MaxInt64
 	c := newClaims(end)
@@ -134,7 +134,7 @@ func (s *Store) survey(end int64, lists ...*inventory) (lowest int64, err error)
 			return nil
 		}
 		for _, l := range lists {
-			if err := l.mark(c, now); err != nil {
+			if err := l.markClaimed(c, now); err != nil {
 				return err
 			}
 		}

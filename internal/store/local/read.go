@@ -203,7 +203,7 @@ func (r *reader) block(next, stop int64, build bool) (int64, error) {
 			x.add(&h, body, r.scan.pos-h.size())
 		}
 		if h.kind == kindMessage && matches(r.q, messageTopic(&h, body)) {
-			full, err := r.take(&h, body)
+			full, err := r.copyMessage(&h, body)
 			if err != nil {
 				err = r.scan.malformed(&h, err)
 			}
@@ -219,8 +219,8 @@ func (r *reader) block(next, stop int64, build bool) (int64, error) {
 	return next, nil
 }
 
-// take copies a message to the result; full when there was no room for it.
-func (r *reader) take(h *header, body []byte) (full bool, err error) {
+// copyMessage copies a message to the result; full when there was no room for it.
+func (r *reader) copyMessage(h *header, body []byte) (full bool, err error) {
 	if r.left -= recordWeight + len(body); r.left < 0 && len(r.recs) > 0 {
 		return true, nil
 	}

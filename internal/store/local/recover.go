@@ -67,7 +67,7 @@ func (s *Store) recover() error {
 		if err := s.writer.close(); err != nil {
 			return err
 		}
-		if err := s.begin(ahead, end); err != nil {
+		if err := s.beginSegment(ahead, end); err != nil {
 			return err
 		}
 		end = ahead
@@ -89,7 +89,7 @@ func (s *Store) create() error {
 		return fmt.Errorf("choose a salt: %w", err)
 	}
 	s.salt = binary.LittleEndian.Uint32(salt[:])
-	return s.begin(0, 0)
+	return s.beginSegment(0, 0)
 }
 
 // loadSegments reads the headers. The last segment may be one whose creation was cut short: it is removed.

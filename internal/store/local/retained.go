@@ -240,7 +240,7 @@ func (w *shows) next() <-chan struct{} {
 	return w.more
 }
 
-func (w *shows) tell() {
+func (w *shows) wakeWaiters() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.more != nil {

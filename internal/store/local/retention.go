@@ -138,7 +138,7 @@ func (s *Store) surveySegments(segs segments) (lists []*inventory, lowest int64,
 		end = next.base
 		lists = append(lists, &inventory{each: func(visit func(h *header, body []byte) error) error { return s.eachRecord(seg, next, visit) }})
 	}
-	if lowest, err = s.survey(end, lists...); err != nil {
+	if lowest, err = s.markOwedRecords(end, lists...); err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", errSurvey, err)
 	}
 	return lists, lowest, nil
@@ -195,7 +195,7 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 			return fmt.Errorf("write to the view: %w", err)
 		}
 	}
-	if err := s.view.begin(&k); err != nil {
+	if err := s.view.commitLogStart(&k); err != nil {
 		return err
 	}
 	s.kept.Store(&k)

@@ -25,15 +25,15 @@ func (s *Store) roomOnDisk(n int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.disk.lacks(n) {
-		if err := s.awaitRoom(n); err != nil {
+		if err := s.awaitRoomLocked(n); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// awaitRoom waits until something has happened to the disk, for somebody who lacks n bytes. mu held; released while waiting.
-func (s *Store) awaitRoom(n int64) error {
+// awaitRoomLocked waits until something has happened to the disk, for somebody who lacks n bytes. It releases mu while it waits.
+func (s *Store) awaitRoomLocked(n int64) error {
 	if s.refuse != nil {
 		return s.refuse
 	}
@@ -59,7 +59,7 @@ func (s *Store) makeRoom() error {
 	short, none := s.space.short, s.space.none
 	s.space.short = 0
 	s.mu.Unlock()
-	s.disk.look()
+	s.disk.measureLevel()
 	need := s.disk.missing(short, s.opts.SegmentSize)
 	began := time.Now()
 	if need > 0 && (none || short == 0) && began.Before(s.nextRoom) { // it would cost much, and give nothing
@@ -76,7 +76,7 @@ func (s *Store) makeRoom() error {
 			break
 		}
 	}
-	s.disk.look()
+	s.disk.measureLevel()
 	s.answerWaiting(need > 0 && s.disk.lacks(short))
 	return nil
 }
@@ -87,7 +87,7 @@ func (s *Store) answerWaiting(none bool) {
 	s.space.none = none
 	s.room.Broadcast()
 	s.mu.Unlock()
-	s.tellDisk()
+	s.logDiskLevel()
 }
 
 // closeLast begins a new segment, so that the last one can go; false when there is too little in it.
@@ -160,8 +160,8 @@ func (s *Store) gain(need int64) (gained int64, err error) {
 	return gained, nil
 }
 
-// tellDisk says when messages begin to be refused, and when they are taken again.
-func (s *Store) tellDisk() {
+// logDiskLevel says when messages begin to be refused, and when they are taken again.
+func (s *Store) logDiskLevel() {
 	full := s.isFull()
 	switch {
 	case full == s.toldFull:

@@ -10,7 +10,7 @@ import (
 // Load returns the session as its changelog has it; see store.Store. Of a session that a dead process left
 // connected, Cursor includes that process's last checkpoint and ExpiresAt counts from the next start.
 func (s *Store) Load(client string) (sess *store.Session, err error) {
-	err = s.look(func() error {
+	err = s.withView(func() error {
 		snap := s.view.db.NewSnapshot()
 		defer snap.Close() //nolint:errcheck // it only reads
 		var head *view.Head
@@ -24,8 +24,8 @@ func (s *Store) Load(client string) (sess *store.Session, err error) {
 	return sess, err
 }
 
-// look calls f while the view is open.
-func (s *Store) look(f func() error) error {
+// withView calls f while the view is open.
+func (s *Store) withView(f func() error) error {
 	if !s.gate.enter() {
 		return store.ErrClosed
 	}
@@ -35,7 +35,7 @@ func (s *Store) look(f func() error) error {
 
 // Groups lists the shared subscription groups; see store.Store.
 func (s *Store) Groups() (groups []store.Group, err error) {
-	err = s.look(func() error { groups, err = view.Groups(s.view.db); return err })
+	err = s.withView(func() error { groups, err = view.Groups(s.view.db); return err })
 	return groups, err
 }
 
@@ -52,7 +52,7 @@ func (s *Store) Report(_ *store.ShareReport, done store.Completion, token uint64
 
 // Expired lists sessions that were due to end; see store.Store. The one that is due longest comes first.
 func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
-	err = s.look(func() error { clients, err = view.Expired(s.view.db, now, max); return err })
+	err = s.withView(func() error { clients, err = view.Expired(s.view.db, now, max); return err })
 	return clients, err
 }
 
@@ -62,6 +62,6 @@ func (s *Store) CountSessions() int64 { return s.view.sessions.Load() }
 // Note returns what the last store.Note of q keeps; nil: nothing. It is the caller's copy. A change that was answered
 // before the call is reflected.
 func (s *Store) Note(q store.Queue) (value []byte, err error) {
-	err = s.look(func() error { value, err = view.Note(s.view.db, q); return err })
+	err = s.withView(func() error { value, err = view.Note(s.view.db, q); return err })
 	return value, err
 }

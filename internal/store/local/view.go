@@ -135,9 +135,9 @@ func (v *sessionView) flush() error {
 	return v.flushAll()
 }
 
-// begin makes durable that the log is to begin at k.first, together with the view of what lies below, and k. It comes before a
+// commitLogStart makes durable that the log is to begin at k.first, together with the view of what lies below, and k. It comes before a
 // segment is removed: otherwise one that is missing could not be told from one that was dropped.
-func (v *sessionView) begin(k *kept) error {
+func (v *sessionView) commitLogStart(k *kept) error {
 	v.flushMu.Lock()
 	defer v.flushMu.Unlock()
 	b := v.db.NewBatch()

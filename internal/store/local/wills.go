@@ -42,7 +42,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 
 // owes says whether a will of the client is still to be published.
 func (s *Store) owes(client string, id uint64) (owes bool, err error) {
-	err = s.look(func() error {
+	err = s.withView(func() error {
 		sess, _, err := view.Load(s.view.db, client)
 		if err != nil {
 			return err
@@ -59,7 +59,7 @@ func (s *Store) owes(client string, id uint64) (owes bool, err error) {
 
 // PendingWills lists the wills that are to be published; see store.Store.
 func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
-	err = s.look(func() error {
+	err = s.withView(func() error {
 		if from == "" {
 			if list, err = s.willsOfSessions(now, max); err != nil {
 				return err

@@ -39,7 +39,7 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.cluster.Tasks.Go(s.cluster.WatchTroubles)
-	if err := s.begin(o.Context); err != nil {
+	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
 		return nil, errors.Join(err, s.CloseShared(), s.CloseRetained(), s.consumer.CloseIndex())
 	}
@@ -126,8 +126,8 @@ func (s *Store) Accepting() error {
 // Promise says what an acknowledged message survives, by the settings that the brokers had when they were last asked; powerLoss only if that is certain.
 func (s *Store) Promise() (powerLoss bool, text string) { return s.cluster.Durability() }
 
-// begin does what needs RocketMQ. What is wrong there stands in the log by itself (Troubles); here is what it keeps from happening.
-func (s *Store) begin(ctx context.Context) error {
+// awaitRocketMQ does what needs RocketMQ. What is wrong there stands in the log by itself (Troubles); here is what it keeps from happening.
+func (s *Store) awaitRocketMQ(ctx context.Context) error {
 	reason, said := "", time.Time{}
 	for {
 		err := s.tryBegin(ctx)

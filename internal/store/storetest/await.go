@@ -54,7 +54,7 @@ type recorder struct {
 	answers []answer       // guarded by mu
 }
 
-func (r *recorder) take(batch []store.Record) {
+func (r *recorder) recordBatch(batch []store.Record) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.recs = append(r.recs, batch...)

@@ -27,7 +27,7 @@ type fixture struct {
 func (f *fixture) open() {
 	f.Helper()
 	f.sink = &recorder{}
-	f.openWith(f.sink.take)
+	f.openWith(f.sink.recordBatch)
 }
 
 // openWith is open with a sink of the case's own.

@@ -263,7 +263,7 @@ func testNext(f *fixture) {
 				wrong.Add(1)
 			}
 		}
-		f.sink.take(batch)
+		f.sink.recordBatch(batch)
 	})
 	for range n {
 		f.append(store.Message{Topic: "t", QoS: 1})

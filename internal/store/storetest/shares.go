@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// toldOf reports whether the store has told of a change of this group.
-func (f *fixture) toldOf(group string) bool {
+// wasNotifiedOf reports whether the store has told of a change of this group.
+func (f *fixture) wasNotifiedOf(group string) bool {
 	for {
 		select {
 		case name := <-f.changed:
@@ -91,7 +91,7 @@ func testShares(f *fixture) {
 	if sh = s.part(); sh.Mine|sh.Take|sh.Give != 0 || sh.Members != 0 || len(sh.Redo) != 0 {
 		f.Fatalf("when all was given: %+v", sh)
 	}
-	if !f.toldOf(filter) {
+	if !f.wasNotifiedOf(filter) {
 		f.Error("nobody was told")
 	}
 }

@@ -30,7 +30,7 @@ func FindRetained(db *pebble.DB, kind byte, filter, after string, maxBytes int, 
 	p := page{left: maxBytes, decode: decode}
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
 	if err == nil {
-		next, err = walkTopics(it, kind, filter, after, pageSteps, p.take)
+		next, err = walkTopics(it, kind, filter, after, pageSteps, p.addMessage)
 		err = errors.Join(err, it.Close())
 	}
 	if err != nil {
@@ -47,8 +47,8 @@ type page struct {
 	piece  []byte // copies of the last values; the first piece fits its value exactly, since most pages have no other
 }
 
-// take adds the message in value to the page, unless the page is full. The first message always fits.
-func (p *page) take(value []byte) (full bool, err error) {
+// addMessage adds the message in value to the page, unless the page is full. The first message always fits.
+func (p *page) addMessage(value []byte) (full bool, err error) {
 	n, weight := len(p.recs), recordWeight+len(value)
 	if weight > p.left && n > 0 {
 		return true, nil

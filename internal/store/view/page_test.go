@@ -66,7 +66,7 @@ func TestPageAllocatesNothingForEachMessage(t *testing.T) {
 	allocations := testing.AllocsPerRun(20, func() {
 		p := page{left: 1 << 20, decode: decodePayload}
 		for range messages {
-			if full, err := p.take(value); full || err != nil {
+			if full, err := p.addMessage(value); full || err != nil {
 				t.Fatalf("full: %v, error: %v", full, err)
 			}
 		}

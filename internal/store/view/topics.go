@@ -40,7 +40,7 @@ func walkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int,
 			return "", it.Error()
 		}
 		key := it.Key()[1:]
-		match, jump := f.look(key)
+		match, jump := f.matchKey(key)
 		if match {
 			value, err := it.ValueAndErr()
 			if err != nil {
@@ -98,8 +98,8 @@ func newTopicFilter(filter string) (f topicFilter) {
 // any says that level i takes every value.
 func (f *topicFilter) any(i int) bool { return len(f.levels[i]) == 1 && f.levels[i][0] == '+' }
 
-// look compares key, a topic in the form of keys. jump is the smallest key behind it that can match; nil: there is none.
-func (f *topicFilter) look(key []byte) (match bool, jump []byte) {
+// matchKey compares key, a topic in the form of keys. jump is the smallest key behind it that can match; nil: there is none.
+func (f *topicFilter) matchKey(key []byte) (match bool, jump []byte) {
 	if key[0] == '$' && (len(f.levels) == 0 || f.any(0)) { // [MQTT-4.7.2-1]
 		return false, []byte{'$' + 1}
 	}

@@ -226,7 +226,7 @@ func (c *Cutter) Mend() {
 	}
 }
 
-// endLocked ends all connections. mu is held.
+// endLocked ends all connections.
 func (c *Cutter) endLocked() {
 	for nc := range c.conns {
 		_ = nc.Close()

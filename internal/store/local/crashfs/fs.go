@@ -120,11 +120,11 @@ func (f *FS) Crash() {
 	defer f.freeze.Unlock()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.crash()
+	f.takeImageLocked()
 }
 
-// crash takes the image. freeze and mu held.
-func (f *FS) crash() {
+// takeImageLocked takes the image. freeze and mu held.
+func (f *FS) takeImageLocked() {
 	if f.crashed {
 		return
 	}

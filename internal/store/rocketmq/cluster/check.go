@@ -54,16 +54,16 @@ func (c *Cluster) WatchTroubles() {
 				k.health[b] = &health{addr: addr}
 			}
 		}
-		SideBySide(masters, func(b *Broker) { k.look(b, k.health[b]) })
+		SideBySide(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
 		k.lookAtTypes()
 		c.opts.Troubles.resolveOld(addrs)
 		Pause(c.Context, wait)
 	}
 }
 
-// look asks whether a broker answers, and sometimes for its clock. A broker that never answered at its address is away
+// checkBroker asks whether a broker answers, and sometimes for its clock. A broker that never answered at its address is away
 // at once, another one after two questions without an answer.
-func (c *checker) look(b *Broker, h *health) {
+func (c *checker) checkBroker(b *Broker, h *health) {
 	t := c.cluster.opts.Troubles
 	ctx, cancel := context.WithTimeout(c.cluster.Context, checkPatient)
 	defer cancel()

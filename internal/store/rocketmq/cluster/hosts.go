@@ -64,17 +64,17 @@ func writable(hosts []*host, now time.Time, patience time.Duration) []*Queue {
 	return list
 }
 
-// applyRoute updates t by a route; the zero Route is that of a topic that does not exist. It reports whether t has new
+// applyRouteLocked updates t by a route; the zero Route is that of a topic that does not exist. It reports whether t has new
 // queues, or exists again. The caller holds t.turn.
-func (c *Cluster) applyRoute(t *Topic, r remoting.Route) (changed bool, err error) {
+func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	now := time.Now()
 	first := len(t.hosts) == 0
 	named := map[*host]bool{}
 	for _, d := range r.Queues {
-		h := c.findHost(t, d.Broker)
-		more, e := c.addQueues(t, h, max(d.ReadQueues, d.WriteQueues))
+		h := c.findHostLocked(t, d.Broker)
+		more, e := c.addQueuesLocked(t, h, max(d.ReadQueues, d.WriteQueues))
 		changed = changed || more
 		err = cmp.Or(err, e)
 		h.writes = d.Perm&remoting.PermWrite != 0
@@ -94,15 +94,15 @@ func (c *Cluster) applyRoute(t *Topic, r remoting.Route) (changed bool, err erro
 	}
 	changed = changed || !t.present && len(r.Queues) > 0
 	t.present = len(r.Queues) > 0
-	t.publishQueues(now, c.opts.QueueFailover)
+	t.publishQueuesLocked(now, c.opts.QueueFailover)
 	if first && len(t.hosts) > 0 {
 		c.addExisting(t)
 	}
 	return changed, err
 }
 
-// findHost finds or makes the host of a broker. Hosts are sorted by broker name. The caller holds t.mu.
-func (c *Cluster) findHost(t *Topic, name string) *host {
+// findHostLocked finds or makes the host of a broker. Hosts are sorted by broker name. The caller holds t.mu.
+func (c *Cluster) findHostLocked(t *Topic, name string) *host {
 	at, ok := slices.BinarySearchFunc(t.hosts, name, func(h *host, name string) int { return cmp.Compare(h.broker.Name, name) })
 	if !ok {
 		t.hosts = slices.Insert(t.hosts, at, &host{broker: c.BrokerNamed(name)})
@@ -110,8 +110,8 @@ func (c *Cluster) findHost(t *Topic, name string) *host {
 	return t.hosts[at]
 }
 
-// addQueues makes queues until h has n, and reports whether it made any. The caller holds t.mu.
-func (c *Cluster) addQueues(t *Topic, h *host, n int32) (bool, error) {
+// addQueuesLocked makes queues until h has n, and reports whether it made any. The caller holds t.mu.
+func (c *Cluster) addQueuesLocked(t *Topic, h *host, n int32) (bool, error) {
 	n = min(n, maxQueues)
 	before := len(h.queues)
 	for id := int32(before); id < n; id++ {
@@ -150,8 +150,8 @@ func (t *Topic) DroppedAt(b *Broker) time.Time {
 	return time.Time{}
 }
 
-// publishQueues makes new queues, and a new writable set, visible to readers. The caller holds t.mu.
-func (t *Topic) publishQueues(now time.Time, patience time.Duration) {
+// publishQueuesLocked makes new queues, and a new writable set, visible to readers. The caller holds t.mu.
+func (t *Topic) publishQueuesLocked(now time.Time, patience time.Duration) {
 	var all []*Queue
 	for _, h := range t.hosts {
 		all = append(all, h.queues...)
@@ -170,7 +170,7 @@ func (t *Topic) updateWritable(now time.Time, patience time.Duration, always boo
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if always || slices.ContainsFunc(t.hosts, func(h *host) bool { return !h.dropped.IsZero() }) {
-		t.publishQueues(now, patience)
+		t.publishQueuesLocked(now, patience)
 	}
 }
 

@@ -118,7 +118,7 @@ func TestApplyRoutes(t *testing.T) {
 		{"a is back", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: readWrite}), true, 6, 6},
 	}
 	for _, c := range steps {
-		changed, err := s.applyRoute(r, c.route)
+		changed, err := s.applyRouteLocked(r, c.route)
 		if err != nil || changed != c.changed || len(r.Queues()) != c.all || len(r.Writable()) != c.writable {
 			t.Errorf("%s: changed %t, %d queues, %d writable, %v; want %t, %d, %d", c.name, changed, len(r.Queues()), len(r.Writable()), err, c.changed, c.all, c.writable)
 		}
@@ -151,7 +151,7 @@ func TestRouteWithoutMaster(t *testing.T) {
 	defer s.ReleaseTopic(r)
 	route := routeOf(remoting.QueueData{Broker: "a", ReadQueues: 1, WriteQueues: 1, Perm: readWrite})
 	route.Brokers[0].Addrs = map[int64]string{1: "slave:1"}
-	if _, err := s.applyRoute(r, route); err != nil {
+	if _, err := s.applyRouteLocked(r, route); err != nil {
 		t.Fatal(err)
 	}
 	if r.hosts[0].dropped.IsZero() || r.hosts[0].broker.Addr() != "" {

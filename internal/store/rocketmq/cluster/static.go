@@ -12,8 +12,8 @@ import (
 // exist and cannot be created, so messages of its first level go to the default topic.
 var errStaticTopic = fmt.Errorf("a static topic is not supported: %w, %w", ErrRefused, remoting.ErrTopicNotExist)
 
-// askRoute asks the name servers for the part of a topic's route that is used. The caller holds t.turn.
-func (c *Cluster) askRoute(ctx context.Context, t *Topic) (remoting.Route, error) {
+// askRouteLocked asks the name servers for the part of a topic's route that is used. The caller holds t.turn.
+func (c *Cluster) askRouteLocked(ctx context.Context, t *Topic) (remoting.Route, error) {
 	r, err := c.Client.Route(ctx, t.Name)
 	if err == nil {
 		r, err = c.ownRoute(t.Name, r)

@@ -116,7 +116,7 @@ func (c *Cluster) UpdateTopic(ctx context.Context, t *Topic) error {
 		defer func() { <-t.turn }()
 		return t.result
 	}
-	changed, err := c.updateTopicNow(ctx, t)
+	changed, err := c.updateTopicLocked(ctx, t)
 	<-t.turn
 	if changed && !topic.Reserved(t.Name) {
 		c.opts.RouteChanged(t.Name)
@@ -124,17 +124,17 @@ func (c *Cluster) UpdateTopic(ctx context.Context, t *Topic) error {
 	return err
 }
 
-// updateTopicNow asks the name servers. It reports whether the topic has new queues, or exists again. The caller holds
+// updateTopicLocked asks the name servers. It reports whether the topic has new queues, or exists again. The caller holds
 // t.turn.
-func (c *Cluster) updateTopicNow(ctx context.Context, t *Topic) (changed bool, err error) {
+func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool, err error) {
 	n := t.begun.Add(1)
 	t.asked.Store(time.Now().UnixNano())
-	r, err := c.askRoute(ctx, t)
+	r, err := c.askRouteLocked(ctx, t)
 	switch {
 	case err == nil:
-		changed, err = c.applyRoute(t, r)
+		changed, err = c.applyRouteLocked(t, r)
 	case errors.Is(err, remoting.ErrTopicNotExist):
-		_, _ = c.applyRoute(t, remoting.Route{}) // this adds nothing
+		_, _ = c.applyRouteLocked(t, remoting.Route{}) // this adds nothing
 	default:
 		c.stats.RouteErrors.Add(1)
 		if ctx.Err() != nil {
@@ -168,7 +168,7 @@ func (c *Cluster) ReleaseTopic(t *Topic) (forgotten bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	t.users--
-	c.dropAbsent(t)
+	c.dropAbsentLocked(t)
 	if len(c.absent) <= maxAbsent {
 		return false
 	}
@@ -186,12 +186,12 @@ func (c *Cluster) unwant(topic string) {
 	defer c.mu.Unlock()
 	if t := c.absent[topic]; t != nil {
 		t.wanted = false
-		c.dropAbsent(t)
+		c.dropAbsentLocked(t)
 	}
 }
 
-// dropAbsent forgets a topic without queues if nobody holds it or waits for it. The caller holds mu.
-func (c *Cluster) dropAbsent(t *Topic) {
+// dropAbsentLocked forgets a topic without queues if nobody holds it or waits for it.
+func (c *Cluster) dropAbsentLocked(t *Topic) {
 	if c.absent[t.Name] == t && t.users == 0 && !t.wanted {
 		delete(c.absent, t.Name)
 	}

@@ -146,12 +146,12 @@ func (t *Troubles) resolve(c cause, where string) {
 	delete(t.all, at)
 	t.mu.Unlock()
 	if over := c.about().over; was != nil && over != "" {
-		t.log.Info(over, was.place()...)
+		t.log.Info(over, was.locationFields()...)
 	}
 }
 
-// place returns the facts that tell where the trouble is.
-func (tr *trouble) place() (facts []any) {
+// locationFields returns the facts that tell where the trouble is.
+func (tr *trouble) locationFields() (facts []any) {
 	for i := 0; i+1 < len(tr.facts); i += 2 {
 		if key := tr.facts[i]; key == "broker" || key == "address" || key == "topic" {
 			facts = append(facts, key, tr.facts[i+1])

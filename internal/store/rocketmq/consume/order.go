@@ -86,8 +86,8 @@ func (o *ordering) join(q *cluster.Queue) *lane {
 	return l
 }
 
-// notify wakes those who wait. The caller holds mu.
-func (o *ordering) notify() {
+// notifyLocked wakes those who wait.
+func (o *ordering) notifyLocked() {
 	close(o.changed)
 	o.changed = make(chan struct{})
 }
@@ -103,7 +103,7 @@ func (o *ordering) read(l *lane, next int64, held []int64) {
 		o.top = max(o.top, held[n-1])
 	}
 	if o.spread.Load() { // else nobody waits
-		o.notify()
+		o.notifyLocked()
 	}
 }
 
@@ -115,12 +115,12 @@ func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for {
-		below, ask := o.bound(l, places[0])
+		below, ask := o.findBoundLocked(l, places[0])
 		if below > places[0] {
 			return sort.Search(len(places), func(i int) bool { return places[i] >= below })
 		}
 		if len(ask) > 0 && !o.asking {
-			o.ask(ctx, ask)
+			o.askForEndsLocked(ctx, ask)
 			continue
 		}
 		changed := o.changed
@@ -130,9 +130,9 @@ func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
 			o.mu.Lock()
 		case <-step.C:
 			o.mu.Lock()
-			o.urgeLanes()
+			o.urgeLanesLocked()
 			if steps++; steps%orderSteps == 0 {
-				o.giveUp(l, places[0])
+				o.giveUpLocked(l, places[0])
 			}
 		case <-ctx.Done():
 			o.mu.Lock()
@@ -141,9 +141,9 @@ func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
 	}
 }
 
-// bound returns the physical offset below which l may hand over messages. If that is not above place, ask has the
-// queues whose ends must be known first. The caller holds mu.
-func (o *ordering) bound(l *lane, place int64) (below int64, ask []*lane) {
+// findBoundLocked returns the physical offset below which l may hand over messages. If that is not above place, ask has the
+// queues whose ends must be known first.
+func (o *ordering) findBoundLocked(l *lane, place int64) (below int64, ask []*lane) {
 	below = math.MaxInt64
 	for _, other := range o.lanes {
 		switch {
@@ -164,8 +164,8 @@ func (o *ordering) bound(l *lane, place int64) (below int64, ask []*lane) {
 	return below, ask
 }
 
-// ask asks where queues end. The caller holds mu; ask releases it meanwhile.
-func (o *ordering) ask(ctx context.Context, lanes []*lane) {
+// askForEndsLocked asks where queues end. It releases mu meanwhile.
+func (o *ordering) askForEndsLocked(ctx context.Context, lanes []*lane) {
 	o.asking = true
 	top := o.top
 	o.mu.Unlock()
@@ -190,11 +190,11 @@ func (o *ordering) ask(ctx context.Context, lanes []*lane) {
 		}
 	}
 	o.asking = false
-	o.notify()
+	o.notifyLocked()
 }
 
-// urgeLanes ends the long polls of queues that have a message. The caller holds mu.
-func (o *ordering) urgeLanes() {
+// urgeLanesLocked ends the long polls of queues that have a message.
+func (o *ordering) urgeLanesLocked() {
 	for _, l := range o.lanes {
 		if !l.coming {
 			continue
@@ -206,12 +206,12 @@ func (o *ordering) urgeLanes() {
 	}
 }
 
-// giveUp ends the waiting for queues whose messages do not come. The caller holds mu.
-func (o *ordering) giveUp(l *lane, place int64) {
+// giveUpLocked ends the waiting for queues whose messages do not come.
+func (o *ordering) giveUpLocked(l *lane, place int64) {
 	for _, other := range o.lanes {
 		if other != l && other.next >= 0 && other.held < 0 && other.clear < place {
 			other.silent = true
 		}
 	}
-	o.notify()
+	o.notifyLocked()
 }

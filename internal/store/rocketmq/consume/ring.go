@@ -34,7 +34,7 @@ func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Ti
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if k := len(r.batches); k > 0 && r.batches[k-1].to != from {
-		r.drop(k)
+		r.dropBatchesLocked(k)
 	}
 	r.batches = append(r.batches, ringBatch{from, to, recs, bytes, now})
 	r.total.Add(bytes)
@@ -44,7 +44,7 @@ func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Ti
 		r.total.Add(-r.batches[k-1].bytes)
 		r.batches[k-1].bytes = 0
 	}
-	r.drop(k)
+	r.dropBatchesLocked(k)
 }
 
 // tidy drops old records; if now is zero, all.
@@ -55,11 +55,11 @@ func (r *ring) tidy(now time.Time) {
 	for k < len(r.batches) && (now.IsZero() || now.Sub(r.batches[k].at) > recentTime) {
 		k++
 	}
-	r.drop(k)
+	r.dropBatchesLocked(k)
 }
 
-// drop drops the k oldest batches. The caller holds mu.
-func (r *ring) drop(k int) {
+// dropBatchesLocked drops the k oldest batches.
+func (r *ring) dropBatchesLocked(k int) {
 	if k == 0 {
 		return
 	}

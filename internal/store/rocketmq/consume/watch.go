@@ -56,8 +56,8 @@ func (t *tail) countWatch(filter string, by int, now int64) (owed int64) {
 	return owed
 }
 
-// isWatched reports whether somebody watches messages that may be in the RocketMQ topic. The caller holds tail.mu.
-func (c *Consumer) isWatched(topic string) bool {
+// isWatchedLocked reports whether somebody watches messages that may be in the RocketMQ topic. The caller holds tail.mu.
+func (c *Consumer) isWatchedLocked(topic string) bool {
 	t := &c.tail
 	return t.all > 0 || t.first[topic] > 0 || topic == c.opts.DefaultTopic && len(t.first) > 0
 }
@@ -363,7 +363,7 @@ func (t *tail) dropIdle(c *Consumer, now time.Time) (dropped []string) {
 	defer t.mu.Unlock()
 	for topic, f := range t.topics {
 		switch {
-		case c.isWatched(topic):
+		case c.isWatchedLocked(topic):
 			f.idle = time.Time{}
 		case f.idle.IsZero():
 			f.idle = now

@@ -87,7 +87,7 @@ func (p *Proxies) Open(ctx context.Context) error {
 	if p.opts.Dispatch == Never {
 		return nil
 	}
-	err := p.look(ctx)
+	err := p.updateLightQueues(ctx)
 	if p.opts.Dispatch == Always {
 		return err
 	}

@@ -44,15 +44,15 @@ func (p *Proxies) watch() {
 	for {
 		select {
 		case <-t.C:
-			_ = p.look(p.ctx) // logged; what was known is used
+			_ = p.updateLightQueues(p.ctx) // logged; what was known is used
 		case <-p.ctx.Done():
 			return
 		}
 	}
 }
 
-// look finds out whether light queues are to be written, and to which.
-func (p *Proxies) look(ctx context.Context) error {
+// updateLightQueues finds out whether light queues are to be written, and to which.
+func (p *Proxies) updateLightQueues(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, lookPatience)
 	defer cancel()
 	p.checkBrokers(ctx)

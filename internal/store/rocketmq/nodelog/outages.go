@@ -18,8 +18,8 @@ type outage struct {
 	writing       bool
 }
 
-// begin is told of a queue that does not answer any more, and reports whether it is the first.
-func (o *outages) begin(q *cluster.Queue, writing bool) (first bool) {
+// noteOutage is told of a queue that does not answer any more, and reports whether it is the first.
+func (o *outages) noteOutage(q *cluster.Queue, writing bool) (first bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.queues == nil {

@@ -124,7 +124,7 @@ func (r *Reader) follow() {
 			return
 		}
 		r.setDeaf(err)
-		if !r.down && r.log.outages.begin(r.q.Queue, false) {
+		if !r.down && r.log.outages.noteOutage(r.q.Queue, false) {
 			r.log.cluster.Log.Warn("a log of the nodes cannot be read from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Waits+" until it answers")
 		}
 		r.down = true

@@ -193,7 +193,7 @@ func (w *Writer) noteSilence(now time.Duration, err error) error {
 		w.silentSince = now
 	}
 	w.mu.Unlock()
-	if first && w.log.outages.begin(w.q.Queue, true) {
+	if first && w.log.outages.noteOutage(w.q.Queue, true) {
 		w.log.opts.Unwritable(w.q.Queue, err)
 	}
 	return silent

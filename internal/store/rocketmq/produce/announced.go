@@ -55,8 +55,8 @@ func (o *Outbox) PutEncoded(e *Item, raw []byte) {
 
 // putLocked is PutEncoded. It unlocks the outbox.
 func (o *Outbox) putLocked(e *Item, raw []byte) {
-	o.findBatch(e.Size, e.LightQueues, true).addRaw(e, raw)
-	next := o.takeNextBatch()
+	o.findBatchLocked(e.Size, e.LightQueues, true).addRaw(e, raw)
+	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
 		o.send(next)

@@ -47,7 +47,7 @@ func (b *Budget) Take(n int64) error {
 	b.mu.Lock()
 	b.takers = append(b.takers, t)
 	b.queued.Add(1) // before the next try: whoever gives bytes back looks here after that
-	b.grant()
+	b.grantLocked()
 	b.mu.Unlock()
 	return <-t.ok
 }
@@ -69,13 +69,13 @@ func (b *Budget) Give(n int64) {
 	b.used.Add(-n)
 	if b.queued.Load() > 0 || b.ending.Load() {
 		b.mu.Lock()
-		b.grant()
+		b.grantLocked()
 		b.mu.Unlock()
 	}
 }
 
-// grant serves those who wait, as far as there is room. The caller holds mu.
-func (b *Budget) grant() {
+// grantLocked serves those who wait, as far as there is room.
+func (b *Budget) grantLocked() {
 	n := 0
 	for _, t := range b.takers {
 		ending := b.ending.Load()
@@ -103,6 +103,6 @@ func (b *Budget) grant() {
 func (b *Budget) close() {
 	b.ending.Store(true)
 	b.mu.Lock()
-	b.grant()
+	b.grantLocked()
 	b.mu.Unlock()
 }

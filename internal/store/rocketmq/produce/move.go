@@ -78,7 +78,7 @@ func (o *Outbox) topics() []string {
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, b := range o.idleBatches() {
+	for _, b := range o.idleBatchesLocked() {
 		for i := range b.items {
 			if b.items[i].movable() {
 				add(b.items[i].Topic)
@@ -93,8 +93,8 @@ func (o *Outbox) topics() []string {
 	return topics
 }
 
-// idleBatches returns the batches that are not under way. The caller holds mu.
-func (o *Outbox) idleBatches() []*batch {
+// idleBatchesLocked returns the batches that are not under way.
+func (o *Outbox) idleBatchesLocked() []*batch {
 	if o.flight != nil && !o.requested {
 		return append([]*batch{o.flight}, o.queue...)
 	}
@@ -108,7 +108,7 @@ func (o *Outbox) takeMovable(places map[string]*cluster.Queue) []moving {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var list []moving
-	for _, b := range o.idleBatches() {
+	for _, b := range o.idleBatchesLocked() {
 		list = b.takeMovable(list, places)
 	}
 	var stay []announced

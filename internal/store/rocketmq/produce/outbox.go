@@ -57,7 +57,7 @@ func newOutbox(g *Producer, q *cluster.Queue) *Outbox {
 // changed since epoch; then it has added nothing.
 func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	o.mu.Lock()
-	b, ok := o.admit(e, epoch)
+	b, ok := o.admitLocked(e, epoch)
 	if !ok {
 		o.mu.Unlock()
 		if o.producer.closed.Load() {
@@ -67,7 +67,7 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	}
 	e.Due = o.producer.Deadline()
 	err := b.add(e, out)
-	next := o.takeNextBatch()
+	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
 		o.send(next)
@@ -75,14 +75,14 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	return err == nil, err
 }
 
-// admit waits for a batch that has room for e. The caller holds mu; admit releases it while it waits.
-func (o *Outbox) admit(e *Item, epoch uint64) (*batch, bool) {
+// admitLocked waits for a batch that has room for e. It releases mu while it waits.
+func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 	g := o.producer
 	for {
 		if g.closed.Load() || !g.gate.is(epoch) {
 			return nil, false
 		}
-		if b := o.findBatch(e.Size, e.LightQueues, false); b != nil {
+		if b := o.findBatchLocked(e.Size, e.LightQueues, false); b != nil {
 			return b, true
 		}
 		o.waiters++
@@ -91,9 +91,9 @@ func (o *Outbox) admit(e *Item, epoch uint64) (*batch, bool) {
 	}
 }
 
-// findBatch returns the batch for the next message, of size bytes. lmq: the message names light queues. If the batch
-// that collects is full, findBatch returns nil, or a new batch if extra. The caller holds mu.
-func (o *Outbox) findBatch(size int64, lmq, extra bool) *batch {
+// findBatchLocked returns the batch for the next message, of size bytes. lmq: the message names light queues. If the batch
+// that collects is full, it returns nil, or a new batch if extra.
+func (o *Outbox) findBatchLocked(size int64, lmq, extra bool) *batch {
 	if n := len(o.queue); n > 0 {
 		if last := o.queue[n-1]; last.hasRoomFor(size, o.producer.opts.MaxBatchBytes, o.limit, lmq) {
 			return last
@@ -107,9 +107,9 @@ func (o *Outbox) findBatch(size int64, lmq, extra bool) *batch {
 	return b
 }
 
-// takeNextBatch returns the batch to send now; nil: one is under way, or there is none. The caller holds mu, and sends
+// takeNextBatchLocked returns the batch to send now; nil: one is under way, or there is none. The caller holds mu, and sends
 // the batch after it has released that.
-func (o *Outbox) takeNextBatch() *batch {
+func (o *Outbox) takeNextBatchLocked() *batch {
 	if o.flight != nil {
 		return nil
 	}
@@ -188,7 +188,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	o.limit = min(o.limit*2, MaxBatchMessages)
 	o.addOutcomeLocked(outcome{b: b, items: b.items, first: res.QueueOffset, err: err})
 	o.flight, o.requested = nil, false
-	next := o.takeNextBatch()
+	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
 		o.send(next)
@@ -196,7 +196,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	o.notify(false)
 }
 
-// addOutcomeLocked adds an end that notify is going to tell. The caller holds mu.
+// addOutcomeLocked adds an end that notify is going to tell.
 func (o *Outbox) addOutcomeLocked(out outcome) {
 	if len(out.items) > 0 || out.b != nil {
 		o.outcomes = append(o.outcomes, out)

@@ -21,7 +21,7 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 	sc.key = p.opts.IDs.AppendNext(sc.key[:0])
 	out, err := sc.enc.Encode(m, p.opts.Node, sc.key)
 	if err == nil {
-		err = p.place(&e, p.addLightQueues(&sc.enc, m.Topic, out))
+		err = p.placeMessage(&e, p.addLightQueues(&sc.enc, m.Topic, out))
 	}
 	p.scratches.Put(sc)
 	switch {
@@ -47,8 +47,8 @@ func EncodeEntry(out codec.Encoded, again bool, after codec.ResentAfter) ([]byte
 	return raw, nil
 }
 
-// place finds the queue of a message and puts it into the outbox there.
-func (p *Producer) place(e *Item, out codec.Encoded) error {
+// placeMessage finds the queue of a message and puts it into the outbox there.
+func (p *Producer) placeMessage(e *Item, out codec.Encoded) error {
 	e.Size, e.LightQueues = int64(EntrySize(out)), out.LightQueues
 	if err := p.room.Take(e.Size); err != nil {
 		return err

@@ -170,12 +170,12 @@ func (o *Outbox) resumeBatch(b *batch) {
 		g.GiveUpBroker(br)
 	}
 	o.mu.Lock()
-	o.expire(now, refusal)
+	o.expireMessagesLocked(now, refusal)
 	next := b
 	if o.requested = len(b.items) > 0; !o.requested {
 		g.recycleBatch(b)
 		o.flight = nil
-		next = o.takeNextBatch()
+		next = o.takeNextBatchLocked()
 	}
 	o.mu.Unlock()
 	if next != nil {
@@ -184,9 +184,9 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.notify(true)
 }
 
-// expire refuses messages that are due: those of the batch under way, and if none is left of it, of the following ones.
+// expireMessagesLocked refuses messages that are due: those of the batch under way, and if none is left of it, of the following ones.
 // The caller holds mu, and the batch is not with the client.
-func (o *Outbox) expire(now time.Duration, err error) {
+func (o *Outbox) expireMessagesLocked(now time.Duration, err error) {
 	for _, b := range append([]*batch{o.flight}, o.queue...) {
 		o.addOutcomeLocked(outcome{items: b.takeFirst(b.countExpired(now)), err: err})
 		if len(b.items) > 0 {
@@ -212,7 +212,7 @@ func (o *Outbox) split(b *batch) {
 	o.queue = append(halves, o.queue...)
 	g.recycleBatch(b)
 	o.flight = nil
-	next := o.takeNextBatch()
+	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	o.send(next)
 }
@@ -222,7 +222,7 @@ func (o *Outbox) refuse(b *batch, err error) {
 	o.mu.Lock()
 	o.addOutcomeLocked(outcome{b: b, items: b.items, err: err})
 	o.flight, o.requested = nil, false
-	next := o.takeNextBatch()
+	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
 		o.send(next)

@@ -149,13 +149,13 @@ func (w *unbatched) finish() {
 	o, b := w.o, w.b
 	refused, f := w.judge()
 	o.mu.Lock()
-	w.settle(refused)
+	w.settleLocked(refused)
 	left := len(b.items) > 0
 	next := b
 	if !left {
 		o.producer.recycleBatch(b)
 		o.flight, o.requested = nil, false
-		next = o.takeNextBatch()
+		next = o.takeNextBatchLocked()
 	}
 	o.mu.Unlock()
 	switch {
@@ -189,8 +189,8 @@ func (w *unbatched) judge() (refused map[int]error, f fate) {
 	return refused, f
 }
 
-// settle tells the ends, and makes b of the remaining messages. The caller holds the outbox's mu.
-func (w *unbatched) settle(refused map[int]error) {
+// settleLocked tells the ends, and makes b of the remaining messages. The caller holds the outbox's mu.
+func (w *unbatched) settleLocked(refused map[int]error) {
 	o, b := w.o, w.b
 	old := *b
 	items := slices.Clone(b.items)
@@ -201,7 +201,7 @@ func (w *unbatched) settle(refused map[int]error) {
 		e, one := items[i:i+1:i+1], &w.list[i]
 		if one.err != nil {
 			_, unsure := judge(one.err, 1)
-			w.leave(&e[0], old.raw(i), refused[i], unsure, after)
+			w.endOrKeepLocked(&e[0], old.raw(i), refused[i], unsure, after)
 			continue
 		}
 		if !one.ended {
@@ -221,8 +221,8 @@ func (w *unbatched) settle(refused map[int]error) {
 	}
 }
 
-// leave ends a message that failed, or leaves it in the batch. The caller holds the outbox's mu.
-func (w *unbatched) leave(e *Item, raw []byte, refused error, unsure bool, after codec.ResentAfter) {
+// endOrKeepLocked ends a message that failed, or leaves it in the batch. The caller holds the outbox's mu.
+func (w *unbatched) endOrKeepLocked(e *Item, raw []byte, refused error, unsure bool, after codec.ResentAfter) {
 	if refused == nil && unsure && !e.Unsure {
 		again, err := appendMarked(nil, raw, after)
 		if err == nil {

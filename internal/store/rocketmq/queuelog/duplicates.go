@@ -113,7 +113,7 @@ func (d *Duplicates) IsSecond(ctx context.Context, st *codec.Decoded, offset int
 // findFirst returns where the first copy stands of a message that was sent again. The message was read at RocketMQ's
 // offset.
 func (d *Duplicates) findFirst(ctx context.Context, key []byte, after codec.ResentAfter, offset int64) (int64, error) {
-	if err := d.look(ctx, after, offset); err != nil {
+	if err := d.readKeys(ctx, after, offset); err != nil {
 		return 0, err
 	}
 	d.to = offset + 1
@@ -124,9 +124,9 @@ func (d *Duplicates) findFirst(ctx context.Context, key []byte, after codec.Rese
 	return offset, nil
 }
 
-// look reads the keys from where a first copy can stand up to offset. It does not read again what it read for the last
+// readKeys reads the keys from where a first copy can stand up to offset. It does not read again what it read for the last
 // second copy.
-func (d *Duplicates) look(ctx context.Context, after codec.ResentAfter, offset int64) error {
+func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offset int64) error {
 	from := d.to
 	number := d.Q.Offsets.Epoch()
 	if d.keys == nil || d.epoch != number || len(d.keys) > maxLookback || d.from > after.Offset || d.to < after.Offset || d.to > offset {

@@ -32,8 +32,8 @@ func (e *ends) join() (a, before *endAsked, mine bool) {
 	return e.next, e.running, true
 }
 
-// begin has later callers ask again.
-func (e *ends) begin() {
+// beginQuestion has later callers ask again.
+func (e *ends) beginQuestion() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.running, e.next = e.next, nil
@@ -46,7 +46,7 @@ func (e *ends) ask(question func() (int64, error)) (int64, error) {
 		if before != nil {
 			<-before.done // its asker's context ends soon
 		}
-		e.begin()
+		e.beginQuestion()
 		a.end, a.err = question()
 		close(a.done)
 	}

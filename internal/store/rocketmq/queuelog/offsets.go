@@ -107,7 +107,7 @@ func (o *Offsets) LogicalBefore(broker int64) int64 {
 	return o.Logical(broker-1) + 1
 }
 
-// forgetLocked drops truncations below RocketMQ's offset min, where all messages have expired. The caller holds mu.
+// forgetLocked drops truncations below RocketMQ's offset min, where all messages have expired.
 func (o *Offsets) forgetLocked(min int64) {
 	old := o.bends.Load()
 	if old == nil {

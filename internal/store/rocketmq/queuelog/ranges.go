@@ -85,7 +85,7 @@ func (r *ranges) answered(at rangeKey, p *sharedPull, answer cluster.PullAnswer)
 		p.answer, p.since, p.size = answer, time.Now(), len(answer.Body)
 		r.kept = append(r.kept, at)
 		r.bytes += p.size
-		r.forget(func(*sharedPull) bool { return r.bytes > rangesBytes })
+		r.forgetAnswersLocked(func(*sharedPull) bool { return r.bytes > rangesBytes })
 	} else {
 		delete(r.known, at)
 	}
@@ -110,8 +110,8 @@ func (r *ranges) read(p *sharedPull, body []byte, d *codec.Decoder) ([]Message, 
 	return p.messages, p.bad
 }
 
-// forget drops answers, the oldest first, while over returns true. The caller holds mu.
-func (r *ranges) forget(over func(*sharedPull) bool) {
+// forgetAnswersLocked drops answers, the oldest first, while over returns true.
+func (r *ranges) forgetAnswersLocked(over func(*sharedPull) bool) {
 	for len(r.kept) > 0 && over(r.known[r.kept[0]]) {
 		p := r.known[r.kept[0]]
 		r.bytes -= p.size
@@ -127,7 +127,7 @@ func (r *ranges) forget(over func(*sharedPull) bool) {
 func (r *ranges) tidy(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.forget(func(p *sharedPull) bool { return now.Sub(p.since) > rangesTime })
+	r.forgetAnswersLocked(func(p *sharedPull) bool { return now.Sub(p.since) > rangesTime })
 }
 
 // Tidy forgets old answers. It is called about once a second.

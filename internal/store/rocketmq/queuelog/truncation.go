@@ -38,8 +38,8 @@ type knownTruncations struct {
 	generation uint64 // of the connection over which it was first read
 }
 
-// take takes a note that was stored at at, Unix milliseconds. A note of the same epoch as the known one came second.
-func (b *truncations) take(e *truncationNote, at int64, generation uint64) {
+// applyNote takes a note that was stored at at, Unix milliseconds. A note of the same epoch as the known one came second.
+func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	known := b.queues[e.Queue]
@@ -62,7 +62,7 @@ func (b *truncations) take(e *truncationNote, at int64, generation uint64) {
 func (b *truncations) read(n registry.Note) bool {
 	e := parseBend(n.Body)
 	if e != nil {
-		b.take(e, n.StoredAt, n.Generation)
+		b.applyNote(e, n.StoredAt, n.Generation)
 	}
 	return e != nil
 }

@@ -19,8 +19,8 @@ type stretch struct {
 	over chan struct{} // closed when it is in open, and n is 0
 }
 
-// begin begins one; end is to be given what it returns.
-func (u *underway) begin() *stretch {
+// beginStretch begins one; end is to be given what it returns.
+func (u *underway) beginStretch() *stretch {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.now == nil {

@@ -14,11 +14,11 @@ func TestUnderwayWaitsForWhatHadBegun(t *testing.T) {
 		if err := u.wait(t.Context()); err != nil {
 			t.Error(err)
 		}
-		one, two := u.begin(), u.begin()
+		one, two := u.beginStretch(), u.beginStretch()
 		over := make(chan error, 1)
 		go func() { over <- u.wait(t.Context()) }()
 		synctest.Wait()
-		later := u.begin()
+		later := u.beginStretch()
 		u.end(one)
 		synctest.Wait()
 		select {

@@ -57,7 +57,7 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 		return nil, err
 	}
 	l.some.Store(true)
-	r.part = q.begun.begin()
+	r.part = q.begun.beginStretch()
 	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, l.now())
 	return r, nil
 }

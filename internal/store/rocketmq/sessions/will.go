@@ -59,12 +59,12 @@ func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done stor
 		k.changelog.WillSent(w.client, w.id, willOver{w: w})
 		return
 	}
-	if err := w.begin(m); err != nil {
+	if err := w.claimWill(m); err != nil {
 		w.fail(err)
 	}
 }
 
-func (w *willSend) begin(m *store.Message) error {
+func (w *willSend) claimWill(m *store.Message) error {
 	log := w.k.changelog
 	before, _, ok, err := log.Owing(w.client, w.id)
 	if err != nil {

@@ -138,7 +138,7 @@ func (b *FarmBroker) Handle(r *remotingtest.Request) {
 	case 310, 320:
 		b.send(r)
 	case 38, 208: // GET_CONSUMER_LIST_BY_GROUP, GET_CONSUME_STATS
-		b.tell(r)
+		b.answerQuestion(r)
 	case 30: // GET_MAX_OFFSET
 		b.Mu.Lock()
 		n := len(b.Log[key])
@@ -166,8 +166,8 @@ func (f *Farm) versionOrdinal() int32 {
 	return 13 + 200*(major-3) + 20*minor + 2*patch
 }
 
-// tell answers questions about the broker.
-func (b *FarmBroker) tell(r *remotingtest.Request) {
+// answerQuestion answers questions about the broker.
+func (b *FarmBroker) answerQuestion(r *remotingtest.Request) {
 	b.Farm.Mu.Lock()
 	defer b.Farm.Mu.Unlock()
 	switch {
