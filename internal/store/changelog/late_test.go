@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -81,4 +83,46 @@ func TestMisledNodeIsTold(t *testing.T) {
 	w.settle()
 	w.run()
 	w.sameEverywhere("c")
+}
+
+// startBehindOutdatedState has the first node die while the second one's state of name is on its way. The log is dropped up to that state, the fence included, and a new node reads it.
+func (w *world) startBehindOutdatedState(name string) *node {
+	w.t.Helper()
+	dead, writer := w.nodes[0], w.nodes[1]
+	writer.held = true
+	w.appendState(writer, name, false)
+	state := writer.back[0]
+	writer.back, writer.held = nil, false
+	dead.stop(w.t)
+	for writer.c.Stats().Fences.Load() == 0 {
+		w.run()
+	}
+	w.dropAll()
+	w.skip(writer)
+	w.append(state.q, state.record)
+	for range 10 {
+		w.run()
+	}
+	return w.start(vfs.NewMem())
+}
+
+// A state names a node that was fenced before the state was stored. A new node that has not read the fence still has what the others have.
+func TestStateNamesADeadNode(t *testing.T) {
+	t.Run("as the owner of a session", func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.owns(w.nodes[0], "c")
+		w.startBehindOutdatedState("c")
+		w.sameEverywhere("c")
+	})
+	t.Run("as the last member of a group", func(t *testing.T) {
+		w := newWorld(t, 2)
+		w.sharers(t, 1)
+		begins := w.startBehindOutdatedState(shareName(jobs))
+		for _, n := range []*node{w.nodes[1], begins} {
+			if part := (&sharer{n: n}).part(t); part != nil {
+				t.Errorf("the group has not ended: %+v", part)
+			}
+		}
+		w.sameEverywhere(shareName(jobs))
+	})
 }

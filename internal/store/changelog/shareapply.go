@@ -121,7 +121,7 @@ func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) err
 }
 
 // replaceShare puts a group as stateOf gave it in the place of what there is. Of nodes that are dead by now it has no part.
-func (x *txn) replaceShare(filter string, dump []byte) error {
+func (x *txn) replaceShare(filter string, dump []byte, o *outcome) error {
 	if len(dump) == 0 {
 		return x.putShare(filter, nil)
 	}
@@ -141,6 +141,7 @@ func (x *txn) replaceShare(filter string, dump []byte) error {
 	for _, node := range slices.Sorted(maps.Keys(dead)) {
 		if dead[node] {
 			s.fence(node, x.rec.Offset)
+			o.outdated = true
 		} else if err := x.know(node); err != nil { // it may be dead, and nobody has heard of it here
 			return err
 		}

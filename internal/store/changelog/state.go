@@ -73,7 +73,7 @@ func (c *Changelog) revivesDueLocked(q int, hp *happening) bool {
 
 // appendNeededStateLocked appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
 func (c *Changelog) appendNeededStateLocked(q int, hp *happening, e *effects) error {
-	needed := c.isAskedLocked(q, hp) || c.revivesDueLocked(q, hp)
+	needed := c.isAskedLocked(q, hp) || c.revivesDueLocked(q, hp) || hp.mine && hp.outdated
 	ownLate := hp.mine && hp.isLateState()
 	if !needed && !ownLate {
 		return nil

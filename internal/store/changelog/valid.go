@@ -31,6 +31,9 @@ type outcome struct {
 	present bool  // of a connect: there was a session, and it goes on
 	passing bool  // of a connect: it has no will, and its session ends with the connection
 	refused bool  // of a connect: the client id belongs to somebody else
+
+	// outdated is of a state: it names a node that was fenced before the state was stored. A node that has not read the fence takes that node for alive, so the writer appends a new state.
+	outdated bool
 }
 
 // apply judges a record and applies what is valid. An error is the view's.
@@ -313,7 +316,7 @@ func (x *txn) state(r *record, h *head, o *outcome) error {
 	if d.Err != nil {
 		return nil
 	}
-	if err := x.replace(r.name, dump); err != nil {
+	if err := x.replace(r.name, dump, o); err != nil {
 		if errors.Is(err, store.ErrCorrupt) {
 			return nil
 		}
@@ -329,13 +332,14 @@ func (x *txn) state(r *record, h *head, o *outcome) error {
 	if h.owner == 0 || x.lives(h.owner) {
 		return nil
 	}
+	o.outdated = true
 	return x.orphaned(r.name, h)
 }
 
 // replace puts what a name is in the place of what there is of it.
-func (x *txn) replace(name string, dump []byte) error {
+func (x *txn) replace(name string, dump []byte, o *outcome) error {
 	if filter, ok := shareFilter(name); ok {
-		return x.replaceShare(filter, dump)
+		return x.replaceShare(filter, dump, o)
 	}
 	return x.Replace(x.rec, name, dump)
 }
