@@ -149,7 +149,7 @@ func growNodes(b *bench, n int) (*step, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &front{bench: b, cluster: cluster}
+	f := newFront(b, cluster)
 	o, err := f.proxies(n, func(nodes []*peer.Process) (*outcome, error) {
 		s := load.Spec{QoS: 1, Payload: payload, Window: 1024, Rate: rate1, Measure: longer * b.measure}
 		for i, node := range nodes {

@@ -34,6 +34,7 @@ type outcome struct {
 type bench struct {
 	quick    bool
 	measure  time.Duration
+	patience time.Duration // how long nothing may come until messages count as lost; 0: usualPatience
 	programs string
 	base     string // where the brokers' directories are
 	once     bool   // fetch once only; set by the scenario
@@ -60,8 +61,8 @@ func (b *bench) size(n int) int {
 }
 
 const (
-	warmup   = 300 * time.Millisecond
-	patience = 2 * time.Second
+	warmup        = 300 * time.Millisecond
+	usualPatience = 2 * time.Second
 )
 
 // usage is what was used up to a moment.
@@ -135,7 +136,7 @@ func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 
 // load runs one load, for the usual time unless it has its own; count says what of it is counted.
 func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*outcome, error) {
-	s.Warmup, s.Measure, s.Patience, s.Edge = warmup, cmp.Or(s.Measure, b.measure), patience, m.edge
+	s.Warmup, s.Measure, s.Patience, s.Edge = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.patience, usualPatience), m.edge
 	r, err := load.Run(s)
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
@@ -156,7 +157,7 @@ func (b *bench) flood(p *peer.Process, s load.Spec) (*outcome, error) { return b
 
 // publish publishes what a scenario needs to begin with; all of it must be acknowledged.
 func (b *bench) publish(p *peer.Process, s load.Spec) error {
-	s.Addr, s.Payload, s.Patience = p.Addr, payload, 5*time.Second
+	s.Addr, s.Payload, s.Patience = p.Addr, payload, max(b.patience, 5*time.Second)
 	r, err := load.Run(s)
 	if err == nil && !r.None() {
 		err = fmt.Errorf("%+v", r.Faults)

@@ -34,6 +34,15 @@ type front struct {
 	published []rocketmq.Message // what the proxies store of the publishers' messages: the bare client sends the same
 }
 
+// frontPatience is above the 5 s for which a broker may hold a long poll that has missed its message.
+const frontPatience = 20 * time.Second
+
+func newFront(b *bench, cluster *rocketmq.Cluster) *front {
+	patient := *b
+	patient.patience = frontPatience
+	return &front{bench: &patient, cluster: cluster}
+}
+
 // inFront is what is to be run. It needs a JDK; without, a line says so.
 func inFront(o options) []comparison {
 	if o.brokers != "" {
@@ -99,7 +108,7 @@ func (b *bench) behind(sync bool, f func(*front)) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
-	fr := &front{bench: b, cluster: cluster}
+	fr := newFront(b, cluster)
 	if err := fr.publishOnce(); err != nil {
 		return fmt.Errorf("see what a proxy stores: %w", err)
 	}
@@ -126,7 +135,7 @@ func (f *front) warm() error {
 func (f *front) publishOnce() error {
 	_, err := f.proxies(1, func(p []*peer.Process) (*outcome, error) {
 		s := publishers(p)
-		s.Total, s.Patience = len(s.Publishers), patience
+		s.Total, s.Patience = len(s.Publishers), f.patience
 		r, err := load.Run(s)
 		if err == nil && !r.None() {
 			err = fmt.Errorf("%+v", r.Faults)
