@@ -1,6 +1,9 @@
 package session
 
 import (
+	"math"
+	"slices"
+	"strconv"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -65,5 +68,46 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 		if string(p.Payload) == "overtakes" && !p.Dup {
 			t.Error("came again without DUP, after it was acknowledged")
 		}
+	}
+}
+
+// tearing is a store whose sessions are torn, and whose queues are out of reach while a client connects. Each message was stored at the Unix millisecond in its payload.
+type tearing struct{ store.Store }
+
+// Connect implements store.Store.
+func (s tearing) Connect(c *store.Change) (*store.Session, error) {
+	old, err := s.Store.Connect(c)
+	if old != nil {
+		old.Torn, old.SentUpTo = true, nil
+	}
+	return old, err
+}
+
+// Read implements store.Store.
+func (s tearing) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
+	recs, next, missed, err = s.Store.Read(from, q, maxBytes)
+	recs = slices.Clone(recs)
+	for i := range recs {
+		recs[i].Order.Time, _ = strconv.ParseInt(string(recs[i].Payload), 10, 64) // the test's own number
+	}
+	return recs, next, missed, err
+}
+
+// The node before could not tell how far it came, nor can the store tell where the queue ends. Messages from before the CONNECT have DUP, later ones have not.
+func TestDupOfATornSessionWhoseQueueWasAway(t *testing.T) {
+	b := newBroker(t, func(b *broker) { b.wrap = func(under store.Store) store.Store { return tearing{under} } })
+	sub, _ := b.connect(mqtt.V5, "sub", keep)
+	sub.subscribe("t", 1)
+	sub.gone()
+	pub, _ := b.connect(mqtt.V5, "pub")
+	before, later := "1", strconv.FormatInt(math.MaxInt64, 10)
+	pub.send("t", before, 1)
+	pub.send("t", later, 1)
+	sub, _ = b.connect(mqtt.V5, "sub", keep)
+	if p := sub.wantPublish("t", before, 1); !p.Dup {
+		t.Error("a message that the node before may have sent came without DUP")
+	}
+	if p := sub.wantPublish("t", later, 1); p.Dup {
+		t.Error("a message that was stored after the CONNECT came with DUP")
 	}
 }

@@ -63,7 +63,7 @@ type Session struct {
 	// end when this process opened it.
 	SentUpTo []Position
 	// Torn: how far its last connection came is not known exactly, since its process could not tell. A store whose processes are several sets it; SentUpTo then
-	// covers all that may have been sent.
+	// covers all that may have been sent, but for queues that are out of reach.
 	Torn bool
 }
 
