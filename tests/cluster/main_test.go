@@ -17,6 +17,9 @@ import (
 
 const patience = 60 * time.Second // how long a test waits for what must happen
 
+// connectPatience is how long a client tries to connect. A broker that was killed may take minutes to start on a busy machine, and nobody is served meanwhile.
+const connectPatience = 6 * time.Minute
+
 // shared is the RocketMQ of all tests that do not stop it. All nodes in front of it are one cluster, so each test has client ids and topics of its own.
 var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
 

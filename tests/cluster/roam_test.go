@@ -92,7 +92,7 @@ func (r *roamer) come(ctx context.Context, at int) (*link, error) {
 		l   *link
 		err error
 	)
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
 	done := check.Poll(ctx, func() bool {
 		at %= len(r.addrs)
@@ -104,7 +104,7 @@ func (r *roamer) come(ctx context.Context, at int) (*link, error) {
 		return false
 	})
 	if !done {
-		return nil, fmt.Errorf("%s was not served within %v: %w", r.id, patience, err)
+		return nil, fmt.Errorf("%s was not served within %v: %w", r.id, connectPatience, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
