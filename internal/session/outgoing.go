@@ -58,12 +58,8 @@ func (o *outgoing) addCursor(q store.Queue) *cursor.Cursor {
 // maybeSent reports whether an earlier connection may have sent rec [MQTT-3.3.1-1]. Of a torn session the store names the end of each queue. Where a queue was out of reach then,
 // the time of the message decides.
 func (o *outgoing) maybeSent(rec *store.Record) bool {
-	for _, end := range o.old {
-		if end.Queue == rec.Queue {
-			return rec.Offset < end.Offset
-		}
-	}
-	return o.tornAt != 0 && rec.Order.Time <= o.tornAt
+	p := store.Position{Queue: rec.Queue, Offset: rec.Offset}
+	return cursor.Below(p, o.old) || o.tornAt != 0 && !reaches(p, o.old) && rec.Order.Time <= o.tornAt
 }
 
 // sentUpTo is below what a message that next leaves to be read may have been sent before, by this connection or an earlier one; nil: none was.
