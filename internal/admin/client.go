@@ -101,7 +101,7 @@ func noClient(id string) *Error {
 	}
 }
 
-// fillFromSession fills in what is stored of the session.
+// fillFromSession describes the client by its stored session.
 func (c *Client) fillFromSession(s *store.Session) {
 	c.User = s.Principal
 	if s.Served {

@@ -149,7 +149,7 @@ func (ev *events) connection(e *session.Event) {
 	}
 }
 
-// findCutOffLocked finds what was said when the server decided to end this connection: that has the hint. nil: nothing was.
+// findCutOffLocked finds the event of the server's decision to end this connection, which has the hint; nil: there is none.
 func (ev *events) findCutOffLocked(end *session.Event) *Event {
 	const near = 64 // others may have ended meanwhile
 	if ev.cutOffs == 0 {

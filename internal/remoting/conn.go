@@ -127,7 +127,7 @@ func (c *conn) drop(opaque int32, cause error) {
 	}
 }
 
-// unqueueFramesLocked cuts the frames of ps out of what is queued. The frames behind them move up in the stream.
+// unqueueFramesLocked cuts the frames of ps out of the bytes that wait to be written. The frames behind them move up in the stream.
 func (c *conn) unqueueFramesLocked(ps []pending) {
 	slices.SortFunc(ps, func(a, b pending) int { return cmp.Compare(a.start, b.start) })
 	first := int(ps[0].start - c.base)

@@ -149,7 +149,7 @@ func (c *conn) flush(op *writeOp) {
 	}
 }
 
-// gatherOutput gathers what is to be written; false: the connection is dead and the writer has ended.
+// gatherOutput gathers the packets for the connection's next write; false: the connection is dead and the writer has ended.
 func (c *conn) gatherOutput(op *writeOp) bool {
 	c.s.opts.Pulse.Wait()
 	c.mu.Lock()

@@ -203,7 +203,7 @@ func (t *tail) answered(at int64, err error) {
 	t.checkCompleteLocked()
 }
 
-// noteArrivalLocked takes what was in one message.
+// noteArrivalLocked counts a message that has arrived.
 func (t *tail) noteArrivalLocked(p wire.Payload) {
 	t.got++
 	select {

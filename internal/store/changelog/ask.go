@@ -54,7 +54,7 @@ func (c *Changelog) askFor(q int, name string, e *effects) {
 	e.appends = append(e.appends, appended{q, r.append(nil)})
 }
 
-// askForAllStatesLocked is askForStateLocked for what was read before the queue's end was reached; for a bounded number of names. reading and mu are held.
+// askForAllStatesLocked is askForStateLocked for the names that were read before the queue's end was reached, up to a limit. reading and mu are held.
 func (c *Changelog) askForAllStatesLocked(q int, e *effects) error {
 	if c.begins[q] == 0 {
 		return nil

@@ -55,7 +55,7 @@ func (c *Changelog) isHalfDeadLocked(f func(q int, node uint64, p *peer)) (any b
 	return any
 }
 
-// fenceEverywhereLocked fences in all queues whoever is dead in one, as far as this node hears of it there. It returns false when that is not read yet. The reading of all queues is held.
+// fenceEverywhereLocked fences a node that is dead in one queue in every other queue where this node hears of it. It returns false until those fences are read. The reading of all queues is held.
 func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -162,7 +162,7 @@ func (c *Changelog) noteNodeLocked(qu *queue, q int, hp *happening) {
 		if !hp.mine {
 			c.stats.Fenced.Add(1)
 		}
-		c.renewIDLocked(q) // what is read from here on is told apart
+		c.renewIDLocked(q) // the new id tells later records of this node from earlier ones
 		qu.beats = beats{}
 	}
 }
