@@ -14,6 +14,7 @@ type outages struct {
 	store.Store
 	mu   sync.Mutex
 	away map[store.Queue]bool // guarded by mu
+	once bool                 // a queue is back after one read has failed; guarded by mu
 	met  int                  // reads that failed for that; guarded by mu
 }
 
@@ -26,6 +27,13 @@ func (o *outages) set(q store.Queue, away bool) {
 	o.away[q] = away
 }
 
+// failOnce has the next read of q fail.
+func (o *outages) failOnce(q store.Queue) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.away, o.once = map[store.Queue]bool{q: true}, true
+}
+
 func (o *outages) check(q store.Queue) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -33,6 +41,7 @@ func (o *outages) check(q store.Queue) error {
 		return nil
 	}
 	o.met++
+	o.away[q] = !o.once
 	return fmt.Errorf("%w: for the test", store.ErrAway)
 }
 
@@ -120,6 +129,60 @@ func TestAway(t *testing.T) {
 		sub.accept(sub.wantPublish(topics[0], fmt.Sprint("away ", i), 1))
 	}
 	sub.nothing()
+}
+
+// A queue that is back a moment after the first message could not be sent again: no later message overtakes that one [MQTT-4.6.0-1].
+func TestOrderWhenAQueueComesBackDuringResend(t *testing.T) {
+	for _, c := range []struct {
+		filter string
+		qos    byte
+	}{{"t/+", 1}, {"t/+", 2}, {"$share/g/t/+", 2}} {
+		t.Run(fmt.Sprint(c.filter, " QoS ", c.qos), func(t *testing.T) {
+			o, with := withOutages()
+			b := newBroker(t, with)
+			const topic = "t/0"
+			sub, _ := b.connect(mqtt.V5, "sub", keep)
+			sub.subscribe(c.filter, c.qos)
+			pub, _ := b.connect(mqtt.V5, "pub")
+			for _, payload := range []string{"first", "second"} {
+				pub.send(topic, payload, c.qos)
+				sub.wantPublish(topic, payload, c.qos)
+			}
+			sub.gone()
+			pub.send(topic, "missed", c.qos)
+			o.failOnce(queueOf(topic))
+			sub, _ = b.connect(mqtt.V5, "sub", keep)
+			for _, payload := range []string{"first", "second", "missed"} {
+				sub.wantPublish(topic, payload, c.qos)
+			}
+		})
+	}
+}
+
+// Messages of two queues come again in the order in which they were sent, whatever their offsets are [MQTT-4.6.0-1].
+func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
+	if queues == 1 {
+		return
+	}
+	for qos := byte(1); qos <= 2; qos++ {
+		o, with := withOutages()
+		b := newBroker(t, with)
+		topics := twoTopics(b)
+		sub, _ := b.connect(mqtt.V5, "sub", keep)
+		sub.subscribe("t/+", qos)
+		sub.gone()
+		pub, _ := b.connect(mqtt.V5, "pub")
+		pub.send(topics[0], "lower offset", qos)
+		pub.send(topics[1], "higher offset", qos)
+		o.set(0, true)
+		for range 2 {
+			sub, _ = b.connect(mqtt.V5, "sub", keep)
+			sub.wantPublish(topics[1], "higher offset", qos)
+			o.set(0, false)
+			sub.wantPublish(topics[0], "lower offset", qos)
+			sub.gone()
+		}
+	}
 }
 
 // A shared subscription waits in the same way.

@@ -2,11 +2,10 @@ package session
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -158,7 +157,7 @@ func (c *Client) retryLaterLocked() {
 		defer c.mu.Unlock()
 		c.out.retrying = false
 		c.out.cursors.Retry()
-		c.out.resend = append(c.out.resend, c.out.aside...)
+		c.out.resend = slices.Insert(c.out.resend, 0, c.out.aside...)
 		c.out.aside = nil
 		c.m.work.schedule(c)
 	})
@@ -247,91 +246,5 @@ func (c *Client) awaitBegins() {
 	c.mu.Unlock()
 	if begun != nil {
 		<-begun
-	}
-}
-
-// resendAll sends again, with DUP, what was sent before the client came back [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all of it was sent.
-func (c *Client) resendAll() bool {
-	for sent := false; ; sent = true {
-		c.mu.Lock()
-		if c.ended || len(c.out.resend) == 0 {
-			ended := c.ended
-			if sent {
-				c.continueDeliveryLocked() // groups had to wait for this
-			}
-			c.mu.Unlock()
-			return !ended
-		}
-		e := c.out.resend[0]
-		if c.conn.Full() || c.out.oldQoS2.heldBytes > maxHeldBytes || !e.Released && c.countUnacknowledgedLocked() >= c.sendWindow {
-			c.out.waiting = true
-			c.mu.Unlock()
-			return false
-		}
-		c.out.resend = c.out.resend[1:]
-		c.mu.Unlock()
-		if !c.resend(&e) {
-			return false
-		}
-	}
-}
-
-func (c *Client) resend(e *inflight.Entry) bool {
-	if e.Released {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
-		return true
-	}
-	rec, err := c.m.opts.Store.Get(e.At)
-	switch {
-	case errors.Is(err, store.ErrExpired):
-		c.m.stats.Dropped[DropLost].Add(1)
-		c.abandon(e)
-		return true
-	case errors.Is(err, store.ErrAway): // nothing else waits for it
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.out.aside = append(c.out.aside, *e)
-		c.retryLaterLocked()
-		return true
-	case err != nil:
-		return c.readFailed(e.At, err)
-	}
-	c.mu.Lock()
-	may := c.mayHaveLocked(&rec, e.Group)
-	d := c.redeliveryLocked(&rec, e)
-	ok := may && (e.QoS == 2 || !c.expired(&rec)) && c.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
-	if ok {
-		c.writeOrHoldLocked(&rec, &d, e.PacketID)
-	}
-	c.mu.Unlock()
-	if !ok {
-		c.abandon(e)
-	}
-	return true
-}
-
-// redeliveryLocked returns the delivery as it was, as far as the subscriptions are still what they were.
-func (c *Client) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
-	var d delivery
-	if s := c.subs[e.Group]; s != nil {
-		d = c.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
-	} else if e.Group == "" {
-		d, _ = c.mergeMatchingLocked(rec)
-	}
-	d.qos, d.dup = e.QoS, true
-	d.retain = d.retain || e.Retained
-	return d
-}
-
-// abandon ends a delivery that cannot be made any more.
-func (c *Client) abandon(e *inflight.Entry) {
-	c.mu.Lock()
-	_, was := c.out.window.Remove(e.PacketID)
-	c.writeHeldLocked(e.PacketID)
-	c.mu.Unlock()
-	if was && e.QoS == 2 {
-		c.m.opts.Store.Change(&store.Change{Kind: store.Done2, Client: c.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
 	}
 }

@@ -34,7 +34,7 @@ func (m *member) Room() (free, window int) {
 	c := (*Client)(m)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.hasRoomLocked() {
+	if c.hasRoomForGroupsLocked() {
 		free = c.countFreeLocked()
 	}
 	return free, c.sendWindow
@@ -59,7 +59,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 		c.sendQoS0(rec, &d)
 		return share.Sent
 	}
-	if !c.hasRoomLocked() {
+	if !c.hasRoomForGroupsLocked() {
 		return share.Full
 	}
 	before := c.out.window.Len()
@@ -68,6 +68,11 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 		return share.Pending
 	}
 	return share.Sent
+}
+
+// hasRoomForGroupsLocked is hasRoomLocked for the messages of groups: they also wait for a group's message that was set aside.
+func (c *Client) hasRoomForGroupsLocked() bool {
+	return c.hasRoomLocked() && !slices.ContainsFunc(c.out.aside, func(e inflight.Entry) bool { return e.Group != "" })
 }
 
 // Adopt implements share.Member.

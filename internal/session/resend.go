@@ -1,0 +1,155 @@
+package session
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// orderForResend returns the PUBRELs in the order of their PUBRECs, then the PUBLISH packets of each QoS in the order in which they were sent [MQTT-4.6.0-1] [MQTT-4.6.0-4].
+// The store keeps those orders. Offsets only decide between QoS 1 and 2: those of two queues say nothing of which message is older.
+func orderForResend(stored []store.Inflight) []store.Inflight {
+	var all, qos1, qos2 []store.Inflight
+	for _, in := range stored {
+		switch {
+		case in.Released:
+			all = append(all, in)
+		case in.QoS == 1:
+			qos1 = append(qos1, in)
+		default:
+			qos2 = append(qos2, in)
+		}
+	}
+	for len(qos1) > 0 && len(qos2) > 0 {
+		if qos1[0].At.Offset <= qos2[0].At.Offset {
+			all, qos1 = append(all, qos1[0]), qos1[1:]
+		} else {
+			all, qos2 = append(all, qos2[0]), qos2[1:]
+		}
+	}
+	return slices.Concat(all, qos1, qos2)
+}
+
+// resendAll sends again, with DUP, what was sent before the client came back [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all of it was sent.
+func (c *Client) resendAll() bool {
+	for sent := false; ; sent = true {
+		c.mu.Lock()
+		if c.ended || len(c.out.resend) == 0 {
+			ended := c.ended
+			if sent {
+				c.continueDeliveryLocked() // groups had to wait for this
+			}
+			c.mu.Unlock()
+			return !ended
+		}
+		e := c.out.resend[0]
+		if c.conn.Full() || c.out.oldQoS2.heldBytes > maxHeldBytes || !e.Released && c.countUnacknowledgedLocked() >= c.sendWindow {
+			c.out.waiting = true
+			c.mu.Unlock()
+			return false
+		}
+		c.out.resend = c.out.resend[1:]
+		if !e.Released && c.isBehindAsideLocked(e.At.Queue) {
+			c.out.aside = append(c.out.aside, e)
+			c.mu.Unlock()
+			continue
+		}
+		c.mu.Unlock()
+		if !c.resend(&e) {
+			return false
+		}
+	}
+}
+
+func (c *Client) resend(e *inflight.Entry) bool {
+	if e.Released {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
+		return true
+	}
+	rec, err := c.m.opts.Store.Get(e.At)
+	switch {
+	case errors.Is(err, store.ErrExpired):
+		c.m.stats.Dropped[DropLost].Add(1)
+		c.abandon(e)
+		return true
+	case errors.Is(err, store.ErrAway):
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		c.setAsideLocked(e)
+		return true
+	case err != nil:
+		return c.readFailed(e.At, err)
+	}
+	c.mu.Lock()
+	may := c.mayHaveLocked(&rec, e.Group)
+	d := c.redeliveryLocked(&rec, e)
+	ok := may && (e.QoS == 2 || !c.expired(&rec)) && c.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
+	if ok {
+		c.writeOrHoldLocked(&rec, &d, e.PacketID)
+	}
+	c.mu.Unlock()
+	if !ok {
+		c.abandon(e)
+	}
+	return true
+}
+
+// setAsideLocked has a message sent again later, since its queue is out of reach. Newer messages of that queue wait for it, even if the queue is back
+// sooner [MQTT-4.6.0-1]. Other queues go on.
+func (c *Client) setAsideLocked(e *inflight.Entry) {
+	c.out.aside = append(c.out.aside, *e)
+	queues := c.queuesInOrderWith(e.At.Queue)
+	c.out.cursors.FallBack(queues, c.m.opts.Router.Done)
+	for _, q := range queues {
+		if p := c.out.cursors.Find(q); p != nil {
+			p.Away = true
+		}
+	}
+	c.retryLaterLocked()
+}
+
+// isBehindAsideLocked reports whether messages of q wait for one that was set aside.
+func (c *Client) isBehindAsideLocked(q store.Queue) bool {
+	if len(c.out.aside) == 0 {
+		return false
+	}
+	queues := c.queuesInOrderWith(q)
+	return slices.ContainsFunc(c.out.aside, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
+}
+
+// queuesInOrderWith lists the queues whose messages have one order with those of q, and q.
+func (c *Client) queuesInOrderWith(q store.Queue) []store.Queue {
+	if spread := c.m.opts.Store.Spread(q); spread != nil {
+		return spread
+	}
+	return []store.Queue{q}
+}
+
+// redeliveryLocked returns the delivery as it was, as far as the subscriptions are still what they were.
+func (c *Client) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
+	var d delivery
+	if s := c.subs[e.Group]; s != nil {
+		d = c.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
+	} else if e.Group == "" {
+		d, _ = c.mergeMatchingLocked(rec)
+	}
+	d.qos, d.dup = e.QoS, true
+	d.retain = d.retain || e.Retained
+	return d
+}
+
+// abandon ends a delivery that cannot be made any more.
+func (c *Client) abandon(e *inflight.Entry) {
+	c.mu.Lock()
+	_, was := c.out.window.Remove(e.PacketID)
+	c.writeHeldLocked(e.PacketID)
+	c.mu.Unlock()
+	if was && e.QoS == 2 {
+		c.m.opts.Store.Change(&store.Change{Kind: store.Done2, Client: c.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
+	}
+}
