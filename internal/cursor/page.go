@@ -28,6 +28,9 @@ const (
 	PageBytes = 256 << 10
 )
 
+// ClockSkew is by how many milliseconds the store's clock may differ from this node's.
+const ClockSkew = 60_000
+
 // RetryAfter is how long a queue that was out of reach is left alone.
 const RetryAfter = time.Second
 
@@ -39,13 +42,12 @@ func PageSize(messages int) int {
 
 // Locate is the position of a cursor. It may wait for the store.
 func Locate(log store.Log, c Cursor) (store.Position, error) {
-	const skew = 60_000 // milliseconds that clocks may differ
 	at := store.Position{Queue: c.Queue, Offset: c.Next}
 	if c.Since == 0 {
 		return at, nil
 	}
 	var err error
-	at.Offset, err = log.At(c.Queue, c.Since-skew)
+	at.Offset, err = log.At(c.Queue, c.Since-ClockSkew)
 	return at, err
 }
 

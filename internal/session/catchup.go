@@ -23,6 +23,7 @@ func (c *Client) run() (again bool) {
 	if !c.beginAll() || !c.resendAll() || !c.replayAll() {
 		return false
 	}
+	c.findUnknownEnds()
 	c.mu.Lock()
 	p := c.out.cursors.Behind(c.out.turn)
 	if c.ended || p == nil {

@@ -172,7 +172,7 @@ func (c *Client) send(rec *store.Record, d *delivery) {
 		c.m.work.schedule(c)
 		return
 	}
-	d.dup = !d.retained && c.out.maybeSent(rec)
+	d.dup = !d.retained && cursor.Below(rec.Position, c.out.old) // [MQTT-3.3.1-1]
 	c.writeOrHoldLocked(rec, d, id)
 }
 

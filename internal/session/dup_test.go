@@ -1,9 +1,7 @@
 package session
 
 import (
-	"math"
-	"slices"
-	"strconv"
+	"sync/atomic"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -71,43 +69,53 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 	}
 }
 
-// tearing is a store whose sessions are torn, and whose queues are out of reach while a client connects. Each message was stored at the Unix millisecond in its payload.
-type tearing struct{ store.Store }
+// tearing is a store that finds the next session torn, while its queue is out of reach.
+type tearing struct {
+	*outages
+	queue store.Queue
+	armed atomic.Bool
+}
 
 // Connect implements store.Store.
-func (s tearing) Connect(c *store.Change) (*store.Session, error) {
-	old, err := s.Store.Connect(c)
-	if old != nil {
-		old.Torn, old.SentUpTo = true, nil
+func (s *tearing) Connect(c *store.Change) (*store.Session, error) {
+	old, err := s.outages.Connect(c)
+	if old != nil && s.armed.Swap(false) {
+		s.set(s.queue, true)
+		old.Torn, old.SentUpTo = true, []store.Position{{Queue: s.queue, Offset: store.UnknownEnd}}
 	}
 	return old, err
 }
 
-// Read implements store.Store.
-func (s tearing) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
-	recs, next, missed, err = s.Store.Read(from, q, maxBytes)
-	recs = slices.Clone(recs)
-	for i := range recs {
-		recs[i].Order.Time, _ = strconv.ParseInt(string(recs[i].Payload), 10, 64) // the test's own number
-	}
-	return recs, next, missed, err
-}
+// At implements store.Store, for times that are still to come.
+func (s *tearing) At(q store.Queue, _ int64) (int64, error) { return s.Next(q), s.check(q) }
 
-// The node before could not tell how far it came, nor can the store tell where the queue ends. Messages from before the CONNECT have DUP, later ones have not.
+// The node before could not tell how far it came, and the queue is out of reach for the whole next connection. Over the one after it, the messages from before have DUP,
+// and new ones have not [MQTT-3.3.1-1].
 func TestDupOfATornSessionWhoseQueueWasAway(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.wrap = func(under store.Store) store.Store { return tearing{under} } })
+	s := &tearing{outages: &outages{}, queue: queueOf("t")}
+	b := newBroker(t, func(b *broker) {
+		b.wrap = func(under store.Store) store.Store {
+			s.Store = under
+			return s
+		}
+	})
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
 	sub.gone()
 	pub, _ := b.connect(mqtt.V5, "pub")
-	before, later := "1", strconv.FormatInt(math.MaxInt64, 10)
-	pub.send("t", before, 1)
-	pub.send("t", later, 1)
+	pub.send("t", "before", 1)
+	eventually(t, "the message is handed over", func() bool { return s.Next(s.queue) > 0 })
+	s.armed.Store(true)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	if p := sub.wantPublish("t", before, 1); !p.Dup {
+	eventually(t, "a read out of reach", s.wasMet)
+	sub.gone()
+	s.set(s.queue, false)
+	sub, _ = b.connect(mqtt.V5, "sub", keep)
+	if p := sub.wantPublish("t", "before", 1); !p.Dup {
 		t.Error("a message that the node before may have sent came without DUP")
 	}
-	if p := sub.wantPublish("t", later, 1); p.Dup {
-		t.Error("a message that was stored after the CONNECT came with DUP")
+	pub.send("t", "later", 1)
+	if p := sub.wantPublish("t", "later", 1); p.Dup {
+		t.Error("a new message came with DUP")
 	}
 }

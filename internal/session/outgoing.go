@@ -29,7 +29,6 @@ type outgoing struct {
 	sent2   []store.Position  // store.Session.Sent2
 	first2  []store.Position  // above the QoS 2 deliveries that have begun, see rewindLocked
 	old     []store.Position  // store.Session.SentUpTo
-	tornAt  int64             // when this connection took over a session that is store.Session.Torn, Unix milliseconds; 0: it is not
 	aliases map[string]uint16 // topic -> alias that the client knows
 	index   *subIndex         // of the subscriptions that are not shared; nil: to be built
 
@@ -53,13 +52,6 @@ type outgoing struct {
 func (o *outgoing) addCursor(q store.Queue) *cursor.Cursor {
 	o.cursors = append(o.cursors, cursor.Cursor{Queue: q, Live: o.since == 0, Since: o.since})
 	return &o.cursors[len(o.cursors)-1]
-}
-
-// maybeSent reports whether an earlier connection may have sent rec [MQTT-3.3.1-1]. Of a torn session the store names the end of each queue. Where a queue was out of reach then,
-// the time of the message decides.
-func (o *outgoing) maybeSent(rec *store.Record) bool {
-	p := store.Position{Queue: rec.Queue, Offset: rec.Offset}
-	return cursor.Below(p, o.old) || o.tornAt != 0 && !reaches(p, o.old) && rec.Order.Time <= o.tornAt
 }
 
 // sentUpTo is below what a message that next leaves to be read may have been sent before, by this connection or an earlier one; nil: none was.

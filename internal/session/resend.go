@@ -4,6 +4,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -128,6 +129,36 @@ func (c *Client) queuesInOrderWith(q store.Queue) []store.Queue {
 		return spread
 	}
 	return []store.Queue{q}
+}
+
+// findUnknownEnds asks how far each queue went when this connection began, where the store could not tell then. Until a queue answers, all its messages get DUP,
+// also over later connections.
+func (c *Client) findUnknownEnds() {
+	c.mu.Lock()
+	ends, began := c.out.old, c.since
+	due := !c.ended && !c.out.retrying && slices.ContainsFunc(ends, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+	c.mu.Unlock()
+	if !due {
+		return
+	}
+	ends = slices.Clone(ends) // others read the old ones meanwhile
+	away := false
+	for i, end := range ends {
+		if end.Offset != store.UnknownEnd {
+			continue
+		}
+		if offset, err := c.m.opts.Store.At(end.Queue, began+cursor.ClockSkew); err == nil {
+			ends[i].Offset = offset
+		} else {
+			away = true
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out.old = ends
+	if away {
+		c.retryLaterLocked()
+	}
 }
 
 // redeliveryLocked returns the delivery as it was, as far as the subscriptions are still what they were.

@@ -44,9 +44,6 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 		c.out.noteBegun2Locked(at)
 	}
 	c.out.old = old.SentUpTo
-	if old.Torn {
-		c.out.tornAt = c.m.opts.Wall().UnixMilli()
-	}
 	for _, id := range old.Received {
 		c.in.received.Set(id, inflight.Stored)
 		if c.in.resumed == nil {

@@ -1,6 +1,9 @@
 package store
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Sessions keeps the persistent sessions in a changelog, and knows which process owns a client id.
 //
@@ -63,9 +66,12 @@ type Session struct {
 	// end when this process opened it.
 	SentUpTo []Position
 	// Torn: how far its last connection came is not known exactly, since its process could not tell. A store whose processes are several sets it; SentUpTo then
-	// covers all that may have been sent, but for queues that are out of reach.
+	// covers all that may have been sent.
 	Torn bool
 }
+
+// UnknownEnd stands in Session.SentUpTo for the end of a queue that was out of reach: any of its messages may have been sent.
+const UnknownEnd = math.MaxInt64
 
 // Subscription is one topic filter of a session, as subscribed ("$share/..." included).
 type Subscription struct {

@@ -2,7 +2,9 @@ package rocketmq
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -74,6 +76,29 @@ func TestTakenOverWithoutAnAnswer(t *testing.T) {
 		}
 	}
 	t.Errorf("SentUpTo is %v, and %v may have been sent", old.SentUpTo, last)
+}
+
+// A torn session names a queue that is out of reach, too. The session finds its end later, by a time that is still to come.
+func TestTakenOverWhileAQueueIsAway(t *testing.T) {
+	c := shared.Cluster(t)
+	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	topic := fresh(t, "away")
+	client := topic
+	last := sendOne(t, here, topic)
+	const noRoute store.Queue = 1
+	cursor := append(served(t, here, client, topic), store.Position{Queue: noRoute, Offset: 5})
+	done := testkit.NewAnswers(t)
+	here.Change(&store.Change{Kind: store.Progress, Client: client, Cursor: cursor}, done, 0)
+	testkit.Must(t, done.Wait(1)[0].Err)
+	old, err := there.Connect(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600})
+	testkit.Must(t, err)
+	if want := (store.Position{Queue: noRoute, Offset: store.UnknownEnd}); !slices.Contains(old.SentUpTo, want) {
+		t.Errorf("SentUpTo is %v, without %v", old.SentUpTo, want)
+	}
+	testkit.Eventually(t, "the end of a queue is found by a later time", func() bool {
+		end, err := there.At(last.Queue, time.Now().Add(time.Minute).UnixMilli())
+		return err == nil && end == last.Offset+1
+	})
 }
 
 // sendOne appends a message and returns where it is.

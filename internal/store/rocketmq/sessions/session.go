@@ -67,21 +67,25 @@ func (k *Keeper) findOpened(ctx context.Context, q *queuelog.Log) (int64, error)
 	return q.Offsets.OpenedAt(), err
 }
 
-// findPlaces returns a position in each queue of a session, below which everything may have been sent before. A queue that is out of reach is left out. Queues that no
+// findPlaces returns a position in each queue of a session, below which everything may have been sent before. In a queue that is out of reach it is store.UnknownEnd. Queues that no
 // position of the session names count too: their topic was created after it had subscribed.
 func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *queuelog.Log) (int64, error)) []store.Position {
 	var v []store.Position
 	at := map[store.Queue]bool{}
 	ctx, cancel := k.cluster.AskContext()
 	defer cancel()
-	look := func(q *queuelog.Log) {
-		if q == nil || at[q.Key] {
+	add := func(key store.Queue) {
+		if at[key] {
 			return
 		}
-		at[q.Key] = true
-		if offset, err := place(ctx, q); err == nil {
-			v = append(v, store.Position{Queue: q.Key, Offset: offset})
+		at[key] = true
+		end := store.Position{Queue: key, Offset: store.UnknownEnd}
+		if q := k.logs.KnownLog(key); q != nil {
+			if offset, err := place(ctx, q); err == nil {
+				end.Offset = offset
+			}
 		}
+		v = append(v, end)
 	}
 	for _, t := range k.findTopics(sess.Subscriptions) {
 		r := k.cluster.KnownTopic(t)
@@ -92,11 +96,11 @@ func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *qu
 			}
 		}
 		for _, q := range k.logs.LogsOf(r) {
-			look(q)
+			add(q.Key)
 		}
 	}
 	for _, p := range sess.Cursor { // of topics that are no longer subscribed to
-		look(k.logs.KnownLog(p.Queue))
+		add(p.Queue)
 	}
 	return v
 }
