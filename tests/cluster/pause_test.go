@@ -152,11 +152,9 @@ func newHand(t *testing.T, c *crowd, first string) *hand {
 
 func (h *hand) connect(at int, present bool) *wire.Conn {
 	h.t.Helper()
-	conn, err := wire.Dial(h.c.addrs[at], mqtt.V5)
+	conn, ack, err := greet(h.c.addrs[at], &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
 	must(h.t, err)
 	h.t.Cleanup(func() { _ = conn.Close() })
-	ack, err := hello(conn, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
-	must(h.t, err)
 	if ack.SessionPresent != present {
 		h.t.Errorf("%s: session present is %t", h.id, ack.SessionPresent)
 	}

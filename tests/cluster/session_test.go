@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 // session is a client id whose session outlives its connections. One goroutine at a time connects it and ends its connections.
@@ -112,6 +114,23 @@ func (s *session) hello() *mqtt.Connect {
 		Version: s.version, ClientID: []byte(s.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 65535,
 		HasUsername: s.user != "", Username: []byte(s.user), HasPassword: s.user != "", Password: []byte(s.password),
 	}
+}
+
+// greet connects a client. It tries again while the node answers 0x88, as clients do: a node gives up after 5 s, and on a busy machine a takeover may take longer.
+func greet(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	check.Poll(ctx, func() bool {
+		if conn, err = wire.Dial(addr, p.Version); err != nil {
+			return true
+		}
+		if ack, err = hello(conn, p); err != nil {
+			_ = conn.Close()
+		}
+		var no *refusal
+		return !errors.As(err, &no) || no.code != mqtt.ServerUnavailable
+	})
+	return conn, ack, err
 }
 
 // hello sends CONNECT and takes its answer.

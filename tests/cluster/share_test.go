@@ -35,7 +35,7 @@ func TestShareOfANodeThatLeaves(t *testing.T) {
 	}
 	joined.Wait()
 
-	pub, err := greet(nodes[2].TCP, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
+	pub, _, err := greet(nodes[2].TCP, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
 	must(t, err)
 	defer func() { _ = pub.Close() }()
 	stopped := make(chan struct{})
@@ -75,7 +75,7 @@ func (g *group) member(ctx context.Context, id string, addrs []string, held int,
 		if len(addrs) > 1 {
 			p.SessionExpiry = 3600 // it comes back
 		}
-		conn, err := greet(addrs[0], p)
+		conn, _, err := greet(addrs[0], p)
 		if err != nil {
 			g.t.Errorf("%s at %s: %v", id, addrs[0], err)
 			return
@@ -144,17 +144,4 @@ func (g *group) missing() []int {
 		}
 	}
 	return all
-}
-
-// greet connects a client.
-func greet(addr string, p *mqtt.Connect) (*wire.Conn, error) {
-	conn, err := wire.Dial(addr, p.Version)
-	if err != nil {
-		return nil, err
-	}
-	if _, err = hello(conn, p); err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	return conn, nil
 }

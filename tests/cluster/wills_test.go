@@ -106,11 +106,9 @@ func (c *willClient) hello(first string) *mqtt.Connect {
 // open connects a client; the connection ends with the test.
 func (m *mourning) open(addr string, p *mqtt.Connect) *wire.Conn {
 	m.t.Helper()
-	conn, err := wire.Dial(addr, p.Version)
+	conn, _, err := greet(addr, p)
 	must(m.t, err)
 	m.t.Cleanup(func() { _ = conn.Close() })
-	_, err = hello(conn, p)
-	must(m.t, err)
 	return conn
 }
 
@@ -153,14 +151,12 @@ func (m *mourning) goOn(addr string) {
 		going.Go(func() {
 			p := c.hello(m.first)
 			p.HasWill, p.CleanStart = false, c.then == "begins"
-			conn, err := wire.Dial(addr, p.Version)
-			if err == nil {
-				m.t.Cleanup(func() { _ = conn.Close() })
-				_, err = hello(conn, p)
-			}
+			conn, _, err := greet(addr, p)
 			if err != nil {
 				m.t.Errorf("%s: %v", c.id, err)
+				return
 			}
+			m.t.Cleanup(func() { _ = conn.Close() })
 		})
 	}
 	going.Wait()
