@@ -170,7 +170,7 @@ func (conn *simConn) subscribe() {
 // send2 begins to send a message at QoS 2, once that it has begun is in the log.
 func (conn *simConn) send2() {
 	id := 1 + conn.s.rng.IntN(simIDs)
-	if conn.out[id].at != 0 {
+	if conn.out[id].at != 0 || conn.next2 == 0 { // 0: it was never resumed, and would use places that the device has had
 		return
 	}
 	at := conn.next2
