@@ -96,7 +96,7 @@ func (c *Cluster) Master() (*Broker, error) {
 		if addr := masterAddr.FindSubmatch(a.body); addr != nil {
 			master = c.running(string(addr[1]))
 		}
-		return master != nil && (c.opts.Group != Controlled || c.inSync(ctx)), nil
+		return master != nil && (c.opts.Group != Controlled || c.inSync(ctx) && c.knowsSlaves(ctx, master)), nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("no broker became master within %s", time.Duration(startTimeout))
@@ -104,13 +104,22 @@ func (c *Cluster) Master() (*Broker, error) {
 	return master, nil
 }
 
-// getSyncState is RequestCode.CONTROLLER_GET_SYNC_STATE_DATA.
-const getSyncState = 1006
+const (
+	getHAStatus  = 907  // RequestCode.GET_BROKER_HA_STATUS
+	getSyncState = 1006 // RequestCode.CONTROLLER_GET_SYNC_STATE_DATA
+)
 
 // inSync reports whether the controller knows no broker of the group that lacks messages of the master.
 func (c *Cluster) inSync(ctx context.Context) bool {
 	a, err := c.ask(ctx, c.controller(), getSyncState, nil, []byte(`["`+GroupName+`"]`))
 	return err == nil && strings.Contains(string(a.body), `"notInSyncReplicas":[]`)
+}
+
+// knowsSlaves reports whether the master counts all other brokers as in sync. It learns that after the controller does. As long as it counts none, it
+// shows messages that no slave has (CommitLog.getConfirmOffset).
+func (c *Cluster) knowsSlaves(ctx context.Context, master *Broker) bool {
+	a, err := c.ask(ctx, master.Addr, getHAStatus, nil, nil)
+	return err == nil && strings.Contains(string(a.body), fmt.Sprintf(`"inSyncSlaveNums":%d`, len(c.brokers)-1))
 }
 
 // running is the broker with this address, if it runs.

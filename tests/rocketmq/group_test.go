@@ -52,11 +52,12 @@ func mastersKilled(t *testing.T, o rocketmqtest.Options) {
 	for i := range check.Number(t, groupKillsEnv, groupKillsMade) {
 		master, err := c.Master()
 		must(t, err)
+		// An acknowledgement from now on says that the slaves have every message that the master showed while it was alone.
+		l.progress(t, fmt.Sprint("all brokers in sync before kill ", i), 2)
 		must(t, master.Kill())
 		must(t, master.Start()) // at once: two of three DLedger brokers can wait for the third for ever
 		l.progress(t, fmt.Sprint("another master after kill ", i), 20)
-		// A controller's master shows messages before the others have them, and before they are acknowledged.
-		if back := metric(t, nodes[0], "rocketmq_log_went_back_total"); back != 0 && o.Group == rocketmqtest.DLedger {
+		if back := metric(t, nodes[0], "rocketmq_log_went_back_total"); back != 0 {
 			t.Fatalf("after kill %d %v queues are taken for truncated:\n%s", i, back, nodes[0].Log())
 		}
 	}
