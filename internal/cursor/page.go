@@ -28,9 +28,6 @@ const (
 	PageBytes = 256 << 10
 )
 
-// ClockSkew is by how many milliseconds the store's clock may differ from this node's.
-const ClockSkew = 60_000
-
 // RetryAfter is how long a queue that was out of reach is left alone.
 const RetryAfter = time.Second
 
@@ -47,7 +44,7 @@ func Locate(log store.Log, c Cursor) (store.Position, error) {
 		return at, nil
 	}
 	var err error
-	at.Offset, err = log.At(c.Queue, c.Since-ClockSkew)
+	at.Offset, err = log.At(c.Queue, c.Since-store.ClockSkew)
 	return at, err
 }
 

@@ -23,8 +23,12 @@ func (c *Client) run() (again bool) {
 	if !c.beginAll() || !c.resendAll() || !c.replayAll() {
 		return false
 	}
-	c.findUnknownEnds()
 	c.mu.Lock()
+	if c.hasEndsToFindLocked() {
+		c.mu.Unlock()
+		c.findUnknownEnds()
+		c.mu.Lock()
+	}
 	p := c.out.cursors.Behind(c.out.turn)
 	if c.ended || p == nil {
 		c.mu.Unlock()

@@ -4,14 +4,13 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // orderForResend returns the PUBRELs in the order of their PUBRECs, then the PUBLISH packets of each QoS in the order in which they were sent [MQTT-4.6.0-1] [MQTT-4.6.0-4].
-// The store keeps those orders. Offsets only decide between QoS 1 and 2: those of two queues say nothing of which message is older.
+// The store keeps both orders. Offsets only merge QoS 1 with QoS 2, since the offsets of two queues do not say which message is older.
 func orderForResend(stored []store.Inflight) []store.Inflight {
 	var all, qos1, qos2 []store.Inflight
 	for _, in := range stored {
@@ -34,14 +33,14 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 	return slices.Concat(all, qos1, qos2)
 }
 
-// resendAll sends again, with DUP, what was sent before the client came back [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all of it was sent.
+// resendAll sends the unacknowledged packets of earlier connections again, messages with DUP [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all packets were sent.
 func (c *Client) resendAll() bool {
 	for sent := false; ; sent = true {
 		c.mu.Lock()
 		if c.ended || len(c.out.resend) == 0 {
 			ended := c.ended
 			if sent {
-				c.continueDeliveryLocked() // groups had to wait for this
+				c.continueDeliveryLocked() // shared subscriptions waited for these packets
 			}
 			c.mu.Unlock()
 			return !ended
@@ -123,7 +122,7 @@ func (c *Client) isBehindAsideLocked(q store.Queue) bool {
 	return slices.ContainsFunc(c.out.aside, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
 }
 
-// queuesInOrderWith lists the queues whose messages have one order with those of q, and q.
+// queuesInOrderWith lists q and the queues whose messages share one order with the messages of q.
 func (c *Client) queuesInOrderWith(q store.Queue) []store.Queue {
 	if spread := c.m.opts.Store.Spread(q); spread != nil {
 		return spread
@@ -131,23 +130,23 @@ func (c *Client) queuesInOrderWith(q store.Queue) []store.Queue {
 	return []store.Queue{q}
 }
 
+// hasEndsToFindLocked reports whether findUnknownEnds is due.
+func (c *Client) hasEndsToFindLocked() bool {
+	return !c.ended && !c.out.retrying && slices.ContainsFunc(c.out.old, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+}
+
 // findUnknownEnds asks how far each queue went when this connection began, where the store could not tell then. Until a queue answers, all its messages get DUP,
-// also over later connections.
+// also over later connections. No error ends the connection: an unknown end costs only that flag.
 func (c *Client) findUnknownEnds() {
 	c.mu.Lock()
-	ends, began := c.out.old, c.since
-	due := !c.ended && !c.out.retrying && slices.ContainsFunc(ends, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+	ends, began := slices.Clone(c.out.old), c.since // deliveries read the old ends meanwhile
 	c.mu.Unlock()
-	if !due {
-		return
-	}
-	ends = slices.Clone(ends) // others read the old ones meanwhile
 	away := false
 	for i, end := range ends {
 		if end.Offset != store.UnknownEnd {
 			continue
 		}
-		if offset, err := c.m.opts.Store.At(end.Queue, began+cursor.ClockSkew); err == nil {
+		if offset, err := c.m.opts.Store.At(end.Queue, began+store.ClockSkew); err == nil {
 			ends[i].Offset = offset
 		} else {
 			away = true

@@ -27,6 +27,9 @@ var (
 // P2P stands, in place of a filter, for the topics that are addressed to one client (topic.Addressee). It is no filter that a client can subscribe to.
 const P2P = "$p2p"
 
+// ClockSkew is by how many milliseconds the store's clock may differ from this node's.
+const ClockSkew = 60_000
+
 // Queue names one ordered sequence of records, for ever. The embedded log has one, 0; on RocketMQ it is a hash of topic, broker and queue id.
 type Queue uint64
 

@@ -108,7 +108,7 @@ func (f *follower) beginSince(ctx context.Context) error {
 	if err := f.c.logs.EnsureCurrent(ctx, f.q); err != nil {
 		return err
 	}
-	at, err := f.c.logs.FindByTime(ctx, f.q, f.since-queuelog.ClockSkew.Milliseconds())
+	at, err := f.c.logs.FindByTime(ctx, f.q, f.since-store.ClockSkew)
 	if err != nil {
 		return err
 	}

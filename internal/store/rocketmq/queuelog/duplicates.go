@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
@@ -68,7 +67,7 @@ func (l *Logs) lateWindow() int64 { return 2 * l.opts.QueueFailover.Milliseconds
 // FillLateKeys notes the second copies shortly before RocketMQ's offset before. A reader that begins there calls it,
 // because other nodes may have sent them, or this one in an earlier life.
 func (l *Logs) FillLateKeys(ctx context.Context, q *Log, before int64) error {
-	from, err := l.FindByTime(ctx, q, l.now()-l.lateWindow()-ClockSkew.Milliseconds())
+	from, err := l.FindByTime(ctx, q, l.now()-l.lateWindow()-store.ClockSkew)
 	if err != nil {
 		return err
 	}
@@ -153,12 +152,9 @@ func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offs
 	return nil
 }
 
-// ClockSkew is how far a broker's clock may be from this node's.
-const ClockSkew = time.Minute
-
 // findSearchStart returns RocketMQ's offset from which on a first copy can stand, if there is one below offset.
 func (l *Logs) findSearchStart(ctx context.Context, q *Log, after codec.ResentAfter, offset int64) (int64, error) {
-	from, err := l.FindByTime(ctx, q, after.Since-ClockSkew.Milliseconds())
+	from, err := l.FindByTime(ctx, q, after.Since-store.ClockSkew)
 	return min(max(from, after.Offset), offset), err
 }
 
@@ -203,7 +199,7 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 	if err := l.EnsureMapped(ctx, q, at.Offset); err != nil {
 		return found, false, err
 	}
-	from, err := l.FindByTime(ctx, q, since-ClockSkew.Milliseconds())
+	from, err := l.FindByTime(ctx, q, since-store.ClockSkew)
 	if err != nil {
 		return found, false, err
 	}
@@ -211,7 +207,7 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 	if err != nil {
 		return found, false, err
 	}
-	latest := since + l.opts.QueueFailover.Milliseconds() + 2*ClockSkew.Milliseconds()
+	latest := since + l.opts.QueueFailover.Milliseconds() + 2*store.ClockSkew
 	err = l.scan(ctx, q, max(from, q.Offsets.Broker(at.Offset)), end, func(m *message.Message) error {
 		if m.StoreTimestamp > latest {
 			return cluster.ErrEnough
