@@ -118,7 +118,8 @@ func allowed() map[string][]string {
 		"internal/store/storetest":         {"internal/store", "internal/topic"},
 		"internal/admin/admintest":         {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/wire"},
 		"internal/remoting/remotingtest":   {},
-		"internal/rocketmqtest":            {}, // independent of the client that it is to test
+		"internal/rocketmqtest":            {"internal/porttest"},
+		"internal/porttest":                {}, // independent of the client that it is to test
 		"internal/rocketmqtest/fetch":      {"internal/rocketmqtest"},
 
 		// wire is a client that sends single packets.

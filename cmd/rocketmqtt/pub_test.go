@@ -11,6 +11,8 @@ import (
 	"time"
 
 	broker "github.com/rocketmqtt/rocketmqtt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // startBroker runs a broker and returns the flags that lead there.
@@ -103,7 +105,7 @@ func TestSubRetained(t *testing.T) {
 func TestPubAndSubRefused(t *testing.T) {
 	open := startBroker(t, nil)
 	closed := startBroker(t, map[string]string{"username": "fleet", "secretKey": "s3cret"})
-	port := freePort(t)
+	port := porttest.Port(t)
 	nobody := []string{"-h", "localhost", "-p", port}
 	for name, c := range map[string]struct {
 		args []string

@@ -2,12 +2,13 @@ package main
 
 import (
 	"context"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // home lays out a directory as a release has it, with the test binary as rocketmqtt.
@@ -101,7 +102,7 @@ func TestScriptFailures(t *testing.T) {
 func TestScriptWaitsForRocketMQ(t *testing.T) {
 	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "1")
 	h := home(t)
-	conf := "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=" + nobody(t) + "\n"
+	conf := "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=" + porttest.Addr(t) + "\n"
 	if err := os.WriteFile(filepath.Join(h, "conf/service.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -122,15 +123,4 @@ func TestScriptWaitsForRocketMQ(t *testing.T) {
 	if strings.Contains(string(log), "level=ERROR") {
 		t.Errorf("errors of a wait and a stop:\n%s", log)
 	}
-}
-
-// nobody is an address on this machine that nobody listens on.
-func nobody(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }

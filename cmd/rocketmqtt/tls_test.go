@@ -7,12 +7,13 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"math/big"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // certificate writes one for a name, which it signs itself, and its key.
@@ -40,28 +41,11 @@ func certificate(t *testing.T, name string) (cert, key string) {
 	return cert, key
 }
 
-// freePort is one of this machine on which nobody listens.
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "localhost:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.Close(); err != nil {
-		t.Fatal(err)
-	}
-	_, port, err := net.SplitHostPort(l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return port
-}
-
 // Over TLS and WebSocket a broker is believed when its certificate is right, and else the person is told what to do.
 func TestPubOverTLS(t *testing.T) {
 	cert, key := certificate(t, "localhost")
 	other, _ := certificate(t, "localhost")
-	port, web := freePort(t), freePort(t)
+	port, web := porttest.Port(t), porttest.Port(t)
 	set := map[string]string{"enableTlsSever": "true", "mqttTlsPort": port, "mqttWssPort": web, "sslServerCertFile": cert, "sslServerKeyFile": key}
 	startBroker(t, set)
 	own := []string{"--set", "mqttPort=off"}

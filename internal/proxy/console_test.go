@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // runAlone has a node with an embedded store run until the test ends, and returns when it is ready.
@@ -72,7 +73,7 @@ func TestConsoleUsers(t *testing.T) {
 		}
 	}
 	write("alice")
-	addr := free(t)
+	addr := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(addr)
 	runAlone(t, "consolePort="+port, "consoleAddress=127.0.0.1", "consoleUsers="+file)
 	if code := as(t, addr, "alice", "alice"); code != http.StatusOK {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // expired writes a certificate that held until yesterday, and its key.
@@ -43,7 +45,7 @@ func expired(t *testing.T) (set []string) {
 
 // An installation that is broken in one way: one line of the doctor names the cause, and the next what to do.
 func TestExamineNamesTheCause(t *testing.T) {
-	nobody := free(t)
+	nobody := porttest.Addr(t)
 	for name, c := range map[string]struct {
 		set  []string
 		off  bool // the broker cannot start so

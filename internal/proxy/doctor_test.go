@@ -13,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // report has a line for each finding, with its level.
@@ -28,8 +29,8 @@ func report(t *testing.T, cfg *config.Config, login Login) string {
 // ownPorts is a configuration for a broker of this test alone.
 func ownPorts(t *testing.T, set ...string) *config.Config {
 	t.Helper()
-	_, mqttPort, _ := net.SplitHostPort(free(t))
-	_, healthPort, _ := net.SplitHostPort(free(t))
+	_, mqttPort, _ := net.SplitHostPort(porttest.Addr(t))
+	_, healthPort, _ := net.SplitHostPort(porttest.Addr(t))
 	cfg, _, err := config.Load(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost"}, set...)})
 	if err != nil {
 		t.Fatal(err)
@@ -104,7 +105,7 @@ func TestExamineSilentNameServer(t *testing.T) {
 	silent := loopbackListener(t) // its backlog accepts
 	defer func() { _ = silent.Close() }()
 	asked := *cfg
-	asked.Store, asked.NamesrvAddr = config.StoreRocketMQ, []string{silent.Addr().String(), free(t)}
+	asked.Store, asked.NamesrvAddr = config.StoreRocketMQ, []string{silent.Addr().String(), porttest.Addr(t)}
 	said := report(t, &asked, Login{})
 	for _, want := range []string{
 		"2 name server " + asked.NamesrvAddr[0] + " does not answer: timeout (check NAMESRV_ADDR",

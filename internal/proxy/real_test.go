@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 )
 
@@ -19,7 +20,7 @@ type running struct {
 // run starts it; it is stopped at the end of the test, which must succeed.
 func run(t *testing.T, namesrv string, set ...string) running {
 	t.Helper()
-	r := running{exporter: free(t), log: new(output)}
+	r := running{exporter: porttest.Addr(t), log: new(output)}
 	cfg := settings(t, namesrv, r.exporter, set...)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)

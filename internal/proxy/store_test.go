@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 const patience = 60 * time.Second // for what must happen, on a busy machine
@@ -50,14 +51,6 @@ func loopbackListener(t *testing.T) net.Listener {
 		t.Fatal(err)
 	}
 	return l
-}
-
-// free is an address that nobody listens on.
-func free(t *testing.T) string {
-	t.Helper()
-	l := loopbackListener(t)
-	defer func() { _ = l.Close() }()
-	return l.Addr().String()
 }
 
 // settings is a configuration with RocketMQ's name server at namesrv and metrics at exporter.
@@ -104,7 +97,7 @@ func get(t *testing.T, addr, path string) (code int, body string) {
 // it stops at once, and that is no failure.
 func TestRocketMQIsAway(t *testing.T) {
 	for name, peer := range map[string]func(t *testing.T) (addr, why string){
-		"refused": func(t *testing.T) (string, string) { return free(t), "connection refused" },
+		"refused": func(t *testing.T) (string, string) { return porttest.Addr(t), "connection refused" },
 		"silent": func(t *testing.T) (string, string) {
 			l := loopbackListener(t) // its backlog accepts
 			t.Cleanup(func() { _ = l.Close() })
@@ -113,7 +106,7 @@ func TestRocketMQIsAway(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			namesrv, why := peer(t)
-			exporter, log := free(t), new(output)
+			exporter, log := porttest.Addr(t), new(output)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ended := make(chan error, 1)
@@ -159,7 +152,7 @@ func TestReservedTopics(t *testing.T) {
 		"staticFirstTopics=MQTT_SYS_x":  "staticFirstTopics: MQTT_SYS_x is",
 		"defaultTopic=RMQ_SYS_anything": "defaultTopic=RMQ_SYS_anything is",
 	} {
-		err := Run(t.Context(), settings(t, free(t), free(t), set), slog.New(slog.DiscardHandler), Control{})
+		err := Run(t.Context(), settings(t, porttest.Addr(t), porttest.Addr(t), set), slog.New(slog.DiscardHandler), Control{})
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q in it", set, err, want)
 		}

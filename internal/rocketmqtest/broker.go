@@ -2,7 +2,6 @@ package rocketmqtest
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -100,9 +99,7 @@ func (b *Broker) Move() error {
 	if b.Running() {
 		return fmt.Errorf("move %s: it runs", b.Name)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
-	defer cancel()
-	p, err := takePorts(ctx)
+	p, err := takePorts()
 	if err != nil {
 		return err
 	}

@@ -141,13 +141,11 @@ func (c *Cluster) IPv6() bool { return c.opts.IPv6 }
 
 // newServer makes the directory and takes the ports of a server that is then started.
 func (c *Cluster) newServer(name, main string, heap ...string) (*Server, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
-	defer cancel()
 	dir := filepath.Join(c.dir, name)
 	if err := writeLogConf(dir); err != nil {
 		return nil, err
 	}
-	p, err := takePorts(ctx)
+	p, err := takePorts()
 	if err != nil {
 		return nil, err
 	}

@@ -255,6 +255,6 @@ func (s *Server) close() {
 		_ = s.Kill()
 	}
 	for _, p := range append(s.left, s.ports) {
-		p.close()
+		p.Close()
 	}
 }

@@ -31,6 +31,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -181,10 +182,7 @@ func TestLoginOfAListener(t *testing.T) {
 	c := newCertificates(t)
 	c.make("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
-	secure, _, err := broker.FreeAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	secure := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(secure)
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{
 		"mqttLogin=anonymous", "mqttTlsLogin=file", "mqttTlsBindAddress=127.0.0.1", "enableTlsSever=true", "mqttTlsPort=" + port,
@@ -283,10 +281,7 @@ func TestCertificateLogin(t *testing.T) {
 	c.make("pump-8", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	c.revoke()
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
-	secure, _, err := broker.FreeAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	secure := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(secure)
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{
 		"bindAddress=127.0.0.1", "enableTlsSever=true", "mqttTlsPort=" + port, "sslServerCertFile=" + c.path("server.crt"), "sslServerKeyFile=" + c.path("server.key"),

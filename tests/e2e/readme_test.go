@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -26,10 +27,7 @@ func TestReadme(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	tcp, ws, err := broker.FreeAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	tcp, ws := porttest.Addr(t), porttest.Addr(t)
 	program := []string{broker.ReleaseEnv, "GOFLAGS=" + broker.ReleaseFlag}
 	build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/rocketmqtt") // a busy machine takes minutes for what go run compiles
 	build.Dir, build.Env = root, append(os.Environ(), program...)

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -27,10 +28,7 @@ import (
 // are against the broker after start: what one kind leaves does not hide what the next one takes.
 func TestUnfinishedConnect(t *testing.T) {
 	const sockets = 500
-	tlsAddr, _, err := broker.FreeAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	tlsAddr := porttest.Addr(t)
 	b := start(t, append(tlsKeys(t, tlsAddr), "connectTimeout=1s")...)
 	before := settles(t, b, afterStart)
 	upgrade := []byte("GET /mqtt HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -101,10 +102,8 @@ func release(t *testing.T, service string) *home {
 	t.Helper()
 	root, err := broker.Root()
 	must(t, err)
-	tcp, ws, err := broker.FreeAddrs()
-	must(t, err)
+	tcp, wsPort := porttest.Addr(t), porttest.Port(t)
 	_, port, _ := net.SplitHostPort(tcp)
-	_, wsPort, _ := net.SplitHostPort(ws)
 	h := &home{dir: t.TempDir(), tcp: tcp}
 	must(t, os.Mkdir(filepath.Join(h.dir, "bin"), 0o755))
 	must(t, os.Mkdir(filepath.Join(h.dir, "conf"), 0o755))

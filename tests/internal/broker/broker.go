@@ -10,12 +10,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // Kind is the program that runs.
@@ -101,20 +102,14 @@ func Start(t testing.TB, o Options) *Broker {
 	if o.Dir == "" {
 		o.Dir = t.TempDir()
 	}
-	ports, err := freePorts(3)
-	if err != nil {
-		t.Fatal(err)
-	}
 	b := &Broker{
-		TCP: loopback(ports[0]), WS: loopback(ports[1]), Exporter: loopback(ports[2]),
+		TCP: porttest.Addr(t), WS: porttest.Addr(t), Exporter: porttest.Addr(t),
 		t: t, opts: o, logPath: filepath.Join(t.TempDir(), string(o.Kind)+".log"),
 	}
 	t.Cleanup(b.cleanup)
 	b.Start()
 	return b
 }
-
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // Kind is the program that runs.
 func (b *Broker) Kind() Kind { return b.opts.Kind }
