@@ -13,6 +13,7 @@ import (
 )
 
 // Ports lie above RocketMQ's default ones, and below those that the kernel gives to outgoing connections (32768 and up on Linux).
+// All have five digits, so a relay can put its address in place of a broker's without changing the length of a frame.
 const (
 	firstPort = 11_000
 	lastPort  = 32_000

@@ -9,11 +9,11 @@ import (
 	"io"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 )
 
@@ -59,26 +59,12 @@ func newRelay(t *testing.T, c *rocketmqtest.Cluster) *relay {
 	t.Helper()
 	r := &relay{behind: c.Broker(0).Addr}
 	t.Cleanup(r.close)
-	r.before = r.listen(t, fourDigits(t), r.behind, r.passing)
+	r.before = r.listen(t, porttest.Addr(t), r.behind, r.passing)
 	if len(r.before) != len(r.behind) {
 		t.Fatalf("%s is not as long as %s", r.before, r.behind)
 	}
 	r.addr = r.listen(t, "127.0.0.1:0", c.Namesrv(), r.naming)
 	return r
-}
-
-// fourDigits is an address with a port of four digits, as those of rocketmqtest have.
-func fourDigits(t *testing.T) string {
-	t.Helper()
-	for port := 9000; port < 10_000; port++ {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		if l, err := net.Listen("tcp", addr); err == nil {
-			_ = l.Close() // to be listened on at once
-			return addr
-		}
-	}
-	t.Fatal("no port of four digits is free")
-	return ""
 }
 
 func (r *relay) listen(t *testing.T, addr, to string, serve func(*passage)) string {

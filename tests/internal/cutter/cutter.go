@@ -6,13 +6,13 @@ import (
 	"bufio"
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"net"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 )
 
 // Cutter passes everything on until it is told otherwise. Its methods are for any goroutine.
@@ -43,7 +43,11 @@ func New(t testing.TB, namesrv string, brokers ...string) *Cutter {
 	c := &Cutter{conns: map[net.Conn]struct{}{}}
 	t.Cleanup(c.close)
 	for _, b := range brokers {
-		own, err := c.listenLike(b)
+		addr := porttest.Addr(t)
+		if len(addr) != len(b) {
+			t.Fatalf("%s cannot stand for %s in a route: it is not as long", addr, b)
+		}
+		own, err := c.listen(addr, b, c.answers)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,21 +59,6 @@ func New(t testing.TB, namesrv string, brokers ...string) *Cutter {
 	}
 	c.Namesrv = addr
 	return c
-}
-
-// listenLike listens for broker on an address as long as its own.
-func (c *Cutter) listenLike(broker string) (string, error) {
-	const first, last = 9000, 10_000 // above those of rocketmqtest and below those of tests/internal/broker
-	for port := first; port < last; port++ {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		if len(addr) != len(broker) {
-			break
-		}
-		if own, err := c.listen(addr, broker, c.answers); err == nil {
-			return own, nil
-		}
-	}
-	return "", fmt.Errorf("no free address that is as long as %s", broker)
 }
 
 func (c *Cutter) listen(addr, to string, fromServer func(dst, src net.Conn)) (string, error) {
