@@ -9,6 +9,8 @@ TESTFLAGS        ?=
 
 # Packages whose tests take minutes: they begin first.
 LONGTESTS        := ./tests/rocketmq ./tests/cluster ./internal/store/rocketmq ./tests/crash ./tests/e2e ./tests/limits ./internal/store/local ./internal/rocketmqtest
+# The same for "make check". These tests mostly wait, so more packages run at once than there are processors.
+LONGCHECKS       := ./internal/session ./internal/store/local ./internal/store/rocketmq ./internal/server
 TESTPROCS        ?= $(shell getconf _NPROCESSORS_ONLN)
 
 .PHONY: build test check tools lint fuzz sim bench capacity microbench dist dist-test clean
@@ -27,7 +29,7 @@ test: tools ## all tests, end to end ones included, with the race detector
 
 check: ## vet, and the tests of packages that need no RocketMQ, without the race detector: for the work in between
 	go vet ./...
-	go test -short -p $$((2 * $(TESTPROCS))) . ./cmd/... ./internal/...
+	go test -short -p $$((3 * $(TESTPROCS))) $(LONGCHECKS) . ./cmd/... ./internal/...
 
 tools: ## gets what the tests use and this machine lacks: programs, clients, RocketMQ
 	@tests/install
