@@ -24,15 +24,17 @@ binary=$home/bin/rocketmqtt
 log=$home/logs/rocketmqtt.log
 pidfile=$home/logs/rocketmqtt.pid
 
-# ended tells whether the process $pid is gone, or would be if somebody waited for it.
-ended() {
-	kill -0 "$pid" 2>/dev/null || return 0
+is_zombie() {
 	if [ -r "/proc/$pid/status" ]; then
 		grep -qs '^State:[[:space:]]*[ZX]' "/proc/$pid/status"
 	else
-		ps -p "$pid" -o stat= | grep -q '^Z'
+		ps -p "$pid" -o stat= 2>/dev/null | grep -q '^Z'
 	fi
 }
+
+# ended tells whether the process $pid is gone, or would be if somebody waited for it. kill asks last, since the shell
+# may collect the zombie while is_zombie looks at it.
+ended() { is_zombie || ! kill -0 "$pid" 2>/dev/null; }
 
 command_line() {
 	if [ -r "/proc/$pid/cmdline" ]; then
