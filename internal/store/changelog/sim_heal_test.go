@@ -297,6 +297,9 @@ func (s *sim) sameRecord(n, m *simNode, name string) bool {
 		return false
 	}
 	if a.last != b.last && a.last != none && b.last != none {
+		if !s.calmed && (n.isCorrecting(name, &a, &b) || m.isCorrecting(name, &b, &a)) {
+			return false
+		}
 		s.failf("nodes %d and %d take different records of %q for the last one:\n%+v\n%+v", m.slot, n.slot, name, b, a)
 	}
 	return true
@@ -304,9 +307,19 @@ func (s *sim) sameRecord(n, m *simNode, name string) bool {
 
 // isAsking reports whether a question for the state of a name is on its way from the node to the log.
 func (n *simNode) isAsking(name string) bool {
+	return n.isSending(name, func(r *record) bool { return r.base == none })
+}
+
+// isCorrecting reports whether the other node knows the name from a late state, and the state that corrects it is on its way from this node to the log (late.go).
+func (n *simNode) isCorrecting(name string, own, other *head) bool {
+	return other.below != none && n.isSending(name, func(r *record) bool { return r.kind == kindState && r.base == own.last && r.base > other.below })
+}
+
+// isSending reports whether such a record of a name is on its way from the node to the log.
+func (n *simNode) isSending(name string, such func(*record) bool) bool {
 	return slices.ContainsFunc(n.net[n.c.queueOf(name)], func(p simPacket) bool {
 		var r record
-		return r.parse(p.data) == nil && r.name == name && r.base == none
+		return r.parse(p.data) == nil && r.name == name && such(&r)
 	})
 }
 

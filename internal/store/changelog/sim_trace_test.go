@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -70,7 +71,7 @@ func (t *simTrace) tell(failure string) string {
 	var b strings.Builder
 	for i := max(0, t.n-len(t.ring)); i < t.n; i++ {
 		e := &t.ring[i%len(t.ring)]
-		if i >= t.n-last || e.name != "" && strings.Contains(failure, e.name) || e.isOfMany() {
+		if i >= t.n-last || e.name != "" && strings.Contains(failure, strings.Trim(strconv.Quote(e.name), `"`)) || e.isOfMany() {
 			e.tell(&b)
 		}
 	}
