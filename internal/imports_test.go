@@ -28,7 +28,7 @@ func allowed() map[string][]string {
 		// proxy builds all of it; nobody but cmd and the root imports it.
 		"internal/proxy": {
 			"internal/acl", "internal/admin", "internal/api", "internal/auth", "internal/config", "internal/console", "internal/events", "internal/follow", "internal/hook", "internal/listen", "internal/metrics", "internal/mqtt", "internal/operator", "internal/pulse", "internal/remoting", "internal/router", "internal/server", "internal/session",
-			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/retain", "internal/throttle", "internal/topic", "internal/wire",
+			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain", "internal/throttle", "internal/topic", "internal/wire",
 		},
 
 		// console shows it to people.

@@ -128,6 +128,7 @@ type Config struct {
 	RocketMQCA            string   // PEM; empty: the system's authorities
 	StaticFirstTopics     []string // first levels, no duplicates
 	RocketMQCluster       string   // whose brokers are used; empty: those of all
+	SystemTopicPrefix     string   // names the installation
 	DefaultTopic          string   // of first levels that have no topic of their own; empty: they are refused
 	MaxFirstTopics        int
 	TopicQueues           int // of a topic that is created, per broker
@@ -139,6 +140,10 @@ type Config struct {
 	RetryTopic            string // of RocketMQ; "": none
 	LMQDispatch           string // LMQAuto, LMQAlways or LMQNever
 	MaxLMQs               int    // light queues that clients can have this node write to
+
+	NodeHeartbeat  time.Duration
+	NodeTimeout    time.Duration // without a heartbeat, after which a node is declared dead
+	HandoffTimeout time.Duration // for the previous owner of a session
 
 	ReplacedBrokers map[string]string // names of brokers that are gone for good, and of those that replace them
 

@@ -174,6 +174,9 @@ func rocketmqKeys() []Key {
 			"First topic levels that are followed from the start, before clients are accepted. Others are followed once somebody subscribes: nothing has to be listed. The embedded store follows every topic."),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.LocalAddress },
 			"Label of this node in log and metrics. An IP address also goes into the ids of messages. The node needs no address: conf files may be the same on every host."),
+		key(ServiceConf, "systemTopicPrefix", systemPrefix, systemTopicPrefixes(), func(c *Config) *string { return &c.SystemTopicPrefix },
+			"Prefix of the RocketMQ topics that hold sessions, retained messages and topic names. Nodes with the same prefix form one cluster. "+
+				"To run two installations on one RocketMQ, give each its own prefix, such as MQTT_SYS_STAGING_."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.DefaultTopic },
 			"RocketMQ topic of messages whose first level is none: no legal name of one, not among the first maxFirstTopics, or not to be created. off: such messages and subscriptions are refused."),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.MaxFirstTopics },
@@ -182,6 +185,13 @@ func rocketmqKeys() []Key {
 			"Queues per broker of a RocketMQ topic that is created. A topic that exists is never changed."),
 		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, false), func(c *Config) *time.Duration { return &c.QueueFailover },
 			"How long publishes wait for a broker that does not answer. Then its topics move to another broker, in a new order from there on; without another the publishes are refused."),
+		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false), func(c *Config) *time.Duration { return &c.NodeHeartbeat },
+			"Interval at which a node writes a heartbeat to each queue of the session log. Set it the same on all nodes."),
+		key(ServiceConf, "nodeTimeout", "6s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.NodeTimeout },
+			"Time without a heartbeat after which the other nodes declare a node dead, publish its clients' wills and take over its shared subscriptions. "+
+				"At least four times nodeHeartbeatInterval. Set it the same on all nodes."),
+		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false), func(c *Config) *time.Duration { return &c.HandoffTimeout },
+			"How long a CONNECT waits for the node that had the session to hand it off. Then the session is taken over by force, and QoS 1 messages may be delivered again."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RequireSendOK },
 			"true: a message that a broker has, but not as safe as its settings ask for (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT, SLAVE_NOT_AVAILABLE), is refused to its publisher, who may send it again. false: it is acknowledged and counted."),
 		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.MaxPendingBytes },

@@ -38,7 +38,15 @@ func (l *loader) rocketmq(confDir string) {
 	}
 	l.credentials()
 	l.rocketmqTLS()
+	if least := minHeartbeats * c.NodeHeartbeat; c.NodeTimeout < least {
+		l.fail("%s is %v, less than %d times %s, so one late heartbeat would get a node declared dead: set nodeTimeout to %v or more",
+			l.where("nodeTimeout"), c.NodeTimeout, minHeartbeats, l.where("nodeHeartbeatInterval"), least)
+	}
 }
+
+// minHeartbeats is the least number of heartbeat intervals in nodeTimeout. A busy node repeats its
+// heartbeat after up to three intervals (changelog.RepeatBeats).
+const minHeartbeats = 4
 
 // brokersTake is the default of RocketMQ's maxMessageSize, bytes.
 const brokersTake = 4 << 20
@@ -123,5 +131,25 @@ func topicNames() kind[string] {
 			}
 			return s
 		},
+	}
+}
+
+// systemPrefix begins every systemTopicPrefix, because all versions keep clients away from the
+// topics whose names begin with it.
+const systemPrefix = "MQTT_SYS_"
+
+// The length limit leaves room for the rest of a topic's name, and for the name of a replaced broker.
+var systemTopicPrefix = regexp.MustCompile(`^` + systemPrefix + `[a-zA-Z0-9_-]{0,48}$`)
+
+func systemTopicPrefixes() kind[string] {
+	return kind[string]{
+		allowed: systemPrefix + " followed by up to 48 letters, digits, _ and -",
+		parse: func(s string) (string, error) {
+			if !systemTopicPrefix.MatchString(s) {
+				return "", errNotAllowed
+			}
+			return s, nil
+		},
+		format: func(s string) string { return s },
 	}
 }

@@ -28,7 +28,7 @@ func (p *Proxy) ready() []any {
 		args = append(args, "console", "http://"+p.console.addr.String())
 	}
 	if p.rocketmq != nil {
-		args = append(args, "namesrv", strings.Join(p.cfg.NamesrvAddr, ";"))
+		args = append(args, "namesrv", strings.Join(p.cfg.NamesrvAddr, ";"), "systemTopicPrefix", p.cfg.SystemTopicPrefix)
 	}
 	_, promise := p.describeDurability()
 	return append(args, "data", p.cfg.DataDir, "sessions", p.store.CountSessions(), "promise", promise)

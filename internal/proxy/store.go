@@ -14,10 +14,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
@@ -145,6 +147,9 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 		Logger:   p.log,
 		Troubles: p.troubles,
 		Context:  ctx,
+
+		Prefix: registry.Prefix(c.SystemTopicPrefix),
+		Timers: changelog.Timers{Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout},
 
 		StaticFirstTopics: c.StaticFirstTopics,
 		Cluster:           c.RocketMQCluster,

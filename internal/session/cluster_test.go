@@ -80,7 +80,8 @@ func (c *cluster) start() {
 	p := &process{Store: c.store, cluster: c}
 	var err error
 	p.log, err = changelog.Open(changelog.Options{
-		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p}, Beat: 200 * time.Millisecond, FenceAfter: 2 * time.Second,
+		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p},
+		Timers: changelog.Timers{Beat: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
 		Taken:  func(client string) { p.events.OwnerChanged(client) },
 		Shared: func(filter string) { p.events.GroupChanged(filter) },
 	})

@@ -43,10 +43,8 @@ type Options struct {
 	NewID  func() uint64       // ids of nodes, never 0 [random]
 	Logger *slog.Logger        // [none]
 
-	Beat       time.Duration // between two beats [1 s]
-	FenceAfter time.Duration // without a beat of another node, while one's own come back [6 s]
-	Handover   time.Duration // that a former owner has to answer [1 s]
-	MaxPending int64         // bytes of changes that have not come back, of all clients; more are refused [64 MiB]
+	Timers
+	MaxPending int64 // bytes of changes that have not come back, of all clients; more are refused [64 MiB]
 }
 
 func (o Options) withDefaults() Options {
@@ -71,15 +69,7 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	if o.Beat == 0 {
-		o.Beat = time.Second
-	}
-	if o.FenceAfter == 0 {
-		o.FenceAfter = 6 * time.Second
-	}
-	if o.Handover == 0 {
-		o.Handover = time.Second
-	}
+	o.Timers = o.Timers.WithDefaults()
 	if o.MaxPending == 0 {
 		o.MaxPending = 64 << 20
 	}

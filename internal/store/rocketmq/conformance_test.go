@@ -31,7 +31,7 @@ func conformance(t *testing.T, c *rocketmqtest.Cluster) {
 	t.Helper()
 	storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 		n := cases.Add(1)
-		p := &place{namesrv: c.Namesrv(), dir: t.TempDir(), sessions: sessionsOf(n), retained: retainedOf(n), clock: clock}
+		p := &place{namesrv: c.Namesrv(), dir: t.TempDir(), prefix: prefixOf(n), clock: clock}
 		return storetest.Backend{
 			Open:       func() (_ store.Store, err error) { p.opened, err = p.open(); return p.opened, err },
 			Spread:     p.spread,
@@ -46,21 +46,14 @@ func conformance(t *testing.T, c *rocketmqtest.Cluster) {
 	})
 }
 
-// sessionsOf is a topic for the sessions of test n: the nodes of one RocketMQ are one cluster.
-func sessionsOf(n int64) string {
-	return fmt.Sprintf("%s_%d_%d", registry.DefaultSessionTopic, os.Getpid(), n)
-}
-
-// retainedOf is the same for its retained messages.
-func retainedOf(n int64) string {
-	return fmt.Sprintf("%s_%d_%d", registry.DefaultRetainedTopic, os.Getpid(), n)
+func prefixOf(n int64) registry.Prefix {
+	return registry.Prefix(fmt.Sprintf("%s%d_%d_", registry.DefaultPrefix, os.Getpid(), n))
 }
 
 // place is a RocketMQ and a node's data directory.
 type place struct {
 	namesrv, dir string
-	sessions     string
-	retained     string
+	prefix       registry.Prefix
 	clock        *storetest.Clock
 	recent       int64 // Options.MaxRecentBytes
 	index        int64 // Options.MaxIndexBytes
@@ -115,7 +108,7 @@ func (p *place) open() (*openedStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := Open(Options{Client: client, Dir: p.dir, SessionTopic: p.sessions, RetainedTopic: p.retained, Retained: &retain.Limits{}, Clock: p.clock.Now, Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxRecentBytes: p.recent, MaxIndexBytes: p.index})
+	s, err := Open(Options{Client: client, Dir: p.dir, Prefix: p.prefix, Retained: &retain.Limits{}, Clock: p.clock.Now, Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxRecentBytes: p.recent, MaxIndexBytes: p.index})
 	if err != nil {
 		client.Close()
 		return nil, err

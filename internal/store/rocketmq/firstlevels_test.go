@@ -8,7 +8,6 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
@@ -49,7 +48,7 @@ func TestTopicsOfRocketMQItself(t *testing.T) {
 	}
 	before := &inbox{}
 	s.Start(store.Events{Records: before.take})
-	if err := s.registry.WriteNote(t.Context(), s.cluster.KnownTopic(registry.Topic).Queues()[0], "MQTT_SYS", []byte(own)); err != nil { // as an earlier version has
+	if err := s.registry.WriteNote(t.Context(), s.cluster.KnownTopic(s.registry.Topic()).Queues()[0], "MQTT_SYS", []byte(own)); err != nil { // as an earlier version has
 		t.Fatal(err)
 	}
 	testkit.Eventually(t, "it is known", func() bool { return slices.Contains(s.registry.TopicsOf(own+"/#"), own) })

@@ -56,14 +56,14 @@ func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Troubles: o.Troubles, Clock: o.Clock,
-		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.SessionTopic, QueueFailover: o.QueueFailover, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
+		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:  func() []string { return s.registry.ClientTopics() },
 		NamesReserved: func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:     func() { s.registry.Refresh() },
 	})
 	s.registry = registry.New(registry.Options{
-		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock,
+		Cluster: s.cluster, IDs: s.ids, Stats: &s.stats.registryStats, Clock: o.Clock, Prefix: o.Prefix,
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: o.MaxFirstTopics, QueueFailover: o.QueueFailover, ReplacedBrokers: o.ReplacedBrokers,
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
 		Changed:    func(first string) { s.consumer.RouteChanged(first) },
@@ -95,7 +95,8 @@ func (s *Store) build() {
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats, Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
-		Topic: o.SessionTopic, Dir: o.Dir, NewLog: s.newNodeLog, Changelog: o.Changelog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
+		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, Changelog: o.Changelog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
+		Timers: o.Timers,
 	})
 }
 
@@ -108,7 +109,7 @@ func (s *Store) renewOthers(due bool) {
 
 // neededTopics lists the topics that this node cannot do without.
 func (s *Store) neededTopics() []string {
-	topics := append([]string{registry.Topic, s.opts.SessionTopic}, s.opts.StaticFirstTopics...)
+	topics := append([]string{s.opts.Prefix.Registry(), s.opts.Prefix.Sessions()}, s.opts.StaticFirstTopics...)
 	if s.opts.DefaultTopic != "" {
 		topics = append(topics, s.opts.DefaultTopic)
 	}
@@ -186,7 +187,7 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	o := &s.opts
 	return retain.Open(ctx, retain.Options{
 		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
-		Topic: o.RetainedTopic, Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
+		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
 		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SharedLog().Chosen,
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
@@ -23,11 +24,9 @@ type Options struct {
 	// Troubles is what the client tells of refusals (remoting.Options.Refused), and health checks ask while Open waits [the store's own].
 	Troubles *cluster.Troubles
 
-	// SessionTopic is where the sessions of all nodes are that have it in common [MQTT_SYS_SESSION; another one begins with MQTT_SYS_ too].
-	SessionTopic string
-	// RetainedTopic is the same for retained messages [MQTT_SYS_RETAINED].
-	RetainedTopic string
-	Retained      *retain.Limits // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
+	Prefix   registry.Prefix  // of the system topics [MQTT_SYS_]
+	Timers   changelog.Timers // of failure detection and session handoff
+	Retained *retain.Limits   // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
 	// Changelog keeps the sessions instead: they are this node's own then. The store closes it [none].
 	Changelog sessions.Changelog
 
@@ -60,12 +59,10 @@ func (o Options) withDefaults() Options {
 	if o.Troubles == nil {
 		o.Troubles = cluster.NewTroubles(o.Logger)
 	}
-	if o.SessionTopic == "" {
-		o.SessionTopic = registry.DefaultSessionTopic
+	if o.Prefix == "" {
+		o.Prefix = registry.DefaultPrefix
 	}
-	if o.RetainedTopic == "" {
-		o.RetainedTopic = registry.DefaultRetainedTopic
-	}
+	o.Timers = o.Timers.WithDefaults()
 	if o.MaxFirstTopics == 0 {
 		o.MaxFirstTopics = 256
 	}

@@ -5,9 +5,9 @@ import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 // queuesOf is how many queues a topic that we create gets on each broker.
 func (s *Store) queuesOf(topic string) int32 {
 	switch topic {
-	case registry.Topic:
+	case s.opts.Prefix.Registry():
 		return 1
-	case s.opts.SessionTopic, s.opts.RetainedTopic:
+	case s.opts.Prefix.Sessions(), s.opts.Prefix.Retained():
 		return registry.QueuesOfLogs
 	}
 	return s.opts.TopicQueues

@@ -26,7 +26,7 @@ func BenchmarkStart(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
-	p := &place{namesrv: c.Namesrv(), dir: b.TempDir(), sessions: sessionsOf(cases.Add(1)), clock: storetest.NewClock()}
+	p := &place{namesrv: c.Namesrv(), dir: b.TempDir(), prefix: prefixOf(cases.Add(1)), clock: storetest.NewClock()}
 	one, err := p.open()
 	if err != nil {
 		b.Fatal(err)
@@ -74,7 +74,7 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 func writeBeats(b *testing.B, s *openedStore, beats int) {
 	b.Helper()
 	const size = 100
-	names, err := s.registry.LayoutOf(b.Context(), s.opts.SessionTopic)
+	names, err := s.registry.LayoutOf(b.Context(), s.opts.Prefix.Sessions())
 	ok(b, err)
 	room := make(chan struct{}, 16)
 	for i := range beats / size {

@@ -36,11 +36,12 @@ func newLogTelling(t *testing.T, p *testkit.Peer, o Options, operator slog.Handl
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(operator), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Troubles: cluster.NewTroubles(nil), Clock: time.Now,
-		ProbeTopic: registry.Topic, QueueFailover: failover, RouteInterval: 5 * time.Second,
+		ProbeTopic: registry.DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(map[string]struct{}) {}, Refreshed: func() {},
 	})
 	o.Registry = registry.New(registry.Options{
+		Prefix:  registry.DefaultPrefix,
 		Cluster: o.Cluster, IDs: o.IDs, Stats: &registry.Stats{}, Clock: time.Now, MaxFirstTopics: 10, QueueFailover: failover,
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil }, Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})

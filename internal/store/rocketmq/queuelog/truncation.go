@@ -196,7 +196,7 @@ func (l *Logs) RenewNotes(ctx context.Context) {
 			continue
 		}
 		if err := l.writeTruncation(ctx, notes, &e); err != nil {
-			l.cluster.Log.Warn("that a queue went back cannot be written down again; it is tried again later", "topic", registry.Topic, "queue", e.Name, "err", err)
+			l.cluster.Log.Warn("that a queue went back cannot be written down again; it is tried again later", "topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
 			l.registry.RenewLater()
 		}
 	}

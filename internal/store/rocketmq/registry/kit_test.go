@@ -57,9 +57,9 @@ func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	failover := cmp.Or(o.QueueFailover, 10*time.Second)
 	c := cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: ctx, Stats: &n.stats.clusterCounters,
-		Troubles: cluster.NewTroubles(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: Topic, QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
+		Troubles: cluster.NewTroubles(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
 		QueuesOf: func(topic string) int32 {
-			if topic == Topic {
+			if topic == DefaultPrefix.Registry() {
 				return 1
 			}
 			return cmp.Or(o.TopicQueues, 8)
@@ -68,7 +68,7 @@ func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 		NamesReserved: func(names map[string]struct{}) { n.DisownTopics(names) }, Refreshed: func() { n.Refresh() },
 	})
 	n.Registry = New(Options{
-		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now,
+		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,
 		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000), QueueFailover: failover, // the tests of this package share a registry
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil }, Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})

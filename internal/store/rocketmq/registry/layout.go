@@ -25,9 +25,7 @@ import (
 // the first broker, by name, that has any. Whoever has found that out writes it to all brokers as settled, and what is
 // settled counts wherever it is read.
 const (
-	DefaultSessionTopic  = "MQTT_SYS_SESSION"  // see Options of package rocketmq
-	DefaultRetainedTopic = "MQTT_SYS_RETAINED" // the same for retained messages
-	QueuesOfLogs         = 8                   // on each broker that there is when such a topic is made
+	QueuesOfLogs = 8 // on each broker that there is when such a topic is made
 
 	layoutTag = "MQTT_SYS_LAYOUT"
 
@@ -77,7 +75,7 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 	case err != nil:
 		return nil, fmt.Errorf("the queues of topic %s: %w", topic, err)
 	case l == nil:
-		return nil, fmt.Errorf("topic %s does not keep what is written to it", Topic)
+		return nil, fmt.Errorf("topic %s does not keep what is written to it", r.topic)
 	case !l.Settled:
 		l.Settled = true
 		if err := r.writeLayout(ctx, l, 1); err != nil {
@@ -101,7 +99,7 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 // readLayout reads the layout of a topic; nil: there is none. It needs the answers of all brokers, unless one has a
 // settled layout.
 func (r *Registry) readLayout(ctx context.Context, topic string) (*layout, error) {
-	t, err := r.cluster.FetchTopic(ctx, Topic)
+	t, err := r.cluster.FetchTopic(ctx, r.topic)
 	if errors.Is(err, remoting.ErrTopicNotExist) && len(t.Queues()) == 0 {
 		return nil, nil
 	}
@@ -116,7 +114,7 @@ func (r *Registry) readLayout(ctx context.Context, topic string) (*layout, error
 		first, err := r.layoutsOf(ctx, q, topic)
 		switch {
 		case err != nil:
-			silent = fmt.Errorf("what broker %s has of topic %s cannot be read: %w", q.Name.Broker, Topic, err)
+			silent = fmt.Errorf("what broker %s has of topic %s cannot be read: %w", q.Name.Broker, r.topic, err)
 		case first != nil && first.Settled:
 			return first, nil
 		case proposal == nil:
@@ -180,30 +178,30 @@ func (r *Registry) proposeLayout(ctx context.Context, topic string) error {
 	t := r.cluster.HoldTopic(topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	if err := r.cluster.EnsureTopic(ctx, t); err != nil {
-		return noRights(topic, err)
+		return r.noRights(topic, err)
 	}
 	l := layout{Topic: topic}
 	for _, q := range t.Writable() {
 		l.add(q.Name)
 	}
 	slices.Sort(l.Queues)
-	registry := r.cluster.HoldTopic(Topic, true)
+	registry := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(registry)
 	if err := r.cluster.EnsureTopic(ctx, registry); err != nil {
-		return noRights(topic, err)
+		return r.noRights(topic, err)
 	}
 	return r.writeLayout(ctx, &l, len(registry.Queues()))
 }
 
 // noRights says what to do if access control does not allow the topics that a log needs.
-func noRights(topic string, err error) error {
+func (r *Registry) noRights(topic string, err error) error {
 	if errors.Is(err, cluster.ErrRefused) || cluster.IsForbidden(err) {
 		need := "sessions need topics"
-		if strings.HasPrefix(topic, DefaultRetainedTopic) {
+		if topic == r.opts.Prefix.Retained() {
 			need = "retained messages need topics"
 		}
 		return fmt.Errorf("%w: %s %s and %s: create them, or give the proxy's account the right to create, write and read them: %w",
-			store.ErrTopic, need, topic, Topic, err)
+			store.ErrTopic, need, topic, r.topic, err)
 	}
 	return err
 }
@@ -211,7 +209,7 @@ func noRights(topic string, err error) error {
 // writeLayout writes l to the registry of every broker. It returns an error if fewer than least take it.
 func (r *Registry) writeLayout(ctx context.Context, l *layout, least int) error {
 	var errs error
-	for _, q := range r.cluster.KnownTopic(Topic).Queues() {
+	for _, q := range r.cluster.KnownTopic(r.topic).Queues() {
 		if err := r.writeLayoutTo(ctx, q, l); err != nil {
 			errs = errors.Join(errs, err)
 			continue
@@ -219,7 +217,7 @@ func (r *Registry) writeLayout(ctx context.Context, l *layout, least int) error 
 		least--
 	}
 	if least > 0 {
-		return noRights(l.Topic, fmt.Errorf("topic %s: %w", Topic, errs))
+		return r.noRights(l.Topic, fmt.Errorf("topic %s: %w", r.topic, errs))
 	}
 	return nil
 }
@@ -239,7 +237,7 @@ func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layou
 
 // renewLayouts writes layouts again that brokers are about to drop, or have lost.
 func (r *Registry) renewLayouts(ctx context.Context) {
-	registry := r.cluster.KnownTopic(Topic)
+	registry := r.cluster.KnownTopic(r.topic)
 	if registry == nil {
 		return
 	}
@@ -249,7 +247,7 @@ func (r *Registry) renewLayouts(ctx context.Context) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
-				r.cluster.Log.Warn("the queues of a topic cannot be written down again; it is tried again later", "topic", Topic, "of", l.Topic, "err", err)
+				r.cluster.Log.Warn("the queues of a topic cannot be written down again; it is tried again later", "topic", r.topic, "of", l.Topic, "err", err)
 				r.RenewLater()
 			}
 		}

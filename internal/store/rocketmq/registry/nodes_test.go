@@ -61,7 +61,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 	c := shared.Cluster(t)
 	s := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
 	placedAt(t, s, "first-level/a")
-	q := s.cluster.KnownTopic(Topic).Writable()[0]
+	q := s.cluster.KnownTopic(DefaultPrefix.Registry()).Writable()[0]
 	tagged := func(tag string) string {
 		props, err := message.AppendProperty(nil, "TAGS", tag)
 		if err != nil {
@@ -71,7 +71,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 	}
 	send := func(body, props string) {
 		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(), &remoting.SendRequest{
-			Topic: Topic, QueueID: q.Name.ID, Born: time.Now(), Properties: props, Body: []byte(body),
+			Topic: DefaultPrefix.Registry(), QueueID: q.Name.ID, Born: time.Now(), Properties: props, Body: []byte(body),
 		})
 		if err != nil {
 			t.Fatal(err)

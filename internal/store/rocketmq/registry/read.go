@@ -21,7 +21,7 @@ const (
 func (r *Registry) readAllNotes(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, registryPatient)
 	defer cancel()
-	t := r.cluster.HoldTopic(Topic, true)
+	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	switch err := r.cluster.UpdateTopic(ctx, t); {
 	case errors.Is(err, remoting.ErrTopicNotExist):
@@ -43,7 +43,7 @@ func (r *Registry) readAllNotes(ctx context.Context) {
 
 // followNotes starts to read the queues of the registry that are new. One goroutine calls it at a time.
 func (r *Registry) followNotes() {
-	t := r.cluster.KnownTopic(Topic)
+	t := r.cluster.KnownTopic(r.topic)
 	if t == nil {
 		return
 	}
@@ -68,7 +68,7 @@ func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
 	if (*r.firsts.Load())[f] != nil {
 		return true
 	}
-	t := r.cluster.HoldTopic(Topic, true)
+	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	switch err := r.cluster.UpdateTopic(ctx, t); {
 	case errors.Is(err, remoting.ErrTopicNotExist):
@@ -223,12 +223,12 @@ func (r *noteReader) takeNote(m *message.Message, entries map[string]entry) bool
 func (r *Registry) registryFailed(err error) {
 	if cluster.IsForbidden(err) {
 		if !r.notes.deaf.Swap(true) {
-			r.cluster.Log.Warn("registered first levels cannot be read", "topic", Topic, "group", cluster.PullGroup, "err", err,
+			r.cluster.Log.Warn("registered first levels cannot be read", "topic", r.topic, "group", cluster.PullGroup, "err", err,
 				"hint", "give the account the right to read the topic; until then filters that begin with + or # find only static first topics, and what this node has published to")
 		}
 		return
 	}
-	r.cluster.Log.Warn("registered first levels are not read from a broker", "topic", Topic, "err", err,
+	r.cluster.Log.Warn("registered first levels are not read from a broker", "topic", r.topic, "err", err,
 		"hint", "filters that begin with + or # do not find new ones of it until it answers")
 }
 

@@ -15,6 +15,7 @@ import (
 // for each other. A publish to a known first level takes no lock, because tables are replaced as a whole.
 type Registry struct {
 	opts    Options
+	topic   string // of the registry
 	cluster *cluster.Cluster
 	stats   *Stats
 	notes   notes
@@ -40,6 +41,7 @@ type Options struct {
 	Stats   *Stats
 	Clock   func() time.Time
 
+	Prefix            Prefix            // of the system topics
 	StaticFirstTopics []string          // first levels that are known from the start
 	DefaultTopic      string            // topic of first levels without one of their own; "" refuses them
 	MaxFirstTopics    int               // first levels that get a topic of their own
@@ -61,7 +63,7 @@ type Stats struct {
 
 // New returns a Registry that knows only the static first levels.
 func New(o Options) *Registry {
-	t := &Registry{opts: o, cluster: o.Cluster, stats: o.Stats, making: make(chan struct{}, makeAtOnce)}
+	t := &Registry{opts: o, topic: o.Prefix.Registry(), cluster: o.Cluster, stats: o.Stats, making: make(chan struct{}, makeAtOnce)}
 	firsts := map[string]*first{}
 	for _, f := range o.StaticFirstTopics {
 		firsts[f] = &first{static: true}
@@ -71,6 +73,9 @@ func New(o Options) *Registry {
 	t.renewal.init()
 	return t
 }
+
+// Topic returns the name of the topic that holds the registry.
+func (r *Registry) Topic() string { return r.topic }
 
 // now returns the time of this process's clock, Unix milliseconds.
 func (r *Registry) now() int64 { return r.opts.Clock().UnixMilli() }

@@ -41,13 +41,13 @@ func TestRegistryIsRenewed(t *testing.T) {
 		if s.checkRetention(t.Context(), now+c.after*hour) {
 			s.renewFirstLevels(t.Context())
 		}
-		if n := len(p.Queue(Topic, 0)); n != c.entries {
+		if n := len(p.Queue(DefaultPrefix.Registry(), 0)); n != c.entries {
 			t.Errorf("after %d hours there are %d entries, want %d: %s", c.after, n, c.entries, c.what)
 		}
 	}
-	s.noteLost(s.cluster.KnownTopic(Topic).Queues()[0])
+	s.noteLost(s.cluster.KnownTopic(DefaultPrefix.Registry()).Queues()[0])
 	s.renewFirstLevels(t.Context())
-	if n := len(p.Queue(Topic, 0)); n != 3 {
+	if n := len(p.Queue(DefaultPrefix.Registry(), 0)); n != 3 {
 		t.Errorf("%d entries, want 3: it was lost", n)
 	}
 }

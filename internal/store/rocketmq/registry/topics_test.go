@@ -22,7 +22,7 @@ func TestNewFirstLevelBecomesATopic(t *testing.T) {
 	if n := len(s.cluster.KnownTopic("f").Queues()); n != 3 {
 		t.Errorf("it has %d queues, want 3", n)
 	}
-	if got := p.Queue(Topic, 0); len(got) != 1 || string(got[0]) != "f" {
+	if got := p.Queue(DefaultPrefix.Registry(), 0); len(got) != 1 || string(got[0]) != "f" {
 		t.Errorf("the registry has %q", got)
 	}
 	if s.cluster.KnownTopic("MQTT_DEFAULT") != nil {
@@ -119,7 +119,7 @@ func TestCreationDenied(t *testing.T) {
 	p.Deny(0, "")
 	s.notes.silent.Store(0)
 	s.renewFirstLevels(t.Context())
-	if got := p.Queue(Topic, 0); len(got) != 1 || string(got[0]) != "there" {
+	if got := p.Queue(DefaultPrefix.Registry(), 0); len(got) != 1 || string(got[0]) != "there" {
 		t.Errorf("the registry has %q", got)
 	}
 }
@@ -189,7 +189,7 @@ func TestConcurrentPublishersCreateOnce(t *testing.T) {
 	if n := p.Asked[testkit.AskCreate].Load(); n != 2 {
 		t.Errorf("%d topics were created, want f and the registry", n)
 	}
-	if got := p.Queue(Topic, 0); len(got) != 1 {
+	if got := p.Queue(DefaultPrefix.Registry(), 0); len(got) != 1 {
 		t.Errorf("it was registered %d times", len(got))
 	}
 }

@@ -18,12 +18,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// The registry is the topic MQTT_SYS_TOPIC. Before a node publishes the first message of a first level with a topic of
+// The registry is a system topic (Prefix). Before a node publishes the first message of a first level with a topic of
 // its own, it registers the first level there. So all nodes know which topics a filter finds whose first level is a
 // wildcard. The registry has one queue on each broker. Which queue has a note, and how often, does not matter. The body
 // of the message is the first level.
 const (
-	Topic         = "MQTT_SYS_TOPIC"
 	firstLevelTag = "MQTT_SYS"
 
 	sendPatient = 3 * time.Second // for one broker
@@ -93,7 +92,7 @@ func (r *Registry) register(ctx context.Context, f string) (isNew bool, err erro
 		if e, err = r.writeFirstLevel(ctx, f); cluster.IsForbidden(err) || errors.Is(err, cluster.ErrRefused) {
 			r.StopWriting(err)
 		} else if err != nil {
-			return false, fmt.Errorf("%q cannot be registered in topic %s: %w", f, Topic, err)
+			return false, fmt.Errorf("%q cannot be registered in topic %s: %w", f, r.topic, err)
 		}
 	}
 	return len(r.addFirsts(map[string]entry{f: e})) > 0, nil
@@ -110,14 +109,14 @@ func (r *Registry) isSilent() bool { return time.Now().UnixMilli() < r.notes.sil
 // StopWriting ends the writing of notes for a while, because access control forbids it.
 func (r *Registry) StopWriting(err error) {
 	r.notes.silent.Store(time.Now().Add(silentFor).UnixMilli())
-	r.cluster.Log.Warn("first levels cannot be registered", "topic", Topic, "err", err,
+	r.cluster.Log.Warn("first levels cannot be registered", "topic", r.topic, "err", err,
 		"hint", "give the account the right to create, write and read the topic; until then filters that begin with + or # find on other nodes only static first topics, and what those nodes published to")
 }
 
 // writeFirstLevel registers a first level on any broker, and tries until ctx ends. It makes the registry's topic if
 // there is none.
 func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error) {
-	t := r.cluster.HoldTopic(Topic, true)
+	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	for wait := cluster.FirstPause; ; wait = min(2*wait, cluster.LongestPause) {
 		if err := r.cluster.EnsureTopic(ctx, t); err != nil {
@@ -169,7 +168,7 @@ func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, bo
 		return entry{}, err
 	}
 	_, err = r.cluster.Client.SendSync(ctx, q.Broker.Addr(), &remoting.SendRequest{
-		Topic: Topic, QueueID: q.Name.ID, BrokerName: q.Name.Broker, Born: now, Properties: string(props), Body: body,
+		Topic: r.topic, QueueID: q.Name.ID, BrokerName: q.Name.Broker, Born: now, Properties: string(props), Body: body,
 	})
 	if err != nil {
 		r.cluster.RestoreIfMissing(q, err)
@@ -195,7 +194,7 @@ func (r *Registry) renewFirstLevels(ctx context.Context) {
 		again, err := r.writeFirstLevel(one, f)
 		cancel()
 		if err != nil {
-			r.cluster.Log.Warn("a first level cannot be registered again; it is tried again later", "topic", Topic, "first level", f, "err", err)
+			r.cluster.Log.Warn("a first level cannot be registered again; it is tried again later", "topic", r.topic, "first level", f, "err", err)
 			r.RenewLater()
 			continue
 		}
@@ -230,7 +229,7 @@ func (r *Registry) noteLost(q *cluster.Queue) {
 
 // QueueOn returns the registry's queue on a broker; nil: it has none.
 func (r *Registry) QueueOn(b *cluster.Broker) *cluster.Queue {
-	if t := r.cluster.KnownTopic(Topic); t != nil {
+	if t := r.cluster.KnownTopic(r.topic); t != nil {
 		for _, q := range t.Queues() {
 			if q.Broker == b {
 				return q

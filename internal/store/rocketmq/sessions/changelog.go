@@ -37,10 +37,10 @@ type sharedLog struct {
 }
 
 const (
-	connectPatience = 5 * time.Second // that a CONNECT waits for the changelog
-	tickEvery       = 100 * time.Millisecond
-	repeatEvery     = time.Second
-	flushEvery      = time.Minute // so much of the changelog at most is read again after a crash
+	// connectMargin is how long a CONNECT waits for RocketMQ, in addition to the handoff timeout.
+	connectMargin = 4 * time.Second
+	tickEvery     = 100 * time.Millisecond
+	flushEvery    = time.Minute // so much of the changelog at most is read again after a crash
 )
 
 // openShared opens the changelog and reads it to its end: until then nobody is served. Queues whose broker does not answer are read when it does. Until
@@ -60,7 +60,7 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Shared: l.notifyShared, Failed: l.fail,
-		Now: k.opts.Monotonic, Logger: k.opts.Logger,
+		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers,
 	})
 	if err != nil {
 		return nil, err
@@ -68,7 +68,8 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.keep)
 	k.cluster.Tasks.Go(l.repeatBeats)
-	k.pulse = pulse.New(pauseLimit, k.opts.Monotonic)
+	// The node must notice its own pause before the other nodes can have fenced it.
+	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.keepPulse)
 	return l, nil
 }
@@ -130,7 +131,7 @@ func (l *sharedLog) keep() {
 
 // repeatBeats says that this node lives while it is busy with what it reads, until the store closes.
 func (l *sharedLog) repeatBeats() {
-	tick := time.NewTicker(repeatEvery)
+	tick := time.NewTicker(l.k.opts.Timers.Beat)
 	defer tick.Stop()
 	for {
 		select {
@@ -229,14 +230,15 @@ func (l *sharedLog) Connect(c *store.Change) (*store.Session, error) {
 	}
 	done := make(chan connected, 1)
 	l.Changelog.Connect(c, func(old *store.Session, err error) { done <- connected{old, err} })
-	t := time.NewTimer(connectPatience)
+	timeout := l.k.opts.Timers.Handover + connectMargin
+	t := time.NewTimer(timeout)
 	defer t.Stop()
 	var r connected
 	select {
 	case r = <-done:
 	case <-t.C:
 		if l.Abandon(c.Client) {
-			return nil, fmt.Errorf("%w: the sessions' changelog has not said within %v whose client id %.200q is", store.ErrAway, connectPatience, c.Client)
+			return nil, fmt.Errorf("%w: the sessions' changelog has not said within %v whose client id %.200q is", store.ErrAway, timeout, c.Client)
 		}
 		r = <-done
 	}

@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -12,7 +13,7 @@ import (
 
 // How long a node that was stopped waits.
 const (
-	PauseLimit    = pauseLimit
+	PauseLimit    = 3 * time.Second // half of the default of Timers.FenceAfter
 	PausePatience = pausePatience
 )
 

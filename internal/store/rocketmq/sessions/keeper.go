@@ -79,8 +79,9 @@ type Options struct {
 	// Changelog keeps the sessions instead: they are this node's own then. The Keeper closes it [none].
 	Changelog Changelog
 
-	QueueFailover   time.Duration // as Options of the store has it
-	MaxMessageBytes int           // largest payload
+	Timers          changelog.Timers // none of them zero
+	QueueFailover   time.Duration    // as Options of the store has it
+	MaxMessageBytes int              // largest payload
 }
 
 // Stats are the counters of a Keeper; they only grow.

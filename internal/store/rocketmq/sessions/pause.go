@@ -15,10 +15,7 @@ import (
 // A broker that is away does not shut the gate, and after a while the node does not wait for it. The node cannot tell whether others reach that broker. If none does, nobody can
 // take a client over there.
 
-const (
-	pauseLimit    = 3 * time.Second // half of the time after which other nodes take this one for dead
-	pausePatience = 5 * time.Second // for a queue of the changelog whose broker does not answer; longer than RequestTimeout
-)
+const pausePatience = 5 * time.Second // for a queue of the changelog whose broker does not answer; longer than RequestTimeout
 
 // Pulse is to be waited for before anything is done for a client, once for each batch. nil, which is always open: the sessions are this node's own.
 func (k *Keeper) Pulse() *pulse.Pulse { return k.pulse }

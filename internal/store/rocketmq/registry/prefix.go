@@ -1,0 +1,20 @@
+package registry
+
+// Prefix begins the names of the system topics of one installation. Nodes form a cluster exactly
+// when they use the same RocketMQ and the same prefix.
+//
+// Every prefix begins with DefaultPrefix. All versions reserve those names (topic.Reserved), so no
+// client of any installation can publish to, or subscribe to, the system topics of another one.
+type Prefix string
+
+// DefaultPrefix is the prefix of an installation that does not choose one.
+const DefaultPrefix Prefix = "MQTT_SYS_"
+
+// Registry returns the name of the topic that holds the registry.
+func (p Prefix) Registry() string { return string(p) + "TOPIC" }
+
+// Sessions returns the name of the topic that holds the session log.
+func (p Prefix) Sessions() string { return string(p) + "SESSION" }
+
+// Retained returns the name of the topic that holds the log of retained messages.
+func (p Prefix) Retained() string { return string(p) + "RETAINED" }
