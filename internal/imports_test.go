@@ -110,13 +110,16 @@ func allowed() map[string][]string {
 		"internal/store/rocketmq/codec": {"internal/mqtt", "internal/remoting/message", "internal/store", "internal/topic"},
 
 		// Test kits: no package above lists them, so no production code imports them.
+		"internal/testutil":            {},
+		"internal/mqtttest":            {"internal/mqtt", "internal/testutil", "internal/wire"},
 		"internal/store/local/crashfs": {},
 		"internal/store/rocketmq/testkit": {
 			"internal/remoting", "internal/remoting/message", "internal/remoting/remotingtest", "internal/store", "internal/store/changelog", "internal/store/local", "internal/store/rocketmq/codec",
+			"internal/testutil",
 		},
-		"internal/store/rocketmq/storekit": {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit"},
-		"internal/store/storetest":         {"internal/store", "internal/topic"},
-		"internal/admin/admintest":         {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/wire"},
+		"internal/store/rocketmq/storekit": {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit", "internal/testutil"},
+		"internal/store/storetest":         {"internal/store", "internal/testutil", "internal/topic"},
+		"internal/admin/admintest":         {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
 		"internal/remoting/remotingtest":   {},
 		"internal/rocketmqtest":            {"internal/porttest"},
 		"internal/porttest":                {}, // independent of the client that it is to test

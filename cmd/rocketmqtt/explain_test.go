@@ -2,29 +2,25 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // poll repeats a command until its output has want.
 func poll(t *testing.T, want string, code int, args ...string) {
 	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for deadline := time.Now().Add(patience); ; <-tick.C {
-		got, out, complaint := run(t, args...)
-		if got == code && strings.Contains(out+complaint, want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%q: exit code %d, want %d with %q\n%s%s", args, got, code, want, out, complaint)
-		}
-	}
+	var got int
+	var out, complaint string
+	testutil.Eventually(t, fmt.Sprintf("%q exits with status %d and prints %q", args, code, want), func() bool {
+		got, out, complaint = run(t, args...)
+		return got == code && strings.Contains(out+complaint, want)
+	}, func() string { return fmt.Sprintf("exit status %d\n%s%s", got, out, complaint) })
 }
 
 // In front of RocketMQ, a first level beyond the limit is named as the cause; one below it has nothing against it.

@@ -16,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // asMain makes the test binary behave as rocketmqtt, so that the tests see the real process: its exit code, its signals.
@@ -29,12 +31,10 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-const patience = 60 * time.Second // for one step of a test, on a busy machine
-
 // rocketmqtt prepares the binary with args, in an empty directory. It is killed at the end of the test.
 func rocketmqtt(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	t.Cleanup(cancel)
 	exe, err := os.Executable()
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // taker is who reads the log; nil: it is gone.
@@ -86,7 +88,7 @@ func TestLogWithoutReader(t *testing.T) {
 					t.Fatal(err)
 				}
 				_, _ = io.WriteString(c, "GET /"+strings.Repeat("x", 300)+" HTTP/1.1\r\n\r\n")
-				_ = c.SetDeadline(time.Now().Add(patience))
+				_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 				_, _ = io.Copy(io.Discard, c)
 				_ = c.Close()
 			}

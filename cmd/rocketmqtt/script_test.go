@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // home lays out a directory as a release has it, with the test binary as rocketmqtt.
@@ -45,7 +46,7 @@ func home(t *testing.T) string {
 // script runs a script of h through a link to it and compares exit code and output.
 func script(t *testing.T, h, name string, code int, want string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(h, "bin", name), args...)
 	cmd.Env = append(os.Environ(), asMain)

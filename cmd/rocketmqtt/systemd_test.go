@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // systemd hears when clients can connect, that the broker works, when it reads its configuration again, and that it stops.
@@ -16,7 +18,7 @@ func TestSystemdIsTold(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer func() { _ = systemd.Close() }()
-	if err := systemd.SetReadDeadline(time.Now().Add(patience)); err != nil {
+	if err := systemd.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		t.Fatal(err)
 	}
 	// hear waits for state, and fails when something else is told; that the broker works may be told at any time.

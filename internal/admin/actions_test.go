@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 // mustFail asserts what kind of error it is, and that it says what to do.
@@ -23,11 +24,11 @@ func mustFail(t *testing.T, err error, kind admin.Kind) {
 func TestDisconnect(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
-	c.Subscribe("a")
+	c.TrySubscribe(1, "a")
 	if err := n.Admin.Disconnect("dev-1"); err != nil {
 		t.Fatal(err)
 	}
-	if d := admintest.Await[*mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
+	if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
 		t.Errorf("it was told %v", d.Code)
 	}
 	one, err := n.Admin.Client("dev-1")
@@ -43,15 +44,15 @@ func TestEndSession(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	for _, away := range []bool{false, true} {
 		c := n.Connect("dev-1")
-		c.Subscribe("a")
+		c.TrySubscribe(1, "a")
 		if away {
-			c.Do(&mqtt.Disconnect{})
+			c.MustSend(&mqtt.Disconnect{})
 			n.AwaitEnd("dev-1")
 		}
 		done := make(chan error, 1)
 		go func() { done <- n.Admin.EndSession(t.Context(), "dev-1") }()
 		if !away {
-			admintest.Await[*mqtt.Disconnect](c)
+			mqtttest.Await[mqtt.Disconnect](c)
 		}
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -67,14 +68,14 @@ func TestEndSession(t *testing.T) {
 func TestPublish(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
-	c.Subscribe("a/#")
+	c.TrySubscribe(1, "a/#")
 	done, err := n.Admin.Publish(&admin.Message{
 		Topic: "a/b", Payload: []byte("on"), QoS: 1, Retain: true, Expiry: 100, ContentType: "text/plain", ResponseTopic: "r", UserProperties: map[string]string{"k": "v"},
 	})
 	if err != nil || !done.Retained {
 		t.Fatalf("%+v, %v", done, err)
 	}
-	p := admintest.Await[*mqtt.Publish](c)
+	p := mqtttest.Await[mqtt.Publish](c)
 	var of mqtt.Properties
 	if err := of.Decode(p.Forward); err != nil {
 		t.Fatal(err)
@@ -94,9 +95,9 @@ func TestRetained(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
 	for i := range 5 {
-		c.Publish(fmt.Sprintf("a/%d", i), "on", func(p *mqtt.Publish) { p.Retain = true })
+		c.PublishRetained(fmt.Sprintf("a/%d", i), "on", 1)
 	}
-	c.Publish("b", "\xff\x00", func(p *mqtt.Publish) { p.Retain = true })
+	c.PublishRetained("b", "\xff\x00", 1)
 	all, err := n.Admin.Retained("a/#", "", 100)
 	if err != nil || len(all.Messages) != 5 || all.Next != "" || *all.Messages[0].Payload != "on" || all.Messages[0].Size != 2 {
 		t.Fatalf("%+v, %v", all, err)

@@ -9,6 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -17,9 +19,9 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestClient(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1", func(p *mqtt.Connect) { p.HasUsername, p.Username, p.KeepAlive = true, []byte("alice"), 60 })
-	c.Subscribe("a/+", "$share/g/b/#")
-	c.Do(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
-	admintest.Await[*mqtt.Publish](c) // it comes back, and is not acknowledged
+	c.TrySubscribe(1, "a/+", "$share/g/b/#")
+	c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
+	mqtttest.Await[mqtt.Publish](c) // it comes back, and is not acknowledged
 
 	one, err := n.Admin.Client("dev-1")
 	if err != nil {
@@ -36,8 +38,8 @@ func TestClient(t *testing.T) {
 		t.Errorf("filters: %+v", one.Filters)
 	}
 
-	c.Do(&mqtt.Disconnect{})
-	admintest.Eventually(t, "its session is away", func() bool {
+	c.MustSend(&mqtt.Disconnect{})
+	testutil.Eventually(t, "its session is away", func() bool {
 		one, err = n.Admin.Client("dev-1")
 		return err == nil && one.State == admin.Away && one.Session.Expires != nil
 	})

@@ -26,7 +26,7 @@ func TestClients(t *testing.T) {
 		case 1:
 			n.Connect(id, noSession)
 		case 2:
-			n.Connect(id).Do(&mqtt.Disconnect{})
+			n.Connect(id).MustSend(&mqtt.Disconnect{})
 			n.AwaitEnd(id)
 			want[i] = id + " away"
 		}
@@ -66,7 +66,7 @@ func TestTop(t *testing.T) {
 	for i := range 5 {
 		c := n.Connect(fmt.Sprintf("dev-%d", i))
 		for range i {
-			c.Publish("a", "x")
+			c.Publish("a", "x", 1)
 		}
 	}
 	top := n.Admin.Top(admin.ByReceived, 3)

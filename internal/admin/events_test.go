@@ -12,7 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Why a client has left, or is not served, is known afterwards, with what to do, and a cause that repeats is one entry.
@@ -24,16 +26,16 @@ func TestEvents(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) { o.Rules = rules }})
 	c := n.Connect("dev-1")
 	for range 3 {
-		c.Do(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/b"), Payload: []byte("x")})
-		admintest.Await[*mqtt.Ack](c)
+		c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/b"), Payload: []byte("x")})
+		mqtttest.Await[mqtt.Ack](c)
 	}
-	c.Do(&mqtt.Publish{Topic: []byte("a/+")}) // not allowed by MQTT: it is cut off
-	admintest.Await[*mqtt.Disconnect](c)
+	c.MustSend(&mqtt.Publish{Topic: []byte("a/+")}) // not allowed by MQTT: it is cut off
+	mqtttest.Await[mqtt.Disconnect](c)
 	n.AwaitEnd("dev-1")
-	n.Connect("dev-2").Do(&mqtt.Disconnect{})
+	n.Connect("dev-2").MustSend(&mqtt.Disconnect{})
 
 	var p admin.EventPage
-	admintest.Eventually(t, "both have left", func() bool {
+	testutil.Eventually(t, "both have left", func() bool {
 		p = n.Admin.Events(admin.EventQuery{Limit: 10})
 		return len(p.Events) == 3 && p.Events[1].By != ""
 	})
@@ -85,16 +87,16 @@ func TestEventsAreBounded(t *testing.T) {
 func TestMessages(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
-	c.Publish("a/1", "old")
-	c.Publish("b", "other")
+	c.Publish("a/1", "old", 1)
+	c.Publish("b", "other", 1)
 	if w, err := n.Admin.Messages("a/#"); err != nil || len(w.Messages) != 1 || *w.Messages[0].Payload != "old" {
 		t.Fatalf("before: %+v, %v", w, err)
 	}
-	c.Do(&mqtt.Publish{Topic: []byte("a/2"), Payload: []byte("zero")})
-	c.Publish("a/3", strings.Repeat("x", 10_000))
+	c.MustSend(&mqtt.Publish{Topic: []byte("a/2"), Payload: []byte("zero")})
+	c.Publish("a/3", strings.Repeat("x", 10_000), 1)
 	var w admin.Watched
 	var err error
-	admintest.Eventually(t, "the messages are there", func() bool { // PUBACK comes first
+	testutil.Eventually(t, "the messages are there", func() bool { // PUBACK comes first
 		w, err = n.Admin.Messages("a/#")
 		return err != nil || len(w.Messages) == 3
 	})
@@ -120,16 +122,16 @@ func TestMessagesWhileTheyCome(t *testing.T) {
 		var want []string
 		for i := range messages {
 			want = append(want, fmt.Sprint(messages-1-i))
-			c.Do(&mqtt.Publish{PacketID: uint16(i + 1), QoS: 1, Topic: []byte(name), Payload: fmt.Append(nil, i)})
+			c.MustSend(&mqtt.Publish{PacketID: uint16(i + 1), QoS: 1, Topic: []byte(name), Payload: fmt.Append(nil, i)})
 		}
-		admintest.Await[*mqtt.Ack](c)
+		mqtttest.Await[mqtt.Ack](c)
 		if _, err := n.Admin.Messages(name); err != nil {
 			t.Fatal(err)
 		}
 		for range messages - 1 {
-			admintest.Await[*mqtt.Ack](c)
+			mqtttest.Await[mqtt.Ack](c)
 		}
-		c.Publish("other", "") // the batches before this one are delivered
+		c.Publish("other", "", 1) // the batches before this one are delivered
 		w, err := n.Admin.Messages(name)
 		var got []string
 		for _, m := range w.Messages {
@@ -170,8 +172,8 @@ func TestOverview(t *testing.T) {
 // Shared subscriptions have their members, connected or not.
 func TestGroups(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
-	n.Connect("dev-1").Subscribe("$share/g/a")
-	n.Connect("dev-2", noSession).Subscribe("$share/g/a", "$share/h/a")
+	n.Connect("dev-1").TrySubscribe(1, "$share/g/a")
+	n.Connect("dev-2", noSession).TrySubscribe(1, "$share/g/a", "$share/h/a")
 	all, err := n.Admin.Groups()
 	if err != nil || len(all) != 2 || all[0].Name != "$share/g/a" || all[0].Count != 2 || all[1].Count != 1 {
 		t.Errorf("%+v, %v", all, err)

@@ -10,8 +10,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // explain asks for the cause.
@@ -45,15 +47,15 @@ func as(name string) func(*mqtt.Connect) {
 // Each thing that keeps a message from a client is named, and nothing is where all is well.
 func TestExplain(t *testing.T) {
 	const topic = "fleet/7/set"
-	publish := func(n *admintest.Node) { n.Connect("back end").Publish(topic, "on") }
+	publish := func(n *admintest.Node) { n.Connect("back end").Publish(topic, "on", 1) }
 	subscribed := func(filters ...string) func(*admintest.Node) {
 		return func(n *admintest.Node) {
 			c := n.Connect("7")
 			if len(filters) > 0 {
-				c.Subscribe(filters...)
+				c.TrySubscribe(1, filters...)
 			}
-			n.Connect("back end").Publish("other", "on")
-			n.Connect("back end 2").Publish(topic, "on")
+			n.Connect("back end").Publish("other", "on", 1)
+			n.Connect("back end 2").Publish(topic, "on", 1)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -76,29 +78,29 @@ func TestExplain(t *testing.T) {
 		"case":              {topic, "7", subscribed("Fleet/#"), "Fleet/# (upper and lower case differ)"},
 		"too short":         {topic, "7", subscribed("fleet/+"), "fleet/+ (it ends after 2 levels, the topic has 3"},
 		"may not read": {"secret/b", "7", func(n *admintest.Node) {
-			n.Connect("7").Subscribe("#")
-			n.Connect("all", as("all")).Publish("secret/b", "x")
+			n.Connect("7").TrySubscribe(1, "#")
+			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
 		}, "the client may not read this topic"},
 		"subscription refused": {"secret/b", "7", func(n *admintest.Node) {
-			n.Connect("7").Subscribe("secret/b")
-			n.Connect("all", as("all")).Publish("secret/b", "x")
+			n.Connect("7").TrySubscribe(1, "secret/b")
+			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
 		}, "its subscription was refused 0 s ago"},
 		"subscription refused, then left": {"secret/b", "7", func(n *admintest.Node) {
 			c := n.Connect("7", noSession)
-			c.Subscribe("secret/b")
-			c.Do(&mqtt.Disconnect{})
-			n.Connect("all", as("all")).Publish("secret/b", "x")
+			c.TrySubscribe(1, "secret/b")
+			c.MustSend(&mqtt.Disconnect{})
+			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
 		}, "its subscription was refused 0 s ago"},
 		"away": {topic, "7", func(n *admintest.Node) { publish(n); leave(n, "7") }, "the client is away: its messages wait in its session"},
 		"shared": {topic, "7", func(n *admintest.Node) {
 			subscribed("$share/g/fleet/#")(n)
-			n.Connect("8").Subscribe("$share/g/fleet/#")
+			n.Connect("8").TrySubscribe(1, "$share/g/fleet/#")
 		}, "it shares $share/g/fleet/# with 1 others, such as 8"},
-		"does not acknowledge": {topic, "7", func(n *admintest.Node) { n.Connect("7", narrow).Subscribe("fleet/#"); publish(n) }, "it has not acknowledged 1 messages"},
+		"does not acknowledge": {topic, "7", func(n *admintest.Node) { n.Connect("7", narrow).TrySubscribe(1, "fleet/#"); publish(n) }, "it has not acknowledged 1 messages"},
 		"two clients have an id": {topic, "7", func(n *admintest.Node) {
 			publish(n)
 			for range 4 {
-				n.Connect("7").Subscribe("fleet/#")
+				n.Connect("7").TrySubscribe(1, "fleet/#")
 			}
 		}, "its connection was taken over 3 times within a minute"},
 		"a client alone": {"", "7", subscribed("a"), ""},
@@ -116,7 +118,7 @@ func TestExplain(t *testing.T) {
 				c.do(n)
 			}
 			got := ""
-			admintest.Eventually(t, fmt.Sprintf("the cause is %q", c.want), func() bool {
+			testutil.Eventually(t, fmt.Sprintf("the cause is %q", c.want), func() bool {
 				got = explain(t, n, c.topic, c.client)
 				return strings.Contains(got, c.want) && (got == "") == (c.want == "")
 			})
@@ -129,8 +131,8 @@ func narrow(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 // leave has a client connect, subscribe to all of a fleet, and go.
 func leave(n *admintest.Node, id string, change ...func(*mqtt.Connect)) {
 	c := n.Connect(id, change...)
-	c.Subscribe("fleet/#")
-	c.Do(&mqtt.Disconnect{})
+	c.TrySubscribe(1, "fleet/#")
+	c.MustSend(&mqtt.Disconnect{})
 	n.AwaitEnd(id)
 }
 
@@ -138,16 +140,16 @@ func leave(n *admintest.Node, id string, change ...func(*mqtt.Connect)) {
 func refuse(t *testing.T, n *admintest.Node, id string) {
 	t.Helper()
 	c := n.Dial()
-	c.Do(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), HasUsername: true, Username: []byte("bob"), ReceiveMaximum: 1})
-	if a := admintest.Await[*mqtt.Connack](c); a.Code == mqtt.Success {
+	c.MustSend(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), HasUsername: true, Username: []byte("bob"), ReceiveMaximum: 1})
+	if a := mqtttest.Await[mqtt.Connack](c); a.Code == mqtt.Success {
 		t.Error("it was let in")
 	}
 }
 
 // tryPublish publishes what will be refused.
-func tryPublish(c *admintest.Client, topic string) {
-	c.Do(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte(topic)})
-	admintest.Await[*mqtt.Ack](c)
+func tryPublish(c *mqtttest.Client, topic string) {
+	c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte(topic)})
+	mqtttest.Await[mqtt.Ack](c)
 }
 
 // A store that takes no messages is the cause, whatever their topic.
@@ -155,7 +157,7 @@ func TestExplainFullDisk(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
 		o.Accepting = func() error { return fmt.Errorf("1 byte is free; free space: %w", store.ErrFull) }
 	}})
-	n.Connect("back end").Publish("fleet/7/set", "on")
+	n.Connect("back end").Publish("fleet/7/set", "on", 1)
 	e, err := n.Admin.Explain("fleet/7/set", "")
 	if err != nil || e.Cause != "this node takes no messages: the disk is full: 1 byte is free" || e.Remedy != "free space" {
 		t.Errorf("%+v, %v", e, err)

@@ -12,12 +12,12 @@ import (
 func TestFollow(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	sub, pub := n.Connect("sub"), n.Connect("pub")
-	pub.Publish("a/b", "nobody follows yet")
-	sub.Subscribe("a/#")
+	pub.Publish("a/b", "nobody follows yet", 1)
+	sub.TrySubscribe(1, "a/#")
 	if _, err := n.Admin.Follow("", "a/#", 0); err != nil {
 		t.Fatal(err)
 	}
-	pub.Publish("a/b", "on")
+	pub.Publish("a/b", "on", 1)
 	got := n.Admin.Following(10)
 	if len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
 		t.Fatalf("%+v", got)
@@ -27,7 +27,7 @@ func TestFollow(t *testing.T) {
 		t.Errorf("%+v", m)
 	}
 	n.Admin.Unfollow("", "a/#")
-	pub.Publish("a/b", "nobody follows any more")
+	pub.Publish("a/b", "nobody follows any more", 1)
 	if got := n.Admin.Following(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
 		t.Errorf("%+v", got)
 	}

@@ -143,9 +143,9 @@ func TestDocument(t *testing.T) {
 func TestAnswersMatchTheDocument(t *testing.T) {
 	s := serve(t, nil)
 	c := s.node.Connect("dev-1")
-	c.Subscribe("a/#", "$share/g/b")
-	c.Publish("a/b", "on", func(p *mqtt.Publish) { p.Retain = true })
-	s.node.Connect("dev-2").Do(&mqtt.Disconnect{})
+	c.TrySubscribe(1, "a/#", "$share/g/b")
+	c.PublishRetained("a/b", "on", 1)
+	s.node.Connect("dev-2").MustSend(&mqtt.Disconnect{})
 	s.node.AwaitEnd("dev-2")
 	s.node.Connect("dev-3")
 
@@ -212,7 +212,7 @@ func (f fixed) SchemaFromRef(ref string) *huma.Schema {
 // A role may do what is its own, and nobody anything.
 func TestRoles(t *testing.T) {
 	s := serve(t, users(t))
-	s.node.Connect("dev-1").Publish("a", "secret", func(p *mqtt.Publish) { p.Retain = true })
+	s.node.Connect("dev-1").PublishRetained("a", "secret", 1)
 	const publish = `{"topic":"a/b"}`
 	for _, c := range []struct {
 		user, method, path, body string

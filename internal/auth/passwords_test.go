@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Hashes of the password s3cret. The first two were computed with Python's hashlib, those of argon2id with argon2-cffi.
@@ -200,7 +202,7 @@ func TestChain(t *testing.T) {
 
 // Whatever users are set and removed, the file has the last password of each, and every comment. The seed is in the failure.
 func TestSetPassword(t *testing.T) {
-	seed := rand.Uint64()
+	seed := testutil.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	hashes := []string{vectors()["sha"], vectors()["pbkdf2"], vectors()["argon"]}
 	file := []byte("# first\n\n#u1:not a user\nu1:" + hashes[0]) // without an end of its line

@@ -21,8 +21,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/console"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -112,12 +113,12 @@ func TestNamesAreText(t *testing.T) {
 		t.Fatal(err)
 	}
 	c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
-	c.Subscribe(evil+"/#", "$share/g/"+evil)
-	c.Publish(evil, evil, func(p *mqtt.Publish) { p.Retain = true })
+	c.TrySubscribe(1, evil+"/#", "$share/g/"+evil)
+	c.PublishRetained(evil, evil, 1)
 	for range 64 {
-		c.Publish(evil+"/loud", evil)
+		c.Publish(evil+"/loud", evil, 1)
 	}
-	b.node.Connect(evil + "2").Do(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
+	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 	b.node.AwaitEnd(evil + "2")
 	q := url.QueryEscape(evil)
 	for path, shows := range map[string]bool{
@@ -139,7 +140,7 @@ func TestNamesAreText(t *testing.T) {
 func TestActions(t *testing.T) {
 	b := open(t, false)
 	c := b.node.Connect("pump-7")
-	c.Subscribe("fleet/7/#")
+	c.TrySubscribe(1, "fleet/7/#")
 	if _, at, page := b.see("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
 		t.Errorf("the search for a client leads to %s", at)
 	}
@@ -150,7 +151,7 @@ func TestActions(t *testing.T) {
 	if !strings.Contains(page, "The message is published.") || !strings.Contains(page, "pump-7") {
 		t.Errorf("after publishing:\n%s", page)
 	}
-	if p := admintest.Await[*mqtt.Publish](c); string(p.Payload) != "on" {
+	if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
 		t.Errorf("it came as %+v", p)
 	}
 	if status, _, page := b.send("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict || !strings.Contains(page, "1 match, 2 were expected") {
@@ -164,7 +165,7 @@ func TestActions(t *testing.T) {
 		t.Errorf("after following, at %s:\n%s", at, page)
 	}
 	b.send("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
-	admintest.Eventually(t, "the page shows the message on its way to the client", func() bool {
+	testutil.Eventually(t, "the page shows the message on its way to the client", func() bool {
 		_, _, page := b.see("/follow")
 		return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
 	})
@@ -186,7 +187,7 @@ func TestActions(t *testing.T) {
 // People log in first, and come to the page that they wanted. A viewer sees no payload, and can do nothing.
 func TestLogin(t *testing.T) {
 	b := open(t, true)
-	b.node.Connect("pump-7").Publish("a", "secret payload", func(p *mqtt.Publish) { p.Retain = true })
+	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
 	if _, at, page := b.see("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page, "node-1 ·") && strings.Contains(page, "secret") {
 		t.Fatalf("without a login: %s", at)
 	}
@@ -258,15 +259,13 @@ func TestPageIsAClient(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := wire.New(websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
-	if err := c.Send(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("page"), CleanStart: true}); err != nil {
-		t.Fatal(err)
-	}
-	if p, err := c.Read(time.Minute); err != nil || p.(*mqtt.Connack).Code != mqtt.Success || b.node.Sessions.Client("page") == nil {
-		t.Errorf("CONNECT is answered with %+v, %v", p, err)
+	c := mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+	c.Handshake(mqtttest.Hello("page"))
+	if b.node.Sessions.Client("page") == nil {
+		t.Error("the node does not know the page's client")
 	}
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
-	admintest.Eventually(t, "the client has left", func() bool { return b.node.Sessions.Client("page") == nil })
+	testutil.Eventually(t, "the client has left", func() bool { return b.node.Sessions.Client("page") == nil })
 }

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
-)
 
-const patience = 60 * time.Second
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
 
 // server is a Server on a port of its own; alive and ready are what it is told.
 type server struct {
@@ -30,7 +30,7 @@ type server struct {
 
 func start(t *testing.T, read func() *Snapshot) *server {
 	t.Helper()
-	s := &server{t: t, client: http.Client{Timeout: patience, Transport: &http.Transport{}}}
+	s := &server{t: t, client: http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{}}}
 	answer := func(p *atomic.Pointer[error]) func() error {
 		return func() error {
 			if e := p.Load(); e != nil {
@@ -47,7 +47,7 @@ func start(t *testing.T, read func() *Snapshot) *server {
 	s.addr = addr.String()
 	t.Cleanup(func() {
 		s.client.CloseIdleConnections()
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		if err := s.Shutdown(ctx); err != nil {
 			t.Error(err)
@@ -184,7 +184,7 @@ func TestBounds(t *testing.T) {
 		if code != 200 {
 			t.Errorf("answered with %d", code)
 		}
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		t.Error("not answered")
 	}
 }
@@ -235,7 +235,7 @@ func TestShutdownWithSilentConnection(t *testing.T) {
 	if err := s.Shutdown(context.Background()); err != nil {
 		t.Error(err)
 	}
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("the connection is open: %d %v", n, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // runAlone has a node with an embedded store run until the test ends, and returns when it is ready.
@@ -51,7 +52,7 @@ func as(t *testing.T, addr, name, password string) (code int) {
 		t.Fatal(err)
 	}
 	r.SetBasicAuth(name, password)
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -80,7 +81,7 @@ func TestConsoleUsers(t *testing.T) {
 		t.Errorf("alice: %d", code)
 	}
 	write("bob")
-	eventually(t, "bob is known", func() bool { return as(t, addr, "bob", "bob") == http.StatusOK })
+	testutil.Eventually(t, "bob is known", func() bool { return as(t, addr, "bob", "bob") == http.StatusOK })
 	if code := as(t, addr, "alice", "alice"); code != http.StatusUnauthorized {
 		t.Errorf("alice, who is gone: %d", code)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // expired writes a certificate that held until yesterday, and its key.
@@ -62,7 +63,7 @@ func TestExamineNamesTheCause(t *testing.T) {
 				runHere(t, cfg, "/healthz")
 			}
 			var found []Finding
-			eventually(t, "the cause is named: "+c.want, func() bool {
+			testutil.Eventually(t, "the cause is named: "+c.want, func() bool {
 				found = Examine(t.Context(), cfg, Login{})
 				return slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken && strings.Contains(f.Text, c.want) && f.Hint != "" })
 			})

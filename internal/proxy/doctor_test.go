@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // report has a line for each finding, with its level.
@@ -50,7 +51,7 @@ func runHere(t *testing.T, cfg *config.Config, path string) {
 			t.Error(err)
 		}
 	})
-	eventually(t, "the broker answers", func() bool {
+	testutil.Eventually(t, "the broker answers", func() bool {
 		code, _ := get(t, net.JoinHostPort("localhost", cfg.ExporterPort.String()), path)
 		return code == http.StatusOK
 	})

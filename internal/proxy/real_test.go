@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // running is a broker in front of RocketMQ.
@@ -53,9 +54,9 @@ func TestRealRocketMQ(t *testing.T) {
 	secure := []string{"rocketmqTls=true", "rocketmqCaCertFile=" + c.CA(), "rocketmqAccessKey=proxy", "staticFirstTopics=topicA,iot/devices"}
 
 	r := run(t, c.Namesrv(), append(secure, "rocketmqSecretKey=secret-of-proxy")...)
-	eventually(t, "ready", func() bool { return r.answers(t, "/readyz", http.StatusOK, "ok") })
+	testutil.Eventually(t, "ready", func() bool { return r.answers(t, "/readyz", http.StatusOK, "ok") })
 	for _, want := range []string{"namesrv=" + c.Namesrv(), "flushDiskType=SYNC_FLUSH on all brokers"} {
-		eventually(t, "the log says "+want, func() bool { return strings.Contains(r.log.String(), want) })
+		testutil.Eventually(t, "the log says "+want, func() bool { return strings.Contains(r.log.String(), want) })
 	}
 	if strings.Contains(r.log.String(), "on demand") {
 		t.Error("topics are said to be followed on demand, though there are static ones")
@@ -79,18 +80,18 @@ func TestRealRocketMQ(t *testing.T) {
 	if err := c.Broker(0).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a look at RocketMQ says that its broker is gone", func() bool { return strings.Contains(report(t, cfg, Login{}), "2 no broker is registered") })
-	eventually(t, "not ready while the broker is away", func() bool {
+	testutil.Eventually(t, "a look at RocketMQ says that its broker is gone", func() bool { return strings.Contains(report(t, cfg, Login{}), "2 no broker is registered") })
+	testutil.Eventually(t, "not ready while the broker is away", func() bool {
 		return r.answers(t, "/readyz", http.StatusServiceUnavailable, "no messages are taken: no broker") &&
 			r.answers(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 1\n")
 	})
 	if err := c.Broker(0).Start(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "ready again", func() bool { return r.answers(t, "/readyz", http.StatusOK, "ok") })
+	testutil.Eventually(t, "ready again", func() bool { return r.answers(t, "/readyz", http.StatusOK, "ok") })
 
 	plain := run(t, c.Namesrv())
-	eventually(t, "without TLS it waits", func() bool {
+	testutil.Eventually(t, "without TLS it waits", func() bool {
 		return plain.answers(t, "/readyz", http.StatusServiceUnavailable, "starting: waiting for RocketMQ") && strings.Contains(plain.log.String(), "waiting for RocketMQ")
 	})
 }

@@ -19,9 +19,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
-
-const patience = 60 * time.Second // for what must happen, on a busy machine
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -66,21 +65,10 @@ func settings(t *testing.T, namesrv, exporter string, set ...string) *config.Con
 	return c
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for end := time.Now().Add(patience); !ok(); <-tick.C {
-		if time.Now().After(end) {
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
-
 // get asks the metrics port; 0 when nobody answers.
 func get(t *testing.T, addr, path string) (code int, body string) {
 	t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Get("http://" + addr + path)
 	if err != nil {
 		return 0, err.Error()
@@ -113,11 +101,11 @@ func TestRocketMQIsAway(t *testing.T) {
 			go func() {
 				ended <- Run(ctx, settings(t, namesrv, exporter), slog.New(slog.NewTextHandler(log, nil)), Control{})
 			}()
-			eventually(t, "/readyz says why", func() bool {
+			testutil.Eventually(t, "/readyz says why", func() bool {
 				code, body := get(t, exporter, "/readyz")
 				return code == http.StatusServiceUnavailable && strings.HasPrefix(body, "starting: waiting for RocketMQ") && strings.Contains(body, why)
 			})
-			eventually(t, "the log says so", func() bool { return strings.Contains(log.String(), "waiting for RocketMQ") })
+			testutil.Eventually(t, "the log says so", func() bool { return strings.Contains(log.String(), "waiting for RocketMQ") })
 			if code, body := get(t, exporter, "/healthz"); code != http.StatusOK {
 				t.Errorf("/healthz: %d %s", code, body)
 			}
@@ -131,7 +119,7 @@ func TestRocketMQIsAway(t *testing.T) {
 				if err != nil {
 					t.Errorf("an error of a stop that was asked for: %v", err)
 				}
-			case <-time.After(patience):
+			case <-time.After(testutil.Timeout):
 				t.Fatal("it does not stop")
 			}
 			if d := time.Since(told); d > 2*time.Second {
@@ -171,14 +159,14 @@ func TestEmbedded(t *testing.T) {
 	defer cancel()
 	ended := make(chan error, 1)
 	go func() { ended <- Run(ctx, c, slog.New(slog.NewTextHandler(log, nil)), Control{}) }()
-	eventually(t, "ready", func() bool { return strings.Contains(log.String(), "msg=ready") })
+	testutil.Eventually(t, "ready", func() bool { return strings.Contains(log.String(), "msg=ready") })
 	ports := regexp.MustCompile(`(?:tcp|ws|metrics)=127\.0\.0\.1:(\d+)`).FindAllStringSubmatch(log.String(), -1)
 	if len(ports) != 3 {
 		t.Errorf("%d ports in the log:\n%s", len(ports), log)
 	}
 	for _, port := range ports {
 		for _, host := range loopbacks(t) {
-			nc, err := net.DialTimeout("tcp", net.JoinHostPort(host, port[1]), patience)
+			nc, err := net.DialTimeout("tcp", net.JoinHostPort(host, port[1]), testutil.Timeout)
 			if err != nil {
 				t.Error(err)
 				continue

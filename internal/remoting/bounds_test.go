@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestTooManyPending(t *testing.T) {
 	s := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{MaxPending: 4})
-	ch := sends(c, s.Addr(), 5, patience, nil)
+	ch := sends(c, s.Addr(), 5, testutil.Timeout, nil)
 	if got := receive(t, ch); got.n != 4 || !errors.Is(got.err, ErrFull) || !errors.Is(got.err, ErrNotSent) || errors.Is(got.err, ErrUnknown) {
 		t.Errorf("%+v", got)
 	}
@@ -63,7 +64,7 @@ func TestTooManyBytes(t *testing.T) {
 	body := make([]byte, limit/4)
 	ch := make(chan sent, 1<<10)
 	n := 0
-	eventually(t, "a full queue", func() bool {
+	testutil.Eventually(t, "a full queue", func() bool {
 		i := n
 		n++
 		c.Send(addr, &SendRequest{Topic: "T", Body: body}, time.Now().Add(time.Hour), func(r SendResult, err error) { ch <- sent{i, r, err} })
@@ -126,7 +127,7 @@ func TestWriteTimeout(t *testing.T) {
 func TestTooLarge(t *testing.T) {
 	s := remotingtest.Start(t, okSend)
 	c := client(t, Options{MaxFrame: 1000, MaxQueued: 2000})
-	ch := sends(c, s.Addr(), 1, patience, make([]byte, 1000))
+	ch := sends(c, s.Addr(), 1, testutil.Timeout, make([]byte, 1000))
 	if got := receive(t, ch); !errors.Is(got.err, ErrNotSent) || !errors.Is(got.err, errTooLarge) {
 		t.Errorf("%v", got.err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // sends sends n messages whose queue ids are their numbers, and gives what their callbacks were called with, in that order.
@@ -42,7 +43,7 @@ func TestPipelinedSendsAreInOrder(t *testing.T) {
 		okSend(r)
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), n, patience, []byte("body"))
+	ch := sends(c, s.Addr(), n, testutil.Timeout, []byte("body"))
 	for i := range n {
 		got := receive(t, ch)
 		if got.n != i || got.err != nil || got.result.QueueID != int32(i) || got.result.QueueOffset != 7 {
@@ -65,7 +66,7 @@ func TestRepliesInAnyOrder(t *testing.T) {
 		}
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), 3, patience, nil)
+	ch := sends(c, s.Addr(), 3, testutil.Timeout, nil)
 	for _, want := range []int{2, 0, 1} {
 		if got := receive(t, ch); got.n != want || got.err != nil {
 			t.Errorf("%+v, want %d", got, want)
@@ -175,7 +176,7 @@ func TestLostConnection(t *testing.T) {
 				}
 			})
 			c := client(t, Options{})
-			ch := sends(c, s.Addr(), 10, patience, []byte("body"))
+			ch := sends(c, s.Addr(), 10, testutil.Timeout, []byte("body"))
 			if got := receive(t, ch); got.n != 0 || got.err != nil {
 				t.Fatalf("%+v", got)
 			}
@@ -205,13 +206,13 @@ func TestWrongAndDoubleAnswers(t *testing.T) {
 		okSend(r)
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), 5, patience, nil)
+	ch := sends(c, s.Addr(), 5, testutil.Timeout, nil)
 	for i := range 5 {
 		if got := receive(t, ch); got.n != i || got.err != nil {
 			t.Errorf("%+v", got)
 		}
 	}
-	eventually(t, "ten stray answers", func() bool { return c.Stats().Stray == 10 })
+	testutil.Eventually(t, "ten stray answers", func() bool { return c.Stats().Stray == 10 })
 	onlyThese(t, c, ch)
 }
 
@@ -227,7 +228,7 @@ func TestRequestsOfThePeer(t *testing.T) {
 		okSend(r)
 	})
 	c := client(t, Options{})
-	got := receive(t, sends(c, s.Addr(), 1, patience, nil))
+	got := receive(t, sends(c, s.Addr(), 1, testutil.Timeout, nil))
 	if got.err != nil {
 		t.Error(got.err)
 	}
@@ -243,7 +244,7 @@ func TestDialFails(t *testing.T) {
 	s := remotingtest.Start(t, okSend)
 	s.Stop()
 	c := client(t, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
-	ch := sends(c, s.Addr(), 3, patience, nil)
+	ch := sends(c, s.Addr(), 3, testutil.Timeout, nil)
 	for range 3 {
 		if got := receive(t, ch); !errors.Is(got.err, ErrNotSent) || errors.Is(got.err, ErrUnknown) {
 			t.Errorf("%v", got.err)
@@ -271,9 +272,9 @@ func TestReconnectAfterBackoff(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	s.Restart()
-	eventually(t, "a send", func() bool { return try() == nil })
+	testutil.Eventually(t, "a send", func() bool { return try() == nil })
 	s.CloseConns()
-	eventually(t, "a send after the connection was lost", func() bool { return try() == nil })
+	testutil.Eventually(t, "a send after the connection was lost", func() bool { return try() == nil })
 }
 
 func TestLinksAreApart(t *testing.T) {
@@ -285,7 +286,7 @@ func TestLinksAreApart(t *testing.T) {
 	if _, err := c.SendSync(context.Background(), s.Addr(), &SendRequest{Topic: "T"}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "two connections", func() bool { return s.Accepted() == 2 })
+	testutil.Eventually(t, "two connections", func() bool { return s.Accepted() == 2 })
 	if pull, send := c.Generation(s.Addr(), LinkPull), c.Generation(s.Addr(), LinkSend); pull != 1 || send != 2 {
 		t.Errorf("connections %d and %d, want 1 and 2", pull, send)
 	}
@@ -302,9 +303,9 @@ func TestCallbackMaySendAgain(t *testing.T) {
 			done <- err
 			return
 		}
-		c.Send(s.Addr(), &SendRequest{Topic: "T"}, time.Now().Add(patience), again)
+		c.Send(s.Addr(), &SendRequest{Topic: "T"}, time.Now().Add(testutil.Timeout), again)
 	}
-	c.Send(s.Addr(), &SendRequest{Topic: "T"}, time.Now().Add(patience), again)
+	c.Send(s.Addr(), &SendRequest{Topic: "T"}, time.Now().Add(testutil.Timeout), again)
 	if err := receive(t, done); err != nil {
 		t.Error(err)
 	}
@@ -320,7 +321,7 @@ func TestRequestIsCopied(t *testing.T) {
 	c := client(t, Options{})
 	body := []byte("before")
 	done := make(chan error, 1)
-	c.Send(s.Addr(), &SendRequest{Topic: "T", Body: body}, time.Now().Add(patience), func(_ SendResult, err error) { done <- err })
+	c.Send(s.Addr(), &SendRequest{Topic: "T", Body: body}, time.Now().Add(testutil.Timeout), func(_ SendResult, err error) { done <- err })
 	copy(body, "behind")
 	if err := receive(t, done); err != nil {
 		t.Fatal(err)
@@ -335,7 +336,7 @@ func TestClosedClient(t *testing.T) {
 	c := client(t, Options{})
 	c.Close()
 	c.Close()
-	got := receive(t, sends(c, s.Addr(), 1, patience, nil))
+	got := receive(t, sends(c, s.Addr(), 1, testutil.Timeout, nil))
 	if !errors.Is(got.err, ErrClosed) || !errors.Is(got.err, ErrNotSent) {
 		t.Errorf("%v", got.err)
 	}

@@ -3,23 +3,20 @@ package remoting
 import (
 	"context"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-// patience is how long a test waits for what must happen; nothing is asserted about how soon it does.
-const patience = 60 * time.Second
 
 // client makes a client that ends with the test. Deadlines are long, unless a test is about them.
 func client(t testing.TB, o Options) *Client {
 	t.Helper()
 	if o.RequestTimeout == 0 {
-		o.RequestTimeout = patience
+		o.RequestTimeout = testutil.Timeout
 	}
 	c, err := New(o)
 	if err != nil {
@@ -37,26 +34,10 @@ func fake(t testing.TB, b *remotingtest.Broker) (*Client, string) {
 	return client(t, Options{Namesrv: []string{s.Addr()}}), s.Addr()
 }
 
-// eventually polls until ok or patience ends.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("did not happen: %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
 // receive waits for a value.
 func receive[T any](t testing.TB, ch <-chan T) T {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	select {
 	case v := <-ch:

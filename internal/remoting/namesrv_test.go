@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestNamesrvFailover(t *testing.T) {
@@ -27,7 +28,7 @@ func TestNamesrvFailover(t *testing.T) {
 		Namesrv:        []string{down.Addr(), silent.Addr(), starting.Addr(), up.Addr()},
 		RequestTimeout: 300 * time.Millisecond, BackoffMin: time.Millisecond,
 	})
-	eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
+	testutil.Eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
 	// It stays with the one that answered, refusals included.
 	before, requests := silent.Accepted(), asked.Load()
 	if _, err := c.Route(ctx, "unknown"); !errors.Is(err, ErrTopicNotExist) {
@@ -45,7 +46,7 @@ func TestNamesrvFailover(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	up.Restart()
-	eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
+	testutil.Eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
 }
 
 // The time of one context is shared out, so that a silent name server does not use it up.
@@ -55,7 +56,7 @@ func TestNamesrvFailoverInOneContext(t *testing.T) {
 	up := remotingtest.Start(t, b.Handle)
 	silent := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{Namesrv: []string{silent.Addr(), up.Addr()}})
-	eventually(t, "a route", func() bool { // half of a second each is little on a busy machine
+	testutil.Eventually(t, "a route", func() bool { // half of a second each is little on a busy machine
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_, err := c.Route(ctx, "T")

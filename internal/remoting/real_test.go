@@ -14,6 +14,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // TestReal asks RocketMQ itself everything that this package can ask.
@@ -71,14 +72,14 @@ func (r *realBroker) topic(t *testing.T, name string, queues int32) {
 	if err := r.c.CreateTopic(ctx, r.addr, TopicConfig{Topic: name, ReadQueues: queues, WriteQueues: queues}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "a route of "+name, func() bool { _, err := r.c.Route(ctx, name); return err == nil })
+	testutil.Eventually(t, "a route of "+name, func() bool { _, err := r.c.Route(ctx, name); return err == nil })
 }
 
 // send sends, again while the broker is busy, which it is on a machine with more to do.
 func (r *realBroker) send(t *testing.T, m *SendRequest) (res SendResult, err error) {
 	t.Helper()
 	m.Born = time.Now()
-	eventually(t, "a send that finds the broker ready", func() bool {
+	testutil.Eventually(t, "a send that finds the broker ready", func() bool {
 		res, err = r.c.SendSync(context.Background(), r.addr, m)
 		var refused *ResponseError
 		return !errors.As(err, &refused) || !refused.Retriable()
@@ -141,7 +142,7 @@ func (r *realBroker) messages(t *testing.T) {
 		t.Fatalf("%+v, %v", sent, err)
 	}
 	var got PullResult
-	eventually(t, "the message in its queue", func() bool {
+	testutil.Eventually(t, "the message in its queue", func() bool {
 		got, err = r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "messages", QueueID: 1, MaxMsgs: 32})
 		return err == nil && got.Status == Found
 	})
@@ -163,7 +164,7 @@ func (r *realBroker) messages(t *testing.T) {
 	for _, q := range []Query{{Key: "k1"}, {Key: key, UniqueKey: true}} {
 		q.Topic, q.Max, q.Begin, q.End = "messages", 8, time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
 		var b []byte
-		eventually(t, "the message in the index", func() bool {
+		testutil.Eventually(t, "the message in the index", func() bool {
 			b, err = r.c.QueryMessages(ctx, r.addr, q)
 			return !errors.Is(err, ErrNotFound)
 		})
@@ -179,7 +180,7 @@ func (r *realBroker) messages(t *testing.T) {
 
 func (r *realBroker) longPoll(t *testing.T) {
 	polled := make(chan PullResult, 1)
-	r.c.Pull(r.addr, &PullRequest{Topic: "messages", QueueID: 0, MaxMsgs: 1, Suspend: 10 * time.Second}, time.Now().Add(patience), func(p PullResult, _ error) { polled <- p })
+	r.c.Pull(r.addr, &PullRequest{Topic: "messages", QueueID: 0, MaxMsgs: 1, Suspend: 10 * time.Second}, time.Now().Add(testutil.Timeout), func(p PullResult, _ error) { polled <- p })
 	if _, err := r.send(t, &SendRequest{Topic: "messages", Body: []byte("wakes it")}); err != nil {
 		t.Fatal(err)
 	}
@@ -201,7 +202,7 @@ func (r *realBroker) batch(t *testing.T) {
 	if err != nil || got.Status != SendOK || got.QueueOffset != 1 || len(got.MsgID) != r.idLength() {
 		t.Errorf("%+v, %v", got, err)
 	}
-	eventually(t, "both messages in the queue", func() bool {
+	testutil.Eventually(t, "both messages in the queue", func() bool {
 		p, err := r.c.PullSync(context.Background(), r.addr, &PullRequest{Topic: "messages", QueueID: 1, Offset: 1, MaxMsgs: 32})
 		return err == nil && bytes.Contains(p.Body, []byte("one of two")) && bytes.Contains(p.Body, []byte("two of two"))
 	})
@@ -233,7 +234,7 @@ func (r *realBroker) pipeline(t *testing.T) {
 	ch := make(chan sent, n)
 	for i := range n {
 		m := &SendRequest{Topic: "pipeline", Born: time.Now(), Body: fmt.Appendf(nil, "message %d", i)}
-		r.c.Send(r.addr, m, time.Now().Add(patience), func(res SendResult, err error) { ch <- sent{i, res, err} })
+		r.c.Send(r.addr, m, time.Now().Add(testutil.Timeout), func(res SendResult, err error) { ch <- sent{i, res, err} })
 	}
 	var offsets []int64
 	busy := 0
@@ -267,7 +268,7 @@ func (r *realBroker) offsets(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "three messages", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "offsets", 0); return err == nil && n == 3 })
+	testutil.Eventually(t, "three messages", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "offsets", 0); return err == nil && n == 3 })
 	if n, err := r.c.MinOffset(ctx, r.addr, "offsets", 0); err != nil || n != 0 {
 		t.Errorf("min %d, %v", n, err)
 	}
@@ -340,7 +341,7 @@ func (r *realBroker) info(t *testing.T) {
 	}
 	version := "V" + strings.ReplaceAll(r.cluster.Version(), ".", "_")
 	var info map[string]string
-	eventually(t, "the broker's runtime info", func() bool { // 4.9.7 fails before its first sample of itself (StoreStatsService)
+	testutil.Eventually(t, "the broker's runtime info", func() bool { // 4.9.7 fails before its first sample of itself (StoreStatsService)
 		var err error
 		info, err = r.c.BrokerRuntime(ctx, r.addr)
 		return err == nil
@@ -393,7 +394,7 @@ func (r *realBroker) restart(t *testing.T) {
 	if _, err := r.send(t, &SendRequest{Topic: "restart", Body: []byte("x")}); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the message", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "restart", 0); return err == nil && n == 1 })
+	testutil.Eventually(t, "the message", func() bool { n, err := r.c.MaxOffset(ctx, r.addr, "restart", 0); return err == nil && n == 1 })
 	polled := make(chan error, 1)
 	r.c.Pull(r.addr, &PullRequest{Topic: "restart", Offset: 1, MaxMsgs: 1, Suspend: time.Minute}, time.Now().Add(2*time.Minute), func(_ PullResult, err error) {
 		polled <- err
@@ -416,7 +417,7 @@ func (r *realBroker) restart(t *testing.T) {
 	}
 	var got PullResult
 	var err error
-	eventually(t, "a pull", func() bool {
+	testutil.Eventually(t, "a pull", func() bool {
 		got, err = r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "restart", MaxMsgs: 1})
 		return err == nil
 	})

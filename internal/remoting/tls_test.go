@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // selfSigned makes a certificate of 127.0.0.1 and the pool that trusts it.
@@ -44,7 +45,7 @@ func TestTLS(t *testing.T) {
 	conf, pool := selfSigned(t)
 	s := remotingtest.StartTLS(t, okSend, conf)
 	c := client(t, Options{TLS: &tls.Config{RootCAs: pool}})
-	ch := sends(c, s.Addr(), 100, patience, make([]byte, 1000))
+	ch := sends(c, s.Addr(), 100, testutil.Timeout, make([]byte, 1000))
 	for i := range 100 {
 		if got := receive(t, ch); got.n != i || got.err != nil {
 			t.Fatalf("%+v", got)

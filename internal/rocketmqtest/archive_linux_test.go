@@ -7,22 +7,24 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Servers that start after Archive use what it made.
 func TestArchive(t *testing.T) {
 	Need(t, quick)
 	java, err := Java()
-	must(t, err)
+	testutil.Must(t, err)
 	if err := exec.CommandContext(t.Context(), java, "-XX:ArchiveClassesAtExit="+filepath.Join(t.TempDir(), "a.jsa"), "-version").Run(); err != nil {
 		t.Log("this JDK makes no archives:", err)
 		return
 	}
-	must(t, Archive(t.Context(), quick))
+	testutil.Must(t, Archive(t.Context(), quick))
 	c := Start(t, Options{Version: quick})
 	for _, s := range []*Server{c.NameServer(), c.Broker(0).Server} {
 		maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.PID()))
-		must(t, err)
+		testutil.Must(t, err)
 		if !strings.Contains(string(maps), s.archiveName()) {
 			t.Errorf("%s does not use its archive", s.Name)
 		}

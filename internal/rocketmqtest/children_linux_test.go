@@ -8,6 +8,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // childEnv makes this test binary a process that starts a cluster and waits.
@@ -35,19 +37,19 @@ func child() int {
 func TestServersDieWithTheTest(t *testing.T) {
 	Need(t, quick)
 	exe, err := os.Executable()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), exe)
 	cmd.Env = append(os.Environ(), childEnv+"=1")
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	defer stdin.Close()
 	out, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	testutil.Must(t, err)
+	testutil.Must(t, cmd.Start())
 	line, err := bufio.NewReader(out).ReadString('\n')
-	must(t, err)
-	must(t, cmd.Process.Kill())
+	testutil.Must(t, err)
+	testutil.Must(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 
 	var dir string
@@ -56,7 +58,7 @@ func TestServersDieWithTheTest(t *testing.T) {
 		t.Fatalf("%q: %v", line, err)
 	}
 	for _, pid := range pids {
-		eventually(t, func() bool { return syscall.Kill(pid, 0) != nil }, func() { t.Errorf("server %d outlives its test", pid) })
+		testutil.Eventually(t, fmt.Sprintf("server %d ends with its test", pid), func() bool { return syscall.Kill(pid, 0) != nil })
 	}
-	must(t, os.RemoveAll(dir))
+	testutil.Must(t, os.RemoveAll(dir))
 }

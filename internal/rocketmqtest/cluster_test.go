@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // quick is the version that starts and stops soonest.
@@ -21,28 +23,28 @@ func TestStore(t *testing.T) {
 	b := Start(t, Options{Version: quick}).Broker(0)
 	sends(t, b, nil)
 	holds(t, b, 1)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	snap, err := b.SnapshotStore()
-	must(t, err)
+	testutil.Must(t, err)
 
-	must(t, b.Start())
+	testutil.Must(t, b.Start())
 	if _, err := b.SnapshotStore(); err == nil {
 		t.Error("copies the store of a broker that runs")
 	}
 	sends(t, b, nil)
 	holds(t, b, 2)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 
-	must(t, b.RestoreStore(snap))
+	testutil.Must(t, b.RestoreStore(snap))
 	before := b.Addr
-	must(t, b.Move())
-	must(t, b.Start())
+	testutil.Must(t, b.Move())
+	testutil.Must(t, b.Start())
 	holds(t, b, 1)
 	refuses(t, before)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 
-	must(t, b.LoseStore())
-	must(t, b.Start())
+	testutil.Must(t, b.LoseStore())
+	testutil.Must(t, b.Start())
 	holds(t, b, 0)
 }
 
@@ -50,18 +52,18 @@ func TestStore(t *testing.T) {
 func TestDiskFull(t *testing.T) {
 	b := Start(t, Options{Version: quick}).Broker(0)
 	sends(t, b, nil)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	b.DiskFull(true)
-	must(t, b.Start())
-	eventually(t, func() bool { return send(t, b, nil).Code == serviceUnavailable }, func() { t.Fatal("a broker with a full disk takes messages") })
-	must(t, b.Kill())
+	testutil.Must(t, b.Start())
+	testutil.Eventually(t, "a broker with a full disk refuses messages", func() bool { return send(t, b, nil).Code == serviceUnavailable })
+	testutil.Must(t, b.Kill())
 	b.DiskFull(false)
 	b.Property("java.security.manager", "none.such")
 	if err := b.Start(); err == nil || !strings.Contains(err.Error(), "none.such") || b.Running() {
 		t.Fatalf("a JVM that cannot start: %v", err)
 	}
 	b.Property("java.security.manager", "")
-	must(t, b.Start())
+	testutil.Must(t, b.Start())
 	sends(t, b, nil)
 }
 
@@ -69,7 +71,7 @@ func TestDiskFull(t *testing.T) {
 func TestServers(t *testing.T) {
 	shared := Shared{Options: Options{Version: quick, Brokers: 2, SyncFlush: true}}
 	c := shared.Cluster(t)
-	t.Cleanup(func() { must(t, c.Close()) })
+	t.Cleanup(func() { testutil.Must(t, c.Close()) })
 	if shared.Cluster(t) != c {
 		t.Error("a package has two clusters")
 	}
@@ -80,24 +82,24 @@ func TestServers(t *testing.T) {
 		}
 	}
 
-	must(t, a.Pause())
+	testutil.Must(t, a.Pause())
 	soon, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if _, err := c.ask(soon, a.Addr, getMaxOffset, nil, nil); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a broker that is paused: %v", err)
 	}
 	sends(t, b, nil)
-	must(t, a.Resume())
+	testutil.Must(t, a.Resume())
 	sends(t, a, nil)
 	if big := sendBody(t, a, make([]byte, maxMessageSize), nil); big.Code != success {
 		t.Errorf("a message of maxMessageSize is answered with %d: %s", big.Code, big.Remark)
 	}
 
-	must(t, c.NameServer().Kill())
+	testutil.Must(t, c.NameServer().Kill())
 	refuses(t, c.Namesrv())
 	sends(t, a, nil)
-	must(t, c.NameServer().Start())
-	must(t, a.register(t.Context()))
+	testutil.Must(t, c.NameServer().Start())
+	testutil.Must(t, a.register(t.Context()))
 	if known, err := c.registered(t.Context(), a.Addr); err != nil || !known {
 		t.Errorf("a broker that was told to register is unknown: %v", err)
 	}
@@ -125,14 +127,14 @@ func TestOptions(t *testing.T) {
 // What a kill has left of a file that was being made does not keep a broker from starting; what has something in it stays.
 func TestEmptyFilesOfQueues(t *testing.T) {
 	dir := t.TempDir()
-	must(t, removeEmpty(filepath.Join(dir, "not there")))
+	testutil.Must(t, removeEmpty(filepath.Join(dir, "not there")))
 	for name, size := range map[string]int{"empty": 0, "full": 1} {
-		must(t, os.MkdirAll(filepath.Join(dir, "topic", "0"), 0o700))
-		must(t, os.WriteFile(filepath.Join(dir, "topic", "0", name), make([]byte, size), 0o600))
+		testutil.Must(t, os.MkdirAll(filepath.Join(dir, "topic", "0"), 0o700))
+		testutil.Must(t, os.WriteFile(filepath.Join(dir, "topic", "0", name), make([]byte, size), 0o600))
 	}
-	must(t, removeEmpty(dir))
+	testutil.Must(t, removeEmpty(dir))
 	left, err := filepath.Glob(filepath.Join(dir, "*", "*", "*"))
-	must(t, err)
+	testutil.Must(t, err)
 	if len(left) != 1 || filepath.Base(left[0]) != "full" {
 		t.Errorf("%v are left", left)
 	}

@@ -1,10 +1,13 @@
 package rocketmqtest
 
 import (
+	"fmt"
 	"net"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
@@ -16,8 +19,7 @@ const (
 	serviceUnavailable = 14
 	noPermission       = 16
 
-	topic    = "rocketmqtest"
-	patience = 60 * time.Second
+	topic = "rocketmqtest"
 )
 
 // send sends a message to a topic that the broker makes by itself, and returns the answer.
@@ -60,30 +62,14 @@ func refusesSend(t *testing.T, b *Broker, sign *ACL, code int) {
 func holds(t *testing.T, b *Broker, want int64) {
 	t.Helper()
 	var have int64
-	eventually(t, func() bool {
+	testutil.Eventually(t, fmt.Sprintf("%s holds %d messages", b.Name, want), func() bool {
 		a, err := b.c.ask(t.Context(), b.Addr, getMaxOffset, map[string]string{"topic": topic, "queueId": "0"}, nil)
 		if err != nil || a.Code != success {
 			return false
 		}
 		have, err = strconv.ParseInt(a.Fields["offset"], 10, 64)
 		return err == nil && have == want
-	}, func() { t.Fatalf("%s holds %d messages, not %d", b.Name, have, want) })
-}
-
-func eventually(t *testing.T, ok func() bool, otherwise func()) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			otherwise()
-			return
-		case <-tick.C:
-		}
-	}
+	}, func() string { return fmt.Sprint("it holds ", have) })
 }
 
 func refuses(t *testing.T, addr string) {
@@ -91,12 +77,5 @@ func refuses(t *testing.T, addr string) {
 	if nc, err := net.DialTimeout("tcp", addr, time.Second); err == nil {
 		_ = nc.Close()
 		t.Fatalf("%s accepts a connection", addr)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

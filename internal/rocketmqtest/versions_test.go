@@ -3,6 +3,8 @@ package rocketmqtest
 import (
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // ends are the first and the last version: those between them start, send and are guarded in the tests of other packages.
@@ -16,7 +18,7 @@ func TestVersions(t *testing.T) {
 			t.Parallel()
 			b := lives(t, v, cpu)
 			began := time.Now()
-			must(t, b.Stop())
+			testutil.Must(t, b.Stop())
 			t.Logf("stopped in %s", time.Since(began).Round(time.Millisecond))
 			refuses(t, b.Addr)
 		})
@@ -32,9 +34,9 @@ func lives(t *testing.T, version string, cpu chan struct{}) *Broker {
 	b := c.Broker(0)
 	sends(t, b, nil)
 	holds(t, b, 1)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	refuses(t, b.Addr)
-	must(t, b.Start()) // returns when the name server knows it
+	testutil.Must(t, b.Start()) // returns when the name server knows it
 	holds(t, b, 1)
 	return b
 }
@@ -53,7 +55,7 @@ func TestGuarded(t *testing.T) {
 			refusesSend(t, b, nil, refusal)
 			refusesSend(t, b, &ACL{AccessKey: account.AccessKey, SecretKey: "another-secret"}, refusal)
 			sends(t, b, account)
-			must(t, b.register(t.Context()))
+			testutil.Must(t, b.register(t.Context()))
 			plain := &Cluster{}
 			if _, err := plain.ask(t.Context(), b.Addr, getMaxOffset, nil, nil); err == nil {
 				t.Error("a broker that wants TLS answers without")

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func (f *flusher) state() (workers, length int) {
@@ -26,7 +27,7 @@ func TestPromise(t *testing.T) {
 	for i := range more {
 		more[i], recorders[i] = h.connect()
 	}
-	eventually(t, "the workers have ended", func() bool { w, _ := f.state(); return w == 0 })
+	testutil.Eventually(t, "the workers have ended", func() bool { w, _ := f.state(); return w == 0 })
 
 	f.promise()
 	ra.conn.SendPublish(packet, nil)
@@ -115,7 +116,7 @@ func TestPromisesOfMany(t *testing.T) {
 	}
 	writers.Wait()
 	readers.Wait()
-	eventually(t, "nothing is left to do", func() bool { w, n := h.flusher.state(); return w == 0 && n == 0 })
+	testutil.Eventually(t, "nothing is left to do", func() bool { w, n := h.flusher.state(); return w == 0 && n == 0 })
 }
 
 // A worker is started for each message that comes alone: it costs no garbage.
@@ -129,5 +130,5 @@ func TestWorkerAllocatesNothing(t *testing.T) {
 		f.running.Wait()
 	}
 	// What others allocate meanwhile is counted too.
-	eventually(t, "workers are started without an allocation", func() bool { return testing.AllocsPerRun(100, one) == 0 })
+	testutil.Eventually(t, "workers are started without an allocation", func() bool { return testing.AllocsPerRun(100, one) == 0 })
 }

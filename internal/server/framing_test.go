@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // stream is several packets of many sizes in a row, and what they are.
@@ -46,10 +47,10 @@ func TestPacketsSplitAtEveryByte(t *testing.T) {
 			r := h.next()
 			if cut > 0 {
 				whole := len(wholePackets(b[:cut]))
-				eventually(t, "the packets before the cut", func() bool { return len(r.got()) == whole })
+				testutil.Eventually(t, "the packets before the cut", func() bool { return len(r.got()) == whole })
 			}
 			send(t, c, b[cut:])
-			eventually(t, "all packets", func() bool { return len(r.got()) == len(want) })
+			testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == len(want) })
 			if got := r.got(); !slices.Equal(got, want) {
 				t.Fatalf("cut at %d: got %q, want %q", cut, got, want)
 			}
@@ -83,7 +84,7 @@ func TestPacketsInOtherPieces(t *testing.T) {
 				send(t, c, b[i:i+1])
 			}
 			r := h.next()
-			eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
+			testutil.Eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
 		})
 		t.Run("a flood", func(t *testing.T) {
 			const times = 2000
@@ -91,7 +92,7 @@ func TestPacketsInOtherPieces(t *testing.T) {
 			go func() { _, _ = c.Write(bytes.Repeat(b, times)) }()
 			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(c) }() // the answers
 			r := h.next()
-			eventually(t, "all packets", func() bool { return len(r.got()) == times*len(want) })
+			testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == times*len(want) })
 			for i, got := range r.got() {
 				if got != want[i%len(want)] {
 					t.Fatalf("packet %d is %q, want %q", i, got, want[i%len(want)])

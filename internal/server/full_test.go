@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // What a worker is writing at the moment does not wait for the client: a client that reads all it is sent is not full, however long the
@@ -15,7 +16,7 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	h := start(t, Options{HighWater: high, LowWater: 1 << 10}, nil)
 	client, r := h.connect()
 	c := r.conn.(*conn)
-	eventually(t, "the worker that wrote CONNACK is done, and this test is the next one", func() bool {
+	testutil.Eventually(t, "the worker that wrote CONNACK is done, and this test is the next one", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.wantWriterLocked()

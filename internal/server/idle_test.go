@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
@@ -116,7 +117,7 @@ func BenchmarkIdleConnections(b *testing.B) {
 	if _, err := io.ReadFull(out, make([]byte, len("connected"))); err != nil {
 		b.Fatal(err)
 	}
-	eventually(b, "every connection is parked", func() bool { return parked(h) == count })
+	testutil.Eventually(b, "every connection is parked", func() bool { return parked(h) == count })
 	for b.Loop() {
 		b.ReportMetric(float64(resident(b)-before)/count, "B/conn")
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A silent client's KeepAliveExpired is called, what it sends arrives, and the connection ends.
@@ -42,7 +43,7 @@ func TestKeepAliveIsKept(t *testing.T) {
 			for h.clock.Load()-began < 2*h.ticks(keepAlive) {
 				send(t, nc, c.more)
 				tick := h.clock.Load()
-				eventually(t, "time passes", func() bool { return h.clock.Load() > tick })
+				testutil.Eventually(t, "time passes", func() bool { return h.clock.Load() > tick })
 			}
 			if r.expired.Load() != 0 {
 				t.Error("KeepAliveExpired was called")
@@ -56,7 +57,7 @@ func TestKeepAliveNeedsPackets(t *testing.T) {
 	h := start(t, Options{}, func(r *recorder) { r.keepAlive = 100 * time.Millisecond })
 	c, r := h.connect()
 	send(t, c, []byte{0x30, 0xFF, 0x7F})
-	eventually(t, "KeepAliveExpired", func() bool {
+	testutil.Eventually(t, "KeepAliveExpired", func() bool {
 		_, _ = c.Write([]byte{0})
 		return r.expired.Load() == 1
 	})
@@ -78,9 +79,9 @@ func TestKeepAliveWaitsForPacket(t *testing.T) {
 	})
 	c, r := h.connect()
 	send(t, c, append(frame(mqtt.PUBLISH, 0, []byte("x")), pingreq...))
-	eventually(t, "PUBLISH is handled", func() bool { return len(r.got()) >= 2 })
+	testutil.Eventually(t, "PUBLISH is handled", func() bool { return len(r.got()) >= 2 })
 	began := h.clock.Load()
-	eventually(t, "time passes", func() bool { return h.clock.Load()-began > 4*h.ticks(keepAlive) })
+	testutil.Eventually(t, "time passes", func() bool { return h.clock.Load()-began > 4*h.ticks(keepAlive) })
 	if r.expired.Load() != 0 {
 		t.Error("KeepAliveExpired was called while Packet blocked")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // heap is the memory in use after a collection, in bytes.
@@ -76,8 +77,8 @@ func TestBodyGrowsAsItComes(t *testing.T) {
 	for _, size := range []int{1, 100, 5000, 70_000, 1_000_000} {
 		send(t, c, make([]byte, size))
 		sent += size
-		eventually(t, "the bytes were read", func() bool { return int(h.Stats().BytesIn) >= sent+len(connect)+5 })
-		eventually(t, "the memory is bounded by what came", func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
+		testutil.Eventually(t, "the bytes were read", func() bool { return int(h.Stats().BytesIn) >= sent+len(connect)+5 })
+		testutil.Eventually(t, "the memory is bounded by what came", func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
 	}
 }
 
@@ -145,7 +146,7 @@ func TestConnectedStays(t *testing.T) {
 	send(t, c, connect)
 	(<-later).connected.Store(true)
 	ticks := h.clock.Load()
-	eventually(t, "several timeouts pass", func() bool { return h.clock.Load()-ticks > 5*h.ticks(timeout) })
+	testutil.Eventually(t, "several timeouts pass", func() bool { return h.clock.Load()-ticks > 5*h.ticks(timeout) })
 	send(t, c, pingreq)
 	expect(t, c, pingresp)
 }
@@ -174,21 +175,21 @@ func TestMaxConn(t *testing.T) {
 			t.Errorf("%s: answered %x, want %x", c.name, got, c.want)
 		}
 		_ = nc.Close()
-		eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
+		testutil.Eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
 	}
 	polite := h.dial()
-	eventually(t, "a connection is waited for", func() bool { return h.Stats().Open == 3 })
+	testutil.Eventually(t, "a connection is waited for", func() bool { return h.Stats().Open == 3 })
 	if got := expectEnd(t, h.dial()); len(got) != 0 { // closed without a CONNECT
 		t.Errorf("read %x", got)
 	}
 	_ = polite.Close()
-	eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
+	testutil.Eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
 	if n := h.Stats().Refused; n != 8 {
 		t.Errorf("%d connections were counted as refused", n)
 	}
 	_ = first.Close()
 	r.waitClosed()
-	eventually(t, "there is room", func() bool { return h.Stats().Open == 1 })
+	testutil.Eventually(t, "there is room", func() bool { return h.Stats().Open == 1 })
 	h.connect()
 }
 
@@ -201,8 +202,8 @@ func TestIdleHoldsNothing(t *testing.T) {
 		conns = append(conns, c)
 	}
 	for range 3 {
-		eventually(t, "the buffers are given back", func() bool { s := h.Stats(); return s.Partial == 0 && s.Queued == 0 })
-		eventually(t, "every connection is parked", func() bool { return parked(h) == len(conns) })
+		testutil.Eventually(t, "the buffers are given back", func() bool { s := h.Stats(); return s.Partial == 0 && s.Queued == 0 })
+		testutil.Eventually(t, "every connection is parked", func() bool { return parked(h) == len(conns) })
 		for _, c := range conns {
 			send(t, c, pingreq)
 			expect(t, c, pingresp)

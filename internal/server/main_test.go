@@ -17,6 +17,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -28,25 +29,6 @@ func TestMain(m *testing.M) {
 		return
 	}
 	goleak.VerifyTestMain(m)
-}
-
-// patience is how long a test waits for what must happen; nothing is asserted about how soon it does.
-const patience = 60 * time.Second
-
-// eventually polls until ok or patience ends.
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("did not happen: %s", what)
-		case <-tick.C:
-		}
-	}
 }
 
 // recorder is a Client that keeps what the server does with it, and checks the order in which it may.
@@ -178,7 +160,7 @@ func (r *recorder) waitClosed() string {
 	select {
 	case reason := <-r.closed:
 		return reason
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		r.t.Fatal("the connection was not closed")
 		return ""
 	}
@@ -213,9 +195,9 @@ func (h *harness) next() *recorder {
 	h.t.Helper()
 	select {
 	case r := <-h.accepted:
-		eventually(h.t, "the connection is open", r.conn.(*conn).opened.Load) // until Accept has returned, the server takes it for a handshake
+		testutil.Eventually(h.t, "the connection is open", r.conn.(*conn).opened.Load) // until Accept has returned, the server takes it for a handshake
 		return r
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		h.t.Fatal("no connection was handed over")
 		return nil
 	}
@@ -259,7 +241,7 @@ func start(t testing.TB, o Options, prepare func(*recorder), listeners ...Listen
 
 // stop shuts the server down and checks that nothing is left of its connections.
 func (h *harness) stop() {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := h.Shutdown(ctx); err != nil {
 		h.t.Error(err)
@@ -331,7 +313,7 @@ func send(t testing.TB, c io.Writer, b []byte) {
 // expect reads want.
 func expect(t testing.TB, c net.Conn, want []byte) {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	got := make([]byte, len(want))
 	if n, err := io.ReadFull(c, got); err != nil {
 		t.Fatalf("read %x: %v", got[:n], err)
@@ -344,7 +326,7 @@ func expect(t testing.TB, c net.Conn, want []byte) {
 // expectEnd reads until the server has closed and returns what came.
 func expectEnd(t testing.TB, c net.Conn) []byte {
 	t.Helper()
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	b, err := io.ReadAll(c)
 	if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
 		t.Fatal("the server did not close")

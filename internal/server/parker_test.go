@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Connections that are parked all the time, and woken by packets, by Close, and by their clients' end: no wake-up is lost.
@@ -24,7 +26,7 @@ func TestNoWakeUpIsLost(t *testing.T) {
 			}
 			defer c.Close()
 			rnd := rand.New(rand.NewPCG(uint64(i), 0))
-			_ = c.SetDeadline(time.Now().Add(4 * patience))
+			_ = c.SetDeadline(time.Now().Add(4 * testutil.Timeout))
 			if _, err := c.Write(connect); err != nil {
 				t.Error(err)
 			}
@@ -62,10 +64,10 @@ func TestParkedEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := start(t, Options{idle: time.Millisecond}, nil)
 			c, r := h.connect()
-			eventually(t, "the connection is parked", func() bool { return parked(h) == 1 })
+			testutil.Eventually(t, "the connection is parked", func() bool { return parked(h) == 1 })
 			end(c, r)
 			r.waitClosed()
-			eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
+			testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // stopped is a pulse whose clock can be moved on, as it is by a stop of the process. Nobody ticks but the test.
@@ -41,14 +42,14 @@ func TestStoppedProcess(t *testing.T) {
 		came := frame(mqtt.PUBLISH, 0, []byte("\x00\x01tcame"))
 		queued := frame(mqtt.PUBLISH, 0, []byte("\x00\x01tqueued"))
 		handled := len(r.got())
-		eventually(t, "CONNACK is counted", func() bool { return h.Stats().BytesOut == uint64(len(connack)) })
+		testutil.Eventually(t, "CONNACK is counted", func() bool { return h.Stats().BytesOut == uint64(len(connack)) })
 		in, out := h.Stats().BytesIn, h.Stats().BytesOut
 
 		p.stop()
 		send(t, client, came)
 		send(t, client, pingreq)
 		r.conn.Send(queued)
-		eventually(t, "what came was read", func() bool { return h.Stats().BytesIn > in })
+		testutil.Eventually(t, "what came was read", func() bool { return h.Stats().BytesIn > in })
 		if got := r.got(); len(got) != handled {
 			t.Errorf("handled: %q", got[handled:])
 		}
@@ -75,7 +76,7 @@ func TestStoppedAndTakenOver(t *testing.T) {
 	in := h.Stats().BytesIn
 	p.stop()
 	send(t, client, frame(mqtt.PUBLISH, 0, []byte("\x00\x01tlate")))
-	eventually(t, "it was read", func() bool { return h.Stats().BytesIn > in })
+	testutil.Eventually(t, "it was read", func() bool { return h.Stats().BytesIn > in })
 	bye := frame(mqtt.DISCONNECT, 0, []byte{0x8E})
 	r.conn.Send(bye)
 	r.conn.Close()
@@ -98,9 +99,9 @@ func TestShutdownWhileStopped(t *testing.T) {
 	in := h.Stats().BytesIn
 	p.stop()
 	send(t, client, pingreq)
-	eventually(t, "it was read", func() bool { return h.Stats().BytesIn > in })
+	testutil.Eventually(t, "it was read", func() bool { return h.Stats().BytesIn > in })
 	go func() {
-		eventually(t, "everything is killed", func() bool { return r.conn.(*conn).stop.Load() })
+		testutil.Eventually(t, "everything is killed", func() bool { return r.conn.(*conn).stop.Load() })
 		p.Close()
 	}()
 	h.stop()

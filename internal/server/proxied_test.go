@@ -16,6 +16,7 @@ import (
 	"github.com/pires/go-proxyproto"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 var thisMachine = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
@@ -43,7 +44,7 @@ func TestProxyHeader(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					_ = nc.SetDeadline(time.Now().Add(patience))
+					_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 					return &begins{Conn: nc, first: headerOf(t, version, client)}
 				}
 				switch kind {
@@ -116,7 +117,7 @@ func TestProxyHeaderRefused(t *testing.T) {
 			nc := h.dial()
 			if c.sent == nil {
 				_ = nc.Close()
-				eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
+				testutil.Eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
 			} else {
 				send(t, nc, c.sent)
 				if c.answered {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"strings"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func wantReady(t *testing.T, s *Server, reason string) {
@@ -34,7 +36,7 @@ func TestReady(t *testing.T) {
 	c, _ := h.connect()
 	wantReady(t, h.Server, "as many as maxConn allows")
 	_ = c.Close()
-	eventually(t, "there is room again", func() bool { return h.Ready() == nil })
+	testutil.Eventually(t, "there is room again", func() bool { return h.Ready() == nil })
 	stopNow(t, h)
 	wantReady(t, h.Server, "stopping")
 }
@@ -49,7 +51,7 @@ func TestReadyWhenAcceptFails(t *testing.T) {
 	if err := h.add(h.listener(&flaky{nl, 6}, Listener{Kind: WS})); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the server is not ready", func() bool {
+	testutil.Eventually(t, "the server is not ready", func() bool {
 		err := h.Ready()
 		return err != nil && strings.Contains(err.Error(), "connections to ws listener "+nl.Addr().String()) && strings.Contains(err.Error(), "too many open files")
 	})
@@ -58,5 +60,5 @@ func TestReadyWhenAcceptFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	eventually(t, "it accepts again", func() bool { return h.Ready() == nil })
+	testutil.Eventually(t, "it accepts again", func() bool { return h.Ready() == nil })
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // lines is a log that a test reads.
@@ -108,11 +109,11 @@ func TestHandshakeFaults(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			_ = nc.SetDeadline(time.Now().Add(patience))
+			_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 			c.client(nc)
 			_ = nc.Close()
 			if c.want == "" {
-				eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
+				testutil.Eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
 				h.stop()
 				if strings.Contains(log.String(), "WARN") {
 					t.Errorf("the log has\n%s", log)
@@ -127,7 +128,7 @@ func TestHandshakeFaults(t *testing.T) {
 				}
 				return
 			}
-			eventually(t, "a line", func() bool { return strings.Contains(log.String(), "level=WARN") })
+			testutil.Eventually(t, "a line", func() bool { return strings.Contains(log.String(), "level=WARN") })
 			if got := log.String(); strings.Count(got, "level=WARN") != 1 ||
 				!strings.Contains(got, fmt.Sprintf("msg=\"client refused\" reason=%q address=%s listener=%s", c.want, nc.LocalAddr(), c.kind)) {
 				t.Errorf("the log has\n%swant %s", got, c.want)
@@ -142,7 +143,7 @@ func TestCutOff(t *testing.T) {
 	h := start(t, Options{Log: log.logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, Courtesy: 1}, nil)
 	c, r := h.connect()
 	h.dial()
-	eventually(t, "a line", func() bool { return strings.Contains(log.String(), `reason="there are too many connections"`) })
+	testutil.Eventually(t, "a line", func() bool { return strings.Contains(log.String(), `reason="there are too many connections"`) })
 	if !strings.Contains(log.String(), "limit=1 key=maxConn") {
 		t.Errorf("the log has\n%s", log)
 	}

@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// stopNow shuts h down within patience, and checks that it succeeds.
+// stopNow shuts h down within the timeout, and checks that it succeeds.
 func stopNow(t *testing.T, h *harness) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := h.Shutdown(ctx); err != nil {
 		t.Fatal(err)
@@ -29,7 +30,7 @@ func TestShutdown(t *testing.T) {
 	o := Options{Stopping: func(context.Context) {
 		for _, addr := range h.addr {
 			if c, err := net.Dial("tcp", addr); err == nil {
-				_ = c.SetReadDeadline(time.Now().Add(patience))
+				_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 				if _, err := c.Read(make([]byte, 1)); err == nil {
 					t.Error("a connection was accepted")
 				}
@@ -83,7 +84,7 @@ func TestShutdown(t *testing.T) {
 
 // Clients that read nothing do not put off the end.
 func TestShutdownIsBounded(t *testing.T) {
-	h := start(t, Options{FlushTimeout: 100 * time.Millisecond, CloseTimeout: patience, WriteTimeout: patience}, nil)
+	h := start(t, Options{FlushTimeout: 100 * time.Millisecond, CloseTimeout: testutil.Timeout, WriteTimeout: testutil.Timeout}, nil)
 	_, r := h.connect()
 	stuff(t, h, r)
 	stopNow(t, h)
@@ -99,7 +100,7 @@ func TestShutdownWithHungHandler(t *testing.T) {
 	c := h.dial()
 	send(t, c, connect)
 	r := h.next()
-	eventually(t, "the packet is handled", func() bool { return len(r.got()) == 1 })
+	testutil.Eventually(t, "the packet is handled", func() bool { return len(r.got()) == 1 })
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
 	if err := h.Shutdown(ctx); !errors.Is(err, context.DeadlineExceeded) {

@@ -8,6 +8,8 @@ import (
 
 	"github.com/coder/websocket"
 	"golang.org/x/sys/unix"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Accepted sockets send small packets at once, and find out when the peer has vanished.
@@ -36,7 +38,7 @@ func TestSocketOptions(t *testing.T) {
 }
 
 // A client with Nagle's algorithm sends a packet that gets no answer, and then one that does: it holds that back until the first was acknowledged. Were it to wait for the kernel's
-// 40 ms each time, the rounds would take longer than the test has patience.
+// 40 ms each time, the rounds would take longer than the test has the timeout.
 func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
 	const delayed = 40 * time.Millisecond
 	for _, kind := range []Kind{TCP, WS} {
@@ -47,7 +49,7 @@ func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer nc.Close()
-			_ = nc.SetDeadline(time.Now().Add(patience))
+			_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 			_ = nc.(*net.TCPConn).SetNoDelay(false)
 			write, read := func(b []byte) { send(t, nc, b) }, func(want []byte) { expect(t, nc, want) }
 			if kind == WS {
@@ -61,7 +63,7 @@ func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
 			}
 			write(connect)
 			read(connack)
-			for range patience / delayed {
+			for range testutil.Timeout / delayed {
 				write([]byte{0x40, 2, 0, 1}) // PUBACK
 				write(pingreq)
 				read(pingresp)

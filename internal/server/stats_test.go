@@ -1,6 +1,10 @@
 package server
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
 
 // Packets are counted in both directions, however many come in one read.
 func TestPacketsAreCounted(t *testing.T) {
@@ -9,6 +13,6 @@ func TestPacketsAreCounted(t *testing.T) {
 		c, _ := h.connect()
 		send(t, c, append(pingreq[:2:2], pingreq...))
 		expect(t, c, append(pingresp[:2:2], pingresp...))
-		eventually(t, "3 packets each", func() bool { s := h.Stats(); return s.PacketsIn == 3 && s.PacketsOut == 3 })
+		testutil.Eventually(t, "3 packets each", func() bool { s := h.Stats(); return s.PacketsIn == 3 && s.PacketsOut == 3 })
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // After StopReading the session is told of its end first, and can be sent something still: while it is read from, while it is parked, and whatever carries it.
@@ -15,7 +17,7 @@ func TestSessionIsToldFirst(t *testing.T) {
 
 	plain, ofPlain := h.connect()
 	parked, ofParked := h.connect()
-	eventually(t, "the connection is parked", func() bool { return ofParked.conn.(*conn).parked.Load() != 0 })
+	testutil.Eventually(t, "the connection is parked", func() bool { return ofParked.conn.(*conn).parked.Load() != 0 })
 	secure, err := tls.Dial("tcp", h.addr[TLS], ours.client(nil, 0))
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +50,7 @@ func TestSessionIsToldFirst(t *testing.T) {
 
 // A client that does not read what it is told last holds nobody up, nor one that is gone by then.
 func TestSessionIsToldFirstIsBounded(t *testing.T) {
-	h := start(t, Options{CloseTimeout: 200 * time.Millisecond, WriteTimeout: patience}, nil)
+	h := start(t, Options{CloseTimeout: 200 * time.Millisecond, WriteTimeout: testutil.Timeout}, nil)
 	_, full := h.connect()
 	stuff(t, h, full)
 	c, gone := h.connect()
@@ -61,5 +63,5 @@ func TestSessionIsToldFirstIsBounded(t *testing.T) {
 		r.conn.Send([]byte("bye"))
 		r.conn.Close()
 	}
-	eventually(t, "the connections have ended", func() bool { return h.Stats().Open == 0 })
+	testutil.Eventually(t, "the connections have ended", func() bool { return h.Stats().Open == 0 })
 }

@@ -17,6 +17,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // authority signs certificates for one test.
@@ -156,7 +158,7 @@ func TestTLS(t *testing.T) {
 				defer nc.Close()
 				_, err = nc.Write(connect)
 				if err == nil { // in 1.3 the client learns what the server thinks of its certificate only now
-					_ = nc.SetReadDeadline(time.Now().Add(patience))
+					_ = nc.SetReadDeadline(time.Now().Add(testutil.Timeout))
 					_, err = io.ReadFull(nc, make([]byte, len(connack)))
 				}
 			}
@@ -164,7 +166,7 @@ func TestTLS(t *testing.T) {
 				t.Fatalf("connecting: %v", err)
 			}
 			if !c.ok {
-				eventually(t, "it is counted", func() bool { return h.Stats().Handshakes == 1 })
+				testutil.Eventually(t, "it is counted", func() bool { return h.Stats().Handshakes == 1 })
 				return
 			}
 			if r := h.next(); r.peer.TLS == nil || len(r.peer.TLS.PeerCertificates) != c.certs || r.peer.Listener != "tls" {
@@ -206,12 +208,12 @@ func TestTLSFraming(t *testing.T) {
 				go func() { _, _ = c.Write(slices.Repeat(b, times)) }()
 				r := h.next()
 				go func() { _, _ = io.Copy(io.Discard, c) }()
-				eventually(t, "all packets", func() bool { return len(r.got()) == len(wanted) })
+				testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == len(wanted) })
 				if !slices.Equal(r.got(), wanted) {
 					t.Error("other packets than were sent")
 				}
 				if !o.blocking {
-					eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && parked(h) == 1 })
+					testutil.Eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && parked(h) == 1 })
 				}
 				send(t, c, disconnect)
 				if reason := r.waitClosed(); reason != "closed by the server" {
@@ -264,7 +266,7 @@ func (c *crumbs) Write(b []byte) (int, error) {
 // Over TLS too a slow client is told to be full, closed if it reads nothing, and Close writes everything first.
 func TestTLSWriting(t *testing.T) {
 	ours := newAuthority(t)
-	h := start(t, Options{WriteTimeout: 500 * time.Millisecond, CloseTimeout: patience}, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
+	h := start(t, Options{WriteTimeout: 500 * time.Millisecond, CloseTimeout: testutil.Timeout}, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
 	dial := func() (*tls.Conn, *recorder) {
 		c, err := tls.Dial("tcp", h.addr[TLS], ours.client(nil, 0))
 		if err != nil {

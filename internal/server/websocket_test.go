@@ -16,6 +16,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // dialWS connects a WebSocket; o may be nil. The connection is closed when the test ends.
@@ -24,7 +25,7 @@ func (h *harness) dialWS(url string, o *websocket.DialOptions) (*websocket.Conn,
 	if o == nil {
 		o = &websocket.DialOptions{Subprotocols: []string{"mqtt"}}
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	ws, resp, err := websocket.Dial(ctx, url, o)
 	if err == nil {
@@ -45,7 +46,7 @@ func (h *harness) mustDialWS() *websocket.Conn {
 
 func sendWS(t *testing.T, ws *websocket.Conn, kind websocket.MessageType, b []byte) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := ws.Write(ctx, kind, b); err != nil {
 		t.Fatalf("write: %v", err)
@@ -55,7 +56,7 @@ func sendWS(t *testing.T, ws *websocket.Conn, kind websocket.MessageType, b []by
 // endWS reads to the end and returns the status that the server closed with.
 func endWS(t *testing.T, ws *websocket.Conn) (status websocket.StatusCode, got []byte) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	for {
 		kind, b, err := ws.Read(ctx)
@@ -124,7 +125,7 @@ func TestWebSocketHandshake(t *testing.T) {
 				t.Errorf("the sub-protocol is %q", ws.Subprotocol())
 			}
 			if c.status != http.StatusSwitchingProtocols {
-				eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
+				testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 				if why := map[int]string{400: "sub-protocol mqtt must be asked for", 403: "origin=" + c.origin + " key=allowedOrigins"}[c.status]; !strings.Contains(log.String(), why) {
 					t.Errorf("the log has no %q:\n%s", why, log)
 				}
@@ -146,7 +147,7 @@ func TestWebSocketFraming(t *testing.T) {
 			}
 		}
 		r := h.next()
-		eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
+		testutil.Eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
 	}
 	ws := h.mustDialWS()
 	w, err := ws.Writer(context.Background(), websocket.MessageBinary)
@@ -160,7 +161,7 @@ func TestWebSocketFraming(t *testing.T) {
 		t.Fatal(err)
 	}
 	r := h.next()
-	eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
+	testutil.Eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
 }
 
 // A message larger than any buffer, and one that is longer than the WebSocket library's usual limit.
@@ -170,7 +171,7 @@ func TestWebSocketLarge(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 900_000)
 	sendWS(t, ws, websocket.MessageBinary, slices.Concat(connect, frame(mqtt.PUBLISH, 0, body), pingreq))
 	r := h.next()
-	eventually(t, "all packets", func() bool { return len(r.got()) == 3 })
+	testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == 3 })
 	if got := r.got()[1]; got != "PUBLISH0:"+string(body) {
 		t.Errorf("%d bytes arrived", len(got))
 	}
@@ -229,7 +230,7 @@ func TestWebSocketEnds(t *testing.T) {
 		ws := h.mustDialWS()
 		sendWS(t, ws, websocket.MessageBinary, connect)
 		r := h.next()
-		eventually(t, "the connection is accepted", r.connected.Load)
+		testutil.Eventually(t, "the connection is accepted", r.connected.Load)
 		stuff(t, h, r)
 		if reason := r.waitClosed(); !strings.Contains(reason, "does not read") {
 			t.Errorf("reason is %q", reason)
@@ -241,7 +242,7 @@ func TestWebSocketEnds(t *testing.T) {
 		r := h.next()
 		r.conn.Close()
 		r.waitClosed()
-		eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
+		testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 	})
 	// The session is told before: who takes its place does not wait for a client that is gone.
 	t.Run("client answers the close late", func(t *testing.T) {
@@ -249,7 +250,7 @@ func TestWebSocketEnds(t *testing.T) {
 		ws := h.mustDialWS()
 		sendWS(t, ws, websocket.MessageBinary, connect)
 		r := h.next()
-		eventually(t, "the connection is accepted", r.connected.Load)
+		testutil.Eventually(t, "the connection is accepted", r.connected.Load)
 		began := time.Now()
 		r.conn.Close()
 		r.waitClosed()
@@ -259,7 +260,7 @@ func TestWebSocketEnds(t *testing.T) {
 		if status, got := endWS(t, ws); status != websocket.StatusNormalClosure || !bytes.Equal(got, connack) {
 			t.Errorf("closed with %v after %x", status, got)
 		}
-		eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
+		testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 	})
 	t.Run("no room", func(t *testing.T) {
 		h := start(t, Options{MaxConn: 1}, nil, Listener{Kind: WS})
@@ -311,7 +312,7 @@ func TestWebSocketGarbage(t *testing.T) {
 		go func() { _, _ = c.Write(append(sent, "\r\n\r\n"...)) }()
 		_, _ = io.Copy(io.Discard, c)
 	}
-	eventually(t, "both are gone", func() bool { return h.Stats().Open == 0 })
+	testutil.Eventually(t, "both are gone", func() bool { return h.Stats().Open == 0 })
 }
 
 // dialThrough connects over connections that dial makes.

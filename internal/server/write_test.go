@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // numbered is a packet that says who sent it as which, and whose body can be checked.
@@ -80,7 +81,7 @@ func TestOrderUnderConcurrency(t *testing.T) {
 				}
 			})
 		}
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 		var next [senders]int
 		for range senders * each {
 			s, seq := readNumbered(t, c)
@@ -90,7 +91,7 @@ func TestOrderUnderConcurrency(t *testing.T) {
 			next[s]++
 		}
 		wg.Wait()
-		eventually(t, "nothing is queued", func() bool { return h.Stats().Queued == 0 })
+		testutil.Eventually(t, "nothing is queued", func() bool { return h.Stats().Queued == 0 })
 	})
 }
 
@@ -108,7 +109,7 @@ func fill(r *recorder) (sent int) {
 func stuff(t *testing.T, h *harness, r *recorder) (sent int) {
 	t.Helper()
 	c := r.conn.(*conn)
-	eventually(t, "nothing more is taken", func() bool {
+	testutil.Eventually(t, "nothing more is taken", func() bool {
 		sent += fill(r)
 		return since(h.clock.Load(), c.sock.wrote.Load()) > 5
 	})
@@ -129,11 +130,11 @@ func TestSlowReaderDrains(t *testing.T) {
 			if q := h.Stats().Queued; q > int64(h.opts.HighWater)*2 {
 				t.Errorf("%d bytes are queued", q)
 			}
-			_ = c.SetReadDeadline(time.Now().Add(patience))
+			_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 			if _, err := io.CopyN(io.Discard, c, int64(sent)); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, "Drained", func() bool { return r.drained.Load() == round+1 })
+			testutil.Eventually(t, "Drained", func() bool { return r.drained.Load() == round+1 })
 			if r.conn.Full() {
 				t.Fatal("still full")
 			}
@@ -167,7 +168,7 @@ func TestSlowProgressIsProgress(t *testing.T) {
 	c, r := h.connect()
 	sent := fill(r)
 	began := h.clock.Load()
-	_ = c.SetReadDeadline(time.Now().Add(patience))
+	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	for h.clock.Load()-began < 2*h.ticks(h.opts.WriteTimeout) {
 		n, err := io.CopyN(io.Discard, c, 8<<10)
 		sent -= int(n)
@@ -177,7 +178,7 @@ func TestSlowProgressIsProgress(t *testing.T) {
 		r.conn.Send(make([]byte, 8<<10))
 		sent += 8 << 10
 		tick := h.clock.Load()
-		eventually(t, "time passes", func() bool { return h.clock.Load() > tick })
+		testutil.Eventually(t, "time passes", func() bool { return h.clock.Load() > tick })
 	}
 	if _, err := io.CopyN(io.Discard, c, int64(sent)); err != nil {
 		t.Fatal(err)
@@ -220,7 +221,7 @@ func TestAnswersThatAreNotRead(t *testing.T) {
 			}
 		}
 	}()
-	eventually(t, "the client is closed", func() bool {
+	testutil.Eventually(t, "the client is closed", func() bool {
 		if q := h.Stats().Queued; q > int64(h.opts.HighWater+h.opts.HardCap) {
 			t.Fatalf("%d bytes are queued", q)
 		}
@@ -244,7 +245,7 @@ func TestMaxQueued(t *testing.T) {
 		t.Errorf("%d bytes are queued", q)
 	}
 	for c, sent := range readers {
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 		if _, err := io.CopyN(io.Discard, c, int64(sent)); err != nil {
 			t.Fatal(err)
 		}
@@ -254,7 +255,7 @@ func TestMaxQueued(t *testing.T) {
 // Close writes what is queued, however much, and then ends.
 func TestCloseFlushes(t *testing.T) {
 	bothWays(t, func(t *testing.T, o Options) {
-		o.CloseTimeout = patience
+		o.CloseTimeout = testutil.Timeout
 		h := start(t, o, nil)
 		c, r := h.connect()
 		sent := stuff(t, h, r)
@@ -277,7 +278,7 @@ func TestCloseIsBounded(t *testing.T) {
 	stuff(t, h, r)
 	r.conn.Close()
 	r.waitClosed()
-	eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
+	testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 }
 
 // Close ends a connection whose client is silent.

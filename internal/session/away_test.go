@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // outages is a store some of whose queues are out of reach for readers.
@@ -115,7 +116,7 @@ func TestAway(t *testing.T) {
 	for i := range 3 {
 		sub.accept(sub.wantPublish(topics[1], fmt.Sprint("there ", i), 1))
 	}
-	eventually(t, "a read out of reach", o.wasMet)
+	testutil.Eventually(t, "a read out of reach", o.wasMet)
 	pub.send(topics[1], "live", 1)
 	sub.accept(sub.wantPublish(topics[1], "live", 1))
 	sub.nothing()
@@ -202,7 +203,7 @@ func TestAwayShared(t *testing.T) {
 	o.set(0, true)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.accept(sub.wantPublish(topics[1], "there", 1))
-	eventually(t, "a read out of reach", o.wasMet)
+	testutil.Eventually(t, "a read out of reach", o.wasMet)
 	o.set(0, false)
 	sub.accept(sub.wantPublish(topics[0], "away", 1))
 	sub.nothing()

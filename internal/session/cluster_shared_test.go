@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // acknowledge acknowledges all that has come to cl, and counts it.
@@ -35,13 +36,7 @@ func (cl *client) join(filter string, qos byte, seen map[string]int) {
 // Whatever members of whatever processes come and go, each message is acknowledged by one of them, once: what one that leaves had not acknowledged goes to
 // another, and nothing else does.
 func TestClusterSharedOnce(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d", seed)
-		}
-	}()
+	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	c := newCluster(t, 3)
 	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
 	anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep) // the group goes on while nobody is there
@@ -77,7 +72,7 @@ func TestClusterSharedOnce(t *testing.T) {
 	last, _ := c.nodes[1].connect(mqtt.V5, "last")
 	last.join("$share/g/jobs/#", 1, seen)
 	members = append(members, last)
-	eventually(t, "every message is acknowledged", func() bool {
+	testutil.Eventually(t, "every message is acknowledged", func() bool {
 		for _, m := range members {
 			m.acknowledge(seen)
 		}
@@ -106,7 +101,7 @@ func TestClusterSharedDies(t *testing.T) {
 			for i := range n {
 				pub.send("jobs/x", fmt.Sprint(i), qos)
 			}
-			eventually(t, "members of both are fed", func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
+			testutil.Eventually(t, "members of both are fed", func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
 			c.nodes[1].kill()
 			for len(dies.got) > 0 {
 				if r := <-dies.got; r.h.Type == mqtt.PUBLISH {
@@ -120,7 +115,7 @@ func TestClusterSharedDies(t *testing.T) {
 			if qos == 2 {
 				dies, _ = c.nodes[0].connect(mqtt.V5, "dies", keep)
 			}
-			eventually(t, "every message comes", func() bool {
+			testutil.Eventually(t, "every message comes", func() bool {
 				stays.acknowledge(seen)
 				if qos == 2 {
 					dies.acknowledge(seen)
@@ -141,13 +136,7 @@ func TestClusterSharedDies(t *testing.T) {
 
 // Processes die while members come and go, unsubscribe, and do not acknowledge: no message is lost.
 func TestClusterSharedNoneLost(t *testing.T) {
-	seed := rand.Uint64()
-	r := rand.New(rand.NewPCG(seed, 0))
-	defer func() {
-		if t.Failed() {
-			t.Logf("seed %d", seed)
-		}
-	}()
+	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	const processes, filter = 4, "$share/g/jobs/#"
 	c := newCluster(t, processes)
 	alive := processes
@@ -188,7 +177,7 @@ func TestClusterSharedNoneLost(t *testing.T) {
 	last, _ := c.nodes[1].connect(mqtt.V5, "last")
 	last.join(filter, 1, seen)
 	members = append(members, last)
-	eventually(t, "every message is acknowledged", func() bool {
+	testutil.Eventually(t, "every message is acknowledged", func() bool {
 		for _, m := range members {
 			m.acknowledge(seen)
 		}

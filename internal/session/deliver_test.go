@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Overlapping filters give one copy: the highest QoS and every subscription identifier [MQTT-3.3.4-2 to -4].
@@ -230,7 +231,7 @@ func (cl *client) wantInOrder(topic string, n int) {
 		var r received
 		select {
 		case r = <-cl.got:
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			cl.t.Fatalf("nothing came; next are %v of %d", next, n)
 		}
 		if r.h.Type == mqtt.PUBREL {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A server that stops sends its clients away one after the other, and the rest at once when it must. They are told where to go.
@@ -30,7 +31,7 @@ func TestClientsAreSentAwayInTurn(t *testing.T) {
 	defer cancel()
 	done := make(chan struct{})
 	go func() { defer close(done); b.m.Disconnect(ctx, time.Hour) }()
-	eventually(t, "the first client is told", func() bool { return told() > 0 })
+	testutil.Eventually(t, "the first client is told", func() bool { return told() > 0 })
 	if n := told(); n == len(clients) {
 		t.Errorf("all %d clients were sent away at once", n)
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // What was sent before a crash has DUP when it is sent again, also when a connection in between ended in order before it got there [MQTT-3.3.1-1].
@@ -49,7 +50,7 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 	pub.send("t", "overtakes", 1)
 	sub.accept(sub.wantPublish("t", "overtakes", 1))
 	sub.Close()
-	eventually(t, "end", func() bool { sub.c.mu.Lock(); defer sub.c.mu.Unlock(); return sub.c.ended })
+	testutil.Eventually(t, "end", func() bool { sub.c.mu.Lock(); defer sub.c.mu.Unlock(); return sub.c.ended })
 	release()
 	sub.gone()
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
@@ -104,10 +105,10 @@ func TestDupOfATornSessionWhoseQueueWasAway(t *testing.T) {
 	sub.gone()
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t", "before", 1)
-	eventually(t, "the message is handed over", func() bool { return s.Next(s.queue) > 0 })
+	testutil.Eventually(t, "the message is handed over", func() bool { return s.Next(s.queue) > 0 })
 	s.armed.Store(true)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	eventually(t, "a read out of reach", s.wasMet)
+	testutil.Eventually(t, "a read out of reach", s.wasMet)
 	sub.gone()
 	s.set(s.queue, false)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)

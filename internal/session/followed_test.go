@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/follow"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // newFollowed is a broker some of whose messages are followed.
@@ -26,7 +27,7 @@ func newFollowed(t *testing.T, r follow.Rule) (*broker, *follow.Follower) {
 func stationsOf(t *testing.T, f *follow.Follower, steps int) []string {
 	t.Helper()
 	var all []string
-	for end := time.Now().Add(patience); len(all) < steps; time.Sleep(time.Millisecond) {
+	for end := time.Now().Add(testutil.Timeout); len(all) < steps; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
 			t.Fatalf("noted: %v", all)
 		}

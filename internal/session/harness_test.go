@@ -18,14 +18,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must come, and quiet how long for what must not.
+// the timeout is how long a test waits for what must come, and quiet how long for what must not.
 const (
-	patience = 60 * time.Second
-	quiet    = 100 * time.Millisecond
+	quiet = 100 * time.Millisecond
 )
 
 // broker is a Manager over a real embedded store; no network is between it and its clients.
@@ -253,7 +253,7 @@ func (cl *client) packetOf(t mqtt.Type) (r received) {
 	}
 	select {
 	case r = <-cl.got:
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		cl.t.Fatalf("no %v came", t)
 	}
 	return r
@@ -276,7 +276,7 @@ func (cl *client) wantClosed() {
 	cl.t.Helper()
 	select {
 	case <-cl.closed:
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		cl.t.Fatal("the connection was not closed")
 	}
 }
@@ -287,7 +287,7 @@ func (cl *client) gone() {
 	cl.Close()
 	select {
 	case <-cl.c.gone:
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		cl.t.Fatal("the end of the session was not written")
 	}
 }
@@ -378,21 +378,6 @@ func (cl *client) wantDisconnect(code mqtt.ReasonCode) {
 		cl.t.Fatalf("DISCONNECT %v (%s), want %v", d.Code, d.Reason, code)
 	}
 	cl.wantClosed()
-}
-
-// eventually polls until is holds.
-func eventually(t testing.TB, what string, is func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(patience)
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not in time: %s", what)
-		}
-	}
 }
 
 var _ store.Store = (*local.Store)(nil)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // hooks is a store with tests' fingers in it: they may act at the moments between a step of the session's and the store's part
@@ -151,7 +152,7 @@ func wait(t testing.TB, what string, c <-chan struct{}) {
 	t.Helper()
 	select {
 	case <-c:
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		t.Fatal("not in time: ", what)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // judge is a Judge that refuses what begins with one of its words, and everybody's will and message alike.
@@ -212,15 +213,15 @@ func TestJudgeIsAskedAgain(t *testing.T) {
 	pub.subscribe("a/will", 1)
 	allowed := func() bool { return len(me.c.may.Load().Refused()) == 0 }
 	j.say(func() { j.no = []string{"a"} })
-	eventually(t, "the right is taken back", func() bool { return !allowed() && me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is taken back", func() bool { return !allowed() && me.c.judged.noWill.Load() })
 	log.wantLine(t, `msg="subscription refused"`, "filter=a/#", "rule=http://judge/acl")
 	pub.send("a/1", "m", 1)
 	j.say(func() { j.no = nil })
-	eventually(t, "the right is given again", func() bool { return allowed() && !me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is given again", func() bool { return allowed() && !me.c.judged.noWill.Load() })
 	pub.send("a/2", "m", 1)
 	me.gets("a/2")
 	j.say(func() { j.no = []string{"a"} })
-	eventually(t, "the right is taken back", func() bool { return me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is taken back", func() bool { return me.c.judged.noWill.Load() })
 	me.gone()
 	pub.nothing()
 }
@@ -233,7 +234,7 @@ func TestJudgeNow(t *testing.T) {
 	me.subscribe("a", 1)
 	j.say(func() { j.no = []string{"a"} })
 	b.m.JudgeNow()
-	eventually(t, "the right is taken back", func() bool { return len(me.c.may.Load().Refused()) == 1 })
+	testutil.Eventually(t, "the right is taken back", func() bool { return len(me.c.may.Load().Refused()) == 1 })
 }
 
 // While a client waits for an answer others are served, and its end ends the waiting.
@@ -249,7 +250,7 @@ func TestWaitingForTheJudge(t *testing.T) {
 		defer close(done)
 		slow.publish("a", "m", 1, 1)
 	}()
-	eventually(t, "the judge is asked", func() bool { return len(j.took()) > 0 })
+	testutil.Eventually(t, "the judge is asked", func() bool { return len(j.took()) > 0 })
 	other.bytes([]byte{0xC0, 0})
 	other.next(mqtt.PINGRESP, &pingreq{})
 	b.m.RecheckLogins()

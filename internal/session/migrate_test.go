@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // elsewhere is where clients stood at another broker.
@@ -113,7 +114,7 @@ func (cl *client) heard(topic string, from, to int) {
 func (cl *client) migrates(filter string, qos byte) mqtt.ReasonCode {
 	cl.t.Helper()
 	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}}})
-	for deadline := time.After(patience); ; {
+	for deadline := time.After(testutil.Timeout); ; {
 		select {
 		case r := <-cl.got:
 			if r.h.Type != mqtt.SUBACK {
@@ -243,7 +244,7 @@ func TestInheritBehindAnother(t *testing.T) {
 			me, _ := b.connect(mqtt.V5, "me", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 4 })
 			me.migrates(one, 2)
 			me.heard(one, 0, 4)
-			eventually(t, "the checkpoint is about the session", func() bool {
+			testutil.Eventually(t, "the checkpoint is about the session", func() bool {
 				b.ticks(1)
 				s, err := b.m.opts.Store.Load("me")
 				return err == nil && s != nil && s.Follows
@@ -280,7 +281,7 @@ func TestInheritBelowTheCheckpoint(t *testing.T) {
 	me.subscribe(one, 1)
 	b.says(one, 0, 1)
 	me.accept(me.wantPublish(one, one+" 0", 1))
-	eventually(t, "the checkpoint is about the session", func() bool {
+	testutil.Eventually(t, "the checkpoint is about the session", func() bool {
 		b.ticks(1)
 		s, err := b.m.opts.Store.Load("me")
 		return err == nil && s != nil && s.Follows

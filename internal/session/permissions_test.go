@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // rulesOf are those of a file. The user all may do everything.
@@ -30,7 +31,7 @@ func (cl *client) gets(want ...string) {
 	cl.t.Helper()
 	want = slices.Clone(want)
 	var got []string
-	for wait := patience; ; {
+	for wait := testutil.Timeout; ; {
 		if len(got) >= len(want) {
 			wait = quiet
 		}
@@ -228,7 +229,7 @@ func TestWithdrawnWhileHeldBack(t *testing.T) {
 	}
 	pub.send("x/1", "held", 2)
 	pub.send("ok/1", "held", 2)
-	eventually(t, "two messages are held back", func() bool {
+	testutil.Eventually(t, "two messages are held back", func() bool {
 		cl.c.mu.Lock()
 		defer cl.c.mu.Unlock()
 		return len(cl.c.out.oldQoS2.held) == 2
@@ -378,7 +379,7 @@ func TestWillNeedsTheRight(t *testing.T) {
 						watch.gets("w/me")
 						return
 					}
-					eventually(t, "the will is over", func() bool {
+					testutil.Eventually(t, "the will is over", func() bool {
 						s, err := b.store.Load("me")
 						return err == nil && s != nil && (s.Will == nil || s.WillAt == 0)
 					})
@@ -439,7 +440,7 @@ func TestWillNeedsTheRightInACluster(t *testing.T) {
 				watch.gets("w/first")
 			}
 		}
-		eventually(t, "no will is owed", func() bool {
+		testutil.Eventually(t, "no will is owed", func() bool {
 			list, _, err := all.nodes[1].PendingWills(time.Now().Add(time.Hour), "", 10)
 			return err == nil && len(list) == 0
 		})
@@ -452,7 +453,7 @@ func TestRulesChangeDuringConnect(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
 	b.m.opts.Auth = granting{early: func() { go b.m.SetRules(rulesOf(t)) }}
 	me, _ := b.connect(mqtt.V5, "me", as("me"))
-	eventually(t, "the client is denied", func() bool { return !me.c.may.Load().MayPublish("a").Allowed })
+	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.may.Load().MayPublish("a").Allowed })
 }
 
 var _ store.Store = (*process)(nil)

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // ends are the ways in which a broker comes back.
@@ -137,7 +138,7 @@ func TestResendAfterCrash(t *testing.T) {
 	sub.accept(sub.wantPublish("t", "1", 1))
 	q := queueOf("t")
 	acknowledged := b.m.opts.Router.Done(q)
-	eventually(t, "a checkpoint says that message 1 was acknowledged", func() bool {
+	testutil.Eventually(t, "a checkpoint says that message 1 was acknowledged", func() bool {
 		s, err := b.store.Load("sub")
 		return err == nil && s.Follows && len(s.Inflight) == 0 && cursor.Below(store.Position{Queue: q, Offset: acknowledged - 1}, s.Cursor)
 	})
@@ -200,7 +201,7 @@ func TestExpirySweep(t *testing.T) {
 		t.Fatalf("%d sessions", n)
 	}
 	b.clock.move(2 * time.Hour)
-	eventually(t, "no session and no filter is left", func() bool {
+	testutil.Eventually(t, "no session and no filter is left", func() bool {
 		return b.store.CountSessions() == 0 && b.m.opts.Router.Filters() == 0
 	})
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // idle reports whether no task waits or runs.
@@ -19,7 +20,7 @@ func (p *pool) idle() bool {
 func (b *broker) wantIdle() {
 	b.t.Helper()
 	rest := 0
-	eventually(b.t, "the pool comes to rest", func() bool {
+	testutil.Eventually(b.t, "the pool comes to rest", func() bool {
 		if rest++; !b.m.work.idle() {
 			rest = 0
 		}
@@ -62,7 +63,7 @@ func TestPoolRestsAfterWaitBeganInRun(t *testing.T) {
 	pub.send("t", "fills the window", 2)
 	wait(t, "the task records it", came)
 	pub.send("t", "waits", 2)
-	eventually(t, "the session has left the tail", func() bool { return b.m.Stats().Lagging.Load() == 1 })
+	testutil.Eventually(t, "the session has left the tail", func() bool { return b.m.Stats().Lagging.Load() == 1 })
 	release()
 	p := sub.wantPublish("t", "fills the window", 2)
 	b.wantIdle()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A checkpoint allocates nothing for sessions that are idle: with many of them it would be garbage every second, and
@@ -19,7 +20,7 @@ func TestCheckpointOfIdleSessions(t *testing.T) {
 	}
 	last := b.m.checkpoint(nil) // writes that they follow
 	// The store may be at that for a while, and what it allocates is counted too.
-	eventually(t, fmt.Sprintf("a checkpoint of %d idle sessions with few allocations", clients), func() bool {
+	testutil.Eventually(t, fmt.Sprintf("a checkpoint of %d idle sessions with few allocations", clients), func() bool {
 		return testing.AllocsPerRun(1, func() { last = b.m.checkpoint(last) }) < clients/2
 	})
 }

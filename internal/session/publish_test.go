@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // All QoS of publisher and subscriber, all versions: what arrives has the lower QoS [MQTT-3.8.4-8].
@@ -206,7 +207,7 @@ func TestPublishAckOrder(t *testing.T) {
 		var r received
 		select {
 		case r = <-cl.got:
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			t.Fatal("acknowledgements are missing")
 		}
 		a := mqtt.Ack{Type: r.h.Type}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // The store is told of who reads it and is in no record of it: a slow client whose session ends with its connection, and a shared subscription of such clients, with
@@ -22,7 +23,7 @@ func TestReaders(t *testing.T) {
 	for range 3 {
 		pub.send("t", "x", 1)
 	}
-	eventually(t, "both are behind", func() bool { return b.m.Snapshot().Behind == 2 })
+	testutil.Eventually(t, "both are behind", func() bool { return b.m.Snapshot().Behind == 2 })
 	var client, group *store.Reader
 	for _, r := range b.m.readers() {
 		switch end := b.store.Next(r.From.Queue); {

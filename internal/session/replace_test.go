@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func as(name string) func(*mqtt.Connect) {
@@ -78,7 +79,7 @@ func TestOtherUsersSessionInACluster(t *testing.T) {
 // connectSoon connects once the node has heard that the client is not connected elsewhere, and wants a new session.
 func (p *process) connectSoon(id, user string) *client {
 	p.t.Helper()
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(testutil.Timeout); ; {
 		cl, ack := p.tryConnect(mqtt.V5, id, keep, as(user))
 		if ack.Code == mqtt.Success && !ack.SessionPresent {
 			return cl

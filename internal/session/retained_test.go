@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // meta turns on what enableMetaModule does.
@@ -260,7 +261,7 @@ func (cl *client) acceptAny(p *mqtt.Publish) {
 // awaitPubrel takes PUBREL out of what has come; what else there is stays.
 func (cl *client) awaitPubrel(id uint16) {
 	cl.t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testutil.Timeout)
 	for {
 		select {
 		case r := <-cl.got:

@@ -7,13 +7,14 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // drain takes every message that comes until want have come, acknowledges them, and returns the payloads.
 func drain(t *testing.T, want int, from ...*client) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
-	eventually(t, fmt.Sprintf("%d messages", want), func() bool {
+	testutil.Eventually(t, fmt.Sprintf("%d messages", want), func() bool {
 		for _, cl := range from {
 			for len(cl.got) > 0 {
 				cl.takeOne(seen)

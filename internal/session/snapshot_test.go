@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func (b *broker) wantSnapshot(what string, want Snapshot) {
@@ -15,7 +16,7 @@ func (b *broker) wantSnapshot(what string, want Snapshot) {
 			b.t.Logf("%s: got %+v, want %+v", what, b.m.Snapshot(), want)
 		}
 	}()
-	eventually(b.t, what, func() bool { return b.m.Snapshot() == want })
+	testutil.Eventually(b.t, what, func() bool { return b.m.Snapshot() == want })
 }
 
 // A survey counts what is under way in both directions, and how far those are who do not keep up.
@@ -43,7 +44,7 @@ func TestSurvey(t *testing.T) {
 		}
 		pub.send("t", "x", 1)
 	}
-	eventually(t, "the session is behind", func() bool {
+	testutil.Eventually(t, "the session is behind", func() bool {
 		least := b.store.Next(0) - first // checkpoints come too
 		s := b.m.Snapshot()
 		return s.Behind == 1 && s.Sending == 2 && s.Furthest >= least && s.Furthest <= b.store.Next(0)-first && least >= 4
@@ -61,7 +62,7 @@ func TestSurveyOfGroups(t *testing.T) {
 	for range 3 {
 		pub.send("t", "x", 1)
 	}
-	eventually(t, "the group is behind", func() bool {
+	testutil.Eventually(t, "the group is behind", func() bool {
 		s := b.m.Snapshot()
 		return s.Behind == 1 && s.Furthest >= 2 && s.Sending == 1
 	})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // withWill gives CONNECT a will of QoS 1 to w/<client id> with a delay in seconds.
@@ -122,7 +123,7 @@ func TestWillDelay(t *testing.T) {
 func (b *broker) ticks(n int64) {
 	b.t.Helper()
 	from := b.m.ticked.Load()
-	eventually(b.t, "housekeeping", func() bool { return b.m.ticked.Load() > from+n })
+	testutil.Eventually(b.t, "housekeeping", func() bool { return b.m.ticked.Load() > from+n })
 }
 
 // After a stop and after a crash the wills of all who were connected are owed, once.
@@ -191,7 +192,7 @@ func TestWillOfASlowStore(t *testing.T) {
 		t.Errorf("the store was handed %d wills, want 1", n)
 	}
 	close(slow.answers)
-	eventually(t, "the will is published", func() bool {
+	testutil.Eventually(t, "the will is published", func() bool {
 		left, _, err := b.store.PendingWills(b.clock.now(), "", 1)
 		return err == nil && len(left) == 0
 	})
@@ -297,7 +298,7 @@ func TestWillsAreTurnedOffAndOn(t *testing.T) {
 	b.clock.move(2 * time.Minute)
 	b.connect(mqtt.V5, "resumes", keep)
 	b.connect(mqtt.V5, "begins anew")
-	eventually(t, "the session ends", func() bool { s, err := b.store.Load("ends"); return err == nil && s == nil })
+	testutil.Eventually(t, "the session ends", func() bool { s, err := b.store.Load("ends"); return err == nil && s == nil })
 	b.caps = Capabilities{Will: true}
 	b.restart()
 	watch, _ = b.connect(mqtt.V5, "watch", keep)

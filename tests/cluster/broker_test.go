@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // The broker is killed and started again while sessions are published to and move; with SYNC_FLUSH it has all that it has acknowledged.
@@ -23,8 +24,8 @@ func TestBrokerKilled(t *testing.T) {
 	c.progress("at first", 10)
 	settle := c.restless(time.Second, c.roamers)
 	for i := range 2 {
-		must(t, cluster.Broker(0).Kill())
-		must(t, cluster.Broker(0).Start())
+		testutil.Must(t, cluster.Broker(0).Kill())
+		testutil.Must(t, cluster.Broker(0).Start())
 		c.progress(fmt.Sprint("back after kill ", i), 10)
 	}
 	settle()
@@ -45,9 +46,9 @@ func TestOneBrokerKilled(t *testing.T) {
 	c.progress("at first", 10)
 	served := c.standOn(0) // sessions that stand on the other broker cannot begin a connection while it is away, and QoS 2 waits there
 	settle := c.restless(time.Second, served)
-	must(t, cluster.Broker(1).Kill())
+	testutil.Must(t, cluster.Broker(1).Kill())
 	c.progressOf(streamsOf(served), "with one broker", 20)
-	must(t, cluster.Broker(1).Start())
+	testutil.Must(t, cluster.Broker(1).Start())
 	c.progress("with both", 10)
 	settle()
 	c.quiet()

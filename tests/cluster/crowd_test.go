@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // crowd is sessions that roam among nodes, readers and writers.
@@ -72,7 +73,7 @@ func (c *crowd) read(r *reader, at int) {
 	c.t.Helper()
 	c.readers = append(c.readers, r)
 	l := c.join(r.session, at)
-	must(c.t, r.subscribe())
+	testutil.Must(c.t, r.subscribe())
 	c.keep(l)
 }
 
@@ -89,7 +90,7 @@ func (c *crowd) join(s *session, at int) *link {
 	r.stable = c.stable
 	c.roamers = append(c.roamers, r)
 	l, err := r.come(c.ctx, at)
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	return l
 }
 
@@ -126,7 +127,7 @@ func (c *crowd) goAll(some []*roamer, to []int) {
 	}
 	going.Wait()
 	for _, err := range errs {
-		must(c.t, err)
+		testutil.Must(c.t, err)
 	}
 	c.t.Logf("%d clients were served by other nodes within %v", len(some), time.Since(began).Round(time.Millisecond))
 }
@@ -151,7 +152,7 @@ func (c *crowd) progressOf(some []*stream, what string, more int) {
 	for i, s := range some {
 		_, before[i], _ = s.count()
 	}
-	eventually(c.t, what+": publishing goes on", func() bool {
+	testutil.Eventually(c.t, what+": publishing goes on", func() bool {
 		for i, s := range some {
 			if _, taken, _ := s.count(); taken < before[i]+more {
 				return c.broken()
@@ -222,10 +223,10 @@ func (c *crowd) quiet() {
 		close(c.stop)
 	}
 	c.writing.Wait()
-	eventually(c.t, "all is answered", func() bool {
+	testutil.Eventually(c.t, "all is answered", func() bool {
 		return c.broken() || !slices.ContainsFunc(c.writers, func(w *writer) bool { return !w.idle() })
 	}, c.state)
-	eventually(c.t, "all arrives", func() bool {
+	testutil.Eventually(c.t, "all arrives", func() bool {
 		return c.broken() || !slices.ContainsFunc(c.readers, func(r *reader) bool { return r.missing() != "" })
 	}, c.state, c.missing)
 	c.checked("at the end")

@@ -5,8 +5,9 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/cutter"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
 const tooLong = 7 * time.Second // after which other nodes have taken one for dead that cannot reach RocketMQ
@@ -15,7 +16,7 @@ const tooLong = 7 * time.Second // after which other nodes have taken one for de
 // elsewhere, others wait. The RocketMQ is its own: every node that starts later would read what a crowd leaves there.
 func TestCut(t *testing.T) {
 	cluster := rocketmqtest.Start(t, shared.Options)
-	cut := cutter.New(t, cluster.Namesrv(), cluster.Broker(0).Addr)
+	cut := relay.New(t, cluster)
 	options := func(namesrv string) broker.Options {
 		o := nodeOptions(namesrv, "queueFailover=2m")
 		o.Errors = true // it says that it was taken for dead
@@ -32,7 +33,7 @@ func TestCut(t *testing.T) {
 	c.spread(1)
 	c.spread(0)
 	c.progress("slow, and back", 10)
-	cut.Mend()
+	cut.Heal()
 
 	for _, is := range []struct {
 		what string
@@ -47,8 +48,8 @@ func TestCut(t *testing.T) {
 		began := time.Now()
 		c.flee(0)
 		c.progress(is.what, 10)
-		eventually(t, "it is time", func() bool { return time.Since(began) >= is.d })
-		cut.Mend()
+		testutil.WaitUntil(began.Add(is.d))
+		cut.Heal()
 		c.progress(is.what+", and mended", 10)
 		c.spread(0)
 		c.progress(is.what+", and back", 10)

@@ -6,26 +6,22 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
-	sessionsEnv  = "ROCKETMQTT_CLUSTER_SESSIONS"
-	sessionsMade = 100
-	messagesEnv  = "ROCKETMQTT_CLUSTER_MESSAGES" // that each session gets
-	messagesMade = 20
 	writersOfAll = 10
 	stepTime     = 3 * time.Second // that publishing goes on while one thing is down
 )
 
 // Everything is down in turn, each node and then the broker, while many sessions are published to.
 func TestEverythingDown(t *testing.T) {
-	sessions, messages := check.Number(t, sessionsEnv, sessionsMade), check.Number(t, messagesEnv, messagesMade)
+	sessions, messages := testutil.Scale(t, 100), testutil.Scale(t, 20)
 	began := time.Now()
 	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
 	o := nodeOptions(cluster.Namesrv(), "queueFailover=2m")
 	o.Errors = true
-	o.NoRace = sessions > sessionsMade
+	o.NoRace = sessions > 100
 	nodes := startNodes(t, 3, o)
 	c := newCrowd(t, addresses(nodes))
 	var streams []*stream
@@ -48,8 +44,8 @@ func TestEverythingDown(t *testing.T) {
 		})
 	}
 	steps = append(steps, func() {
-		must(t, cluster.Broker(0).Kill())
-		must(t, cluster.Broker(0).Start())
+		testutil.Must(t, cluster.Broker(0).Kill())
+		testutil.Must(t, cluster.Broker(0).Start())
 	})
 	for i, down := range steps {
 		upTo := messages * (i + 1) / len(steps)
@@ -66,7 +62,7 @@ func TestEverythingDown(t *testing.T) {
 // takes waits until so many messages of each stream are taken.
 func (c *crowd) takes(what string, n int) {
 	c.t.Helper()
-	eventually(c.t, what+": all is taken", func() bool {
+	testutil.Eventually(c.t, what+": all is taken", func() bool {
 		for _, s := range c.streams {
 			if _, taken, _ := s.count(); taken < n {
 				return c.broken()

@@ -7,20 +7,15 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
-)
-
-const (
-	killsEnv  = "ROCKETMQTT_CLUSTER_KILLS"
-	killsMade = 6
 )
 
 // Nodes are killed by turns while their clients publish and receive: these go on at the others. The node comes back on its data directory, or on an
 // empty one. Then each is stopped in good order and started again, as in an update. The RocketMQ is its own: every node that starts later would read what a crowd leaves there.
 func TestKills(t *testing.T) {
 	cluster := rocketmqtest.Start(t, shared.Options)
-	kills := check.Number(t, killsEnv, killsMade)
+	kills := testutil.Size(t, 2, 6)
 	var nodes []*broker.Broker
 	var dirs []string
 	for range 3 {
@@ -39,7 +34,7 @@ func TestKills(t *testing.T) {
 		c.leftNode(at)
 		c.progress(fmt.Sprint("kill ", i), 10)
 		if i%2 == 1 {
-			must(t, empty(dirs[at]))
+			testutil.Must(t, empty(dirs[at]))
 		}
 		nodes[at].Start()
 		c.spread(at)
@@ -55,7 +50,7 @@ func TestKills(t *testing.T) {
 // leftNode waits until no session is at a node, and all are connected.
 func (c *crowd) leftNode(at int) {
 	c.t.Helper()
-	eventually(c.t, fmt.Sprintf("all have left node %d", at), func() bool {
+	testutil.Eventually(c.t, fmt.Sprintf("all have left node %d", at), func() bool {
 		for _, r := range c.roamers {
 			if r.current() == nil || r.node() == at {
 				return c.broken()
@@ -70,9 +65,9 @@ func (c *crowd) spread(to int) {
 	c.t.Helper()
 	for i, r := range c.roamers {
 		if i%2 == 0 {
-			eventually(c.t, fmt.Sprintf("%s is at node %d", r.id, to), func() bool {
+			testutil.Eventually(c.t, fmt.Sprintf("%s is at node %d", r.id, to), func() bool {
 				if r.node() != to {
-					must(c.t, c.order(r, to, part(i/2%int(parts))))
+					testutil.Must(c.t, c.order(r, to, part(i/2%int(parts))))
 				}
 				return r.node() == to
 			}, c.state)

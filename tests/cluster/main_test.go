@@ -12,10 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
-
-const patience = 60 * time.Second // how long a test waits for what must happen
 
 // connectPatience is how long a client tries to connect. A broker that was killed may take minutes to start on a busy machine, and nobody is served meanwhile.
 const connectPatience = 6 * time.Minute
@@ -39,14 +36,4 @@ func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 		all = append(all, broker.Start(t, o))
 	}
 	return all
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	check.OK(t, err)
-}
-
-func eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
-	t.Helper()
-	check.Eventually(t, patience, what, ok, state...)
 }

@@ -6,13 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 const (
-	movesEnv  = "ROCKETMQTT_CLUSTER_MOVES"
-	movesMade = 25 // of each session, by default
 
 	// Every step of a QoS 2 delivery is read by all nodes, and one that begins with nothing reads all that there was: that is much under the race detector.
 	steady = 50 * time.Millisecond
@@ -34,7 +32,7 @@ func TestMoves(t *testing.T) {
 	c.populate("moves", 4, 4)
 	c.publish(steady, 1<<30)
 	c.progress("at first", 10)
-	moves := check.Number(t, movesEnv, movesMade)
+	moves := testutil.Size(t, 10, 25)
 	var moving sync.WaitGroup
 	for i, r := range c.roamers {
 		dice := rand.New(rand.NewPCG(1, uint64(i)))

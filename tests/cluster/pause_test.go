@@ -6,15 +6,14 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 const (
-	pauseEnv  = "ROCKETMQTT_CLUSTER_PAUSE"
-	pauseMade = 12 // seconds; longer than it takes to take a node for dead (6 s)
-	shortly   = 3 * time.Second
+	shortly = 3 * time.Second
 )
 
 // A node is halted, for a moment or until it is taken for dead, and its clients go on at others. When it wakes up it knows nothing of that; what was sent to it meanwhile it
@@ -24,7 +23,7 @@ func TestPause(t *testing.T) {
 	o := nodeOptions(cluster.Namesrv())
 	o.Errors = true // it says that it was taken for dead
 	nodes := startNodes(t, 3, o)
-	for name, d := range map[string]time.Duration{"short": shortly, "long": time.Duration(check.Number(t, pauseEnv, pauseMade)) * time.Second} {
+	for name, d := range map[string]time.Duration{"short": shortly, "long": time.Duration(12) * time.Second} {
 		t.Run(name, func(t *testing.T) { pause(t, nodes, "pause-"+name, d) })
 	}
 }
@@ -46,7 +45,7 @@ func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) 
 			here = append(here, r)
 		}
 	}
-	eventually(t, "those who publish to the halted node wait", func() bool {
+	testutil.Eventually(t, "those who publish to the halted node wait", func() bool {
 		for _, w := range c.writers {
 			if c.where(w.session) == 0 && !w.full() {
 				return c.broken()
@@ -58,14 +57,14 @@ func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) 
 	c.goAll(here, []int{1, 2})
 	c.progress("served by others", 10)
 	hand.goOn()
-	eventually(t, "it is time", func() bool { return time.Since(began) >= d })
+	testutil.WaitUntil(began.Add(d))
 
 	nodes[0].Resume()
 	c.progress("the node is awake", 10)
 	tally := map[string]int{}
 	for _, r := range here {
 		for _, l := range r.left {
-			eventually(t, "the node ends what is another's by now", func() bool { return isClosed(l.ended) })
+			testutil.Eventually(t, "the node ends what is another's by now", func() bool { return isClosed(l.ended) })
 			r.mu.Lock()
 			for _, p := range l.late {
 				c.checkLateLocked(r, unanswered[r.session], p, tally)
@@ -76,7 +75,7 @@ func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) 
 	hand.checkOld()
 	t.Logf("on the connections that were left, after the node was awake: %v", tally)
 	for i := range here {
-		must(t, c.order(here[i], 0, part(i%int(parts))))
+		testutil.Must(t, c.order(here[i], 0, part(i%int(parts))))
 	}
 	c.progress("back at the node", 10)
 	c.quiet()
@@ -152,8 +151,8 @@ func newHand(t *testing.T, c *crowd, first string) *hand {
 
 func (h *hand) connect(at int, present bool) *wire.Conn {
 	h.t.Helper()
-	conn, ack, err := greet(h.c.addrs[at], &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
-	must(h.t, err)
+	conn, ack, err := mqtttest.OpenRetrying(h.c.addrs[at], &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
+	testutil.Must(h.t, err)
 	h.t.Cleanup(func() { _ = conn.Close() })
 	if ack.SessionPresent != present {
 		h.t.Errorf("%s: session present is %t", h.id, ack.SessionPresent)
@@ -163,7 +162,7 @@ func (h *hand) connect(at int, present bool) *wire.Conn {
 
 func (h *hand) send(conn *wire.Conn, packets ...wire.Packet) {
 	h.t.Helper()
-	must(h.t, conn.Send(packets...))
+	testutil.Must(h.t, conn.Send(packets...))
 }
 
 // publish is a message whose number is its packet id.
@@ -178,7 +177,7 @@ func (h *hand) publish(id uint16, qos byte, dup bool) *mqtt.Publish {
 func (h *hand) want(conn *wire.Conn, what mqtt.Type, id uint16) {
 	h.t.Helper()
 	p, err := conn.Read(answer)
-	must(h.t, err)
+	testutil.Must(h.t, err)
 	if a, ok := p.(*mqtt.Ack); !ok || a.Type != what || a.PacketID != id || a.Code >= mqtt.UnspecifiedError {
 		h.t.Fatalf("%s: %T %+v, want %s %d", h.id, p, p, what, id)
 	}
@@ -209,7 +208,7 @@ func (h *hand) goOn() {
 func (h *hand) checkOld() {
 	h.t.Helper()
 	for {
-		p, err := h.old.Read(patience)
+		p, err := h.old.Read(testutil.Timeout)
 		if err != nil {
 			return
 		}
@@ -224,7 +223,7 @@ func (h *hand) checkOld() {
 // check looks at what its reader got.
 func (h *hand) check() {
 	h.t.Helper()
-	eventually(h.t, "what was published by hand arrives", func() bool { return h.reader.arrived() == 2 })
+	testutil.Eventually(h.t, "what was published by hand arrives", func() bool { return h.reader.arrived() == 2 })
 	for _, fault := range h.reader.wrong() {
 		h.t.Error(fault)
 	}

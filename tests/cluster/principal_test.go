@@ -5,7 +5,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A session belongs to the user who began it: nobody else gets it at any node, and the owner's connection stays, and what it is owed.
@@ -22,7 +23,7 @@ func TestPrincipal(t *testing.T) {
 	c.write(newWriter("principal-writer", mqtt.V311, s), 1)
 	c.publish(steady, 1<<30)
 	for _, at := range []int{0, 1, 2} {
-		must(t, c.order(c.roamers[0], at, orderly))
+		testutil.Must(t, c.order(c.roamers[0], at, orderly))
 		for _, addr := range c.addrs {
 			for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 				for _, clean := range []bool{false, true} {
@@ -41,13 +42,10 @@ func TestPrincipal(t *testing.T) {
 // refused connects as nobody, and must be told that this client id is not for it.
 func refused(t *testing.T, addr string, v mqtt.Version, id string, clean bool) {
 	t.Helper()
-	conn, err := wire.Dial(addr, v)
-	must(t, err)
-	defer func() { _ = conn.Close() }()
-	must(t, conn.Send(&mqtt.Connect{Version: v, ClientID: []byte(id), CleanStart: clean, RequestProblem: true, ReceiveMaximum: 10}))
-	p, err := conn.Read(answer)
-	must(t, err)
-	if ack, ok := p.(*mqtt.Connack); !ok || ack.Code != mqtt.NotAuthorized || ack.SessionPresent {
-		t.Errorf("MQTT %d at %s, clean %t, is answered with %+v", v, addr, clean, p)
+	c := mqtttest.Dial(t, addr, v)
+	defer c.Close()
+	c.MustSend(&mqtt.Connect{Version: v, ClientID: []byte(id), CleanStart: clean, RequestProblem: true, ReceiveMaximum: 10})
+	if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code != mqtt.NotAuthorized || ack.SessionPresent {
+		t.Errorf("MQTT %d at %s, clean %t, is answered with %+v", v, addr, clean, ack)
 	}
 }

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // part is how a client ends the connection that it leaves for another one.
@@ -94,7 +95,7 @@ func (r *roamer) come(ctx context.Context, at int) (*link, error) {
 	)
 	ctx, cancel := context.WithTimeout(ctx, connectPatience)
 	defer cancel()
-	done := check.Poll(ctx, func() bool {
+	done := testutil.Poll(ctx, func() bool {
 		at %= len(r.addrs)
 		if l, err = r.connect(r.addrs[at]); err == nil {
 			return true
@@ -116,7 +117,7 @@ func (r *roamer) refusedWith(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	why := "no answer"
-	if is := new(refusal); errors.As(err, &is) {
+	if is := new(mqtttest.RefusedError); errors.As(err, &is) {
 		why = is.Error()
 	}
 	r.refused[why]++
@@ -143,13 +144,13 @@ func (r *roamer) move(ctx context.Context, l *link, o order) (*link, error) {
 	if err != nil || o.part != never {
 		return next, err
 	}
-	timeout := time.NewTimer(patience)
+	timeout := time.NewTimer(testutil.Timeout)
 	defer timeout.Stop()
 	select {
 	case <-l.ended:
 	case <-timeout.C:
 		_ = l.conn.Close()
-		return next, fmt.Errorf("%s: the connection that was taken over lasts for %v", r.id, patience)
+		return next, fmt.Errorf("%s: the connection that was taken over lasts for %v", r.id, testutil.Timeout)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -9,8 +8,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 // session is a client id whose session outlives its connections. One goroutine at a time connects it and ends its connections.
@@ -65,16 +64,6 @@ func (s *session) noteFaultLocked(format string, args ...any) {
 	}
 }
 
-// refusal is a CONNACK that does not accept.
-type refusal struct {
-	code   mqtt.ReasonCode
-	reason string
-}
-
-func (r *refusal) Error() string {
-	return fmt.Sprintf("CONNECT was refused with %v: %s", r.code, r.reason)
-}
-
 // connect begins a connection to the node at addr. From then on what comes over the one before counts for nothing; that one is not closed.
 func (s *session) connect(addr string) (*link, error) {
 	conn, err := wire.Dial(addr, s.version)
@@ -87,7 +76,7 @@ func (s *session) connect(addr string) (*link, error) {
 	tried := s.tried
 	s.tried = true
 	s.mu.Unlock()
-	ack, err := hello(conn, s.hello())
+	ack, err := mqtttest.Handshake(conn, s.hello())
 	if err != nil {
 		return nil, errors.Join(err, conn.Close())
 	}
@@ -114,42 +103,6 @@ func (s *session) hello() *mqtt.Connect {
 		Version: s.version, ClientID: []byte(s.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 65535,
 		HasUsername: s.user != "", Username: []byte(s.user), HasPassword: s.user != "", Password: []byte(s.password),
 	}
-}
-
-// greet connects a client. It tries again while the node answers 0x88, as clients do: a node gives up after 5 s, and on a busy machine a takeover may take longer.
-func greet(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	defer cancel()
-	check.Poll(ctx, func() bool {
-		if conn, err = wire.Dial(addr, p.Version); err != nil {
-			return true
-		}
-		if ack, err = hello(conn, p); err != nil {
-			_ = conn.Close()
-		}
-		var no *refusal
-		return !errors.As(err, &no) || no.code != mqtt.ServerUnavailable
-	})
-	return conn, ack, err
-}
-
-// hello sends CONNECT and takes its answer.
-func hello(conn *wire.Conn, p *mqtt.Connect) (*mqtt.Connack, error) {
-	if err := conn.Send(p); err != nil {
-		return nil, err
-	}
-	got, err := conn.Read(answer)
-	if err != nil {
-		return nil, fmt.Errorf("no CONNACK: %w", err)
-	}
-	ack, ok := got.(*mqtt.Connack)
-	if !ok {
-		return nil, fmt.Errorf("CONNECT was answered with %T %+v", got, got)
-	}
-	if ack.Code != mqtt.Success {
-		return nil, &refusal{ack.Code, ack.Reason}
-	}
-	return ack, nil
 }
 
 // abandon has the connection not count any longer.
@@ -202,9 +155,7 @@ func (s *session) drop(l *link) {
 // leave ends it in order.
 func (s *session) leave(l *link) {
 	s.abandon()
-	_ = l.conn.Send(&mqtt.Disconnect{}) // when this fails it has ended already
-	_ = l.conn.Close()
-	<-l.ended
+	mqtttest.Disconnect(l.conn, l.ended)
 }
 
 // current is the connection that counts; nil: none.

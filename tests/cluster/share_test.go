@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
 
@@ -35,23 +37,23 @@ func TestShareOfANodeThatLeaves(t *testing.T) {
 	}
 	joined.Wait()
 
-	pub, _, err := greet(nodes[2].TCP, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
-	must(t, err)
+	pub, _, err := mqtttest.OpenRetrying(nodes[2].TCP, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("share-leaves-pub"), CleanStart: true})
+	testutil.Must(t, err)
 	defer func() { _ = pub.Close() }()
 	stopped := make(chan struct{})
 	for i := range shareMessages {
 		if i == shareMessages/4 {
 			go func() { defer close(stopped); nodes[0].Stop() }()
 		}
-		must(t, pub.Send(&mqtt.Publish{QoS: 1, PacketID: uint16(i + 1), Topic: []byte("share-leaves/t"), Payload: []byte(strconv.Itoa(i))}))
-		p, err := pub.Read(patience)
-		must(t, err)
+		testutil.Must(t, pub.Send(&mqtt.Publish{QoS: 1, PacketID: uint16(i + 1), Topic: []byte("share-leaves/t"), Payload: []byte(strconv.Itoa(i))}))
+		p, err := pub.Read(testutil.Timeout)
+		testutil.Must(t, err)
 		if a, ok := p.(*mqtt.Ack); !ok || a.Code >= 0x80 {
 			t.Fatalf("message %d: %+v", i, p)
 		}
 	}
 	<-stopped
-	eventually(t, "every message is acknowledged", func() bool { return len(g.missing()) == 0 }, func() string { return fmt.Sprint("missing: ", g.missing()) })
+	testutil.Eventually(t, "every message is acknowledged", func() bool { return len(g.missing()) == 0 }, func() string { return fmt.Sprint("missing: ", g.missing()) })
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	t.Logf("%d messages, %d acknowledged again; without a message for %v at most", shareMessages, g.again, g.longest.Round(time.Millisecond))
@@ -75,7 +77,7 @@ func (g *group) member(ctx context.Context, id string, addrs []string, held int,
 		if len(addrs) > 1 {
 			p.SessionExpiry = 3600 // it comes back
 		}
-		conn, _, err := greet(addrs[0], p)
+		conn, _, err := mqtttest.OpenRetrying(addrs[0], p)
 		if err != nil {
 			g.t.Errorf("%s at %s: %v", id, addrs[0], err)
 			return

@@ -6,13 +6,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
-	stormEnv  = "ROCKETMQTT_CLUSTER_STORM"
-	stormMade = 500 // clients
-	together  = 32  // that connect side by side at first
+	together = 32 // that connect side by side at first
 )
 
 // All clients of a node that is killed come to the others at once, and are served.
@@ -24,11 +22,11 @@ func TestStorm(t *testing.T) {
 	c := newCrowd(t, addresses(nodes))
 	s := c.stream("storm", 1)
 	c.write(newWriter("storm-writer", version(0), s), 1)
-	c.readMany(check.Number(t, stormEnv, stormMade), func(i int) *reader {
+	c.readMany(testutil.Size(t, 200, 500), func(i int) *reader {
 		return newReader(fmt.Sprint("storm-", i), version(i), 1, "storm", []*stream{s})
 	}, func(int) int { return 0 })
 	c.writers[0].publishOne()
-	eventually(t, "all get a message", func() bool { return c.missing() == "" }, c.missing)
+	testutil.Eventually(t, "all get a message", func() bool { return c.missing() == "" }, c.missing)
 
 	began := time.Now()
 	nodes[0].Kill()

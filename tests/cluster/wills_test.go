@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -9,17 +8,16 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/cutter"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
 const (
-	willsEnv  = "ROCKETMQTT_CLUSTER_WILLS"
-	willsMade = 5               // clients of each kind
-	noMore    = 5 * time.Second // in which no will comes that is not owed
+	noMore = 5 * time.Second // in which no will comes that is not owed
 )
 
 // willKind is what becomes of a client with a will whose node dies.
@@ -73,17 +71,17 @@ func mourn(t *testing.T, first, addr, watch string) *mourning {
 	t.Helper()
 	m := &mourning{t: t, first: first, got: map[string]int{}}
 	w := m.open(watch, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(first + "-watch"), CleanStart: true, ReceiveMaximum: 65535})
-	must(t, w.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(first + "/#"), QoS: 2}}}))
+	testutil.Must(t, w.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(first + "/#"), QoS: 2}}}))
 	if p, err := w.Read(answer); err != nil {
 		t.Fatalf("no SUBACK: %T, %v", p, err)
 	}
 	go m.read(w)
 	for _, k := range willKinds() {
-		for i := range check.Number(t, willsEnv, willsMade) {
+		for i := range testutil.Scale(t, 5) {
 			c := &willClient{willKind: k, id: fmt.Sprint(first, "-", k.name, "-", i)}
 			c.conn = m.open(addr, c.hello(first))
 			if c.then == "left" {
-				must(t, c.conn.Send(&mqtt.Disconnect{}))
+				testutil.Must(t, c.conn.Send(&mqtt.Disconnect{}))
 				_, _ = c.conn.Read(answer) // it is closed
 			}
 			m.all = append(m.all, c)
@@ -106,8 +104,8 @@ func (c *willClient) hello(first string) *mqtt.Connect {
 // open connects a client; the connection ends with the test.
 func (m *mourning) open(addr string, p *mqtt.Connect) *wire.Conn {
 	m.t.Helper()
-	conn, _, err := greet(addr, p)
-	must(m.t, err)
+	conn, _, err := mqtttest.OpenRetrying(addr, p)
+	testutil.Must(m.t, err)
 	m.t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
@@ -151,7 +149,7 @@ func (m *mourning) goOn(addr string) {
 		going.Go(func() {
 			p := c.hello(m.first)
 			p.HasWill, p.CleanStart = false, c.then == "begins"
-			conn, _, err := greet(addr, p)
+			conn, _, err := mqtttest.OpenRetrying(addr, p)
 			if err != nil {
 				m.t.Errorf("%s: %v", c.id, err)
 				return
@@ -181,7 +179,7 @@ func (m *mourning) missing() string {
 // came waits until all wills that are wanted have come, and tells when the last one did.
 func (m *mourning) came(since time.Time) {
 	m.t.Helper()
-	eventually(m.t, "all wills come", func() bool { return m.missing() == "" }, m.missing)
+	testutil.Eventually(m.t, "all wills come", func() bool { return m.missing() == "" }, m.missing)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.t.Logf("all wills have come %v after that", m.last.Sub(since).Round(time.Millisecond))
@@ -191,7 +189,7 @@ func (m *mourning) came(since time.Time) {
 func (m *mourning) once() {
 	m.t.Helper()
 	began := time.Now()
-	eventually(m.t, "it is time", func() bool { return time.Since(began) >= noMore })
+	testutil.WaitUntil(began.Add(noMore))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.all {
@@ -249,7 +247,7 @@ func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes[0].Kill()
 	m.goOn(nodes[1].TCP)
 	owed := strings.Count(m.missing(), " ")
-	eventually(t, "some wills come", func() bool { return strings.Count(m.missing(), " ") < owed-owed/2 }, m.missing)
+	testutil.Eventually(t, "some wills come", func() bool { return strings.Count(m.missing(), " ") < owed-owed/2 }, m.missing)
 	began := time.Now()
 	nodes[1].Kill()
 	m.came(began)
@@ -274,7 +272,7 @@ func (m *mourning) thrownOut() {
 	m.t.Helper()
 	for _, c := range m.all {
 		for {
-			if _, err := c.conn.Read(patience); err != nil {
+			if _, err := c.conn.Read(testutil.Timeout); err != nil {
 				break
 			}
 		}
@@ -283,14 +281,14 @@ func (m *mourning) thrownOut() {
 
 // Nor does one that could not reach RocketMQ.
 func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
-	cut := cutter.New(t, cluster.Namesrv(), cluster.Broker(0).Addr)
+	cut := relay.New(t, cluster)
 	nodes := append(startNodes(t, 1, willOptions(cut.Namesrv)), startNodes(t, 2, willOptions(cluster.Namesrv()))...)
 	m := mourn(t, "wills-cut", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	cut.Cut()
 	m.goOn(nodes[1].TCP)
 	m.came(began)
-	cut.Mend()
+	cut.Heal()
 	m.thrownOut()
 	m.once()
 }
@@ -314,11 +312,7 @@ func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	off.Errors = true // it refuses a will
 	nodes := append(startNodes(t, 2, willOptions(cluster.Namesrv())), startNodes(t, 1, off)...)
 	m := mourn(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
-	refused, err := wire.Dial(nodes[2].TCP, mqtt.V5)
-	must(t, err)
-	defer func() { _ = refused.Close() }()
-	var no *refusal
-	if _, err := hello(refused, m.all[0].hello("elsewhere")); !errors.As(err, &no) || no.code != mqtt.ImplementationSpecific {
+	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {
 		t.Errorf("a will is answered with %v", err)
 	}
 	began := time.Now()

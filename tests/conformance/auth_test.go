@@ -21,10 +21,10 @@ func authTests() []test {
 func methodRefused(r *run) {
 	for _, data := range [][]byte{nil, {}, []byte("data")} {
 		c := r.dial()
-		c.send(r.hello("", func(p *mqtt.Connect) {
+		c.MustSend(r.hello("", func(p *mqtt.Connect) {
 			p.HasAuthMethod, p.AuthMethod, p.AuthData = true, []byte("SCRAM-SHA-1"), data
 		}))
-		got := c.ended()
+		got := c.ReadToEnd()
 		if len(got) != 1 || got[0].(*mqtt.Connack).Code != mqtt.BadAuthMethod {
 			r.Errorf("read %+v, want CONNACK 0x8C", got)
 		}
@@ -41,7 +41,7 @@ func noMethod(r *run) {
 func authRefused(r *run) {
 	for _, code := range []mqtt.ReasonCode{mqtt.ContinueAuthentication, mqtt.ReAuthenticate} {
 		c := r.connect("")
-		c.send(&mqtt.Auth{Code: code, Method: []byte("X")})
+		c.MustSend(&mqtt.Auth{Code: code, Method: []byte("X")})
 		c.thrownOut(mqtt.ProtocolError)
 	}
 }
@@ -68,11 +68,11 @@ func (r *run) scramStep(talk *scram.ClientConversation, heard []byte) []byte {
 // prove answers the challenge that comes next.
 func (c *client) prove(talk *scram.ClientConversation) {
 	c.r.Helper()
-	a, ok := c.next().(*mqtt.Auth) // decoding it has checked that its code is one of AUTH's
+	a, ok := c.Next().(*mqtt.Auth) // decoding it has checked that its code is one of AUTH's
 	if !ok || a.Code != mqtt.ContinueAuthentication || string(a.Method) != auth.ScramSHA256 {
 		c.r.Fatalf("read %+v, want AUTH 0x18", a)
 	}
-	c.send(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: a.Method, Data: c.r.scramStep(talk, a.Data)})
+	c.MustSend(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: a.Method, Data: c.r.scramStep(talk, a.Data)})
 }
 
 // scramConnect has a client log in by SCRAM up to CONNACK.
@@ -80,7 +80,7 @@ func (r *run) scramConnect(password string) (*client, *scram.ClientConversation)
 	r.Helper()
 	c := r.dialTo(r.login)
 	talk, first := r.scramTalk(password)
-	c.send(r.hello("scram", func(p *mqtt.Connect) {
+	c.MustSend(r.hello("scram", func(p *mqtt.Connect) {
 		p.HasAuthMethod, p.AuthMethod, p.AuthData = true, []byte(auth.ScramSHA256), first
 	}))
 	c.prove(talk)
@@ -89,23 +89,23 @@ func (r *run) scramConnect(password string) (*client, *scram.ClientConversation)
 
 func scramLogin(r *run) {
 	c, talk := r.scramConnect(secretKey)
-	a, ok := c.next().(*mqtt.Connack)
+	a, ok := c.Next().(*mqtt.Connack)
 	if !ok || a.Code != mqtt.Success || string(a.AuthMethod) != auth.ScramSHA256 {
 		r.Fatalf("read %+v, want CONNACK with the method", a)
 	}
 	r.scramStep(talk, a.AuthData)
 	talk, first := r.scramTalk(secretKey)
-	c.send(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(auth.ScramSHA256), Data: first})
+	c.MustSend(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(auth.ScramSHA256), Data: first})
 	c.prove(talk)
-	if a, ok := c.next().(*mqtt.Auth); !ok || a.Code != mqtt.Success || string(a.Method) != auth.ScramSHA256 {
+	if a, ok := c.Next().(*mqtt.Auth); !ok || a.Code != mqtt.Success || string(a.Method) != auth.ScramSHA256 {
 		r.Fatalf("read %+v, want AUTH 0", a)
 	}
-	c.pong()
+	c.Ping()
 }
 
 func scramRefused(r *run) {
 	c, _ := r.scramConnect("wrong")
-	if got := c.ended(); len(got) != 1 || got[0].(*mqtt.Connack).Code != mqtt.NotAuthorized {
+	if got := c.ReadToEnd(); len(got) != 1 || got[0].(*mqtt.Connack).Code != mqtt.NotAuthorized {
 		r.Errorf("read %+v, want CONNACK 0x87", got)
 	}
 }
@@ -113,11 +113,11 @@ func scramRefused(r *run) {
 func scramAgainRefused(r *run) {
 	for method, want := range map[string]mqtt.ReasonCode{auth.ScramSHA256: mqtt.NotAuthorized, "X": mqtt.BadAuthMethod} {
 		c, _ := r.scramConnect(secretKey)
-		if a, ok := c.next().(*mqtt.Connack); !ok || a.Code != mqtt.Success {
+		if a, ok := c.Next().(*mqtt.Connack); !ok || a.Code != mqtt.Success {
 			r.Fatalf("read %+v", a)
 		}
 		talk, first := r.scramTalk("wrong")
-		c.send(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(method), Data: first})
+		c.MustSend(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(method), Data: first})
 		if method != "X" {
 			c.prove(talk)
 		}

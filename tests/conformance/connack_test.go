@@ -4,6 +4,7 @@ import (
 	"bytes"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
 
@@ -25,7 +26,7 @@ func connackTests() []test {
 }
 
 func accepted(r *run) {
-	for _, edits := range [][]edit{{}, {kept}, {noClientID}} {
+	for _, edits := range [][]edit{{}, {mqtttest.Persistent}, {noClientID}} {
 		if _, a := r.connack("", edits...); a.Code != mqtt.Success {
 			r.Errorf("CONNACK has %s", a.Code)
 		}
@@ -35,35 +36,35 @@ func accepted(r *run) {
 // What comes in the same breath as a CONNECT that is refused is not done.
 func nothingAfterRefusal(r *run) {
 	sub := r.connect("sub")
-	sub.subscribe(r.topic, 1)
-	refused := r.hello("refused", noClientID, kept)
+	sub.Subscribe(r.topic, 1)
+	refused := r.hello("refused", noClientID, mqtttest.Persistent)
 	if r.isV5() {
 		refused = r.hello("refused")
 		refused.HasAuthMethod, refused.AuthMethod = true, []byte("X")
 	}
 	c := r.dial()
-	c.send(refused, c.message(r.topic, "0", 0), c.message(r.topic, "1", 1), wire.Ping{})
-	got := c.ended()
+	c.MustSend(refused, c.Message(r.topic, "0", 0), c.Message(r.topic, "1", 1), wire.Ping{})
+	got := c.ReadToEnd()
 	if len(got) != 1 || got[0].(*mqtt.Connack).Code < mqtt.UnspecifiedError {
 		r.Errorf("read %+v, want a CONNACK that refuses", got)
 	}
-	r.connect("pub").publish(r.topic, "end", 1)
-	sub.take(r.topic, "end", 1)
+	r.connect("pub").Publish(r.topic, "end", 1)
+	sub.ReceiveMessage(r.topic, "end", 1)
 }
 
 // Requests that come with CONNECT, and messages that wait, are answered and sent after it.
 func connackFirst(r *run) {
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic, 1)
-	sub.leave()
-	r.connect("pub").publish(r.topic, "waits", 1)
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 1)
+	sub.Disconnect()
+	r.connect("pub").Publish(r.topic, "waits", 1)
 	sub = r.dial()
-	sub.send(r.hello("sub", kept), wire.Ping{}, &mqtt.Subscribe{PacketID: 7, Filters: []mqtt.SubscribeFilter{filter(r.topic+"/x", 0)}})
-	if a := read[mqtt.Connack](sub); a.Code != mqtt.Success || !a.SessionPresent {
+	sub.MustSend(r.hello("sub", mqtttest.Persistent), wire.Ping{}, &mqtt.Subscribe{PacketID: 7, Filters: []mqtt.SubscribeFilter{filter(r.topic+"/x", 0)}})
+	if a := mqtttest.Expect[mqtt.Connack](sub); a.Code != mqtt.Success || !a.SessionPresent {
 		r.Errorf("CONNACK is %+v", a)
 	}
 	for range 3 { // PINGRESP, SUBACK and the message
-		if p, ok := sub.next().(*mqtt.Connack); ok {
+		if p, ok := sub.Next().(*mqtt.Connack); ok {
 			r.Errorf("another CONNACK: %+v", p)
 		}
 	}
@@ -72,11 +73,11 @@ func connackFirst(r *run) {
 func acknowledgeFlags(r *run) {
 	for _, want := range []byte{0, 1} {
 		c := r.rawClient()
-		c.send(r.hello("", kept))
+		c.MustSend(r.hello("", mqtttest.Persistent))
 		if first, body := c.frame(); first != 0x20 || body[0] != want || body[1] != 0 {
 			r.Errorf("CONNACK is %#x % x, want the flags %d", first, body, want)
 		}
-		c.send(&mqtt.Disconnect{})
+		c.MustSend(&mqtt.Disconnect{})
 		c.end()
 	}
 }
@@ -84,11 +85,11 @@ func acknowledgeFlags(r *run) {
 // The client has a session, so that session present could be 1.
 func badLogin(r *run) {
 	c := r.dialTo(r.login)
-	c.send(r.hello("", login, kept))
-	read[mqtt.Connack](c)
-	c.leave()
+	c.MustSend(r.hello("", login, mqtttest.Persistent))
+	mqtttest.Expect[mqtt.Connack](c)
+	c.Disconnect()
 	raw := r.rawTo(r.login)
-	raw.send(r.hello("", login, kept, func(p *mqtt.Connect) { p.Password = []byte("wrong") }))
+	raw.MustSend(r.hello("", login, mqtttest.Persistent, func(p *mqtt.Connect) { p.Password = []byte("wrong") }))
 	want := []byte{0, 4}
 	if r.isV5() {
 		want = []byte{0, byte(mqtt.BadUserNameOrPassword)}
@@ -108,8 +109,8 @@ func connackCodes(r *run) {
 		func(p *mqtt.Connect) { p.Version = 6 },
 	} {
 		c := r.dial()
-		c.send(r.hello("", e))
-		if got := c.ended(); len(got) != 1 || got[0].(*mqtt.Connack).Code < mqtt.UnspecifiedError {
+		c.MustSend(r.hello("", e))
+		if got := c.ReadToEnd(); len(got) != 1 || got[0].(*mqtt.Connack).Code < mqtt.UnspecifiedError {
 			r.Errorf("read %+v, want a CONNACK that refuses", got)
 		}
 	}
@@ -122,18 +123,18 @@ func everyQoS(r *run) {
 		r.Errorf("Maximum QoS is %d", *a.MaximumQoS)
 	}
 	for qos := range byte(3) {
-		c.subscribe(r.topic, qos)
-		r.connect("pub").publish(r.topic, "m", qos)
-		c.take(r.topic, "m", qos)
+		c.Subscribe(r.topic, qos)
+		r.connect("pub").Publish(r.topic, "m", qos)
+		c.ReceiveMessage(r.topic, "m", qos)
 	}
 }
 
 func willRetainRefused(r *run) {
 	c := r.dialTo(r.bare)
-	c.send(r.hello("", func(p *mqtt.Connect) {
+	c.MustSend(r.hello("", func(p *mqtt.Connect) {
 		p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(r.topic), Retain: true}
 	}))
-	got := c.ended()
+	got := c.ReadToEnd()
 	if len(got) != 1 || got[0].(*mqtt.Connack).Code != mqtt.RetainNotSupported {
 		r.Errorf("read %+v, want CONNACK 0x9A", got)
 	}
@@ -141,11 +142,11 @@ func willRetainRefused(r *run) {
 
 func retainRefused(r *run) {
 	c := r.dialTo(r.bare)
-	c.send(r.hello(""))
-	if a := read[mqtt.Connack](c); a.RetainAvailable == nil || *a.RetainAvailable {
+	c.MustSend(r.hello(""))
+	if a := mqtttest.Expect[mqtt.Connack](c); a.RetainAvailable == nil || *a.RetainAvailable {
 		r.Errorf("CONNACK is %+v, want Retain Available 0", a)
 	}
-	c.send(&mqtt.Publish{Topic: []byte(r.topic), Retain: true})
+	c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), Retain: true})
 	c.thrownOut(mqtt.RetainNotSupported)
 }
 
@@ -154,7 +155,7 @@ func packetTooLarge(r *run) {
 	if a.MaximumPacketSize == nil {
 		r.Fatal("CONNACK has no Maximum Packet Size")
 	}
-	c.bytes(packet(0x30, str(r.topic), r.props(), make([]byte, *a.MaximumPacketSize))[:64])
+	c.SendBytes(packet(0x30, str(r.topic), r.props(), make([]byte, *a.MaximumPacketSize))[:64])
 	c.thrownOut(mqtt.PacketTooLarge)
 }
 
@@ -162,7 +163,7 @@ func packetTooLarge(r *run) {
 func connackFits(r *run) {
 	const most = 12
 	c := r.rawClient()
-	c.send(r.hello("", packetSize(most), func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") }))
+	c.MustSend(r.hello("", packetSize(most), func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") }))
 	if first, body := c.frame(); first != 0x20 || !bytes.Equal(body, []byte{0, byte(mqtt.BadAuthMethod), 0}) {
 		r.Errorf("CONNACK is %#x % x", first, body)
 	}
@@ -172,8 +173,8 @@ func connackFits(r *run) {
 func noRoomForConnack(r *run) {
 	for most := uint32(1); most <= 8; most++ {
 		c := r.dial()
-		c.send(r.hello("", packetSize(most)), wire.Ping{})
-		for _, p := range c.ended() {
+		c.MustSend(r.hello("", packetSize(most)), wire.Ping{})
+		for _, p := range c.ReadToEnd() {
 			if a, ok := p.(*mqtt.Connack); !ok || a.Code != mqtt.PacketTooLarge || most < 5 {
 				r.Errorf("Maximum Packet Size %d: read %T: %+v", most, p, p)
 			}

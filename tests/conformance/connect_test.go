@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func connectTests() []test {
@@ -55,8 +56,8 @@ func firstPacket(r *run) {
 		{0xE0, 0},
 	} {
 		c := r.dial()
-		c.bytes(slices.Concat(b, r.connectBytes(2, str(r.topic))))
-		if got := c.ended(); len(got) != 0 {
+		c.SendBytes(slices.Concat(b, r.connectBytes(2, str(r.topic))))
+		if got := c.ReadToEnd(); len(got) != 0 {
 			r.Errorf("% x was answered with %T", b, got[0])
 		}
 	}
@@ -64,7 +65,7 @@ func firstPacket(r *run) {
 
 func secondConnect(r *run) {
 	c := r.connect("")
-	c.send(r.hello(""))
+	c.MustSend(r.hello(""))
 	c.thrownOut(mqtt.ProtocolError)
 }
 
@@ -81,7 +82,7 @@ func protocolLevel(r *run) {
 	}
 	for _, level := range levels {
 		c := r.rawClient()
-		c.bytes(packet(0x10, str("MQTT"), []byte{level, 2, 0, 0}, r.props(), str(r.topic)))
+		c.SendBytes(packet(0x10, str("MQTT"), []byte{level, 2, 0, 0}, r.props(), str(r.topic)))
 		first, body := c.frame()
 		if first != want[0] || !bytes.HasPrefix(body, want[2:]) {
 			r.Errorf("level %d was answered with %#x % x", level, first, body)
@@ -144,7 +145,7 @@ func keepAlive(r *run) {
 	if a.ServerKeepAlive != nil {
 		r.Errorf("Server Keep Alive is %d", *a.ServerKeepAlive)
 	}
-	c.pong()
+	c.Ping()
 	silent := time.Now()
 	c.thrownOut(mqtt.KeepAliveTimeout)
 	if d := time.Since(silent); d < 1500*time.Millisecond {
@@ -155,8 +156,8 @@ func keepAlive(r *run) {
 // The password is a signature of the client identifier: a login succeeds only where all three were read right.
 func payloadOrder(r *run) {
 	c := r.dialTo(r.login)
-	c.send(r.hello("", login))
-	if a := read[mqtt.Connack](c); a.Code != mqtt.Success {
+	c.MustSend(r.hello("", login))
+	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
 		r.Errorf("CONNACK has %s", a.Code)
 	}
 }
@@ -169,20 +170,20 @@ func login(p *mqtt.Connect) {
 }
 
 func identity(r *run) {
-	one := r.connect("one", kept)
-	one.subscribe(r.topic, 1)
-	one.leave()
-	other, a := r.connack("other", kept)
+	one := r.connect("one", mqtttest.Persistent)
+	one.Subscribe(r.topic, 1)
+	one.Disconnect()
+	other, a := r.connack("other", mqtttest.Persistent)
 	if a.SessionPresent {
 		r.Error("another client identifier found the session")
 	}
-	other.publish(r.topic, "for one", 1)
-	other.pong()
-	one, a = r.connack("one", kept)
+	other.Publish(r.topic, "for one", 1)
+	other.Ping()
+	one, a = r.connack("one", mqtttest.Persistent)
 	if !a.SessionPresent {
 		r.Error("the client identifier did not find its session")
 	}
-	one.take(r.topic, "for one", 1)
+	one.ReceiveMessage(r.topic, "for one", 1)
 }
 
 func clientIDMissing(r *run) {
@@ -206,7 +207,7 @@ func clientIDs(r *run) {
 		if n == 23 {
 			id = letters[39:62]
 		}
-		r.connect("", func(p *mqtt.Connect) { p.ClientID = []byte(id) }).pong()
+		r.connect("", func(p *mqtt.Connect) { p.ClientID = []byte(id) }).Ping()
 	}
 }
 
@@ -216,10 +217,10 @@ func noClientID(p *mqtt.Connect) { p.ClientID = nil }
 func clientIDAssigned(r *run) {
 	one, first := r.connack("", noClientID)
 	other, second := r.connack("", noClientID)
-	one.subscribe(r.topic, 1)
-	other.publish(r.topic, "hello", 1)
-	one.take(r.topic, "hello", 1)
-	other.pong()
+	one.Subscribe(r.topic, 1)
+	other.Publish(r.topic, "hello", 1)
+	one.ReceiveMessage(r.topic, "hello", 1)
+	other.Ping()
 	if !r.isV5() {
 		return
 	}
@@ -235,7 +236,7 @@ func clientIDAssigned(r *run) {
 
 func clientIDRejected(r *run) {
 	c := r.rawClient()
-	c.send(r.hello("", noClientID, kept))
+	c.MustSend(r.hello("", noClientID, mqtttest.Persistent))
 	if first, body := c.frame(); first != 0x20 || !bytes.Equal(body, []byte{0, 2}) {
 		r.Errorf("answered with %#x % x", first, body)
 	}
@@ -279,8 +280,8 @@ func malformedConnect(r *run) {
 
 func takeover(r *run) {
 	old := r.connect("same")
-	old.pong()
+	old.Ping()
 	now := r.connect("same")
 	old.thrownOut(mqtt.SessionTakenOver)
-	now.pong()
+	now.Ping()
 }

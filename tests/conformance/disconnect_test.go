@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func disconnectTests() []test {
@@ -28,8 +29,8 @@ func noDisconnectBeforeConnack(r *run) {
 		packet(0x10, str("MQTT"), []byte{9, 2, 0, 0}, r.props(), str(r.topic)),
 	} {
 		c := r.dial()
-		c.bytes(b)
-		for _, p := range c.ended() {
+		c.SendBytes(b)
+		for _, p := range c.ReadToEnd() {
 			if _, ok := p.(*mqtt.Disconnect); ok {
 				r.Errorf("% x was answered with DISCONNECT", b)
 			}
@@ -43,7 +44,7 @@ func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 	var all []*mqtt.Disconnect
 	end := func(c *client) {
 		r.Helper()
-		got := c.ended()
+		got := c.ReadToEnd()
 		if len(got) != 1 {
 			r.Fatalf("read %+v, want DISCONNECT", got)
 		}
@@ -63,10 +64,10 @@ func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 		packet(0xE0, []byte{0}, r.props([]byte{0x11, 0, 0, 0, 1})),
 	} {
 		c := r.connect("bad", edits...)
-		c.bytes(b)
+		c.SendBytes(b)
 		end(c)
 	}
-	old := r.connect("same", append(edits, kept)...)
+	old := r.connect("same", append(edits, mqtttest.Persistent)...)
 	r.connect("same", edits...)
 	end(old)
 	return all
@@ -109,15 +110,15 @@ func disconnectFits(r *run) {
 // A flow of messages to a client stops with its DISCONNECT.
 func nothingAfterDisconnect(r *run) {
 	c, pub := r.connect(""), r.connect("pub")
-	c.subscribe(r.topic, 0)
+	c.Subscribe(r.topic, 0)
 	for range 200 {
-		pub.publish(r.topic, "m", 0)
+		pub.Publish(r.topic, "m", 0)
 	}
 	r.connect("")
 	for range 200 {
-		pub.publish(r.topic, "m", 0)
+		pub.Publish(r.topic, "m", 0)
 	}
-	got := c.ended()
+	got := c.ReadToEnd()
 	for i, p := range got {
 		if _, ok := p.(*mqtt.Disconnect); ok != (i == len(got)-1) {
 			r.Errorf("packet %d of %d is %T", i+1, len(got), p)
@@ -136,9 +137,9 @@ func protocolViolations(r *run) {
 	r.throwsOut(mqtt.ProtocolError, violations...)
 	r.throwsOut(mqtt.MalformedPacket, packet(0x00), []byte{0xC0, 0x80, 0x80, 0x80, 0x80, 0x01}, packet(0x40, []byte{0}))
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 1)
-	pub.publish(r.topic, "m", 1)
-	sub.sendAck(mqtt.PUBREC, sub.want(r.topic, "m", 1).PacketID)
+	sub.Subscribe(r.topic, 1)
+	pub.Publish(r.topic, "m", 1)
+	sub.SendAck(mqtt.PUBREC, sub.ExpectMessage(r.topic, "m", 1).PacketID)
 	sub.thrownOut(mqtt.ProtocolError)
 }
 
@@ -146,10 +147,10 @@ func protocolViolations(r *run) {
 func transientError(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
 		c := r.dialTo(r.full)
-		c.send(r.hello(""))
-		read[mqtt.Connack](c)
-		c.pong()
-		c.send(c.message(r.topic, "m", qos))
+		c.MustSend(r.hello(""))
+		mqtttest.Expect[mqtt.Connack](c)
+		c.Ping()
+		c.MustSend(c.Message(r.topic, "m", qos))
 		c.thrownOut()
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func encodingTests() []test {
@@ -56,13 +57,13 @@ func nullCharacter(r *run) {
 func byteOrderMark(r *run) {
 	name := "\ufeff" + r.topic + "/\ufeff"
 	without, with := r.connect("without"), r.connect("with")
-	without.subscribe(r.topic+"/#", 1)
-	with.subscribe(name, 1)
+	without.Subscribe(r.topic+"/#", 1)
+	with.Subscribe(name, 1)
 	c := r.connect("")
-	c.publish(name, "marked", 1)
-	c.publish(r.topic+"/end", "end", 1)
-	with.take(name, "marked", 1)
-	without.take(r.topic+"/end", "end", 1)
+	c.Publish(name, "marked", 1)
+	c.Publish(r.topic+"/end", "end", 1)
+	with.ReceiveMessage(name, "marked", 1)
+	without.ReceiveMessage(r.topic+"/end", "end", 1)
 }
 
 // A Property Length, a Subscription Identifier and a Remaining Length that take a byte too many; what the broker sends is read
@@ -74,11 +75,11 @@ func longLengths(r *run) {
 		packet(0x82, []byte{0, 1}, []byte{3, 0x0B, 0x81, 0x00}, str(r.topic), []byte{0}),
 	)
 	c := r.connect("")
-	c.subscribe(r.topic, 0)
+	c.Subscribe(r.topic, 0)
 	for _, size := range []int{1, 100, 128, 200, 16 << 10, 17 << 10} {
 		payload := strings.Repeat("x", size)
-		c.publish(r.topic, payload, 0)
-		c.want(r.topic, payload, 0)
+		c.Publish(r.topic, payload, 0)
+		c.ExpectMessage(r.topic, payload, 0)
 	}
 }
 
@@ -107,7 +108,7 @@ func sentFlags(r *run) {
 		{packet(0xA2, []byte{0, 1}, r.props(), str(r.topic)), []byte{0xB0}},
 		{packet(0xC0), []byte{0xD0}},
 	} {
-		c.bytes(step.send)
+		c.SendBytes(step.send)
 		for _, first := range step.want {
 			for !bytes.Contains(got, []byte{first}) {
 				one, _ := c.frame()
@@ -176,16 +177,16 @@ func identifierZero(r *run) {
 func identifiersOfServer(r *run) {
 	const n = 8
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	for round := range 2 {
 		used := map[uint16]bool{}
 		for i := range n {
 			payload := fmt.Sprint(round, i)
-			pub.publish(r.topic, payload, byte(1+i%2))
+			pub.Publish(r.topic, payload, byte(1+i%2))
 		}
 		var got []*mqtt.Publish
 		for range n {
-			p := read[mqtt.Publish](sub)
+			p := mqtttest.Expect[mqtt.Publish](sub)
 			if p.PacketID == 0 || used[p.PacketID] {
 				r.Fatalf("a new message has identifier %d; in use are %v", p.PacketID, used)
 			}
@@ -193,16 +194,16 @@ func identifiersOfServer(r *run) {
 			got = append(got, p)
 		}
 		for _, p := range got {
-			sub.accept(p)
+			sub.Acknowledge(p)
 		}
 	}
 }
 
 func noIdentifierAtQoS0(r *run) {
 	sub, pub := r.connectRaw("sub"), r.connect("pub")
-	sub.bytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{2}))
+	sub.SendBytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{2}))
 	sub.firsts(0x90)
-	pub.publish(r.topic, "payload", 0)
+	pub.Publish(r.topic, "payload", 0)
 	first, body := sub.frame()
 	want := bytes.Join([][]byte{str(r.topic), r.props(), []byte("payload")}, nil)
 	if first != 0x30 || !bytes.Equal(body, want) {
@@ -213,39 +214,39 @@ func noIdentifierAtQoS0(r *run) {
 func identifiersOfAcknowledgements(r *run) {
 	c := r.connect("")
 	for _, id := range []uint16{1, 0x1234, 0xFFFF} {
-		c.send(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: id})
-		c.ack(mqtt.PUBACK, id)
-		c.send(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: id})
-		c.ack(mqtt.PUBREC, id)
-		c.sendAck(mqtt.PUBREL, id)
-		c.ack(mqtt.PUBCOMP, id)
+		c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: id})
+		c.ExpectAck(mqtt.PUBACK, id)
+		c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: id})
+		c.ExpectAck(mqtt.PUBREC, id)
+		c.SendAck(mqtt.PUBREL, id)
+		c.ExpectAck(mqtt.PUBCOMP, id)
 	}
 	sub := r.connect("sub")
-	sub.subscribe(r.topic+"/out", 2)
-	c.publish(r.topic+"/out", "out", 2)
-	sub.take(r.topic+"/out", "out", 2) // PUBREL with the identifier of the PUBLISH
+	sub.Subscribe(r.topic+"/out", 2)
+	c.Publish(r.topic+"/out", "out", 2)
+	sub.ReceiveMessage(r.topic+"/out", "out", 2) // PUBREL with the identifier of the PUBLISH
 }
 
 func identifiersOfAnswers(r *run) {
 	c := r.connect("")
 	for _, id := range []uint16{1, 0x1234, 0xFFFF} {
-		c.subscribeAll(&mqtt.Subscribe{PacketID: id, Filters: []mqtt.SubscribeFilter{filter(r.topic, 0)}})
-		c.lastID = id - 1
-		c.unsubscribe(r.topic)
+		c.SubscribePacket(&mqtt.Subscribe{PacketID: id, Filters: []mqtt.SubscribeFilter{filter(r.topic, 0)}})
+		c.LastID = id - 1
+		c.Unsubscribe(r.topic)
 	}
 }
 
 func emptyProperties(r *run) {
 	c := r.connectRaw("")
-	c.bytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{1}))
+	c.SendBytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{1}))
 	if _, body := c.frame(); !bytes.Equal(body, []byte{0, 1, 0, 1}) {
 		r.Errorf("SUBACK is % x", body)
 	}
-	c.bytes(packet(0x30, str(r.topic), r.props(), []byte("p")))
+	c.SendBytes(packet(0x30, str(r.topic), r.props(), []byte("p")))
 	if _, body := c.frame(); !bytes.Equal(body, append(append(str(r.topic), 0), 'p')) {
 		r.Errorf("PUBLISH is % x", body)
 	}
-	c.bytes(packet(0xA2, []byte{0, 2}, r.props(), str(r.topic)))
+	c.SendBytes(packet(0xA2, []byte{0, 2}, r.props(), str(r.topic)))
 	if _, body := c.frame(); !bytes.Equal(body, []byte{0, 2, 0, 0}) {
 		r.Errorf("UNSUBACK is % x", body)
 	}

@@ -4,6 +4,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func flowTests() []test {
@@ -22,13 +23,13 @@ func receiveMaximumExceeded(r *run) {
 		r.Fatal("CONNACK has no Receive Maximum")
 	}
 	for range *a.ReceiveMaximum {
-		c.send(c.message(r.topic, "", 2))
+		c.MustSend(c.Message(r.topic, "", 2))
 	}
 	for id := range *a.ReceiveMaximum {
-		c.ack(mqtt.PUBREC, id+1)
+		c.ExpectAck(mqtt.PUBREC, id+1)
 	}
-	c.pong()
-	c.send(c.message(r.topic, "", 2))
+	c.Ping()
+	c.MustSend(c.Message(r.topic, "", 2))
 	c.thrownOut(mqtt.ReceiveMaximumExceeded)
 }
 
@@ -37,11 +38,11 @@ func (r *run) window(sub *client, size int) []*mqtt.Publish {
 	r.Helper()
 	pub := r.connect("pub")
 	for i := range size + 4 {
-		pub.publish(r.topic, strconv.Itoa(i), byte(1+i%2))
+		pub.Publish(r.topic, strconv.Itoa(i), byte(1+i%2))
 	}
 	var got []*mqtt.Publish
 	for range size {
-		got = append(got, read[mqtt.Publish](sub))
+		got = append(got, mqtttest.Expect[mqtt.Publish](sub))
 	}
 	return got
 }
@@ -50,36 +51,36 @@ func (r *run) window(sub *client, size int) []*mqtt.Publish {
 func receiveMaximumKept(r *run) {
 	for _, size := range []int{1, 2, 5} {
 		sub := r.connect("sub", receiveMaximum(uint16(size)))
-		sub.subscribe(r.topic, 2)
+		sub.Subscribe(r.topic, 2)
 		open := r.window(sub, size)
 		for range 4 {
-			r.connect("pub").publish(r.topic, "0", 0)
-			sub.want(r.topic, "0", 0) // and nothing before it
+			r.connect("pub").Publish(r.topic, "0", 0)
+			sub.ExpectMessage(r.topic, "0", 0) // and nothing before it
 			p := open[0]
 			open = open[1:]
 			switch p.QoS {
 			case 1:
-				sub.sendAck(mqtt.PUBACK, p.PacketID)
+				sub.SendAck(mqtt.PUBACK, p.PacketID)
 			case 2:
-				sub.sendAck(mqtt.PUBREC, p.PacketID)
-				sub.ack(mqtt.PUBREL, p.PacketID)
-				sub.pong()
-				sub.sendAck(mqtt.PUBCOMP, p.PacketID)
+				sub.SendAck(mqtt.PUBREC, p.PacketID)
+				sub.ExpectAck(mqtt.PUBREL, p.PacketID)
+				sub.Ping()
+				sub.SendAck(mqtt.PUBCOMP, p.PacketID)
 			}
-			open = append(open, read[mqtt.Publish](sub))
+			open = append(open, mqtttest.Expect[mqtt.Publish](sub))
 		}
 	}
 }
 
 func otherPacketsGoOn(r *run) {
 	sub := r.connect("sub", receiveMaximum(1))
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	r.window(sub, 1)
-	sub.pong()
-	sub.subscribe(r.topic+"/other", 1)
-	sub.unsubscribe(r.topic + "/other")
+	sub.Ping()
+	sub.Subscribe(r.topic+"/other", 1)
+	sub.Unsubscribe(r.topic + "/other")
 	for qos := range byte(3) {
-		sub.publish(r.topic+"/out", "m", qos)
+		sub.Publish(r.topic+"/out", "m", qos)
 	}
 }
 
@@ -88,14 +89,14 @@ func (r *run) refusals(c *client) map[mqtt.Type]*mqtt.Ack {
 	r.Helper()
 	all := map[mqtt.Type]*mqtt.Ack{}
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
-		p := c.message("$SYS/"+r.topic, "m", qos)
-		c.send(p)
-		all[typ] = c.ack(typ, p.PacketID)
+		p := c.Message("$SYS/"+r.topic, "m", qos)
+		c.MustSend(p)
+		all[typ] = c.ExpectAck(typ, p.PacketID)
 	}
-	c.sendAck(mqtt.PUBREC, 77)
-	all[mqtt.PUBREL] = c.ack(mqtt.PUBREL, 77)
-	c.sendAck(mqtt.PUBREL, 78)
-	all[mqtt.PUBCOMP] = c.ack(mqtt.PUBCOMP, 78)
+	c.SendAck(mqtt.PUBREC, 77)
+	all[mqtt.PUBREL] = c.ExpectAck(mqtt.PUBREL, 77)
+	c.SendAck(mqtt.PUBREL, 78)
+	all[mqtt.PUBCOMP] = c.ExpectAck(mqtt.PUBCOMP, 78)
 	for typ, a := range all {
 		if a.Code < mqtt.UnspecifiedError {
 			r.Errorf("%s has %s", typ, a.Code)
@@ -107,11 +108,11 @@ func (r *run) refusals(c *client) map[mqtt.Type]*mqtt.Ack {
 func acknowledgementCodes(r *run) {
 	c := r.connect("")
 	r.refusals(c)
-	c.subscribe(r.topic, 2)
-	c.publish(r.topic+"/x", "m", 1)
-	c.publish(r.topic+"/x", "m", 2)
-	r.connect("pub").publish(r.topic, "m", 2)
-	c.take(r.topic, "m", 2)
+	c.Subscribe(r.topic, 2)
+	c.Publish(r.topic+"/x", "m", 1)
+	c.Publish(r.topic+"/x", "m", 2)
+	r.connect("pub").Publish(r.topic, "m", 2)
+	c.ReceiveMessage(r.topic, "m", 2)
 }
 
 // With its reason each would be too large: they come without. Where there is room they have one.

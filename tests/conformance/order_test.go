@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func orderTests() []test {
@@ -21,7 +22,7 @@ func orderTests() []test {
 func numbers(sub *client, n int, dup bool) (by [3][]int, got []*mqtt.Publish) {
 	sub.r.Helper()
 	for range n {
-		p := read[mqtt.Publish](sub)
+		p := mqtttest.Expect[mqtt.Publish](sub)
 		if p.Dup != dup {
 			sub.r.Errorf("message %s has DUP %t", p.Payload, p.Dup)
 		}
@@ -34,15 +35,15 @@ func numbers(sub *client, n int, dup bool) (by [3][]int, got []*mqtt.Publish) {
 
 func orderOfRepetitions(r *run) {
 	const n = 16
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic, 2)
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 2)
 	pub := r.connect("pub")
 	for i := range n {
-		pub.publish(r.topic, strconv.Itoa(i), byte(1+i%2))
+		pub.Publish(r.topic, strconv.Itoa(i), byte(1+i%2))
 	}
 	first, _ := numbers(sub, n, false)
-	sub.leave()
-	sub = r.connect("sub", kept)
+	sub.Disconnect()
+	sub = r.connect("sub", mqtttest.Persistent)
 	again, _ := numbers(sub, n, true)
 	for qos := range first {
 		if !slices.Equal(first[qos], again[qos]) || !slices.IsSorted(first[qos]) {
@@ -54,13 +55,13 @@ func orderOfRepetitions(r *run) {
 // All are sent before the first answer is read.
 func orderOfAcknowledgements(r *run) {
 	const n = 50
-	c := r.connect("", kept)
+	c := r.connect("", mqtttest.Persistent)
 	for i := range n {
-		c.send(c.message(r.topic, "m", byte(1+i%2)))
+		c.MustSend(c.Message(r.topic, "m", byte(1+i%2)))
 	}
 	by := map[mqtt.Type][]uint16{}
 	for range n {
-		a := read[mqtt.Ack](c)
+		a := mqtttest.Expect[mqtt.Ack](c)
 		by[a.Type] = append(by[a.Type], a.PacketID)
 	}
 	for typ, ids := range by {
@@ -73,20 +74,20 @@ func orderOfAcknowledgements(r *run) {
 // PUBREC is sent in an order of the client's own, in a session that ends and in one that is kept.
 func orderOfPubrels(r *run) {
 	const n = 20
-	for _, e := range []edit{clean, kept} {
+	for _, e := range []edit{clean, mqtttest.Persistent} {
 		sub, pub := r.connect("sub", e), r.connect("pub")
-		sub.subscribe(r.topic, 2)
+		sub.Subscribe(r.topic, 2)
 		for i := range n {
-			pub.publish(r.topic, strconv.Itoa(i), 2)
+			pub.Publish(r.topic, strconv.Itoa(i), 2)
 		}
 		_, got := numbers(sub, n, false)
 		slices.Reverse(got)
 		got[3], got[n-4] = got[n-4], got[3]
 		for _, p := range got {
-			sub.sendAck(mqtt.PUBREC, p.PacketID)
+			sub.SendAck(mqtt.PUBREC, p.PacketID)
 		}
 		for _, p := range got {
-			sub.ack(mqtt.PUBREL, p.PacketID)
+			sub.ExpectAck(mqtt.PUBREL, p.PacketID)
 		}
 	}
 }
@@ -94,20 +95,20 @@ func orderOfPubrels(r *run) {
 // Two clients publish, with every QoS and without waiting, to two topics; one subscriber is connected and one comes later.
 func orderOfMessages(r *run) {
 	const n = 60
-	live, late := r.connect("live"), r.connect("late", kept)
-	live.subscribe(r.topic+"/#", 2)
-	late.subscribe(r.topic+"/#", 2)
-	late.leave()
+	live, late := r.connect("live"), r.connect("late", mqtttest.Persistent)
+	live.Subscribe(r.topic+"/#", 2)
+	late.Subscribe(r.topic+"/#", 2)
+	late.Disconnect()
 	pubs := []*client{r.connect("pub0"), r.connect("pub1")}
 	for i := range n {
 		for c, pub := range pubs {
-			pub.send(pub.message(fmt.Sprint(r.topic, "/", i%2), fmt.Sprint(c, " ", i), byte(i/2%3)))
+			pub.MustSend(pub.Message(fmt.Sprint(r.topic, "/", i%2), fmt.Sprint(c, " ", i), byte(i/2%3)))
 		}
 	}
 	for _, pub := range pubs {
 		for range n { // PUBACK, or PUBREC and PUBCOMP
-			if a := read[mqtt.Ack](pub); a.Type == mqtt.PUBREC {
-				pub.sendAck(mqtt.PUBREL, a.PacketID)
+			if a := mqtttest.Expect[mqtt.Ack](pub); a.Type == mqtt.PUBREC {
+				pub.SendAck(mqtt.PUBREL, a.PacketID)
 			}
 		}
 	}
@@ -115,9 +116,9 @@ func orderOfMessages(r *run) {
 		r.Helper()
 		last := map[string]int{}
 		for n > 0 {
-			in := sub.next()
+			in := sub.Next()
 			if a, ok := in.(*mqtt.Ack); ok {
-				sub.sendAck(mqtt.PUBCOMP, a.PacketID)
+				sub.SendAck(mqtt.PUBCOMP, a.PacketID)
 				continue
 			}
 			p := in.(*mqtt.Publish)
@@ -131,13 +132,13 @@ func orderOfMessages(r *run) {
 			last[of] = i
 			switch p.QoS {
 			case 1:
-				sub.sendAck(mqtt.PUBACK, p.PacketID)
+				sub.SendAck(mqtt.PUBACK, p.PacketID)
 			case 2:
-				sub.sendAck(mqtt.PUBREC, p.PacketID)
+				sub.SendAck(mqtt.PUBREC, p.PacketID)
 			}
 		}
 	}
 	check(live, 2*n)
-	late = r.connect("late", kept)
+	late = r.connect("late", mqtttest.Persistent)
 	check(late, 2*n*2/3)
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func propertyTests() []test {
@@ -39,8 +41,8 @@ func user(pairs ...string) []mqtt.UserProperty {
 
 // Live and from the store, at every QoS, with and without each property; the values include empty and odd ones.
 func propertiesPassedOn(r *run) {
-	sub, pub := r.connect("sub", kept), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub, pub := r.connect("sub", mqtttest.Persistent), r.connect("pub")
+	sub.Subscribe(r.topic, 2)
 	sent := []mqtt.Publish{
 		{},
 		{HasPayloadFormat: true, PayloadFormat: 1, ContentType: []byte("text/plain; charset=\u00fctf-8")},
@@ -58,16 +60,16 @@ func propertiesPassedOn(r *run) {
 				p := sent[i]
 				p.Topic, p.Payload, p.QoS = []byte(r.topic), fmt.Append(nil, i), qos
 				if qos > 0 {
-					p.PacketID = pub.id()
+					p.PacketID = pub.NextID()
 				}
-				pub.publishAs(&p)
+				pub.PublishPacket(&p)
 			}
 		}
 	}
 	check := func(n int) {
 		for range n {
-			p := read[mqtt.Publish](sub)
-			sub.accept(p)
+			p := mqtttest.Expect[mqtt.Publish](sub)
+			sub.Acknowledge(p)
 			var i int
 			_, _ = fmt.Sscan(string(p.Payload), &i)
 			want := sent[i]
@@ -85,9 +87,9 @@ func propertiesPassedOn(r *run) {
 	}
 	publish()
 	check(3 * len(sent))
-	sub.leave()
+	sub.Disconnect()
 	publish()
-	sub = r.connect("sub", kept)
+	sub = r.connect("sub", mqtttest.Persistent)
 	check(2 * len(sent)) // QoS 0 is not kept
 }
 
@@ -98,39 +100,39 @@ func expiring(p *mqtt.Publish, seconds uint32) *mqtt.Publish {
 
 // Expired is what waits for a session without connection, and what waits for a client with a full window.
 func expiredBeforeDelivery(r *run) {
-	away, full, pub := r.connect("away", kept), r.connect("full", receiveMaximum(1)), r.connect("pub")
-	away.subscribe(r.topic, 1)
-	full.subscribe(r.topic, 1)
-	away.leave()
-	pub.publish(r.topic, "first", 1)
-	pub.publishAs(expiring(pub.message(r.topic, "expires", 1), 1))
+	away, full, pub := r.connect("away", mqtttest.Persistent), r.connect("full", receiveMaximum(1)), r.connect("pub")
+	away.Subscribe(r.topic, 1)
+	full.Subscribe(r.topic, 1)
+	away.Disconnect()
+	pub.Publish(r.topic, "first", 1)
+	pub.PublishPacket(expiring(pub.Message(r.topic, "expires", 1), 1))
 	expires := time.Now().Add(1200 * time.Millisecond)
-	pub.publishAs(expiring(pub.message(r.topic, "end", 1), 3600))
-	first := full.want(r.topic, "first", 1)
-	r.until(expires)
-	full.accept(first)
-	full.take(r.topic, "end", 1)
-	away = r.connect("away", kept)
-	away.take(r.topic, "first", 1)
-	away.take(r.topic, "end", 1)
+	pub.PublishPacket(expiring(pub.Message(r.topic, "end", 1), 3600))
+	first := full.ExpectMessage(r.topic, "first", 1)
+	testutil.WaitUntil(expires)
+	full.Acknowledge(first)
+	full.ReceiveMessage(r.topic, "end", 1)
+	away = r.connect("away", mqtttest.Persistent)
+	away.ReceiveMessage(r.topic, "first", 1)
+	away.ReceiveMessage(r.topic, "end", 1)
 }
 
 func expiryThatIsLeft(r *run) {
-	away, live, pub := r.connect("away", kept), r.connect("live"), r.connect("pub")
-	away.subscribe(r.topic, 1)
-	live.subscribe(r.topic, 1)
-	away.leave()
-	pub.publishAs(expiring(pub.message(r.topic, "m", 1), 100))
-	if p := live.take(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(patience/time.Second) {
+	away, live, pub := r.connect("away", mqtttest.Persistent), r.connect("live"), r.connect("pub")
+	away.Subscribe(r.topic, 1)
+	live.Subscribe(r.topic, 1)
+	away.Disconnect()
+	pub.PublishPacket(expiring(pub.Message(r.topic, "m", 1), 100))
+	if p := live.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("at once: %d s are left", p.MessageExpiry)
 	}
-	r.until(time.Now().Add(1200 * time.Millisecond))
-	away = r.connect("away", kept)
-	if p := away.take(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(patience/time.Second) {
+	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
+	away = r.connect("away", mqtttest.Persistent)
+	if p := away.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("after more than a second: %d s are left", p.MessageExpiry)
 	}
-	pub.publish(r.topic, "for ever", 1)
-	if p := live.take(r.topic, "for ever", 1); p.HasMessageExpiry {
+	pub.Publish(r.topic, "for ever", 1)
+	if p := live.ReceiveMessage(r.topic, "for ever", 1); p.HasMessageExpiry {
 		r.Errorf("%d s are left of no expiry", p.MessageExpiry)
 	}
 }
@@ -144,17 +146,17 @@ func aliases(most uint16) edit { return func(p *mqtt.Connect) { p.TopicAliasMaxi
 
 // In both directions, for a session that goes on.
 func aliasesEndWithConnection(r *run) {
-	c := r.connect("", kept, aliases(5))
-	c.subscribe(r.topic, 1)
-	c.publishAs(aliased(c.message(r.topic, "m", 0), 1))
-	c.want(r.topic, "m", 0)
-	c.publishAs(aliased(c.message("", "m", 0), 1))
-	c.want("", "m", 0) // by the alias that the broker chose
-	c.leave()
-	c = r.connect("", kept, aliases(5))
-	c.publish(r.topic, "n", 0)
-	c.want(r.topic, "n", 0)
-	c.publishAs(aliased(c.message("", "m", 0), 1))
+	c := r.connect("", mqtttest.Persistent, aliases(5))
+	c.Subscribe(r.topic, 1)
+	c.PublishPacket(aliased(c.Message(r.topic, "m", 0), 1))
+	c.ExpectMessage(r.topic, "m", 0)
+	c.PublishPacket(aliased(c.Message("", "m", 0), 1))
+	c.ExpectMessage("", "m", 0) // by the alias that the broker chose
+	c.Disconnect()
+	c = r.connect("", mqtttest.Persistent, aliases(5))
+	c.Publish(r.topic, "n", 0)
+	c.ExpectMessage(r.topic, "n", 0)
+	c.PublishPacket(aliased(c.Message("", "m", 0), 1))
 	c.thrownOut(mqtt.ProtocolError)
 }
 
@@ -170,22 +172,22 @@ func aliasTooHigh(r *run) {
 	if a.TopicAliasMaximum == nil {
 		r.Fatal("CONNACK has no Topic Alias Maximum")
 	}
-	c.publishAs(aliased(c.message(r.topic, "m", 0), *a.TopicAliasMaximum+1))
+	c.PublishPacket(aliased(c.Message(r.topic, "m", 0), *a.TopicAliasMaximum+1))
 	c.thrownOut(mqtt.TopicAliasInvalid)
 }
 
 func aliasesOfServer(r *run) {
 	const most = 2
 	sub, pub := r.connect("sub", aliases(most)), r.connect("pub")
-	sub.subscribe(r.topic+"/#", 1)
+	sub.Subscribe(r.topic+"/#", 1)
 	known := map[uint16]string{}
 	for i := range 20 {
 		name := fmt.Sprint(r.topic, "/", i%4)
-		pub.publish(name, fmt.Sprint(i), byte(i%2))
+		pub.Publish(name, fmt.Sprint(i), byte(i%2))
 	}
 	for range 20 {
-		p := read[mqtt.Publish](sub)
-		sub.accept(p)
+		p := mqtttest.Expect[mqtt.Publish](sub)
+		sub.Acknowledge(p)
 		if p.TopicAlias > most {
 			r.Errorf("topic alias %d", p.TopicAlias)
 		}
@@ -206,10 +208,10 @@ func aliasesOfServer(r *run) {
 func noAliasesUnasked(r *run) {
 	for _, e := range []edit{func(*mqtt.Connect) {}, aliases(0)} {
 		c := r.connect("", e)
-		c.subscribe(r.topic, 1)
+		c.Subscribe(r.topic, 1)
 		for range 3 {
-			c.publish(r.topic, "m", 0)
-			if p := c.want(r.topic, "m", 0); p.TopicAlias != 0 {
+			c.Publish(r.topic, "m", 0)
+			if p := c.ExpectMessage(r.topic, "m", 0); p.TopicAlias != 0 {
 				r.Errorf("topic alias %d", p.TopicAlias)
 			}
 		}
@@ -219,17 +221,17 @@ func noAliasesUnasked(r *run) {
 // Each alias is set, used, set anew and used again.
 func everyAlias(r *run) {
 	c, a := r.connack("")
-	c.subscribe(r.topic+"/#", 0)
+	c.Subscribe(r.topic+"/#", 0)
 	most := *a.TopicAliasMaximum
 	for round := range 2 {
 		for i := uint16(1); i <= most; i++ {
 			name := fmt.Sprint(r.topic, "/", round, "/", i)
-			c.publishAs(aliased(c.message(name, "set", 0), i))
-			c.want(name, "set", 0)
+			c.PublishPacket(aliased(c.Message(name, "set", 0), i))
+			c.ExpectMessage(name, "set", 0)
 		}
 		for i := uint16(1); i <= most; i++ {
-			c.publishAs(aliased(c.message("", "used", 0), i))
-			c.want(fmt.Sprint(r.topic, "/", round, "/", i), "used", 0)
+			c.PublishPacket(aliased(c.Message("", "used", 0), i))
+			c.ExpectMessage(fmt.Sprint(r.topic, "/", round, "/", i), "used", 0)
 		}
 	}
 }
@@ -259,21 +261,21 @@ func contentTypeIllFormed(r *run) {
 // it sent when the session goes on.
 func messageTooLarge(r *run) {
 	const most = 100
-	sub, pub := r.connect("sub", kept, packetSize(most), receiveMaximum(1)), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub, pub := r.connect("sub", mqtttest.Persistent, packetSize(most), receiveMaximum(1)), r.connect("pub")
+	sub.Subscribe(r.topic, 2)
 	fits := most - 2 - len(r.topic) - 2 - 2 - 1 // headers, identifier and no properties
 	for qos := byte(1); qos <= 2; qos++ {
-		pub.publish(r.topic, strings.Repeat("x", fits+1), qos)
-		pub.publish(r.topic, strings.Repeat("y", fits), qos)
-		sub.take(r.topic, strings.Repeat("y", fits), qos)
+		pub.Publish(r.topic, strings.Repeat("x", fits+1), qos)
+		pub.Publish(r.topic, strings.Repeat("y", fits), qos)
+		sub.ReceiveMessage(r.topic, strings.Repeat("y", fits), qos)
 	}
-	pub.publish(r.topic, strings.Repeat("x", fits+3), 0)
-	pub.publish(r.topic, "end", 0)
-	sub.want(r.topic, "end", 0)
-	sub.leave()
-	sub = r.connect("sub", kept)
-	pub.publish(r.topic, "again", 1)
-	sub.take(r.topic, "again", 1)
+	pub.Publish(r.topic, strings.Repeat("x", fits+3), 0)
+	pub.Publish(r.topic, "end", 0)
+	sub.ExpectMessage(r.topic, "end", 0)
+	sub.Disconnect()
+	sub = r.connect("sub", mqtttest.Persistent)
+	pub.Publish(r.topic, "again", 1)
+	sub.ReceiveMessage(r.topic, "again", 1)
 }
 
 func noResponseInformation(r *run) {
@@ -292,21 +294,21 @@ func noProblemInformation(r *run) {
 		}
 	}
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
-		p := c.message("$SYS/"+r.topic, "m", qos)
-		c.send(p)
-		a := c.ack(typ, p.PacketID)
+		p := c.Message("$SYS/"+r.topic, "m", qos)
+		c.MustSend(p)
+		a := c.ExpectAck(typ, p.PacketID)
 		bare(typ, a.Code, a.Reason, a.User)
 	}
-	c.sendAck(mqtt.PUBREL, 77)
-	a := c.ack(mqtt.PUBCOMP, 77)
+	c.SendAck(mqtt.PUBREL, 77)
+	a := c.ExpectAck(mqtt.PUBCOMP, 77)
 	bare(a.Type, a.Code, a.Reason, a.User)
-	c.sendAck(mqtt.PUBREC, 78)
-	a = c.ack(mqtt.PUBREL, 78)
+	c.SendAck(mqtt.PUBREC, 78)
+	a = c.ExpectAck(mqtt.PUBREL, 78)
 	bare(a.Type, a.Code, a.Reason, a.User)
-	c.send(&mqtt.Subscribe{PacketID: 79, Filters: []mqtt.SubscribeFilter{filter("a#", 0)}})
-	s := read[mqtt.Suback](c)
+	c.MustSend(&mqtt.Subscribe{PacketID: 79, Filters: []mqtt.SubscribeFilter{filter("a#", 0)}})
+	s := mqtttest.Expect[mqtt.Suback](c)
 	bare(s.Type, s.Codes[0], s.Reason, s.User)
-	c.send(&mqtt.Unsubscribe{PacketID: 80, Filters: [][]byte{[]byte("none")}})
-	s = read[mqtt.Suback](c)
+	c.MustSend(&mqtt.Unsubscribe{PacketID: 80, Filters: [][]byte{[]byte("none")}})
+	s = mqtttest.Expect[mqtt.Suback](c)
 	bare(s.Type, s.Codes[0], s.Reason, s.User)
 }

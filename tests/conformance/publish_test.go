@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func publishTests() []test {
@@ -29,29 +30,29 @@ func publishTests() []test {
 // The first time without DUP, the second time with it.
 func redelivered(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
-		sub := r.connect("sub", kept)
-		sub.subscribe(r.topic, 2)
-		r.connect("pub").publish(r.topic, "m", qos)
-		if p := sub.want(r.topic, "m", qos); p.Dup {
+		sub := r.connect("sub", mqtttest.Persistent)
+		sub.Subscribe(r.topic, 2)
+		r.connect("pub").Publish(r.topic, "m", qos)
+		if p := sub.ExpectMessage(r.topic, "m", qos); p.Dup {
 			r.Errorf("QoS %d: DUP at first", qos)
 		}
-		sub.leave()
-		sub = r.connect("sub", kept)
-		if p := sub.take(r.topic, "m", qos); !p.Dup {
+		sub.Disconnect()
+		sub = r.connect("sub", mqtttest.Persistent)
+		if p := sub.ReceiveMessage(r.topic, "m", qos); !p.Dup {
 			r.Errorf("QoS %d: no DUP at the second time", qos)
 		}
-		sub.leave()
+		sub.Disconnect()
 	}
 }
 
 func dupAtQoS0(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 0)
+	sub.Subscribe(r.topic, 0)
 	for qos := range byte(3) {
-		p := pub.message(r.topic, "m", qos)
+		p := pub.Message(r.topic, "m", qos)
 		p.Dup = qos > 0
-		pub.publishAs(p)
-		if p := sub.want(r.topic, "m", 0); p.Dup {
+		pub.PublishPacket(p)
+		if p := sub.ExpectMessage(r.topic, "m", 0); p.Dup {
 			r.Errorf("published with QoS %d: DUP is set", qos)
 		}
 	}
@@ -60,12 +61,12 @@ func dupAtQoS0(r *run) {
 
 func dupIsNotPassedOn(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	for qos := byte(1); qos <= 2; qos++ {
-		p := pub.message(r.topic, "m", qos)
+		p := pub.Message(r.topic, "m", qos)
 		p.Dup = true
-		pub.publishAs(p)
-		if p := sub.take(r.topic, "m", qos); p.Dup {
+		pub.PublishPacket(p)
+		if p := sub.ReceiveMessage(r.topic, "m", qos); p.Dup {
 			r.Errorf("QoS %d: DUP is set", qos)
 		}
 	}
@@ -78,9 +79,9 @@ func qos3(r *run) {
 
 func topicFirst(r *run) {
 	sub := r.connectRaw("sub")
-	sub.bytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{0}))
+	sub.SendBytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{0}))
 	sub.firsts(0x90)
-	r.connect("pub").publish(r.topic, "m", 1)
+	r.connect("pub").Publish(r.topic, "m", 1)
 	if _, body := sub.frame(); !bytes.HasPrefix(body, str(r.topic)) {
 		r.Errorf("PUBLISH is % x", body)
 	}
@@ -110,13 +111,13 @@ func topicMatches(r *run) {
 		{"/A/+/", []string{"/A/b/"}},
 	} {
 		sub, topic := r.connect("sub"), fmt.Sprint(r.topic, "-", i)
-		sub.subscribe(topic+c.filter, 0)
+		sub.Subscribe(topic+c.filter, 0)
 		for _, name := range []string{"", "/a", "/", "/a/b", "/a/b/c", "/A/b/"} {
-			pub.publish(topic+name, "m", 0)
+			pub.Publish(topic+name, "m", 0)
 		}
 		got := map[string]bool{}
 		for range c.wanted { // the order of topics is open
-			p := read[mqtt.Publish](sub)
+			p := mqtttest.Expect[mqtt.Publish](sub)
 			got[strings.TrimPrefix(string(p.Topic), topic)] = true
 		}
 		for _, name := range c.wanted {
@@ -124,33 +125,33 @@ func topicMatches(r *run) {
 				r.Errorf("filter %q: got %v, want %q", c.filter, got, c.wanted)
 			}
 		}
-		sub.subscribe(topic+"-end", 0)
-		pub.publish(topic+"-end", "end", 0)
-		sub.take(topic+"-end", "end", 0)
+		sub.Subscribe(topic+"-end", 0)
+		pub.Publish(topic+"-end", "end", 0)
+		sub.ReceiveMessage(topic+"-end", "end", 0)
 	}
 }
 
 func answersByQoS(r *run) {
 	c := r.connect("")
-	c.publish(r.topic, "m", 0)
-	c.pong()
-	c.publish(r.topic, "m", 1)
-	c.pong()
-	c.publish(r.topic, "m", 2)
-	c.pong()
+	c.Publish(r.topic, "m", 0)
+	c.Ping()
+	c.Publish(r.topic, "m", 1)
+	c.Ping()
+	c.Publish(r.topic, "m", 2)
+	c.Ping()
 }
 
 // One copy comes, with the highest QoS of all, bounded by that of the message.
 func highestQoS(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic+"/a", 0)
-	sub.subscribe(r.topic+"/#", 2)
-	sub.subscribe(r.topic+"/+", 1)
+	sub.Subscribe(r.topic+"/a", 0)
+	sub.Subscribe(r.topic+"/#", 2)
+	sub.Subscribe(r.topic+"/+", 1)
 	for qos := range byte(3) {
-		pub.publish(r.topic+"/a", "m", qos)
-		pub.publish(r.topic+"/a", "end", qos)
-		sub.take(r.topic+"/a", "m", qos)
-		sub.take(r.topic+"/a", "end", qos)
+		pub.Publish(r.topic+"/a", "m", qos)
+		pub.Publish(r.topic+"/a", "end", qos)
+		sub.ReceiveMessage(r.topic+"/a", "m", qos)
+		sub.ReceiveMessage(r.topic+"/a", "end", qos)
 	}
 }
 
@@ -158,7 +159,7 @@ func highestQoS(r *run) {
 func notAuthorized(r *run) {
 	for qos := range byte(3) {
 		c := r.connect("")
-		c.send(c.message("$SYS/"+r.topic, "m", qos))
+		c.MustSend(c.Message("$SYS/"+r.topic, "m", qos))
 		c.thrownOut()
 	}
 }
@@ -185,29 +186,29 @@ func wantIDs(r *run, p *mqtt.Publish, ids ...uint32) {
 
 func subscriptionIdentifiers(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic+"/a", 0, identified(1))
-	sub.subscribe(r.topic+"/#", 2, identified(268_435_455))
-	sub.subscribe(r.topic+"/+", 1)
-	sub.subscribe(r.topic+"/b", 1, identified(3))
+	sub.Subscribe(r.topic+"/a", 0, identified(1))
+	sub.Subscribe(r.topic+"/#", 2, identified(268_435_455))
+	sub.Subscribe(r.topic+"/+", 1)
+	sub.Subscribe(r.topic+"/b", 1, identified(3))
 	for qos := range byte(3) {
-		pub.publish(r.topic+"/a", "m", qos)
-		wantIDs(r, sub.take(r.topic+"/a", "m", qos), 1, 268_435_455)
-		pub.publish(r.topic+"/b", "m", qos)
-		wantIDs(r, sub.take(r.topic+"/b", "m", qos), 3, 268_435_455)
-		pub.publish(r.topic, "m", qos)
-		wantIDs(r, sub.take(r.topic, "m", qos), 268_435_455)
+		pub.Publish(r.topic+"/a", "m", qos)
+		wantIDs(r, sub.ReceiveMessage(r.topic+"/a", "m", qos), 1, 268_435_455)
+		pub.Publish(r.topic+"/b", "m", qos)
+		wantIDs(r, sub.ReceiveMessage(r.topic+"/b", "m", qos), 3, 268_435_455)
+		pub.Publish(r.topic, "m", qos)
+		wantIDs(r, sub.ReceiveMessage(r.topic, "m", qos), 268_435_455)
 	}
 }
 
 // What a client is sent through a shared subscription comes as a copy of its own.
 func subscriptionIdentifiersOfCopies(r *run) {
 	sub := r.connect("sub")
-	sub.subscribe(r.topic, 1, identified(1))
-	sub.subscribe("$share/g/"+r.topic, 1, identified(2))
-	r.connect("pub").publish(r.topic, "m", 1)
+	sub.Subscribe(r.topic, 1, identified(1))
+	sub.Subscribe("$share/g/"+r.topic, 1, identified(2))
+	r.connect("pub").Publish(r.topic, "m", 1)
 	got := map[uint32]bool{}
 	for range 2 {
-		p := sub.take(r.topic, "m", 1)
+		p := sub.ReceiveMessage(r.topic, "m", 1)
 		if len(p.SubscriptionIDs) != 1 {
 			r.Fatalf("subscription identifiers are %v", p.SubscriptionIDs)
 		}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func qosTests() []test {
@@ -30,10 +32,10 @@ func qosTests() []test {
 
 func sentAtQoS0(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 0)
+	sub.Subscribe(r.topic, 0)
 	for qos := range byte(3) {
-		pub.publish(r.topic, "m", qos)
-		if p := sub.want(r.topic, "m", 0); p.Dup || p.PacketID != 0 {
+		pub.Publish(r.topic, "m", qos)
+		if p := sub.ExpectMessage(r.topic, "m", 0); p.Dup || p.PacketID != 0 {
 			r.Errorf("DUP %t and identifier %d", p.Dup, p.PacketID)
 		}
 	}
@@ -41,10 +43,10 @@ func sentAtQoS0(r *run) {
 
 func sentAtFirst(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	for qos := byte(1); qos <= 2; qos++ {
-		pub.publish(r.topic, "m", qos)
-		if p := sub.take(r.topic, "m", qos); p.Dup || p.PacketID == 0 {
+		pub.Publish(r.topic, "m", qos)
+		if p := sub.ReceiveMessage(r.topic, "m", qos); p.Dup || p.PacketID == 0 {
 			r.Errorf("QoS %d: DUP %t and identifier %d", qos, p.Dup, p.PacketID)
 		}
 	}
@@ -53,11 +55,11 @@ func sentAtFirst(r *run) {
 // away is a client with a session that has been sent one message and has not answered, and is away.
 func (r *run) away(qos byte) (id uint16) {
 	r.Helper()
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic, 2)
-	r.connect("pub").publish(r.topic, "m", qos)
-	p := sub.want(r.topic, "m", qos)
-	sub.leave()
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 2)
+	r.connect("pub").Publish(r.topic, "m", qos)
+	p := sub.ExpectMessage(r.topic, "m", qos)
+	sub.Disconnect()
 	return p.PacketID
 }
 
@@ -66,138 +68,138 @@ func (r *run) quiet(sub *client) {
 	r.Helper()
 	pub := r.connect("pub")
 	for qos := byte(1); qos <= 2; qos++ {
-		pub.publish(r.topic, "end", qos)
-		sub.take(r.topic, "end", qos)
+		pub.Publish(r.topic, "end", qos)
+		sub.ReceiveMessage(r.topic, "end", qos)
 	}
-	sub.leave()
+	sub.Disconnect()
 }
 
 // The message comes in each connection until it was acknowledged, then no more; and once in each.
 func unacknowledgedQoS1(r *run) {
 	id := r.away(1)
 	for range 2 {
-		sub := r.connect("sub", kept)
-		if p := sub.want(r.topic, "m", 1); p.PacketID != id || !p.Dup {
+		sub := r.connect("sub", mqtttest.Persistent)
+		if p := sub.ExpectMessage(r.topic, "m", 1); p.PacketID != id || !p.Dup {
 			r.Errorf("identifier %d, DUP %t, want %d with DUP", p.PacketID, p.Dup, id)
 		}
-		sub.pong()
-		sub.leave()
+		sub.Ping()
+		sub.Disconnect()
 	}
-	sub := r.connect("sub", kept)
-	sub.take(r.topic, "m", 1)
-	sub.leave()
-	r.quiet(r.connect("sub", kept))
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.ReceiveMessage(r.topic, "m", 1)
+	sub.Disconnect()
+	r.quiet(r.connect("sub", mqtttest.Persistent))
 }
 
 func takenAtQoS1(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 1)
-	pub.send(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: 300, Payload: []byte("m")})
-	pub.ack(mqtt.PUBACK, 300)
-	sub.take(r.topic, "m", 1)
+	sub.Subscribe(r.topic, 1)
+	pub.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: 300, Payload: []byte("m")})
+	pub.ExpectAck(mqtt.PUBACK, 300)
+	sub.ReceiveMessage(r.topic, "m", 1)
 }
 
 func identifierAfterPuback(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 1)
+	sub.Subscribe(r.topic, 1)
 	for i, dup := range []bool{false, true, false, true} {
 		payload := strconv.Itoa(i)
-		pub.publishAs(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: 300, Dup: dup, Payload: []byte(payload)})
-		sub.take(r.topic, payload, 1)
+		pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: 300, Dup: dup, Payload: []byte(payload)})
+		sub.ReceiveMessage(r.topic, payload, 1)
 	}
 }
 
 func unacknowledgedQoS2(r *run) {
 	id := r.away(2)
 	for range 2 {
-		sub := r.connect("sub", kept)
-		if p := sub.want(r.topic, "m", 2); p.PacketID != id || !p.Dup {
+		sub := r.connect("sub", mqtttest.Persistent)
+		if p := sub.ExpectMessage(r.topic, "m", 2); p.PacketID != id || !p.Dup {
 			r.Errorf("identifier %d, DUP %t, want %d with DUP", p.PacketID, p.Dup, id)
 		}
-		sub.pong()
-		sub.leave()
+		sub.Ping()
+		sub.Disconnect()
 	}
-	sub := r.connect("sub", kept)
-	sub.take(r.topic, "m", 2)
-	sub.leave()
-	r.quiet(r.connect("sub", kept))
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.ReceiveMessage(r.topic, "m", 2)
+	sub.Disconnect()
+	r.quiet(r.connect("sub", mqtttest.Persistent))
 }
 
 func pubrelAfterPubrec(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
-	pub.publish(r.topic, "m", 2)
-	sub.take(r.topic, "m", 2)
+	sub.Subscribe(r.topic, 2)
+	pub.Publish(r.topic, "m", 2)
+	sub.ReceiveMessage(r.topic, "m", 2)
 	if !r.isV5() {
 		return
 	}
-	pub.publish(r.topic, "refused", 2)
-	p := sub.want(r.topic, "refused", 2)
-	sub.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID, Code: mqtt.UnspecifiedError})
-	sub.pong()
+	pub.Publish(r.topic, "refused", 2)
+	p := sub.ExpectMessage(r.topic, "refused", 2)
+	sub.MustSend(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID, Code: mqtt.UnspecifiedError})
+	sub.Ping()
 }
 
 // After PUBREC, PUBREL comes in each connection until PUBCOMP, and the PUBLISH in none.
 func unacknowledgedPubrel(r *run) {
 	id := r.away(2)
-	sub := r.connect("sub", kept)
-	sub.want(r.topic, "m", 2)
-	sub.sendAck(mqtt.PUBREC, id)
-	sub.ack(mqtt.PUBREL, id)
-	sub.leave()
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.ExpectMessage(r.topic, "m", 2)
+	sub.SendAck(mqtt.PUBREC, id)
+	sub.ExpectAck(mqtt.PUBREL, id)
+	sub.Disconnect()
 	for range 2 {
-		sub = r.connect("sub", kept)
-		sub.ack(mqtt.PUBREL, id)
-		sub.pong()
-		sub.leave()
+		sub = r.connect("sub", mqtttest.Persistent)
+		sub.ExpectAck(mqtt.PUBREL, id)
+		sub.Ping()
+		sub.Disconnect()
 	}
-	sub = r.connect("sub", kept)
-	sub.ack(mqtt.PUBREL, id)
-	sub.sendAck(mqtt.PUBCOMP, id)
-	sub.leave()
-	r.quiet(r.connect("sub", kept))
+	sub = r.connect("sub", mqtttest.Persistent)
+	sub.ExpectAck(mqtt.PUBREL, id)
+	sub.SendAck(mqtt.PUBCOMP, id)
+	sub.Disconnect()
+	r.quiet(r.connect("sub", mqtttest.Persistent))
 }
 
 func sentBeforeExpiry(r *run) {
-	sub, pub := r.connect("sub", kept), r.connect("pub")
-	sub.subscribe(r.topic, 2)
-	pub.publishAs(expiring(pub.message(r.topic, "m", 2), 1))
+	sub, pub := r.connect("sub", mqtttest.Persistent), r.connect("pub")
+	sub.Subscribe(r.topic, 2)
+	pub.PublishPacket(expiring(pub.Message(r.topic, "m", 2), 1))
 	expires := time.Now().Add(1200 * time.Millisecond)
-	id := sub.want(r.topic, "m", 2).PacketID
-	sub.leave()
-	r.until(expires)
-	sub = r.connect("sub", kept)
-	if p := sub.take(r.topic, "m", 2); p.PacketID != id || !p.Dup {
+	id := sub.ExpectMessage(r.topic, "m", 2).PacketID
+	sub.Disconnect()
+	testutil.WaitUntil(expires)
+	sub = r.connect("sub", mqtttest.Persistent)
+	if p := sub.ReceiveMessage(r.topic, "m", 2); p.PacketID != id || !p.Dup {
 		r.Errorf("identifier %d, DUP %t, want %d with DUP", p.PacketID, p.Dup, id)
 	}
 }
 
 func takenAtQoS2(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
-	pub.publishAs(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
-	sub.take(r.topic, "m", 2)
+	sub.Subscribe(r.topic, 2)
+	pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
+	sub.ReceiveMessage(r.topic, "m", 2)
 }
 
 // The topic is refused, or there is no room; the identifier is not: it stands for the next message at once.
 func identifierAfterRefusal(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
-	pub.send(&mqtt.Publish{Topic: []byte("$SYS/" + r.topic), QoS: 2, PacketID: 300, Payload: []byte("refused")})
-	if a := pub.ack(mqtt.PUBREC, 300); a.Code < mqtt.UnspecifiedError {
+	sub.Subscribe(r.topic, 2)
+	pub.MustSend(&mqtt.Publish{Topic: []byte("$SYS/" + r.topic), QoS: 2, PacketID: 300, Payload: []byte("refused")})
+	if a := pub.ExpectAck(mqtt.PUBREC, 300); a.Code < mqtt.UnspecifiedError {
 		r.Fatalf("PUBREC has %s", a.Code)
 	}
-	pub.publishAs(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
-	sub.take(r.topic, "m", 2)
+	pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
+	sub.ReceiveMessage(r.topic, "m", 2)
 	if r.full == nil { // see leftOut: there the store is never without room
 		return
 	}
 	pub = r.dialTo(r.full)
-	pub.send(r.hello("pub"))
-	read[mqtt.Connack](pub)
+	pub.MustSend(r.hello("pub"))
+	mqtttest.Expect[mqtt.Connack](pub)
 	for range 2 {
-		pub.send(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300})
-		if a := pub.ack(mqtt.PUBREC, 300); a.Code != mqtt.QuotaExceeded {
+		pub.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300})
+		if a := pub.ExpectAck(mqtt.PUBREC, 300); a.Code != mqtt.QuotaExceeded {
 			r.Errorf("no room: PUBREC has %s", a.Code)
 		}
 	}
@@ -205,75 +207,75 @@ func identifierAfterRefusal(r *run) {
 
 // In the same connection and in the next one of the session.
 func repeatedBeforePubrel(r *run) {
-	sub, pub := r.connect("sub"), r.connect("pub", kept)
-	sub.subscribe(r.topic, 2)
+	sub, pub := r.connect("sub"), r.connect("pub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 2)
 	p := &mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")}
-	pub.send(p)
-	pub.ack(mqtt.PUBREC, 300)
+	pub.MustSend(p)
+	pub.ExpectAck(mqtt.PUBREC, 300)
 	p.Dup = true
 	for range 2 {
-		pub.send(p)
-		pub.ack(mqtt.PUBREC, 300)
-		pub.leave()
-		pub = r.connect("pub", kept)
+		pub.MustSend(p)
+		pub.ExpectAck(mqtt.PUBREC, 300)
+		pub.Disconnect()
+		pub = r.connect("pub", mqtttest.Persistent)
 	}
-	pub.send(p)
-	pub.ack(mqtt.PUBREC, 300)
-	pub.sendAck(mqtt.PUBREL, 300)
-	pub.ack(mqtt.PUBCOMP, 300)
-	pub.publish(r.topic, "end", 2)
-	sub.take(r.topic, "m", 2)
-	sub.take(r.topic, "end", 2)
+	pub.MustSend(p)
+	pub.ExpectAck(mqtt.PUBREC, 300)
+	pub.SendAck(mqtt.PUBREL, 300)
+	pub.ExpectAck(mqtt.PUBCOMP, 300)
+	pub.Publish(r.topic, "end", 2)
+	sub.ReceiveMessage(r.topic, "m", 2)
+	sub.ReceiveMessage(r.topic, "end", 2)
 }
 
 func identifierAfterPubcomp(r *run) {
 	sub := r.connect("sub")
-	sub.subscribe(r.topic, 2)
-	for _, e := range []edit{func(*mqtt.Connect) {}, kept} {
+	sub.Subscribe(r.topic, 2)
+	for _, e := range []edit{func(*mqtt.Connect) {}, mqtttest.Persistent} {
 		pub := r.connect("pub", e)
 		for i, dup := range []bool{false, true, false} {
 			payload := strconv.Itoa(i)
-			pub.publishAs(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Dup: dup, Payload: []byte(payload)})
-			sub.take(r.topic, payload, 2)
+			pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Dup: dup, Payload: []byte(payload)})
+			sub.ReceiveMessage(r.topic, payload, 2)
 		}
 	}
 }
 
 func expiredBeforePubrel(r *run) {
 	pub := r.connect("pub")
-	p := expiring(pub.message(r.topic, "m", 2), 1)
-	pub.send(p)
-	pub.ack(mqtt.PUBREC, p.PacketID)
-	r.until(time.Now().Add(1200 * time.Millisecond))
-	pub.send(p)
-	pub.ack(mqtt.PUBREC, p.PacketID)
-	pub.sendAck(mqtt.PUBREL, p.PacketID)
-	pub.ack(mqtt.PUBCOMP, p.PacketID)
+	p := expiring(pub.Message(r.topic, "m", 2), 1)
+	pub.MustSend(p)
+	pub.ExpectAck(mqtt.PUBREC, p.PacketID)
+	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
+	pub.MustSend(p)
+	pub.ExpectAck(mqtt.PUBREC, p.PacketID)
+	pub.SendAck(mqtt.PUBREL, p.PacketID)
+	pub.ExpectAck(mqtt.PUBCOMP, p.PacketID)
 }
 
 // Several of both QoS are sent again with their identifiers, after a connection that broke; without one they are not.
 func sentAgain(r *run) {
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic, 2)
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 2)
 	pub := r.connect("pub")
 	const n = 6
 	ids := map[string]uint16{}
 	for i := range n {
-		pub.publish(r.topic, strconv.Itoa(i), byte(1+i%2))
+		pub.Publish(r.topic, strconv.Itoa(i), byte(1+i%2))
 	}
 	for range n {
-		p := read[mqtt.Publish](sub)
+		p := mqtttest.Expect[mqtt.Publish](sub)
 		ids[string(p.Payload)] = p.PacketID
 	}
-	sub.pong()
+	sub.Ping()
 	_ = sub.Close()
-	sub = r.connect("sub", kept)
+	sub = r.connect("sub", mqtttest.Persistent)
 	for range n {
-		p := read[mqtt.Publish](sub)
+		p := mqtttest.Expect[mqtt.Publish](sub)
 		if p.PacketID != ids[string(p.Payload)] || !p.Dup {
 			r.Errorf("message %s: identifier %d, DUP %t, want %d with DUP", p.Payload, p.PacketID, p.Dup, ids[string(p.Payload)])
 		}
-		sub.accept(p)
+		sub.Acknowledge(p)
 	}
 	r.quiet(sub)
 }
@@ -281,11 +283,11 @@ func sentAgain(r *run) {
 func refusedBySubscriber(r *run) {
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
 		id := r.away(qos)
-		sub := r.connect("sub", kept)
-		sub.want(r.topic, "m", qos)
-		sub.send(&mqtt.Ack{Type: typ, PacketID: id, Code: mqtt.QuotaExceeded})
-		sub.pong()
-		sub.leave()
-		r.quiet(r.connect("sub", kept))
+		sub := r.connect("sub", mqtttest.Persistent)
+		sub.ExpectMessage(r.topic, "m", qos)
+		sub.MustSend(&mqtt.Ack{Type: typ, PacketID: id, Code: mqtt.QuotaExceeded})
+		sub.Ping()
+		sub.Disconnect()
+		r.quiet(r.connect("sub", mqtttest.Persistent))
 	}
 }

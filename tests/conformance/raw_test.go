@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -26,7 +28,7 @@ func (r *run) rawTo(b *broker.Broker) *raw {
 func (r *run) connectRaw(name string, edits ...edit) *raw {
 	r.Helper()
 	c := r.rawClient()
-	c.send(r.hello(name, edits...))
+	c.MustSend(r.hello(name, edits...))
 	if first, body := c.frame(); first != 0x20 || body[1] != 0 {
 		r.Fatalf("CONNECT was answered with %#x % x", first, body)
 	}
@@ -36,7 +38,7 @@ func (r *run) connectRaw(name string, edits ...edit) *raw {
 // frame reads one packet: its first byte, and what follows the remaining length.
 func (c *raw) frame() (first byte, body []byte) {
 	c.r.Helper()
-	_ = c.Net().SetReadDeadline(time.Now().Add(patience))
+	_ = c.Net().SetReadDeadline(time.Now().Add(testutil.Timeout))
 	first, err := c.in.ReadByte()
 	n := 0
 	for shift := 0; err == nil; shift += 7 {
@@ -72,8 +74,8 @@ func (c *raw) firsts(last byte) []byte {
 // end says that the broker has closed and nothing more came.
 func (c *raw) end() {
 	c.r.Helper()
-	_ = c.Net().SetReadDeadline(time.Now().Add(patience))
-	if b, err := c.in.ReadByte(); !closed(err) {
+	_ = c.Net().SetReadDeadline(time.Now().Add(testutil.Timeout))
+	if b, err := c.in.ReadByte(); !mqtttest.IsClosed(err) {
 		c.r.Errorf("read %#x, %v; want the end", b, err)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func retainedTests() []test {
@@ -34,21 +36,21 @@ func retainedTests() []test {
 // subscriber has to see.
 func (c *client) retain(name, payload string, qos byte) {
 	c.r.Helper()
-	p := c.message(name, payload, qos)
+	p := c.Message(name, payload, qos)
 	p.Retain = true
 	if qos > 0 {
-		c.publishAs(p)
+		c.PublishPacket(p)
 		return
 	}
 	seen := c.r.connect("seen")
-	seen.subscribe(name, 0)
-	c.publishAs(p)
+	seen.Subscribe(name, 0)
+	c.PublishPacket(p)
 	for {
-		if got := read[mqtt.Publish](seen); !got.Retain && string(got.Payload) == payload {
+		if got := mqtttest.Expect[mqtt.Publish](seen); !got.Retain && string(got.Payload) == payload {
 			break
 		}
 	}
-	seen.leave()
+	seen.Disconnect()
 }
 
 // handling sets the Retain Handling of a subscription; below MQTT 5 there is none, and it is as 0.
@@ -59,7 +61,7 @@ func handling(how byte) func(p *mqtt.Subscribe) {
 // takeRetained is take of a message that is sent because of a new subscription.
 func (c *client) takeRetained(name, payload string, qos byte) {
 	c.r.Helper()
-	if p := c.take(name, payload, qos); !p.Retain {
+	if p := c.ReceiveMessage(name, payload, qos); !p.Retain {
 		c.r.Errorf("message %q of %q has RETAIN 0", payload, name)
 	}
 }
@@ -69,19 +71,19 @@ func (r *run) noRetained(c *client) {
 	r.Helper()
 	mark := r.topic + "-mark"
 	r.connect("mark").retain(mark, "mark", 1)
-	c.subscribe(mark, 1)
+	c.Subscribe(mark, 1)
 	c.takeRetained(mark, "mark", 1)
-	c.unsubscribe(mark)
+	c.Unsubscribe(mark)
 }
 
 func retainedOutlivesSession(r *run) {
-	for _, e := range []edit{clean, kept} {
+	for _, e := range []edit{clean, mqtttest.Persistent} {
 		pub := r.connect("pub", e)
 		pub.retain(r.topic, "m", 1)
-		pub.leave()
-		r.connect("pub", clean).leave()
+		pub.Disconnect()
+		r.connect("pub", clean).Disconnect()
 		sub := r.connect("sub")
-		sub.subscribe(r.topic, 1)
+		sub.Subscribe(r.topic, 1)
 		sub.takeRetained(r.topic, "m", 1)
 	}
 }
@@ -96,25 +98,25 @@ func retainedForNewSubscription(r *run) {
 	pub.retain(r.topic+"/other/x", "no", 1)
 	for granted := range byte(3) {
 		sub := r.connect("sub")
-		sub.subscribe(r.topic+"/+", granted)
+		sub.Subscribe(r.topic+"/+", granted)
 		want := map[string]byte{}
 		for qos := range byte(3) {
 			want[fmt.Sprint(r.topic, "/", qos, " ", qos)] = min(granted, qos)
 		}
 		got := map[string]byte{}
 		for range want {
-			p := read[mqtt.Publish](sub)
+			p := mqtttest.Expect[mqtt.Publish](sub)
 			if !p.Retain {
 				r.Errorf("message of %q has RETAIN 0", p.Topic)
 			}
 			got[fmt.Sprintf("%s %s", p.Topic, p.Payload)] = p.QoS
-			sub.accept(p)
+			sub.Acknowledge(p)
 		}
 		if !reflect.DeepEqual(got, want) {
 			r.Errorf("granted %d: read %v, want %v", granted, got, want)
 		}
 		r.noRetained(sub)
-		sub.subscribe(r.topic+"/1", granted)
+		sub.Subscribe(r.topic+"/1", granted)
 		sub.takeRetained(r.topic+"/1", "1", min(granted, 1))
 	}
 }
@@ -125,7 +127,7 @@ func retainedIsReplaced(r *run) {
 		qos := byte(i % 3)
 		pub.retain(r.topic, fmt.Sprint(i), qos)
 		sub := r.connect("sub")
-		sub.subscribe(r.topic, 2)
+		sub.Subscribe(r.topic, 2)
 		sub.takeRetained(r.topic, fmt.Sprint(i), qos)
 		r.noRetained(sub)
 	}
@@ -137,17 +139,17 @@ func retainedAtQoS0(r *run) {
 	pub.retain(r.topic, "before", 2)
 	pub.retain(r.topic, "after", 0)
 	sub := r.connect("sub")
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	sub.takeRetained(r.topic, "after", 0)
 	r.noRetained(sub)
 }
 
 func retainClearedWhenForwarded(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2)
+	sub.Subscribe(r.topic, 2)
 	for qos := range byte(3) {
 		pub.retain(r.topic, "m", qos)
-		if p := sub.take(r.topic, "m", qos); p.Retain {
+		if p := sub.ReceiveMessage(r.topic, "m", qos); p.Retain {
 			r.Errorf("QoS %d: RETAIN is set", qos)
 		}
 	}
@@ -155,14 +157,14 @@ func retainClearedWhenForwarded(r *run) {
 
 func retainAsPublished(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 2, func(p *mqtt.Subscribe) { p.Filters[0].RetainAsPublished = true })
+	sub.Subscribe(r.topic, 2, func(p *mqtt.Subscribe) { p.Filters[0].RetainAsPublished = true })
 	for qos := range byte(3) {
 		pub.retain(r.topic, "retained", qos)
-		if p := sub.take(r.topic, "retained", qos); !p.Retain {
+		if p := sub.ReceiveMessage(r.topic, "retained", qos); !p.Retain {
 			r.Errorf("QoS %d: RETAIN is cleared", qos)
 		}
-		pub.publish(r.topic, "not", qos)
-		if p := sub.take(r.topic, "not", qos); p.Retain {
+		pub.Publish(r.topic, "not", qos)
+		if p := sub.ReceiveMessage(r.topic, "not", qos); p.Retain {
 			r.Errorf("QoS %d: RETAIN is set", qos)
 		}
 	}
@@ -171,54 +173,54 @@ func retainAsPublished(r *run) {
 // Those who have subscribed get the empty message; it is not kept, and nothing else is any more.
 func retainedIsRemoved(r *run) {
 	live, pub := r.connect("live"), r.connect("pub")
-	live.subscribe(r.topic, 2)
+	live.Subscribe(r.topic, 2)
 	for qos := range byte(3) {
 		pub.retain(r.topic, "m", 2)
-		live.take(r.topic, "m", 2)
+		live.ReceiveMessage(r.topic, "m", 2)
 		pub.retain(r.topic, "", qos)
-		live.take(r.topic, "", qos)
+		live.ReceiveMessage(r.topic, "", qos)
 		sub := r.connect("sub")
-		sub.subscribe(r.topic, 2)
+		sub.Subscribe(r.topic, 2)
 		r.noRetained(sub)
 	}
 }
 
 func notRetained(r *run) {
 	pub := r.connect("pub")
-	pub.publish(r.topic+"/none", "m", 1)
+	pub.Publish(r.topic+"/none", "m", 1)
 	pub.retain(r.topic+"/some", "first", 1)
 	for qos := range byte(3) {
-		pub.publish(r.topic+"/some", "m", qos)
-		pub.publish(r.topic+"/some", "", qos)
+		pub.Publish(r.topic+"/some", "m", qos)
+		pub.Publish(r.topic+"/some", "", qos)
 	}
 	sub := r.connect("sub")
-	sub.subscribe(r.topic+"/#", 2)
+	sub.Subscribe(r.topic+"/#", 2)
 	sub.takeRetained(r.topic+"/some", "first", 1)
 	r.noRetained(sub)
 }
 
 func retainHandling1(r *run) {
 	r.connect("pub").retain(r.topic, "m", 1)
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic, 1, handling(1))
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 1, handling(1))
 	sub.takeRetained(r.topic, "m", 1)
-	sub.subscribe(r.topic, 1, handling(1))
+	sub.Subscribe(r.topic, 1, handling(1))
 	r.noRetained(sub)
-	sub.leave()
-	sub = r.connect("sub", kept)
-	sub.subscribe(r.topic, 1, handling(1))
+	sub.Disconnect()
+	sub = r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic, 1, handling(1))
 	r.noRetained(sub)
-	sub.unsubscribe(r.topic)
-	sub.subscribe(r.topic, 1, handling(1))
+	sub.Unsubscribe(r.topic)
+	sub.Subscribe(r.topic, 1, handling(1))
 	sub.takeRetained(r.topic, "m", 1)
 }
 
 func retainHandling2(r *run) {
 	r.connect("pub").retain(r.topic, "m", 1)
 	sub := r.connect("sub")
-	sub.subscribe(r.topic, 1, handling(2))
+	sub.Subscribe(r.topic, 1, handling(2))
 	r.noRetained(sub)
-	sub.subscribe(r.topic, 1, handling(2))
+	sub.Subscribe(r.topic, 1, handling(2))
 	r.noRetained(sub)
 }
 
@@ -228,13 +230,13 @@ func retainedSentAgain(r *run) {
 	pub.retain(r.topic, "retained", 1)
 	const n = 20
 	for i := range n {
-		sub.subscribe(r.topic, 1)
-		pub.publish(r.topic, fmt.Sprint(i), 1)
+		sub.Subscribe(r.topic, 1)
+		pub.Publish(r.topic, fmt.Sprint(i), 1)
 		got := map[string]bool{}
 		for range 2 {
-			p := read[mqtt.Publish](sub)
+			p := mqtttest.Expect[mqtt.Publish](sub)
 			got[fmt.Sprintf("%s %t", p.Payload, p.Retain)] = true
-			sub.accept(p)
+			sub.Acknowledge(p)
 		}
 		if !got["retained true"] || !got[fmt.Sprint(i, " false")] {
 			r.Fatalf("read %v, want the retained message and number %d", got, i)
@@ -245,14 +247,14 @@ func retainedSentAgain(r *run) {
 func retainedExpires(r *run) {
 	pub := r.connect("pub")
 	for name, seconds := range map[string]uint32{"/short": 1, "/long": 100} {
-		p := expiring(pub.message(r.topic+name, "m", 1), seconds)
+		p := expiring(pub.Message(r.topic+name, "m", 1), seconds)
 		p.Retain = true
-		pub.publishAs(p)
+		pub.PublishPacket(p)
 	}
-	r.until(time.Now().Add(1200 * time.Millisecond))
+	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
 	sub := r.connect("sub")
-	sub.subscribe(r.topic+"/#", 1)
-	if p := sub.take(r.topic+"/long", "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(patience/time.Second) {
+	sub.Subscribe(r.topic+"/#", 1)
+	if p := sub.ReceiveMessage(r.topic+"/long", "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("after more than a second: %d s are left", p.MessageExpiry)
 	}
 	r.noRetained(sub)
@@ -268,13 +270,13 @@ func retainedProperties(r *run) {
 		p := want
 		p.Topic, p.Payload, p.QoS, p.Retain = []byte(r.topic), []byte("m"), qos, true
 		if qos > 0 {
-			p.PacketID = pub.id()
+			p.PacketID = pub.NextID()
 		}
-		pub.publishAs(&p)
-		pub.publish(r.topic+"-after", "", 1)
+		pub.PublishPacket(&p)
+		pub.Publish(r.topic+"-after", "", 1)
 		sub := r.connect("sub")
-		sub.subscribe(r.topic, 2, identified(7))
-		got := sub.take(r.topic, "m", qos)
+		sub.Subscribe(r.topic, 2, identified(7))
+		got := sub.ReceiveMessage(r.topic, "m", qos)
 		wantIDs(r, got, 7)
 		got = &mqtt.Publish{
 			HasPayloadFormat: got.HasPayloadFormat, PayloadFormat: got.PayloadFormat, ContentType: got.ContentType,
@@ -291,7 +293,7 @@ func retainedTooLarge(r *run) {
 	pub.retain(r.topic+"/a", strings.Repeat("x", 100), 1)
 	pub.retain(r.topic+"/b", "small", 1)
 	sub := r.connect("sub", packetSize(100), receiveMaximum(1))
-	sub.subscribe(r.topic+"/#", 1)
+	sub.Subscribe(r.topic+"/#", 1)
 	sub.takeRetained(r.topic+"/b", "small", 1)
 	r.noRetained(sub)
 }
@@ -304,15 +306,15 @@ func retainedInWindow(r *run) {
 		pub.retain(fmt.Sprint(r.topic, "/", i), "m", byte(1+i%2))
 	}
 	sub := r.connect("sub", receiveMaximum(1))
-	sub.subscribe(r.topic+"/#", 2)
+	sub.Subscribe(r.topic+"/#", 2)
 	got := map[string]bool{}
 	for range n {
-		p := read[mqtt.Publish](sub)
-		sub.pong()
+		p := mqtttest.Expect[mqtt.Publish](sub)
+		sub.Ping()
 		if got[string(p.Topic)] = true; !p.Retain {
 			r.Errorf("message of %q has RETAIN 0", p.Topic)
 		}
-		sub.accept(p)
+		sub.Acknowledge(p)
 	}
 	if len(got) != n {
 		r.Errorf("%d of %d came: %v", len(got), n, got)
@@ -326,12 +328,12 @@ func retainedRedelivered(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
 		pub.retain(r.topic, "m", qos)
 		name := fmt.Sprint("sub", qos)
-		sub := r.connect(name, kept)
-		sub.subscribe(r.topic, 2)
-		id := sub.want(r.topic, "m", qos).PacketID
-		sub.leave()
-		sub = r.connect(name, kept)
-		if p := sub.take(r.topic, "m", qos); !p.Dup || p.PacketID != id {
+		sub := r.connect(name, mqtttest.Persistent)
+		sub.Subscribe(r.topic, 2)
+		id := sub.ExpectMessage(r.topic, "m", qos).PacketID
+		sub.Disconnect()
+		sub = r.connect(name, mqtttest.Persistent)
+		if p := sub.ReceiveMessage(r.topic, "m", qos); !p.Dup || p.PacketID != id {
 			r.Errorf("QoS %d: identifier %d, DUP %t, want %d with DUP", qos, p.PacketID, p.Dup, id)
 		}
 		r.quiet(sub)

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func sessionTests() []test {
@@ -19,19 +21,19 @@ func sessionTests() []test {
 }
 
 func sessionGoesOn(r *run) {
-	c := r.connect("", kept)
-	c.subscribe(r.topic, 1)
-	c.leave()
-	c, a := r.connack("", kept)
+	c := r.connect("", mqtttest.Persistent)
+	c.Subscribe(r.topic, 1)
+	c.Disconnect()
+	c, a := r.connack("", mqtttest.Persistent)
 	if !a.SessionPresent {
 		r.Error("no session present")
 	}
-	r.connect("pub").publish(r.topic, "m", 1)
-	c.take(r.topic, "m", 1)
+	r.connect("pub").Publish(r.topic, "m", 1)
+	c.ReceiveMessage(r.topic, "m", 1)
 }
 
 func newSession(r *run) {
-	if _, a := r.connack("", kept); a.SessionPresent {
+	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent {
 		r.Error("session present")
 	}
 }
@@ -40,30 +42,30 @@ func clean(p *mqtt.Connect) { p.CleanStart = true }
 
 // The session was kept, and in MQTT 5 the new one is to be kept too: Clean Start says how it begins, not how it ends.
 func cleanSession(r *run) {
-	c := r.connect("", kept)
-	c.subscribe(r.topic, 1)
-	c.leave()
+	c := r.connect("", mqtttest.Persistent)
+	c.Subscribe(r.topic, 1)
+	c.Disconnect()
 	pub := r.connect("pub")
-	pub.publish(r.topic, "before", 1)
-	c, a := r.connack("", kept, clean)
+	pub.Publish(r.topic, "before", 1)
+	c, a := r.connack("", mqtttest.Persistent, clean)
 	if a.SessionPresent {
 		r.Error("session present")
 	}
-	c.subscribe(r.topic+"/end", 1)
-	pub.publish(r.topic, "after", 1)
-	pub.publish(r.topic+"/end", "end", 1)
-	c.take(r.topic+"/end", "end", 1)
-	c.leave()
-	if _, a := r.connack("", kept); a.SessionPresent != r.isV5() {
+	c.Subscribe(r.topic+"/end", 1)
+	pub.Publish(r.topic, "after", 1)
+	pub.Publish(r.topic+"/end", "end", 1)
+	c.ReceiveMessage(r.topic+"/end", "end", 1)
+	c.Disconnect()
+	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent != r.isV5() {
 		r.Errorf("session present is %t", a.SessionPresent)
 	}
 }
 
 func cleanSessionEnds(r *run) {
 	c := r.connect("")
-	c.subscribe(r.topic, 1)
-	c.leave()
-	if _, a := r.connack("", kept); a.SessionPresent {
+	c.Subscribe(r.topic, 1)
+	c.Disconnect()
+	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent {
 		r.Error("session present")
 	}
 }
@@ -71,18 +73,18 @@ func cleanSessionEnds(r *run) {
 // Messages of QoS 1 and 2 wait for a session whose connection ended with and without DISCONNECT.
 func messagesAreKept(r *run) {
 	pub := r.connect("pub")
-	sub := r.connect("sub", kept)
-	sub.subscribe(r.topic+"/#", 2)
-	for _, drop := range []func(){sub.leave, func() { _ = sub.Close() }} {
+	sub := r.connect("sub", mqtttest.Persistent)
+	sub.Subscribe(r.topic+"/#", 2)
+	for _, drop := range []func(){sub.Disconnect, func() { _ = sub.Close() }} {
 		drop()
-		pub.publish(r.topic+"/1", "one", 1)
-		pub.publish(r.topic+"/2", "two", 2)
-		sub = r.connect("sub", kept)
+		pub.Publish(r.topic+"/1", "one", 1)
+		pub.Publish(r.topic+"/2", "two", 2)
+		sub = r.connect("sub", mqtttest.Persistent)
 		got := map[string]byte{}
 		for range 2 {
-			p := read[mqtt.Publish](sub)
+			p := mqtttest.Expect[mqtt.Publish](sub)
 			got[string(p.Payload)] = p.QoS
-			sub.accept(p)
+			sub.Acknowledge(p)
 		}
 		if got["one"] != 1 || got["two"] != 2 {
 			r.Errorf("read %v", got)
@@ -92,11 +94,11 @@ func messagesAreKept(r *run) {
 
 // The session would expire after a second without its connection.
 func sessionLastsWithConnection(r *run) {
-	c := r.connect("", kept, expiry(1))
-	c.subscribe(r.topic, 1)
-	r.until(time.Now().Add(1500 * time.Millisecond))
-	r.connect("pub").publish(r.topic, "m", 1)
-	c.take(r.topic, "m", 1)
+	c := r.connect("", mqtttest.Persistent, expiry(1))
+	c.Subscribe(r.topic, 1)
+	testutil.WaitUntil(time.Now().Add(1500 * time.Millisecond))
+	r.connect("pub").Publish(r.topic, "m", 1)
+	c.ReceiveMessage(r.topic, "m", 1)
 }
 
 func expiry(seconds uint32) edit {
@@ -109,13 +111,13 @@ func expiry(seconds uint32) edit {
 
 // When a client finds that its session is still there it has begun it anew, and must be away again, longer.
 func sessionExpires(r *run) {
-	c := r.connect("", kept, expiry(1))
-	c.subscribe(r.topic, 1)
-	for away := 1200 * time.Millisecond; away < patience; away *= 2 {
-		c.leave()
-		r.until(time.Now().Add(away))
+	c := r.connect("", mqtttest.Persistent, expiry(1))
+	c.Subscribe(r.topic, 1)
+	for away := 1200 * time.Millisecond; away < testutil.Timeout; away *= 2 {
+		c.Disconnect()
+		testutil.WaitUntil(time.Now().Add(away))
 		var a *mqtt.Connack
-		if c, a = r.connack("", kept, expiry(1)); !a.SessionPresent {
+		if c, a = r.connack("", mqtttest.Persistent, expiry(1)); !a.SessionPresent {
 			return
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func sharedTests() []test {
@@ -40,10 +41,10 @@ func sharedQoS(r *run) {
 	pub := r.connect("pub")
 	for granted := range byte(3) {
 		sub := r.connect("sub")
-		sub.subscribe(fmt.Sprint("$share/g", granted, "/", r.topic), granted)
+		sub.Subscribe(fmt.Sprint("$share/g", granted, "/", r.topic), granted)
 		for i := range n {
-			pub.publish(r.topic, strconv.Itoa(i), byte(i%3))
-			sub.take(r.topic, strconv.Itoa(i), min(granted, byte(i%3)))
+			pub.Publish(r.topic, strconv.Itoa(i), byte(i%3))
+			sub.ReceiveMessage(r.topic, strconv.Itoa(i), min(granted, byte(i%3)))
 		}
 	}
 }
@@ -53,12 +54,12 @@ func sharedQoS(r *run) {
 func (r *run) begun(leaves func(first *client)) (second *client) {
 	r.Helper()
 	filter := "$share/g/" + r.topic
-	first := r.connect("first", kept)
-	first.subscribe(filter, 2)
-	r.connect("pub").publish(r.topic, "m", 2)
-	first.want(r.topic, "m", 2)
+	first := r.connect("first", mqtttest.Persistent)
+	first.Subscribe(filter, 2)
+	r.connect("pub").Publish(r.topic, "m", 2)
+	first.ExpectMessage(r.topic, "m", 2)
 	second = r.connect("second")
-	second.subscribe(filter, 2)
+	second.Subscribe(filter, 2)
 	leaves(first)
 	return second
 }
@@ -67,28 +68,28 @@ func (r *run) begun(leaves func(first *client)) (second *client) {
 func (r *run) alone(member *client) {
 	r.Helper()
 	for qos := byte(1); qos <= 2; qos++ {
-		r.connect("pub").publish(r.topic, "end", qos)
-		member.take(r.topic, "end", qos)
+		r.connect("pub").Publish(r.topic, "end", qos)
+		member.ReceiveMessage(r.topic, "end", qos)
 	}
 }
 
 func sharedCompleted(r *run) {
-	second := r.begun((*client).leave)
+	second := r.begun((*client).Disconnect)
 	r.alone(second)
-	first := r.connect("first", kept)
-	if p := first.take(r.topic, "m", 2); !p.Dup {
+	first := r.connect("first", mqtttest.Persistent)
+	if p := first.ReceiveMessage(r.topic, "m", 2); !p.Dup {
 		r.Error("no DUP")
 	}
-	second.pong()
+	second.Ping()
 }
 
 func sharedSessionEnds(r *run) {
 	second := r.begun(func(first *client) {
-		first.send(&mqtt.Disconnect{HasSessionExpiry: true})
-		first.ended()
+		first.MustSend(&mqtt.Disconnect{HasSessionExpiry: true})
+		first.ReadToEnd()
 	})
 	r.alone(second)
-	if _, a := r.connack("first", kept); a.SessionPresent {
+	if _, a := r.connack("first", mqtttest.Persistent); a.SessionPresent {
 		r.Error("the session did not end")
 	}
 	r.alone(second)
@@ -99,15 +100,15 @@ func sharedRefused(r *run) {
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
 		filter := "$share/g/" + r.topic
 		first := r.connect("first")
-		first.subscribe(filter, 2)
-		r.connect("pub").publish(r.topic, "m", qos)
-		p := first.want(r.topic, "m", qos)
+		first.Subscribe(filter, 2)
+		r.connect("pub").Publish(r.topic, "m", qos)
+		p := first.ExpectMessage(r.topic, "m", qos)
 		second := r.connect("second")
-		second.subscribe(filter, 2)
-		first.send(&mqtt.Ack{Type: typ, PacketID: p.PacketID, Code: mqtt.UnspecifiedError})
-		first.pong()
-		first.leave()
+		second.Subscribe(filter, 2)
+		first.MustSend(&mqtt.Ack{Type: typ, PacketID: p.PacketID, Code: mqtt.UnspecifiedError})
+		first.Ping()
+		first.Disconnect()
 		r.alone(second)
-		second.leave()
+		second.Disconnect()
 	}
 }

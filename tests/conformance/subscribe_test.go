@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 func subscribeTests() []test {
@@ -34,7 +35,7 @@ func subscribeTests() []test {
 func wildcardsGranted(r *run) {
 	c := r.connect("")
 	for _, name := range []string{r.topic + "/#", r.topic + "/+", "+/" + r.topic, r.topic + "/+/#"} {
-		c.subscribe(name, 1)
+		c.Subscribe(name, 1)
 	}
 }
 
@@ -66,30 +67,30 @@ func reservedOptions(r *run) {
 
 // Not even over the next connection of the same client identifier.
 func noLocal(r *run) {
-	c, other, watch := r.connect("", kept), r.connect("other"), r.connect("watch")
-	c.subscribe(r.topic, 2, func(p *mqtt.Subscribe) { p.Filters[0].NoLocal = true })
-	watch.subscribe(r.topic, 2)
+	c, other, watch := r.connect("", mqtttest.Persistent), r.connect("other"), r.connect("watch")
+	c.Subscribe(r.topic, 2, func(p *mqtt.Subscribe) { p.Filters[0].NoLocal = true })
+	watch.Subscribe(r.topic, 2)
 	for range 2 {
 		for qos := range byte(3) {
-			c.publish(r.topic, "own", qos)
-			watch.take(r.topic, "own", qos)
-			other.publish(r.topic, "other's", qos)
-			watch.take(r.topic, "other's", qos)
-			c.take(r.topic, "other's", qos)
+			c.Publish(r.topic, "own", qos)
+			watch.ReceiveMessage(r.topic, "own", qos)
+			other.Publish(r.topic, "other's", qos)
+			watch.ReceiveMessage(r.topic, "other's", qos)
+			c.ReceiveMessage(r.topic, "other's", qos)
 		}
-		c.publish(r.topic, "last", 1)
-		watch.take(r.topic, "last", 1)
-		c.leave()
-		c = r.connect("", kept)
+		c.Publish(r.topic, "last", 1)
+		watch.ReceiveMessage(r.topic, "last", 1)
+		c.Disconnect()
+		c = r.connect("", mqtttest.Persistent)
 	}
 }
 
 func subscribeIsAnswered(r *run) {
-	for _, e := range []edit{clean, kept} {
+	for _, e := range []edit{clean, mqtttest.Persistent} {
 		c := r.connect("", e)
 		for qos := range byte(3) {
-			c.lastID = 1000 * uint16(qos)
-			c.subscribe(r.topic, qos)
+			c.LastID = 1000 * uint16(qos)
+			c.Subscribe(r.topic, qos)
 		}
 	}
 }
@@ -98,27 +99,27 @@ func subscribeIsAnswered(r *run) {
 func subscriptionReplaced(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	for i, qos := range []byte{2, 0, 1} {
-		sub.subscribe(r.topic, qos, identified(uint32(i+1)))
-		pub.publish(r.topic, "m", 2)
-		pub.publish(r.topic, "end", 2)
+		sub.Subscribe(r.topic, qos, identified(uint32(i+1)))
+		pub.Publish(r.topic, "m", 2)
+		pub.Publish(r.topic, "end", 2)
 		for _, payload := range []string{"m", "end"} {
-			if p := sub.take(r.topic, payload, qos); r.isV5() {
+			if p := sub.ReceiveMessage(r.topic, payload, qos); r.isV5() {
 				wantIDs(r, p, uint32(i+1))
 			}
 		}
 	}
-	sub.unsubscribe(r.topic)
-	sub.subscribe(r.topic+"/end", 2)
-	pub.publish(r.topic, "m", 2)
-	pub.publish(r.topic+"/end", "end", 2)
-	sub.take(r.topic+"/end", "end", 2)
+	sub.Unsubscribe(r.topic)
+	sub.Subscribe(r.topic+"/end", 2)
+	pub.Publish(r.topic, "m", 2)
+	pub.Publish(r.topic+"/end", "end", 2)
+	sub.ReceiveMessage(r.topic+"/end", "end", 2)
 }
 
 // Messages are published all the while a subscriber subscribes again and again: each comes once.
 func nothingLostByReplacing(r *run) {
 	const n = 200
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic, 1)
+	sub.Subscribe(r.topic, 1)
 	again := make(chan struct{})
 	go func() {
 		defer close(again)
@@ -129,11 +130,11 @@ func nothingLostByReplacing(r *run) {
 		}
 	}()
 	for i := range n {
-		pub.send(pub.message(r.topic, strconv.Itoa(i), 1))
+		pub.MustSend(pub.Message(r.topic, strconv.Itoa(i), 1))
 	}
 	next := 0
 	for acks := 0; next < n || acks < n; {
-		switch p := sub.next().(type) {
+		switch p := sub.Next().(type) {
 		case *mqtt.Suback:
 			acks++
 		case *mqtt.Publish:
@@ -141,7 +142,7 @@ func nothingLostByReplacing(r *run) {
 				r.Fatalf("message %s came, want %d", p.Payload, next)
 			}
 			next++
-			sub.accept(p)
+			sub.Acknowledge(p)
 		}
 	}
 	<-again
@@ -150,15 +151,15 @@ func nothingLostByReplacing(r *run) {
 // Three filters in one packet, one of them twice: as if one had come after the other.
 func severalFilters(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	codes := sub.subscribeAll(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{
+	codes := sub.SubscribePacket(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{
 		filter(r.topic+"/a", 2), filter(r.topic+"/b", 0), filter(r.topic+"/a", 1), filter(r.topic+"/end", 2),
 	}})
 	if !slices.Equal(codes, []mqtt.ReasonCode{2, 0, 1, 2}) {
 		r.Errorf("codes are %v", codes)
 	}
 	for _, name := range []string{"/a", "/b", "/end"} {
-		pub.publish(r.topic+name, "m", 1)
-		sub.take(r.topic+name, "m", map[string]byte{"/a": 1, "/b": 0, "/end": 1}[name])
+		pub.Publish(r.topic+name, "m", 1)
+		sub.ReceiveMessage(r.topic+name, "m", map[string]byte{"/a": 1, "/b": 0, "/end": 1}[name])
 	}
 }
 
@@ -168,7 +169,7 @@ func codeForEachFilter(r *run) {
 	if r.isV5() {
 		failure = mqtt.TopicFilterInvalid
 	}
-	codes := c.subscribeAll(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{
+	codes := c.SubscribePacket(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{
 		filter(r.topic, 2), filter("a#", 2), filter(r.topic+"/#", 0), filter("+a/b", 1), filter(r.topic+"/+", 1),
 	}})
 	if want := []mqtt.ReasonCode{2, failure, 0, failure, 1}; !slices.Equal(codes, want) {
@@ -180,10 +181,10 @@ func lowerQoS(r *run) {
 	pub := r.connect("pub")
 	for granted := range byte(3) {
 		sub := r.connect(fmt.Sprint("sub", granted))
-		sub.subscribe(r.topic, granted)
+		sub.Subscribe(r.topic, granted)
 		for qos := range byte(3) {
-			pub.publish(r.topic, "m", qos)
-			sub.take(r.topic, "m", min(granted, qos))
+			pub.Publish(r.topic, "m", qos)
+			sub.ReceiveMessage(r.topic, "m", min(granted, qos))
 		}
 	}
 }
@@ -191,31 +192,31 @@ func lowerQoS(r *run) {
 // Filters that mean the same, or almost, or match the same, are others.
 func unsubscribeExactly(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.subscribe(r.topic+"/a", 1)
-	sub.subscribe(r.topic+"/+", 1)
-	sub.unsubscribe(r.topic+"/A", r.topic+"/a/", r.topic+"/#", r.topic, r.topic+"/b", "+/a")
-	sub.unsubscribe(r.topic + "/+")
-	pub.publish(r.topic+"/b", "no longer", 1)
-	pub.publish(r.topic+"/a", "still", 1)
-	sub.take(r.topic+"/a", "still", 1)
-	sub.unsubscribe(r.topic + "/a")
-	sub.subscribe(r.topic+"/end", 1)
-	pub.publish(r.topic+"/a", "no longer", 1)
-	pub.publish(r.topic+"/end", "end", 1)
-	sub.take(r.topic+"/end", "end", 1)
+	sub.Subscribe(r.topic+"/a", 1)
+	sub.Subscribe(r.topic+"/+", 1)
+	sub.Unsubscribe(r.topic+"/A", r.topic+"/a/", r.topic+"/#", r.topic, r.topic+"/b", "+/a")
+	sub.Unsubscribe(r.topic + "/+")
+	pub.Publish(r.topic+"/b", "no longer", 1)
+	pub.Publish(r.topic+"/a", "still", 1)
+	sub.ReceiveMessage(r.topic+"/a", "still", 1)
+	sub.Unsubscribe(r.topic + "/a")
+	sub.Subscribe(r.topic+"/end", 1)
+	pub.Publish(r.topic+"/a", "no longer", 1)
+	pub.Publish(r.topic+"/end", "end", 1)
+	sub.ReceiveMessage(r.topic+"/end", "end", 1)
 }
 
 func unsubscribeStops(r *run) {
 	pub := r.connect("pub")
-	for _, e := range []edit{clean, kept} {
+	for _, e := range []edit{clean, mqtttest.Persistent} {
 		sub := r.connect("sub", e)
-		sub.subscribe(r.topic+"/end", 2)
-		sub.subscribe(r.topic, 2)
-		sub.unsubscribe(r.topic)
+		sub.Subscribe(r.topic+"/end", 2)
+		sub.Subscribe(r.topic, 2)
+		sub.Unsubscribe(r.topic)
 		for qos := range byte(3) {
-			pub.publish(r.topic, "m", qos)
-			pub.publish(r.topic+"/end", "end", qos)
-			sub.take(r.topic+"/end", "end", qos)
+			pub.Publish(r.topic, "m", qos)
+			pub.Publish(r.topic+"/end", "end", qos)
+			sub.ReceiveMessage(r.topic+"/end", "end", qos)
 		}
 	}
 }
@@ -223,52 +224,52 @@ func unsubscribeStops(r *run) {
 // What was sent is completed; in MQTT 5 the next connection of the session is sent it again as well.
 func unsubscribeCompletes(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
-		sub := r.connect("sub", kept)
-		sub.subscribe(r.topic, 2)
-		r.connect("pub").publish(r.topic, "m", qos)
-		p := sub.want(r.topic, "m", qos)
-		sub.unsubscribe(r.topic)
-		sub.leave()
-		sub = r.connect("sub", kept)
-		if again := sub.take(r.topic, "m", qos); again.PacketID != p.PacketID {
+		sub := r.connect("sub", mqtttest.Persistent)
+		sub.Subscribe(r.topic, 2)
+		r.connect("pub").Publish(r.topic, "m", qos)
+		p := sub.ExpectMessage(r.topic, "m", qos)
+		sub.Unsubscribe(r.topic)
+		sub.Disconnect()
+		sub = r.connect("sub", mqtttest.Persistent)
+		if again := sub.ReceiveMessage(r.topic, "m", qos); again.PacketID != p.PacketID {
 			r.Errorf("identifier %d, then %d", p.PacketID, again.PacketID)
 		}
-		sub.leave()
+		sub.Disconnect()
 	}
 }
 
 func unsubscribeIsAnswered(r *run) {
-	for _, e := range []edit{clean, kept} {
+	for _, e := range []edit{clean, mqtttest.Persistent} {
 		c := r.connect("", e)
-		c.subscribe(r.topic, 1)
-		c.lastID = 999
-		c.unsubscribe(r.topic)
+		c.Subscribe(r.topic, 1)
+		c.LastID = 999
+		c.Unsubscribe(r.topic)
 	}
 }
 
 func unsubscribeOfNothing(r *run) {
 	c := r.connect("")
-	c.unsubscribe(r.topic)
-	c.unsubscribe(r.topic+"/a", r.topic+"/#", "a#")
+	c.Unsubscribe(r.topic)
+	c.Unsubscribe(r.topic+"/a", r.topic+"/#", "a#")
 }
 
 func unsubscribeSeveral(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	for _, name := range []string{"/a", "/b", "/c"} {
-		sub.subscribe(r.topic+name, 1)
+		sub.Subscribe(r.topic+name, 1)
 	}
-	sub.unsubscribe(r.topic+"/a", r.topic+"/none", r.topic+"/b")
+	sub.Unsubscribe(r.topic+"/a", r.topic+"/none", r.topic+"/b")
 	for _, name := range []string{"/a", "/b", "/c"} {
-		pub.publish(r.topic+name, "m", 1)
+		pub.Publish(r.topic+name, "m", 1)
 	}
-	sub.take(r.topic+"/c", "m", 1)
+	sub.ReceiveMessage(r.topic+"/c", "m", 1)
 }
 
 func unsubackCodes(r *run) {
 	c := r.connect("")
-	c.subscribe(r.topic+"/a", 1)
-	c.subscribe(r.topic+"/b", 2)
-	codes := c.unsubscribe(r.topic+"/a", r.topic+"/none", r.topic+"/b", r.topic+"/a")
+	c.Subscribe(r.topic+"/a", 1)
+	c.Subscribe(r.topic+"/b", 2)
+	codes := c.Unsubscribe(r.topic+"/a", r.topic+"/none", r.topic+"/b", r.topic+"/a")
 	want := []mqtt.ReasonCode{mqtt.Success, mqtt.NoSubscriptionExisted, mqtt.Success, mqtt.NoSubscriptionExisted}
 	if !slices.Equal(codes, want) {
 		r.Errorf("codes are %v, want %v", codes, want)
@@ -278,6 +279,6 @@ func unsubackCodes(r *run) {
 func pingIsAnswered(r *run) {
 	c := r.connect("")
 	for range 3 {
-		c.pong()
+		c.Ping()
 	}
 }

@@ -22,7 +22,7 @@ func (r *run) filters(bad, good []string) {
 	c := r.connect("")
 	for i, names := range [][]string{bad, good} {
 		for _, name := range names {
-			codes := c.subscribeAll(&mqtt.Subscribe{PacketID: c.id(), Filters: []mqtt.SubscribeFilter{filter(name, 1)}})
+			codes := c.SubscribePacket(&mqtt.Subscribe{PacketID: c.NextID(), Filters: []mqtt.SubscribeFilter{filter(name, 1)}})
 			if refused := codes[0] >= mqtt.UnspecifiedError; refused != (i == 0) {
 				r.Errorf("filter %q was answered with %v", name, codes)
 			}
@@ -46,14 +46,14 @@ func singleLevelWildcard(r *run) {
 
 func wildcardsAndDollar(r *run) {
 	sub, exact := r.connect("sub"), r.connect("exact")
-	sub.subscribe("+/"+r.topic, 1)
-	sub.subscribe("+/"+r.topic+"/#", 1)
-	exact.subscribe("$x/"+r.topic, 1)
+	sub.Subscribe("+/"+r.topic, 1)
+	sub.Subscribe("+/"+r.topic+"/#", 1)
+	exact.Subscribe("$x/"+r.topic, 1)
 	pub := r.connect("pub")
-	pub.publish("$x/"+r.topic, "m", 1)
-	exact.take("$x/"+r.topic, "m", 1)
-	pub.publish("any/"+r.topic, "end", 1)
-	sub.take("any/"+r.topic, "end", 1)
+	pub.Publish("$x/"+r.topic, "m", 1)
+	exact.ReceiveMessage("$x/"+r.topic, "m", 1)
+	pub.Publish("any/"+r.topic, "end", 1)
+	sub.ReceiveMessage("any/"+r.topic, "end", 1)
 }
 
 func emptyTopic(r *run) {
@@ -64,9 +64,9 @@ func emptyTopic(r *run) {
 		packet(0xA2, []byte{0, 1}, r.props(), str("")),
 	)
 	c := r.connect("")
-	c.subscribe(r.topic+"/+", 1)
-	c.publish(r.topic+"/", "a level may be empty", 0)
-	c.want(r.topic+"/", "a level may be empty", 0)
+	c.Subscribe(r.topic+"/+", 1)
+	c.Publish(r.topic+"/", "a level may be empty", 0)
+	c.ExpectMessage(r.topic+"/", "a level may be empty", 0)
 }
 
 // Names that look alike, each of which is its own: composed and decomposed, upper and lower case, spaces, separators,
@@ -79,13 +79,13 @@ func nothingNormalized(r *run) {
 	pub := r.connect("pub")
 	for i, name := range names {
 		sub, topic := r.connect("sub"), fmt.Sprint(r.topic, "/", i)
-		sub.subscribe(topic+name, 1)
-		sub.subscribe(topic+"/end", 1)
+		sub.Subscribe(topic+name, 1)
+		sub.Subscribe(topic+"/end", 1)
 		for _, other := range names {
-			pub.publish(topic+other, "m", 0)
+			pub.Publish(topic+other, "m", 0)
 		}
-		sub.want(topic+name, "m", 0)
-		pub.publish(topic+"/end", "end", 0)
-		sub.want(topic+"/end", "end", 0)
+		sub.ExpectMessage(topic+name, "m", 0)
+		pub.Publish(topic+"/end", "end", 0)
+		sub.ExpectMessage(topic+"/end", "end", 0)
 	}
 }

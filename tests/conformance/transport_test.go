@@ -9,7 +9,8 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func transportTests() []test {
@@ -24,7 +25,7 @@ func transportTests() []test {
 // dialWS connects to the open broker over WebSocket.
 func (r *run) dialWS(protocols ...string) *websocket.Conn {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	ws, _, err := websocket.Dial(ctx, r.open.WSURL(), &websocket.DialOptions{Subprotocols: protocols})
 	if err != nil {
@@ -37,7 +38,7 @@ func (r *run) dialWS(protocols ...string) *websocket.Conn {
 
 func (r *run) write(ws *websocket.Conn, kind websocket.MessageType, b []byte) {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := ws.Write(ctx, kind, b); err != nil {
 		r.Fatal(err)
@@ -47,7 +48,7 @@ func (r *run) write(ws *websocket.Conn, kind websocket.MessageType, b []byte) {
 // readWS reads n bytes of binary frames.
 func (r *run) readWS(ws *websocket.Conn, n int) []byte {
 	r.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	var got []byte
 	for len(got) < n {
@@ -70,7 +71,7 @@ func binaryFrames(r *run) {
 			r.readWS(ws, 4)
 		}
 		r.write(ws, websocket.MessageText, slices.Concat(hello, []byte{0xC0, 0}))
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		for {
 			if _, b, err := ws.Read(ctx); err != nil {
 				if ctx.Err() != nil {
@@ -124,17 +125,17 @@ func transports(r *run) {
 		payload[i] = byte(i * i >> 8)
 	}
 	ws := r.dialWS("mqtt")
-	over := &client{r: r, Conn: wire.New(websocket.NetConn(context.Background(), ws, websocket.MessageBinary), r.v)}
-	over.send(r.hello("ws"))
-	read[mqtt.Connack](over)
+	over := &client{mqtttest.New(r, websocket.NetConn(context.Background(), ws, websocket.MessageBinary), r.v), r}
+	over.MustSend(r.hello("ws"))
+	mqtttest.Expect[mqtt.Connack](over)
 	tcp := r.connect("tcp")
 	for _, c := range []*client{over, tcp} {
-		c.subscribe(r.topic, 1)
+		c.Subscribe(r.topic, 1)
 	}
 	for _, c := range []*client{over, tcp} {
-		c.send(&mqtt.Publish{Topic: []byte(r.topic), Payload: payload, QoS: 0})
+		c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), Payload: payload, QoS: 0})
 		for _, sub := range []*client{over, tcp} {
-			if p := read[mqtt.Publish](sub); !bytes.Equal(p.Payload, payload) {
+			if p := mqtttest.Expect[mqtt.Publish](sub); !bytes.Equal(p.Payload, payload) {
 				r.Errorf("%d bytes came, not those that were sent", len(p.Payload))
 			}
 		}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func willTests() []test {
@@ -44,14 +46,14 @@ func (c *client) drop() { _ = c.Close() }
 func (r *run) noWill(sub *client) {
 	r.Helper()
 	r.connect("mark", will(r.topic, "mark", 1)).drop()
-	sub.take(r.topic, "mark", 1)
+	sub.ReceiveMessage(r.topic, "mark", 1)
 }
 
 // watch is a subscriber of the run's topic.
 func (r *run) watch() *client {
 	r.Helper()
 	c := r.connect("watch")
-	c.subscribe(r.topic, 2)
+	c.Subscribe(r.topic, 2)
 	return c
 }
 
@@ -59,13 +61,13 @@ func (r *run) watch() *client {
 func willPublished(r *run) {
 	sub := r.watch()
 	for qos := range byte(3) {
-		for _, e := range []edit{clean, kept} {
+		for _, e := range []edit{clean, mqtttest.Persistent} {
 			for _, payload := range []string{"will", ""} {
 				c := r.connect("", e, will(r.topic, payload, qos))
-				r.connect("pub").publish(r.topic, "before", qos)
-				sub.take(r.topic, "before", qos)
+				r.connect("pub").Publish(r.topic, "before", qos)
+				sub.ReceiveMessage(r.topic, "before", qos)
 				c.drop()
-				sub.take(r.topic, payload, qos)
+				sub.ReceiveMessage(r.topic, payload, qos)
 			}
 		}
 	}
@@ -73,10 +75,10 @@ func willPublished(r *run) {
 
 func willAfterDelay(r *run) {
 	sub := r.watch()
-	c := r.connect("", kept, will(r.topic, "will", 1, delayed(1)))
+	c := r.connect("", mqtttest.Persistent, will(r.topic, "will", 1, delayed(1)))
 	gone := time.Now()
 	c.drop()
-	sub.take(r.topic, "will", 1)
+	sub.ReceiveMessage(r.topic, "will", 1)
 	if d := time.Since(gone); d < 950*time.Millisecond {
 		r.Errorf("the will came after %s", d)
 	}
@@ -86,43 +88,43 @@ func willAfterDelay(r *run) {
 func willAtEndOfSession(r *run) {
 	sub := r.watch()
 	r.connect("", will(r.topic, "ends with its connection", 1, delayed(3600))).drop()
-	sub.take(r.topic, "ends with its connection", 1)
-	r.connect("", kept, expiry(1), will(r.topic, "expires", 1, delayed(3600))).drop()
-	sub.take(r.topic, "expires", 1)
-	c := r.connect("", kept, will(r.topic, "is begun anew", 1, delayed(3600)))
+	sub.ReceiveMessage(r.topic, "ends with its connection", 1)
+	r.connect("", mqtttest.Persistent, expiry(1), will(r.topic, "expires", 1, delayed(3600))).drop()
+	sub.ReceiveMessage(r.topic, "expires", 1)
+	c := r.connect("", mqtttest.Persistent, will(r.topic, "is begun anew", 1, delayed(3600)))
 	c.drop()
 	r.connect("")
-	sub.take(r.topic, "is begun anew", 1)
+	sub.ReceiveMessage(r.topic, "is begun anew", 1)
 }
 
 func willAfterOtherDisconnects(r *run) {
 	sub := r.watch()
 	c := r.connect("", will(r.topic, "asked for", 1))
-	c.send(&mqtt.Disconnect{Code: mqtt.DisconnectWithWill})
-	sub.take(r.topic, "asked for", 1)
+	c.MustSend(&mqtt.Disconnect{Code: mqtt.DisconnectWithWill})
+	sub.ReceiveMessage(r.topic, "asked for", 1)
 	c = r.connect("", will(r.topic, "broke the protocol", 1))
-	c.bytes([]byte{0xC1, 0})
-	sub.take(r.topic, "broke the protocol", 1)
+	c.SendBytes([]byte{0xC1, 0})
+	sub.ReceiveMessage(r.topic, "broke the protocol", 1)
 	c = r.connect("", will(r.topic, "was silent", 1), func(p *mqtt.Connect) { p.KeepAlive = 1 })
-	sub.take(r.topic, "was silent", 1)
+	sub.ReceiveMessage(r.topic, "was silent", 1)
 	c.thrownOut(mqtt.KeepAliveTimeout)
 }
 
 // The next connection of the session has no will, and none comes at its end.
 func willPublishedOnce(r *run) {
 	sub := r.watch()
-	r.connect("", kept, will(r.topic, "will", 2)).drop()
-	sub.take(r.topic, "will", 2)
+	r.connect("", mqtttest.Persistent, will(r.topic, "will", 2)).drop()
+	sub.ReceiveMessage(r.topic, "will", 2)
 	for range 2 {
-		r.connect("", kept).drop()
+		r.connect("", mqtttest.Persistent).drop()
 		r.noWill(sub)
 	}
 }
 
 func willDiscarded(r *run) {
 	sub := r.watch()
-	for _, e := range []edit{clean, kept} {
-		r.connect("", e, will(r.topic, "will", 1)).leave()
+	for _, e := range []edit{clean, mqtttest.Persistent} {
+		r.connect("", e, will(r.topic, "will", 1)).Disconnect()
 		r.noWill(sub)
 		r.connect("", e).drop()
 		r.noWill(sub)
@@ -138,47 +140,47 @@ func noWillWithoutFlag(r *run) {
 func willNotRetained(r *run) {
 	sub := r.watch()
 	r.connect("", will(r.topic, "will", 1)).drop()
-	if p := sub.take(r.topic, "will", 1); p.Retain {
+	if p := sub.ReceiveMessage(r.topic, "will", 1); p.Retain {
 		r.Error("RETAIN is set")
 	}
 	late := r.connect("late")
-	late.subscribe(r.topic, 1)
+	late.Subscribe(r.topic, 1)
 	r.noRetained(late)
 }
 
 func willRetained(r *run) {
 	sub := r.watch()
 	r.connect("", will(r.topic, "will", 1, func(w *mqtt.Will) { w.Retain = true })).drop()
-	sub.take(r.topic, "will", 1)
+	sub.ReceiveMessage(r.topic, "will", 1)
 	late := r.connect("late")
-	late.subscribe(r.topic, 1)
+	late.Subscribe(r.topic, 1)
 	late.takeRetained(r.topic, "will", 1)
 }
 
 // The login is a signature of the client identifier, and the will says itself whether it was read right.
 func payloadOrderWithWill(r *run) {
 	sub := r.dialTo(r.login)
-	sub.send(r.hello("sub", login))
-	read[mqtt.Connack](sub)
-	sub.subscribe(r.topic, 1)
+	sub.MustSend(r.hello("sub", login))
+	mqtttest.Expect[mqtt.Connack](sub)
+	sub.Subscribe(r.topic, 1)
 	c := r.dialTo(r.login)
-	c.send(r.hello("", will(r.topic, "will", 1), login))
-	if a := read[mqtt.Connack](c); a.Code != mqtt.Success {
+	c.MustSend(r.hello("", will(r.topic, "will", 1), login))
+	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
 		r.Fatalf("CONNACK has %s", a.Code)
 	}
 	c.drop()
-	sub.take(r.topic, "will", 1)
+	sub.ReceiveMessage(r.topic, "will", 1)
 }
 
 // Twice before the delay has passed, the second time without a will.
 func willOfClientThatCameBack(r *run) {
 	sub := r.watch()
-	r.connect("", kept, will(r.topic, "first", 1, delayed(2))).drop()
-	r.connect("", kept, will(r.topic, "second", 1, delayed(2))).drop()
-	c := r.connect("", kept)
-	r.until(time.Now().Add(2500 * time.Millisecond))
+	r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(2))).drop()
+	r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(2))).drop()
+	c := r.connect("", mqtttest.Persistent)
+	testutil.WaitUntil(time.Now().Add(2500 * time.Millisecond))
 	r.noWill(sub)
-	c.pong()
+	c.Ping()
 }
 
 // Those of the message travel with it; its expiry begins when it is published.
@@ -192,14 +194,14 @@ func willProperties(r *run) {
 	r.connect("", will(r.topic, "will", 1, func(w *mqtt.Will) {
 		w.Forward, w.HasMessageExpiry, w.MessageExpiry = forward, true, 100
 	})).drop()
-	p := sub.take(r.topic, "will", 1)
+	p := sub.ReceiveMessage(r.topic, "will", 1)
 	if !reflect.DeepEqual(p.User, want) {
 		r.Errorf("user properties are %q, want %q", p.User, want)
 	}
 	if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "c" || string(p.ResponseTopic) != "r" || string(p.CorrelationData) != "d" {
 		r.Errorf("read %+v", p)
 	}
-	if !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(patience/time.Second) {
+	if !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
 		r.Errorf("%d s are left of 100", p.MessageExpiry)
 	}
 }
@@ -210,6 +212,6 @@ func willAtTakeover(r *run) {
 	old := r.connect("", will(r.topic, "will", 1))
 	r.connect("")
 	old.thrownOut(mqtt.SessionTakenOver)
-	sub.take(r.topic, "will", 1)
+	sub.ReceiveMessage(r.topic, "will", 1)
 	r.noWill(sub)
 }

@@ -6,7 +6,6 @@ package console_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
@@ -26,7 +25,9 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // patience is how long a test waits for what must come.
@@ -45,24 +46,13 @@ type desk struct {
 	beyond []string // requests to other origins, and what the page's policy or script complains about
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	_, port, _ := net.SplitHostPort(l.Addr().String())
-	return port
-}
-
 func sit(t *testing.T, set map[string]string) *desk {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Fatalf("%v; get it with: make tools", err)
 	}
-	port := freePort(t)
+	port := porttest.Port(t)
 	all := map[string]string{"consolePort": port}
 	for k, v := range set {
 		all[k] = v
@@ -85,13 +75,13 @@ func sit(t *testing.T, set map[string]string) *desk {
 	t.Cleanup(cancel)
 	d := &desk{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx}
 	d.do() // starts it
-	must(t, chromedp.Listen(ctx, d.listen))
+	testutil.Must(t, chromedp.Listen(ctx, d.listen))
 	for _, f := range []func() error{
 		func() error { _, err := chromedp.Call(ctx, network.Enable, network.EnableParams{}); return err },
 		func() error { _, err := chromedp.Call(ctx, runtime.Enable, cdp.Empty{}); return err },
 		func() error { _, err := chromedp.Call(ctx, log.Enable, cdp.Empty{}); return err },
 	} {
-		must(t, f())
+		testutil.Must(t, f())
 	}
 	return d
 }
@@ -117,13 +107,6 @@ func (d *desk) listen(event any) {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func (d *desk) do(actions ...chromedp.Action[chromedp.Void]) {
 	d.t.Helper()
 	if err := chromedp.Do(d.ctx, actions...); err != nil {
@@ -141,19 +124,11 @@ func (d *desk) open(path string) {
 // shows waits until the page has a text. Meanwhile the browser may go from one page to another.
 func (d *desk) shows(text string) {
 	d.t.Helper()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		has, err := chromedp.Run(d.ctx, chromedp.Evaluate[bool](fmt.Sprintf(`document.body.innerText.includes(%q)`, text)))
-		if err == nil && has {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-d.ctx.Done():
-			d.t.Fatalf("the page does not show %q: %v", text, err)
-		}
-	}
+	var err error
+	testutil.Eventually(d.t, fmt.Sprintf("the page shows %q", text), func() (has bool) {
+		has, err = chromedp.Run(d.ctx, chromedp.Evaluate[bool](fmt.Sprintf(`document.body.innerText.includes(%q)`, text)))
+		return err == nil && has
+	}, func() string { return fmt.Sprint(err) })
 }
 
 // get returns what an action finds.
@@ -189,50 +164,16 @@ func (d *desk) fits(path string) {
 }
 
 // client connects an MQTT 5 client that acknowledges nothing.
-func (d *desk) client(id string, filters ...string) *wire.Conn {
+func (d *desk) client(id string, filters ...string) *mqtttest.Client {
 	d.t.Helper()
-	c, err := wire.Dial(d.mqtt, mqtt.V5)
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	d.t.Cleanup(func() { _ = c.Close() }) // the broker may have closed it
-	d.send(c, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), HasUsername: true, Username: []byte(id), ReceiveMaximum: 20, SessionExpiry: 3600})
-	await[*mqtt.Connack](d.t, c)
+	c := mqtttest.Connect(d.t, d.mqtt, &mqtt.Connect{
+		Version: mqtt.V5, ClientID: []byte(id), HasUsername: true, Username: []byte(id), ReceiveMaximum: 20, SessionExpiry: 3600,
+	})
+	c.Lenient = true
 	if len(filters) > 0 {
-		s := &mqtt.Subscribe{PacketID: 1}
-		for _, f := range filters {
-			s.Filters = append(s.Filters, mqtt.SubscribeFilter{Filter: []byte(f), QoS: 1})
-		}
-		d.send(c, s)
-		await[*mqtt.Suback](d.t, c)
+		c.TrySubscribe(1, filters...)
 	}
 	return c
-}
-
-func (d *desk) send(c *wire.Conn, packets ...wire.Packet) {
-	d.t.Helper()
-	if err := c.Send(packets...); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
-func await[P any](t *testing.T, c *wire.Conn) P {
-	t.Helper()
-	for {
-		p, err := c.Read(patience)
-		if err != nil {
-			t.Fatalf("waiting for %T: %v", *new(P), err)
-		}
-		if p, ok := p.(P); ok {
-			return p
-		}
-	}
-}
-
-func (d *desk) publish(c *wire.Conn, topic, payload string, retain bool) {
-	d.t.Helper()
-	d.send(c, &mqtt.Publish{PacketID: 9, QoS: 1, Topic: []byte(topic), Payload: []byte(payload), Retain: retain})
-	await[*mqtt.Ack](d.t, c)
 }
 
 // Somebody finds a client, sees what comes for it while he looks, and disconnects it; with the keyboard alone.
@@ -242,23 +183,23 @@ func TestFlow(t *testing.T) {
 	d.open("/")
 	d.shows("All is well")
 	_, err := chromedp.Call(d.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"}) // the page takes it: no character follows
-	must(t, err)
+	testutil.Must(t, err)
 	d.do(chromedp.KeyEvent("pump-7\r"))
 	d.shows("fleet/7/#")
 
 	d.open("/topics?filter=" + url.QueryEscape("fleet/#"))
 	d.shows("Nothing was published there lately")
-	d.publish(d.client("sensor"), "fleet/7/temp", "21.5", false)
+	d.client("sensor").Publish("fleet/7/temp", "21.5", 1)
 	d.shows("21.5") // without a click
 	d.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
 	d.shows("The message is published.")
-	for string(await[*mqtt.Publish](t, pump).Topic) != "fleet/7/set" {
+	for string(mqtttest.Await[mqtt.Publish](pump).Topic) != "fleet/7/set" {
 	}
 
 	d.open("/client?id=pump-7")
 	d.do(chromedp.Click(chromedp.CSS(`form[action="/client/disconnect"] button`)))
 	d.shows("The connection has ended.")
-	if end := await[*mqtt.Disconnect](t, pump); end.Code != mqtt.AdministrativeAction {
+	if end := mqtttest.Await[mqtt.Disconnect](pump); end.Code != mqtt.AdministrativeAction {
 		t.Errorf("the client was told %v", end.Code)
 	}
 	d.shows("an operator has ended the connection")
@@ -277,11 +218,11 @@ func TestPageIsAClient(t *testing.T) {
 	press("try-subscribe")
 	d.shows("subscribed")
 	pump := d.client("pump-7", "fleet/7/set")
-	d.publish(pump, "fleet/7/temp", evil, false)
+	pump.Publish("fleet/7/temp", evil, 1)
 	d.shows(evil)
 	d.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
 	press("try-publish")
-	if p := await[*mqtt.Publish](t, pump); string(p.Payload) != "on" || p.QoS != 1 {
+	if p := mqtttest.Await[mqtt.Publish](pump); string(p.Payload) != "on" || p.QoS != 1 {
 		t.Errorf("the page has published %+v", p)
 	}
 	d.shows("published, and acknowledged")
@@ -321,7 +262,7 @@ func TestPages(t *testing.T) {
 		}{{"light", 1280, 900, "light"}, {"dark", 1280, 900, "dark"}, {"phone", 390, 800, "light"}} {
 			d.do(chromedp.EmulateViewport(look.width, look.height))
 			_, err := chromedp.Call(d.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: look.scheme}}})
-			must(t, err)
+			testutil.Must(t, err)
 			d.open(path)
 			d.fits(path + " " + look.name)
 			d.picture(name + "-" + look.name)
@@ -337,19 +278,21 @@ func TestPages(t *testing.T) {
 func (d *desk) busy() {
 	d.t.Helper()
 	c := d.client(evil, evil+"/#")
-	d.publish(c, evil, evil, true)
-	d.send(d.client(evil+"2"), &mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
+	c.PublishRetained(evil, evil, 1)
+	d.client(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
 	archive := d.client("archive-1", "fleet/#", "$share/archive/plant/+/state")
 	for i := range 12 {
 		one := d.client(fmt.Sprintf("pump-%d", i), fmt.Sprintf("fleet/%d/set", i))
 		for j := range 8 {
-			d.publish(one, fmt.Sprintf("fleet/%d/temp", i), fmt.Sprintf(`{"celsius": %d.%d}`, 20+i, j), j == 7)
+			p := one.Message(fmt.Sprintf("fleet/%d/temp", i), fmt.Sprintf(`{"celsius": %d.%d}`, 20+i, j), 1)
+			p.Retain = j == 7
+			one.PublishPacket(p)
 		}
 		if i%4 == 3 {
-			d.send(one, &mqtt.Disconnect{})
+			one.MustSend(&mqtt.Disconnect{})
 		}
 		if i%4 == 1 {
-			d.send(one, &mqtt.Publish{Topic: []byte("a/+")}) // it is cut off
+			one.MustSend(&mqtt.Publish{Topic: []byte("a/+")}) // it is cut off
 		}
 	}
 	_ = archive // it acknowledges nothing, and falls behind

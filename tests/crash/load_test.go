@@ -3,7 +3,6 @@ package crash
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strconv"
 	"sync"
 	"testing"
@@ -11,16 +10,11 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
-	killsEnv  = "ROCKETMQTT_CRASH_KILLS"
-	seedEnv   = "ROCKETMQTT_CRASH_SEED"
-	stopEvery = 5 // after so many kills there is a stop in order as well
-
-	// Unless killsEnv says. With RocketMQ a start takes longer.
-	killsEmbedded = 6
-	killsRocketMQ = 5
+	stopEvery = 5 // kills, after which there is an orderly shutdown as well
 
 	momentTimeout = 60 * time.Second // for a moment to come under load
 
@@ -37,13 +31,7 @@ func TestKillsUnderLoad(t *testing.T) {
 }
 
 func testKillsUnderLoad(t *testing.T, namesrv string) {
-	kills := killsEmbedded
-	if namesrv != "" {
-		kills = killsRocketMQ
-	}
-	kills = fromEnv(t, killsEnv, kills)
-	seed := uint64(fromEnv(t, seedEnv, int(rand.Uint32())))
-	t.Logf("%s=%d %s=%d", killsEnv, kills, seedEnv, seed)
+	kills, seed := testutil.Size(t, 2, 6), testutil.Seed(t)
 	tr := newTrial(t, namesrv, "serverReceiveMaximum="+strconv.Itoa(receiveMaximum), "maxInflight="+strconv.Itoa(sendWindow), "segmentSize=1MB", "maxPacketSizeInByte=65536")
 	c := newCast(tr, seed)
 	tr.check(t, c.subscribe())
@@ -65,19 +53,6 @@ func testKillsUnderLoad(t *testing.T, namesrv string) {
 	tr.await(t, received)
 	tr.check(t, c.end())
 	c.report(t)
-}
-
-func fromEnv(t *testing.T, key string, otherwise int) int {
-	t.Helper()
-	value := os.Getenv(key)
-	if value == "" {
-		return otherwise
-	}
-	n, err := strconv.Atoi(value)
-	if err != nil || n < 0 {
-		t.Fatalf("%s=%s is no count", key, value)
-	}
-	return n
 }
 
 // killAtMoments kills the broker, each time right after some step that is drawn.

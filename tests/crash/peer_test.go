@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
 
@@ -75,7 +76,7 @@ func (p *peer) connect(h how) (l *link, present belief, err error) {
 				l.close()
 			}
 			return l, present, err
-		case errors.Is(err, errAway) && time.Since(began) < answerTimeout:
+		case mqtttest.IsRefused(err, mqtt.ServerUnavailable) && time.Since(began) < answerTimeout: // RocketMQ is slow
 			time.Sleep(retry) // as devices do
 		case p.tr.steady(epoch) || malformed(err):
 			return nil, no, p.failure("cannot connect although the broker is up: %v", err)
@@ -98,7 +99,7 @@ func (p *peer) attempt(h how, epoch int64) (*link, *mqtt.Connack, error) {
 	if p.window == 0 {
 		connect.ReceiveMaximum = 65535
 	}
-	ack, err := exchange(c, connect)
+	ack, err := mqtttest.Handshake(c, connect)
 	if err != nil {
 		_ = c.Close() // the error before is the one to tell
 		return nil, nil, err
@@ -108,28 +109,7 @@ func (p *peer) attempt(h how, epoch int64) (*link, *mqtt.Connack, error) {
 	return newLink(c, epoch), ack, nil
 }
 
-// errAway is that the broker cannot say now whose client id it is: a RocketMQ that is busy has not answered it.
-var errAway = errors.New("CONNECT was answered with 0x88, server unavailable")
-
 const retry = 100 * time.Millisecond
-
-func exchange(c *wire.Conn, connect *mqtt.Connect) (*mqtt.Connack, error) {
-	if err := c.Send(connect); err != nil {
-		return nil, err
-	}
-	got, err := c.Read(answerTimeout)
-	if err != nil {
-		return nil, err
-	}
-	ack, ok := got.(*mqtt.Connack)
-	if ok && ack.Code == mqtt.ServerUnavailable {
-		return nil, errAway
-	}
-	if !ok || ack.Code != mqtt.Success {
-		return nil, fmt.Errorf("CONNECT was answered with %T %+v", got, got)
-	}
-	return ack, nil
-}
 
 // answered checks session present [MQTT-3.2.2-2] [MQTT-3.2.2-3] and takes in what it says.
 func (p *peer) answered(h how, ack *mqtt.Connack) (belief, error) {

@@ -7,25 +7,27 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
 // sendPoint is where the broker is killed: after it had noted a message of QoS 2 durably and sent it, and before it was told that RocketMQ has it.
 type sendPoint struct {
 	name    string
-	stage   stage
-	down    func(*relay) error // while the broker is down
-	further func(*relay) error // after the message was sent again and acknowledged
-	again   bool               // before that the broker is killed once more, and the subscriber is there
+	fault   func(*relay.Relay) <-chan struct{}
+	down    func(*relay.Relay) error // while the broker is down
+	further func(*relay.Relay) error // after the message was sent again and acknowledged
+	again   bool                     // before that the broker is killed once more, and the subscriber is there
 }
 
 func sendPoints() []sendPoint {
-	nothing := func(*relay) error { return nil }
+	nothing := func(*relay.Relay) error { return nil }
+	hold, deliver := (*relay.Relay).HoldSends, (*relay.Relay).DeliverHeld
 	return []sendPoint{
-		{"never arrives", underWay, func(r *relay) error { r.lose(); return nil }, nothing, false},
-		{"arrives while the broker is down", underWay, (*relay).deliver, nothing, false},
-		{"arrives after it was sent again", underWay, nothing, (*relay).deliver, false},
-		{"arrives after it was sent again and another kill", underWay, nothing, (*relay).deliver, true},
-		{"has arrived, and nobody was told", unanswered, nothing, nothing, false},
+		{"never arrives", hold, func(r *relay.Relay) error { r.DiscardHeld(); return nil }, nothing, false},
+		{"arrives while the broker is down", hold, deliver, nothing, false},
+		{"arrives after it was sent again", hold, nothing, deliver, false},
+		{"arrives after it was sent again and another kill", hold, nothing, deliver, true},
+		{"has arrived, and nobody was told", (*relay.Relay).DropSendResponses, nothing, nothing, false},
 	}
 }
 
@@ -33,8 +35,8 @@ func sendPoints() []sendPoint {
 // delivered, in its place, and with QoS 2 once.
 func TestKillBetweenSendAndAnswer(t *testing.T) {
 	c := shared.Cluster(t)
-	r := newRelay(t, c)
-	tr := newTrial(t, r.addr)
+	r := relay.New(t, c)
+	tr := newTrial(t, r.Namesrv)
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		for qos := byte(1); qos <= 2; qos++ {
 			for i, p := range sendPoints() {
@@ -47,7 +49,7 @@ func TestKillBetweenSendAndAnswer(t *testing.T) {
 					sub.subscribe()
 					sub.leave(sub.link)
 					pub.complete(qos, false, "zero")
-					reached := r.stopAt(p.stage)
+					reached := p.fault(r)
 					pub.publish(qos, 1, false, "one")
 					select {
 					case <-reached:
@@ -56,7 +58,7 @@ func TestKillBetweenSendAndAnswer(t *testing.T) {
 					}
 					var failed error
 					pub.killAnd(func() {
-						r.goOn()
+						r.Heal()
 						failed = p.down(r)
 					})
 					if failed != nil {

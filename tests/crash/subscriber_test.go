@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
@@ -151,16 +152,15 @@ func (s *subscriber) stayAway(finished <-chan struct{}) error {
 }
 
 const (
-	awayAfter   = 50               // messages
-	patience    = 60 * time.Second // for the next message to arrive once all are acknowledged to their publishers
-	resubscribe = 200              // one packet in so many, once in a connection, makes it subscribe again to what it has
+	awayAfter   = 50  // messages
+	resubscribe = 200 // one packet in so many, once in a connection, makes it subscribe again to what it has
 )
 
 // serve works with one connection until it ends, or until all is done.
 func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err error) {
 	tick := time.NewTicker(pace)
 	defer tick.Stop()
-	deadline := time.NewTimer(patience)
+	deadline := time.NewTimer(testutil.Timeout)
 	defer deadline.Stop()
 	var last bool
 	for {
@@ -170,7 +170,7 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 				l.close()
 				return false, s.ended(l)
 			}
-			deadline.Reset(patience)
+			deadline.Reset(testutil.Timeout)
 			if err := s.packet(l, packet); err != nil {
 				l.close()
 				return false, err
@@ -186,13 +186,13 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 			s.flush(l)
 		case <-finished:
 			last, finished = true, nil
-			deadline.Reset(patience)
+			deadline.Reset(testutil.Timeout)
 		case <-deadline.C:
 			if !last {
 				continue
 			}
 			l.close()
-			return false, s.failure("nothing came for %s, still missing: %s; %d to be released", patience, s.ledger.missing(), len(s.open2))
+			return false, s.failure("nothing came for %s, still missing: %s; %d to be released", testutil.Timeout, s.ledger.missing(), len(s.open2))
 		case <-s.tr.ctx.Done():
 			l.close()
 			return false, s.tr.failed()

@@ -4,8 +4,6 @@
 // A trial has publishers, subscribers and wanderers (clients that begin and end sessions and subscriptions). Each is a client of raw packets that
 // keeps the state MQTT demands of it over every outage, so that QoS 2 is exactly once from end to end, and a model of what the broker owes it.
 // What comes otherwise than the model says ends the trial at once, with the last packets of the client that saw it.
-//
-// ROCKETMQTT_CRASH_KILLS and ROCKETMQTT_CRASH_SEED change how often it is killed, and how the dice fall.
 package crash
 
 import (

@@ -2,28 +2,21 @@ package differential
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"testing"
-	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
-	scripts  = 60 // a run; half a minute with the race detector
-	pairs    = 2  // of brokers, which share them
-	most     = 3  // scripts that differ, of a pair; then it is enough
-	patience = 60 * time.Second
+	pairs = 2 // of brokers, which share the scripts
+	most  = 3 // scripts that differ, of a pair; then it is enough
 )
 
-// TestSameAsMosquitto runs the same scripts every time, unless the environment asks for others.
+// TestSameAsMosquitto runs scripts with consecutive seeds.
 func TestSameAsMosquitto(t *testing.T) {
-	first, n := number(t, "ROCKETMQTT_DIFFERENTIAL_SEED", 1), number(t, "ROCKETMQTT_DIFFERENTIAL_SCRIPTS", scripts)
-	if os.Getenv("ROCKETMQTT_DIFFERENTIAL_SEED") != "" && os.Getenv("ROCKETMQTT_DIFFERENTIAL_SCRIPTS") == "" {
-		n = 1
-	}
+	first, n := testutil.Seed(t), uint64(testutil.Size(t, 10, 60))
 	for i := range pairs {
 		t.Run(fmt.Sprintf("pair %d", i), func(t *testing.T) {
 			t.Parallel()
@@ -36,18 +29,6 @@ func TestSameAsMosquitto(t *testing.T) {
 			t.Logf("allowed: %v", p.used)
 		})
 	}
-}
-
-func number(t *testing.T, name string, otherwise uint64) uint64 {
-	value := os.Getenv(name)
-	if value == "" {
-		return otherwise
-	}
-	n, err := strconv.ParseUint(value, 10, 32)
-	if err != nil {
-		t.Fatalf("%s: %v; it is a number", name, err)
-	}
-	return n
 }
 
 func newPair(t *testing.T) *pair {
@@ -63,7 +44,7 @@ func newPair(t *testing.T) *pair {
 
 // same fails the test when the brokers differ.
 func (p *pair) same(t *testing.T, sc script) bool {
-	r, err := p.run(&sc, patience)
+	r, err := p.run(&sc, testutil.Timeout)
 	if err != nil {
 		t.Fatalf("%s\n\n%v\n\n%s", sc, err, r.transcript)
 	}
@@ -79,7 +60,7 @@ func (p *pair) same(t *testing.T, sc script) bool {
 		}
 		return slices.ContainsFunc(r.differences, func(d difference) bool { return d.kind == kind })
 	})
-	again, err := p.run(&small, patience)
+	again, err := p.run(&small, testutil.Timeout)
 	if err != nil {
 		t.Fatalf("%s\n\n%v", small, err)
 	}

@@ -19,12 +19,12 @@ type result struct {
 	transcript  string
 }
 
-// run runs a script up to its first step that differs. patience is how long to wait for what must come. An error means
+// run runs a script up to its first step that differs. the timeout is how long to wait for what must come. An error means
 // that the brokers are of no more use.
-func (p *pair) run(sc *script, patience time.Duration) (result, error) {
+func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 	p.runs++
-	p.mosquitto.reset(p.runs, sc, patience)
-	p.ours.reset(p.runs, sc, patience)
+	p.mosquitto.reset(p.runs, sc, timeout)
+	p.ours.reset(p.runs, sc, timeout)
 	m := newModel(sc)
 	var r result
 	var b strings.Builder
@@ -59,7 +59,7 @@ func (p *pair) run(sc *script, patience time.Duration) (result, error) {
 // nothing new are its end.
 //
 // rocketmqtt works on several goroutines and has no such order. But by now it is known what must come. It has the time of
-// patience to send that, and is not waited for longer than it takes. What it sends too much differs now or in a
+// the timeout to send that, and is not waited for longer than it takes. What it sends too much differs now or in a
 // later step, the last of which makes everything come that is owed.
 func (p *pair) step(o *outcome) (differences []difference) {
 	theirs, mine := p.mosquitto.counts(), p.ours.counts()

@@ -12,9 +12,9 @@ import (
 
 // side is one of the two brokers and the clients of a script at it.
 type side struct {
-	broker   *broker.Broker
-	patience time.Duration // for what must come
-	readers  sync.WaitGroup
+	broker  *broker.Broker
+	timeout time.Duration // for what must come
+	readers sync.WaitGroup
 
 	mu       sync.Mutex // guards all below, and what peer says
 	more     chan struct{}
@@ -25,10 +25,10 @@ type side struct {
 func newSide(b *broker.Broker) *side { return &side{broker: b, more: make(chan struct{})} }
 
 // reset begins a script: with clients that were never here.
-func (s *side) reset(run int, sc *script, patience time.Duration) {
+func (s *side) reset(run int, sc *script, timeout time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.patience = patience
+	s.timeout = timeout
 	s.messages = map[int]message{}
 	for _, st := range sc.steps {
 		for _, m := range st.messages {
@@ -72,12 +72,12 @@ func (s *side) wait(what string, ok func() bool) error {
 	}) {
 		return nil
 	}
-	return fmt.Errorf("%s: no %s within %s", s.broker.Kind(), what, s.patience)
+	return fmt.Errorf("%s: no %s within %s", s.broker.Kind(), what, s.timeout)
 }
 
 // waitFor asks ok after every packet, and reports whether it said yes in time.
 func (s *side) waitFor(ok func() bool) bool {
-	deadline := time.After(s.patience)
+	deadline := time.After(s.timeout)
 	for {
 		s.mu.Lock()
 		more := s.more

@@ -14,6 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -93,7 +94,7 @@ func (c *autopahoClient) connect(o connectOptions) (connected, error) {
 	case err := <-failed:
 		cancel()
 		return connected{}, err
-	case <-time.After(patience):
+	case <-time.After(testutil.Timeout):
 		cancel()
 		return connected{}, errors.New("no CONNACK")
 	}
@@ -142,7 +143,7 @@ func (c *autopahoClient) received(r paho.PublishReceived) (bool, error) {
 }
 
 func (c *autopahoClient) subscribe(filter string, qos byte) (byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	ack, err := c.manager.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: filter, QoS: qos}}})
 	if ack != nil && len(ack.Reasons) == 1 {
@@ -154,7 +155,7 @@ func (c *autopahoClient) subscribe(filter string, qos byte) (byte, error) {
 // publish waits for the acknowledgement, but of a client that connects again by itself: the library then has a queue,
 // and does not tell when a message has left it.
 func (c *autopahoClient) publish(m message) (byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	p := &paho.Publish{Topic: m.Topic, Payload: m.Payload, QoS: m.QoS, Retain: m.Retain, Properties: &paho.PublishProperties{
 		ContentType: m.Props.ContentType, ResponseTopic: m.Props.ResponseTopic, CorrelationData: m.Props.Correlation,
@@ -179,7 +180,7 @@ func (c *autopahoClient) publish(m message) (byte, error) {
 }
 
 func (c *autopahoClient) disconnect() error {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	return c.manager.Disconnect(ctx)
 }

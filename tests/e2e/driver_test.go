@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -198,8 +199,8 @@ func (d *driver) do(c command) (answer, error) {
 			return a, fmt.Errorf("%s was answered with codes %v, want one", c.Op, a.Codes)
 		}
 		return a, nil
-	case <-time.After(patience):
-		return answer{}, fmt.Errorf("no answer to %s within %s", c.Op, patience)
+	case <-time.After(testutil.Timeout):
+		return answer{}, fmt.Errorf("no answer to %s within %s", c.Op, testutil.Timeout)
 	}
 }
 

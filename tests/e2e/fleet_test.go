@@ -20,5 +20,5 @@ func TestFleetOverRestart(t *testing.T) {
 	began = time.Now()
 	b.Start()
 	f.Watch(b.TCP)
-	f.Mourned(t.Context(), began)
+	f.CheckWills(began)
 }

@@ -10,12 +10,9 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
-
-// patience is how long a client may wait for what must come: much, since the machine may be busy, and nothing is
-// waited for that is not to come.
-const patience = 60 * time.Second
 
 // library is an MQTT client library.
 type library struct {
@@ -165,7 +162,7 @@ func (s stream[T]) take() (item T, ok bool) {
 // next waits for the next item.
 func (s stream[T]) next(t *testing.T, what string) T {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testutil.Timeout)
 	for {
 		if item, ok := s.take(); ok {
 			return item
@@ -173,7 +170,7 @@ func (s stream[T]) next(t *testing.T, what string) T {
 		select {
 		case <-s.state.arrived:
 		case <-deadline:
-			t.Fatalf("no %s within %s", what, patience)
+			t.Fatalf("no %s within %s", what, testutil.Timeout)
 		}
 	}
 }
@@ -239,19 +236,4 @@ func nextText(t *testing.T, c client, topic string, qos byte, text string) messa
 		t.Fatalf("got %q on %q with QoS %d, want %q on %q with QoS %d", m.Payload, m.Topic, m.QoS, text, topic, qos)
 	}
 	return m
-}
-
-// poll asks until it is so.
-func poll(t *testing.T, what string, isSo func() bool) {
-	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for !isSo() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("no %s within %s", what, patience)
-		}
-	}
 }

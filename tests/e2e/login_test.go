@@ -10,6 +10,7 @@ import (
 	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"math/big"
 	"net"
@@ -19,7 +20,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -31,7 +31,9 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -47,40 +49,30 @@ func runTool(t *testing.T, name string, args ...string) {
 // canPublish reports whether mosquitto_pub gets in with args.
 func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) (ok bool, said string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	out, err := mosquittoCommand(ctx, program(t, "mosquitto_pub"), b, version, append(args, "-q", "1", "-t", prefix(t), "-m", "x")).CombinedOutput()
 	return err == nil, string(out)
 }
 
 // connectAs connects and keeps the connection.
-func connectAs(t *testing.T, addr string, p *mqtt.Connect) *wire.Conn {
+func connectAs(t *testing.T, addr string, p *mqtt.Connect) *mqtttest.Client {
 	t.Helper()
-	c, err := wire.Dial(addr, mqtt.V5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return connectOver(t, c, p)
+	return connectOver(t, mqtttest.Dial(t, addr, mqtt.V5), p)
 }
 
 // connectOver sends CONNECT on a connection that is open.
-func connectOver(t *testing.T, c *wire.Conn, p *mqtt.Connect) *wire.Conn {
+func connectOver(t *testing.T, c *mqtttest.Client, p *mqtt.Connect) *mqtttest.Client {
 	t.Helper()
-	t.Cleanup(func() { _ = c.Close() })
 	p.Version, p.CleanStart, p.ReceiveMaximum, p.RequestProblem = mqtt.V5, true, 10, true
-	if err := c.Send(p); err != nil {
-		t.Fatal(err)
-	}
-	if got, err := c.Read(patience); err != nil || got.(*mqtt.Connack).Code != mqtt.Success {
-		t.Fatalf("%s: %+v, %v", p.ClientID, got, err)
-	}
+	c.Handshake(p)
 	return c
 }
 
 // wantEnd waits for the connection to be ended with that reason.
-func wantEnd(t *testing.T, c *wire.Conn, reason string) {
+func wantEnd(t *testing.T, c *mqtttest.Client, reason string) {
 	t.Helper()
-	got, err := c.Read(patience)
+	got, err := c.Read(testutil.Timeout)
 	if d, ok := got.(*mqtt.Disconnect); err != nil || !ok || d.Code != mqtt.NotAuthorized || d.Reason != reason {
 		t.Fatalf("%+v, %v; want %q", got, err, reason)
 	}
@@ -122,18 +114,18 @@ func TestPasswordFile(t *testing.T) {
 	if err := os.WriteFile(file, append(good, "third:plain\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), file+":3: the password is not hashed") })
+	testutil.Eventually(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), file+":3: the password is not hashed") })
 	if err := os.WriteFile(file, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	runTool(t, "mosquitto_passwd", "-D", file, "old")
 	runTool(t, "mosquitto_passwd", "-b", file, "third", "s3cret 3")
 	wantEnd(t, old, "the login does not hold any more")
-	poll(t, "login of the new user", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
+	testutil.Eventually(t, "login of the new user", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
 	if err := other.Send(wire.Ping{}); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := other.Read(patience); err != nil || got != (wire.Ping{}) {
+	if got, err := other.Read(testutil.Timeout); err != nil || got != (wire.Ping{}) {
 		t.Errorf("another user's connection: %+v, %v", got, err)
 	}
 	if log := b.Log(); strings.Contains(log, "s3cret") {
@@ -308,7 +300,7 @@ func TestCertificateLogin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	open := connectOver(t, wire.New(nc, mqtt.V5), &mqtt.Connect{ClientID: []byte("pump-7")})
+	open := connectOver(t, mqtttest.New(t, nc, mqtt.V5), &mqtt.Connect{ClientID: []byte("pump-7")})
 	c.revoke(device)
 	wantEnd(t, open, "the login does not hold any more")
 	if ok, _ := byCertificate("pump-7"); ok {
@@ -375,7 +367,7 @@ func TestTokenPermissions(t *testing.T) {
 		if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: uint16(i + 1), Topic: []byte(tt.topic)}); err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.Read(patience)
+		got, err := c.Read(testutil.Timeout)
 		if a, ok := got.(*mqtt.Ack); err != nil || !ok || (a.Code == mqtt.NotAuthorized) != tt.denied {
 			t.Errorf("%s: %+v, %v", tt.topic, got, err)
 		}
@@ -413,16 +405,10 @@ func TestHTTPLogin(t *testing.T) {
 }
 
 // A fleet that comes back at once, each device with a password of its own, gets in: whom the broker has no time for is told to try again.
-// ROCKETMQTT_LOGIN_ITERATIONS says what a password costs.
+// The scale factor applies to the cost of a password.
 func TestFleetLogsIn(t *testing.T) {
 	const devices = 1500
-	iterations := 101
-	if v := os.Getenv("ROCKETMQTT_LOGIN_ITERATIONS"); v != "" {
-		var err error
-		if iterations, err = strconv.Atoi(v); err != nil {
-			t.Fatal(err)
-		}
-	}
+	iterations := testutil.Scale(t, 101)
 	hash, err := auth.HashPassword("s3cret", iterations)
 	if err != nil {
 		t.Fatal(err)
@@ -436,7 +422,7 @@ func TestFleetLogsIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"passwordFile=" + file, "bindAddress=127.0.0.1"}})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	var all sync.WaitGroup
 	var busy atomic.Int64
@@ -454,28 +440,22 @@ func TestFleetLogsIn(t *testing.T) {
 	}
 	all.Wait()
 	if ctx.Err() != nil {
-		t.Errorf("not all are in after %v", patience)
+		t.Errorf("not all are in after %v", testutil.Timeout)
 	}
 	t.Logf("%d devices logged in within %v; %d times one was told to try again", devices, time.Since(begun), busy.Load())
 }
 
 // logIn connects, and returns the code of CONNACK.
 func logIn(addr, name string) mqtt.ReasonCode {
-	c, err := wire.Dial(addr, mqtt.V5)
-	if err != nil {
-		return mqtt.UnspecifiedError
-	}
-	defer func() { _ = c.Close() }()
-	p := &mqtt.Connect{
+	c, _, err := mqtttest.Open(addr, &mqtt.Connect{
 		Version: mqtt.V5, CleanStart: true, ReceiveMaximum: 10, ClientID: []byte(name),
 		HasUsername: true, Username: []byte(name), HasPassword: true, Password: []byte("s3cret"),
-	}
-	if err := c.Send(p); err != nil {
+	})
+	if refused := new(mqtttest.RefusedError); errors.As(err, &refused) {
+		return refused.Code
+	} else if err != nil {
 		return mqtt.UnspecifiedError
 	}
-	got, err := c.Read(patience)
-	if err != nil {
-		return mqtt.UnspecifiedError
-	}
-	return got.(*mqtt.Connack).Code
+	_ = c.Close()
+	return mqtt.Success
 }

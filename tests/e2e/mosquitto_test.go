@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -32,7 +33,7 @@ func forMosquitto(t *testing.T, f func(t *testing.T, version string)) {
 // mosquittoPub runs mosquitto_pub until it has published.
 func mosquittoPub(t *testing.T, b *broker.Broker, version, topic, stdin string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	cmd := mosquittoCommand(ctx, program(t, "mosquitto_pub"), b, version, append(args, "-t", topic))
 	cmd.Stdin = strings.NewReader(stdin)
@@ -77,7 +78,7 @@ func mosquittoSub(t *testing.T, b *broker.Broker, version, format string, args .
 		<-done
 		_ = cmd.Wait()
 	})
-	poll(t, "probe at mosquitto_sub", func() bool {
+	testutil.Eventually(t, "probe at mosquitto_sub", func() bool {
 		mosquittoPub(t, b, version, probe, "", "-q", "1", "-m", "?")
 		select {
 		case <-ready:
@@ -204,7 +205,7 @@ func testMosquittoShared(t *testing.T, start starter) {
 		}
 		mosquittoPub(t, b, version, prefix(t), lines.String(), "-q", "1", "-l")
 		times, shares := map[string]int{}, make([]int, len(members))
-		poll(t, "all messages at both members", func() bool {
+		testutil.Eventually(t, "all messages at both members", func() bool {
 			for i, m := range members {
 				for line, ok := m.lines.take(); ok; line, ok = m.lines.take() {
 					times[line]++

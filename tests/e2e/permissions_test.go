@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -30,7 +31,7 @@ func TestACLFileChanges(t *testing.T) {
 		if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("a/b")}); err != nil {
 			t.Fatal(err)
 		}
-		p, err := c.Read(patience)
+		p, err := c.Read(testutil.Timeout)
 		ack, ok := p.(*mqtt.Ack)
 		if err != nil || !ok {
 			t.Fatalf("%+v, %v; want PUBACK", p, err)
@@ -41,14 +42,14 @@ func TestACLFileChanges(t *testing.T) {
 		t.Fatalf("allowed: %v", code)
 	}
 	write("topic readwrite a/#\ntopic\n")
-	poll(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), "acl.conf:2: no topic filter") })
+	testutil.Eventually(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), "acl.conf:2: no topic filter") })
 	if code := publish(); code != mqtt.Success {
 		t.Fatalf("after a mistake: %v", code)
 	}
 	write("topic read a/#\n")
-	poll(t, "end of the right", func() bool { return publish() == mqtt.NotAuthorized })
+	testutil.Eventually(t, "end of the right", func() bool { return publish() == mqtt.NotAuthorized })
 	write("topic readwrite a/#\n")
-	poll(t, "right", func() bool { return publish() == mqtt.Success })
+	testutil.Eventually(t, "right", func() bool { return publish() == mqtt.Success })
 }
 
 // A server decides what clients may do. What it refuses, and everything while it is away, is refused; others are served meanwhile.
@@ -78,7 +79,7 @@ func TestHTTPPermissions(t *testing.T) {
 		if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte(name)}); err != nil {
 			t.Fatal(err)
 		}
-		p, err := c.Read(patience)
+		p, err := c.Read(testutil.Timeout)
 		ack, ok := p.(*mqtt.Ack)
 		if err != nil || !ok {
 			t.Fatalf("%+v, %v; want PUBACK", p, err)
@@ -101,5 +102,5 @@ func TestHTTPPermissions(t *testing.T) {
 	if code := publish("pump", "pump"); code != mqtt.ImplementationSpecific {
 		t.Errorf("without the server: %v", code)
 	}
-	poll(t, "line of the log", func() bool { return strings.Contains(b.Log(), `reason="the permission server cannot be asked"`) })
+	testutil.Eventually(t, "line of the log", func() bool { return strings.Contains(b.Log(), `reason="the permission server cannot be asked"`) })
 }

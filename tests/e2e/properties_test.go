@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -58,7 +59,7 @@ func roundTrip(t *testing.T, b *broker.Broker, from, to library) {
 	if !bytes.Equal(got.Correlation, sent.Correlation) {
 		t.Errorf("correlation data % x, want % x", got.Correlation, sent.Correlation)
 	}
-	if got.Expiry > sent.Expiry || got.Expiry < sent.Expiry-uint32(patience/time.Second) {
+	if got.Expiry > sent.Expiry || got.Expiry < sent.Expiry-uint32(testutil.Timeout/time.Second) {
 		t.Errorf("message expiry %d, want %d or a little less", got.Expiry, sent.Expiry)
 	}
 }
@@ -83,12 +84,12 @@ func testMessageExpiry(t *testing.T, start starter) {
 		mustPublish(t, pub, message{Topic: topic, QoS: 1, Payload: []byte("short"), Props: props{Expiry: 1}})
 		mustPublish(t, pub, message{Topic: topic, QoS: 1, Payload: []byte("long"), Props: props{Expiry: expiry}})
 		published := time.Now()
-		poll(t, "time that the messages wait", func() bool { return time.Since(published) > waits })
+		testutil.WaitUntil(published.Add(waits))
 
 		sub = open()
 		mustConnect(t, sub, away)
 		got := wantText(t, sub, topic, 1, "long").Props.Expiry
-		if most := uint32(expiry - waits/time.Second); got > most || got < most-uint32(patience/time.Second) {
+		if most := uint32(expiry - waits/time.Second); got > most || got < most-uint32(testutil.Timeout/time.Second) {
 			t.Errorf("message expiry %d after %s, want %d or a little less", got, waits, most)
 		}
 	})

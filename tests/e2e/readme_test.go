@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -40,9 +41,9 @@ func TestReadme(t *testing.T) {
 		"ROCKETMQTT_MQTT_PORT=" + tcpPort, "ROCKETMQTT_MQTT_WS_PORT=" + wsPort, "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
 	})
 	serve := startShell(t, doc.serve, root, env...)
-	poll(t, "msg=ready of "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
+	testutil.Eventually(t, "msg=ready of "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
 	client := startShell(t, doc.client, root, env...)
-	poll(t, fmt.Sprintf("%q printed", doc.printed), func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
+	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
 }
 
 type start struct{ serve, client, printed string }
@@ -92,7 +93,7 @@ func startShell(t *testing.T, script, dir string, env ...string) *output {
 	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.WaitDelay = patience
+	cmd.WaitDelay = testutil.Timeout
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -105,7 +106,7 @@ func startShell(t *testing.T, script, dir string, env ...string) *output {
 		}()
 		select {
 		case <-gone:
-		case <-time.After(patience):
+		case <-time.After(testutil.Timeout):
 			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 			<-gone
 			t.Errorf("%q does not stop", script)

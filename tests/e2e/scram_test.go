@@ -12,6 +12,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -59,7 +60,7 @@ func TestPahoSCRAM(t *testing.T) {
 		t.Fatal(err)
 	}
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "passwordFile=" + file}})
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	for password, want := range map[string]byte{"s3cret": 0, "S3cret": byte(mqtt.NotAuthorized)} {
 		conn, err := net.Dial("tcp", b.TCP)

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -43,7 +44,7 @@ func wantShared(t *testing.T, group []client, messages int) {
 	t.Helper()
 	times := map[string]int{}
 	share := make([]int, len(group))
-	poll(t, "all messages in the group", func() bool {
+	testutil.Eventually(t, "all messages in the group", func() bool {
 		for i, c := range group {
 			for m, ok := c.inbox().messages.take(); ok; m, ok = c.inbox().messages.take() {
 				times[string(m.Payload)]++

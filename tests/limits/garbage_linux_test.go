@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -25,17 +27,17 @@ func TestGarbage(t *testing.T) {
 		growth = 8 * mib
 	)
 	b := broker.Start(t, broker.Options{NoRace: true, Errors: true}) // a retained message is refused with an error
-	victim := connect(t, b.TCP, hello(mqtt.V5, "bystander"))
+	victim := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "bystander"))
 	garbage(t, b, conns, seed)
 	descriptors := openDescriptors(t, b)
 	before := settles(t, b, afterStart)
 	for round := range rounds {
 		garbage(t, b, conns, seed+uint64(round)+1)
-		if err := ping(victim); err != nil {
+		if err := ping(victim.Conn); err != nil {
 			t.Fatalf("a client that sends no garbage: %v", err)
 		}
 	}
-	eventually(t, "the descriptors are given back", func() bool { return openDescriptors(t, b) <= descriptors })
+	testutil.Eventually(t, "the descriptors are given back", func() bool { return openDescriptors(t, b) <= descriptors })
 	after := settles(t, b, before+growth)
 	t.Logf("%d KiB after %d connections, %d KiB after %d more", before/kib, conns, after/kib, rounds*conns)
 	if after > before+growth {
@@ -52,7 +54,7 @@ func garbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 	for i := range conns {
 		all.Go(func() error {
 			rng := rand.New(rand.NewPCG(seed, uint64(i)))
-			nc, err := net.DialTimeout("tcp", b.TCP, patience)
+			nc, err := net.DialTimeout("tcp", b.TCP, testutil.Timeout)
 			if err != nil {
 				return err
 			}
@@ -148,7 +150,7 @@ func mistake(rng *rand.Rand, b []byte) []byte {
 
 // spill writes b in pieces, says that nothing more comes, and reads until the broker has closed.
 func spill(rng *rand.Rand, nc net.Conn, b []byte) error {
-	_ = nc.SetDeadline(time.Now().Add(patience))
+	_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 	for len(b) > 0 {
 		n := min(len(b), 1+rng.IntN(1000))
 		if _, err := nc.Write(b[:n]); err != nil {
@@ -159,7 +161,7 @@ func spill(rng *rand.Rand, nc net.Conn, b []byte) error {
 	_ = nc.(*net.TCPConn).CloseWrite()
 	_, err := io.Copy(io.Discard, nc)
 	if ne, ok := err.(net.Error); ok && ne.Timeout() { //nolint:errorlint // net.Error is what net returns
-		return fmt.Errorf("the broker did not close a connection that its client has ended within %s", patience)
+		return fmt.Errorf("the broker did not close a connection that its client has ended within %s", testutil.Timeout)
 	}
 	return nil
 }

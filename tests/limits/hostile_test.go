@@ -20,7 +20,9 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -64,7 +66,7 @@ func TestUnfinishedConnect(t *testing.T) {
 			}()
 			serves(t, b)
 			most := rss(t, b)
-			eventually(t, "every socket is closed", func() bool {
+			testutil.Eventually(t, "every socket is closed", func() bool {
 				if c.dribble {
 					for _, nc := range conns {
 						_, _ = nc.Write([]byte{0})
@@ -90,12 +92,12 @@ func TestUnfinishedConnect(t *testing.T) {
 func serves(t *testing.T, b *broker.Broker) {
 	t.Helper()
 	began := time.Now()
-	c := connect(t, b.TCP, hello(mqtt.V5, ""))
-	subscribe(t, c, "serves", 1)
-	if err := echo(c, "serves"); err != nil {
+	c := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))
+	c.Subscribe("serves", 1)
+	if err := echo(c.Conn, "serves"); err != nil {
 		t.Error(err)
 	}
-	send(t, c, &mqtt.Disconnect{})
+	c.MustSend(&mqtt.Disconnect{})
 	t.Logf("a good client was served in %s", time.Since(began))
 }
 
@@ -113,7 +115,7 @@ func TestPublishThatIsNeverWhole(t *testing.T) {
 	begin := []byte{0x32, 0xFF, 0xFF, 0xFF, 0x7E} // of 254 MB
 	conns := make([]net.Conn, clients)
 	for i := range conns {
-		conns[i] = connect(t, b.TCP, hello(mqtt.V5, "")).Net()
+		conns[i] = mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "")).Net()
 		write(t, conns[i], begin)
 	}
 	for range 100 {
@@ -144,7 +146,7 @@ func TestAnswersThatAreNotRead(t *testing.T) {
 	before := settles(t, b, afterStart)
 	var blocked errgroup.Group
 	for range clients {
-		nc := connect(t, b.TCP, hello(mqtt.V311, "")).Net()
+		nc := mqtttest.Connect(t, b.TCP, hello(mqtt.V311, "")).Net()
 		blocked.Go(func() error { return sendUntilBlocked(nc, []byte{0xC0, 0}, most) })
 	}
 	if err := blocked.Wait(); err != nil {
@@ -174,7 +176,7 @@ func sendUntilBlocked(nc net.Conn, packet []byte, most int) error {
 
 func write(t *testing.T, nc net.Conn, b []byte) {
 	t.Helper()
-	_ = nc.SetWriteDeadline(time.Now().Add(patience))
+	_ = nc.SetWriteDeadline(time.Now().Add(testutil.Timeout))
 	if _, err := nc.Write(b); err != nil {
 		t.Fatal(err)
 	}

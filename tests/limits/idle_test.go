@@ -2,22 +2,18 @@ package limits
 
 import (
 	"fmt"
-	"os"
-	"strconv"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
 
 const (
-	// idleEnv says how many connections are idle at a time, where fewer than the goal is about are wanted.
-	idleEnv  = "ROCKETMQTT_TEST_IDLE"
-	idleMost = 15_000
-
 	afterStart = 60 * mib // resident
 	perIdle    = 6 * kib  // resident, for each idle connection with one subscription
 )
@@ -62,22 +58,15 @@ func TestIdle(t *testing.T) {
 // idleCount is how many connections to make; both ends have one descriptor for each.
 func idleCount(t *testing.T) int {
 	t.Helper()
-	count := idleMost
-	if said := os.Getenv(idleEnv); said != "" {
-		n, err := strconv.Atoi(said)
-		if err != nil || n < 1 {
-			t.Fatalf("%s is %q, want a number above 0", idleEnv, said)
-		}
-		count = n
-	}
+	count := testutil.Scale(t, 15_000)
 	const others = 200
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		t.Fatal(err)
 	}
 	if limit.Cur < uint64(count+others) {
-		t.Fatalf("%d connections need as many descriptors in a process and %d are allowed: raise the limit (ulimit -Hn), or set %s to a lower number",
-			count, limit.Cur, idleEnv)
+		t.Fatalf("%d connections need as many descriptors in a process and %d are allowed: raise the limit (ulimit -Hn), or set %s below 1",
+			count, limit.Cur, testutil.ScaleEnv)
 	}
 	return count
 }
@@ -101,7 +90,7 @@ func idlers(t *testing.T, addr string, count int, keeps bool, talk int) []*wire.
 			if keeps {
 				keep(p)
 			}
-			if conns[i], err = open(addr, p); err != nil {
+			if conns[i], _, err = mqtttest.Open(addr, p); err != nil {
 				return err
 			}
 			topic := "idle/" + string(p.ClientID)
@@ -128,7 +117,7 @@ func echo(c *wire.Conn, topic string) error {
 		return err
 	}
 	for range 2 { // PUBACK and PUBLISH, in either order
-		p, err := c.Read(patience)
+		p, err := c.Read(testutil.Timeout)
 		if err != nil {
 			return err
 		}

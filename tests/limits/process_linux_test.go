@@ -12,6 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -61,12 +63,12 @@ func TestFewDescriptors(t *testing.T) {
 	if log := b.Log(); !strings.Contains(log, "ulimit -n") {
 		t.Errorf("the log does not say that fewer can connect:\n%s", log)
 	}
-	first := connect(t, b.TCP, hello(mqtt.V5, ""))
+	first := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))
 	fill(t, b)
 	for range sockets {
 		dial(t, b.TCP)
 	}
-	if err := publishOver(first, "other", 1, 0, 10*mib/payloadSize); err != nil { // ten segments of the log
+	if err := publishOver(first.Conn, "other", 1, 0, 10*mib/payloadSize); err != nil { // ten segments of the log
 		t.Fatal(err)
 	}
 	if n := openDescriptors(t, b); n >= descriptors {
@@ -86,8 +88,8 @@ func TestNoDescriptors(t *testing.T) {
 	conns := fill(t, b)
 	used := processorTime(t, b)
 	const watched = 3 * time.Second
-	poll(watched, func() bool {
-		if err := echo(conns[0], "fill"); err != nil {
+	testutil.Within(watched, func() bool {
+		if err := echo(conns[0].Conn, "fill"); err != nil {
 			t.Fatalf("a client that is connected: %v", err)
 		}
 		return false
@@ -105,7 +107,7 @@ func TestNoDescriptors(t *testing.T) {
 	for _, c := range conns[1:] {
 		_ = c.Close()
 	}
-	eventually(t, "new clients are accepted again", func() bool {
+	testutil.Eventually(t, "new clients are accepted again", func() bool {
 		c, err := wire.Dial(b.TCP, mqtt.V5)
 		if err != nil {
 			return false
@@ -120,13 +122,13 @@ func TestNoDescriptors(t *testing.T) {
 }
 
 // fill connects clients until no more are accepted; the first one is subscribed to "fill".
-func fill(t *testing.T, b *broker.Broker) []*wire.Conn {
+func fill(t *testing.T, b *broker.Broker) []*mqtttest.Client {
 	t.Helper()
-	conns := []*wire.Conn{connect(t, b.TCP, hello(mqtt.V5, ""))}
-	subscribe(t, conns[0], "fill", 1)
+	conns := []*mqtttest.Client{mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))}
+	conns[0].Subscribe("fill", 1)
 	for {
-		c := wire.New(dial(t, b.TCP), mqtt.V5)
-		send(t, c, hello(mqtt.V5, ""))
+		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
+		c.MustSend(hello(mqtt.V5, ""))
 		p, err := c.Read(time.Second)
 		if a, ok := p.(*mqtt.Connack); err != nil || ok && a.Code == mqtt.ServerBusy {
 			_ = c.Close()

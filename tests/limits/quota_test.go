@@ -7,18 +7,19 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Each key that limits what a client may use is obeyed, and the client is told with the code that the specification has for it.
 func TestQuotas(t *testing.T) {
 	b := start(t, "maxConn=4", "maxSessions=1", "maxSubscriptions=2", "topicAliasMaximum=3", "serverReceiveMaximum=2", "maxPacketSizeInByte=2048")
-	first := connect(t, b.TCP, keep(hello(mqtt.V5, "first")))
+	first := mqtttest.Connect(t, b.TCP, keep(hello(mqtt.V5, "first")))
 
 	t.Run("maxConn", func(t *testing.T) {
-		var conns []*wire.Conn
+		var conns []*mqtttest.Client
 		for i := range 3 {
-			conns = append(conns, connect(t, b.TCP, hello(mqtt.V311, fmt.Sprint("conn", i))))
+			conns = append(conns, mqtttest.Connect(t, b.TCP, hello(mqtt.V311, fmt.Sprint("conn", i))))
 		}
 		for v, want := range map[mqtt.Version][]byte{
 			mqtt.V31:  {0x20, 2, 0, 3},
@@ -32,13 +33,13 @@ func TestQuotas(t *testing.T) {
 			}
 		}
 		for _, c := range conns {
-			if err := ping(c); err != nil {
+			if err := ping(c.Conn); err != nil {
 				t.Errorf("a client that was connected: %v", err)
 			}
 			_ = c.Close()
 		}
-		eventually(t, "there is room again", func() bool {
-			c, err := open(b.TCP, hello(mqtt.V5, "more"))
+		testutil.Eventually(t, "there is room again", func() bool {
+			c, _, err := mqtttest.Open(b.TCP, hello(mqtt.V5, "more"))
 			if err == nil {
 				_ = c.Close()
 			}
@@ -46,16 +47,16 @@ func TestQuotas(t *testing.T) {
 		})
 	})
 	t.Run("maxSessions", func(t *testing.T) {
-		c := wire.New(dial(t, b.TCP), mqtt.V5)
-		send(t, c, keep(hello(mqtt.V5, "second")))
-		if a := read[mqtt.Connack](t, c); a.Code != mqtt.QuotaExceeded {
+		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
+		c.MustSend(keep(hello(mqtt.V5, "second")))
+		if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.QuotaExceeded {
 			t.Errorf("CONNECT was answered with %s", a.Code)
 		}
-		connect(t, b.TCP, hello(mqtt.V5, "second")) // without a session that is kept there is room
+		mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "second")) // without a session that is kept there is room
 	})
 	t.Run("maxSubscriptions", func(t *testing.T) {
-		send(t, first, &mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("a")}, {Filter: []byte("b")}, {Filter: []byte("c")}}})
-		if a := read[mqtt.Suback](t, first); len(a.Codes) != 3 || a.Codes[1] != mqtt.Success || a.Codes[2] != mqtt.QuotaExceeded {
+		first.MustSend(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("a")}, {Filter: []byte("b")}, {Filter: []byte("c")}}})
+		if a := mqtttest.Expect[mqtt.Suback](first); len(a.Codes) != 3 || a.Codes[1] != mqtt.Success || a.Codes[2] != mqtt.QuotaExceeded {
 			t.Errorf("SUBSCRIBE was answered with %v", a.Codes)
 		}
 	})
@@ -76,22 +77,22 @@ func TestQuotas(t *testing.T) {
 		{"maxPacketSizeInByte", 1, func(p *mqtt.Publish) { p.Payload = make([]byte, 2000) }, func(p *mqtt.Publish) { p.Payload = make([]byte, 2048) }, mqtt.PacketTooLarge},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			conn := connect(t, b.TCP, hello(mqtt.V5, c.name))
+			conn := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, c.name))
 			defer conn.Close()
 			for i := range c.within {
-				send(t, conn, message(uint16(i+1), c.change))
-				if a := read[mqtt.Ack](t, conn); a.Type != mqtt.PUBREC || a.Code >= mqtt.UnspecifiedError {
+				conn.MustSend(message(uint16(i+1), c.change))
+				if a := mqtttest.Expect[mqtt.Ack](conn); a.Type != mqtt.PUBREC || a.Code >= mqtt.UnspecifiedError {
 					t.Fatalf("a message within the limit was answered with %s %s", a.Type, a.Code)
 				}
 			}
-			send(t, conn, message(100, c.after))
-			if d := read[mqtt.Disconnect](t, conn); d.Code != c.want {
+			conn.MustSend(message(100, c.after))
+			if d := mqtttest.Expect[mqtt.Disconnect](conn); d.Code != c.want {
 				t.Errorf("DISCONNECT with %s (%s), want %s", d.Code, d.Reason, c.want)
 			}
 			readEnd(t, conn.Net())
 		})
 	}
-	if err := ping(first); err != nil {
+	if err := ping(first.Conn); err != nil {
 		t.Errorf("who did nothing wrong: %v", err)
 	}
 }
@@ -99,40 +100,40 @@ func TestQuotas(t *testing.T) {
 // Retained messages are limited in number, below each first level, and in size. A message beyond reaches those who are subscribed, and is not retained.
 func TestRetainedQuotas(t *testing.T) {
 	b := start(t, "maxRetainedTopicNum=2", "maxRetainedBytes=1MB")
-	live := connect(t, b.TCP, hello(mqtt.V5, "live"))
-	subscribe(t, live, "#", 0)
-	three, five := connect(t, b.TCP, hello(mqtt.V311, "three")), connect(t, b.TCP, hello(mqtt.V5, "five"))
+	live := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "live"))
+	live.Subscribe("#", 0)
+	three, five := mqtttest.Connect(t, b.TCP, hello(mqtt.V311, "three")), mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "five"))
 	publish := func(topic string, size int) {
 		t.Helper()
-		for _, c := range []*wire.Conn{three, five} {
-			send(t, c, &mqtt.Publish{QoS: 1, PacketID: 1, Retain: true, Topic: []byte(topic), Payload: make([]byte, size)})
-			if a := read[mqtt.Ack](t, c); a.Code != mqtt.Success {
+		for _, c := range []*mqtttest.Client{three, five} {
+			c.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Retain: true, Topic: []byte(topic), Payload: make([]byte, size)})
+			if a := mqtttest.Expect[mqtt.Ack](c); a.Code != mqtt.Success {
 				t.Errorf("%d bytes to %s are answered with %s", size, topic, a.Code)
 			}
-			if p := read[mqtt.Publish](t, live); string(p.Topic) != topic || len(p.Payload) != size {
+			if p := mqtttest.Expect[mqtt.Publish](live); string(p.Topic) != topic || len(p.Payload) != size {
 				t.Errorf("the subscriber has %d bytes from %s, not %d from %s", len(p.Payload), p.Topic, size, topic)
 			}
 		}
 	}
 	retained := func(want ...string) {
 		t.Helper()
-		late := connect(t, b.TCP, hello(mqtt.V5, "late"))
+		late := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "late"))
 		defer func() { _ = late.Close() }()
-		subscribe(t, late, "#", 0)
+		late.Subscribe("#", 0)
 		var got []string
 		for range want {
-			p := read[mqtt.Publish](t, late)
+			p := mqtttest.Expect[mqtt.Publish](late)
 			got = append(got, fmt.Sprintf("%s %d", p.Topic, len(p.Payload)))
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, want) {
 			t.Errorf("%q are retained, want %q", got, want)
 		}
-		send(t, five, &mqtt.Publish{Topic: []byte("end")})
-		if p := read[mqtt.Publish](t, late); string(p.Topic) != "end" {
+		five.MustSend(&mqtt.Publish{Topic: []byte("end")})
+		if p := mqtttest.Expect[mqtt.Publish](late); string(p.Topic) != "end" {
 			t.Errorf("%s is retained too", p.Topic)
 		}
-		read[mqtt.Publish](t, live)
+		mqtttest.Expect[mqtt.Publish](live)
 	}
 	publish("r/1", 10)
 	publish("r/2", 10)
@@ -151,10 +152,10 @@ func TestRetainedQuotas(t *testing.T) {
 // topicAliasMaximum=0 is no aliases, not the default.
 func TestNoTopicAliases(t *testing.T) {
 	b := start(t, "topicAliasMaximum=0")
-	c := connect(t, b.TCP, hello(mqtt.V5, "none"))
+	c := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "none"))
 	defer c.Close()
-	send(t, c, &mqtt.Publish{Topic: []byte("t"), TopicAlias: 1})
-	if d := read[mqtt.Disconnect](t, c); d.Code != mqtt.TopicAliasInvalid {
+	c.MustSend(&mqtt.Publish{Topic: []byte("t"), TopicAlias: 1})
+	if d := mqtttest.Expect[mqtt.Disconnect](c); d.Code != mqtt.TopicAliasInvalid {
 		t.Errorf("an alias was answered with %s", d.Code)
 	}
 }

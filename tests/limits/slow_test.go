@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -60,7 +62,7 @@ func TestSubscribersThatStop(t *testing.T) {
 		if err := all.Wait(); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, "what was dropped of QoS 0 is told", func() bool {
+		testutil.Eventually(t, "what was dropped of QoS 0 is told", func() bool {
 			return strings.Contains(b.Log(), "messages dropped")
 		})
 	})
@@ -110,7 +112,7 @@ func during(t *testing.T, b *broker.Broker, f func()) int64 {
 
 // publish sends count messages to a topic; the payload begins with the publisher's number and the message's. Each is acknowledged.
 func publish(addr, topic string, qos byte, publisher, count int) error {
-	c, err := open(addr, hello(mqtt.V5, "publisher/"+topic))
+	c, _, err := mqtttest.Open(addr, hello(mqtt.V5, "publisher/"+topic))
 	if err != nil {
 		return err
 	}
@@ -141,7 +143,7 @@ func publishOver(c *wire.Conn, topic string, qos byte, publisher, count int) err
 // acknowledged waits until as many messages are.
 func acknowledged(c *wire.Conn, qos byte, count int) error {
 	for count > 0 {
-		a, err := next[mqtt.Ack](c)
+		a, err := mqtttest.Read[mqtt.Ack](c)
 		if err != nil {
 			return err
 		}
@@ -181,8 +183,9 @@ func newConsumer(t *testing.T, b *broker.Broker, id, filter string, qos byte, wa
 	if id == "silent" {
 		c.hello.ReceiveMaximum = unacked
 	}
-	c.conn = connect(t, b.TCP, c.hello)
-	subscribe(t, c.conn, filter, qos)
+	client := mqtttest.Connect(t, b.TCP, c.hello)
+	client.Subscribe(filter, qos)
+	c.conn = client.Conn
 	return c
 }
 
@@ -192,9 +195,9 @@ func (c *consumer) takeAll() error {
 		return err
 	}
 	for c.got < c.want {
-		p, err := c.conn.Read(patience)
+		p, err := c.conn.Read(testutil.Timeout)
 		if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
-			return fmt.Errorf("%s got %d of %d messages, and then nothing for %s", c.hello.ClientID, c.got, c.want, patience)
+			return fmt.Errorf("%s got %d of %d messages, and then nothing for %s", c.hello.ClientID, c.got, c.want, testutil.Timeout)
 		}
 		if err != nil {
 			err = c.resume()
@@ -253,7 +256,7 @@ func (c *consumer) resume() (err error) {
 	if c.conn, err = wire.Dial(c.addr, mqtt.V5); err != nil {
 		return err
 	}
-	a, err := call[mqtt.Connack](c.conn, c.hello)
+	a, err := mqtttest.Call[mqtt.Connack](c.conn, c.hello)
 	if err == nil && !a.SessionPresent {
 		err = fmt.Errorf("CONNACK without session: %s", a.Code)
 	}
@@ -263,9 +266,9 @@ func (c *consumer) resume() (err error) {
 // window takes what was sent to a client that acknowledges nothing: as much as it allows and no more. PINGRESP comes after it.
 func (c *consumer) window(t *testing.T) {
 	t.Helper()
-	send(t, c.conn, wire.Ping{})
+	testutil.Must(t, c.conn.Send(wire.Ping{}))
 	for {
-		p, err := c.conn.Read(patience)
+		p, err := c.conn.Read(testutil.Timeout)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -296,7 +299,7 @@ func (c *consumer) release() error {
 func closedByBroker(t *testing.T, c *wire.Conn) {
 	t.Helper()
 	const writeTimeout = 30 * time.Second // of the broker
-	if !poll(writeTimeout+patience, func() bool { return c.Send(wire.Ping{}) != nil }) {
-		t.Errorf("a client that does not read is still connected after %s", writeTimeout+patience)
+	if !testutil.Within(writeTimeout+testutil.Timeout, func() bool { return c.Send(wire.Ping{}) != nil }) {
+		t.Errorf("a client that does not read is still connected after %s", writeTimeout+testutil.Timeout)
 	}
 }

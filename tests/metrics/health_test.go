@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -32,7 +33,7 @@ func TestReadyAndFullDisk(t *testing.T) {
 	if !answers(http.StatusOK, "ok") {
 		t.Fatal("not ready at first")
 	}
-	pub.publish("t", nil, 1)
+	pub.Publish("t", "", 1)
 
 	filler := filepath.Join(t.TempDir(), "filler")
 	f, err := os.Create(filler)
@@ -43,7 +44,7 @@ func TestReadyAndFullDisk(t *testing.T) {
 	if err := syscall.Fallocate(int(f.Fd()), 0, 0, 2*margin); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "not ready", func() bool {
+	testutil.Eventually(t, "not ready", func() bool {
 		return answers(http.StatusServiceUnavailable, "are kept in reserve; free space or lower the retention")
 	})
 	for _, path := range []string{"/healthz", "/-/healthy"} {
@@ -51,8 +52,8 @@ func TestReadyAndFullDisk(t *testing.T) {
 			t.Errorf("%s: %d %q %v", path, code, body, err)
 		}
 	}
-	pub.send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("t")})
-	pub.wantAck(mqtt.PUBACK, mqtt.QuotaExceeded)
+	pub.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("t")})
+	pub.ExpectCode(mqtt.PUBACK, mqtt.QuotaExceeded)
 	expect(t, b, "the disk is full", values{"store_full": 1, `publishes_refused_total{reason="full"}`: 1, "store_failed": 0})
 
 	if err := os.Remove(filler); err != nil {
@@ -61,8 +62,8 @@ func TestReadyAndFullDisk(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "ready again", func() bool { return answers(http.StatusOK, "ok") })
-	pub.publish("t", nil, 1)
+	testutil.Eventually(t, "ready again", func() bool { return answers(http.StatusOK, "ok") })
+	pub.Publish("t", "", 1)
 	expect(t, b, "there is room", values{"store_full": 0, `publishes_refused_total{reason="full"}`: 1})
 }
 
@@ -70,12 +71,12 @@ func TestReadyAndFullDisk(t *testing.T) {
 func TestNotReadyWhileStopping(t *testing.T) {
 	b := start(t)
 	slow := connect(t, b, "slow") // has not read what waits for it: the stop takes a while
-	slow.subscribe("t", 0)
+	slow.Subscribe("t", 0)
 	pub := connect(t, b, "pub")
 	for range 200 {
-		pub.publish("t", make([]byte, 64<<10), 0)
+		pub.Publish("t", strings.Repeat("x", 64<<10), 0)
 	}
-	eventually(t, "something waits to be written", func() bool { return scrape(t, b)["output_queue_bytes"] > 0 })
+	testutil.Eventually(t, "something waits to be written", func() bool { return scrape(t, b)["output_queue_bytes"] > 0 })
 
 	seen := make(chan string, 1)
 	go func() {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 )
 
 // What clients do wrong, and the names they choose, do not fill the log: ten lines for each cause and one a second, and no long one.
@@ -18,19 +19,19 @@ func TestLogIsBounded(t *testing.T) {
 	pub := connect(t, b, "pub")
 	for range n {
 		c := dial(t, b)
-		c.send(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: long, HasUsername: true, Username: long})
-		if a := read[mqtt.Connack](c); a.Code != mqtt.BadUserNameOrPassword {
+		c.MustSend(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: long, HasUsername: true, Username: long})
+		if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.BadUserNameOrPassword {
 			t.Fatalf("CONNACK %v", a.Code)
 		}
 		_ = c.Close()
 		c = connect(t, b, string(long))
-		c.send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("$SYS/x")})
-		c.wantAck(mqtt.PUBACK, mqtt.TopicNameInvalid)
-		c.send(&mqtt.Connect{Version: mqtt.V5})
-		read[mqtt.Disconnect](c)
+		c.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("$SYS/x")})
+		c.ExpectCode(mqtt.PUBACK, mqtt.TopicNameInvalid)
+		c.MustSend(&mqtt.Connect{Version: mqtt.V5})
+		mqtttest.Expect[mqtt.Disconnect](c)
 		_ = c.Close()
 	}
-	pub.publish("t", nil, 1)
+	pub.Publish("t", "", 1)
 	most := int(time.Since(began)/time.Second) + 11
 	for _, cause := range []string{"client refused", "publish refused", "client cut off"} {
 		if lines := strings.Count(b.Log(), cause); lines < 1 || lines > most || most > n/2 {

@@ -1,12 +1,14 @@
 package metrics
 
 import (
-	"bytes"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Each connection that is not let in, each that is ended, and each publish that is not taken counts under its reason.
@@ -17,8 +19,8 @@ func TestRefused(t *testing.T) {
 		c := dial(t, b)
 		p := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("x")}
 		change(p)
-		c.send(p)
-		if a := read[mqtt.Connack](c); a.Code != want {
+		c.MustSend(p)
+		if a := mqtttest.Expect[mqtt.Connack](c); a.Code != want {
 			t.Fatalf("CONNACK %v, want %v", a.Code, want)
 		}
 		_ = c.Close()
@@ -48,30 +50,30 @@ func TestRefused(t *testing.T) {
 	expect(t, b, "it is no WebSocket", values{`connections_refused_total{reason="handshake"}`: 1, "connections_open": 0})
 
 	connect(t, b, "first")
-	first := connect(t, b, "first", keep)
+	first := connect(t, b, "first", mqtttest.Persistent)
 	expect(t, b, "one connection is left", values{`connections_closed_total{reason="taken_over"}`: 1, "connections_open": 1})
 	refused2 := dial(t, b)
 	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte("second")}
-	keep(p)
-	refused2.send(p)
-	if a := read[mqtt.Connack](refused2); a.Code != mqtt.QuotaExceeded {
+	mqtttest.Persistent(p)
+	refused2.MustSend(p)
+	if a := mqtttest.Expect[mqtt.Connack](refused2); a.Code != mqtt.QuotaExceeded {
 		t.Fatalf("CONNACK %v", a.Code)
 	}
 	_ = refused2.Close()
 	expect(t, b, "the connection is gone", values{"connections_open": 1})
 	connect(t, b, "second")
 	third := dial(t, b)
-	third.send(p)
-	if a := read[mqtt.Connack](third); a.Code != mqtt.ServerBusy {
+	third.MustSend(p)
+	if a := mqtttest.Expect[mqtt.Connack](third); a.Code != mqtt.ServerBusy {
 		t.Fatalf("CONNACK %v", a.Code)
 	}
 	if code, body, err := get(b, "/readyz"); code != 503 || body != "there are 2 connections, as many as maxConn allows\n" {
 		t.Errorf("/readyz: %d %q %v", code, body, err)
 	}
-	first.send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("$SYS/x")})
-	first.wantAck(mqtt.PUBACK, mqtt.TopicNameInvalid)
-	first.send(p) // a second CONNECT
-	if d := read[mqtt.Disconnect](first); d.Code != mqtt.ProtocolError {
+	first.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("$SYS/x")})
+	first.ExpectCode(mqtt.PUBACK, mqtt.TopicNameInvalid)
+	first.MustSend(p) // a second CONNECT
+	if d := mqtttest.Expect[mqtt.Disconnect](first); d.Code != mqtt.ProtocolError {
 		t.Fatalf("DISCONNECT %v", d.Code)
 	}
 	expect(t, b, "all was counted", values{
@@ -86,39 +88,39 @@ func TestRefused(t *testing.T) {
 func TestDropped(t *testing.T) {
 	b := start(t, "highWater=65536")
 	small := connect(t, b, "small", func(p *mqtt.Connect) { p.MaximumPacketSize = 100 })
-	small.subscribe("small", 1)
-	late := connect(t, b, "late", keep)
-	late.subscribe("late", 1)
+	small.Subscribe("small", 1)
+	late := connect(t, b, "late", mqtttest.Persistent)
+	late.Subscribe("late", 1)
 	_ = late.Close()
 	deaf := connect(t, b, "deaf")
-	deaf.subscribe("deaf", 0)
+	deaf.Subscribe("deaf", 0)
 	expect(t, b, "it is away", values{"sessions_connected": 2})
 
 	pub := connect(t, b, "pub")
 	for range 3 {
-		pub.publish("small", bytes.Repeat([]byte("x"), 200), 1)
+		pub.Publish("small", strings.Repeat("x", 200), 1)
 	}
 	for range 4 {
-		pub.send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("late"), HasMessageExpiry: true, MessageExpiry: 1})
-		pub.wantAck(mqtt.PUBACK, mqtt.Success)
+		pub.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("late"), HasMessageExpiry: true, MessageExpiry: 1})
+		pub.ExpectCode(mqtt.PUBACK, mqtt.Success)
 	}
 	const n, size = 1000, 64 << 10 // far more than sockets hold
 	payload := make([]byte, size)
 	for range n {
-		pub.publish("deaf", payload, 0)
+		pub.Publish("deaf", string(payload), 0)
 	}
 	var dropped float64
-	eventually(t, "each of its messages was sent or dropped", func() bool {
+	testutil.Eventually(t, "each of its messages was sent or dropped", func() bool {
 		v := scrape(t, b)
 		dropped = v[`messages_dropped_total{reason="full"}`]
 		return dropped > 0 && dropped+v[`messages_sent_total{qos="0"}`] == n && v[`messages_received_total{qos="0"}`] == n
 	})
-	eventually(t, "the messages have expired", func() bool {
-		back := connect(t, b, "late", keep)
+	testutil.Eventually(t, "the messages have expired", func() bool {
+		back := connect(t, b, "late", mqtttest.Persistent)
 		defer func() { _ = back.Close() }()
-		back.send(&mqtt.Subscribe{PacketID: 2, Filters: []mqtt.SubscribeFilter{{Filter: []byte("other")}}})
+		back.MustSend(&mqtt.Subscribe{PacketID: 2, Filters: []mqtt.SubscribeFilter{{Filter: []byte("other")}}})
 		for {
-			p, err := back.Read(patience)
+			p, err := back.Read(testutil.Timeout)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -135,20 +137,20 @@ func TestDropped(t *testing.T) {
 func TestCatchUp(t *testing.T) {
 	b := start(t)
 	sub := connect(t, b, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
-	sub.subscribe("t", 1)
+	sub.Subscribe("t", 1)
 	pub := connect(t, b, "pub")
 	before := scrape(t, b)["store_next_offset"]
 	for range 10 {
-		pub.publish("t", nil, 1)
+		pub.Publish("t", "", 1)
 	}
-	eventually(t, "it is behind", func() bool {
+	testutil.Eventually(t, "it is behind", func() bool {
 		v := scrape(t, b)
 		lag := v["catch_up_lag_offsets"]
 		return v["catching_up_sessions"] == 1 && v["catch_ups_total"] == 1 && v[`inflight_messages{direction="out"}`] == 2 &&
 			lag >= 8 && lag <= v["store_next_offset"]-before-2 // of the first two it is not; checkpoints come between
 	})
 	for range 10 {
-		sub.receive()
+		sub.Receive()
 	}
 	expect(t, b, "it has all", values{"catching_up_sessions": 0, "catch_up_lag_offsets": 0, `inflight_messages{direction="out"}`: 0})
 }

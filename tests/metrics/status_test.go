@@ -15,8 +15,8 @@ func TestStatusTopics(t *testing.T) {
 		"$SYS/broker/retained messages/count": "0", "$SYS/broker/load/messages/received/1min": ".",
 	} {
 		c := connect(t, b, "status", func(p *mqtt.Connect) { p.CleanStart = true })
-		c.subscribe(topic, 1)
-		if p := c.receive(); string(p.Topic) != topic || !p.Retain || len(p.Payload) == 0 || !strings.Contains(string(p.Payload), form) {
+		c.Subscribe(topic, 1)
+		if p := c.Receive(); string(p.Topic) != topic || !p.Retain || len(p.Payload) == 0 || !strings.Contains(string(p.Payload), form) {
 			t.Errorf("%s: got %s %q, retained %v", topic, p.Topic, p.Payload, p.Retain)
 		}
 		_ = c.Close()

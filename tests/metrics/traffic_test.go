@@ -1,10 +1,12 @@
 package metrics
 
 import (
-	"bytes"
+	"strings"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Connections, sessions, subscriptions, messages, bytes and acknowledgements are shown as they were.
@@ -14,18 +16,18 @@ func TestTraffic(t *testing.T) {
 		"connections_open": 0, "connections_limit": 1000, "connections_accepted_total": 0, "sessions_connected": 0, "sessions_stored": 0,
 		"subscriptions": 0, "filters": 0, "store_full": 0, "store_failed": 0, "store_survives_power_loss": 1,
 	})
-	sub, pub := connect(t, b, "sub", keep), connect(t, b, "pub")
-	sub.subscribe("a/#", 2)
-	sub.subscribe("b", 0)
-	sub.subscribe("$share/g/c", 0)
+	sub, pub := connect(t, b, "sub", mqtttest.Persistent), connect(t, b, "pub")
+	sub.Subscribe("a/#", 2)
+	sub.Subscribe("b", 0)
+	sub.Subscribe("$share/g/c", 0)
 	dial(t, b)
 	for qos, n := range []int{5, 6, 7} {
 		for range n {
-			pub.publish("a/b", bytes.Repeat([]byte("x"), 100*(qos+1)), byte(qos))
-			sub.receive()
+			pub.Publish("a/b", strings.Repeat("x", 100*(qos+1)), byte(qos))
+			sub.Receive()
 		}
 	}
-	pub.publish("nobody/wants/it", []byte("payload"), 0)
+	pub.Publish("nobody/wants/it", "payload", 0)
 	expect(t, b, "after the traffic", values{
 		"connections_open": 3, "connections_accepted_total": 3, "connects_total": 2,
 		"sessions_connected": 2, "sessions_stored": 1, "subscriptions": 3, "shared_subscriptions": 1, "filters": 3,
@@ -40,9 +42,9 @@ func TestTraffic(t *testing.T) {
 		"network_sent_bytes_total":     float64(sub.nc.in.Load() + pub.nc.in.Load()),
 	})
 
-	pub.send(&mqtt.Publish{QoS: 2, PacketID: 9, Topic: []byte("a/b")})
-	pub.wantAck(mqtt.PUBREC, mqtt.Success)
-	sub.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: read[mqtt.Publish](sub).PacketID})
+	pub.MustSend(&mqtt.Publish{QoS: 2, PacketID: 9, Topic: []byte("a/b")})
+	pub.ExpectCode(mqtt.PUBREC, mqtt.Success)
+	sub.MustSend(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: mqtttest.Expect[mqtt.Publish](sub).PacketID})
 	expect(t, b, "an exchange is not over", values{`inflight_messages{direction="in"}`: 1, `inflight_messages{direction="out"}`: 1})
 	_, _ = sub.Close(), pub.Close()
 	expect(t, b, "they have gone", values{
@@ -57,9 +59,9 @@ func TestStore(t *testing.T) {
 	before := scrape(t, b)
 	const n, size = 64, 100 << 10
 	for range n {
-		pub.publish("t", make([]byte, size), 1)
+		pub.Publish("t", strings.Repeat("x", size), 1)
 	}
-	eventually(t, "the log was written and shortened", func() bool {
+	testutil.Eventually(t, "the log was written and shortened", func() bool {
 		v := scrape(t, b)
 		records := v["store_next_offset"] - before["store_next_offset"] // checkpoints too
 		written := v["store_written_bytes_total"] - before["store_written_bytes_total"]

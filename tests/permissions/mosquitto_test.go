@@ -8,16 +8,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
-	patience  = 60 * time.Second
 	questions = 100 // topics that each client is asked for, to publish and to read
 	admin     = "the one who publishes"
 )
@@ -57,7 +56,7 @@ pattern deny in/+
 // asker is one client and what it is.
 type asker struct {
 	id, user string
-	*wire.Conn
+	*mqtttest.Client
 }
 
 // TestSameAsMosquitto asks the same of mosquitto and of package acl: may this client publish to this topic, may it read it? The questions are the same every time.
@@ -93,33 +92,9 @@ func TestSameAsMosquitto(t *testing.T) {
 
 func connect(t *testing.T, b *broker.Broker, id, user string) asker {
 	t.Helper()
-	c, err := wire.Dial(b.TCP, mqtt.V5)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = c.Close() })
-	a := asker{id, user, c}
-	a.send(t, &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte(id), HasUsername: user != "", Username: []byte(user), ReceiveMaximum: 65535})
-	if ack, ok := a.read(t).(*mqtt.Connack); !ok || ack.Code != mqtt.Success {
-		t.Fatalf("CONNECT of %q: %+v", id, ack)
-	}
-	return a
-}
-
-func (a *asker) send(t *testing.T, p ...wire.Packet) {
-	t.Helper()
-	if err := a.Send(p...); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (a *asker) read(t *testing.T) any {
-	t.Helper()
-	p, err := a.Read(patience)
-	if err != nil {
-		t.Fatalf("client %q of user %q: %v", a.id, a.user, err)
-	}
-	return p
+	hello := mqtttest.Hello(id)
+	hello.HasUsername, hello.Username = user != "", []byte(user)
+	return asker{id, user, mqtttest.Connect(t, b.TCP, hello)}
 }
 
 // topics are some that the rules speak of, for the names that the askers have.
@@ -166,10 +141,7 @@ func delivered(t *testing.T, b *broker.Broker, askers []asker, names []string) (
 
 func (a *asker) subscribe(t *testing.T) {
 	t.Helper()
-	a.send(t, &mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("#")}, {Filter: []byte("$x/#")}, {Filter: []byte("$SYS/broker/connection/#")}}})
-	if ack, ok := a.read(t).(*mqtt.Suback); !ok {
-		t.Fatalf("%+v, want SUBACK", ack)
-	}
+	a.TrySubscribe(0, "#", "$x/#", "$SYS/broker/connection/#")
 }
 
 // publish returns when mosquitto has dealt with all of it.
@@ -179,17 +151,17 @@ func (a *asker) publish(t *testing.T, names []string) {
 	for _, name := range names {
 		packets = append(packets, &mqtt.Publish{Topic: []byte(name)})
 	}
-	a.send(t, packets...)
+	a.MustSend(packets...)
 	a.got(t)
 }
 
 // got is what was delivered up to the next PINGRESP.
 func (a *asker) got(t *testing.T) map[string]bool {
 	t.Helper()
-	a.send(t, wire.Ping{})
+	a.MustSend(wire.Ping{})
 	all := map[string]bool{}
 	for {
-		p, ok := a.read(t).(*mqtt.Publish)
+		p, ok := a.Next().(*mqtt.Publish)
 		if !ok {
 			return all
 		}

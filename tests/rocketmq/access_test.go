@@ -11,8 +11,10 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -43,18 +45,18 @@ func access(t *testing.T, o rocketmqtest.Options) {
 	}
 	right := with(o.ACL.SecretKey)
 	a, b := node(t, c, right...), node(t, c, right...)
-	var box inbox
-	must(t, connect(t, b.TCP, "access", &box).subscribe(2, "access/#", "+/any"))
-	publisher := connect(t, a.TCP, "access-publisher", &inbox{})
-	must(t, publisher.publish("access/x", "signed", 2))
-	must(t, publisher.publish("found/any", "registered", 1))
+	var box mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "access", &box).Subscribe(2, "access/#", "+/any"))
+	publisher := mqtttest.ConnectAsync(t, a.TCP, "access-publisher", &mqtttest.Inbox{})
+	testutil.Must(t, publisher.Publish("access/x", "signed", 2))
+	testutil.Must(t, publisher.Publish("found/any", "registered", 1))
 	for _, want := range []string{"signed", "registered"} {
-		_, err := box.await(want)
-		must(t, err)
+		_, err := box.Await(want)
+		testutil.Must(t, err)
 	}
 
 	path, err := broker.Binary()
-	must(t, err)
+	testutil.Must(t, err)
 	unready(t, path, nodeOptions(c, with("wrong-key")...).Set, "rocketmqAccessKey")
 	if o.TLS != rocketmqtest.TLSOff {
 		unready(t, path, nodeOptions(c, "rocketmqTls=true").Set, "certificate")
@@ -67,10 +69,10 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 	t.Helper()
 	const secret = "12345678"
 	path, err := broker.Binary()
-	must(t, err)
+	testutil.Must(t, err)
 	account := func(name string, topic, group []string) []string {
 		t.Helper()
-		must(t, c.Account(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, map[string][]string{
+		testutil.Must(t, c.Account(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, map[string][]string{
 			"Topic:*": topic, "Group:CID_RMQ_SYS_LMQ_PULL": group, "Group:CID_RMQ_SYS_mqtt_event": append(group, "Get"),
 		}))
 		return append(as(name, secret), "enableMetaModule=true")
@@ -80,20 +82,20 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 	unready(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Set, "right=Get")
 
 	names, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, TLS: c.ClientTLS()})
-	must(t, err)
+	testutil.Must(t, err)
 	defer names.Close()
-	must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102")) // so the brokers are asked when Java proxies were here
+	testutil.Must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102")) // so the brokers are asked when Java proxies were here
 	n := node(t, c, account("documented", []string{"Pub", "Sub", "Get", "Create"}, sub)...)
-	var box inbox
-	client := connect(t, n.TCP, "rights", &box, keep)
-	must(t, client.subscribe(2, "rights/#", "+/any"))
-	must(t, client.publish("rights/x", "own", 2))
-	must(t, client.publish("TBW102/any", "default", 1))
-	kept := <-client.send(&mqtt.Publish{QoS: 1, Retain: true, Topic: []byte("rights/kept"), Payload: []byte("kept")})
-	must(t, kept.ok())
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "rights", &box, mqtttest.Persistent)
+	testutil.Must(t, client.Subscribe(2, "rights/#", "+/any"))
+	testutil.Must(t, client.Publish("rights/x", "own", 2))
+	testutil.Must(t, client.Publish("TBW102/any", "default", 1))
+	kept := <-client.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: []byte("rights/kept"), Payload: []byte("kept")})
+	testutil.Must(t, kept.Check())
 	for _, want := range []string{"own", "default", "kept"} {
-		_, err := box.await(want)
-		must(t, err)
+		_, err := box.Await(want)
+		testutil.Must(t, err)
 	}
 	if code, body := readyz(t, n); code != http.StatusOK || body != "ok\n" {
 		t.Errorf("/readyz says %d %s", code, body)
@@ -103,12 +105,12 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 // readyz is what a node answers there.
 func readyz(t testing.TB, n *broker.Broker) (code int, body string) {
 	t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Get("http://" + n.Exporter + "/readyz")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = r.Body.Close() }()
 	all, err := io.ReadAll(r.Body)
-	must(t, err)
+	testutil.Must(t, err)
 	return r.StatusCode, string(all)
 }
 
@@ -123,12 +125,12 @@ func unready(t *testing.T, path string, set []string, want string) {
 	var log output
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Stdout, cmd.Stderr = &log, &log
-	must(t, cmd.Start())
+	testutil.Must(t, cmd.Start())
 	defer func() {
 		cancel()
 		_ = cmd.Wait() // it was killed
 	}()
-	eventually(t, "the log names "+want, func() bool { return strings.Contains(log.String(), want) }, log.String)
+	testutil.Eventually(t, "the log names "+want, func() bool { return strings.Contains(log.String(), want) }, log.String)
 	if strings.Contains(log.String(), "msg=ready") {
 		t.Errorf("a node that cannot serve says that it is ready:\n%s", log.String())
 	}

@@ -5,7 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A slave acts as master while that is away, and lacks the last messages: nobody takes these for lost. Later it becomes the master.
@@ -17,23 +19,23 @@ func TestActingMaster(t *testing.T) {
 	})
 	master, slave := c.Broker(0), c.Broker(1)
 	n := node(t, c, "queueFailover=2m")
-	var live, away inbox
-	must(t, connect(t, n.TCP, "acting-live", &live).subscribe(2, "acting/#"))
-	gone := connect(t, n.TCP, "acting-away", &away, keep)
-	must(t, gone.subscribe(1, "acting/#"))
-	gone.leave()
-	publisher := connect(t, n.TCP, "acting-publisher", &inbox{})
+	var live, away mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "acting-live", &live).Subscribe(2, "acting/#"))
+	gone := mqtttest.ConnectAsync(t, n.TCP, "acting-away", &away, mqtttest.Persistent)
+	testutil.Must(t, gone.Subscribe(1, "acting/#"))
+	gone.Disconnect()
+	publisher := mqtttest.ConnectAsync(t, n.TCP, "acting-publisher", &mqtttest.Inbox{})
 	publish := func(what string) {
 		t.Helper()
 		for i := range 16 {
-			must(t, publisher.publish(fmt.Sprint("acting/", i), fmt.Sprint(what, " ", i), 2))
+			testutil.Must(t, publisher.Publish(fmt.Sprint("acting/", i), fmt.Sprint(what, " ", i), 2))
 		}
 	}
-	arrives := func(b *inbox, what string) {
+	arrives := func(b *mqtttest.Inbox, what string) {
 		t.Helper()
 		for i := range 16 {
-			_, err := b.await(fmt.Sprint(what, " ", i))
-			must(t, err)
+			_, err := b.Await(fmt.Sprint(what, " ", i))
+			testutil.Must(t, err)
 		}
 	}
 
@@ -41,23 +43,23 @@ func TestActingMaster(t *testing.T) {
 	arrives(&live, "copied")
 	copied := func() {
 		t.Helper()
-		eventually(t, "the slave has the messages", func() bool { return messages(t, c, 1, "acting") == messages(t, c, 0, "acting") })
+		testutil.Eventually(t, "the slave has the messages", func() bool { return messages(t, c, 1, "acting") == messages(t, c, 0, "acting") })
 	}
 	copied()
-	must(t, slave.Pause())
+	testutil.Must(t, slave.Pause())
 	publish("not copied")
 	arrives(&live, "not copied")
-	must(t, master.Kill())
-	must(t, slave.Resume())
-	eventually(t, "the slave is asked", func() bool {
-		_, err := dial(n.TCP, "acting-away", &away, keep) // it would have to write
+	testutil.Must(t, master.Kill())
+	testutil.Must(t, slave.Resume())
+	testutil.Eventually(t, "the slave is asked", func() bool {
+		_, err := mqtttest.OpenAsync(n.TCP, "acting-away", &away, mqtttest.Persistent) // it would have to write
 		return err != nil && strings.Contains(n.Log(), slave.Addr)
 	}, n.Log)
 
-	must(t, master.Start())
-	connectSoon(t, n.TCP, "acting-away", &away)
+	testutil.Must(t, master.Start())
+	mqtttest.ResumeAsync(t, n.TCP, "acting-away", &away)
 	publish("at last")
-	for _, b := range []*inbox{&live, &away} {
+	for _, b := range []*mqtttest.Inbox{&live, &away} {
 		arrives(b, "copied")
 		arrives(b, "not copied")
 		arrives(b, "at last")
@@ -67,13 +69,13 @@ func TestActingMaster(t *testing.T) {
 	}
 
 	copied()
-	must(t, master.Kill()) // for good
-	must(t, slave.Kill())
+	testutil.Must(t, master.Kill()) // for good
+	testutil.Must(t, slave.Kill())
 	slave.Conf("brokerRole", "")
 	slave.Conf("brokerId", "0")
-	must(t, slave.Start())
+	testutil.Must(t, slave.Start())
 	publish("from the new master")
 	arrives(&live, "from the new master")
 	arrives(&away, "from the new master")
-	must(t, once(&live))
+	testutil.Must(t, once(&live))
 }

@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -20,19 +22,19 @@ func TestBrokers(t *testing.T) {
 	o := nodeOptions(c, "queueFailover=3s")
 	o.Errors = true // what was under way to the killed broker is refused, since it may be there
 	nodes := []*broker.Broker{broker.Start(t, o), broker.Start(t, o)}
-	var live, away [2]inbox
+	var live, away [2]mqtttest.Inbox
 	ids := []string{standsOn(0), standsOn(1)} // brokers
 	for i, n := range nodes {
-		must(t, connect(t, n.TCP, fmt.Sprint("brokers-", i), &live[i]).subscribe(2, "spread/#"))
-		c := connect(t, n.TCP, ids[i], &away[i], keep)
-		must(t, c.subscribe(2, "spread/#"))
-		c.leave()
+		testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("brokers-", i), &live[i]).Subscribe(2, "spread/#"))
+		c := mqtttest.ConnectAsync(t, n.TCP, ids[i], &away[i], mqtttest.Persistent)
+		testutil.Must(t, c.Subscribe(2, "spread/#"))
+		c.Disconnect()
 	}
 	var l load
 	defer l.end()
 	for i := range 12 {
 		name := fmt.Sprint("spread-", i)
-		l.start(connect(t, nodes[i%2].TCP, "p"+name, &inbox{}),
+		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}),
 			&stream{topic: "spread/" + name, name: name, qos: byte(1 + i%2), pace: 20 * time.Millisecond})
 	}
 	l.progress(t, "at first", 20)
@@ -42,18 +44,18 @@ func TestBrokers(t *testing.T) {
 		}
 	}
 
-	must(t, c.Broker(1).Kill())
+	testutil.Must(t, c.Broker(1).Kill())
 	l.stalls(t, "a broker is gone", time.Second)
 	l.progress(t, "its topics have moved", 20)
-	connect(t, nodes[0].TCP, ids[0], &away[0], keep) // what the killed broker has stays owed to it
-	if _, err := dial(nodes[1].TCP, ids[1], &away[1], keep); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
+	mqtttest.ConnectAsync(t, nodes[0].TCP, ids[0], &away[0], mqtttest.Persistent) // what the killed broker has stays owed to it
+	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &away[1], mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
 		t.Errorf("a session that stands on the killed broker begins with %v", err)
 	}
 	l.progress(t, "with one broker", 20)
-	must(t, c.Broker(1).Start())
+	testutil.Must(t, c.Broker(1).Start())
 	before := messages(t, c, 1, "spread")
-	eventually(t, "the broker is used again", func() bool { return messages(t, c, 1, "spread") > before })
-	connectSoon(t, nodes[1].TCP, ids[1], &away[1])
+	testutil.Eventually(t, "the broker is used again", func() bool { return messages(t, c, 1, "spread") > before })
+	mqtttest.ResumeAsync(t, nodes[1].TCP, ids[1], &away[1])
 	l.progress(t, "with both", 20)
 	l.end()
 	for i := range nodes {
@@ -75,11 +77,11 @@ func TestBrokers(t *testing.T) {
 func messages(t *testing.T, c *rocketmqtest.Cluster, i int, topic string) (sum int64) {
 	t.Helper()
 	rmq, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
-	must(t, err)
+	testutil.Must(t, err)
 	defer rmq.Close()
 	for queue := range int32(8) {
 		n, err := rmq.MaxOffset(t.Context(), c.Broker(i).Addr, topic, queue)
-		must(t, err)
+		testutil.Must(t, err)
 		sum += n
 	}
 	return sum

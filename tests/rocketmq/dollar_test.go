@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -13,43 +15,43 @@ import (
 func TestDollarTopics(t *testing.T) {
 	c := shared.Cluster(t)
 	a, b := node(t, c, metaOn...), node(t, c, metaOn...)
-	var exact, group, wild, wildGroup inbox
-	must(t, connect(t, b.TCP, "dollar-exact", &exact).subscribe(1, "$oc/#"))
-	must(t, connect(t, b.TCP, "dollar-group", &group).subscribe(1, "$share/dollar/$oc/+/7"))
-	must(t, connect(t, b.TCP, "dollar-wild", &wild).subscribe(1, "#", "+/devices/7"))
-	must(t, connect(t, b.TCP, "dollar-wild-group", &wildGroup).subscribe(1, "$share/dollar/+/devices/#"))
+	var exact, group, wild, wildGroup mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-exact", &exact).Subscribe(1, "$oc/#"))
+	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-group", &group).Subscribe(1, "$share/dollar/$oc/+/7"))
+	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-wild", &wild).Subscribe(1, "#", "+/devices/7"))
+	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-wild-group", &wildGroup).Subscribe(1, "$share/dollar/+/devices/#"))
 
-	device := connect(t, a.TCP, "dollar-device", &inbox{}, v3, func(p *mqtt.Connect) {
+	device := mqtttest.ConnectAsync(t, a.TCP, "dollar-device", &mqtttest.Inbox{}, mqtttest.V311, func(p *mqtt.Connect) {
 		p.HasWill, p.Will = true, mqtt.Will{QoS: 1, Topic: []byte("$oc/devices/will"), Payload: []byte("gone")}
 	})
-	device.retained(t, "$oc/devices/7", "retained", 1)
-	for _, box := range []*inbox{&exact, &group} {
-		_, err := box.await("retained")
-		must(t, err)
+	device.MustRetain(t, "$oc/devices/7", "retained", 1)
+	for _, box := range []*mqtttest.Inbox{&exact, &group} {
+		_, err := box.Await("retained")
+		testutil.Must(t, err)
 	}
 	retains(t, "a topic that begins with $", "$oc/#", map[string]string{"$oc/devices/7": "retained"}, a, b)
-	device.retained(t, "$oc/devices/7", "", 1)
-	device.close()
-	_, err := exact.await("gone")
-	must(t, err)
+	device.MustRetain(t, "$oc/devices/7", "", 1)
+	device.Close()
+	_, err := exact.Await("gone")
+	testutil.Must(t, err)
 
 	// Each node says what it is.
 	for _, n := range []*broker.Broker{a, b} {
-		var own inbox
-		must(t, connect(t, n.TCP, "dollar-status", &own).subscribe(1, "$SYS/broker/#"))
-		eventually(t, "the node's own values", func() bool {
-			return slices.ContainsFunc(own.deliveries(), func(d delivery) bool { return d.topic == "$SYS/broker/uptime" })
+		var own mqtttest.Inbox
+		testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "dollar-status", &own).Subscribe(1, "$SYS/broker/#"))
+		testutil.Eventually(t, "the node's own values", func() bool {
+			return slices.ContainsFunc(own.Deliveries(), func(d mqtttest.Delivery) bool { return d.Topic == "$SYS/broker/uptime" })
 		})
 	}
 
 	// What is in the same topic of RocketMQ behind them comes to the others, and nothing that was before.
-	must(t, connect(t, a.TCP, "dollar-publisher", &inbox{}).publish("größe/devices/7", "end", 1))
-	for _, box := range []*inbox{&wild, &wildGroup} {
-		_, err := box.await("end")
-		must(t, err)
-		for _, d := range box.deliveries() {
-			if d.topic[0] == '$' {
-				t.Errorf("%s came to a filter that begins with a wildcard", d.topic)
+	testutil.Must(t, mqtttest.ConnectAsync(t, a.TCP, "dollar-publisher", &mqtttest.Inbox{}).Publish("größe/devices/7", "end", 1))
+	for _, box := range []*mqtttest.Inbox{&wild, &wildGroup} {
+		_, err := box.Await("end")
+		testutil.Must(t, err)
+		for _, d := range box.Deliveries() {
+			if d.Topic[0] == '$' {
+				t.Errorf("%s came to a filter that begins with a wildcard", d.Topic)
 			}
 		}
 	}

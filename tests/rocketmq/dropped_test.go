@@ -8,7 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -20,68 +22,68 @@ func TestLogIsDropped(t *testing.T) {
 		"deleteWhen": "00;01;02;03;04;05;06;07;08;09;10;11;12;13;14;15;16;17;18;19;20;21;22;23",
 	}})
 	old := broker.Start(t, nodeOptions(c, "enableMetaModule=true"))
-	device := connect(t, old.TCP, "dropped-device", &inbox{})
+	device := mqtttest.ConnectAsync(t, old.TCP, "dropped-device", &mqtttest.Inbox{})
 	const sessions = 10
-	boxes, kept := make([]inbox, sessions), map[string]string{}
+	boxes, kept := make([]mqtttest.Inbox, sessions), map[string]string{}
 	for i := range boxes {
-		away := connect(t, old.TCP, fmt.Sprint("dropped-away-", i), &boxes[i], keep)
-		must(t, away.subscribe(1, fmt.Sprintf("dropped-%d/#", i)))
-		away.leave()
+		away := mqtttest.ConnectAsync(t, old.TCP, fmt.Sprint("dropped-away-", i), &boxes[i], mqtttest.Persistent)
+		testutil.Must(t, away.Subscribe(1, fmt.Sprintf("dropped-%d/#", i)))
+		away.Disconnect()
 		topic := fmt.Sprintf("dropped-%d/kept", i)
-		device.retained(t, topic, "kept", 1)
+		device.MustRetain(t, topic, "kept", 1)
 		kept[topic] = "kept"
 	}
 	dropLog(t, c, device)
 
 	fresh := broker.Start(t, nodeOptions(c, "enableMetaModule=true"))
-	var all, first inbox
-	must(t, connect(t, fresh.TCP, "dropped-new", &first, keep).subscribe(1, "dropped-0/new"))
-	must(t, connect(t, fresh.TCP, "dropped-all", &all).subscribe(1, "+/later"))
+	var all, first mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, fresh.TCP, "dropped-new", &first, mqtttest.Persistent).Subscribe(1, "dropped-0/new"))
+	testutil.Must(t, mqtttest.ConnectAsync(t, fresh.TCP, "dropped-all", &all).Subscribe(1, "+/later"))
 	for i := range boxes {
-		must(t, device.publish(fmt.Sprintf("dropped-%d/new", i), fmt.Sprint("new ", i), 1))
-		back := connectSoon(t, fresh.TCP, fmt.Sprint("dropped-away-", i), &boxes[i])
-		if !back.present {
+		testutil.Must(t, device.Publish(fmt.Sprintf("dropped-%d/new", i), fmt.Sprint("new ", i), 1))
+		back := mqtttest.ResumeAsync(t, fresh.TCP, fmt.Sprint("dropped-away-", i), &boxes[i])
+		if !back.SessionPresent {
 			t.Errorf("session %d is gone", i)
 		}
-		_, err := boxes[i].await(fmt.Sprint("new ", i))
-		must(t, err)
+		_, err := boxes[i].Await(fmt.Sprint("new ", i))
+		testutil.Must(t, err)
 	}
-	_, err := first.await("new 0")
-	must(t, err)
+	_, err := first.Await("new 0")
+	testutil.Must(t, err)
 	retains(t, "dropped", "+/kept", kept, fresh)
 	for i := range boxes { // the names of topics are there once the other node has written them again
 		later := fmt.Sprint("later ", i)
-		eventually(t, fmt.Sprintf("+ finds dropped-%d", i), func() bool {
-			must(t, device.publish(fmt.Sprintf("dropped-%d/later", i), later, 1))
-			return all.times(later) > 0
+		testutil.Eventually(t, fmt.Sprintf("+ finds dropped-%d", i), func() bool {
+			testutil.Must(t, device.Publish(fmt.Sprintf("dropped-%d/later", i), later, 1))
+			return all.Count(later) > 0
 		})
 	}
 }
 
 // dropLog has the broker of c drop all that it has by now: it is made old, since brokers go by the time of a file. Brokers look first when they have run for a minute.
-func dropLog(t *testing.T, c *rocketmqtest.Cluster, device *client) {
+func dropLog(t *testing.T, c *rocketmqtest.Cluster, device *mqtttest.Async) {
 	t.Helper()
 	rmq := admin(t, c)
 	addr := c.Broker(0).Addr
 	begins := func(topic string) int64 {
 		first, err := rmq.MinOffset(t.Context(), addr, topic, 0)
-		must(t, err)
+		testutil.Must(t, err)
 		return first
 	}
 	ends := map[string]int64{}
 	for _, topic := range []string{"MQTT_SYS_TOPIC", "MQTT_SYS_SESSION", "MQTT_SYS_RETAINED"} {
 		end, err := rmq.MaxOffset(t.Context(), addr, topic, 0)
-		must(t, err)
+		testutil.Must(t, err)
 		ends[topic] = end
 	}
 	filler := string(make([]byte, 512<<10))
 	for range 10 { // the rest of this file, and some of the next one
-		must(t, device.publish("dropped-filler", filler, 1))
+		testutil.Must(t, device.Publish("dropped-filler", filler, 1))
 	}
 	files, err := filepath.Glob(filepath.Join(c.Broker(0).StoreDir(), "commitlog", "*"))
-	must(t, err)
+	testutil.Must(t, err)
 	slices.Sort(files)
-	eventually(t, "what was written is dropped", func() bool {
+	testutil.Eventually(t, "what was written is dropped", func() bool {
 		for _, file := range files[:len(files)-1] {
 			long := time.Now().Add(-2 * time.Hour)
 			if err := os.Chtimes(file, long, long); err != nil && !os.IsNotExist(err) {

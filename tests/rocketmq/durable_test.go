@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // What a persistent session has subscribed to waits for it while its client is away, and while its node is stopped or was killed; and for
@@ -16,11 +18,11 @@ func TestDurable(t *testing.T) {
 	c := shared.Cluster(t)
 	home, other := node(t, c), node(t, c)
 	const first = "durable"
-	var one, two, group inbox
-	join := func() (clients []*client) {
+	var one, two, group mqtttest.Inbox
+	join := func() (clients []*mqtttest.Async) {
 		for _, s := range []struct {
 			id     string
-			box    *inbox
+			box    *mqtttest.Inbox
 			qos    byte
 			filter string
 		}{
@@ -28,13 +30,13 @@ func TestDurable(t *testing.T) {
 			{"durable-2", &two, 2, first + "/+"},
 			{"durable-group", &group, 2, "$share/g/" + first + "/#"},
 		} {
-			had := s.box.size() > 0
-			c := connect(t, home.TCP, s.id, s.box, keep)
-			if had && !c.present {
+			had := s.box.Len() > 0
+			c := mqtttest.ConnectAsync(t, home.TCP, s.id, s.box, mqtttest.Persistent)
+			if had && !c.SessionPresent {
 				t.Errorf("the session of %s is gone", s.id)
 			}
 			if !had {
-				must(t, c.subscribe(s.qos, s.filter))
+				testutil.Must(t, c.Subscribe(s.qos, s.filter))
 			}
 			clients = append(clients, c)
 		}
@@ -45,7 +47,7 @@ func TestDurable(t *testing.T) {
 	clients := join()
 	for i := range 4 {
 		name := fmt.Sprint("durable-", i)
-		l.start(connect(t, other.TCP, "p"+name, &inbox{}), &stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), pace: steady})
+		l.start(mqtttest.ConnectAsync(t, other.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), pace: steady})
 	}
 	all := func(what string) {
 		t.Helper()
@@ -56,7 +58,7 @@ func TestDurable(t *testing.T) {
 	}
 	all("connected")
 	for _, c := range clients {
-		c.leave()
+		c.Disconnect()
 	}
 	l.progress(t, "away", 100)
 	join()
@@ -73,8 +75,8 @@ func TestDurable(t *testing.T) {
 	all("their node was killed")
 	l.end()
 	l.unrefused(t)
-	must(t, once(&two))
-	must(t, once(&group))
+	testutil.Must(t, once(&two))
+	testutil.Must(t, once(&group))
 }
 
 // steady is a pace that subscribers of QoS 2 on a busy machine keep up with, under the race detector too: what they missed has to come while the streams
@@ -87,41 +89,41 @@ func TestManyMissed(t *testing.T) {
 	c := shared.Cluster(t)
 	home, other := node(t, c), node(t, c)
 	const missed, writers = 20_000, 4
-	var box inbox
-	away := connect(t, home.TCP, "many", &box, keep)
-	must(t, away.subscribe(1, "many/+/wanted"))
-	away.leave()
+	var box mqtttest.Inbox
+	away := mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
+	testutil.Must(t, away.Subscribe(1, "many/+/wanted"))
+	away.Disconnect()
 
 	var wg sync.WaitGroup
 	errs := make([]error, writers)
 	for w := range writers {
-		p := connect(t, other.TCP, fmt.Sprint("many-", w), &inbox{})
+		p := mqtttest.ConnectAsync(t, other.TCP, fmt.Sprint("many-", w), &mqtttest.Inbox{})
 		wg.Go(func() { errs[w] = flood(p, w, missed/writers) })
 	}
 	wg.Wait()
 	for _, err := range errs {
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	began := time.Now()
-	connect(t, home.TCP, "many", &box, keep)
-	eventually(t, "all that was missed arrives", func() bool { return box.size() >= missed }, func() string { return fmt.Sprint(box.size()) })
+	mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
+	testutil.Eventually(t, "all that was missed arrives", func() bool { return box.Len() >= missed }, func() string { return fmt.Sprint(box.Len()) })
 	t.Logf("%d missed messages came in %v", missed, time.Since(began).Round(time.Millisecond))
 	next := make([]int, writers)
-	for _, d := range box.deliveries() {
+	for _, d := range box.Deliveries() {
 		var w, n int
-		if _, err := fmt.Sscanf(d.payload, "%d %d", &w, &n); err != nil || n != next[w] {
-			t.Fatalf("%q came, not number %d: %v", d.payload, next[w], err)
+		if _, err := fmt.Sscanf(d.Payload, "%d %d", &w, &n); err != nil || n != next[w] {
+			t.Fatalf("%q came, not number %d: %v", d.Payload, next[w], err)
 		}
 		next[w]++
 	}
 }
 
 // flood publishes n messages to the topic of writer w that is wanted, and half as many to another one.
-func flood(c *client, w, n int) error {
+func flood(c *mqtttest.Async, w, n int) error {
 	const together = 200
-	var waits []<-chan answer
+	var waits []<-chan mqtttest.Result
 	put := func(topic, payload string) {
-		waits = append(waits, c.send(&mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: []byte(payload)}))
+		waits = append(waits, c.Send(&mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: []byte(payload)}))
 	}
 	for i := range n {
 		put(fmt.Sprintf("many/%d/wanted", w), fmt.Sprint(w, " ", i))
@@ -129,14 +131,14 @@ func flood(c *client, w, n int) error {
 			put(fmt.Sprintf("many/%d/other", w), "not wanted")
 		}
 		for len(waits) > together {
-			if err := within(waits[0], "publish"); err != nil {
+			if err := mqtttest.Wait(waits[0], "publish"); err != nil {
 				return err
 			}
 			waits = waits[1:]
 		}
 	}
 	for _, wait := range waits {
-		if err := within(wait, "publish"); err != nil {
+		if err := mqtttest.Wait(wait, "publish"); err != nil {
 			return err
 		}
 	}

@@ -11,7 +11,9 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -49,7 +51,7 @@ func javaExamples(t *testing.T) command {
 	t.Helper()
 	dir := example(t, "java")
 	pom, err := os.ReadFile(filepath.Join(dir, "pom.xml"))
-	must(t, err)
+	testutil.Must(t, err)
 	if !strings.Contains(string(pom), "<version>"+rocketmqtest.V540+"</version>") {
 		t.Error("pom.xml names another version than the test has")
 	}
@@ -61,7 +63,7 @@ func javaExamples(t *testing.T) command {
 func java(t *testing.T, source string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd, err := rocketmqtest.Program(t.Context(), rocketmqtest.V540, source, t.TempDir(), args...)
-	must(t, err)
+	testutil.Must(t, err)
 	return cmd
 }
 
@@ -70,7 +72,7 @@ func TestConsumers(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster(t)
 	const topic = "consumed"
-	must(t, connect(t, node(t, c).TCP, topic, &inbox{}).publish(topic+"/7/temp", "21.5", 1))
+	testutil.Must(t, mqtttest.ConnectAsync(t, node(t, c).TCP, topic, &mqtttest.Inbox{}).Publish(topic+"/7/temp", "21.5", 1))
 	out := complete(t, java(t, "testdata/Consumers.java", c.Namesrv(), c.Broker(0).Addr, topic, "21.5"))
 	for _, line := range []string{"pulled " + topic + "/7/temp\n", "popped " + topic + "/7/temp true\n", "found 21.5\n"} {
 		if !strings.Contains(out, line) {
@@ -82,18 +84,18 @@ func TestConsumers(t *testing.T) {
 func example(t *testing.T, language string) string {
 	t.Helper()
 	root, err := broker.Root()
-	must(t, err)
+	testutil.Must(t, err)
 	return filepath.Join(root, "examples", language)
 }
 
 func examples(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker, topic string, example command) {
 	t.Helper()
-	box := inbox{packets: map[string]*mqtt.Publish{}}
-	device := connect(t, n.TCP, topic+"-device", &box)
-	must(t, device.subscribe(1, topic+"/7/set", topic+"/7/answers"))
-	must(t, device.publish(topic+"/7/temp", "21.5", 1)) // and the topic is there
-	var older inbox
-	must(t, connect(t, n.TCP, topic+"-older", &older, v3).subscribe(1, topic+"/7/set"))
+	box := mqtttest.Inbox{}
+	device := mqtttest.ConnectAsync(t, n.TCP, topic+"-device", &box)
+	testutil.Must(t, device.Subscribe(1, topic+"/7/set", topic+"/7/answers"))
+	testutil.Must(t, device.Publish(topic+"/7/temp", "21.5", 1)) // and the topic is there
+	var older mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, topic+"-older", &older, mqtttest.V311).Subscribe(1, topic+"/7/set"))
 
 	received := begin(t, example("receive", c.Namesrv(), topic))
 	says(t, received, topic+"/7/temp QoS 1: 21.5\n")
@@ -101,26 +103,26 @@ func examples(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker, topic str
 
 	complete(t, example("send", c.Namesrv(), topic+"/7/set", "on"))
 	sent(t, &box, topic+"/7/set", "on")
-	_, err := older.await("on") // with anything of MQTT 5 in the packet this would not be the payload
-	must(t, err)
+	_, err := older.Await("on") // with anything of MQTT 5 in the packet this would not be the payload
+	testutil.Must(t, err)
 
 	answered(t, device, &box, topic, "text?", []byte("17"))
 	answered(t, device, &box, topic, "bytes?", []byte{0, 1, 2, 0xFF})
-	must(t, device.publish(topic+"/7/nothing", "", 1))
+	testutil.Must(t, device.Publish(topic+"/7/nothing", "", 1))
 	says(t, received, topic+"/7/ask QoS 1: text?\n")
 	says(t, received, topic+"/7/nothing QoS 1: \n")
 }
 
 func says(t *testing.T, process *printed, what string) {
 	t.Helper()
-	eventually(t, "a process prints "+what, func() bool { return strings.Contains(process.String(), what) }, process.String)
+	testutil.Eventually(t, "a process prints "+what, func() bool { return strings.Contains(process.String(), what) }, process.String)
 }
 
 // sent looks at what send.go and Send.java say that the device gets.
-func sent(t *testing.T, box *inbox, topic, payload string) {
+func sent(t *testing.T, box *mqtttest.Inbox, topic, payload string) {
 	t.Helper()
-	p, err := box.packet(payload)
-	must(t, err)
+	p, err := box.AwaitPacket(payload)
+	testutil.Must(t, err)
 	if string(p.Topic) != topic || p.QoS != 1 || string(p.ContentType) != "text/plain" || !p.HasMessageExpiry || p.MessageExpiry == 0 || p.MessageExpiry > 3600 {
 		t.Errorf("%s came as %+v", payload, p)
 	}
@@ -130,13 +132,13 @@ func sent(t *testing.T, box *inbox, topic, payload string) {
 }
 
 // answered has the device ask and wait for the answer to its question.
-func answered(t *testing.T, device *client, box *inbox, topic, question string, correlation []byte) {
+func answered(t *testing.T, device *mqtttest.Async, box *mqtttest.Inbox, topic, question string, correlation []byte) {
 	t.Helper()
-	must(t, within(device.send(&mqtt.Publish{
+	testutil.Must(t, mqtttest.Wait(device.Send(&mqtt.Publish{
 		QoS: 1, Topic: []byte(topic + "/7/ask"), Payload: []byte(question), ResponseTopic: []byte(topic + "/7/answers"), CorrelationData: correlation,
 	}), "ask "+question))
-	p, err := box.packet("answer to " + question)
-	must(t, err)
+	p, err := box.AwaitPacket("answer to " + question)
+	testutil.Must(t, err)
 	if string(p.Topic) != topic+"/7/answers" || !bytes.Equal(p.CorrelationData, correlation) || len(p.User) > 0 {
 		t.Errorf("the answer to %s came as %+v", question, p)
 	}
@@ -178,8 +180,8 @@ func begin(t *testing.T, cmd *exec.Cmd) *printed {
 	cmd.Stdout, cmd.Stderr = &out, t.Output()
 	cmd.SysProcAttr = broker.DieWithTest()
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
-	cmd.WaitDelay = patience
-	must(t, cmd.Start())
+	cmd.WaitDelay = testutil.Timeout
+	testutil.Must(t, cmd.Start())
 	t.Cleanup(func() { // the test's context has ended
 		stopped(t, cmd)
 	})

@@ -9,9 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -28,12 +30,12 @@ func foreign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	const topic = "orders"
 	rmq := admin(t, c)
 	addr := c.Broker(0).Addr
-	must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-	eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
+	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
-	var box inbox
-	client := connect(t, n.TCP, "foreign", &box)
-	must(t, client.subscribe(1, topic, topic+"/#"))
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "foreign", &box)
+	testutil.Must(t, client.Subscribe(1, topic, topic+"/#"))
 	for i, p := range []produced{
 		{body: "plain", want: topic},
 		{body: "tagged", props: "TAGS\x01TagA\x02KEYS\x01k1\x02", want: topic},
@@ -43,14 +45,14 @@ func foreign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 		{body: "zlib", compress: true, want: topic},
 	} {
 		p.send(t, rmq, addr, topic, int32(i%4))
-		d, err := box.await(p.body)
-		must(t, err)
-		if d.topic != p.want {
-			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.topic, p.want)
+		d, err := box.Await(p.body)
+		testutil.Must(t, err)
+		if d.Topic != p.want {
+			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.Topic, p.want)
 		}
 	}
 
-	must(t, client.publish("orders/by/mqtt", "to RocketMQ", 1))
+	testutil.Must(t, client.Publish("orders/by/mqtt", "to RocketMQ", 1))
 	consumed(t, rmq, addr, topic, "to RocketMQ", map[string]string{
 		"TAGS": "MQTT_COMMON", "originMqttTopic": "orders/by/mqtt", "qosLevel": "1", "IS_EMPTY_MSG": "false", "retryTimes": "0",
 		"extData": `{"qosLevel":"1"}`,
@@ -71,17 +73,17 @@ func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, q
 		var b bytes.Buffer
 		z := zlib.NewWriter(&b)
 		_, err := z.Write(r.Body)
-		must(t, err)
-		must(t, z.Close())
+		testutil.Must(t, err)
+		testutil.Must(t, z.Close())
 		r.Body, r.SysFlag = b.Bytes(), int32(message.Compressed)
 	}
-	eventually(t, "the broker takes the message", func() bool {
+	testutil.Eventually(t, "the broker takes the message", func() bool {
 		_, err := rmq.SendSync(t.Context(), addr, r)
 		var refused *remoting.ResponseError
 		if errors.As(err, &refused) && refused.Outcome() == remoting.Busy { // nothing was appended
 			return false
 		}
-		must(t, err)
+		testutil.Must(t, err)
 		return true
 	})
 }
@@ -90,7 +92,7 @@ func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, q
 func consumed(t *testing.T, rmq *remoting.Client, addr, topic, body string, want map[string]string) {
 	t.Helper()
 	var found *message.Message
-	eventually(t, "a consumer finds what was published", func() bool {
+	testutil.Eventually(t, "a consumer finds what was published", func() bool {
 		for queue := range int32(4) {
 			if found == nil {
 				found = pull(t.Context(), rmq, addr, topic, queue, body)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -17,57 +19,57 @@ func (s *site) full() {
 	o := nodeOptions(s.c, "queueFailover=2s")
 	o.Errors = true // a refusal is logged as one
 	n := broker.Start(t, o)
-	var box, away, late inbox
-	must(t, connect(t, n.TCP, "full", &box).subscribe(1, "full/#"))
-	c := connect(t, n.TCP, "full-away", &away, keep)
-	must(t, c.subscribe(1, "full/#"))
-	c.leave()
-	publisher := connect(t, n.TCP, "full-publisher", &inbox{})
-	must(t, publisher.publish("full/x", "before", 1))
+	var box, away, late mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "full", &box).Subscribe(1, "full/#"))
+	c := mqtttest.ConnectAsync(t, n.TCP, "full-away", &away, mqtttest.Persistent)
+	testutil.Must(t, c.Subscribe(1, "full/#"))
+	c.Disconnect()
+	publisher := mqtttest.ConnectAsync(t, n.TCP, "full-publisher", &mqtttest.Inbox{})
+	testutil.Must(t, publisher.Publish("full/x", "before", 1))
 
 	b := s.c.Broker(0)
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	b.DiskFull(true)
-	must(t, b.Start())
-	publish := func(payload string) answer {
-		return <-publisher.send(&mqtt.Publish{QoS: 1, Topic: []byte("full/x"), Payload: []byte(payload)})
+	testutil.Must(t, b.Start())
+	publish := func(payload string) mqtttest.Result {
+		return <-publisher.Send(&mqtt.Publish{QoS: 1, Topic: []byte("full/x"), Payload: []byte(payload)})
 	}
 	tries := 0
-	eventually(t, "publishes are refused", func() bool {
+	testutil.Eventually(t, "publishes are refused", func() bool {
 		tries++
 		a := publish(fmt.Sprint("while full ", tries))
-		return a.err == nil && a.code >= mqtt.UnspecifiedError
+		return a.Err == nil && a.Code >= mqtt.UnspecifiedError
 	})
-	eventually(t, "/readyz says why", func() bool {
+	testutil.Eventually(t, "/readyz says why", func() bool {
 		code, body := readyz(t, n)
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "its disk is full") && strings.Contains(body, b.Addr)
 	})
 	began := time.Now()
-	if a := publish("refused"); a.err != nil || a.code < mqtt.UnspecifiedError || a.reason == "" {
-		t.Errorf("a publish while the disk is full is answered with %v %q: %v", a.code, a.reason, a.err)
+	if a := publish("refused"); a.Err != nil || a.Code < mqtt.UnspecifiedError || a.Reason == "" {
+		t.Errorf("a publish while the disk is full is answered with %v %q: %v", a.Code, a.Reason, a.Err)
 	}
 	if took := time.Since(began); took < time.Second {
 		t.Errorf("refused after %v, queueFailover is 2s", took)
 	}
-	if _, err := dial(n.TCP, "full-away", &away, keep); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
+	if _, err := mqtttest.OpenAsync(n.TCP, "full-away", &away, mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
 		t.Errorf("a session that is kept begins with %v", err)
 	}
-	reader := connect(t, n.TCP, "full-late", &late) // nothing is kept of it
-	must(t, reader.subscribe(1, "full/#"))
+	reader := mqtttest.ConnectAsync(t, n.TCP, "full-late", &late) // nothing is kept of it
+	testutil.Must(t, reader.Subscribe(1, "full/#"))
 
-	must(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	b.DiskFull(false)
-	must(t, b.Start())
-	eventually(t, "publishes are taken again", func() bool {
+	testutil.Must(t, b.Start())
+	testutil.Eventually(t, "publishes are taken again", func() bool {
 		tries++
 		a := publish(fmt.Sprint("after ", tries))
-		return a.ok() == nil
+		return a.Check() == nil
 	})
-	for _, b := range []*inbox{&box, &late} {
-		_, err := b.await(fmt.Sprint("after ", tries))
-		must(t, err)
+	for _, b := range []*mqtttest.Inbox{&box, &late} {
+		_, err := b.Await(fmt.Sprint("after ", tries))
+		testutil.Must(t, err)
 	}
-	connectSoon(t, n.TCP, "full-away", &away)
-	_, err := away.await("before")
-	must(t, err)
+	mqtttest.ResumeAsync(t, n.TCP, "full-away", &away)
+	_, err := away.Await("before")
+	testutil.Must(t, err)
 }

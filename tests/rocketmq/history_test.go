@@ -13,6 +13,7 @@ import (
 
 	mqttclient "github.com/rocketmqtt/rocketmqtt/internal/client"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func user(key, value string) []mqtt.UserProperty {
@@ -24,13 +25,13 @@ func (s *site) history() {
 	t := s.t
 	hello := mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("history-publisher"), RequestProblem: true, ReceiveMaximum: 100, User: user("rocketmqtt-place", "1")}
 	pub, err := mqttclient.Dial(t.Context(), &mqttclient.Options{Addr: s.a.TCP, Connect: hello})
-	must(t, err)
+	testutil.Must(t, err)
 	rmq := admin(t, s.c)
 	var want []string
 	for i := range 20 {
 		want = append(want, fmt.Sprint("old ", i))
 		place := make(chan map[string]string, 1)
-		must(t, pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("across/history"), Payload: []byte(want[i]), QoS: byte(1 + i%2)}, func(ack *mqtt.Ack, err error) {
+		testutil.Must(t, pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("across/history"), Payload: []byte(want[i]), QoS: byte(1 + i%2)}, func(ack *mqtt.Ack, err error) {
 			at := map[string]string{}
 			if err == nil {
 				for _, u := range ack.User {
@@ -41,16 +42,16 @@ func (s *site) history() {
 		}))
 		at := <-place
 		queue, err := strconv.Atoi(at["queue"])
-		must(t, err)
+		testutil.Must(t, err)
 		if at["topic"] != "across" || at["broker"] == "" {
 			t.Errorf("message %d is at %v", i, at)
 		}
-		eventually(t, "the message ends its queue", func() bool { // which a broker extends a moment after it has acknowledged
+		testutil.Eventually(t, "the message ends its queue", func() bool { // which a broker extends a moment after it has acknowledged
 			end, err := rmq.MaxOffset(t.Context(), s.c.Broker(0).Addr, "across", int32(queue))
 			return err == nil && at["offset"] == fmt.Sprint(end-1)
 		}, func() string { return fmt.Sprint(at) })
 	}
-	must(t, pub.Close())
+	testutil.Must(t, pub.Close())
 
 	got := make(chan string, len(want))
 	hello.ClientID, hello.User = []byte("history-late"), nil
@@ -58,18 +59,18 @@ func (s *site) history() {
 		got <- string(p.Payload)
 		return len(got) < cap(got)
 	}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = sub.Subscribe(t.Context(), &mqtt.Subscribe{Filters: []mqtt.SubscribeFilter{{Filter: []byte("across/history/#"), QoS: 1}}, User: user("rocketmqtt-from", "1h")})
-	must(t, err)
-	eventually(t, "the log has reached the client", func() bool { return len(got) == cap(got) }, func() string { return fmt.Sprint(len(got)) })
-	eventually(t, "the node tells that it has read all of them", func() bool {
+	testutil.Must(t, err)
+	testutil.Eventually(t, "the log has reached the client", func() bool { return len(got) == cap(got) }, func() string { return fmt.Sprint(len(got)) })
+	testutil.Eventually(t, "the node tells that it has read all of them", func() bool {
 		read := int64(0)
 		for _, q := range queuesRead(t, s.b.Dir(), "across") {
 			read += q.Offset
 		}
 		return read >= int64(len(want))
 	})
-	must(t, sub.Close())
+	testutil.Must(t, sub.Close())
 	close(got)
 	if all := slices.Collect(func(yield func(string) bool) {
 		for text := range got {
@@ -89,10 +90,10 @@ func queuesRead(t *testing.T, dir, topic string) (all []struct{ Offset int64 }) 
 		return new(net.Dialer).DialContext(ctx, "unix", filepath.Join(dir, "api.sock"))
 	}}
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node/api/v1/queues?topic="+topic, http.NoBody)
-	must(t, err)
+	testutil.Must(t, err)
 	resp, err := (&http.Client{Transport: transport}).Do(req)
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = resp.Body.Close() }()
-	must(t, json.NewDecoder(resp.Body).Decode(&all))
+	testutil.Must(t, json.NewDecoder(resp.Body).Decode(&all))
 	return all
 }

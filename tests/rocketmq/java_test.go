@@ -12,9 +12,11 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -54,23 +56,23 @@ func (s *lmqSite) node(set ...string) *broker.Broker {
 func (s *lmqSite) max(lmq string) int64 {
 	s.t.Helper()
 	n, err := s.rmq.MaxOffset(s.t.Context(), s.addr, lmq, 0)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	return n
 }
 
 // never has nothing in light queues.
 func (s *lmqSite) never() {
 	t := s.t
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "never", "never/+"))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "never", "never/+"))
 	n := s.node("lmqDispatch=never")
-	var box inbox
-	client := connect(t, n.TCP, "never", &box)
-	must(t, client.subscribe(1, "never/#"))
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "never", &box)
+	testutil.Must(t, client.Subscribe(1, "never/#"))
 	for i := range 20 {
-		must(t, client.publish(fmt.Sprint("never/", i%3), fmt.Sprint("never ", i), 1))
+		testutil.Must(t, client.Publish(fmt.Sprint("never/", i%3), fmt.Sprint("never ", i), 1))
 	}
-	_, err := box.await("never 19")
-	must(t, err)
+	_, err := box.Await("never 19")
+	testutil.Must(t, err)
 	for _, lmq := range []string{"%LMQ%never%0%", "%LMQ%never%+%"} {
 		if n := s.max(lmq); n != 0 {
 			t.Errorf("lmqDispatch=never: %s has %d entries", lmq, n)
@@ -86,21 +88,21 @@ func (s *lmqSite) never() {
 func (s *lmqSite) poison() {
 	t := s.t
 	filters := manyFilters()
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
 	n := s.node("lmqDispatch=always")
-	var box inbox
-	client := connect(t, n.TCP, "poison", &box)
-	must(t, client.subscribe(1, "poison/#"))
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "poison", &box)
+	testutil.Must(t, client.Subscribe(1, "poison/#"))
 	at, rounds := int64(0), 0
 	alive := func(after string) {
 		t.Helper()
 		rounds++
 		payload := fmt.Sprint("alive ", rounds)
-		must(t, client.publish("poison/ok/x", payload, 1))
-		_, err := box.await(payload)
-		must(t, err)
+		testutil.Must(t, client.Publish("poison/ok/x", payload, 1))
+		_, err := box.Await(payload)
+		testutil.Must(t, err)
 		for _, lmq := range []string{"%LMQ%poison%ok%x%", "%LMQ%poison%ok%+%"} {
-			eventually(t, lmq+" has what was published after "+after, func() bool { return s.max(lmq) > at })
+			testutil.Eventually(t, lmq+" has what was published after "+after, func() bool { return s.max(lmq) > at })
 		}
 		at = s.max("%LMQ%poison%ok%x%")
 	}
@@ -112,15 +114,15 @@ func (s *lmqSite) poison() {
 		"poison/größe/\u4e2d\u6587/\U0001F680", "poison/中", "poison/文",
 		"poison" + strings.Repeat("/a", 10), // in the light queues of 600 filters
 	} {
-		must(t, client.publish(topic, "poison", 1))
+		testutil.Must(t, client.Publish(topic, "poison", 1))
 		alive(fmt.Sprintf("%.40q", topic))
 	}
 	s.large(client)
 	alive("32 KB of user properties")
 	b := s.c.Broker(0)
-	must(t, b.Kill())
-	must(t, b.Start())
-	eventually(t, "publishes are taken again", func() bool { return client.publish("poison/ok/y", "again", 1) == nil })
+	testutil.Must(t, b.Kill())
+	testutil.Must(t, b.Start())
+	testutil.Eventually(t, "publishes are taken again", func() bool { return client.Publish("poison/ok/y", "again", 1) == nil })
 	alive("kill -9")
 	if n := s.max("%LMQ%poison%#%"); n == 0 {
 		t.Error("nothing is in the light queue of poison/#")
@@ -129,16 +131,16 @@ func (s *lmqSite) poison() {
 }
 
 // large publishes user properties up to what is taken, many at once.
-func (s *lmqSite) large(client *client) {
+func (s *lmqSite) large(client *mqtttest.Async) {
 	s.t.Helper()
-	var waits []<-chan answer
+	var waits []<-chan mqtttest.Result
 	for i := range 40 {
 		p := &mqtt.Publish{QoS: 1, Topic: []byte(fmt.Sprint("poison/large/", i%2)), Payload: []byte("large")}
 		p.User = []mqtt.UserProperty{{Key: []byte("k"), Value: bytes.Repeat([]byte("x"), 31_700-i)}}
-		waits = append(waits, client.send(p))
+		waits = append(waits, client.Send(p))
 	}
 	for _, wait := range waits {
-		must(s.t, within(wait, "publish 32 KB of user properties"))
+		testutil.Must(s.t, mqtttest.Wait(wait, "publish 32 KB of user properties"))
 	}
 }
 
@@ -159,11 +161,11 @@ func manyFilters() []string {
 func (s *lmqSite) read() {
 	t := s.t
 	n := s.node()
-	must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-	eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), "rmq"); return err == nil })
-	var box inbox
-	client := connect(t, n.TCP, "rmq", &box)
-	must(t, client.subscribe(2, "rmq/#"))
+	testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), "rmq"); return err == nil })
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "rmq", &box)
+	testutil.Must(t, client.Subscribe(2, "rmq/#"))
 	const java = "TAGS\x01MQTT_COMMON\x02UNIQ_KEY\x017F00000100002A139A1674F6C9E20001\x02retryTimes\x010\x02"
 	for i, p := range []produced{
 		{body: "light queue alone", props: "INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02", want: "rmq/r1"},
@@ -172,13 +174,13 @@ func (s *lmqSite) read() {
 		{body: "of a Java proxy", props: java + "INNER_MULTI_DISPATCH\x01%LMQ%rmq%r1%\x02originMqttTopic\x01rmq/r1\x02IS_EMPTY_MSG\x01false\x02qosLevel\x010\x02extData\x01{\"qosLevel\":\"0\"}\x02", want: "rmq/r1"},
 	} {
 		p.send(t, s.rmq, s.addr, "rmq", int32(i%4))
-		d, err := box.await(p.body)
-		must(t, err)
-		if d.topic != p.want {
-			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.topic, p.want)
+		d, err := box.Await(p.body)
+		testutil.Must(t, err)
+		if d.Topic != p.want {
+			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.Topic, p.want)
 		}
-		if want := byte(1); p.body == "of a Java proxy" && d.qos != 0 || p.body != "of a Java proxy" && d.qos != want {
-			t.Errorf("%q came at QoS %d", p.body, d.qos)
+		if want := byte(1); p.body == "of a Java proxy" && d.QoS != 0 || p.body != "of a Java proxy" && d.QoS != want {
+			t.Errorf("%q came at QoS %d", p.body, d.QoS)
 		}
 	}
 	n.Stop()
@@ -188,9 +190,9 @@ func (s *lmqSite) read() {
 // at what Java proxies make of it: its place in each light queue, and the topic that they notify each other of (sections 3 and 7).
 func (s *lmqSite) golden() {
 	t := s.t
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
 	n := s.node("lmqDispatch=always")
-	client := connect(t, n.TCP, "golden", &inbox{}, v3)
+	client := mqtttest.ConnectAsync(t, n.TCP, "golden", &mqtttest.Inbox{}, mqtttest.V311)
 	const lmqs = "%LMQ%golden%a%,%LMQ%golden%+%,%LMQ%golden%#%"
 	for i, want := range []struct{ topic, payload, body, empty, lmqs, offsets string }{
 		{"golden/a", "hello", "hello", "false", lmqs, "0,0,0"},
@@ -199,10 +201,10 @@ func (s *lmqSite) golden() {
 		{"golden/p2p/c1", "hello", "hello", "false", "%LMQ%%p2p%c1%", "0"},
 	} {
 		qos := min(i, 2)
-		must(t, client.publish(want.topic, want.payload, byte(qos)))
+		testutil.Must(t, client.Publish(want.topic, want.payload, byte(qos)))
 		for j, lmq := range strings.Split(want.lmqs, ",") {
 			at, err := strconv.ParseInt(strings.Split(want.offsets, ",")[j], 10, 64)
-			must(t, err)
+			testutil.Must(t, err)
 			m := s.message(lmq, at)
 			props := properties(m)
 			id := props["UNIQ_KEY"]
@@ -224,11 +226,11 @@ func (s *lmqSite) golden() {
 // message waits for the one at an offset of a light queue.
 func (s *lmqSite) message(lmq string, at int64) *message.Message {
 	s.t.Helper()
-	eventually(s.t, fmt.Sprint(lmq, " has ", at+1), func() bool { return s.max(lmq) > at })
+	testutil.Eventually(s.t, fmt.Sprint(lmq, " has ", at+1), func() bool { return s.max(lmq) > at })
 	res, err := s.rmq.PullSync(s.t.Context(), s.addr, &remoting.PullRequest{Topic: lmq, Offset: at, MaxMsgs: 1})
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	m, _, err := message.Decode(res.Body)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	return &m
 }
 
@@ -245,22 +247,22 @@ func properties(m *message.Message) map[string]string {
 func (s *lmqSite) readers() *javaNode {
 	const publishers, messages = 64, 64 * 32
 	t := s.t
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "java", "java/+,java/#"))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "java", "java/+,java/#"))
 	nodes := []*broker.Broker{s.node(), s.node()}
-	must(t, connect(t, nodes[0].TCP, "before", &inbox{}).publish("java/before", "before", 1))
+	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[0].TCP, "before", &mqtttest.Inbox{}).Publish("java/before", "before", 1))
 	reader := startJava(t, s.c, "java")
 	for _, lmq := range []string{"%LMQ%java%+%", "%LMQ%java%#%", "%LMQ%java%p0%", "%LMQ%%p2p%device%"} {
 		reader.do("read", lmq)
 	}
 	for _, n := range nodes {
-		eventually(t, "the node notices the Java proxy", func() bool { return strings.Contains(n.Log(), "Java proxies share this RocketMQ") },
+		testutil.Eventually(t, "the node notices the Java proxy", func() bool { return strings.Contains(n.Log(), "Java proxies share this RocketMQ") },
 			func() string { return n.Log() })
 	}
 	began := time.Now()
-	must(t, publishAll(nodes, publishers, messages))
+	testutil.Must(t, publishAll(nodes, publishers, messages))
 	t.Logf("%s: %d messages of %d publishers, one by one, in %v", s.c.Version(), messages, publishers, time.Since(began).Round(time.Millisecond))
-	must(t, connect(t, nodes[1].TCP, "to-device", &inbox{}).publish("java/p2p/device", "p2p", 1))
+	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[1].TCP, "to-device", &mqtttest.Inbox{}).Publish("java/p2p/device", "p2p", 1))
 	first := make([]string, messages/publishers)
 	for i := range first {
 		first[i] = "p0 " + strconv.Itoa(i)
@@ -283,18 +285,18 @@ func publishAll(nodes []*broker.Broker, publishers, messages int) error {
 	errs := make([]error, publishers)
 	for p := range publishers {
 		wg.Go(func() {
-			c, err := dial(nodes[p%len(nodes)].TCP, fmt.Sprint("java-", p), &inbox{})
+			c, err := mqtttest.OpenAsync(nodes[p%len(nodes)].TCP, fmt.Sprint("java-", p), &mqtttest.Inbox{})
 			if err != nil {
 				errs[p] = err
 				return
 			}
-			defer c.close()
-			var waits []<-chan answer
+			defer c.Close()
+			var waits []<-chan mqtttest.Result
 			for i := range messages / publishers {
-				waits = append(waits, c.send(&mqtt.Publish{QoS: 1, Topic: []byte(fmt.Sprint("java/p", p)), Payload: []byte(fmt.Sprintf("p%d %d", p, i))}))
+				waits = append(waits, c.Send(&mqtt.Publish{QoS: 1, Topic: []byte(fmt.Sprint("java/p", p)), Payload: []byte(fmt.Sprintf("p%d %d", p, i))}))
 			}
 			for _, wait := range waits {
-				errs[p] = errors.Join(errs[p], within(wait, "publish"))
+				errs[p] = errors.Join(errs[p], mqtttest.Wait(wait, "publish"))
 			}
 		})
 	}

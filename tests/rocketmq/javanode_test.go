@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // javaNode stands for a Java proxy: RocketMQ's own client, which does with it what one does (testdata/JavaNode.java).
@@ -33,19 +33,19 @@ func startJava(t *testing.T, c *rocketmqtest.Cluster, topics ...string) *javaNod
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cmd, err := rocketmqtest.Program(ctx, rocketmqtest.V514, "testdata/JavaNode.java", t.TempDir(), append([]string{c.Namesrv()}, topics...)...)
-	must(t, err)
+	testutil.Must(t, err)
 	out, err := cmd.StdoutPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	in, err := cmd.StdinPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd.Stderr = cmd.Stdout
-	must(t, cmd.Start())
+	testutil.Must(t, cmd.Start())
 	j := &javaNode{t: t, in: in, read: map[string][]string{}}
 	done := make(chan struct{})
 	go func() { defer close(done); j.scan(out) }()
 	j.stop = func() { cancel(); <-done; _ = cmd.Wait() }
 	t.Cleanup(j.stop)
-	eventually(t, "the Java client is ready", func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.ready }, j.state)
+	testutil.Eventually(t, "the Java client is ready", func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.ready }, j.state)
 	return j
 }
 
@@ -83,9 +83,9 @@ func (j *javaNode) doAll(commands [][]string) {
 		lines.WriteString(strings.Join(part, "\t") + "\n")
 	}
 	_, err := io.WriteString(j.in, lines.String())
-	must(j.t, err)
+	testutil.Must(j.t, err)
 	j.asked += len(commands)
-	eventually(j.t, fmt.Sprintf("%d commands are done, the last one is %q", len(commands), commands[len(commands)-1]), func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.asked }, j.state)
+	testutil.Eventually(j.t, fmt.Sprintf("%d commands are done, the last one is %q", len(commands), commands[len(commands)-1]), func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.asked }, j.state)
 }
 
 func (j *javaNode) state() string {
@@ -108,7 +108,7 @@ func (j *javaNode) of(from string) []string {
 // await waits until it has these messages, and no others.
 func (j *javaNode) await(from string, want []string) {
 	j.t.Helper()
-	eventually(j.t, from+" is read", func() bool { return len(j.of(from)) >= len(want) }, j.state)
+	testutil.Eventually(j.t, from+" is read", func() bool { return len(j.of(from)) >= len(want) }, j.state)
 	if got := j.of(from); !slices.Equal(got, want) {
 		j.t.Errorf("%s has %d messages, %.400q, not %.400q", from, len(got), got, want)
 	}
@@ -126,9 +126,9 @@ func (j *javaNode) awaitAll(lmq string, publishers, each int) {
 		}
 		return n
 	}
-	ctx, cancel := context.WithTimeout(j.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(j.t.Context(), testutil.Timeout)
 	defer cancel()
-	check.Poll(ctx, func() bool { return count() >= publishers*each })
+	testutil.Poll(ctx, func() bool { return count() >= publishers*each })
 	next := make([]int, publishers)
 	for _, body := range j.of(lmq) {
 		var p, i int

@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -15,9 +17,9 @@ type fleet struct {
 	t       *testing.T
 	c       *rocketmqtest.Cluster
 	nodes   []*broker.Broker
-	devices []*client // one that publishes, at each node
-	live    []*inbox  // of subscribers that stay connected: at each node one with a session, and at the first one of #
-	away    []*inbox
+	devices []*mqtttest.Async // one that publishes, at each node
+	live    []*mqtttest.Inbox // of subscribers that stay connected: at each node one with a session, and at the first one of #
+	away    []*mqtttest.Inbox
 	kept    map[string]string // retained messages
 }
 
@@ -33,23 +35,23 @@ func TestDataIsLost(t *testing.T) {
 	f.isServed("at first")
 
 	server := c.Broker(0)
-	must(t, server.Kill())
+	testutil.Must(t, server.Kill())
 	yesterday, err := server.SnapshotStore()
-	must(t, err)
-	must(t, server.Start())
+	testutil.Must(t, err)
+	testutil.Must(t, server.Start())
 	f.retain("today")
 	f.isServed("today")
 
-	must(t, server.Kill())
-	must(t, server.LoseStore())
-	must(t, server.Start())
+	testutil.Must(t, server.Kill())
+	testutil.Must(t, server.LoseStore())
+	testutil.Must(t, server.Start())
 	f.isServed("dropped")
 	f.isTold()
 	f.retain("anew")
 
-	must(t, server.Kill())
-	must(t, server.RestoreStore(yesterday))
-	must(t, server.Start())
+	testutil.Must(t, server.Kill())
+	testutil.Must(t, server.RestoreStore(yesterday))
+	testutil.Must(t, server.Start())
 	f.isServed("restored")
 	f.isTold()
 }
@@ -57,16 +59,16 @@ func TestDataIsLost(t *testing.T) {
 // begin has all devices connect.
 func (f *fleet) begin() {
 	for i, n := range f.nodes {
-		f.devices = append(f.devices, connect(f.t, n.TCP, fmt.Sprint("lost-device-", i), &inbox{}))
-		f.live = append(f.live, &inbox{})
-		must(f.t, connect(f.t, n.TCP, fmt.Sprint("lost-live-", i), f.live[i], keep).subscribe(2, "lost/#"))
-		f.away = append(f.away, &inbox{})
-		c := connect(f.t, n.TCP, fmt.Sprint("lost-away-", i), f.away[i], keep)
-		must(f.t, c.subscribe(1, "lost/#"))
-		c.leave()
+		f.devices = append(f.devices, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-device-", i), &mqtttest.Inbox{}))
+		f.live = append(f.live, &mqtttest.Inbox{})
+		testutil.Must(f.t, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-live-", i), f.live[i], mqtttest.Persistent).Subscribe(2, "lost/#"))
+		f.away = append(f.away, &mqtttest.Inbox{})
+		c := mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-away-", i), f.away[i], mqtttest.Persistent)
+		testutil.Must(f.t, c.Subscribe(1, "lost/#"))
+		c.Disconnect()
 	}
-	f.live = append(f.live, &inbox{})
-	must(f.t, connect(f.t, f.nodes[0].TCP, "lost-all", f.live[len(f.nodes)]).subscribe(1, "#"))
+	f.live = append(f.live, &mqtttest.Inbox{})
+	testutil.Must(f.t, mqtttest.ConnectAsync(f.t, f.nodes[0].TCP, "lost-all", f.live[len(f.nodes)]).Subscribe(1, "#"))
 	f.retain("yesterday")
 }
 
@@ -75,7 +77,7 @@ func (f *fleet) retain(what string) {
 	f.t.Helper()
 	for i, d := range f.devices {
 		topic := fmt.Sprint("lost/kept/", what, "/", i)
-		f.soon("retain "+topic, func() error { return within(d.retain(topic, what, 1), topic) })
+		f.soon("retain "+topic, func() error { return mqtttest.Wait(d.Retain(topic, what, 1), topic) })
 		f.kept[topic] = what
 	}
 	retains(f.t, what, "lost/kept/#", f.kept, f.nodes...) // what no node has read is lost with the broker's store
@@ -85,7 +87,7 @@ func (f *fleet) retain(what string) {
 func (f *fleet) soon(what string, do func() error) {
 	f.t.Helper()
 	var err error
-	eventually(f.t, what, func() bool { err = do(); return err == nil }, func() string { return fmt.Sprint(err) })
+	testutil.Eventually(f.t, what, func() bool { err = do(); return err == nil }, func() string { return fmt.Sprint(err) })
 }
 
 // isTold demands that the log of each node says what happened.
@@ -104,13 +106,13 @@ func (f *fleet) isServed(what string) {
 	began := time.Now()
 	payload := func(i int) string { return fmt.Sprint(what, " ", i) }
 	for i, d := range f.devices {
-		f.soon("publish at node "+fmt.Sprint(i), func() error { return d.publish(fmt.Sprint("lost/", i), payload(i), byte(1+i%2)) })
+		f.soon("publish at node "+fmt.Sprint(i), func() error { return d.Publish(fmt.Sprint("lost/", i), payload(i), byte(1+i%2)) })
 	}
-	arrive := func(b *inbox) {
+	arrive := func(b *mqtttest.Inbox) {
 		f.t.Helper()
 		for i := range f.devices {
-			_, err := b.await(payload(i))
-			must(f.t, err)
+			_, err := b.Await(payload(i))
+			testutil.Must(f.t, err)
 		}
 	}
 	for _, b := range f.live {
@@ -119,22 +121,22 @@ func (f *fleet) isServed(what string) {
 	f.t.Logf("%s: those who are connected are served after %v", what, time.Since(began).Round(time.Millisecond))
 	nodes := append([]*broker.Broker{broker.Start(f.t, nodeOptions(f.c, "enableMetaModule=true"))}, f.nodes...)
 	for i, box := range f.away {
-		c := connectSoon(f.t, nodes[i].TCP, fmt.Sprint("lost-away-", i), box)
-		if !c.present {
+		c := mqtttest.ResumeAsync(f.t, nodes[i].TCP, fmt.Sprint("lost-away-", i), box)
+		if !c.SessionPresent {
 			f.t.Errorf("%s: the session of lost-away-%d is gone", what, i)
 		}
 		arrive(box)
-		c.leave()
+		c.Disconnect()
 	}
 	f.t.Logf("%s: those who come back are served after %v", what, time.Since(began).Round(time.Millisecond))
 	for i, n := range nodes {
-		box := &inbox{}
-		c := connectSoon(f.t, n.TCP, fmt.Sprint("lost-new-", what, i), box)
-		must(f.t, c.subscribe(1, "+/new"))
-		f.soon("publish", func() error { return f.devices[0].publish("lost/new", payload(i), 1) })
-		_, err := box.await(payload(i))
-		must(f.t, err)
-		c.leave()
+		box := &mqtttest.Inbox{}
+		c := mqtttest.ResumeAsync(f.t, n.TCP, fmt.Sprint("lost-new-", what, i), box)
+		testutil.Must(f.t, c.Subscribe(1, "+/new"))
+		f.soon("publish", func() error { return f.devices[0].Publish("lost/new", payload(i), 1) })
+		_, err := box.Await(payload(i))
+		testutil.Must(f.t, err)
+		c.Disconnect()
 	}
 	retains(f.t, what, "lost/kept/#", f.kept, nodes...)
 	nodes[0].Stop()

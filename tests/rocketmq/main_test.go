@@ -11,15 +11,12 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
-
-const patience = 60 * time.Second // how long a test waits for what must happen; nothing is asserted about how soon it does
 
 // shared is one broker as it is installed, for all tests that stop none. Each new node reads there what the nodes of all tests before it have written of sessions: with the race
 // detector that takes up to a minute, so nodes have it only on a RocketMQ of their own.
@@ -43,36 +40,25 @@ func nodeOptions(c *rocketmqtest.Cluster, set ...string) broker.Options {
 func admin(t *testing.T, c *rocketmqtest.Cluster) *remoting.Client {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return client
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	check.OK(t, err)
-}
-
-// eventually polls until ok, or fails with what state says.
-func eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
-	t.Helper()
-	check.Eventually(t, patience, what, ok, state...)
 }
 
 // metric reads one number of a node's /metrics, by its name without the prefix of all.
 func metric(t testing.TB, b *broker.Broker, name string) float64 {
 	t.Helper()
-	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Get("http://" + b.Exporter + "/metrics")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = r.Body.Close() }()
 	body, err := io.ReadAll(r.Body)
-	must(t, err)
+	testutil.Must(t, err)
 	lines := bufio.NewScanner(bytes.NewReader(body))
 	for lines.Scan() {
 		if v, ok := strings.CutPrefix(lines.Text(), "rocketmqtt_"+name+" "); ok {
 			n, err := strconv.ParseFloat(v, 64)
-			must(t, err)
+			testutil.Must(t, err)
 			return n
 		}
 	}

@@ -10,16 +10,15 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 const (
-	triesEnv  = "ROCKETMQTT_TRIES"
-	triesMade = 1500 // by default
-	workers   = 12   // clients side by side, on each node
-	newTopics = 100  // tries at most that make a RocketMQ topic
+	workers   = 12  // clients side by side, on each node
+	newTopics = 100 // tries at most that make a RocketMQ topic
 )
 
 // Whoever has been told that a subscription is there gets what is published from then on, at whatever node: to filters never seen before, in
@@ -28,7 +27,7 @@ func TestNoneMissed(t *testing.T) {
 	t.Parallel()
 	c := shared.Cluster(t)
 	stock(t, c)
-	tr := &tries{t: t, total: check.Number(t, triesEnv, triesMade), seed: rand.Uint64()}
+	tr := &tries{t: t, total: testutil.Size(t, 300, 1500), seed: testutil.Seed(t)}
 	for range 3 {
 		tr.nodes = append(tr.nodes, node(t, c))
 	}
@@ -38,9 +37,6 @@ func TestNoneMissed(t *testing.T) {
 		wg.Go(func() { tr.work(w) })
 	}
 	wg.Wait()
-	if t.Failed() {
-		t.Logf("seed %d", tr.seed)
-	}
 	t.Logf("%d tries, %d with a new topic, in %v; longest from SUBACK to the message %v", tr.total, min(tr.made.Load(), tr.newMost()),
 		time.Since(began).Round(time.Millisecond), time.Duration(tr.longest.Load()).Round(time.Millisecond))
 }
@@ -49,7 +45,7 @@ func TestNoneMissed(t *testing.T) {
 func stock(t *testing.T, c *rocketmqtest.Cluster) {
 	t.Helper()
 	conf, err := admin(t, c).BrokerConfig(t.Context(), c.Broker(0).Addr)
-	must(t, err)
+	testutil.Must(t, err)
 	for _, key := range []string{"enableLmq", "enableMultiDispatch"} {
 		if conf[key] != "false" {
 			t.Fatalf("the broker has %s=%q, not false", key, conf[key])
@@ -73,20 +69,20 @@ func (tr *tries) newMost() int64 { return min(newTopics, int64(tr.total/25)) }
 
 // work has one client on each node, and tries until all tries are done, or one has failed.
 func (tr *tries) work(w int) {
-	boxes := make([]*inbox, len(tr.nodes))
-	clients := make([]*client, len(tr.nodes))
+	boxes := make([]*mqtttest.Inbox, len(tr.nodes))
+	clients := make([]*mqtttest.Async, len(tr.nodes))
 	for i, n := range tr.nodes {
-		boxes[i] = &inbox{}
+		boxes[i] = &mqtttest.Inbox{}
 		var change []func(*mqtt.Connect)
 		if w%2 == 1 {
-			change = append(change, v3)
+			change = append(change, mqtttest.V311)
 		}
-		c, err := dial(n.TCP, fmt.Sprintf("missed-%d-%d", w, i), boxes[i], change...)
+		c, err := mqtttest.OpenAsync(n.TCP, fmt.Sprintf("missed-%d-%d", w, i), boxes[i], change...)
 		if err != nil {
 			tr.t.Error(err)
 			return
 		}
-		defer c.close()
+		defer c.Close()
 		clients[i] = c
 	}
 	for !tr.t.Failed() {
@@ -106,13 +102,13 @@ func (tr *tries) work(w int) {
 }
 
 // once finds what came twice at QoS 2.
-func once(b *inbox) error {
+func once(b *mqtttest.Inbox) error {
 	seen := map[string]bool{}
-	for _, d := range b.deliveries() {
-		if d.qos == 2 && seen[d.payload] {
-			return fmt.Errorf("QoS 2 came twice: %s on %.200q", d.payload, d.topic)
+	for _, d := range b.Deliveries() {
+		if d.QoS == 2 && seen[d.Payload] {
+			return fmt.Errorf("QoS 2 came twice: %s on %.200q", d.Payload, d.Topic)
 		}
-		seen[d.payload] = seen[d.payload] || d.qos == 2
+		seen[d.Payload] = seen[d.Payload] || d.QoS == 2
 	}
 	return nil
 }
@@ -121,7 +117,7 @@ func once(b *inbox) error {
 type aim struct{ filter, topic string }
 
 // try subscribes on one node or more, and publishes on another one.
-func (tr *tries) try(i int, clients []*client) error {
+func (tr *tries) try(i int, clients []*mqtttest.Async) error {
 	r := rand.New(rand.NewPCG(tr.seed, uint64(i)))
 	a := tr.aim(i, r)
 	nodes := r.Perm(len(clients))
@@ -134,37 +130,37 @@ func (tr *tries) try(i int, clients []*client) error {
 	what := fmt.Sprintf("try %d: subscribed at QoS %d to %q on %v, published at QoS %d to %q on %d", i, granted, a.filter, subscribers, qos, a.topic, nodes[1])
 
 	for _, s := range subscribers {
-		if err := clients[s].subscribeAtLast(granted, a.filter); err != nil {
+		if err := clients[s].SubscribeRetrying(granted, a.filter); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
 	began := time.Now()
 	payload := fmt.Sprint("try-", i)
-	put := publisher.send(&mqtt.Publish{QoS: qos, Topic: []byte(a.topic), Payload: []byte(payload)})
+	put := publisher.Send(&mqtt.Publish{QoS: qos, Topic: []byte(a.topic), Payload: []byte(payload)})
 	for _, s := range subscribers {
 		if err := tr.arrived(clients[s], a, payload, min(granted, qos)); err != nil {
 			return fmt.Errorf("%s: node %d: %w", what, s, err)
 		}
 	}
 	tr.took(time.Since(began))
-	if err := within(put, "publish"); err != nil {
+	if err := mqtttest.Wait(put, "publish"); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
 	for _, s := range subscribers {
-		if err := clients[s].unsubscribe(a.filter); err != nil {
+		if err := clients[s].Unsubscribe(a.filter); err != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
 	}
 	return nil
 }
 
-func (tr *tries) arrived(c *client, a aim, payload string, qos byte) error {
-	d, err := c.box.await(payload)
+func (tr *tries) arrived(c *mqtttest.Async, a aim, payload string, qos byte) error {
+	d, err := c.Inbox.Await(payload)
 	switch {
 	case err != nil:
 		return err
-	case d.topic != a.topic || d.qos != qos:
-		return fmt.Errorf("came as %.200q at QoS %d, not %d", d.topic, d.qos, qos)
+	case d.Topic != a.topic || d.QoS != qos:
+		return fmt.Errorf("came as %.200q at QoS %d, not %d", d.Topic, d.QoS, qos)
 	}
 	return nil
 }

@@ -10,9 +10,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	survey "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -20,13 +22,13 @@ import (
 func (s *lmqSite) mixed(java *javaNode) {
 	t := s.t
 	for _, topic := range []string{"mixed", "mqtt_client_retry"} {
-		must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-		eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), topic); return err == nil })
+		testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+		testutil.Eventually(t, "the topic has a route", func() bool { _, err := s.rmq.Route(t.Context(), topic); return err == nil })
 	}
-	must(t, s.rmq.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
+	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "mixed", "mixed/+,mixed/#"))
 	set := []string{"staticFirstTopics=mixed", "clientRetryTopic=mqtt_client_retry"}
 	m := &mixedSite{lmqSite: s, java: java, nodes: [2]*broker.Broker{s.node(set...), s.node(set...)}}
-	m.pub = connect(t, m.nodes[1].TCP, "mixed-pub", &inbox{})
+	m.pub = mqtttest.ConnectAsync(t, m.nodes[1].TCP, "mixed-pub", &mqtttest.Inbox{})
 	m.live()
 	m.stranger()
 	m.moves("mover", "mixed/m", "%LMQ%mixed%m%")
@@ -43,7 +45,7 @@ func (s *lmqSite) mixed(java *javaNode) {
 func (m *mixedSite) surveyed(want ...string) {
 	m.t.Helper()
 	lines, err := survey.Survey(m.t.Context(), m.rmq)
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	said := strings.Join(lines, "\n")
 	for _, w := range want {
 		if !strings.Contains(said, w) {
@@ -63,20 +65,20 @@ func (m *mixedSite) spelled() {
 	had := m.says(filter, 2)
 	m.java.await(id+" "+filter, had)
 	m.java.do("disconnect", id)
-	var box inbox
-	c := connect(m.t, m.nodes[0].TCP, id, &box, keep)
-	must(m.t, c.subscribe(1, filter))
+	var box mqtttest.Inbox
+	c := mqtttest.ConnectAsync(m.t, m.nodes[0].TCP, id, &box, mqtttest.Persistent)
+	testutil.Must(m.t, c.Subscribe(1, filter))
 	here := m.says(filter, 2)
 	there := m.says("mixed/s", 3)
 	hasOnce(m.t, &box, append(here, m.says(filter, 2)...))
-	must(m.t, c.publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
-	c.leave()
-	eventually(m.t, "its offset has followed it", func() bool {
+	testutil.Must(m.t, c.Publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
+	c.Disconnect()
+	testutil.Eventually(m.t, "its offset has followed it", func() bool {
 		at, err := m.rmq.ConsumerOffset(m.t.Context(), m.addr, "%LMQ%"+id, "%LMQ%mixed%s%", 0)
 		return err == nil && at == 4
 	})
 	m.java.do("subscribe", id, filter)
-	eventually(m.t, "it has what it had not here", func() bool {
+	testutil.Eventually(m.t, "it has what it had not here", func() bool {
 		got := m.java.of(id + " " + filter)
 		return !slices.ContainsFunc(there, func(payload string) bool { return !slices.Contains(got, payload) })
 	}, m.java.state)
@@ -88,7 +90,7 @@ type mixedSite struct {
 	*lmqSite
 	java  *javaNode
 	nodes [2]*broker.Broker
-	pub   *client
+	pub   *mqtttest.Async
 	n     int
 }
 
@@ -102,7 +104,7 @@ func (m *mixedSite) says(topic string, n int) []string {
 		if m.n%2 == 0 {
 			m.java.do("publish", topic, fmt.Sprint(1+m.n/2%2), payload)
 		} else {
-			must(m.t, m.pub.publish(topic, payload, byte(1+m.n/2%2)))
+			testutil.Must(m.t, m.pub.Publish(topic, payload, byte(1+m.n/2%2)))
 		}
 		said = append(said, payload)
 	}
@@ -113,9 +115,9 @@ func (m *mixedSite) says(topic string, n int) []string {
 func (m *mixedSite) live() {
 	m.java.do("subscribe", "jc", "mixed/a")
 	m.java.do("subscribe", "jc", "mixed/+")
-	var boxes [2]inbox
+	var boxes [2]mqtttest.Inbox
 	for i, n := range m.nodes {
-		must(m.t, connect(m.t, n.TCP, fmt.Sprint("gc", i), &boxes[i]).subscribe(2, []string{"mixed/a", "mixed/+"}[i]))
+		testutil.Must(m.t, mqtttest.ConnectAsync(m.t, n.TCP, fmt.Sprint("gc", i), &boxes[i]).Subscribe(2, []string{"mixed/a", "mixed/+"}[i]))
 	}
 	said := m.says("mixed/a", 12)
 	m.java.await("jc mixed/a", said)
@@ -130,9 +132,9 @@ func (m *mixedSite) live() {
 // stranger subscribes at a node, and was never at a Java proxy: it gets nothing that is older, and brokers have nothing new because of it.
 func (m *mixedSite) stranger() {
 	t := m.t
-	var box inbox
-	c := connect(t, m.nodes[0].TCP, "stranger", &box, keep)
-	must(t, c.subscribe(1, "mixed/a", "mixed/silent"))
+	var box mqtttest.Inbox
+	c := mqtttest.ConnectAsync(t, m.nodes[0].TCP, "stranger", &box, mqtttest.Persistent)
+	testutil.Must(t, c.Subscribe(1, "mixed/a", "mixed/silent"))
 	hasOnce(t, &box, m.says("mixed/a", 2))
 	for _, lmq := range []string{"%LMQ%mixed%silent%", "%LMQ%%p2p%stranger%", "%LMQ%%retry%stranger%"} {
 		if _, err := os.Stat(filepath.Join(m.c.Broker(0).StoreDir(), "consumequeue", lmq)); !errors.Is(err, fs.ErrNotExist) {
@@ -154,7 +156,7 @@ func (m *mixedSite) moves(id, filter, lmq string) {
 	own, p2p := "mixed/m", "mixed/p2p/"+id
 	m.java.do("subscribe", id, filter)
 	had := m.says(own, 6)
-	eventually(t, "it has had the first ones", func() bool { return slices.Contains(m.java.of(id+" "+filter), had[5]) })
+	testutil.Eventually(t, "it has had the first ones", func() bool { return slices.Contains(m.java.of(id+" "+filter), had[5]) })
 	m.java.await(id+" /p2p/"+id+"/", m.says(p2p, 3))
 	m.java.do("park", id, own, "acknowledged there")
 	m.java.await(id+" /retry/"+id+"/", []string{"acknowledged there"})
@@ -162,19 +164,19 @@ func (m *mixedSite) moves(id, filter, lmq string) {
 	m.java.do("park", id, own, id+" has not acknowledged it")
 	missed := slices.Concat([]string{id + " has not acknowledged it"}, m.says(p2p, 5), m.says(own, 70))
 
-	var box inbox
-	c := connect(t, m.nodes[0].TCP, id, &box, keep)
-	must(t, c.subscribe(2, filter))
+	var box mqtttest.Inbox
+	c := mqtttest.ConnectAsync(t, m.nodes[0].TCP, id, &box, mqtttest.Persistent)
+	testutil.Must(t, c.Subscribe(2, filter))
 	hasOnce(t, &box, missed)
 	news := slices.Concat(m.says(own, 4), m.says(p2p, 2))
 	hasOnce(t, &box, slices.Concat(missed, news))
-	if all := box.deliveries(); len(all) > len(missed) && !slices.Contains(news, all[len(missed)].payload) || all[0].payload != missed[0] {
-		t.Errorf("%q came first, and %q behind what was new", all[0].payload, all[len(missed)].payload)
+	if all := box.Deliveries(); len(all) > len(missed) && !slices.Contains(news, all[len(missed)].Payload) || all[0].Payload != missed[0] {
+		t.Errorf("%q came first, and %q behind what was new", all[0].Payload, all[len(missed)].Payload)
 	}
-	must(t, c.publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
-	c.leave()
+	testutil.Must(t, c.Publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
+	c.Disconnect()
 	for _, name := range []string{lmq, "%LMQ%%p2p%" + id + "%", "%LMQ%%retry%" + id + "%"} {
-		eventually(t, "its offset has followed it", func() bool {
+		testutil.Eventually(t, "its offset has followed it", func() bool {
 			at, err := m.rmq.ConsumerOffset(t.Context(), m.addr, "%LMQ%"+id, name, 0)
 			return err == nil && at == m.max(name)
 		})
@@ -184,7 +186,7 @@ func (m *mixedSite) moves(id, filter, lmq string) {
 	back := m.says(own, 6)
 	m.java.do("subscribe", id, filter)
 	back = append(back, m.says(own, 2)...)
-	eventually(t, "it has what came meanwhile", func() bool { return len(m.java.of(id+" "+filter)) >= before+8 }, m.java.state)
+	testutil.Eventually(t, "it has what came meanwhile", func() bool { return len(m.java.of(id+" "+filter)) >= before+8 }, m.java.state)
 	if got := m.java.of(id + " " + filter)[before:]; !slices.Equal(got, back) {
 		t.Errorf("back at the Java proxy it got %q, want %q", got, back)
 	}
@@ -192,14 +194,14 @@ func (m *mixedSite) moves(id, filter, lmq string) {
 }
 
 // hasOnce waits until an inbox has these messages: each once, and no others.
-func hasOnce(t *testing.T, box *inbox, want []string) {
+func hasOnce(t *testing.T, box *mqtttest.Inbox, want []string) {
 	t.Helper()
-	eventually(t, fmt.Sprint(len(want), " messages come"), func() bool {
-		return !slices.ContainsFunc(want, func(payload string) bool { return box.times(payload) == 0 })
-	}, box.state)
+	testutil.Eventually(t, fmt.Sprint(len(want), " messages come"), func() bool {
+		return !slices.ContainsFunc(want, func(payload string) bool { return box.Count(payload) == 0 })
+	}, box.State)
 	var got []string
-	for _, d := range box.deliveries() {
-		got = append(got, d.payload)
+	for _, d := range box.Deliveries() {
+		got = append(got, d.Payload)
 	}
 	slices.Sort(got)
 	want = slices.Sorted(slices.Values(want))

@@ -10,15 +10,16 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 // manyNames has clients come and go, each with a client id, a topic and a filter that were never there before, some with a session: with lmqDispatch=never a broker that has light queues
 // has no more names after that than before.
 func (s *lmqSite) manyNames(n *broker.Broker) {
 	t := s.t
-	many := check.Number(t, "ROCKETMQTT_NAMES", 500)
+	many := testutil.Scale(t, 500)
 	s.pass(n, 0, many/4)
 	before := s.names()
 	began := time.Now()
@@ -41,7 +42,7 @@ func (s *lmqSite) pass(n *broker.Broker, from, to int) {
 			defer again.Stop()
 			for i := range ids {
 				err := comeAndGo(n.TCP, i)
-				for end := time.Now().Add(patience); err != nil && time.Now().Before(end); err = comeAndGo(n.TCP, i) { // a broker that was started again is used after a moment
+				for end := time.Now().Add(testutil.Timeout); err != nil && time.Now().Before(end); err = comeAndGo(n.TCP, i) { // a broker that was started again is used after a moment
 					<-again.C
 				}
 				if err != nil {
@@ -59,25 +60,25 @@ func (s *lmqSite) pass(n *broker.Broker, from, to int) {
 
 // comeAndGo is one client that sends itself a message.
 func comeAndGo(addr string, i int) error {
-	var box inbox
+	var box mqtttest.Inbox
 	session := func(c *mqtt.Connect) {
 		if i%10 == 0 {
 			c.CleanStart, c.SessionExpiry = false, 1
 		}
 	}
-	c, err := dial(addr, fmt.Sprint("named", i), &box, session)
+	c, err := mqtttest.OpenAsync(addr, fmt.Sprint("named", i), &box, session)
 	if err != nil {
 		return err
 	}
-	defer c.leave()
+	defer c.Disconnect()
 	topic := fmt.Sprint("never/", i, "/x")
-	if err := c.subscribe(1, fmt.Sprint("never/", i, "/+")); err != nil {
+	if err := c.Subscribe(1, fmt.Sprint("never/", i, "/+")); err != nil {
 		return err
 	}
-	if err := c.publish(topic, topic, 1); err != nil {
+	if err := c.Publish(topic, topic, 1); err != nil {
 		return err
 	}
-	_, err = box.await(topic)
+	_, err = box.Await(topic)
 	return err
 }
 
@@ -90,8 +91,8 @@ type named struct {
 // names counts, in what an orderly stop leaves.
 func (s *lmqSite) names() (n named) {
 	b := s.c.Broker(0)
-	must(s.t, b.Stop())
-	defer func() { must(s.t, b.Start()) }()
+	testutil.Must(s.t, b.Stop())
+	defer func() { testutil.Must(s.t, b.Start()) }()
 	dir := b.StoreDir()
 	for _, part := range []string{"consumequeue", "consumequeue_ext"} {
 		err := filepath.WalkDir(filepath.Join(dir, part), func(_ string, d fs.DirEntry, err error) error {
@@ -105,10 +106,10 @@ func (s *lmqSite) names() (n named) {
 		}
 	}
 	files, err := filepath.Glob(filepath.Join(dir, "config", "*.json"))
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	for _, file := range files {
 		b, err := os.ReadFile(file)
-		must(s.t, err)
+		testutil.Must(s.t, err)
 		n.config += strings.Count(string(b), ":") // of each key with its value; keys may be numbers, which is no JSON
 	}
 	return n

@@ -3,7 +3,9 @@ package rocketmq
 import (
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // What is published to first/p2p/client id reaches that client without SUBSCRIBE: at any node, and later when its session was away; from MQTT clients and from
@@ -13,17 +15,17 @@ func TestP2P(t *testing.T) {
 	c := shared.Cluster(t)
 	rmq, addr := admin(t, c), c.Broker(0).Addr
 	const topic = "p2pfleet"
-	must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
-	eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
-	must(t, rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
+	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
+	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
+	testutil.Must(t, rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", topic))
 	a, b := node(t, c, "enableMetaModule=true"), node(t, c, "staticFirstTopics="+topic)
 
-	var live, kept inbox
-	connect(t, a.TCP, "p2p-live", &live)
-	device := connect(t, a.TCP, "p2p-kept", &kept, keep)
-	pub := connect(t, b.TCP, "p2p-pub", &inbox{})
-	sent := map[*inbox]int{}
-	says := func(box *inbox, id, how string) {
+	var live, kept mqtttest.Inbox
+	mqtttest.ConnectAsync(t, a.TCP, "p2p-live", &live)
+	device := mqtttest.ConnectAsync(t, a.TCP, "p2p-kept", &kept, mqtttest.Persistent)
+	pub := mqtttest.ConnectAsync(t, b.TCP, "p2p-pub", &mqtttest.Inbox{})
+	sent := map[*mqtttest.Inbox]int{}
+	says := func(box *mqtttest.Inbox, id, how string) {
 		t.Helper()
 		for i, p := range []produced{
 			{body: how + " from MQTT", want: topic + "/p2p/" + id},
@@ -31,7 +33,7 @@ func TestP2P(t *testing.T) {
 			{body: how + " by its light queue", props: "INNER_MULTI_DISPATCH\x01%LMQ%%p2p%" + id + "%\x02", want: "/p2p/" + id + "/"},
 		} {
 			if i == 0 {
-				must(t, pub.publish(p.want, p.body, 2))
+				testutil.Must(t, pub.Publish(p.want, p.body, 2))
 			} else {
 				p.send(t, rmq, addr, topic, int32(i))
 			}
@@ -44,32 +46,32 @@ func TestP2P(t *testing.T) {
 	}
 	says(&live, "p2p-live", "live")
 	says(&kept, "p2p-kept", "live")
-	device.leave()
+	device.Disconnect()
 	says(&kept, "p2p-kept", "offline")
-	device = connect(t, b.TCP, "p2p-kept", &kept, keep)
-	if !device.present {
+	device = mqtttest.ConnectAsync(t, b.TCP, "p2p-kept", &kept, mqtttest.Persistent)
+	if !device.SessionPresent {
 		t.Error("the session is gone")
 	}
 	came(t, &kept, produced{body: "offline from MQTT", want: topic + "/p2p/p2p-kept"})
 	came(t, &kept, produced{body: "offline by its topic", want: topic + "/p2p/p2p-kept/x"})
 	came(t, &kept, produced{body: "offline by its light queue", want: "/p2p/p2p-kept/"})
 	says(&kept, "p2p-kept", "moved")
-	device.leave()
-	connect(t, a.TCP, "p2p-kept", &kept, keep)
+	device.Disconnect()
+	mqtttest.ConnectAsync(t, a.TCP, "p2p-kept", &kept, mqtttest.Persistent)
 	says(&kept, "p2p-kept", "back")
 	for box, n := range sent {
-		if box.size() != n {
-			t.Errorf("%d messages came, not %d: %v", box.size(), n, box.deliveries())
+		if box.Len() != n {
+			t.Errorf("%d messages came, not %d: %v", box.Len(), n, box.Deliveries())
 		}
 	}
 }
 
 // came waits for what was produced, on its topic.
-func came(t *testing.T, box *inbox, p produced) {
+func came(t *testing.T, box *mqtttest.Inbox, p produced) {
 	t.Helper()
-	d, err := box.await(p.body)
-	must(t, err)
-	if d.topic != p.want {
-		t.Errorf("%q came on %q, not %q", p.body, d.topic, p.want)
+	d, err := box.Await(p.body)
+	testutil.Must(t, err)
+	if d.Topic != p.want {
+		t.Errorf("%q came on %q, not %q", p.body, d.Topic, p.want)
 	}
 }

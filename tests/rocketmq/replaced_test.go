@@ -5,7 +5,9 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -16,29 +18,29 @@ func brokerReplaced(t *testing.T, c *rocketmqtest.Cluster) {
 	o.Dir = t.TempDir()
 	n := broker.Start(t, o)
 	id := standsOn(1)
-	var box inbox
-	client := connect(t, n.TCP, id, &box, keep)
-	must(t, client.subscribe(1, "replaced/live"))
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, id, &box, mqtttest.Persistent)
+	testutil.Must(t, client.Subscribe(1, "replaced/live"))
 	for i := range topics {
 		p := &mqtt.Publish{QoS: 1, Retain: true, Topic: fmt.Append(nil, "replaced/", i), Payload: fmt.Append(nil, "retained ", i)}
-		must(t, within(client.send(p), "publish"))
+		testutil.Must(t, mqtttest.Wait(client.Send(p), "publish"))
 	}
-	client.leave()
+	client.Disconnect()
 	n.Stop()
-	must(t, c.Broker(1).Kill())
+	testutil.Must(t, c.Broker(1).Kill())
 
 	o.Set = append(o.Set, "replacedBrokers=broker-b:broker-a")
 	n = broker.Start(t, o)
-	client = connectSoon(t, n.TCP, id, &box)
-	if !client.present {
+	client = mqtttest.ResumeAsync(t, n.TCP, id, &box)
+	if !client.SessionPresent {
 		t.Error("the session is gone")
 	}
-	must(t, client.publish("replaced/live", "goes on", 1))
-	_, err := box.await("goes on")
-	must(t, err)
-	must(t, client.subscribe(1, "replaced/#"))
+	testutil.Must(t, client.Publish("replaced/live", "goes on", 1))
+	_, err := box.Await("goes on")
+	testutil.Must(t, err)
+	testutil.Must(t, client.Subscribe(1, "replaced/#"))
 	for i := range topics {
-		_, err := box.await(fmt.Sprint("retained ", i))
-		must(t, err)
+		_, err := box.Await(fmt.Sprint("retained ", i))
+		testutil.Must(t, err)
 	}
 }

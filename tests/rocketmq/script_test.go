@@ -11,8 +11,9 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -26,13 +27,13 @@ func TestMetaOff(t *testing.T) {
 	run(t, h.dir, "mqtt.sh", "rocketmqtt runs, pid ", "start")
 	h.ready(t)
 
-	var box inbox
-	must(t, connect(t, h.tcp, "meta-off", &box).subscribe(1, "topicA/#", "iot/devices/+"))
-	publisher := connect(t, h.tcp, "meta-off-publisher", &inbox{}, v3)
+	var box mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, h.tcp, "meta-off", &box).Subscribe(1, "topicA/#", "iot/devices/+"))
+	publisher := mqtttest.ConnectAsync(t, h.tcp, "meta-off-publisher", &mqtttest.Inbox{}, mqtttest.V311)
 	for _, topic := range []string{"topicA/x", "iot/devices/1"} {
-		must(t, publisher.publish(topic, "on "+topic, 1))
-		_, err := box.await("on " + topic)
-		must(t, err)
+		testutil.Must(t, publisher.Publish(topic, "on "+topic, 1))
+		_, err := box.Await("on " + topic)
+		testutil.Must(t, err)
 	}
 	h.refusesWill(t)
 	h.refusesRetain(t, publisher, &box)
@@ -55,42 +56,37 @@ func TestMetaOff(t *testing.T) {
 func (h *home) refusesWill(t *testing.T) {
 	t.Helper()
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-		conn, err := wire.Dial(h.tcp, v)
-		must(t, err)
-		defer func() { _ = conn.Close() }() // it has ended already
-		must(t, conn.Send(&mqtt.Connect{
+		c := mqtttest.Dial(t, h.tcp, v)
+		c.MustSend(&mqtt.Connect{
 			Version: v, CleanStart: true, ClientID: []byte("meta-off-will"), RequestProblem: true,
 			HasWill: true, Will: mqtt.Will{Topic: []byte("topicA/will"), Payload: []byte("will")},
-		}))
-		p, err := conn.Read(patience)
-		must(t, err)
-		ack, ok := p.(*mqtt.Connack)
-		if !ok || ack.Code < mqtt.UnspecifiedError || v == mqtt.V5 && ack.Reason == "" {
-			t.Errorf("MQTT %v with a will is answered with %+v", v, p)
+		})
+		if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code < mqtt.UnspecifiedError || v == mqtt.V5 && ack.Reason == "" {
+			t.Errorf("MQTT %v with a will is answered with %+v", v, ack)
 		}
-		if p, err := conn.Read(patience); err == nil {
-			t.Errorf("MQTT %v with a will: the connection goes on with %+v", v, p)
+		if rest := c.ReadToEnd(); len(rest) > 0 {
+			t.Errorf("MQTT %v with a will: the connection goes on with %+v", v, rest)
 		}
 	}
 }
 
 // refusesRetain: PUBLISH with RETAIN is refused at every QoS and the connection closed; nobody gets the message.
-func (h *home) refusesRetain(t *testing.T, old *client, box *inbox) {
+func (h *home) refusesRetain(t *testing.T, old *mqtttest.Async, box *mqtttest.Inbox) {
 	t.Helper()
 	for qos := range byte(3) {
-		c := connect(t, h.tcp, fmt.Sprint("meta-off-retain-", qos), &inbox{})
-		c.send(&mqtt.Publish{QoS: qos, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
-		<-c.ended
-		if c.code != mqtt.RetainNotSupported {
-			t.Errorf("RETAIN at QoS %d ends the connection with %v %s", qos, c.code, c.why)
+		c := mqtttest.ConnectAsync(t, h.tcp, fmt.Sprint("meta-off-retain-", qos), &mqtttest.Inbox{})
+		c.Send(&mqtt.Publish{QoS: qos, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
+		<-c.Ended
+		if c.DisconnectCode != mqtt.RetainNotSupported {
+			t.Errorf("RETAIN at QoS %d ends the connection with %v %s", qos, c.DisconnectCode, c.DisconnectReason)
 		}
 	}
-	old.send(&mqtt.Publish{QoS: 1, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
-	<-old.ended
-	must(t, connect(t, h.tcp, "meta-off-next", &inbox{}).publish("topicA/retained", "next", 1))
-	_, err := box.await("next")
-	must(t, err)
-	if box.times("retained") != 0 {
+	old.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
+	<-old.Ended
+	testutil.Must(t, mqtttest.ConnectAsync(t, h.tcp, "meta-off-next", &mqtttest.Inbox{}).Publish("topicA/retained", "next", 1))
+	_, err := box.Await("next")
+	testutil.Must(t, err)
+	if box.Count("retained") != 0 {
 		t.Error("a message that was refused is delivered")
 	}
 }
@@ -101,25 +97,25 @@ type home struct{ dir, tcp string }
 func release(t *testing.T, service string) *home {
 	t.Helper()
 	root, err := broker.Root()
-	must(t, err)
+	testutil.Must(t, err)
 	tcp, wsPort := porttest.Addr(t), porttest.Port(t)
 	_, port, _ := net.SplitHostPort(tcp)
 	h := &home{dir: t.TempDir(), tcp: tcp}
-	must(t, os.Mkdir(filepath.Join(h.dir, "bin"), 0o755))
-	must(t, os.Mkdir(filepath.Join(h.dir, "conf"), 0o755))
+	testutil.Must(t, os.Mkdir(filepath.Join(h.dir, "bin"), 0o755))
+	testutil.Must(t, os.Mkdir(filepath.Join(h.dir, "conf"), 0o755))
 	program, err := broker.Binary()
-	must(t, err)
-	must(t, os.Symlink(program, filepath.Join(h.dir, "bin", "rocketmqtt")))
+	testutil.Must(t, err)
+	testutil.Must(t, os.Symlink(program, filepath.Join(h.dir, "bin", "rocketmqtt")))
 	for _, script := range []string{"bin/mqtt.sh", "bin/meta.sh"} {
 		b, err := os.ReadFile(filepath.Join(root, script))
-		must(t, err)
-		must(t, os.WriteFile(filepath.Join(h.dir, script), b, 0o755))
+		testutil.Must(t, err)
+		testutil.Must(t, os.WriteFile(filepath.Join(h.dir, script), b, 0o755))
 	}
 	for name, text := range map[string]string{
 		"connect.conf": "mqttPort=" + port + "\nmqttWsPort=" + wsPort + "\nexporterPort=off\nconsolePort=off\n",
 		"service.conf": service,
 	} {
-		must(t, os.WriteFile(filepath.Join(h.dir, "conf", name), []byte(text), 0o600))
+		testutil.Must(t, os.WriteFile(filepath.Join(h.dir, "conf", name), []byte(text), 0o600))
 	}
 	return h
 }
@@ -127,19 +123,19 @@ func release(t *testing.T, service string) *home {
 func (h *home) log(t *testing.T) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(h.dir, "logs", "rocketmqtt.log"))
-	must(t, err)
+	testutil.Must(t, err)
 	return string(b)
 }
 
 func (h *home) ready(t *testing.T) {
 	t.Helper()
-	eventually(t, "ready", func() bool { return strings.Contains(h.log(t), "msg=ready") }, func() string { return h.log(t) })
+	testutil.Eventually(t, "ready", func() bool { return strings.Contains(h.log(t), "msg=ready") }, func() string { return h.log(t) })
 }
 
 // run runs a script of a release.
 func run(t *testing.T, dir, name, want string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience) // also in a cleanup, when the test's is over
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout) // also in a cleanup, when the test's is over
 	defer cancel()
 	out, err := exec.CommandContext(ctx, filepath.Join(dir, "bin", name), args...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), want) {

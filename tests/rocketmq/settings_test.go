@@ -5,8 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -24,27 +26,27 @@ func TestSettings(t *testing.T) {
 // logs waits for a line in a node's log.
 func logs(t *testing.T, n *broker.Broker, line string) {
 	t.Helper()
-	eventually(t, "the log says "+line, func() bool { return strings.Contains(n.Log(), line) }, n.Log)
+	testutil.Eventually(t, "the log says "+line, func() bool { return strings.Contains(n.Log(), line) }, n.Log)
 }
 
 // twoClusters has a node in front of each cluster: neither sees, nor makes, anything in the other one.
 func twoClusters(t *testing.T, c *rocketmqtest.Cluster) {
 	rmq := admin(t, c)
-	var boxes [2]inbox
+	var boxes [2]mqtttest.Inbox
 	for i, cluster := range []string{"DefaultCluster", "OtherCluster"} {
-		client := connect(t, node(t, c, "rocketmqCluster="+cluster).TCP, "clusters", &boxes[i], keep)
-		if client.present {
+		client := mqtttest.ConnectAsync(t, node(t, c, "rocketmqCluster="+cluster).TCP, "clusters", &boxes[i], mqtttest.Persistent)
+		if client.SessionPresent {
 			t.Errorf("%s has the session of the other cluster", cluster)
 		}
-		must(t, client.subscribe(1, "#"))
-		must(t, client.publish(fmt.Sprint("clusters-", i, "/x"), "own", 1))
-		must(t, client.publish("clusters/x", cluster, 1))
+		testutil.Must(t, client.Subscribe(1, "#"))
+		testutil.Must(t, client.Publish(fmt.Sprint("clusters-", i, "/x"), "own", 1))
+		testutil.Must(t, client.Publish("clusters/x", cluster, 1))
 	}
 	for i := range boxes {
-		_, err := boxes[i].await([]string{"DefaultCluster", "OtherCluster"}[i])
-		must(t, err)
-		if n := boxes[i].size(); n != 2 {
-			t.Errorf("client %d got %d messages, not its own 2: %v", i, n, boxes[i].deliveries())
+		_, err := boxes[i].Await([]string{"DefaultCluster", "OtherCluster"}[i])
+		testutil.Must(t, err)
+		if n := boxes[i].Len(); n != 2 {
+			t.Errorf("client %d got %d messages, not its own 2: %v", i, n, boxes[i].Deliveries())
 		}
 		if _, err := rmq.TopicConfig(t.Context(), c.Broker(1-i).Addr, fmt.Sprint("clusters-", i)); err == nil {
 			t.Errorf("the topic of cluster %d was made in the other one", i)
@@ -55,13 +57,13 @@ func twoClusters(t *testing.T, c *rocketmqtest.Cluster) {
 // permissions are taken away under load, and given back: publishes go elsewhere, and nothing is refused or lost.
 func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	rmq, b := admin(t, c), c.Broker(1)
-	var box inbox
-	must(t, connect(t, n.TCP, "perm", &box).subscribe(2, "perm/#"))
+	var box mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "perm", &box).Subscribe(2, "perm/#"))
 	var l load
 	defer l.end()
 	for i := range 8 {
 		name := fmt.Sprint("perm-", i)
-		l.start(connect(t, n.TCP, "p"+name, &inbox{}), &stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), pace: steady})
+		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), pace: steady})
 	}
 	l.progress(t, "at first", 10)
 	perm := func(perm int32) error {
@@ -75,16 +77,16 @@ func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 		{"wipeWritePerm", func() error { return b.PermitAtNameServer(t.Context(), false) }, func() error { return b.PermitAtNameServer(t.Context(), true) }},
 		{"the topic's perm", func() error { return perm(remoting.PermRead) }, func() error { return perm(remoting.PermRead | remoting.PermWrite) }},
 	} {
-		must(t, s.take())
+		testutil.Must(t, s.take())
 		still := int64(-1)
-		eventually(t, s.what+": publishes go elsewhere", func() bool {
+		testutil.Eventually(t, s.what+": publishes go elsewhere", func() bool {
 			before := still
 			still = messages(t, c, 1, "perm")
 			l.progress(t, s.what, 5)
 			return before == still
 		})
-		must(t, s.give())
-		eventually(t, s.what+" is over: the broker is used again", func() bool { return messages(t, c, 1, "perm") > still })
+		testutil.Must(t, s.give())
+		testutil.Eventually(t, s.what+" is over: the broker is used again", func() bool { return messages(t, c, 1, "perm") > still })
 	}
 	l.end()
 	l.unrefused(t)
@@ -93,12 +95,12 @@ func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 
 // staticTopic is a topic with logical queues: it is named in the log, and devices use the default topic instead.
 func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
-	must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
-	var box inbox
-	client := connect(t, n.TCP, "static", &box)
-	must(t, client.subscribe(1, "static/#"))
-	must(t, client.publish("static/x", "by default", 1))
-	_, err := box.await("by default")
-	must(t, err)
+	testutil.Must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
+	var box mqtttest.Inbox
+	client := mqtttest.ConnectAsync(t, n.TCP, "static", &box)
+	testutil.Must(t, client.Subscribe(1, "static/#"))
+	testutil.Must(t, client.Publish("static/x", "by default", 1))
+	_, err := box.Await("by default")
+	testutil.Must(t, err)
 	logs(t, n, "a static topic is not supported")
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -12,9 +14,9 @@ type crew struct {
 	t       *testing.T
 	name    string
 	qos     byte
-	boxes   []*inbox
+	boxes   []*mqtttest.Inbox
 	at      []*broker.Broker // where each of them is
-	clients []*client
+	clients []*mqtttest.Async
 	sent    int
 }
 
@@ -23,17 +25,17 @@ func (c *crew) topic() string { return c.name + "/jobs" }
 // join has a further member at a node.
 func (c *crew) join(n *broker.Broker) {
 	c.t.Helper()
-	box := &inbox{}
-	m := connect(c.t, n.TCP, fmt.Sprint(c.name, "-", len(c.boxes)), box, keep)
-	must(c.t, m.subscribe(c.qos, "$share/g/"+c.topic()))
+	box := &mqtttest.Inbox{}
+	m := mqtttest.ConnectAsync(c.t, n.TCP, fmt.Sprint(c.name, "-", len(c.boxes)), box, mqtttest.Persistent)
+	testutil.Must(c.t, m.Subscribe(c.qos, "$share/g/"+c.topic()))
 	c.boxes, c.at, c.clients = append(c.boxes, box), append(c.at, n), append(c.clients, m)
 }
 
 // publish publishes n messages more to the one topic.
-func (c *crew) publish(by *client, n int) {
+func (c *crew) publish(by *mqtttest.Async, n int) {
 	c.t.Helper()
 	for range n {
-		must(c.t, by.publish(c.topic(), fmt.Sprint(c.name, " ", c.sent), c.qos))
+		testutil.Must(c.t, by.Publish(c.topic(), fmt.Sprint(c.name, " ", c.sent), c.qos))
 		c.sent++
 	}
 }
@@ -43,12 +45,12 @@ func (c *crew) done(what string) (again int) {
 	c.t.Helper()
 	times := func(i int) (n int) {
 		for _, box := range c.boxes {
-			n += box.times(fmt.Sprint(c.name, " ", i))
+			n += box.Count(fmt.Sprint(c.name, " ", i))
 		}
 		return n
 	}
 	first := 0
-	eventually(c.t, what, func() bool {
+	testutil.Eventually(c.t, what, func() bool {
 		for first < c.sent && times(first) > 0 {
 			first++
 		}
@@ -67,7 +69,7 @@ func (c *crew) move(from, to *broker.Broker) {
 	c.t.Helper()
 	for i, at := range c.at {
 		if at == from {
-			c.at[i], c.clients[i] = to, connectSoon(c.t, to.TCP, fmt.Sprint(c.name, "-", i), c.boxes[i])
+			c.at[i], c.clients[i] = to, mqtttest.ResumeAsync(c.t, to.TCP, fmt.Sprint(c.name, "-", i), c.boxes[i])
 		}
 	}
 }
@@ -83,7 +85,7 @@ func (c *crew) sound(again int) {
 
 func (c *crew) state() (s string) {
 	for i, box := range c.boxes {
-		s += fmt.Sprintf("\nmember %d at %s: %s", i, c.at[i].TCP, box.state())
+		s += fmt.Sprintf("\nmember %d at %s: %s", i, c.at[i].TCP, box.State())
 	}
 	return s
 }
@@ -91,10 +93,10 @@ func (c *crew) state() (s string) {
 // fed waits until members at every node have got something since there was so much in each box.
 func (c *crew) fed(since []int) {
 	c.t.Helper()
-	eventually(c.t, "members at every node get something", func() bool {
+	testutil.Eventually(c.t, "members at every node get something", func() bool {
 		got := map[*broker.Broker]int{}
 		for i, box := range c.boxes {
-			got[c.at[i]] += box.size() - since[i]
+			got[c.at[i]] += box.Len() - since[i]
 		}
 		for _, n := range got {
 			if n == 0 {
@@ -107,7 +109,7 @@ func (c *crew) fed(since []int) {
 
 func (c *crew) sizes() (list []int) {
 	for _, box := range c.boxes {
-		list = append(list, box.size())
+		list = append(list, box.Len())
 	}
 	return list
 }
@@ -120,7 +122,7 @@ func TestSharedOneMember(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			w := &crew{t: t, name: fmt.Sprint("share", qos), qos: qos}
-			publisher := connect(t, b.TCP, w.name+"-publisher", &inbox{})
+			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			once := func(what string) {
 				t.Helper()
 				w.publish(publisher, 200)
@@ -137,10 +139,10 @@ func TestSharedOneMember(t *testing.T) {
 			once("members at both nodes")
 			once("later")
 			w.fed(since)
-			w.clients[0].leave()
-			w.clients[2].leave()
+			w.clients[0].Disconnect()
+			w.clients[2].Disconnect()
 			once("the members of one node have left")
-			w.clients[1].leave()
+			w.clients[1].Disconnect()
 			w.publish(publisher, 50)
 			w.join(a)
 			once("all were away")
@@ -164,7 +166,7 @@ func TestSharedNodeKilled(t *testing.T) {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			a, b := node(t, c), node(t, c)
 			w := &crew{t: t, name: fmt.Sprint("killed", qos), qos: qos}
-			publisher := connect(t, b.TCP, w.name+"-publisher", &inbox{})
+			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			for range 2 {
 				w.join(a)
 				w.join(b)

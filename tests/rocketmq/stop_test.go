@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // stopsWithoutRocketMQ has a node stop while RocketMQ does not answer. Nothing that was acknowledged is lost by it, so it ends with 0.
@@ -22,22 +24,22 @@ func stopsWithoutRocketMQ(t *testing.T, c *rocketmqtest.Cluster) {
 			n := node(t, c, "clientEventTopic=events-"+away.how)
 			var l load
 			defer l.end()
-			var got inbox
-			must(t, connect(t, n.TCP, "stop-watch-"+away.how, &got, keep).subscribe(2, "stop/"+away.how+"/#"))
+			var got mqtttest.Inbox
+			testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "stop-watch-"+away.how, &got, mqtttest.Persistent).Subscribe(2, "stop/"+away.how+"/#"))
 			for qos := byte(1); qos <= 2; qos++ {
 				name := fmt.Sprintf("stop-%s-%d", away.how, qos)
-				l.start(connect(t, n.TCP, "p"+name, &inbox{}, keep), &stream{topic: "stop/" + away.how + "/" + name, name: name, qos: qos})
+				l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}, mqtttest.Persistent), &stream{topic: "stop/" + away.how + "/" + name, name: name, qos: qos})
 			}
 			l.progress(t, "at first", 20)
-			must(t, away.leave())
+			testutil.Must(t, away.leave())
 			l.stalls(t, "RocketMQ is away", 500*time.Millisecond)
 			began := time.Now()
 			n.Stop()
 			t.Logf("it stopped after %v", time.Since(began).Round(time.Millisecond))
 			l.end()
-			must(t, away.comeBack())
+			testutil.Must(t, away.comeBack())
 			n.Start()
-			connect(t, n.TCP, "stop-watch-"+away.how, &got, keep)
+			mqtttest.ConnectAsync(t, n.TCP, "stop-watch-"+away.how, &got, mqtttest.Persistent)
 			l.arrives(t, "both are back", &got, 2, true)
 		})
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const unanswered = 20 // messages that a stream has under way at most
@@ -22,17 +24,17 @@ type stream struct {
 
 	mu       sync.Mutex
 	began    []time.Time
-	answered int           // from the first on
-	acked    []int         // numbers that the server has taken
-	refused  []answer      // what it said of others
-	longest  time.Duration // that an answer took
+	answered int               // from the first on
+	acked    []int             // numbers that the server has taken
+	refused  []mqtttest.Result // what it said of others
+	longest  time.Duration     // that an answer took
 }
 
 // run publishes until stop is closed, and then waits for all answers. It returns early when the connection ends.
-func (s *stream) run(c *client, stop <-chan struct{}) {
+func (s *stream) run(c *mqtttest.Async, stop <-chan struct{}) {
 	pace := time.NewTicker(s.pace)
 	defer pace.Stop()
-	waits := make(chan (<-chan answer), unanswered)
+	waits := make(chan (<-chan mqtttest.Result), unanswered)
 	var answers sync.WaitGroup
 	answers.Go(func() {
 		for n := 0; ; n++ {
@@ -49,12 +51,12 @@ func (s *stream) run(c *client, stop <-chan struct{}) {
 		select {
 		case <-stop:
 			return
-		case <-c.ended:
+		case <-c.Ended:
 			return
 		case <-pace.C:
 			select {
-			case waits <- c.send(s.message()):
-			case <-c.ended:
+			case waits <- c.Send(s.message()):
+			case <-c.Ended:
 				return
 			}
 		}
@@ -70,12 +72,12 @@ func (s *stream) message() *mqtt.Publish {
 	return &mqtt.Publish{QoS: s.qos, Topic: []byte(s.topic), Payload: []byte(payload)}
 }
 
-func (s *stream) answer(n int, a answer) {
+func (s *stream) answer(n int, a mqtttest.Result) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answered++
 	s.longest = max(s.longest, time.Since(s.began[n]))
-	if a.ok() == nil {
+	if a.Check() == nil {
 		s.acked = append(s.acked, n)
 	} else {
 		s.refused = append(s.refused, a)
@@ -89,10 +91,10 @@ func (s *stream) taken() int {
 	return len(s.acked)
 }
 
-func (s *stream) refusals() []answer {
+func (s *stream) refusals() []mqtttest.Result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]answer(nil), s.refused...)
+	return append([]mqtttest.Result(nil), s.refused...)
 }
 
 // waits is how long the oldest message without an answer has waited.
@@ -107,20 +109,20 @@ func (s *stream) waits() time.Duration {
 
 // check says what is wrong with what a subscriber has got of s so far: the first ones that were taken, in order unless that may have changed, and
 // nothing twice where both sides have QoS 2.
-func (s *stream) check(b *inbox, granted byte, ordered bool, taken int) error {
+func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, taken int) error {
 	s.mu.Lock()
 	acked := append([]int(nil), s.acked[:taken]...)
 	s.mu.Unlock()
 	seen := map[int]bool{}
 	last := -1
-	for _, d := range b.deliveries() {
-		n, mine := s.number(d.payload)
+	for _, d := range b.Deliveries() {
+		n, mine := s.number(d.Payload)
 		switch {
 		case !mine:
 			continue
-		case d.topic != s.topic || d.qos != min(s.qos, granted):
-			return fmt.Errorf("%s %d came on %s at QoS %d", s.name, n, d.topic, d.qos)
-		case seen[n] && d.qos == 2:
+		case d.Topic != s.topic || d.QoS != min(s.qos, granted):
+			return fmt.Errorf("%s %d came on %s at QoS %d", s.name, n, d.Topic, d.QoS)
+		case seen[n] && d.QoS == 2:
 			return fmt.Errorf("%s %d came twice at QoS 2", s.name, n)
 		case !seen[n] && n < last && ordered:
 			return fmt.Errorf("%s %d came after %d", s.name, n, last)
@@ -155,7 +157,7 @@ type load struct {
 }
 
 // start runs a stream over a connection.
-func (l *load) start(c *client, s *stream) {
+func (l *load) start(c *mqtttest.Async, s *stream) {
 	if l.stop == nil {
 		l.stop = make(chan struct{})
 	}
@@ -183,7 +185,7 @@ func (l *load) progress(t testing.TB, what string, more int) {
 	for i, s := range l.streams {
 		before[i] = s.taken()
 	}
-	eventually(t, what+": publishing goes on", func() bool {
+	testutil.Eventually(t, what+": publishing goes on", func() bool {
 		for i, s := range l.streams {
 			if s.taken() < before[i]+more {
 				return false
@@ -204,7 +206,7 @@ func (l *load) state() string {
 // stalls waits until a message has waited for so long.
 func (l *load) stalls(t testing.TB, what string, d time.Duration) {
 	t.Helper()
-	eventually(t, what+": publishers wait", func() bool {
+	testutil.Eventually(t, what+": publishers wait", func() bool {
 		for _, s := range l.streams {
 			if s.waits() > d {
 				return true
@@ -219,20 +221,20 @@ func (l *load) unrefused(t testing.TB) {
 	t.Helper()
 	for _, s := range l.streams {
 		if r := s.refusals(); len(r) > 0 {
-			t.Errorf("%s: %d publishes were refused: %v", s.name, len(r), r[0].ok())
+			t.Errorf("%s: %d publishes were refused: %v", s.name, len(r), r[0].Check())
 		}
 	}
 }
 
 // arrives waits until a subscriber has all that was taken, and fails when something is wrong with it.
-func (l *load) arrives(t testing.TB, who string, b *inbox, granted byte, ordered bool) {
+func (l *load) arrives(t testing.TB, who string, b *mqtttest.Inbox, granted byte, ordered bool) {
 	t.Helper()
 	for _, s := range l.streams {
 		var err error
 		taken := s.taken() // the stream goes on
-		eventually(t, who+" gets all", func() bool {
+		testutil.Eventually(t, who+" gets all", func() bool {
 			err = s.check(b, granted, ordered, taken)
 			return err == nil
-		}, func() string { return err.Error() + "\n" + b.state() })
+		}, func() string { return err.Error() + "\n" + b.State() })
 	}
 }

@@ -7,17 +7,16 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
-
-const switchedEnv = "ROCKETMQTT_SWITCHED" // clients that go from Java proxies to nodes and back
 
 // switched is the move of docs/from-java.md and its way back, with no setting changed: all Java proxies end, nodes serve their clients, and then a Java proxy does again. Of what is
 // published at any time each client gets everything, once.
 func (m *mixedSite) switched(set []string) {
 	t := m.t
-	fleet := make([]*switcher, check.Number(t, switchedEnv, 100))
+	fleet := make([]*switcher, testutil.Scale(t, 100))
 	for i := range fleet {
 		fleet[i] = &switcher{id: fmt.Sprint("late", i), topic: fmt.Sprint("mixed/late", i)}
 	}
@@ -29,7 +28,7 @@ func (m *mixedSite) switched(set []string) {
 	m.had(m.java, fleet, []string{"there"})
 	m.java.doAll(disconnect)
 	m.java.stop()
-	eventually(t, "no Java proxy is left", func() bool {
+	testutil.Eventually(t, "no Java proxy is left", func() bool {
 		ids, err := m.rmq.ConsumerIDs(t.Context(), m.addr, "CID_RMQ_SYS_mqtt_event")
 		return err == nil && len(ids) == 0
 	})
@@ -56,7 +55,7 @@ func (m *mixedSite) switched(set []string) {
 // switcher is a client with a session that goes from Java proxies to nodes and back.
 type switcher struct {
 	id, topic string
-	box       inbox
+	box       mqtttest.Inbox
 }
 
 func commands(fleet []*switcher, of func(*switcher) []string) (all [][]string) {
@@ -76,23 +75,23 @@ func (m *mixedSite) had(java *javaNode, fleet []*switcher, want []string) {
 
 // visit connects the client to a node, where it gets these messages, each once and in order, acknowledges them, and leaves.
 func (s *switcher) visit(n *broker.Broker, want []string) error {
-	c, err := dial(n.TCP, s.id, &s.box, keep)
+	c, err := mqtttest.OpenAsync(n.TCP, s.id, &s.box, mqtttest.Persistent)
 	if err != nil {
 		return err
 	}
-	defer c.leave()
-	if err := c.subscribe(1, s.topic); err != nil {
+	defer c.Disconnect()
+	if err := c.Subscribe(1, s.topic); err != nil {
 		return err
 	}
-	if _, err := s.box.await(want[len(want)-1]); err != nil {
+	if _, err := s.box.Await(want[len(want)-1]); err != nil {
 		return fmt.Errorf("%s: %w", s.id, err)
 	}
-	if err := c.publish("mixed/p2p/nobody", "", 1); err != nil { // before the answer it has acknowledged all that came
+	if err := c.Publish("mixed/p2p/nobody", "", 1); err != nil { // before the answer it has acknowledged all that came
 		return err
 	}
 	var got []string
-	for _, d := range s.box.deliveries() {
-		got = append(got, d.payload)
+	for _, d := range s.box.Deliveries() {
+		got = append(got, d.Payload)
 	}
 	if !slices.Equal(got, want) {
 		return fmt.Errorf("%s got %q, want %q", s.id, got, want)
@@ -103,17 +102,17 @@ func (s *switcher) visit(n *broker.Broker, want []string) error {
 // publishToEach publishes n messages to each client's topic, and returns their payloads.
 func publishToEach(t *testing.T, at *broker.Broker, fleet []*switcher, what string, n int) (said []string) {
 	t.Helper()
-	pub := connect(t, at.TCP, "switched-pub", &inbox{})
-	defer pub.leave()
-	var waits []<-chan answer
+	pub := mqtttest.ConnectAsync(t, at.TCP, "switched-pub", &mqtttest.Inbox{})
+	defer pub.Disconnect()
+	var waits []<-chan mqtttest.Result
 	for i := range n {
 		said = append(said, fmt.Sprint(what, " ", i))
 		for _, s := range fleet {
-			waits = append(waits, pub.send(&mqtt.Publish{QoS: 1, Topic: []byte(s.topic), Payload: []byte(said[i])}))
+			waits = append(waits, pub.Send(&mqtt.Publish{QoS: 1, Topic: []byte(s.topic), Payload: []byte(said[i])}))
 		}
 	}
 	for _, wait := range waits {
-		must(t, within(wait, "publish "+what))
+		testutil.Must(t, mqtttest.Wait(wait, "publish "+what))
 	}
 	return said
 }

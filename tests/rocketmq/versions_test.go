@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -50,33 +52,33 @@ func TestVersions(t *testing.T) {
 // the same node before that knows of it. Nothing was registered in this cluster before, so it takes the node a while.
 func (s *site) foundLate() {
 	t := s.t
-	var all inbox
-	must(t, connect(t, s.b.TCP, "late-all", &all).subscribe(1, "#"))
-	must(t, connect(t, s.a.TCP, "late-publisher", &inbox{}).publish("late/x", "late", 1))
-	must(t, connect(t, s.b.TCP, "late-exact", &inbox{}).subscribe(1, "late/x"))
-	_, err := all.await("late")
-	must(t, err)
+	var all mqtttest.Inbox
+	testutil.Must(t, mqtttest.ConnectAsync(t, s.b.TCP, "late-all", &all).Subscribe(1, "#"))
+	testutil.Must(t, mqtttest.ConnectAsync(t, s.a.TCP, "late-publisher", &mqtttest.Inbox{}).Publish("late/x", "late", 1))
+	testutil.Must(t, mqtttest.ConnectAsync(t, s.b.TCP, "late-exact", &mqtttest.Inbox{}).Subscribe(1, "late/x"))
+	_, err := all.Await("late")
+	testutil.Must(t, err)
 }
 
 // across publishes at each QoS on one node and receives at each on both.
 func (s *site) across() {
 	t := s.t
-	var boxes [2][3]inbox
+	var boxes [2][3]mqtttest.Inbox
 	for i, n := range []*broker.Broker{s.a, s.b} {
 		for granted := range byte(3) {
-			c := connect(t, n.TCP, fmt.Sprintf("across-%d-%d", i, granted), &boxes[i][granted])
-			must(t, c.subscribe(granted, "across/+/x"))
+			c := mqtttest.ConnectAsync(t, n.TCP, fmt.Sprintf("across-%d-%d", i, granted), &boxes[i][granted])
+			testutil.Must(t, c.Subscribe(granted, "across/+/x"))
 		}
 	}
-	publisher := connect(t, s.a.TCP, "across-publisher", &inbox{}, v3)
+	publisher := mqtttest.ConnectAsync(t, s.a.TCP, "across-publisher", &mqtttest.Inbox{}, mqtttest.V311)
 	for qos := range byte(3) {
 		payload := fmt.Sprint("across ", qos)
-		must(t, publisher.publish("across/1/x", payload, qos))
+		testutil.Must(t, publisher.Publish("across/1/x", payload, qos))
 		for i := range boxes {
 			for granted := range byte(3) {
-				d, err := boxes[i][granted].await(payload)
-				must(t, err)
-				if d.qos != min(qos, granted) || d.topic != "across/1/x" {
+				d, err := boxes[i][granted].Await(payload)
+				testutil.Must(t, err)
+				if d.QoS != min(qos, granted) || d.Topic != "across/1/x" {
 					t.Errorf("%s came on node %d as %+v", payload, i, d)
 				}
 			}
@@ -87,33 +89,33 @@ func (s *site) across() {
 // persistent has a session miss messages while its node is down.
 func (s *site) persistent() {
 	t := s.t
-	var box inbox
-	c := connect(t, s.a.TCP, "persistent", &box, keep)
-	must(t, c.subscribe(2, "persistent/#"))
-	c.leave()
-	publisher := connect(t, s.b.TCP, "persistent-publisher", &inbox{})
+	var box mqtttest.Inbox
+	c := mqtttest.ConnectAsync(t, s.a.TCP, "persistent", &box, mqtttest.Persistent)
+	testutil.Must(t, c.Subscribe(2, "persistent/#"))
+	c.Disconnect()
+	publisher := mqtttest.ConnectAsync(t, s.b.TCP, "persistent-publisher", &mqtttest.Inbox{})
 	const each = 100
 	for n := range 2 * each {
 		if n == each {
 			s.a.Kill()
 		}
-		must(t, publisher.publish("persistent/x", fmt.Sprint("missed ", n), byte(1+n%2)))
+		testutil.Must(t, publisher.Publish("persistent/x", fmt.Sprint("missed ", n), byte(1+n%2)))
 	}
 	s.a.Start()
-	c = connect(t, s.a.TCP, "persistent", &box, keep)
-	if !c.present {
+	c = mqtttest.ConnectAsync(t, s.a.TCP, "persistent", &box, mqtttest.Persistent)
+	if !c.SessionPresent {
 		t.Error("the session is gone")
 	}
-	eventually(t, "all that was missed arrives", func() bool { return box.size() >= 2*each }, func() string { return fmt.Sprint(box.size()) })
+	testutil.Eventually(t, "all that was missed arrives", func() bool { return box.Len() >= 2*each }, func() string { return fmt.Sprint(box.Len()) })
 	for _, qos := range []byte{1, 2} { // order is kept among messages of one QoS
 		next := int(qos) - 1
-		for _, d := range box.deliveries() {
-			if d.qos == qos && d.payload != fmt.Sprint("missed ", next) {
-				t.Fatalf("QoS %d: %s came, not %d", qos, d.payload, next)
-			} else if d.qos == qos {
+		for _, d := range box.Deliveries() {
+			if d.QoS == qos && d.Payload != fmt.Sprint("missed ", next) {
+				t.Fatalf("QoS %d: %s came, not %d", qos, d.Payload, next)
+			} else if d.QoS == qos {
 				next += 2
 			}
 		}
 	}
-	c.leave()
+	c.Disconnect()
 }

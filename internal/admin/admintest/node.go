@@ -15,15 +15,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/follow"
 	"github.com/rocketmqtt/rocketmqtt/internal/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
-
-// patience is how long a test waits for what must come.
-const patience = 60 * time.Second
 
 // Node is a running node.
 type Node struct {
@@ -105,7 +103,7 @@ func (n *Node) snapshot() *metrics.Snapshot {
 
 func (n *Node) stop() {
 	n.Admin.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	if err := n.server.Shutdown(ctx); err != nil {
 		n.t.Error(err)
@@ -128,105 +126,34 @@ func (h handler) Accept(conn session.Conn, peer session.Peer) server.Client {
 // Pipe is a connection to the broker, for a client of the test's own.
 func (n *Node) Pipe() (net.Conn, error) { return n.server.Dial() }
 
-// Client is an MQTT 5 client.
-type Client struct {
-	*wire.Conn
-	t testing.TB
-}
-
 // Dial opens a connection on which nothing was sent.
-func (n *Node) Dial() *Client {
+func (n *Node) Dial() *mqtttest.Client {
 	n.t.Helper()
 	nc, err := n.server.Dial()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	c := &Client{wire.New(nc, mqtt.V5), n.t}
-	n.t.Cleanup(func() { _ = c.Close() }) // it may be closed
+	c := mqtttest.New(n.t, nc, mqtt.V5)
+	c.Lenient = true
 	return c
 }
 
 // Connect connects a client whose session outlives its connection by an hour, unless change says otherwise.
-func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *Client {
+func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Client {
 	n.t.Helper()
 	c := n.Dial()
 	hello := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 100, SessionExpiry: 3600, RequestProblem: true}
 	for _, f := range change {
 		f(hello)
 	}
-	c.Do(hello)
-	if a := Await[*mqtt.Connack](c); a.Code != mqtt.Success {
-		n.t.Fatalf("CONNACK %v %s", a.Code, a.Reason)
-	}
+	c.Handshake(hello)
 	return c
 }
 
 // AwaitEnd waits until the end of a client's connection is among the events. Nothing answers a DISCONNECT, so the client cannot know when that is.
 func (n *Node) AwaitEnd(id string) {
 	n.t.Helper()
-	Eventually(n.t, id+" has left", func() bool {
+	testutil.Eventually(n.t, id+" has left", func() bool {
 		return n.Sessions.Client(id) == nil && len(n.Admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
 	})
-}
-
-// Do sends packets.
-func (c *Client) Do(packets ...wire.Packet) {
-	c.t.Helper()
-	if err := c.Send(packets...); err != nil {
-		c.t.Fatal(err)
-	}
-}
-
-// Await reads until a packet of type P comes. Others are passed over, and nothing is acknowledged.
-func Await[P any](c *Client) P {
-	c.t.Helper()
-	for {
-		p, err := c.Read(patience)
-		if err != nil {
-			c.t.Fatalf("waiting for %T: %v", *new(P), err)
-		}
-		if p, ok := p.(P); ok {
-			return p
-		}
-	}
-}
-
-// Subscribe subscribes at QoS 1 and waits until that counts.
-func (c *Client) Subscribe(filters ...string) {
-	c.t.Helper()
-	s := &mqtt.Subscribe{PacketID: 1}
-	for _, f := range filters {
-		s.Filters = append(s.Filters, mqtt.SubscribeFilter{Filter: []byte(f), QoS: 1})
-	}
-	c.Do(s)
-	Await[*mqtt.Suback](c)
-}
-
-// Publish publishes at QoS 1 and waits until that is acknowledged. Subscribers get the message later.
-func (c *Client) Publish(topic, payload string, change ...func(*mqtt.Publish)) {
-	c.t.Helper()
-	p := &mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte(topic), Payload: []byte(payload)}
-	for _, f := range change {
-		f(p)
-	}
-	c.Do(p)
-	if a := Await[*mqtt.Ack](c); a.Code >= mqtt.UnspecifiedError {
-		c.t.Fatalf("PUBACK %v %s", a.Code, a.Reason)
-	}
-}
-
-// Eventually polls until ok.
-func Eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(2 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("did not happen: %s", what)
-		case <-tick.C:
-		}
-	}
 }

@@ -6,24 +6,18 @@ import (
 	"path/filepath"
 	"runtime"
 	"runtime/debug"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// BenchmarkReplay is a node that starts: how long it reads, what memory that takes at most, and what its view takes on disk. ROCKETMQTT_REPLAY=1000000 says how many
-// sessions there are.
+// BenchmarkReplay is a node that starts: how long it reads, what memory that takes at most, and what its view takes on disk.
 func BenchmarkReplay(b *testing.B) {
-	sessions := 20_000
-	if s := os.Getenv("ROCKETMQTT_REPLAY"); s != "" {
-		var err error
-		if sessions, err = strconv.Atoi(s); err != nil {
-			b.Fatal(err)
-		}
-	}
+	sessions := testutil.Scale(b, 20_000)
 	log := newFileLog(b, 0)
 	log.fill(sessions)
 	b.Logf("the log has %d MB", log.close()>>20)

@@ -1,17 +1,16 @@
 package changelog
 
 import (
-	"crypto/rand"
-	"encoding/binary"
+	"flag"
 	"fmt"
 	mathrand "math/rand/v2"
-	"os"
 	"runtime/debug"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 const (
@@ -320,44 +319,34 @@ const (
 	simSteps  = 4000
 )
 
-// TestSimulation runs some seeds, and one that is new each time; with -short that alone. In those that are even the log may lose what it has not synced. ROCKETMQTT_SIM_SEED runs that one alone; ROCKETMQTT_SIM_MINUTES new
-// ones for so long.
+var simDuration = flag.Duration("sim.duration", 0, "run TestSimulation with further seeds for this long")
+
+// regressionSeeds have each found a fault once.
+func regressionSeeds() []uint64 {
+	return []uint64{83764443318526, 117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819}
+}
+
+// With an even seed the log may lose records that it has not synced.
 func TestSimulation(t *testing.T) {
 	total := new(simTotal)
 	defer func() { t.Log(total) }()
-	if v := os.Getenv("ROCKETMQTT_SIM_SEED"); v != "" {
-		seed, err := strconv.ParseUint(v, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		simulate(t, seed, simRounds, total)
-		return
-	}
-	if v := os.Getenv("ROCKETMQTT_SIM_MINUTES"); v != "" {
-		minutes, err := strconv.ParseFloat(v, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		end := time.Now().Add(time.Duration(minutes * float64(time.Minute)))
-		for seed := newSeed(); time.Now().Before(end) && !t.Failed(); seed++ {
-			simulate(t, seed, simRounds, total)
-		}
-		return
-	}
-	seeds := []uint64{1, 2, 3, 4, newSeed()}
-	if testing.Short() {
-		seeds = seeds[4:]
-	}
+	seeds := testutil.Seeds(t, 2, 8)
 	for _, seed := range seeds {
-		t.Logf("seed %d", seed)
-		simulate(t, seed, simRounds/2, total)
+		simulate(t, seed, simRounds, total)
+	}
+	end := time.Now().Add(*simDuration)
+	for seed := seeds[len(seeds)-1] + 1; time.Now().Before(end) && !t.Failed(); seed++ {
+		simulate(t, seed, simRounds, total)
 	}
 }
 
-func newSeed() uint64 {
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return binary.BigEndian.Uint64(b[:]) >> 16
+func TestSimulationRegressions(t *testing.T) {
+	for _, seed := range regressionSeeds() {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			t.Parallel()
+			simulate(t, seed, simRounds, new(simTotal))
+		})
+	}
 }
 
 func simulate(t *testing.T, seed uint64, rounds int, total *simTotal) {
@@ -366,7 +355,7 @@ func simulate(t *testing.T, seed uint64, rounds int, total *simTotal) {
 	s, failure := runSim(seed, rounds, simSteps)
 	total.add(s, time.Since(began))
 	if failure != "" {
-		t.Errorf("seed %d, step %d: %s\n%s\nagain: ROCKETMQTT_SIM_SEED=%d go test ./internal/store/changelog -run TestSimulation", seed, s.steps, failure, s.trace.tell(failure), seed)
+		t.Errorf("seed %d, step %d: %s\n%s\nagain: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'", seed, s.steps, failure, s.trace.tell(failure), seed)
 	}
 }
 

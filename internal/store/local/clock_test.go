@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // machine is a machine's clock that can be set.
@@ -79,7 +80,7 @@ func TestTheMachinesClockIsSet(t *testing.T) {
 				t.Helper()
 				said := log.count("clock jumped")
 				clock.add(by)
-				eventually(t, what+" is said", func() bool { return log.count("clock jumped") == said+1 })
+				testutil.Eventually(t, what+" is said", func() bool { return log.count("clock jumped") == said+1 })
 				check(what, 0)
 			}
 			restart := func(crash bool, away, by time.Duration) {

@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -17,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // history is a run of one workload over crashes: what was done to the store and what it has answered.
@@ -284,26 +283,12 @@ func retained() setting {
 	return s
 }
 
-// rounds is how many different workloads a test runs.
-func rounds(t *testing.T) uint64 {
-	t.Helper()
-	s := os.Getenv("ROCKETMQTT_CRASH_ROUNDS")
-	if s == "" {
-		return 1
-	}
-	n, err := strconv.ParseUint(s, 10, 16)
-	if err != nil || n == 0 {
-		t.Fatalf("ROCKETMQTT_CRASH_ROUNDS=%s is not a number above 0", s)
-	}
-	return n
-}
-
 // everywhere calls f for every workload and n = 1, 2, 3 ... until it says that nothing happened at the n-th operation.
 // With a step the rounds take turns.
 func everywhere(t *testing.T, set setting, f func(h *history, n int64) (happened bool)) {
-	for seed := range rounds(t) {
+	for _, seed := range testutil.Seeds(t, 1, 1) {
 		step := max(set.step, 1)
-		n := 1 + int64(seed)%step
+		n := 1 + int64(seed%uint64(step))
 		for ; f(newHistory(t, seed, set), n); n += step {
 			if t.Failed() {
 				t.Fatalf("seed %d, operation %d", seed, n)

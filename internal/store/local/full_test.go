@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // fill publishes messages of size bytes, some at a time, until each publisher was refused, and returns how many were
@@ -176,11 +177,11 @@ func TestChangesOnAFullDisk(t *testing.T) {
 
 	used := 12<<20 - s.Stats().DiskFree
 	disk.Limit(used + 1<<19)
-	eventually(t, "changes are refused", func() bool { return errors.Is(change(s, &taken[0]), store.ErrFull) })
+	testutil.Eventually(t, "changes are refused", func() bool { return errors.Is(change(s, &taken[0]), store.ErrFull) })
 	all(slices.Concat(taken, refused), store.ErrFull)
 
 	disk.Limit(1 << 30)
-	eventually(t, "messages are taken", func() bool { _, err := publish(s, message(1)); return err == nil })
+	testutil.Eventually(t, "messages are taken", func() bool { _, err := publish(s, message(1)); return err == nil })
 	all(slices.Concat(taken, refused), nil)
 	if err := s.Err(); err != nil {
 		t.Error(err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // The data of the first released version (48117b1) open as they are, also after a crash. They were written at 1,700,000,000 s, and after a restart 10 s later:
@@ -18,15 +19,15 @@ import (
 //   - c4 with a will, connected when the process was killed.
 func TestReleasedDataOpen(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.CopyFS(dir, os.DirFS("testdata/released")))
+	testutil.Must(t, os.CopyFS(dir, os.DirFS("testdata/released")))
 	now := time.UnixMilli(1_700_000_020_000)
 	s, err := local.Open(local.Options{Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return now }})
-	must(t, err)
-	defer func() { must(t, s.Close()) }()
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, s.Close()) }()
 	s.Start(store.Events{})
 
 	recs, _, _, err := s.Read(store.Position{}, &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}, 1<<20)
-	must(t, err)
+	testutil.Must(t, err)
 	var got []string
 	for _, r := range recs {
 		got = append(got, r.Topic+"="+string(r.Payload))
@@ -45,7 +46,7 @@ func TestReleasedDataOpen(t *testing.T) {
 	}
 	wills := func(passed time.Duration) (clients []string) {
 		list, _, err := s.PendingWills(now.Add(passed), "", 10)
-		must(t, err)
+		testutil.Must(t, err)
 		for _, w := range list {
 			clients = append(clients, w.Client)
 		}
@@ -53,12 +54,5 @@ func TestReleasedDataOpen(t *testing.T) {
 	}
 	if soon, later := wills(0), wills(time.Minute); fmt.Sprint(soon, later) != "[c4] [c4 c1]" {
 		t.Errorf("wills of %v are to be published, and of %v a minute later", soon, later)
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

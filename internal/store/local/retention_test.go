@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // keeper is a store with retention, and what was published to it.
@@ -133,7 +134,7 @@ func TestRetentionBySize(t *testing.T) {
 	k := newKeeper(t, local.Options{RetentionBytes: 40 << 10})
 	defer func() { k.close() }()
 	k.publish(500)
-	eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 40<<10 })
+	testutil.Eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 40<<10 })
 	bytes, first := k.files()
 	if bytes < 30<<10 || first == 0 {
 		t.Errorf("%d bytes are left, from offset %d on", bytes, first)
@@ -152,7 +153,7 @@ func TestRetentionBySizeOfOwedMessages(t *testing.T) {
 	defer func() { k.close() }()
 	from := await(t, k.store, "away", "house/#")
 	k.publish(2000)
-	eventually(t, "the log is small enough", func() bool { st := k.store.Stats(); return st.LogBytes+st.KeptBytes <= limit })
+	testutil.Eventually(t, "the log is small enough", func() bool { st := k.store.Stats(); return st.LogBytes+st.KeptBytes <= limit })
 	if k.store.Stats().Kept == 0 {
 		t.Error("nothing is kept of the segments that are gone: the test shows nothing")
 	}
@@ -184,13 +185,13 @@ func TestRetentionByTime(t *testing.T) {
 	k.publish(100)
 	segments := k.store.Stats().Segments
 	k.clock.Advance(2*time.Hour + time.Second)
-	eventually(t, "a new segment is begun", func() bool { return k.store.Stats().Segments > segments })
+	testutil.Eventually(t, "a new segment is begun", func() bool { return k.store.Stats().Segments > segments })
 	k.clock.Advance(5 * time.Hour)
 	k.publish(100)
 	k.check(0)
 
 	k.clock.Advance(3*time.Hour + time.Second) // now the first hundred are 10 h old and the others 3 h
-	eventually(t, "the old segments are gone", func() bool { _, first := k.files(); return first > k.at[99] })
+	testutil.Eventually(t, "the old segments are gone", func() bool { _, first := k.files(); return first > k.at[99] })
 	_, first := k.files()
 	if first != k.at[100] {
 		t.Errorf("the log begins at %d and messages from %d on are younger than the limit", first, k.at[100])
@@ -198,9 +199,9 @@ func TestRetentionByTime(t *testing.T) {
 	k.check(first)
 
 	// The time of the segment that follows is now; begun only after the next step, it would keep the one before it for so much longer.
-	eventually(t, "a segment follows them", func() bool { names := k.segments(); return k.base(names[len(names)-1]) > k.at[199] })
+	testutil.Eventually(t, "a segment follows them", func() bool { names := k.segments(); return k.base(names[len(names)-1]) > k.at[199] })
 	k.clock.Advance(8*time.Hour + time.Second)
-	eventually(t, "all messages are gone", func() bool { _, first := k.files(); return first > k.at[199] })
+	testutil.Eventually(t, "all messages are gone", func() bool { _, first := k.files(); return first > k.at[199] })
 	_, first = k.files()
 	k.check(first)
 	k.close()
@@ -217,7 +218,7 @@ func TestSessionsOutliveTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	k.publish(200)
-	eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 20<<10 })
+	testutil.Eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 20<<10 })
 	k.disk.Crash()
 	k.store.Close() //nolint:errcheck,gosec // it cannot write any more
 	k.disk = k.disk.Restart()
@@ -268,7 +269,7 @@ func TestFlushInterval(t *testing.T) {
 	k := newKeeper(t, local.Options{NoSync: true, FlushInterval: time.Millisecond})
 	defer k.close()
 	k.publish(100)
-	eventually(t, "a power loss loses nothing", func() bool {
+	testutil.Eventually(t, "a power loss loses nothing", func() bool {
 		opts := k.opts
 		opts.FS = k.disk.Mem().CrashClone(vfs.CrashCloneCfg{})
 		s, err := local.Open(opts)

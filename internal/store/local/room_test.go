@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // readAll reads what a filter matches from a place on, and fails when something of it has expired.
@@ -188,7 +189,7 @@ func TestOwedMessagesAreNotDeleted(t *testing.T) {
 	if err := change(s, &done); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "messages are taken", func() bool {
+	testutil.Eventually(t, "messages are taken", func() bool {
 		_, err := publish(s, message(1))
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			t.Fatal(err)
@@ -227,7 +228,7 @@ func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
 			}
 		}
 		run()
-		eventually(t, "a segment is dropped, or the machine has crashed", func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
+		testutil.Eventually(t, "a segment is dropped, or the machine has crashed", func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
 		freed += s.Stats().Freed
 		s.Close() //nolint:errcheck,gosec // the machine may have crashed
 		happened = fs.Crashed()
@@ -302,7 +303,7 @@ func TestKeptMessagesGiveTheirSpaceBack(t *testing.T) {
 	if err := change(s, &done); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "messages are taken", func() bool {
+	testutil.Eventually(t, "messages are taken", func() bool {
 		_, err := publish(s, message(1))
 		return err == nil && s.Stats().Kept == 0
 	})

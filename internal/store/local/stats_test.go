@@ -13,23 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
-
-const patience = 60 * time.Second
-
-func eventually(t *testing.T, what string, is func() bool) {
-	t.Helper()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	deadline := time.After(patience)
-	for !is() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("not in time: %s", what)
-		}
-	}
-}
 
 // lines is a log that can be read while it is written.
 type lines struct {
@@ -83,7 +68,7 @@ func TestStats(t *testing.T) {
 	s := openStats(t, local.Options{FS: crashfs.New(1), DiskReserve: -1, SegmentSize: 8 << 10})
 	const n, size = 20, 1000
 	var before local.Stats
-	eventually(t, "what Open has written was counted", func() bool {
+	testutil.Eventually(t, "what Open has written was counted", func() bool {
 		before = s.Stats()
 		return before.Batches.Sum == float64(before.Next) && last(before.Appends.Counts) == last(before.Batches.Counts)
 	})
@@ -93,7 +78,7 @@ func TestStats(t *testing.T) {
 		}
 	}
 	var after local.Stats
-	eventually(t, "the last batch was counted", func() bool { // that is after the answer
+	testutil.Eventually(t, "the last batch was counted", func() bool { // that is after the answer
 		after = s.Stats()
 		return last(after.Appends.Counts)-last(before.Appends.Counts) == n
 	})
@@ -135,7 +120,7 @@ func TestStatsOfRetention(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "segments were dropped", func() bool {
+	testutil.Eventually(t, "segments were dropped", func() bool {
 		st := s.Stats()
 		return st.LogBytes <= 20<<10 && st.Dropped > 0 && st.DroppedBytes+st.LogBytes >= st.Written && st.First > 0
 	})
@@ -165,10 +150,10 @@ func TestFullDisk(t *testing.T) {
 	if st := s.Stats(); !st.Full || st.Failed || st.DiskFree >= reserve {
 		t.Errorf("%+v", st)
 	}
-	eventually(t, "it is said", func() bool { return log.count("the disk is nearly full") == 1 })
+	testutil.Eventually(t, "it is said", func() bool { return log.count("the disk is nearly full") == 1 })
 	fs.Limit(1 << 30)
-	eventually(t, "messages are accepted", func() bool { return s.Accepting() == nil })
-	eventually(t, "it is said", func() bool { return log.count("there is room on the disk again") == 1 })
+	testutil.Eventually(t, "messages are accepted", func() bool { return s.Accepting() == nil })
+	testutil.Eventually(t, "it is said", func() bool { return log.count("there is room on the disk again") == 1 })
 	if n := log.count("the disk is nearly full"); n != 1 {
 		t.Errorf("said %d times", n)
 	}

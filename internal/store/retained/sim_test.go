@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Some nodes publish retained messages and read the log of their records, in virtual time, as a seed says: records come late, in any order, twice or never; the log is
@@ -284,18 +283,10 @@ func (s *sim) step() {
 	}
 }
 
-// TestSimulation runs some seeds, and one that is new each time: whatever happens, views that have read to the end have the same, and that is what the messages have
-// last. In seeds that are even the log may lose what it has not synced. ROCKETMQTT_SIM_SEED runs that one alone.
+// Whatever happens, all views that have read to the end of the log hold the last retained message
+// of each topic. With an even seed the log may lose records that it has not synced.
 func TestSimulation(t *testing.T) {
-	seeds := []uint64{1, 2, rand.Uint64() >> 16}
-	if v := os.Getenv("ROCKETMQTT_SIM_SEED"); v != "" {
-		seed, err := strconv.ParseUint(v, 10, 64)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seeds = []uint64{seed}
-	}
-	for _, seed := range seeds {
+	for _, seed := range testutil.Seeds(t, 2, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			s := newSim(t, seed)
 			for range 2 {

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // placesOf is where a node was handed payloads.
@@ -52,31 +53,31 @@ func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
 		t.Helper()
 		for i := range 10 {
 			payload := fmt.Sprint(what, " ", i)
-			testkit.Eventually(t, payload+" is taken", func() bool {
+			testutil.Eventually(t, payload+" is taken", func() bool {
 				done := testkit.NewAnswers(t)
 				one.Append(&store.Message{Topic: "back/x", Payload: []byte(payload), QoS: 1}, done, 0)
 				return done.Wait(1)[0].Err == nil
 			})
 			for n, p := range seen {
-				testkit.Eventually(t, fmt.Sprint("node ", n, " has ", payload), func() bool { _, has := p.all()[payload]; return has })
+				testutil.Eventually(t, fmt.Sprint("node ", n, " has ", payload), func() bool { _, has := p.all()[payload]; return has })
 			}
 		}
 	}
 	publish("kept")
 	b := c.Broker(0)
 	for round := range 2 { // the second time the first one's entry is in what is restored, and so is all else
-		must(t, b.Kill())
+		testutil.Must(t, b.Kill())
 		snapshot, err := b.SnapshotStore()
-		must(t, err)
-		must(t, b.Start())
+		testutil.Must(t, err)
+		testutil.Must(t, b.Start())
 		publish(fmt.Sprint("lost ", round))
 		highest := int64(0)
 		for _, at := range seen[0].all() {
 			highest = max(highest, at.Offset)
 		}
-		must(t, b.Kill())
-		must(t, b.RestoreStore(snapshot))
-		must(t, b.Start())
+		testutil.Must(t, b.Kill())
+		testutil.Must(t, b.RestoreStore(snapshot))
+		testutil.Must(t, b.Start())
 		publish(fmt.Sprint("first ", round))
 		join()
 		publish(fmt.Sprint("then ", round))
@@ -94,12 +95,5 @@ func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
 				}
 			}
 		}
-	}
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

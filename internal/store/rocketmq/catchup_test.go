@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
@@ -20,14 +21,14 @@ func TestCatchUpSkips(t *testing.T) {
 	p := &place{namesrv: c.Namesrv(), dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
 	open := func() (*openedStore, *cluster.Queue) {
 		s, err := p.open()
-		ok(t, err)
+		testutil.Must(t, err)
 		q, err := s.registry.FindPlace("index/rare")
-		ok(t, err)
+		testutil.Must(t, err)
 		return s, q
 	}
 	s, q := open()
 	_, err := s.Watch("index/#")
-	ok(t, err)
+	testutil.Must(t, err)
 	var noise []string
 	for i := 0; len(noise) < 20; i++ {
 		name := fmt.Sprint("index/n", i)
@@ -47,7 +48,7 @@ func TestCatchUpSkips(t *testing.T) {
 		s.Append(&m, answers, uint64(i))
 	}
 	answers.WaitAppended(n)
-	testkit.Eventually(t, "the tail has seen them", func() bool { return s.Next(q.Key) >= n })
+	testutil.Eventually(t, "the tail has seen them", func() bool { return s.Next(q.Key) >= n })
 
 	read := func(step string, filter string, want []string, atLeast int64) {
 		t.Helper()
@@ -81,10 +82,10 @@ func TestCatchUpSkips(t *testing.T) {
 	const most = n * 3 / 4
 	read("after the tail", "index/rare", rare, most)
 	read("p2p", "+/p2p/c/#", nil, most)
-	ok(t, s.Close())
+	testutil.Must(t, s.Close())
 	s, q = open()
 	read("after a restart", "+/rare", rare, most)
-	ok(t, s.Close())
+	testutil.Must(t, s.Close())
 	p.dir, p.index = t.TempDir(), -1
 	s, q = open()
 	read("at a node without an index", "index/rare", rare, 0)
@@ -92,7 +93,7 @@ func TestCatchUpSkips(t *testing.T) {
 	if s.stats.Skipped.Load() != 0 {
 		t.Error("it has skipped something")
 	}
-	ok(t, s.Close())
+	testutil.Must(t, s.Close())
 	p.dir, p.index = t.TempDir(), 0
 	s, q = open()
 	read("at a node that knows nothing", "index/rare", rare, 0)
@@ -110,5 +111,5 @@ func TestCatchUpSkips(t *testing.T) {
 	if pulls, shared := int64(sessions*n/32), s.stats.Shared.Load(); shared < pulls/2 {
 		t.Errorf("%d sessions needed about %d pulls, and shared %d", sessions, pulls, shared)
 	}
-	ok(t, s.Close())
+	testutil.Must(t, s.Close())
 }

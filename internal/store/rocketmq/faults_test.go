@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // With brokers that fail at random, whatever is told holds: each append is answered once; what is told to be appended is where it is told
@@ -49,7 +50,7 @@ func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
 		}
 		return testkit.Reply{Append: true}
 	}
-	s := startStore(t, f, Options{QueueFailover: patience, Java: java.Settings{Dispatch: lmq}})
+	s := startStore(t, f, Options{QueueFailover: testutil.Timeout, Java: java.Settings{Dispatch: lmq}})
 	a := testkit.NewAnswers(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
@@ -63,7 +64,7 @@ func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
 				s.Append(m, a, uint64(p*each+i))
 				if r.IntN(30) == 0 { // so that outboxes run empty
 					mark := r.IntN(p*each + i + 1)
-					testkit.Eventually(t, "others are answered", func() bool { return len(a.All()) >= min(mark, i) })
+					testutil.Eventually(t, "others are answered", func() bool { return len(a.All()) >= min(mark, i) })
 				}
 			}
 		})
@@ -80,7 +81,7 @@ func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
 			t.Fatalf("append %d was told %v, where %s of %s is", one.Token, one.At, m.Payload, m.Topic)
 		}
 	}
-	testkit.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
+	testutil.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
 // checkGeneration checks the order of first copies, and that others say what they are, and where the first one may be.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // inbox is the topics and payloads of what came to the sink.
@@ -51,13 +51,13 @@ func TestTopicsOfRocketMQItself(t *testing.T) {
 	if err := s.registry.WriteNote(t.Context(), s.cluster.KnownTopic(s.registry.Topic()).Queues()[0], "MQTT_SYS", []byte(own)); err != nil { // as an earlier version has
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "it is known", func() bool { return slices.Contains(s.registry.TopicsOf(own+"/#"), own) })
+	testutil.Eventually(t, "it is known", func() bool { return slices.Contains(s.registry.TopicsOf(own+"/#"), own) })
 	if _, err := s.Watch(own + "/#"); err != nil {
 		t.Fatal(err)
 	}
 	app(t, s, own, own+"/old", "1")
 	s.Append(&store.Message{Topic: own + "/new", Payload: []byte("2"), QoS: 1}, nil, 0)
-	testkit.Eventually(t, "both come", func() bool { return before.has(own+"/old 1") && before.has(own+"/new 2") })
+	testutil.Eventually(t, "both come", func() bool { return before.has(own+"/old 1") && before.has(own+"/new 2") })
 	if got := placed(t, s, own+"/x"); got != "MQTT_DEFAULT" {
 		t.Errorf("it is in %s", got)
 	}
@@ -98,7 +98,7 @@ func TestSubscribedTopicsAreKnown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		testkit.Eventually(t, name+" has a route", func() bool { _, err := here.client.Route(t.Context(), name); return err == nil })
+		testutil.Eventually(t, name+" has a route", func() bool { _, err := here.client.Route(t.Context(), name); return err == nil })
 	}
 	mustCreate(before)
 	for _, w := range []struct {
@@ -112,6 +112,6 @@ func TestSubscribedTopicsAreKnown(t *testing.T) {
 	mustCreate(after)
 	for _, first := range []string{before, after} {
 		app(t, here, first, first+"/x", "1")
-		testkit.Eventually(t, first+" comes to who wants everything", func() bool { return everything.has(first + "/x 1") })
+		testutil.Eventually(t, first+" comes to who wants everything", func() bool { return everything.has(first + "/x 1") })
 	}
 }

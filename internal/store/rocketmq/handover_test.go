@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // served is a session that node serves, with a subscription to topic, which stands at start.
@@ -89,13 +90,13 @@ func TestTakenOverWhileAQueueIsAway(t *testing.T) {
 	cursor := append(served(t, here, client, topic), store.Position{Queue: noRoute, Offset: 5})
 	done := testkit.NewAnswers(t)
 	here.Change(&store.Change{Kind: store.Progress, Client: client, Cursor: cursor}, done, 0)
-	testkit.Must(t, done.Wait(1)[0].Err)
+	testutil.Must(t, done.Wait(1)[0].Err)
 	old, err := there.Connect(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	if want := (store.Position{Queue: noRoute, Offset: store.UnknownEnd}); !slices.Contains(old.SentUpTo, want) {
 		t.Errorf("SentUpTo is %v, without %v", old.SentUpTo, want)
 	}
-	testkit.Eventually(t, "the end of a queue is found by a later time", func() bool {
+	testutil.Eventually(t, "the end of a queue is found by a later time", func() bool {
 		end, err := there.At(last.Queue, time.Now().Add(time.Minute).UnixMilli())
 		return err == nil && end == last.Offset+1
 	})

@@ -8,7 +8,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
 // shared is a cluster of one broker for all tests that stop nothing.
@@ -22,6 +21,3 @@ func TestMain(m *testing.M) {
 	}
 	os.Exit(code)
 }
-
-// patience is how long a test waits for what must happen; nothing is asserted about how soon it does.
-const patience = testkit.Patience

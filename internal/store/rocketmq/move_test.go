@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // topicOn is an MQTT topic below t whose messages go to a queue of this broker.
@@ -42,7 +43,7 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 			for i := range each {
 				if i > 0 && i%10 == 0 { // most of it comes while messages move and behind that
 					mark := i / 10 * publishers
-					testkit.Eventually(t, "the others have come as far, or messages have moved", func() bool {
+					testutil.Eventually(t, "the others have come as far, or messages have moved", func() bool {
 						return len(a.All()) >= mark || s.stats.Moved.Load() > 0 || i <= each/2
 					})
 				}
@@ -74,7 +75,7 @@ func TestWhatMayBeInTheDeadBrokersLogDoesNotMove(t *testing.T) {
 	topic := topicOn(t, s, "broker-a", 0)
 	a := testkit.NewAnswers(t)
 	s.publish(topic, "0", a, 0)
-	testkit.Eventually(t, "it is sent", func() bool { return len(f.Brokers[0].Requests()) > 0 })
+	testutil.Eventually(t, "it is sent", func() bool { return len(f.Brokers[0].Requests()) > 0 })
 	s.publish(topic, "1", a, 1)
 	list := a.Wait(2)
 	for _, one := range list {

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func fresh(t testing.TB, name string) string {
@@ -66,7 +66,7 @@ func TestFirstMessageOfANewTopicArrives(t *testing.T) {
 	for _, topic := range topics {
 		want[topic] = true
 	}
-	testkit.Eventually(t, "all arrive", func() bool {
+	testutil.Eventually(t, "all arrive", func() bool {
 		for {
 			select {
 			case topic := <-got:
@@ -104,22 +104,22 @@ func searched(t *testing.T, s *Store, q *queuelog.Log) {
 		for range n {
 			var err error
 			body, err = message.AppendBatchEntry(body, 0, []byte("x"), nil)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		_, err := s.client.SendSync(t.Context(), q.Broker.Addr(), &remoting.SendRequest{Topic: q.Name.Topic, QueueID: q.Name.ID, Body: body, Batch: true})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for range before {
 		send(1)
 	}
 	var last queuelog.Checkpoint
-	testkit.Eventually(t, "another millisecond has begun", func() bool {
+	testutil.Eventually(t, "another millisecond has begun", func() bool {
 		var err error
 		last, err = s.logs.CheckpointAt(t.Context(), q, before)
 		return err == nil && last.Time > 0 && time.Now().UnixMilli() > last.Time
 	})
 	send(batch)
-	testkit.Eventually(t, "the batch is stored", func() bool {
+	testutil.Eventually(t, "the batch is stored", func() bool {
 		var err error
 		last, err = s.logs.CheckpointAt(t.Context(), q, before+batch)
 		return err == nil && last.Time > 0

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // sendToTwoQueues has an application send "older" to queue 0 and "newer" to queue 1. The broker does not answer the pulls of queue 0 that isStuck names.
@@ -24,7 +25,7 @@ func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool
 	h := &handed{t: t}
 	s.Start(store.Events{Records: h.take})
 	_, err := s.Watch("t/#")
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	now := time.Now().UnixMilli()
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -37,7 +38,7 @@ func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool
 func TestOrderHoldsWhenALongPollMissesItsMessage(t *testing.T) {
 	t.Parallel()
 	h := sendToTwoQueues(t, func(pull *remotingtest.Request) bool { return pull.Fields["suspendTimeoutMillis"] != "0" })
-	testkit.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+	testutil.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
@@ -48,5 +49,5 @@ func TestOrderHoldsWhenALongPollMissesItsMessage(t *testing.T) {
 func TestAQueueThatIsStuckDoesNotStopTheOthers(t *testing.T) {
 	t.Parallel()
 	h := sendToTwoQueues(t, func(*remotingtest.Request) bool { return true })
-	testkit.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+	testutil.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // While one of two real brokers is paused and then killed, publishers go on: what they were told is stored comes to the tail, once, and in order in
@@ -39,30 +39,23 @@ func TestOutageOfARealBroker(t *testing.T) {
 
 	b := c.Broker(1)
 	expired := s.client.Stats().Expired
-	ok(t, b.Pause())
-	testkit.Eventually(t, "requests have had no answer", func() bool { return s.client.Stats().Expired > expired })
-	ok(t, b.Resume())
+	testutil.Must(t, b.Pause())
+	testutil.Eventually(t, "requests have had no answer", func() bool { return s.client.Stats().Expired > expired })
+	testutil.Must(t, b.Resume())
 	load.advance(t, 2000)
 
 	over := s.stats.Moved.Load() + s.stats.Refused.Load()
-	ok(t, b.Kill())
-	testkit.Eventually(t, "messages have moved, or their time is over", func() bool { return s.stats.Moved.Load()+s.stats.Refused.Load() > over })
+	testutil.Must(t, b.Kill())
+	testutil.Eventually(t, "messages have moved, or their time is over", func() bool { return s.stats.Moved.Load()+s.stats.Refused.Load() > over })
 	load.advance(t, 2000)
-	ok(t, b.Start())
-	testkit.Eventually(t, "the broker is used again", func() bool { return !s.cluster.BrokerNamed(b.Name).HasFailed() })
+	testutil.Must(t, b.Start())
+	testutil.Eventually(t, "the broker is used again", func() bool { return !s.cluster.BrokerNamed(b.Name).HasFailed() })
 	load.advance(t, 2000)
 
 	stored := load.end()
-	testkit.Eventually(t, "all that was stored has come", func() bool { return seen.have(stored) })
+	testutil.Eventually(t, "all that was stored has come", func() bool { return seen.have(stored) })
 	t.Logf("%d stored, %d requests sent again, %d messages moved, %d refused, %d second copies left out",
 		len(stored), s.stats.Resent.Load(), s.stats.Moved.Load(), s.stats.Refused.Load(), s.stats.Duplicates.Load())
-}
-
-func ok(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // publishing is publishers that publish until end: message n of topic out/p, and the next one when that was answered, and not before outPace.
@@ -108,7 +101,7 @@ func (l *publishing) advance(t *testing.T, n int) {
 	t.Helper()
 	count := func() int { l.mu.Lock(); defer l.mu.Unlock(); return len(l.stored) }
 	end := count() + n
-	testkit.Eventually(t, fmt.Sprint(n, " more messages are stored"), func() bool { return count() >= end })
+	testutil.Eventually(t, fmt.Sprint(n, " more messages are stored"), func() bool { return count() >= end })
 }
 
 func (l *publishing) end() []string {

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
@@ -53,7 +53,7 @@ func closedRouting(t testing.TB, namesrv string, o Options) *Store {
 	return s
 }
 
-// placed is the RocketMQ topic that place finds, within patience: it waits for brokers no longer than s does, which is short in tests.
+// placed is the RocketMQ topic that place finds, within the timeout: it waits for brokers no longer than s does, which is short in tests.
 func placed(t testing.TB, s *Store, topic string) string {
 	t.Helper()
 	return placeOf(t, s, topic).Name.Topic
@@ -61,7 +61,7 @@ func placed(t testing.TB, s *Store, topic string) string {
 
 func placeOf(t testing.TB, s *Store, topic string) (q *cluster.Queue) {
 	t.Helper()
-	testkit.Eventually(t, topic+" has a place", func() bool {
+	testutil.Eventually(t, topic+" has a place", func() bool {
 		var err error
 		q, err = s.registry.FindPlace(topic)
 		return err == nil

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // brokerConf is what a broker's GET_BROKER_CONFIG says: its defaults, and then some. 4.9 has no key of the second line.
@@ -100,7 +101,7 @@ func TestPromise(t *testing.T) {
 	}
 	f.Brokers[0].Server.Restart()
 	conf.Store(nil)
-	testkit.Eventually(t, "it is not known any more", func() bool {
+	testutil.Eventually(t, "it is not known any more", func() bool {
 		s.cluster.CheckDurability(t.Context())
 		_, text := s.Promise()
 		return strings.Contains(text, nobody)

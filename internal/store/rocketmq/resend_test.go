@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // blocked publishes n messages to t/a of which the first is a batch of its own and the others are the next, and returns the answers. The plan
@@ -220,7 +221,7 @@ func TestWhatIsNotDueIsTriedOn(t *testing.T) {
 	s := startStore(t, f, Options{QueueFailover: failover})
 	a := testkit.NewAnswers(t)
 	s.publish("t/a", "0", a, 0)
-	testkit.Eventually(t, "half of its time is over", func() bool { return s.stats.Resent.Load() > 3 })
+	testutil.Eventually(t, "half of its time is over", func() bool { return s.stats.Resent.Load() > 3 })
 	s.publish("t/a", "1", a, 1)
 	a.Wait(1)
 	busy.Store(false)

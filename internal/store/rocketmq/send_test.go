@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestAppendKeepsOrderAndTellsThePlaces(t *testing.T) {
@@ -100,14 +101,14 @@ func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
 			}
 		})
 	}
-	testkit.Eventually(t, "publishers wait", func() bool { return s.producer.WaitingPublishers() == 8 })
+	testutil.Eventually(t, "publishers wait", func() bool { return s.producer.WaitingPublishers() == 8 })
 	if used := s.producer.PendingBytes(); used > most {
 		t.Errorf("%d bytes are pending, the limit is %d", used, most)
 	}
 	close(go_)
 	wg.Wait()
 	answers.WaitAppended(400)
-	testkit.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
+	testutil.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
 func TestTooLarge(t *testing.T) {
@@ -143,7 +144,7 @@ func TestCloseRefusesAndWaits(t *testing.T) {
 	s.publish("t/a", "1", answers, 1)
 	closed := make(chan error)
 	go func() { closed <- s.Close() }()
-	testkit.Eventually(t, "closing", s.producer.IsClosed)
+	testutil.Eventually(t, "closing", s.producer.IsClosed)
 	late := testkit.NewAnswers(t)
 	s.publish("t/a", "2", late, 0)
 	if one := late.Wait(1)[0]; !errors.Is(one.Err, store.ErrClosed) {
@@ -173,5 +174,5 @@ func TestQoS0IsToldAtOnce(t *testing.T) {
 		t.Errorf("told %v", one.At)
 	}
 	close(go_)
-	testkit.Eventually(t, "it is counted as dropped", func() bool { return s.stats.DroppedQoS0.Load() == 1 })
+	testutil.Eventually(t, "it is counted as dropped", func() bool { return s.stats.DroppedQoS0.Load() == 1 })
 }

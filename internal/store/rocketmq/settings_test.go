@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // sendingNode is a store whose sessions are not in RocketMQ, so that nothing but the test's messages is. It ends with the test.
@@ -68,7 +69,7 @@ func TestSettingsOfARealBroker(t *testing.T) {
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the promise follows the settings", func() bool {
+	testutil.Eventually(t, "the promise follows the settings", func() bool {
 		return promises("not a power loss (flushDiskType=ASYNC_FLUSH on broker-a); no slave is waited for with inSyncReplicas=1 (broker-a)")
 	})
 	if n := end(q.Name.Topic, q.Name.ID); n != 0 {
@@ -77,11 +78,11 @@ func TestSettingsOfARealBroker(t *testing.T) {
 
 	s.publish("t/a", "x", a, 1)
 	a.WaitAppended(2) // with SEND_OK, though there is no slave
-	testkit.Eventually(t, "the broker has a light queue", func() bool { return end("%LMQ%t%a%", 0) == 1 })
+	testutil.Eventually(t, "the broker has a light queue", func() bool { return end("%LMQ%t%a%", 0) == 1 })
 	s.publish("t/b", "x", a, 2)
 	s.publish("t/a", "x", a, 3)
 	a.WaitAppended(4)
-	testkit.Eventually(t, "the light queue that is there gets its message", func() bool { return end("%LMQ%t%a%", 0) == 2 })
+	testutil.Eventually(t, "the light queue that is there gets its message", func() bool { return end("%LMQ%t%a%", 0) == 2 })
 	if n, left := end("%LMQ%t%b%", 0), s.stats.LMQLeftOut.Load(); n != 0 || left != 1 {
 		t.Errorf("%d messages in a light queue above the quota, %d left out", n, left)
 	}

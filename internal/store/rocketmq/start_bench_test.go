@@ -2,8 +2,6 @@ package rocketmq
 
 import (
 	"fmt"
-	"os"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -11,21 +9,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// BenchmarkStart is a fresh node in front of a real RocketMQ until it is ready, and one that has its view. ROCKETMQTT_REPLAY=100000 says how many sessions there
-// are: each connects, subscribes to a filter and ends its connection. Ten times as many messages are beats.
+// BenchmarkStart is a fresh node in front of a real RocketMQ until it is ready, and one that has its view.
+// Each session connects, subscribes to a filter and ends its connection. Ten times as many messages are beats.
 func BenchmarkStart(b *testing.B) {
 	c := shared.Cluster(b)
-	sessions := 2000
-	if s := os.Getenv("ROCKETMQTT_REPLAY"); s != "" {
-		var err error
-		if sessions, err = strconv.Atoi(s); err != nil {
-			b.Fatal(err)
-		}
-	}
+	sessions := testutil.Scale(b, 2000)
 	p := &place{namesrv: c.Namesrv(), dir: b.TempDir(), prefix: prefixOf(cases.Add(1)), clock: storetest.NewClock()}
 	one, err := p.open()
 	if err != nil {
@@ -75,7 +67,7 @@ func writeBeats(b *testing.B, s *openedStore, beats int) {
 	b.Helper()
 	const size = 100
 	names, err := s.registry.LayoutOf(b.Context(), s.opts.Prefix.Sessions())
-	ok(b, err)
+	testutil.Must(b, err)
 	room := make(chan struct{}, 16)
 	for i := range beats / size {
 		q := s.cluster.FindQueue(names[i%len(names)].Key())
@@ -88,7 +80,7 @@ func writeBeats(b *testing.B, s *openedStore, beats int) {
 			}
 		}
 		room <- struct{}{}
-		s.client.Send(q.Broker.Addr(), &req, time.Now().Add(patience), func(_ remoting.SendResult, err error) {
+		s.client.Send(q.Broker.Addr(), &req, time.Now().Add(testutil.Timeout), func(_ remoting.SendResult, err error) {
 			if err != nil {
 				b.Error(err)
 			}
@@ -98,7 +90,7 @@ func writeBeats(b *testing.B, s *openedStore, beats int) {
 	for range cap(room) {
 		room <- struct{}{}
 	}
-	testkit.Eventually(b, "all is read", func() bool { return s.ChangelogStats().Read.Load() >= int64(beats) })
+	testutil.Eventually(b, "all is read", func() bool { return s.ChangelogStats().Read.Load() >= int64(beats) })
 }
 
 // startNode opens a store, and closes it.

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A node says what is wrong with RocketMQ, where, and what to change, while it waits for it and later; when that is changed it goes on by itself.
@@ -17,7 +18,7 @@ func TestTroublesOfARealBroker(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerIP: "127.0.0.2"}) // nobody listens there
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
-	ok(t, err)
+	testutil.Must(t, err)
 	defer client.Close()
 	out := &testkit.Lines{}
 	log := slog.New(slog.NewTextHandler(out, nil))
@@ -36,11 +37,11 @@ func TestTroublesOfARealBroker(t *testing.T) {
 	}()
 	says := func(what ...string) {
 		t.Helper()
-		testkit.Eventually(t, strings.Join(what, ", "), func() bool { return out.HasLine(what...) && said(troubles, what[0]) })
+		testutil.Eventually(t, strings.Join(what, ", "), func() bool { return out.HasLine(what...) && said(troubles, what[0]) })
 	}
 	b := c.Broker(0)
 	says("a broker cannot be reached at the address that it registered", "address=127.0.0.2:", "broker="+b.Name, "brokerIP1")
-	testkit.Eventually(t, "it waits", func() bool { return out.HasLine("waiting for RocketMQ", "127.0.0.2:") })
+	testutil.Eventually(t, "it waits", func() bool { return out.HasLine("waiting for RocketMQ", "127.0.0.2:") })
 	t.Logf("both were said after %v", time.Since(began))
 	if f := cluster.Examine(t.Context(), client, c.Namesrv()); len(f) != 2 || f[1].Level != cluster.Broken || !strings.HasPrefix(f[1].Text, "broker "+b.Name+" says it is at 127.0.0.2:") || !strings.Contains(f[1].Hint, "brokerIP1") {
 		t.Errorf("a look at it says %+v", f)
@@ -51,15 +52,15 @@ func TestTroublesOfARealBroker(t *testing.T) {
 	default:
 	}
 
-	ok(t, b.Kill())
+	testutil.Must(t, b.Kill())
 	b.Conf("brokerIP1", "127.0.0.1")
-	ok(t, b.Start())
+	testutil.Must(t, b.Start())
 	s := <-opened
-	defer func() { ok(t, s.Close()) }()
+	defer func() { testutil.Must(t, s.Close()) }()
 	says("the clock of a broker differs", "address="+b.Addr, "ahead=10m", "NTP")
-	testkit.Eventually(t, "the address is no trouble any more", func() bool { return !said(troubles, "a broker cannot be reached") })
+	testutil.Eventually(t, "the address is no trouble any more", func() bool { return !said(troubles, "a broker cannot be reached") })
 
-	ok(t, b.CreateTyped("typed", "FIFO"))
+	testutil.Must(t, b.CreateTyped("typed", "FIFO"))
 	if got := placed(t, s, "typed/x"); got != "typed" {
 		t.Errorf("it is in %s", got)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A broker comes back with a shorter log, at its address or at another one, and has got more messages than were lost before this node asks it anything. All of them
@@ -39,7 +40,7 @@ func TestTruncatedAndWrittenOn(t *testing.T) {
 				at := watch()
 				if at.Offset == 0 {
 					b.CutQueue(0, "old", 20, now)
-					testkit.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
+					testutil.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
 					at.Offset = 20
 				}
 				if c == "it had left the topic" {
@@ -58,10 +59,10 @@ func TestTruncatedAndWrittenOn(t *testing.T) {
 				if c == "it had left the topic" {
 					watch()
 				} else {
-					testkit.Eventually(t, "the new messages are handed over", func() bool { return h.count("new") == 12 })
+					testutil.Eventually(t, "the new messages are handed over", func() bool { return h.count("new") == 12 })
 				}
 				var recs []store.Record
-				testkit.Eventually(t, "the new messages are read from the old place on", func() bool {
+				testutil.Eventually(t, "the new messages are read from the old place on", func() bool {
 					var err error
 					recs, _, _, err = s.Read(at, &store.Query{Filters: []string{"t/#"}, Match: func(string) bool { return true }}, 1<<20)
 					return err == nil && len(recs) > 0
@@ -90,7 +91,7 @@ func TestPlaceAfterTruncation(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.CutQueue(0, "old", 20, time.Now().Add(-time.Minute).UnixMilli())
-	testkit.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
+	testutil.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
 	s.Unwatch("t/#")
 	s.consumer.LeaveIdle(time.Now())
 	s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
@@ -126,7 +127,7 @@ func TestAnotherBrokerAtTheAddress(t *testing.T) {
 	}
 	now := time.Now().UnixMilli()
 	b.CutQueue(0, "old", 20, now)
-	testkit.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
+	testutil.Eventually(t, "what there was is read", func() bool { return h.count("old") == 20 })
 
 	other.CutQueue(0, "other", 5, now)
 	before := b.Server
@@ -134,7 +135,7 @@ func TestAnotherBrokerAtTheAddress(t *testing.T) {
 	taken.Store(true)
 	before.CloseConns()
 	b.CutQueue(20, "new", 5, now+1000)
-	testkit.Eventually(t, "the new messages are handed over", func() bool { return h.count("new") == 5 })
+	testutil.Eventually(t, "the new messages are handed over", func() bool { return h.count("new") == 5 })
 	if n := s.stats.WentBack.Load(); n != 0 || h.count("old") != 20 || h.count("other") != 0 {
 		t.Errorf("the queue went back %d times; %d old messages, %d of the other broker", n, h.count("old"), h.count("other"))
 	}
@@ -166,7 +167,7 @@ func TestMissingQueueFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.CutQueue(0, "x", 20, time.Now().UnixMilli())
-	testkit.Eventually(t, "what is behind the file is handed over", func() bool { return h.count("x") == 10 })
+	testutil.Eventually(t, "what is behind the file is handed over", func() bool { return h.count("x") == 10 })
 	recs, _, missed, err := s.Read(at[0], &store.Query{Filters: []string{"t/#"}, Match: func(string) bool { return true }}, 1<<20)
 	if err != nil || len(recs) != 10 {
 		t.Errorf("%d messages were read, %d missed: %v", len(recs), missed, err)

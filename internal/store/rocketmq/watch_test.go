@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/consume"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // handed is a sink that notes payloads in the order of each queue, and sees to it that a queue is handed over by one at a time and forwards.
@@ -112,7 +112,7 @@ func TestWatchAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		publish(fmt.Sprint("watched ", round))
-		testkit.Eventually(t, "the messages of this round", func() bool { return a.count("watched") >= (round+1)*each })
+		testutil.Eventually(t, "the messages of this round", func() bool { return a.count("watched") >= (round+1)*each })
 		s.Unwatch("again/+")
 		s.consumer.LeaveIdle(time.Now())
 		s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
@@ -152,16 +152,16 @@ func TestNewQueuesAreFollowed(t *testing.T) {
 		}
 	}
 	grow(2)
-	testkit.Eventually(t, "the route", func() bool { _, err := s.cluster.FetchTopic(t.Context(), topic); return err == nil })
+	testutil.Eventually(t, "the route", func() bool { _, err := s.cluster.FetchTopic(t.Context(), topic); return err == nil })
 	if _, err := s.Watch(topic); err != nil {
 		t.Fatal(err)
 	}
 	send(1, "old queue")
 	grow(4)
 	send(3, "new queue, at once") // nobody can know of it yet
-	testkit.Eventually(t, "the messages", func() bool { return a.count("old queue") == 1 && a.count("new queue, at once") == 1 })
+	testutil.Eventually(t, "the messages", func() bool { return a.count("old queue") == 1 && a.count("new queue, at once") == 1 })
 	send(2, "new queue, later")
-	testkit.Eventually(t, "one more", func() bool { return a.count("new queue, later") == 1 })
+	testutil.Eventually(t, "one more", func() bool { return a.count("new queue, later") == 1 })
 }
 
 // Who subscribes in the first moments of a topic, which others have waited for, begins above what was acknowledged before.
@@ -178,7 +178,7 @@ func TestWatchTheFirstMoments(t *testing.T) {
 			at = p
 			told <- err
 		}), 0)
-		ok(t, <-told)
+		testutil.Must(t, <-told)
 		begin, err := s.Watch(level + "/x")
 		if err != nil {
 			t.Fatal(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // waiter waits for one append.
@@ -103,19 +104,6 @@ func atLeast(n, got int) error {
 // poll waits until check returns nil.
 func poll(t *testing.T, what string, check func() error) {
 	t.Helper()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := check()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatalf("waited %v in vain for %s: %v", patience, what, err)
-		}
-	}
+	var err error
+	testutil.Eventually(t, what, func() bool { err = check(); return err == nil }, func() string { return err.Error() })
 }

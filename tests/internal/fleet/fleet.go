@@ -1,8 +1,8 @@
-// Package fleet is many clients with wills, as devices have them: each comes back when its connection ends, but for those that die. It tells which wills come, and how often.
+// Package fleet simulates devices that have wills. When its connection ends, a device either
+// reconnects or dies. The fleet checks that exactly the wills of the dead devices are published.
 package fleet
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"sync"
@@ -10,64 +10,63 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
-	"github.com/rocketmqtt/rocketmqtt/tests/internal/check"
 )
 
 const (
-	patience = 60 * time.Second // for what must happen, on a busy machine
-	forever  = time.Hour        // longer than a test takes
-	retry    = 50 * time.Millisecond
-	noMore   = 3 * time.Second  // in which no will comes that is not owed
-	grace    = 10 * time.Second // the default of willGrace
-	handOver = time.Second      // that a node waits for the one that the client was at; docs/operations.md says what that means for wills
-	dialing  = 100              // clients that connect at a time
+	retryInterval = 50 * time.Millisecond
+	quietTime     = 3 * time.Second // after the last expected will, in which no other one may arrive
+	maxDialing    = 100             // devices that connect at the same time
 )
 
-// Fleet is Size clients, of which every tenth dies when its connection ends. Their ids and topics begin with Name.
+// Fleet is Size devices, of which every tenth dies when its connection ends. Their client IDs and
+// topics begin with Name.
 type Fleet struct {
 	Name string
 	Size int
-	Home string   // address that they connect to first
-	Then []string // and those that they come back to, one after the other until they are served
+	Home string   // the address that they connect to first
+	Then []string // the addresses that they try in turn when they reconnect
 
-	Grace time.Duration // willGrace of the nodes; 0: the default
-
-	t     testing.TB
-	slots chan struct{}
-	back  sync.WaitGroup // those that come back
-
-	mu       sync.Mutex
-	wills    map[string]int    // by client id
-	last     time.Time         // when the last one came
-	returned map[int]time.Time // when clients were back
+	t       testing.TB
+	dialing chan struct{}
+	back    sync.WaitGroup // done when every device has reconnected or died
+	wills   mqtttest.Inbox // the payload of a will is the client ID
 }
 
-// Start connects the clients, and returns when all are.
+// Start connects the devices, and returns when all are connected.
 func (f *Fleet) Start(t testing.TB) {
 	t.Helper()
-	f.t, f.slots, f.wills = t, make(chan struct{}, dialing), map[string]int{}
-	f.returned = map[int]time.Time{}
+	f.t, f.dialing = t, make(chan struct{}, maxDialing)
 	var connected sync.WaitGroup
 	for i := range f.Size {
 		connected.Add(1)
-		f.back.Add(1)
-		go f.live(i, &connected)
+		f.back.Go(func() {
+			conn := f.connect(i, []string{f.Home})
+			connected.Done()
+			if conn == nil {
+				return
+			}
+			if drain(conn); dies(i) {
+				return
+			}
+			if conn = f.connect(i, f.Then); conn != nil {
+				go drain(conn)
+			}
+		})
 	}
 	connected.Wait()
 }
 
-// dies says whether a client dies.
 func dies(i int) bool { return i%10 == 0 }
 
 func (f *Fleet) id(i int) string { return fmt.Sprintf("%s-%04d", f.Name, i) }
 
-// hello is the CONNECT of a client. There are all kinds: MQTT 3 and 5, with and without a session, that they resume or begin anew.
+// hello returns the CONNECT of a device. The fleet mixes MQTT versions, kinds of session and QoS.
 func (f *Fleet) hello(i int) *mqtt.Connect {
-	p := &mqtt.Connect{
-		Version: mqtt.V5, ClientID: []byte(f.id(i)), CleanStart: true, ReceiveMaximum: 65535, HasWill: true,
-		Will: mqtt.Will{Topic: []byte(f.Name + "/" + f.id(i)), Payload: []byte("gone"), QoS: byte(i / 10 % 3)},
-	}
+	p := mqtttest.Hello(f.id(i))
+	p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(f.Name + "/" + f.id(i)), Payload: []byte(f.id(i)), QoS: byte(i / 10 % 3)}
 	switch i / 10 % 4 {
 	case 0:
 		p.Version = mqtt.V311
@@ -79,170 +78,70 @@ func (f *Fleet) hello(i int) *mqtt.Connect {
 	return p
 }
 
-// live is one client, from its first connection on.
-func (f *Fleet) live(i int, connected *sync.WaitGroup) {
-	conn, _ := f.connectSoon(i, []string{f.Home})
-	connected.Done()
-	defer f.back.Done()
-	if conn == nil {
-		return
-	}
-	ends(conn)
-	if dies(i) {
-		return
-	}
-	conn, at := f.connectSoon(i, f.Then)
-	if conn == nil {
-		return
-	}
-	f.mu.Lock()
-	f.returned[i] = at
-	f.mu.Unlock()
-	go ends(conn)
-}
-
-// connectSoon connects client i to one of some addresses, and tells when it was back; when that took so long that its will may come nevertheless, much later. It tries again, as devices do: RocketMQ may have too much to do. nil: it had no success, and the test has failed.
-func (f *Fleet) connectSoon(i int, addrs []string) (conn *wire.Conn, at time.Time) {
-	began := time.Now()
+// connect tries the addresses in turn until one accepts the device. It returns nil after it has
+// failed the test.
+func (f *Fleet) connect(i int, addrs []string) *wire.Conn {
+	deadline := time.Now().Add(testutil.Timeout)
 	for n := i; ; n++ {
-		asked := time.Now()
-		conn, err := f.connect(addrs[n%len(addrs)], f.hello(i))
-		switch {
-		case err == nil && time.Since(asked) > handOver:
-			return conn, began.Add(forever)
-		case err == nil:
-			return conn, time.Now()
+		f.dialing <- struct{}{}
+		conn, _, err := mqtttest.Open(addrs[n%len(addrs)], f.hello(i))
+		<-f.dialing
+		if err == nil {
+			f.t.Cleanup(func() { _ = conn.Close() })
+			return conn
 		}
-		if time.Since(began) > patience {
-			f.t.Errorf("%s gets no connection: %v", f.id(i), err)
-			return nil, time.Time{}
+		if time.Now().After(deadline) {
+			f.t.Error(err)
+			return nil
 		}
-		time.Sleep(retry)
+		time.Sleep(retryInterval) // the backoff of a device
 	}
 }
 
-// inTime is how long after the time that Mourned is given a client may come back for its will to be no matter of chance. On a busy machine some take longer.
-func (f *Fleet) inTime() time.Duration {
-	if f.Grace > 0 {
-		return f.Grace * 3 / 4
-	}
-	return grace * 3 / 4
-}
-
-// ends returns when the connection has ended.
-func ends(conn *wire.Conn) {
+// drain returns when the connection has ended.
+func drain(conn *wire.Conn) {
 	for {
-		if _, err := conn.Read(forever); err != nil {
+		if _, err := conn.Read(time.Hour); err != nil {
 			_ = conn.Close()
 			return
 		}
 	}
 }
 
-func (f *Fleet) connect(addr string, p *mqtt.Connect) (*wire.Conn, error) {
-	f.slots <- struct{}{}
-	defer func() { <-f.slots }()
-	conn, err := wire.Dial(addr, p.Version)
-	if err != nil {
-		return nil, err
-	}
-	err = conn.Send(p)
-	if err == nil {
-		var got any
-		if got, err = conn.Read(patience); err == nil {
-			if ack, ok := got.(*mqtt.Connack); !ok || ack.Code != mqtt.Success {
-				err = fmt.Errorf("CONNECT is answered with %+v", got)
-			}
-		}
-	}
-	if err != nil {
-		_ = conn.Close()
-		return nil, err
-	}
-	f.t.Cleanup(func() { _ = conn.Close() })
-	return conn, nil
-}
-
-// Watch subscribes somebody at addr to all wills, with a session: after a restart of his broker it is called again.
+// Watch subscribes to all wills at addr, with a persistent session. Call it again after a restart
+// of that broker.
 func (f *Fleet) Watch(addr string) {
 	f.t.Helper()
-	var conn *wire.Conn
-	var err error
-	check.Eventually(f.t, patience, "somebody watches", func() bool { // as devices do, see connectSoon
-		conn, err = f.connect(addr, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(f.Name + "-watch"), SessionExpiry: 3600, ReceiveMaximum: 65535})
-		return err == nil
-	}, func() string { return fmt.Sprint(err) })
-	check.OK(f.t, conn.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(f.Name + "/#"), QoS: 1}}}))
-	subscribed := make(chan struct{})
-	go f.count(conn, sync.OnceFunc(func() { close(subscribed) }))
-	select {
-	case <-subscribed:
-	case <-time.After(patience):
-		f.t.Fatal("no SUBACK")
-	}
+	watcher := mqtttest.ResumeAsync(f.t, addr, f.Name+"-watch", &f.wills)
+	testutil.Must(f.t, watcher.Subscribe(1, f.Name+"/#"))
 }
 
-// count counts the wills that come on a connection.
-func (f *Fleet) count(conn *wire.Conn, subscribed func()) {
-	defer func() { _ = conn.Close() }() // a broker that stops waits for that
-	for {
-		got, err := conn.Read(forever)
-		if err != nil {
-			return
-		}
-		switch p := got.(type) {
-		case *mqtt.Suback:
-			subscribed()
-		case *mqtt.Publish:
-			f.mu.Lock()
-			f.wills[strings.TrimPrefix(string(p.Topic), f.Name+"/")]++
-			f.last = time.Now()
-			f.mu.Unlock()
-			if p.QoS > 0 && conn.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}) != nil {
-				return
-			}
-		}
-	}
-}
-
-// Mourned waits until the clients are back that come back, and the wills of the others have come; it fails when any other will comes, or one twice. It tells when the last
-// one came after since.
-func (f *Fleet) Mourned(ctx context.Context, since time.Time) {
+// CheckWills waits until the surviving devices are back and the wills of the others have arrived.
+// It fails the test if a will arrives twice, or for any device that came back. since is only used
+// to log how long that took.
+func (f *Fleet) CheckWills(since time.Time) {
 	f.t.Helper()
 	f.back.Wait()
-	f.t.Logf("all are back %v after that", time.Since(since).Round(time.Millisecond))
-	check.Eventually(f.t, patience, "the wills of those that died come", func() bool { return f.missing() == "" }, f.missing)
-	f.mu.Lock()
-	f.t.Logf("the last will came %v after that", f.last.Sub(since).Round(time.Millisecond))
-	f.mu.Unlock()
-	quiet, cancel := context.WithTimeout(ctx, noMore)
-	defer cancel()
-	<-quiet.Done()
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	late := 0
+	f.t.Logf("all devices were back after %v", time.Since(since).Round(time.Millisecond))
+	testutil.Eventually(f.t, "the wills of the dead devices arrive", func() bool { return f.missing() == "" }, f.missing)
+	f.t.Logf("their wills had arrived after %v", time.Since(since).Round(time.Millisecond))
+	testutil.WaitUntil(time.Now().Add(quietTime))
 	for i := range f.Size {
 		want := 0
 		if dies(i) {
 			want = 1
-		} else if f.returned[i].Sub(since) > f.inTime() {
-			late++
-			continue
 		}
-		if n := f.wills[f.id(i)]; n != want {
-			f.t.Errorf("the will of %s came %d times, want %d", f.id(i), n, want)
+		if n := f.wills.Count(f.id(i)); n != want {
+			f.t.Errorf("the will of %s arrived %d times, want %d", f.id(i), n, want)
 		}
 	}
-	f.t.Logf("%d clients came back too late for their wills to tell anything", late)
 }
 
-// missing lists clients that have died, and whose wills have not come.
+// missing lists the dead devices whose wills have not arrived.
 func (f *Fleet) missing() string {
-	f.mu.Lock()
-	defer f.mu.Unlock()
 	var list []string
 	for i := range f.Size {
-		if dies(i) && f.wills[f.id(i)] == 0 {
+		if dies(i) && f.wills.Count(f.id(i)) == 0 {
 			list = append(list, f.id(i))
 		}
 	}

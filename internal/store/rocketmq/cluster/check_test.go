@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A broker that is busy is asked for its clock once, however often it is asked whether it answers: each question costs it a good part of a second then.
@@ -16,7 +17,7 @@ func TestClockIsAskedForSeldom(t *testing.T) {
 	p.On(func(r *remotingtest.Request) bool { return r.Code == askClock }) // no answer
 	c := openCluster(t, p.Server.Addr(), Options{ProbeTopic: "t", RouteInterval: time.Hour})
 	c.Tasks.Go(c.WatchTroubles)
-	testkit.Eventually(t, "the broker is asked whether it answers", func() bool { return p.Asked[askOffset].Load() >= 4 })
+	testutil.Eventually(t, "the broker is asked whether it answers", func() bool { return p.Asked[askOffset].Load() >= 4 })
 	if n := p.Asked[askClock].Load(); n != 1 {
 		t.Errorf("the broker was asked for its clock %d times", n)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
@@ -20,7 +21,7 @@ import (
 func openCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	t.Helper()
 	c := closedCluster(t, namesrv, o)
-	testkit.Must(t, c.Learn(t.Context()))
+	testutil.Must(t, c.Learn(t.Context()))
 	c.KeepUpdated()
 	return c
 }
@@ -28,7 +29,7 @@ func openCluster(t testing.TB, namesrv string, o Options) *Cluster {
 func closedCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	if o.Troubles == nil {
 		o.Troubles = NewTroubles(nil)
@@ -66,7 +67,7 @@ func TestFetchesAreShared(t *testing.T) {
 			}
 		})
 	}
-	testkit.Eventually(t, "all wait", func() bool {
+	testutil.Eventually(t, "all wait", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return r.users == callers+1
@@ -120,7 +121,7 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 		t.Error("it is known though it does not exist")
 	}
 	p.AddTopic("later", 2)
-	testkit.Eventually(t, "it is found", func() bool { return s.KnownTopic("later") != nil })
+	testutil.Eventually(t, "it is found", func() bool { return s.KnownTopic("later") != nil })
 
 	absent := func() int {
 		s.mu.RLock()
@@ -135,7 +136,7 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 		t.Errorf("%d are looked for, want one more than %d", absent(), before)
 	}
 	s.StopWaitingFor("never")
-	testkit.Eventually(t, "nobody waits any more", func() bool { return absent() == before })
+	testutil.Eventually(t, "nobody waits any more", func() bool { return absent() == before })
 	for i := range maxAbsent + 100 {
 		s.ReleaseTopic(s.HoldTopic(fmt.Sprintf("n%d", i), true))
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Each trouble has one line when it begins, and one when it is over; refusals are told apart by what is to be done about them.
@@ -90,7 +91,7 @@ func TestNoBroker(t *testing.T) {
 	if n := out.Count("no broker is registered"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, out.String())
 	}
-	testkit.Must(t, s.FetchBrokers(context.Background()))
+	testutil.Must(t, s.FetchBrokers(context.Background()))
 	if !out.HasLine("a broker is registered") || len(s.opts.Troubles.Lines()) != 0 {
 		t.Errorf("when it has come: %s", out.String())
 	}

@@ -3,7 +3,6 @@ package codec
 import (
 	"os"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 )
@@ -12,9 +11,6 @@ import (
 var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
 
 func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
-
-// patience is how long a test waits for RocketMQ.
-const patience = 60 * time.Second
 
 // allocates demands that f allocates at most so often. Other goroutines' allocations count too, so it looks several times.
 func allocates(t *testing.T, name string, most float64, f func()) {

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // difficult are messages that a store of text properties might not give back as they were.
@@ -41,7 +42,7 @@ func TestRealMessagesComeBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
 	addr := cluster.Broker(0).Addr
 	if err := client.CreateTopic(ctx, addr, remoting.TopicConfig{Topic: "real", ReadQueues: 1, WriteQueues: 1}); err != nil {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // emptyIndex is an index without entries, of a store whose topic of many first levels is "mixed".
@@ -16,7 +16,7 @@ func emptyIndex(t testing.TB, most int64) *index {
 	t.Helper()
 	c := &Consumer{stats: new(Stats), opts: Options{DefaultTopic: "mixed", MaxIndexBytes: most, Logger: slog.New(slog.DiscardHandler)}}
 	x := c.makeIndex(t.TempDir())
-	t.Cleanup(func() { testkit.Must(t, x.close()) })
+	t.Cleanup(func() { testutil.Must(t, x.close()) })
 	return x
 }
 
@@ -98,7 +98,7 @@ func TestIndexIsBounded(t *testing.T) {
 	if known(9) != 0 || known(10) != 90 {
 		t.Errorf("%d blocks are known from 9 on, and %d from 10 on", known(9), known(10))
 	}
-	testkit.Must(t, x.db.Flush())
+	testutil.Must(t, x.db.Flush())
 	x.limitSize()
 	if known(54) != 0 || known(55) != 45 || x.stats.IndexHalved.Load() != 1 {
 		t.Errorf("%d blocks are known from 54 on, and %d from 55 on", known(54), known(55))

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // What a message has in RocketMQ, byte for byte, is what the Java proxy would have written, and ours beside it (section 2 of its contract).
@@ -31,7 +32,7 @@ func TestGoldenRecordForJavaProxies(t *testing.T) {
 	} {
 		s.Append(&m, a, uint64(i))
 		a.Wait(i + 1)
-		testkit.Eventually(t, "it is appended", func() bool { return len(f.Brokers[0].Appended()) == i+1 })
+		testutil.Eventually(t, "it is appended", func() bool { return len(f.Brokers[0].Appended()) == i+1 })
 	}
 	ours := []string{"mqttNode", "mqttFrom", "mqttRetain"}
 	for i, want := range []struct {
@@ -67,13 +68,13 @@ func TestJavaProxiesAreNoticed(t *testing.T) {
 	f.Mu.Lock()
 	f.JavaProxies = []string{"10.0.0.1@1#1"}
 	f.Mu.Unlock()
-	testkit.Eventually(t, "the Java proxy is noticed", func() bool { return s.Java().Wildcards() != nil })
+	testutil.Eventually(t, "the Java proxy is noticed", func() bool { return s.Java().Wildcards() != nil })
 	s.Publish("t1/a", "after", a, 1)
 	a.WaitAppended(2)
 	f.Mu.Lock()
 	f.KV["t1"] = "t1/+,t1/#"
 	f.Mu.Unlock()
-	testkit.Eventually(t, "the new filter is known", func() bool { return len(s.Java().Wildcards()["t1"]) == 2 })
+	testutil.Eventually(t, "the new filter is known", func() bool { return len(s.Java().Wildcards()["t1"]) == 2 })
 	s.Publish("t1/a", "later", a, 2)
 	a.WaitAppended(3)
 	want := map[string]string{"before": "", "after": "%LMQ%t1%a%,%LMQ%t1%+%", "later": "%LMQ%t1%a%,%LMQ%t1%+%,%LMQ%t1%#%"}
@@ -127,7 +128,7 @@ func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 		seen := map[int32]bool{}
 		for i := range 100 {
 			q, err := s.Java().FindPlace(fmt.Sprint("t/", i))
-			testkit.Must(t, err)
+			testutil.Must(t, err)
 			seen[q.Name.ID] = true
 		}
 		if len(seen) != want || !seen[0] {

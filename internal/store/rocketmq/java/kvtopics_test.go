@@ -11,6 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // First topics that the name servers list are followed while they are listed; names that cannot be followed are left out, with one warning; and without a list, or
@@ -19,19 +20,19 @@ func TestListedFirstTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
 	out := &testkit.Lines{}
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	s, err := rocketmq.Open(rocketmq.Options{
 		Client: client, Changelog: testkit.OpenChangelog(t), Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond, MaxFirstTopics: 3,
 		Java: java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
 	})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 	const askKV = 101
 	read := func() {
 		t.Helper()
 		from := p.Asked[askKV].Load()
-		testkit.Eventually(t, "the list is read", func() bool { return p.Asked[askKV].Load() > from+2 })
+		testutil.Eventually(t, "the list is read", func() bool { return p.Asked[askKV].Load() > from+2 })
 	}
 	list := func(value string) {
 		t.Helper()
@@ -42,7 +43,7 @@ func TestListedFirstTopics(t *testing.T) {
 	}
 	want := func(step string, names ...string) {
 		t.Helper()
-		testkit.Eventually(t, step, func() bool { return slices.Equal(s.Java().Followed(), names) })
+		testutil.Eventually(t, step, func() bool { return slices.Equal(s.Java().Followed(), names) })
 	}
 	read()
 	want("there is no list")

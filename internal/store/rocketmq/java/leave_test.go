@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // leavingBroker is a lightBroker whose n-th entry of a light queue was stored at 1000+n, and which takes offsets.
@@ -133,7 +134,7 @@ func TestLeftStaysBeforeOtherTopics(t *testing.T) {
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
 	a := testkit.NewAnswers(t)
 	s.Publish("t1/b/", "x", a, 0)
-	testkit.Eventually(t, "a topic with a slash at its end is seen", s.Java().HasTrailingSlashes)
+	testutil.Eventually(t, "a topic with a slash at its end is seen", s.Java().HasTrailingSlashes)
 	for old, want := range map[int64]int64{5: 70, 69: 70, 70: 70, 71: 300} {
 		l.mu.Lock()
 		l.offsets["%LMQ%c %LMQ%t1%a%"] = old

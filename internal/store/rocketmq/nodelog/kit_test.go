@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
@@ -29,9 +30,9 @@ func newLogTelling(t *testing.T, p *testkit.Peer, o Options, operator slog.Handl
 	t.Helper()
 	p.AddTopic("log", 1)
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	o.IDs, err = message.NewIDs(netip.MustParseAddr("127.0.0.1"), 1)
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
@@ -55,8 +56,8 @@ func newLogTelling(t *testing.T, p *testkit.Peer, o Options, operator slog.Handl
 		o.Cluster.Tasks.Wait()
 		client.Close()
 	})
-	testkit.Must(t, o.Cluster.Learn(t.Context()))
+	testutil.Must(t, o.Cluster.Learn(t.Context()))
 	topic, err := o.Cluster.FetchTopic(t.Context(), "log")
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	return New(o, []cluster.QueueName{topic.Queues()[0].Name})
 }

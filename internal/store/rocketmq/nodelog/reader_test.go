@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // noView is a View that is made of nothing.
@@ -45,11 +46,11 @@ func TestProgressIsTold(t *testing.T) {
 		close(read)
 	}()
 	line, err := bufio.NewReader(told).ReadString('\n')
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	if !strings.Contains(line, `log="the log" messages=0`) {
 		t.Errorf("the operator is told %q", line)
 	}
-	testkit.Must(t, told.Close())
+	testutil.Must(t, told.Close())
 	close(v.begin)
 	<-read
 }
@@ -71,5 +72,5 @@ func TestDeafReaderHearsAgain(t *testing.T) {
 	l := newLog(t, p, Options{Fail: func(err error) { t.Error(err) }})
 	l.Read(t.Context(), noView{})
 	r := l.Queues[0].Reader
-	testkit.Eventually(t, "it reads again, and knows that it can", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
+	testutil.Eventually(t, "it reads again, and knows that it can", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // stored returns the records of each message in the log, with a space between two.
@@ -50,7 +51,7 @@ func TestRecordsCollectWhileABrokerTakesNothing(t *testing.T) {
 	for _, record := range []string{"a", "b", "c"} {
 		w.Append(Record{Data: []byte(record)})
 	}
-	testkit.Eventually(t, "the message is sent again", func() bool { return tries.Load() > 2 })
+	testutil.Eventually(t, "the message is sent again", func() bool { return tries.Load() > 2 })
 	if _, err := w.Silence(); err == nil || told.Load() != 1 {
 		t.Errorf("the writer says %v, and told it %d times", err, told.Load())
 	}
@@ -58,7 +59,7 @@ func TestRecordsCollectWhileABrokerTakesNothing(t *testing.T) {
 		t.Error("all is written, says the writer, though the broker takes nothing")
 	}
 	away.Store(false)
-	if !w.Flush(testkit.Patience) {
+	if !w.Flush(testutil.Timeout) {
 		t.Fatal("the records were not written")
 	}
 	if got := stored(t, p); !slices.Equal(got, []string{"a", "b c"}) {
@@ -97,7 +98,7 @@ func TestOneBadRecordIsGivenUp(t *testing.T) {
 		done[record] = told
 		w.Append(Record{Data: []byte(record), Due: 2, Done: func(err error) { told <- err }})
 	}
-	testkit.Eventually(t, "the first message is sent", func() bool { return first.Load() != nil })
+	testutil.Eventually(t, "the first message is sent", func() bool { return first.Load() != nil })
 	first.Load().Reply(0, "", map[string]string{"msgId": "7F0000010000000000000000", "queueId": "0", "queueOffset": "0"}, nil)
 	for record, told := range done {
 		if err := <-told; (err != nil) != (record == "bad") {

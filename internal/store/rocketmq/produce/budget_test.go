@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func TestBudget(t *testing.T) {
@@ -25,7 +25,7 @@ func TestBudget(t *testing.T) {
 			}
 			order <- name
 		})
-		testkit.Eventually(t, name+" waits", func() bool { return b.queued.Load() == before+1 })
+		testutil.Eventually(t, name+" waits", func() bool { return b.queued.Load() == before+1 })
 	}
 	take("large", 90)
 	take("small", 20)

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
@@ -41,16 +41,16 @@ type routedOptions struct {
 func routedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	t.Helper()
 	n := closedNode(t, namesrv, o)
-	testkit.Must(t, n.Open(t.Context()))
+	testutil.Must(t, n.Open(t.Context()))
 	return n
 }
 
 func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	ids, err := message.NewIDs(netip.MustParseAddr("127.0.0.1"), 1)
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	n := &routed{client: client}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
@@ -80,7 +80,7 @@ func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	return n
 }
 
-// placedAt returns the RocketMQ topic that place finds, within patience: it waits for brokers no longer than n does, which is short in tests.
+// placedAt returns the RocketMQ topic that place finds, within the timeout: it waits for brokers no longer than n does, which is short in tests.
 func placedAt(t testing.TB, n *routed, topic string) string {
 	t.Helper()
 	return placeAt(t, n, topic).Name.Topic
@@ -88,7 +88,7 @@ func placedAt(t testing.TB, n *routed, topic string) string {
 
 func placeAt(t testing.TB, n *routed, topic string) (q *cluster.Queue) {
 	t.Helper()
-	testkit.Eventually(t, topic+" has a place", func() bool {
+	testutil.Eventually(t, topic+" has a place", func() bool {
 		var err error
 		q, err = n.FindPlace(topic)
 		return err == nil

@@ -15,6 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
@@ -39,14 +40,14 @@ func TestOtherNodesFindNewTopics(t *testing.T) {
 	if got := placedAt(t, one, found+"/a"); got != found {
 		t.Fatalf("it is in %s", got)
 	}
-	testkit.Eventually(t, "the other node finds it", func() bool { return knows(two, found) && two.cluster.KnownTopic(found) != nil })
+	testutil.Eventually(t, "the other node finds it", func() bool { return knows(two, found) && two.cluster.KnownTopic(found) != nil })
 	three := routedNode(t, c.Namesrv(), routedOptions{})
 	if !knows(three, found) {
 		t.Errorf("a node that starts later knows %v", three.TopicsOf("#"))
 	}
 	// By a long poll now, not by the look for the registry itself.
 	placedAt(t, two, foundToo+"/a")
-	testkit.Eventually(t, "the first node finds it", func() bool { return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil })
+	testutil.Eventually(t, "the first node finds it", func() bool { return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil })
 }
 
 // node is a whole store, which ends with the test.
@@ -83,7 +84,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 	send("no-tag", "")
 	send("other-tag", tagged("x"))
 	send("good-one", tagged(firstLevelTag))
-	testkit.Eventually(t, "the good one is found", func() bool { return knows(s, "good-one") })
+	testutil.Eventually(t, "the good one is found", func() bool { return knows(s, "good-one") })
 	if n := s.stats.NotRegistered.Load() - before; n != 4 {
 		t.Errorf("%d were left out, want 4", n)
 	}
@@ -109,7 +110,7 @@ func TestQueuesAreNeverChanged(t *testing.T) {
 	if err != nil || conf.ReadQueues != 5 || conf.WriteQueues != 5 {
 		t.Errorf("it has %+v, %v", conf, err)
 	}
-	testkit.Eventually(t, "its queues are known", func() bool {
+	testutil.Eventually(t, "its queues are known", func() bool {
 		r, err := s.cluster.FetchTopic(t.Context(), "theirs")
 		return err == nil && len(r.Writable()) == 5
 	})
@@ -154,8 +155,8 @@ func TestDeletedTopicIsMadeAgain(t *testing.T) {
 	if err := s.client.DeleteTopicRoute(t.Context(), "deleted"); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "its queues are left", func() bool { return len(r.Writable()) == 0 })
-	testkit.Eventually(t, "it is made again", func() bool {
+	testutil.Eventually(t, "its queues are left", func() bool { return len(r.Writable()) == 0 })
+	testutil.Eventually(t, "it is made again", func() bool {
 		_, err := s.FindPlace("deleted/a")
 		return err == nil && r.IsPresent()
 	})
@@ -174,8 +175,8 @@ func TestNameServerRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testkit.Eventually(t, "the name server has said that there is no such topic", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
-	testkit.Eventually(t, "QueueFailover is over twice", func() bool {
+	testutil.Eventually(t, "the name server has said that there is no such topic", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
+	testutil.Eventually(t, "QueueFailover is over twice", func() bool {
 		if got, err := s.FindPlace("f/a"); err != nil || got != q {
 			t.Fatalf("place has %v, %v", got, err)
 		}
@@ -184,7 +185,7 @@ func TestNameServerRestart(t *testing.T) {
 	if err := c.Broker(0).Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the broker has told the name server", s.cluster.KnownTopic("f").IsPresent)
+	testutil.Eventually(t, "the broker has told the name server", s.cluster.KnownTopic("f").IsPresent)
 	if got, err := s.FindPlace("f/a"); err != nil || got != q || s.stats.TopicsCreated.Load() != created {
 		t.Errorf("place has %v, %v; %d topics were created", got, err, s.stats.TopicsCreated.Load()-created)
 	}
@@ -198,7 +199,7 @@ func TestTwoBrokers(t *testing.T) {
 	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: 3 * time.Second, RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
 	placedAt(t, s, "f/a")
 	r := s.cluster.KnownTopic("f")
-	testkit.Eventually(t, "both brokers have it", func() bool { return len(r.Writable()) == 4 })
+	testutil.Eventually(t, "both brokers have it", func() bool { return len(r.Writable()) == 4 })
 
 	t.Run("killed", func(t *testing.T) { brokerKilled(t, c, s, r) })
 	t.Run("paused", func(t *testing.T) { brokerPaused(t, c, s) })
@@ -211,11 +212,11 @@ func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *routed, r *cluster.T
 	if err := c.Broker(1).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "the route drops it", func() bool { return lacked(r, killed) > 0 })
+	testutil.Eventually(t, "the route drops it", func() bool { return lacked(r, killed) > 0 })
 	if n := len(r.Writable()); n != 4 {
 		t.Errorf("%d queues are written at once, want all 4 for QueueFailover", n)
 	}
-	testkit.Eventually(t, "its topics go elsewhere", func() bool { return len(r.Writable()) == 2 })
+	testutil.Eventually(t, "its topics go elsewhere", func() bool { return len(r.Writable()) == 2 })
 	if d := lacked(r, killed); d < 3*time.Second {
 		t.Errorf("after %v, want QueueFailover", d)
 	}
@@ -228,8 +229,8 @@ func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *routed, r *cluster.T
 	if err := c.Broker(1).Start(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "its topics are back", func() bool { return len(r.Writable()) == 4 })
-	testkit.Eventually(t, "what was made meanwhile is made there too", func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
+	testutil.Eventually(t, "its topics are back", func() bool { return len(r.Writable()) == 4 })
+	testutil.Eventually(t, "what was made meanwhile is made there too", func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
 }
 
 // brokerPaused: a broker that hangs gets a topic later, and takes no part until it answers.
@@ -253,12 +254,12 @@ func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *routed) {
 	if err := c.Broker(1).Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testkit.Eventually(t, "it has answered", func() bool { return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4 })
-	testkit.Eventually(t, "the topic is made there too", func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
+	testutil.Eventually(t, "it has answered", func() bool { return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4 })
+	testutil.Eventually(t, "the topic is made there too", func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
 	// Entries are on both brokers, by chance. They are read on after the connections to one were lost, and after it hung.
 	for _, first := range []string{"after-1", "after-2", "after-3", "after-4", "after-5"} {
 		placedAt(t, slow, first+"/a")
-		testkit.Eventually(t, first+" is found by the other node", func() bool { return knows(s, first) })
+		testutil.Eventually(t, first+" is found by the other node", func() bool { return knows(s, first) })
 	}
 }
 

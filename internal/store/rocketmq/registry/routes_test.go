@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A publish that cannot be placed waits for QueueFailover and is refused; what is known goes on without name servers.
@@ -26,12 +27,12 @@ func TestNameServerAway(t *testing.T) {
 	if d := time.Since(began); d < 250*time.Millisecond || d > 20*time.Second {
 		t.Errorf("it waited %v", d)
 	}
-	testkit.Eventually(t, "a round of refresh fails", func() bool { return s.stats.RouteErrors.Load() > failed+2 })
+	testutil.Eventually(t, "a round of refresh fails", func() bool { return s.stats.RouteErrors.Load() > failed+2 })
 	if got := placedAt(t, s, "f/y"); got != "f" {
 		t.Errorf("f/y is in %s", got)
 	}
 	p.Server.Restart()
-	testkit.Eventually(t, "the name server is used again", func() bool {
+	testutil.Eventually(t, "the name server is used again", func() bool {
 		_, err := s.FindPlace("g/x")
 		return err == nil
 	})
@@ -68,5 +69,5 @@ func TestFailedBrokerIsProbed(t *testing.T) {
 		t.Errorf("there is no other broker, and place has %v, %v", got, err)
 	}
 	p.Server.Restart()
-	testkit.Eventually(t, "the broker is back", func() bool { return !q.Broker.HasFailed() })
+	testutil.Eventually(t, "the broker is back", func() bool { return !q.Broker.HasFailed() })
 }

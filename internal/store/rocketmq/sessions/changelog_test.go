@@ -12,6 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // A CONNECT waits for a broker that was too busy for the request before it.
@@ -21,11 +22,11 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 		return testkit.AppendStored(nil, r.Fields["b"], int(offset), time.Now().UnixMilli(), message.BatchEntry{Body: r.Body, Properties: []byte(r.Fields["i"])})
 	}
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	s, err := rocketmq.Open(rocketmq.Options{Client: client, Dir: t.TempDir(), Logger: testkit.Logger(), DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 
 	var sends atomic.Int64
 	p.On(func(r *remotingtest.Request) bool {
@@ -35,7 +36,7 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 		r.Reply(remoting.CodeSystemBusy, "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while", nil, nil)
 		return true
 	})
-	testkit.Eventually(t, "beats are sent again", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
+	testutil.Eventually(t, "beats are sent again", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 60})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // jumping is a clock that goes on and can be moved, as it is for a process that was stopped.
@@ -81,7 +82,7 @@ func TestBatchUnderWayDuringAStop(t *testing.T) {
 			return testkit.Reply{Lost: true}
 		}
 	}
-	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testkit.Patience, Monotonic: clock.now})
+	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
 	s.SetPulse(pulse.New(sessions.PauseLimit, clock.now))
 	answers := testkit.NewAnswers(t)
 	s.Publish("t/a", "under way", answers, 0)
@@ -101,15 +102,15 @@ func TestBatchUnderWayDuringAStop(t *testing.T) {
 func paused(t *testing.T, c *rocketmqtest.Cluster) (*rocketmq.Store, *jumping) {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, BackoffMax: 100 * time.Millisecond})
-	testkit.Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	clock := &jumping{}
 	s, err := rocketmq.Open(rocketmq.Options{
 		Client: client, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), MaxFirstTopics: 10_000,
 		Monotonic: clock.now,
 	})
-	testkit.Must(t, err)
-	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 	return s, clock
 }
 
@@ -140,12 +141,12 @@ func TestPause(t *testing.T) {
 func TestPauseWithoutBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
 	s, clock := paused(t, c)
-	testkit.Must(t, c.Broker(0).Kill())
+	testutil.Must(t, c.Broker(0).Kill())
 	clock.jump(2 * sessions.PauseLimit)
 	began := time.Now()
 	s.Pulse().Wait()
 	if d := time.Since(began); d < sessions.PausePatience || s.Stats().Paused.Load() == 0 {
 		t.Errorf("it served after %v, want %v; %d stops were counted", d, sessions.PausePatience, s.Stats().Paused.Load())
 	}
-	testkit.Must(t, c.Broker(0).Start())
+	testutil.Must(t, c.Broker(0).Start())
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // publish2 appends message id of a persistent session.
@@ -42,7 +43,7 @@ func TestQoS2IsInTheChangelogBeforeItIsSent(t *testing.T) {
 	if want := []store.ChangeKind{store.Connect, store.Receive, store.Receipted}; !slices.Equal(s.Changelog.Kinds(), want) {
 		t.Errorf("when it was answered the changelog had %v, want %v", s.Changelog.Kinds(), want)
 	}
-	testkit.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
+	testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
 	c := s.Changelog.Changes[1]
 	if sentOne := f.Brokers[0].Appended()[0]; c.Receipt.PacketID != 7 || c.Receipt.Key != sentOne.Key || c.Receipt.At.Queue != a.All()[0].At.Queue {
 		t.Errorf("receipt %+v of a message with key %s at %v", c.Receipt, sentOne.Key, a.All()[0].At)
@@ -103,7 +104,7 @@ func TestQoS2RefusedForCertainIsRefusedInTheChangelog(t *testing.T) {
 	if want := []store.ChangeKind{store.Receive, store.Refused}; !slices.Equal(s.Changelog.Kinds(), want) {
 		t.Errorf("the changelog has %v, want %v", s.Changelog.Kinds(), want)
 	}
-	testkit.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
+	testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
 }
 
 func TestQoS2OfUnknownOutcomeIsLookedForWhenItComesAgain(t *testing.T) {
@@ -133,7 +134,7 @@ func TestQoS2OfUnknownOutcomeIsLookedForWhenItComesAgain(t *testing.T) {
 			if _, err := s.Load("c"); err != nil {
 				t.Fatal(err)
 			}
-			testkit.Eventually(t, "the broker answers", func() bool { return !s.FindPlace(t, "t/a").Broker.HasFailed() })
+			testutil.Eventually(t, "the broker answers", func() bool { return !s.FindPlace(t, "t/a").Broker.HasFailed() })
 			again := testkit.NewAnswers(t)
 			publish2(s, 1, "x", again, 0)
 			if one := again.WaitAppended(1)[0]; one.At.Offset != 0 {
@@ -149,7 +150,7 @@ func TestQoS2OfUnknownOutcomeIsLookedForWhenItComesAgain(t *testing.T) {
 			if k := s.Changelog.Kinds(); k[len(k)-1] != store.Receipted {
 				t.Errorf("the changelog has %v", k)
 			}
-			testkit.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
+			testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
 		})
 	}
 }
@@ -199,14 +200,14 @@ func TestQoS2WaitsForItsQueueWhenThatIsAway(t *testing.T) {
 // A client whose message is pending sends it again while the broker is being started: that is no reason to refuse it.
 func TestQoS2WaitsForItsQueueUntilThatIsBack(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testkit.Patience})
+	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout})
 	q := s.FindPlace(t, "t/a")
 	testkit.StopBroker(t, s.Client, f.Brokers[0])
 	s.SetPending("c", []store.Receipt{{PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}), At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli()}})
 	a := testkit.NewAnswers(t)
 	var sent sync.WaitGroup
 	sent.Go(func() { publish2(s, 1, "x", a, 0) })
-	testkit.Eventually(t, "the broker is missed", q.Broker.IsSilent)
+	testutil.Eventually(t, "the broker is missed", q.Broker.IsSilent)
 	f.Brokers[0].Server.Restart()
 	a.WaitAppended(1)
 	sent.Wait()
@@ -274,5 +275,5 @@ func TestQoS2ThatEndsAfterTheSessionWasLoadedIsNotSentTwice(t *testing.T) {
 	if got := f.Brokers[0].Appended(); len(got) != 2 {
 		t.Errorf("appended %d times", len(got))
 	}
-	testkit.Eventually(t, "nothing is kept", func() bool { return s.CountReceipts("c") == 0 })
+	testutil.Eventually(t, "nothing is kept", func() bool { return s.CountReceipts("c") == 0 })
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // will appends the will of c with this id.
@@ -64,7 +65,7 @@ func TestWillOfAnotherNode(t *testing.T) {
 	if got := f.Brokers[0].Appended(); len(got) != 0 {
 		t.Errorf("appended %v", got)
 	}
-	testkit.Eventually(t, "no room is taken", func() bool { return s.PendingBytes() == 0 })
+	testutil.Eventually(t, "no room is taken", func() bool { return s.PendingBytes() == 0 })
 }
 
 // A will whose client may not publish it any more is over, and nothing is sent.
@@ -106,7 +107,7 @@ func TestWillOfADeadNode(t *testing.T) {
 			t.Errorf("when it is not known what became of it, it was %v, want %v", s.Changelog.WillChanges(o), want)
 		}
 		lost.Store(false)
-		testkit.Eventually(t, "the broker answers", func() bool { return !s.FindPlace(t, "t/a").Broker.HasFailed() })
+		testutil.Eventually(t, "the broker answers", func() bool { return !s.FindPlace(t, "t/a").Broker.HasFailed() })
 		again := storekit.Open(t, f, rocketmq.Options{}) // another node
 		p := again.Changelog.OweWill(7, o.Claim)
 		b := testkit.NewAnswers(t)
@@ -141,7 +142,7 @@ func TestWillThatIsRefused(t *testing.T) {
 		if got := s.Changelog.WillChanges(o); !slices.Equal(got, want) {
 			t.Errorf("it was %v, want %v", got, want)
 		}
-		testkit.Eventually(t, "no room is taken", func() bool { return s.PendingBytes() == 0 })
+		testutil.Eventually(t, "no room is taken", func() bool { return s.PendingBytes() == 0 })
 	}
 }
 
@@ -152,7 +153,7 @@ func TestWillClaimedTooLongAgo(t *testing.T) {
 	o := s.Changelog.OweWill(7, changelog.Claim{})
 	o.OnClaim = func() {
 		began := time.Now()
-		testkit.Eventually(t, "it is too late", func() bool { return time.Since(began) > 60*time.Millisecond })
+		testutil.Eventually(t, "it is too late", func() bool { return time.Since(began) > 60*time.Millisecond })
 	}
 	a := testkit.NewAnswers(t)
 	will(s, 7, 1, a, 0)
@@ -171,13 +172,13 @@ func TestWillClaimedTooLongAgo(t *testing.T) {
 func TestWillClaimedBeforeAStop(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	clock := &jumping{}
-	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testkit.Patience, Monotonic: clock.now})
+	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
 	s.SetPulse(pulse.New(sessions.PauseLimit, clock.now))
 	o := s.Changelog.OweWill(7, changelog.Claim{})
 	o.OnClaim = func() { clock.jump(time.Hour) }
 	a := testkit.NewAnswers(t)
 	will(s, 7, 1, a, 0)
-	testkit.Eventually(t, "the stop is noticed", func() bool { return s.Pulse().Tick() > 0 })
+	testutil.Eventually(t, "the stop is noticed", func() bool { return s.Pulse().Tick() > 0 })
 	s.Pulse().Open()
 	a.WaitAppended(1)
 	got := f.Brokers[0].Appended()

@@ -8,6 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Store is a store whose sessions are this node's own.
@@ -26,7 +27,7 @@ func Open(t testing.TB, f *testkit.Farm, o rocketmq.Options) *Store {
 	if s.Store, err = rocketmq.Open(o); err != nil {
 		t.Fatal(err, s.Changelog.Close())
 	}
-	t.Cleanup(func() { testkit.Must(t, s.Close()) })
+	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 	return s
 }
 

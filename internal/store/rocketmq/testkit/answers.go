@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Answer is one answer to an append.
@@ -48,7 +49,7 @@ func (a *Answers) All() []Answer {
 // Wait returns the answers when there are n.
 func (a *Answers) Wait(n int) []Answer {
 	a.t.Helper()
-	Eventually(a.t, fmt.Sprint(n, " answers"), func() bool { return len(a.All()) >= n })
+	testutil.Eventually(a.t, fmt.Sprint(n, " answers"), func() bool { return len(a.All()) >= n })
 	return a.All()
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Changelog is a changelog of sessions that remembers what it was told. It knows of wills, as the changelog of several nodes does.
@@ -34,7 +35,7 @@ type OwedWill struct {
 func OpenChangelog(t testing.TB) *Changelog {
 	t.Helper()
 	own, err := local.Open(local.Options{Dir: t.TempDir(), DiskReserve: -1, Logger: Logger(), LeaveRetained: true, NoSync: true})
-	Must(t, err)
+	testutil.Must(t, err)
 	return &Changelog{Store: own}
 }
 
@@ -131,7 +132,7 @@ func (h holder) Appended(token uint64, at store.Position, err error) {
 // ReleaseHeld waits until n completions are held, and calls them.
 func (c *Changelog) ReleaseHeld(t *testing.T, n int) {
 	t.Helper()
-	Eventually(t, fmt.Sprint(n, " receipts are durable"), func() bool {
+	testutil.Eventually(t, fmt.Sprint(n, " receipts are durable"), func() bool {
 		c.Mu.Lock()
 		defer c.Mu.Unlock()
 		return len(c.held) == n

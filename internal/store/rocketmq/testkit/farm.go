@@ -17,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Farm is a name server and brokers in memory. They take batches apart, and do with them what a test says. They refuse to create topics,
@@ -85,7 +86,7 @@ func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
 func (f *Farm) Connect(t testing.TB) *remoting.Client {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{f.NameServer.Addr()}, BackoffMax: 100 * time.Millisecond})
-	Must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	return client
 }
@@ -307,7 +308,7 @@ func Payloads(list []Sent) string {
 func StopBroker(t *testing.T, client *remoting.Client, b *FarmBroker) {
 	t.Helper()
 	b.Server.Stop()
-	Eventually(t, "the connection is lost", func() bool {
+	testutil.Eventually(t, "the connection is lost", func() bool {
 		_, err := client.MaxOffset(t.Context(), b.Server.Addr(), "t", 0)
 		return errors.Is(err, remoting.ErrNotSent)
 	})

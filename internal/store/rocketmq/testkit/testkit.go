@@ -8,11 +8,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
-)
 
-// Patience is how long a test waits for what must happen; nothing is asserted about how soon it does.
-const Patience = 60 * time.Second
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
 
 // Logger returns the log of a store: none, unless the environment has STORE_LOG.
 func Logger() *slog.Logger {
@@ -22,34 +20,10 @@ func Logger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
-// Eventually polls until ok or Patience ends.
-func Eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.NewTimer(Patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(5 * time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-deadline.C:
-			t.Fatalf("did not happen: %s", what)
-		case <-tick.C:
-		}
-	}
-}
-
 // Allocates demands that f allocates at most so often. What other goroutines allocate meanwhile is counted too, so it may take several looks.
 func Allocates(t *testing.T, what string, most float64, f func()) {
 	t.Helper()
-	Eventually(t, what+" without more allocations", func() bool { return testing.AllocsPerRun(100, f) <= most })
-}
-
-// Must demands that err is nil.
-func Must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	testutil.Eventually(t, what+" without more allocations", func() bool { return testing.AllocsPerRun(100, f) <= most })
 }
 
 // Lines is a log that a test reads. It is for any goroutine.

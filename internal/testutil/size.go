@@ -1,0 +1,93 @@
+package testutil
+
+import (
+	"math"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"testing"
+)
+
+// The environment variables that change what the tests do.
+const (
+	// ScaleEnv multiplies the size of every workload: clients, messages, kills, seeds.
+	ScaleEnv = "ROCKETMQTT_TEST_SCALE"
+	// SeedEnv sets the seed of every randomized test, to reproduce a failure.
+	SeedEnv = "ROCKETMQTT_TEST_SEED"
+)
+
+// Size returns the size of a workload: quick in "make test" and long in "make test-long", times the
+// scale factor.
+func Size(t testing.TB, quick, long int) int {
+	t.Helper()
+	if Long {
+		return Scale(t, long)
+	}
+	return Scale(t, quick)
+}
+
+// Scale returns n times the scale factor, rounded up.
+func Scale(t testing.TB, n int) int {
+	t.Helper()
+	text := os.Getenv(ScaleEnv)
+	if text == "" {
+		return n
+	}
+	factor, err := strconv.ParseFloat(text, 64)
+	if err != nil || !(factor > 0 && factor <= 1e6) {
+		t.Fatalf("%s=%q: want a number above 0 and up to 1000000, such as 10 or 0.5", ScaleEnv, text)
+	}
+	return int(math.Ceil(float64(n) * factor))
+}
+
+// Seed returns the seed of a randomized test: the one in SeedEnv, else a new one in
+// "make test-long", else 1. If the test fails, its log says how to run it again.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed, chosen := chosenSeed(t)
+	if !chosen {
+		seed = defaultSeed()
+	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Logf("to run this seed again, set %s=%d", SeedEnv, seed)
+		}
+	})
+	return seed
+}
+
+// Seeds returns consecutive seeds that begin like Seed, as many as Size says. If SeedEnv is set, it
+// returns only that seed. The caller names the seed that fails.
+func Seeds(t testing.TB, quick, long int) []uint64 {
+	t.Helper()
+	if seed, chosen := chosenSeed(t); chosen {
+		return []uint64{seed}
+	}
+	seeds := make([]uint64, Size(t, quick, long))
+	first := defaultSeed()
+	for i := range seeds {
+		seeds[i] = first + uint64(i)
+	}
+	return seeds
+}
+
+func defaultSeed() uint64 {
+	if Long {
+		return rand.Uint64() >> 16 // short enough to type
+	}
+	return 1
+}
+
+// chosenSeed returns the seed in SeedEnv, if there is one.
+func chosenSeed(t testing.TB) (seed uint64, ok bool) {
+	t.Helper()
+	text := os.Getenv(SeedEnv)
+	if text == "" {
+		return 0, false
+	}
+	seed, err := strconv.ParseUint(text, 10, 64)
+	if err != nil {
+		t.Fatalf("%s=%q: want a whole number", SeedEnv, text)
+	}
+	return seed, true
+}

@@ -1,0 +1,59 @@
+package testutil
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// recorder keeps the message of a failure instead of failing the test.
+type recorder struct {
+	testing.TB
+	failure string
+}
+
+func (r *recorder) Fatalf(format string, args ...any) { r.failure = fmt.Sprintf(format, args...) }
+
+func TestEventually(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := &recorder{TB: t}
+		start := time.Now()
+		Eventually(r, "half the timeout passes", func() bool { return time.Since(start) > Timeout/2 })
+		if r.failure != "" {
+			t.Errorf("a condition that became true: %s", r.failure)
+		}
+		Eventually(r, "never", func() bool { return false }, func() string { return "the state" })
+		if !strings.HasSuffix(r.failure, "never\nthe state") {
+			t.Errorf("a condition that stayed false: %q", r.failure)
+		}
+	})
+}
+
+func TestScale(t *testing.T) {
+	for text, want := range map[string]int{"": 10, "10": 100, "0.25": 3, "0.001": 1} {
+		t.Setenv(ScaleEnv, text)
+		if got := Scale(t, 10); got != want {
+			t.Errorf("%q: got %d, want %d", text, got, want)
+		}
+	}
+	for _, text := range []string{"0", "-1", "many", "NaN", "Inf"} {
+		t.Setenv(ScaleEnv, text)
+		r := &recorder{TB: t}
+		if Scale(r, 10); !strings.Contains(r.failure, ScaleEnv) {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}
+
+func TestSeed(t *testing.T) {
+	t.Setenv(SeedEnv, "")
+	if first, second := Seed(t), Seed(t); (first != second) != Long {
+		t.Errorf("got %d and %d; only the long tests draw new seeds", first, second)
+	}
+	t.Setenv(SeedEnv, "83764443318526")
+	if got := Seed(t); got != 83764443318526 {
+		t.Errorf("got %d", got)
+	}
+}

@@ -1,0 +1,64 @@
+// Package testutil has the helpers that all tests share: waiting for a condition, workload sizes
+// and seeds.
+package testutil
+
+import (
+	"context"
+	"testing"
+	"time"
+)
+
+// Timeout is how long a test waits for something that must happen. It is generous, because tests
+// assert that something happens and never how soon.
+const Timeout = 60 * time.Second
+
+// Polling starts fast for conditions inside the process, and slows down for those that cost a
+// request.
+const (
+	firstInterval = time.Millisecond
+	maxInterval   = 16 * time.Millisecond
+)
+
+// Eventually polls until ok returns true. After Timeout it fails the test, and adds the results of
+// state to the message. It must be called on the test's goroutine.
+func Eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
+	t.Helper()
+	if Within(Timeout, ok) {
+		return
+	}
+	for _, describe := range state {
+		what += "\n" + describe()
+	}
+	t.Fatalf("timed out after %v: %s", Timeout, what)
+}
+
+// Within polls for at most d, and reports whether ok returned true.
+func Within(d time.Duration, ok func() bool) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	defer cancel()
+	return Poll(ctx, ok)
+}
+
+// Poll polls until ctx ends, and reports whether ok returned true.
+func Poll(ctx context.Context, ok func() bool) bool {
+	for interval := firstInterval; !ok(); interval = min(2*interval, maxInterval) {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-time.After(interval):
+		}
+	}
+	return true
+}
+
+// WaitUntil returns at a point in time. It is for tests in which the passing of time is itself the
+// subject, such as an expiry or the length of an outage. Wait for anything else with Eventually.
+func WaitUntil(at time.Time) { <-time.After(time.Until(at)) }
+
+// Must fails the test if err is not nil. It must be called on the test's goroutine.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
