@@ -2,6 +2,7 @@ package local
 
 import (
 	"encoding/binary"
+	"errors"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -17,8 +18,11 @@ import (
 // appendWill publishes a will, if the client still owes it, and ends the will with that.
 func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64) {
 	owes, err := s.owes(m.Client, m.WillID)
-	if err == nil {
+	switch {
+	case err == nil:
 		err = s.failure.get()
+	case !errors.Is(err, store.ErrClosed):
+		err = s.fail("read the view of sessions", err)
 	}
 	if err != nil || !owes {
 		answer(done, token, err)
