@@ -6,34 +6,32 @@ FUZZTIME         ?= 60s
 BENCH            ?= .
 SIMMINUTES       ?= 10
 TESTFLAGS        ?=
+AREA             ?=
 
-# Packages whose tests take minutes: they begin first.
-LONGTESTS        := ./tests/rocketmq ./tests/cluster ./internal/store/rocketmq ./tests/crash ./tests/e2e ./tests/limits ./internal/store/local ./internal/rocketmqtest
-# The same for "make check". These tests mostly wait, so more packages run at once than there are processors.
-LONGCHECKS       := ./internal/session ./internal/store/local ./internal/store/rocketmq ./internal/server
-TESTPROCS        ?= $(shell getconf _NPROCESSORS_ONLN)
+export TESTFLAGS
 
-.PHONY: build test check tools lint fuzz sim bench capacity microbench dist dist-test clean
+.PHONY: build test test-long check tools tools-long lint fuzz sim bench capacity microbench dist dist-test clean
 
 build: ## bin/rocketmqtt, static
 	CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o bin/rocketmqtt ./cmd/rocketmqtt
 
-# The end to end tests start the binary, which Go's test cache does not know of: so nothing is taken from the cache.
-# go vet is part of lint and check; here it would go through all dependencies once more.
-test: tools ## all tests, end to end ones included, with the race detector
-	flags=$$(tests/raceflags) && go build $$flags ./cmd/... ./internal/... # first: no test waits for the compiler while others use the processors
-	CGO_ENABLED=0 go build -trimpath -o tests/.bin/ ./cmd/rocketmqtt
-	RACEFLAGS=$$(tests/raceflags) && export RACEFLAGS && go test $$RACEFLAGS -vet=off -count=1 -timeout 55m -p $(TESTPROCS) $(TESTFLAGS) $(LONGTESTS) ./...
-	CGO_ENABLED=0 go -C bench test -trimpath -count=1 -timeout 10m . ./internal/...
-	CGO_ENABLED=0 go -C tests/console test -trimpath -count=1 -timeout 5m .
+test: ## unit tests, process tests and the core guarantees on one RocketMQ cluster, in ten minutes
+	@tests/run
 
-check: ## vet, and the tests of packages that need no RocketMQ, without the race detector: for the work in between
-	go vet ./...
-	go test -short -p $$((3 * $(TESTPROCS))) $(LONGCHECKS) . ./cmd/... ./internal/...
+test-long: ## everything else, or one area of it: make test-long AREA=cluster
+	@tests/run long $(AREA)
 
-tools: ## gets what the tests use and this machine lacks: programs, clients, RocketMQ
+check: ## vet, and the unit tests without the race detector, for use while you work
+	go vet -tags long ./...
+	go test . ./cmd/... ./internal/...
+
+tools: ## installs what "make test" needs and this machine lacks
 	@tests/install
 
+tools-long: ## the same for "make test-long"
+	@tests/install long $(AREA)
+
+# The linters run with the tag "long" (.golangci.yml), and go vet checks the files without it.
 lint: $(GOLANGCI) ## vet, linters, format, go.mod
 	go vet ./...
 	$(GOLANGCI) run --allow-serial-runners ./...
@@ -65,7 +63,7 @@ fuzz: ## every fuzz target for FUZZTIME
 	done
 
 sim: ## simulations of the sessions' changelog of several nodes, new seeds for SIMMINUTES; a seed that fails is printed
-	ROCKETMQTT_SIM_MINUTES=$(SIMMINUTES) go test -count=1 -timeout 0 -v -run '^TestSimulation$$' ./internal/store/changelog
+	go test -tags long -count=1 -timeout 0 -v -run '^TestSimulation$$' ./internal/store/changelog -sim.duration $(SIMMINUTES)m
 
 bench: ## this broker beside mosquitto, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ: bench/RESULTS.md
 	go -C bench run .
@@ -74,7 +72,7 @@ capacity: ## how the cost grows with the number of connections, filters and more
 	go -C bench run . -grow
 
 microbench: ## benchmarks of packages; BENCH names some
-	go test -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...
+	go test -tags long -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...
 
 dist: ## a release of the current commit, in dist/: archives, deb, rpm, image, chart; PLATFORMS="linux/amd64" for some
 	tests/install dist

@@ -117,13 +117,14 @@ func allowed() map[string][]string {
 			"internal/remoting", "internal/remoting/message", "internal/remoting/remotingtest", "internal/store", "internal/store/changelog", "internal/store/local", "internal/store/rocketmq/codec",
 			"internal/testutil",
 		},
-		"internal/store/rocketmq/storekit": {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit", "internal/testutil"},
-		"internal/store/storetest":         {"internal/store", "internal/testutil", "internal/topic"},
-		"internal/admin/admintest":         {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
-		"internal/remoting/remotingtest":   {},
-		"internal/rocketmqtest":            {"internal/porttest"},
-		"internal/porttest":                {}, // independent of the client that it is to test
-		"internal/rocketmqtest/fetch":      {"internal/rocketmqtest"},
+		"internal/store/rocketmq/storekit":  {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit", "internal/testutil"},
+		"internal/store/storetest":          {"internal/store", "internal/testutil", "internal/topic"},
+		"internal/admin/admintest":          {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
+		"internal/remoting/remotingtest":    {},
+		"internal/rocketmqtest":             {"internal/porttest"},
+		"internal/porttest":                 {}, // independent of the client that it is to test
+		"internal/rocketmqtest/withcluster": {"internal/rocketmqtest"},
+		"internal/rocketmqtest/fetch":       {"internal/rocketmqtest"},
 
 		// wire is a client that sends single packets.
 		"internal/wire": {"internal/mqtt"},

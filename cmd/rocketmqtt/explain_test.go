@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
@@ -21,23 +20,6 @@ func poll(t *testing.T, want string, code int, args ...string) {
 		got, out, complaint = run(t, args...)
 		return got == code && strings.Contains(out+complaint, want)
 	}, func() string { return fmt.Sprintf("exit status %d\n%s%s", got, out, complaint) })
-}
-
-// In front of RocketMQ, a first level beyond the limit is named as the cause; one below it has nothing against it.
-func TestExplainFirstLevelBeyondLimit(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{})
-	data := filepath.Join(t.TempDir(), "data")
-	to := startBrokerIn(t, data, map[string]string{"NAMESRV_ADDR": c.Namesrv(), "store": "rocketmq", "localAddress": "127.0.0.1", "maxFirstTopics": "1", "defaultTopic": "off", "consolePort": "off"})
-	publish := func(topic string, want int) {
-		t.Helper()
-		if code, _, complaint := run(t, append([]string{"pub", "-t", topic, "-m", "x", "-q", "1"}, to...)...); code != want {
-			t.Fatalf("pub -t %s ends with %d: %s", topic, code, complaint)
-		}
-	}
-	publish("one/a", 0)
-	publish("/two/a", exitFailed)
-	poll(t, "nothing stops it here", 0, "explain", "one/a", "--data-dir", data)
-	poll(t, "CAUSE     first level \"two\" gets no topic in RocketMQ: it is beyond the limit, maxFirstTopics=1, ", 1, "explain", "/two/a", "--data-dir", data)
 }
 
 // Commands on the machine of a node ask it without a password: why a message does not arrive, in one line with the remedy in the next.

@@ -89,6 +89,7 @@ func TestExplain(t *testing.T) {
 			c := n.Connect("7", noSession)
 			c.TrySubscribe(1, "secret/b")
 			c.MustSend(&mqtt.Disconnect{})
+			n.AwaitEnd("7")
 			n.Connect("all", as("all")).Publish("secret/b", "x", 1)
 		}, "its subscription was refused 0 s ago"},
 		"away": {topic, "7", func(n *admintest.Node) { publish(n); leave(n, "7") }, "the client is away: its messages wait in its session"},

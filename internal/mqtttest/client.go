@@ -156,6 +156,18 @@ func (c *Client) Disconnect() {
 	c.ReadToEnd()
 }
 
+// Drop ends a TCP connection without a DISCONNECT, and waits until the broker has noticed.
+func (c *Client) Drop() {
+	c.t.Helper()
+	tcp, ok := c.Net().(*net.TCPConn)
+	if !ok {
+		c.t.Fatalf("cannot half-close a %T", c.Net())
+	}
+	testutil.Must(c.t, tcp.CloseWrite())
+	c.ReadToEnd()
+	_ = c.Close()
+}
+
 // ReadToEnd reads until the broker closes the connection, and returns the packets that arrived.
 func (c *Client) ReadToEnd() []any {
 	c.t.Helper()

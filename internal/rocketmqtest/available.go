@@ -44,13 +44,9 @@ func program(name, home string) (string, error) {
 	return path, nil
 }
 
-// Need fails the test with what is missing to run these versions, or all when none is named. With -short, as in make check, no test runs any. Start and
-// Shared.Cluster ask it.
+// Need fails the test if these versions cannot be run, or all when none is named.
 func Need(t testing.TB, versions ...string) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("-short: no RocketMQ servers")
-	}
 	if err := Available(versions...); err != nil {
 		t.Fatalf("RocketMQ cannot be run: %v", err)
 	}

@@ -22,9 +22,11 @@ type Broker struct {
 	told time.Time // when it was last told to register; only Start looks at it
 }
 
+func brokerName(i int) string { return "broker-" + string(rune('a'+i)) }
+
 // newBroker is the i-th broker, not started.
 func (c *Cluster) newBroker(i int) error {
-	name := "broker-" + string(rune('a'+i))
+	name := brokerName(i)
 	heap := []string{"-Xms128m", "-Xmx768m", "-XX:MaxDirectMemorySize=512m"}
 	if c.opts.Measuring {
 		heap = []string{"-Xms2g", "-Xmx2g", "-XX:MaxDirectMemorySize=1g"}

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmqtest
 
 import (
@@ -19,7 +21,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(childEnv) != "" {
 		os.Exit(child())
 	}
-	os.Exit(m.Run())
+	os.Exit(Main(m))
 }
 
 func child() int {

@@ -1,45 +1,29 @@
 package rocketmqtest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"net/rpc"
 	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
-	"testing"
 )
 
 // Cluster is a name server and its brokers.
 type Cluster struct {
-	isShared bool
-	opts     Options
-	lib      string // directory of the jars
-	dir      string // of all that it writes; ends with Close
-	tls      *certificates
-	namesrv  *Server
-	brokers  []*Broker
-	archive  string // directory into which its servers write archives when they end; "": they use those that are there
-	closed   atomic.Bool
-}
+	opts    Options
+	lib     string // directory of the jars
+	dir     string // of all that it writes; ends with Close
+	tls     *certificates
+	namesrv *Server
+	brokers []*Broker
+	archive string // directory into which its servers write archives when they end; "": they use those that are there
+	closed  atomic.Bool
 
-// Start is Launch for one test, which it fails; the cluster ends with the test, and the ends of its logs are the test's when that fails.
-func Start(t testing.TB, o Options) *Cluster {
-	t.Helper()
-	Need(t, cmp.Or(o.Version, Default))
-	c, err := Launch(o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	c.LogsOnFailure(t)
-	return c
+	prefix string      // of one test's system topics; set only by Shared
+	owner  *rpc.Client // the process that runs the servers; nil if it is this one
 }
 
 // Launch fetches the version if it is not there, starts a cluster and returns when the name server knows all brokers. The caller closes it.
@@ -117,9 +101,6 @@ func (c *Cluster) Close() error {
 	return os.RemoveAll(c.dir)
 }
 
-// IsShared reports whether all tests of a package have the cluster.
-func (c *Cluster) IsShared() bool { return c.isShared }
-
 // Namesrv is the address of the name server, host:port.
 func (c *Cluster) Namesrv() string { return c.namesrv.Addr }
 
@@ -161,8 +142,10 @@ func (c *Cluster) newServer(name, main string, heap ...string) (*Server, error) 
 	return s, nil
 }
 
+const namesrvName = "namesrv"
+
 func (c *Cluster) newNamesrv() error {
-	s, err := c.newServer("namesrv", "org.apache.rocketmq.namesrv.NamesrvStartup", "-Xms32m", "-Xmx256m")
+	s, err := c.newServer(namesrvName, "org.apache.rocketmq.namesrv.NamesrvStartup", "-Xms32m", "-Xmx256m")
 	if err != nil {
 		return err
 	}

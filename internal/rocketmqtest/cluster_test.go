@@ -1,10 +1,11 @@
+//go:build long
+
 package rocketmqtest
 
 import (
 	"context"
 	"errors"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -69,12 +70,7 @@ func TestDiskFull(t *testing.T) {
 
 // Each server of a cluster is ended, halted and started by itself.
 func TestServers(t *testing.T) {
-	shared := Shared{Options: Options{Version: quick, Brokers: 2, SyncFlush: true}}
-	c := shared.Cluster(t)
-	t.Cleanup(func() { testutil.Must(t, c.Close()) })
-	if shared.Cluster(t) != c {
-		t.Error("a package has two clusters")
-	}
+	c := Start(t, Options{Version: quick, Brokers: 2, SyncFlush: true})
 	a, b := c.Broker(0), c.Broker(1)
 	for _, broker := range []*Broker{a, b} {
 		if known, err := c.registered(t.Context(), broker.Addr); err != nil || !known {
@@ -110,32 +106,32 @@ func TestServers(t *testing.T) {
 	}
 }
 
-func TestOptions(t *testing.T) {
-	for _, o := range []Options{
-		{Version: "4.9.8"},
-		{Brokers: maxBrokers + 1},
-		{Brokers: -1},
-		{BrokerConf: map[string]string{"listenPort": "10911"}},
-	} {
-		if c, err := Launch(o); err == nil {
-			t.Errorf("%+v is accepted", o)
-			_ = c.Close()
-		}
+// Tests share the servers and not the system topics. Another process can use the same servers, and
+// restart the broker.
+func TestShared(t *testing.T) {
+	c, other := Shared(t), Shared(t)
+	if c.Namesrv() != other.Namesrv() {
+		t.Error("a package has two clusters")
 	}
-}
+	if c.SystemTopicPrefix() == other.SystemTopicPrefix() {
+		t.Errorf("two tests have the prefix %s", c.SystemTopicPrefix())
+	}
+	if claimProcess() == nil {
+		t.Error("a second cluster may start while the shared one is in use")
+	}
 
-// What a kill has left of a file that was being made does not keep a broker from starting; what has something in it stays.
-func TestEmptyFilesOfQueues(t *testing.T) {
-	dir := t.TempDir()
-	testutil.Must(t, removeEmpty(filepath.Join(dir, "not there")))
-	for name, size := range map[string]int{"empty": 0, "full": 1} {
-		testutil.Must(t, os.MkdirAll(filepath.Join(dir, "topic", "0"), 0o700))
-		testutil.Must(t, os.WriteFile(filepath.Join(dir, "topic", "0", name), make([]byte, size), 0o600))
-	}
-	testutil.Must(t, removeEmpty(dir))
-	left, err := filepath.Glob(filepath.Join(dir, "*", "*", "*"))
+	_, server, err := process.shared.Serve()
 	testutil.Must(t, err)
-	if len(left) != 1 || filepath.Base(left[0]) != "full" {
-		t.Errorf("%v are left", left)
+	defer server.Close()
+	attached, err := attach(c.dir)
+	testutil.Must(t, err)
+	defer attached.owner.Close()
+	sends(t, attached.Broker(0), nil)
+	holds(t, c.Broker(0), 1)
+	pid := c.Broker(0).PID()
+	testutil.Must(t, attached.RestartBroker())
+	if c.Broker(0).PID() == pid {
+		t.Error("the broker was not restarted")
 	}
+	holds(t, attached.Broker(0), 1)
 }

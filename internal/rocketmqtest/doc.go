@@ -1,17 +1,17 @@
 // Package rocketmqtest runs real RocketMQ servers for tests: a name server and brokers, each a JVM of its own, on ports of
 // 127.0.0.1 and with a store in a temporary directory. They can be stopped, killed, paused, and started again on the same store and ports.
 //
-// A test package shares one cluster, since it takes seconds to start and most of a core while it does:
+// Tests share one cluster, because it takes seconds and most of a core to start:
 //
-//	var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
-//
-//	func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
+//	func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 //
 //	func TestSend(t *testing.T) {
-//		send(t, shared.Cluster(t).Namesrv())
+//		c := rocketmqtest.Shared(t)
+//		send(t, c.Namesrv(), c.SystemTopicPrefix())
 //	}
 //
-// A test that stops brokers has its own: Start. Launch and Close are for whoever has no test.
+// A test that needs another version or other settings, or that stops servers, gets its own cluster
+// from Start and belongs to "make test-long". Launch and Close are for programs.
 //
 // The servers run as they are installed, with these differences: TLS is off unless asked for, since the certificates that
 // they make up at every start take 1.5 s each; the JIT compiler stops at its first tier, bytecode is not verified, and the collector is the serial one; files of the

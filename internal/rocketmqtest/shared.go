@@ -1,49 +1,109 @@
 package rocketmqtest
 
 import (
-	"cmp"
 	"fmt"
 	"os"
+	"strconv"
 	"sync"
 	"testing"
+	"time"
 )
 
-// Shared is a cluster that the tests of one package share. It is started when the first test asks for it, so a run of tests that do not
-// costs nothing.
-type Shared struct {
-	Options Options
-
-	once sync.Once
-	c    *Cluster
-	err  error
+// process is the cluster that this test process uses. There is at most one at a time, because two
+// busy clusters on two cores starve each other until timeouts fire.
+var process struct {
+	sync.Mutex
+	shared  *Cluster
+	users   int  // tests that are using shared
+	private bool // a cluster from Start is running
+	count   int  // calls of Shared
 }
 
-// Main runs the tests and closes the cluster; it returns what TestMain exits with.
-func (s *Shared) Main(m *testing.M) int {
-	code := m.Run()
-	s.once.Do(func() {}) // nobody starts it now
-	if s.c == nil {
-		return code
-	}
-	if err := s.c.Close(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return max(code, 1)
-	}
-	return code
-}
-
-// Cluster is the cluster, for any test and goroutine of the package, with the ends of its logs in the test's when that fails. Whoever stops a server starts it again, and shares it with no test that runs in parallel.
-func (s *Shared) Cluster(t testing.TB) *Cluster {
+// Shared returns the cluster that tests share: one broker of version Default with stock settings.
+// Under "make test" that is the cluster of the whole run (see Serve). Otherwise the first call
+// starts it, and Main stops it.
+//
+// Each call returns a new SystemTopicPrefix, so the nodes of one test neither read nor see the
+// sessions of another one. Topics of messages are common to all. A test must leave the servers
+// alone, except that one that is not parallel may call RestartBroker.
+func Shared(t testing.TB) *Cluster {
 	t.Helper()
-	Need(t, cmp.Or(s.Options.Version, Default))
-	s.once.Do(func() {
-		if s.c, s.err = Launch(s.Options); s.c != nil {
-			s.c.isShared = true
-		}
-	})
-	if s.err != nil {
-		t.Fatal(s.err)
+	Need(t, Default)
+	process.Lock()
+	defer process.Unlock()
+	if process.private {
+		t.Fatal("a test with a cluster of its own is running; such a test must not be parallel")
 	}
-	s.c.LogsOnFailure(t)
-	return s.c
+	if process.shared == nil {
+		var err error
+		if process.shared, err = openShared(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	process.users++
+	t.Cleanup(func() {
+		process.Lock()
+		defer process.Unlock()
+		process.users--
+	})
+	process.count++
+	c := process.shared
+	c.LogsOnFailure(t)
+	prefix := fmt.Sprintf("%s%s_%d_", defaultPrefix, strconv.FormatInt(time.Now().UnixMicro(), 36), process.count)
+	return &Cluster{opts: c.opts, namesrv: c.namesrv, brokers: c.brokers, dir: c.dir, owner: c.owner, prefix: prefix}
+}
+
+func openShared() (*Cluster, error) {
+	if dir := os.Getenv(ClusterEnv); dir != "" {
+		return attach(dir)
+	}
+	return Launch(Options{})
+}
+
+// Main runs the tests of a package and stops the shared cluster. It returns the exit status.
+func Main(m *testing.M) int {
+	status := m.Run()
+	process.Lock()
+	defer process.Unlock()
+	if err := closeSharedLocked(); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return max(status, 1)
+	}
+	return status
+}
+
+func closeSharedLocked() error {
+	c := process.shared
+	if c == nil {
+		return nil
+	}
+	process.shared = nil
+	if c.owner != nil {
+		return c.owner.Close()
+	}
+	return c.Close()
+}
+
+const defaultPrefix = "MQTT_SYS_"
+
+// IsShared reports whether other tests use the cluster too.
+func (c *Cluster) IsShared() bool { return c.prefix != "" }
+
+// SystemTopicPrefix returns the systemTopicPrefix that the test's nodes must use.
+func (c *Cluster) SystemTopicPrefix() string {
+	if c.IsShared() {
+		return c.prefix
+	}
+	return defaultPrefix
+}
+
+// RestartBroker kills the first broker with SIGKILL, starts it again, and waits until it serves.
+func (c *Cluster) RestartBroker() error {
+	if c.owner != nil {
+		return c.owner.Call("Owner.RestartBroker", struct{}{}, &struct{}{})
+	}
+	if err := c.Broker(0).Kill(); err != nil {
+		return err
+	}
+	return c.Broker(0).Start()
 }

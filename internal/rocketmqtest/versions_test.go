@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmqtest
 
 import (
@@ -12,11 +14,9 @@ func ends() []string { return []string{Versions()[0], Versions()[len(Versions())
 
 // A version starts, takes messages, keeps them when it is killed, and stops.
 func TestVersions(t *testing.T) {
-	cpu := make(chan struct{}, 1) // one starts at a time; they stop side by side, which takes long and little else
 	for _, v := range ends() {
 		t.Run(v, func(t *testing.T) {
-			t.Parallel()
-			b := lives(t, v, cpu)
+			b := lives(t, v)
 			began := time.Now()
 			testutil.Must(t, b.Stop())
 			t.Logf("stopped in %s", time.Since(began).Round(time.Millisecond))
@@ -25,9 +25,7 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-func lives(t *testing.T, version string, cpu chan struct{}) *Broker {
-	cpu <- struct{}{}
-	defer func() { <-cpu }()
+func lives(t *testing.T, version string) *Broker {
 	began := time.Now()
 	c := Start(t, Options{Version: version})
 	t.Logf("started in %s", time.Since(began).Round(time.Millisecond))

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -10,19 +12,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-const tooLong = 7 * time.Second // after which other nodes have taken one for dead that cannot reach RocketMQ
-
 // The connections of one node to RocketMQ are slow, cut, and held up, for a moment or until other nodes take it for dead. Some of its clients go on
-// elsewhere, others wait. The RocketMQ is its own: every node that starts later would read what a crowd leaves there.
+// elsewhere, others wait.
 func TestCut(t *testing.T) {
-	cluster := rocketmqtest.Start(t, shared.Options)
+	cluster := rocketmqtest.Shared(t)
 	cut := relay.New(t, cluster)
-	options := func(namesrv string) broker.Options {
-		o := nodeOptions(namesrv, "queueFailover=2m")
-		o.Errors = true // it says that it was taken for dead
-		return o
-	}
-	nodes := append(startNodes(t, 1, options(cut.Namesrv)), startNodes(t, 2, options(cluster.Namesrv()))...)
+	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
+	o.Errors = true // the node logs that it was declared dead
+	nodes := startBehind(t, cut, o)
 	c := newCrowd(t, addresses(nodes))
 	c.populate("cut", 4, 4)
 	c.publish(steady, 1<<30)
@@ -41,8 +38,8 @@ func TestCut(t *testing.T) {
 		d    time.Duration
 	}{
 		{"cut for a moment", cut.Cut, time.Second},
-		{"cut", cut.Cut, tooLong},
-		{"held up", cut.Stall, tooLong},
+		{"cut", cut.Cut, broker.NodeTimeout() + time.Second},
+		{"held up", cut.Stall, broker.NodeTimeout() + time.Second},
 	} {
 		is.cut()
 		began := time.Now()

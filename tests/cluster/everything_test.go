@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster
 
 import (
@@ -7,6 +9,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
@@ -19,7 +22,7 @@ func TestEverythingDown(t *testing.T) {
 	sessions, messages := testutil.Scale(t, 100), testutil.Scale(t, 20)
 	began := time.Now()
 	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
-	o := nodeOptions(cluster.Namesrv(), "queueFailover=2m")
+	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
 	o.Errors = true
 	o.NoRace = sessions > 100
 	nodes := startNodes(t, 3, o)

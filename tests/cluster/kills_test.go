@@ -12,14 +12,14 @@ import (
 )
 
 // Nodes are killed by turns while their clients publish and receive: these go on at the others. The node comes back on its data directory, or on an
-// empty one. Then each is stopped in good order and started again, as in an update. The RocketMQ is its own: every node that starts later would read what a crowd leaves there.
+// empty one. Then each is stopped in good order and started again, as in an update.
 func TestKills(t *testing.T) {
-	cluster := rocketmqtest.Start(t, shared.Options)
+	cluster := rocketmqtest.Shared(t)
 	kills := testutil.Size(t, 2, 6)
 	var nodes []*broker.Broker
 	var dirs []string
 	for range 3 {
-		o := nodeOptions(cluster.Namesrv(), "drainTime=500ms")
+		o := nodeOptions(cluster, broker.Failover(), "drainTime=500ms")
 		o.NoRace = true // who comes back reads what the others wrote meanwhile: that takes 15 times as long under the race detector
 		o.Dir = t.TempDir()
 		nodes, dirs = append(nodes, broker.Start(t, o)), append(dirs, o.Dir)

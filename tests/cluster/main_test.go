@@ -12,19 +12,18 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
 // connectPatience is how long a client tries to connect. A broker that was killed may take minutes to start on a busy machine, and nobody is served meanwhile.
 const connectPatience = 6 * time.Minute
 
-// shared is the RocketMQ of all tests that do not stop it. All nodes in front of it are one cluster, so each test has client ids and topics of its own.
-var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
+func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
-
-func nodeOptions(namesrv string, set ...string) broker.Options {
-	set = append([]string{"NAMESRV_ADDR=" + namesrv, "enableMetaModule=false", "localAddress=127.0.0.1"}, set...)
-	return broker.Options{Kind: broker.Rocketmqtt, Set: set}
+// nodeOptions are those of a node with the meta module off.
+func nodeOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) broker.Options {
+	set = append([]string{"localAddress=127.0.0.1"}, set...)
+	return broker.Options{Kind: broker.Rocketmqtt, Cluster: c, Timers: timers, Set: set}
 }
 
 // startNodes starts n nodes side by side.
@@ -36,4 +35,12 @@ func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 		all = append(all, broker.Start(t, o))
 	}
 	return all
+}
+
+// startBehind starts three nodes. The first one reaches RocketMQ through the relay.
+func startBehind(t *testing.T, r *relay.Relay, o broker.Options) []*broker.Broker {
+	t.Helper()
+	behind := o
+	behind.Namesrv = r.Namesrv
+	return append(startNodes(t, 1, behind), startNodes(t, 2, o)...)
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -26,8 +27,8 @@ func addresses(nodes []*broker.Broker) (all []string) {
 // Sessions move among three nodes while their topics are published to, those of the publishers too: in order, without a word, and while they are still
 // connected elsewhere.
 func TestMoves(t *testing.T) {
-	cluster := shared.Cluster(t)
-	c := newCrowd(t, addresses(startNodes(t, 3, nodeOptions(cluster.Namesrv()))))
+	cluster := rocketmqtest.Shared(t)
+	c := newCrowd(t, addresses(startNodes(t, 3, nodeOptions(cluster, broker.NoFailover()))))
 	c.stable = true
 	c.populate("moves", 4, 4)
 	c.publish(steady, 1<<30)

@@ -7,25 +7,21 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-const (
-	shortly = 3 * time.Second
-)
-
 // A node is halted, for a moment or until it is taken for dead, and its clients go on at others. When it wakes up it knows nothing of that; what was sent to it meanwhile it
 // must not acknowledge, nor act on.
 func TestPause(t *testing.T) {
-	cluster := shared.Cluster(t)
-	o := nodeOptions(cluster.Namesrv())
+	cluster := rocketmqtest.Shared(t)
+	o := nodeOptions(cluster, broker.Failover())
 	o.Errors = true // it says that it was taken for dead
 	nodes := startNodes(t, 3, o)
-	for name, d := range map[string]time.Duration{"short": shortly, "long": time.Duration(12) * time.Second} {
-		t.Run(name, func(t *testing.T) { pause(t, nodes, "pause-"+name, d) })
-	}
+	t.Run("short", func(t *testing.T) { pause(t, nodes, "pause-short", broker.NodeTimeout()/2) })
+	t.Run("long", func(t *testing.T) { pause(t, nodes, "pause-long", 2*broker.NodeTimeout()) })
 }
 
 func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) {

@@ -6,14 +6,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 // A session belongs to the user who began it: nobody else gets it at any node, and the owner's connection stays, and what it is owed.
 func TestPrincipal(t *testing.T) {
-	cluster := shared.Cluster(t)
+	t.Parallel()
+	cluster := rocketmqtest.Shared(t)
 	const user, key, id = "owner", "a-secret-key", "principal-owned"
-	nodes := startNodes(t, 3, nodeOptions(cluster.Namesrv(), "username="+user, "secretKey="+key, "allowAnonymous=true", "bindAddress=127.0.0.1"))
+	nodes := startNodes(t, 3, nodeOptions(cluster, broker.NoFailover(), "username="+user, "secretKey="+key, "allowAnonymous=true", "bindAddress=127.0.0.1"))
 	c := newCrowd(t, addresses(nodes))
 	c.stable = true
 	s := c.stream("principal", 2)

@@ -10,8 +10,10 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
@@ -22,7 +24,8 @@ const (
 // A node with two of the four members of a shared subscription is told to leave while messages come, as in an update. One member goes on at another node, one never comes back: what it had not
 // acknowledged the others get. So the group has acknowledged every message in the end.
 func TestShareOfANodeThatLeaves(t *testing.T) {
-	nodes := startNodes(t, 3, nodeOptions(shared.Cluster(t).Namesrv(), "drainTime=1s"))
+	t.Parallel()
+	nodes := startNodes(t, 3, nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "drainTime=1s"))
 	g := &group{t: t, done: make([]int, shareMessages)}
 	ctx, end := context.WithCancel(t.Context())
 	var members, joined sync.WaitGroup

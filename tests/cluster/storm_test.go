@@ -6,7 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
@@ -15,8 +17,8 @@ const (
 
 // All clients of a node that is killed come to the others at once, and are served.
 func TestStorm(t *testing.T) {
-	cluster := shared.Cluster(t)
-	o := nodeOptions(cluster.Namesrv())
+	cluster := rocketmqtest.Shared(t)
+	o := nodeOptions(cluster, broker.Failover())
 	o.NoRace = true // times are logged
 	nodes := startNodes(t, 3, o)
 	c := newCrowd(t, addresses(nodes))

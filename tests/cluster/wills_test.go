@@ -17,7 +17,8 @@ import (
 )
 
 const (
-	noMore = 5 * time.Second // in which no will comes that is not owed
+	willGrace = 6 * time.Second // for clients to come back after a shutdown
+	noMore    = 5 * time.Second // in which no will comes that is not owed
 )
 
 // willKind is what becomes of a client with a will whose node dies.
@@ -204,16 +205,14 @@ func (m *mourning) once() {
 }
 
 // willOptions are those of nodes with the meta module.
-func willOptions(namesrv string) broker.Options {
-	o := nodeOptions(namesrv, "enableMetaModule=true")
+func willOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) broker.Options {
+	o := nodeOptions(c, timers, append(set, "enableMetaModule=true")...)
 	o.Errors = true // a node says that it was taken for dead
 	return o
 }
 
-// Wills, of nodes on a RocketMQ where nothing else is: each of the many nodes begins with nothing and reads all that there is of sessions, which under the race detector
-// costs more than another RocketMQ.
 func TestWills(t *testing.T) {
-	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
+	t.Parallel()
 	for name, test := range map[string]func(*testing.T, *rocketmqtest.Cluster){
 		"of a killed node":          willsOfAKilledNode,
 		"of two killed nodes":       willsOfTwoKilledNodes,
@@ -224,14 +223,14 @@ func TestWills(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			test(t, cluster)
+			test(t, rocketmqtest.Shared(t))
 		})
 	}
 }
 
 // The wills of the clients of a node that is killed come once; those that are not owed do not.
 func willsOfAKilledNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster.Namesrv()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
 	m := mourn(t, "wills-killed", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	nodes[0].Kill()
@@ -242,7 +241,7 @@ func willsOfAKilledNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // And when a node that publishes them is killed while it does.
 func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster.Namesrv()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
 	m := mourn(t, "wills-two", nodes[0].TCP, nodes[2].TCP)
 	nodes[0].Kill()
 	m.goOn(nodes[1].TCP)
@@ -256,7 +255,7 @@ func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // A node that is halted until it is taken for dead publishes none again when it goes on.
 func willsOfAHaltedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster.Namesrv()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
 	m := mourn(t, "wills-halted", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	nodes[0].Pause()
@@ -282,7 +281,7 @@ func (m *mourning) thrownOut() {
 // Nor does one that could not reach RocketMQ.
 func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
 	cut := relay.New(t, cluster)
-	nodes := append(startNodes(t, 1, willOptions(cut.Namesrv)), startNodes(t, 2, willOptions(cluster.Namesrv()))...)
+	nodes := startBehind(t, cut, willOptions(cluster, broker.Failover()))
 	m := mourn(t, "wills-cut", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	cut.Cut()
@@ -295,7 +294,7 @@ func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // The wills of the clients of a node that is stopped come from others, but for those of clients that are back in time.
 func willsOfANodeThatStops(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster.Namesrv()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.NoFailover(), "willGrace="+willGrace.String()))
 	m := mourn(t, "wills-stopped", nodes[0].TCP, nodes[2].TCP)
 	m.stops = true
 	began := time.Now()
@@ -308,9 +307,9 @@ func willsOfANodeThatStops(t *testing.T, cluster *rocketmqtest.Cluster) {
 // Nodes with and without the meta module side by side, as while it is switched on or off: one without has no wills of its own clients, and leaves those of others to
 // the nodes that have it, whoever's the sessions are by then.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	off := nodeOptions(cluster.Namesrv())
+	off := nodeOptions(cluster, broker.Failover())
 	off.Errors = true // it refuses a will
-	nodes := append(startNodes(t, 2, willOptions(cluster.Namesrv())), startNodes(t, 1, off)...)
+	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover())), startNodes(t, 1, off)...)
 	m := mourn(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
 	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {
 		t.Errorf("a will is answered with %v", err)

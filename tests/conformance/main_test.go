@@ -16,6 +16,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -29,7 +30,7 @@ func TestMain(m *testing.M) {
 	if !set {
 		_ = flag.Set("test.parallel", parallel) // it is a flag of package testing, and takes a number
 	}
-	os.Exit(shared.Main(m))
+	os.Exit(rocketmqtest.Main(m))
 }
 
 // test shows the statements of each version that it lists, by number and separated by spaces.

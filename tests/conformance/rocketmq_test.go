@@ -8,15 +8,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// shared is the RocketMQ behind the brokers of TestRocketMQ.
-var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
-
 // The statements hold with messages in RocketMQ as well. All topics are below one first level, as a fleet would have them: a RocketMQ topic for each
 // test would show nothing more, and take longer.
 func TestRocketMQ(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	on := func(o broker.Options) *broker.Broker {
-		o.Namesrv = c.Namesrv()
+		o.Cluster, o.Timers = c, broker.NoFailover()
 		return broker.Start(t, o)
 	}
 	runAll(t, onRocketMQ(t), &brokers{

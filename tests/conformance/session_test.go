@@ -75,8 +75,8 @@ func messagesAreKept(r *run) {
 	pub := r.connect("pub")
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic+"/#", 2)
-	for _, drop := range []func(){sub.Disconnect, func() { _ = sub.Close() }} {
-		drop()
+	for _, leave := range []func(*client){(*client).Disconnect, (*client).Drop} {
+		leave(sub)
 		pub.Publish(r.topic+"/1", "one", 1)
 		pub.Publish(r.topic+"/2", "two", 2)
 		sub = r.connect("sub", mqtttest.Persistent)

@@ -39,13 +39,10 @@ func will(name, payload string, qos byte, edits ...func(w *mqtt.Will)) edit {
 
 func delayed(seconds uint32) func(w *mqtt.Will) { return func(w *mqtt.Will) { w.Delay = seconds } }
 
-// drop ends the connection as a failure would.
-func (c *client) drop() { _ = c.Close() }
-
 // noWill says that no will is on its way to sub, which has subscribed to r.topic: that of a client that goes now comes first.
 func (r *run) noWill(sub *client) {
 	r.Helper()
-	r.connect("mark", will(r.topic, "mark", 1)).drop()
+	r.connect("mark", will(r.topic, "mark", 1)).Drop()
 	sub.ReceiveMessage(r.topic, "mark", 1)
 }
 
@@ -66,7 +63,7 @@ func willPublished(r *run) {
 				c := r.connect("", e, will(r.topic, payload, qos))
 				r.connect("pub").Publish(r.topic, "before", qos)
 				sub.ReceiveMessage(r.topic, "before", qos)
-				c.drop()
+				c.Drop()
 				sub.ReceiveMessage(r.topic, payload, qos)
 			}
 		}
@@ -77,7 +74,7 @@ func willAfterDelay(r *run) {
 	sub := r.watch()
 	c := r.connect("", mqtttest.Persistent, will(r.topic, "will", 1, delayed(1)))
 	gone := time.Now()
-	c.drop()
+	c.Drop()
 	sub.ReceiveMessage(r.topic, "will", 1)
 	if d := time.Since(gone); d < 950*time.Millisecond {
 		r.Errorf("the will came after %s", d)
@@ -87,12 +84,12 @@ func willAfterDelay(r *run) {
 // The delay is longer than the session.
 func willAtEndOfSession(r *run) {
 	sub := r.watch()
-	r.connect("", will(r.topic, "ends with its connection", 1, delayed(3600))).drop()
+	r.connect("", will(r.topic, "ends with its connection", 1, delayed(3600))).Drop()
 	sub.ReceiveMessage(r.topic, "ends with its connection", 1)
-	r.connect("", mqtttest.Persistent, expiry(1), will(r.topic, "expires", 1, delayed(3600))).drop()
+	r.connect("", mqtttest.Persistent, expiry(1), will(r.topic, "expires", 1, delayed(3600))).Drop()
 	sub.ReceiveMessage(r.topic, "expires", 1)
 	c := r.connect("", mqtttest.Persistent, will(r.topic, "is begun anew", 1, delayed(3600)))
-	c.drop()
+	c.Drop()
 	r.connect("")
 	sub.ReceiveMessage(r.topic, "is begun anew", 1)
 }
@@ -113,10 +110,10 @@ func willAfterOtherDisconnects(r *run) {
 // The next connection of the session has no will, and none comes at its end.
 func willPublishedOnce(r *run) {
 	sub := r.watch()
-	r.connect("", mqtttest.Persistent, will(r.topic, "will", 2)).drop()
+	r.connect("", mqtttest.Persistent, will(r.topic, "will", 2)).Drop()
 	sub.ReceiveMessage(r.topic, "will", 2)
 	for range 2 {
-		r.connect("", mqtttest.Persistent).drop()
+		r.connect("", mqtttest.Persistent).Drop()
 		r.noWill(sub)
 	}
 }
@@ -126,20 +123,20 @@ func willDiscarded(r *run) {
 	for _, e := range []edit{clean, mqtttest.Persistent} {
 		r.connect("", e, will(r.topic, "will", 1)).Disconnect()
 		r.noWill(sub)
-		r.connect("", e).drop()
+		r.connect("", e).Drop()
 		r.noWill(sub)
 	}
 }
 
 func noWillWithoutFlag(r *run) {
 	sub := r.watch()
-	r.connect("").drop()
+	r.connect("").Drop()
 	r.noWill(sub)
 }
 
 func willNotRetained(r *run) {
 	sub := r.watch()
-	r.connect("", will(r.topic, "will", 1)).drop()
+	r.connect("", will(r.topic, "will", 1)).Drop()
 	if p := sub.ReceiveMessage(r.topic, "will", 1); p.Retain {
 		r.Error("RETAIN is set")
 	}
@@ -150,7 +147,7 @@ func willNotRetained(r *run) {
 
 func willRetained(r *run) {
 	sub := r.watch()
-	r.connect("", will(r.topic, "will", 1, func(w *mqtt.Will) { w.Retain = true })).drop()
+	r.connect("", will(r.topic, "will", 1, func(w *mqtt.Will) { w.Retain = true })).Drop()
 	sub.ReceiveMessage(r.topic, "will", 1)
 	late := r.connect("late")
 	late.Subscribe(r.topic, 1)
@@ -168,15 +165,15 @@ func payloadOrderWithWill(r *run) {
 	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
 		r.Fatalf("CONNACK has %s", a.Code)
 	}
-	c.drop()
+	c.Drop()
 	sub.ReceiveMessage(r.topic, "will", 1)
 }
 
 // Twice before the delay has passed, the second time without a will.
 func willOfClientThatCameBack(r *run) {
 	sub := r.watch()
-	r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(2))).drop()
-	r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(2))).drop()
+	r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(2))).Drop()
+	r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(2))).Drop()
 	c := r.connect("", mqtttest.Persistent)
 	testutil.WaitUntil(time.Now().Add(2500 * time.Millisecond))
 	r.noWill(sub)
@@ -193,7 +190,7 @@ func willProperties(r *run) {
 	}
 	r.connect("", will(r.topic, "will", 1, func(w *mqtt.Will) {
 		w.Forward, w.HasMessageExpiry, w.MessageExpiry = forward, true, 100
-	})).drop()
+	})).Drop()
 	p := sub.ReceiveMessage(r.topic, "will", 1)
 	if !reflect.DeepEqual(p.User, want) {
 		r.Errorf("user properties are %q, want %q", p.User, want)

@@ -1,3 +1,5 @@
+//go:build long
+
 // Package console_test has people at a real browser, Chromium, use the console of a real broker. It is a module of its own: nothing else needs what drives the browser.
 //
 // With go test -artifacts, pictures of each page are kept.
@@ -50,7 +52,7 @@ func sit(t *testing.T, set map[string]string) *desk {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Fatalf("%v; get it with: make tools", err)
+		t.Fatalf("%v; get it with: make tools-long", err)
 	}
 	port := porttest.Port(t)
 	all := map[string]string{"consolePort": port}

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 const (
@@ -24,15 +24,12 @@ const (
 )
 
 // Under load, killed again and again at random steps of the protocol: what was acknowledged is there, in order, QoS 2 once, and a session is
-// present exactly when there is one. The RocketMQ is its own: every start in front of it reads what a load leaves there.
-func TestKillsUnderLoad(t *testing.T) {
-	t.Run("embedded", func(t *testing.T) { testKillsUnderLoad(t, "") })
-	t.Run("rocketmq", func(t *testing.T) { testKillsUnderLoad(t, rocketmqtest.Start(t, shared.Options).Namesrv()) })
-}
+// present exactly when there is one.
+func TestKillsUnderLoad(t *testing.T) { onStores(t, testKillsUnderLoad) }
 
-func testKillsUnderLoad(t *testing.T, namesrv string) {
+func testKillsUnderLoad(t *testing.T, on broker.Options) {
 	kills, seed := testutil.Size(t, 2, 6), testutil.Seed(t)
-	tr := newTrial(t, namesrv, "serverReceiveMaximum="+strconv.Itoa(receiveMaximum), "maxInflight="+strconv.Itoa(sendWindow), "segmentSize=1MB", "maxPacketSizeInByte=65536")
+	tr := newTrial(t, on, "serverReceiveMaximum="+strconv.Itoa(receiveMaximum), "maxInflight="+strconv.Itoa(sendWindow), "segmentSize=1MB", "maxPacketSizeInByte=65536")
 	c := newCast(tr, seed)
 	tr.check(t, c.subscribe())
 

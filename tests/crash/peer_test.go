@@ -158,10 +158,13 @@ func (p *peer) other(l *link, packet any) error {
 	return nil
 }
 
-// leave ends the connection in order.
+// leave sends DISCONNECT and waits until the broker has read it, or has died.
 func (p *peer) leave(l *link) {
 	p.note("-> DISCONNECT", 0, message{}, false)
 	_ = l.conn.Send(&mqtt.Disconnect{}) // when it fails the connection is gone anyway
+	for open := true; open; {
+		_, open = <-l.in
+	}
 	l.close()
 }
 

@@ -1,3 +1,5 @@
+//go:build long
+
 package crash
 
 import (
@@ -7,6 +9,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
@@ -34,9 +38,9 @@ func sendPoints() []sendPoint {
 // Whatever becomes of a message that was on its way to RocketMQ when the broker was killed: when its publisher has completed the exchange it is
 // delivered, in its place, and with QoS 2 once.
 func TestKillBetweenSendAndAnswer(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	r := relay.New(t, c)
-	tr := newTrial(t, r.Namesrv)
+	tr := newTrial(t, broker.Options{Cluster: c, Namesrv: r.Namesrv})
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		for qos := byte(1); qos <= 2; qos++ {
 			for i, p := range sendPoints() {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 // step is where the broker is killed: in an exchange of id 1, whose message says "one".
@@ -41,8 +42,8 @@ func fromPublisher() []step {
 // A publisher completes what the kill interrupted, then uses the packet id again for another message: both are delivered, QoS 2 once.
 func TestKillBetweenStepsOfPublisher(t *testing.T) { onStores(t, testKillBetweenStepsOfPublisher) }
 
-func testKillBetweenStepsOfPublisher(t *testing.T, namesrv string) {
-	tr := newTrial(t, namesrv)
+func testKillBetweenStepsOfPublisher(t *testing.T, on broker.Options) {
+	tr := newTrial(t, on)
 	forEachStep(t, fromPublisher(), func(t *testing.T, id string, v mqtt.Version, s step) {
 		sub := tr.talk(t, "s-"+id, v)
 		sub.subscribe()
@@ -108,8 +109,8 @@ func fromSubscriber() []step {
 // A subscriber gets again what it had not completed, with DUP and for QoS 2 under the same packet id, and nothing that it had.
 func TestKillBetweenStepsOfSubscriber(t *testing.T) { onStores(t, testKillBetweenStepsOfSubscriber) }
 
-func testKillBetweenStepsOfSubscriber(t *testing.T, namesrv string) {
-	tr := newTrial(t, namesrv)
+func testKillBetweenStepsOfSubscriber(t *testing.T, on broker.Options) {
+	tr := newTrial(t, on)
 	forEachStep(t, fromSubscriber(), func(t *testing.T, id string, v mqtt.Version, s step) {
 		sub := tr.talk(t, "s-"+id, v)
 		sub.subscribe()

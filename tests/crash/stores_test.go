@@ -5,20 +5,18 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// shared is the RocketMQ behind the brokers that keep messages there. It is not killed here: tests/rocketmq does that.
-var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
+func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
-
-// onStores runs a trial with messages in the embedded log, and one with messages in RocketMQ: namesrv is its name server, or "".
-func onStores(t *testing.T, f func(t *testing.T, namesrv string)) {
+// onStores runs f with the options of a broker on the embedded log and, in the long tests, with
+// those of a node on RocketMQ.
+func onStores(t *testing.T, f func(t *testing.T, on broker.Options)) {
 	t.Helper()
-	t.Run("embedded", func(t *testing.T) { f(t, "") })
-	t.Run("rocketmq", func(t *testing.T) {
-		if c := shared.Cluster(t); c != nil {
-			f(t, c.Namesrv())
-		}
-	})
+	t.Run("embedded", func(t *testing.T) { f(t, broker.Options{}) })
+	if testutil.Long {
+		t.Run("rocketmq", func(t *testing.T) { f(t, broker.Options{Cluster: rocketmqtest.Shared(t)}) })
+	}
 }

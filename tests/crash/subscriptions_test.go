@@ -6,17 +6,18 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
 // Killed at once after SUBACK or UNSUBACK: the subscription is there, or it is not.
 func TestKillAfterSubackAndUnsuback(t *testing.T) { onStores(t, testKillAfterSubackAndUnsuback) }
 
-func testKillAfterSubackAndUnsuback(t *testing.T, namesrv string) {
+func testKillAfterSubackAndUnsuback(t *testing.T, on broker.Options) {
 	rounds := 4
-	if namesrv != "" { // a start takes longer
+	if on.Cluster != nil { // a start takes longer
 		rounds = 2
 	}
-	tr := newTrial(t, namesrv)
+	tr := newTrial(t, on)
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		t.Run(fmt.Sprintf("MQTT %d", v), func(t *testing.T) {
 			w := &wanderer{peer: peer{tr: tr, id: fmt.Sprint("w", v), version: v, rand: rand.New(rand.NewPCG(0, 0))}}

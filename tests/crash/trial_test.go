@@ -34,10 +34,11 @@ type trial struct {
 	up    chan struct{} // closed when it is up again; then there is a new one
 }
 
-// newTrial starts a broker with messages in the RocketMQ of that name server, or, with "", in the embedded log.
-func newTrial(t *testing.T, namesrv string, set ...string) *trial {
+// newTrial starts a broker on the store that on selects.
+func newTrial(t *testing.T, on broker.Options, set ...string) *trial {
 	tr := &trial{began: time.Now(), up: make(chan struct{}), level: "crash-" + strconv.FormatUint(rand.Uint64(), 36)}
-	tr.b = broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Namesrv: namesrv, Set: set, Dir: t.ArtifactDir()}) // go test -artifacts keeps it
+	on.Kind, on.Set, on.Dir = broker.Rocketmqtt, set, t.ArtifactDir() // go test -artifacts keeps the directory
+	tr.b = broker.Start(t, on)
 	tr.ctx, tr.fail = context.WithCancelCause(context.Background())
 	t.Cleanup(func() {
 		tr.fail(nil)

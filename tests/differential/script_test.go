@@ -6,8 +6,8 @@
 // specification allows. The first step that differs ends a script; what is left of it when all steps are taken out
 // that are not needed for a difference is printed, with what both brokers sent.
 //
-//	ROCKETMQTT_DIFFERENTIAL_SCRIPTS=1000 go test ./tests/differential -timeout 1h   more scripts
-//	ROCKETMQTT_DIFFERENTIAL_SEED=17 go test ./tests/differential                    this one
+//	ROCKETMQTT_TEST_SCALE=100 go test ./tests/differential -timeout 1h   1,000 scripts
+//	ROCKETMQTT_TEST_SEED=17 go test ./tests/differential                 begin with this one
 package differential
 
 import (

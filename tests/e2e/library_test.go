@@ -90,7 +90,11 @@ type props struct {
 	Format        byte        `json:"format,omitempty"`
 }
 
+// libraries returns the client libraries. Only the long tests use those that need Python or Node.js.
 func libraries() []library {
+	if !testutil.Long {
+		return []library{autopahoLibrary()}
+	}
 	return []library{pahoPython(), mqttjs(), autopahoLibrary()}
 }
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
@@ -162,6 +163,10 @@ func TestMetaOff(t *testing.T) {
 		mustPublish(t, watch, message{Topic: topic + "/last", QoS: 1, Payload: []byte("last")})
 		wantText(t, watch, topic+"/last", 1, "last")
 	})
+	// Some libraries do not even send a retained message to this broker.
+	raw := mqtttest.Connect(t, b.TCP, mqtttest.Hello("raw"))
+	raw.MustSend(&mqtt.Publish{Topic: []byte("raw/retained"), Retain: true})
+	raw.ReadToEnd()
 	log := b.Log()
 	for _, want := range []string{"level=ERROR", "enableMetaModule=true", "client=", "/will", "/retained"} {
 		if !strings.Contains(log, want) {

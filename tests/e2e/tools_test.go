@@ -13,7 +13,7 @@ func program(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
-		t.Fatalf("%v; get it with: make tools", err)
+		t.Fatalf("%v; get it with: make tools-long", err)
 	}
 	return path
 }
@@ -31,7 +31,7 @@ func installed(t *testing.T, client, lock string) string {
 	}
 	have, err := os.ReadFile(filepath.Join(dir, "installed-from"))
 	if err != nil || !bytes.Equal(have, want) {
-		t.Fatalf("%s is not there as %s names it (%v); get it with: make tools", dir, lock, err)
+		t.Fatalf("%s is not there as %s names it (%v); get it with: make tools-long", dir, lock, err)
 	}
 	return dir
 }

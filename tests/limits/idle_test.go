@@ -1,3 +1,5 @@
+//go:build long
+
 package limits
 
 import (
@@ -13,10 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/wire"
 )
 
-const (
-	afterStart = 60 * mib // resident
-	perIdle    = 6 * kib  // resident, for each idle connection with one subscription
-)
+const perIdle = 6 * kib // resident, for each idle connection with one subscription
 
 // An idle TCP connection with one subscription costs little memory, whatever it did before, and goes on working.
 //
@@ -109,23 +108,4 @@ func idlers(t *testing.T, addr string, count int, keeps bool, talk int) []*wire.
 		t.Fatal(err)
 	}
 	return conns
-}
-
-// echo publishes with QoS 1 what c itself is subscribed to, and takes it.
-func echo(c *wire.Conn, topic string) error {
-	if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte(topic), Payload: make([]byte, 100)}); err != nil {
-		return err
-	}
-	for range 2 { // PUBACK and PUBLISH, in either order
-		p, err := c.Read(testutil.Timeout)
-		if err != nil {
-			return err
-		}
-		if m, ok := p.(*mqtt.Publish); ok {
-			if err := c.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }

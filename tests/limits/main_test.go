@@ -24,6 +24,8 @@ const (
 	kib = 1 << 10
 	mib = 1 << 20
 
+	afterStart = 60 * mib // the limit of resident memory after startup
+
 	// sample is the time between two looks at the process.
 	sample = 50 * time.Millisecond
 )
@@ -118,4 +120,23 @@ func readEnd(t testing.TB, nc net.Conn) []byte {
 		t.Fatalf("the broker has not closed within %s; it sent % x", testutil.Timeout, b)
 	}
 	return b
+}
+
+// echo publishes with QoS 1 what c itself is subscribed to, and takes it.
+func echo(c *wire.Conn, topic string) error {
+	if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte(topic), Payload: make([]byte, 100)}); err != nil {
+		return err
+	}
+	for range 2 { // PUBACK and PUBLISH, in either order
+		p, err := c.Read(testutil.Timeout)
+		if err != nil {
+			return err
+		}
+		if m, ok := p.(*mqtt.Publish); ok {
+			if err := c.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: m.PacketID}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }

@@ -13,12 +13,13 @@ import (
 
 // Each key that limits what a client may use is obeyed, and the client is told with the code that the specification has for it.
 func TestQuotas(t *testing.T) {
-	b := start(t, "maxConn=4", "maxSessions=1", "maxSubscriptions=2", "topicAliasMaximum=3", "serverReceiveMaximum=2", "maxPacketSizeInByte=2048")
+	b := start(t, "maxSessions=1", "maxSubscriptions=2", "topicAliasMaximum=3", "serverReceiveMaximum=2", "maxPacketSizeInByte=2048")
 	first := mqtttest.Connect(t, b.TCP, keep(hello(mqtt.V5, "first")))
 
 	t.Run("maxConn", func(t *testing.T) {
+		b := start(t, "maxConn=4") // its own, because the broker frees a connection some time after the client
 		var conns []*mqtttest.Client
-		for i := range 3 {
+		for i := range 4 {
 			conns = append(conns, mqtttest.Connect(t, b.TCP, hello(mqtt.V311, fmt.Sprint("conn", i))))
 		}
 		for v, want := range map[mqtt.Version][]byte{

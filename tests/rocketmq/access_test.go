@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -20,7 +22,6 @@ import (
 
 // With access control and TLS the right keys and authority are all that is needed; with wrong ones the process says what to change, and serves nobody.
 func TestAccess(t *testing.T) {
-	t.Parallel()
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for _, o := range []rocketmqtest.Options{
 		{Version: rocketmqtest.V540, ACL: acl, TLS: rocketmqtest.TLSEnforcing},
@@ -57,9 +58,9 @@ func access(t *testing.T, o rocketmqtest.Options) {
 
 	path, err := broker.Binary()
 	testutil.Must(t, err)
-	unready(t, path, nodeOptions(c, with("wrong-key")...).Set, "rocketmqAccessKey")
+	unready(t, path, nodeOptions(c, with("wrong-key")...).Settings(), "rocketmqAccessKey")
 	if o.TLS != rocketmqtest.TLSOff {
-		unready(t, path, nodeOptions(c, "rocketmqTls=true").Set, "certificate")
+		unready(t, path, nodeOptions(c, "rocketmqTls=true").Settings(), "certificate")
 	}
 }
 
@@ -78,8 +79,8 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 		return append(as(name, secret), "enableMetaModule=true")
 	}
 	sub := []string{"Sub"}
-	unready(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Set, "right=Create")
-	unready(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Set, "right=Get")
+	unready(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings(), "right=Create")
+	unready(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
 
 	names, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, TLS: c.ClientTLS()})
 	testutil.Must(t, err)

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -12,7 +14,6 @@ import (
 
 // A slave acts as master while that is away, and lacks the last messages: nobody takes these for lost. Later it becomes the master.
 func TestActingMaster(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
 		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Replicas,
 		BrokerConf: map[string]string{"enableSlaveActingMaster": "true", "slaveReadEnable": "true"},

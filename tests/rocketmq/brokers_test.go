@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -17,7 +19,6 @@ import (
 // Topics are spread over the brokers. When one is killed its topics move, after queueFailover; what is in its queues arrives when it is back, and so do the
 // sessions that stand there.
 func TestBrokers(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, SyncFlush: true})
 	o := nodeOptions(c, "queueFailover=3s")
 	o.Errors = true // what was under way to the killed broker is refused, since it may be there

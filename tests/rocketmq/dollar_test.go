@@ -6,6 +6,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -13,7 +14,8 @@ import (
 // Topics that begin with $, as firmware made for a cloud has them, are ordinary ones, live, retained, in wills and in shared subscriptions, but
 // a filter that begins with a wildcard does not match them [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	a, b := node(t, c, metaOn...), node(t, c, metaOn...)
 	var exact, group, wild, wildGroup mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "dollar-exact", &exact).Subscribe(1, "$oc/#"))

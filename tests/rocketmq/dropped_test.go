@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -16,7 +18,6 @@ import (
 
 // A broker drops all of its log but the newest file, as when its disk is nearly full: what a node that runs knows is written again, and a new node has it.
 func TestLogIsDropped(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerConf: map[string]string{
 		"fileReservedTime": "1", "mappedFileSizeCommitLog": "4194304", "cleanResourceInterval": "1000",
 		"deleteWhen": "00;01;02;03;04;05;06;07;08;09;10;11;12;13;14;15;16;17;18;19;20;21;22;23",

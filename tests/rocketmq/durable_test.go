@@ -8,6 +8,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
@@ -15,8 +16,8 @@ import (
 // one of the members of a group.
 func TestDurable(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
-	home, other := node(t, c), node(t, c)
+	c := rocketmqtest.Shared(t)
+	home, other := mortalNode(t, c), mortalNode(t, c)
 	const first = "durable"
 	var one, two, group mqtttest.Inbox
 	join := func() (clients []*mqtttest.Async) {
@@ -86,7 +87,7 @@ const steady = 50 * time.Millisecond
 // A session that has missed much, among more that it does not want, gets all of it, in order.
 func TestManyMissed(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	home, other := node(t, c), node(t, c)
 	const missed, writers = 20_000, 4
 	var box mqtttest.Inbox

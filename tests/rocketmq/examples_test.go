@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -20,7 +22,7 @@ import (
 // What examples/README.md tells to do, in both languages: the application hears a device, reaches it, and answers it.
 func TestExamples(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	n := node(t, c)
 	t.Run("go", func(t *testing.T) {
 		t.Parallel()
@@ -70,7 +72,7 @@ func java(t *testing.T, source string, args ...string) *exec.Cmd {
 // Consumers of every kind get what a device publishes, and its UNIQ_KEY finds it.
 func TestConsumers(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	const topic = "consumed"
 	testutil.Must(t, mqtttest.ConnectAsync(t, node(t, c).TCP, topic, &mqtttest.Inbox{}).Publish(topic+"/7/temp", "21.5", 1))
 	out := complete(t, java(t, "testdata/Consumers.java", c.Namesrv(), c.Broker(0).Addr, topic, "21.5"))

@@ -20,7 +20,7 @@ import (
 // RocketMQ applications and MQTT clients reach each other.
 func TestForeign(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	foreign(t, c, node(t, c))
 }
 

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -13,13 +15,11 @@ import (
 
 // Brokers that elect their master lose it again and again. From 5.2 on they lose messages by that, see dledger5 of internal/store/rocketmq.
 func TestDLedger(t *testing.T) {
-	t.Parallel()
 	mastersKilled(t, rocketmqtest.Options{Version: rocketmqtest.V497, Brokers: 3, Group: rocketmqtest.DLedger})
 }
 
 // A controller gives the role of the master to another broker. What is acknowledged is with all of them by their settings.
 func TestController(t *testing.T) {
-	t.Parallel()
 	mastersKilled(t, rocketmqtest.Options{
 		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Controlled, BrokerConf: map[string]string{"allAckInSyncStateSet": "true"},
 	})

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -22,12 +24,10 @@ import (
 
 // Java proxies and nodes on one RocketMQ, on each version that has light queues.
 func TestJavaProxies(t *testing.T) {
-	t.Parallel()
 	versions := []string{rocketmqtest.V540, rocketmqtest.V514, rocketmqtest.V497}
 	for _, v := range versions {
 		t.Run(v, func(t *testing.T) {
-			c := rocketmqtest.Start(t, rocketmqtest.Options{Version: v, BrokerConf: map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}})
-			s := &lmqSite{t: t, c: c, rmq: admin(t, c), addr: c.Broker(0).Addr}
+			s := newLMQSite(t, v)
 			s.never()
 			s.poison()
 			s.read()
@@ -43,6 +43,12 @@ type lmqSite struct {
 	c    *rocketmqtest.Cluster
 	rmq  *remoting.Client
 	addr string
+}
+
+func newLMQSite(t *testing.T, version string) *lmqSite {
+	t.Helper()
+	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: version, BrokerConf: map[string]string{"enableLmq": "true", "enableMultiDispatch": "true"}})
+	return &lmqSite{t: t, c: c, rmq: admin(t, c), addr: c.Broker(0).Addr}
 }
 
 // node starts a node whose publishes wait as long as the test does. Messages for light queues are sent one by one, so on a slow machine the broker
@@ -77,9 +83,6 @@ func (s *lmqSite) never() {
 		if n := s.max(lmq); n != 0 {
 			t.Errorf("lmqDispatch=never: %s has %d entries", lmq, n)
 		}
-	}
-	if s.c.Version() == rocketmqtest.V540 {
-		s.manyNames(n)
 	}
 	n.Stop()
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -25,7 +27,6 @@ type fleet struct {
 
 // RocketMQ's data is dropped under nodes that run, and then put back to what it was before: every client is served again, and nobody has to start a node again.
 func TestDataIsLost(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
 	f := &fleet{t: t, c: c, kept: map[string]string{}}
 	for range 3 {

@@ -18,22 +18,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// shared is one broker as it is installed, for all tests that stop none. Each new node reads there what the nodes of all tests before it have written of sessions: with the race
-// detector that takes up to a minute, so nodes have it only on a RocketMQ of their own.
-var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
+func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-func TestMain(m *testing.M) { os.Exit(shared.Main(m)) }
-
-// node starts a process of the broker in front of c.
+// node starts a node that does not fail. On a cluster of the test's own it has the production
+// timers, because such a test is about failures of RocketMQ.
 func node(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
 	t.Helper()
-	return broker.Start(t, nodeOptions(c, set...))
+	o := nodeOptions(c, set...)
+	if c.IsShared() {
+		o.Timers = broker.NoFailover()
+	}
+	return broker.Start(t, o)
 }
 
+// mortalNode starts a node for a test in which some node is killed or paused.
+func mortalNode(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
+	t.Helper()
+	o := nodeOptions(c, set...)
+	o.Timers = broker.Failover()
+	return broker.Start(t, o)
+}
+
+// nodeOptions are those of a node with the meta module off and the production timers.
 func nodeOptions(c *rocketmqtest.Cluster, set ...string) broker.Options {
 	// Control characters: RocketMQ has to bear every topic that MQTT allows.
-	set = append([]string{"NAMESRV_ADDR=" + c.Namesrv(), "enableMetaModule=false", "localAddress=127.0.0.1", "allowControlCharacters=true"}, set...)
-	return broker.Options{Kind: broker.Rocketmqtt, Set: set, Exporter: true, NoRace: c.IsShared()}
+	set = append([]string{"localAddress=127.0.0.1", "allowControlCharacters=true"}, set...)
+	return broker.Options{Kind: broker.Rocketmqtt, Cluster: c, Set: set, Exporter: true}
 }
 
 // admin is a client of RocketMQ itself.

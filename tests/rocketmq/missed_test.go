@@ -25,7 +25,7 @@ const (
 // topics that exist, that do not yet, and in the one for all others. RocketMQ is as it is installed.
 func TestNoneMissed(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	stock(t, c)
 	tr := &tries{t: t, total: testutil.Size(t, 300, 1500), seed: testutil.Seed(t)}
 	for range 3 {

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -7,18 +9,21 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// manyNames has clients come and go, each with a client id, a topic and a filter that were never there before, some with a session: with lmqDispatch=never a broker that has light queues
-// has no more names after that than before.
-func (s *lmqSite) manyNames(n *broker.Broker) {
-	t := s.t
+// Clients come and go, each with a new client ID, topic and filter, and some with a session. With
+// lmqDispatch=never, a broker that has light queues holds no more names afterwards than before.
+func TestManyNames(t *testing.T) {
+	s := newLMQSite(t, rocketmqtest.V540)
+	n := s.node("lmqDispatch=never")
 	many := testutil.Scale(t, 500)
 	s.pass(n, 0, many/4)
 	before := s.names()

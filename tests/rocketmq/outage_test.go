@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -15,7 +17,6 @@ import (
 
 // Nothing that was acknowledged is lost when RocketMQ's servers fail, and nothing has to be started again when they are back.
 func TestOutages(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
 	t.Run("short", func(t *testing.T) { shortOutages(t, c) })
 	t.Run("long", func(t *testing.T) { longOutage(t, c) })

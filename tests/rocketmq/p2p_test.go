@@ -5,6 +5,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
@@ -12,7 +13,7 @@ import (
 // RocketMQ's producers. The first level is a static one, or one that the name servers list for Java proxies.
 func TestP2P(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	rmq, addr := admin(t, c), c.Broker(0).Addr
 	const topic = "p2pfleet"
 	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))

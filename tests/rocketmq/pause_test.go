@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -8,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -16,10 +19,10 @@ import (
 // neither acknowledged nor stored when the first node goes on, at any QoS; and that node serves whoever connects to it.
 func TestStoppedNode(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	o := nodeOptions(c)
 	o.Errors = true // that it was taken for dead
-	a, b := broker.Start(t, o), node(t, c)
+	a, b := broker.Start(t, o), broker.Start(t, nodeOptions(c))
 	var got, left, right mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "stopped-watch", &got).Subscribe(2, "stopped/#"))
 	old := mqtttest.Connect(t, a.TCP, mqtttest.Hello("stopped-wanderer", mqtttest.Persistent))

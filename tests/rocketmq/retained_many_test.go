@@ -8,12 +8,14 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // Many retained messages: a "#" gets all of them, at a node that was there and at one that starts then. How long that takes is logged.
 func TestRetainedMany(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	many := testutil.Scale(t, 5000)
 	set := append([]string{fmt.Sprint("maxRetainedTopicNum=", many)}, metaOn...)
 	one := node(t, c, set...)
@@ -24,7 +26,7 @@ func TestRetainedMany(t *testing.T) {
 	go func() {
 		defer close(waits)
 		for i := range many {
-			waits <- pub.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: fmt.Appendf(nil, "many/%d/room/%d", i/100, i%100), Payload: []byte(payload)})
+			waits <- pub.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: fmt.Appendf(nil, "retained-many/%d/room/%d", i/100, i%100), Payload: []byte(payload)})
 		}
 	}()
 	for w := range waits {
@@ -38,7 +40,7 @@ func TestRetainedMany(t *testing.T) {
 		box := &mqtttest.Inbox{}
 		began := time.Now()
 		sub := mqtttest.ConnectAsync(t, n, fmt.Sprint("many-", i), box)
-		testutil.Must(t, sub.Subscribe(0, "many/#"))
+		testutil.Must(t, sub.Subscribe(0, "retained-many/#"))
 		testutil.Eventually(t, "all come", func() bool { return box.Count(payload) >= many }, box.State)
 		t.Logf("all came within %v at node %d", time.Since(began), i)
 		if n := len(box.Latest()); n != many || box.Count(payload) != many {

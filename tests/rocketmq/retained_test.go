@@ -113,10 +113,12 @@ func (r *race) first(n *broker.Broker) map[string]string {
 // halted, cut off from the log, or killed in the middle of it they end with the same: what was in the log and never acknowledged may be not retained. What is retained
 // after that is so everywhere, and ends everywhere.
 func TestRetainedIsTheSameEverywhere(t *testing.T) {
-	c := rocketmqtest.Start(t, rocketmqtest.Options{})
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
-	cutOff := broker.Options{Kind: broker.Rocketmqtt, Set: []string{"NAMESRV_ADDR=" + cut.Namesrv, "localAddress=127.0.0.1"}, Exporter: true, Errors: true}
-	nodes := []*broker.Broker{node(t, c, metaOn...), broker.Start(t, cutOff), node(t, c, metaOn...)}
+	cutOff := nodeOptions(c, metaOn...)
+	cutOff.Namesrv, cutOff.Timers, cutOff.Errors = cut.Namesrv, broker.Failover(), true
+	nodes := []*broker.Broker{mortalNode(t, c, metaOn...), broker.Start(t, cutOff), mortalNode(t, c, metaOn...)}
 	r := &race{t: t, name: "race", box: &mqtttest.Inbox{}}
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[2].TCP, "race-all", r.box).Subscribe(1, r.name+"/#"))
 	steady := mqtttest.ConnectAsync(t, nodes[0].TCP, "race-0", &mqtttest.Inbox{}, mqtttest.Persistent)
@@ -124,7 +126,7 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 
 	r.write(40 * raceTopics)
 	retains(t, "at once", "race/#", r.settled(steady), nodes...)
-	retains(t, "a fresh node", "race/#", r.settled(steady), node(t, c, metaOn...))
+	retains(t, "a fresh node", "race/#", r.settled(steady), mortalNode(t, c, metaOn...))
 
 	for _, is := range []struct {
 		what       string
@@ -143,7 +145,7 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 		is.harm()
 		began := time.Now()
 		steady.MustRetain(t, "race/0", "while one is "+is.what, 1)
-		testutil.WaitUntil(began.Add(tooLong))
+		testutil.WaitUntil(began.Add(broker.NodeTimeout() + time.Second))
 		is.mend()
 		<-done
 		r.agree(is.what, nodes)
@@ -166,11 +168,12 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 // A message whose first copy reached RocketMQ, but not the answer, is sent again. It counts where its first copy stands, as it does to who is subscribed: what was retained between
 // the two is what stays, and who has subscribed between the two gets it.
 func TestRetainedSentTwice(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
-	behind := broker.Start(t, broker.Options{
-		Kind: broker.Rocketmqtt, Set: []string{"NAMESRV_ADDR=" + cut.Namesrv, "localAddress=127.0.0.1", "enableMetaModule=true"}, Exporter: true, Errors: true,
-	})
+	o := nodeOptions(c, metaOn...)
+	o.Namesrv, o.Timers, o.Errors = cut.Namesrv, broker.NoFailover(), true
+	behind := broker.Start(t, o)
 	other := node(t, c, metaOn...)
 	pub, steady := mqtttest.ConnectAsync(t, behind.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})
 	seen := &mqtttest.Inbox{}
@@ -206,12 +209,10 @@ func TestRetainedSentTwice(t *testing.T) {
 	}
 }
 
-// tooLong is after how long others take a node for dead that they hear nothing of.
-const tooLong = 7 * time.Second
-
 // What is retained and acknowledged at one node is what a subscription at another begins with, or comes right after it: one of both, whenever SUBSCRIBE comes.
 func TestRetainedReachesWhoeverSubscribesMeanwhile(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	here, there := node(t, c, metaOn...), node(t, c, metaOn...)
 	pub := mqtttest.ConnectAsync(t, here.TCP, "meanwhile-pub", &mqtttest.Inbox{})
 	tries := testutil.Size(t, 100, 300)
@@ -233,7 +234,8 @@ func TestRetainedReachesWhoeverSubscribesMeanwhile(t *testing.T) {
 
 // The first message that is ever published below a first level, retained, right after SUBACK, comes once: it is new to the subscription, at whichever node.
 func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	nodes := []*broker.Broker{node(t, c, metaOn...), node(t, c, metaOn...)}
 	pub, box := mqtttest.ConnectAsync(t, nodes[0].TCP, "first-pub", &mqtttest.Inbox{}), &mqtttest.Inbox{}
 	tries := testutil.Size(t, 4, 20)
@@ -264,7 +266,8 @@ func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
 
 // A session that left right after SUBACK gets what is retained when it is back. What was retained meanwhile below a first level that nobody had used comes once.
 func TestRetainedWhileAwayInNewTopic(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	n := node(t, c, metaOn...)
 	pub := mqtttest.ConnectAsync(t, n.TCP, "away-pub", &mqtttest.Inbox{})
 	for i := range 2 {
@@ -294,7 +297,8 @@ func subscribeAndLeave(t *testing.T, addr, id, filter string) {
 
 // A message beyond the quota is delivered, and not retained.
 func TestRetainedQuota(t *testing.T) {
-	c := shared.Cluster(t)
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
 	n := node(t, c, "enableMetaModule=true", "maxRetainedTopicNum=3")
 	box := &mqtttest.Inbox{}
 	pub := mqtttest.ConnectAsync(t, n.TCP, "quota", box)

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -20,8 +21,9 @@ import (
 // The request that the meta module can be turned off, as its example has it: a conf directory with three more lines, and only mqtt.sh is started.
 func TestMetaOff(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
-	h := release(t, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=127.0.0.1\nNAMESRV_ADDR="+c.Namesrv()+"\n")
+	c := rocketmqtest.Shared(t)
+	h := release(t, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=127.0.0.1\nNAMESRV_ADDR="+c.Namesrv()+"\n"+
+		"systemTopicPrefix="+c.SystemTopicPrefix()+"\n")
 	run(t, h.dir, "meta.sh", "nothing to start", "start")
 	t.Cleanup(func() { run(t, h.dir, "mqtt.sh", "", "stop") })
 	run(t, h.dir, "mqtt.sh", "rocketmqtt runs, pid ", "start")

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -14,7 +16,6 @@ import (
 
 // What operators set on a RocketMQ that runs, or have beside it at one name server.
 func TestSettings(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, OtherCluster: true})
 	t.Run("clusters", func(t *testing.T) { twoClusters(t, c) })
 	both := node(t, c, "queueFailover=3s")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
@@ -117,7 +118,7 @@ func (c *crew) sizes() (list []int) {
 // Each message of a shared subscription goes to one member in the whole cluster, and members at all nodes are fed from one topic: while members come, and go.
 func TestSharedOneMember(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	a, b := node(t, c), node(t, c)
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
@@ -161,10 +162,10 @@ func TestSharedOneMember(t *testing.T) {
 // A node that is killed takes no message with it: QoS 1 comes again where it was not acknowledged, QoS 2 once.
 func TestSharedNodeKilled(t *testing.T) {
 	t.Parallel()
-	c := shared.Cluster(t)
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
-			a, b := node(t, c), node(t, c)
+			c := rocketmqtest.Shared(t)
+			a, b := mortalNode(t, c), mortalNode(t, c)
 			w := &crew{t: t, name: fmt.Sprint("killed", qos), qos: qos}
 			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			for range 2 {
@@ -180,5 +181,33 @@ func TestSharedNodeKilled(t *testing.T) {
 			w.move(a, b)
 			w.sound(w.done("the node was killed"))
 		})
+	}
+}
+
+// A QoS 2 message that a node sent to a member before it read the member's DISCONNECT belongs to
+// that member's session [MQTT-4.8.2-4]. No other member gets it [MQTT-4.8.2-5], and it is not lost:
+// the member receives it when it returns, at any node.
+func TestSharedMessageCrossesDisconnect(t *testing.T) {
+	t.Parallel()
+	c := rocketmqtest.Shared(t)
+	a, b := node(t, c), node(t, c)
+	w := &crew{t: t, name: "crossing", qos: 2}
+	publisher := mqtttest.ConnectAsync(t, b.TCP, "crossing-publisher", &mqtttest.Inbox{})
+	leaving := mqtttest.Connect(t, a.TCP, mqtttest.Hello("crossing-leaves", mqtttest.Persistent))
+	leaving.Subscribe("$share/g/"+w.topic(), 2)
+	testutil.Must(t, publisher.Publish(w.topic(), "crossed", 2))
+	sent := leaving.ExpectMessage(w.topic(), "crossed", 2) // a client that has closed its socket ignores it
+	leaving.Disconnect()
+
+	w.join(b)
+	w.publish(publisher, 20)
+	w.done("the other member receives the later messages")
+
+	back := mqtttest.Connect(t, b.TCP, mqtttest.Hello("crossing-leaves", mqtttest.Persistent))
+	if again := back.ReceiveMessage(w.topic(), "crossed", 2); !again.Dup || again.PacketID != sent.PacketID {
+		t.Errorf("sent with packet ID %d, and again with %d and DUP %t", sent.PacketID, again.PacketID, again.Dup)
+	}
+	if n := w.boxes[0].Count("crossed"); n != 0 {
+		t.Errorf("the other member received the message %d times", n)
 	}
 }

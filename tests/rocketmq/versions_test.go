@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -22,7 +24,6 @@ type site struct {
 
 // What must work on every version of RocketMQ that is supported.
 func TestVersions(t *testing.T) {
-	t.Parallel()
 	for _, v := range rocketmqtest.Versions() {
 		t.Run(v, func(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{Version: v, SyncFlush: true})

@@ -1,5 +1,5 @@
-// Command fetch puts the RocketMQ versions that the tests run into the user's cache directory, and what lets them start with
-// less work. What is there already stays.
+// Command fetch downloads RocketMQ into the user's cache directory and prepares it for a fast start.
+// It fetches the default version, or with the argument "all" every version that the tests run.
 package main
 
 import (
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
@@ -17,7 +18,16 @@ func main() { os.Exit(run()) }
 func run() int {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := rocketmqtest.Archive(ctx, rocketmqtest.Versions()...); err != nil {
+	versions := []string{rocketmqtest.Default}
+	if slices.Contains(os.Args[1:], "all") {
+		versions = rocketmqtest.Versions()
+	}
+	for _, v := range versions {
+		if _, err := rocketmqtest.Cached(v); err != nil {
+			fmt.Printf("Downloading RocketMQ %s from Maven Central into the user's cache directory.\n", v)
+		}
+	}
+	if err := rocketmqtest.Archive(ctx, versions...); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}

@@ -69,7 +69,7 @@ func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	o.Timers = o.Timers.WithDefaults()
+	o.Timers = o.WithDefaults()
 	if o.MaxPending == 0 {
 		o.MaxPending = 64 << 20
 	}

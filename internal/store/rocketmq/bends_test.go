@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -35,11 +37,10 @@ func (p *placesOf) all() map[string]store.Position {
 // A queue goes back. Nodes that had read what is gone, one that had not, and one that starts later give what comes then the same places, above all that were handed
 // out, so that a session can go on at each of them. The registry that says so may have gone back as well.
 func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
 	var seen []*placesOf
 	join := func() *Store {
-		s, p := node(t, c.Namesrv()), &placesOf{at: map[string]store.Position{}}
+		s, p := node(t, c), &placesOf{at: map[string]store.Position{}}
 		s.Start(store.Events{Records: p.take})
 		if _, err := s.Watch("back/#"); err != nil {
 			t.Fatal(err)

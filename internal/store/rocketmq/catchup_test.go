@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -6,6 +8,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -17,8 +20,8 @@ import (
 
 // Who comes back reads what may be for him, of what the tail has seen, of what others have read, and after a restart; and gets all of it.
 func TestCatchUpSkips(t *testing.T) {
-	c := shared.Cluster(t)
-	p := &place{namesrv: c.Namesrv(), dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
+	c := rocketmqtest.Shared(t)
+	p := &place{cluster: c, dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
 	open := func() (*openedStore, *cluster.Queue) {
 		s, err := p.open()
 		testutil.Must(t, err)

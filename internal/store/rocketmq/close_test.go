@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -14,7 +16,6 @@ import (
 
 // A message of QoS 2 that waits for the sessions' changelog, whose broker is away, does not keep the store from being closed.
 func TestCloseWhileTheChangelogIsAway(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -7,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
@@ -35,8 +38,8 @@ func (i *inbox) has(what string) bool {
 // What RocketMQ has for itself is no topic for clients' messages. Those that an earlier version has put into the topic of a broker's name still come.
 
 func TestTopicsOfRocketMQItself(t *testing.T) {
-	c := shared.Cluster(t)
-	s := node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	s := node(t, c)
 	own := c.Broker(0).Name
 	for _, name := range []string{own, "DefaultCluster", "TBW102", "%RETRY%group", "DefaultCluster_REPLY_TOPIC", "MQTT_SYS_SESSION"} {
 		if got := placed(t, s, name+"/x"); got != "MQTT_DEFAULT" {
@@ -86,8 +89,8 @@ func app(t *testing.T, s *Store, to, name, payload string) {
 // An application may be the first to send to a topic that a client has subscribed to by name: whoever subscribes to everything gets that too, at any node.
 
 func TestSubscribedTopicsAreKnown(t *testing.T) {
-	c := shared.Cluster(t)
-	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	here, there := node(t, c), node(t, c)
 	everything := &inbox{}
 	there.Start(store.Events{Records: everything.take})
 	here.Start(store.Events{})

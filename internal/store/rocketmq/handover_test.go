@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -6,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
@@ -36,8 +39,8 @@ func served(t *testing.T, node *Store, client, topic string) (start []store.Posi
 
 // What the session's former node says of how far it has sent is what the next one is told.
 func TestHandoverKeepsWhatWasSent(t *testing.T) {
-	c := shared.Cluster(t)
-	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	here, there := node(t, c), node(t, c)
 	topic := fresh(t, "handover")
 	client := topic
 	first := sendOne(t, here, topic)
@@ -57,8 +60,8 @@ func TestHandoverKeepsWhatWasSent(t *testing.T) {
 
 // A node that does not answer may have sent all that was there until a moment ago, also what came after the next node had opened the queue.
 func TestTakenOverWithoutAnAnswer(t *testing.T) {
-	c := shared.Cluster(t)
-	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	here, there := node(t, c), node(t, c)
 	topic := fresh(t, "taken")
 	client := topic
 	sendOne(t, here, topic)
@@ -81,8 +84,8 @@ func TestTakenOverWithoutAnAnswer(t *testing.T) {
 
 // A torn session names a queue that is out of reach, too. The session finds its end later, by a time that is still to come.
 func TestTakenOverWhileAQueueIsAway(t *testing.T) {
-	c := shared.Cluster(t)
-	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	here, there := node(t, c), node(t, c)
 	topic := fresh(t, "away")
 	client := topic
 	last := sendOne(t, here, topic)

@@ -10,11 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 )
 
-// shared is a cluster of one broker for all tests that stop nothing.
-var shared = rocketmqtest.Shared{Options: rocketmqtest.Options{Version: rocketmqtest.V540}}
-
 func TestMain(m *testing.M) {
-	code := shared.Main(m)
+	code := rocketmqtest.Main(m)
 	if err := goleak.Find(); err != nil && code == 0 {
 		fmt.Fprintln(os.Stderr, err)
 		code = 1

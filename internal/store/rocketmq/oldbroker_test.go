@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -12,6 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
@@ -20,16 +23,17 @@ func fresh(t testing.TB, name string) string {
 	return fmt.Sprintf("%s-%d", name, time.Now().UnixNano())
 }
 
-func node(t *testing.T, namesrv string) *Store {
+func node(t *testing.T, c *rocketmqtest.Cluster) *Store {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
-	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
+	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
 	s, err := Open(Options{
 		Client: client, Dir: t.TempDir(), Logger: log, DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 10_000, RouteInterval: 300 * time.Millisecond,
+		Prefix: registry.Prefix(c.SystemTopicPrefix()),
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -43,8 +47,8 @@ func node(t *testing.T, namesrv string) *Store {
 }
 
 func TestFirstMessageOfANewTopicArrives(t *testing.T) {
-	c := shared.Cluster(t)
-	here, there := node(t, c.Namesrv()), node(t, c.Namesrv())
+	c := rocketmqtest.Shared(t)
+	here, there := node(t, c), node(t, c)
 	got := make(chan string, 100)
 	there.Start(store.Events{Records: func(batch []store.Record) {
 		for i := range batch {
@@ -79,7 +83,6 @@ func TestFirstMessageOfANewTopicArrives(t *testing.T) {
 }
 
 func TestOldBroker(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V497})
 	s := routing(t, c.Namesrv(), Options{TopicQueues: 3, RouteInterval: 200 * time.Millisecond})
 	if got := placed(t, s, "f/a"); got != "f" {

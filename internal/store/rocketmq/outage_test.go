@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -17,9 +19,8 @@ import (
 // While one of two real brokers is paused and then killed, publishers go on: what they were told is stored comes to the tail, once, and in order in
 // each queue.
 func TestOutageOfARealBroker(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2})
-	p := &place{namesrv: c.Namesrv(), dir: t.TempDir(), clock: storetest.NewClock()}
+	p := &place{cluster: c, dir: t.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -15,6 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/remotingtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
@@ -134,8 +137,8 @@ func appendAll(b *testing.B, s *Store, publishers int) {
 // What a real broker makes of it, in one run: the store with 64 publishers who each wait for the answer, and with 16 messages each; and the client alone,
 // with single messages, 64 under way, and with batches of 32, 16 under way.
 func BenchmarkRocketMQ(b *testing.B) {
-	c := shared.Cluster(b)
-	p := &place{namesrv: c.Namesrv(), dir: b.TempDir(), clock: storetest.NewClock()}
+	c := rocketmqtest.Shared(b)
+	p := &place{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()
 	if err != nil {
 		b.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -8,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
@@ -16,9 +19,9 @@ import (
 // BenchmarkStart is a fresh node in front of a real RocketMQ until it is ready, and one that has its view.
 // Each session connects, subscribes to a filter and ends its connection. Ten times as many messages are beats.
 func BenchmarkStart(b *testing.B) {
-	c := shared.Cluster(b)
+	c := rocketmqtest.Shared(b)
 	sessions := testutil.Scale(b, 2000)
-	p := &place{namesrv: c.Namesrv(), dir: b.TempDir(), prefix: prefixOf(cases.Add(1)), clock: storetest.NewClock()}
+	p := &place{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
 	one, err := p.open()
 	if err != nil {
 		b.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build long
+
 package rocketmq
 
 import (
@@ -15,7 +17,6 @@ import (
 
 // A node says what is wrong with RocketMQ, where, and what to change, while it waits for it and later; when that is changed it goes on by itself.
 func TestTroublesOfARealBroker(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerIP: "127.0.0.2"}) // nobody listens there
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)

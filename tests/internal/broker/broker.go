@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 )
 
 // Kind is the program that runs.
@@ -50,9 +51,13 @@ type Options struct {
 	Conf []string // further lines of mosquitto.conf
 	Dir  string   // data directory
 
-	// Namesrv is the name server of the RocketMQ that rocketmqtt keeps messages in, host:port; then it has no retained messages and wills. "": what
-	// NamesrvEnv says, else the embedded log.
+	// Cluster is the RocketMQ that the node runs on, with the meta module off unless Set turns it on.
+	// If it is nil, the node uses the RocketMQ in NamesrvEnv, or else the embedded log.
+	Cluster *rocketmqtest.Cluster
+	// Namesrv replaces the address of the cluster's name server, for a node behind a relay.
 	Namesrv string
+	// Timers are those of failure detection on RocketMQ. nil stands for the production defaults.
+	Timers Timers
 
 	// Descriptors is how many the process may have; 0: as many as the test.
 	Descriptors int
@@ -96,7 +101,7 @@ func Start(t testing.TB, o Options) *Broker {
 	if o.Kind == "" {
 		o.Kind = Rocketmqtt
 	}
-	if o.Namesrv == "" {
+	if o.Namesrv == "" && o.Cluster == nil {
 		o.Namesrv = os.Getenv(NamesrvEnv)
 	}
 	if o.Dir == "" {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -11,6 +12,19 @@ import (
 	"strconv"
 	"strings"
 )
+
+// Settings returns the key=value pairs of a rocketmqtt. A later pair overrides an earlier one.
+func (o Options) Settings() []string {
+	var set []string
+	if o.Cluster != nil {
+		o.Namesrv = cmp.Or(o.Namesrv, o.Cluster.Namesrv())
+		set = append(set, "systemTopicPrefix="+o.Cluster.SystemTopicPrefix())
+	}
+	if o.Namesrv != "" {
+		set = append(append(set, "NAMESRV_ADDR="+o.Namesrv, "enableMetaModule=false"), o.Timers...)
+	}
+	return append(set, o.Set...)
+}
 
 // command is what to run for one life.
 func (b *Broker) command() (*exec.Cmd, error) {
@@ -28,10 +42,7 @@ func (b *Broker) command() (*exec.Cmd, error) {
 		_, exporter, _ = net.SplitHostPort(b.Exporter)
 	}
 	args := []string{"serve", "--data-dir", b.opts.Dir, "--set", "mqttPort=" + tcp, "--set", "mqttWsPort=" + ws, "--set", "exporterPort=" + exporter, "--set", "consolePort=off"}
-	if b.opts.Namesrv != "" {
-		args = append(args, "--set", "NAMESRV_ADDR="+b.opts.Namesrv, "--set", "enableMetaModule=false")
-	}
-	for _, s := range b.opts.Set {
+	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}
 	if n := b.opts.Descriptors; n > 0 {

@@ -1,3 +1,5 @@
+//go:build long
+
 package codec
 
 import (
@@ -11,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
@@ -36,7 +39,7 @@ func difficult() []*store.Message {
 
 // What is sent comes back from RocketMQ itself as it was, in a batch and with the property that a second sending adds.
 func TestRealMessagesComeBack(t *testing.T) {
-	cluster := shared.Cluster(t)
+	cluster := rocketmqtest.Shared(t)
 	client, err := remoting.New(remoting.Options{Namesrv: []string{cluster.Namesrv()}})
 	if err != nil {
 		t.Fatal(err)

@@ -1,3 +1,5 @@
+//go:build long
+
 package registry
 
 import (
@@ -33,7 +35,7 @@ func knows(s *routed, first string) bool { return slices.Contains(s.TopicsOf("#"
 // What one node publishes to, filters on others find: those that were there, and those that start later.
 
 func TestOtherNodesFindNewTopics(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	one := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
 	two := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
 	found, foundToo := freshName(t, "found"), freshName(t, "found-too")
@@ -59,7 +61,7 @@ func TestOtherNodesFindNewTopics(t *testing.T) {
 // Others may write to the registry what they like.
 
 func TestForeignEntriesOfTheRegistry(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	s := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
 	placedAt(t, s, "first-level/a")
 	q := s.cluster.KnownTopic(DefaultPrefix.Registry()).Writable()[0]
@@ -96,7 +98,7 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 // The queues of a topic that exists are never changed, whoever made it.
 
 func TestQueuesAreNeverChanged(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	s := routedNode(t, c.Namesrv(), routedOptions{TopicQueues: 2})
 	addr := s.cluster.Masters()[0].Addr()
 	if err := s.client.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: "theirs", ReadQueues: 5, WriteQueues: 5}); err != nil {
@@ -119,7 +121,7 @@ func TestQueuesAreNeverChanged(t *testing.T) {
 // Nodes that create a topic at once make one topic, with one number of queues.
 
 func TestNodesCreateAtOnce(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	var wg sync.WaitGroup
 	nodes := []*routed{routedNode(t, c.Namesrv(), routedOptions{}), routedNode(t, c.Namesrv(), routedOptions{}), routedNode(t, c.Namesrv(), routedOptions{})}
 	chosen := make([]cluster.QueueName, len(nodes))
@@ -145,7 +147,7 @@ func TestNodesCreateAtOnce(t *testing.T) {
 // Somebody deletes a topic that is in use: a publish makes it again.
 
 func TestDeletedTopicIsMadeAgain(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
 	placedAt(t, s, "deleted/a")
 	r := s.cluster.KnownTopic("deleted")
@@ -165,7 +167,6 @@ func TestDeletedTopicIsMadeAgain(t *testing.T) {
 // The name server forgets all when it starts again, until brokers tell it: publishes go on, and nothing is created anew.
 
 func TestNameServerRestart(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: time.Second, RouteInterval: 100 * time.Millisecond})
 	q := placeAt(t, s, "f/a")
@@ -194,7 +195,6 @@ func TestNameServerRestart(t *testing.T) {
 // Two brokers: one is away, then back.
 
 func TestTwoBrokers(t *testing.T) {
-	t.Parallel()
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Brokers: 2})
 	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: 3 * time.Second, RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
 	placedAt(t, s, "f/a")
@@ -282,7 +282,6 @@ func lacked(r *cluster.Topic, b *cluster.Broker) time.Duration {
 // Whoever may do nothing gets clear errors, and does not ask for ever.
 
 func TestAccessDenied(t *testing.T) {
-	t.Parallel()
 	for _, version := range []string{rocketmqtest.V497, rocketmqtest.V540} {
 		t.Run(version, func(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{
@@ -304,7 +303,7 @@ func TestAccessDenied(t *testing.T) {
 }
 
 func TestTopicsOfAFreshBroker(t *testing.T) {
-	c := shared.Cluster(t)
+	c := rocketmqtest.Shared(t)
 	s := routedNode(t, c.Namesrv(), routedOptions{})
 	all, err := s.client.TopicConfigs(t.Context(), c.Broker(0).Addr)
 	if err != nil {

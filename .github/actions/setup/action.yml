@@ -1,0 +1,18 @@
+name: Set up
+description: Installs Go and a JDK, and restores the download caches.
+
+runs:
+  using: composite
+  steps:
+    - uses: actions/setup-go@v5
+      with:
+        go-version-file: go.mod
+        cache-dependency-path: "**/go.sum"
+    - uses: actions/setup-java@v4
+      with:
+        distribution: temurin
+        java-version: "17"
+    - uses: actions/cache@v4
+      with:
+        path: ~/.cache/rocketmqtt
+        key: rocketmq-${{ runner.os }}-${{ github.job }}-${{ hashFiles('internal/rocketmqtest/versions.go') }}

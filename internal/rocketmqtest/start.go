@@ -1,0 +1,48 @@
+//go:build long
+
+package rocketmqtest
+
+import (
+	"cmp"
+	"errors"
+	"testing"
+)
+
+// Start starts a cluster for one test, and closes it when the test ends. The test must not be
+// parallel. Start exists only with the build tag "long", so "make test" cannot start a second
+// cluster.
+func Start(t testing.TB, o Options) *Cluster {
+	t.Helper()
+	Need(t, cmp.Or(o.Version, Default))
+	if err := claimProcess(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		process.Lock()
+		defer process.Unlock()
+		process.private = false
+	})
+	c, err := Launch(o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := c.Close(); err != nil {
+			t.Error(err)
+		}
+	})
+	c.LogsOnFailure(t)
+	return c
+}
+
+// claimProcess makes way for a private cluster. The next call of Shared starts the shared one again.
+func claimProcess() error {
+	process.Lock()
+	defer process.Unlock()
+	if process.private || process.users > 0 {
+		return errors.New("another cluster is in use; a test with a cluster of its own must not be parallel")
+	}
+	err := closeSharedLocked()
+	process.private = err == nil
+	return err
+}

@@ -1,0 +1,55 @@
+package internal_test
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
+
+func readFile(t *testing.T, path ...string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("..", filepath.Join(path...)))
+	testutil.Must(t, err)
+	return string(text)
+}
+
+// Every test in CONTRIBUTING.md's table of guarantees exists and is part of "make test".
+func TestGuaranteesAreInMakeTest(t *testing.T) {
+	_, table, _ := strings.Cut(readFile(t, "CONTRIBUTING.md"), "| Guarantee |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	cells := regexp.MustCompile("`([a-z0-9/]+)` (Test[\\w, ]+)").FindAllStringSubmatch(table, -1)
+	if len(cells) == 0 {
+		t.Fatal("CONTRIBUTING.md has no table of guarantees")
+	}
+	for _, cell := range cells {
+		dir, source := cell[1], ""
+		files, err := filepath.Glob(filepath.Join("..", dir, "*_test.go"))
+		testutil.Must(t, err)
+		for _, file := range files {
+			if text := readFile(t, dir, filepath.Base(file)); !strings.HasPrefix(text, "//go:build long") {
+				source += text
+			}
+		}
+		for name := range strings.SplitSeq(strings.TrimSpace(cell[2]), ", ") {
+			if !strings.Contains(source, "\nfunc "+name+"(") {
+				t.Errorf("%s has no %s without the tag long", dir, name)
+			}
+		}
+	}
+}
+
+// The nightly workflow runs every area of "make test-long".
+func TestWorkflowHasEveryArea(t *testing.T) {
+	areas := regexp.MustCompile(`long_areas=\((.*)\)`).FindStringSubmatch(readFile(t, "tests", "run"))
+	if areas == nil {
+		t.Fatal("tests/run lists no areas")
+	}
+	want := "area: [" + strings.ReplaceAll(areas[1], " ", ", ") + "]"
+	if !strings.Contains(readFile(t, ".github", "workflows", "ci.yml"), want) {
+		t.Errorf("the workflow does not have %q", want)
+	}
+}
