@@ -27,6 +27,8 @@ type Async struct {
 
 	conn *wire.Conn
 
+	handling sync.Mutex // held from a packet's arrival until it is answered
+
 	mu      sync.Mutex
 	lastID  uint16
 	pending map[uint16]chan Result // by packet identifier
@@ -101,12 +103,23 @@ func ResumeAsync(t testing.TB, addr, id string, inbox *Inbox) *Async {
 
 // Close drops the connection without a DISCONNECT. The broker notices that some time later.
 func (c *Async) Close() {
+	c.awaitAcknowledgement()
 	_ = c.conn.Close()
 	<-c.Ended
 }
 
-// Disconnect sends DISCONNECT and waits until the broker has read it.
-func (c *Async) Disconnect() { Disconnect(c.conn, c.Ended) }
+// Disconnect sends DISCONNECT and waits until the broker has read it. Every message that the test
+// has seen in the Inbox is acknowledged first, so the broker does not send it again.
+func (c *Async) Disconnect() {
+	c.awaitAcknowledgement()
+	Disconnect(c.conn, c.Ended)
+}
+
+// awaitAcknowledgement waits until the packet that is being handled has been answered.
+func (c *Async) awaitAcknowledgement() {
+	c.handling.Lock()
+	defer c.handling.Unlock()
+}
 
 func (c *Async) read() {
 	const idle = time.Hour // longer than any test
@@ -138,6 +151,8 @@ func (c *Async) fail(err error) {
 }
 
 func (c *Async) handle(packet any) error {
+	c.handling.Lock()
+	defer c.handling.Unlock()
 	switch p := packet.(type) {
 	case *mqtt.Publish:
 		c.Inbox.put(p)
