@@ -3,6 +3,7 @@ package local
 import (
 	"fmt"
 	"math"
+	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -21,7 +22,8 @@ type disk struct {
 	dir     string
 	reserve int64
 	level   atomic.Int32 // a fullness
-	free    atomic.Int64 // bytes, at the last look
+	freeMu  sync.Mutex   // keeps a measurement from overwriting a later write
+	free    atomic.Int64 // bytes at the last look, less what the log has written since
 	written int64        // since the last look; the committer's
 }
 
@@ -47,6 +49,8 @@ func (d *disk) measureLevel() fullness {
 	if d.reserve < 0 {
 		return now
 	}
+	d.freeMu.Lock()
+	defer d.freeMu.Unlock()
 	u, err := d.fs.GetDiskUsage(d.dir)
 	if err != nil {
 		return d.level.Load() // a file system that cannot say is taken at its word when it is full
@@ -65,6 +69,11 @@ func (d *disk) measureLevel() fullness {
 
 // wrote accounts for n bytes of the log; looked says that the free space was measured.
 func (d *disk) wrote(n int64) (looked bool) {
+	d.freeMu.Lock()
+	if free := d.free.Load(); free > 0 {
+		d.free.Store(max(free-n, 1)) // 0 means unknown
+	}
+	d.freeMu.Unlock()
 	if d.written += n; d.written < min(lookEvery, max(d.reserve/8, 1)) {
 		return false
 	}
@@ -76,7 +85,7 @@ func (d *disk) wrote(n int64) (looked bool) {
 func (d *disk) refusesMessages() bool { return d.level.Load() != enough }
 
 // lacks says that n bytes of messages, all that are under way, are too many: so many that the last of them might leave
-// less than half of the reserve. The rest of it is for what was written since the last look, and for the view.
+// less than half of the reserve. The rest of it is for the view.
 func (d *disk) lacks(n int64) bool {
 	if d.refusesMessages() {
 		return true
