@@ -31,6 +31,9 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	if werr == nil && err == nil && len(report.Differs) > 0 && cfg.Store == config.StoreRocketMQ {
 		werr = writeSurvey(stdout, cfg)
 	}
+	if werr == nil && err == nil && cfg.Store == config.StoreRocketMQ {
+		werr = writeRetention(stdout, cfg)
+	}
 	if werr != nil {
 		complain(stderr, werr)
 		return exitFailed
@@ -73,4 +76,17 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 	}
 	_, err = fmt.Fprintf(w, "\nWhat a switch from the Java proxies meets now, as RocketMQ at %s says:\n  %s\n", strings.Join(cfg.NamesrvAddr, ";"), strings.Join(lines, "\n  "))
 	return err
+}
+
+// writeRetention warns if sessions can outlive their messages on RocketMQ.
+func writeRetention(w io.Writer, cfg *config.Config) error {
+	const timeout = 2 * time.Second // RocketMQ need not be running
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	for _, f := range proxy.ExamineRetention(ctx, cfg) {
+		if _, err := fmt.Fprintf(w, "\nWarning: %s\n  %s\n", f.Text, f.Hint); err != nil {
+			return err
+		}
+	}
+	return nil
 }

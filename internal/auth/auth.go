@@ -19,6 +19,10 @@ type Request struct {
 	Remote      netip.AddrPort
 	Listener    string               // "tcp", "tls", "ws" or "wss"
 	TLS         *tls.ConnectionState // nil without TLS
+
+	// Gone, if not nil, reports whether the client has stopped waiting for the answer. It may only
+	// be called on the goroutine that called Authenticate.
+	Gone func() bool
 }
 
 // Identity is who a client is once it is logged in. The zero value is the anonymous one.

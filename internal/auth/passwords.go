@@ -185,6 +185,10 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 		if !f.gate.enter() {
 			return Identity{}, Busy
 		}
+		if r.Gone != nil && r.Gone() {
+			f.gate.leave()
+			return Identity{}, Busy
+		}
 		right = against.hash.fits(r.Password)
 		f.gate.leave()
 	}

@@ -76,6 +76,8 @@ type Config struct {
 	AddressConnections, AddressConnects int // at a time, and new ones a second, of one address; see ConnectionQuotas
 	UserConnections, UserConnects       int // and of one user
 	FailedLogins                        int // in a row, from one address
+	QueuedMessages                      int // for one offline session; 0: no limit
+	PendingConnects                     int // CONNECTs that use the store at a time
 	PublishRate                         int // messages a second of one client
 	PublishBytes                        int64
 

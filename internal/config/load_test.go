@@ -46,7 +46,7 @@ func TestDefaults(t *testing.T) {
 		MaxConnections: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20,
 		HighWater: 262_144, LowWater: 16_384, StopTimeout: 6 * time.Second,
 		MaxSessionExpiry: 7 * 24 * time.Hour, ReceiveMaximum: 1024, SendWindow: 1024, OldSendWindow: 20, TopicAliases: 32, MaxSubscriptions: 10_000, MaxSessions: 1_000_000,
-		AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnects: 1000, FailedLogins: 100, UserConnects: 10_000, PublishRate: 1_000_000, PublishBytes: 1 << 30,
+		AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnects: 1000, FailedLogins: 100, UserConnects: 10_000, PendingConnects: 1024, PublishRate: 1_000_000, PublishBytes: 1 << 30,
 		AllowAnonymous: true, LoopbackOnly: true, DeniedPublish: DeniedAcknowledge,
 		OnMQTT: Listener{BindAddress: here}, OnTLS: Listener{BindAddress: here}, OnWS: Listener{BindAddress: here}, OnWSS: Listener{BindAddress: here},
 		TokenIn: TokenInPassword, TokenUser: "sub", HTTPAnswer: AnswerJSON, HTTPTimeout: 5 * time.Second,

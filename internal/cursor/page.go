@@ -160,3 +160,6 @@ func oldest(heads []head) int {
 func known(heads []head, round int) bool {
 	return !slices.ContainsFunc(heads, func(h head) bool { return len(h.recs) == 0 && (!h.ended || h.round <= round) })
 }
+
+// MissedHint explains Page.Missed in a log line.
+const MissedHint = "offsets are positions in a log that all topics share; how many of them were messages for this subscriber is not known"

@@ -61,8 +61,28 @@ type Log struct {
 
 // event is a message that waits.
 type event struct {
-	level string // of its topic, behind the first: says which client's it is
-	body  []byte
+	level  string // of its topic, behind the first: says which client's it is
+	body   []byte
+	stored chan struct{} // session.Event.Stored
+}
+
+// finish releases whoever waits for the event.
+func (e *event) finish() {
+	if e.stored != nil {
+		close(e.stored)
+	}
+}
+
+// awaited is the completion of an event that somebody waits for.
+type awaited struct {
+	log    *Log
+	stored chan struct{}
+}
+
+// Appended implements store.Completion.
+func (a awaited) Appended(token uint64, at store.Position, err error) {
+	a.log.Appended(token, at, err)
+	close(a.stored)
 }
 
 // overhead is what an event takes in memory beside its bytes.
@@ -83,7 +103,9 @@ func (l *Log) Stats() *Stats { return &l.stats }
 
 // Tell takes an event. It does not block, and keeps nothing of e.
 func (l *Log) Tell(e *session.Event) {
-	if !l.put(event{level: level(e.Client), body: body(e, l.opts.Node)}) {
+	ev := event{level: level(e.Client), body: body(e, l.opts.Node), stored: e.Stored}
+	if !l.put(ev) {
+		ev.finish()
 		l.stats.Full.Add(1)
 		l.log.Warn("a client event is dropped: the store takes them more slowly than they happen", "client", e.Client)
 	}
@@ -96,6 +118,7 @@ func (l *Log) put(ev event) bool {
 	switch {
 	case l.closed:
 		l.stats.Refused.Add(1)
+		ev.finish()
 		return true
 	case l.bytes+ev.size() > l.opts.MaxWaiting:
 		return false
@@ -116,9 +139,13 @@ func (l *Log) send() {
 		if !ok {
 			return
 		}
+		var done store.Completion = l
+		if ev.stored != nil {
+			done = awaited{l, ev.stored}
+		}
 		l.opts.Store.Append(&store.Message{
 			Topic: l.opts.Topic + "/" + ev.level, Payload: ev.body, QoS: 1, Tag: Tag, Key: ev.level,
-		}, l, 0)
+		}, done, 0)
 	}
 }
 
@@ -166,6 +193,9 @@ func (l *Log) Close(ctx context.Context) error {
 	}
 	l.mu.Lock()
 	lost := len(l.waiting)
+	for i := range l.waiting {
+		l.waiting[i].finish()
+	}
 	l.waiting, l.bytes = nil, 0
 	l.mu.Unlock()
 	l.stats.Refused.Add(int64(lost))

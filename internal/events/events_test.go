@@ -230,3 +230,22 @@ func TestOrder(t *testing.T) {
 		t.Errorf("%d stored", len(g.taken))
 	}
 }
+
+// Whoever waits for an event is released once the store has answered, or the event is dropped.
+func TestStored(t *testing.T) {
+	g := shut()
+	l := newLog(g, 0)
+	waits := &session.Event{Kind: session.Disconnected, Client: "c", Stored: make(chan struct{})}
+	l.Tell(waits)
+	select {
+	case <-waits.Stored:
+		t.Error("it is released before the store has the event")
+	default:
+	}
+	close(g.open)
+	<-waits.Stored
+	closed(t, l)
+	late := &session.Event{Kind: session.Disconnected, Client: "c", Stored: make(chan struct{})}
+	l.Tell(late)
+	<-late.Stored
+}

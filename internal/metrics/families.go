@@ -184,7 +184,8 @@ func messages() []family {
 			p(d.TooLarge, "too_large")
 			p(d.SharedGone, "shared_gone")
 			p(d.NotRetained, "not_retained")
-		}, "Messages that did not reach one receiver. full: QoS 0 for a client that reads too slowly; highWater is how much may wait. expired: their expiry passed. too_large: above the client's Maximum Packet Size. shared_gone: QoS 2 of a shared subscription whose session ended. not_retained: delivered, but not retained; see quota of publishes_refused_total."),
+			p(d.QueueLimit, "queue_limit")
+		}, "Messages that did not reach one receiver. full: QoS 0 for a client that reads too slowly; highWater is how much may wait. expired: their expiry passed. too_large: above the client's Maximum Packet Size. shared_gone: QoS 2 of a shared subscription whose session ended. not_retained: delivered, but not retained; see quota of publishes_refused_total. queue_limit: beyond maxQueuedMessages."),
 		one(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.HeldBack },
 			"Publishes that had to wait, since their client sends more than maxPublishRate or maxPublishBytes."),
 		by(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
@@ -196,7 +197,8 @@ func messages() []family {
 			p(r.TooLarge, "too_large")
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
-		}, "Publishes that were not taken; publishers were told. topic: clients must not publish there. denied: this client must not, see docs/permissions.md; MQTT 3 clients are not told. retain: no retained messages are kept (enableMetaModule=false). full: free disk space or lower the retention. too_large: above what the store takes, properties included. quota: delivered, but not retained, see maxRetainedTopicNum and maxRetainedBytes. failed: the store failed or is closed, or RocketMQ did not take it within queueFailover."),
+			p(r.Throttled, "throttled")
+		}, "Publishes that were not taken; publishers were told. topic: clients must not publish there. denied: this client must not, see docs/permissions.md; MQTT 3 clients are not told. retain: no retained messages are kept (enableMetaModule=false). full: free disk space or lower the retention. too_large: above what the store takes, properties included. quota: delivered, but not retained, see maxRetainedTopicNum and maxRetainedBytes. failed: the store failed or is closed, or RocketMQ did not take it within queueFailover. throttled: the connection ended while they waited for maxPublishRate or maxPublishBytes; the publisher was not told."),
 	}
 }
 
@@ -261,9 +263,11 @@ func storeLog() []family {
 		stored(counter, "store_early_segments_total", func(s *Store) int64 { return s.FreedSegments },
 			"Files among them that were deleted before retentionTime, to make room: the disk was nearly full, or the log larger than retentionBytes. Messages that sessions wait for were kept."),
 		stored(gauge, "store_kept_messages", func(s *Store) int64 { return s.Kept },
-			"Messages from such files that sessions still wait for."),
+			"Messages from deleted files that are still pending for a session."),
 		stored(gauge, "store_kept_bytes", func(s *Store) int64 { return s.KeptBytes },
 			"Size of these messages."),
+		stored(counter, "store_pending_deleted_total", func(s *Store) int64 { return s.LostMessages },
+			"Messages that were deleted while pending for a session: the log exceeded retentionBytes, or the disk was nearly full and they were older than retentionTime."),
 		stored(gauge, "retained_messages", func(s *Store) int64 { return s.Retained },
 			"Retained messages. maxRetainedTopicNum bounds them for each first topic level."),
 		stored(gauge, "retained_bytes", func(s *Store) int64 { return s.RetainedBytes },

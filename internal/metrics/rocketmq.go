@@ -32,6 +32,8 @@ func rocketmqSending() []family {
 			"Messages of QoS 0 that RocketMQ did not take. Where they matter, publish them with QoS 1."),
 		count("less_safe_messages_total", func(r *RocketMQ) int64 { return r.NotOK },
 			"Messages that a broker has, but not as safe as it is configured to keep them (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT, SLAVE_NOT_AVAILABLE). Look at its disk and its slaves; requireSendOk=true refuses them."),
+		count("dispatch_waits_total", func(r *RocketMQ) int64 { return r.DispatchWaits },
+			"Publishes that waited because a broker was behind in making acknowledged messages readable. If this keeps growing, add brokers."),
 		count("moved_messages_total", func(r *RocketMQ) int64 { return r.Moved },
 			"Messages sent to another broker since that of their topic was away for longer than queueFailover. Their order to those before is lost."),
 		count("lmq_left_out_total", func(r *RocketMQ) int64 { return r.LMQLeftOut },

@@ -76,10 +76,10 @@ type Traffic struct {
 type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 
 // Drops are messages that did not reach one receiver.
-type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained int64 }
+type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit int64 }
 
 // Rejections are publishes that were not taken.
-type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed int64 }
+type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled int64 }
 
 // Events are messages about clients.
 type Events struct{ Stored, Full, Refused int64 }
@@ -96,6 +96,7 @@ type Store struct {
 	DroppedSegments         int64
 	DroppedBytes            int64
 	FreedSegments           int64
+	LostMessages            int64
 	Kept, KeptBytes         int64 // messages
 	DiskFree, DiskReserve   int64
 	Full                    bool
@@ -110,6 +111,7 @@ type RocketMQ struct {
 	Refused, DroppedQoS0    int64 // messages
 	NotOK, Moved            int64 // messages
 	LMQLeftOut              int64 // light queues of messages
+	DispatchWaits           int64
 	LMQNotMoved             int64 // light queues of sessions
 
 	Read, Duplicates, Foreign, Unreadable int64 // messages

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -83,6 +84,9 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	}
 	defer client.Close()
 	found := cluster.Examine(ctx, client, namesrv)
+	if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
+		found = append(found, cluster.ExamineRetention(ctx, client, orNever(cfg.MaxSessionExpiry))...)
+	}
 	for i, f := range found {
 		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {
 			found[i].Text = before + " does not answer: " + lastCause(why)
@@ -94,6 +98,16 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 		}
 	}
 	return found
+}
+
+// ExamineRetention reports the brokers on which sessions can outlive their messages.
+func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
+	client, err := newClient(cfg, cluster.NewTroubles(nil))
+	if err != nil {
+		return []Finding{{Level: Broken, Text: err.Error()}}
+	}
+	defer client.Close()
+	return cluster.ExamineRetention(ctx, client, orNever(cfg.MaxSessionExpiry))
 }
 
 // accountRefused begins a line of cluster.Troubles. Other refusals there are of rights that only this look at the brokers needs.

@@ -110,6 +110,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		TooLarge:   from.Dropped[session.DropLarge].Load(),
 		SharedGone: from.Dropped[session.DropShared].Load(),
 
+		QueueLimit:  from.Dropped[session.DropQueueLimit].Load(),
 		NotRetained: from.Dropped[session.DropRetained].Load(),
 	}
 	s.Rejected = metrics.Rejections{
@@ -120,11 +121,13 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 		TooLarge: from.Rejected[session.RejectedLarge].Load(),
 		Quota:    from.Rejected[session.RejectedQuota].Load(),
 		Failed:   from.Rejected[session.RejectedFailed].Load(),
+
+		Throttled: from.Rejected[session.RejectedThrottled].Load(),
 	}
 	s.Sessions = metrics.Sessions{
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
 		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.Furthest,
-		CatchUps: from.Lagging.Load(), MissedOffsets: from.Dropped[session.DropLost].Load(),
+		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(),
 	}
 }
 
@@ -157,7 +160,7 @@ func fillStore(s *metrics.Snapshot, from local.Stats) {
 		FirstOffset: from.First, NextOffset: from.Next,
 		Segments: int64(from.Segments), Bytes: from.LogBytes, Oldest: from.Oldest,
 		DroppedSegments: from.Dropped, DroppedBytes: from.DroppedBytes,
-		FreedSegments: from.Freed, Kept: from.Kept, KeptBytes: from.KeptBytes,
+		LostMessages: from.Lost, FreedSegments: from.Freed, Kept: from.Kept, KeptBytes: from.KeptBytes,
 		DiskFree: from.DiskFree, DiskReserve: from.DiskReserve,
 		Full:     from.Full,
 		Retained: from.Retained, RetainedBytes: from.RetainedBytes,
@@ -167,6 +170,7 @@ func fillStore(s *metrics.Snapshot, from local.Stats) {
 func fillRocketMQ(to *metrics.RocketMQ, from *rocketmq.Stats) {
 	to.Appended, to.Sends, to.Resent = from.Appended.Load(), from.Sends.Load(), from.Resent.Load()
 	to.Refused, to.DroppedQoS0 = from.Refused.Load(), from.DroppedQoS0.Load()
+	to.DispatchWaits = from.DispatchWaits.Load()
 	to.NotOK, to.Moved, to.LMQLeftOut, to.LMQNotMoved = from.NotOK.Load(), from.Moved.Load(), from.LMQLeftOut.Load(), from.LMQNotMoved.Load()
 	to.Read, to.Duplicates = from.Read.Load(), from.Duplicates.Load()
 	to.Foreign, to.Unreadable = from.Foreign.Load(), from.Unreadable.Load()

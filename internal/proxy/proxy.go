@@ -141,6 +141,7 @@ func (p *Proxy) sessionOptions() session.Options {
 		P2P:      c.P2P,
 		Locate:   p.locator(),
 
+		AwaitEvents:       p.events != nil && p.store.Clustered(),
 		ControlCharacters: c.ControlCharacters,
 		Store:             p.store,
 		Router:            p.router,
@@ -154,20 +155,22 @@ func (p *Proxy) sessionOptions() session.Options {
 
 		ServerReference: c.ServerReference,
 		Limits: session.Limits{
-			MaxPacket:      c.MaxPacket,
-			ReceiveMaximum: c.ReceiveMaximum,
-			SendWindow:     c.SendWindow,
-			OldSendWindow:  c.OldSendWindow,
-			TopicAliases:   cmp.Or(c.TopicAliases, -1), // none
-			Subscriptions:  c.MaxSubscriptions,
-			Sessions:       int64(c.MaxSessions),
-			SessionExpiry:  orNever(c.MaxSessionExpiry),
-			KeepAlive:      c.MaxKeepAlive,
-			Address:        session.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
-			User:           session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
-			FailedLogins:   c.FailedLogins,
-			PublishRate:    c.PublishRate,
-			PublishBytes:   c.PublishBytes,
+			MaxPacket:       c.MaxPacket,
+			ReceiveMaximum:  c.ReceiveMaximum,
+			SendWindow:      c.SendWindow,
+			OldSendWindow:   c.OldSendWindow,
+			TopicAliases:    cmp.Or(c.TopicAliases, -1), // none
+			Subscriptions:   c.MaxSubscriptions,
+			Sessions:        int64(c.MaxSessions),
+			SessionExpiry:   orNever(c.MaxSessionExpiry),
+			KeepAlive:       c.MaxKeepAlive,
+			Address:         session.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
+			User:            session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
+			FailedLogins:    c.FailedLogins,
+			QueuedMessages:  c.QueuedMessages,
+			PendingConnects: c.PendingConnects,
+			PublishRate:     c.PublishRate,
+			PublishBytes:    c.PublishBytes,
 		},
 	}
 	if p.embedded != nil {

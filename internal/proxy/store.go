@@ -124,6 +124,7 @@ func localOptions(p *Proxy) local.Options {
 		RetainFor:        max(orNever(c.RetainFor), 0),
 		LeaveRetained:    !c.MetaModule,
 		DropWills:        !c.MetaModule,
+		NoWillGrace:      c.WillGrace == 0,
 		NoSync:           !c.SyncFlush,
 		Logger:           p.log,
 	}
@@ -148,8 +149,11 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 		Troubles: p.troubles,
 		Context:  ctx,
 
-		Prefix: registry.Prefix(c.SystemTopicPrefix),
-		Timers: changelog.Timers{Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout},
+		SessionExpiry: orNever(c.MaxSessionExpiry),
+		Prefix:        registry.Prefix(c.SystemTopicPrefix),
+		Timers: changelog.Timers{
+			Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout, WillGrace: c.WillGrace,
+		},
 
 		StaticFirstTopics: c.StaticFirstTopics,
 		Cluster:           c.RocketMQCluster,

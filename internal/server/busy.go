@@ -56,5 +56,8 @@ func (b *busyClient) KeepAliveExpired() {}
 // Drained implements Client.
 func (b *busyClient) Drained() {}
 
+// Discarded implements Client.
+func (b *busyClient) Discarded(int, bool) {}
+
 // Closed implements Client.
 func (b *busyClient) Closed(string) {}

@@ -38,6 +38,9 @@ type Client interface {
 	KeepAliveExpired()
 	// Drained is called once for each time that session.Conn.Full reported true, when there is room again.
 	Drained()
+	// Discarded is called before Closed if PUBLISH packets that were read ahead were not handled.
+	// If truncated is set, the socket may have held more.
+	Discarded(publishes int, truncated bool)
 	// Closed is called once and last: reading and writing have ended. It may block.
 	Closed(reason string)
 }

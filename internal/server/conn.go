@@ -1,6 +1,7 @@
 package server
 
 import (
+	"bytes"
 	"errors"
 	"io"
 	"sync"
@@ -27,6 +28,7 @@ type conn struct {
 	// The reading goroutine's.
 	onReadable func(fd uintptr) bool // c.readable, made once
 	in         *chunk                // what was read and not yet handled; nil while nothing comes
+	ahead      *readAhead            // input that follows in; nil unless the client is throttled
 	readErr    error                 // what readable found
 	last       int                   // bytes of the last read
 	need       int                   // bytes of the packet that in holds the beginning of; 0: not known
@@ -41,6 +43,7 @@ type conn struct {
 	courtesy  bool          // beyond Options.MaxConn: is told so
 	stop      atomic.Bool   // no more packets are handled
 	closeNext atomic.Bool   // StopReading was called
+	throttled atomic.Bool   // ReadAhead has been called
 	awake     atomic.Bool   // a goroutine reads or waits; the scanner has it parked when the connection is idle
 	parked    atomic.Int32  // descriptor + 1 while parked
 	full      atomic.Bool   // the queue went above its high-water mark, and not below the low one since
@@ -60,6 +63,7 @@ type conn struct {
 	asked     bool           // Full reported true and Drained is owed
 	closing   bool           // nothing more is queued; end when the queue is empty
 	flushed   bool           // closing, and the queue was written
+	muted     bool           // a write failed, but the input of a throttled client is still being handled
 	dead      bool           // the socket is closed or broken
 	ended     bool           // Closed is being called or was: no more calls
 	lingers   bool           // nothing is left to write: end closes the socket
@@ -156,16 +160,22 @@ func (c *conn) poke() {
 // end finishes the connection: what is queued is written, the session is told, the client is given time to read it. In this order:
 // who takes over the session does not wait for a client that is gone. After StopReading the session is told first, and has something left to say.
 func (c *conn) end() {
+	var unhandled []byte
 	if c.in != nil {
+		if c.ahead != nil {
+			unhandled = bytes.Clone(c.in.mem[c.in.r:c.in.w])
+		}
 		c.s.inPool.put(c.in)
 		c.in = nil
 	}
 	if c.closeNext.Load() {
+		c.endReadAhead(unhandled)
 		c.notifySession()
 		c.await(func() bool { return c.closing || c.dead })
 	}
 	c.shut("closed by the server")
 	c.await(func() bool { return c.writer == writerIdle && (c.flushed || c.dead) })
+	c.endReadAhead(unhandled)
 	c.mu.Lock()
 	c.lingers = true
 	dead := c.dead

@@ -27,6 +27,7 @@ func (n *note) MaxPacket() int           { return n.max }
 func (n *note) Connected() bool          { return false }
 func (n *note) KeepAlive() time.Duration { return 0 }
 func (n *note) KeepAliveExpired()        {}
+func (n *note) Discarded(int, bool)      {}
 func (n *note) CutOff(*mqtt.Error)       {}
 func (n *note) Drained()                 {}
 func (n *note) Closed(string)            {}

@@ -44,6 +44,8 @@ type recorder struct {
 	inPacket  atomic.Bool
 	drained   atomic.Int64
 	expired   atomic.Int64
+	discarded atomic.Int64
+	truncated atomic.Bool
 	over      atomic.Bool
 	only      atomic.Bool // answer, keep nothing
 	closed    chan string
@@ -117,6 +119,12 @@ func (r *recorder) CutOff(e *mqtt.Error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cutOff = append(r.cutOff, e.Reason)
+}
+
+func (r *recorder) Discarded(publishes int, truncated bool) {
+	r.alive("Discarded")
+	r.discarded.Add(int64(publishes))
+	r.truncated.Store(truncated)
 }
 
 func (r *recorder) KeepAliveExpired() {
@@ -284,7 +292,6 @@ var (
 	connectV31 = frame(mqtt.CONNECT, 0, []byte("\x00\x06MQIsdp\x03\x02\x00\x00\x00\x01x"))
 	connack    = []byte{0x20, 2, 0, 0}
 	pingreq    = []byte{0xC0, 0}
-	pingresp   = []byte{0xD0, 0}
 	disconnect = []byte{0xE0, 0}
 )
 

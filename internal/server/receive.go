@@ -20,6 +20,9 @@ const (
 // receive waits until something came and reads it into c.in. While it waits in a callback of raw.Read and no packet is
 // incomplete, it holds no buffer.
 func (c *conn) receive() error {
+	if c.ahead != nil {
+		return c.receiveAhead()
+	}
 	if c.sock.raw == nil {
 		return c.receiveBlocking()
 	}
@@ -157,7 +160,6 @@ func (c *conn) handle() (handled int, ok bool) {
 		}
 		handled++
 		c.unanswered = c.last <= alone && (h.Type == mqtt.PUBACK || h.Type == mqtt.PUBCOMP)
-		in.r += c.need
 		c.need = 0
 	}
 	return handled, c.keep()
@@ -172,7 +174,11 @@ func (c *conn) packet(h mqtt.Header, body []byte) bool {
 	if !c.connected { // all of CONNECT is there: who only opens connections gets no stack for it
 		growStack()
 	}
-	if c.stop.Load() || !c.hand(h, body) {
+	if c.stop.Load() {
+		return false
+	}
+	c.in.r += c.need // ReadAhead and Gone look at what follows this packet
+	if !c.hand(h, body) {
 		return false
 	}
 	if !c.connected && c.client.Connected() {

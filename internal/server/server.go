@@ -25,17 +25,18 @@ import (
 
 // Server owns listeners and connections. All methods may be called on any goroutine.
 type Server struct {
-	opts     Options
-	fewFiles bool // Options.MaxConn is what the limit of open files leaves
-	log      *slog.Logger
-	seldom   *throttle.Logger // for what clients cause
-	limits   limits
-	inPool   pool // what is read
-	outPool  pool // what is queued
-	flusher  flusher
-	parker   *parker // nil: there is none
-	stats    counters
-	clock    atomic.Uint32 // ticks
+	opts      Options
+	fewFiles  bool // Options.MaxConn is what the limit of open files leaves
+	log       *slog.Logger
+	seldom    *throttle.Logger // for what clients cause
+	limits    limits
+	inPool    pool // what is read
+	outPool   pool // what is queued
+	flusher   flusher
+	parker    *parker // nil: there is none
+	stats     counters
+	readAhead atomic.Int64  // bytes in the read-ahead buffers of all connections
+	clock     atomic.Uint32 // ticks
 
 	mu        sync.Mutex // guards what follows; taken with no other lock held
 	listeners []*listener

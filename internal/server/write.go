@@ -31,7 +31,7 @@ func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload) }
 func (c *conn) send(b, payload []byte) {
 	pool := &c.s.outPool
 	c.mu.Lock()
-	if c.closing || c.dead {
+	if c.closing || c.dead || c.muted {
 		c.mu.Unlock()
 		c.s.stats.dropped.Add(1)
 		return
@@ -198,6 +198,17 @@ func (c *conn) settle(n int, err error) bool {
 	c.uncounted = 0
 	c.writing = 0
 	c.out.advance(&c.s.outPool, n)
+	if err != nil && c.throttled.Load() && !c.stop.Load() {
+		// The client has closed its socket. Its last packets, DISCONNECT among them, are still to
+		// be handled, and the reader ends the connection after them.
+		c.muted, c.over = true, 0
+		c.full.Store(true)
+		c.out.drop(&c.s.outPool)
+		c.endWriterLocked()
+		c.wakeWaitersLocked()
+		c.mu.Unlock()
+		return false
+	}
 	if err != nil || c.dead {
 		c.endWriterLocked()
 		c.mu.Unlock()
@@ -221,7 +232,7 @@ func (c *conn) settle(n int, err error) bool {
 
 // noteRoomLocked lets the session and the reader go on when there is room again.
 func (c *conn) noteRoomLocked() {
-	if !c.full.Load() || c.out.size > c.s.opts.LowWater {
+	if !c.full.Load() || c.muted || c.out.size > c.s.opts.LowWater {
 		return
 	}
 	c.full.Store(false)

@@ -21,6 +21,8 @@ func (s *sink) Send(b []byte) {
 }
 func (*sink) SendPublish(_, _ []byte) {}
 func (*sink) StopReading()            {}
+func (*sink) ReadAhead()              {}
+func (*sink) Gone() bool              { return false }
 func (*sink) Waits()                  {}
 func (*sink) Full() bool              { return false }
 func (*sink) Close()                  {}

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/follow"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -29,6 +31,7 @@ func (c *Client) run() (again bool) {
 		c.findUnknownEnds()
 		c.mu.Lock()
 	}
+	c.sendCaughtUpHeldLocked()
 	p := c.out.cursors.Behind(c.out.turn)
 	if c.ended || p == nil {
 		c.mu.Unlock()
@@ -61,8 +64,8 @@ func (c *Client) run() (again bool) {
 		c.out.cursors.FallBack(c.m.opts.Store.Spread(at.Queue), c.m.opts.Router.Done)
 		return true
 	case pg.Missed > 0:
-		c.m.stats.Dropped[DropLost].Add(pg.Missed)
-		c.m.log.Warn("a session was away for longer than messages are kept", "client", c.id, "offsets", pg.Missed)
+		c.m.stats.MissedOffsets.Add(pg.Missed)
+		c.m.log.Warn("a session was away for longer than messages are kept", "client", c.id, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return c.caughtUp(pg, index)
 }
@@ -91,7 +94,7 @@ func (c *Client) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 		if p == nil || p.Queue != rec.Queue {
 			p = c.out.cursors.At(rec.Queue)
 		}
-		if !c.hasRoomLocked() {
+		if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() {
 			p.Next = rec.Offset
 			c.out.waiting = true
 			return false
@@ -103,6 +106,7 @@ func (c *Client) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 		c.out.cursors.At(at.Queue).Next = at.Offset
 	}
 	c.out.cursors.Join(pg, c.m.opts.Store.Next, &c.out.tries)
+	c.sendCaughtUpHeldLocked()
 	return !c.out.cursors.Live()
 }
 
@@ -114,7 +118,27 @@ func (c *Client) deliverMissed(rec *store.Record) {
 	if d.qos == 2 && c.begun2(rec.Position) {
 		return
 	}
+	if limit := c.m.opts.Limits.QueuedMessages; limit > 0 && cursor.Below(rec.Position, c.out.queuedBelow) && !c.isExpired(rec) {
+		if c.out.queued++; c.out.queued > limit {
+			c.dropQueuedLocked(rec, &d)
+			return
+		}
+	}
 	c.send(rec, &d)
+}
+
+// dropQueuedLocked drops a message that arrived while the client was offline and exceeds
+// Limits.QueuedMessages.
+func (c *Client) dropQueuedLocked(rec *store.Record, d *delivery) {
+	const reason = "too many messages were queued while the client was offline"
+	limit := c.m.opts.Limits.QueuedMessages
+	c.m.stats.Dropped[DropQueueLimit].Add(1)
+	if c.out.queued == limit+1 {
+		c.report(notSent, &mqtt.Error{Reason: reason, Facts: []any{"limit", limit, "key", "maxQueuedMessages"}})
+	}
+	if c.m.opts.Follow.On() {
+		c.noteStationLocked(rec, d.qos, follow.Dropped, reason)
+	}
 }
 
 // begun2 reports whether the QoS 2 delivery of the record at p began already, see store.Session.Sent2.
@@ -192,6 +216,7 @@ func (c *Client) beginNext() (more, alive bool) {
 	c.out.records = c.out.records[1:]
 	e := c.out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent
+		c.noteSent2Locked(b.rec.Topic, &b.delivery)
 		c.mu.Unlock()
 		return true, true
 	}
@@ -226,9 +251,7 @@ func (r *recorded2) Appended(_ uint64, _ store.Position, err error) {
 		c.endForStoreLocked(err)
 		return
 	}
-	if e != nil && !e.Released && !c.isWithdrawnLocked(&r.b, e) { // else the client had it over an earlier connection, and has said so
-		c.writeOrHoldLocked(&r.b.rec, &r.b.delivery, r.b.id)
-	}
+	c.writeBegunLocked(&r.b)
 }
 
 // noteBeginStoredLocked notes that the store has answered the beginning of a QoS 2 delivery.

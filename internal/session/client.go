@@ -39,7 +39,8 @@ type Client struct {
 	kept          bool        // and it outlives the connection; set before recorded
 	owner         atomic.Bool // the store has made this process the owner of the client id
 
-	counted  bool      // by countConnection; the reading goroutine's
+	opened   time.Time // when the connection was accepted
+	counted  bool      // by countConnection; the reader goroutine writes it with guard.mu held
 	enhanced *enhanced // nil: CONNECT named no authentication method. The reading goroutine's, see exchange.go
 
 	may    atomic.Pointer[acl.Permissions] // nil: everything. See permissions.go
@@ -180,6 +181,7 @@ func (c *Client) leaveTailLocked() {
 		c.judged.stop()
 	}
 	c.out.cursors.Freeze(c.m.opts.Router.Done)
+	c.dropHeldLocked()
 }
 
 // packet is any packet that can be encoded.
@@ -303,20 +305,22 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 
 // incoming is what is under way from the client; Client.mu guards it.
 type incoming struct {
-	count      atomic.Int64 // PUBLISH packets of this connection
-	qos1, qos2 inflight.Ring
-	received   inflight.Receipts         // QoS 2 messages not yet released
-	stored     map[uint16]store.Position // where messages are that are not acknowledged yet; nil: the client did not ask, see stored.go
-	resumed    map[uint16]bool           // those of them that an earlier connection began
-	aliases    []string                  // topic of alias i+1
-	lastTopic  string                    // the reading goroutine's
-	checked    string                    // the last topic that checkTopic had nothing against; the reading goroutine's
-	due        time.Time                 // when all that the client has published would have come at the rate that is allowed; the reading goroutine's
-	heldBack   bool                      // the log has said that this is later than now; the reading goroutine's
-	unpaced    time.Duration             // cost of the messages that due does not count yet; the reading goroutine's
-	allowed    string                    // the last topic that allowedBy lets it publish to; the reading goroutine's
-	allowedBy  *acl.Permissions
-	space      sync.Cond // a reader waits for room in the rings
+	count          atomic.Int64 // PUBLISH packets of this connection
+	qos1, qos2     inflight.Ring
+	received       inflight.Receipts         // QoS 2 messages not yet released
+	stored         map[uint16]store.Position // where messages are that are not acknowledged yet; nil: the client did not ask, see stored.go
+	resumed        map[uint16]bool           // those of them that an earlier connection began
+	aliases        []string                  // topic of alias i+1
+	lastTopic      string                    // the reading goroutine's
+	checked        string                    // the last topic that checkTopic had nothing against; the reading goroutine's
+	due            time.Time                 // when all that the client has published would have come at the rate that is allowed; the reading goroutine's
+	heldBack       bool                      // the client has been throttled; only the reader goroutine uses it
+	throttledUntil atomic.Int64              // Unix nanoseconds until which packets may be waiting for the rate limit
+	flushing       atomic.Bool               // it was taken over, and the rate limit is off until it ends
+	unpaced        time.Duration             // cost of the messages that due does not count yet; the reading goroutine's
+	allowed        string                    // the last topic that allowedBy lets it publish to; the reading goroutine's
+	allowedBy      *acl.Permissions
+	space          sync.Cond // a reader waits for room in the rings
 }
 
 // forget ends the receipt of packet id.

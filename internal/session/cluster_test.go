@@ -256,6 +256,11 @@ func (p *process) PendingWills(now time.Time, from string, max int) ([]store.Pen
 	return p.log.PendingWills(now, from, max)
 }
 
+// OwedWills implements store.Store.
+func (p *process) OwedWills(client string) ([]store.PendingWill, error) {
+	return p.log.OwedWills(client)
+}
+
 // Connect implements store.Store.
 func (p *process) Connect(c *store.Change) (*store.Session, error) {
 	type answer struct {

@@ -30,6 +30,13 @@ type Conn interface {
 	Close()
 	// Waits is called in Client.Packet, on its goroutine, before that waits for something else than the store: what is queued for other connections must not wait with it.
 	Waits()
+	// ReadAhead is called in Client.Packet instead of Waits, before it throttles the client. The
+	// connection then keeps reading into a bounded buffer and answers PINGREQ by itself.
+	ReadAhead()
+	// Gone is called in Client.Packet. It reports whether the connection has ended with nothing
+	// left to handle after the current packet. It returns false where it cannot tell without
+	// waiting.
+	Gone() bool
 }
 
 // Peer describes the other end of a connection.
@@ -57,5 +64,6 @@ type driven interface {
 	KeepAlive() time.Duration // 0: none
 	KeepAliveExpired()
 	Drained()
+	Discarded(publishes int, truncated bool)
 	Closed(reason string)
 }

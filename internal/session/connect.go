@@ -48,7 +48,7 @@ func (c *Client) welcome(p *mqtt.Connect, fault *mqtt.Error) bool {
 		fault = c.permitWill(p) // no failed login: the guard must not count it
 	}
 	if fault == nil {
-		fault = c.beginSession(p)
+		fault = c.beginAdmitted(p)
 	}
 	if fault != nil {
 		c.report(refused, fault)
@@ -86,6 +86,9 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 	if c.clientMax != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
 		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "its Maximum Packet Size leaves no room for CONNACK", Facts: []any{"limit", c.clientMax}} // without it nothing may be sent [MQTT-3.2.0-1]
 	}
+	if needsStore(p) && c.m.admission.isFull() { // before a password is hashed
+		return c.m.tooManyConnects()
+	}
 	return c.admitAddress()
 }
 
@@ -104,8 +107,12 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-// beginSession takes the client id over, begins or resumes the session and answers. Not nil: it is refused.
+// beginSession takes the client ID over, begins or resumes the session, and answers. A non-nil
+// result refuses the CONNECT.
 func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
+	if fault := c.checkBeforeTakeover(p); fault != nil {
+		return fault
+	}
 	if fault := c.m.claim(c); fault != nil {
 		return fault
 	}
@@ -131,33 +138,71 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if err != nil {
 		return c.storeRefuses(err)
 	}
-	if fault := c.judgeStored(old); fault != nil {
+	if fault := c.prepareSession(early, old); fault != nil {
 		if old != nil {
 			c.leaveAsItWas(old)
 		}
 		return fault
 	}
-	if old != nil {
-		if err := c.watchAgain(old); err != nil {
-			c.leaveAsItWas(old)
-			return c.storeRefuses(err)
-		}
-	}
-	c.migrates = c.mayMigrate(old)
-	err = c.migrateUnacknowledged(old)
-	if err == nil {
-		err = c.beginP2P()
-	}
-	if err != nil {
-		if old != nil {
-			c.leaveAsItWas(old)
-		}
-		return c.storeRefuses(err)
-	}
 	if c.accept(p, old, will) {
 		c.connected(p.CleanStart, old != nil)
 	}
 	c.joinAll()
+	return nil
+}
+
+// checkBeforeTakeover runs the checks of beginSession in advance if the client ID is in use, so
+// that a CONNECT that is refused does not end the existing connection and cause its will.
+func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
+	c.m.mu.Lock()
+	other := c.m.clients[c.id]
+	c.m.mu.Unlock()
+	if other == nil || other.principal != c.principal { // claim refuses another user's client ID
+		return nil
+	}
+	if c.loginHolds != nil && !c.loginHolds() {
+		return loginGone()
+	}
+	if fault := c.checkConnectionQuota(other); fault != nil {
+		return fault
+	}
+	stored, err := c.m.opts.Store.Load(c.id)
+	if err != nil {
+		return c.storeRefuses(err)
+	}
+	return c.checkSession(p, stored)
+}
+
+// prepareSession does what remains between the store's answer and CONNACK. early is the session as
+// it was checked, and old the one that is resumed. A non-nil result refuses the CONNECT.
+func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
+	if fault := c.judgeStored(old); fault != nil { // another node may have changed the subscriptions
+		return fault
+	}
+	if c.judged != nil {
+		c.judged.askedAtConnect = nil
+	}
+	if old != nil {
+		if err := c.watchAgain(old); err != nil {
+			return c.storeRefuses(err)
+		}
+	}
+	c.migrates = c.mayMigrate(old)
+	err := c.migrateUnacknowledged(old)
+	if err == nil {
+		err = c.beginP2P()
+	}
+	if err != nil {
+		return c.storeRefuses(err)
+	}
+	if fault := c.publishEarlierWills(); fault != nil {
+		return fault
+	}
+	// If the CONNECT cancelled a will, it is accepted anyway. Its own will then reports that the
+	// client has gone, which nothing else would.
+	if !cancelsWill(early) && c.hasGivenUp() {
+		return gaveUp()
+	}
 	return nil
 }
 

@@ -22,6 +22,7 @@ type delivery struct {
 	p2p    bool     // no filter of the client matches: it is addressed to the client
 
 	retained bool // the retained message of a new subscription
+	unsent   bool // it counts in ordering.unsent2
 }
 
 // Deliver implements router.Target: the live path.
@@ -40,10 +41,10 @@ func (c *Client) Deliver(rec *store.Record, subs []*router.Subscription) {
 		if c.m.opts.Follow.On() {
 			c.noteStationLocked(rec, rec.QoS, follow.Excluded, "by No Local or permissions, or the subscription is newer")
 		}
-	case d.qos == 0:
-		c.sendQoS0(rec, &d)
-	default:
+	case d.qos > 0:
 		c.deliverLive(rec, &d)
+	case !c.holdLiveLocked(rec, &d, subs):
+		c.sendQoS0(rec, &d)
 	}
 }
 
@@ -88,8 +89,12 @@ func (c *Client) sendQoS0(rec *store.Record, d *delivery) {
 		return
 	}
 	c.noteOvertakenLocked(rec)
+	c.writeQoS0Locked(rec, d)
+}
+
+func (c *Client) writeQoS0Locked(rec *store.Record, d *delivery) {
 	if !c.expired(rec) && c.fits(rec, d) {
-		c.write(rec, d, 0)
+		c.writeInOrderLocked(rec, d, 0)
 	}
 }
 
@@ -104,7 +109,7 @@ func (c *Client) deliverLive(rec *store.Record, d *delivery) {
 	if !p.Live || rec.Offset < p.Next {
 		return
 	}
-	if !c.hasRoomLocked() {
+	if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() {
 		p.Live, p.Next = false, rec.Offset
 		c.out.cursors.FallBack(c.m.opts.Store.Spread(rec.Queue), c.m.opts.Router.Done)
 		c.out.waiting = true
@@ -167,6 +172,7 @@ func (c *Client) send(rec *store.Record, d *delivery) {
 	if d.qos == 2 && c.expiry != 0 {
 		b := beginning{id: id, rec: *rec, delivery: *d, may: c.may.Load()}
 		b.ids = append([]uint32(nil), d.ids...)
+		c.noteUnsent2Locked(rec.Topic, &b.delivery)
 		c.out.records = append(c.out.records, b)
 		c.out.noteBegun2Locked(rec.Position)
 		c.m.work.schedule(c)
@@ -176,9 +182,13 @@ func (c *Client) send(rec *store.Record, d *delivery) {
 	c.writeOrHoldLocked(rec, d, id)
 }
 
+func (c *Client) isExpired(rec *store.Record) bool {
+	return rec.Expires != 0 && c.m.now() > rec.Expires
+}
+
 // expired reports that rec has expired, and counts it as dropped [MQTT-3.3.2-5].
 func (c *Client) expired(rec *store.Record) bool {
-	if rec.Expires == 0 || c.m.now() <= rec.Expires {
+	if !c.isExpired(rec) {
 		return false
 	}
 	c.m.stats.Dropped[DropExpired].Add(1)

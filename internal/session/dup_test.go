@@ -41,14 +41,18 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 2)
+	sub.subscribe("+", 2)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	came, release := h.hold(t, store.Send2, "sub")
 	pub.send("t", "begins", 2)
 	wait(t, "the beginning", came)
 	pub.send("t", "waits", 2)
-	pub.send("t", "overtakes", 1)
-	sub.accept(sub.wantPublish("t", "overtakes", 1))
+	other := "other" // a topic in the same queue: a message does not overtake one of its own topic
+	for queueOf(other) != queueOf("t") {
+		other += "x"
+	}
+	pub.send(other, "overtakes", 1)
+	sub.accept(sub.wantPublish(other, "overtakes", 1))
 	sub.Close()
 	testutil.Eventually(t, "end", func() bool { sub.c.mu.Lock(); defer sub.c.mu.Unlock(); return sub.c.ended })
 	release()

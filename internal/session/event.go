@@ -1,6 +1,10 @@
 package session
 
-import "github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+import (
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+)
 
 // Event is what happened to a client: CONNECT was accepted, or its connection has ended. Of one client's connections of this process each Connected comes
 // before its Disconnected, and that before the next Connected.
@@ -19,6 +23,10 @@ type Event struct {
 	Present bool // of Connected: a session was resumed
 
 	Ending Ending // of Disconnected
+
+	// Stored, if not nil, must be closed once the event is stored or dropped; see
+	// Options.AwaitEvents.
+	Stored chan struct{}
 }
 
 // EventKind says what happened.
@@ -69,8 +77,20 @@ func (c *Client) disconnected(reason string) {
 	if e.Ending.By == Network {
 		e.Ending.Reason = reason
 	}
+	if !c.m.opts.AwaitEvents {
+		c.m.opts.Event(e)
+		return
+	}
+	e.Stored = make(chan struct{})
 	c.m.opts.Event(e)
+	select {
+	case <-e.Stored:
+	case <-time.After(eventTimeout):
+	}
 }
+
+// eventTimeout is half of the default time that another node waits for a session's handoff.
+const eventTimeout = 500 * time.Millisecond
 
 func (c *Client) event(kind EventKind) *Event {
 	return &Event{

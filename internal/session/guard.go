@@ -162,30 +162,52 @@ func (c *Client) loggedIn(fault *mqtt.Error) *mqtt.Error {
 	return fault
 }
 
-// countConnection counts the connection of a client that has claimed its client id: an older connection of its own does not count any more. Not nil: there are too many.
+// countConnection counts the connection of a client that has claimed its client ID, by when an
+// older connection of the client has ended. A non-nil result means that there are too many.
 func (c *Client) countConnection() *mqtt.Error {
 	limits, g := &c.m.opts.Limits, &c.m.guard
 	if limits.Address.Connections == 0 && limits.User.Connections == 0 {
 		return nil
 	}
-	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	address := of(&g.addresses, home(c.peer.Addr), now)
-	if most := limits.Address.Connections; most != 0 && address.connections >= most {
-		return &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its address", Facts: []any{"limit", most, "key", "maxConnPerAddress"}}
+	if fault := c.checkConnectionQuotaLocked(nil); fault != nil {
+		return fault
 	}
+	now := time.Now()
+	of(&g.addresses, home(c.peer.Addr), now).connections++
 	if c.principal != "" {
-		user := of(&g.users, c.principal, now)
-		if most := limits.User.Connections; most != 0 && user.connections >= most {
-			return &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its user", Facts: []any{"limit", most, "key", "maxConnPerUser"}}
-		}
-		user.connections++
+		of(&g.users, c.principal, now).connections++
 	}
-	address.connections++
 	c.counted = true
 	return nil
 }
+
+// checkConnectionQuota reports whether there would be too many connections if c took the place of
+// replaced, a connection of the same user.
+func (c *Client) checkConnectionQuota(replaced *Client) *mqtt.Error {
+	c.m.guard.mu.Lock()
+	defer c.m.guard.mu.Unlock()
+	if !replaced.counted {
+		replaced = nil
+	}
+	return c.checkConnectionQuotaLocked(replaced)
+}
+
+func (c *Client) checkConnectionQuotaLocked(replaced *Client) *mqtt.Error {
+	limits, g, address := &c.m.opts.Limits, &c.m.guard, home(c.peer.Addr)
+	sameAddress := replaced != nil && home(replaced.peer.Addr) == address
+	if limit := limits.Address.Connections; !sameAddress && g.addresses[address].reaches(limit) {
+		return &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its address", Facts: []any{"limit", limit, "key", "maxConnPerAddress"}}
+	}
+	if limit := limits.User.Connections; replaced == nil && g.users[c.principal].reaches(limit) {
+		return &mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its user", Facts: []any{"limit", limit, "key", "maxConnPerUser"}}
+	}
+	return nil
+}
+
+// reaches reports whether u, which may be nil, has limit connections. A limit of 0 is no limit.
+func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
 
 // uncountConnection takes back what countConnection has counted.
 func (c *Client) uncountConnection() {
@@ -195,6 +217,7 @@ func (c *Client) uncountConnection() {
 	g := &c.m.guard
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	c.counted = false
 	g.addresses[home(c.peer.Addr)].connections--
 	if c.principal != "" {
 		g.users[c.principal].connections--

@@ -37,6 +37,8 @@ type broker struct {
 	caps      Capabilities
 	limits    Limits
 	grace     time.Duration // Options.WillGrace
+	noGrace   bool          // local.Options.NoWillGrace
+	retains   bool          // the store has its default retention time
 	clock     *clock
 	elsewhere string // Options.ServerReference
 	auth      auth.Authenticator
@@ -94,7 +96,11 @@ func (b *broker) start() {
 	if os.Getenv("SESSION_LOG") != "" {
 		log = slog.Default()
 	}
-	st, err := local.Open(local.Options{Dir: "data", FS: b.fs, DiskReserve: -1, RetentionTime: -1, Clock: b.clock.now, Logger: log, DropWills: !b.caps.Will})
+	o := local.Options{Dir: "data", FS: b.fs, DiskReserve: -1, RetentionTime: -1, Clock: b.clock.now, Logger: log, DropWills: !b.caps.Will, NoWillGrace: b.noGrace}
+	if b.retains {
+		o.RetentionTime, o.CheckInterval = 0, time.Millisecond
+	}
+	st, err := local.Open(o)
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -149,6 +155,7 @@ type client struct {
 	got     chan received
 	ahead   []received // came before those in got
 	full    atomic.Bool
+	left    atomic.Bool // the client has closed its socket
 	closed  chan struct{}
 	once    sync.Once
 	unread  chan struct{} // closed when nothing more is read
@@ -191,6 +198,12 @@ func (cl *client) StopReading() { cl.stop.Do(func() { close(cl.unread) }) }
 
 // Waits implements Conn.
 func (cl *client) Waits() {}
+
+// ReadAhead implements Conn.
+func (cl *client) ReadAhead() {}
+
+// Gone implements Conn.
+func (cl *client) Gone() bool { return cl.left.Load() }
 
 // Close implements Conn.
 func (cl *client) Close() {

@@ -26,6 +26,8 @@ type judged struct {
 	again  time.Time   // when judgeAgain asks; that goroutine's once the client is live
 	noWill atomic.Bool // its will is refused since
 
+	askedAtConnect []auth.Question // the questions that judgeStored has had answered
+
 	// The last message that was allowed, and until when one as it is too; the reading goroutine's.
 	topic  string
 	qos    byte
@@ -235,10 +237,15 @@ func (c *Client) judgeStored(old *store.Session) *mqtt.Error {
 		s.Filter, s.QoS = store.P2P, 2
 		asked = append(asked, c.questionAbout(s))
 	}
+	if slices.Equal(asked, c.judged.askedAtConnect) {
+		return nil
+	}
+	answered := slices.Clone(asked) // askAll changes the questions
 	refused, err := c.askAll(asked)
 	if err != nil {
 		return awayFault(mqtt.ServerUnavailable, err)
 	}
+	c.judged.askedAtConnect = answered
 	c.settle(asked, refused, true)
 	return nil
 }

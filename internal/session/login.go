@@ -31,6 +31,7 @@ func (c *Client) authenticate(p *mqtt.Connect) *mqtt.Error {
 		Remote:      c.peer.Addr,
 		Listener:    c.peer.Listener,
 		TLS:         c.peer.TLS,
+		Gone:        c.hasGivenUp,
 	})
 	return c.identified(who, result, p)
 }

@@ -26,8 +26,10 @@ type Manager struct {
 	status status
 	rules  atomic.Pointer[acl.Rules] // see SetRules
 
-	expiries expiries
-	judgeNow chan struct{} // see JudgeNow
+	admission admission
+	heldQoS0  atomic.Int64 // bytes of QoS 0 messages held for all clients; see order.go
+	expiries  expiries
+	judgeNow  chan struct{} // see JudgeNow
 
 	// Locks are taken in this order: Client.order; Manager.mu; Groups.mu and Group.mu of package share; Client.mu. Leaves are the trie's writer lock, pool.mu and the
 	// connection's queue. A message goes from its group to a member, so Group.mu comes before Client.mu; UNSUBSCRIBE leaves a group with Client.order held.
@@ -63,6 +65,7 @@ func New(opts Options) (*Manager, error) {
 		return nil, err
 	}
 	m.wills.init()
+	m.admission.slots = make(chan struct{}, opts.Limits.PendingConnects)
 	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.taken, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
 	m.stopped.Go(m.tick)
 	if opts.Judge != nil {
@@ -76,7 +79,7 @@ func New(opts Options) (*Manager, error) {
 
 // Accept begins a connection. The caller drives the Client as described at Conn.
 func (m *Manager) Accept(conn Conn, peer Peer) *Client {
-	return &Client{m: m, conn: conn, peer: peer, gone: make(chan struct{})}
+	return &Client{m: m, conn: conn, peer: peer, opened: time.Now(), gone: make(chan struct{})}
 }
 
 // Stats returns the counters, which go on counting.

@@ -204,7 +204,7 @@ func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
 		Store: m.opts.Store, Router: m.opts.Router, Log: m.log, Task: m.newJob,
 		Counters: share.Counters{
-			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.Dropped[DropLost], Ended: &m.stats.Dropped[DropShared],
+			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.MissedOffsets, Ended: &m.stats.Dropped[DropShared],
 		},
 	})
 	return err

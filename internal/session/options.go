@@ -44,6 +44,9 @@ type Options struct {
 
 	// Event is told what happens to clients, on goroutines of their connections and with no lock held; it must not block. nil: nobody is.
 	Event func(*Event)
+	// AwaitEvents makes the end of a connection wait for Event.Stored, so that it is stored before
+	// the client's next connection is announced by another process.
+	AwaitEvents bool
 	// Report is told of every client that is refused, cut off or not served, on any goroutine, with locks of the client held: it must not block, nor call the client. nil: nobody is.
 	Report func(*Report)
 	// Sample is told of one in 64 messages that clients publish: its topic, the bytes of its payload, and for how many it stands. As Report. nil: nobody is.
@@ -81,6 +84,8 @@ type Limits struct {
 	KeepAlive        time.Duration // longest keep-alive [none]
 	Address, User    Quota         // of one address, and of one user that has logged in [none]
 	FailedLogins     int           // in a row from one address, before only ten a second are looked at [any number]
+	QueuedMessages   int           // messages that a session receives of those that arrived while it was offline [all]
+	PendingConnects  int           // CONNECTs that use the store at a time [1024]
 	PublishRate      int           // messages a second that one client may publish [any number]
 	PublishBytes     int64         // bytes of PUBLISH packets a second [any number]
 	HandoverTimeout  time.Duration // waited for an older connection of the same client to end [10 s]
@@ -97,6 +102,7 @@ func (l Limits) withDefaults() Limits {
 	def(&l.ReceiveMaximum, 1024)
 	def(&l.SendWindow, 1024)
 	def(&l.OldSendWindow, 20)
+	def(&l.PendingConnects, 1024)
 	if l.TopicAliases == 0 {
 		l.TopicAliases = 32
 	}

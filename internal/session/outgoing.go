@@ -22,6 +22,10 @@ type outgoing struct {
 	aside    []inflight.Entry // of those, what is out of reach; tried again later
 	retrying bool             // a timer runs that will
 
+	queuedBelow []store.Position // the end of the log when the session was resumed; for Limits.QueuedMessages
+	queued      int              // messages below that which were read for this connection
+
+	order   ordering
 	oldQoS2 oldQoS2
 	records []beginning       // QoS 2 messages in the window that wait to be recorded
 	begins  int               // of them, those that the store was told of and has not answered

@@ -17,22 +17,31 @@ func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, faul
 	if err != nil {
 		return nil, c.storeRefuses(err)
 	}
-	if early != nil && c.m.over(early) {
-		return early, nil // connect ends it; if it was removed before, its will would be owed, though its client may be back in time
+	if fault := c.checkSession(p, early); fault != nil {
+		return nil, fault
 	}
-	if early != nil && early.Principal != c.principal {
-		if fault := c.replace(early); fault != nil {
-			return nil, fault
-		}
-		early = nil
-	}
-	if early == nil && c.m.opts.Limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= c.m.opts.Limits.Sessions {
-		return nil, &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
-			Facts: []any{"limit", c.m.opts.Limits.Sessions, "key", "maxSessions", "hint", "raise it, or lower maxSessionExpiry"},
-		}
+	// connect ends a session that is over. Removing it here would make its will due, although its
+	// client may be back in time.
+	if early != nil && early.Principal != c.principal && !c.m.over(early) {
+		return nil, c.replace(early)
 	}
 	return early, nil
+}
+
+// checkSession runs the checks that depend on the stored session, which may be nil. It changes
+// nothing in the store.
+func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Error {
+	limits := &c.m.opts.Limits
+	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
+		return &mqtt.Error{
+			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
+			Facts: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise it, or lower maxSessionExpiry"},
+		}
+	}
+	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.over(stored)) {
+		stored = nil
+	}
+	return c.judgeStored(stored)
 }
 
 // replace ends the session that another user has left under this client id: a login was switched on or off, or a user has another name now. A client
@@ -120,7 +129,7 @@ func (m *Manager) taken(client string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.live.Load() {
-		c.endLocked(mqtt.SessionTakenOver, takenElsewhere)
+		c.takeOverLocked(takenElsewhere)
 		m.noteTakeover(c, "another server")
 	} else {
 		c.refuseLocked(mqtt.ServerBusy, takenElsewhere)

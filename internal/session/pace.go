@@ -13,6 +13,9 @@ const (
 	paceStep = 100 * time.Millisecond
 	// paceGrain is how much a client may publish, as time at the rate that is allowed, before the broker looks at the clock again.
 	paceGrain = time.Millisecond
+	// flushTime is how long a takeover waits for a throttled connection. It is well below the time
+	// that another node waits for a session's handoff.
+	flushTime = 400 * time.Millisecond
 )
 
 // publishCost is the time that a message takes at the rate that is allowed: by the limit that it comes nearer to.
@@ -39,9 +42,10 @@ func (in *incoming) countPublish(cost time.Duration, clock func() time.Time) (ea
 	return in.due.After(now)
 }
 
-// pace waits until the client may publish a message of this size: as long as it waits, nothing more is read. The reading goroutine's.
+// pace waits until the client may publish a message of this size. Only the reader goroutine calls
+// it.
 func (c *Client) pace(size int) {
-	if !c.in.countPublish(c.m.opts.Limits.publishCost(size), time.Now) {
+	if !c.in.countPublish(c.m.opts.Limits.publishCost(size), time.Now) || c.in.flushing.Load() {
 		return
 	}
 	c.m.stats.HeldBack.Add(1)
@@ -49,8 +53,29 @@ func (c *Client) pace(size int) {
 		c.in.heldBack = true
 		c.report(heldBack, &mqtt.Error{Reason: "it publishes more than one client may", Facts: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
 	}
-	c.conn.Waits()
-	for left := time.Until(c.in.due); left > 0 && c.live.Load(); left = time.Until(c.in.due) {
+	c.in.throttledUntil.Store(c.in.due.Add(paceStep).UnixNano())
+	c.conn.ReadAhead()
+	for left := time.Until(c.in.due); left > 0 && c.live.Load() && !c.in.flushing.Load(); left = time.Until(c.in.due) {
 		time.Sleep(min(left, paceStep))
 	}
+}
+
+// takeOverLocked ends the connection because its client has connected again [MQTT-3.1.4-3]. If the
+// client is throttled, the messages that it has already sent are first handled at full speed.
+func (c *Client) takeOverLocked(reason string) {
+	if time.Now().UnixNano() > c.in.throttledUntil.Load() {
+		c.endLocked(mqtt.SessionTakenOver, reason)
+	} else if !c.in.flushing.Swap(true) {
+		time.AfterFunc(flushTime, func() { c.end(mqtt.SessionTakenOver, reason) })
+	}
+}
+
+// Discarded reports that the connection ended while messages of a throttled client were still
+// waiting. If truncated is set, the read-ahead buffer was full and the socket may have held more.
+func (c *Client) Discarded(publishes int, truncated bool) {
+	c.m.stats.Rejected[RejectedThrottled].Add(int64(publishes))
+	c.report(publishRefused, &mqtt.Error{
+		Reason: "the connection ended while it was throttled",
+		Facts:  []any{"messages", publishes, "moreUnread", truncated, "hint", "see maxPublishRate and maxPublishBytes"},
+	})
 }

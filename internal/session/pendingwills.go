@@ -3,7 +3,7 @@ package session
 import (
 	"context"
 	"errors"
-	"strconv"
+	"slices"
 	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -16,30 +16,56 @@ const mostPendingWills = 256
 type pendingWills struct {
 	slots chan struct{} // mostPendingWills
 
-	mu   sync.Mutex
-	busy map[string]struct{} // by client id and will
+	mu       sync.Mutex
+	inFlight map[string][]*willInFlight // by client ID
+}
+
+// willInFlight is a will that this process has started to publish.
+type willInFlight struct {
+	id   uint64
+	done chan struct{}
+	err  error // valid once done is closed
 }
 
 func (o *pendingWills) init() {
 	o.slots = make(chan struct{}, mostPendingWills)
-	o.busy = map[string]struct{}{}
+	o.inFlight = map[string][]*willInFlight{}
 }
 
-// markUnderWay has a will be on its way; false: it is already.
-func (o *pendingWills) markUnderWay(name string) bool {
+// begin registers a will. If it is in flight already, begin returns that entry and false.
+func (o *pendingWills) begin(client string, id uint64) (w *willInFlight, isNew bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if _, is := o.busy[name]; is {
-		return false
+	for _, w := range o.inFlight[client] {
+		if w.id == id {
+			return w, false
+		}
 	}
-	o.busy[name] = struct{}{}
-	return true
+	w = &willInFlight{id: id, done: make(chan struct{})}
+	o.inFlight[client] = append(o.inFlight[client], w)
+	return w, true
 }
 
-func (o *pendingWills) give(name string) {
+// end removes a will and wakes those who wait for it.
+func (o *pendingWills) end(client string, w *willInFlight, err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	delete(o.busy, name)
+	o.inFlight[client] = slices.DeleteFunc(o.inFlight[client], func(other *willInFlight) bool { return other == w })
+	if len(o.inFlight[client]) == 0 {
+		delete(o.inFlight, client)
+	}
+	w.err = err
+	close(w.done)
+}
+
+// first returns the client's oldest will in flight, or nil.
+func (o *pendingWills) first(client string) *willInFlight {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if list := o.inFlight[client]; len(list) > 0 {
+		return list[0]
+	}
+	return nil
 }
 
 // sweepPendingWills publishes the wills that fall to this process, until it stops. It has a goroutine of its own, since it may wait for a broker that does not answer.
@@ -103,25 +129,23 @@ func (m *Manager) publishAtOnce(c *Client) {
 	}
 }
 
-// beginPendingWill begins to publish a will; false: it is on its way already. The caller has taken a slot.
+// beginPendingWill starts to publish a will, and returns false if it is in flight already. The
+// caller has taken a slot.
 func (m *Manager) beginPendingWill(o store.PendingWill) bool {
-	name := strconv.FormatUint(o.Will.ID, 16) + o.Client
-	if !m.wills.markUnderWay(name) {
+	w, isNew := m.wills.begin(o.Client, o.Will.ID)
+	if !isNew {
 		<-m.wills.slots
 		return false
 	}
 	m.stopped.Go(func() {
-		defer func() { <-m.wills.slots }()
-		if m.publishPendingWill(&o) { // else the store still has its message: a sweep that has listed it before would publish it twice
-			m.wills.give(name)
-		}
+		m.publishPendingWill(&o, w)
+		<-m.wills.slots
 	})
 	return true
 }
 
-// publishPendingWill publishes a will, unless another process does. answered is false when this process stops before the store has answered: then the next one goes on, if there
-// is still something to do.
-func (m *Manager) publishPendingWill(o *store.PendingWill) (answered bool) {
+// publishPendingWill publishes a will, unless another process does, and then ends w.
+func (m *Manager) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	msg := m.willMessage(o.Client, o.Will)
 	msg.Client, msg.Will, msg.WillID = o.Client, true, o.Will.ID
 	if !m.stillWill(o.Client, o.Principal, o.Will) {
@@ -131,12 +155,13 @@ func (m *Manager) publishPendingWill(o *store.PendingWill) (answered bool) {
 	switch {
 	case err == nil:
 	case errors.Is(err, errStopping):
-		return false
-	case errors.Is(err, store.ErrTooLarge): // for ever
+		return // the store still has the message, so a sweep that listed the will must not send it again
+	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
 		over := m.append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
 		m.log.Error("a will cannot be published", "client", o.Client, "topic", o.Will.Topic, "err", errors.Join(err, over))
+		err = over
 	default:
 		m.log.Error("a will could not be published; it is tried again", "client", o.Client, "topic", o.Will.Topic, "err", err)
 	}
-	return true
+	m.wills.end(o.Client, w, err)
 }

@@ -137,9 +137,7 @@ func (m *manyQueues) FindRetained(filter, after string, at []store.Position, mos
 	recs, next, err := m.Store.FindRetained(filter, after, in, most)
 	recs = slices.Clone(recs)
 	for i := range recs {
-		if recs[i].Offset >= 0 {
-			recs[i].Queue = m.queue(recs[i].Topic)
-		}
+		recs[i].Queue = m.queue(recs[i].Topic)
 	}
 	return recs, next, err
 }

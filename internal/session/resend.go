@@ -74,7 +74,8 @@ func (c *Client) resend(e *inflight.Entry) bool {
 	rec, err := c.m.opts.Store.Get(e.At)
 	switch {
 	case errors.Is(err, store.ErrExpired):
-		c.m.stats.Dropped[DropLost].Add(1)
+		c.report(notSent, &mqtt.Error{Reason: "it was deleted from the store before the client acknowledged it"})
+		c.m.stats.MissedOffsets.Add(1)
 		c.abandon(e)
 		return true
 	case errors.Is(err, store.ErrAway):

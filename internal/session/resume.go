@@ -1,6 +1,7 @@
 package session
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -9,21 +10,29 @@ import (
 // ends that.
 func (c *Client) watchAgain(old *store.Session) error {
 	subs := make(map[string]*subscription, len(old.Subscriptions))
+	var queuedBelow []store.Position
 	for i := range old.Subscriptions {
 		s := subscriptionOf(&old.Subscriptions[i])
 		if s.p2p() && !c.addressed() {
 			c.endP2P()
 			continue
 		}
-		if _, err := c.m.opts.Store.Watch(s.Filter); err != nil {
+		ends, err := c.m.opts.Store.Watch(s.Filter)
+		if err != nil {
 			for _, s := range subs {
 				c.m.opts.Store.Unwatch(s.Filter)
 			}
 			return err
 		}
 		subs[s.name()] = s
+		for _, end := range ends {
+			if c.m.opts.Limits.QueuedMessages > 0 && !cursor.Has(queuedBelow, end.Queue) {
+				queuedBelow = append(queuedBelow, end)
+			}
+		}
 	}
 	c.mu.Lock()
+	c.out.queuedBelow = queuedBelow
 	c.subs = subs
 	for _, s := range subs {
 		c.limitToReadableLocked(s)

@@ -25,6 +25,7 @@ type replay struct {
 	read   bool             // all of them
 	late   bool             // it is one message that comes late; see Manager.late
 	recs   []store.Record
+	readAt int64 // the end of the embedded log before recs were read, for records without an offset
 }
 
 // maxOvertaken bounds the topics that are remembered while a session is sent retained messages. Beyond it live
@@ -191,6 +192,7 @@ func (c *Client) replayAll() bool {
 			c.replayed(r)
 			continue
 		}
+		readAt := c.m.opts.Store.Next(0)
 		recs, next, err := c.m.opts.Store.FindRetained(r.sub.Filter, r.after, r.end, cursor.PageBytes)
 		if err != nil {
 			c.mu.Lock()
@@ -201,7 +203,7 @@ func (c *Client) replayAll() bool {
 		came := c.cameMeanwhile(r, recs)
 		c.settleCursors(r.sub, recs)
 		c.mu.Lock()
-		r.recs, r.after, r.read = recs, next, next == ""
+		r.recs, r.readAt, r.after, r.read = recs, readAt, next, next == ""
 		r.below = append(r.below, came...)
 		c.mu.Unlock()
 	}
@@ -265,8 +267,8 @@ func (c *Client) sendRetainedLocked(r *replay, rec *store.Record) {
 	}
 	if d.qos > 0 {
 		c.send(rec, &d)
-	} else if !c.expired(rec) && c.fits(rec, &d) {
-		c.write(rec, &d, 0)
+	} else if !c.holdReplayedLocked(r, rec, &d) {
+		c.writeQoS0Locked(rec, &d)
 	}
 }
 

@@ -462,9 +462,14 @@ func TestRetainedIsOwedQoS0(t *testing.T) {
 	pub.send("t/0", "while away", 0, retain)
 	pub.send("t/2", "while away", 1, retain)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.wantRetained("t/0", "while away", 0)
 	sub.accept(sub.wantRetained("t/1", "x", 1))
-	if p := sub.wantPublish("t/2", "while away", 1); p.Retain {
-		t.Error("what comes through the log has RETAIN")
+	got := map[string]string{} // QoS 0 waits for the backlog of its queue, so these come in either order
+	for range 2 {
+		p := &mqtt.Publish{}
+		sub.next(mqtt.PUBLISH, p)
+		got[string(p.Topic)] = fmt.Sprintf("%s, QoS %d, RETAIN %v", p.Payload, p.QoS, p.Retain)
+	}
+	if got["t/0"] != "while away, QoS 0, RETAIN true" || got["t/2"] != "while away, QoS 1, RETAIN false" {
+		t.Errorf("got %q", got)
 	}
 }

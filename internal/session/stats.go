@@ -21,6 +21,10 @@ type Stats struct {
 	Lagging   atomic.Int64 // times a session or group left the tail
 	Dropped   [dropReasons]atomic.Int64
 
+	// MissedOffsets counts log offsets that were deleted before a session or group read them. They
+	// include other topics, so they are no count of lost messages.
+	MissedOffsets atomic.Int64
+
 	In, Out Traffic
 }
 
@@ -76,13 +80,14 @@ type Rejection int
 
 // Rejections.
 const (
-	RejectedTopic  Rejection = iota // clients must not publish there
-	RejectedRight                   // this client must not
-	RejectedRetain                  // no retained messages are kept
-	RejectedFull                    // the disk is
-	RejectedLarge                   // above the store's limit
-	RejectedQuota                   // there are too many retained messages
-	RejectedFailed                  // the store failed, or is closed
+	RejectedTopic     Rejection = iota // clients must not publish there
+	RejectedRight                      // this client must not
+	RejectedRetain                     // no retained messages are kept
+	RejectedFull                       // the disk is
+	RejectedLarge                      // above the store's limit
+	RejectedQuota                      // there are too many retained messages
+	RejectedFailed                     // the store failed, or is closed
+	RejectedThrottled                  // the connection ended while the message waited for the rate limit
 	rejections
 )
 
@@ -105,18 +110,18 @@ type DropReason int
 
 // Reasons.
 const (
-	DropFull     DropReason = iota // QoS 0, and the connection takes no more
-	DropExpired                    // its expiry interval passed [MQTT-3.3.2-5]
-	DropLarge                      // above the client's Maximum Packet Size [MQTT-3.1.2-25]
-	DropLost                       // the session was away for longer than messages are kept; counts offsets, those of other topics included
-	DropShared                     // QoS 2 of a shared subscription whose session ended [MQTT-4.8.2-5]
-	DropRetained                   // delivered, but not retained
+	DropFull       DropReason = iota // QoS 0, and the connection takes no more
+	DropExpired                      // its expiry interval passed [MQTT-3.3.2-5]
+	DropLarge                        // above the client's Maximum Packet Size [MQTT-3.1.2-25]
+	DropShared                       // QoS 2 of a shared subscription whose session ended [MQTT-4.8.2-5]
+	DropRetained                     // delivered, but not retained
+	DropQueueLimit                   // beyond Limits.QueuedMessages
 	dropReasons
 )
 
 // String is the name of the reason in logs.
 func (r DropReason) String() string {
-	return [...]string{"connection full", "expired", "too large for the client", "no longer kept", "shared subscriber gone", "not retained"}[r]
+	return [...]string{"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages"}[r]
 }
 
 // dropLog tells, now and then, what was dropped: a line for each message would let clients fill the disk.

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"sync"
 	"time"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 )
 
 // twins notices that two connections use one client id: each ends the other's, and comes back.
@@ -48,10 +46,10 @@ func (c *Client) giveWay() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.ended || c.overtaken:
+	case c.ended || c.overtaken || c.in.flushing.Load():
 		return false
 	case c.live.Load():
-		c.endLocked(mqtt.SessionTakenOver, connectedAgain)
+		c.takeOverLocked(connectedAgain)
 	default:
 		c.overtaken = true
 	}

@@ -23,8 +23,9 @@ import (
 // decides nothing: the client may be connected to another process by now.
 //
 // A server that stops says nothing of its clients. They have Options.WillGrace to come back: from the stop on where other processes share the store, else from the next start on.
-// Of those that do no will is published; nor is one before that time is over, also when its delay is shorter. The same holds after a crash, but not where other processes
-// share the store: there a will is due when the process is found dead, and its delay is over.
+// Of those that do no will is published; nor is one before that time is over, also when its delay
+// is shorter. The same holds after a crash. Where other processes share the store, the time then
+// counts from the last heartbeat.
 
 // willOf is what the store keeps of the will in CONNECT; nil: there is none.
 func willOf(p *mqtt.Connect) *store.Will {

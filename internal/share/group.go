@@ -201,7 +201,7 @@ func (g *Group) runTask() (again bool) {
 		return true
 	case pg.Missed > 0:
 		g.opts.Counters.Lost.Add(pg.Missed)
-		g.opts.Log.Warn("a shared subscription waited for longer than messages are kept", "group", g.name, "offsets", pg.Missed)
+		g.opts.Log.Warn("a shared subscription waited for longer than messages are kept", "group", g.name, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return g.handOutPage(pg)
 }

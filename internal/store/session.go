@@ -37,6 +37,9 @@ type Sessions interface {
 	// PendingWills lists the wills that this process is to publish now, by appending them (Message.Will). Their clients may be connected again, anywhere. It lists up to max:
 	// first the wills of stored sessions, then the wills whose sessions have ended. The latter begin behind from, "" at first; next is where they go on, "" when there are no more.
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
+	// OwedWills lists the wills of the client's earlier connections that are due and
+	// have left its session. The owner of the client ID publishes them before it sends CONNACK.
+	OwedWills(client string) ([]PendingWill, error)
 	// CountSessions counts the persistent sessions.
 	CountSessions() int64
 }
@@ -106,6 +109,7 @@ type PendingWill struct {
 	Principal string // who owns the session, or had it last
 	Will      *Will
 	Stopped   bool // the server has lost the connection, not the client, which may come back until the will is published
+	Busy      bool // OwedWills only: another process is publishing it, or it is being withdrawn
 }
 
 // AtOnce is Change.WillAt of a will that is due with the end of the connection.

@@ -57,10 +57,10 @@ type willClient struct {
 
 // mourning is clients with wills, and who is subscribed to these.
 type mourning struct {
-	t     *testing.T
-	first string // level of the topics
-	all   []*willClient
-	stops bool // the node stops in good order: who comes back has no will
+	t      *testing.T
+	first  string // level of the topics
+	all    []*willClient
+	spares bool // clients that come back within willGrace have no will
 
 	mu   sync.Mutex
 	got  map[string]int // by client id
@@ -162,7 +162,7 @@ func (m *mourning) goOn(addr string) {
 }
 
 // wants says whether the will of a client is to come.
-func (m *mourning) wants(c *willClient) bool { return c.wanted && (!m.stops || c.then == "") }
+func (m *mourning) wants(c *willClient) bool { return c.wanted && (!m.spares || c.then == "") }
 
 // missing tells what has not come.
 func (m *mourning) missing() string {
@@ -228,10 +228,12 @@ func TestWills(t *testing.T) {
 	}
 }
 
-// The wills of the clients of a node that is killed come once; those that are not owed do not.
+// The wills of the clients of a node that is killed come once, except for clients that are back in
+// time.
 func willsOfAKilledNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=10s"))
 	m := mourn(t, "wills-killed", nodes[0].TCP, nodes[2].TCP)
+	m.spares = true
 	began := time.Now()
 	nodes[0].Kill()
 	m.goOn(nodes[1].TCP)
@@ -241,7 +243,7 @@ func willsOfAKilledNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // And when a node that publishes them is killed while it does.
 func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=0"))
 	m := mourn(t, "wills-two", nodes[0].TCP, nodes[2].TCP)
 	nodes[0].Kill()
 	m.goOn(nodes[1].TCP)
@@ -255,7 +257,7 @@ func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
 
 // A node that is halted until it is taken for dead publishes none again when it goes on.
 func willsOfAHaltedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover()))
+	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=0"))
 	m := mourn(t, "wills-halted", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	nodes[0].Pause()
@@ -281,7 +283,7 @@ func (m *mourning) thrownOut() {
 // Nor does one that could not reach RocketMQ.
 func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
 	cut := relay.New(t, cluster)
-	nodes := startBehind(t, cut, willOptions(cluster, broker.Failover()))
+	nodes := startBehind(t, cut, willOptions(cluster, broker.Failover(), "willGrace=0"))
 	m := mourn(t, "wills-cut", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	cut.Cut()
@@ -296,7 +298,7 @@ func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
 func willsOfANodeThatStops(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes := startNodes(t, 3, willOptions(cluster, broker.NoFailover(), "willGrace="+willGrace.String()))
 	m := mourn(t, "wills-stopped", nodes[0].TCP, nodes[2].TCP)
-	m.stops = true
+	m.spares = true
 	began := time.Now()
 	nodes[0].Stop()
 	m.goOn(nodes[1].TCP)
@@ -307,9 +309,9 @@ func willsOfANodeThatStops(t *testing.T, cluster *rocketmqtest.Cluster) {
 // Nodes with and without the meta module side by side, as while it is switched on or off: one without has no wills of its own clients, and leaves those of others to
 // the nodes that have it, whoever's the sessions are by then.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
-	off := nodeOptions(cluster, broker.Failover())
+	off := nodeOptions(cluster, broker.Failover(), "willGrace=0")
 	off.Errors = true // it refuses a will
-	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover())), startNodes(t, 1, off)...)
+	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover(), "willGrace=0")), startNodes(t, 1, off)...)
 	m := mourn(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
 	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {
 		t.Errorf("a will is answered with %v", err)

@@ -106,7 +106,7 @@ func (c *Changelog) Begin(q int) error {
 	c.mu.Lock()
 	var e effects
 	c.goLiveLocked(q)
-	c.ready[q] = true
+	c.ready[q], c.readyAt[q] = true, c.opts.Now()
 	err = c.reopenChainsLocked(q, &e)
 	c.mu.Unlock()
 	if err == nil {

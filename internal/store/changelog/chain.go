@@ -27,6 +27,9 @@ type chain struct {
 	until  time.Time
 	asked  int64 // when role is joining: the offset behind a connect that waits for an answer (ask.go); 0: none does
 
+	withdraw []uint64      // IDs of the wills that this node is withdrawing (withdraw.go)
+	restore  *store.Change // gives the session back the will that the pending connect cancelled
+
 	refused bool // when role is leaving: what is to end never owned the client id, and says nothing of a session that this node may own by another connect
 }
 
@@ -65,6 +68,8 @@ func (i *item) notifyCaller(err error) {
 type join struct {
 	connect   []byte
 	principal string
+	expiry    uint32
+	will      uint64 // ID of its will; 0 if it has none, or once that is being withdrawn
 	clean     bool
 	present   bool
 	done      func(s *store.Session, err error) // nil: nobody is to be told
@@ -79,6 +84,9 @@ type flight struct {
 	items []item
 	read  *outcome // what was read of it before the queue was read to its end
 	late  bool     // they are changes of an outsider, and another node has owned the client since: they are not made again
+
+	join      *join // of a connect
+	withdraws bool  // the record was sent for chain.withdraw
 }
 
 // sent is a record of a chain that was appended.
@@ -253,6 +261,9 @@ func (c *Changelog) settle(ch *chain, e *effects) {
 		ch.lost = nil
 		return
 	}
+	if c.sendWithdrawal(ch, e) {
+		return
+	}
 	if len(ch.wills) > 0 {
 		c.sendWills(ch, e)
 		return
@@ -261,14 +272,21 @@ func (c *Changelog) settle(ch *chain, e *effects) {
 	case joining:
 		switch {
 		case ch.asked != 0:
+		case ch.join.abandoned && ch.restore == nil: // sending it could disconnect a later connection
+			ch.join, ch.role = nil, outsider
+			c.reconcile(ch, e)
+			c.settle(ch, e)
 		case ch.head.spare && ch.head.last != none && ch.head.principal == ch.join.principal:
 			c.spareWill(ch, e)
 		default:
 			c.send(ch, kindConnect, ch.join.connect, nil, e)
+			ch.under.join = ch.join
 		}
 	case waiting:
 	case giving:
-		c.send(ch, kindLeft, nil, nil, e)
+		if !c.sendRestore(ch, e) {
+			c.send(ch, kindLeft, nil, nil, e)
+		}
 	case leaving:
 		c.leave(ch, e)
 	case outsider, owner:
@@ -302,7 +320,7 @@ func (c *Changelog) left(ch *chain, e *effects) {
 		ch.role = giving
 		c.settle(ch, e)
 		return
-	case len(ch.wills) > 0:
+	case len(ch.wills) > 0 || len(ch.withdraw) > 0:
 		c.settle(ch, e)
 		return
 	}
@@ -366,25 +384,27 @@ func (c *Changelog) landed(ch *chain, o *outcome, e *effects) {
 	if !o.valid {
 		c.reconcile(ch, e)
 	}
-	switch f.kind {
-	case kindConnect:
-		if ch.role == joining && &f.body[0] == &ch.join.connect[0] { // else it was abandoned, and another one waits since
+	c.noteWills(ch, f, o)
+	switch {
+	case f.withdraws:
+	case f.kind == kindConnect:
+		if ch.role == joining && f.join == ch.join { // else it was abandoned, and another one waits since
 			c.connected(ch, o, e)
 		}
-	case kindChanges:
+	case f.kind == kindChanges:
 		c.changed(ch, f, o.valid, e)
-	case kindWill:
+	case f.kind == kindWill:
 		c.willsLanded(ch, f, o.valid, e)
-	case kindFinal:
+	case f.kind == kindFinal:
 		if ch.role == leaving && (o.valid || ch.head.former != c.nodes[ch.q]) {
 			c.left(ch, e)
 			return
 		}
-	case kindLeft:
+	case f.kind == kindLeft:
 		if ch.role == giving { // else somebody here wants it meanwhile
 			ch.role = outsider
 		}
-	case kindState:
+	case f.kind == kindState:
 		c.repaired(ch, o.valid, e)
 	}
 	if ch.under == nil {

@@ -110,6 +110,7 @@ type Changelog struct {
 	processes []uint64            // by queue: and that one's
 	begins    []int64             // by queue: see queue.begins
 	ready     []bool              // by queue: it was read to its end, and chains follow what is read
+	readyAt   []time.Time         // by queue: when it became ready
 	sent      [][]sent            // by queue: the records of chains that may be under way, in the order of their numbers
 	due       []view.Due          // by queue: what Renew was told last; nil: it was not called yet
 	seq       uint64
@@ -147,7 +148,8 @@ func Open(o Options) (*Changelog, error) {
 	c := &Changelog{
 		opts: o, log: throttle.New(o.Logger, time.Second, o.Now), chains: map[string]*chain{}, waiting: map[*chain]struct{}{},
 		watched: newWatched(), signs: signs{of: make([]sign, o.Queues)},
-		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), vectors: make([]vector, o.Queues), begins: make([]int64, o.Queues), ready: make([]bool, o.Queues), sent: make([][]sent, o.Queues),
+		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), vectors: make([]vector, o.Queues), begins: make([]int64, o.Queues),
+		ready: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sent, o.Queues),
 	}
 	for q := range c.nodes {
 		c.renewIDLocked(q)

@@ -27,7 +27,10 @@ func (c *Changelog) Announce(client, principal string) {
 }
 
 func (c *Changelog) join(ch *store.Change, done func(*store.Session, error)) {
-	j := &join{connect: view.AppendChange(nil, ch), principal: ch.Principal, clean: ch.Clean, done: done}
+	j := &join{connect: view.AppendChange(nil, ch), principal: ch.Principal, expiry: ch.Expiry, clean: ch.Clean, done: done}
+	if ch.Will != nil {
+		j.will = ch.Will.ID
+	}
 	if len(j.connect) > maxChange {
 		j.fail(fmt.Errorf("CONNECT of %d bytes, the limit is %d: %w", len(j.connect), maxChange, store.ErrTooLarge))
 		return
@@ -95,9 +98,12 @@ func (c *Changelog) endQueued(ch *chain, which func(it *item) bool, e *effects) 
 	ch.queued = ch.queued[:n:n]
 }
 
-// Abandon is told when whoever called Connect does not wait any longer. What this node comes to own by it, it gives up. false: it comes too late, done
-// is told, or was.
+// Abandon reports that the caller of Connect no longer waits. If the connect is accepted anyway,
+// this node withdraws its will and gives the client ID up. Abandon returns false if it is too late:
+// done has been called, or is about to be.
 func (c *Changelog) Abandon(client string) bool {
+	var e effects
+	defer e.run(c)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	ch := c.chains[client]
@@ -110,6 +116,10 @@ func (c *Changelog) Abandon(client string) bool {
 	}
 	ch.join.done = nil
 	ch.join.abandoned = true
+	if ch.role == waiting {
+		ch.withdrawWillOf(ch.join)
+		c.settle(ch, &e)
+	}
 	return true
 }
 
@@ -157,9 +167,13 @@ func (c *Changelog) joined(ch *chain, e *effects) {
 	j := ch.join
 	ch.join, ch.role = nil, owner
 	delete(c.waiting, ch)
-	switch {
-	case j.abandoned:
+	if j.abandoned {
 		ch.role = giving
+		ch.withdrawWillOf(j)
+		return
+	}
+	ch.restore = nil
+	switch {
 	case j.done == nil:
 	case !j.present:
 		e.call(func() { j.done(nil, nil) })
@@ -173,6 +187,9 @@ func (c *Changelog) heard(ch *chain, hp *happening, e *effects) {
 	r, me := &hp.record, c.nodes[ch.q]
 	if ch.asked != 0 && r.kind == kindState {
 		c.noteAnswerLocked(ch, r, e)
+	}
+	if hp.disconnected || r.kind == kindConnect && !hp.mine {
+		ch.restore = nil
 	}
 	switch {
 	case ch.role == waiting && ch.head.owner == me && ch.head.former == 0: // final, or take

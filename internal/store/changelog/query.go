@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -22,17 +20,12 @@ func (c *Changelog) Groups() ([]store.Group, error) {
 
 // Expired lists up to max client ids whose sessions were due to end at or before now, and which this node is to end: of all nodes one is chosen.
 func (c *Changelog) Expired(now time.Time, max int) ([]string, error) {
-	return c.mine(view.Expired, now, max)
-}
-
-// mine is what due says, without what another node is to do.
-func (c *Changelog) mine(due func(r pebble.Reader, now time.Time, max int) ([]string, error), now time.Time, max int) ([]string, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	names, err := due(c.db, now, max)
+	names, err := view.Expired(c.db, now, max, c.skipInGrace(now))
 	if err != nil {
 		return nil, err
 	}

@@ -97,6 +97,7 @@ type simConn struct {
 	clean     bool
 	announced bool
 	kept      bool // something is kept of a new session
+	born      bool // it has published "online"
 	taken     bool
 	voided    bool // a change does not count: it is to be told that it is taken
 	over      bool // it was abandoned, or its process is dead: nothing is told any more
@@ -232,6 +233,9 @@ func (s *sim) clear(conn *simConn) {
 
 func (s *sim) abandon(conn *simConn) {
 	s.note(stepAbandon, conn.n.slot, conn.client.q, conn.client.name)
+	if conn.will != nil {
+		conn.will.abandoned = true
+	}
 	conn.n.c.Abandon(conn.client.name)
 	conn.lose()
 	conn.end()
@@ -272,6 +276,7 @@ func (conn *simConn) told(old *store.Session, err error) {
 			c.spared(conn)
 			c.admitted(conn)
 			conn.resume(old)
+			conn.announceBirth()
 		} else {
 			conn.lose()
 		}

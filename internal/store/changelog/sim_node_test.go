@@ -73,6 +73,7 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, full int64) {
 	s.note(stepStart, n.slot, 0, "", full)
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: simQueues, Log: n, Taken: n.taken, Now: func() time.Time { return s.now },
+		Timers: Timers{WillGrace: simCrashGrace},
 		NewID: func() uint64 {
 			s.ids++
 			n.ids[s.ids] = true

@@ -53,6 +53,7 @@ type sim struct {
 type simCount struct {
 	connects, joined, changes, steps2, delivered, taken, fenced, rebuilt, crashes, trimmed, dropped, healed, reads int64
 	wills, owed, canceled, copies, released                                                                        int64 // published, those owed for certain, those not owed for certain; second copies; given back
+	superseded, withdrawn, restored                                                                                int64 // wills
 	stops, left, spared                                                                                            int64 // nodes that stopped; of wills: those owed for certain since then, and those of clients that were back in time
 }
 
@@ -399,4 +400,7 @@ func (c *simCount) add(o *simCount) {
 	c.stops += o.stops
 	c.left += o.left
 	c.spared += o.spared
+	c.superseded += o.superseded
+	c.withdrawn += o.withdrawn
+	c.restored += o.restored
 }

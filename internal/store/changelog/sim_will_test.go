@@ -19,9 +19,10 @@ const (
 	simSendLate   = 5 * time.Second  // how late a message comes at most that nobody waits for any more
 	simLateKeys   = 20 * time.Second // for so long readers know the key of a copy that says it was sent before
 	simClockSkew  = time.Minute
-	simPauseLimit = 3 * time.Second // a longer stop shuts the gate of the outboxes
-	simGrace      = 4 * time.Second // that clients have to come back after their node has stopped (session.Options.WillGrace)
-	simPatience   = 5 * time.Second // with a queue that is out of reach, while the gate is shut
+	simPauseLimit = 3 * time.Second  // a longer stop shuts the gate of the outboxes
+	simGrace      = 4 * time.Second  // that clients have to come back after their node has stopped (session.Options.WillGrace)
+	simCrashGrace = 10 * time.Second // Timers.WillGrace; longer than it takes to fence a node
+	simPatience   = 5 * time.Second  // with a queue that is out of reach, while the gate is shut
 )
 
 // simMessage is one message in the log of messages.
@@ -88,6 +89,11 @@ func (n *simNode) inGrace() bool { return n.s.now.Sub(n.started) < simGrace }
 
 // sweep has a node begin to publish what it is to.
 func (n *simNode) sweep() {
+	for _, conn := range n.conns {
+		if conn != nil && conn.state == simLive && !conn.announced {
+			conn.announceBirth()
+		}
+	}
 	for from := ""; ; {
 		list, next, err := n.c.PendingWills(n.s.now, from, 3)
 		if err != nil {
@@ -102,6 +108,24 @@ func (n *simNode) sweep() {
 		if from = next; from == "" {
 			return
 		}
+	}
+}
+
+// announceBirth is session.Client.publishEarlierWills: once the client's earlier connections owe no
+// will, it publishes "online".
+func (conn *simConn) announceBirth() {
+	n, c := conn.n, conn.client
+	if conn.born {
+		return
+	}
+	owed, err := n.c.OwedWills(c.name)
+	if err != nil {
+		n.s.failf("node %d: %v", n.slot, err)
+	}
+	if len(owed) == 0 {
+		c.born(conn)
+	} else if !owed[0].Busy {
+		n.publishWill(n.s.willOf(owed[0].Will))
 	}
 }
 

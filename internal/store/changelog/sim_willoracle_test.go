@@ -14,10 +14,11 @@ import (
 
 // simWill is the will of a connection.
 type simWill struct {
-	id     int64
-	client *simClient
-	conn   *simConn
-	delay  time.Duration // not above the session's expiry
+	id      int64
+	client  *simClient
+	conn    *simConn
+	nodeIDs map[uint64]bool // of the process that received its CONNECT
+	delay   time.Duration   // not above the session's expiry
 
 	admitted  bool      // its client got CONNACK
 	quiet     bool      // its node was about to say that there is none any more: DISCONNECT
@@ -29,6 +30,11 @@ type simWill struct {
 	due       time.Time // at the earliest, if the session goes on
 	owed      time.Time // when it is due, for certain; zero: that is not known
 	disturbed bool      // there was another connect that may count before it was due
+
+	abandoned  bool // its CONNECT was refused because the log was too slow
+	unanswered bool // its node may have been given up on: fenced, or too slow to hand the session off
+	withdrawn  bool // a node has written that it is withdrawn
+	superseded bool // a later connection of its client has published "online"
 
 	published int
 }
@@ -44,7 +50,7 @@ func (s *sim) willOf(w *store.Will) *simWill {
 
 // newWill is the will of a CONNECT.
 func (s *sim) newWill(conn *simConn) *simWill {
-	w := &simWill{id: s.unique(), client: conn.client, conn: conn, due: simNever, loose: conn.client.tainted}
+	w := &simWill{id: s.unique(), client: conn.client, conn: conn, nodeIDs: conn.n.ids, due: simNever, loose: conn.client.tainted}
 	w.delay = [...]time.Duration{0, 2 * time.Second, 0, 6 * time.Second}[w.id%4]
 	if e := conn.client.expiry(); e >= 0 {
 		w.delay = min(w.delay, e)
@@ -86,9 +92,56 @@ func (w *simWill) publishedOnce() {
 	if w.never != "" {
 		s.failf("%s: will %d is published, though %s", w.client.name, w.id, w.never)
 	}
-	if s.connects[w.refused] == 1 {
+	if s.connects[w.refused] == 1 || w.abandoned && !w.unanswered {
 		s.failf("%s: will %d is published, though its CONNECT was refused", w.client.name, w.id)
 	}
+	if w.superseded && s.droppedWills() == 0 {
+		s.failf("%s: will %d is published after a later connection said that it is online", w.client.name, w.id)
+	}
+}
+
+// born: conn has published "online". No will of an earlier connection may follow that.
+func (c *simClient) born(conn *simConn) {
+	conn.born = true
+	for _, w := range c.wills {
+		if w.admitted && w.conn.connectSeq < conn.connectSeq {
+			w.superseded = true
+			c.s.count.superseded++
+		}
+	}
+}
+
+// noteWithdrawals checks a kindWill record for wills that it claims and ends at once. That is right
+// only for a refused CONNECT, or for a client that has returned after its node fell silent.
+func (s *sim) noteWithdrawals(r *record) {
+	var last willStep
+	for d := newDecoder(r.body); len(d.B) > 0; {
+		var step willStep
+		step.read(&d)
+		if step.op == willSent && last.op == willClaim && last.claim.Since == 0 {
+			w := s.wills[int64(step.id)]
+			if !w.loose && !w.abandoned && !w.unanswered {
+				s.failf("%s: will %d is withdrawn without a reason", r.name, w.id)
+			}
+			w.withdrawn = true
+			s.count.withdrawn++
+			w.client.setsWill(0)
+		}
+		last = step
+	}
+}
+
+// setsWill: a node has written a change of the session's will on its own initiative.
+func (c *simClient) setsWill(id int64) {
+	c.s.writes++
+	c.regs[regWill].issue(simWrite{id: c.s.writes, stays: true, since: c.s.now}, id)
+}
+
+func (s *sim) droppedWills() (n int64) {
+	for _, node := range s.nodes {
+		n += node.c.stats.WillsDropped.Load()
+	}
+	return n
 }
 
 // hasLeft: a node was told that it was claimed or sent, so it is no part of its session any more.
@@ -162,14 +215,28 @@ func (s *sim) willsAtRecord(q int, r *record) {
 		}
 	case kindChanges:
 		if d := newDecoder(r.body); !isShare(r.name) {
-			if ch, err := view.ParseChange(d.Bytes()); err == nil && ch.Kind == store.WillDone {
+			switch ch, _ := view.ParseChange(d.Bytes()); ch.Kind {
+			case store.WillDone:
 				s.client(r.name).takenBack()
+			case store.Connect: // chain.restore
+				s.count.restored++
+				s.client(r.name).setsWill(int64(ch.Will.ID))
 			}
 		}
+	case kindWill:
+		s.noteWithdrawals(r)
+	case kindTake:
+		for _, w := range s.client(r.name).wills {
+			w.unanswered = w.unanswered || !w.nodeIDs[r.node]
+		}
 	case kindFence:
+		node := binary.BigEndian.Uint64([]byte(r.name))
 		for _, c := range s.clients {
 			if c.q == q {
-				c.willsMayBeDue(binary.BigEndian.Uint64([]byte(r.name)))
+				c.willsMayBeDue(node)
+				for _, w := range c.wills {
+					w.unanswered = w.unanswered || w.nodeIDs[node]
+				}
 			}
 		}
 	case kindLeft:
@@ -246,8 +313,7 @@ func (c *simClient) takenBack() {
 	for _, w := range c.wills {
 		w.disturbed = w.disturbed || w.stops
 	}
-	c.s.writes++
-	c.regs[regWill].issue(simWrite{id: c.s.writes, stays: true, since: c.s.now}, 0)
+	c.setsWill(0)
 }
 
 // endedWills is the wills whose connections have ended.
@@ -264,12 +330,9 @@ func (s *sim) endedWills() (list []*simWill) {
 
 // allPublished: of these wills, whose connections have ended long ago, those that are owed for certain were published. They are looked at no more.
 func (s *sim) allPublished(list []*simWill) {
-	dropped := int64(0)
-	for _, n := range s.nodes {
-		dropped += n.c.stats.WillsDropped.Load()
-	}
+	dropped := s.droppedWills()
 	for _, w := range list {
-		certain := w.admitted && !w.quiet && !w.loose && w.never == "" && (w.delay == 0 && !w.stops || !w.disturbed)
+		certain := w.admitted && !w.quiet && !w.withdrawn && !w.loose && w.never == "" && (w.delay == 0 && !w.stops || !w.disturbed)
 		if certain && w.published == 0 && dropped == 0 {
 			s.failf("%s: will %d is owed, and was not published", w.client.name, w.id)
 		}

@@ -16,6 +16,9 @@ type Timers struct {
 	FenceAfter time.Duration
 	// Handover is how long the previous owner of a session has to hand it off [1 s].
 	Handover time.Duration
+	// WillGrace is how long after a node's last heartbeat its clients may reconnect without their
+	// wills being published [no grace].
+	WillGrace time.Duration
 }
 
 // WithDefaults returns t with the defaults in place of zero values.
@@ -24,5 +27,6 @@ func (t Timers) WithDefaults() Timers {
 		Beat:       cmp.Or(t.Beat, time.Second),
 		FenceAfter: cmp.Or(t.FenceAfter, 6*time.Second),
 		Handover:   cmp.Or(t.Handover, time.Second),
+		WillGrace:  t.WillGrace,
 	}
 }

@@ -34,6 +34,8 @@ type outcome struct {
 
 	// outdated is of a state: it names a node that was fenced before the state was stored. A node that has not read the fence takes that node for alive, so the writer appends a new state.
 	outdated bool
+
+	willOutcome
 }
 
 // apply judges a record and applies what is valid. An error is the view's.
@@ -121,13 +123,18 @@ func (x *txn) owned(r *record, h *head, o *outcome) error {
 	switch mine := h.owner == r.node; {
 	case r.kind == kindFinal && h.former == r.node && h.former != 0:
 		o.valid = true
-		return x.final(r, h)
+		return x.final(r, h, o)
 	case r.kind == kindTake && mine && h.former != 0:
 		o.valid = true
-		h.former = 0
-		x.answer(h, true)
+		x.skipHandoff(h, o)
 	case r.kind == kindChanges && mine && h.former == 0, r.kind == kindChanges && !x.lives(h.owner):
 		o.valid = true
+		if h.spare { // this may be the record of spareWill
+			var err error
+			if o.cancelled, err = x.Will(r.name); err != nil {
+				return err
+			}
+		}
 		return x.changes(r, h)
 	case r.kind == kindLeft && mine:
 		o.valid = true
@@ -154,10 +161,10 @@ func (x *txn) connect(r *record, h *head, o *outcome) error {
 	o.valid = true
 	o.present = session != nil && !over && !c.Clean
 	torn := session != nil && session.Connected
-	if err := x.oweAtConnect(r, h, session, !o.present); err != nil {
+	if err := x.oweAtConnect(r, h, session, o); err != nil {
 		return err
 	}
-	x.setFormer(r, h, o.present)
+	x.setFormer(r, h, o)
 	if !o.present {
 		if err := x.remove(r.name, session); err != nil {
 			return err
@@ -176,9 +183,9 @@ func (x *txn) connect(r *record, h *head, o *outcome) error {
 }
 
 // setFormer says who is to hand over to the writer of a connect.
-func (x *txn) setFormer(r *record, h *head, present bool) {
+func (x *txn) setFormer(r *record, h *head, o *outcome) {
 	switch {
-	case !present:
+	case !o.present:
 		h.anew = true
 		if !h.asks() {
 			h.former = 0
@@ -189,9 +196,19 @@ func (x *txn) setFormer(r *record, h *head, present bool) {
 		h.former, h.anew = h.owner, false
 	}
 	if h.former != 0 && (!x.lives(h.former) || h.former == r.node) {
-		h.former = 0
-		x.answer(h, true)
+		x.skipHandoff(h, o)
 	}
+}
+
+// skipHandoff continues without the former owner, whose client's will is therefore due.
+func (x *txn) skipHandoff(h *head, o *outcome) {
+	for i := range h.owed {
+		if h.owed[i].asks {
+			o.noteLost(h.owed[i].will.ID, x.peers[h.former])
+		}
+	}
+	h.former = 0
+	x.answer(h, true)
 }
 
 // isOver says that the time of a session has passed. One without expiry ended with its connection, whether that was written or not [MQTT-3.1.2-23].
@@ -219,10 +236,11 @@ func (x *txn) remove(name string, session *view.Head) error {
 }
 
 // final takes over from the former owner where the session stands, and whether its will is owed: a Detach, or a Remove, which does not tell the former.
-func (x *txn) final(r *record, h *head) error {
+func (x *txn) final(r *record, h *head, o *outcome) error {
 	h.former = 0
 	c, ok := x.parse(r.body, r.name, 0)
-	x.answer(h, ok && c.WillAt != 0)
+	o.disconnected = !ok || c.WillAt == 0
+	x.answer(h, !o.disconnected)
 	if !ok || c.Kind != store.Detach || h.anew {
 		return nil
 	}

@@ -11,6 +11,10 @@ import (
 // owedGrace is how long a will may be due before a node claims it that is not chosen to: the one that is may have no wills (enableMetaModule=false), or have too many.
 const owedGrace = time.Second
 
+// ownerGrace replaces owedGrace while the client is connected to a live node, which may be about to
+// withdraw the will.
+const ownerGrace = 5 * time.Second
+
 // PendingWills lists wills that this node is to publish; see store.Store.
 func (c *Changelog) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
 	done, err := c.keeper.Use()
@@ -37,7 +41,7 @@ func (c *Changelog) PendingWills(now time.Time, from string, max int) (list []st
 
 // owedBySessions lists the wills that are still a part of their sessions.
 func (c *Changelog) owedBySessions(now time.Time, max int) (list []store.PendingWill, err error) {
-	sessions, err := view.LoadWillsDue(c.db, now, max)
+	sessions, err := view.LoadWillsDue(c.db, now, max, c.skipInGrace(now))
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +81,23 @@ func (c *Changelog) owedByName(name string, now time.Time, list []store.PendingW
 	return list, nil
 }
 
+// OwedWills lists the wills that a client's earlier connections left; see store.Store.
+func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err error) {
+	h, err := c.lookUp(client)
+	for i := range h.owed {
+		w := &h.owed[i]
+		_, elsewhere := c.claimed(client, w.by)
+		busy := w.asks || elsewhere || c.isSettlingWills(client)
+		list = append(list, store.PendingWill{Client: client, Principal: h.principal, Will: &w.will, Busy: busy})
+	}
+	return list, err
+}
+
+// skipInGrace is the view.Skip for sessions whose clients may still return after a crash.
+func (c *Changelog) skipInGrace(now time.Time) view.Skip {
+	return func(name string) (bool, error) { return c.awaitsClient(name, now.UnixMilli()) }
+}
+
 // claimed says whether this node has claimed a will of a name, or another one that lives has.
 func (c *Changelog) claimed(name string, by uint64) (mine, other bool) {
 	q := c.queueOf(name)
@@ -94,11 +115,15 @@ func (c *Changelog) mayClaim(name string, since int64, now time.Time) (bool, err
 	qu := &c.queues[c.queueOf(name)]
 	qu.reading.Lock()
 	defer qu.reading.Unlock()
-	if !qu.begun {
+	if !qu.begun || c.isSettlingWills(name) {
 		return false, nil
 	}
 	h, err := c.headOf(name)
-	return c.isMyName(name, &h) || now.UnixMilli()-since >= owedGrace.Milliseconds(), err
+	grace := owedGrace
+	if h.owner != 0 {
+		grace = ownerGrace
+	}
+	return c.isMyName(name, &h) || now.UnixMilli()-since >= grace.Milliseconds(), err
 }
 
 // spareWill takes back the will of a client that was connected to a node that stopped: it is back before a node has claimed the will. That is a change of its own, before

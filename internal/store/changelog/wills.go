@@ -162,8 +162,10 @@ func (x *txn) oweOwn(name string, h *head, asks bool) error {
 	return x.WillDone(name)
 }
 
-// oweAtConnect settles the will that a session has when its client connects; ends: the session ends with that [MQTT-3.1.2-8] [MQTT-3.1.3-9]. h is as it was.
-func (x *txn) oweAtConnect(r *record, h *head, session *view.Head, ends bool) error {
+// oweAtConnect settles the will that a session has when its client connects [MQTT-3.1.2-8]
+// [MQTT-3.1.3-9]. h is still as it was before the connect.
+func (x *txn) oweAtConnect(r *record, h *head, session *view.Head, o *outcome) error {
+	ends := !o.present
 	h.moved = 0
 	if session == nil { // nor a will
 		return nil
@@ -175,12 +177,17 @@ func (x *txn) oweAtConnect(r *record, h *head, session *view.Head, ends bool) er
 	switch {
 	case session.WillDue != 0: // its connection has ended
 		if !ends && session.WillDue > x.rec.Time {
-			return nil // the client is back in time
+			o.cancelled = w // the client is back in time
+			return nil
+		}
+		if node := uint64(session.Run); session.Connected && !x.lives(node) {
+			o.noteLost(w.ID, x.peers[node])
 		}
 		return x.oweOwn(r.name, h, false)
 	case h.former != 0: // of a connection that has not got CONNACK
 		return nil
 	case !ends && w.Delay > 0:
+		o.cancelled = w
 		return nil
 	}
 	return x.oweOwn(r.name, h, x.lives(h.owner) && h.owner != r.node)

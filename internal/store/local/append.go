@@ -21,18 +21,36 @@ func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 }
 
 func (s *Store) appendMessage(m *store.Message, done store.Completion, token uint64) {
-	switch size := recordSize(m); {
-	case size > s.opts.MaxRecord:
-		answer(done, token, fmt.Errorf("message of %d bytes, the limit is %d: %w", size, s.opts.MaxRecord, store.ErrTooLarge))
-	case len(m.Topic) > math.MaxUint16 || len(m.Client) > math.MaxUint16:
-		answer(done, token, fmt.Errorf("topic of %d and client id of %d bytes, the limit is 65535: %w", len(m.Topic), len(m.Client), store.ErrTooLarge))
-	case m.QoS == 0 && !m.Retain:
-		s.direct(m, done, token)
-	default:
-		if err := s.write(m, done, token); err != nil {
-			answer(done, token, err)
+	var err error
+	if m.QoS == 0 {
+		if err = s.prepareQoS0(m); err == nil {
+			s.direct(m, done, token)
 		}
+	} else if err = s.checkSize(m); err == nil {
+		err = s.write(m, done, token)
 	}
+	if err != nil {
+		answer(done, token, err)
+	}
+}
+
+func (s *Store) checkSize(m *store.Message) error {
+	if size := recordSize(m); size > s.opts.MaxRecord {
+		return fmt.Errorf("message of %d bytes, the limit is %d: %w", size, s.opts.MaxRecord, store.ErrTooLarge)
+	}
+	if len(m.Topic) > math.MaxUint16 || len(m.Client) > math.MaxUint16 {
+		return fmt.Errorf("topic of %d and client id of %d bytes, the limit is 65535: %w", len(m.Topic), len(m.Client), store.ErrTooLarge)
+	}
+	return nil
+}
+
+// prepareQoS0 does what comes before the delivery of a QoS 0 message. A retained one goes into the
+// log for the view alone, so that anybody who subscribes after its delivery finds it.
+func (s *Store) prepareQoS0(m *store.Message) error {
+	if err := s.checkSize(m); err != nil || !m.Retain {
+		return err
+	}
+	return s.write(m, nil, 0)
 }
 
 // recordSize is how large the record of m is at most.
@@ -40,21 +58,13 @@ func recordSize(m *store.Message) int64 {
 	return int64(recordHeader+maxFixed) + int64(len(m.Topic)) + int64(len(m.Forward)) + int64(len(m.Client)) + int64(len(m.Payload))
 }
 
-// write puts m into the log. When it is of QoS 0, only the view sees it there: then it is retained, and anybody who
-// subscribes after the sink was handed it finds it.
+// write puts m into the log.
 func (s *Store) write(m *store.Message, done store.Completion, token uint64) error {
 	if m.Retain {
 		s.retains.Store(true)
 	}
 	f := formMessage(m, s.salt)
-	if m.QoS > 0 {
-		return s.put(&f, m, done, token)
-	}
-	if err := s.put(&f, m, nil, 0); err != nil {
-		return err
-	}
-	s.direct(m, done, token)
-	return nil
+	return s.put(&f, m, done, token)
 }
 
 // put adds a message to the pending batch, waiting for room.

@@ -229,6 +229,7 @@ func (s *Store) beginSegment(base, prevEnd int64) error {
 		return err
 	}
 	s.writer.segment, s.writer.file, s.writer.filled = seg, f, 0
+	s.anchorSegment(seg)
 	s.addSegment(seg)
 	s.trimSoon()
 	return nil
@@ -300,25 +301,33 @@ func (s *Store) show(b *batch) error {
 
 // complete tells the publishers, then the sink: an acknowledgement does not wait for the delivery.
 func (s *Store) complete(b *batch) {
-	for i := range b.items {
-		it := &b.items[i]
-		if it.done == nil {
-			continue
-		}
-		if b.err != nil {
-			it.done.Appended(it.token, store.Position{Offset: -1}, b.err)
-		} else {
-			it.done.Appended(it.token, store.Position{Offset: b.first + int64(i)}, nil)
-		}
-	}
+	wills := b.notify(false)
 	if b.err == nil && len(b.items) > 0 {
 		s.stats.appends.since(b.since)
 		s.stats.batches.observe(int64(len(b.items)))
 	}
-	if b.err != nil || len(b.recs) == 0 {
-		return
-	}
-	if sink := s.sink.Load(); sink != nil {
+	if sink := s.sink.Load(); sink != nil && b.err == nil && len(b.recs) > 0 {
 		(*sink)(b.recs)
 	}
+	if wills {
+		b.notify(true)
+	}
+}
+
+// notify calls either the afterSink completions of b or the others, and reports whether it skipped
+// any.
+func (b *batch) notify(delivered bool) (skipped bool) {
+	for i := range b.items {
+		it := &b.items[i]
+		switch _, late := it.done.(afterSink); {
+		case it.done == nil:
+		case late != delivered:
+			skipped = true
+		case b.err != nil:
+			it.done.Appended(it.token, store.Position{Offset: -1}, b.err)
+		default:
+			it.done.Appended(it.token, store.Position{Offset: b.first + int64(i)}, nil)
+		}
+	}
+	return skipped
 }

@@ -38,7 +38,11 @@ func (s *Store) Connect(c *store.Change) (*store.Session, error) {
 // isWillOwed says whether the will of a session is to be published when its client is back: its time has come, or the session does not go on [MQTT-3.1.3-9]. When the server lost
 // the connection, the client is back in time.
 func (s *Store) isWillOwed(was *store.Session, resumes bool) bool {
-	return !s.opts.DropWills && was != nil && was.Will != nil && was.WillAt != 0 && !lostByServer(was) && (!resumes || was.WillAt <= s.now())
+	if s.opts.DropWills || was == nil || was.Will == nil || was.WillAt == 0 {
+		return false
+	}
+	spared := lostByServer(was) && !s.opts.NoWillGrace
+	return !spared && (!resumes || was.WillAt <= s.now())
 }
 
 // connectChange is what is written of a connection; nil: nothing. there says that something is stored, resumes that it is gone on with.

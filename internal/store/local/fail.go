@@ -3,10 +3,12 @@ package local
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"sync/atomic"
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // failure remembers why the store can accept nothing more.
@@ -38,6 +40,12 @@ func (s *Store) fail(what string, cause error) error {
 	advice := "check the disk and the kernel's log, then restart: what was acknowledged is kept"
 	if errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) {
 		advice = "free space on the disk or lower the retention, then restart: what was acknowledged is kept"
+	}
+	if errors.Is(cause, fs.ErrNotExist) { // Pebble or the log noticed before watchFiles did
+		cause = fmt.Errorf("%w: a part of %s %w", cause, s.opts.Dir, view.ErrFileGone)
+	}
+	if errors.Is(cause, view.ErrFileGone) {
+		advice = "put the directory back or restore a backup, then restart: what was deleted is lost"
 	}
 	err := fmt.Errorf("%w: %s: %w; %s", store.ErrFailed, what, cause, advice)
 	if !s.failure.set(err) {

@@ -12,9 +12,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// When a segment goes before its time, the messages in it that somebody is owed are kept in the view, whole, under their offsets. Read and Get find
-// them below the log's first offset. They are on the disk before the segment is removed, by the flush that comes before that anyway; what a crash leaves
-// of an attempt lies at or above the log's first offset, where nobody looks for it.
+// When a segment is deleted, the messages in it that somebody is owed are kept in the view, whole,
+// under their offsets. Read and Get find them below the log's first offset. They are on the disk
+// before the segment is removed, by the flush that comes before that anyway; what a crash leaves of
+// an attempt lies at or above the log's first offset, where nobody looks for it.
 //
 // One goroutine writes them: the one that removes segments.
 
@@ -188,8 +189,9 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	return rec, err == nil, err
 }
 
-// dropKept deletes kept messages, the oldest first, while over says so of the next one and what is kept. They have expired.
-func (s *Store) dropKept(over func(h *header, k *kept) bool) error {
+// dropKept deletes kept messages, the oldest first, while over says so of the next one and what is
+// kept. They have expired, for reason.
+func (s *Store) dropKept(reason string, over func(h *header, k *kept) bool) error {
 	k := *s.kept.Load()
 	if k.count == 0 {
 		return nil
@@ -207,6 +209,7 @@ func (s *Store) dropKept(over func(h *header, k *kept) bool) error {
 	if err != nil || k.count == was {
 		return err
 	}
+	s.reportLoss(reason, was-k.count)
 	b := s.view.db.NewBatch()
 	defer b.Close() //nolint:errcheck // it holds memory only
 	if err := b.DeleteRange(keptKey(0), keptKey(k.floor), nil); err != nil {

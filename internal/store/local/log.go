@@ -63,12 +63,14 @@ type Store struct {
 	handed  atomic.Int64 // every message below was given to the sink, which has returned
 	handing shows        // when handed has moved
 
-	kept     atomic.Pointer[kept]                  // replaced by the goroutine that trims
-	readers  atomic.Pointer[func() []store.Reader] // nil: nobody is connected
-	space    room                                  // guarded by mu
-	nextRoom time.Time                             // not before is there anything to gain on the disk; of the goroutine that trims, as the next one
-	toldFull bool                                  // the log says that publishes are refused
-	tidied   struct {
+	kept          atomic.Pointer[kept]                  // replaced by the goroutine that trims
+	readers       atomic.Pointer[func() []store.Reader] // nil: nobody is connected
+	space         room                                  // guarded by mu
+	nextExpiry    time.Time                             // when overdue segments may next be surveyed; only the trim goroutine uses it
+	segmentAnchor atomic.Pointer[view.Anchor]           // of the last segment
+	nextRoom      time.Time                             // not before is there anything to gain on the disk; of the goroutine that trims, as the next one
+	toldFull      bool                                  // the log says that publishes are refused
+	tidied        struct {
 		at   time.Time
 		took time.Duration
 	} // when kept was last gone through
@@ -153,6 +155,9 @@ func (s *Store) open() (err error) {
 	}
 	s.handed.Store(s.next.Load())
 	s.disk.measureLevel()
+	s.anchorSegment(s.writer.segment)
+	anchors := []*view.Anchor{view.NewAnchor(fs, lock), view.NewAnchor(fs, fs.PathJoin(s.opts.Dir, "view"))}
+	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
 	s.tasks.Go(s.keep)

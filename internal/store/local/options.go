@@ -27,6 +27,7 @@ type Options struct {
 	RetainFor        time.Duration // retained messages end after this; 0: never
 	LeaveRetained    bool          // those that have expired are not removed: nobody asks for any
 	DropWills        bool          // a will ends when its client connects: nobody publishes any
+	NoWillGrace      bool          // a will is published even if a restart ended its connection
 
 	DiskReserve   int64         // publishes are refused while less space is free; 0: 256 MiB, negative: no check
 	NoSync        bool          // acknowledge before the sync, which then happens every FlushInterval (ASYNC_FLUSH)

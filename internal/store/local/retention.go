@@ -41,13 +41,7 @@ func (s *Store) trimSoon() {
 // retain drops what is too old, or too much. The last segment always stays.
 func (s *Store) retain() error {
 	if s.opts.RetentionTime > 0 {
-		for s.isOverdue() {
-			if err := s.dropOldest(nil, 0); err != nil {
-				return err
-			}
-		}
-		oldest := s.now() - s.opts.RetentionTime.Milliseconds()
-		if err := s.dropKept(func(h *header, _ *kept) bool { return h.time < oldest }); err != nil {
+		if err := s.unsure(s.expireSegments()); err != nil {
 			return err
 		}
 		s.ask(wantRoll)
@@ -61,12 +55,6 @@ func (s *Store) retain() error {
 		}
 	}
 	return s.makeRoom()
-}
-
-// isOverdue says that all of the oldest segment is older than the retention.
-func (s *Store) isOverdue() bool {
-	segs := s.droppable()
-	return len(segs) > 0 && s.now()-(*s.segs.Load())[1].created > s.opts.RetentionTime.Milliseconds() // the next segment was begun after the last record of this one
 }
 
 // droppable lists the segments whose messages were all handed over, the oldest first, without the last one. Who becomes a reader from now on begins behind them.
@@ -109,17 +97,18 @@ func (s *Store) shrink() error {
 		if len(segs) == 0 {
 			excess := s.size() - limit
 			enough := s.kept.Load().bytes - excess
-			return s.dropKept(func(_ *header, k *kept) bool { return k.bytes > enough })
+			return s.dropKept(overLimit, func(_ *header, k *kept) bool { return k.bytes > enough })
 		}
 		list, lowest, err := s.surveySegments(segs[:1])
 		if err != nil {
 			return err
 		}
 		room := min(limit/2, s.disk.mayKeep()) - list[0].bytes
-		if err := s.dropKept(func(_ *header, k *kept) bool { return k.bytes > room }); err != nil {
+		if err := s.dropKept(overLimit, func(_ *header, k *kept) bool { return k.bytes > room }); err != nil {
 			return err
 		}
 		if room < 0 {
+			s.reportLoss(overLimit, list[0].count)
 			list[0] = nil
 		}
 		if err := s.dropOldest(list[0], lowest); err != nil {
@@ -179,7 +168,7 @@ func (s *Store) eachRecord(seg, next *segment, visit func(h *header, body []byte
 // below lowest. Before the file goes, the view of it becomes durable: what sessions need of it lives there.
 func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 	segs := *s.segs.Load()
-	old, first := segs[0], segs[1].base
+	old, first, overdue := segs[0], segs[1].base, len(s.overdue()) > 0
 	k := *s.kept.Load()
 	k.first = first
 	if owed != nil {
@@ -212,8 +201,8 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 	}
 	s.stats.dropped.Add(1)
 	s.stats.droppedBytes.Add(old.size.Load())
-	if owed == nil {
-		s.seldom.Info("dropped the oldest segment", "segment", old.path, "from_offset", old.base, "to_offset", first)
+	if owed == nil || overdue {
+		s.seldom.Info("dropped the oldest segment", "segment", old.path, "from_offset", old.base, "to_offset", first, "kept_messages", k.count)
 	} else {
 		s.stats.freed.Add(1)
 		s.seldom.Info("made room: deleted old messages that no session waits for", "segment", old.path, "bytes", old.size.Load()-owed.bytes,

@@ -5,7 +5,8 @@ import (
 )
 
 // When the disk is nearly full, the oldest segments go before their time, and what is owed of them is kept in the view. Publishers wait for that: they are refused
-// only when there is nothing to gain, since almost all that is stored is owed to somebody, or others fill the disk.
+// only when there is nothing to gain and no overdue message is left (overdue.go), since almost all
+// that is stored is owed to somebody, or others fill the disk.
 //
 // Rejected: to write segments again without what nobody is owed. Then a segment has gaps, its blocks other places than the index says, and files that have become small
 // are to be joined, each with a crash in between; the view has all of that already. Its price is that what is owed is written once more, and again when
@@ -71,7 +72,14 @@ func (s *Store) makeRoom() error {
 		if err = s.unsure(err); err != nil {
 			return err
 		}
-		if need -= gained; gained == 0 && !s.closeLast() {
+		if need -= gained; gained > 0 || s.closeLast() {
+			continue
+		}
+		gained, err = s.dropOverdue(need)
+		if err = s.unsure(err); err != nil {
+			return err
+		}
+		if need -= gained; gained == 0 {
 			s.nextRoom = time.Now().Add(max(time.Second, 10*time.Since(began)))
 			break
 		}

@@ -52,7 +52,7 @@ func (s *Store) Report(_ *store.ShareReport, done store.Completion, token uint64
 
 // Expired lists sessions that were due to end; see store.Store. The one that is due longest comes first.
 func (s *Store) Expired(now time.Time, max int) (clients []string, err error) {
-	err = s.withView(func() error { clients, err = view.Expired(s.view.db, now, max); return err })
+	err = s.withView(func() error { clients, err = view.Expired(s.view.db, now, max, nil); return err })
 	return clients, err
 }
 

@@ -20,8 +20,9 @@ type Stats struct {
 	Dropped      int64     // segments dropped by retention
 	DroppedBytes int64     // of those
 	Freed        int64     // segments among them that went before their time, since the disk or the log was full
-	Kept         int64     // messages of such segments that are still owed
+	Kept         int64     // messages of dropped segments that are still pending
 	KeptBytes    int64     // of those
+	Lost         int64     // pending messages that were deleted to make room
 	DiskFree     int64     // bytes at the last look, which is a second ago at most
 	DiskReserve  int64
 	Full, Failed bool // messages are refused for lack of space; for good
@@ -33,7 +34,7 @@ type Stats struct {
 type counters struct {
 	appends, syncs, batches        *histogram
 	written, dropped, droppedBytes atomic.Int64
-	freed                          atomic.Int64
+	freed, lost                    atomic.Int64
 }
 
 func newCounters() counters {
@@ -48,7 +49,7 @@ func (s *Store) Stats() Stats {
 		Written: s.stats.written.Load(), Waits: s.waits.Load(),
 		First: segs[0].base, Next: s.next.Load(), Segments: len(segs), Oldest: time.UnixMilli(segs[0].created + s.clock.ahead.Load()),
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
-		Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
+		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
 		DiskFree: s.disk.free.Load(), DiskReserve: max(s.disk.reserve, 0),
 		Full: s.isFull(), Failed: s.failure.get() != nil,
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),

@@ -31,17 +31,44 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 	msg := *m
 	if m.QoS > 0 && !m.Withdrawn {
 		msg.PacketID = willNumber(m.WillID)
+		if done != nil {
+			done = afterSink{done}
+		}
 		s.appendMessage(&msg, done, token)
 		return
 	}
-	// No record of the message would tell that it was published. So the will ends first.
-	err = s.changed(&store.Change{Kind: store.WillDone, Client: m.Client, Will: &store.Will{ID: m.WillID}})
+	// No record of a QoS 0 message shows that it was published, so the will ends before it is
+	// delivered. It is retained before it ends, or a crash could leave a dead client retained as
+	// online.
+	msg.Client, msg.Will = "", false
+	if !m.Withdrawn {
+		err = s.prepareQoS0(&msg)
+	}
+	if err == nil {
+		err = s.changed(&store.Change{Kind: store.WillDone, Client: m.Client, Will: &store.Will{ID: m.WillID}})
+	}
 	if err != nil || m.Withdrawn {
 		answer(done, token, err)
 		return
 	}
-	msg.Client, msg.Will = "", false
-	s.appendMessage(&msg, done, token)
+	s.direct(&msg, done, token)
+}
+
+// afterSink marks the completion of a will, which the finisher calls after the sink instead of
+// before it. Otherwise a QoS 0 message of the client's next connection, which bypasses the log,
+// could reach subscribers first.
+type afterSink struct{ store.Completion }
+
+// OwedWills lists the wills that a client's earlier connections left; see store.Store.
+func (s *Store) OwedWills(client string) (list []store.PendingWill, err error) {
+	err = s.withView(func() error {
+		return view.Each(s.view.db, owedPrefix(client), func(_, value []byte) error {
+			d := view.Decoder{B: value}
+			list = append(list, store.PendingWill{Client: client, Principal: d.String(), Will: d.Will()})
+			return d.Err
+		})
+	})
+	return list, err
 }
 
 // owes says whether a will of the client is still to be published.
@@ -85,7 +112,7 @@ func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.
 
 // willsOfSessions lists the wills that are due and still a part of their sessions. The one that is due longest comes first.
 func (s *Store) willsOfSessions(now time.Time, max int) (list []store.PendingWill, err error) {
-	sessions, err := view.LoadWillsDue(s.view.db, now, max)
+	sessions, err := view.LoadWillsDue(s.view.db, now, max, nil)
 	for _, sess := range sessions {
 		list = append(list, store.PendingWill{Client: sess.Client, Principal: sess.Principal, Will: sess.Will, Stopped: lostByServer(sess)})
 	}

@@ -52,19 +52,22 @@ func groupPart(groups *[]store.Group, key, value []byte) error {
 	return nil
 }
 
+// Skip reports whether a client is to be left out of a list. A nil Skip leaves out none.
+type Skip func(client string) (bool, error)
+
 // Expired lists sessions that were due to end; see store.Store. The one that is due longest comes first.
-func Expired(r pebble.Reader, now time.Time, max int) ([]string, error) {
-	return due(r, keyExpiry, now, max)
+func Expired(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
+	return due(r, keyExpiry, now, max, skip)
 }
 
 // WillsDue lists sessions whose will is due; see store.Store. The one that is due longest comes first.
-func WillsDue(r pebble.Reader, now time.Time, max int) ([]string, error) {
-	return due(r, keyWill, now, max)
+func WillsDue(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
+	return due(r, keyWill, now, max, skip)
 }
 
 // LoadWillsDue loads the sessions that WillsDue lists, as far as their wills are still due: a client may be back meanwhile, and have another one.
-func LoadWillsDue(r pebble.Reader, now time.Time, max int) (sessions []*store.Session, err error) {
-	clients, err := WillsDue(r, now, max)
+func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions []*store.Session, err error) {
+	clients, err := WillsDue(r, now, max, skip)
 	if err != nil {
 		return nil, err
 	}
@@ -81,13 +84,18 @@ func LoadWillsDue(r pebble.Reader, now time.Time, max int) (sessions []*store.Se
 }
 
 // due lists the clients of an index by time.
-func due(r pebble.Reader, kind byte, now time.Time, max int) ([]string, error) {
+func due(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
 	var clients []string
 	err := Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {
 		if len(clients) >= max {
 			return Stop
 		}
 		_, client := SplitNumber(key)
+		if skip != nil {
+			if skipped, err := skip(string(client)); skipped || err != nil {
+				return err
+			}
+		}
 		clients = append(clients, string(client))
 		return nil
 	})

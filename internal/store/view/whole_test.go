@@ -84,12 +84,12 @@ func advance(t *testing.T, db *pebble.DB, i int64, script *storetest.Script) {
 func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	t.Helper()
 	now := time.UnixMilli(1 << 41)
-	for name, list := range map[string]func(pebble.Reader, time.Time, int) ([]string, error){"expired": Expired, "wills due": WillsDue} {
-		want, err := list(from, now, 1000)
+	for name, list := range map[string]func(pebble.Reader, time.Time, int, Skip) ([]string, error){"expired": Expired, "wills due": WillsDue} {
+		want, err := list(from, now, 1000, nil)
 		if err != nil {
 			t.Fatalf("%s: %v", name, err)
 		}
-		if got, err := list(to, now, 1000); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := list(to, now, 1000, nil); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %v became %v, %v", name, want, got, err)
 		}
 		count[name] += len(want)

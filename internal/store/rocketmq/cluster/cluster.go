@@ -27,6 +27,7 @@ type Cluster struct {
 	made        atomic.Int32                        // queues that were made
 	names       atomic.Pointer[map[string]struct{}] // of brokers and clusters; nil: not yet known. Replaced as a whole
 	durability  atomic.Pointer[durability]          // what acknowledged messages survive
+	retention   map[string]time.Duration            // by broker; only CheckDurability uses it
 	keeping     map[string]keeping                  // how each broker keeps messages, by name, as it answered last; for the goroutine of CheckDurability
 	restoring   sync.Map                            // keys are missing: topics that RestoreIfMissing works on
 
@@ -52,6 +53,7 @@ type Options struct {
 	ProbeTopic    string        // brokers are asked about it, to see whether they answer
 	QueueFailover time.Duration // as Options of the store has it
 	RouteInterval time.Duration // between looks at the routes of topics in use
+	SessionExpiry time.Duration // the longest that a session outlives its connection; negative: for ever
 	RequireSendOK bool          // see rocketmq.Options
 
 	QueuesOf      func(topic string) int32        // how many queues a topic that we create gets on each broker
@@ -73,7 +75,8 @@ type Stats struct {
 func New(o Options) *Cluster {
 	return &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
-		brokers: map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{}, absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
+		retention: map[string]time.Duration{},
+		brokers:   map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{}, absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
 	}
 }
 

@@ -73,6 +73,7 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 		k := before
 		if err == nil || IsDenied(err) { // else the broker does not answer now
 			k = keepingOf(conf)
+			c.warnOfRetention(b.Name, conf)
 		}
 		if k.setting == dledger5 && before != k {
 			c.Log.Warn("DLedger brokers of RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)

@@ -21,6 +21,7 @@ import (
 type Outbox struct {
 	producer *Producer
 	Log      *queuelog.Log
+	window   *dispatchWindow // of its broker
 
 	mu        sync.Mutex
 	room      sync.Cond // the batch that collects may have room
@@ -48,7 +49,7 @@ type outcome struct {
 }
 
 func newOutbox(g *Producer, q *cluster.Queue) *Outbox {
-	o := &Outbox{producer: g, Log: g.logs.LogOf(q), limit: MaxBatchMessages}
+	o := &Outbox{producer: g, Log: g.logs.LogOf(q), window: g.windowOf(q.Broker), limit: MaxBatchMessages}
 	o.room.L = &o.mu
 	return o
 }
@@ -56,6 +57,7 @@ func newOutbox(g *Producer, q *cluster.Queue) *Outbox {
 // put adds a message to the batch that collects, and waits for room. It returns false if the topic's queue may have
 // changed since epoch; then it has added nothing.
 func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
+	o.window.await()
 	o.mu.Lock()
 	b, ok := o.admitLocked(e, epoch)
 	if !ok {
@@ -182,6 +184,7 @@ func (o *Outbox) patience(e *Item) time.Duration {
 func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	n := int64(len(b.items))
 	o.producer.stats.Appended.Add(n)
+	o.window.noteAcked(o.Log.Queue, res.QueueOffset+n, n)
 	err := o.checkStatus(len(b.items), res)
 	o.mu.Lock()
 	o.acked = res.QueueOffset + n

@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Producer sends messages to RocketMQ. Two things are limited: the bytes that RocketMQ has not acknowledged (room), and
-// the batches of each outbox. Beyond either limit publishers wait.
+// Producer sends messages to RocketMQ. Publishers wait at three limits: the bytes that RocketMQ has
+// not acknowledged (room), the batches of each outbox, and each broker's dispatchWindow.
 //
 // The order of locks is gate.mu, Outbox.mu, Budget.mu. The producer holds none while it calls something that may wait:
 // the client, a Sender, Options.Place, a Completion.
@@ -33,7 +33,8 @@ type Producer struct {
 	closed    atomic.Bool
 	over      atomic.Bool // messages are not sent again but refused, because the store waits no longer
 
-	outboxes cluster.Table[Outbox] // of queues that messages were sent to
+	outboxes cluster.Table[Outbox]         // of queues that messages were sent to
+	windows  cluster.Table[dispatchWindow] // of their brokers
 
 	mu    sync.Mutex
 	boxes []*Outbox // the same outboxes
@@ -69,6 +70,8 @@ type Stats struct {
 	NotOK       atomic.Int64 // messages that RocketMQ has with weaker durability than configured (FLUSH_DISK_TIMEOUT, ...)
 	Moved       atomic.Int64 // messages that went to another broker because theirs was away
 	LMQLeftOut  atomic.Int64 // light queues that messages are not in, though they should be
+
+	DispatchWaits atomic.Int64 // publishes that waited for a broker's dispatcher
 }
 
 // New returns a Producer without outboxes.

@@ -3,7 +3,6 @@ package registry
 import (
 	"context"
 	"math/rand/v2"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,10 +18,9 @@ import (
 // needed, half way to its end, and at once what is lost. A broker has one log for all topics, and drops it from the
 // beginning. So one time for each broker decides what is written again.
 const (
-	reservedTime = 72 * time.Hour   // brokers' default of fileReservedTime
-	renewLook    = 2 * time.Second  // between looks at where the brokers' logs begin; up to half of it more
-	renewRetry   = 10 * time.Second // before a write that failed is tried again
-	renewAsk     = 10 * time.Minute // between questions for fileReservedTime, which may change while a broker runs
+	renewLook  = 2 * time.Second  // between looks at where the brokers' logs begin; up to half of it more
+	renewRetry = 10 * time.Second // before a write that failed is tried again
+	renewAsk   = 10 * time.Minute // between questions for fileReservedTime, which may change while a broker runs
 )
 
 // renewal is the state of Renew.
@@ -109,7 +107,7 @@ func (r *Registry) askRetention(ctx context.Context, b *cluster.Broker) *retenti
 	r.renewal.mu.Lock()
 	t := r.renewal.brokers[b.Name]
 	if t == nil {
-		t = &retention{reserved: reservedTime}
+		t = &retention{reserved: cluster.DefaultRetention}
 		r.renewal.brokers[b.Name] = t
 	}
 	r.renewal.mu.Unlock()
@@ -117,9 +115,7 @@ func (r *Registry) askRetention(ctx context.Context, b *cluster.Broker) *retenti
 	defer cancel()
 	if time.Since(t.asked) > renewAsk {
 		if conf, err := r.cluster.Client.BrokerConfig(ctx, b.Addr()); err == nil {
-			if hours, err := strconv.Atoi(conf["fileReservedTime"]); err == nil && hours > 0 {
-				t.reserved = time.Duration(hours) * time.Hour
-			}
+			t.reserved, _ = cluster.RetentionOf(conf)
 		}
 		t.asked = time.Now() // access control may refuse that: then the beginning of the log has to do
 	}

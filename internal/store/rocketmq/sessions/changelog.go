@@ -30,7 +30,8 @@ type sharedLog struct {
 	events atomic.Pointer[store.Events]
 	begun  atomic.Bool // a queue was read to its end since renewOld ran
 
-	dir     string // of the view
+	dir     string       // of the view
+	anchor  *view.Anchor // of dir
 	failing sync.Once
 	failed  chan struct{}
 	err     error // set before failed is closed
@@ -65,6 +66,7 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	if err != nil {
 		return nil, err
 	}
+	l.anchor = view.NewAnchor(vfs.Default, l.dir)
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.keep)
 	k.cluster.Tasks.Go(l.repeatBeats)
@@ -115,8 +117,14 @@ func (l *sharedLog) keep() {
 	defer tick.Stop()
 	flush := time.NewTicker(flushEvery)
 	defer flush.Stop()
+	check := time.NewTicker(view.AnchorInterval)
+	defer check.Stop()
 	for {
 		select {
+		case <-check.C:
+			if err := l.anchor.Check(); err != nil {
+				l.fail(err)
+			}
 		case <-tick.C:
 			l.Tick()
 		case <-flush.C:
@@ -181,8 +189,10 @@ func (l *sharedLog) fail(err error) { l.failView("the sessions' changelog", l.di
 func (l *sharedLog) failView(log, dir string, err error) {
 	l.failing.Do(func() {
 		advice := "free the disk or replace it, and start again"
-		if view.IsDamage(err) {
+		if view.IsDamage(err) || errors.Is(err, view.ErrFileGone) {
 			advice = "start again: it is built again from RocketMQ"
+		}
+		if view.IsDamage(err) {
 			err = errors.Join(err, view.MarkDamaged(vfs.Default, dir))
 		}
 		l.err = fmt.Errorf("the view of %s in %s failed; %s: %w", log, dir, advice, err)

@@ -1,0 +1,90 @@
+package session
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+)
+
+// A fleet that connects at once must not put all of its CONNECTs into the store at once. They would
+// all take longer than their timeouts, and all the work would go to clients that are then refused.
+// So a bounded number of CONNECTs use the store at a time, and the others wait in order of arrival,
+// which costs nothing. A CONNECT whose client has left in the meantime is dropped.
+
+const (
+	// admissionTimeout is how long a CONNECT waits for its turn: half of the default
+	// connectTimeout.
+	admissionTimeout = 5 * time.Second
+	// waitingPerSlot bounds the CONNECTs that wait, as a multiple of Limits.PendingConnects.
+	waitingPerSlot = 32
+	// slowConnect is the time after which a closed socket means that the client gave up. Before
+	// that, it may be a client that closes its side after sending and still reads the answer.
+	slowConnect = 500 * time.Millisecond
+)
+
+// admission limits the CONNECTs that use the store.
+type admission struct {
+	slots   chan struct{}
+	waiting atomic.Int64
+}
+
+// isFull reports whether no more CONNECTs may wait.
+func (a *admission) isFull() bool { return a.waiting.Load() >= int64(cap(a.slots))*waitingPerSlot }
+
+// enter waits for a slot. If it returns true, the caller must call leave.
+func (a *admission) enter() bool {
+	select {
+	case a.slots <- struct{}{}:
+		return true
+	default:
+	}
+	if a.isFull() {
+		return false
+	}
+	a.waiting.Add(1)
+	defer a.waiting.Add(-1)
+	timeout := time.NewTimer(admissionTimeout)
+	defer timeout.Stop()
+	select {
+	case a.slots <- struct{}{}:
+		return true
+	case <-timeout.C:
+		return false
+	}
+}
+
+func (a *admission) leave() { <-a.slots }
+
+// needsStore reports whether CONNACK has to wait for a write. Other CONNECTs bypass admission, so
+// they are still served while the store is slow.
+func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry != 0 || p.HasWill }
+
+func (m *Manager) tooManyConnects() *mqtt.Error {
+	return &mqtt.Error{
+		Code: mqtt.ServerBusy, Reason: "too many clients are connecting at once",
+		Facts: []any{"limit", cap(m.admission.slots), "key", "maxPendingConnects"},
+	}
+}
+
+// beginAdmitted is beginSession, after waiting for the client's turn.
+func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
+	if needsStore(p) {
+		if !c.m.admission.enter() {
+			return c.m.tooManyConnects()
+		}
+		defer c.m.admission.leave()
+	}
+	if c.hasGivenUp() {
+		return gaveUp()
+	}
+	return c.beginSession(p)
+}
+
+// hasGivenUp reports whether the client closed the connection while its CONNECT waited. Only the
+// reader goroutine calls it.
+func (c *Client) hasGivenUp() bool { return time.Since(c.opened) > slowConnect && c.conn.Gone() }
+
+func gaveUp() *mqtt.Error {
+	return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "the client closed the connection before CONNACK"}
+}

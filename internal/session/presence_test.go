@@ -1,0 +1,267 @@
+package session
+
+import (
+	"fmt"
+	"net/netip"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
+
+func retainedBirth(p *mqtt.Publish) { p.Retain = true }
+
+// A subscriber receives the will of a connection that was taken over before the first message of
+// the new one, for every QoS of the two, and the message stays retained.
+func TestWillComesBeforeBirth(t *testing.T) {
+	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
+		for i := range byte(18) {
+			willQoS, birthQoS, session := i%3, i/3%3, []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}}[i/9]
+			t.Run(fmt.Sprintf("version %d, will QoS %d, birth QoS %d, clean %v", v, willQoS, birthQoS, i >= 9), func(t *testing.T) {
+				t.Parallel()
+				b := newBroker(t, meta)
+				watch := b.watch()
+				will := withWill(0, func(w *mqtt.Will) { w.QoS, w.Retain = willQoS, true })
+				b.connect(v, "c", session, will)
+				for range 5 {
+					cl, _ := b.connect(v, "c", session, will)
+					cl.send("w/c", "here", birthQoS, retainedBirth)
+					first, second := watch.wantPublish("w/c", "gone", willQoS), watch.wantPublish("w/c", "here", birthQoS)
+					watch.accept(first)
+					watch.accept(second)
+				}
+				late, _ := b.connect(mqtt.V5, "late")
+				late.subscribe("w/c", 0)
+				late.wantPublish("w/c", "here", 0)
+			})
+		}
+	}
+}
+
+// A CONNECT publishes a will that is due, instead of leaving it to the sweep.
+func TestWillThatIsDueComesBeforeBirth(t *testing.T) {
+	for name, away := range map[string]func(*broker, *client){
+		"its delay is over":     func(b *broker, cl *client) { cl.gone(); b.clock.move(11 * time.Second) },
+		"a crash without grace": func(b *broker, _ *client) { b.crash(); b.clock.move(11 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBroker(t, meta, func(b *broker) { b.noGrace, b.limits.ProgressInterval = true, time.Hour })
+			b.watch().gone()
+			cl, _ := b.connect(mqtt.V5, "c", keep, withWill(10))
+			away(b, cl)
+			cl, _ = b.connect(mqtt.V5, "c", keep, withWill(10))
+			cl.send("w/c", "here", 1)
+			watch, _ := b.connect(mqtt.V5, "watch", keep)
+			watch.wantPublish("w/c", "gone", 1)
+			watch.wantPublish("w/c", "here", 1)
+		})
+	}
+}
+
+// willRefuser is a store that refuses wills while refusing is set.
+type willRefuser struct {
+	store.Store
+	refusing atomic.Bool
+}
+
+func (s *willRefuser) Append(m *store.Message, done store.Completion, token uint64) {
+	if m.Will && s.refusing.Load() {
+		done.Appended(token, store.Position{}, store.ErrFull)
+		return
+	}
+	s.Store.Append(m, done, token)
+}
+
+// If the previous will cannot be stored, the CONNECT is refused, and its own will is not published.
+func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
+	s := new(willRefuser)
+	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
+	watch := b.watch()
+	b.connect(mqtt.V5, "c", keep, withWill(0))
+	s.refusing.Store(true)
+	refused, ack := b.tryConnect(mqtt.V5, "c", keep, withWill(0, func(w *mqtt.Will) { w.Payload = []byte("refused") }))
+	if ack.Code != mqtt.ServerUnavailable {
+		t.Fatalf("CONNACK has %v", ack.Code)
+	}
+	refused.gone()
+	s.refusing.Store(false)
+	watch.accept(watch.wantPublish("w/c", "gone", 1))
+	b.ticks(2)
+	watch.nothing()
+}
+
+// A CONNECT that is refused leaves the client's existing connection alone.
+func TestRefusedConnectTakesNothingOver(t *testing.T) {
+	for name, c := range map[string]struct {
+		limits  Limits
+		prepare func(*broker) *client
+	}{
+		"maxSessions": {Limits{Sessions: 1}, func(b *broker) *client {
+			b.connect(mqtt.V5, "other", keep)
+			return b.dial(mqtt.V5)
+		}},
+		"maxConnPerAddress": {Limits{Address: Quota{Connections: 1}}, func(b *broker) *client {
+			other, cl := b.dial(mqtt.V5), b.dial(mqtt.V5)
+			other.c.peer.Addr = netip.MustParseAddrPort("10.0.0.1:1")
+			cl.c.peer.Addr = other.c.peer.Addr
+			other.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("other"), ReceiveMaximum: 1})
+			return cl
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBroker(t, func(b *broker) { b.limits = c.limits })
+			old, _ := b.connect(mqtt.V5, "c")
+			cl := c.prepare(b)
+			cl.packet(&mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), SessionExpiry: 60, ReceiveMaximum: 1})
+			var ack mqtt.Connack
+			if cl.next(mqtt.CONNACK, &ack); ack.Code != mqtt.QuotaExceeded {
+				t.Fatalf("CONNACK has %v", ack.Code)
+			}
+			old.send("t", "still connected", 1)
+		})
+	}
+}
+
+// connectInBackground sends a CONNECT with a will that has already waited for a long time.
+func (b *broker) connectInBackground(id string) *client {
+	cl := b.dial(mqtt.V5)
+	cl.c.opened = time.Now().Add(-2 * slowConnect)
+	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 1}
+	keep(p)
+	withWill(0)(p)
+	b.open.Go(func() { cl.packet(p) })
+	return cl
+}
+
+func (cl *client) wantConnack(code mqtt.ReasonCode) {
+	cl.t.Helper()
+	var ack mqtt.Connack
+	if cl.next(mqtt.CONNACK, &ack); ack.Code != code {
+		cl.t.Fatalf("CONNACK has %v, want %v", ack.Code, code)
+	}
+}
+
+// While the store is slow, CONNECTs wait in a bounded queue and the rest are refused. A client that
+// has left meanwhile gets neither a session nor a will. Clean sessions are not held up.
+func TestAdmission(t *testing.T) {
+	h, with := hooked()
+	b := newBroker(t, meta, with, func(b *broker) { b.limits.PendingConnects = 1 })
+	watch := b.watch()
+	came, release := h.hold(t, store.Connect, "slow")
+	slow := b.connectInBackground("slow")
+	wait(t, "the first CONNECT", came)
+	var waiting []*client
+	for i := range waitingPerSlot {
+		waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
+	}
+	testutil.Eventually(t, "all wait", func() bool { return b.m.admission.isFull() })
+	b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
+	b.connect(mqtt.V5, "clean")
+
+	slow.left.Store(true)
+	waiting[0].left.Store(true)
+	release()
+	for _, cl := range []*client{slow, waiting[0]} {
+		cl.wantConnack(mqtt.ServerBusy)
+		cl.gone()
+	}
+	for _, cl := range waiting[1:] {
+		cl.wantConnack(mqtt.Success)
+	}
+	if s, err := b.store.Load("waiting0"); s != nil || err != nil {
+		t.Errorf("a client that had left has the session %+v, %v", s, err)
+	}
+	b.ticks(2)
+	watch.nothing()
+}
+
+// A message waits for an older QoS 2 message of its topic, and other topics do not.
+func TestOrderBehindUnsentQoS2(t *testing.T) {
+	h, with := hooked()
+	b := newBroker(t, with)
+	sub, _ := b.connect(mqtt.V5, "sub", keep)
+	sub.subscribe("+", 2)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	came, release := h.hold(t, store.Send2, "sub")
+	order := []byte{2, 1, 2, 1}
+	for i, qos := range order {
+		pub.send("t", fmt.Sprint(i), qos)
+	}
+	wait(t, "the first record", came)
+	pub.send("other", "passes", 1)
+	sub.wantPublish("other", "passes", 1)
+	pub.send("t", "last", 0)
+	release()
+	for i, qos := range order {
+		sub.wantPublish("t", fmt.Sprint(i), qos)
+	}
+	sub.wantPublish("t", "last", 0)
+	if n := b.m.heldQoS0.Load(); n != 0 {
+		t.Errorf("%d bytes are still held", n)
+	}
+}
+
+// A lagging subscriber receives a retained QoS 0 message at its place in the backlog.
+func TestOrderBehindBacklog(t *testing.T) {
+	b := newBroker(t, meta)
+	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+	sub.subscribe("+", 1)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("other", "fills the window", 1)
+	first := sub.wantPublish("other", "fills the window", 1)
+	pub.send("t", "offline", 1, retainedBirth)
+	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) == b.store.Next(0) })
+	pub.send("t", "online", 0, retainedBirth)
+	pub.send("t", "follows", 0)
+	pub.send("t", "offline again", 1, retainedBirth)
+	pub.send("other", "live", 0)
+	sub.wantPublish("other", "live", 0)
+
+	sub.accept(first)
+	will := sub.wantPublish("t", "offline", 1)
+	sub.wantPublish("t", "online", 0)
+	sub.wantPublish("t", "follows", 0)
+	sub.accept(will)
+	sub.wantPublish("t", "offline again", 1)
+}
+
+// A session that subscribes again after resuming gets a retained QoS 0 message after its backlog.
+func TestRetainedComesAfterBacklog(t *testing.T) {
+	b := newBroker(t, meta)
+	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
+	b.watch().gone()
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("w/c", "first", 1)
+	pub.send("w/c", "offline", 1, retainedBirth)
+	pub.send("w/c", "online", 0, retainedBirth)
+	watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
+	first := watch.wantPublish("w/c", "first", 1)
+	watch.subscribe("w/#", 2)
+	watch.accept(first)
+	watch.accept(watch.wantPublish("w/c", "offline", 1))
+	watch.wantPublish("w/c", "online", 0)
+}
+
+// The messages held for a subscriber that never catches up are bounded, and freed when it leaves.
+func TestHeldQoS0IsBounded(t *testing.T) {
+	b := newBroker(t, meta)
+	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+	sub.subscribe("t", 1)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("t", "fills the window", 1)
+	pub.send("t", "waits", 1)
+	testutil.Eventually(t, "the subscriber lags", func() bool { return b.m.stats.Lagging.Load() == 1 })
+	for range 10 {
+		pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
+	}
+	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped[DropFull].Load(); held > maxHeldQoS0 || dropped != 3 {
+		t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
+	}
+	sub.gone()
+	if n := b.m.heldQoS0.Load(); n != 0 {
+		t.Errorf("%d bytes are still held", n)
+	}
+}

@@ -1,0 +1,38 @@
+package local
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// watchFiles fails the store when its files are deleted or replaced. Writes to an open file keep
+// succeeding after that, so the store would acknowledge messages that no restart can find.
+func (s *Store) watchFiles(anchors []*view.Anchor) {
+	tick := time.NewTicker(view.AnchorInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-s.stop:
+			return
+		case <-tick.C:
+		}
+		last := s.segmentAnchor.Load()
+		err := last.Check()
+		if last != s.segmentAnchor.Load() { // retention may have deleted that segment since
+			err = nil
+		}
+		for _, a := range anchors {
+			err = cmp.Or(a.Check(), err)
+		}
+		if err != nil {
+			s.fail("check the data directory", err) //nolint:errcheck // it is the failure itself
+			return
+		}
+	}
+}
+
+func (s *Store) anchorSegment(seg *segment) {
+	s.segmentAnchor.Store(view.NewAnchor(s.opts.FS, seg.path))
+}

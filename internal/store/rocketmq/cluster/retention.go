@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+)
+
+// DefaultRetention is the default of a broker's fileReservedTime.
+const DefaultRetention = 72 * time.Hour
+
+const retentionHint = "a client that is offline for longer finds its session without its older messages; " +
+	"raise fileReservedTime on the brokers, or lower maxSessionExpiry"
+
+// RetentionOf returns the fileReservedTime in a broker's settings, which may be nil.
+func RetentionOf(conf map[string]string) (retention time.Duration, known bool) {
+	if hours, err := strconv.Atoi(conf["fileReservedTime"]); err == nil && hours > 0 {
+		return time.Duration(hours) * time.Hour, true
+	}
+	return DefaultRetention, false
+}
+
+// examineRetention returns a finding if a session, which lasts for sessionExpiry (negative: for
+// ever), can outlive its messages on a broker with the settings conf.
+func examineRetention(broker string, conf map[string]string, sessionExpiry time.Duration) []Finding {
+	retention, known := RetentionOf(conf)
+	if sessionExpiry >= 0 && sessionExpiry <= retention {
+		return nil
+	}
+	setting, expiry := fmt.Sprintf("fileReservedTime=%.0f hours", retention.Hours()), "never expire"
+	if !known {
+		setting = "its fileReservedTime could not be read, and the default is 72 hours"
+	}
+	if sessionExpiry > 0 {
+		expiry = fmt.Sprintf("expire after %g hours", sessionExpiry.Round(6*time.Minute).Hours())
+	}
+	text := fmt.Sprintf("sessions can outlive their messages on %s: %s, but sessions %s", broker, setting, expiry)
+	return []Finding{{Level: Doubtful, Text: text, Hint: retentionHint}}
+}
+
+// ExamineRetention returns a finding for each broker on which sessions can outlive their messages.
+// If RocketMQ cannot be asked, it assumes the default retention.
+func ExamineRetention(ctx context.Context, client *remoting.Client, sessionExpiry time.Duration) (found []Finding) {
+	info, err := client.ClusterInfo(ctx)
+	if err != nil || len(info.Brokers) == 0 {
+		return examineRetention("RocketMQ", nil, sessionExpiry)
+	}
+	for _, name := range slices.Sorted(maps.Keys(info.Brokers)) {
+		conf, _ := client.BrokerConfig(ctx, info.Brokers[name].Addrs[0]) // nil if it does not say
+		found = append(found, examineRetention("broker "+name, conf, sessionExpiry)...)
+	}
+	return found
+}
+
+// warnOfRetention logs when sessions can outlive their messages on a broker, and again when its
+// setting changes. Only CheckDurability calls it.
+func (c *Cluster) warnOfRetention(broker string, conf map[string]string) {
+	retention, _ := RetentionOf(conf)
+	if c.retention[broker] == retention {
+		return
+	}
+	c.retention[broker] = retention
+	for _, f := range examineRetention("broker "+broker, conf, c.opts.SessionExpiry) {
+		c.Log.Warn("sessions can outlive their messages", "detail", f.Text, "hint", f.Hint)
+	}
+}

@@ -1,0 +1,117 @@
+package produce
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+)
+
+// A broker acknowledges a message once it is in the commit log. One dispatcher thread then makes
+// the messages of all topics readable, in order. Publishers can outrun that thread by a minute, and
+// the session log, which CONNECTs and heartbeats depend on, then lags by as much.
+//
+// So each broker has a window of messages that are acknowledged but not known to be readable, like
+// TCP's congestion window. A probe polls the end of a queue until the newest acknowledged message
+// is readable. The window shrinks when a probe is slow, and publishers wait while it is full.
+
+const (
+	minWindow   = 2 << 10 // messages
+	firstWindow = 16 << 10
+	maxWindow   = 64 << 10
+
+	// The window shrinks when a probe takes longer than targetLag, and grows below half of that.
+	targetLag = 400 * time.Millisecond
+	// probeTimeout ends a probe, so that publishers still make progress when other producers cause
+	// the lag.
+	probeTimeout = 2 * time.Second
+
+	minProbePoll = 2 * time.Millisecond
+	maxProbePoll = 25 * time.Millisecond
+)
+
+// dispatchWindow limits how far this node runs ahead of one broker's dispatcher.
+type dispatchWindow struct {
+	producer *Producer
+	full     atomic.Bool // lets publishers skip mu
+
+	mu      sync.Mutex
+	opened  sync.Cond
+	size    int64
+	unread  int64          // acknowledged messages that are not known to be readable
+	newest  *cluster.Queue // where the newest of them is
+	end     int64          // the broker's offset after it
+	probing bool
+}
+
+// windowOf returns the window of a broker.
+func (p *Producer) windowOf(b *cluster.Broker) *dispatchWindow {
+	return p.windows.Add(b.Number, func() *dispatchWindow {
+		w := &dispatchWindow{producer: p, size: firstWindow}
+		w.opened.L = &w.mu
+		return w
+	})
+}
+
+// await blocks while the window is full, which lasts for two probes at most.
+func (w *dispatchWindow) await() {
+	if !w.full.Load() {
+		return
+	}
+	w.producer.stats.DispatchWaits.Add(1)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for w.full.Load() {
+		w.opened.Wait()
+	}
+}
+
+// noteAcked adds n messages that q has acknowledged below the offset end.
+func (w *dispatchWindow) noteAcked(q *cluster.Queue, end, n int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.unread, w.newest, w.end = w.unread+n, q, end
+	w.updateLocked()
+}
+
+// updateLocked opens or closes the window, and starts a probe once a quarter of it is used.
+func (w *dispatchWindow) updateLocked() {
+	if !w.probing && w.unread >= w.size/4 {
+		w.probing = true
+		q, end, covered := w.newest, w.end, w.unread
+		w.producer.cluster.Tasks.Go(func() { w.probed(covered, w.probe(q, end)) })
+	}
+	if full := w.unread >= w.size; w.full.Swap(full) && !full {
+		w.opened.Broadcast()
+	}
+}
+
+// probe returns how long it took until q was readable up to end. A broker that does not answer is
+// no reason to wait: the sends find that out for themselves.
+func (w *dispatchWindow) probe(q *cluster.Queue, end int64) time.Duration {
+	c, began := w.producer.cluster, time.Now()
+	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
+	defer cancel()
+	for poll := minProbePoll; ; poll = min(2*poll, maxProbePoll) {
+		readable, err := c.Client.MaxOffset(ctx, q.Broker.Addr(), q.Name.Topic, q.Name.ID)
+		if err != nil || readable >= end {
+			return time.Since(began)
+		}
+		cluster.Pause(ctx, poll)
+	}
+}
+
+func (w *dispatchWindow) probed(covered int64, lag time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case lag > targetLag:
+		w.size = max(w.size/2, minWindow)
+	case lag < targetLag/2:
+		w.size = min(w.size+w.size/8, maxWindow)
+	}
+	w.unread, w.probing = w.unread-covered, false
+	w.updateLocked()
+}

@@ -1,0 +1,56 @@
+package limits
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+)
+
+// The messages that a throttled client has sent are delivered, in order, however its connection
+// ends.
+func TestThrottledClientLosesNothing(t *testing.T) {
+	const rate = 100
+	b := start(t, fmt.Sprint("maxPublishRate=", rate))
+	for name, c := range map[string]struct {
+		messages int
+		end      func(*testing.T, *mqtttest.Client, *mqtt.Connect)
+		will     bool
+	}{
+		"disconnect": {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { c.MustSend(&mqtt.Disconnect{}); _ = c.Close() }, false},
+		"close":      {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { _ = c.Close() }, true},
+		// At the rate limit these would outlast the test.
+		"takeover": {100 * rate, func(t *testing.T, _ *mqtttest.Client, p *mqtt.Connect) { mqtttest.Connect(t, b.TCP, p).Disconnect() }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			watcher := mqtttest.Connect(t, b.TCP, mqtttest.Hello(name+"-watcher"))
+			watcher.Subscribe(name, 0)
+			hello := mqtttest.Hello(name, mqtttest.V311)
+			hello.HasWill, hello.Will = true, mqtt.Will{Topic: []byte(name), Payload: []byte("will")}
+			pub := mqtttest.Connect(t, b.TCP, hello)
+			pub.Subscribe(name, 0) // writes to it fail once it has closed its socket
+			for i := range c.messages {
+				pub.MustSend(pub.Message(name, fmt.Sprint(i), 0))
+			}
+			testutil.Eventually(t, "it is throttled", func() bool { return strings.Contains(b.Log(), "client="+name+" ") })
+			pub.MustSend(wire.Ping{})
+			for pub.Next() != (wire.Ping{}) { // its own messages come first
+				continue
+			}
+			c.end(t, pub, hello)
+			for i := range c.messages {
+				watcher.ExpectMessage(name, fmt.Sprint(i), 0)
+			}
+			if c.will {
+				watcher.ExpectMessage(name, "will", 0)
+			}
+			mqtttest.Connect(t, b.TCP, mqtttest.Hello(name)) // waits for the old connection and its will
+			watcher.Ping()
+		})
+	}
+}
