@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 func withP2P(b *broker) { b.p2p = true }
@@ -204,6 +205,12 @@ func TestP2PInACluster(t *testing.T) {
 	me.accept(me.wantPublish("a/p2p/me", "away", 2))
 	pub.send("a/p2p/me", "moved", 1)
 	me.accept(me.wantPublish("a/p2p/me", "moved", 1))
+	// PUBCOMP has no answer. If the takeover came before its record, PUBREL would rightly be
+	// repeated.
+	testutil.Eventually(t, "the QoS 2 exchange has ended in the log", func() bool {
+		s, err := b.log.Load("me")
+		return err == nil && !slices.ContainsFunc(s.Inflight, func(in store.Inflight) bool { return in.QoS == 2 })
+	})
 	again, _ := a.connect(mqtt.V5, "me", keep)
 	me.wantDisconnect(mqtt.SessionTakenOver)
 	pub.send("a/p2p/me", "taken over", 1)
