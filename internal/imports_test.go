@@ -27,7 +27,7 @@ func allowed() map[string][]string {
 
 		// proxy builds all of it; nobody but cmd and the root imports it.
 		"internal/proxy": {
-			"internal/acl", "internal/admin", "internal/api", "internal/auth", "internal/config", "internal/console", "internal/events", "internal/follow", "internal/hook", "internal/listen", "internal/metrics", "internal/mqtt", "internal/operator", "internal/pulse", "internal/remoting", "internal/router", "internal/server", "internal/session",
+			"internal/acl", "internal/admin", "internal/api", "internal/auth", "internal/ban", "internal/config", "internal/console", "internal/events", "internal/filewatch", "internal/follow", "internal/hook", "internal/listen", "internal/metrics", "internal/mqtt", "internal/operator", "internal/pulse", "internal/remoting", "internal/router", "internal/server", "internal/session",
 			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain", "internal/throttle", "internal/topic", "internal/wire",
 		},
 
@@ -38,11 +38,11 @@ func allowed() map[string][]string {
 		// operator is who may use the console, with passwords as clients have them.
 		"internal/operator": {"internal/auth"},
 		// admin answers questions about the broker and acts for its operator: plain Go, for whoever serves people.
-		"internal/admin": {"internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/session", "internal/store", "internal/topic"},
+		"internal/admin": {"internal/ban", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/session", "internal/store", "internal/topic"},
 
 		"internal/server": {"internal/listen", "internal/mqtt", "internal/pulse", "internal/session", "internal/throttle"},
 		"internal/session": {
-			"internal/acl", "internal/auth", "internal/cursor", "internal/follow", "internal/inflight", "internal/mqtt", "internal/router", "internal/share", "internal/store", "internal/throttle", "internal/topic",
+			"internal/acl", "internal/auth", "internal/ban", "internal/cursor", "internal/follow", "internal/inflight", "internal/mqtt", "internal/router", "internal/share", "internal/store", "internal/throttle", "internal/topic",
 		},
 		// share is shared subscriptions: it knows clients by an interface, so no packets and no logins.
 		"internal/share":  {"internal/cursor", "internal/router", "internal/store", "internal/throttle", "internal/topic"},
@@ -119,7 +119,7 @@ func allowed() map[string][]string {
 		},
 		"internal/store/rocketmq/storekit":  {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit", "internal/testutil"},
 		"internal/store/storetest":          {"internal/store", "internal/testutil", "internal/topic"},
-		"internal/admin/admintest":          {"internal/admin", "internal/auth", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
+		"internal/admin/admintest":          {"internal/admin", "internal/auth", "internal/ban", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
 		"internal/remoting/remotingtest":    {},
 		"internal/rocketmqtest":             {"internal/porttest"},
 		"internal/porttest":                 {}, // independent of the client that it is to test
@@ -138,11 +138,13 @@ func allowed() map[string][]string {
 		"internal/config": {"internal/acl", "internal/auth", "internal/hook", "internal/operator", "internal/remoting"},
 
 		// hook asks HTTP servers, some of them who may log in and do what.
-		"internal/hook": {"internal/acl", "internal/auth"},
+		"internal/hook": {"internal/acl", "internal/auth", "internal/throttle"},
 
 		// A login may say what its client may do.
-		"internal/auth": {"internal/acl"},
-		"internal/acl":  {"internal/topic"},
+		"internal/auth":      {"internal/acl", "internal/throttle"},
+		"internal/ban":       {},
+		"internal/filewatch": {},
+		"internal/acl":       {"internal/topic"},
 
 		// Leaves: nothing of ours.
 		"internal/listen":   {},
@@ -162,10 +164,11 @@ func doors() map[string][]string {
 		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
 		"github.com/magiconair/properties": {"internal/config"},
 		"github.com/coder/websocket":       {"internal/client", "internal/console", "internal/server"},
-		"github.com/pires/go-proxyproto":   {"internal/server"},
+		"github.com/pires/go-proxyproto":   {"internal/listen", "internal/server"},
 		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/admin/admintest", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view"},
 		"github.com/cespare/xxhash/v2":     {"internal/follow", "internal/session", "internal/store/changelog", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
-		"golang.org/x/sys/unix":            {"internal/server"},
+		"golang.org/x/sys/unix":            {"internal/filewatch", "internal/server"},
+		"golang.org/x/sync/semaphore":      {"internal/api"},
 		// It checks requests and describes them (OpenAPI), and needs no other module.
 		"github.com/danielgtaylor/huma/v2": {"internal/api"},
 		// Argon2id is not in the standard library.

@@ -141,7 +141,11 @@ func (c *connection) findNode(o *client.Options) error {
 func (c *connection) parseURL(o *client.Options) (topic string, err error) {
 	u, err := url.Parse(c.URL)
 	if err != nil {
-		return "", misuse("-L: %w", err)
+		// The error would quote the URL, and with it the password.
+		return "", misuse("-L: not a valid URL: percent-encode special characters in the user name and the password")
+	}
+	if u.User == nil && strings.Contains(u.Host, ":") && strings.Contains(u.Fragment+u.RawQuery, "@") {
+		return "", misuse("-L: percent-encode # and ? in the password")
 	}
 	port := u.Port()
 	switch u.Scheme {
@@ -152,7 +156,7 @@ func (c *connection) parseURL(o *client.Options) (topic string, err error) {
 		}
 	case "ws":
 	default:
-		return "", misuse("-L %s: want mqtt://, mqtts://, ws:// or wss://", c.URL)
+		return "", misuse("-L: want mqtt://, mqtts://, ws:// or wss://")
 	}
 	if strings.HasPrefix(u.Scheme, "ws") {
 		o.WebSocket = u.RequestURI()

@@ -30,6 +30,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 		findings = append(findings, proxy.Finding{Level: proxy.Doubtful, Text: "configuration: " + w})
 	}
 	findings = append(findings, proxy.Examine(context.Background(), cfg, proxy.Login{User: d.User, Password: d.Password})...)
+	findings = append(findings, proxy.ExamineSecurity(cfg)...)
 	for _, f := range findings {
 		if f.Level == proxy.Broken {
 			code = exitFailed

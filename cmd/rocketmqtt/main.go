@@ -77,9 +77,9 @@ func execute(args []string, stdout, stderr io.Writer) (code int) {
 	if len(args) > 0 && slices.Contains([]string{"pub", "sub", "bench"}, args[0]) {
 		parser.Model.HelpFlag.Short = 0 // there -h names the host, as with mosquitto's
 	}
-	parsed, err := parser.Parse(args)
+	parsed, err := parser.Parse(attachPasswords(args))
 	if err != nil {
-		complain(stderr, fmt.Errorf("%w (see rocketmqtt --help)", err))
+		complain(stderr, fmt.Errorf("%s (see rocketmqtt --help)", redactUsageError(err, args)))
 		return exitUsage
 	}
 	chosen, ok := parsed.Selected().Target.Addr().Interface().(command)

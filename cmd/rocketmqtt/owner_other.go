@@ -3,9 +3,30 @@
 package main
 
 import (
+	"errors"
+	"fmt"
 	"io/fs"
 	"os"
+	"time"
 )
 
 // keepOwner has nothing to do where the directory decides.
 func keepOwner(*os.File, fs.FileInfo) error { return nil }
+
+func shareWithService(*os.File) error { return nil }
+
+// lockForUpdate waits until no other process is updating the file. The lock is a file of its own.
+func lockForUpdate(path string) (unlock func(), err error) {
+	lock := path + ".lock"
+	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+		var f *os.File
+		if f, err = os.OpenFile(lock, os.O_CREATE|os.O_EXCL, 0o600); err == nil {
+			_ = f.Close()
+			return func() { _ = os.Remove(lock) }, nil
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return nil, fmt.Errorf("%w; if no other passwd command is running, delete that file", err)
+}

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -48,10 +49,6 @@ func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 	if real, err := filepath.EvalSymlinks(path); err == nil { // the link stays
 		path = real
 	}
-	old, err := os.ReadFile(path)
-	if err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
-		return err
-	}
 	hash, done := "", "removed"
 	if !p.Delete {
 		password, err := askPassword(os.Stdin, stderr)
@@ -66,12 +63,18 @@ func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 			return err
 		}
 		done = "added"
-		if p.Role == "" {
-			p.Role = string(operator.RolesIn(old)[p.User])
-		}
-		if p.Role != "" {
-			hash += ":" + p.Role
-		}
+	}
+	unlock, err := lockForUpdate(path) // only now, so that nobody waits for a person who is typing
+	if err != nil {
+		return fmt.Errorf("lock %s: %w", p.File, err)
+	}
+	defer unlock()
+	old, err := os.ReadFile(path)
+	if err != nil && (p.Delete || !errors.Is(err, fs.ErrNotExist)) {
+		return err
+	}
+	if role := cmp.Or(p.Role, string(operator.RolesIn(old)[p.User])); role != "" && !p.Delete {
+		hash += ":" + role
 	}
 	next, found := auth.SetPassword(old, p.User, hash)
 	switch {
@@ -155,7 +158,8 @@ func checkPassword(p string) (string, error) {
 	return p, nil
 }
 
-// replaceFile writes a file so that whoever reads it has it old or new, never in part. Mode and owner stay; a new file is for its owner alone.
+// replaceFile writes a file so that whoever reads it has it old or new, never in part. Mode and
+// owner stay; for a new file see shareWithService.
 func replaceFile(path string, b []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {
@@ -179,6 +183,9 @@ func fill(f *os.File, path string, b []byte) error {
 	old, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		if err := shareWithService(f); err != nil {
+			return fmt.Errorf("let the service read %s: %w", path, err)
+		}
 	case err != nil:
 		return err
 	default:

@@ -2,9 +2,11 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
@@ -97,5 +99,41 @@ func TestPasswdInDamagedFile(t *testing.T) {
 	}
 	if b, err := os.ReadFile(file); err != nil || !strings.HasPrefix(string(b), "bob:plain\nalice:$7$") {
 		t.Errorf("%v:\n%s", err, b)
+	}
+}
+
+func TestConcurrentPasswd(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "passwords")
+	var all sync.WaitGroup
+	for i := range 10 {
+		all.Go(func() {
+			if code, out := passwd(t, "s3cret", "--iterations", "101", file, fmt.Sprint("user-", i)); code != exitStopped {
+				t.Errorf("%d: %s", code, out)
+			}
+		})
+	}
+	all.Wait()
+	if text, err := os.ReadFile(file); err != nil || strings.Count(string(text), "\n") != 10 {
+		t.Errorf("%v:\n%s", err, text)
+	}
+}
+
+func TestUsageErrorsHideSecrets(t *testing.T) {
+	for _, args := range [][]string{
+		{"pub", "-P", "-s3cret"},
+		{"doctor", "--password", "--s3cret", "--set", "mqttPort=x"},
+		{"pub", "-t", "a", "-p", "s3cret"},
+		{"pub", "-t", "a", "-P", "my", "s3cret"},
+		{"pub", "-m", "x", "-L", "mqtt://u:s3cret/@h/t"},
+		{"pub", "-m", "x", "-L", "mqt://u:s3cret@h/t"},
+		{"passwd", "file", "user", "s3cret"},
+		{"check", "secretKey=s3cret"},
+		{"secretKey=s3cret"},
+		{"check", "--set", "secretKey", "s3cret"},
+	} {
+		var out strings.Builder
+		if code := execute(args, &out, &out); code != exitUsage || strings.Contains(out.String(), "3cret") {
+			t.Errorf("%q: %d: %s", args, code, &out)
+		}
 	}
 }

@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -67,6 +70,9 @@ type Published struct {
 
 // Publish publishes a message and waits until it is durable.
 func (a *Admin) Publish(m *Message) (Published, error) {
+	if err := m.checkProperties(); err != nil {
+		return Published{}, err
+	}
 	p := mqtt.Properties{}
 	if m.ContentType != "" {
 		p.ContentType = []byte(m.ContentType)
@@ -86,6 +92,21 @@ func (a *Admin) Publish(m *Message) (Published, error) {
 		return Published{}, refusal(fault)
 	}
 	return Published{Retained: retained}, nil
+}
+
+// checkProperties rejects text that MQTT cannot carry [MQTT-1.5.4-2]. Subscribers would otherwise
+// get a malformed packet.
+func (m *Message) checkProperties() error {
+	texts := []string{m.ContentType, m.ResponseTopic}
+	for name, value := range m.UserProperties {
+		texts = append(texts, name, value)
+	}
+	for _, text := range texts {
+		if len(text) > math.MaxUint16 || strings.ContainsRune(text, 0) || !utf8.ValidString(text) {
+			return &Error{Kind: Invalid, Title: "a property is not valid", Hint: "names and values are up to 65,535 bytes of UTF-8, without U+0000"}
+		}
+	}
+	return nil
 }
 
 // refusal is an error of a session, for people.

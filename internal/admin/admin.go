@@ -5,9 +5,11 @@
 package admin
 
 import (
+	"context"
 	"sync"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/follow"
 	"github.com/rocketmqtt/rocketmqtt/internal/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -26,6 +28,10 @@ type Options struct {
 	History  *History
 	Follow   *follow.Follower
 	Settings []Setting
+	Bans     *ban.List
+
+	// ShareBans sends changes of Bans to the other nodes; nil if there are none.
+	ShareBans func(context.Context) error
 
 	Snapshot  func() *metrics.Snapshot // how the node is; nil while there is nothing to say
 	Ready     func() error             // why it serves no clients, or takes no messages; nil: it does

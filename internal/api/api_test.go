@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -20,11 +21,13 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"go.uber.org/goleak"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/admin/admintest"
 	"github.com/rocketmqtt/rocketmqtt/internal/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/openapi.json")
@@ -153,8 +156,11 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 	if err := json.Unmarshal(s.document(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	query := map[string]string{"GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2", "DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1"}
-	body := map[string]string{"POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`, "POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`}
+	if status, b := s.ask(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
+		t.Fatalf("%d %s", status, b)
+	}
+	query := map[string]string{"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2", "DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1"}
+	body := map[string]string{"POST /bans": `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`, "POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`, "POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`}
 	registry := schemas(t, s.document())
 	for path, item := range doc.Paths {
 		for method, op := range map[string]*huma.Operation{http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete} {
@@ -225,6 +231,10 @@ func TestRoles(t *testing.T) {
 		{"bob", http.MethodPost, "/client/disconnect", `{"id":"dev-1"}`, http.StatusForbidden},
 		{"bob", http.MethodDelete, "/client?id=dev-1", "", http.StatusForbidden},
 		{"bob", http.MethodDelete, "/retained?filter=a&expect=1", "", http.StatusForbidden},
+		{"bob", http.MethodPost, "/publish", `{"not":"valid"}`, http.StatusForbidden},
+		{"bob", http.MethodGet, "/bans", "", http.StatusOK},
+		{"bob", http.MethodPost, "/bans", `{"kind":"user","value":"alice"}`, http.StatusForbidden},
+		{"bob", http.MethodDelete, "/bans?kind=user&value=bob", "", http.StatusForbidden},
 		{"shop", http.MethodPost, "/publish", publish, http.StatusOK},
 		{"shop", http.MethodGet, "/clients", "", http.StatusForbidden},
 		{"alice", http.MethodPost, "/publish", publish, http.StatusOK},
@@ -331,5 +341,54 @@ func TestSocket(t *testing.T) {
 	defer resp.Body.Close()
 	if resp.StatusCode != http.StatusOK {
 		t.Errorf("%s", resp.Status)
+	}
+}
+
+func TestBodiesAreBounded(t *testing.T) {
+	s := serve(t, nil)
+	var unknown strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&unknown, `"key%d":"%s",`, i, strings.Repeat("s3cret", 100))
+	}
+	for name, tt := range map[string]struct {
+		body string
+		want int
+	}{
+		"unknown keys":    {"{" + unknown.String() + `"topic":"a"}`, http.StatusUnprocessableEntity},
+		"many values":     {"[" + strings.Repeat("{},", 10_000) + "{}]", http.StatusRequestEntityTooLarge},
+		"commas in text":  {`{"topic":"a","payload":"\"` + strings.Repeat(",", 100_000) + `"}`, http.StatusOK},
+		"not JSON":        {`{"topic":"s3cret`, http.StatusBadRequest},
+		"a long property": {`{"topic":"a","userProperties":{"k":"` + strings.Repeat("v", 1<<16) + `"}}`, http.StatusBadRequest},
+	} {
+		status, answer := s.ask(http.MethodPost, "/publish", "", tt.body)
+		if status != tt.want || len(answer) > 4096 || bytes.Contains(answer, []byte("s3cret")) {
+			t.Errorf("%s: %d %.500s", name, status, answer)
+		}
+	}
+}
+
+func TestBanPages(t *testing.T) {
+	s := serve(t, nil)
+	for _, id := range []string{"c:3", "c:1", "c:2"} {
+		s.ask(http.MethodPost, "/bans", "", `{"kind":"client","value":"`+id+`"}`)
+	}
+	var got []string
+	for after, more := "", true; more; more = after != "" {
+		var page admin.BanPage
+		_, b := s.ask(http.MethodGet, "/bans?limit=2&after="+url.QueryEscape(after), "", "")
+		testutil.Must(t, json.Unmarshal(b, &page))
+		for _, ban := range page.Bans {
+			got = append(got, ban.Value)
+		}
+		after = page.Next
+	}
+	if strings.Join(got, " ") != "c:1 c:2 c:3" {
+		t.Error(got)
+	}
+	if status, _ := s.ask(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`); status != http.StatusBadRequest {
+		t.Error(status)
+	}
+	if status, _ := s.ask(http.MethodDelete, "/bans?kind=user&value=nobody", "", ""); status != http.StatusNotFound {
+		t.Error(status)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
 )
 
@@ -14,6 +15,10 @@ type Gate struct {
 	accounts *operator.Accounts // nil: nobody has to log in, and only this machine may ask
 	logins   logins
 	origins  *http.CrossOriginProtection
+
+	// Forwarders are the proxies whose X-Forwarded-For header is trusted, so that one client's
+	// failed attempts do not lock out all others behind the same proxy. It is set before use.
+	Forwarders listen.Networks
 }
 
 // NewGate makes a gate. Without accounts everybody on this machine is an operator.
@@ -37,6 +42,15 @@ func As(ctx context.Context, who operator.Who) context.Context {
 	return context.WithValue(ctx, whoKey{}, who)
 }
 
+type validKey struct{}
+
+// StillValid reports whether the user of a request still has the same password and role, and has
+// not logged out. A handler that keeps a connection open must check it from time to time.
+func StillValid(ctx context.Context) bool {
+	valid, _ := ctx.Value(validKey{}).(func() bool)
+	return valid == nil || valid()
+}
+
 // wrap has requests that pass reach next.
 func (g *Gate) wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -45,7 +59,7 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 			(&Fault{Title: "the request comes from another site", Status: http.StatusForbidden, Detail: err.Error(), Hint: "open the console itself, at the address that its page has"}).write(w)
 			return
 		}
-		who, problem := g.identify(r)
+		who, valid, problem := g.identify(r)
 		if problem != nil {
 			if problem.Status == http.StatusUnauthorized {
 				w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
@@ -53,7 +67,10 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 			problem.write(w)
 			return
 		}
-		next.ServeHTTP(w, r.WithContext(As(r.Context(), who)))
+		if who.Role != operator.Nobody {
+			listen.Authenticated(r.Context())
+		}
+		next.ServeHTTP(w, r.WithContext(context.WithValue(As(r.Context(), who), validKey{}, valid)))
 	})
 }
 
@@ -68,22 +85,29 @@ func setHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-func (g *Gate) identify(r *http.Request) (operator.Who, *Fault) {
-	from := addressOf(r)
+// identify also returns the function for StillValid, which may be nil.
+func (g *Gate) identify(r *http.Request) (who operator.Who, valid func() bool, problem *Fault) {
+	from := g.addressOf(r)
 	if g.accounts == nil {
-		return operator.Who{Role: operator.Operator, From: from.String()}, checkLocal(r, from)
+		return operator.Who{Role: operator.Operator, From: from.String()}, nil, checkLocal(r, from)
 	}
 	if who, ok := g.logins.find(r); ok {
 		who.From = from.String()
-		return who, nil
+		return who, func() bool { _, ok := g.logins.find(r); return ok }, nil
 	}
 	name, password, ok := r.BasicAuth()
 	if !ok {
-		return operator.Who{From: from.String()}, nil
+		return operator.Who{From: from.String()}, nil, nil
 	}
-	who, _, answer := g.accounts.LogIn(name, password, from)
+	who, valid, answer := g.accounts.LogIn(name, password, from)
 	who.From = from.String()
-	return who, refusedLogin(answer)
+	return who, valid, refusedLogin(answer)
+}
+
+func (g *Gate) addressOf(r *http.Request) netip.Addr {
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)     // the zero value is trusted nowhere
+	client, _ := g.Forwarders.Client(peer, r.Header) // the proxy's own address is good enough
+	return client.Addr().Unmap()
 }
 
 func refusedLogin(answer operator.Answer) *Fault {
@@ -120,12 +144,4 @@ func checkLocal(r *http.Request, from netip.Addr) *Fault {
 		}
 	}
 	return nil
-}
-
-func addressOf(r *http.Request) netip.Addr {
-	a, err := netip.ParseAddrPort(r.RemoteAddr)
-	if err != nil {
-		return netip.Addr{}
-	}
-	return a.Addr().Unmap()
 }

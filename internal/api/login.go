@@ -71,7 +71,7 @@ func (g *Gate) LogIn(w http.ResponseWriter, r *http.Request, name, password stri
 	if g.accounts == nil {
 		return nil
 	}
-	who, holds, answer := g.accounts.LogIn(name, password, addressOf(r))
+	who, holds, answer := g.accounts.LogIn(name, password, g.addressOf(r))
 	if p := refusedLogin(answer); p != nil {
 		return p
 	}

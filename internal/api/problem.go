@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 
@@ -17,7 +18,7 @@ type Fault struct {
 	Status int      `json:"status"`
 	Detail string   `json:"detail,omitempty"`
 	Hint   string   `json:"hint,omitempty" doc:"What to do."`
-	Errors []string `json:"errors,omitempty" doc:"What is wrong with the request, one entry for each mistake."`
+	Errors []string `json:"errors,omitempty" doc:"What is wrong with the request, one entry for each of the first 10 mistakes."`
 }
 
 // Error implements error.
@@ -33,14 +34,25 @@ func (p *Fault) ContentType(string) string { return "application/problem+json" }
 var useProblems = sync.OnceFunc(func() {
 	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
 		p := &Fault{Title: http.StatusText(status), Status: status, Detail: message, Hint: "GET /api/v1/openapi.json describes each request"}
-		for _, err := range errs {
+		for _, err := range errs[:min(len(errs), maxErrors)] {
 			if err != nil {
-				p.Errors = append(p.Errors, err.Error())
+				p.Errors = append(p.Errors, describe(err))
 			}
 		}
 		return p
 	}
 })
+
+const maxErrors = 10
+
+// describe leaves out the offending value, which may be the whole body or contain a secret.
+func describe(err error) string {
+	var detail *huma.ErrorDetail
+	if errors.As(err, &detail) {
+		return fmt.Sprintf("%.200s (%.100s)", detail.Message, detail.Location)
+	}
+	return fmt.Sprintf("%.200s", err)
+}
 
 // problemOf turns an error of package admin into an answer.
 func problemOf(err error) error {

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"encoding/base64"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"time"
@@ -13,6 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
+
+	"golang.org/x/sync/semaphore"
 )
 
 // Prefix is where the API is.
@@ -25,7 +28,8 @@ type API struct {
 	huma    huma.API
 	mux     *http.ServeMux
 	log     *slog.Logger
-	looks   *throttle.Logger // at payloads: a page looks every few seconds
+	bodies  *semaphore.Weighted // see limitBody
+	looks   *throttle.Logger    // at payloads: a page looks every few seconds
 }
 
 // New returns the API of a node that runs. log gets a line for each change.
@@ -40,12 +44,13 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"basic": {Type: "http", Scheme: "basic"}}
 	mux := http.NewServeMux()
-	api := &API{admin: a, history: history, mux: mux, log: log, looks: throttle.New(log, time.Minute, time.Now)}
+	api := &API{admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget), looks: throttle.New(log, time.Minute, time.Now)}
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
 	api.questions()
 	api.clients()
 	api.messages()
 	api.following()
+	api.bans()
 	api.explanations()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
 		(&Fault{Title: "there is no such route", Status: http.StatusNotFound, Detail: r.Method + " " + r.URL.Path, Hint: "GET /api/v1/openapi.json lists them"}).write(w)
@@ -70,12 +75,10 @@ type answer[T any] struct{ Body T }
 func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
 	op := huma.Operation{
 		OperationID: operationID(method, path), Method: method, Path: path, Summary: summary,
-		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: mostBody,
+		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1, // huma rejects a body of exactly its limit
+		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
 	}
 	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*answer[O], error) {
-		if who := WhoOf(ctx); !who.Role.May(right) {
-			return nil, &Fault{Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "you are a " + string(who.Role), Hint: "write another role at the end of your line in consoleUsers: :operator"}
-		}
 		out, err := f(ctx, in)
 		if err != nil {
 			return nil, problemOf(err)
@@ -83,9 +86,6 @@ func route[I, O any](api *API, right operator.Right, method, path, summary strin
 		return &answer[O]{out}, nil
 	})
 }
-
-// mostBody is the largest request, in bytes.
-const mostBody = 4 << 20
 
 func operationID(method, path string) string {
 	id := map[string]string{http.MethodGet: "get", http.MethodPost: "post", http.MethodDelete: "delete"}[method]
@@ -102,9 +102,10 @@ func operationID(method, path string) string {
 // Audit notes what an operator did, or tried: in the log, and for the page of activity. err is why it failed; nil: it did not.
 func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action, about string, err error) {
 	who := WhoOf(ctx)
+	about = fmt.Sprintf("%.1024s", about) // a request may name megabytes
 	result := "done"
 	if err != nil {
-		result = err.Error()
+		result = fmt.Sprintf("%.1024s", err)
 	}
 	log.Info("operator", "action", action, "about", about, "who", who.Name, "from", who.From, "result", result)
 	history.Note(admin.Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})

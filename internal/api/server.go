@@ -31,12 +31,13 @@ const (
 
 // Server answers on a port, for people and programs, and on a socket, for commands of whoever owns the process.
 type Server struct {
-	gate   *Gate
-	next   atomic.Pointer[http.Handler]
-	port   *http.Server
-	socket *http.Server
-	path   string // of the socket; empty: there is none
-	served sync.WaitGroup
+	gate                   *Gate
+	next                   atomic.Pointer[http.Handler]
+	port                   *http.Server
+	socket                 *http.Server
+	portLimit, socketLimit *listen.HTTPLimit
+	path                   string // of the socket; empty: there is none
+	served                 sync.WaitGroup
 }
 
 // NewServer makes a server that does not listen yet. Requests go to first until Use is called. log takes what is said of single connections.
@@ -53,8 +54,10 @@ func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 	s.port = serving(gate.wrap(current))
 	s.socket = serving(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		who := operator.Who{Name: "command", Role: operator.Operator, From: "this machine"} // the mode of the socket's file says who may
+		listen.Authenticated(r.Context())
 		current.ServeHTTP(w, r.WithContext(As(r.Context(), who)))
 	}))
+	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, mostConns), listen.LimitHTTP(s.socket, mostConns)
 	return s
 }
 
@@ -68,7 +71,7 @@ func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for the console on %s: %w; see consoleAddress and consolePort", addr, err)
 	}
-	s.serve(s.port, l)
+	s.serve(s.port, s.portLimit.Listener(l))
 	return l.Addr(), nil
 }
 
@@ -87,13 +90,13 @@ func (s *Server) ListenOnSocket(ctx context.Context, path string) error {
 		return errors.Join(err, l.Close())
 	}
 	s.path = path
-	s.serve(s.socket, l)
+	s.serve(s.socket, s.socketLimit.Listener(l))
 	return nil
 }
 
 func (s *Server) serve(by *http.Server, l net.Listener) {
 	s.served.Go(func() {
-		_ = by.Serve(listen.Limit(l, mostConns)) // ends with Shutdown, and says so
+		_ = by.Serve(l) // ends with Shutdown, and says so
 	})
 }
 

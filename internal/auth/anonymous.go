@@ -14,7 +14,8 @@ const AnonymousHint = "without login only this machine may connect: set username
 
 // Authenticate implements Authenticator.
 func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
-	if a.Nameless && (r.HasUsername || r.HasPassword) {
+	// Many clients send a field that was left blank as an empty string.
+	if a.Nameless && (r.Username != "" || len(r.Password) > 0) {
 		return Identity{}, NotKnown
 	}
 	if a.LoopbackOnly && !r.Remote.Addr().Unmap().IsLoopback() {

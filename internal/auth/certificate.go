@@ -20,10 +20,15 @@ type Certificate struct {
 
 // Authenticate implements Authenticator.
 func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
-	if r.TLS == nil || len(r.TLS.VerifiedChains) == 0 || len(r.TLS.PeerCertificates) == 0 {
+	var name string
+	switch cert := r.Certificate(); {
+	case cert != nil:
+		name = c.nameIn(cert)
+	case r.ProxyCommonName != "" && c.Name == CommonName:
+		name = r.ProxyCommonName
+	default:
 		return Identity{Fault: errors.New("no client certificate")}, NotKnown
 	}
-	name := c.nameIn(r.TLS.PeerCertificates[0])
 	if err := checkName(name); err != nil {
 		return Identity{Fault: err}, NamelessCertificate
 	}

@@ -4,15 +4,19 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"math/big"
 	"net/url"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
 // authority signs certificates.
@@ -111,7 +115,9 @@ func TestRevocations(t *testing.T) {
 	device := func(of *authority, serial int64) *Request {
 		return of.shows(of.sign(t, &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}}))
 	}
-	r := NewRevocations(parse(a.revoke(t, soon)), &Certificate{Name: CommonName})
+	r := NewTrust(&Certificate{Name: CommonName})
+	r.SetCAs(authorities)
+	r.SetRevoked(parse(a.revoke(t, soon)))
 	stays, goes, other := device(a, 5), device(a, 6), device(b, 6)
 	var holds []func() bool
 	for _, q := range []*Request{stays, goes, other} {
@@ -123,7 +129,7 @@ func TestRevocations(t *testing.T) {
 	}
 	both := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(t, soon, 6, 7)})
 	both = append(both, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: b.revoke(t, soon, 8)})...)
-	r.Renew(parse(both))
+	r.SetRevoked(parse(both))
 	for i, want := range []bool{true, false, true} {
 		if got := holds[i](); got != want {
 			t.Errorf("login %d holds: %v", i, got)
@@ -138,13 +144,58 @@ func TestRevocations(t *testing.T) {
 
 	stranger := newAuthority(t, "one")
 	for want, file := range map[string][]byte{
-		"no such authority in sslCaCertFile": newAuthority(t, "three").revoke(t, soon),
-		"verification":                       stranger.revoke(t, soon),
-		"BEGIN X509 CRL":                     []byte("nothing"),
-		"x509":                               {0x30, 0x82, 0, 0},
+		"no such CA in sslCaCertFile": newAuthority(t, "three").revoke(t, soon),
+		"verification":                stranger.revoke(t, soon),
+		"BEGIN X509 CRL":              []byte("nothing"),
+		"x509":                        {0x30, 0x82, 0, 0},
 	} {
 		if _, err := ParseRevoked(file, authorities); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func TestRemovedCA(t *testing.T) {
+	kept, removed := newAuthority(t, "kept"), newAuthority(t, "removed")
+	trust := NewTrust(&Anonymous{})
+	trust.SetCAs([]*x509.Certificate{kept.cert, removed.cert})
+	end := time.Now().Add(time.Minute).Truncate(time.Second)
+	connect := func(ca *authority) (Identity, *Request) {
+		r := ca.shows(ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), NotAfter: end}))
+		who, _ := trust.Authenticate(r)
+		return who, r
+	}
+	stays, _ := connect(kept)
+	goes, resumed := connect(removed)
+	if !stays.Expires.Equal(end) {
+		t.Errorf("the connection ends at %v, and its certificate at %v", stays.Expires, end)
+	}
+	renewed := *kept.cert
+	renewed.SerialNumber = big.NewInt(9)
+	trust.SetCAs([]*x509.Certificate{kept.sign(t, &renewed)})
+	if !stays.Holds() || goes.Holds() || trust.VerifyConnection(*resumed.TLS) == nil {
+		t.Errorf("the client of a renewed CA stays: %v; that of a removed CA: %v", stays.Holds(), goes.Holds())
+	}
+}
+
+// `openssl ca -gencrl` writes version 1 unless it has a crlnumber file.
+func TestVersion1CRL(t *testing.T) {
+	ca := newAuthority(t, "plant")
+	ecdsaWithSHA256 := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
+	list := pkix.TBSCertificateList{ //nolint:staticcheck // the newer type cannot be version 1
+		Signature: ecdsaWithSHA256, Issuer: ca.cert.Subject.ToRDNSequence(), ThisUpdate: time.Now().UTC(),
+		RevokedCertificates: []pkix.RevokedCertificate{{SerialNumber: big.NewInt(6), RevocationTime: time.Now().UTC()}},
+	}
+	signed, err := asn1.Marshal(list)
+	testutil.Must(t, err)
+	sum := sha256.Sum256(signed)
+	signature, err := ecdsa.SignASN1(rand.Reader, ca.key, sum[:])
+	testutil.Must(t, err)
+	der, err := asn1.Marshal([]any{list, ecdsaWithSHA256, asn1.BitString{Bytes: signature, BitLength: 8 * len(signature)}})
+	testutil.Must(t, err)
+	revoked, err := ParseRevoked(der, []*x509.Certificate{ca.cert})
+	testutil.Must(t, err)
+	if !revoked.contains([]*x509.Certificate{ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(6)})}) {
+		t.Error("the certificate is not revoked")
 	}
 }

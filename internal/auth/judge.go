@@ -19,9 +19,11 @@ type Judge interface {
 type Question struct {
 	Client *Request   // who wants to; Username is the one that was proved, and there is no password
 	Action acl.Action // acl.Publish or acl.Read
-	Topic  string     // a filter with acl.Read
-	QoS    byte
-	Retain bool // of a message
+	// Delivery marks an acl.Read question about one topic that a subscription has matched.
+	Delivery bool
+	Topic    string // a filter with acl.Read
+	QoS      byte
+	Retain   bool // of a message
 }
 
 // Opinion is what a Judge says.

@@ -24,6 +24,7 @@ type Keys struct{ all []*key }
 type key struct {
 	id      string // "kid"; empty: it has none
 	methods []string
+	issuer  string      // the JWK's "issuer", with which Entra ID restricts a key to a tenant
 	value   any         // as package jwt wants it
 	gone    atomic.Bool // it does not count any more
 }
@@ -44,7 +45,11 @@ func SecretKey(secret []byte) *Keys {
 // ParseKeys reads public keys: in PEM, certificates among them, or as a JSON Web Key Set.
 func ParseKeys(b []byte) (*Keys, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) {
-		return ParseKeySet(b)
+		keys, err := ParseKeySet(b)
+		if err == nil && keys.Len() == 0 {
+			return nil, errNoUsableKey
+		}
+		return keys, err
 	}
 	all := &Keys{}
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
@@ -80,31 +85,54 @@ func publicKey(b *pem.Block) (any, error) {
 	return nil, fmt.Errorf("%q is no public key: openssl pkey -pubout makes one of a private key, which stays with who signs", b.Type)
 }
 
-// ParseKeySet reads a JSON Web Key Set. Keys that are no public ones, or for something else than signatures, are left out.
+var errNoUsableKey = errors.New("no key in the JSON Web Key Set can verify a token")
+
+// ParseKeySet parses a JSON Web Key Set, skipping keys that cannot verify signatures. The result is
+// empty if the provider has withdrawn all usable keys.
 func ParseKeySet(b []byte) (*Keys, error) {
 	var set struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(b, &set); err != nil {
 		return nil, fmt.Errorf("no JSON Web Key Set: %w", err)
 	}
+	if set.Keys == nil {
+		return nil, errors.New(`no JSON Web Key Set: "keys" is missing`)
+	}
 	all := &Keys{}
 	for _, raw := range set.Keys {
-		var m jwkset.JWKMarshal
-		if json.Unmarshal(raw, &m) != nil || m.USE != "" && m.USE != jwkset.UseSig {
-			continue
-		}
-		m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // the key stands beside them
-		parsed, err := jwkset.NewJWKFromMarshal(m, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{SkipAll: true})
-		if err != nil {
-			continue
-		}
-		if k, err := newKey(m.KID, parsed.Key()); err == nil {
+		if k := parseJWK(raw); k != nil {
 			all.all = append(all.all, k)
 		}
 	}
-	if len(all.all) == 0 {
-		return nil, errors.New("no key in the JSON Web Key Set can verify a token")
-	}
 	return all, nil
+}
+
+// parseJWK returns nil unless raw is a public key for signatures [RFC 7517, 4].
+func parseJWK(raw json.RawMessage) *key {
+	var m struct {
+		jwkset.JWKMarshal
+		Issuer string `json:"issuer"`
+	}
+	if json.Unmarshal(raw, &m) != nil || m.USE != "" && m.USE != jwkset.UseSig ||
+		m.KEYOPS != nil && !slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify) {
+		return nil
+	}
+	m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // they only repeat the key
+	parsed, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{SkipAll: true})
+	if err != nil {
+		return nil
+	}
+	k, err := newKey(m.KID, parsed.Key())
+	if err != nil {
+		return nil
+	}
+	if alg := string(m.ALG); alg != "" && alg != "Ed25519" { // RFC 9864's name for EdDSA
+		if !slices.Contains(k.methods, alg) {
+			return nil
+		}
+		k.methods = []string{alg}
+	}
+	k.issuer = m.Issuer
+	return k
 }
 
 func newKey(id string, public any) (*key, error) {
@@ -129,7 +157,8 @@ func (k *key) same(other *key) bool {
 		return ok && bytes.Equal(secret, b)
 	}
 	public, ok := k.value.(interface{ Equal(crypto.PublicKey) bool })
-	return ok && k.id == other.id && public.Equal(other.value)
+	return ok && k.id == other.id && k.issuer == other.issuer && slices.Equal(k.methods, other.methods) &&
+		public.Equal(other.value)
 }
 
 // KeySource has the keys that verify tokens. It may be called on any goroutine.
@@ -152,8 +181,11 @@ func NewKeyFile(first *Keys) *KeyFile {
 // Keys implements KeySource.
 func (f *KeyFile) Keys(string) (*Keys, error) { return f.now.Load(), nil }
 
-// Renew has next count from now on. Logins with tokens of keys that are not in it do not hold any more.
-func (f *KeyFile) Renew(next *Keys) {
+// Renew replaces the keys. Identities that a removed key has signed no longer hold.
+func (f *KeyFile) Renew(next *Keys) { f.Replace(next) }
+
+// Replace is Renew, and reports whether a key was removed.
+func (f *KeyFile) Replace(next *Keys) (removed bool) {
 	old := f.now.Load()
 	kept := map[*key]bool{}
 	for i, k := range next.all {
@@ -168,6 +200,8 @@ func (f *KeyFile) Renew(next *Keys) {
 	for _, k := range old.all {
 		if !kept[k] {
 			k.gone.Store(true)
+			removed = true
 		}
 	}
+	return removed
 }

@@ -3,14 +3,19 @@ package auth
 import (
 	"bytes"
 	"crypto/hmac"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
 // Passwords is a password file as it was read: lines of name:hash, with those of mosquitto's tools. A line that begins with # is a comment.
@@ -136,14 +141,17 @@ func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 type PasswordFile struct {
 	now  atomic.Pointer[Passwords]
 	key  [sha256.Size]byte // of the digests in user.proved; it is made up anew at each start
-	gate *gate
+	gate *throttle.Gate
 
 	nonce func() string // of SCRAM, for tests; nil: random
 }
 
 // NewPasswordFile begins with p.
 func NewPasswordFile(p *Passwords) *PasswordFile {
-	f := &PasswordFile{key: randomKey(), gate: newGate()}
+	// Half of the CPUs hash passwords at most, so that connected clients are still served. The
+	// timeout is shorter than that of clients and than connectTimeout.
+	const maxWaiting, timeout = 5000, 5 * time.Second
+	f := &PasswordFile{key: randomKey(), gate: throttle.NewGate(max(1, runtime.GOMAXPROCS(0)/2), maxWaiting, timeout)}
 	f.now.Store(p)
 	return f
 }
@@ -182,15 +190,15 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	}
 	right := false
 	if against != nil {
-		if !f.gate.enter() {
+		if !f.gate.Enter() {
 			return Identity{}, Busy
 		}
 		if r.Gone != nil && r.Gone() {
-			f.gate.leave()
+			f.gate.Leave()
 			return Identity{}, Busy
 		}
 		right = against.hash.fits(r.Password)
-		f.gate.leave()
+		f.gate.Leave()
 	}
 	switch {
 	case u == nil:
@@ -225,4 +233,9 @@ func (f *PasswordFile) anyUser(p *Passwords, name string) *user {
 		return nil
 	}
 	return p.all[binary.BigEndian.Uint64(f.digest([]byte(name))[:])%uint64(len(p.all))]
+}
+
+func randomKey() (k [32]byte) {
+	_, _ = rand.Read(k[:]) // never fails
+	return k
 }

@@ -6,8 +6,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
@@ -132,39 +130,6 @@ func TestPasswordFileRenewed(t *testing.T) {
 			t.Errorf("%s: %v", login, result)
 		}
 	}
-}
-
-// However many log in at once, few passwords are checked, a bounded number waits, and nobody waits for ever.
-func TestGate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		g := newGate()
-		for range cap(g.slots) {
-			if !g.enter() {
-				t.Fatal("an empty gate is closed")
-			}
-		}
-		answers := make(chan bool, mostWaiting)
-		for range mostWaiting {
-			go func() { answers <- g.enter() }()
-		}
-		synctest.Wait()
-		if g.enter() {
-			t.Error("one more than may wait came in")
-		}
-		g.leave()
-		if !<-answers {
-			t.Error("nobody came in when somebody left")
-		}
-		<-time.After(gatePatience)
-		for range mostWaiting - 1 {
-			if <-answers {
-				t.Error("somebody came in though nobody left")
-			}
-		}
-		if n := g.waiting.Load(); n != 0 {
-			t.Errorf("%d still wait", n)
-		}
-	})
 }
 
 // The first login that knows the client decides, and is counted.

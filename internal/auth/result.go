@@ -39,7 +39,7 @@ var refusals = [results]struct{ reason, hint string }{
 	BadToken:            {reason: "the token is not valid", hint: "err says why; keys and claims are those of jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims"},
 	TokenExpired:        {reason: "the token has expired", hint: "the client needs a new one; look at the clocks too"},
 	KeysAway:            {reason: "tokens cannot be checked now", hint: "jwtKeysUrl has to answer with keys; the client may try again"},
-	HookDenied:          {reason: "the login server says no", hint: "it is the one of httpLoginUrl"},
+	HookDenied:          {reason: "the login server says no", hint: "it is the one of httpLoginUrl; err says more if the response was not a plain refusal"},
 	HookAway:            {reason: "the login server cannot be asked", hint: "bring it back, or correct httpLoginUrl; the client may try again"},
 	WrongProof:          {reason: wrongLogin, hint: "rocketmqtt passwd --scram FILE USER sets a new password"},
 	NoScram:             {reason: wrongLogin, hint: "the user cannot log in by SCRAM-SHA-256 yet: rocketmqtt passwd --scram FILE USER sets a password that can"},

@@ -4,60 +4,77 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 )
 
-// mostRules is how many rules one login may bring.
-const mostRules = 1000
+// maxRules is the number of rules that one token or response may contain.
+const maxRules = 1000
 
-// ParseRules reads what tokens and hooks of EMQX say of permissions, as encoding/json decodes it: is_superuser, who may do everything, and acl. That is a list of
-// rules, of which the first that matches decides:
+// SuperuserRules allows everything. where names the source in logs.
+func SuperuserRules(where string) []acl.Entry {
+	return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Where: where}}
+}
+
+// ParseRules parses the permissions in a token or an HTTP response of EMQX's form: is_superuser and
+// acl. fields is the decoded JSON object. The acl is either a list, in which the first matching
+// rule decides:
 //
 //	[{"permission": "allow", "action": "publish", "topic": "t/${clientid}"}]
 //
-// or an object with what is allowed, and nothing else is: {"pub": ["t/${username}"], "sub": ["eq t/#"], "all": []}. where names the rules for people.
-// nil: nothing is said.
-func ParseRules(said map[string]any, where string) ([]acl.Entry, error) {
-	if said["is_superuser"] == true {
-		return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Where: where}}, nil
+// or an object that lists all that is allowed:
+//
+//	{"pub": ["t/${username}"], "sub": ["eq t/#"], "all": []}
+//
+// The result is nil if fields says nothing about permissions. Anything that is not implemented is
+// an error, because skipping a condition would allow more, and skipping a deny rule would too.
+func ParseRules(fields map[string]any, client *Request, where string) ([]acl.Entry, error) {
+	if isTrue(fields["is_superuser"]) {
+		return SuperuserRules(where), nil
 	}
-	out, err := parseACL(said["acl"], where)
-	if err != nil {
+	p := ruleParser{commonName: client.CommonName(), where: where}
+	if err := p.parse(fields["acl"]); err != nil {
 		return nil, fmt.Errorf("acl: %w", err)
 	}
-	return out, nil
+	return p.entries, nil
 }
 
-func parseACL(from any, where string) (out []acl.Entry, err error) {
-	switch from := from.(type) {
+// isTrue converts a value as EMQX does: true, "true" and integers from 1 up, also as text.
+func isTrue(value any) bool {
+	text := fmt.Sprint(value)
+	n, err := strconv.ParseInt(text, 10, 64)
+	return text == "true" || err == nil && n >= 1
+}
+
+type ruleParser struct {
+	commonName string
+	where      string
+	entries    []acl.Entry
+}
+
+func (p *ruleParser) parse(value any) error {
+	switch value := value.(type) {
 	case nil:
-		return nil, nil
+		return nil
 	case []any:
-		out = []acl.Entry{} // an empty list says something
-		for _, one := range from {
-			var rules []acl.Entry
-			if rules, err = parseRule(one, where); err != nil {
-				return nil, err
+		p.entries = []acl.Entry{} // an empty list differs from no list
+		for _, rule := range value {
+			if err := p.parseRule(rule); err != nil {
+				return err
 			}
-			out = append(out, rules...)
 		}
+		return nil
 	case map[string]any:
-		if out, err = parseGrants(from, where); err != nil {
-			return nil, err
-		}
-	default:
-		return nil, errors.New("want a list or an object")
+		return p.parseGrants(value)
 	}
-	if len(out) > mostRules {
-		return nil, fmt.Errorf("%d rules, %d are allowed", len(out), mostRules)
-	}
-	return out, nil
+	return errors.New("want a list or an object")
 }
 
-func actions(name string) (acl.Action, error) {
+func parseAction(name string) (acl.Action, error) {
 	switch name {
 	case "publish", "pub":
 		return acl.Publish, nil
@@ -66,83 +83,130 @@ func actions(name string) (acl.Action, error) {
 	case "all":
 		return acl.Publish | acl.Read, nil
 	}
-	return 0, fmt.Errorf("%q is no action: want publish, subscribe or all", name)
+	return 0, fmt.Errorf("%.40q is not an action: want publish, subscribe or all", name)
 }
 
-func parseRule(from any, where string) ([]acl.Entry, error) {
-	rule, ok := from.(map[string]any)
+func (p *ruleParser) parseRule(value any) error {
+	rule, ok := value.(map[string]any)
 	if !ok {
-		return nil, errors.New("a rule is no object")
+		return errors.New("a rule is not an object")
 	}
-	allow := false
-	switch rule["permission"] {
-	case "allow":
-		allow = true
-	case "deny":
-	default:
-		return nil, errors.New("a rule has no permission: want allow or deny")
+	if rule["permission"] != "allow" && rule["permission"] != "deny" {
+		return errors.New("a rule has no permission: want allow or deny")
 	}
-	action, _ := rule["action"].(string)
-	what, err := actions(action)
+	name, _ := rule["action"].(string)
+	action, err := parseAction(name)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := wholeRule(rule); err != nil {
-		return nil, err
+	if err := checkConditions(rule); err != nil {
+		return err
 	}
 	filters, _ := rule["topics"].([]any)
-	if one, ok := rule["topic"]; ok {
-		filters = append(slices.Clone(filters), one)
+	if one := rule["topic"]; one != nil {
+		if len(filters) > 0 {
+			return errors.New("a rule has both topic and topics")
+		}
+		filters = []any{one}
 	}
 	if len(filters) == 0 {
-		return nil, errors.New("a rule has no topic")
+		return errors.New("a rule has no topic")
 	}
-	return entries(allow, what, filters, where)
+	return p.add(rule["permission"] == "allow", action, filters)
 }
 
-// wholeRule refuses rules that are about a part of the messages of a topic: without that part they would allow more.
-func wholeRule(rule map[string]any) error {
-	if retain, ok := rule["retain"]; ok && retain != "all" {
-		return errors.New("rules by retain are not there")
-	}
-	if qos, ok := rule["qos"]; ok {
-		if all, _ := qos.([]any); len(all) != 3 {
-			return errors.New("rules by QoS are not there")
+// checkConditions rejects a rule that applies to only some clients or messages.
+func checkConditions(rule map[string]any) error {
+	for _, name := range slices.Sorted(maps.Keys(rule)) {
+		switch value := rule[name]; name {
+		case "permission", "action", "topic", "topics":
+		case "retain":
+			if value != nil && value != "all" {
+				return errors.New("rules by retain are not supported")
+			}
+		case "qos":
+			if value != nil && !isEveryQoS(value) {
+				return errors.New("rules by QoS are not supported")
+			}
+		default:
+			return fmt.Errorf("the field %.40q of a rule is not supported", name)
 		}
 	}
 	return nil
 }
 
-func parseGrants(from map[string]any, where string) (out []acl.Entry, err error) {
-	for _, name := range slices.Sorted(maps.Keys(from)) {
-		what, err := actions(name)
-		if err != nil {
-			return nil, err
+// isEveryQoS reports whether value is [0, 1, 2] or "0,1,2", in any order.
+func isEveryQoS(value any) bool {
+	var levels []string
+	switch value := value.(type) {
+	case string:
+		levels = strings.Split(value, ",")
+	case []any:
+		for _, level := range value {
+			levels = append(levels, fmt.Sprint(level))
 		}
-		filters, ok := from[name].([]any)
-		if !ok {
-			return nil, fmt.Errorf("%s is no list of topics", name)
-		}
-		rules, err := entries(true, what, filters, where)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, rules...)
 	}
-	return append(out, acl.Entry{Actions: acl.Publish | acl.Read, All: true, Where: where}), nil
+	slices.Sort(levels)
+	return slices.Equal(slices.Compact(levels), []string{"0", "1", "2"})
 }
 
-func entries(allow bool, what acl.Action, filters []any, where string) (out []acl.Entry, err error) {
-	for _, f := range filters {
-		filter, _ := f.(string)
-		e := acl.Entry{Allow: allow, Actions: what, Where: where}
-		if e.Filter, e.Exact = strings.CutPrefix(filter, "eq "); !e.Exact {
-			e.Filter = strings.NewReplacer("${clientid}", "%c", "${username}", "%u").Replace(filter)
-			if err := acl.CheckFilter(e.Filter); err != nil {
-				return nil, fmt.Errorf("%q: %w", filter, err)
+func (p *ruleParser) parseGrants(grants map[string]any) error {
+	for _, name := range slices.Sorted(maps.Keys(grants)) {
+		action, err := parseAction(name)
+		if err != nil {
+			return err
+		}
+		filters, ok := grants[name].([]any)
+		if !ok && grants[name] != nil {
+			return fmt.Errorf("%s is not a list of topics", name)
+		}
+		if err := p.add(true, action, filters); err != nil {
+			return err
+		}
+	}
+	p.entries = append(p.entries, acl.Entry{Actions: acl.Publish | acl.Read, All: true, Where: p.where})
+	return nil
+}
+
+func (p *ruleParser) add(allow bool, action acl.Action, filters []any) error {
+	if n := len(p.entries) + len(filters); n > maxRules {
+		return fmt.Errorf("%d rules, %d are allowed", n, maxRules)
+	}
+	for _, value := range filters {
+		text, _ := value.(string)
+		e := acl.Entry{Allow: allow, Actions: action, Where: p.where}
+		if e.Filter, e.Exact = strings.CutPrefix(text, "eq "); !e.Exact {
+			var err error
+			if e.Filter, err = p.expand(text); err != nil {
+				return fmt.Errorf("%.200q: %w", text, err)
 			}
 		}
-		out = append(out, e)
+		p.entries = append(p.entries, e)
 	}
-	return out, nil
+	return nil
+}
+
+var placeholder = regexp.MustCompile(`\$\{[^}]*\}?`)
+
+// expand turns a topic with EMQX's placeholders into a filter of package acl.
+func (p *ruleParser) expand(text string) (filter string, err error) {
+	filter = placeholder.ReplaceAllStringFunc(text, func(name string) string {
+		switch name {
+		case "${clientid}":
+			return "%c"
+		case "${username}":
+			return "%u"
+		case "${cert_common_name}":
+			if p.commonName == "" || strings.ContainsAny(p.commonName, "/+#%$") {
+				err = errors.New("the client has no certificate whose common name can be a topic level")
+			}
+			return p.commonName
+		}
+		err = fmt.Errorf("the placeholder %.40s is not supported", name)
+		return ""
+	})
+	if err != nil {
+		return "", err
+	}
+	return filter, acl.CheckFilter(filter)
 }

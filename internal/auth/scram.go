@@ -76,7 +76,7 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 	if method != ScramSHA256 {
 		return nil
 	}
-	e := &scramExchange{named: r.Username, hasName: r.HasUsername}
+	e := &scramExchange{named: r.Username, hasName: r.Username != ""}
 	server, err := scram.SHA256.NewServer(func(name string) (scram.StoredCredentials, error) {
 		e.name = name
 		users := f.now.Load()

@@ -76,7 +76,7 @@ func TestScram(t *testing.T) {
 			{"old", "s3cret", "", "", NoScram},
 			{"nobody", "pencil", "", "", WrongProof},
 		} {
-			asked, who, result := scramLogin(t, NewRevocations(&Revoked{}, chain), request("c", tt.connect), tt.name, tt.password, tt.as)
+			asked, who, result := scramLogin(t, NewTrust(chain), request("c", tt.connect), tt.name, tt.password, tt.as)
 			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.Claimed != tt.name {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}

@@ -32,7 +32,7 @@ func (s *Signature) Authenticate(r *Request) (Identity, Result) {
 	if !name || !password || !r.HasUsername || !r.HasPassword || s.SecretKey == "" {
 		return Identity{}, BadCredentials
 	}
-	return Identity{Principal: s.Username}, Allowed
+	return Identity{Principal: s.Username, OwnsClientID: true}, Allowed
 }
 
 // Password returns the password with which a client of that id logs in.

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -30,8 +31,9 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	if t.InUsername {
 		text = r.Username
 	}
+	text = strings.TrimSpace(text) // a token that was read from a file often ends with a newline
 	claims := jwt.MapClaims{}
-	token, _, err := jwt.NewParser().ParseUnverified(text, claims)
+	token, _, err := jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(text, claims)
 	switch {
 	case errors.Is(err, jwt.ErrTokenMalformed):
 		return Identity{Fault: errors.New("no token")}, NotKnown
@@ -51,6 +53,9 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 		if errors.Is(err, jwt.ErrTokenExpired) {
 			return Identity{Fault: err}, TokenExpired
 		}
+		return Identity{Fault: err}, BadToken
+	}
+	if err := errors.Join(checkType(token, claims), checkKeyIssuer(k, claims), checkConfirmation(r, claims)); err != nil {
 		return Identity{Fault: err}, BadToken
 	}
 	who, err := t.identify(r, claims)
@@ -89,13 +94,18 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 
 // identify reads who the token is about, and sees that it is for this client.
 func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err error) {
-	who.Principal, _ = claims[t.UserClaim].(string)
+	switch name := findClaim(claims, t.UserClaim).(type) {
+	case string:
+		who.Principal = name
+	case json.Number:
+		who.Principal = name.String()
+	}
 	if err := checkName(who.Principal); err != nil {
 		return Identity{}, fmt.Errorf("claim %s: %w", t.UserClaim, err)
 	}
 	for _, c := range t.Claims {
 		want, ok := c.wanted(r)
-		if !ok || !claimHasText(claims[c.Name], want) {
+		if !ok || !claimMatches(c.Name, findClaim(claims, c.Name), want) {
 			return Identity{}, fmt.Errorf("claim %s is not what jwtClaims wants", c.Name)
 		}
 	}
@@ -104,7 +114,7 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 		return Identity{}, err
 	}
 	who.Expires = end.Add(leeway)
-	who.Rules, err = ParseRules(claims, "token of "+who.Principal)
+	who.Rules, err = ParseRules(claims, r, "token of "+who.Principal)
 	return who, err
 }
 
@@ -114,10 +124,4 @@ func (c Claim) wanted(r *Request) (value string, ok bool) {
 		return "", false
 	}
 	return strings.NewReplacer("${clientid}", r.ClientID, "${username}", r.Username).Replace(c.Value), true
-}
-
-// claimHasText reports whether a claim is that text, or a list with it.
-func claimHasText(claim any, text string) bool {
-	list, ok := claim.([]any)
-	return claim == any(text) || ok && slices.Contains(list, any(text))
 }

@@ -123,7 +123,12 @@ func TestToken(t *testing.T) {
 		"not yet":                {sign(t, hs, s.hmac, good("nbf", in(time.Hour)), nil), BadToken},
 		"nobody":                 {sign(t, hs, s.hmac, good("sub", nil), nil), BadToken},
 		"empty name":             {sign(t, hs, s.hmac, good("sub", ""), nil), BadToken},
-		"name is a number":       {sign(t, hs, s.hmac, good("sub", 7), nil), BadToken},
+		"name is an object":      {sign(t, hs, s.hmac, good("sub", map[string]any{}), nil), BadToken},
+		"a final newline":        {sign(t, hs, s.hmac, good(), nil) + "\n", Allowed},
+		"a refresh token":        {sign(t, hs, s.hmac, good("typ", "Refresh"), nil), BadToken},
+		"a logout token":         {sign(t, hs, s.hmac, good(), map[string]any{"typ": "logout+jwt"}), BadToken},
+		"bound to a key":         {sign(t, hs, s.hmac, good("cnf", map[string]any{"jkt": "x"}), nil), BadToken},
+		"bound to a certificate": {sign(t, hs, s.hmac, good("cnf", map[string]any{"x5t#S256": "x"}), nil), BadToken},
 		"another client":         {sign(t, hs, s.hmac, good("device", "c2"), nil), BadToken},
 		"another audience":       {sign(t, hs, s.hmac, good("aud", "mqtts"), nil), BadToken},
 		"no audience":            {sign(t, hs, s.hmac, good("aud", nil), nil), BadToken},
@@ -207,6 +212,8 @@ func TestParseKeySet(t *testing.T) {
 		{"kty": "oct", "k": b64(s.hmac)},
 		{"kty": "RSA", "use": "enc", "n": b64(s.rsa.N.Bytes()), "e": "AQAB"},
 		{"kty": "new"},
+		{"kty": "RSA", "key_ops": []string{"encrypt"}, "n": b64(s.rsa.N.Bytes()), "e": "AQAB"},
+		{"kty": "RSA", "alg": "RSA-OAEP", "n": b64(s.rsa.N.Bytes()), "e": "AQAB"},
 	}})
 	if err != nil {
 		t.Fatal(err)
@@ -225,6 +232,7 @@ func TestParseKeySet(t *testing.T) {
 	}{
 		{jwt.SigningMethodRS256, s.rsa, "r", Allowed},
 		{jwt.SigningMethodRS256, s.rsa, "e", BadToken},
+		{jwt.SigningMethodPS256, s.rsa, "r", BadToken}, // the key is for RS256
 		{jwt.SigningMethodES256, s.ec, "e", Allowed},
 		{jwt.SigningMethodEdDSA, s.ed, "x", Allowed},
 		{jwt.SigningMethodHS256, s.hmac, nil, BadToken},
@@ -260,9 +268,15 @@ func TestParseRules(t *testing.T) {
 	all := acl.Publish | acl.Read
 	rest := acl.Entry{Actions: all, All: true, Where: "w"}
 	for text, want := range map[string][]acl.Entry{
-		`{}`:                              nil,
-		`{"acl":[]}`:                      {},
-		`{"is_superuser":true}`:           {{Allow: true, Actions: all, All: true, Where: "w"}},
+		`{}`:                       nil,
+		`{"acl":[]}`:               {},
+		`{"is_superuser":true}`:    {{Allow: true, Actions: all, All: true, Where: "w"}},
+		`{"is_superuser":"1"}`:     SuperuserRules("w"),
+		`{"is_superuser":"false"}`: nil,
+		`{"is_superuser":[true]}`:  nil,
+		`{"acl":[{"permission":"deny","action":"pub","topic":"${cert_common_name}/#","qos":"2,1,0","retain":null}]}`: {
+			{Actions: acl.Publish, Filter: "pump/#", Where: "w"},
+		},
 		`{"is_superuser":false,"acl":{}}`: {rest},
 		`{"acl":{"sub":["eq b/#"],"pub":["a/${username}"]}}`: {
 			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Where: "w"}, {Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Where: "w"}, rest,
@@ -271,25 +285,30 @@ func TestParseRules(t *testing.T) {
 			{Actions: all, Filter: "x", Where: "w"}, {Actions: all, Filter: "y", Where: "w"}, {Allow: true, Actions: acl.Publish, Filter: "t/%c", Where: "w"},
 		},
 	} {
-		if got, err := ParseRules(decode(t, text), "w"); err != nil || !reflect.DeepEqual(got, want) {
+		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: %+v, %v", text, got, err)
 		}
 	}
 	for text, want := range map[string]string{
 		`{"acl":"all"}`: "want a list or an object",
-		`{"acl":["a"]}`: "no object",
-		`{"acl":[{"permission":"maybe","action":"all","topic":"a"}]}`:                "allow or deny",
-		`{"acl":[{"permission":"allow","action":"read","topic":"a"}]}`:               "want publish, subscribe or all",
-		`{"acl":[{"permission":"allow","action":"all"}]}`:                            "no topic",
-		`{"acl":[{"permission":"allow","action":"all","topic":7}]}`:                  "not a topic filter",
-		`{"acl":[{"permission":"allow","action":"all","topic":"a/#/b"}]}`:            "not a topic filter",
-		`{"acl":[{"permission":"allow","action":"all","topic":"a","qos":[0]}]}`:      "QoS",
-		`{"acl":[{"permission":"allow","action":"all","topic":"a","retain":false}]}`: "retain",
-		`{"acl":{"pub":"a"}}`:             "no list",
+		`{"acl":["a"]}`: "not an object",
+		`{"acl":[{"permission":"maybe","action":"all","topic":"a"}]}`:                      "allow or deny",
+		`{"acl":[{"permission":"allow","action":"read","topic":"a"}]}`:                     "want publish, subscribe or all",
+		`{"acl":[{"permission":"allow","action":"all"}]}`:                                  "no topic",
+		`{"acl":[{"permission":"allow","action":"all","topic":7}]}`:                        "not a topic filter",
+		`{"acl":[{"permission":"allow","action":"all","topic":"a/#/b"}]}`:                  "not a topic filter",
+		`{"acl":[{"permission":"allow","action":"all","topic":"a","qos":[0]}]}`:            "QoS",
+		`{"acl":[{"permission":"allow","action":"all","topic":"a","retain":false}]}`:       "retain",
+		`{"acl":[{"permission":"allow","action":"all","topic":"a","qos":[0,0,0]}]}`:        "QoS",
+		`{"acl":[{"permission":"allow","action":"all","topic":"a","ipaddr":"10.0.0.1"}]}`:  `"ipaddr" of a rule is not supported`,
+		`{"acl":[{"permission":"allow","action":"all","topic":"a","topics":["b"]}]}`:       "both topic and topics",
+		`{"acl":[{"permission":"deny","action":"all","topic":"${zone}/#"}]}`:               "${zone} is not supported",
+		`{"acl":[{"permission":"deny","action":"all","topic":"${client_attrs.group}/#"}]}`: "${client_attrs.group} is not supported",
+		`{"acl":{"pub":"a"}}`:             "not a list",
 		`{"acl":{"publish":[],"get":[]}}`: "want publish",
-		fmt.Sprintf(`{"acl":{"pub":["a"%s]}}`, strings.Repeat(`,"a"`, mostRules)): "1000 are allowed",
+		fmt.Sprintf(`{"acl":{"pub":["a"%s]}}`, strings.Repeat(`,"a"`, maxRules)): "1000 are allowed",
 	} {
-		if got, err := ParseRules(decode(t, text), "w"); err == nil || !strings.Contains(err.Error(), want) || got != nil {
+		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err == nil || !strings.Contains(err.Error(), want) || got != nil {
 			t.Errorf("%.80s: %v, want %q", text, err, want)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/hook"
 )
 
 // ErrInvalid is what every error of Load wraps that stands for a mistake in the configuration.
@@ -27,6 +28,9 @@ type Config struct {
 
 	AllowedOrigins []string       // of web pages, see server.Listener.Origins
 	Balancers      []netip.Prefix // whose connections begin with a PROXY header
+
+	ProxyCertificates bool           // the balancers report client certificates
+	Forwarders        []netip.Prefix // whose X-Forwarded-For header is trusted
 
 	OnMQTT, OnTLS, OnWS, OnWSS Listener // what holds on each port, in place of BindAddress, Logins and Balancers
 
@@ -82,35 +86,34 @@ type Config struct {
 	PublishBytes                        int64
 
 	// Who may connect.
-	Logins         []string // names of package auth, in the order in which they are asked; see AllowAnonymous
-	PasswordFile   string   // empty: none
-	CertUser       string   // which name in a client certificate is the user's; see package auth
-	TokenSecret    string   // the file; empty: none
-	TokenKeys      string   // the file; empty: none
-	TokenKeysURL   string   // empty: none
-	TokenIn        string   // TokenInPassword or TokenInUsername
-	TokenUser      string   // the claim that is the user name
-	TokenClaims    []string // name=value, see auth.Claim
-	HTTPURL        string   // of the server that decides on logins; see hook.Options for it and those below
-	HTTPBody       string
-	HTTPHeaders    []string
-	HTTPAnswer     string // AnswerJSON or AnswerStatus
-	HTTPTimeout    time.Duration
-	HTTPCache      time.Duration
-	Username       string
-	SecretKey      string
-	AllowAnonymous bool
-	LoopbackOnly   bool // anonymous clients are allowed from this machine only: nobody said allowAnonymous=true
+	Logins           []string // names of package auth, in the order in which they are asked; see AllowAnonymous
+	PasswordFile     string   // empty: none
+	CertUser         string   // which name in a client certificate is the user's; see package auth
+	TokenSecret      string   // the file; empty: none
+	TokenKeys        string   // the file; empty: none
+	TokenKeysURL     string   // empty: none
+	TokenIn          string   // TokenInPassword or TokenInUsername
+	TokenUser        string   // the claim that is the user name
+	TokenClaims      []string // name=value, see auth.Claim
+	TokenKeysRefresh time.Duration
+	BindClientID     string // an auth.Binding
+	Username         string
+	SecretKey        string
+	AllowAnonymous   bool
+	LoopbackOnly     bool // anonymous clients are allowed from this machine only: nobody said allowAnonymous=true
 
 	// What clients may do.
 	ACLFile       string // empty: everything
 	DeniedPublish string // DeniedAcknowledge or DeniedClose
-	PermitURL     string // of the server that decides too; empty: none. See hook.Options for it and those below
-	PermitBody    string
-	PermitHeaders []string
-	PermitAnswer  string // AnswerJSON or AnswerStatus
-	PermitTimeout time.Duration
-	PermitCache   time.Duration
+
+	// Servers that authenticate and authorize clients. A URL is empty if there is no such server.
+	HTTP hook.Options
+
+	FlappingLimit   int // connections of one client ID per minute; 0: no automatic bans
+	FlappingBanTime time.Duration
+
+	// Risks are the warnings about who can connect. The console shows them.
+	Risks []string
 
 	// Messages.
 	Store          string // StoreEmbedded or StoreRocketMQ
@@ -176,8 +179,6 @@ const (
 
 	TokenInPassword = "password"
 	TokenInUsername = "username"
-	AnswerJSON      = "json"
-	AnswerStatus    = "status"
 
 	LogJSON = "json"
 

@@ -7,7 +7,9 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"os/user"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -89,6 +91,9 @@ func readFile(path string) ([]byte, error) { return readUpTo(path, maxFile) }
 // readUpTo reads a file of at most that many bytes.
 func readUpTo(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
+	if errors.Is(err, fs.ErrPermission) {
+		return nil, fmt.Errorf("%w%s", err, permissionHint(path))
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -101,6 +106,18 @@ func readUpTo(path string, most int64) ([]byte, error) {
 		return nil, fmt.Errorf("%s: larger than %d bytes, which no such file is", path, most)
 	}
 	return b, nil
+}
+
+// permissionHint returns the command that lets this process read a file.
+func permissionHint(path string) string {
+	if os.Getgid() < 0 { // Windows
+		return ""
+	}
+	group := strconv.Itoa(os.Getgid())
+	if g, err := user.LookupGroupId(group); err == nil {
+		group = g.Name
+	}
+	return fmt.Sprintf("; run as root: chgrp %s %q && chmod g+r %[2]q", group, path)
 }
 
 // parseFile reads Java properties. Values are not expanded: "${" is text, as in Java. The text is UTF-8; the Java proxy

@@ -65,7 +65,7 @@ const hidden = "********"
 // Keys returns all keys, in the order of the files and the tables.
 func Keys() []Key {
 	var all []Key
-	for _, group := range [][]Key{listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(), authKeys(), permissionKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys()} {
+	for _, group := range [][]Key{listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(), authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys()} {
 		all = append(all, group...)
 	}
 	return all
@@ -88,6 +88,9 @@ func secret(k *Key) { k.Secret = true }
 func secretQuery(k *Key) {
 	k.Hide = func(v string) string {
 		base, query, _ := strings.Cut(v, "?")
+		if strings.Contains(base, "@") || query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@") {
+			return hidden // a password in the URL, which may itself contain a question mark
+		}
 		if query == "" {
 			return v
 		}

@@ -39,8 +39,14 @@ func TestDefaultsAreCanonical(t *testing.T) {
 
 // Every field of Config is set by a key, and every key that means something sets a field of its own.
 func TestKeysAndFieldsMatch(t *testing.T) {
-	samples := []string{"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never", "file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_"}
-	set := map[string]string{"LoopbackOnly": "allowAnonymous"} // derived in complete
+	samples := []string{
+		"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never", "file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_",
+		"equal", "emqx4", "GET",
+	}
+	set := map[string]string{
+		"LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
+		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package proxy
+	}
 	for _, k := range Keys() {
 		if k.Nothing != "" {
 			continue
@@ -74,7 +80,7 @@ func fieldsOf(v reflect.Value, prefix string) map[string]reflect.Value {
 	all := map[string]reflect.Value{}
 	for i := range v.NumField() {
 		name := prefix + v.Type().Field(i).Name
-		if _, ok := v.Field(i).Interface().(Listener); ok {
+		if v.Field(i).Kind() == reflect.Struct {
 			maps.Copy(all, fieldsOf(v.Field(i), name+"."))
 			continue
 		}

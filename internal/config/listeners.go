@@ -18,23 +18,21 @@ type Listener struct {
 // listenerInUse is one with its port, and what the names of its keys begin with.
 type listenerInUse struct {
 	*Listener
-	key string
-	tls bool
+	key  string
+	tls  bool
+	port Port
 }
 
 // listenersInUse are those that clients can connect to.
 func (c *Config) listenersInUse() (all []listenerInUse) {
-	for _, l := range []struct {
-		listenerInUse
-		port Port
-	}{
-		{listenerInUse{&c.OnMQTT, "mqtt", false}, c.MQTTPort},
-		{listenerInUse{&c.OnWS, "mqttWs", false}, c.WSPort},
-		{listenerInUse{&c.OnTLS, "mqttTls", true}, c.TLSPort},
-		{listenerInUse{&c.OnWSS, "mqttWss", true}, c.WSSPort},
+	for _, l := range []listenerInUse{
+		{&c.OnMQTT, "mqtt", false, c.MQTTPort},
+		{&c.OnWS, "mqttWs", false, c.WSPort},
+		{&c.OnTLS, "mqttTls", true, c.TLSPort},
+		{&c.OnWSS, "mqttWss", true, c.WSSPort},
 	} {
 		if l.port != Off && (c.TLS || !l.tls) {
-			all = append(all, l.listenerInUse)
+			all = append(all, l)
 		}
 	}
 	return all
@@ -110,10 +108,37 @@ func (l *loader) perListener() {
 		if on.Logins == nil && !c.Authenticated() && c.LoopbackOnly && l.set(bind) && !onLoopback(on.BindAddress) {
 			l.fail("%s=%s opens the broker to other machines, and no client would have to log in: set passwordFile, or say %sLogin=anonymous", l.where(bind), strings.Join(on.BindAddress, ","), on.key)
 		}
-		if !on.tls && slices.Equal(on.Logins, []string{auth.LoginCertificate}) {
+		if !on.tls && !c.ProxyCertificates && slices.Equal(on.Logins, []string{auth.LoginCertificate}) {
 			l.fail("%s: there are no certificates without TLS, so nobody could log in", l.where(on.key+"Login"))
 		}
 	}
+}
+
+func (l *loader) checkProxyCertificates() {
+	c := l.config
+	switch {
+	case !c.ProxyCertificates:
+	case len(c.AllBalancers()) == 0:
+		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.where("proxyProtocolCertificates"))
+	case c.CertUser != "" && c.CertUser != auth.CommonName:
+		l.fail("%s: a PROXY header only has the common name, but %s is %s", l.where("proxyProtocolCertificates"), l.where("certificateUser"), c.CertUser)
+	}
+}
+
+// AllBalancers returns the load balancers of all listeners.
+func (c *Config) AllBalancers() (all []netip.Prefix) {
+	for _, on := range c.listenersInUse() {
+		all = append(all, on.Balancers...)
+	}
+	return all
+}
+
+// AdmitsAnonymous reports whether a client can connect to a listener without credentials.
+func (c *Config) AdmitsAnonymous(on *Listener) bool {
+	if on.Logins == nil {
+		return c.AllowAnonymous
+	}
+	return slices.Contains(on.Logins, auth.LoginAnonymous)
 }
 
 // loginNamed returns the key that names a login, of those that count; empty: none does.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // Options say where a configuration comes from. The zero value gives the defaults.
@@ -101,7 +102,7 @@ func (l *loader) layers(o Options) [][]setting {
 	for _, s := range o.Set {
 		k, v, ok := strings.Cut(s, "=")
 		if !ok {
-			l.fail("--set %s: want key=value", s)
+			l.fail("--set %s: want key=value", l.showKey(s))
 			continue
 		}
 		set = append(set, setting{key: strings.TrimSpace(k), value: v, from: "--set"})
@@ -176,7 +177,24 @@ func (l *loader) unknown(s setting) {
 			return
 		}
 	}
+	// A secret that was wrapped onto a line of its own parses as a key without a value. Base64
+	// padding leaves one of equals signs.
+	if hint == "" && strings.Trim(s.value, "= \t") == "" {
+		s.key = hidden
+	}
 	l.warn("%s: no key is called %q%s", s.from, s.key, hint)
+}
+
+// showKey returns the key that text begins with. The rest, or text without a key, may be a secret.
+func (l *loader) showKey(text string) string {
+	end := strings.IndexFunc(text+" ", func(r rune) bool { return !unicode.IsLetter(r) })
+	switch {
+	case l.find(text[:end]) == nil:
+		return hidden
+	case end < len(text):
+		return text[:end] + hidden
+	}
+	return text
 }
 
 // apply puts what was said into the Config.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/hook"
 )
 
 // dir writes conf files and returns their directory. files alternates names and contents.
@@ -49,10 +51,9 @@ func TestDefaults(t *testing.T) {
 		AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnects: 1000, FailedLogins: 100, UserConnects: 10_000, PendingConnects: 1024, PublishRate: 1_000_000, PublishBytes: 1 << 30,
 		AllowAnonymous: true, LoopbackOnly: true, DeniedPublish: DeniedAcknowledge,
 		OnMQTT: Listener{BindAddress: here}, OnTLS: Listener{BindAddress: here}, OnWS: Listener{BindAddress: here}, OnWSS: Listener{BindAddress: here},
-		TokenIn: TokenInPassword, TokenUser: "sub", HTTPAnswer: AnswerJSON, HTTPTimeout: 5 * time.Second,
-		PermitBody: `{"clientid":"${clientid}","username":"${username}","action":"${action}","topic":"${topic}"}`, PermitAnswer: AnswerJSON, PermitTimeout: 5 * time.Second, PermitCache: time.Minute,
-		HTTPBody: `{"clientid":"${clientid}","username":"${username}","password":"${password}"}`,
-		Store:    StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20,
+		TokenIn: TokenInPassword, TokenUser: "sub", TokenKeysRefresh: 5 * time.Minute, BindClientID: "off", FlappingBanTime: 5 * time.Minute,
+		HTTP:  hook.Options{MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute}},
+		Store: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20,
 		RetentionTime: 72 * time.Hour, DiskReserve: 256 << 20,
 		DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second, MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, MaxIndexBytes: 1 << 30, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
 		SystemTopicPrefix: "MQTT_SYS_", NodeHeartbeat: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,

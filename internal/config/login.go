@@ -16,6 +16,7 @@ import (
 func (l *loader) login(confDir string) {
 	c := l.config
 	c.PasswordFile, c.TokenSecret, c.TokenKeys = resolve(confDir, c.PasswordFile), resolve(confDir, c.TokenSecret), resolve(confDir, c.TokenKeys)
+	l.completeHooks()
 	if !l.chooseLogins() {
 		return
 	}
@@ -113,7 +114,7 @@ func meansLogin(unknown, nearest string) bool {
 	case "login": // other words are near it that have nothing to do with it: plugin
 		return distance(strings.ToLower(unknown), nearest) == 1
 	}
-	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), listenerKeys()), func(k Key) bool { return k.Name == nearest })
+	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()), func(k Key) bool { return k.Name == nearest })
 }
 
 // anonymous brings allowAnonymous and the key login together.
@@ -143,12 +144,9 @@ func (l *loader) checkLogins() {
 		case auth.LoginToken:
 			l.checkTokens()
 		case auth.LoginHTTP:
-			if _, err := l.config.HTTPLogin(); err != nil {
-				l.fail("%s: %w", l.where("httpLoginUrl"), err)
-			}
-			l.warnOfPlain("httpLoginUrl", l.config.HTTPURL, "passwords can be read on the way")
+			l.checkLoginHook()
 		case auth.LoginCertificate:
-			if !l.config.TLS || l.config.TLSClientCA == "" {
+			if c := l.config; !c.ProxyCertificates && (!c.TLS || c.TLSClientCA == "") {
 				l.fail("clients cannot log in with certificates: set enableTlsSever=true, and sslCaCertFile to the authorities that sign them")
 			}
 		}
@@ -179,6 +177,7 @@ func (l *loader) checkTokens() {
 		l.fail("%s: ${username} is the token itself with jwtIn=username", l.where("jwtClaims"))
 	}
 	l.warnOfPlain("jwtKeysUrl", c.TokenKeysURL, "whoever is on the way can put keys of his own there")
+	l.checkAudience()
 	if c.TokenSecret == "" {
 		return
 	}

@@ -6,9 +6,9 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"io/fs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/hook"
 )
 
 // mostPasswords bounds a password file, and a list of revoked certificates, in bytes: a user has about 150.
@@ -55,6 +55,9 @@ func (c *Config) SecretKeys() (*auth.Keys, error) {
 
 func (c *Config) tokenSecret() ([]byte, error) {
 	b, err := readFile(c.TokenSecret)
+	if errors.Is(err, fs.ErrNotExist) { // the value may be the secret itself
+		return nil, errors.New("there is no such file: the value is the path of a file that contains the secret")
+	}
 	b = bytes.TrimRight(b, "\r\n")
 	switch {
 	case err != nil:
@@ -67,26 +70,6 @@ func (c *Config) tokenSecret() ([]byte, error) {
 	return b, nil
 }
 
-// HTTPLogin returns the client of the server that decides on logins.
-func (c *Config) HTTPLogin() (*hook.Client, error) {
-	return hook.New(hook.Options{
-		URL: c.HTTPURL, Body: c.HTTPBody, Headers: c.HTTPHeaders, Names: hook.LoginNames(),
-		Status: c.HTTPAnswer == AnswerStatus, Timeout: c.HTTPTimeout, Cache: c.HTTPCache,
-	})
-}
-
-// HTTPPermissions returns the client of the server that decides what clients may do; nil: there is none.
-func (c *Config) HTTPPermissions() (*hook.Client, error) {
-	if c.PermitURL == "" {
-		return nil, nil
-	}
-	names, bare := hook.PermissionNames()
-	return hook.New(hook.Options{
-		URL: c.PermitURL, Body: c.PermitBody, Headers: c.PermitHeaders, Names: names, Bare: bare,
-		Status: c.PermitAnswer == AnswerStatus, Timeout: c.PermitTimeout, Cache: c.PermitCache, CacheNo: true,
-	})
-}
-
 // Revoked reads the lists of revoked client certificates; nil: there are none.
 func (c *Config) Revoked() (*auth.Revoked, error) {
 	if c.TLSRevoked == "" || !c.TLS {
@@ -96,19 +79,33 @@ func (c *Config) Revoked() (*auth.Revoked, error) {
 	if err != nil {
 		return nil, err
 	}
-	authorities, err := readPEM(c.TLSClientCA)
+	cas, err := c.ClientCAs()
 	if err != nil {
 		return nil, err
 	}
-	var all []*x509.Certificate
-	for block, rest := pem.Decode(authorities); block != nil; block, rest = pem.Decode(rest) {
-		if a, err := x509.ParseCertificate(block.Bytes); err == nil {
-			all = append(all, a)
-		}
-	}
-	r, err := auth.ParseRevoked(b, all)
+	r, err := auth.ParseRevoked(b, cas)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.TLSRevoked, err)
 	}
 	return r, nil
+}
+
+// ClientCAs reads the CAs of client certificates.
+func (c *Config) ClientCAs() (cas []*x509.Certificate, err error) {
+	if c.TLSClientCA == "" {
+		return nil, nil
+	}
+	b, err := readPEM(c.TLSClientCA)
+	if err != nil {
+		return nil, err
+	}
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
+		if ca, err := x509.ParseCertificate(block.Bytes); err == nil {
+			cas = append(cas, ca)
+		}
+	}
+	if cas == nil && len(bytes.TrimSpace(b)) > 0 { // an empty file withdraws the last CA
+		return nil, fmt.Errorf("%s holds no certificate in PEM form", c.TLSClientCA)
+	}
+	return cas, nil
 }

@@ -21,25 +21,16 @@ func authKeys() []Key {
 		key(ServiceConf, "jwtKeyFile", "", files(), func(c *Config) *string { return &c.TokenKeys },
 			"Public keys of JSON Web Tokens that are signed with RSA, ECDSA or Ed25519: PEM, or a JSON Web Key Set. A relative path starts at the conf directory."),
 		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.TokenKeysURL },
-			"Where the JSON Web Key Set of an identity provider is. It is fetched again every 5 minutes, and when a token names a key that is not there.", secretQuery),
+			"Where the JSON Web Key Set of an identity provider is. It is fetched again every jwtKeysRefresh, and when a token names an unknown key. Set aud and iss in jwtClaims too.", secretQuery),
+		key(ServiceConf, "jwtKeysRefresh", "5m", durations(time.Second, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.TokenKeysRefresh },
+			"How often jwtKeysUrl is fetched. Clients whose key has left the set are then disconnected."),
 		key(ServiceConf, "jwtIn", TokenInPassword, oneOf(TokenInPassword, TokenInUsername), func(c *Config) *string { return &c.TokenIn },
 			"Where clients put the token."),
 		key(ServiceConf, "jwtUserClaim", "sub", texts(), func(c *Config) *string { return &c.TokenUser },
-			"Claim of the token that is the user name."),
+			"Claim of the token that is the user name: text or a number. A dot selects a nested claim."),
 		key(ServiceConf, "jwtClaims", "", claims(), func(c *Config) *[]string { return &c.TokenClaims },
-			"Claims that a token must have, such as aud=mqtt,device=${clientid}. ${clientid} and ${username} are those that the client gives."),
-		key(ServiceConf, "httpLoginUrl", "", urls(), func(c *Config) *string { return &c.HTTPURL },
-			"Server that decides who may log in, as hooks for EMQX, NanoMQ and mosquitto-go-auth do. ${clientid}, ${username}, ${password}, ${peerhost}, ${cert_common_name} and ${cert_subject} may stand behind its question mark.", secretQuery),
-		key(ServiceConf, "httpLoginBody", `{"clientid":"${clientid}","username":"${username}","password":"${password}"}`, bodies(), func(c *Config) *string { return &c.HTTPBody },
-			"What is sent by POST, with the same names in it: JSON, or a form such as user=${username}. off: GET, without a body.", secret),
-		key(ServiceConf, "httpLoginHeaders", "", list(";", "name: value, several separated by ;", func(string) error { return nil }), func(c *Config) *[]string { return &c.HTTPHeaders },
-			"Headers that are sent too, such as Authorization: Bearer a-secret.", secret),
-		key(ServiceConf, "httpLoginAnswer", AnswerJSON, oneOf(AnswerJSON, AnswerStatus), func(c *Config) *string { return &c.HTTPAnswer },
-			"What counts of the answer. json: its object, as with EMQX 5. status: 2xx is yes and 4xx no, as with EMQX 4 and NanoMQ."),
-		key(ServiceConf, "httpLoginTimeout", "5s", durations(100*time.Millisecond, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.HTTPTimeout },
-			"Time for an answer. Without one the client is refused, and may try again (0x88; 3 in MQTT 3)."),
-		key(ServiceConf, "httpLoginCache", "0", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.HTTPCache },
-			"How long a yes holds for a client that gives the very same again. 0: the server is asked each time."),
+			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
+				"A list or a scope must contain the value. ${clientid} and ${username} are those that the client sends."),
 		key(ServiceConf, "certificateUser", "", oneOf(auth.CommonName, auth.DNSName, auth.URIName, auth.EmailName), func(c *Config) *string { return &c.CertUser },
 			"Name in a client certificate that is the user name: commonName, or the first alternative name of that kind. Set, or with login=certificate, who shows a certificate needs no password. Default: commonName."),
 		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Username },
@@ -47,6 +38,10 @@ func authKeys() []Key {
 			differs("is demanded before anything else a client sends counts; sessions belong to the user that began them")),
 		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.SecretKey },
 			"Key of the password: Base64(HMAC-SHA1(secretKey, client id)).", java, exact, secret),
+		key(ServiceConf, "bindClientId", string(auth.BindOff), oneOf(string(auth.BindOff), string(auth.BindEqual), string(auth.BindPrefix), string(auth.BindReplace)),
+			func(c *Config) *string { return &c.BindClientID },
+			"Ties the client ID to the authenticated user. equal: it must be the user name. prefix: it must be the user name, or user:anything. "+
+				"replace: the user name becomes the client ID, like mosquitto's use_username_as_clientid. Anonymous clients must then send an empty client ID."),
 		key(ServiceConf, "allowAnonymous", "", bools(), func(c *Config) *bool { return &c.AllowAnonymous },
 			"Accept clients without login. Where there is a login too: those that give neither name nor password. Default: from this machine only, and only when there is no login."),
 	}
@@ -85,25 +80,6 @@ func urls() kind[string] {
 		},
 		format: func(s string) string { return s },
 	}
-}
-
-// bodies takes any text; off is none.
-func bodies() kind[string] {
-	k := texts()
-	k.allowed = "text, or off"
-	k.parse = func(s string) (string, error) {
-		if strings.EqualFold(s, "off") {
-			return "", nil
-		}
-		return s, nil
-	}
-	k.format = func(s string) string {
-		if s == "" {
-			return "off"
-		}
-		return s
-	}
-	return k
 }
 
 // claims takes pairs of a name and a value.

@@ -44,26 +44,40 @@ func TestLoginsRefused(t *testing.T) {
 	const broken = "# users\n" + hashedAlice + "bob:plain\n"
 	conf := dir(t, ServiceConf, "", "passwords", hashedAlice, "broken", broken, "secret", goodSecret, "pem", "-----BEGIN PUBLIC KEY-----\n")
 	for want, set := range map[string][]string{
-		`no key is called "paswordFile"; did you mean passwordFile?`:  {"paswordFile=passwords"},
-		`no key is called "jwtKeysUrls"; did you mean jwtKeysUrl?`:    {"jwtKeysUrls=x"},
-		`no key is called "logins"; did you mean login?`:              {"logins=certificate", "allowAnonymous=true"},
-		"passwordFile (--set): open ":                                 {"passwordFile=missing"},
-		"broken:3: the password is not hashed":                        {"passwordFile=broken"},
-		"login (--set) names file: set passwordFile":                  {"login=file"},
-		"names jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":    {"login=jwt"},
-		"names signature: set username and secretKey":                 {"login=signature"},
-		"clients cannot log in with certificates: set enableTlsSever": {"login=certificate"},
-		"passwordFile (--set) is set, but login (--set) would let":    {"login=anonymous", "passwordFile=passwords"},
-		"says false: take one of them away":                           {"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false"},
-		`login="file,plugin": "plugin": want file, jwt`:               {"login=file,plugin"},
-		`"file": want file, jwt`:                                      {"login=file,file"},
-		"public keys belong into jwtKeyFile":                          {"jwtSecretFile=pem"},
-		"secret: it has no public key":                                {"jwtKeyFile=secret"},
-		"${username} is the token itself":                             {"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}"},
-		`"device=${x}": want name=value`:                              {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
-		"${topic} stands for nothing":                                 {"httpLoginUrl=http://h/x?${topic}"},
-		`httpLoginUrl="ftp://h/?********": want http://host/path`:     {"httpLoginUrl=ftp://h/?key=s3cret"},
-		"header 1 is none":                                            {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},
+		`no key is called "paswordFile"; did you mean passwordFile?`:    {"paswordFile=passwords"},
+		`no key is called "jwtKeysUrls"; did you mean jwtKeysUrl?`:      {"jwtKeysUrls=x"},
+		`no key is called "logins"; did you mean login?`:                {"logins=certificate", "allowAnonymous=true"},
+		"passwordFile (--set): open ":                                   {"passwordFile=missing"},
+		"broken:3: the password is not hashed":                          {"passwordFile=broken"},
+		"login (--set) names file: set passwordFile":                    {"login=file"},
+		"names jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":      {"login=jwt"},
+		"names signature: set username and secretKey":                   {"login=signature"},
+		"clients cannot log in with certificates: set enableTlsSever":   {"login=certificate"},
+		"passwordFile (--set) is set, but login (--set) would let":      {"login=anonymous", "passwordFile=passwords"},
+		"says false: take one of them away":                             {"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false"},
+		`login="file,plugin": "plugin": want file, jwt`:                 {"login=file,plugin"},
+		`"file": want file, jwt`:                                        {"login=file,file"},
+		"public keys belong into jwtKeyFile":                            {"jwtSecretFile=pem"},
+		"secret: it has no public key":                                  {"jwtKeyFile=secret"},
+		"${username} is the token itself":                               {"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}"},
+		`"device=${x}": want name=value`:                                {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
+		"${topic} is not supported":                                     {"httpLoginUrl=http://h/x?${topic}"},
+		`httpLoginUrl="ftp://h/?********": want http://host/path`:       {"httpLoginUrl=ftp://h/?key=s3cret"},
+		"Microsoft Entra ID signs tokens for strangers":                 {"jwtKeysUrl=https://login.microsoftonline.com/t1/discovery/v2.0/keys", "jwtClaims=iss=x"},
+		"add the line jwtClaims=aud=${clientid},aud=YOUR-AUDIENCE,iss=": {"jwtKeysUrl=https://www.googleapis.com/oauth2/v3/certs", "jwtClaims=aud=${clientid}"},
+		"Google (and Firebase) signs":                                   {"jwtKeysUrl=https://www.googleapis.com/service_accounts/v1/jwk/securetoken@system.gserviceaccount.com"},
+		"set httpVhostUrl to RabbitMQ's vhost_path, or to off":          {"httpPreset=rabbitmq", "httpLoginUrl=http://h/login"},
+		"httpResourceUrl (--set) needs httpPreset=rabbitmq":             {"httpAclUrl=http://h/x", "httpResourceUrl=http://h/y"},
+		"only asked about clients of httpLoginUrl":                      {"httpSuperuserUrl=http://h/x"},
+		"did you mean httpPreset?":                                      {"httpPresets=emqx4"},
+		"did you mean bindClientId?":                                    {"bindClientIds=equal"},
+		"set proxyProtocolTrustedIPs to the load balancers":             {"login=certificate", "proxyProtocolCertificates=true"},
+		`httpLoginUrl="********"`:                                       {"httpLoginUrl=http://u:s3cret@h/x"},
+		`jwtKeysUrl="********"`:                                         {"jwtKeysUrl=http://u:s3cret?x@h/x"},
+		"--set secretKey********: want key=value":                       {"secretKey:s3cret"},
+		"--set ********: want key=value":                                {"s3cret"},
+		"the path of a file that contains the secret":                   {"jwtSecretFile=s3cret"},
+		"header 1 is malformed":                                         {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},
 	} {
 		_, r, err := Load(Options{ConfDir: conf, Set: set})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
@@ -78,13 +92,19 @@ func TestLoginWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, set := range map[string][]string{
-		"every user of this machine may read":  {"passwordFile=passwords"},
-		"has no user: rocketmqtt passwd":       {"passwordFile=empty"},
-		"a secret of 6 bytes can be found out": {"jwtSecretFile=short"},
-		"username (--set) does nothing: login": {"login=file", "passwordFile=empty", "username=u", "secretKey=k"},
-		"passwords can be read on the way":     {"httpLoginUrl=http://login.example/x"},
-		"put keys of his own there":            {"jwtKeysUrl=http://login.example/x"},
-		`no key is called "plugin"`:            {"plugin=x"},
+		"every user of this machine may read":              {"passwordFile=passwords"},
+		"has no user: rocketmqtt passwd":                   {"passwordFile=empty"},
+		"a secret of 6 bytes can be found out":             {"jwtSecretFile=short"},
+		"username (--set) does nothing: login":             {"login=file", "passwordFile=empty", "username=u", "secretKey=k"},
+		"passwords can be read on the way":                 {"httpLoginUrl=http://login.example/x"},
+		"put keys of his own there":                        {"jwtKeysUrl=http://login.example/x"},
+		"does not check aud and iss":                       {"jwtKeysUrl=https://id.example/keys"},
+		"jwtClaims=aud=mqtt,iss=YOUR-ISSUER-URL":           {"jwtKeysUrl=https://login.microsoftonline.com/common/discovery/keys", "jwtClaims=aud=mqtt"},
+		"replace it with httpPreset=go-auth":               {"httpAclUrl=https://h/", `httpAclBody={"topic":"${topic}","acc":${access}}`},
+		"httpLoginAnswer (--set) does nothing":             {"httpLoginUrl=https://h/", "httpPreset=emqx5", "httpLoginAnswer=status"},
+		"header 1 has a placeholder that is not supported": {"httpLoginUrl=https://h/", "httpLoginHeaders=Zone: ${zone}"},
+		`no key is called "********"`:                      {"czNjcmV0IHZhbHVl=="},
+		`no key is called "plugin"`:                        {"plugin=x"},
 	} {
 		_, r := mustLoad(t, Options{ConfDir: conf, Set: set})
 		if !slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, want) }) {
@@ -99,5 +119,38 @@ func TestSecretsAreHidden(t *testing.T) {
 	_, r := mustLoad(t, Options{Set: []string{"httpLoginUrl=http://h/x?key=s3cret", "httpLoginHeaders=Authorization: s3cret", "otlpEndpoint=http://h?key=s3cret"}})
 	if err := r.Write(&out); err != nil || strings.Contains(out.String(), "s3cret") || !strings.Contains(out.String(), "= http://h/x?********") {
 		t.Errorf("%v\n%s", err, &out)
+	}
+}
+
+func TestRabbitMQPathsAreDerived(t *testing.T) {
+	c, r := mustLoad(t, Options{Set: []string{"httpPreset=rabbitmq", "httpLoginUrl=https://h/auth/user?k=1", "httpAclUrl=https://h/auth/topic"}})
+	if c.HTTP.VhostURL != "https://h/auth/vhost?k=1" || c.HTTP.ResourceURL != "https://h/auth/resource" || len(r.Warnings) != 0 {
+		t.Errorf("%+v, %q", c.HTTP, r.Warnings)
+	}
+}
+
+func TestReview(t *testing.T) {
+	conf := dir(t, ServiceConf, "", "passwords", hashedAlice, "acl", "")
+	for _, tt := range []struct {
+		set          []string
+		text, remedy string
+	}{
+		{nil, "mqttPort 1883 is reachable from this machine only, without authentication", ""},
+		{[]string{"allowedOrigins=*"}, "by every web page", "allowedOrigins"},
+		{[]string{"bindAddress=*", "allowAnonymous=true"}, "mqttWsPort 8888 is reachable from the network (all interfaces), without authentication", "set passwordFile"},
+		{[]string{"passwordFile=passwords"}, "with authentication by file, without TLS", "mqttPort=off"},
+		{[]string{"passwordFile=passwords"}, "every client may publish to and read every topic", "set aclFile"},
+		{[]string{"passwordFile=passwords", "aclFile=acl"}, "a user can take another's client ID", "bindClientId=equal"},
+		{[]string{"passwordFile=passwords", "consolePort=9091"}, "consolePort 9091 is reachable from this machine only, without", "set consolePassword"},
+		{[]string{"consolePassword=long enough"}, "consolePort 9091 is reachable from the network", "TLS"},
+		{[]string{"forwardedForTrustedIPs=0.0.0.0/0"}, "trusts every address", "only your load balancers"},
+		{[]string{"NAMESRV_ADDR=h:9876"}, "RocketMQ is used without credentials", "rocketmqAccessKey"},
+	} {
+		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
+		review := c.Review()
+		i := slices.IndexFunc(review, func(e Exposure) bool { return strings.Contains(e.Text, tt.text) })
+		if i < 0 || !strings.Contains(review[i].Remedy, tt.remedy) || (review[i].Remedy == "") != (tt.remedy == "") {
+			t.Errorf("%q: %q; want %q", tt.set, review, tt.text)
+		}
 	}
 }

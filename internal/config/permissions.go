@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"path/filepath"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 )
@@ -15,18 +14,6 @@ func permissionKeys() []Key {
 			"What clients may publish and read, as mosquitto's acl_file has it; a change takes effect within a second. A relative path starts at the conf directory. Default: everybody may use every topic. See docs/permissions.md."),
 		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose), func(c *Config) *string { return &c.DeniedPublish },
 			"What an MQTT 3 client hears that publishes to a topic where it may not: acknowledge, as if the message were taken, or close, the end of its connection. An MQTT 5 client is told 0x87."),
-		key(ServiceConf, "httpAclUrl", "", urls(), func(c *Config) *string { return &c.PermitURL },
-			"Server that decides what clients may publish and read, as hooks for EMQX, NanoMQ and mosquitto-go-auth do. With aclFile both have to agree. ${clientid}, ${username}, ${peerhost}, ${cert_common_name}, ${cert_subject}, ${action}, ${access}, ${topic}, ${qos} and ${retain} may stand behind its question mark.", secretQuery),
-		key(ServiceConf, "httpAclBody", `{"clientid":"${clientid}","username":"${username}","action":"${action}","topic":"${topic}"}`, bodies(), func(c *Config) *string { return &c.PermitBody },
-			"What is sent by POST, with the same names in it: JSON, or a form such as user=${username}. ${action} is publish or subscribe, ${access} 2 or 1. off: GET, without a body.", secret),
-		key(ServiceConf, "httpAclHeaders", "", list(";", "name: value, several separated by ;", func(string) error { return nil }), func(c *Config) *[]string { return &c.PermitHeaders },
-			"Headers that are sent too, such as Authorization: Bearer a-secret.", secret),
-		key(ServiceConf, "httpAclAnswer", AnswerJSON, oneOf(AnswerJSON, AnswerStatus), func(c *Config) *string { return &c.PermitAnswer },
-			"What counts of the answer. json: its object, as with EMQX 5. status: 2xx is yes and 4xx no, as with EMQX 4 and NanoMQ."),
-		key(ServiceConf, "httpAclTimeout", "5s", durations(100*time.Millisecond, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.PermitTimeout },
-			"Time for an answer. Without one the publish or subscription is refused."),
-		key(ServiceConf, "httpAclCache", "1m", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.PermitCache },
-			"How long an answer holds. Then the server is asked again, about the subscriptions of connected clients too. 0: it is asked at each publish, and about subscriptions only when they begin and at CONNECT."),
 	}
 }
 
@@ -59,8 +46,4 @@ func (l *loader) permissions(confDir string) {
 	case rules != nil:
 		l.why["aclFile"] = fmt.Sprintf("%s; rules: %d", l.said["aclFile"].from, rules.Len())
 	}
-	if _, err := c.HTTPPermissions(); err != nil {
-		l.fail("%s: %w", l.where("httpAclUrl"), err)
-	}
-	l.warnOfPlain("httpAclUrl", c.PermitURL, "whoever is on the way can answer in its place")
 }

@@ -11,13 +11,9 @@ import (
 // summary says who gets in where, and what he may use, as people ask for it. It has no secret.
 func (l *loader) summary() (access, limits []string) {
 	c := l.config
-	ports := map[string]struct {
-		port Port
-		what string
-	}{"mqtt": {c.MQTTPort, "MQTT"}, "mqttWs": {c.WSPort, "WebSocket"}, "mqttTls": {c.TLSPort, "MQTT, TLS"}, "mqttWss": {c.WSSPort, "WebSocket, TLS"}}
+	protocols := map[string]string{"mqtt": "MQTT", "mqttWs": "WebSocket", "mqttTls": "MQTT, TLS", "mqttWss": "WebSocket, TLS"}
 	for _, on := range c.listenersInUse() {
-		p := ports[on.key]
-		line := fmt.Sprintf("%-6s%-16s%-17s%s", p.port, p.what, strings.ReplaceAll(strings.Join(on.BindAddress, ","), allInterfaces, "all interfaces"), strings.Join(l.waysIn(on.Logins), "; "))
+		line := fmt.Sprintf("%-6s%-16s%-17s%s", on.port, protocols[on.key], strings.ReplaceAll(strings.Join(on.BindAddress, ","), allInterfaces, "all interfaces"), strings.Join(l.waysIn(on.Logins), "; "))
 		if len(on.Balancers) > 0 {
 			line += "; load balancers: " + prefixes().format(on.Balancers)
 		}
@@ -25,11 +21,11 @@ func (l *loader) summary() (access, limits []string) {
 	}
 	may := "everything"
 	switch {
-	case c.ACLFile != "" && c.PermitURL != "":
+	case c.ACLFile != "" && c.HTTP.ACL.URL != "":
 		may = "what " + c.ACLFile + " and the server of httpAclUrl both allow"
 	case c.ACLFile != "":
 		may = "what " + c.ACLFile + " allows"
-	case c.PermitURL != "":
+	case c.HTTP.ACL.URL != "":
 		may = "what the server of httpAclUrl allows"
 	}
 	access = append(access, "They may publish and read "+may+".")
@@ -79,7 +75,7 @@ func (l *loader) waysIn(own []string) (all []string) {
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:
-			base, _, _ := strings.Cut(c.HTTPURL, "?")
+			base, _, _ := strings.Cut(c.HTTP.Login.URL, "?")
 			all = append(all, "as "+base+" decides")
 		case auth.LoginSignature:
 			all = append(all, "signature, as user "+c.Username)

@@ -268,4 +268,11 @@ func TestPageIsAClient(t *testing.T) {
 		t.Error(err)
 	}
 	testutil.Eventually(t, "the client has left", func() bool { return b.node.Sessions.Client("page") == nil })
+
+	ws, err = socket(b.url)
+	testutil.Must(t, err)
+	c = mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+	c.Handshake(mqtttest.Hello("page"))
+	b.send("/logout", nil)
+	testutil.Eventually(t, "the client has ended with the login", func() bool { return b.node.Sessions.Client("page") == nil })
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"time"
 
 	"github.com/coder/websocket"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
 )
 
@@ -28,6 +30,7 @@ func (c *Console) connectPage(w http.ResponseWriter, r *http.Request) {
 	ws.SetReadLimit(-1) // the broker has one
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
+	go endWithLogin(ctx, r.Context(), cancel)
 	page := websocket.NetConn(ctx, ws, websocket.MessageBinary)
 	ended := make(chan struct{})
 	go func() {
@@ -39,6 +42,21 @@ func (c *Console) connectPage(w http.ResponseWriter, r *http.Request) {
 	_ = page.Close()
 	_ = conn.Close()
 	<-ended
+}
+
+// endWithLogin calls end when the operator who sent the request is removed, gets another password
+// or role, or logs out.
+func endWithLogin(ctx, request context.Context, end func()) {
+	tick := time.NewTicker(250 * time.Millisecond)
+	defer tick.Stop()
+	for api.StillValid(request) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+	end()
 }
 
 func (c *Console) try(*http.Request) (string, any, error) { return "try", nil, nil }

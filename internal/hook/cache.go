@@ -4,79 +4,89 @@ import (
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
+	"strings"
 	"sync"
 	"time"
 )
 
-// cache keeps answers by a digest of the whole question, password included. When it is full, one that has ended goes, or any.
-type cache struct {
-	keep time.Duration
-	most int
-	key  [sha256.Size]byte // of the digests; it is made up anew at each start
+const maxCached = 100_000
 
-	mu  *sync.Mutex
-	all map[[sha256.Size]byte]Answer
+// cache keeps answers by a keyed hash of the whole request, so that it holds no passwords. When it
+// is full, it evicts an expired entry or a random one.
+type cache struct {
+	ttl    time.Duration // 0 disables it
+	limit  int
+	secret [sha256.Size]byte
+
+	mu      sync.Mutex
+	answers map[cacheKey]Answer
 }
 
-const mostKept = 100_000
+type cacheKey [sha256.Size]byte
 
-func newCache(keep time.Duration) cache {
-	c := cache{keep: keep, most: mostKept, mu: new(sync.Mutex), all: map[[sha256.Size]byte]Answer{}}
-	_, _ = rand.Read(c.key[:]) // never fails
+func newCache(ttl time.Duration) *cache {
+	c := &cache{ttl: ttl, limit: maxCached, answers: map[cacheKey]Answer{}}
+	_, _ = rand.Read(c.secret[:]) // never fails
 	return c
 }
 
-func (c *cache) digest(q question) (d [sha256.Size]byte) {
-	mac := hmac.New(sha256.New, c.key[:])
-	mac.Write([]byte(q.query + "\n" + q.body)) // a query has no line end
-	mac.Sum(d[:0])
-	return d
+func (c *cache) key(r request) (k cacheKey) {
+	if c.ttl == 0 {
+		return k
+	}
+	mac := hmac.New(sha256.New, c.secret[:])
+	mac.Write([]byte(r.url + "\n" + strings.Join(r.headers, "\n") + "\n\n" + r.body)) // only a body can contain a newline
+	mac.Sum(k[:0])
+	return k
 }
 
-func (c *cache) get(q question) (Answer, bool) {
-	if c.keep == 0 {
-		return Answer{}, false
-	}
-	d := c.digest(q)
+func (c *cache) get(k cacheKey) (Answer, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	a, ok := c.all[d]
+	a, ok := c.answers[k]
 	if ok && !time.Now().Before(a.Until) {
-		delete(c.all, d)
+		delete(c.answers, k)
 		return Answer{}, false
 	}
 	return a, ok
 }
 
-// put returns a with the time that it is kept for.
-func (c *cache) put(q question, a Answer) Answer {
-	if c.keep == 0 {
+// put returns a with Until set.
+func (c *cache) put(k cacheKey, a Answer) Answer {
+	if c.ttl == 0 {
 		return a
 	}
-	d, now := c.digest(q), time.Now()
+	now := time.Now()
+	if a.Until = now.Add(c.ttl); !a.Expires.IsZero() && a.Expires.Before(a.Until) {
+		a.Until = a.Expires
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.all) >= c.most {
-		c.makeRoomLocked(now)
+	if len(c.answers) >= c.limit {
+		c.evictLocked(now)
 	}
-	a.Until = now.Add(c.keep)
-	c.all[d] = a
+	c.answers[k] = a
 	return a
+}
+
+func (c *cache) remove(k cacheKey) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.answers, k)
 }
 
 func (c *cache) forget() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	clear(c.all)
+	clear(c.answers)
 }
 
-// makeRoomLocked looks at a few: a full cache must not cost each login a walk through it.
-func (c *cache) makeRoomLocked(now time.Time) {
-	looked := 0
-	for d, a := range c.all {
-		looked++
-		if !now.Before(a.Until) || looked == 10 {
-			delete(c.all, d)
+// evictLocked only samples a few entries, so that a full cache costs no more than an empty one.
+func (c *cache) evictLocked(now time.Time) {
+	sampled := 0
+	for k, a := range c.answers {
+		if sampled++; sampled == 10 || !now.Before(a.Until) {
+			delete(c.answers, k)
 			return
 		}
 	}

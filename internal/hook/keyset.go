@@ -2,9 +2,7 @@ package hook
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -12,103 +10,163 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
-// KeySet has the public keys of a JSON Web Key Set at a URL. They are fetched again every few minutes, and when a token names one that is not there.
-type KeySet struct {
-	url  string
-	http *http.Client
-	log  *slog.Logger
-
-	mu      sync.Mutex
-	keys    *auth.Keys    // nil: none were there yet
-	err     error         // of the last fetch
-	begun   time.Time     // when that began
-	running chan struct{} // closed when it ends; nil: none is under way
-}
-
 const (
-	keysAge     = 5 * time.Minute
-	keysPause   = 10 * time.Second // between fetches, however many tokens name keys that are not there
+	// keysPause is the least time between fetches, however many tokens name unknown keys.
+	keysPause   = 10 * time.Second
+	keysRetry   = time.Second // after the first failure; it doubles up to keysPause
 	keysTimeout = 5 * time.Second
 )
 
-// NewKeySet begins to fetch the keys.
-func NewKeySet(url string, log *slog.Logger) *KeySet {
-	k := &KeySet{url: url, http: newHTTP(), log: log}
+// KeySetOptions configure a KeySet.
+type KeySetOptions struct {
+	URL     string
+	Refresh time.Duration
+	Log     *slog.Logger
+	// Removed is called when a key has left the set.
+	Removed func()
+}
+
+// KeySet is the JSON Web Key Set at a URL. It is fetched on a timer, and when a token names a key
+// that it does not have. While the server is unavailable, the last keys stay in use.
+type KeySet struct {
+	opts KeySetOptions
+	http *http.Client
+	log  *throttle.Logger
+	keys *auth.KeyFile
+
+	wake chan struct{}
+	stop context.CancelFunc
+	done chan struct{}
+
+	mu      sync.Mutex
+	err     error         // of the last fetch
+	fetched time.Time     // when the last fetch ended
+	pending chan struct{} // closed when the fetch that was asked for ends; nil if there is none
+}
+
+// NewKeySet starts to fetch the keys. Close stops it.
+func NewKeySet(o KeySetOptions) *KeySet {
+	k := &KeySet{
+		opts: o, http: newHTTP(1), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
+		wake: make(chan struct{}, 1), done: make(chan struct{}), pending: make(chan struct{}),
+	}
 	k.http.Timeout = keysTimeout
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.fetchLocked()
+	ctx, stop := context.WithCancel(context.Background())
+	k.stop = stop
+	go k.run(ctx)
 	return k
 }
 
-// Keys implements auth.KeySource.
+// Close stops fetching.
+func (k *KeySet) Close() {
+	k.stop()
+	<-k.done
+}
+
+// Keys implements auth.KeySource. If the key is unknown and the last fetch has failed, it returns
+// an error, because the token may well be valid.
 func (k *KeySet) Keys(id string) (*auth.Keys, error) {
-	k.mu.Lock()
-	has := k.keys != nil && k.keys.Has(id)
-	age := time.Since(k.begun)
-	if k.running == nil && (age >= keysAge || !has && age >= keysPause) {
-		k.fetchLocked()
-	}
-	keys, running := k.keys, k.running
-	k.mu.Unlock()
-	if has {
+	if keys, _ := k.keys.Keys(id); keys.Len() > 0 && keys.Has(id) {
 		return keys, nil
 	}
-	if running != nil {
-		<-running // it ends by keysTimeout
+	k.mu.Lock()
+	if k.pending == nil && time.Since(k.fetched) >= keysPause {
+		k.requestLocked()
+	}
+	pending := k.pending
+	k.mu.Unlock()
+	if pending != nil {
+		select {
+		case <-pending:
+		case <-k.done:
+		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.keys == nil {
+	if k.err != nil {
 		return nil, k.err
 	}
-	return k.keys, nil
+	return k.keys.Keys(id)
 }
 
-// fetchLocked begins to fetch.
-func (k *KeySet) fetchLocked() {
-	running := make(chan struct{})
-	k.begun, k.running = time.Now(), running
-	go func() {
-		defer close(running)
-		keys, err := k.fetch()
-		if err != nil {
-			base, _, _ := strings.Cut(k.url, "?") // the query may have a secret
-			err = fmt.Errorf("%s: %w", base, withoutURL(err))
-		}
-		k.mu.Lock()
-		k.err, k.running = err, nil
-		if err == nil {
-			k.keys = keys
-		}
-		k.mu.Unlock()
-		if err != nil {
-			k.log.Warn("the keys of tokens cannot be fetched; those that are there stay in use", "err", err)
-		}
-	}()
+// Fetch starts a fetch now.
+func (k *KeySet) Fetch() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.requestLocked()
 }
 
-func (k *KeySet) fetch() (*auth.Keys, error) {
-	r, err := http.NewRequestWithContext(context.Background(), http.MethodGet, k.url, http.NoBody)
+func (k *KeySet) requestLocked() {
+	if k.pending == nil {
+		k.pending = make(chan struct{})
+	}
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Err returns the error of the last fetch.
+func (k *KeySet) Err() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.err
+}
+
+func (k *KeySet) run(ctx context.Context) {
+	defer close(k.done)
+	for retry := keysRetry; ; {
+		wait := k.opts.Refresh
+		if err := k.refresh(ctx); err == nil {
+			retry = keysRetry
+		} else if ctx.Err() == nil {
+			k.log.Warn("failed to fetch the token keys; keeping the previous ones", "err", err)
+			wait, retry = min(wait, retry), min(2*retry, keysPause)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.wake:
+		case <-time.After(wait):
+		}
+	}
+}
+
+func (k *KeySet) refresh(ctx context.Context) error {
+	keys, err := k.fetch(ctx)
+	removed := err == nil && k.keys.Replace(keys)
+	if err != nil {
+		base, _, _ := strings.Cut(k.opts.URL, "?") // the query may contain a secret
+		err = fmt.Errorf("%s: %w", base, withoutURL(err))
+	}
+	k.mu.Lock()
+	k.err, k.fetched = err, time.Now()
+	if k.pending != nil {
+		close(k.pending)
+		k.pending = nil
+	}
+	k.mu.Unlock()
+	if removed {
+		k.opts.Removed()
+	}
+	return err
+}
+
+func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, k.opts.URL, http.NoBody)
 	if err != nil {
 		return nil, err
 	}
-	r.Close = true // it is minutes until the next one
-	resp, err := k.http.Do(r)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close() //nolint:errcheck // read only
-	b, err := io.ReadAll(io.LimitReader(resp.Body, mostAnswer+1))
+	r.Close = true // the next request is minutes away
+	resp, err := fetch(k.http, r)
 	switch {
 	case err != nil:
 		return nil, err
-	case resp.StatusCode != http.StatusOK:
-		return nil, fmt.Errorf("it answers %s", resp.Status)
-	case len(b) > mostAnswer:
-		return nil, errors.New("its answer is too long")
+	case resp.status != http.StatusOK:
+		return nil, resp.statusError()
 	}
-	return auth.ParseKeySet(b)
+	return auth.ParseKeySet(resp.body)
 }

@@ -4,21 +4,27 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
 
-// Values are what stands for the placeholders of a template, by their names: "clientid" for ${clientid}. What is not there is empty.
+// Values maps the names of placeholders to their values. A missing one is empty.
 type Values map[string]string
 
-// template is a text with placeholders.
+// rawNames are the placeholders whose values are JSON already, so that they may stand without
+// quotes.
+var rawNames = []string{
+	"access", "acc", "qos", "retain", "peerport", "sockport", "clean_session", "username_or_null", "password_or_null",
+}
+
+// template is text with placeholders.
 type template []part
 
-// part is text, then a value.
+// part is literal text, followed by a placeholder unless name is empty.
 type part struct{ text, name string }
 
-// parseTemplate refuses placeholders that names does not have.
+// parseTemplate rejects placeholders that are not in names.
 func parseTemplate(s string, names []string) (t template, err error) {
 	for s != "" {
 		text, rest, found := strings.Cut(s, "${")
@@ -27,10 +33,10 @@ func parseTemplate(s string, names []string) (t template, err error) {
 		}
 		name, after, closed := strings.Cut(rest, "}")
 		if !closed {
-			return nil, errors.New("a placeholder is not closed: ${name} is one")
+			return nil, errors.New("a placeholder is not closed: write ${name}")
 		}
 		if !slices.Contains(names, name) {
-			return nil, fmt.Errorf("${%s} stands for nothing; there are ${%s}", name, strings.Join(names, "}, ${"))
+			return nil, fmt.Errorf("the placeholder ${%.40s} is not supported here; these are: ${%s}", name, strings.Join(names, "}, ${"))
 		}
 		t = append(t, part{text, name})
 		s = after
@@ -38,7 +44,26 @@ func parseTemplate(s string, names []string) (t template, err error) {
 	return t, nil
 }
 
-// fill puts the values in, each as escape says.
+// A placeholder of EMQX 4 or NanoMQ is a whole value, so it cannot be mistaken for
+// percent-encoding.
+var (
+	shortPlaceholder = regexp.MustCompile(`[="]%[a-zA-Z]([&"]|$)`)
+	shortNames       = map[byte]string{
+		'u': "username", 'c': "clientid", 'P': "password", 'a': "peerhost", 'p': "sockport", 'r': "protocol",
+		'C': "cert_common_name", 'd': "cert_subject", 'A': "access", 't': "topic", 'm': "mountpoint",
+	}
+)
+
+// expandShort rewrites placeholders such as %u to the form ${username}.
+func expandShort(s string, names []string) string {
+	return shortPlaceholder.ReplaceAllStringFunc(s, func(match string) string {
+		if name := shortNames[match[2]]; slices.Contains(names, name) {
+			return match[:1] + "${" + name + "}" + match[3:]
+		}
+		return match
+	})
+}
+
 func (t template) fill(v Values, escape func(string) string) string {
 	var b strings.Builder
 	for _, p := range t {
@@ -50,14 +75,37 @@ func (t template) fill(v Values, escape func(string) string) string {
 	return b.String()
 }
 
-// inJSON is a value as it stands between the quotes of a JSON string.
-func inJSON(s string) string {
-	b, err := json.Marshal(s)
-	if err != nil { // there is no such string
-		return ""
+// fillJSON is fill for a JSON body.
+func (t template) fillJSON(v Values) string {
+	var b strings.Builder
+	for _, p := range t {
+		b.WriteString(p.text)
+		value := v[p.name]
+		if p.name != "" && !slices.Contains(rawNames, p.name) {
+			quoted := quoteJSON(value)
+			value = quoted[1 : len(quoted)-1]
+		}
+		b.WriteString(value)
 	}
-	return string(b[1 : len(b)-1])
+	return b.String()
 }
 
-// inForm is a value in a query or a form.
-func inForm(s string) string { return url.QueryEscape(s) }
+// isValidJSON reports whether every way to fill t gives JSON, in which no value can end a string.
+func (t template) isValidJSON() bool {
+	sample := Values{}
+	for _, name := range rawNames {
+		sample[name] = "0"
+	}
+	sample["username_or_null"], sample["password_or_null"] = `"a"`, `"a"`
+	for _, p := range t {
+		if p.name != "" && sample[p.name] == "" {
+			sample[p.name] = "a"
+		}
+	}
+	return json.Valid([]byte(t.fillJSON(sample)))
+}
+
+func quoteJSON(s string) string {
+	b, _ := json.Marshal(s) // a string always encodes
+	return string(b)
+}

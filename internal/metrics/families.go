@@ -111,6 +111,8 @@ func connections() []family {
 			"Clients that were told to try again, since the server of httpLoginUrl or the keys of jwtKeysUrl could not be reached. The log says why."),
 		one(counter, "logins_busy_total", func(s *Snapshot) int64 { return s.Logins.Busy },
 			"Clients that were told to try again, since too many passwords were being checked. When it keeps growing, choose hashes that are cheaper to check: see docs/security.md."),
+		one(gauge, "bans", func(s *Snapshot) int64 { return s.Bans },
+			"Bans in effect, automatic ones included. The limit is 100,000. The CONNECTs that they refuse count under the reason login."),
 		by(counter, "permissions_asked_total", "answer", func(s *Snapshot, p put) {
 			a := &s.Permissions
 			p(a.Allowed, "allow")

@@ -39,18 +39,21 @@ const (
 
 // Options of a Server; all but Address are demanded. The functions may be called on any goroutine, several times at once.
 type Options struct {
-	Snapshot func() *Snapshot // nil while there is nothing to say
-	Alive    func() error     // nil, or why the process should be replaced
-	Ready    func() error     // nil, or why it should get no clients now
-	Warnings func() []string  // what needs a look though it is ready; nil: there is never anything
-	Address  string           // label of this node; empty: none
-	Log      slog.Handler     // for what the HTTP server says of single connections
+	Snapshot  func() *Snapshot // nil while there is nothing to say
+	Alive     func() error     // nil, or why the process should be replaced
+	Ready     func() error     // nil, or why it should get no clients now
+	Warnings  func() []string  // what needs a look though it is ready; nil: there is never anything
+	Address   string           // label of this node; empty: none
+	Balancers listen.Networks  // their connections may begin with a PROXY header
+	Log       slog.Handler     // for what the HTTP server says of single connections
 }
 
 // Server answers HTTP requests.
 type Server struct {
-	http   *http.Server
-	served sync.WaitGroup
+	http      *http.Server
+	limit     *listen.HTTPLimit
+	balancers listen.Networks
+	served    sync.WaitGroup
 }
 
 // New makes a server that does not listen yet.
@@ -63,7 +66,7 @@ func New(o Options) *Server {
 	mux.Handle("GET /healthz", state(o.Alive, "ok", nil))
 	mux.Handle("GET /-/healthy", state(o.Alive, "Exporter is Healthy.", nil))
 	mux.Handle("GET /readyz", state(o.Ready, "ok", o.Warnings))
-	return &Server{http: &http.Server{
+	s := &Server{balancers: o.Balancers, http: &http.Server{
 		Handler:           mux,
 		ReadHeaderTimeout: headerTime,
 		ReadTimeout:       readTime,
@@ -72,6 +75,8 @@ func New(o Options) *Server {
 		MaxHeaderBytes:    headerBytes,
 		ErrorLog:          errs,
 	}}
+	s.limit = listen.LimitHTTP(s.http, mostConns)
+	return s
 }
 
 // Listen binds addr, host:port, answers on it from now on, and returns it with the port that was chosen.
@@ -85,7 +90,7 @@ func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 		return nil, fmt.Errorf("listen for metrics on %s: %w; see exporterAddress and exporterPort", addr, err)
 	}
 	s.served.Go(func() {
-		_ = s.http.Serve(listen.Limit(l, mostConns)) // ends with Shutdown, and says so
+		_ = s.http.Serve(s.limit.Listener(listen.SkipProxyHeader(l, s.balancers))) // ends with Shutdown, and says so
 	})
 	return l.Addr(), nil
 }

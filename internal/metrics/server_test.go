@@ -163,29 +163,13 @@ func TestBounds(t *testing.T) {
 		defer func() { _ = c.Close() }()
 		open = append(open, c)
 	}
-	done := make(chan int)
-	go func() {
-		r, err := s.client.Get("http://" + s.addr + "/healthz")
-		if err != nil {
-			close(done)
-			return
-		}
-		_ = r.Body.Close()
-		done <- r.StatusCode
-	}()
-	select {
-	case code := <-done:
-		t.Fatalf("answered with %d", code)
-	case <-time.After(100 * time.Millisecond): // not for long: nobody answers
-	}
-	_ = open[0].Close()
-	select {
-	case code := <-done:
-		if code != 200 {
-			t.Errorf("answered with %d", code)
-		}
-	case <-time.After(testutil.Timeout):
-		t.Error("not answered")
+	// Idle connections must not make a health check fail, so the oldest one is closed.
+	answer, err = s.client.Get("http://" + s.addr + "/healthz")
+	testutil.Must(t, err)
+	_ = answer.Body.Close()
+	testutil.Must(t, open[0].SetReadDeadline(time.Now().Add(testutil.Timeout)))
+	if _, err := open[0].Read(make([]byte, 1)); answer.StatusCode != http.StatusOK || !errors.Is(err, io.EOF) {
+		t.Errorf("%s; the oldest connection: %v", answer.Status, err)
 	}
 }
 

@@ -9,6 +9,7 @@ type Snapshot struct {
 	Sessions    Sessions
 	Logins      Logins
 	Permissions Answers // of the server that decides what clients may do
+	Bans        int64   // in effect
 	In, Out     Traffic
 	Dropped     Drops
 	Rejected    Rejections

@@ -13,6 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/api"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	pages "github.com/rocketmqtt/rocketmqtt/internal/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/filewatch"
 	"github.com/rocketmqtt/rocketmqtt/internal/listen"
 	"github.com/rocketmqtt/rocketmqtt/internal/operator"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -45,6 +46,9 @@ func (p *Proxy) openConsole(ctx context.Context) error {
 		c.accounts = operator.NewAccounts(users)
 	}
 	c.gate = api.NewGate(c.accounts)
+	if c.accounts != nil {
+		c.gate.Forwarders = p.cfg.Forwarders
+	}
 	c.server = api.NewServer(c.gate, pages.Waiting(p.isReady), throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, console"))
 	if p.cfg.ConsolePort == config.Off {
 		return nil
@@ -64,13 +68,14 @@ func (p *Proxy) useConsole(ctx context.Context) {
 	c := &p.console
 	o := admin.Options{
 		Node: nodeName(p.cfg.LocalAddress), Started: c.started, Sessions: p.sessions, Store: p.store, Router: p.router, History: c.history, Follow: p.following.Follower, Locate: p.locator(),
-		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Warnings: p.warnings, Promise: p.describeDurability,
+		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Bans: p.bans, Warnings: p.consoleWarnings, Promise: p.describeDurability,
 	}
 	for _, v := range p.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}
 	if p.rocketmq != nil {
 		o.Brokers, o.Queues, o.Others = p.brokers, p.queues, p.otherNodes
+		o.ShareBans = p.rocketmq.ShareBans
 	}
 	c.admin = admin.New(o)
 	mux := http.NewServeMux()
@@ -80,11 +85,24 @@ func (p *Proxy) useConsole(ctx context.Context) {
 	}))
 	c.server.Use(mux)
 	if c.accounts != nil && p.cfg.ConsoleUsers != "" {
-		p.logins.follow(p.cfg.ConsoleUsers, func() error { return renew(p.cfg.Operators, c.accounts.Renew) })
+		if err := watch(p.logins.files, p.cfg.ConsoleUsers, p.cfg.Operators, c.accounts.Renew); err != nil {
+			p.applyFiles([]filewatch.Result{{Err: err}})
+		}
 	}
 	if err := c.server.ListenOnSocket(ctx, filepath.Join(p.cfg.DataDir, socketName)); err != nil {
 		p.log.Info("commands on this machine cannot ask this node", "err", err)
 	}
+}
+
+// consoleWarnings adds to warnings those about security, which /readyz must not tell strangers.
+func (p *Proxy) consoleWarnings() []string {
+	all := append(p.warnings(), p.cfg.Risks...)
+	if keys := p.logins.keySet; keys != nil {
+		if err := keys.Err(); err != nil {
+			all = append(all, "jwtKeysUrl cannot be fetched: "+err.Error()+"; until it can, a key that the provider has withdrawn stays valid")
+		}
+	}
+	return all
 }
 
 // makeHandlerOnDemand returns a handler that is made for its first request. Templates and schemas are three quarters of a fresh node's heap, and the garbage collector would go

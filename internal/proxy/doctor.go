@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
@@ -123,6 +124,18 @@ func lastCause(chain string) string {
 	return last
 }
 
+// ExamineSecurity returns what is reachable from where, and what to change.
+func ExamineSecurity(cfg *config.Config) (found []Finding) {
+	for _, e := range cfg.Review() {
+		f := Finding{Text: "security: " + e.Text, Hint: e.Remedy}
+		if e.Remedy != "" {
+			f.Level = Doubtful
+		}
+		found = append(found, f)
+	}
+	return found
+}
+
 // examineCertificate says how long the certificate of TLS listeners holds.
 func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	files, err := cfg.TLSConfig()
@@ -207,6 +220,9 @@ func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Find
 		return nil
 	}
 	addr := net.JoinHostPort(reachable(cfg.OnMQTT.BindAddress), cfg.MQTTPort.String())
+	if binding := auth.Binding(cfg.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
+		return []Finding{{Text: fmt.Sprintf("no message was sent to %s: with bindClientId=%s that would disconnect the user's own client", addr, binding)}}
+	}
 	took, err := sendToSelf(ctx, addr, cfg, login)
 	var refused *mqtt.Error
 	switch {
@@ -240,6 +256,9 @@ func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Logi
 	topic := []byte("$doctor/" + id)
 	if login.User == "" {
 		login = SignatureLogin(cfg, id)
+	}
+	if auth.Binding(cfg.BindClientID).Enabled() && (login.User == "" || login.User != cfg.Username) {
+		id = "" // the broker assigns one that belongs to the user
 	}
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {

@@ -29,7 +29,8 @@ func (p *Proxy) export(ctx context.Context) error {
 	}
 	p.exporter = metrics.New(metrics.Options{
 		Snapshot: p.snapshot, Alive: p.alive, Ready: p.isReady, Warnings: p.warnings, Address: p.cfg.LocalAddress,
-		Log: throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
+		Balancers: p.cfg.AllBalancers(),
+		Log:       throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
 	})
 	var err error
 	p.metrics, err = listen.Hosts(ctx, p.cfg.ExporterAddress, p.cfg.ExporterPort.String(), func(addr string) (net.Addr, error) {
@@ -56,6 +57,7 @@ func (p *Proxy) snapshot() *metrics.Snapshot {
 	if p.embedded != nil {
 		fillStore(s, p.embedded.Stats())
 	}
+	s.Bans = int64(p.bans.Count())
 	s.Sessions.Stored = p.store.CountSessions()
 	s.Sessions.Filters = int64(p.router.Filters())
 	s.SurvivesPowerLoss, _ = p.describeDurability()

@@ -17,8 +17,15 @@ func (p *Proxy) loadRules() (*acl.Rules, error) {
 	if p.cfg.ACLFile == "" {
 		return nil, nil
 	}
-	p.logins.follow(p.cfg.ACLFile, func() error { return renew(p.cfg.Rules, p.sessions.SetRules) })
-	return p.cfg.Rules()
+	var first *acl.Rules
+	err := watch(p.logins.files, p.cfg.ACLFile, p.cfg.Rules, func(rules *acl.Rules) {
+		if p.sessions == nil {
+			first = rules
+		} else {
+			p.sessions.SetRules(rules)
+		}
+	})
+	return first, err
 }
 
 // ExplainPermissions says what a client of user (empty: nobody has logged in) may do with a topic, or with a topic filter, and which rule says so.
@@ -66,19 +73,23 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 
 // askServer adds to lines what the server of httpAclUrl says, if there is one. filterOnly: nobody can publish to it.
 func askServer(cfg *config.Config, client *auth.Request, filter string, filterOnly bool, lines []string) ([]string, error) {
-	server, err := cfg.HTTPPermissions()
-	if server == nil {
-		return lines, err
+	if cfg.HTTP.ACL.URL == "" {
+		return lines, nil
+	}
+	server, err := hook.NewPermissions(hookOptions(cfg, nil))
+	if err != nil {
+		return nil, err
 	}
 	defer server.Close()
 	for _, one := range []struct {
 		what   string
 		action acl.Action
-	}{{"subscribe", acl.Read}, {"publish", acl.Publish}} {
-		if filterOnly && one.action == acl.Publish {
+	}{{"subscribe", acl.Read}, {"publish", acl.Publish}, {"receive", acl.Read}} {
+		delivery := one.what == "receive"
+		if filterOnly && one.action == acl.Publish || delivery && !server.ChecksDeliveries() {
 			break
 		}
-		o, err := hook.Permissions{Client: server}.Judge(context.Background(), &auth.Question{Client: client, Action: one.action, Topic: filter})
+		o, err := server.Judge(context.Background(), &auth.Question{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
 		says := "no"
 		switch {
 		case err != nil:

@@ -5,14 +5,16 @@ package proxy
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/events"
 	"github.com/rocketmqtt/rocketmqtt/internal/hook"
@@ -36,10 +38,11 @@ type Proxy struct {
 	status    status
 	identity  *identity // of TLS listeners; nil: there are none
 	logins    *logins
-	judge     *hook.Client     // decides what clients may do, beside aclFile; nil: nobody does
-	client    *remoting.Client // of RocketMQ; nil: store=embedded
-	embedded  *local.Store     // the store; nil: store=rocketmq
-	rocketmq  *rocketmq.Store  // the store; nil: store=embedded
+	bans      *ban.List
+	judge     *hook.Permissions // decides what clients may do, beside aclFile; nil: nobody does
+	client    *remoting.Client  // of RocketMQ; nil: store=embedded
+	embedded  *local.Store      // the store; nil: store=rocketmq
+	rocketmq  *rocketmq.Store   // the store; nil: store=embedded
 	troubles  *cluster.Troubles
 	store     storage     // the one of them that is it
 	events    *events.Log // what happens to clients; nil: nobody wants it
@@ -57,7 +60,7 @@ type Proxy struct {
 // Run serves until ctx ends, then stops gracefully. It returns an error when the broker could not start, or could not
 // go on because the store failed. That ctx ends while RocketMQ is waited for is no error.
 func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) error {
-	p := &Proxy{cfg: cfg, log: log, control: control, addrs: map[server.Kind]net.Addr{}}
+	p := &Proxy{cfg: cfg, log: log, control: control, logins: newLogins(), addrs: map[server.Kind]net.Addr{}}
 	err := p.start(ctx)
 	switch {
 	case err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()):
@@ -95,21 +98,21 @@ func (p *Proxy) start(ctx context.Context) (err error) {
 	if err := p.openEvents(); err != nil {
 		return err
 	}
-	if p.logins, err = newLogins(p.cfg, p.log); err != nil {
+	if err := p.logins.open(p.cfg, p.log); err != nil {
 		return err
 	}
 	p.openFollowing()
 	p.router = router.New()
 	options := p.sessionOptions()
-	options.Auth = p.logins.authenticator()
+	options.Auth = p.logins.all
 	if options.Rules, err = p.loadRules(); err != nil {
 		return err
 	}
-	if p.judge, err = p.cfg.HTTPPermissions(); err != nil {
-		return err
-	}
-	if p.judge != nil {
-		options.Judge, options.JudgeAgain = hook.Permissions{Client: p.judge}, p.cfg.PermitCache
+	if p.cfg.HTTP.ACL.URL != "" {
+		if p.judge, err = hook.NewPermissions(hookOptions(p.cfg, p.log)); err != nil {
+			return err
+		}
+		options.Judge, options.JudgeAgain, options.CheckDeliveries = p.judge, p.cfg.HTTP.ACL.Cache, p.judge.ChecksDeliveries()
 	}
 	if p.sessions, err = session.New(options); err != nil {
 		return fmt.Errorf("load the sessions: %w", err)
@@ -152,6 +155,11 @@ func (p *Proxy) sessionOptions() session.Options {
 		// The only place that asks whether the meta module is on.
 		Capabilities: session.Capabilities{Retain: c.MetaModule, Will: c.MetaModule},
 		WillGrace:    c.WillGrace,
+
+		Binding:     auth.Binding(c.BindClientID),
+		Bans:        p.bans,
+		Flapping:    ban.NewFlapping(p.bans, c.FlappingLimit, c.FlappingBanTime),
+		RecheckTick: recheckTick(c),
 
 		ServerReference: c.ServerReference,
 		Limits: session.Limits{
@@ -224,15 +232,11 @@ func (p *Proxy) Addr() net.Addr { return p.addrs[server.TCP] }
 func (p *Proxy) Dial() (net.Conn, error) { return p.server.Dial() }
 
 func (p *Proxy) listen(ctx context.Context) error {
-	files, err := p.tlsConfig(p.cfg)
+	tls, err := p.openTLS()
 	if err != nil {
 		return err
 	}
-	var tls *tls.Config
-	if files != nil {
-		p.identity = &identity{Identity: server.NewIdentity(files), files: p.cfg}
-		tls = p.identity.Config()
-	}
+	hostname, _ := os.Hostname() // without it, only the configured names are this machine's
 	for _, l := range []struct {
 		kind server.Kind
 		port config.Port
@@ -247,7 +251,12 @@ func (p *Proxy) listen(ctx context.Context) error {
 			continue
 		}
 		addr, err := listen.Hosts(ctx, l.on.BindAddress, l.port.String(), func(addr string) (net.Addr, error) {
-			return p.server.Listen(ctx, server.Listener{Kind: l.kind, Addr: addr, TLS: tls, Origins: p.cfg.AllowedOrigins, Balancers: l.on.Balancers})
+			return p.server.Listen(ctx, server.Listener{
+				Kind: l.kind, Addr: addr, TLS: tls,
+				Origins: p.cfg.AllowedOrigins, GuardRebinding: p.cfg.AdmitsAnonymous(l.on),
+				Hosts:     append([]string{hostname, hostname + ".local"}, l.on.BindAddress...),
+				Balancers: l.on.Balancers, ProxyCertificates: p.cfg.ProxyCertificates, Forwarders: p.cfg.Forwarders,
+			})
 		}, p.log)
 		if err != nil {
 			return err

@@ -2,12 +2,11 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"strings"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/filewatch"
 )
 
 // Control is what the process does with a running broker. The zero value does nothing.
@@ -28,26 +27,17 @@ func (c *Control) ready(p *Proxy) {
 	}
 }
 
-// identity is what TLS listeners present. The files that it is made of are looked at once a minute.
-type identity struct {
-	*server.Identity
-	files *config.Config // names them
-	fault string         // why they cannot be used, as of the last look
-}
-
-const lookAgain = time.Minute
-
-// follow applies what changes until ctx ends or the store fails.
+// follow applies changes until ctx ends or the store fails.
 func (p *Proxy) follow(ctx context.Context, reload <-chan *config.Config) {
 	every := statusInterval
 	if e := p.control.WorksEvery; e > 0 {
 		every = min(every, e)
 	}
-	t, status := time.NewTicker(lookAgain), time.NewTicker(every)
-	defer t.Stop()
+	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(banPurgeInterval)
 	defer status.Stop()
-	logins, stop := p.logins.ticker()
-	defer stop()
+	defer poll.Stop()
+	defer purge.Stop()
+	banned := p.bans.Changed()
 	for {
 		select {
 		case <-ctx.Done():
@@ -62,29 +52,43 @@ func (p *Proxy) follow(ctx context.Context, reload <-chan *config.Config) {
 			if p.control.Works != nil {
 				p.control.Works()
 			}
-		case now := <-logins:
-			p.watchLogins(now)
-		case <-t.C:
-			if what := p.renew(); what != "" {
-				p.log.Info("TLS files renewed", "renewed", what)
+		case now := <-poll.C:
+			p.applyFiles(p.logins.files.Poll(now))
+			p.sessions.ExpireLogins(now)
+			banned = p.bans.Changed()
+		case <-p.logins.keyRemoved:
+			p.sessions.RecheckLogins()
+		case <-banned:
+			p.sessions.DisconnectBanned()
+			banned = nil // until the next poll, so that many bans cost one pass over the clients
+		case <-purge.C:
+			if err := p.bans.Purge(); err != nil {
+				p.log.Warn("failed to compact the list of bans", "err", err)
 			}
 		}
 	}
 }
 
-// reload applies of next what can change without a restart, and names the rest.
+// reload applies the settings that can change without a restart, and names the rest.
 func (p *Proxy) reload(next *config.Config) {
-	args := []any{}
-	p.renewLogins(p.logins.files)
+	var args []any
+	if p.identity != nil && next.TLS {
+		p.identity.files, p.identity.renewed = next, ""
+	}
+	p.applyFiles(p.logins.files.ReloadAll())
+	if p.identity != nil && p.identity.renewed != "" {
+		args = append(args, "renewed", p.identity.renewed)
+	}
 	if p.judge != nil {
 		p.judge.Forget()
 		p.sessions.JudgeNow()
 	}
-	if p.identity != nil && next.TLS {
-		p.identity.files, p.identity.fault = next, ""
-		if what := p.renew(); what != "" {
-			args = append(args, "renewed", what)
-		}
+	if p.logins.hook != nil {
+		p.logins.hook.Forget()
+		p.sessions.RecheckNow()
+	}
+	if p.logins.keySet != nil {
+		p.logins.keySet.Fetch()
 	}
 	if keys := config.Changed(p.cfg, next); len(keys) > 0 {
 		args = append(args, "needRestart", strings.Join(keys, ","))
@@ -92,36 +96,30 @@ func (p *Proxy) reload(next *config.Config) {
 	p.log.Info("configuration read again", args...)
 }
 
-// tlsConfig loads the TLS files that c names, for connections that no revoked certificate opens.
-func (p *Proxy) tlsConfig(c *config.Config) (*tls.Config, error) {
-	t, err := c.TLSConfig()
-	if t != nil && p.logins.revoked != nil {
-		t.VerifyConnection = p.logins.revoked.VerifyConnection
+// applyFiles logs the files that were reloaded, and disconnects the clients that have lost access.
+func (p *Proxy) applyFiles(results []filewatch.Result) {
+	changed := false
+	for _, r := range results {
+		if r.Err != nil {
+			p.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err, "hint", "correct it, and it is reloaded")
+			continue
+		}
+		p.log.Info("file read again", "file", r.Path)
+		changed = true
 	}
-	return t, err
+	if changed {
+		p.sessions.RecheckLogins()
+	}
 }
 
-// renew has new connections use what the TLS files hold now, and says what is new. Files that cannot be used change nothing, which is said once.
-func (p *Proxy) renew() (what string) {
-	if p.identity == nil {
-		return ""
+// watch loads one file now, and again when it changes.
+func watch[T any](w *filewatch.Watcher, path string, read func() (T, error), use func(T)) error {
+	return w.Add(loader(read, use), func() []string { return []string{path} })
+}
+
+func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
+	return func() (apply func(), err error) {
+		value, err := read()
+		return func() { use(value) }, err
 	}
-	next, err := p.tlsConfig(p.identity.files)
-	if err != nil {
-		if p.identity.fault != err.Error() {
-			p.log.Warn("TLS files cannot be used; those read before stay in use", "err", err)
-			p.identity.fault = err.Error()
-		}
-		return ""
-	}
-	p.identity.fault = ""
-	switch certificate, authorities := p.identity.Renew(next); {
-	case certificate && authorities:
-		return "certificate,authorities"
-	case certificate:
-		return "certificate"
-	case authorities:
-		return "authorities"
-	}
-	return ""
 }

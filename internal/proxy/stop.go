@@ -36,6 +36,9 @@ func (p *Proxy) Stop() error {
 	if p.logins != nil {
 		p.logins.close()
 	}
+	if p.bans != nil {
+		closed = errors.Join(closed, p.bans.Close())
+	}
 	if p.judge != nil {
 		p.judge.Close()
 	}

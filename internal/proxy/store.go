@@ -6,9 +6,11 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
@@ -22,6 +24,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+)
+
+const (
+	bansFile         = "bans.jsonl" // in dataDir
+	banPurgeInterval = time.Minute
 )
 
 // storage is what is asked of either store, beside the contract.
@@ -63,6 +70,9 @@ func (p *Proxy) openStore(ctx context.Context) error {
 	}
 	if err = claimDataDir(p.cfg.DataDir, p.cfg.Store); err != nil {
 		return err
+	}
+	if p.bans, err = ban.Open(filepath.Join(p.cfg.DataDir, bansFile), time.Now); err != nil {
+		return fmt.Errorf("load the bans: %w", err)
 	}
 	if p.client == nil {
 		if p.embedded, err = local.Open(localOptions(p)); err != nil {
@@ -142,6 +152,7 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 	}
 	return rocketmq.Options{
 		Retained: retained,
+		Bans:     p.bans,
 
 		Client:   p.client,
 		Dir:      c.DataDir,

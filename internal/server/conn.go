@@ -9,8 +9,6 @@ import (
 	"time"
 
 	"github.com/coder/websocket"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
 // conn is one connection; the session sees it as session.Conn.
@@ -93,7 +91,7 @@ func (c *conn) open() {
 	if c.courtesy {
 		c.client = &busyClient{conn: c}
 	} else {
-		c.client = c.s.opts.Handler.Accept(c, session.Peer{Addr: c.sock.peer(), Listener: string(c.l.kind), TLS: state})
+		c.client = c.s.opts.Handler.Accept(c, c.describePeer(state))
 	}
 	c.active.Store(c.s.now())
 	c.opened.Store(true)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -33,11 +32,21 @@ type Listener struct {
 	TLS  *tls.Config // for TLS and WSS, not looked at for others; see Identity. Not changed, and must not be afterwards.
 
 	// Origins are the web pages that may connect to WS and WSS: "https://example.com" that very origin, "example.com:3000" with any scheme, "example.com" with any port
-	// too, all of them patterns of path.Match; "null" pages without an origin, such as files, and "*" all. Pages of the host and port that is connected to always
-	// may. Otherwise any page that a user visits could use a broker that has no login, and that only his machine can reach.
+	// too, all of them patterns of path.Match; "null" pages without an origin, such as files, and
+	// "*" all. Pages of the host and port that is connected to may too, but see GuardRebinding.
+	// Otherwise any page that a user visits could use a broker that has no login, and that only his
+	// machine can reach.
 	Origins []string
 	// Balancers are the addresses of load balancers, whose connections all begin with a PROXY header, version 1 or 2; nobody else's may.
-	Balancers []netip.Prefix
+	Balancers listen.Networks
+	// ProxyCertificates accepts the client certificate that a balancer reports in its header.
+	ProxyCertificates bool
+	// Forwarders are the HTTP proxies whose X-Forwarded-For header is trusted.
+	Forwarders listen.Networks
+	// GuardRebinding is for a listener that admits clients without a password; see mayBeRebound.
+	GuardRebinding bool
+	// Hosts are names of this machine, which DNS rebinding cannot produce.
+	Hosts []string
 }
 
 // Validate reports the first setting that makes no sense.
@@ -63,8 +72,9 @@ type listener struct {
 	web  *http.Server  // WS and WSS
 	stop chan struct{} // closed by close
 
-	balancers []netip.Prefix
-	failed    atomic.Pointer[acceptFailure] // nil: accepting did not fail since it last succeeded
+	balancers         listen.Networks
+	proxyCertificates bool
+	failed            atomic.Pointer[acceptFailure] // nil: accepting did not fail since it last succeeded
 }
 
 // keepAlive finds peers that vanished, also those that asked for no MQTT keep-alive: after about four minutes. More often would cost
@@ -90,7 +100,7 @@ func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 }
 
 func (s *Server) listener(nl net.Listener, o Listener) *listener {
-	l := &listener{Listener: nl, s: s, kind: o.Kind, stop: make(chan struct{}), balancers: o.Balancers}
+	l := &listener{Listener: nl, s: s, kind: o.Kind, stop: make(chan struct{}), balancers: o.Balancers, proxyCertificates: o.ProxyCertificates}
 	if o.Kind == TLS || o.Kind == WSS {
 		l.tls = o.TLS
 	}
@@ -190,7 +200,7 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	c := &conn{l: l, s: l.s}
 	c.sock.Conn, c.sock.c, c.sock.fd = nc, c, -1
 	c.stream = &c.sock
-	if len(l.balancers) > 0 && l.isBalancer(c.sock.peer().Addr()) {
+	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
 	}
 	c.connectBy.Store(l.s.now() + uint32(l.s.limits.connect))

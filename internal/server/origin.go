@@ -2,15 +2,17 @@ package server
 
 import (
 	"net/http"
+	"net/netip"
 	"net/url"
 	"path"
 	"slices"
 	"strings"
 )
 
-// allows reports whether a web page of this origin may connect to host: one of the same host and port, what is no browser and says no origin, and whoever
-// o.Origins lists.
-func (o *Listener) allows(origin, host string) bool {
+// allows reports whether the page that sent a request may connect. That is a client without an
+// origin, a page of the same host and port, or one that o.Origins lists.
+func (o *Listener) allows(r *http.Request, peer netip.Addr) bool {
+	origin := r.Header.Get("Origin")
 	if origin == "" {
 		return true
 	}
@@ -18,7 +20,7 @@ func (o *Listener) allows(origin, host string) bool {
 	if u, err := url.Parse(origin); err == nil {
 		pageHost, pageName = u.Host, u.Hostname()
 	}
-	if pageHost != "" && strings.EqualFold(pageHost, host) {
+	if pageHost != "" && strings.EqualFold(pageHost, r.Host) && !o.mayBeRebound(r, pageName, peer) {
 		return true
 	}
 	return slices.ContainsFunc(o.Origins, func(pattern string) bool {
@@ -29,6 +31,24 @@ func (o *Listener) allows(origin, host string) bool {
 			return page != "" && (like || page == pattern)
 		})
 	})
+}
+
+// mayBeRebound reports whether a request whose Origin equals its Host may come from a foreign page.
+// With DNS rebinding, the owner of a page points its name at this broker, so both headers carry
+// that name. This cannot work with an IP address, with a name of this machine, or over TLS.
+//
+// Libraries such as Paho also send the Host as their Origin, and devices may use any name for the
+// broker. So a request from another machine is only suspect if it comes from a browser. A page
+// cannot change the User-Agent of a WebSocket.
+func (o *Listener) mayBeRebound(r *http.Request, name string, peer netip.Addr) bool {
+	name = strings.ToLower(name)
+	if _, err := netip.ParseAddr(name); err == nil || !o.GuardRebinding || r.TLS != nil ||
+		strings.HasPrefix(r.Header.Get("Origin"), "https://") || name == "localhost" || strings.HasSuffix(name, ".localhost") ||
+		slices.ContainsFunc(o.Hosts, func(own string) bool { return strings.EqualFold(own, name) }) {
+		return false
+	}
+	isForwarded := r.Header.Get("X-Forwarded-For") != "" || r.Header.Get("X-Real-Ip") != "" || r.Header.Get("Forwarded") != ""
+	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || peer.IsLoopback() && !isForwarded
 }
 
 // wantsWebSocket tells a client of MQTT from somebody who looks what is on this port.

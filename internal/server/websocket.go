@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -48,17 +49,18 @@ func (l *listener) httpServer(o Listener) *http.Server {
 // upgrade makes an MQTT connection of an HTTP request.
 func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) {
 	c := r.Context().Value(connKey{}).(*conn)
-	if code, fault := o.webFault(r); fault != nil {
+	client, code, fault := o.checkRequest(r, c.sock.peer())
+	if fault != nil {
 		l.s.stats.handshakes.Add(1)
 		if wantsWebSocket(r.Header) {
-			l.refuse(c.sock.peer(), fault)
+			l.refuse(client, fault)
 		}
 		http.Error(w, fault.Reason, code)
 		return
 	}
 	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{ // answers with the sub-protocol [MQTT-6.0.0-4]
 		Subprotocols:       subprotocols,
-		InsecureSkipVerify: true, // webFault has looked at the origin
+		InsecureSkipVerify: true, // checkRequest has looked at the origin
 	}) // no compression: no bombs
 	if err != nil {
 		l.s.stats.handshakes.Add(1)
@@ -66,24 +68,32 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 		return
 	}
 	ws.SetReadLimit(-1) // a message has no meaning in MQTT; packets are limited
-	c.stream = &wsStream{Conn: ws, c: c, tls: r.TLS}
+	c.stream = &wsStream{Conn: ws, c: c, tls: r.TLS, client: client}
 	if !l.s.startConn(c) {
 		_ = ws.CloseNow()
 	}
 }
 
-// webFault says why a request gets no WebSocket, and the status of HTTP for it; nil: it does.
-func (o *Listener) webFault(r *http.Request) (code int, fault *mqtt.Error) {
-	if origin := r.Header.Get("Origin"); !o.allows(origin, r.Host) {
-		return http.StatusForbidden, &mqtt.Error{
-			Reason: "its web page is of an origin that is not allowed",
-			Facts:  []any{"origin", origin, "key", "allowedOrigins", "hint", "add the origin to allowedOrigins, or have all clients log in"},
+// checkRequest returns the client's address. If the request gets no WebSocket, it also returns the
+// HTTP status and the reason.
+func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client netip.AddrPort, code int, fault *mqtt.Error) {
+	client, ok := o.Forwarders.Client(peer, r.Header)
+	switch {
+	case !ok:
+		return client, http.StatusBadRequest, &mqtt.Error{
+			Reason: "a trusted proxy sent a malformed X-Forwarded-For header", Facts: []any{"key", "forwardedForTrustedIPs"},
 		}
+	case !o.allows(r, peer.Addr()):
+		return client, http.StatusForbidden, &mqtt.Error{
+			Reason: "its web page is of an origin that is not allowed",
+			Facts: []any{
+				"origin", r.Header.Get("Origin"), "key", "allowedOrigins", "hint", "add the origin to allowedOrigins, or have all clients log in",
+			},
+		}
+	case !offersMQTT(r.Header):
+		return client, http.StatusBadRequest, &mqtt.Error{Reason: "the WebSocket sub-protocol mqtt must be asked for"}
 	}
-	if !offersMQTT(r.Header) {
-		return http.StatusBadRequest, &mqtt.Error{Reason: "the WebSocket sub-protocol mqtt must be asked for"}
-	}
-	return 0, nil
+	return client, 0, nil
 }
 
 // offersMQTT reports whether the client named a sub-protocol that is spoken [MQTT-6.0.0-3].
@@ -103,7 +113,8 @@ type wsStream struct {
 	*websocket.Conn
 	c       *conn
 	tls     *tls.ConnectionState
-	message io.Reader // of the message that is being read; nil between messages
+	client  netip.AddrPort // from X-Forwarded-For, or the peer of the socket
+	message io.Reader      // of the message that is being read; nil between messages
 }
 
 // Read reads from one message, waiting for it; not at the same time on two goroutines.

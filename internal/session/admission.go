@@ -1,7 +1,6 @@
 package session
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -23,39 +22,6 @@ const (
 	slowConnect = 500 * time.Millisecond
 )
 
-// admission limits the CONNECTs that use the store.
-type admission struct {
-	slots   chan struct{}
-	waiting atomic.Int64
-}
-
-// isFull reports whether no more CONNECTs may wait.
-func (a *admission) isFull() bool { return a.waiting.Load() >= int64(cap(a.slots))*waitingPerSlot }
-
-// enter waits for a slot. If it returns true, the caller must call leave.
-func (a *admission) enter() bool {
-	select {
-	case a.slots <- struct{}{}:
-		return true
-	default:
-	}
-	if a.isFull() {
-		return false
-	}
-	a.waiting.Add(1)
-	defer a.waiting.Add(-1)
-	timeout := time.NewTimer(admissionTimeout)
-	defer timeout.Stop()
-	select {
-	case a.slots <- struct{}{}:
-		return true
-	case <-timeout.C:
-		return false
-	}
-}
-
-func (a *admission) leave() { <-a.slots }
-
 // needsStore reports whether CONNACK has to wait for a write. Other CONNECTs bypass admission, so
 // they are still served while the store is slow.
 func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry != 0 || p.HasWill }
@@ -63,17 +29,17 @@ func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry 
 func (m *Manager) tooManyConnects() *mqtt.Error {
 	return &mqtt.Error{
 		Code: mqtt.ServerBusy, Reason: "too many clients are connecting at once",
-		Facts: []any{"limit", cap(m.admission.slots), "key", "maxPendingConnects"},
+		Facts: []any{"limit", m.opts.Limits.PendingConnects, "key", "maxPendingConnects"},
 	}
 }
 
 // beginAdmitted is beginSession, after waiting for the client's turn.
 func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	if needsStore(p) {
-		if !c.m.admission.enter() {
+		if !c.m.admission.Enter() {
 			return c.m.tooManyConnects()
 		}
-		defer c.m.admission.leave()
+		defer c.m.admission.Leave()
 	}
 	if c.hasGivenUp() {
 		return gaveUp()

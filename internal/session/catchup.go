@@ -94,13 +94,16 @@ func (c *Client) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 		if p == nil || p.Queue != rec.Queue {
 			p = c.out.cursors.At(rec.Queue)
 		}
-		if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() {
+		read := c.checkFirstReadLocked(pg.Records[i:])
+		if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() || read == readPending {
 			p.Next = rec.Offset
 			c.out.waiting = true
 			return false
 		}
 		p.Next = rec.Offset + 1
-		c.deliverMissed(rec)
+		if read == readAllowed {
+			c.deliverMissed(rec)
+		}
 	}
 	for _, at := range pg.Next {
 		c.out.cursors.At(at.Queue).Next = at.Offset

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
@@ -25,9 +26,10 @@ type Client struct {
 
 	// Set while CONNECT is handled, constant afterwards.
 	id, principal string
-	loginEnds     int64       // auth.Identity.Expires, Unix seconds; 0: never
-	loginHolds    func() bool // auth.Identity.Holds
-	origin        uint64      // hash of id, for No Local
+	loginEnds     int64         // auth.Identity.Expires, Unix seconds; 0: never
+	loginHolds    func() bool   // auth.Identity.Holds
+	recheck       *auth.Recheck // auth.Identity.Recheck
+	origin        uint64        // hash of id, for No Local
 	version       mqtt.Version
 	bridge        bool   // mqtt.Connect.Bridge
 	keepAlive     uint16 // seconds

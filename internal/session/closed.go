@@ -22,6 +22,9 @@ func (c *Client) Closed(reason string) {
 	if c.loginEnds != 0 {
 		c.m.expiries.remove(c)
 	}
+	if c.recheck != nil {
+		c.m.rechecks.remove(c)
+	}
 	c.m.log.Debug("client disconnected", "client", c.id, "peer", c.peer.Addr, "reason", reason)
 	c.disconnected(reason)
 	c.awaitBegins()

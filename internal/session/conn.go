@@ -44,6 +44,8 @@ type Peer struct {
 	Addr     netip.AddrPort
 	Listener string               // "tcp", "tls", "ws", "wss"
 	TLS      *tls.ConnectionState // nil without TLS
+
+	ProxyCommonName string // see auth.Request
 }
 
 // driven is a Client as the server drives it:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -86,7 +87,14 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 	if c.clientMax != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
 		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "its Maximum Packet Size leaves no room for CONNACK", Facts: []any{"limit", c.clientMax}} // without it nothing may be sent [MQTT-3.2.0-1]
 	}
-	if needsStore(p) && c.m.admission.isFull() { // before a password is hashed
+	knownID := c.id
+	if c.m.opts.Binding == auth.BindReplace {
+		knownID = ""
+	}
+	if fault := c.checkBans(knownID); fault != nil { // before authentication, which a banned client must not cost
+		return fault
+	}
+	if needsStore(p) && c.m.admission.Full() { // before a password is hashed
 		return c.m.tooManyConnects()
 	}
 	return c.admitAddress()
@@ -146,6 +154,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	if c.accept(p, old, will) {
 		c.connected(p.CleanStart, old != nil)
+		c.countFlapping()
 	}
 	c.joinAll()
 	return nil

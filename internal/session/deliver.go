@@ -93,7 +93,7 @@ func (c *Client) sendQoS0(rec *store.Record, d *delivery) {
 }
 
 func (c *Client) writeQoS0Locked(rec *store.Record, d *delivery) {
-	if !c.expired(rec) && c.fits(rec, d) {
+	if !c.expired(rec) && c.fits(rec, d) && (!c.m.opts.CheckDeliveries || c.passesReadCheckLocked(rec, d)) {
 		c.writeInOrderLocked(rec, d, 0)
 	}
 }
@@ -109,7 +109,8 @@ func (c *Client) deliverLive(rec *store.Record, d *delivery) {
 	if !p.Live || rec.Offset < p.Next {
 		return
 	}
-	if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() {
+	read := c.checkReadLocked(rec.Topic)
+	if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() || read == readPending {
 		p.Live, p.Next = false, rec.Offset
 		c.out.cursors.FallBack(c.m.opts.Store.Spread(rec.Queue), c.m.opts.Router.Done)
 		c.out.waiting = true
@@ -120,7 +121,9 @@ func (c *Client) deliverLive(rec *store.Record, d *delivery) {
 		return
 	}
 	p.Next = rec.Offset + 1
-	c.send(rec, d)
+	if read == readAllowed {
+		c.send(rec, d)
+	}
 }
 
 // beginCursorLocked adds the cursor of a queue of which d is the first that is handed over.

@@ -41,7 +41,7 @@ func (c *Client) beginExchange(method, user string, hasUser bool) auth.Exchange 
 	if !ok {
 		return nil
 	}
-	return x.Begin(method, &auth.Request{ClientID: c.id, HasUsername: hasUser, Username: user, Remote: c.peer.Addr, Listener: c.peer.Listener, TLS: c.peer.TLS})
+	return x.Begin(method, c.authRequest(user, hasUser))
 }
 
 // challenge begins the login of a CONNECT that was admitted. It reports whether to read on.

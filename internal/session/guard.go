@@ -146,7 +146,7 @@ func (c *Client) loggedIn(fault *mqtt.Error) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case fault != nil && refusal(fault.Code) == RefusedLogin && limits.FailedLogins != 0:
+	case fault != nil && refusal(fault.Code) == RefusedLogin && fault.Code != mqtt.Banned && limits.FailedLogins != 0:
 		of(&g.addresses, home(c.peer.Addr), now).failed++
 	case fault != nil:
 	case limits.User.ConnectRate != 0 && c.principal != "" && !of(&g.users, c.principal, now).connects(now, limits.User.ConnectRate):

@@ -49,13 +49,14 @@ type broker struct {
 	close     bool // Options.CloseDenied
 	judge     auth.Judge
 
-	judgeAgain time.Duration
-	missed     func(client, filter string) []store.Position
-	unacked    func(client string) []store.Position
-	left       func(client string, filters []string, cursor, open []store.Position)
-	log        *slog.Logger                  // nil: nothing is logged
-	wrap       func(store.Store) store.Store // what the Manager sees of the store; nil: all of it
-	open       sync.WaitGroup                // connections whose end is not written
+	judgeAgain      time.Duration
+	checkDeliveries bool
+	missed          func(client, filter string) []store.Position
+	unacked         func(client string) []store.Position
+	left            func(client string, filters []string, cursor, open []store.Position)
+	log             *slog.Logger                  // nil: nothing is logged
+	wrap            func(store.Store) store.Store // what the Manager sees of the store; nil: all of it
+	open            sync.WaitGroup                // connections whose end is not written
 }
 
 // clock is the time of a test; it stands still until it is moved.
@@ -108,7 +109,7 @@ func (b *broker) start() {
 	if b.wrap != nil {
 		seen = b.wrap(seen)
 	}
-	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Judge: b.judge, JudgeAgain: b.judgeAgain, CloseDenied: b.close, Missed: b.missed, Unacknowledged: b.unacked, Left: b.left, WillGrace: b.grace, ServerReference: b.elsewhere})
+	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Judge: b.judge, JudgeAgain: b.judgeAgain, CheckDeliveries: b.checkDeliveries, CloseDenied: b.close, Missed: b.missed, Unacknowledged: b.unacked, Left: b.left, WillGrace: b.grace, ServerReference: b.elsewhere})
 	if err != nil {
 		b.t.Fatal(err)
 	}

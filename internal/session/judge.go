@@ -14,7 +14,8 @@ import (
 )
 
 // Options.Judge is asked when the rules allow something, unless the login alone has decided: at each PUBLISH and SUBSCRIBE, and at CONNECT about the will and the stored
-// subscriptions. Its yes to a topic filter is one to all that comes through that subscription, so deliveries wait for nobody. judgeAgain asks again from time to time.
+// subscriptions. Its yes to a topic filter is one to all that comes through that subscription, so
+// deliveries wait for nobody (but see readcheck.go). judgeAgain asks again from time to time.
 //
 // Whoever asks is the goroutine that reads the connection: other clients do not wait, and the client's own messages stay in order.
 
@@ -25,6 +26,8 @@ type judged struct {
 	stop   context.CancelFunc
 	again  time.Time   // when judgeAgain asks; that goroutine's once the client is live
 	noWill atomic.Bool // its will is refused since
+
+	reads readChecks // Client.mu guards it
 
 	askedAtConnect []auth.Question // the questions that judgeStored has had answered
 
@@ -39,14 +42,13 @@ type judged struct {
 const judgesAtOnce = 8
 
 // beginJudged follows the login.
-func (c *Client) beginJudged() {
+func (c *Client) beginJudged(tags string) {
 	if c.m.opts.Judge == nil {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	c.judged = &judged{ctx: ctx, stop: stop, again: time.Now().Add(c.m.opts.JudgeAgain), who: auth.Request{
-		ClientID: c.id, HasUsername: c.principal != "", Username: c.principal, Remote: c.peer.Addr, TLS: c.peer.TLS,
-	}}
+	c.judged = &judged{ctx: ctx, stop: stop, again: time.Now().Add(c.m.opts.JudgeAgain), who: *c.authRequest(c.principal, c.principal != "")}
+	c.judged.who.Tags = tags
 }
 
 // judgeName is what the log calls the Judge.

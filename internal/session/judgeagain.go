@@ -1,8 +1,6 @@
 package session
 
 import (
-	"maps"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,14 +40,11 @@ func (m *Manager) JudgeNow() {
 
 // judgeDue asks about the clients whose time has come, or all.
 func (m *Manager) judgeDue(all bool) {
-	m.mu.Lock()
-	clients := slices.Collect(maps.Values(m.clients))
-	m.mu.Unlock()
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
 	slots := make(chan struct{}, judgesAtOnce)
 	start := time.Now()
-	for _, c := range clients {
+	for _, c := range m.allClients() {
 		if !c.live.Load() || !all && start.Before(c.judged.again) {
 			continue
 		}
@@ -78,6 +73,7 @@ func (c *Client) judgeConnected() error {
 		asked = append(asked, c.questionAbout(s))
 	}
 	will := c.will
+	clear(c.judged.reads.answers)
 	c.mu.Unlock()
 	refused, err := c.askAll(asked)
 	if err != nil {

@@ -1,11 +1,14 @@
 package session
 
 import (
+	"math"
 	"sync"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+
+	"github.com/cespare/xxhash/v2"
 )
 
 // Why a login ends before its connection does.
@@ -22,18 +25,18 @@ func loginGone() *mqtt.Error {
 }
 
 func (c *Client) authenticate(p *mqtt.Connect) *mqtt.Error {
-	who, result := c.m.opts.Auth.Authenticate(&auth.Request{
-		ClientID:    c.id,
-		HasUsername: p.HasUsername,
-		Username:    string(p.Username),
-		HasPassword: p.HasPassword,
-		Password:    p.Password,
-		Remote:      c.peer.Addr,
-		Listener:    c.peer.Listener,
-		TLS:         c.peer.TLS,
-		Gone:        c.hasGivenUp,
-	})
+	r := c.authRequest(string(p.Username), p.HasUsername)
+	r.HasPassword, r.Password, r.CleanStart, r.Gone = p.HasPassword, p.Password, p.CleanStart, c.hasGivenUp
+	who, result := c.m.opts.Auth.Authenticate(r)
 	return c.identified(who, result, p)
+}
+
+// authRequest describes the client and its connection.
+func (c *Client) authRequest(user string, hasUser bool) *auth.Request {
+	return &auth.Request{
+		ClientID: c.id, HasUsername: hasUser, Username: user,
+		Remote: c.peer.Addr, Listener: c.peer.Listener, TLS: c.peer.TLS, ProxyCommonName: c.peer.ProxyCommonName,
+	}
 }
 
 // identified takes over who the client is. Not nil: it is refused.
@@ -45,8 +48,19 @@ func (c *Client) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if result != auth.Allowed {
 		return c.loginFault(who, result, p)
 	}
+	id, err := c.m.opts.Binding.ClientID(&who, c.id, len(p.ClientID) == 0)
+	if err != nil {
+		return &mqtt.Error{
+			Code: mqtt.ClientIDNotValid, Reason: "the client ID does not belong to the user",
+			Facts: []any{"err", err, "key", "bindClientId"},
+		}
+	}
+	c.id, c.origin, c.recheck = id, xxhash.Sum64String(id), who.Recheck
+	if fault := c.checkBans(c.id); fault != nil {
+		return fault
+	}
 	c.may.Store(c.m.rules.Load().For(c.id, c.principal, who.Rules))
-	c.beginJudged()
+	c.beginJudged(who.Tags)
 	return nil
 }
 
@@ -59,7 +73,7 @@ func (c *Client) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 	switch {
 	case who.Claimed != "":
 		facts = append(facts, "claims", who.Claimed)
-	case p != nil && p.HasUsername && !c.m.opts.TokenNames:
+	case p != nil && p.HasUsername && !c.m.opts.TokenNames && !auth.LooksLikeToken(string(p.Username)):
 		facts = append(facts, "user", string(p.Username))
 	}
 	if who.Fault != nil {
@@ -84,6 +98,9 @@ func loginCode(r auth.Result) mqtt.ReasonCode {
 type expiries struct {
 	mu  sync.Mutex
 	due map[int64]map[*Client]bool
+	// next is the first second that may have clients. Certificates expire years ahead, each at its
+	// own second, so due must not be searched on every tick.
+	next int64
 }
 
 // watchLogin has ExpireLogins find c. It reports a login that has ended since it was looked at.
@@ -94,7 +111,10 @@ func (c *Client) watchLogin() *mqtt.Error {
 	if c.loginHolds != nil && !c.loginHolds() { // a file was read again while the client waited: RecheckLogins did not see it
 		return loginGone()
 	}
-	return nil
+	if c.recheck != nil {
+		c.m.rechecks.schedule(c)
+	}
+	return c.checkBans(c.id) // DisconnectBanned could not see the client until now
 }
 
 func (e *expiries) add(c *Client) {
@@ -107,6 +127,7 @@ func (e *expiries) add(c *Client) {
 		e.due[c.loginEnds] = map[*Client]bool{}
 	}
 	e.due[c.loginEnds][c] = true
+	e.next = min(e.next, c.loginEnds)
 }
 
 func (e *expiries) remove(c *Client) {
@@ -122,8 +143,13 @@ func (e *expiries) remove(c *Client) {
 func (e *expiries) before(second int64) (all []*Client) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if second <= e.next {
+		return nil
+	}
+	e.next = math.MaxInt64
 	for due, clients := range e.due {
 		if due >= second {
+			e.next = min(e.next, due)
 			continue
 		}
 		for c := range clients {
@@ -142,16 +168,10 @@ func (m *Manager) ExpireLogins(now time.Time) {
 
 // RecheckLogins ends the connections whose login does not hold any more, after what logins go by has changed.
 func (m *Manager) RecheckLogins() {
-	var gone []*Client
-	m.mu.Lock()
-	for _, c := range m.clients {
+	for _, c := range m.allClients() {
 		if c.loginHolds != nil && !c.loginHolds() {
-			gone = append(gone, c)
+			c.endLogin(loginGone())
 		}
-	}
-	m.mu.Unlock()
-	for _, c := range gone {
-		c.endLogin(loginGone())
 	}
 }
 
@@ -161,7 +181,11 @@ func (c *Client) endLogin(why *mqtt.Error) {
 	what, ended := refused, c.ended
 	if c.live.Load() {
 		what = cutOff
-		c.endLocked(why.Code, why.Reason)
+		code := why.Code
+		if code == mqtt.Banned { // only CONNACK has that code
+			code = mqtt.AdministrativeAction
+		}
+		c.endLocked(code, why.Reason)
 	} else {
 		c.refuseLocked(why.Code, why.Reason)
 	}

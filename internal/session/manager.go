@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,9 +28,10 @@ type Manager struct {
 	status status
 	rules  atomic.Pointer[acl.Rules] // see SetRules
 
-	admission admission
-	heldQoS0  atomic.Int64 // bytes of QoS 0 messages held for all clients; see order.go
+	admission *throttle.Gate // limits the CONNECTs that use the store
+	heldQoS0  atomic.Int64   // bytes of QoS 0 messages held for all clients; see order.go
 	expiries  expiries
+	rechecks  rechecks
 	judgeNow  chan struct{} // see JudgeNow
 
 	// Locks are taken in this order: Client.order; Manager.mu; Groups.mu and Group.mu of package share; Client.mu. Leaves are the trie's writer lock, pool.mu and the
@@ -65,11 +68,14 @@ func New(opts Options) (*Manager, error) {
 		return nil, err
 	}
 	m.wills.init()
-	m.admission.slots = make(chan struct{}, opts.Limits.PendingConnects)
+	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.taken, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
 	m.stopped.Go(m.tick)
 	if opts.Judge != nil {
 		m.stopped.Go(m.judgeAgain)
+	}
+	if opts.RecheckTick > 0 {
+		m.stopped.Go(m.recheckLoop)
 	}
 	if opts.Capabilities.Will {
 		m.stopped.Go(m.sweepPendingWills)
@@ -90,6 +96,13 @@ func (m *Manager) Connected() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.clients)
+}
+
+// allClients returns the clients that have claimed a client ID.
+func (m *Manager) allClients() []*Client {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.clients))
 }
 
 // Close writes what was acknowledged so far, waits for the sessions that are being written, at most until ctx ends, and stops

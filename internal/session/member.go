@@ -51,6 +51,10 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	case s.Only != nil && !s.Only(rec.Topic):
 		return share.Denied
 	}
+	read := c.checkReadLocked(rec.Topic)
+	if read == readDenied {
+		return share.Denied
+	}
 	d := c.sharedDeliveryLocked(rec, s, group)
 	if d.qos == 0 {
 		if c.conn.Full() {
@@ -59,7 +63,7 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 		c.sendQoS0(rec, &d)
 		return share.Sent
 	}
-	if !c.hasRoomForGroupsLocked() {
+	if !c.hasRoomForGroupsLocked() || read == readPending {
 		return share.Full
 	}
 	before := c.out.window.Len()

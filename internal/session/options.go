@@ -7,6 +7,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/follow"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/router"
@@ -36,6 +37,15 @@ type Options struct {
 	TokenNames   bool             // clients may give a token as user name: what they give is in no log
 	Now          func() time.Time // the time by which sessions and messages end; nil: time.Now
 	Wall         func() time.Time // the time that events tell; nil: Now
+
+	// CheckDeliveries has Judge asked about each topic that a client receives; see readcheck.go.
+	CheckDeliveries bool
+	// RecheckTick is how often clients are looked for whose auth.Recheck is due; 0: none has one.
+	RecheckTick time.Duration
+	Binding     auth.Binding
+	Bans        *ban.List     // nil: there are none
+	Flapping    *ban.Flapping // nil: nobody is banned automatically
+
 	// WillGrace is the time that clients have to come back after the process that served them has stopped, before their wills are published; 0: none.
 	WillGrace time.Duration
 

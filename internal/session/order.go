@@ -11,7 +11,7 @@ import (
 
 // MQTT orders only messages of the same QoS. Presence needs more: a device's "online" must not
 // reach a subscriber before the will of its previous connection, whatever the QoS of the two. A
-// message could overtake an older one of its topic in two ways, and is held back in both:
+// message could overtake an older one of its topic in two ways, and is delayed in both:
 //
 //   - The older message has QoS 2 and waits for its record in the store, or for room in the window
 //     of an MQTT 3 client.
@@ -30,6 +30,7 @@ type ordering struct {
 	unsent2       map[string]unsent2             // by topic
 	backlog       map[store.Queue][]*heldMessage // QoS 0 messages that wait for the session to catch up
 	backlogTopics map[string]int                 // how many of those each topic has
+	unchecked     []heldMessage                  // QoS 0 messages that wait for the authorization server
 	bytes         int                            // of all held QoS 0 messages
 }
 

@@ -2,8 +2,6 @@ package session
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
@@ -18,10 +16,7 @@ import (
 // SetRules replaces the rules of the file, also for clients that are connected and what they have subscribed to. nil: there is no file.
 func (m *Manager) SetRules(rules *acl.Rules) {
 	m.rules.Store(rules)
-	m.mu.Lock()
-	all := slices.Collect(maps.Values(m.clients))
-	m.mu.Unlock()
-	for _, c := range all {
+	for _, c := range m.allClients() {
 		c.followRules()
 	}
 }

@@ -157,7 +157,7 @@ func TestAdmission(t *testing.T) {
 	for i := range waitingPerSlot {
 		waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
 	}
-	testutil.Eventually(t, "all wait", func() bool { return b.m.admission.isFull() })
+	testutil.Eventually(t, "all wait", func() bool { return b.m.admission.Full() })
 	b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
 	b.connect(mqtt.V5, "clean")
 

@@ -225,11 +225,14 @@ func (c *Client) replaySome() (r *replay, done bool) {
 			return nil, false // SUBSCRIBE is being handled; it schedules the task
 		}
 		for len(r.recs) > 0 && !r.sub.Ended {
-			if !c.hasWindowRoomLocked() {
+			read := c.checkFirstReadLocked(r.recs)
+			if !c.hasWindowRoomLocked() || read == readPending {
 				c.out.waiting = true
 				return nil, false
 			}
-			c.sendRetainedLocked(r, &r.recs[0])
+			if read == readAllowed {
+				c.sendRetainedLocked(r, &r.recs[0])
+			}
 			r.recs = r.recs[1:]
 		}
 		if !r.sub.Ended {

@@ -54,8 +54,8 @@ func (c *Client) sendStatusLocked(s *subscription) {
 		}
 		if c.conn.Full() {
 			c.m.stats.Dropped[DropFull].Add(1)
-		} else if c.fits(rec, &d) {
-			c.write(rec, &d, 0)
+		} else {
+			c.writeQoS0Locked(rec, &d)
 		}
 	}
 }

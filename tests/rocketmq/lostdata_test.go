@@ -4,11 +4,14 @@ package rocketmq
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
@@ -29,9 +32,11 @@ type fleet struct {
 func TestDataIsLost(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
 	f := &fleet{t: t, c: c, kept: map[string]string{}}
-	for range 3 {
-		f.nodes = append(f.nodes, broker.Start(t, nodeOptions(c, "enableMetaModule=true")))
+	console := porttest.Addr(t)
+	for _, setting := range []string{broker.ConsoleAt(console), "consolePort=off", "consolePort=off"} {
+		f.nodes = append(f.nodes, broker.Start(t, nodeOptions(c, "enableMetaModule=true", setting)))
 	}
+	broker.MustCall(t, console, http.MethodPost, "/bans", `{"kind":"client","value":"stolen"}`)
 	f.begin()
 	f.isServed("at first")
 
@@ -49,6 +54,15 @@ func TestDataIsLost(t *testing.T) {
 	f.isServed("dropped")
 	f.isTold()
 	f.retain("anew")
+	fresh := broker.Start(t, nodeOptions(c))
+	testutil.Eventually(t, "a new node gets the ban that RocketMQ had lost", func() bool {
+		conn, _, err := mqtttest.Open(fresh.TCP, mqtttest.Hello("stolen"))
+		if err == nil {
+			_ = conn.Close()
+		}
+		return mqtttest.IsRefused(err, mqtt.Banned)
+	})
+	fresh.Stop()
 
 	testutil.Must(t, server.Kill())
 	testutil.Must(t, server.RestoreStore(yesterday))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/admin"
 	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/follow"
 	"github.com/rocketmqtt/rocketmqtt/internal/metrics"
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -56,9 +58,12 @@ func Start(t testing.TB, o Options) *Node {
 		t.Fatal(err)
 	}
 	n.History = admin.NewHistory()
+	bans, err := ban.Open(filepath.Join(t.TempDir(), "bans"), time.Now)
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
 		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Follow: follow.New(time.Now, func(*follow.Step) {}), Auth: everybody{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
-		Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
+		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
 	if o.Session != nil {
 		o.Session(&so)
@@ -79,6 +84,7 @@ func Start(t testing.TB, o Options) *Node {
 	t.Cleanup(n.stop)
 	ao := admin.Options{
 		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Follow: so.Follow,
+		Bans:     bans,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Warnings: func() []string { return nil },
 		Promise: func() (bool, string) { return true, "acknowledged messages survive a power loss" },

@@ -38,6 +38,7 @@ func Open(o Options) (*Store, error) {
 	s := &Store{opts: o, client: o.Client, ids: ids, node: hex.EncodeToString(node[:]), log: throttle.New(o.Logger, time.Second, o.Clock)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
+	s.readBans()
 	s.cluster.Tasks.Go(s.cluster.WatchTroubles)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
@@ -46,6 +47,7 @@ func Open(o Options) (*Store, error) {
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
 	s.cluster.Tasks.Go(s.keepAll)
+	s.cluster.Tasks.Go(s.keepBansShared)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
 	s.java.Start(o.Context)
 	return s, nil
@@ -69,7 +71,7 @@ func (s *Store) build() {
 		Choose:     func(topic string, qs []*cluster.Queue) *cluster.Queue { return s.java.ChooseQueue(topic, qs) },
 		Changed:    func(first string) { s.consumer.RouteChanged(first) },
 		Subscribed: func() []string { return s.consumer.Subscribed() },
-		Lost:       func(q *cluster.Queue) { s.logs.NotesLost(q) },
+		Lost:       s.notesLost,
 		BusyQueue:  func(b *cluster.Broker) *cluster.Queue { return s.BusyQueue(b) },
 	})
 	s.logs = queuelog.New(queuelog.Options{

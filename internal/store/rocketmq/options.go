@@ -48,6 +48,8 @@ type Options struct {
 	Address           netip.Addr      // goes into the ids of messages [127.0.0.1]
 	Clock             func() time.Time
 
+	Bans Bans // is shared with the other nodes [nothing is]
+
 	Java java.Settings // what is done for Java proxies beside this node
 
 	// ReplacedBrokers are the names of brokers that are gone for good, each with the one that has its part of the sessions and retained messages instead [none].

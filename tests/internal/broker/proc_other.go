@@ -22,6 +22,9 @@ func (b *Broker) RSS() (int64, error) {
 	return kb << 10, err
 }
 
+// PeakRSS is RSS, because ps does not report the peak.
+func (b *Broker) PeakRSS() (int64, error) { return b.RSS() }
+
 // halted reports whether SIGSTOP has reached the process.
 func (b *Broker) halted() (bool, error) {
 	out, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(b.PID())).Output()

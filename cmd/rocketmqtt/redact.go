@@ -1,0 +1,46 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// attachPasswords joins a password with its flag. The parser would otherwise take a password that
+// begins with a dash for a flag, and print it.
+func attachPasswords(args []string) (out []string) {
+	for i := 0; i < len(args); i++ {
+		if (args[i] == "-P" || args[i] == "--password") && i+1 < len(args) && strings.HasPrefix(args[i+1], "-") {
+			i++
+			out = append(out, "--password="+args[i])
+		} else {
+			out = append(out, args[i])
+		}
+	}
+	return out
+}
+
+var quotedValue = regexp.MustCompile(`(but got|perhaps try) .*`)
+
+// redactUsageError removes from an error of the parser the text that may be a secret: a password
+// after -p instead of -P, one with a space and no quotes, or one as a third argument of passwd.
+func redactUsageError(err error, args []string) string {
+	text := err.Error()
+	if extra, found := strings.CutPrefix(text, "unexpected argument "); found {
+		word, _, _ := strings.Cut(extra, ", did you mean")
+		if len(args) > 0 && word == args[0] && !strings.Contains(word, "=") { // a misspelled command
+			return text
+		}
+		if i := slices.Index(args, word); i >= 0 {
+			return "unexpected argument " + strconv.Itoa(i+1) + ", which is not shown because it may be a secret"
+		}
+		return "unexpected argument, which is not shown because it may be a secret"
+	}
+	for _, flag := range []string{"--port:", "--password:", "--set:", "--url:"} {
+		if strings.HasPrefix(text, flag) {
+			return quotedValue.ReplaceAllString(text, "but got something else")
+		}
+	}
+	return text
+}

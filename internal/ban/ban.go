@@ -1,0 +1,128 @@
+// Package ban keeps the list of banned client IDs, users and networks.
+//
+// Every node has the whole list in memory and in a journal in its data directory. Nodes on RocketMQ
+// also exchange their changes (share.go). Each entry has a version, and the highest version wins,
+// so nodes agree whatever the order in which changes arrive. A ban that was lifted stays as a
+// tombstone for as long as an older copy could bring it back.
+package ban
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"time"
+	"unicode/utf8"
+)
+
+// Kind is what a ban matches.
+type Kind string
+
+// The kinds of bans.
+const (
+	Client  Kind = "client"
+	User    Kind = "user"
+	Address Kind = "address" // an IP address or a network
+)
+
+const (
+	// MaxEntries limits bans and tombstones together.
+	MaxEntries = 100_000
+	// maxAutomatic is the size of the list above which no automatic ban is added, so that operators
+	// always have room.
+	maxAutomatic = MaxEntries / 2
+
+	maxValue  = 1024 // bytes
+	maxReason = 256  // bytes
+
+	// tombstoneTime is how long a node may be down without bringing back a lifted ban.
+	tombstoneTime = 30 * 24 * time.Hour
+)
+
+// Errors that callers distinguish.
+var (
+	ErrInvalid  = errors.New("invalid ban")
+	ErrFull     = fmt.Errorf("the list has its maximum of %d entries", MaxEntries)
+	ErrNotFound = errors.New("there is no such ban")
+)
+
+// Key identifies a ban.
+type Key struct {
+	Kind  Kind   `json:"kind"`
+	Value string `json:"value"`
+}
+
+// NewKey validates a key and normalizes its value.
+func NewKey(kind Kind, value string) (Key, error) {
+	switch {
+	case value == "" || len(value) > maxValue || !utf8.ValidString(value):
+		return Key{}, fmt.Errorf("%w: the value must be 1 to %d bytes of UTF-8", ErrInvalid, maxValue)
+	case kind == Client || kind == User:
+		return Key{kind, value}, nil
+	case kind != Address:
+		return Key{}, fmt.Errorf("%w: the kind must be client, user or address", ErrInvalid)
+	}
+	network, err := parseNetwork(value)
+	switch {
+	case err != nil:
+		return Key{}, fmt.Errorf("%w: want an IP address, or a network such as 10.0.0.0/8", ErrInvalid)
+	case network.IsSingleIP():
+		return Key{Address, network.Addr().String()}, nil
+	}
+	return Key{Address, network.String()}, nil
+}
+
+func parseNetwork(s string) (netip.Prefix, error) {
+	if addr, err := netip.ParseAddr(s); err == nil {
+		addr = addr.Unmap().WithZone("")
+		return addr.Prefix(addr.BitLen())
+	}
+	network, err := netip.ParsePrefix(s)
+	if mappedBits := 96; err == nil && network.Addr().Is4In6() && network.Bits() >= mappedBits {
+		network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedBits)
+	}
+	return network.Masked(), err
+}
+
+// Compare orders keys by kind, then by value.
+func (k Key) Compare(other Key) int {
+	return cmp.Or(cmp.Compare(k.Kind, other.Kind), cmp.Compare(k.Value, other.Value))
+}
+
+// Ban is one entry of the list. Its JSON form is stored. Times are Unix
+// milliseconds. A Ban is not modified once it is in the list.
+type Ban struct {
+	Key
+	Reason  string `json:"reason,omitempty"`
+	By      string `json:"by,omitempty"`
+	Version int64  `json:"version"`           // when it was made, and above any earlier version
+	Expires int64  `json:"expires,omitempty"` // 0: never
+	Lifted  bool   `json:"lifted,omitempty"`
+	Keep    int64  `json:"keep,omitempty"` // the entry is deleted then; 0: never
+}
+
+func (b *Ban) active(now int64) bool { return !b.Lifted && (b.Expires == 0 || now < b.Expires) }
+
+func (b *Ban) obsolete(now int64) bool { return b.Keep != 0 && now >= b.Keep }
+
+// compare orders the versions of one ban. Two nodes may have chosen the same version number.
+func (b *Ban) compare(other *Ban) int {
+	return cmp.Or(cmp.Compare(b.Version, other.Version), cmp.Compare(fmt.Sprint(*b), fmt.Sprint(*other)))
+}
+
+// supersede makes b the successor of old, which may be nil.
+func (b *Ban) supersede(old *Ban, now int64) {
+	b.Version, b.Keep = now, b.Expires
+	if old == nil {
+		return
+	}
+	b.Version = max(now, old.Version+1)
+	if b.Lifted || b.Expires != 0 { // b must outlive the copies of old
+		b.Keep = max(b.Expires, cmp.Or(old.Keep, now+tombstoneTime.Milliseconds()))
+	}
+}
+
+func (b *Ban) valid() bool {
+	key, err := NewKey(b.Kind, b.Value)
+	return err == nil && key == b.Key && b.Version > 0 && len(b.Reason) <= maxReason && len(b.By) <= maxValue
+}

@@ -1,0 +1,216 @@
+package ban
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// List is the bans that one node knows. It is safe for concurrent use.
+type List struct {
+	now     func() time.Time
+	changed chan struct{}
+	size    atomic.Int64 // len(entries), so that an empty list costs a CONNECT no lock
+
+	// write serializes changes and guards the journal. It is held over I/O, which Check never waits
+	// for.
+	write   sync.Mutex
+	journal *journal
+
+	mu       sync.RWMutex
+	entries  map[Key]*entry
+	networks map[netip.Prefix]*entry
+	lengths  [129]int // the number of networks with each prefix length
+}
+
+type entry struct {
+	Ban
+	shared int64 // when RocketMQ last stored this version; 0: not known
+}
+
+// Open loads the journal at path, which need not exist. Close releases it.
+func Open(path string, now func() time.Time) (*List, error) {
+	l := &List{now: now, changed: make(chan struct{}, 1), entries: map[Key]*entry{}, networks: map[netip.Prefix]*entry{}}
+	var err error
+	l.journal, err = openJournal(path, func(b *Ban) {
+		if old := l.entries[b.Key]; old == nil || b.compare(&old.Ban) > 0 {
+			l.putLocked(&entry{Ban: *b})
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return l, nil
+}
+
+// Close closes the journal.
+func (l *List) Close() error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	return l.journal.close()
+}
+
+// Changed receives a value after bans were added, by this node or another.
+func (l *List) Changed() <-chan struct{} { return l.changed }
+
+// Check returns a ban that matches a client, or nil. Empty arguments match nothing.
+func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
+	if l == nil || l.size.Load() == 0 {
+		return nil
+	}
+	now := l.now().UnixMilli()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, key := range [...]Key{{Client, clientID}, {User, user}} {
+		if e := l.entries[key]; e != nil && e.active(now) {
+			return &e.Ban
+		}
+	}
+	addr = addr.Unmap().WithZone("")
+	for bits, n := range l.lengths[:addr.BitLen()+1] {
+		if n == 0 {
+			continue
+		}
+		network, _ := addr.Prefix(bits) // bits is in range
+		if e := l.networks[network]; e != nil && e.active(now) {
+			return &e.Ban
+		}
+	}
+	return nil
+}
+
+// Add bans key, replacing an earlier ban. A duration of 0 is forever. The ban is durable on this
+// node when Add returns.
+func (l *List) Add(key Key, reason, by string, duration time.Duration) (Ban, error) {
+	if len(reason) > maxReason {
+		return Ban{}, fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalid, maxReason)
+	}
+	b := Ban{Key: key, Reason: reason, By: by[:min(len(by), maxValue)]}
+	if duration > 0 {
+		b.Expires = l.now().Add(duration).UnixMilli()
+	}
+	l.write.Lock()
+	defer l.write.Unlock()
+	err := l.change(&b, MaxEntries, true)
+	return b, err
+}
+
+// AddAutomatic is Add for a ban that the broker makes by itself. It never shortens an operator's
+// ban, and does not wait for the disk to sync.
+func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	now := l.now()
+	if e := l.entries[key]; e != nil && e.active(now.UnixMilli()) {
+		return nil
+	}
+	return l.change(&Ban{Key: key, Reason: reason, By: "automatic", Expires: now.Add(duration).UnixMilli()}, maxAutomatic, false)
+}
+
+// Lift ends a ban.
+func (l *List) Lift(key Key) error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	if e := l.entries[key]; e == nil || !e.active(l.now().UnixMilli()) {
+		return ErrNotFound
+	}
+	return l.change(&Ban{Key: key, Lifted: true}, MaxEntries, true)
+}
+
+// change stores a new version. The caller holds l.write, which is enough to read the entries.
+func (l *List) change(b *Ban, limit int, sync bool) error {
+	var old *Ban
+	if e := l.entries[b.Key]; e != nil {
+		old = &e.Ban
+	} else if len(l.entries) >= limit {
+		return ErrFull
+	}
+	b.supersede(old, l.now().UnixMilli())
+	if err := l.journal.append([]*Ban{b}, sync); err != nil {
+		return err
+	}
+	l.put(&entry{Ban: *b})
+	return nil
+}
+
+func (l *List) put(e *entry) {
+	l.mu.Lock()
+	l.putLocked(e)
+	l.mu.Unlock()
+	if !e.Lifted {
+		select {
+		case l.changed <- struct{}{}:
+		default:
+		}
+	}
+}
+
+func (l *List) putLocked(e *entry) {
+	l.deleteLocked(e.Key)
+	l.entries[e.Key] = e
+	if e.Kind == Address {
+		network, _ := parseNetwork(e.Value) // NewKey has validated it
+		l.networks[network] = e
+		l.lengths[network.Bits()]++
+	}
+	l.size.Store(int64(len(l.entries)))
+}
+
+func (l *List) deleteLocked(key Key) {
+	if l.entries[key] != nil && key.Kind == Address {
+		network, _ := parseNetwork(key.Value)
+		delete(l.networks, network)
+		l.lengths[network.Bits()]--
+	}
+	delete(l.entries, key)
+}
+
+// Purge deletes obsolete entries, and compacts the journal when it is mostly obsolete. It is called
+// periodically.
+func (l *List) Purge() error {
+	l.write.Lock()
+	defer l.write.Unlock()
+	now := l.now().UnixMilli()
+	kept := make([]*Ban, 0, len(l.entries))
+	for key, e := range l.entries {
+		if !e.obsolete(now) {
+			kept = append(kept, &e.Ban)
+			continue
+		}
+		l.mu.Lock()
+		l.deleteLocked(key)
+		l.mu.Unlock()
+	}
+	l.size.Store(int64(len(kept)))
+	return l.journal.compact(kept)
+}
+
+// Count returns the number of bans in effect.
+func (l *List) Count() (n int) {
+	now := l.now().UnixMilli()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, e := range l.entries {
+		if e.active(now) {
+			n++
+		}
+	}
+	return n
+}
+
+// Page returns up to limit bans in effect whose keys come after the given one, in order.
+func (l *List) Page(after Key, limit int) (page []*Ban, more bool) {
+	now := l.now().UnixMilli()
+	l.mu.RLock()
+	for key, e := range l.entries {
+		if e.active(now) && key.Compare(after) > 0 {
+			page = append(page, &e.Ban)
+		}
+	}
+	l.mu.RUnlock()
+	slices.SortFunc(page, func(a, b *Ban) int { return a.Compare(b.Key) })
+	return page[:min(len(page), limit)], len(page) > limit
+}

@@ -1,0 +1,109 @@
+package hook
+
+import (
+	"container/list"
+	"context"
+	"sync"
+)
+
+// fairLimiter bounds the concurrent requests to a server, and keeps the slow requests of some
+// clients from delaying those of others.
+//
+// Clients form groups, by user or by address. A group may start a request only while it has fewer
+// in flight than there are free slots. So one busy group takes half of the slots, two take a third
+// each, and room remains for a newcomer. Groups that wait take turns. A client waits for at most
+// one request per filter of its current packet, so the number of connections bounds the waiters.
+type fairLimiter struct {
+	mu      sync.Mutex
+	free    int
+	groups  map[string]*group
+	waiting list.List // of *group, in turn
+}
+
+type group struct {
+	name     string
+	inFlight int
+	waiters  list.List     // of chan struct{}
+	turn     *list.Element // in fairLimiter.waiting, if there are waiters
+}
+
+func newFairLimiter(slots int) *fairLimiter {
+	return &fairLimiter{free: slots, groups: map[string]*group{}}
+}
+
+// acquire waits for a slot until ctx ends. If it succeeds, the caller must call release.
+func (l *fairLimiter) acquire(ctx context.Context, name string) (*group, error) {
+	l.mu.Lock()
+	g := l.groups[name]
+	if g == nil {
+		g = &group{name: name}
+		l.groups[name] = g
+	}
+	if g.turn == nil && g.inFlight < l.free {
+		g.inFlight++
+		l.free--
+		l.mu.Unlock()
+		return g, nil
+	}
+	granted := make(chan struct{})
+	waiter := g.waiters.PushBack(granted)
+	if g.turn == nil {
+		g.turn = l.waiting.PushBack(g)
+	}
+	l.mu.Unlock()
+
+	select {
+	case <-granted:
+		return g, nil
+	case <-ctx.Done():
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	select {
+	case <-granted:
+		l.releaseLocked(g)
+	default:
+		g.waiters.Remove(waiter)
+		l.tidyLocked(g)
+	}
+	return nil, ctx.Err()
+}
+
+func (l *fairLimiter) release(g *group) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.releaseLocked(g)
+}
+
+func (l *fairLimiter) releaseLocked(g *group) {
+	g.inFlight--
+	l.free++
+	l.tidyLocked(g)
+	// Only groups with requests in flight are skipped, so the loop is bounded by the slots.
+	for turn := l.waiting.Front(); turn != nil && l.free > 0; {
+		next := turn.Value.(*group)
+		if next.inFlight >= l.free {
+			turn = turn.Next()
+			continue
+		}
+		next.inFlight++
+		l.free--
+		close(next.waiters.Remove(next.waiters.Front()).(chan struct{}))
+		l.waiting.MoveToBack(turn)
+		l.tidyLocked(next)
+		turn = l.waiting.Front()
+	}
+}
+
+func (l *fairLimiter) tidyLocked(g *group) {
+	if g.waiters.Len() > 0 {
+		return
+	}
+	if g.turn != nil {
+		l.waiting.Remove(g.turn)
+		g.turn = nil
+	}
+	if g.inFlight == 0 {
+		delete(l.groups, g.name)
+	}
+}

@@ -1,0 +1,64 @@
+// Package hook asks HTTP servers whether a client may connect, what it may do, and which keys sign
+// its tokens. It speaks the protocols of other brokers (see presets.go), so that servers written
+// for them work unchanged.
+//
+// It fails closed: a response only allows if the preset lists it as an allow, and if it asks for
+// nothing that this broker does not implement.
+package hook
+
+import (
+	"errors"
+	"log/slog"
+	"net/url"
+	"strings"
+	"time"
+)
+
+// Options describe the authentication and authorization servers.
+type Options struct {
+	Preset         string // one of Presets, or "" for none
+	Method         string // "" is POST for a request with a body, and GET otherwise
+	MaxConnections int    // concurrent requests of each of the two hooks
+
+	Login, ACL Hook
+
+	SuperuserURL  string
+	SuperuserBody *string // nil: the preset's
+	VhostURL      string  // RabbitMQ's vhost_path
+	ResourceURL   string  // RabbitMQ's resource_path
+
+	// Recheck is how often the credentials of a connected client are verified again; 0: never.
+	Recheck time.Duration
+
+	Ports map[string]int // by auth.Request.Listener, for ${sockport}
+	Log   *slog.Logger
+}
+
+// Hook describes one server. ${name} in the query, the body and the headers is a placeholder.
+type Hook struct {
+	URL     string
+	Body    *string  // JSON if it is an object, otherwise a form. nil: the preset's. "": none
+	Headers []string // "name: value"
+	Answer  string   // AnswerJSON, AnswerStatus or AnswerText. "": the preset's
+	Timeout time.Duration
+	Cache   time.Duration
+}
+
+// Values of Hook.Answer.
+const (
+	AnswerJSON   = "json"
+	AnswerStatus = "status"
+	AnswerText   = "text"
+)
+
+// CheckURL returns an error if a URL, without its query, cannot be requested.
+func CheckURL(s string) error {
+	u, err := url.Parse(s)
+	switch {
+	case err != nil, u.Scheme != "http" && u.Scheme != "https", u.Host == "", strings.Contains(s, "${"):
+		return errors.New("want http://host/path or https://host/path; placeholders are only supported in the query")
+	case u.User != nil:
+		return errors.New("a password in a URL would appear in logs: send it in a header")
+	}
+	return nil
+}

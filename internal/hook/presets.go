@@ -1,0 +1,195 @@
+package hook
+
+import (
+	"errors"
+	"net/http"
+	"strings"
+)
+
+// The presets, as the key httpPreset names them.
+const (
+	EMQX4    = "emqx4"
+	EMQX5    = "emqx5"
+	GoAuth   = "go-auth"
+	NanoMQ   = "nanomq"
+	RabbitMQ = "rabbitmq"
+	VerneMQ  = "vernemq"
+)
+
+// Presets lists the names of the presets.
+func Presets() []string { return []string{EMQX4, EMQX5, GoAuth, RabbitMQ, VerneMQ, NanoMQ} }
+
+// preset is the protocol of one broker: the default bodies of its requests, and how it reads a
+// response. contract_test.go lists each protocol in full.
+type preset struct {
+	login, superuser, publish, subscribe string
+	decode                               decoder
+}
+
+// decoder returns an error if the server has failed or was not understood. Clients are then told
+// to try again, and nothing is cached.
+type decoder func(r *response) (Answer, error)
+
+const (
+	jsonLogin = `{"clientid":"${clientid}","username":"${username}","password":"${password}"}`
+	jsonACL   = `{"clientid":"${clientid}","username":"${username}","action":"${action}","topic":"${topic}"}`
+	formLogin = "clientid=${clientid}&username=${username}&password=${password}"
+	formACL   = "access=${access}&username=${username}&clientid=${clientid}&ipaddr=${peerhost}&topic=${topic}"
+
+	emqx5ACL = `{"clientid":"${clientid}","username":"${username}","peerhost":"${peerhost}","action":"${action}",` +
+		`"topic":"${topic}","qos":"${qos}","retain":"${retain}"}`
+	goAuthACL = `{"username":"${username}","clientid":"${clientid}","topic":"${topic}","acc":${acc}}`
+
+	verneClient = `{"mountpoint":"","client_id":"${clientid}","username":${username_or_null},`
+
+	// RabbitMQ's MQTT plugin uses the virtual host "/" and the exchange amq.topic by default.
+	rabbitUser     = "username=${username}&vhost=%2F"
+	rabbitVhost    = rabbitUser + "&ip=${peerhost}&tags=${tags}&client_id=${clientid}"
+	rabbitResource = rabbitUser + "&resource=${resource}&name=${name}&permission=${permission}&tags=${tags}&client_id=${clientid}"
+	rabbitTopic    = rabbitUser + "&resource=topic&name=amq.topic&permission=${permission}&tags=${tags}&routing_key=${routing_key}" +
+		"&variable_map.client_id=${clientid}&variable_map.username=${username}&variable_map.vhost=%2F"
+)
+
+// presetOf returns a preset. answer is Hook.Answer.
+func presetOf(name, answer string) preset {
+	switch name {
+	case EMQX4:
+		const acl = formACL + "&mountpoint=${mountpoint}"
+		return preset{formLogin, "clientid=${clientid}&username=${username}", acl, acl, decodeEMQX4}
+	case EMQX5:
+		return preset{jsonLogin, "", emqx5ACL, emqx5ACL, decodeEMQX5}
+	case GoAuth:
+		return preset{jsonLogin, `{"username":"${username}"}`, goAuthACL, goAuthACL, goAuthDecoder(answer)}
+	case NanoMQ:
+		return preset{formLogin, formLogin, formACL, formACL, decodeEMQX4}
+	case RabbitMQ:
+		return preset{rabbitUser + "&client_id=${clientid}&password=${password}", "", rabbitTopic, rabbitTopic, decodeRabbitMQ}
+	case VerneMQ:
+		return preset{
+			login: verneClient + `"password":${password_or_null},"peer_addr":"${peerhost}","peer_port":${peerport},` +
+				`"clean_session":${clean_session}}`,
+			publish:   verneClient + `"qos":${qos},"topic":"${topic}","retain":${retain}}`,
+			subscribe: verneClient + `"topics":[{"topic":"${topic}","qos":${qos}}]}`,
+			decode:    decodeVerneMQ,
+		}
+	}
+	p := preset{jsonLogin, `{"clientid":"${clientid}","username":"${username}"}`, jsonACL, jsonACL, decodeAny}
+	switch answer {
+	case AnswerStatus:
+		p.decode = decodeStatus
+	case AnswerText:
+		p.decode = goAuthDecoder(AnswerText)
+	}
+	return p
+}
+
+// decodeAny is the default without a preset. It accepts the explicit answers of all brokers.
+func decodeAny(r *response) (Answer, error) {
+	switch {
+	case r.status == http.StatusNoContent:
+		return Answer{Verdict: Allow}, nil
+	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
+		return Answer{}, nil
+	case r.status/100 != 2:
+		return Answer{}, r.statusError()
+	}
+	b := r.read()
+	if b.meaning == silent && b.isText() { // mosquitto-go-auth: any text but "ok" is an error message
+		return Answer{}, nil
+	}
+	return b.answer()
+}
+
+// decodeStatus lets the status decide, unless the body contradicts it.
+func decodeStatus(r *response) (Answer, error) {
+	if r.status/100 != 2 {
+		return r.refusal()
+	}
+	b := r.read()
+	if b.meaning == silent {
+		b.meaning, b.authoritative = allows, false
+	}
+	return b.answer()
+}
+
+// decodeEMQX4 is also NanoMQ's. Both only accept 200, and take no permissions from the body.
+func decodeEMQX4(r *response) (Answer, error) {
+	if r.status != http.StatusOK {
+		return r.refusal()
+	}
+	a, err := decodeStatus(r)
+	a.Fields = nil
+	return a, err
+}
+
+// decodeEMQX5 differs from EMQX 5 in what it does with failures. EMQX passes them on to the next
+// source, which allows by default.
+func decodeEMQX5(r *response) (Answer, error) {
+	switch {
+	case r.status == http.StatusNoContent:
+		return Answer{Verdict: Allow}, nil
+	case r.status != http.StatusOK:
+		a, err := r.refusal()
+		if err == nil && r.isLogin && r.status/100 == 4 && r.status != http.StatusUnauthorized && r.status != http.StatusForbidden {
+			a = Answer{Verdict: Ignore}
+		}
+		return a, err
+	case r.mediaType != "" && r.mediaType != mediaJSON && r.mediaType != mediaForm:
+		return Answer{}, errors.New("the response is neither JSON nor a form")
+	}
+	b := r.read()
+	return b.answerIf(b.fields["result"] == "allow")
+}
+
+func decodeVerneMQ(r *response) (Answer, error) {
+	if r.status != http.StatusOK {
+		return r.refusal()
+	}
+	b := r.read()
+	b.authoritative = false
+	return b.answerIf(b.isJSON() && b.fields["result"] == "ok")
+}
+
+func decodeRabbitMQ(r *response) (Answer, error) {
+	if r.status != http.StatusOK && r.status != http.StatusCreated {
+		return r.refusal()
+	}
+	b := r.read()
+	word, tags, _ := strings.Cut(strings.ToLower(b.text), " ")
+	if b.meaning == ignores {
+		b.meaning = garbled
+	}
+	a, err := b.answerIf(word == "allow" && (r.isLogin || tags == ""))
+	a.Tags = strings.Join(strings.Fields(tags), " ")
+	return a, err
+}
+
+// goAuthDecoder returns the decoder for an http_response_mode of mosquitto-go-auth. If the mode is
+// not configured, it accepts only what is an allow beyond doubt. Assuming the plugin's default,
+// status, would turn the error messages of a server in text mode into allows.
+func goAuthDecoder(mode string) decoder {
+	return func(r *response) (Answer, error) {
+		if r.status/100 != 2 {
+			return r.refusal()
+		}
+		b := r.read()
+		b.authoritative = false
+		saysText, saysJSON := strings.EqualFold(b.text, "ok"), b.isJSON() && b.field("ok") == true
+		switch {
+		case mode == AnswerStatus && b.meaning == silent, mode == "" && b.text == "":
+			b.meaning = allows
+		case mode == AnswerStatus:
+		case mode == AnswerText && b.text != "ok", mode == AnswerJSON && !saysJSON, mode == "" && !saysText && !saysJSON:
+			return Answer{Reason: b.goAuthHint(mode)}, nil
+		}
+		return b.answer()
+	}
+}
+
+// goAuthHint explains a refusal that may come from a server in status mode.
+func (b *body) goAuthHint(mode string) error {
+	if mode != "" || b.meaning == denies {
+		return nil
+	}
+	return errors.New(`the body is not "ok": if http_response_mode was status, set httpLoginAnswer and httpAclAnswer to status`)
+}

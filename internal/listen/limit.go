@@ -1,0 +1,150 @@
+package listen
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"sync"
+)
+
+// HTTPLimit bounds the connections of an HTTP server. At the limit, a new connection evicts one
+// that is doing nothing useful, so that idle connections cannot lock anybody out. It only waits if
+// all connections are serving authenticated requests.
+type HTTPLimit struct {
+	limit int
+
+	mu    sync.Mutex
+	freed sync.Cond
+	conns map[*limitedConn]struct{}
+	clock uint64 // orders the changes of state
+}
+
+type connKey struct{}
+
+// LimitHTTP installs a limit in srv. Its listeners must be wrapped with Listener.
+func LimitHTTP(srv *http.Server, limit int) *HTTPLimit {
+	l := &HTTPLimit{limit: limit, conns: map[*limitedConn]struct{}{}}
+	l.freed.L = &l.mu
+	srv.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
+	srv.ConnState = func(c net.Conn, state http.ConnState) {
+		l.update(c.(*limitedConn), func(c *limitedConn) { c.busy = state == http.StateActive || state == http.StateHijacked })
+	}
+	return l
+}
+
+// Authenticated protects the connection of a request from eviction while it is busy.
+func Authenticated(ctx context.Context) {
+	if c, ok := ctx.Value(connKey{}).(*limitedConn); ok {
+		c.limit.update(c, func(c *limitedConn) { c.authenticated = true })
+	}
+}
+
+func (l *HTTPLimit) update(c *limitedConn, change func(*limitedConn)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change(c)
+	l.clock++
+	c.since = l.clock
+	l.freed.Broadcast()
+}
+
+// Listener returns inner with the limit applied.
+func (l *HTTPLimit) Listener(inner net.Listener) net.Listener {
+	return &limitedListener{Listener: inner, limit: l}
+}
+
+type limitedListener struct {
+	net.Listener
+	limit  *HTTPLimit
+	closed bool // guarded by limit.mu
+}
+
+// Accept implements net.Listener.
+func (ll *limitedListener) Accept() (net.Conn, error) {
+	inner, err := ll.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	l := ll.limit
+	c := &limitedConn{Conn: inner, limit: l}
+	if tcp, ok := inner.RemoteAddr().(*net.TCPAddr); ok {
+		c.from = tcp.AddrPort().Addr()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.conns) >= l.limit && !ll.closed {
+		if victim := l.victimLocked(); victim != nil {
+			delete(l.conns, victim)
+			go victim.Conn.Close() //nolint:errcheck // it is being dropped
+		} else {
+			l.freed.Wait()
+		}
+	}
+	if ll.closed {
+		_ = inner.Close()
+		return nil, net.ErrClosed
+	}
+	l.clock++
+	c.since, l.conns[c] = l.clock, struct{}{}
+	return c, nil
+}
+
+// victimLocked picks the connection to evict, or nil. It prefers the address with the most
+// candidates, so that a flood evicts itself. Then it prefers idle connections, and then old ones.
+func (l *HTTPLimit) victimLocked() (victim *limitedConn) {
+	perAddress := map[netip.Addr]int{}
+	for c := range l.conns {
+		if !c.authenticated {
+			perAddress[c.from]++
+		}
+	}
+	rank := func(c *limitedConn) (r int) {
+		if !c.authenticated {
+			r = 2 * perAddress[c.from]
+		}
+		if !c.busy {
+			r++
+		}
+		return r
+	}
+	for c := range l.conns {
+		if rank(c) > 0 && (victim == nil || rank(c) > rank(victim) || rank(c) == rank(victim) && c.since < victim.since) {
+			victim = c
+		}
+	}
+	return victim
+}
+
+// Close implements net.Listener.
+func (ll *limitedListener) Close() error {
+	ll.limit.mu.Lock()
+	ll.closed = true
+	ll.limit.freed.Broadcast()
+	ll.limit.mu.Unlock()
+	return ll.Listener.Close()
+}
+
+type limitedConn struct {
+	net.Conn
+	limit *HTTPLimit
+	from  netip.Addr
+
+	// Guarded by limit.mu.
+	busy, authenticated bool
+	since               uint64
+}
+
+// Close implements net.Conn.
+func (c *limitedConn) Close() error {
+	defer c.limit.update(c, func(c *limitedConn) { delete(c.limit.conns, c) })
+	return c.Conn.Close()
+}
+
+// CloseWrite lets net/http send an error response before it drops a body that it has not read.
+func (c *limitedConn) CloseWrite() error {
+	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return half.CloseWrite()
+	}
+	return nil
+}

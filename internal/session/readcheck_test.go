@@ -1,0 +1,82 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
+
+// topicJudge allows every subscription and publish, and decides about deliveries by topic.
+type topicJudge func(ctx context.Context, q *auth.Question) (bool, error)
+
+func (topicJudge) Name() string { return "http://judge/acl" }
+
+func (j topicJudge) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, error) {
+	if !q.Delivery || q.Client.Username == "all" {
+		return auth.Opinion{Allowed: true}, nil
+	}
+	allowed, err := j(ctx, q)
+	return auth.Opinion{Allowed: allowed}, err
+}
+
+func checkedBy(j topicJudge) func(*broker) {
+	return func(b *broker) { b.judge, b.checkDeliveries = j, true }
+}
+
+// Every way in which a message reaches a client is checked.
+func TestDeliveriesAreChecked(t *testing.T) {
+	for _, w := range ways() {
+		if strings.HasPrefix(w.name, "sent over") { // those were allowed when they were first sent
+			continue
+		}
+		t.Run(w.name, func(t *testing.T) {
+			t.Parallel()
+			b := newBroker(t, meta, withP2P, checkedBy(func(_ context.Context, q *auth.Question) (bool, error) { return q.Topic == w.topics[0], nil }))
+			w.send(b, w.topics, func() {}).gets(w.topics[0])
+		})
+	}
+}
+
+// While the server fails, messages wait, and then arrive in order. Other clients do not wait.
+func TestDeliveriesWaitForTheServer(t *testing.T) {
+	for qos := range byte(3) {
+		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
+			t.Parallel()
+			var up atomic.Bool
+			var failures atomic.Int64
+			b := newBroker(t, checkedBy(func(_ context.Context, q *auth.Question) (bool, error) {
+				if !up.Load() {
+					failures.Add(1)
+					return true, errors.New("down")
+				}
+				return !strings.HasPrefix(q.Topic, "secret"), nil
+			}))
+			slow, _ := b.connect(mqtt.V5, "slow", as("user"))
+			other, _ := b.connect(mqtt.V5, "other", as("all"))
+			slow.subscribe("#", qos)
+			other.subscribe("secret", 0)
+			for i, topic := range []string{"a", "secret", "a", "a"} {
+				_, fault := b.m.Publish(&store.Message{Topic: topic, Payload: fmt.Append(nil, i), QoS: qos})
+				if fault != nil {
+					t.Fatal(fault)
+				}
+			}
+			other.wantPublish("secret", "1", 0)
+			testutil.Eventually(t, "the server was asked", func() bool { return failures.Load() > 0 })
+			slow.nothing()
+			up.Store(true)
+			for _, payload := range []string{"0", "2", "3"} {
+				slow.wantPublish("a", payload, qos)
+			}
+			slow.nothing()
+		})
+	}
+}

@@ -1,0 +1,88 @@
+package session
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// rechecks holds the connected clients that have an auth.Recheck, with the time that it is due.
+type rechecks struct {
+	mu  sync.Mutex
+	due map[*Client]time.Time
+	all atomic.Bool // see RecheckNow
+}
+
+// schedule adds a client. The first check comes early by a random amount, so that a fleet that
+// connected at once is not checked at once.
+func (r *rechecks) schedule(c *Client) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.due == nil {
+		r.due = map[*Client]time.Time{}
+	}
+	r.due[c] = time.Now().Add(c.recheck.Interval - rand.N(c.recheck.Interval/2))
+}
+
+func (r *rechecks) remove(c *Client) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.due, c)
+}
+
+// takeDue returns the clients that are due, and schedules their next check.
+func (r *rechecks) takeDue(now time.Time) (clients []*Client) {
+	all := r.all.Swap(false)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for c, due := range r.due {
+		if all || !now.Before(due) {
+			clients, r.due[c] = append(clients, c), now.Add(c.recheck.Interval)
+		}
+	}
+	return clients
+}
+
+// RecheckNow makes every auth.Recheck due.
+func (m *Manager) RecheckNow() { m.rechecks.all.Store(true) }
+
+func (m *Manager) recheckLoop() {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	m.stopped.Go(func() {
+		<-m.stop
+		cancel()
+	})
+	tick := time.NewTicker(m.opts.RecheckTick)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-tick.C:
+			m.recheck(ctx, m.rechecks.takeDue(now))
+		}
+	}
+}
+
+func (m *Manager) recheck(ctx context.Context, clients []*Client) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, judgesAtOnce)
+	for _, c := range clients {
+		if slots <- struct{}{}; ctx.Err() != nil {
+			return
+		}
+		running.Go(func() {
+			defer func() { <-slots }()
+			switch valid, err := c.recheck.Check(ctx); {
+			case err == nil && !valid:
+				c.endLogin(loginGone())
+			case err != nil && ctx.Err() == nil:
+				m.log.Warn("failed to authenticate a connected client again; it stays connected", "err", err)
+			}
+		})
+	}
+}

@@ -1,0 +1,80 @@
+package rocketmq
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+)
+
+// Bans travel as notes in the registry, which every node tails. So they need no topic, and no
+// permission, that an installation does not already have.
+const (
+	banTag = "MQTT_SYS_BAN"
+	// banInterval is how often a node writes automatic bans, retries failed writes, and rewrites
+	// bans that RocketMQ is about to delete.
+	banInterval = 5 * time.Second
+)
+
+// Bans is the list of bans; see package ban for the methods.
+type Bans interface {
+	Unshared(after int64) (notes [][]byte)
+	Merge(note []byte, storedAt int64) bool
+	Lost()
+}
+
+func (s *Store) readBans() {
+	if bans := s.opts.Bans; bans != nil {
+		s.registry.OnNote(banTag, func(n registry.Note) bool { return bans.Merge(n.Body, n.StoredAt) })
+	}
+}
+
+// notesLost is called when a queue of the registry may have lost its notes.
+func (s *Store) notesLost(q *cluster.Queue) {
+	s.logs.NotesLost(q)
+	if s.opts.Bans != nil {
+		s.opts.Bans.Lost()
+	}
+}
+
+func (s *Store) keepBansShared() {
+	for s.opts.Bans != nil {
+		if cluster.Pause(s.ctx, banInterval); s.ctx.Err() != nil {
+			return
+		}
+		if err := s.ShareBans(s.ctx); err != nil && s.ctx.Err() == nil {
+			s.log.Warn("failed to share bans with the other nodes; retrying", "err", err)
+		}
+	}
+}
+
+// ShareBans writes the bans that RocketMQ does not have, or is about to delete. It writes to every
+// broker, so that a node that starts during an outage finds them, and succeeds if one stores them.
+func (s *Store) ShareBans(ctx context.Context) error {
+	var queues []*cluster.Queue
+	var due int64
+	for _, b := range s.cluster.Masters() {
+		if q := s.registry.QueueOn(b); q != nil {
+			queues, due = append(queues, q), max(due, s.registry.DueOn(b).Before)
+		}
+	}
+	for _, note := range s.opts.Bans.Unshared(due) {
+		now, errs := s.opts.Clock().UnixMilli(), make([]error, len(queues))
+		var writes sync.WaitGroup
+		for i, q := range queues {
+			writes.Go(func() { errs[i] = s.registry.WriteNote(ctx, q, banTag, note) })
+		}
+		writes.Wait()
+		if !slices.Contains(errs, nil) {
+			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrAway), errors.Join(errs...))
+		}
+		s.opts.Bans.Merge(note, now)
+	}
+	return nil
+}
