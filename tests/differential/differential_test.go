@@ -38,7 +38,7 @@ func newPair(t *testing.T) *pair {
 		"max_inflight_messages 0",       // no limit, where the client has none
 		"allow_duplicate_messages true", // otherwise MQTT 3 clients get the QoS of any one subscription that matches
 	}})
-	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt})
+	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024"}}) // as mosquitto
 	return &pair{mosquitto: newSide(mosquitto), ours: newSide(ours), used: map[string]int{}}
 }
 
