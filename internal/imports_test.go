@@ -58,9 +58,9 @@ func allowed() map[string][]string {
 		"internal/cursor": {"internal/store"},
 
 		"internal/store": {},
-		// blocks is which parts of a log a reader can skip, whoever keeps the log.
-		"internal/store/blocks": {},
-		"internal/store/local":  {"internal/store", "internal/store/blocks", "internal/store/view", "internal/throttle", "internal/topic"},
+		// index finds the messages of a topic filter, whoever keeps the log.
+		"internal/store/index": {"internal/store"},
+		"internal/store/local": {"internal/store", "internal/store/index", "internal/store/view", "internal/throttle", "internal/topic"},
 		// view is what a changelog of sessions amounts to, whoever keeps that.
 		"internal/store/view":      {"internal/store"},
 		"internal/store/changelog": {"internal/store", "internal/store/view", "internal/throttle"},
@@ -78,12 +78,12 @@ func allowed() map[string][]string {
 			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/view",
 		},
 		"internal/store/rocketmq/queuelog": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/blocks", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
+			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
 			"internal/store/rocketmq/registry",
 		},
 		"internal/store/rocketmq/consume": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/blocks", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view",
+			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/index", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
+			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/topic",
 		},
 		"internal/store/rocketmq/java": {
 			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/consume",
@@ -165,9 +165,10 @@ func doors() map[string][]string {
 		"github.com/magiconair/properties": {"internal/config"},
 		"github.com/coder/websocket":       {"internal/client", "internal/console", "internal/server"},
 		"github.com/pires/go-proxyproto":   {"internal/listen", "internal/server"},
-		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/admin/admintest", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view"},
-		"github.com/cespare/xxhash/v2":     {"internal/follow", "internal/session", "internal/store/changelog", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
+		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/admin/admintest", "internal/store/index", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view"},
+		"github.com/cespare/xxhash/v2":     {"internal/follow", "internal/session", "internal/store/changelog", "internal/store/index", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
 		"golang.org/x/sys/unix":            {"internal/filewatch", "internal/server"},
+		"golang.org/x/sync/singleflight":   {"internal/store/local"},
 		"golang.org/x/sync/semaphore":      {"internal/api"},
 		// It checks requests and describes them (OpenAPI), and needs no other module.
 		"github.com/danielgtaylor/huma/v2": {"internal/api"},

@@ -141,7 +141,8 @@ type Config struct {
 	RequireSendOK         bool
 	MaxPendingBytes       int64
 	MaxRecentBytes        int64
-	MaxIndexBytes         int64  // 0: there is no index
+	MaxIndexBytes         int64 // 0: there is no index; Auto: it depends on the store
+	MaxCatchUpBytes       int64
 	RetryTopic            string // of RocketMQ; "": none
 	LMQDispatch           string // LMQAuto, LMQAlways or LMQNever
 	MaxLMQs               int    // light queues that clients can have this node write to

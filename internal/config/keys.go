@@ -153,6 +153,12 @@ func storeKeys() []Key {
 			"The oldest messages are deleted when the log is larger than this, first those that no session waits for. 0: no limit."),
 		key(ServiceConf, "diskReserve", "256MB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.DiskReserve },
 			"Free space that is left on the disk. Before it is reached, the oldest messages that no session waits for are deleted. When that gives too little, publishes are refused with 0x97 until there is room again."),
+		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.MaxIndexBytes },
+			"Disk space in dataDir for the topic index, which lets a returning session read only its own messages. At the limit the oldest part is dropped, "+
+				"and sessions scan that part of the log. auto: 1GB on RocketMQ; standalone, the index shrinks with the log. 0: no index."),
+		key(ServiceConf, "maxCatchUpBytes", "128MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.MaxCatchUpBytes },
+			"Memory for payloads of 4KB or more that were read from the log and wait for slow clients. Sessions that receive the same message share it. "+
+				"At the limit, other sessions wait with their large messages."),
 	}
 }
 
@@ -211,8 +217,6 @@ func rocketmqKeys() []Key {
 			"Memory of messages that RocketMQ has not acknowledged. At the limit publishers wait."),
 		key(ServiceConf, "maxRecentBytes", "64MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.MaxRecentBytes },
 			"Memory of the newest messages, kept for clients that were slow for a moment: they need not read them from RocketMQ again."),
-		key(ServiceConf, "maxIndexBytes", "1GB", sizes(0, 1<<50), func(c *Config) *int64 { return &c.MaxIndexBytes },
-			"Size on disk, in dataDir, of the index of messages, by which clients that come back pass over what is not for them: about 6 bytes a message. At the limit its older half is dropped. 0: there is none, and all is read."),
 		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever), func(c *Config) *string { return &c.LMQDispatch },
 			"Whether messages go to the light queues (LMQ) that clients of Java proxies read; they are sent one by one then, not in batches. auto: while there are Java proxies on the same RocketMQ, and 3 days longer, for their clients that come here or go back."),
 		key(ServiceConf, "clientRetryTopic", "off", topicNames(), func(c *Config) *string { return &c.RetryTopic },

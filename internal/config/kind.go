@@ -381,6 +381,29 @@ func sizes(low, high int64) kind[int64] {
 	}
 }
 
+// Auto is the value of a size that depends on other keys.
+const Auto = -1
+
+// sizesOrAuto is sizes with the additional value Auto.
+func sizesOrAuto(low, high int64) kind[int64] {
+	k := sizes(low, high)
+	return kind[int64]{
+		allowed: k.allowed + ", or auto",
+		parse: func(s string) (int64, error) {
+			if strings.EqualFold(s, "auto") {
+				return Auto, nil
+			}
+			return k.parse(s)
+		},
+		format: func(n int64) string {
+			if n == Auto {
+				return "auto"
+			}
+			return k.format(n)
+		},
+	}
+}
+
 // sizeInts is sizes for values that are ints in Config.
 func sizeInts(low, high int) kind[int] {
 	k := sizes(int64(low), int64(high))

@@ -55,7 +55,7 @@ func TestDefaults(t *testing.T) {
 		HTTP:  hook.Options{MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute}},
 		Store: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20,
 		RetentionTime: 72 * time.Hour, DiskReserve: 256 << 20,
-		DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second, MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, MaxIndexBytes: 1 << 30, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
+		DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second, MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
 		SystemTopicPrefix: "MQTT_SYS_", NodeHeartbeat: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,
 		MetaModule: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30, LogLevel: slog.LevelInfo, LogFormat: LogText,
 	}

@@ -13,11 +13,19 @@ import (
 // Cursor is how far somebody has come in one queue.
 type Cursor struct {
 	Queue store.Queue
-	Live  bool  // the router hands over every record from Next on; else they are read from the store, until the end of the queue
-	Away  bool  // the queue was out of reach a moment ago
+	Live  bool // the router hands over every record from Next on; else they are read from the store, until the end of the queue
+	Away  bool // the queue was out of reach a moment ago
+
+	// Pending is set before a Read, and stays set if that returns store.ErrPending. Setting it
+	// afterwards could miss the call of store.Query.Ready.
+	Pending bool
+
 	Next  int64 // offset: records below were dealt with
 	Since int64 // not 0: Next is not known yet, it is where this time begins (store.Log.At)
 }
+
+// IsBlocked reports whether the queue cannot be read now. A timer or a callback ends that.
+func (c *Cursor) IsBlocked() bool { return c.Away || c.Pending }
 
 // List has one cursor for each queue; it is short.
 type List []Cursor
@@ -75,21 +83,41 @@ func (l *List) Resume(start []store.Position, since int64, queues []store.Queue)
 	}
 }
 
-// Behind returns a cursor that is not live, one that is not out of reach if there is one; nil when all are live. Queues have their turns, beginning behind last, which was read
-// last. Otherwise a queue that fills faster than its messages are acknowledged would have the others wait for ever.
+// Behind returns a cursor that is not live, one that is not blocked if there is one; nil when all
+// are live. Queues have their turns, beginning behind last, which was read last. Otherwise a queue
+// that fills faster than its messages are acknowledged would have the others wait for ever.
 func (l List) Behind(last store.Queue) *Cursor {
 	var away *Cursor
 	first := 1 + slices.IndexFunc(l, func(c Cursor) bool { return c.Queue == last })
 	for i := range l {
 		switch c := &l[(first+i)%len(l)]; {
 		case c.Live:
-		case !c.Away:
+		case !c.IsBlocked():
 			return c
 		default:
 			away = c
 		}
 	}
 	return away
+}
+
+// CountBehind returns how many cursors are not live.
+func (l List) CountBehind() (n int) {
+	for i := range l {
+		if !l[i].Live {
+			n++
+		}
+	}
+	return n
+}
+
+// SetPending sets Cursor.Pending in the queues of some cursors.
+func (l List) SetPending(some []Cursor, pending bool) {
+	for i := range some {
+		if c := l.Find(some[i].Queue); c != nil {
+			c.Pending = pending
+		}
+	}
 }
 
 // Live reports whether all cursors are.

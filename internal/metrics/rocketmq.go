@@ -9,6 +9,12 @@ func count(name string, value func(*RocketMQ) int64, help string) family {
 	}}
 }
 
+// level turns a counter into a gauge.
+func level(f family) family {
+	f.kind = gauge
+	return f
+}
+
 func rocketmqSending() []family {
 	return []family{
 		{
@@ -47,6 +53,8 @@ func rocketmqReading() []family {
 	return []family{
 		count("read_messages_total", func(r *RocketMQ) int64 { return r.Read },
 			"Messages read from the topics that are followed, those included that nobody here has subscribed to."),
+		count("discarded_messages_total", func(r *RocketMQ) int64 { return r.Discarded },
+			"Messages among these that no client of this node subscribed to. If they are the majority, more nodes add little capacity: give the traffic that devices subscribe to its own first-level topic."),
 		count("duplicate_messages_total", func(r *RocketMQ) int64 { return r.Duplicates },
 			"Second copies among these, of messages that were sent again. They are left out."),
 		count("foreign_messages_total", func(r *RocketMQ) int64 { return r.Foreign },
@@ -58,11 +66,15 @@ func rocketmqReading() []family {
 		count("expired_offsets_total", func(r *RocketMQ) int64 { return r.Expired },
 			"Offsets that brokers had deleted before they were read, those of other topics included. Lengthen the brokers' fileReservedTime."),
 		count("skipped_offsets_total", func(r *RocketMQ) int64 { return r.Skipped },
-			"Offsets that sessions did not have to read when they came back, since the index of messages in dataDir says that nothing for them is there."),
+			"Offsets that returning sessions skipped because the topic index shows nothing for them there."),
 		count("shared_pulls_total", func(r *RocketMQ) int64 { return r.Shared },
 			"Reads of RocketMQ that a session which came back did not have to make, since another one had made it a moment before."),
+		level(count("index_bytes", func(r *RocketMQ) int64 { return r.IndexBytes },
+			"Size of the topic index on disk. maxIndexBytes limits it.")),
+		count("index_backfilled_offsets_total", func(r *RocketMQ) int64 { return r.IndexBackfilled },
+			"Offsets that this node had to index while returning sessions waited. This is normal on a new node and after a restart."),
 		count("index_halved_total", func(r *RocketMQ) int64 { return r.IndexHalved },
-			"Times that this index had reached maxIndexBytes and its older half was dropped: sessions that are away for longer than it reaches back read everything."),
+			"Times that the topic index reached maxIndexBytes and its oldest part was dropped. Sessions scan that part of the log."),
 	}
 }
 
@@ -94,10 +106,6 @@ func rocketmqSessions() []family {
 }
 
 func rocketmqRetained() []family {
-	level := func(f family) family {
-		f.kind = gauge
-		return f
-	}
 	return []family{
 		level(count("retained_messages", func(r *RocketMQ) int64 { return r.Retained.Messages },
 			"Retained messages, of all nodes. maxRetainedTopicNum bounds them for each first topic level.")),

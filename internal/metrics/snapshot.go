@@ -54,14 +54,15 @@ type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 
 // Sessions are the clients'.
 type Sessions struct {
-	Connected, Stored      int64
-	Subscriptions, Filters int64
-	Shared                 int64 // subscriptions
-	Sending, Receiving     int64 // messages under way
-	Behind                 int64 // that catch up
-	FurthestBehind         int64 // offsets
-	CatchUps               int64 // times one began to
-	MissedOffsets          int64
+	Connected, Stored         int64
+	Subscriptions, Filters    int64
+	Shared                    int64 // subscriptions
+	Sending, Receiving        int64 // messages under way
+	Behind                    int64 // that catch up
+	FurthestBehind            int64 // offsets
+	CatchUps                  int64 // times one began to
+	MissedOffsets             int64
+	CatchUpBytes, BudgetWaits int64 // of maxCatchUpBytes
 }
 
 // Traffic is in one direction.
@@ -87,21 +88,22 @@ type Events struct{ Stored, Full, Refused int64 }
 
 // Store is the embedded log.
 type Store struct {
-	Append, Sync            Histogram // seconds
-	Batch                   Histogram // records
-	WrittenBytes            int64
-	Waits                   int64
-	FirstOffset, NextOffset int64
-	Segments, Bytes         int64
-	Oldest                  time.Time
-	DroppedSegments         int64
-	DroppedBytes            int64
-	FreedSegments           int64
-	LostMessages            int64
-	Kept, KeptBytes         int64 // messages
-	DiskFree, DiskReserve   int64
-	Full                    bool
-	Retained, RetainedBytes int64
+	Append, Sync                                Histogram // seconds
+	Batch                                       Histogram // records
+	WrittenBytes                                int64
+	Waits                                       int64
+	FirstOffset, NextOffset                     int64
+	Segments, Bytes                             int64
+	Oldest                                      time.Time
+	DroppedSegments                             int64
+	DroppedBytes                                int64
+	FreedSegments                               int64
+	LostMessages                                int64
+	IndexBytes, IndexBackfilled, IndexEvictions int64
+	Kept, KeptBytes                             int64 // messages
+	DiskFree, DiskReserve                       int64
+	Full                                        bool
+	Retained, RetainedBytes                     int64
 }
 
 // RocketMQ is what is sent to it and read from it.
@@ -116,6 +118,8 @@ type RocketMQ struct {
 	LMQNotMoved             int64 // light queues of sessions
 
 	Read, Duplicates, Foreign, Unreadable int64 // messages
+	Discarded                             int64 // messages
+	IndexBytes, IndexBackfilled           int64
 	WentBack                              int64 // logs
 	Expired, Skipped                      int64 // offsets
 	Shared, IndexHalved                   int64 // pulls, times

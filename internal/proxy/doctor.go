@@ -11,6 +11,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -167,33 +168,69 @@ func examineBroker(ctx context.Context, cfg *config.Config, login Login) []Findi
 	if !ready {
 		return found
 	}
-	return append(found, examineMessage(ctx, cfg, login)...)
+	return slices.Concat(found, examineDiscards(ctx, cfg), examineMessage(ctx, cfg, login))
 }
 
-// examineHealth returns what the broker says of itself. ready is false only if it says that it is not.
+func exporterURL(cfg *config.Config, path string) string {
+	return "http://" + net.JoinHostPort(reachable(cfg.ExporterAddress), cfg.ExporterPort.String()) + path
+}
+
+// getLines returns the status and the lines of a response. There is at least one line.
+func getLines(ctx context.Context, url string) (status int, lines []string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, healthTime)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+	if err != nil {
+		return 0, nil, err
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer func() { _ = resp.Body.Close() }() // it was read
+	const maxBody = 1 << 20
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
+	return resp.StatusCode, strings.Split(strings.TrimSpace(string(body)), "\n"), err
+}
+
+// examineDiscards reports a node that reads much from RocketMQ for nothing.
+func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
+	if cfg.Store != config.StoreRocketMQ || !cfg.Exporter || cfg.ExporterPort == config.Off {
+		return nil
+	}
+	_, lines, _ := getLines(ctx, exporterURL(cfg, "/metrics")) // examineHealth reports errors
+	var read, discarded float64
+	for _, line := range lines {
+		switch name, value, _ := strings.Cut(line, " "); name {
+		case "rocketmqtt_rocketmq_read_messages_total":
+			read, _ = strconv.ParseFloat(value, 64)
+		case "rocketmqtt_rocketmq_discarded_messages_total":
+			discarded, _ = strconv.ParseFloat(value, 64)
+		}
+	}
+	const minDiscarded = 10_000 // fewer cost nothing worth a warning
+	if discarded < minDiscarded || discarded <= read/2 {
+		return nil
+	}
+	return []Finding{{
+		Level: Doubtful,
+		Text:  fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup", 100*discarded/read, read),
+		Hint:  "a node reads every message of a first-level topic that it needs: put commands under their own first level (docs/scaling.md)",
+	}}
+}
+
+// examineHealth returns what the broker says of itself. ready is false only if it says that it is
+// not.
 func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, ready bool) {
 	if !cfg.Exporter || cfg.ExporterPort == config.Off {
 		return nil, true
 	}
-	ctx, cancel := context.WithTimeout(ctx, healthTime)
-	defer cancel()
-	url := "http://" + net.JoinHostPort(reachable(cfg.ExporterAddress), cfg.ExporterPort.String()) + "/readyz"
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
-	if err != nil {
-		return []Finding{{Level: Broken, Text: err.Error()}}, true
-	}
-	resp, err := http.DefaultClient.Do(req)
+	url := exporterURL(cfg, "/readyz")
+	status, lines, err := getLines(ctx, url)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: fmt.Sprintf("no broker answers questions about its health at %s", url), Hint: "start it: rocketmqtt serve, with the same configuration"}}, true
 	}
-	defer func() { _ = resp.Body.Close() }() // it was read
-	const most = 64 << 10
-	body, err := io.ReadAll(io.LimitReader(resp.Body, most))
-	if err != nil {
-		return []Finding{{Level: Broken, Text: fmt.Sprintf("%s: %v", url, err)}}, true
-	}
-	lines := strings.Split(strings.TrimSpace(string(body)), "\n")
-	if resp.StatusCode != http.StatusOK {
+	if status != http.StatusOK {
 		p := admin.ProblemOf(lines[0])
 		text, _, _ := strings.Cut(p.Text, " err=") // the findings about RocketMQ say it in short
 		return []Finding{{Level: Broken, Text: "the broker here is not ready: " + text, Hint: p.Hint}}, false

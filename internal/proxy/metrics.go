@@ -59,6 +59,7 @@ func (p *Proxy) snapshot() *metrics.Snapshot {
 	}
 	s.Bans = int64(p.bans.Count())
 	s.Sessions.Stored = p.store.CountSessions()
+	s.Sessions.CatchUpBytes = p.sessions.CatchUpBytes()
 	s.Sessions.Filters = int64(p.router.Filters())
 	s.SurvivesPowerLoss, _ = p.describeDurability()
 	s.Failed = p.store.Err() != nil
@@ -72,6 +73,8 @@ func (p *Proxy) snapshot() *metrics.Snapshot {
 		fillChangelog(&s.RocketMQ.Sessions, p.rocketmq.ChangelogStats())
 		fillRetained(&s.RocketMQ.Retained, p.rocketmq.RetainedStats())
 		fillClient(s.RocketMQ, p.client.Stats())
+		s.RocketMQ.Discarded = p.router.Unmatched()
+		s.RocketMQ.IndexBytes = p.rocketmq.IndexBytes()
 		s.RocketMQ.Unavailable = p.rocketmq.Accepting() != nil
 	}
 	return s
@@ -129,7 +132,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 	s.Sessions = metrics.Sessions{
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
 		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.Furthest,
-		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(),
+		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),
 	}
 }
 
@@ -157,6 +160,7 @@ func fillEvents(to *metrics.Events, from *events.Stats) {
 
 func fillStore(s *metrics.Snapshot, from local.Stats) {
 	s.Store = &metrics.Store{
+		IndexBytes: from.IndexBytes, IndexBackfilled: from.IndexBackfilled, IndexEvictions: from.IndexEvictions,
 		Append: metrics.Histogram(from.Appends), Sync: metrics.Histogram(from.Syncs), Batch: metrics.Histogram(from.Batches),
 		WrittenBytes: from.Written, Waits: from.Waits,
 		FirstOffset: from.First, NextOffset: from.Next,
@@ -177,7 +181,8 @@ func fillRocketMQ(to *metrics.RocketMQ, from *rocketmq.Stats) {
 	to.Read, to.Duplicates = from.Read.Load(), from.Duplicates.Load()
 	to.Foreign, to.Unreadable = from.Foreign.Load(), from.Unreadable.Load()
 	to.WentBack, to.Expired, to.Paused = from.WentBack.Load(), from.Expired.Load(), from.Paused.Load()
-	to.Skipped, to.Shared, to.IndexHalved = from.Skipped.Load(), from.Shared.Load(), from.IndexHalved.Load()
+	to.Skipped, to.Shared, to.IndexHalved = from.Skipped.Load(), from.Shared.Load(), from.Index.Evictions.Load()
+	to.IndexBackfilled = from.Index.Backfilled.Load()
 	to.RouteErrors, to.BrokersFailed = from.RouteErrors.Load(), from.BrokersFailed.Load()
 	to.TopicsCreated, to.TopicsDenied = from.TopicsCreated.Load(), from.TopicsRefused.Load()
 	to.NotRetained, to.RetainedUnread = from.NotRetained.Load(), from.RetainedUnread.Load()

@@ -176,6 +176,7 @@ func (p *Proxy) sessionOptions() session.Options {
 			User:            session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
 			FailedLogins:    c.FailedLogins,
 			QueuedMessages:  c.QueuedMessages,
+			CatchUpBytes:    c.MaxCatchUpBytes,
 			PendingConnects: c.PendingConnects,
 			PublishRate:     c.PublishRate,
 			PublishBytes:    c.PublishBytes,

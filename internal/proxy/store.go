@@ -119,6 +119,14 @@ func mayFollow(c *config.Config) error {
 	return nil
 }
 
+// maxIndexBytes translates the key for the stores, in whose options 0 is the default.
+func maxIndexBytes(c *config.Config) int64 {
+	if c.MaxIndexBytes == config.Auto {
+		return 0
+	}
+	return cmp.Or(c.MaxIndexBytes, -1)
+}
+
 func localOptions(p *Proxy) local.Options {
 	c := p.cfg
 	return local.Options{
@@ -127,6 +135,7 @@ func localOptions(p *Proxy) local.Options {
 		RetentionTime:  orNever(c.RetentionTime),
 		RetentionBytes: c.RetentionBytes,
 		DiskReserve:    c.DiskReserve,
+		MaxIndexBytes:  maxIndexBytes(c),
 		LendBytes:      server.CopiedPayload, // sessions keep nothing of a QoS 0 message but its topic
 
 		MaxRetained:      int64(c.MaxRetained),
@@ -176,7 +185,7 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 		RequireSendOK:     c.RequireSendOK,
 		MaxPendingBytes:   c.MaxPendingBytes,
 		MaxRecentBytes:    c.MaxRecentBytes,
-		MaxIndexBytes:     cmp.Or(c.MaxIndexBytes, -1), // none
+		MaxIndexBytes:     maxIndexBytes(c),
 		Java:              java.Settings{Dispatch: java.Dispatch(c.LMQDispatch), MaxLightQueues: c.MaxLMQs, RetryTopic: c.RetryTopic, Listed: listed},
 		Address:           hostAddress(c.LocalIP()),
 	}

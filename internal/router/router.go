@@ -13,6 +13,8 @@ type Router struct {
 	trie *topic.Trie[*list]
 	p2p  sync.Map // client id -> *Subscription: what is addressed to that client
 	done sync.Map // store.Queue -> *atomic.Int64: records below it were handed to every subscription
+
+	unmatched atomic.Int64
 }
 
 // New returns an empty router.
@@ -46,14 +48,23 @@ func (r *Router) Filters() int { return r.trie.Len() }
 // called by one goroutine at a time per queue, and by any for QoS 0 that is not written.
 func (r *Router) Deliver(batch []store.Record) {
 	sc := scratches.Get().(*scratch)
+	unmatched := int64(0)
 	for i := range batch {
-		r.deliver(&batch[i], sc)
+		if !r.deliver(&batch[i], sc) {
+			unmatched++
+		}
 	}
 	sc.release()
 	if last := batch[len(batch)-1].Position; last.Offset >= 0 {
+		if unmatched > 0 {
+			r.unmatched.Add(unmatched)
+		}
 		r.progress(last.Queue).Store(last.Offset + 1)
 	}
 }
+
+// Unmatched counts the stored messages that matched no subscription of a connected client.
+func (r *Router) Unmatched() int64 { return r.unmatched.Load() }
 
 // Match calls f for every subscription that matches topic.
 func (r *Router) Match(topic string, f func(s *Subscription)) {
@@ -76,12 +87,13 @@ func (r *Router) progress(q store.Queue) *atomic.Int64 {
 	return p.(*atomic.Int64)
 }
 
-func (r *Router) deliver(rec *store.Record, sc *scratch) {
+func (r *Router) deliver(rec *store.Record, sc *scratch) (matched bool) {
 	addressed := r.addressed(rec.Topic)
 	if addressed != nil {
 		sc.many = append(sc.many, addressed)
 	}
 	sc.lists = r.trie.MatchAppend(sc.lists[:0], rec.Topic)
+	matched = addressed != nil || len(sc.lists) > 0
 	for _, l := range sc.lists {
 		l.each(func(s *Subscription) {
 			if !s.many.Load() && addressed == nil {
@@ -95,4 +107,5 @@ func (r *Router) deliver(rec *store.Record, sc *scratch) {
 	if len(sc.many) > 0 {
 		sc.deliverMany(rec)
 	}
+	return matched
 }

@@ -20,11 +20,54 @@ func (c *Client) afterPause() {
 
 func (c *Client) flag() *taskFlag { return &c.task }
 
-// run implements task: it begins QoS 2 deliveries, sends again what an earlier connection left, and reads what the session missed.
-func (c *Client) run() (again bool) {
-	if !c.beginAll() || !c.resendAll() || !c.replayAll() {
-		return false
+// run implements task. It begins QoS 2 deliveries, sends again what an earlier connection left,
+// sends retained messages, and reads what the session missed.
+func (c *Client) run(in lane) (next lane) {
+	if !c.beginAll() {
+		return noLane
 	}
+	c.mu.Lock()
+	c.releasePayloadsLocked()
+	own, resends := liveLane, len(c.out.resend) > 0
+	if c.out.returning {
+		own = backlogLane
+	}
+	c.mu.Unlock()
+	wrongLane := in == liveLane && own == backlogLane
+	switch {
+	case wrongLane && resends:
+		return own
+	case !c.resendAll() || !c.replayAll():
+		return noLane
+	case wrongLane || c.catchUp():
+		return own
+	}
+	return noLane
+}
+
+// catchUp reads pages for as long as each brings a queue to its end, so that a device that is owed
+// little is done in one turn. It reports whether there is more to do at once.
+func (c *Client) catchUp() (again bool) {
+	for {
+		c.mu.Lock()
+		behind := c.out.cursors.CountBehind()
+		c.mu.Unlock()
+		again = c.readPage()
+		c.mu.Lock()
+		c.releasePayloadsLocked()
+		left := c.out.cursors.CountBehind()
+		if left == 0 {
+			c.out.returning = false
+			c.dropQueryLocked()
+		}
+		c.mu.Unlock()
+		if !again || left >= behind {
+			return again
+		}
+	}
+}
+
+func (c *Client) readPage() (again bool) {
 	c.mu.Lock()
 	if c.hasEndsToFindLocked() {
 		c.mu.Unlock()
@@ -42,32 +85,63 @@ func (c *Client) run() (again bool) {
 		c.mu.Unlock()
 		return false
 	}
-	if p.Away {
+	if p.IsBlocked() {
 		c.mu.Unlock()
 		return false
 	}
 	all := c.out.cursors.Together(p, c.m.opts.Store.Spread(p.Queue))
+	c.out.cursors.SetPending(all, true)
 	c.out.turn = p.Queue
 	c.out.waiting = false
 	bytes := cursor.PageSize(c.countFreeLocked())
-	index := c.subscriptionIndexLocked()
-	q := &store.Query{Filters: index.filters(), Match: index.matches}
+	q, index := c.queryLocked()
 	c.mu.Unlock()
 
 	pg, at, err := cursor.ReadPage(c.m.opts.Store, all, q, bytes)
+	if errors.Is(err, store.ErrPending) {
+		return true
+	}
+	c.mu.Lock()
+	c.out.cursors.SetPending(all, false)
+	if err == nil && pg == nil {
+		c.out.cursors.FallBack(c.m.opts.Store.Spread(at.Queue), c.m.opts.Router.Done)
+	}
+	c.mu.Unlock()
 	switch {
 	case err != nil:
 		return c.readFailed(at, err)
 	case pg == nil:
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.out.cursors.FallBack(c.m.opts.Store.Spread(at.Queue), c.m.opts.Router.Done)
 		return true
 	case pg.Missed > 0:
 		c.m.stats.MissedOffsets.Add(pg.Missed)
 		c.m.log.Warn("a session was away for longer than messages are kept", "client", c.id, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return c.caughtUp(pg, index)
+}
+
+// queryLocked returns the query for the present subscriptions, and the index that it was made of.
+func (c *Client) queryLocked() (*store.Query, *subIndex) {
+	if index := c.subscriptionIndexLocked(); c.out.queryOf != index {
+		c.dropQueryLocked()
+		c.out.query = &store.Query{Filters: index.filters(), Match: index.matches, Ready: c.storeIsReady}
+		c.out.queryOf = index
+	}
+	return c.out.query, c.out.queryOf
+}
+
+func (c *Client) dropQueryLocked() {
+	if c.out.query != nil {
+		c.out.query.Cancel()
+		c.out.query, c.out.queryOf = nil, nil
+	}
+}
+
+// storeIsReady is store.Query.Ready.
+func (c *Client) storeIsReady() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out.cursors.SetPending(c.out.cursors, false)
+	c.m.work.schedule(c)
 }
 
 // caughtUp delivers what was read, as far as there is room, and rejoins the tail when it is reached. What was read for
@@ -78,13 +152,13 @@ func (c *Client) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 	if c.out.index != index {
 		return true
 	}
-	for i, from := range pg.From {
+	for _, from := range pg.From {
 		p := c.out.cursors.At(from.Queue)
 		p.Next, p.Since = from.Offset, 0
-		if pg.Next[i].Offset > from.Offset {
-			c.out.stale = true // no checkpoint tells how far it is
-		}
 	}
+	// No checkpoint tells how far the session has come. Skipping is cheap to repeat, so it is not
+	// worth a record that every node has to read.
+	c.out.stale = c.out.stale || len(pg.Records) > 0
 	var p *cursor.Cursor
 	for i := range pg.Records {
 		if c.ended {
@@ -95,7 +169,7 @@ func (c *Client) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 			p = c.out.cursors.At(rec.Queue)
 		}
 		read := c.checkFirstReadLocked(pg.Records[i:])
-		if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() || read == readPending {
+		if !c.sendHeldBeforeLocked(rec.Position) || !c.hasRoomLocked() || read == readPending || !c.holdPayloadLocked(rec, false) {
 			p.Next = rec.Offset
 			c.out.waiting = true
 			return false
@@ -255,6 +329,7 @@ func (r *recorded2) Appended(_ uint64, _ store.Position, err error) {
 		return
 	}
 	c.writeBegunLocked(&r.b)
+	c.releasePayloadsLocked()
 }
 
 // noteBeginStoredLocked notes that the store has answered the beginning of a QoS 2 delivery.

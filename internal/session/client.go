@@ -184,6 +184,8 @@ func (c *Client) leaveTailLocked() {
 	}
 	c.out.cursors.Freeze(c.m.opts.Router.Done)
 	c.dropHeldLocked()
+	c.dropQueryLocked()
+	c.releasePayloadsLocked()
 }
 
 // packet is any packet that can be encoded.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
@@ -264,7 +265,7 @@ func (c *Client) alias(o *mqtt.Outgoing) {
 		c.out.aliases = map[string]uint16{}
 	}
 	o.TopicAlias = uint16(len(c.out.aliases) + 1)
-	c.out.aliases[o.Topic] = o.TopicAlias
+	c.out.aliases[strings.Clone(o.Topic)] = o.TopicAlias // the topic shares its memory with the payload
 }
 
 // beginning is a QoS 2 delivery that is about to be recorded.

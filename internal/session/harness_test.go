@@ -51,6 +51,7 @@ type broker struct {
 
 	judgeAgain      time.Duration
 	checkDeliveries bool
+	fullAbove       int // a payload of this size fills a connection; 0: none does
 	missed          func(client, filter string) []store.Position
 	unacked         func(client string) []store.Position
 	left            func(client string, filters []string, cursor, open []store.Position)
@@ -175,6 +176,9 @@ func (cl *client) Send(b []byte) { cl.take(append([]byte(nil), b...)) }
 
 // SendPublish implements Conn.
 func (cl *client) SendPublish(header, payload []byte) {
+	if n := cl.b.fullAbove; n > 0 && len(payload) >= n {
+		cl.full.Store(true)
+	}
 	cl.take(append(append([]byte(nil), header...), payload...))
 }
 

@@ -17,16 +17,17 @@ import (
 
 // Manager owns the connected sessions and the shared subscription groups of this process.
 type Manager struct {
-	opts   Options
-	stats  Stats
-	log    *throttle.Logger
-	groups *share.Groups
-	wills  pendingWills
-	work   *pool
-	twins  twins
-	guard  guard
-	status status
-	rules  atomic.Pointer[acl.Rules] // see SetRules
+	opts     Options
+	stats    Stats
+	log      *throttle.Logger
+	groups   *share.Groups
+	wills    pendingWills
+	work     *pool
+	payloads payloadBudget
+	twins    twins
+	guard    guard
+	status   status
+	rules    atomic.Pointer[acl.Rules] // see SetRules
 
 	admission *throttle.Gate // limits the CONNECTs that use the store
 	heldQoS0  atomic.Int64   // bytes of QoS 0 messages held for all clients; see order.go
@@ -62,6 +63,7 @@ func New(opts Options) (*Manager, error) {
 	m.graceEnds = opts.Now().Add(opts.WillGrace)
 	m.rules.Store(opts.Rules)
 	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
+	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*Client]int64{}
 	m.work = newPool()
 	if err := m.loadGroups(); err != nil {
 		m.work.close()

@@ -223,8 +223,14 @@ type job struct {
 	task taskFlag
 }
 
-func (j *job) run() (again bool) { return j.do() }
-func (j *job) flag() *taskFlag   { return &j.task }
+func (j *job) flag() *taskFlag { return &j.task }
+
+func (j *job) run(lane) lane {
+	if j.do() {
+		return liveLane
+	}
+	return noLane
+}
 
 // newJob returns a function that schedules do; see share.Options.Task.
 func (m *Manager) newJob(do func() (again bool)) (schedule func()) {

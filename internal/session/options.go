@@ -95,6 +95,7 @@ type Limits struct {
 	Address, User    Quota         // of one address, and of one user that has logged in [none]
 	FailedLogins     int           // in a row from one address, before only ten a second are looked at [any number]
 	QueuedMessages   int           // messages that a session receives of those that arrived while it was offline [all]
+	CatchUpBytes     int64         // of large payloads that were read from the log and wait for slow clients [128 MiB]
 	PendingConnects  int           // CONNECTs that use the store at a time [1024]
 	PublishRate      int           // messages a second that one client may publish [any number]
 	PublishBytes     int64         // bytes of PUBLISH packets a second [any number]
@@ -117,6 +118,9 @@ func (l Limits) withDefaults() Limits {
 		l.TopicAliases = 32
 	}
 	def(&l.Subscriptions, 10_000)
+	if l.CatchUpBytes <= 0 {
+		l.CatchUpBytes = 128 << 20
+	}
 	if l.Sessions <= 0 {
 		l.Sessions = 1_000_000
 	}

@@ -22,6 +22,11 @@ type outgoing struct {
 	aside    []inflight.Entry // of those, what is out of reach; tried again later
 	retrying bool             // a timer runs that will
 
+	returning bool             // the session was resumed and has not caught up yet
+	query     *store.Query     // of the pages that it reads; nil while it is live
+	queryOf   *subIndex        // what query was made of
+	payloads  []store.Position // that it holds in the payloadBudget
+
 	queuedBelow []store.Position // the end of the log when the session was resumed; for Limits.QueuedMessages
 	queued      int              // messages below that which were read for this connection
 
@@ -44,12 +49,13 @@ type outgoing struct {
 	overtaken  map[string]uint64 // topic of which something newer was sent -> lastReplay then; nil without replays
 	ahead      []ahead           // retained messages that may still come from the tail
 
-	groups  []*share.Group // a member of a shared subscription
-	pause   cursor.Pause
-	waiting bool  // something is owed and there was no room: acknowledgements must schedule
-	follows bool  // the last Progress said so
-	stale   bool  // since the last Progress an entry of it was acknowledged, or the session read on
-	held    int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
+	groups    []*share.Group // a member of a shared subscription
+	pause     cursor.Pause
+	waiting   bool  // something is owed and there was no room: acknowledgements must schedule
+	follows   bool  // the last Progress said so
+	postponed bool  // the first Progress of this connection was put off by one tick
+	stale     bool  // since the last Progress an entry of it was acknowledged, or the session read messages
+	held      int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
 }
 
 // addCursor adds the cursor of a queue that came to be known.

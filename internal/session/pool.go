@@ -5,23 +5,44 @@ import (
 	"sync"
 )
 
-// task is something that has work to do off the store's and the network's goroutines: a client or a group that
-// catches up.
+// task has work to do off the store's and the network's goroutines. It is a client or a shared
+// subscription.
 type task interface {
-	// run does a bounded part of the work and reports whether there is more to do at once.
-	run() (again bool)
+	// run does a bounded part of the work and returns the lane in which to go on at once, or
+	// noLane.
+	run(in lane) (next lane)
 	flag() *taskFlag
 }
 
-// taskFlag says where a task stands; guarded by pool.mu. So a task is queued at most once and runs on one goroutine at a time, and
-// the queue is never longer than there are clients and groups.
-type taskFlag struct{ queued, running, again bool }
+// lane is a queue of tasks with its own goroutines.
+type lane int
+
+const (
+	// liveLane has everything that connected clients wait for: QoS 2 deliveries, retained messages,
+	// shared subscriptions, and sessions that fell behind for a moment.
+	liveLane lane = iota
+	// backlogLane has the sessions that read what they missed while they were offline. After an
+	// outage that is the whole fleet, and nobody else should wait behind it.
+	backlogLane
+
+	noLane
+)
+
+// taskFlag is the state of a task; pool.mu guards it. A task is in each lane at most once, so no
+// lane is longer than there are tasks. It runs on one goroutine at a time.
+type taskFlag struct {
+	queued  [noLane]bool
+	again   [noLane]bool // to be queued when the current run ends
+	running bool
+}
 
 // pool runs tasks in turn on a fixed number of goroutines.
 type pool struct {
-	mu      sync.Mutex
-	wake    sync.Cond
-	queue   []task
+	mu    sync.Mutex
+	lanes [noLane]struct {
+		queue []task
+		wake  sync.Cond
+	}
 	running int // tasks
 	closed  bool
 	done    sync.WaitGroup
@@ -29,69 +50,84 @@ type pool struct {
 
 func newPool() *pool {
 	p := &pool{}
-	p.wake.L = &p.mu
-	for range max(4, 2*runtime.GOMAXPROCS(0)) { // they wait for the store's disk, so more than there are processors
-		p.done.Go(p.loop)
+	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than processors.
+	procs := runtime.GOMAXPROCS(0)
+	for l, n := range [noLane]int{liveLane: max(4, 2*procs), backlogLane: max(16, 4*procs)} {
+		p.lanes[l].wake.L = &p.mu
+		for range n {
+			p.done.Go(func() { p.loop(lane(l)) })
+		}
 	}
 	return p
 }
 
-// schedule sees to it that t runs once more from now on. It does not block.
-func (p *pool) schedule(t task) {
-	f := t.flag()
+// schedule makes t run in the live lane at least once more. It does not block.
+func (p *pool) schedule(t task) { p.scheduleIn(liveLane, t) }
+
+func (p *pool) scheduleIn(l lane, t task) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	switch {
-	case p.closed || f.queued:
+	p.pushLocked(t, l)
+}
+
+func (p *pool) pushLocked(t task, l lane) {
+	switch f := t.flag(); {
+	case p.closed || f.queued[l]:
 	case f.running:
-		f.again = true
+		f.again[l] = true
 	default:
-		p.push(t)
+		f.queued[l] = true
+		p.lanes[l].queue = append(p.lanes[l].queue, t)
+		p.lanes[l].wake.Signal()
 	}
 }
 
-func (p *pool) push(t task) {
-	t.flag().queued = true
-	p.queue = append(p.queue, t)
-	p.wake.Signal()
-}
-
-func (p *pool) loop() {
-	for {
-		p.mu.Lock()
-		for len(p.queue) == 0 && !p.closed {
-			p.wake.Wait()
+func (p *pool) loop(l lane) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for own := &p.lanes[l]; !p.closed; {
+		if len(own.queue) == 0 {
+			own.wake.Wait()
+			continue
 		}
-		if p.closed {
-			p.mu.Unlock()
-			return
-		}
-		t := p.queue[0]
-		p.queue[0] = nil
-		p.queue = p.queue[1:]
-		f := t.flag()
-		f.queued, f.running, f.again = false, true, false
-		p.running++
-		p.mu.Unlock()
-
-		again := t.run()
-
-		p.mu.Lock()
-		f.running = false
-		p.running--
-		if (again || f.again) && !p.closed {
-			p.push(t)
-		}
-		p.mu.Unlock()
+		t := own.queue[0]
+		own.queue[0] = nil
+		own.queue = own.queue[1:]
+		t.flag().queued[l] = false
+		p.runLocked(t, l)
 	}
 }
 
-// close ends all goroutines after what they are doing.
+// runLocked runs t, without holding mu meanwhile.
+func (p *pool) runLocked(t task, l lane) {
+	f := t.flag()
+	if f.running { // in the other lane
+		f.again[l] = true
+		return
+	}
+	f.running = true
+	p.running++
+	p.mu.Unlock()
+	next := t.run(l)
+	p.mu.Lock()
+	p.running--
+	again := f.again
+	f.running, f.again = false, [noLane]bool{}
+	for l := range noLane {
+		if again[l] || l == next {
+			p.pushLocked(t, l)
+		}
+	}
+}
+
+// close ends all goroutines after their current tasks.
 func (p *pool) close() {
 	p.mu.Lock()
 	p.closed = true
-	p.queue = nil
-	p.wake.Broadcast()
+	for l := range p.lanes {
+		p.lanes[l].queue = nil
+		p.lanes[l].wake.Broadcast()
+	}
 	p.mu.Unlock()
 	p.done.Wait()
 }

@@ -13,7 +13,7 @@ import (
 func (p *pool) idle() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.queue) == 0 && p.running == 0
+	return len(p.lanes[liveLane].queue)+len(p.lanes[backlogLane].queue) == 0 && p.running == 0
 }
 
 // wantIdle fails the test unless the pool comes to rest and stays so: nobody waits by running in circles.

@@ -21,6 +21,7 @@ func (m *Manager) tick() {
 		if !m.inGrace() {
 			m.sweep()
 		}
+		m.wakePayloadWaiters()
 		drops.logDrops(m)
 		m.guard.tidy(time.Now())
 		m.ticked.Add(1)
@@ -104,6 +105,11 @@ func (c *Client) progress(v []store.Position, now int64) *store.Change {
 		c.out.held = now
 	}
 	write := c.out.stale || live && !c.out.follows && len(c.out.cursors) > 0 || holds && now-c.out.held >= patience
+	if write && !c.out.follows && !c.out.postponed && (!live || c.out.window.Len() > 0) {
+		// A device that has just returned is usually done by the next tick, and then needs one
+		// record.
+		write, c.out.postponed = false, true
+	}
 	var ch *store.Change
 	if write {
 		ch = c.progressLocked()

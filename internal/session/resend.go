@@ -87,12 +87,18 @@ func (c *Client) resend(e *inflight.Entry) bool {
 		return c.readFailed(e.At, err)
 	}
 	c.mu.Lock()
+	if !c.holdPayloadLocked(&rec, false) {
+		c.out.resend = slices.Insert(c.out.resend, 0, *e)
+		c.mu.Unlock()
+		return false
+	}
 	may := c.mayHaveLocked(&rec, e.Group)
 	d := c.redeliveryLocked(&rec, e)
 	ok := may && (e.QoS == 2 || !c.expired(&rec)) && c.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
 	if ok {
 		c.writeOrHoldLocked(&rec, &d, e.PacketID)
 	}
+	c.releasePayloadsLocked()
 	c.mu.Unlock()
 	if !ok {
 		c.abandon(e)

@@ -70,6 +70,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 		}
 	}
 	c.out.rewind(old)
+	c.out.returning = true
 	c.oweAgain()
 	c.setMany(c.countFiltersLocked() > 1)
 	for _, s := range c.subs {
@@ -77,7 +78,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 			c.routeTo(s)
 		}
 	}
-	c.m.work.schedule(c)
+	c.m.work.scheduleIn(backlogLane, c)
 }
 
 // joinAll makes the client a connected member of the groups that it resumed.

@@ -231,7 +231,9 @@ func (c *Client) replaySome() (r *replay, done bool) {
 				return nil, false
 			}
 			if read == readAllowed {
+				c.holdPayloadLocked(&r.recs[0], true) // waiting would not free the page that was read
 				c.sendRetainedLocked(r, &r.recs[0])
+				c.releasePayloadsLocked()
 			}
 			r.recs = r.recs[1:]
 		}

@@ -21,6 +21,8 @@ type Stats struct {
 	Lagging   atomic.Int64 // times a session or group left the tail
 	Dropped   [dropReasons]atomic.Int64
 
+	BudgetWaits atomic.Int64 // times that a session waited for Limits.CatchUpBytes
+
 	// MissedOffsets counts log offsets that were deleted before a session or group read them. They
 	// include other topics, so they are no count of lost messages.
 	MissedOffsets atomic.Int64

@@ -21,6 +21,7 @@ type Group struct {
 	name     string // "$share/name/filter"
 	schedule func() // has run called
 	sub      router.Subscription
+	query    store.Query // of the pages that it reads
 
 	waiting atomic.Bool // something is owed and no member had room
 
@@ -54,6 +55,7 @@ func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	g.schedule = gs.opts.Task(g.runTask)
 	g.sub.Target = g
 	g.sub.Filter = filter
+	g.query = store.Query{Filters: []string{filter}, Match: matches(filter), Ready: g.storeIsReady}
 	if g.groups.clustered { // where it stands is told with its units
 		g.founded = start
 		return g
@@ -176,7 +178,7 @@ func (g *Group) runTask() (again bool) {
 	}
 	g.mu.Lock()
 	p := g.cursors.Behind(g.lastRead)
-	if p == nil || p.Away || len(g.members) == 0 || g.ended {
+	if p == nil || p.IsBlocked() || len(g.members) == 0 || g.ended {
 		g.mu.Unlock()
 		return false
 	}
@@ -186,11 +188,17 @@ func (g *Group) runTask() (again bool) {
 		return false
 	}
 	all := g.cursors.Together(p, g.opts.Store.Spread(p.Queue))
+	g.cursors.SetPending(all, true)
 	g.lastRead = p.Queue
 	g.mu.Unlock()
 
-	filter := g.sub.Filter
-	pg, at, err := cursor.ReadPage(g.opts.Store, all, &store.Query{Filters: []string{filter}, Match: matches(filter)}, cursor.PageSize(free))
+	pg, at, err := cursor.ReadPage(g.opts.Store, all, &g.query, cursor.PageSize(free))
+	if errors.Is(err, store.ErrPending) {
+		return true
+	}
+	g.mu.Lock()
+	g.cursors.SetPending(all, false)
+	g.mu.Unlock()
 	switch {
 	case err != nil:
 		return g.noteReadFailure(at, err)
@@ -204,6 +212,14 @@ func (g *Group) runTask() (again bool) {
 		g.opts.Log.Warn("a shared subscription waited for longer than messages are kept", "group", g.name, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
 	return g.handOutPage(pg)
+}
+
+// storeIsReady is store.Query.Ready.
+func (g *Group) storeIsReady() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.cursors.SetPending(g.cursors, false)
+	g.schedule()
 }
 
 // findRoomLocked returns how many messages the members take before they acknowledge one. 0: they take none, or a moment is waited for more room; then the group is

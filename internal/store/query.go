@@ -1,9 +1,37 @@
 package store
 
+import (
+	"sync"
+	"sync/atomic"
+)
+
 // Query says which topics a reader wants, in a form that lets a store skip what cannot match.
+//
+// A reader should use one Query for all its pages, because the store keeps the results of index
+// lookups in it. Its fields must not change after the first Read. Concurrent calls of Read may
+// share a Query if they read different queues.
 type Query struct {
-	// Filters are MQTT topic filters without $share: a message is wanted when one of them matches its topic.
+	// Filters are MQTT topic filters without $share. A message is wanted if one of them matches.
 	Filters []string
-	// Match decides exactly; it is called for the topics that Filters may match.
+	// Match decides exactly. It is called for the topics that Filters may match.
 	Match func(topic string) bool
+	// Ready, if not nil, lets Read return ErrPending instead of waiting for the store to index a
+	// backlog. The store then calls Ready, on any goroutine, when Read can make progress.
+	Ready func()
+
+	once      sync.Once
+	state     any
+	cancelled atomic.Bool
 }
+
+// State returns the store's private state of q. The first call creates it.
+func (q *Query) State(create func() any) any {
+	q.once.Do(func() { q.state = create() })
+	return q.state
+}
+
+// Cancel tells the store that the reader no longer waits for Ready.
+func (q *Query) Cancel() { q.cancelled.Store(true) }
+
+// IsCancelled reports whether Cancel was called.
+func (q *Query) IsCancelled() bool { return q.cancelled.Load() }

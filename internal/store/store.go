@@ -20,6 +20,8 @@ var (
 	ErrAway     = errors.New("store: out of reach")     // what is asked for is, or would go, where nothing answers now; to be tried again
 	ErrTopic    = errors.New("store: topic refused")    // there is no place for messages of this topic, and none may be made
 
+	ErrPending = errors.New("store: backlog not indexed yet") // see Query.Ready
+
 	ErrPrincipal = errors.New("store: somebody else's session") // the session belongs to another principal
 	ErrTaken     = errors.New("store: session taken over")      // another process serves the client: what this one writes about its session does not count
 )
@@ -133,7 +135,8 @@ type Log interface {
 	// Read returns records of from.Queue, in order, beginning at from.Offset: those whose topic q wants. next is the offset to go on from, above every record that Read looked at.
 	// It stops after about maxBytes, at the durable end, or earlier. At the end there are no records, and next is from.Offset.
 	// When the records at from have expired, Read goes on with the oldest that is kept, without error. missed counts the offsets in between.
-	// ErrAway: the same call is to be tried again later.
+	// ErrAway: the same call is to be tried again later. ErrPending: it is to be repeated when
+	// q.Ready has been called.
 	Read(from Position, q *Query, maxBytes int) (recs []Record, next int64, missed int64, err error)
 
 	// Get returns the record at p. ErrExpired: it is no longer kept. ErrAway: as Read. A retained message is kept.

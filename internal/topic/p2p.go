@@ -25,5 +25,8 @@ func Addressee(name string) string {
 	return client
 }
 
+// AddressedTo returns a filter that matches every topic that is addressed to client.
+func AddressedTo(client string) string { return "+/p2p/" + client + "/#" }
+
 // Addressable reports whether a client with this id can be an addressee: the id is one level of a topic's name.
 func Addressable(client string) bool { return client != "" && !strings.ContainsAny(client, "/+#") }

@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -87,4 +88,25 @@ func (c *Changelog) Nodes() (all []Node) {
 	}
 	slices.SortFunc(all, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	return all
+}
+
+// EachSubscription visits the subscriptions of all stored sessions until visit wants no more.
+func (c *Changelog) EachSubscription(visit func(*store.Subscription) (more bool)) error {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return err
+	}
+	defer done()
+	err = view.EachSession(c.db, func(s *store.Session) error {
+		for i := range s.Subscriptions {
+			if !visit(&s.Subscriptions[i]) {
+				return view.Stop
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, view.Stop) {
+		return nil
+	}
+	return err
 }

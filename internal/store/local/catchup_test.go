@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
@@ -52,9 +54,10 @@ type archive struct {
 }
 
 const (
-	archived = 60 * 128  // messages
-	chunk    = 128 << 10 // read at once
-	body     = 1 << 10   // of a payload
+	archived = 60 * 128 // messages
+	body     = 1 << 10  // of a payload
+
+	perMessage = 16 * body // that may be read for one: the records since the last mark, and read-ahead
 )
 
 func fillArchive(tb testing.TB, n, every int) *archive {
@@ -118,66 +121,102 @@ func (a *archive) catchUp(tb testing.TB, filters ...string) (got []string, read 
 	}
 }
 
-// Catching up costs what was missed, not what the log carried: blocks in which nothing can match are not read.
+// Catching up costs what was missed, not what the log carried.
 func TestCatchUpReadsWhatMatches(t *testing.T) {
 	a := fillArchive(t, archived, archived/4)
 	defer func() { a.close(t) }()
-	// A block of 128 messages begins somewhere in a chunk, and ends in the next one.
-	const block = 128*(body+100) + 2*chunk
+	a.catchUp(t, "never") // waits for the index
 	for _, c := range []struct {
 		filters []string
-		rare    int
-		blocks  int64
+		rare    int64
 	}{
-		{[]string{"rare/1/x"}, 4, 4},
-		{[]string{"rare/+/x"}, 4, 4},
-		{[]string{"rare/#"}, 4, 4},
-		{[]string{"rare/1/+", "never/#"}, 4, 4},
-		{[]string{"never"}, 0, 2}, // false positives
-		{[]string{"never/+", "rare", "rare/1", "rare/1/x/y"}, 0, 3},
+		{[]string{"rare/1/x"}, 4},
+		{[]string{"rare/+/x"}, 4},
+		{[]string{"+/1/x"}, 4},
+		{[]string{"+/+/x"}, 4},
+		{[]string{"rare/#"}, 4},
+		{[]string{"rare/1/+", "never/#"}, 4},
+		{[]string{"never"}, 0},
+		{[]string{"never/+", "rare", "rare/1", "rare/1/x/y", "rare/+", "common/+/x"}, 0},
 	} {
 		got, read := a.catchUp(t, c.filters...)
-		if len(got) != c.rare || c.rare > 0 && !slices.Equal(got, a.rare) {
+		if int64(len(got)) != c.rare || c.rare > 0 && !slices.Equal(got, a.rare) {
 			t.Errorf("%v: %d messages are read, want %d", c.filters, len(got), c.rare)
 		}
-		if read > c.blocks*block || c.rare > 0 && read < 4*body {
-			t.Errorf("%v: %d bytes of %d were read, want those of %d blocks: %d", c.filters, read, a.size, c.blocks, c.blocks*block)
+		if read > c.rare*perMessage || read < c.rare*body {
+			t.Errorf("%v: %d bytes of %d were read", c.filters, read, a.size)
 		}
 	}
-	for _, filter := range []string{"#", "+/1/x", "common/#"} { // they match everywhere, or nobody knows
+	for _, filter := range []string{"#", "+/+/+", "common/#"} { // they match everywhere
 		if _, read := a.catchUp(t, filter); read < a.size*9/10 || read > 2*a.size {
 			t.Errorf("%s: %d bytes of %d were read", filter, read, a.size)
 		}
 	}
 }
 
-// The index comes back where it is absent: from the log when the view is lost, by reading when only its entries are.
+// A data directory of an older version, or one that has lost its derived data, is indexed once.
 func TestIndexIsRebuilt(t *testing.T) {
 	a := fillArchive(t, archived, archived/4)
-	t.Run("from the log", func(t *testing.T) {
-		a.close(t)
-		if err := a.disk.RemoveAll("data/view"); err != nil {
-			t.Fatal(err)
-		}
-		a.open(t)
-		if got, read := a.catchUp(t, "rare/#"); !slices.Equal(got, a.rare) || read > a.size/4 {
-			t.Errorf("%d messages are read, and %d bytes of %d", len(got), read, a.size)
-		}
-	})
-	t.Run("by reading", func(t *testing.T) {
-		a.close(t)
-		forget(t, a.disk.FS, 5, 50)
-		a.open(t)
-		got, first := a.catchUp(t, "rare/#")
-		again, second := a.catchUp(t, "rare/#")
-		if !slices.Equal(got, a.rare) || !slices.Equal(again, a.rare) {
-			t.Errorf("%d messages are read, then %d, want %d", len(got), len(again), len(a.rare))
-		}
-		if first < a.size/2 || second > a.size/4 {
-			t.Errorf("%d bytes of %d were read without the index, then %d", first, a.size, second)
-		}
-	})
+	defer func() { a.close(t) }()
+	for name, lose := range map[string]func(*testing.T){
+		"without the view":  func(t *testing.T) { testutil.Must(t, a.disk.RemoveAll("data/view")) },
+		"without the index": func(t *testing.T) { testutil.Must(t, a.disk.RemoveAll("data/index")) },
+		"without the index and the positions": func(t *testing.T) {
+			testutil.Must(t, a.disk.RemoveAll("data/index"))
+			forget(t, a.disk.FS, 5, 50)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a.close(t)
+			lose(t)
+			a.open(t)
+			before := a.disk.read.Load()
+			var readers sync.WaitGroup
+			for range 10 {
+				readers.Go(func() {
+					if got, _ := a.catchUp(t, "rare/#"); !slices.Equal(got, a.rare) {
+						t.Errorf("%d messages are read, want %d", len(got), len(a.rare))
+					}
+				})
+			}
+			readers.Wait()
+			first := a.disk.read.Load() - before
+			if _, second := a.catchUp(t, "rare/#"); first > a.size*12/10 || second > 4*perMessage {
+				t.Errorf("%d bytes of %d were read for ten readers, and then %d for one", first, a.size, second)
+			}
+		})
+	}
+}
+
+func TestWithoutIndex(t *testing.T) {
+	a := fillArchive(t, archived, archived/4)
 	a.close(t)
+	a.opts.MaxIndexBytes = -1
+	a.open(t)
+	defer a.close(t)
+	if got, _ := a.catchUp(t, "rare/#"); !slices.Equal(got, a.rare) {
+		t.Errorf("%d messages are read, want %d", len(got), len(a.rare))
+	}
+	if _, err := a.disk.Stat("data/index"); err == nil {
+		t.Error("the index still takes space")
+	}
+}
+
+// Readers of a large message share its memory, and it is read from the disk once.
+func TestLargeMessageIsShared(t *testing.T) {
+	a := fillArchive(t, 1, 1)
+	defer a.close(t)
+	w := make(waiting, 1)
+	a.store.Append(&store.Message{Topic: "firmware", QoS: 1, Payload: make([]byte, 1<<20)}, w, 0)
+	at := (<-w).at
+	first, err := a.store.Get(at)
+	testutil.Must(t, err)
+	before := a.disk.read.Load()
+	recs, _, _, err := a.store.Read(at, nil, 100)
+	testutil.Must(t, err)
+	if read := a.disk.read.Load() - before; &recs[0].Payload[0] != &first.Payload[0] || read > 1<<20 {
+		t.Errorf("the second reader has its own copy, and read %d bytes", read)
+	}
 }
 
 // forget deletes index entries of blocks from..to (not included) in the view.

@@ -289,8 +289,9 @@ func (s *Store) show(b *batch) error {
 	if err := s.view.applyBatch(b, b.segment != s.shown); err != nil {
 		return s.fail("update the view of sessions", err)
 	}
-	s.recent.add(b)
+	s.recent.add(b, s.view.lastSum)
 	s.next.Store(b.next())
+	s.topics.noteBatch(b)
 	s.shows.wakeWaiters()
 	if b.segment != s.shown {
 		s.shown = b.segment

@@ -82,6 +82,23 @@ func (d *disk) wrote(n int64) (looked bool) {
 	return true
 }
 
+// reserveForIndex reports whether the topic index may write a file of n bytes. It never uses the
+// reserve, because the log must not meet a full disk.
+func (d *disk) reserveForIndex(n int64) bool {
+	d.measureLevel()
+	d.freeMu.Lock()
+	defer d.freeMu.Unlock()
+	free := d.free.Load()
+	if d.reserve < 0 || free == 0 && !d.refusesMessages() { // the free space is unknown
+		return true
+	}
+	if free-n <= d.reserve {
+		return false
+	}
+	d.free.Store(free - n)
+	return true
+}
+
 func (d *disk) refusesMessages() bool { return d.level.Load() != enough }
 
 // lacks says that n bytes of messages, all that are under way, are too many: so many that the last of them might leave

@@ -10,7 +10,6 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
@@ -61,13 +60,14 @@ func FuzzMessage(f *testing.F) {
 // The values of the view decode or are refused.
 func FuzzView(f *testing.F) {
 	f.Add(viewState{next: 1, durable: 2, run: 3, sessions: 4}.encode())
-	f.Add([]byte{indexVersion, 64, 0, 0, 0, 1, 2, 3, 4})
+	f.Add([]byte{1, 64, 0, 0, 0, 1, 2, 3, 4})
+	f.Add((&marks{positions: [16]uint32{64, 900}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		storetest.Bounded(t, len(b), 100, func() {
 			new(viewState).decode(b) //nolint:errcheck,gosec // any answer will do
-			if e, ok := parseIndex(b); ok {
-				w := blocks.Compile([]string{"a", "b/+"})
-				w.MayBeIn(e.topics)
+			m := parseMarks(1, b)
+			if near, pos := m.nearest(130, 200); near != -1 && (near < 130 || near > 200 || pos < segmentHeader) {
+				t.Errorf("the nearest record to offset 200 is %d, at byte %d", near, pos)
 			}
 		})
 	})

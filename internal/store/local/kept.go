@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -85,9 +86,8 @@ func (s *Store) putOwed(base int64, l *inventory) error {
 		return err
 	}
 	if l.count > 0 {
-		i := -1
-		err := l.each(func(h *header, body []byte) error {
-			if i++; !l.marked(i) {
+		err := l.each(l.markedRanges(), func(i int, h *header, body []byte) error {
+			if !l.marked(i) {
 				return nil
 			}
 			value := make([]byte, h.size())
@@ -128,46 +128,44 @@ func (s *Store) skipDamaged(offset int64) error {
 }
 
 // readKept is Read for what lies below base, where the log begins.
-func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) (recs []store.Record, next int64, err error) {
-	next = from
-	budget := max(readScanMin, 4*int64(maxBytes))
-	full := false
-	err = s.eachKept(from, base, func(h *header, value []byte) error {
+func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
+	r := s.newReader(q, maxBytes)
+	next, err := r.run(s.topics.kept, from, base, r.readKept)
+	if err != nil && len(r.recs) == 0 { // otherwise the next call meets the error again
+		return nil, next, fmt.Errorf("read kept messages: %w", err)
+	}
+	return r.recs, next, nil
+}
+
+func (r *reader) readKept(part index.Range) (next int64, err error) {
+	next = part.From
+	stopped := false
+	err = r.s.eachKept(part.From, part.To, func(h *header, value []byte) error {
 		next = h.offset
-		if budget <= 0 {
-			full = true
+		if stopped = r.budget <= 0 || !r.fits(len(value)); stopped {
 			return view.Stop
 		}
-		budget -= int64(len(value))
-		if matches(q, messageTopic(h, value[recordHeader:])) {
-			if maxBytes -= recordWeight + len(value); maxBytes < 0 && len(recs) > 0 {
-				full = true
-				return view.Stop
-			}
-			rec, err := s.storedRecord(value)
+		r.budget -= int64(len(value))
+		if r.wants(messageTopic(h, value[recordHeader:])) {
+			rec, err := r.s.storedRecord(value)
 			if err != nil {
 				return err
 			}
-			recs = append(recs, rec)
+			r.left -= recordWeight + len(value)
+			r.recs = append(r.recs, rec)
 		}
 		next = h.offset + 1
 		return nil
 	}, func(offset int64) error {
-		if len(recs) == 0 { // else the next call says it
+		if len(r.recs) == 0 {
 			next = offset + 1
 		}
 		return fmt.Errorf("the message at offset %d does not have its checksum: %w", offset, store.ErrCorrupt)
 	})
-	if err != nil && len(recs) == 0 {
-		return nil, next, fmt.Errorf("read kept messages: %w", err)
+	if err != nil || stopped {
+		return next, err
 	}
-	if err != nil {
-		return recs, next, nil
-	}
-	if !full {
-		next = base
-	}
-	return recs, next, nil
+	return part.To, nil
 }
 
 // getKept returns the kept message at offset; found is false when there is none.
@@ -240,8 +238,12 @@ func (s *Store) tidyKept() error {
 	}
 	began := time.Now()
 	defer func() { s.tidied.at, s.tidied.took = time.Now(), time.Since(began) }()
-	l := &inventory{each: func(visit func(h *header, body []byte) error) error {
-		return s.eachKept(0, k.first, func(h *header, value []byte) error { return visit(h, value[recordHeader:]) }, s.skipDamaged)
+	l := &inventory{each: func(_ []index.Range, visit visitor) error {
+		i := -1
+		return s.eachKept(0, k.first, func(h *header, value []byte) error {
+			i++
+			return visit(i, h, value[recordHeader:])
+		}, s.skipDamaged)
 	}}
 	lowest, err := s.markOwedRecords(k.first, l)
 	if err != nil {
@@ -252,15 +254,15 @@ func (s *Store) tidyKept() error {
 	}
 	b := s.view.db.NewBatch()
 	defer b.Close() //nolint:errcheck // it holds memory only
-	i, from := -1, int64(0)
+	from := int64(0)
 	gap := func(to int64) error { // one deletion for all between two that stay
 		if to <= from {
 			return nil
 		}
 		return b.DeleteRange(keptKey(from), keptKey(to), nil)
 	}
-	err = l.each(func(h *header, _ []byte) error {
-		if i++; !l.marked(i) {
+	err = l.each(nil, func(i int, h *header, _ []byte) error {
+		if !l.marked(i) {
 			return nil
 		}
 		err := gap(h.offset)

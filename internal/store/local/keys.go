@@ -4,7 +4,7 @@ package local
 //
 //	"0"                              state: what the view reflects
 //	"f"                              first: the oldest offset that is kept
-//	"i" block                        topics of a block of offsets (index.go)
+//	"i" block                        file positions of a block of offsets (positions.go)
 //	"m" topic                        a retained message (retained.go)
 //	"n" first level                  how many retained messages are below it
 //	"o" offset                       the topic whose retained message stands there
@@ -15,7 +15,7 @@ package local
 const (
 	keyState      = '0'
 	keyFirst      = 'f'
-	keyIndex      = 'i'
+	keyMarks      = 'i'
 	keyRetained   = 'm'
 	keyRetaining  = 'n'
 	keyRetainedAt = 'o'

@@ -2,9 +2,10 @@
 //
 // The log is a directory of segments (segment.go, record.go), written by one goroutine that syncs once per batch
 // (commit.go). Messages and the sessions' changelog share it, so one sync makes both durable and one number, the
-// offset, orders both. Pebble holds what can be had again from the log: sessions, groups, the expiry index, the block
-// index of topics (view.go). It writes no WAL: each batch of the view says up to which offset it reflects the log, and
-// Open replays the log from there. A segment is dropped only after the view of it has been flushed.
+// offset, orders both. Pebble holds what can be had again from the log: sessions, groups, the
+// expiry index, the file positions of records (view.go). It writes no WAL: each batch of the view
+// says up to which offset it reflects the log, and Open replays the log from there. A segment is
+// dropped only after the view of it has been flushed.
 //
 // What is promised: an append that was answered without error survives the death of the process and, unless
 // Options.NoSync, of the machine. What a crash cut short is cut off at the next Open; damage anywhere else is
@@ -79,6 +80,8 @@ type Store struct {
 
 	sink   atomic.Pointer[func([]store.Record)]
 	recent ring
+	large  largeBodies
+	topics topicIndexes
 	view   *sessionView
 	disk   disk
 	clock  clock
@@ -155,6 +158,12 @@ func (s *Store) open() (err error) {
 	}
 	s.handed.Store(s.next.Load())
 	s.disk.measureLevel()
+	if err := s.openIndexes(); err != nil {
+		s.topics.close()
+		s.topics.log, s.topics.kept = nil, nil
+		s.log.Error("failed to open the topic index; continuing without it", "err", err,
+			"hint", "no message is lost, but returning sessions catch up more slowly")
+	}
 	s.anchorSegment(s.writer.segment)
 	anchors := []*view.Anchor{view.NewAnchor(fs, lock), view.NewAnchor(fs, fs.PathJoin(s.opts.Dir, "view"))}
 	s.tasks.Go(func() { s.watchFiles(anchors) })
@@ -169,6 +178,7 @@ func (s *Store) open() (err error) {
 		return err
 	}
 	s.tasks.Go(s.trim)
+	s.tasks.Go(s.keepIndexed)
 	return nil
 }
 
@@ -237,6 +247,7 @@ func (s *Store) stopTasks() {
 	s.mu.Unlock()
 	close(s.stop)
 	s.tasks.Wait()
+	s.topics.close()
 }
 
 // release gives back what open took. What the view has is flushed, so that the next Open has little to replay.

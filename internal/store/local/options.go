@@ -19,6 +19,9 @@ type Options struct {
 	MaxRecord      int64         // bytes of one stored message or change; 0: 257 MiB, enough for the largest MQTT packet
 	RecentBytes    int64         // newest messages kept in memory for readers near the end; 0: 16 MiB, negative: none
 
+	MaxIndexBytes   int64 // of the topic index on disk; 0: it only shrinks with the log, negative: there is none
+	IndexRunRecords int   // see index.Options.MemtableRecords
+
 	// LendBytes: a QoS 0 payload of up to so many bytes is not copied for the sink, which may use it and Record.Forward only until it returns. 0: the sink keeps what it likes.
 	LendBytes int
 

@@ -1,11 +1,14 @@
 package local
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
@@ -23,6 +26,7 @@ type claims struct {
 	filters *topic.Trie[int64] // the offset from which on messages are owed
 	p2p     map[string]int64   // the same, by the client that messages are addressed to
 	single  map[int64]struct{} // offsets of messages under way
+	query   store.Query        // all filters, for the topic index
 	n       int
 	found   []int64 // memory of want
 }
@@ -39,12 +43,14 @@ func (c *claims) addFilter(client, filter string, from int64) {
 	c.n++
 	if filter == store.P2P {
 		c.p2p[client] = from
+		c.query.Filters = append(c.query.Filters, topic.AddressedTo(client))
 		return
 	}
 	c.filters.Update(filter, func(old int64, is bool) (int64, bool) {
 		if is {
-			from = min(from, old)
+			return min(from, old), true
 		}
+		c.query.Filters = append(c.query.Filters, filter)
 		return from, true
 	})
 }
@@ -96,10 +102,37 @@ func messageExpires(h *header, body []byte) int64 {
 	return int64(binary.LittleEndian.Uint64(body))
 }
 
+// candidates returns ranges within a segment's offsets that hold every claimed record. It asks the
+// topic index, unless there are so many claims that reading the segment is cheaper.
+func (c *claims) candidates(x *index.Index, segment index.Range) (all []index.Range) {
+	const recordsPerLookup = 16
+	if int64(c.n)*recordsPerLookup > segment.To-segment.From {
+		return []index.Range{segment}
+	}
+	for offset := range c.single {
+		if offset >= segment.From && offset < segment.To {
+			all = append(all, index.Range{From: offset, To: offset + 1})
+		}
+	}
+	for from := segment.From; from < segment.To && len(c.query.Filters) > 0; {
+		step := x.Find(0, from, segment.To, &c.query)
+		all, from = append(all, step.Ranges...), step.End
+	}
+	slices.SortFunc(all, func(a, b index.Range) int { return cmp.Compare(a.From, b.From) })
+	return all
+}
+
+// visitor is called for record number i of an inventory. body is valid during the call.
+type visitor func(i int, h *header, body []byte) error
+
 // inventory is a list of records, with those marked that are owed.
 type inventory struct {
-	// each calls visit for every record, in the same order each time. body is valid during the call.
-	each  func(visit func(h *header, body []byte) error) error
+	// offsets are those of the segment, in which a record's number is its distance from the first.
+	// They are empty for the kept messages.
+	offsets index.Range
+	// each visits the records in order. It may leave out those that are in none of the sorted
+	// ranges.
+	each  func(ranges []index.Range, visit visitor) error
 	marks []uint64 // a bit for each record
 	count int64    // of marked records
 	bytes int64    // of those
@@ -107,11 +140,25 @@ type inventory struct {
 
 func (l *inventory) marked(i int) bool { return i/64 < len(l.marks) && l.marks[i/64]&(1<<(i%64)) != 0 }
 
+// markedRanges returns the offsets of the marked records of a segment.
+func (l *inventory) markedRanges() (all []index.Range) {
+	for i := range 64 * len(l.marks) {
+		offset := l.offsets.From + int64(i)
+		switch n := len(all); {
+		case !l.marked(i):
+		case n > 0 && offset-all[n-1].To < markStride:
+			all[n-1].To = offset + 1
+		default:
+			all = append(all, index.Range{From: offset, To: offset + 1})
+		}
+	}
+	return all
+}
+
 // markClaimed marks what c claims.
-func (l *inventory) markClaimed(c *claims, now int64) error {
-	i := -1
-	return l.each(func(h *header, body []byte) error {
-		if i++; l.marked(i) || !c.want(h, body, now) {
+func (l *inventory) markClaimed(c *claims, x *index.Index, now int64) error {
+	return l.each(c.candidates(x, l.offsets), func(i int, h *header, body []byte) error {
+		if l.marked(i) || !c.want(h, body, now) {
 			return nil
 		}
 		for i/64 >= len(l.marks) {
@@ -134,7 +181,7 @@ func (s *Store) markOwedRecords(end int64, lists ...*inventory) (lowest int64, e
 			return nil
 		}
 		for _, l := range lists {
-			if err := l.markClaimed(c, now); err != nil {
+			if err := l.markClaimed(c, s.topics.log, now); err != nil {
 				return err
 			}
 		}

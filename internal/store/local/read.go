@@ -6,18 +6,17 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"sort"
 	"sync"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 )
 
 const (
 	readDefault  = 64 << 10 // bytes returned when the caller does not say
 	readScanMin  = 4 << 20  // bytes looked at in one call, at least, before it returns with what it has
+	lookupWeight = 16 << 10 // what one index lookup counts for in those bytes
 	recordWeight = 64       // what a record costs beside its bytes
 )
 
@@ -32,8 +31,8 @@ func (s *Store) newScanner(segs segments, end int64) scanner {
 // release closes the scanner and gives its memory back, unless a large record has made it large.
 func (r *scanner) release() {
 	r.close()
-	if cap(r.buf) <= 4*scanChunk {
-		scanBufs.Put(&r.buf)
+	if buf := r.buf; cap(buf) <= 4*scanChunk {
+		scanBufs.Put(&buf)
 	}
 }
 
@@ -67,10 +66,7 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 		if next >= end {
 			return nil, next, missed, nil
 		}
-		if recs, n, ok := s.readRecent(next, end, q, maxBytes); ok {
-			return recs, n, missed, nil
-		}
-		recs, next, err = s.readSegments(segs, next, end, q, maxBytes)
+		recs, next, err = s.readLog(segs, next, end, q, maxBytes)
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
 			continue // retention took a segment away meanwhile
 		}
@@ -78,266 +74,172 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 	}
 }
 
-// readRecent reads the ring; false when it does not reach back to from.
-func (s *Store) readRecent(from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, bool) {
-	var space [ringChunk]recentBatch
-	list, ok := s.recent.from(from, space[:0])
-	if !ok {
-		return nil, from, false
+// readLog is Read for the offsets that the segments have.
+func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
+	r := s.newReader(q, maxBytes)
+	r.scan = s.newScanner(segs, end)
+	next, err := r.run(s.topics.log, from, end, r.readRange)
+	r.scan.release()
+	if recs := r.records(); len(recs) > 0 {
+		return recs, next, nil // the next call meets the error again
 	}
-	found := make([]*store.Record, 0, 64) // records are large: a slice of them that grows makes several times its size of garbage
-	next := from
-	for i := range list {
-		if list[i].first >= end {
-			break // durable, but not shown yet
-		}
-		for j := range list[i].recs {
-			rec := &list[i].recs[j]
-			if rec.Offset < from || !matches(q, rec.Topic) {
-				continue
-			}
-			if maxBytes -= weight(rec); maxBytes < 0 && len(found) > 0 {
-				return copyRecords(found), rec.Offset, true
-			}
-			found = append(found, rec)
-		}
-		next = list[i].next
+	if bad := (*corruption)(nil); errors.As(err, &bad) {
+		next = s.beyond(&r.scan, max(next, bad.offset))
+		s.seldom.Error("the log is damaged: records cannot be read", "segment", bad.path, "byte", bad.pos,
+			"from_offset", bad.offset, "to_offset", next, "what", bad.what)
+		err = fmt.Errorf("read offsets %d to %d: %w", bad.offset, next, err)
 	}
-	return copyRecords(found), next, true
+	return nil, next, err
 }
 
-func copyRecords(found []*store.Record) (recs []store.Record) {
-	recs = slices.Grow(recs, len(found))
-	for _, rec := range found {
+// reader is the state of one Read.
+type reader struct {
+	s      *Store
+	q      *store.Query
+	left   int   // bytes that may still be returned
+	budget int64 // bytes that may still be looked at
+	scan   scanner
+
+	recs   []store.Record  // read from files
+	out    []byte          // recs alias slabs like this one
+	recent []*store.Record // found in the ring, after recs; pointers, because a growing slice of records is costly
+}
+
+func (s *Store) newReader(q *store.Query, maxBytes int) reader {
+	return reader{s: s, q: q, left: maxBytes, budget: max(readScanMin, 4*int64(maxBytes))}
+}
+
+func (r *reader) records() []store.Record {
+	recs := slices.Grow(r.recs, len(r.recent))
+	for _, rec := range r.recent {
 		recs = append(recs, *rec)
 	}
 	return recs
 }
 
-func weight(r *store.Record) int {
-	return recordWeight + len(r.Topic) + len(r.Payload) + len(r.Forward)
+func (r *reader) wants(topic string) bool {
+	return r.q == nil || r.q.Match == nil || r.q.Match(topic)
 }
 
-func matches(q *store.Query, topic string) bool {
-	return q == nil || q.Match == nil || q.Match(topic)
+// fits reports whether the result has room for a record of that size. The first one always fits.
+func (r *reader) fits(size int) bool {
+	return recordWeight+size <= r.left || len(r.recs)+len(r.recent) == 0
 }
 
-// readSegments reads files, with the help of the index.
-func (s *Store) readSegments(segs segments, from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
-	r := reader{s: s, q: q, want: compile(q), left: maxBytes, scan: s.newScanner(segs, end)}
-	next, err := r.run(from, end, max(readScanMin, 4*int64(maxBytes)))
-	r.scan.release()
-	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		if len(r.recs) > 0 {
-			return r.recs, next, nil
-		}
-		next = s.beyond(&r.scan, bad.offset)
-		s.seldom.Error("the log is damaged: records cannot be read", "segment", bad.path, "byte", bad.pos,
-			"from_offset", bad.offset, "to_offset", next, "what", bad.what)
-		return nil, next, fmt.Errorf("read offsets %d to %d: %w", bad.offset, next, err)
-	}
-	if err != nil && len(r.recs) > 0 {
-		return r.recs, next, nil
-	}
-	return r.recs, next, err
-}
-
-// reader is one Read of segments.
-type reader struct {
-	s     *Store
-	q     *store.Query
-	want  blocks.Wanted
-	left  int // bytes that may still be returned
-	scan  scanner
-	index indexScan
-	recs  []store.Record
-	out   []byte // the returned records alias slabs like this one
-}
-
-// run reads blocks until something is full and returns the offset to go on from.
-func (r *reader) run(from, end, budget int64) (next int64, err error) {
-	defer r.index.close()
-	next = from
-	for next < end && r.left > 0 && r.scan.bytes+r.index.bytes < budget {
-		block := next >> blocks.Shift
-		stop := min((block+1)<<blocks.Shift, end)
-		entry, known, err := r.index.find(r.s.view.db, block)
-		if err != nil {
-			return next, err
-		}
-		if known && !r.want.MayBeIn(entry.topics) {
-			next = stop
+// run calls read for the ranges that x selects until the result is full, and returns the offset to
+// go on from. read returns the same for its range.
+func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (int64, error)) (next int64, err error) {
+	for next = from; next < end && r.left > 0 && r.budget > 0; {
+		step := x.Find(0, next, end, r.q)
+		if step.Kind == index.Gap && !r.s.recent.has(next) {
+			if next > from {
+				break
+			}
+			if err := x.Await(0, next, end, r.q); err != nil {
+				return next, err
+			}
 			continue
 		}
-		if r.scan.file == nil || r.scan.offset != next {
-			if err := r.s.seek(&r.scan, next); err != nil {
+		for _, part := range step.Ranges {
+			if next, err = read(part); err != nil || next < part.To {
 				return next, err
 			}
 		}
-		if next, err = r.block(next, stop, !known && stop&blocks.Mask == 0); err != nil {
-			return next, err
-		}
+		next = step.End
+		r.budget -= lookupWeight
 	}
 	return next, nil
 }
 
-// block reads from next to stop. build says that the index lacks the block: it is written when all of it was read.
-func (r *reader) block(next, stop int64, build bool) (int64, error) {
-	var x *indexer
-	if build && next&blocks.Mask == 0 {
-		x = new(indexer)
+func (r *reader) readRange(part index.Range) (int64, error) {
+	var space [ringChunk]recentBatch
+	batches, ok := r.s.recent.from(part.From, part.To, space[:0])
+	switch {
+	case ok:
+		return r.readRecent(batches, part), nil
+	case len(r.recent) > 0: // the ring has moved on, and records must stay in order
+		return part.From, nil
 	}
-	for next < stop {
-		h, body, err := r.scan.next()
-		if errors.Is(err, io.EOF) {
-			return stop, nil // a gap at the end of the block
+	return r.readSegments(part)
+}
+
+func (r *reader) readRecent(batches []recentBatch, part index.Range) (next int64) {
+	next = part.From
+	for i := range batches {
+		recs := batches[i].recs
+		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) && recs[j].Offset < part.To; j++ {
+			rec := &recs[j]
+			if !r.wants(rec.Topic) {
+				continue
+			}
+			size := len(rec.Topic) + len(rec.Payload) + len(rec.Forward)
+			if !r.fits(size) {
+				return rec.Offset
+			}
+			r.left -= recordWeight + size
+			r.recent = append(r.recent, rec)
 		}
-		if err != nil {
+		next = min(batches[i].next, part.To)
+	}
+	return next
+}
+
+func (r *reader) readSegments(part index.Range) (next int64, err error) {
+	const typicalRecord = 256
+	r.scan.ahead = int(max(min(min(part.To-part.From, scanChunk)*typicalRecord, int64(r.left)), minReadAhead))
+	if err := r.s.seek(&r.scan, part.From); err != nil {
+		return part.From, err
+	}
+	for next = part.From; next < part.To && r.budget > 0; {
+		h, err := r.scan.peek()
+		switch {
+		case errors.Is(err, io.EOF), err == nil && h.offset >= part.To: // the rest was lost before it was synced
+			return part.To, nil
+		case err != nil:
 			return next, err
+		case !r.fits(int(h.length)):
+			return h.offset, nil
 		}
-		if h.offset >= stop {
-			// A gap leads into another block.
-			return stop, nil
-		}
-		if x != nil {
-			x.add(&h, body, r.scan.pos-h.size())
-		}
-		if h.kind == kindMessage && matches(r.q, messageTopic(&h, body)) {
-			full, err := r.copyMessage(&h, body)
-			if err != nil {
-				err = r.scan.malformed(&h, err)
-			}
-			if full || err != nil {
-				return h.offset, err
-			}
+		if err := r.readRecord(&h); err != nil {
+			return h.offset, err
 		}
 		next = h.offset + 1
-	}
-	if x != nil && x.whole {
-		return next, r.s.view.putIndex(x)
+		r.budget -= h.size()
 	}
 	return next, nil
 }
 
-// copyMessage copies a message to the result; full when there was no room for it.
-func (r *reader) copyMessage(h *header, body []byte) (full bool, err error) {
-	if r.left -= recordWeight + len(body); r.left < 0 && len(r.recs) > 0 {
-		return true, nil
+// readRecord adds the record at which the scanner stands to the result, if it is wanted.
+func (r *reader) readRecord(h *header) error {
+	body, shared, err := r.s.readBody(&r.scan, h)
+	if err != nil || h.kind != kindMessage || !r.wants(messageTopic(h, body)) {
+		return err
 	}
-	if cap(r.out)-len(r.out) < len(body) {
-		r.out = make([]byte, 0, max(len(body), min(slabSize, r.left)))
+	if !shared {
+		if cap(r.out)-len(r.out) < len(body) { // slabs grow, because most readers get a single message
+			r.out = make([]byte, 0, max(len(body), min(slabSize, r.left, 4*cap(r.out))))
+		}
+		r.out = append(r.out, body...)
+		body = slices.Clip(r.out[len(r.out)-len(body):])
 	}
-	from := len(r.out)
-	r.out = append(r.out, body...)
-	p, err := parseMessage(h, r.out[from:len(r.out):len(r.out)])
+	p, err := parseMessage(h, body)
 	if err != nil {
-		return false, err
+		return r.scan.malformed(h, err)
 	}
+	r.left -= recordWeight + len(body)
 	r.recs = append(r.recs, p.rec)
-	return false, nil
-}
-
-// beyond is the first offset after bad that the index can find again in the same segment, or that the next begins.
-func (s *Store) beyond(r *scanner, bad int64) int64 {
-	segs := r.segs
-	i := max(segs.find(bad), 0)
-	end := r.end
-	if i+1 < len(segs) {
-		end = segs[i+1].base
-	}
-	var x indexScan
-	defer x.close()
-	for block := bad>>blocks.Shift + 1; block<<blocks.Shift < end; block++ {
-		if _, known, err := x.find(s.view.db, block); err == nil && known {
-			return block << blocks.Shift
-		}
-	}
-	return end
-}
-
-// indexScan finds entries of ascending blocks.
-type indexScan struct {
-	it    *pebble.Iterator
-	bytes int64 // looked at so far
-}
-
-// find returns the entry of block, valid until the next call; known is false when there is none.
-func (x *indexScan) find(db *pebble.DB, block int64) (e indexEntry, known bool, err error) {
-	key := view.NumberKey(keyIndex, block, "")
-	var ok bool
-	switch {
-	case x.it == nil:
-		if x.it, err = db.NewIter(&pebble.IterOptions{LowerBound: key, UpperBound: []byte{keyIndex + 1}}); err != nil {
-			return e, false, fmt.Errorf("read the index: %w", err)
-		}
-		ok = x.it.First()
-	case !x.it.Valid():
-		return e, false, x.it.Error()
-	default:
-		at, _ := view.SplitNumber(x.it.Key())
-		if at < block {
-			x.it.Next()
-		}
-		if ok = x.it.Valid(); ok {
-			if at, _ = view.SplitNumber(x.it.Key()); at < block {
-				ok = x.it.SeekGE(key)
-			}
-		}
-	}
-	if !ok {
-		return e, false, x.it.Error()
-	}
-	if at, _ := view.SplitNumber(x.it.Key()); at != block {
-		return e, false, nil
-	}
-	value, err := x.it.ValueAndErr()
-	if err != nil {
-		return e, false, fmt.Errorf("read the index: %w", err)
-	}
-	x.bytes += int64(len(value))
-	e, known = parseIndex(value)
-	return e, known, nil
-}
-
-func (x *indexScan) close() {
-	if x.it != nil {
-		x.it.Close() //nolint:errcheck,gosec // its errors were returned by find
-		x.it = nil
-	}
-}
-
-// seek goes to the record at offset, from the last block before it in its segment that the index knows.
-func (s *Store) seek(r *scanner, offset int64) error {
-	base := r.segs[max(r.segs.find(offset), 0)].base
-	it, err := s.view.db.NewIter(&pebble.IterOptions{
-		LowerBound: view.NumberKey(keyIndex, (base+blocks.Mask)>>blocks.Shift, ""), UpperBound: view.NumberKey(keyIndex, offset>>blocks.Shift+1, ""),
-	})
-	if err != nil {
-		return fmt.Errorf("read the index: %w", err)
-	}
-	near, pos := int64(-1), int64(0)
-	if it.Last() {
-		block, _ := view.SplitNumber(it.Key())
-		value, err := it.ValueAndErr()
-		if err != nil {
-			return errors.Join(fmt.Errorf("read the index: %w", err), it.Close())
-		}
-		if e, ok := parseIndex(value); ok {
-			near, pos = block<<blocks.Shift, e.pos
-		}
-	}
-	if err := it.Close(); err != nil {
-		return fmt.Errorf("read the index: %w", err)
-	}
-	return r.seek(offset, near, pos)
-}
-
-// putIndex writes the entry of a block that a reader has built.
-func (v *sessionView) putIndex(x *indexer) error {
-	if err := v.db.Set(view.NumberKey(keyIndex, x.block, ""), x.value(), pebble.NoSync); err != nil {
-		return fmt.Errorf("write the index: %w", err)
-	}
 	return nil
+}
+
+// readBody returns the body of the record at which r stands. Unless it is shared, it is valid only
+// until r is used again.
+func (s *Store) readBody(r *scanner, h *header) (body []byte, shared bool, err error) {
+	if h.length >= largeRecord {
+		body, err = s.large.load(r, h)
+		return body, true, err
+	}
+	body, err = r.body(h)
+	return body, false, err
 }
 
 // Get returns the record at p; see store.Store.
@@ -381,7 +283,7 @@ func (s *Store) getSegment(segs segments, offset, end int64) (store.Record, erro
 	if err := s.seek(&r, offset); err != nil {
 		return store.Record{}, s.damaged(err)
 	}
-	h, body, err := r.next()
+	h, err := r.peek()
 	if err != nil {
 		return store.Record{}, s.damaged(err)
 	}
@@ -391,7 +293,14 @@ func (s *Store) getSegment(segs segments, offset, end int64) (store.Record, erro
 	if h.kind != kindMessage {
 		return store.Record{}, fmt.Errorf("offset %d is not a message: %w", offset, store.ErrCorrupt)
 	}
-	p, err := parseMessage(&h, append([]byte(nil), body...))
+	body, shared, err := s.readBody(&r, &h)
+	if err != nil {
+		return store.Record{}, s.damaged(err)
+	}
+	if !shared {
+		body = slices.Clone(body)
+	}
+	p, err := parseMessage(&h, body)
 	if err != nil {
 		return store.Record{}, s.damaged(r.malformed(&h, err))
 	}

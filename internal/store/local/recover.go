@@ -10,7 +10,6 @@ import (
 	"math"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -287,10 +286,11 @@ func (s *Store) repairTail(last *segment, t logTail) error {
 // replayChunk is how many records one transaction of a replay applies.
 const replayChunk = 4096
 
-// replay brings the view up to end. It starts a little earlier, at the beginning of a block, for the index.
+// replay brings the view up to end. It starts a little earlier, at the beginning of a block, for
+// its positions.
 func (s *Store) replay(list segments, end int64) error {
 	v := s.view
-	from := max(min(v.state.next, end)&^blocks.Mask, list[0].base)
+	from := max(min(v.state.next, end)&^blockMask, list[0].base)
 	if from >= end {
 		return nil
 	}
@@ -317,7 +317,7 @@ func (s *Store) replay(list segments, end int64) error {
 		}
 		pos := r.pos - h.size()
 		if h.offset < v.state.next {
-			err = v.index.record(t, &h, body, pos)
+			err = t.mark(&h, pos)
 		} else {
 			err = t.record(&h, body, pos)
 		}

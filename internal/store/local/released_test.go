@@ -56,3 +56,30 @@ func TestReleasedDataOpen(t *testing.T) {
 		t.Errorf("wills of %v are to be published, and of %v a minute later", soon, later)
 	}
 }
+
+// A data directory of 04ad1fd (format 2) has Bloom filters and no topic index. It holds 400 messages
+// with their number as the payload, to fleet/N/telemetry for N = number%10, except that numbers 50, 150,
+// 250 and 350 went to fleet/7/cmd. The session "device" subscribed to +/7/cmd before them.
+func TestFormat2Opens(t *testing.T) {
+	dir := t.TempDir()
+	testutil.Must(t, os.CopyFS(dir, os.DirFS("testdata/format2")))
+	for range 2 { // the second time with an index
+		s, err := local.Open(local.Options{Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return time.UnixMilli(1_700_000_020_000) }})
+		testutil.Must(t, err)
+		device, err := s.Load("device")
+		if err != nil || device == nil || len(device.Subscriptions) != 1 {
+			t.Fatalf("the session is %+v, %v", device, err)
+		}
+		filter := device.Subscriptions[0].Filter
+		var got []string
+		for _, offset := range readMatching(t, s, 0, filter, filter) {
+			rec, err := s.Get(store.Position{Offset: offset})
+			testutil.Must(t, err)
+			got = append(got, string(rec.Payload))
+		}
+		if all := readMatching(t, s, 0, "fleet/#", "#"); fmt.Sprint(got) != "[50 150 250 350]" || len(all) != 400 {
+			t.Errorf("the session gets %v, of %d messages", got, len(all))
+		}
+		testutil.Must(t, s.Close())
+	}
+}

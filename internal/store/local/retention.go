@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -125,7 +125,10 @@ func (s *Store) surveySegments(segs segments) (lists []*inventory, lowest int64,
 	for _, seg := range segs {
 		next := all[all.find(seg.base)+1]
 		end = next.base
-		lists = append(lists, &inventory{each: func(visit func(h *header, body []byte) error) error { return s.eachRecord(seg, next, visit) }})
+		lists = append(lists, &inventory{
+			offsets: index.Range{From: seg.base, To: next.prevEnd},
+			each:    func(ranges []index.Range, visit visitor) error { return s.eachRecord(seg, next, ranges, visit) },
+		})
 	}
 	if lowest, err = s.markOwedRecords(end, lists...); err != nil {
 		return nil, 0, fmt.Errorf("%w: %w", errSurvey, err)
@@ -133,32 +136,36 @@ func (s *Store) surveySegments(segs segments) (lists []*inventory, lowest int64,
 	return lists, lowest, nil
 }
 
-// eachRecord calls visit for every record of seg, which next follows. What cannot be read is lost with the segment, which is said.
-func (s *Store) eachRecord(seg, next *segment, visit func(h *header, body []byte) error) error {
+// eachRecord visits the records of seg, which next follows, that are in the sorted ranges. Damaged
+// records are logged and lost with the segment.
+func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visitor) error {
 	r := s.newScanner(segments{seg, next}, next.prevEnd)
 	defer r.release()
-	if err := r.open(0); err != nil {
-		return err
-	}
-	for r.offset < r.end {
-		h, body, err := r.next()
-		if bad := (*corruption)(nil); errors.As(err, &bad) {
-			beyond := s.beyond(&r, bad.offset)
-			s.seldom.Error("the log is damaged: records are lost with their segment", "segment", bad.path, "byte", bad.pos,
-				"from_offset", bad.offset, "to_offset", beyond, "what", bad.what)
-			if beyond >= r.end {
-				return nil
-			}
-			err = s.seek(&r, beyond)
+	at := seg.base
+	for _, part := range ranges {
+		if part.From > at {
+			at, r.ahead = part.From, minReadAhead
+		}
+		for at < part.To {
+			var h header
+			var body []byte
+			err := s.seek(&r, at)
 			if err == nil {
+				h, body, err = r.next()
+			}
+			if bad := (*corruption)(nil); errors.As(err, &bad) {
+				at = s.beyond(&r, at)
+				s.seldom.Error("the log is damaged: records are lost with their segment", "segment", bad.path, "byte", bad.pos,
+					"from_offset", bad.offset, "to_offset", at, "what", bad.what)
 				continue
 			}
-		}
-		if err == nil {
-			err = visit(&h, body)
-		}
-		if err != nil {
-			return err
+			if err == nil {
+				err = visit(int(at-seg.base), &h, body)
+			}
+			if err != nil {
+				return err
+			}
+			at++
 		}
 	}
 	return nil
@@ -192,6 +199,7 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 	rest := (*s.segs.Load())[1:]
 	s.segs.Store(&rest)
 	s.segMu.Unlock()
+	s.trimIndexes()
 	if err := s.opts.FS.Remove(old.path); err != nil {
 		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
@@ -208,8 +216,8 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 		s.seldom.Info("made room: deleted old messages that no session waits for", "segment", old.path, "bytes", old.size.Load()-owed.bytes,
 			"kept_messages", owed.count, "kept_bytes", owed.bytes, "free", s.disk.free.Load())
 	}
-	if err := s.view.db.DeleteRange([]byte{keyIndex}, view.NumberKey(keyIndex, first>>blocks.Shift, ""), pebble.NoSync); err != nil {
-		return fmt.Errorf("delete the index of %s: %w", old.path, err)
+	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {
+		return fmt.Errorf("delete the positions of %s: %w", old.path, err)
 	}
 	return nil
 }

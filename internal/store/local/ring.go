@@ -23,14 +23,15 @@ type recentBatch struct {
 	first, next int64
 	bytes       int64
 	recs        []store.Record // messages only
+	lastSum     uint64         // header.sum of the last record
 }
 
 // add takes the records of a batch that is durable.
-func (r *ring) add(b *batch) {
+func (r *ring) add(b *batch, lastSum uint64) {
 	if r.limit < 0 {
 		return
 	}
-	n := recentBatch{first: b.first, next: b.next(), recs: b.recs, bytes: int64(b.size)}
+	n := recentBatch{first: b.first, next: b.next(), recs: b.recs, bytes: int64(b.size), lastSum: lastSum}
 	n.bytes += int64(cap(b.recs))*int64(unsafe.Sizeof(store.Record{})) + int64(unsafe.Sizeof(n))
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -48,16 +49,25 @@ func (r *ring) add(b *batch) {
 // ringChunk is how many batches a reader gets at once. They are copied: add reuses their places.
 const ringChunk = 64
 
-// from appends to dst up to ringChunk batches, the first of which holds offset; false when offset is older than what
-// is kept. Nothing appended means that offset is the end.
-func (r *ring) from(offset int64, dst []recentBatch) ([]recentBatch, bool) {
+// from appends to dst up to ringChunk batches that have offsets from offset to end. It returns
+// false if offset is older than the ring.
+func (r *ring) from(offset, end int64, dst []recentBatch) ([]recentBatch, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if len(r.batches) == 0 || offset < r.batches[0].first {
 		return dst, false
 	}
-	i := sort.Search(len(r.batches), func(i int) bool { return r.batches[i].next > offset })
-	return append(dst, r.batches[i:min(i+ringChunk, len(r.batches))]...), true
+	rest := r.batches[sort.Search(len(r.batches), func(i int) bool { return r.batches[i].next > offset }):]
+	for i := 0; i < min(len(rest), ringChunk) && rest[i].first < end; i++ {
+		dst = append(dst, rest[i])
+	}
+	return dst, true
+}
+
+// has reports whether the ring reaches back to offset.
+func (r *ring) has(offset int64) bool {
+	_, ok := r.from(offset, 0, nil)
+	return ok
 }
 
 // batch returns the batch that holds offset, false when the ring has none.

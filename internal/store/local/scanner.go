@@ -10,8 +10,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// scanChunk is how much a scanner reads at once.
-const scanChunk = 128 << 10
+// A scanner starts with small reads, because it may need a single record, and doubles them up to
+// scanChunk.
+const (
+	minReadAhead = 2 << 10
+	scanChunk    = 128 << 10
+)
 
 // scanner reads records from segments in order and checks them. It is used by one goroutine.
 type scanner struct {
@@ -28,7 +32,9 @@ type scanner struct {
 	pos    int64 // where it stands
 	buf    []byte
 	bufPos int64 // where buf begins in the file
+	ahead  int   // size of the next read
 	bytes  int64 // read from files so far
+	marks  marks // of the last block that was sought
 }
 
 // corruption is a place in a segment that is not what was written.
@@ -84,36 +90,63 @@ func (r *scanner) seek(offset, nearOffset, near int64) error {
 		if err != nil {
 			return err
 		}
-		r.offset++
-		r.pos += h.size()
+		r.skip(&h)
 	}
 	return nil
 }
 
 // next returns the next record. body is valid until the next call. io.EOF: the end was reached.
 func (r *scanner) next() (h header, body []byte, err error) {
-	for r.file == nil || r.offset >= r.segs.end(r.seg, r.end) {
+	if h, err = r.peek(); err == nil {
+		body, err = r.body(&h)
+	}
+	return h, body, err
+}
+
+// peek returns the header of the next record, or io.EOF at the end.
+func (r *scanner) peek() (h header, err error) {
+	for r.file == nil || r.offset >= min(r.segs.end(r.seg, r.end), r.end) {
 		if r.file != nil && r.seg+1 == len(r.segs) || r.offset >= r.end {
-			return h, nil, io.EOF
+			return h, io.EOF
 		}
 		if err := r.open(r.seg + 1); err != nil {
-			return h, nil, err
+			return h, err
 		}
 	}
-	if h, err = r.header(); err != nil {
-		return h, nil, err
+	return r.header()
+}
+
+// body returns the body of the record that peek has returned, and moves past it.
+func (r *scanner) body(h *header) ([]byte, error) {
+	body, err := r.checkedBody(h)
+	if err == nil {
+		r.skip(h)
 	}
+	return body, err
+}
+
+// ownBody returns the body of the record that peek has returned in memory of its own.
+func (r *scanner) ownBody(h *header) ([]byte, error) {
+	buf, bufPos := r.buf, r.bufPos
+	defer func() { r.buf, r.bufPos = buf, bufPos }()
+	r.buf = nil
+	return r.checkedBody(h)
+}
+
+func (r *scanner) checkedBody(h *header) ([]byte, error) {
 	rec, err := r.fill(int(h.size()))
 	if err != nil {
-		return h, nil, err
+		return nil, err
 	}
-	body = rec[recordHeader:]
-	if !h.bodyOK(body, r.salt) {
-		return h, nil, r.corrupt("the checksum of the record's body is wrong")
+	if !h.bodyOK(rec[recordHeader:], r.salt) {
+		return nil, r.corrupt("the checksum of the record's body is wrong")
 	}
+	return rec[recordHeader:], nil
+}
+
+func (r *scanner) skip(h *header) {
 	r.offset++
 	r.pos += h.size()
-	return h, body, nil
 }
 
 // header reads the header of the next record.
@@ -142,7 +175,9 @@ func (r *scanner) fill(n int) ([]byte, error) {
 	if r.pos+int64(n) > r.size {
 		return nil, r.corrupt(fmt.Sprintf("the file ends at byte %d, within a record", r.size))
 	}
-	want := int(min(int64(max(n, scanChunk)), r.size-r.pos))
+	ahead := min(max(r.ahead, minReadAhead), scanChunk)
+	r.ahead = 2 * ahead
+	want := int(min(int64(max(n, ahead)), r.size-r.pos))
 	if cap(r.buf) < want {
 		r.buf = make([]byte, want)
 	}

@@ -27,6 +27,10 @@ type Stats struct {
 	DiskReserve  int64
 	Full, Failed bool // messages are refused for lack of space; for good
 
+	IndexBytes      int64 // of the topic index on disk
+	IndexEvictions  int64 // times that it reached its limit
+	IndexBackfilled int64 // offsets that were indexed while sessions waited
+
 	Retained, RetainedBytes int64 // messages, and what they take in the view
 }
 
@@ -51,6 +55,8 @@ func (s *Store) Stats() Stats {
 		Dropped: s.stats.dropped.Load(), DroppedBytes: s.stats.droppedBytes.Load(),
 		Lost: s.stats.lost.Load(), Freed: s.stats.freed.Load(), Kept: s.kept.Load().count, KeptBytes: s.kept.Load().bytes,
 		DiskFree: s.disk.free.Load(), DiskReserve: max(s.disk.reserve, 0),
+		IndexBytes:     s.topics.log.Bytes() + s.topics.kept.Bytes(),
+		IndexEvictions: s.topics.stats.Evictions.Load(), IndexBackfilled: s.topics.stats.Backfilled.Load(),
 		Full: s.isFull(), Failed: s.failure.get() != nil,
 		Retained: s.view.retained.Load(), RetainedBytes: s.view.retainedBytes.Load(),
 	}

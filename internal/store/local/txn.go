@@ -37,7 +37,8 @@ func (t *txn) commit(next, durable int64) error {
 
 // record applies one record that stands at pos of its segment.
 func (t *txn) record(h *header, body []byte, pos int64) error {
-	if err := t.v.index.record(t, h, body, pos); err != nil {
+	t.v.lastSum = h.sum()
+	if err := t.mark(h, pos); err != nil {
 		return err
 	}
 	switch h.kind {
@@ -61,6 +62,14 @@ func (t *txn) record(h *header, body []byte, pos int64) error {
 		return t.EndRunsBelow(t.at(h))
 	}
 	return fmt.Errorf("record at offset %d is of unknown kind %d; use the version that wrote it: %w", h.offset, h.kind, store.ErrCorrupt)
+}
+
+// mark notes the position of a record, and stores the positions of its block if it is the last one.
+func (t *txn) mark(h *header, pos int64) error {
+	if m := &t.v.marks; m.add(h.offset, pos) {
+		return t.Set(m.key(), m.encode())
+	}
+	return nil
 }
 
 // change applies a change of a session or a group, and what it says of the session's will.

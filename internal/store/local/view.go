@@ -22,7 +22,8 @@ type sessionView struct {
 
 	retained, retainedBytes atomic.Int64 // of state
 
-	index indexer
+	marks   marks  // of the block at the end of the log; the applying goroutine's
+	lastSum uint64 // header.sum of the last record applied; the same goroutine's
 
 	noted   atomic.Int64 // state.next as last written
 	first   int64        // as of Open: the log was not to begin later

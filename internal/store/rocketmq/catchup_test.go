@@ -7,10 +7,10 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
@@ -18,7 +18,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
-// Who comes back reads what may be for him, of what the tail has seen, of what others have read, and after a restart; and gets all of it.
+// A returning session reads only its own messages: from the follower's index, after a restart, and
+// from a backfill on a new node.
 func TestCatchUpSkips(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	p := &place{cluster: c, dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
@@ -27,11 +28,11 @@ func TestCatchUpSkips(t *testing.T) {
 		testutil.Must(t, err)
 		q, err := s.registry.FindPlace("index/rare")
 		testutil.Must(t, err)
+		_, err = s.Watch("index/#")
+		testutil.Must(t, err)
 		return s, q
 	}
 	s, q := open()
-	_, err := s.Watch("index/#")
-	testutil.Must(t, err)
 	var noise []string
 	for i := 0; len(noise) < 20; i++ {
 		name := fmt.Sprint("index/n", i)
@@ -39,12 +40,12 @@ func TestCatchUpSkips(t *testing.T) {
 			noise = append(noise, name)
 		}
 	}
-	const n = 40 << blocks.Shift
+	const n = 5120
 	answers := testkit.NewAnswers(t)
 	var rare, everything []string
 	for i := range n {
 		m := store.Message{Topic: noise[i%len(noise)], QoS: 1, Payload: fmt.Append(nil, i)}
-		if i%(8<<blocks.Shift) == 1000 {
+		if i%1024 == 1000 {
 			m.Topic, rare = "index/rare", append(rare, string(m.Payload))
 		}
 		everything = append(everything, string(m.Payload))
@@ -82,7 +83,7 @@ func TestCatchUpSkips(t *testing.T) {
 			t.Errorf("%s: %d offsets were skipped, want %d", step, skipped, atLeast)
 		}
 	}
-	const most = n * 3 / 4
+	most := int64(n - len(rare))
 	read("after the tail", "index/rare", rare, most)
 	read("p2p", "+/p2p/c/#", nil, most)
 	testutil.Must(t, s.Close())
@@ -99,14 +100,16 @@ func TestCatchUpSkips(t *testing.T) {
 	testutil.Must(t, s.Close())
 	p.dir, p.index = t.TempDir(), 0
 	s, q = open()
-	read("at a node that knows nothing", "index/rare", rare, 0)
-	if s.stats.Skipped.Load() != 0 {
-		t.Error("it has skipped something")
-	}
-	read("there once more", "index/rare", rare, most)
-
 	const sessions = 20
 	var together sync.WaitGroup
+	for range sessions {
+		together.Go(func() { read("at a node that knows nothing", "index/rare", rare, most) })
+	}
+	together.Wait()
+	if indexed := s.stats.Index.Backfilled.Load(); indexed != n {
+		t.Errorf("%d sessions had %d of %d messages indexed", sessions, indexed, n)
+	}
+
 	for range sessions {
 		together.Go(func() { read("many at once", "index/#", everything, 0) })
 	}
@@ -115,4 +118,49 @@ func TestCatchUpSkips(t *testing.T) {
 		t.Errorf("%d sessions needed about %d pulls, and shared %d", sessions, pulls, shared)
 	}
 	testutil.Must(t, s.Close())
+}
+
+// A topic stays consumed while a stored session would use its index, also after a restart.
+func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
+	p := &place{cluster: rocketmqtest.Shared(t), dir: t.TempDir(), clock: storetest.NewClock()}
+	s, err := p.open()
+	testutil.Must(t, err)
+	defer func() { testutil.Must(t, s.Close()) }()
+	s.Start(store.Events{})
+	answers := testkit.NewAnswers(t)
+	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Expiry: 3600})
+	testutil.Must(t, err)
+	for i, filter := range []string{"sleeping/7/cmd", "archived/#"} {
+		q, err := s.registry.FindPlace(filter[:9] + "x")
+		testutil.Must(t, err)
+		_, err = s.Watch(filter)
+		testutil.Must(t, err)
+		s.Append(&store.Message{Topic: filter[:9] + "x", QoS: 1}, nil, 0)
+		testutil.Eventually(t, "the message is indexed", func() bool { return s.Next(q.Key) > 0 })
+		s.Change(&store.Change{Kind: store.Subscribe, Client: "sleeper", Subscription: store.Subscription{Filter: filter, QoS: 1}}, answers, uint64(i))
+		s.Unwatch(filter)
+	}
+	s.Change(&store.Change{Kind: store.Detach, Client: "sleeper", Expiry: 3600}, answers, 2)
+	answers.WaitAppended(3)
+	now := time.Now()
+	followersAfterLinger := func() int {
+		for range 2 {
+			now = now.Add(time.Hour)
+			s.consumer.LeaveIdle(now)
+		}
+		return s.consumer.CountFollowers()
+	}
+	queues := len(s.Queues("sleeping/#"))
+	if got := followersAfterLinger(); got != queues {
+		t.Errorf("%d queues are consumed, want the %d of one topic", got, queues)
+	}
+
+	testutil.Must(t, s.Close())
+	s, err = p.open()
+	testutil.Must(t, err)
+	s.Start(store.Events{})
+	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.consumer.CountFollowers() == queues })
+	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Clean: true})
+	testutil.Must(t, err)
+	testutil.Eventually(t, "it ends with the session", func() bool { return followersAfterLinger() == 0 })
 }

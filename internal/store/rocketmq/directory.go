@@ -15,6 +15,13 @@ func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string,
 	return nil, "", nil
 }
 
+// eachSubscription is consume.Options.EachSubscription.
+func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
+	if l := s.SharedLog(); l != nil {
+		_ = l.EachSubscription(visit) // a view that fails ends the store
+	}
+}
+
 // CompareClients orders client ids as Clients does.
 func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 

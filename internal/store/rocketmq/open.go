@@ -42,11 +42,12 @@ func Open(o Options) (*Store, error) {
 	s.cluster.Tasks.Go(s.cluster.WatchTroubles)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
-		return nil, errors.Join(err, s.CloseShared(), s.CloseRetained(), s.consumer.CloseIndex())
+		return nil, errors.Join(err, s.CloseShared(), s.CloseRetained())
 	}
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
 	s.cluster.Tasks.Go(s.keepAll)
+	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
 	s.cluster.Tasks.Go(s.keepBansShared)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
 	s.java.Start(o.Context)
@@ -75,7 +76,7 @@ func (s *Store) build() {
 		BusyQueue:  func(b *cluster.Broker) *cluster.Queue { return s.BusyQueue(b) },
 	})
 	s.logs = queuelog.New(queuelog.Options{
-		Cluster: s.cluster, Registry: s.registry, Stats: &s.stats.logStats, Clock: o.Clock, QueueFailover: o.QueueFailover,
+		Cluster: s.cluster, Registry: s.registry, Stats: &s.stats.logStats, QueueFailover: o.QueueFailover,
 		LoadNote:  func(q store.Queue) ([]byte, error) { return s.LoadNote(q) },
 		SaveNote:  func(q store.Queue, note []byte) { s.SaveNote(q, note) },
 		Truncated: func(q *cluster.Queue, at int64) { s.producer.NoteTruncation(q, at) },
@@ -91,6 +92,7 @@ func (s *Store) build() {
 	s.consumer = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
 		DefaultTopic: o.DefaultTopic, MaxRecentBytes: o.MaxRecentBytes, MaxIndexBytes: o.MaxIndexBytes, NotifiedUpTo: s.producer.NotifiedUpTo,
+		IndexRunRecords: o.IndexRunRecords, EachSubscription: s.eachSubscription,
 	})
 	s.java = java.New(java.Options{
 		Settings: o.Java, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Consumer: s.consumer, Stats: &s.stats.javaStats,
@@ -231,7 +233,7 @@ func (s *Store) CloseWithin(patience time.Duration) error {
 		s.java.FinishMoves()
 		s.Leave(max(leaving, min(sessions.LeavePatience, time.Until(until))))
 		s.stop()
-		s.closed = errors.Join(s.Keeper.Close(), s.CloseRetained(), s.consumer.CloseIndex())
+		s.closed = errors.Join(s.Keeper.Close(), s.CloseRetained())
 	})
 	return s.closed
 }
@@ -241,6 +243,7 @@ func (s *Store) stop() {
 	s.consumer.StopFollowing()
 	s.cancel()
 	s.cluster.Tasks.Wait()
+	s.consumer.CloseIndex()
 }
 
 // Java returns what is for Java proxies, and for clients that go from one to the other.
@@ -248,6 +251,9 @@ func (s *Store) Java() *java.Proxies { return s.java }
 
 // Stats returns the counters, which go on counting.
 func (s *Store) Stats() *Stats { return &s.stats }
+
+// IndexBytes returns the size of the topic index on disk.
+func (s *Store) IndexBytes() int64 { return s.consumer.IndexBytes() }
 
 // ChangelogStats returns the counters of the sessions' changelog, which go on counting; nil when it is not on RocketMQ.
 func (s *Store) ChangelogStats() *changelog.Stats {

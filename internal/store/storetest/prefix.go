@@ -61,7 +61,7 @@ func (p *prefixed) Read(from store.Position, q *store.Query, maxBytes int) ([]st
 	inner := &store.Query{Match: func(topic string) bool {
 		rest, ours := strings.CutPrefix(topic, p.level)
 		return ours && q.Match(rest)
-	}}
+	}, Ready: q.Ready}
 	for _, filter := range q.Filters {
 		inner.Filters = append(inner.Filters, p.level+filter)
 	}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
@@ -21,7 +23,8 @@ type Consumer struct {
 	logs     *queuelog.Logs
 	stats    *Stats
 	tail     tail
-	index    *index    // what sessions that catch up can skip; nil: nothing
+	index    atomic.Pointer[index.Index] // nil: sessions scan
+	verified cluster.Table[verification]
 	decoders sync.Pool // of *codec.Decoder, for single reads
 
 	trailingSlashes atomic.Bool // a message was read whose topic ends in a slash
@@ -36,22 +39,26 @@ type Options struct {
 	Logger   *slog.Logger // for the index
 	Clock    func() time.Time
 
-	DefaultTopic   string // has the messages of first levels without a topic of their own
-	MaxRecentBytes int64  // of recent records, which are kept for sessions that are nearly live, all queues together
-	MaxIndexBytes  int64  // of the index on disk
+	DefaultTopic    string // has the messages of first levels without a topic of their own
+	MaxRecentBytes  int64  // of recent records, which are kept for sessions that are nearly live, all queues together
+	MaxIndexBytes   int64  // of the index on disk
+	IndexRunRecords int    // see index.Options.MemtableRecords
+
+	// EachSubscription visits the subscriptions of the stored sessions until visit wants no more.
+	EachSubscription func(visit func(*store.Subscription) (more bool))
 
 	NotifiedUpTo func(q *cluster.Queue) int64 // the logical offset behind the last message of this node whose publisher was told
 }
 
 // Stats are the counters of a Consumer; they only grow.
 type Stats struct {
-	Read        atomic.Int64 // messages read live
-	Duplicates  atomic.Int64 // of those, second copies that were left out
-	Foreign     atomic.Int64 // of those, written by Java proxies or applications
-	Unreadable  atomic.Int64 // of those, messages that no client can get, and a Java proxy's retries
-	Skipped     atomic.Int64 // offsets that sessions did not have to read, by the index
-	IndexHalved atomic.Int64 // times that the index reached its limit, and lost its older half
-	Expired     atomic.Int64 // offsets whose messages were gone before they were read live
+	Read       atomic.Int64 // messages read live
+	Duplicates atomic.Int64 // of those, second copies that were left out
+	Foreign    atomic.Int64 // of those, written by Java proxies or applications
+	Unreadable atomic.Int64 // of those, messages that no client can get, and a Java proxy's retries
+	Skipped    atomic.Int64 // offsets that sessions did not have to read, by the index
+	Expired    atomic.Int64 // offsets whose messages were gone before they were read live
+	Index      index.Stats
 }
 
 // New returns a Consumer that follows nothing yet.
@@ -70,17 +77,11 @@ func (c *Consumer) HasTrailingSlashes() bool { return c.trailingSlashes.Load() }
 // Subscribed lists the first levels that clients subscribe to by name.
 func (c *Consumer) Subscribed() []string { return c.tail.subscribed() }
 
-// CloseIndex closes the index. Nobody reads any longer.
-func (c *Consumer) CloseIndex() error { return c.index.close() }
-
 // PutDecoder takes back what GetDecoder has returned.
 func (c *Consumer) PutDecoder(d *codec.Decoder) { c.decoders.Put(d) }
 
 // StopFollowing ends all goroutines that follow topics.
 func (c *Consumer) StopFollowing() { c.tail.close() }
-
-// LeaveIdle stops following topics that nobody has watched for linger.
-func (c *Consumer) LeaveIdle(now time.Time) { c.tail.leaveIdle(c, now) }
 
 // CountFollowers returns how many queues are followed.
 func (c *Consumer) CountFollowers() int { return len(c.tail.followers()) }

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
@@ -34,18 +34,16 @@ type follower struct {
 	try     sync.Once                           // closes tried
 	end     queuelog.Checkpoint                 // the queue's end when the follower was made; its Offset is -1 if that is not known
 	passed  atomic.Int64                        // a logical offset: subscriptions that come later do not get messages below it
-	oldest  atomic.Int64                        // RocketMQ's offset of the queue's first message, lately
+	oldest  atomic.Int64                        // RocketMQ's offset of the queue's first message, lately; -1: not known yet
 	saved   atomic.Pointer[queuelog.Checkpoint] // the last checkpoint that was saved
-	trimmed int64                               // the index has no blocks below it; for the goroutine of Consumer.TrimIndex
 
 	// Only its goroutine uses the rest.
-	puller   queuelog.Puller
-	mark     queuelog.Checkpoint // behind the last message read; never above Offsets.LastRead
-	filled   bool                // queuelog.Logs.FillLateKeys has succeeded
-	decoder  *codec.Decoder
-	doubles  queuelog.Duplicates
-	indexing indexing
-	places   []int64 // physical offsets of the messages that it is handing over
+	puller  queuelog.Puller
+	mark    queuelog.Checkpoint // behind the last message read; never above Offsets.LastRead
+	decoder *codec.Decoder
+	doubles queuelog.Duplicates
+	indexed []index.Record // of the answer that it is handling
+	places  []int64        // physical offsets of the messages that it is handing over
 }
 
 func (c *Consumer) newFollower(q *queuelog.Log, since int64, order *ordering) *follower {
@@ -54,7 +52,7 @@ func (c *Consumer) newFollower(q *queuelog.Log, since int64, order *ordering) *f
 	f.puller = c.logs.NewPuller(q, 0)
 	f.puller.Overdue = f.lane.overdue
 	f.doubles = queuelog.Duplicates{L: c.logs, Q: q}
-	f.indexing = indexing{x: c.index, q: q.Queue}
+	f.oldest.Store(-1)
 	return f
 }
 
@@ -144,13 +142,9 @@ func (f *follower) beginAt(at queuelog.Checkpoint) {
 func (f *follower) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		var err error
-		switch {
-		case !f.hasBegun():
+		if !f.hasBegun() {
 			err = f.beginSince(ctx)
-		case !f.filled:
-			err = f.c.logs.FillLateKeys(ctx, f.q, f.mark.Offset)
-			f.filled = err == nil
-		default:
+		} else if err = f.c.verifyIndex(f.q); err == nil {
 			err = f.takeAnswer(ctx)
 		}
 		if err != nil && ctx.Err() == nil {
@@ -161,14 +155,6 @@ func (f *follower) follow(ctx context.Context) {
 	}
 	f.recent.tidy(time.Time{})
 	f.saveCheckpoint()
-}
-
-// trim removes blocks from the index whose messages the broker has dropped.
-func (f *follower) trim() {
-	if block := f.q.Offsets.Logical(f.oldest.Load()) >> blocks.Shift; block > f.trimmed {
-		f.trimmed = block
-		f.c.index.dropBelowBlock(f.q.Key, block)
-	}
 }
 
 // restart pulls again from behind the last message read. If the queue was truncated below that, it pulls the new
@@ -244,7 +230,7 @@ func (f *follower) skipTo(offset int64) {
 // takeMessages hands the messages of an answer to the sink.
 func (f *follower) takeMessages(ctx context.Context, res *remoting.PullResult) error {
 	recs := make([]store.Record, 0, 32)
-	f.places = f.places[:0]
+	f.places, f.indexed = f.places[:0], f.indexed[:0]
 	from, n := f.mark.Offset, int64(0)
 	end := from
 	var last message.Message
@@ -255,6 +241,9 @@ func (f *follower) takeMessages(ctx context.Context, res *remoting.PullResult) e
 		}
 		last, end = *m, m.QueueOffset+1
 		rec, ok, err := f.readRecord(ctx, m)
+		f.indexed = append(f.indexed, index.Record{
+			Offset: f.q.Offsets.Logical(m.QueueOffset), Topic: rec.Topic, Sum: messageSum(m.PhysicalOffset, m.StoreTimestamp),
+		})
 		if ok {
 			recs = append(recs, rec)
 			f.places = append(f.places, m.PhysicalOffset)
@@ -276,6 +265,8 @@ func (f *follower) takeMessages(ctx context.Context, res *remoting.PullResult) e
 	}
 	f.mark = next
 	res.NextOffset = end
+	f.doubles.Share()
+	f.c.index.Load().TryAdd(f.q.Key, index.Range{From: first, To: behind}, f.indexed)
 	f.handOverInOrder(ctx, recs, first, behind, int64(len(res.Body)))
 	f.puller.Advance(res, n)
 	return nil
@@ -303,7 +294,7 @@ func (f *follower) handOverInOrder(ctx context.Context, recs []store.Record, fro
 func (f *follower) readRecord(ctx context.Context, m *message.Message) (rec store.Record, ok bool, err error) {
 	f.c.stats.Read.Add(1)
 	st, err := f.decoder.Decode(m)
-	f.indexing.add(f.q.Offsets.Logical(m.QueueOffset), st.Record.Topic)
+	f.doubles.Observe(&st, m.QueueOffset, m.StoreTimestamp)
 	if err != nil {
 		f.c.stats.Unreadable.Add(1)
 		f.c.cluster.Log.Warn("a message of RocketMQ cannot be delivered to MQTT clients", "topic", f.q.Name.Topic, "broker", f.q.Name.Broker,

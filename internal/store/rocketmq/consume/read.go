@@ -2,7 +2,6 @@ package consume
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -11,16 +10,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// readMost limits the messages that one Read looks at.
-const readMost = 4096
-
-// Read returns the records that q wants from a position on; see store.Store. Recent ones come from memory.
+// Read returns the records that q wants from a position on; see store.Store.
+//
+// A queue that this node consumes is read only as far as its follower has come. Finding its end
+// then takes no request, and the followers' order holds for the reader too.
 func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
 	qu, err := c.logs.FindLog(from.Queue)
 	if err != nil {
@@ -29,24 +27,26 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	if !c.mayHold(qu.Name.Topic, q.Filters) {
 		return nil, max(from.Offset, c.tail.nextOf(qu.Queue).Load()), 0, nil
 	}
-	wants := func(r *store.Record) bool { return q.Match(r.Topic) }
-	if fo := c.tail.follower(qu.Queue); fo != nil {
-		recs, next, ok := fo.recent.read(from.Offset, wants, maxBytes)
-		if ok && (next > from.Offset || !qu.HasOtherWriters()) { // who reads several queues together has to know where each one ends
-			return recs, next, 0, nil
+	r := reading{c: c, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: queuelog.Duplicates{L: c.logs, Q: qu}}
+	defer r.close()
+	fo := c.tail.follower(qu.Queue)
+	if fo == nil || !fo.hasBegun() { // only a follower notices truncations, on which the index depends
+		return r.read(nil, math.MaxInt64)
+	}
+	r.recent = &fo.recent
+	switch end := fo.next.Load(); {
+	case from.Offset == end:
+		return nil, end, 0, nil
+	case from.Offset > end: // another node was ahead of this one, or the queue was truncated
+		return nil, from.Offset, 0, r.checkOffset()
+	case slices.Contains(q.Filters, qu.Name.Topic+"/#"): // the index would name every message
+		return r.read(nil, end)
+	default:
+		if err := c.verifyIndex(qu); err != nil {
+			return nil, from.Offset, 0, err
 		}
+		return r.read(c.index.Load(), end)
 	}
-	ctx, cancel := c.cluster.AskContext()
-	defer cancel()
-	if err := c.logs.EnsureMapped(ctx, qu, from.Offset); err != nil {
-		return nil, from.Offset, 0, err
-	}
-	r := reading{
-		c: c, q: qu, wants: wants, in: c.index.wantedIn(qu.Name.Topic, q.Filters), decoder: c.GetDecoder(), doubles: queuelog.Duplicates{L: c.logs, Q: qu}, left: maxBytes, block: -1,
-		indexing: indexing{x: c.index, q: qu.Queue},
-	}
-	defer c.decoders.Put(r.decoder)
-	return r.read(ctx, from.Offset)
 }
 
 // GetDecoder returns a decoder for one goroutine, which gives it back with PutDecoder.
@@ -79,144 +79,6 @@ func (t *tail) follower(q *cluster.Queue) *follower {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.followers[q.Key]
-}
-
-// reading is the state of one Read.
-type reading struct {
-	c       *Consumer
-	q       *queuelog.Log
-	wants   func(*store.Record) bool
-	in      blocks.Wanted // blocks that may have wanted messages
-	decoder *codec.Decoder
-	doubles queuelog.Duplicates
-	left    int // bytes that may still be returned
-	recs    []store.Record
-
-	block    int64 // the first one that may have wanted messages, as of the last question to the index; -1: it was not asked
-	indexed  int64 // all blocks from there up to this one may have some, too
-	indexing indexing
-}
-
-// read begins at a logical offset.
-func (r *reading) read(ctx context.Context, from int64) (recs []store.Record, next, missed int64, err error) {
-	p := r.c.logs.NewPuller(r.q, r.q.Offsets.Broker(from))
-	p.Share = true
-	for looked := int64(0); r.left > 0 && looked < readMost; {
-		r.skip(&p)
-		res, err := p.Pull(ctx, 0)
-		if err != nil {
-			return r.result(&p, from, missed, err)
-		}
-		switch outcome, next := res.Outcome(p.Next); outcome {
-		case remoting.Truncated:
-			return nil, from, missed, r.c.logs.CheckBeyondEnd(ctx, r.q, from)
-		case remoting.Missing:
-			missed += next - p.Next
-			p.Jump(next)
-			continue
-		case remoting.Caught, remoting.Unclear:
-			return r.result(&p, from, missed, nil)
-		}
-		n, end, err := r.takeWanted(ctx, &p, &res)
-		if err != nil {
-			return r.result(&p, from, missed, err)
-		}
-		if looked += n; end {
-			p.Jump(res.NextOffset)
-			break
-		}
-		p.Advance(&res, n)
-	}
-	return r.result(&p, from, missed, nil)
-}
-
-// skip skips blocks without wanted messages. It asks the index once for the blocks that this knows. Messages that were
-// gone from them do not count as missed.
-func (r *reading) skip(p *queuelog.Puller) {
-	block := r.q.Offsets.Logical(p.Next) >> blocks.Shift
-	if block == r.block || block < r.indexed {
-		return
-	}
-	first, end, indexed := r.c.index.findBlocks(r.q.Key, block, &r.in)
-	r.block, r.indexed, p.Limit = first, indexed, 0
-	if end != math.MaxInt64 {
-		p.Limit = r.q.Offsets.Broker(end << blocks.Shift)
-	}
-	if to := r.q.Offsets.Broker(first << blocks.Shift); first > block && to > p.Next {
-		r.c.stats.Skipped.Add(to - p.Next)
-		p.Jump(to)
-	}
-}
-
-// result returns the records up to where p is. An error counts only if nothing was read before it. If the queue was
-// truncated meanwhile, the result is ErrMoved.
-func (r *reading) result(p *queuelog.Puller, from, missed int64, err error) ([]store.Record, int64, int64, error) {
-	at := max(from, r.q.Offsets.LogicalBefore(p.Next))
-	if p.Next == r.q.Offsets.Broker(from) {
-		at = from
-	}
-	if p.Epoch != r.q.Offsets.Epoch() {
-		return nil, from, 0, queuelog.ErrMoved
-	}
-	if err != nil && at > from {
-		err = nil
-	}
-	return r.recs, at, missed, err
-}
-
-// takeWanted collects the wanted records of the answer that p has pulled. It returns full if it has enough.
-func (r *reading) takeWanted(ctx context.Context, p *queuelog.Puller, res *remoting.PullResult) (n int64, full bool, err error) {
-	from := p.Next
-	next := from
-	messages, damaged := p.Decode(res, r.decoder)
-	for i := range messages {
-		m := &messages[i]
-		n++
-		if m.Offset < next {
-			continue
-		}
-		if err = r.takeOne(ctx, m); err != nil {
-			break
-		}
-		next = m.Offset + 1
-		if r.left <= 0 {
-			full = true
-			break
-		}
-	}
-	if next > from {
-		res.NextOffset = next
-	}
-	if err == nil && !full {
-		err = damaged
-	}
-	return n, full, err
-}
-
-func (r *reading) takeOne(ctx context.Context, m *queuelog.Message) error {
-	logical := r.q.Offsets.Logical(m.Offset)
-	if logical>>blocks.Shift >= r.indexed {
-		r.indexing.add(logical, m.Record.Topic)
-	}
-	if m.Bad {
-		return nil // the follower counts and logs it
-	}
-	if !m.Ours {
-		r.q.NoteOtherWriters()
-	}
-	if !r.wants(&m.Record) {
-		return nil
-	}
-	second, err := r.doubles.IsSecond(ctx, &m.Decoded, m.Offset)
-	if err != nil || second {
-		return err
-	}
-	rec := m.Record
-	rec.Position = store.Position{Queue: r.q.Key, Offset: logical}
-	rec.Order = store.Order{Log: r.q.Broker.LogID, Place: m.Place, Time: m.StoredAt}
-	r.recs = append(r.recs, rec)
-	r.left -= len(rec.Payload) + len(rec.Topic)
-	return nil
 }
 
 // Get returns the record at a position; see store.Store.

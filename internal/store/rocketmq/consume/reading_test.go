@@ -11,11 +11,10 @@ import (
 // A queue is truncated while somebody reads it: the place that was reached is not taken for one among the new messages.
 func TestTruncatedWhileItIsRead(t *testing.T) {
 	q := &queuelog.Log{}
-	r := &reading{q: q}
-	p := queuelog.Puller{Q: q, Next: 20}
 	q.Offsets.Truncate(15)
 	for _, from := range []int64{10, 20} {
-		if recs, at, missed, err := r.result(&p, from, 0, nil); !errors.Is(err, store.ErrAway) || at != from || len(recs) > 0 || missed > 0 {
+		r := &reading{q: q, ctx: t.Context(), from: from, recs: make([]store.Record, 20-from)}
+		if recs, at, missed, err := r.result(20, nil); !errors.Is(err, store.ErrAway) || at != from || len(recs) > 0 || missed > 0 {
 			t.Errorf("from %d: %d messages, go on at %d, %v", from, len(recs), at, err)
 		}
 	}

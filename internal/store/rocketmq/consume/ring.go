@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 )
 
 // ring keeps the records that a follower has handed over lately, for sessions that are nearly live.
@@ -71,38 +72,42 @@ func (r *ring) dropBatchesLocked(k int) {
 	r.batches = r.batches[:n]
 }
 
-// read returns the wanted records from a logical offset on, like store.Store.Read. ok is false if the ring does not
-// have that offset.
-func (r *ring) read(from int64, wants func(*store.Record) bool, maxBytes int) (recs []store.Record, next int64, ok bool) {
+// has reports whether the ring, which may be nil, has a logical offset.
+func (r *ring) has(offset int64) bool {
+	_, ok := r.each(index.Range{From: offset, To: offset}, nil)
+	return ok
+}
+
+// each calls visit for the records in part until it wants no more, and returns the offset to go on
+// from. ok is false if the ring, which may be nil, does not have the start of part.
+func (r *ring) each(part index.Range, visit func(*store.Record) (more bool)) (next int64, ok bool) {
+	if r == nil {
+		return 0, false
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	k := len(r.batches)
-	if k == 0 || from < r.batches[0].from || from > r.batches[k-1].to {
-		return nil, 0, false
+	if k == 0 || part.From < r.batches[0].from || part.From >= r.batches[k-1].to {
+		return 0, false
 	}
-	next = from
-	i := sort.Search(k, func(i int) bool { return r.batches[i].to > from })
-	for bytes := 0; i < k; i++ {
-		b := &r.batches[i]
-		for j := sort.Search(len(b.recs), func(j int) bool { return b.recs[j].Offset >= from }); j < len(b.recs); j++ {
-			if rec := &b.recs[j]; wants(rec) {
-				recs = append(recs, *rec)
-				next = rec.Offset + 1
-				if bytes += len(rec.Payload) + len(rec.Topic); bytes >= maxBytes {
-					return recs, next, true
-				}
+	next = part.From
+	for i := sort.Search(k, func(i int) bool { return r.batches[i].to > next }); i < k && next < part.To; i++ {
+		recs := r.batches[i].recs
+		for j := sort.Search(len(recs), func(j int) bool { return recs[j].Offset >= next }); j < len(recs) && recs[j].Offset < part.To; j++ {
+			if !visit(&recs[j]) {
+				return recs[j].Offset + 1, true
 			}
 		}
-		next = b.to
+		next = min(r.batches[i].to, part.To)
 	}
-	return recs, next, true
+	return next, true
 }
 
 // get returns the record at a logical offset.
 func (r *ring) get(offset int64) (rec store.Record, ok bool) {
-	recs, _, ok := r.read(offset, func(*store.Record) bool { return true }, 1)
-	if !ok || len(recs) == 0 || recs[0].Offset != offset {
-		return rec, false
-	}
-	return recs[0], true
+	r.each(index.Range{From: offset, To: offset + 1}, func(found *store.Record) bool {
+		rec, ok = *found, true
+		return false
+	})
+	return rec, ok
 }

@@ -48,9 +48,6 @@ type following struct {
 	stop      context.CancelFunc
 }
 
-// Linger is how long a topic is followed after its last watch has ended. Most clients come back.
-const Linger = 30 * time.Second
-
 func (t *tail) init() {
 	t.first = map[string]int{}
 	t.topics = map[string]*following{}
@@ -127,15 +124,7 @@ func (c *Consumer) Tidy() {
 		fo.recent.tidy(now)
 	}
 	c.logs.Tidy(now)
-	c.tail.leaveIdle(c, now)
-}
-
-// TrimIndex removes entries of messages that are gone, and limits the index. It is called about once a minute.
-func (c *Consumer) TrimIndex() {
-	for _, fo := range c.tail.followers() {
-		fo.trim()
-	}
-	c.index.limitSize()
+	c.LeaveIdle(now)
 }
 
 func (t *tail) followers() []*follower {

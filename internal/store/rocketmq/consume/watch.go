@@ -351,32 +351,6 @@ func (c *Consumer) followFound(topic string, since int64) {
 	c.followNew(f)
 }
 
-// leaveIdle stops following topics that nobody has watched for a while.
-func (t *tail) leaveIdle(c *Consumer, now time.Time) {
-	for _, topic := range t.dropIdle(c, now) {
-		c.cluster.StopWaitingFor(topic)
-	}
-}
-
-func (t *tail) dropIdle(c *Consumer, now time.Time) (dropped []string) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for topic, f := range t.topics {
-		switch {
-		case c.isWatchedLocked(topic):
-			f.idle = time.Time{}
-		case f.idle.IsZero():
-			f.idle = now
-		case now.Sub(f.idle) > Linger:
-			delete(t.topics, topic)
-			t.left[topic] = f
-			f.stop()
-			dropped = append(dropped, topic)
-		}
-	}
-	return dropped
-}
-
 // close ends all followings. Their goroutines save where they were.
 func (t *tail) close() {
 	t.mu.Lock()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
@@ -16,7 +15,7 @@ import (
 // A node sends a message again if it does not know what became of the first request. So a queue can have a message
 // twice. The second copy says so, and where the first one can stand (codec.ResentAfter); readers need to remember
 // nothing about all other messages. Whoever reads a second copy looks back for the first one. A first copy may also be
-// late, and stand behind the second one. Readers know it by its key (lateKeys).
+// late, and stand behind the second one. late.go deals with that.
 
 // Duplicates finds second copies for one reader of a queue. One goroutine uses it.
 type Duplicates struct {
@@ -24,62 +23,13 @@ type Duplicates struct {
 	Q *Log
 
 	lookback // keys of messages before the present one
+
+	read      readRange // that was observed last
+	readEpoch int64
 }
 
 // firstCopies has RocketMQ's offset of the first copy of each key.
 type firstCopies map[string]int64
-
-// lateKeys has the keys of recent second copies in a queue, and RocketMQ's offsets of these. A first copy that comes
-// behind its second one counts as the second. All readers of the queue share lateKeys.
-type lateKeys struct {
-	mu     sync.Mutex
-	keys   [2]map[string]int64 // the second map has older keys
-	turned int64               // store time when the maps were changed, Unix milliseconds
-}
-
-// add notes a second copy at offset, which was stored at ms, Unix milliseconds. Its key is kept for at least while,
-// milliseconds.
-func (l *lateKeys) add(key []byte, offset, ms, while int64) {
-	const most = 1 << 16 // keys of one map; beyond it the older map goes early
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.keys[0] == nil || ms-l.turned > while || len(l.keys[0]) >= most {
-		l.keys[1], l.keys[0], l.turned = l.keys[0], map[string]int64{}, ms
-	}
-	l.keys[0][string(key)] = offset
-}
-
-// before reports whether a second copy with this key stands before offset.
-func (l *lateKeys) before(key []byte, offset int64) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, keys := range l.keys {
-		if at, is := keys[string(key)]; is && at < offset {
-			return true
-		}
-	}
-	return false
-}
-
-// lateWindow returns how long after the second copy the first one can come, milliseconds.
-func (l *Logs) lateWindow() int64 { return 2 * l.opts.QueueFailover.Milliseconds() }
-
-// FillLateKeys notes the second copies shortly before RocketMQ's offset before. A reader that begins there calls it,
-// because other nodes may have sent them, or this one in an earlier life.
-func (l *Logs) FillLateKeys(ctx context.Context, q *Log, before int64) error {
-	from, err := l.FindByTime(ctx, q, l.now()-l.lateWindow()-store.ClockSkew)
-	if err != nil {
-		return err
-	}
-	return l.scan(ctx, q, from, before, func(m *message.Message) error {
-		if _, again := codec.ResentAfterOf(m); again {
-			if key, ours := codec.KeyOf(m); ours {
-				q.late.add(key, m.QueueOffset, m.StoreTimestamp, l.lateWindow())
-			}
-		}
-		return nil
-	})
-}
 
 // lookback has the keys of this project's messages in [from, to) of RocketMQ's offsets.
 type lookback struct {
@@ -97,14 +47,11 @@ func (d *Duplicates) IsSecond(ctx context.Context, st *codec.Decoded, offset int
 		return false, nil
 	}
 	if !st.Resent {
-		return d.Q.late.before(st.Key, offset), nil
+		return d.isLate(ctx, st, offset)
 	}
 	first, err := d.findFirst(ctx, st.Key, st.After, offset)
 	if err != nil {
 		return false, err
-	}
-	if first == offset {
-		d.Q.late.add(st.Key, offset, st.StoredAt, d.L.lateWindow())
 	}
 	return first != offset, nil
 }
@@ -161,6 +108,7 @@ func (l *Logs) findSearchStart(ctx context.Context, q *Log, after codec.ResentAf
 // scan calls f for the messages of q in [from, to) of RocketMQ's offsets.
 func (l *Logs) scan(ctx context.Context, q *Log, from, to int64, f func(*message.Message) error) error {
 	p := l.NewPuller(q, from)
+	p.Limit = to
 	for p.Next < to {
 		res, err := p.Pull(ctx, 0)
 		if err != nil {

@@ -1,21 +1,47 @@
 package queuelog
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
-// A first copy is a second one only behind the one that was sent again: who reads on from an earlier place gets the first.
-func TestLateKeys(t *testing.T) {
-	var l lateKeys
+// A first copy is a duplicate only after its marked copy. A reader at an earlier offset gets the
+// first.
+func TestResentKeys(t *testing.T) {
+	var r resends
 	key := []byte("k")
-	l.add(key, 10, 1000, 100)
-	if !l.before(key, 11) || l.before(key, 9) || l.before([]byte("other"), 11) {
-		t.Error("the key is not known behind its offset alone")
+	r.addKey(0, key, 10)
+	r.addKey(0, key, 20)
+	if !r.hasBefore(0, key, 11) || r.hasBefore(0, key, 9) || r.hasBefore(0, []byte("other"), 11) {
+		t.Error("the key is not known after its offset alone")
 	}
-	l.add([]byte("next"), 20, 1101, 100)
-	if !l.before(key, 11) {
+	for i := range maxResentKeys {
+		r.addKey(0, fmt.Append(nil, i), 30)
+	}
+	if !r.hasBefore(0, key, 11) {
 		t.Error("forgotten too early")
 	}
-	l.add([]byte("last"), 30, 1300, 100)
-	if l.before(key, 11) {
-		t.Error("never forgotten")
+	r.addRange(0, readRange{0, 40, 1000})
+	for i := range maxResentKeys {
+		r.addKey(0, fmt.Append(nil, "later", i), 30)
+	}
+	if r.hasBefore(0, key, 11) || len(r.read) > 0 {
+		t.Error("never forgotten, or its range still counts as read")
+	}
+	r.addKey(0, key, 50)
+	if r.hasBefore(1, key, 51) {
+		t.Error("remembered after a truncation")
+	}
+}
+
+func TestReadRangesJoin(t *testing.T) {
+	var r resends
+	r.addRange(0, readRange{10, 20, 1000})
+	r.addRange(0, readRange{40, 50, 4000})
+	if got, want := r.addRange(0, readRange{30, 40, 3000}), (readRange{30, 50, 3000}); got != want {
+		t.Errorf("before the gap is closed: %v, want %v", got, want)
+	}
+	if got, want := r.addRange(0, readRange{20, 30, 2000}), (readRange{10, 50, 1000}); got != want || len(r.read) != 1 {
+		t.Errorf("after the gap is closed: %v in %d ranges, want %v", got, len(r.read), want)
 	}
 }

@@ -8,8 +8,8 @@ import (
 // Log is a queue with what its readers know of it.
 type Log struct {
 	*cluster.Queue
-	Offsets Offsets  // what its offsets mean
-	late    lateKeys // see duplicates.go
+	Offsets Offsets // what its offsets mean
+	resends resends // see late.go
 	ends    ends
 }
 

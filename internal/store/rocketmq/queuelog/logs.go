@@ -25,7 +25,6 @@ type Options struct {
 	Cluster       *cluster.Cluster
 	Registry      *registry.Registry
 	Stats         *Stats
-	Clock         func() time.Time
 	QueueFailover time.Duration // for which a message is sent again and again
 
 	LoadNote  func(q store.Queue) ([]byte, error) // returns what SaveNote has saved for a queue, also in an earlier life of the process; nil: nothing
@@ -45,6 +44,3 @@ func New(o Options) *Logs {
 	o.Registry.OnNote(truncationTag, l.bends.read)
 	return l
 }
-
-// now returns the time of this process's clock, Unix milliseconds.
-func (l *Logs) now() int64 { return l.opts.Clock().UnixMilli() }

@@ -8,7 +8,7 @@ import (
 
 // Message is a message of a queue, decoded.
 type Message struct {
-	codec.Decoded       // with Bad the zero value
+	codec.Decoded       // with Bad it has only StoredAt
 	Bad           bool  // no client can ever get the message
 	Offset        int64 // RocketMQ's, in the queue
 	Place         int64 // in the broker's log of all queues
@@ -18,6 +18,7 @@ type Message struct {
 func decodeAll(body []byte, d *codec.Decoder) (all []Message, err error) {
 	err = cluster.EachMessage(body, func(m *message.Message) error {
 		decoded, bad := d.Decode(m)
+		decoded.StoredAt = m.StoreTimestamp
 		all = append(all, Message{Decoded: decoded, Bad: bad != nil, Offset: m.QueueOffset, Place: m.PhysicalOffset})
 		return nil
 	})

@@ -34,7 +34,8 @@ type Puller struct {
 	Q      *Log
 	Next   int64 // RocketMQ's offset behind the messages that were returned
 	Epoch  int64 // of the queue when Next was set, see Offsets.Epoch
-	Limit  int64 // RocketMQ's offset from which on it does not pull ahead; 0: none
+	Limit  int64 // RocketMQ's offset from which on it pulls nothing; 0: none
+	Oldest int64 // RocketMQ's offset of the queue's first message, as of the last answer
 	flying []flight
 	Share  bool        // pulls are shared with other readers, see ranges
 	shared *sharedPull // whose answer Pull has returned last; nil: of no other reader's
@@ -76,21 +77,92 @@ func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullRes
 	}
 	if err != nil {
 		p.flying = nil
+	} else {
+		p.Oldest = res.MinOffset
 	}
 	return res, err
 }
 
+// Start sends the first pull, so that several Pullers can wait at the same time.
+func (p *Puller) Start() {
+	if len(p.flying) == 0 && p.Next < p.Limit {
+		p.startPull(p.Next, 0)
+	}
+}
+
+// ErrBeyondEnd says that a Puller's offset is above the end of its queue.
+var ErrBeyondEnd = errors.New("the offset is beyond the end of the queue")
+
+// Each calls visit for the messages from p.Next to p.Limit or the end of the queue, until visit
+// wants no more. It leaves p.Next after the last message that visit took without an error, and
+// returns how many offsets had expired. The messages are not the caller's to change.
+func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message) (more bool, err error)) (missed int64, err error) {
+	for more := true; more && p.Next < p.Limit; {
+		res, err := p.Pull(ctx, 0)
+		if err != nil {
+			return missed, err
+		}
+		switch outcome, next := res.Outcome(p.Next); outcome {
+		case remoting.Truncated:
+			return missed, ErrBeyondEnd
+		case remoting.Caught, remoting.Unclear:
+			return missed, nil
+		case remoting.Missing:
+			missed += min(next, p.Limit) - p.Next
+			p.Jump(min(next, p.Limit))
+		default:
+			if more, err = p.visitAnswer(&res, d, visit); err != nil {
+				return missed, err
+			}
+		}
+	}
+	return missed, nil
+}
+
+func (p *Puller) visitAnswer(res *remoting.PullResult, d *codec.Decoder, visit func(*Message) (bool, error)) (more bool, err error) {
+	messages, damaged := p.decode(res, d)
+	next := p.Next
+	for i := range messages {
+		m := &messages[i]
+		if m.Offset < next {
+			continue
+		}
+		if m.Offset >= p.Limit {
+			p.Jump(p.Limit)
+			return false, nil
+		}
+		if more, err = visit(m); err == nil {
+			next = m.Offset + 1
+		}
+		if !more || err != nil {
+			p.Jump(next)
+			return false, err
+		}
+	}
+	if damaged != nil {
+		p.Jump(next)
+		return false, damaged
+	}
+	if next > p.Next {
+		res.NextOffset = next
+	}
+	res.NextOffset = min(res.NextOffset, p.Limit)
+	more = res.NextOffset > p.Next
+	p.Advance(res, int64(len(messages)))
+	return more, nil
+}
+
 func (p *Puller) startPull(offset int64, hold time.Duration) {
 	if p.Share {
-		shared, answer := p.L.ranges.ask(p.L, p.Q, offset)
+		shared, answer := p.L.ranges.ask(p.L, p.Q, offset, p.most(offset))
 		p.flying = append(p.flying, flight{offset, answer, shared})
 		return
 	}
-	p.flying = append(p.flying, flight{offset: offset, answer: p.L.cluster.StartPull(p.Q.Queue, offset, cluster.PullMost, hold)})
+	p.flying = append(p.flying, flight{offset: offset, answer: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.most(offset)), hold)})
 }
 
-// Decode returns the messages of the answer that Pull has returned last. They are not the caller's to change.
-func (p *Puller) Decode(res *remoting.PullResult, d *codec.Decoder) ([]Message, error) {
+// decode returns the messages of the answer that Pull has returned last.
+func (p *Puller) decode(res *remoting.PullResult, d *codec.Decoder) ([]Message, error) {
 	if p.shared == nil {
 		return decodeAll(res.Body, d)
 	}
@@ -99,10 +171,14 @@ func (p *Puller) Decode(res *remoting.PullResult, d *codec.Decoder) ([]Message, 
 
 // most returns how many messages a pull at an offset asks for.
 func (p *Puller) most(offset int64) int64 {
+	most := int64(cluster.PullMost)
 	if p.Share {
-		return rangeMost(offset)
+		most = rangeBlock - offset%rangeBlock
 	}
-	return cluster.PullMost
+	if p.Limit > offset {
+		most = min(most, p.Limit-offset)
+	}
+	return most
 }
 
 // after returns where a full answer to a pull at an offset ends.
@@ -110,7 +186,7 @@ func (p *Puller) after(offset int64) int64 { return offset + min(p.step, p.most(
 
 // Advance goes on behind res, in which n messages were found. If there are more, it pulls ahead.
 func (p *Puller) Advance(res *remoting.PullResult, n int64) {
-	if n < p.most(p.Next) || !p.Share { // else n says nothing about the broker's limit
+	if p.shared == nil || n < p.shared.most { // else n says nothing about the broker's limit
 		p.step = n
 	}
 	p.Next = res.NextOffset

@@ -1,35 +1,38 @@
 package queuelog
 
 import (
+	"slices"
 	"sync"
 	"time"
 	"unsafe"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/blocks"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// ranges lets sessions share pulls. Many sessions come back at once and read the same messages. Who asks for a place
-// gets the answer that is on its way, or came a moment ago. The first reader decodes its messages for all. No pull
-// crosses a multiple of 128, so that readers ask for the same places. The answers that are kept are bounded, and the
-// oldest go first. After a truncation, readers ask again.
+// ranges lets readers share pulls, because sessions that return together often need the same
+// messages. A reader gets an answer that is in flight for its offset, or a recent one that contains
+// it. The first reader decodes the messages for all. No pull crosses a multiple of rangeBlock, so
+// that readers fall into step. The answers that are kept are bounded, and the oldest go first.
 type ranges struct {
 	mu    sync.Mutex
-	known map[rangeKey]*sharedPull
-	kept  []rangeKey // places whose answers are kept, oldest first
-	bytes int        // of the answers that are kept, decoded messages included
+	known map[blockKey][]*sharedPull
+	kept  []*sharedPull // oldest first
+	bytes int           // of the answers that are kept, decoded messages included
 }
 
-// rangeKey is the place at which a pull begins.
-type rangeKey struct {
-	q      *Log
-	epoch  int64 // of the queue, see Offsets.Epoch
-	offset int64 // RocketMQ's
+type blockKey struct {
+	q     *Log
+	epoch int64 // of the queue, see Offsets.Epoch
+	block int64
 }
 
 type sharedPull struct {
+	key    blockKey
+	offset int64 // RocketMQ's
+	most   int64 // messages that it asked for
+
 	waiting []chan<- cluster.PullAnswer // nil: the answer is there
 	answer  cluster.PullAnswer
 	since   time.Time // when it came
@@ -41,34 +44,35 @@ type sharedPull struct {
 }
 
 const (
+	rangeBlock  = 128
 	rangesBytes = 32 << 20
 	rangesTime  = 5 * time.Second
 )
 
-// rangeMost returns how many messages a shared pull at RocketMQ's offset asks for.
-func rangeMost(offset int64) int64 { return blocks.Size - offset%blocks.Size }
-
-// ask is cluster.StartPull for a shared pull.
-func (r *ranges) ask(l *Logs, q *Log, offset int64) (*sharedPull, <-chan cluster.PullAnswer) {
+// ask is cluster.StartPull for a shared pull. The answer may begin below offset.
+func (r *ranges) ask(l *Logs, q *Log, offset, most int64) (*sharedPull, <-chan cluster.PullAnswer) {
 	answer := make(chan cluster.PullAnswer, 1)
-	at := rangeKey{q, q.Offsets.Epoch(), offset}
+	key := blockKey{q, q.Offsets.Epoch(), offset / rangeBlock}
 	r.mu.Lock()
-	p := r.known[at]
-	switch {
-	case p == nil:
-		p = &sharedPull{waiting: []chan<- cluster.PullAnswer{answer}}
+	i := slices.IndexFunc(r.known[key], func(p *sharedPull) bool {
+		return p.offset == offset || p.offset < offset && offset < p.answer.NextOffset
+	})
+	if i < 0 {
+		p := &sharedPull{key: key, offset: offset, most: most, waiting: []chan<- cluster.PullAnswer{answer}}
 		if r.known == nil {
-			r.known = map[rangeKey]*sharedPull{}
+			r.known = map[blockKey][]*sharedPull{}
 		}
-		r.known[at] = p
+		r.known[key] = append(r.known[key], p)
 		r.mu.Unlock()
-		l.cluster.Pull(q.Queue, offset, int32(rangeMost(offset)), 0, func(res remoting.PullResult, err error) {
-			r.answered(at, p, cluster.PullAnswer{PullResult: res, Err: err})
+		l.cluster.Pull(q.Queue, offset, int32(most), 0, func(res remoting.PullResult, err error) {
+			r.answered(p, cluster.PullAnswer{PullResult: res, Err: err})
 		})
 		return p, answer
-	case p.waiting != nil:
+	}
+	p := r.known[key][i]
+	if p.waiting != nil {
 		p.waiting = append(p.waiting, answer)
-	default:
+	} else {
 		answer <- p.answer
 	}
 	r.mu.Unlock()
@@ -77,21 +81,29 @@ func (r *ranges) ask(l *Logs, q *Log, offset int64) (*sharedPull, <-chan cluster
 }
 
 // answered hands the answer to all who wait, and keeps it if it has messages.
-func (r *ranges) answered(at rangeKey, p *sharedPull, answer cluster.PullAnswer) {
+func (r *ranges) answered(p *sharedPull, answer cluster.PullAnswer) {
 	r.mu.Lock()
 	waiting := p.waiting
 	p.waiting = nil
 	if answer.Err == nil && answer.Status == remoting.Found {
-		p.answer, p.since, p.size = answer, time.Now(), len(answer.Body)
-		r.kept = append(r.kept, at)
+		p.answer, p.since, p.size = answer, time.Now(), len(answer.Body)+int(unsafe.Sizeof(*p))
+		r.kept = append(r.kept, p)
 		r.bytes += p.size
 		r.forgetAnswersLocked(func(*sharedPull) bool { return r.bytes > rangesBytes })
 	} else {
-		delete(r.known, at)
+		r.removeLocked(p)
 	}
 	r.mu.Unlock()
 	for _, w := range waiting {
 		w <- answer
+	}
+}
+
+func (r *ranges) removeLocked(p *sharedPull) {
+	if rest := slices.DeleteFunc(r.known[p.key], func(o *sharedPull) bool { return o == p }); len(rest) > 0 {
+		r.known[p.key] = rest
+	} else {
+		delete(r.known, p.key)
 	}
 }
 
@@ -112,11 +124,12 @@ func (r *ranges) read(p *sharedPull, body []byte, d *codec.Decoder) ([]Message, 
 
 // forgetAnswersLocked drops answers, the oldest first, while over returns true.
 func (r *ranges) forgetAnswersLocked(over func(*sharedPull) bool) {
-	for len(r.kept) > 0 && over(r.known[r.kept[0]]) {
-		p := r.known[r.kept[0]]
+	for len(r.kept) > 0 && over(r.kept[0]) {
+		p := r.kept[0]
+		r.kept[0] = nil
 		r.bytes -= p.size
 		p.size = 0
-		delete(r.known, r.kept[0])
+		r.removeLocked(p)
 		if r.kept = r.kept[1:]; len(r.kept) == 0 {
 			r.kept = nil
 		}

@@ -1,0 +1,113 @@
+package index
+
+import (
+	"sort"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Record is what the index needs of one record of a log.
+type Record struct {
+	Offset int64
+	Topic  string // empty if no reader should find the record; not retained
+	Sum    uint64 // tells this record from another one at the same offset; see Verify
+}
+
+// addChunk bounds the records that are added while the lock is held.
+const addChunk = 256
+
+// Add indexes the offsets r of q. records must have all messages in r, in order, and no more than a
+// few thousand. Offsets that are already covered are ignored. Add waits while both memtables are full.
+func (x *Index) Add(q store.Queue, r Range, records []Record) { x.add(q, r, records, true) }
+
+// TryAdd is Add for callers that must not wait for the disk. It leaves a gap instead.
+func (x *Index) TryAdd(q store.Queue, r Range, records []Record) { x.add(q, r, records, false) }
+
+func (x *Index) add(q store.Queue, r Range, records []Record, wait bool) {
+	if x == nil || !x.makeRoom(wait) {
+		return
+	}
+	for r.From < r.To {
+		x.mu.Lock()
+		part := x.covered.gap(q, r.From)
+		part.To = min(part.To, r.To)
+		records = records[countBelow(records, part.From):]
+		if len(records) > addChunk {
+			part.To = min(part.To, records[addChunk].Offset)
+		}
+		if n := countBelow(records, part.To); n > 0 && part.To-part.From > maxSpan {
+			// Offsets jump when a queue is truncated. The jump becomes a span without postings.
+			part.To = max(records[0].Offset, part.From+1)
+		}
+		if part.From < part.To {
+			x.addLocked(q, part, records[:countBelow(records, part.To)])
+		}
+		x.mu.Unlock()
+		r.From = part.To
+	}
+}
+
+func countBelow(records []Record, offset int64) int {
+	return sort.Search(len(records), func(i int) bool { return records[i].Offset >= offset })
+}
+
+// makeRoom reports whether the active memtable can take more records.
+func (x *Index) makeRoom(wait bool) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for !x.closed.Load() {
+		switch {
+		case !x.active.isFull(x.opts.MemtableRecords):
+			return true
+		case !x.flushing:
+			x.flushLocked()
+		case wait:
+			x.changed.Wait()
+		default:
+			return false
+		}
+	}
+	return false
+}
+
+// addLocked adds a range that is not covered yet.
+func (x *Index) addLocked(q store.Queue, r Range, records []Record) {
+	m := x.active
+	s := x.covered.after(q, r.From-1)
+	if s == nil || s.memtable != m || s.To != r.From || r.To-s.From > maxSpan {
+		s = &span{Range: r, queue: q, number: uint32(len(m.spans)), witness: witness{offset: -1}, memtable: m}
+		m.spans = append(m.spans, s)
+		x.covered.insert(s)
+	}
+	s.To = r.To
+	m.records += len(records)
+
+	if n := len(records); n > 0 {
+		s.witness = witness{records[n-1].Offset, records[n-1].Sum}
+	}
+	for len(records) > 0 {
+		var terms [16]topicTerms
+		var offsets [len(terms)]posting
+		n, previous := 0, ""
+		for ; len(records) > 0 && n < len(terms); records = records[1:] {
+			switch rec, offset := &records[0], uint32(records[0].Offset-s.From); {
+			case rec.Topic == "":
+			case rec.Topic == previous && offsets[n-1].to == offset:
+				offsets[n-1].to++
+			default:
+				x.hasher.topicTerms(&terms[n], rec.Topic)
+				offsets[n], previous = posting{offset, offset + 1}, rec.Topic
+				n++
+			}
+		}
+		m.prefetch(s, terms[:n])
+		for i := range n {
+			t := &terms[i]
+			m.add(slotKey(t.whole, s), offsets[i])
+			m.add(slotKey(t.depth, s), offsets[i])
+			for _, level := range t.levels[:t.n] {
+				m.addTopic(m.add(slotKey(level, s), offsets[i]), t.whole)
+			}
+		}
+	}
+}

@@ -1,0 +1,288 @@
+package index
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Options configure an Index. FS, Dir, Logger and Fill are required.
+type Options struct {
+	FS     vfs.FS
+	Dir    string
+	Logger interface{ Warn(msg string, args ...any) }
+	Stats  *Stats // may be nil
+
+	// MaxBytes limits the files. At the limit the oldest runs are dropped, and readers scan what they
+	// covered. 0 means no limit.
+	MaxBytes int64
+	// MemtableRecords is the most records that a memtable takes, and so the most that must be indexed
+	// again after a crash. 0 means 262,144.
+	MemtableRecords int
+
+	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
+	// call Expire if that part has expired. It is called for one gap of a queue at a time.
+	Fill func(q store.Queue, gap Range) error
+	// Reserve reports whether a file of that size may be written. nil means always.
+	Reserve func(bytes int64) bool
+}
+
+// Stats are the counters of an Index.
+type Stats struct {
+	Evictions  atomic.Int64 // times that runs were dropped because of a limit
+	Backfilled atomic.Int64 // offsets that were indexed for waiting readers
+}
+
+// Index is the topic index of any number of queues. All methods may be called concurrently. A nil
+// Index covers nothing and makes every reader scan.
+type Index struct {
+	opts   Options
+	stats  *Stats
+	hasher hasher
+	closed atomic.Bool
+	tasks  sync.WaitGroup
+	slots  chan struct{} // bounds concurrent calls of Fill
+
+	mu         sync.Mutex
+	changed    sync.Cond // a flush or a merge has ended
+	covered    coverage
+	floors     map[store.Queue]int64 // gaps below these offsets are not filled
+	active     *memtable
+	spare      *memtable // the previous one, for reuse
+	flushing   bool
+	runs       []*run // oldest first
+	bytes      int64  // of runs, and reserved for running merges
+	merges     int
+	nextNumber uint64 // of the next memtable; see runID
+	backfills  map[store.Queue]*backfill
+
+	toRemove, toClose []*run // unlock does this, to keep I/O out of the lock
+}
+
+// Open opens the index in o.Dir, or creates it. It deletes files that it cannot use.
+func Open(o Options) (*Index, error) {
+	o.MemtableRecords = cmp.Or(o.MemtableRecords, 1<<18)
+	x := &Index{
+		opts: o, stats: cmp.Or(o.Stats, new(Stats)), hasher: hasher(rand.Uint64()), slots: make(chan struct{}, maxConcurrentFills),
+		covered: coverage{}, floors: map[store.Queue]int64{}, active: newMemtable(), backfills: map[store.Queue]*backfill{},
+	}
+	x.changed.L = &x.mu
+	if err := x.load(); err != nil {
+		x.Close()
+		return nil, fmt.Errorf("open the topic index in %s: %w", o.Dir, err)
+	}
+	x.mu.Lock()
+	defer x.unlock()
+	x.compactLocked()
+	return x, nil
+}
+
+func (x *Index) path(id runID) string { return x.opts.FS.PathJoin(x.opts.Dir, id.fileName()) }
+
+func (x *Index) load() error {
+	fs := x.opts.FS
+	if err := fs.MkdirAll(x.opts.Dir, 0o750); err != nil {
+		return err
+	}
+	names, err := fs.List(x.opts.Dir)
+	if err != nil {
+		return err
+	}
+	var ids []runID
+	for _, name := range names {
+		if id, ok := parseRunID(name); ok {
+			ids = append(ids, id)
+			x.nextNumber = max(x.nextNumber, id.last+1)
+		} else if err := fs.RemoveAll(fs.PathJoin(x.opts.Dir, name)); err != nil { // an older format
+			return err
+		}
+	}
+	// The output of a merge sorts before its inputs, which are then rejected because they overlap it.
+	slices.SortFunc(ids, func(a, b runID) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last)) })
+	for _, id := range ids {
+		if x.loadRun(id) {
+			continue
+		}
+		if err := fs.Remove(x.path(id)); err != nil {
+			return err
+		}
+	}
+	return x.syncDir()
+}
+
+// loadRun adds a file to the index and reports whether it could.
+func (x *Index) loadRun(id runID) bool {
+	file, err := x.opts.FS.Open(x.path(id))
+	if err != nil {
+		return false
+	}
+	r := &run{id: id, file: file}
+	info, err := file.Stat()
+	if err == nil {
+		r.size = info.Size()
+		err = r.readFooter()
+	}
+	if err != nil || len(x.runs) > 0 && r.hasher != x.hasher || slices.ContainsFunc(r.spans, x.covered.overlaps) {
+		_ = file.Close() // it was only read
+		return false
+	}
+	x.hasher = r.hasher
+	x.insertLocked(r)
+	return true
+}
+
+func (x *Index) syncDir() error {
+	dir, err := x.opts.FS.OpenDir(x.opts.Dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+func (x *Index) insertLocked(r *run) {
+	i, _ := slices.BinarySearchFunc(x.runs, r, func(a, b *run) int { return cmp.Compare(a.id.first, b.id.first) })
+	x.runs = slices.Insert(x.runs, i, r)
+	x.covered.insert(r.spans...)
+	x.bytes += r.size
+}
+
+// retireLocked removes r from the index, unless that has happened already.
+func (x *Index) retireLocked(r *run) {
+	if r.retired {
+		return
+	}
+	x.runs = slices.DeleteFunc(x.runs, func(o *run) bool { return o == r })
+	x.covered.remove(r.spans)
+	x.bytes -= r.size
+	r.retired = true
+	x.toRemove = append(x.toRemove, r)
+	if r.users == 0 {
+		x.toClose = append(x.toClose, r)
+	}
+}
+
+func (x *Index) releaseLocked(r *run) {
+	if r.users--; r.users == 0 && r.retired {
+		x.toClose = append(x.toClose, r)
+	}
+}
+
+// unlock releases mu, and then closes and deletes the files of retired runs.
+func (x *Index) unlock() {
+	toRemove, toClose := x.toRemove, x.toClose
+	x.toRemove, x.toClose = nil, nil
+	x.mu.Unlock()
+	for _, r := range toClose {
+		_ = r.file.Close() // nothing that it holds is needed
+	}
+	for _, r := range toRemove {
+		x.reportWriteError(x.opts.FS.Remove(x.path(r.id)))
+	}
+}
+
+// Verify checks that the runs describe the present contents of q. They may not if a crash took the
+// end of the log and its offsets were used again, or if the log was replaced. The store must call it
+// before it first uses the index for q.
+//
+// matches reports whether the record at offset has the Sum that was passed to Add, or has expired.
+// One match vouches for everything below it, because a log changes only at its end.
+func (x *Index) Verify(q store.Queue, matches func(offset int64, sum uint64) (bool, error)) error {
+	if x == nil {
+		return nil
+	}
+	for {
+		s := x.lastStoredSpan(q)
+		if s == nil {
+			return nil
+		}
+		if s.witness.offset == s.To-1 { // nothing vouches for offsets without a record at the end
+			if ok, err := matches(s.witness.offset, s.witness.sum); ok || err != nil {
+				return err
+			}
+		}
+		if err := x.dropStale(s); err != nil {
+			return fmt.Errorf("remove a stale part of the topic index: %w", err)
+		}
+	}
+}
+
+func (x *Index) lastStoredSpan(q store.Queue) *span {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, s := range slices.Backward(x.covered[q]) {
+		if s.run != nil {
+			return s
+		}
+	}
+	return nil
+}
+
+// dropStale durably removes the run of s. If it came back after a crash, newer runs would hide it
+// from Verify.
+func (x *Index) dropStale(s *span) error {
+	x.mu.Lock()
+	for s.run.merging {
+		x.changed.Wait()
+	}
+	x.retireLocked(s.run)
+	x.unlock()
+	if err := x.opts.FS.RemoveAll(x.path(s.run.id)); err != nil { // unlock only logs its errors
+		return err
+	}
+	return x.syncDir()
+}
+
+// Covers reports whether the index has anything about q.
+func (x *Index) Covers(q store.Queue) bool {
+	if x == nil {
+		return false
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.covered[q]) > 0
+}
+
+// Bytes returns the size of the files.
+func (x *Index) Bytes() int64 {
+	if x == nil {
+		return 0
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return totalSize(x.runs)
+}
+
+// Close stops merges and backfills, wakes waiting readers, and writes the memtable. Lookups that
+// come later find nothing covered.
+func (x *Index) Close() {
+	if x == nil {
+		return
+	}
+	x.mu.Lock()
+	x.closed.Store(true)
+	x.changed.Broadcast()
+	x.mu.Unlock()
+	x.tasks.Wait()
+
+	x.mu.Lock()
+	if len(x.active.spans) > 0 {
+		x.flushLocked()
+	}
+	x.mu.Unlock()
+	x.tasks.Wait()
+
+	x.mu.Lock()
+	defer x.unlock()
+	for len(x.runs) > 0 {
+		x.retireLocked(x.runs[0])
+	}
+	x.toRemove = nil
+}

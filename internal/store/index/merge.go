@@ -1,0 +1,146 @@
+package index
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// scanner reads all posting lists of a memtable or a run in the order of their terms.
+type scanner interface {
+	// next returns more list heads, or none at the end. All heads of a term come in one call. They
+	// are valid until the next call.
+	next() ([]listHead, error)
+	// copyList adds the postings of a list to w, each moved up by shift.
+	copyList(h *listHead, w *runWriter, shift uint32) error
+}
+
+// input is a memtable or a run that is merged into a new run.
+type input struct {
+	scanner
+	spans []*span
+	lists uint64
+
+	targets []target // by span number
+	heads   []listHead
+}
+
+// target says where the postings of an input's span go.
+type target struct {
+	span  uint32 // number in the new run
+	shift uint32 // where the input's span starts in it
+}
+
+// joinSpans returns the spans of the new run r, in which adjacent spans of the inputs are one. It
+// sets the inputs' targets.
+func joinSpans(r *run, inputs []*input) (joined []*span) {
+	type part struct {
+		*span
+		target *target
+	}
+	var parts []part
+	for _, in := range inputs {
+		in.targets = make([]target, len(in.spans))
+		for i, s := range in.spans {
+			parts = append(parts, part{s, &in.targets[i]})
+		}
+	}
+	slices.SortFunc(parts, func(a, b part) int { return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(a.From, b.From)) })
+	var last *span
+	for _, p := range parts {
+		if last == nil || last.queue != p.queue || last.To != p.From || p.To-last.From > maxSpan {
+			last = &span{Range: p.Range, queue: p.queue, number: uint32(len(joined)), witness: p.witness, run: r}
+			joined = append(joined, last)
+		}
+		last.To = p.To
+		if p.witness.offset >= 0 {
+			last.witness = p.witness
+		}
+		*p.target = target{last.number, uint32(p.From - last.From)}
+	}
+	return joined
+}
+
+// piece is the part of a merged list that one list of an input contributes.
+type piece struct {
+	target
+	in   *input
+	head *listHead
+}
+
+// mergeLists writes the lists of all inputs to w. It gives up when stopped returns true.
+func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) {
+	// The front has the next term of each input, above its number. Finding its minimum needs no branch,
+	// and a branch on random terms would be mispredicted.
+	front := make([]uint64, len(inputs))
+	for i, in := range inputs {
+		if front[i], err = in.refill(i); err != nil {
+			return err
+		}
+	}
+	var pieces []piece
+	var drained []int
+	for lowest := slices.Min(front); lowest != endOfInput; {
+		t := term(lowest >> 8)
+		pieces, drained = pieces[:0], drained[:0]
+		for ; term(lowest>>8) == t; lowest = slices.Min(front) {
+			i := int(lowest & 0xFF)
+			in := inputs[i]
+			pieces = append(pieces, piece{in.targets[in.heads[0].span], in, &in.heads[0]})
+			if in.heads = in.heads[1:]; len(in.heads) > 0 {
+				front[i] = uint64(in.heads[0].term)<<8 | uint64(i)
+			} else {
+				front[i], drained = endOfInput, append(drained, i)
+			}
+		}
+		if err := writeTerm(w, t, pieces); err != nil {
+			return err
+		}
+		for _, i := range drained { // only now, because the pieces refer to the heads
+			if stopped() {
+				return store.ErrClosed
+			}
+			if front[i], err = inputs[i].refill(i); err != nil {
+				return err
+			}
+			lowest = min(lowest, front[i])
+		}
+	}
+	return nil
+}
+
+const endOfInput = math.MaxUint64
+
+// refill reads more list heads, and returns the input's entry in the front.
+func (in *input) refill(number int) (front uint64, err error) {
+	if in.heads, err = in.next(); err != nil || len(in.heads) == 0 {
+		return endOfInput, err
+	}
+	return uint64(in.heads[0].term)<<8 | uint64(number), nil
+}
+
+// writeTerm writes one list for each span in which t occurs. Spans do not overlap, so merging the
+// pieces of a list means concatenating them.
+func writeTerm(w *runWriter, t term, pieces []piece) error {
+	if p := &pieces[0]; len(pieces) == 1 && p.head.short != nil {
+		w.moveShortList(p.head, p.target)
+		return nil
+	}
+	slices.SortFunc(pieces, func(a, b piece) int {
+		return cmp.Compare(uint64(a.span)<<32|uint64(a.shift), uint64(b.span)<<32|uint64(b.shift))
+	})
+	for len(pieces) > 0 {
+		number := pieces[0].span
+		w.beginList(t)
+		for ; len(pieces) > 0 && pieces[0].span == number; pieces = pieces[1:] {
+			w.addTopics(pieces[0].head.topics)
+			if err := pieces[0].in.copyList(pieces[0].head, w, pieces[0].shift); err != nil {
+				return err
+			}
+		}
+		w.endList(t, number)
+	}
+	return nil
+}

@@ -1,0 +1,291 @@
+package index
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"sync"
+)
+
+// maxSeeks bounds the work of one filter in one lookup. Two long lists may have nothing in common.
+const maxSeeks = 1 << 14
+
+// clause is one term that a filter requires.
+type clause struct {
+	term     term
+	postings int64 // about how many its list had in the last span
+}
+
+// search evaluates the filters of a plan in one span at a time. It is pooled for its buffers.
+type search struct {
+	plan  *plan
+	limit int // of ranges
+
+	cursors [maxLevels + 1]cursor
+	hits    []posting
+	heads   []listHead
+	data    window
+}
+
+var searches = sync.Pool{New: func() any { return new(search) }}
+
+func newSearch(p *plan) *search {
+	s := searches.Get().(*search)
+	s.plan, s.limit = p, p.limit()
+	return s
+}
+
+func (s *search) release() {
+	s.plan, s.data.run = nil, nil
+	for i := range s.cursors {
+		s.cursors[i] = cursor{buffer: s.cursors[i].buffer}
+	}
+	searches.Put(s)
+}
+
+// searchSpan extends f by the matches in sp. It may stop before the end of sp, but makes progress.
+func (s *search) searchSpan(sp *span, f *found) error {
+	if sp.To-sp.From > maxSpan { // it has no postings
+		f.To = sp.To
+		return nil
+	}
+	s.data = window{run: sp.run, buf: s.data.buf[:0]}
+	s.hits = s.hits[:0]
+	bounds := posting{uint32(f.To - sp.From), uint32(sp.To - sp.From)}
+	for _, clauses := range s.plan.filters {
+		var err error
+		if bounds.to, err = s.searchFilter(sp, clauses, bounds); err != nil {
+			return sp.run.blame(err)
+		}
+		if len(s.hits) > 2*s.limit {
+			bounds.to = s.uniteHits(bounds.to)
+		}
+	}
+	f.To = sp.From + int64(s.uniteHits(bounds.to))
+	for _, p := range s.hits {
+		f.ranges = append(f.ranges, Range{sp.From + int64(p.from), sp.From + int64(p.to)})
+	}
+	return nil
+}
+
+// uniteHits sorts and joins the hits, and keeps at most limit of those below end. It returns the
+// offset up to which they are then complete.
+func (s *search) uniteHits(end uint32) uint32 {
+	slices.SortFunc(s.hits, func(a, b posting) int { return cmp.Compare(a.from, b.from) })
+	united := s.hits[:0]
+	for _, p := range s.hits {
+		p.to = min(p.to, end)
+		switch n := len(united); {
+		case p.from >= end:
+		case n > 0 && p.from <= united[n-1].to:
+			united[n-1].to = max(united[n-1].to, p.to)
+		case n == s.limit:
+			end = p.from
+		default:
+			united = append(united, p)
+		}
+	}
+	s.hits = united
+	return end
+}
+
+// searchFilter adds to s.hits the offsets within bounds that have all terms, and returns how far it
+// got. It leaves the clauses sorted for the next span, the most selective one first.
+func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end uint32, err error) {
+	defer slices.SortStableFunc(clauses, func(a, b clause) int { return cmp.Compare(a.postings, b.postings) })
+	end, narrow, err := s.intersect(sp, clauses, bounds, len(clauses) > 1)
+	if narrow != nil {
+		return s.readTopics(sp, clauses, narrow, bounds)
+	}
+	return end, err
+}
+
+// intersect is searchFilter by the posting lists alone. It opens a list only when an offset has passed
+// all earlier ones, so a filter that matches nothing in the span usually costs one lookup.
+//
+// With mayYield, it stops before its first hit if it opens a long list of few topics, and returns that.
+func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield bool) (end uint32, narrow *listHead, err error) {
+	opened, first := 0, len(s.hits)
+	candidate := bounds
+	for i, seeks := 0, 0; candidate.from < bounds.to; seeks++ {
+		if seeks > maxSeeks || len(s.hits)-first == s.limit {
+			return candidate.from, nil, nil
+		}
+		c := &s.cursors[i]
+		if i == opened {
+			if clauses[i].postings, err = s.open(c, sp, clauses[i].term); err != nil {
+				return 0, nil, err
+			}
+			if opened++; mayYield && c.head != nil && c.head.isNarrow() {
+				return 0, c.head, nil
+			}
+		}
+		p, ok, err := c.seek(candidate.from, &s.data)
+		if err != nil || !ok {
+			return bounds.to, nil, err
+		}
+		if p.from >= candidate.to {
+			i, candidate = 0, posting{p.from, bounds.to}
+			continue
+		}
+		candidate = posting{max(candidate.from, p.from), min(candidate.to, p.to)}
+		if i++; i == len(clauses) {
+			s.hits = append(s.hits, candidate)
+			i, candidate = 0, posting{candidate.to, bounds.to}
+		}
+	}
+	return bounds.to, nil, nil
+}
+
+// isNarrow reports whether the list has several postings for each of its topics.
+func (h *listHead) isNarrow() bool { return len(h.topics) > 0 && h.size > 2*int64(len(h.topics)) }
+
+// readTopics is searchFilter for a filter with a narrow list. The list of a device's ID has all its
+// telemetry, and the list of "cmd" the commands of all devices, so intersecting them would be slow.
+// But the device has few topics. One message of each shows whether that topic matches, and then the
+// topic's own list has the result.
+//
+// That is wrong only if two of those few topics have the same term, which happens in fewer than one of
+// 10^11 lists.
+func (s *search) readTopics(sp *span, clauses []clause, narrow *listHead, bounds posting) (end uint32, err error) {
+	for d := (decoder{b: narrow.topics}); len(d.b) > 0 && err == nil; {
+		whole := d.term()
+		var matches bool
+		if matches, err = s.topicMatches(sp, clauses, narrow.term, whole); matches {
+			bounds.to, _, err = s.intersect(sp, []clause{{term: whole}}, bounds, false)
+		}
+	}
+	return bounds.to, err
+}
+
+// topicMatches reports whether a topic in the list of level has all terms of the clauses.
+func (s *search) topicMatches(sp *span, clauses []clause, level, whole term) (bool, error) {
+	key := matchKey{&clauses[0], whole}
+	if matches, known := s.plan.matches[key]; known {
+		return matches, nil
+	}
+	n, limit := len(s.hits), s.limit
+	defer func() { s.hits, s.limit = s.hits[:n], limit }()
+	s.limit = 1
+	_, _, err := s.intersect(sp, []clause{{term: whole}, {term: level}}, posting{0, uint32(sp.To - sp.From)}, false)
+	if err != nil || len(s.hits) == n {
+		return err == nil, err // without a sample, reading the topic is the safe choice
+	}
+	sample := posting{s.hits[n].from, s.hits[n].from + 1}
+	if _, _, err := s.intersect(sp, clauses, sample, false); err != nil {
+		return false, err
+	}
+	if len(s.plan.matches) >= limit {
+		clear(s.plan.matches)
+	}
+	s.plan.matches[key] = len(s.hits) > n+1
+	return s.plan.matches[key], nil
+}
+
+// open points c at the list of t in sp, and returns an estimate of the offsets in that list.
+func (s *search) open(c *cursor, sp *span, t term) (int64, error) {
+	*c = cursor{buffer: c.buffer, length: uint32(sp.To - sp.From)}
+	if m := sp.memtable; m != nil {
+		c.postings = m.postings(m.slot(slotKey(t, sp)))
+		return estimate(c.postings), nil
+	}
+	heads, err := s.findHeads(sp.run, t)
+	if err != nil {
+		return 0, err
+	}
+	i := slices.IndexFunc(heads, func(h listHead) bool { return h.span == sp.number })
+	if i < 0 {
+		return 0, nil
+	}
+	c.head = &heads[i]
+	if c.head.short == nil {
+		return c.head.size, nil
+	}
+	if _, _, err := c.seek(0, &s.data); err != nil {
+		return 0, err
+	}
+	return estimate(c.postings), nil
+}
+
+// estimate extrapolates from the first posting, because a short list of long ranges is not selective.
+func estimate(list []posting) int64 {
+	if len(list) == 0 {
+		return 0
+	}
+	return int64(len(list)) * int64(list[0].to-list[0].from)
+}
+
+// findHeads returns the lists of t in all spans of r.
+func (s *search) findHeads(r *run, t term) (heads []listHead, err error) {
+	cache, key := s.plan.heads, headsKey{r, t}
+	if heads, ok := cache[key]; ok {
+		return heads, nil
+	}
+	if s.heads, err = r.readBucket(s.heads[:0], r.bucketOf(t), &s.data, &s.data); err != nil {
+		return nil, err
+	}
+	for _, h := range s.heads {
+		if h.term == t {
+			h.short, h.topics = slices.Clone(h.short), slices.Clone(h.topics)
+			heads = append(heads, h)
+		}
+	}
+	if len(cache) >= s.plan.limit() {
+		clear(cache)
+	}
+	cache[key] = heads
+	return heads, nil
+}
+
+// cursor moves forward through one posting list.
+type cursor struct {
+	postings []posting // of the current block, from the cursor on
+	head     *listHead // nil for a list in memory
+	next     int64     // the block after the current one
+	passed   uint32    // the blocks before next end here
+	length   uint32    // of the span
+	buffer   []posting
+}
+
+// seek returns the first posting that ends above offset. Offsets must not decrease between calls.
+func (c *cursor) seek(offset uint32, data *window) (p posting, ok bool, err error) {
+	if n := len(c.postings); n == 0 || c.postings[n-1].to <= offset {
+		c.postings = nil
+		if c.head == nil {
+			return p, false, nil
+		}
+		if err := c.findBlock(offset, data); err != nil || c.postings == nil {
+			return p, false, err
+		}
+	}
+	if list := c.postings; list[0].to <= offset {
+		c.postings = list[sort.Search(len(list), func(i int) bool { return list[i].to > offset }):]
+	}
+	return c.postings[0], true, nil
+}
+
+// findBlock loads the first block that ends above offset, if there is one. Interpolation finds it
+// with one or two reads in an evenly filled list. Bisection bounds the reads in any other.
+func (c *cursor) findBlock(offset uint32, data *window) (err error) {
+	high, highOffset := c.head.blocks(), c.length // the block is in [c.next, high]
+	for try := 0; c.next < c.head.blocks(); try++ {
+		block := (c.next + high) / 2
+		if try < 3 && offset < highOffset {
+			block = c.next + int64(offset-c.passed)*(high-c.next)/int64(highOffset-c.passed)
+		}
+		if c.buffer, err = data.run.readPostings(c.buffer, c.head, block, data); err != nil {
+			return err
+		}
+		first, last := c.buffer[0].from, c.buffer[len(c.buffer)-1].to
+		switch {
+		case last <= offset:
+			c.next, c.passed = block+1, last
+		case first > offset && block > c.next:
+			high, highOffset = block, first
+		default:
+			c.next, c.passed, c.postings = block+1, last, c.buffer
+			return nil
+		}
+	}
+	return nil
+}

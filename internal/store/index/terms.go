@@ -1,0 +1,87 @@
+package index
+
+import (
+	"strings"
+
+	"github.com/cespare/xxhash/v2"
+)
+
+// term is the hash of one property of a topic: one of its levels, its depth, or all of it. Runs store
+// terms, so changing how they are computed needs a new runVersion.
+//
+// Two terms collide with a probability of 2^-48. That costs a needless read, because stores match each
+// message against the query. search.readTopics has the one case in which it could cost more.
+type term uint64
+
+const (
+	termBits  = 48
+	termBytes = termBits / 8
+
+	// maxTopics is the most topics that the list of a level names. See search.readTopics.
+	maxTopics = 32
+
+	// maxLevels bounds the terms of one topic. Only exact filters can select by deeper levels.
+	maxLevels = 16
+)
+
+// hasher computes terms. It is a random seed, which keeps clients from choosing topics that collide.
+type hasher uint64
+
+func (s hasher) mix(h uint64) uint64 {
+	const multiplier = 0xD6E8FEB86659FD93
+	h ^= uint64(s)
+	h = (h ^ h>>32) * multiplier
+	return (h ^ h>>32) * multiplier
+}
+
+func (s hasher) level(number int, text string) uint64 {
+	return s.mix(xxhash.Sum64String(text) + uint64(number+1)*0x9E3779B97F4A7C15)
+}
+
+func (s hasher) depth(levels int) term { return toTerm(s.mix(uint64(levels))) }
+
+func toTerm(h uint64) term { return term(h >> (64 - termBits)) }
+
+// topicTerms are the terms under which a message is listed.
+type topicTerms struct {
+	whole, depth term
+	levels       [maxLevels]term
+	n            int // of levels
+}
+
+func (s hasher) topicTerms(t *topicTerms, topic string) {
+	var whole uint64
+	depth, start := 0, 0
+	for i := 0; i <= len(topic); i++ {
+		if i < len(topic) && topic[i] != '/' {
+			continue
+		}
+		h := s.level(depth, topic[start:i])
+		if depth < maxLevels {
+			t.levels[depth] = toTerm(h)
+		}
+		whole = s.mix(whole + h)
+		depth, start = depth+1, i+1
+	}
+	t.whole, t.depth, t.n = toTerm(whole), s.depth(depth), min(depth, maxLevels)
+}
+
+// filterTerms returns the terms that all topics matching filter have. It returns none for a filter
+// such as "#". Deeper levels come first, because they are usually the more selective ones.
+func (s hasher) filterTerms(filter string) (all []term) {
+	if !strings.ContainsAny(filter, "+#") {
+		var t topicTerms
+		s.topicTerms(&t, filter)
+		return []term{t.whole}
+	}
+	levels := strings.Split(filter, "/")
+	for i := min(len(levels), maxLevels) - 1; i >= 0; i-- {
+		if level := levels[i]; level != "+" && level != "#" {
+			all = append(all, toTerm(s.level(i, level)))
+		}
+	}
+	if levels[len(levels)-1] != "#" {
+		all = append(all, s.depth(len(levels)))
+	}
+	return all
+}

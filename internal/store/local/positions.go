@@ -1,0 +1,132 @@
+package local
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// To find a record by its offset, the view has an entry for each block of 128 offsets with the file
+// position of every eighth record, or 0 if that offset does not exist:
+//
+//	[version 2][16 positions of 4 bytes, little endian]
+//
+// Version 1 (stored formats 1 and 2) has only the first position, followed by bytes that are ignored.
+const (
+	blockShift = 7
+	blockMask  = 1<<blockShift - 1
+	markStride = 8
+
+	marksVersion = 2
+)
+
+// marks are the positions of one block.
+type marks struct {
+	block     int64
+	positions [(1 << blockShift) / markStride]uint32
+}
+
+// add notes the position of a record, and reports whether that completes the block. Records must be
+// added in order.
+func (m *marks) add(offset, pos int64) (complete bool) {
+	if block := offset >> blockShift; block != m.block {
+		*m = marks{block: block}
+	}
+	if offset%markStride == 0 {
+		m.positions[offset&blockMask/markStride] = uint32(pos)
+	}
+	return offset&blockMask == blockMask && m.positions[0] != 0
+}
+
+func (m *marks) key() []byte { return view.NumberKey(keyMarks, m.block, "") }
+
+func (m *marks) encode() []byte {
+	b := append(make([]byte, 0, 1+4*len(m.positions)), marksVersion)
+	for _, pos := range m.positions {
+		b = binary.LittleEndian.AppendUint32(b, pos)
+	}
+	return b
+}
+
+// parseMarks decodes an entry. One that it cannot read has no positions.
+func parseMarks(block int64, b []byte) marks {
+	m := marks{block: block}
+	n := 0
+	switch {
+	case len(b) >= 5 && b[0] == 1:
+		n = 1
+	case len(b) == 1+4*len(m.positions) && b[0] == marksVersion:
+		n = len(m.positions)
+	}
+	for i := range n {
+		m.positions[i] = binary.LittleEndian.Uint32(b[1+4*i:])
+	}
+	return m
+}
+
+// nearest returns the last marked record from base to offset, or the offset -1.
+func (m *marks) nearest(base, offset int64) (near, pos int64) {
+	for i := len(m.positions) - 1; i >= 0; i-- {
+		near, pos = m.block<<blockShift+int64(i)*markStride, int64(m.positions[i])
+		if near >= base && near <= offset && pos >= segmentHeader {
+			return near, pos
+		}
+	}
+	return -1, 0
+}
+
+// findMarks returns the entry of the first or the last block from low to high that has one.
+func (v *sessionView) findMarks(low, high int64, pick func(*pebble.Iterator) bool) (m marks, found bool, err error) {
+	if low > high {
+		return m, false, nil
+	}
+	it, err := v.db.NewIter(&pebble.IterOptions{
+		LowerBound: view.NumberKey(keyMarks, low, ""), UpperBound: view.NumberKey(keyMarks, high+1, ""),
+	})
+	if err == nil {
+		if found = pick(it); found {
+			block, _ := view.SplitNumber(it.Key())
+			var value []byte
+			value, err = it.ValueAndErr()
+			m = parseMarks(block, value)
+		}
+		err = errors.Join(err, it.Close())
+	}
+	if err != nil {
+		return m, false, fmt.Errorf("read record positions from the view: %w", err)
+	}
+	return m, found, nil
+}
+
+// seek moves r to the record at offset.
+func (s *Store) seek(r *scanner, offset int64) (err error) {
+	if r.file != nil && offset >= r.offset && offset-r.offset < markStride {
+		return r.seek(offset, -1, 0)
+	}
+	base, block := r.segs[max(r.segs.find(offset), 0)].base, offset>>blockShift
+	if r.marks.block != block || r.marks.positions[0] == 0 {
+		if r.marks, _, err = s.view.findMarks(base>>blockShift, block, (*pebble.Iterator).Last); err != nil {
+			return err
+		}
+	}
+	near, pos := r.marks.nearest(base, offset)
+	return r.seek(offset, near, pos)
+}
+
+// beyond returns the first offset after a damaged record that can be found again: the start of a
+// later block in the same segment, or else the start of the next segment.
+func (s *Store) beyond(r *scanner, bad int64) int64 {
+	end := r.end
+	if i := max(r.segs.find(bad), 0); i+1 < len(r.segs) {
+		end = r.segs[i+1].base
+	}
+	m, found, err := s.view.findMarks(bad>>blockShift+1, (end-1)>>blockShift, (*pebble.Iterator).First)
+	if err != nil || !found {
+		return end
+	}
+	return m.block << blockShift
+}

@@ -1,0 +1,242 @@
+package local
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// The topic index follows the log in the background, mostly from the ring. The write path only tells
+// it now and then that there is more, and readers scan the few records that it has not reached.
+const (
+	indexEveryRecords = 512
+	indexEveryBytes   = 2 << 20
+
+	// One call of a Fill function reads about this much at most.
+	fillRecords = 4096
+	fillBytes   = 16 << 20
+
+	// What one call reads ahead in vain, the next one reads again.
+	fillReadAhead = 16 << 10
+)
+
+// topicIndexes are the topic indexes of a store. Both are nil if Options.MaxIndexBytes is negative.
+type topicIndexes struct {
+	log   *index.Index
+	kept  *index.Index // of the messages that outlived their segments; built on demand in each run
+	stats index.Stats
+	due   chan struct{}
+
+	// What the log has gained since the last signal on due. Only the finisher uses them.
+	newRecords, newBytes int
+
+	records []index.Record // buffer of fillFromRing
+}
+
+// openIndexes opens the topic indexes. It must run before anything is appended.
+func (s *Store) openIndexes() (err error) {
+	x := &s.topics
+	x.due = make(chan struct{}, 1)
+	o := index.Options{
+		FS: s.opts.FS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.seldom, Stats: &x.stats,
+		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.reserveForIndex,
+	}
+	kept := o
+	kept.Dir, kept.Fill = o.Dir+"-kept", s.fillKeptIndex
+	if err := o.FS.RemoveAll(kept.Dir); err != nil {
+		return err
+	}
+	if o.MaxBytes < 0 {
+		return o.FS.RemoveAll(o.Dir)
+	}
+	if x.log, err = index.Open(o); err != nil {
+		return err
+	}
+	if x.kept, err = index.Open(kept); err != nil {
+		return err
+	}
+	s.trimIndexes()
+	return x.log.Verify(0, s.hasRecord)
+}
+
+func (x *topicIndexes) close() {
+	x.log.Close()
+	x.kept.Close()
+}
+
+// trimIndexes drops what the indexes have about deleted messages.
+func (s *Store) trimIndexes() {
+	s.topics.log.Trim(map[store.Queue]int64{0: (*s.segs.Load())[0].base})
+	s.topics.kept.Trim(map[store.Queue]int64{0: s.kept.Load().floor})
+}
+
+// hasRecord is the check of index.Index.Verify.
+func (s *Store) hasRecord(offset int64, sum uint64) (bool, error) {
+	segs, end := *s.segs.Load(), s.next.Load()
+	if offset < segs[0].base || offset >= segs.end(segs.find(offset), end) {
+		return false, nil
+	}
+	r := s.newScanner(segs, end)
+	defer r.release()
+	if err := s.seek(&r, offset); err != nil {
+		return false, pastDamage(err)
+	}
+	h, err := r.header()
+	return err == nil && h.sum() == sum, pastDamage(err)
+}
+
+// sum tells this record from any other that could have had its offset.
+func (h *header) sum() uint64 { return uint64(h.time)<<32 ^ uint64(h.bodyCRC) }
+
+// noteBatch is called by the finisher when a batch has become visible.
+func (x *topicIndexes) noteBatch(b *batch) {
+	x.newRecords += len(b.items)
+	x.newBytes += b.size
+	if x.newRecords < indexEveryRecords && x.newBytes < indexEveryBytes {
+		return
+	}
+	x.newRecords, x.newBytes = 0, 0
+	select {
+	case x.due <- struct{}{}:
+	default:
+	}
+}
+
+// keepIndexed is the goroutine that has the log indexed, beginning with what the index lacks of it.
+func (s *Store) keepIndexed() {
+	for from := (*s.segs.Load())[0].base; ; {
+		end := s.next.Load()
+		s.topics.log.Build(0, index.Range{From: from, To: end})
+		from = end
+		select {
+		case <-s.topics.due:
+		case <-s.stop:
+			return
+		}
+	}
+}
+
+// fillIndex is index.Options.Fill for the log.
+func (s *Store) fillIndex(_ store.Queue, gap index.Range) error {
+	if s.fillFromRing(gap) {
+		return nil
+	}
+	segs := *s.segs.Load()
+	err := fs.ErrNotExist
+	if gap.From >= segs[0].base {
+		err = s.fillFromSegments(segs, gap)
+	}
+	if errors.Is(err, fs.ErrNotExist) && gap.From < (*s.segs.Load())[0].base {
+		s.trimIndexes()
+		return nil
+	}
+	return err
+}
+
+// fillFromRing indexes whole batches, and reports false if the ring has none at the start of gap.
+func (s *Store) fillFromRing(gap index.Range) bool {
+	var space [ringChunk]recentBatch
+	records, next := s.topics.records[:0], gap.From
+	for next < gap.To && len(records) < fillRecords {
+		batches, _ := s.recent.from(next, gap.To, space[:0])
+		if len(batches) == 0 || batches[0].next > gap.To {
+			break
+		}
+		for i := 0; i < len(batches) && batches[i].next <= gap.To && len(records) < fillRecords; i++ {
+			records, next = batches[i].appendIndexRecords(records, next), batches[i].next
+		}
+	}
+	s.topics.log.Add(0, index.Range{From: gap.From, To: next}, records)
+	clear(records) // they would keep their batches in memory
+	s.topics.records = records
+	return next > gap.From
+}
+
+// appendIndexRecords appends the messages from an offset on. Only the last record of a batch gets a
+// sum, which suffices because every Add ends with one.
+func (b *recentBatch) appendIndexRecords(dst []index.Record, from int64) []index.Record {
+	for i := range b.recs {
+		if rec := &b.recs[i]; rec.Offset >= from {
+			dst = append(dst, index.Record{Offset: rec.Offset, Topic: rec.Topic})
+		}
+	}
+	if b.next == b.first {
+		return dst
+	}
+	if n := len(dst); n == 0 || dst[n-1].Offset != b.next-1 {
+		dst = append(dst, index.Record{Offset: b.next - 1})
+	}
+	dst[len(dst)-1].Sum = b.lastSum
+	return dst
+}
+
+// fillFromSegments also rewrites the positions of the blocks that it reads, because an older version
+// stored fewer of them.
+func (s *Store) fillFromSegments(segs segments, gap index.Range) error {
+	r := s.newScanner(segs, gap.To)
+	defer r.release()
+	if err := s.seek(&r, gap.From); err != nil {
+		return err
+	}
+	var records []index.Record
+	var m marks
+	next, end := gap.From, min(gap.To, (gap.From+fillRecords)&^blockMask)
+	var err error
+	for next < end && r.bytes < fillBytes && err == nil {
+		var h header
+		var body []byte
+		r.ahead = fillReadAhead
+		if h, body, err = r.next(); errors.Is(err, io.EOF) || err == nil && h.offset >= end {
+			next, err = end, nil // these offsets were lost before they were synced
+		} else if err == nil {
+			records, next = append(records, indexRecord(&h, body)), h.offset+1
+			if m.add(h.offset, r.pos-h.size()) {
+				err = s.view.db.Set(m.key(), m.encode(), pebble.NoSync)
+			}
+		}
+	}
+	if next == gap.From {
+		return err
+	}
+	s.topics.log.Add(0, index.Range{From: gap.From, To: next}, records)
+	return nil
+}
+
+func indexRecord(h *header, body []byte) index.Record {
+	rec := index.Record{Offset: h.offset, Sum: h.sum()}
+	if h.kind == kindMessage {
+		rec.Topic = strings.Clone(messageTopic(h, body))
+	}
+	return rec
+}
+
+// fillKeptIndex is index.Options.Fill for the kept messages. Below the start of the log they are only
+// ever deleted, so the index misses none.
+func (s *Store) fillKeptIndex(_ store.Queue, gap index.Range) error {
+	var records []index.Record
+	err := s.eachKept(gap.From, gap.To, func(h *header, value []byte) error {
+		if len(records) == fillRecords {
+			gap.To = h.offset
+			return view.Stop
+		}
+		records = append(records, indexRecord(h, value[recordHeader:]))
+		return nil
+	}, func(offset int64) error {
+		if offset == gap.From {
+			return store.ErrCorrupt
+		}
+		gap.To = offset
+		return view.Stop
+	})
+	if err == nil {
+		s.topics.kept.Add(0, gap, records)
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package consume
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+)
+
+// A topic that no connected client needs is still consumed while a stored session would use its index,
+// so that the index is current when a sleeping fleet wakes up. A node does not start on a topic for
+// that reason alone: its devices may never connect here.
+
+// Linger is how long a topic is consumed after its last watch has ended. Most clients come back.
+const Linger = 30 * time.Second
+
+// LeaveIdle stops consuming topics that nobody has needed for Linger.
+func (c *Consumer) LeaveIdle(now time.Time) {
+	idle := c.tail.findIdle(c, now)
+	if len(idle) == 0 {
+		return
+	}
+	began := time.Now()
+	awaited := c.findAwaited(idle)
+	recheck := now.Add(100 * time.Since(began)) // the search may pass over all sessions
+	for _, name := range idle {
+		if c.tail.leaveOrKeep(c, name, awaited[name], recheck) {
+			c.cluster.StopWaitingFor(name)
+		}
+	}
+}
+
+// findIdle returns the topics that nobody has watched for Linger.
+func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for name, f := range t.topics {
+		switch {
+		case c.isWatchedLocked(name):
+			f.idle = time.Time{}
+		case f.idle.IsZero():
+			f.idle = now
+		case now.Sub(f.idle) > Linger:
+			idle = append(idle, name)
+		}
+	}
+	return idle
+}
+
+// leaveOrKeep stops consuming a topic that is still idle, or lets it linger again from recheck on. It
+// reports whether it stopped.
+func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Time) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	f := t.topics[name]
+	switch {
+	case f == nil || f.idle.IsZero() || c.isWatchedLocked(name):
+		return false
+	case keep:
+		f.idle = recheck
+		return false
+	}
+	delete(t.topics, name)
+	t.left[name] = f
+	f.stop()
+	return true
+}
+
+// findAwaited returns those RocketMQ topics whose index a stored session would use.
+func (c *Consumer) findAwaited(topics []string) map[string]bool {
+	awaited := map[string]bool{}
+	if !c.HasIndex() {
+		return awaited
+	}
+	c.opts.EachSubscription(func(s *store.Subscription) (more bool) {
+		if _, _, shared, _ := topic.ParseShare(s.Filter); shared || s.QoS == 0 || s.Filter == store.P2P || !isSelective(s.Filter) {
+			return true
+		}
+		for _, name := range c.registry.TopicsOf(s.Filter) {
+			if slices.Contains(topics, name) {
+				awaited[name] = true
+			}
+		}
+		return len(awaited) < len(topics)
+	})
+	return awaited
+}
+
+// isSelective reports whether a filter has a literal level below the first. Other filters match most
+// of a RocketMQ topic, so that their sessions read it anyway.
+func isSelective(filter string) bool {
+	_, below, _ := strings.Cut(filter, "/")
+	return strings.Trim(below, "+#/") != ""
+}
+
+// ResumeIndexing consumes again the topics that this node indexed before its restart, if stored
+// sessions still need them.
+func (c *Consumer) ResumeIndexing() {
+	x := c.index.Load()
+	if x.Bytes() == 0 {
+		return
+	}
+	var indexed []string
+	for _, name := range c.registry.TopicsOf("#") {
+		ctx, cancel := c.cluster.AskContext()
+		route, err := c.cluster.FetchTopic(ctx, name)
+		cancel()
+		if err == nil && slices.ContainsFunc(route.Queues(), func(q *cluster.Queue) bool { return x.Covers(q.Key) }) {
+			indexed = append(indexed, name)
+		}
+	}
+	if len(indexed) == 0 {
+		return
+	}
+	for name := range c.findAwaited(indexed) {
+		_, _ = c.followTopic(name, c.now(), 0) // after an error, the first session that returns starts it
+	}
+}

@@ -1,0 +1,252 @@
+package consume
+
+import (
+	"context"
+	"errors"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
+)
+
+const (
+	// maxLooked limits the messages that one Read looks at.
+	maxLooked    = 4096
+	lookupWeight = 16 // what one index lookup counts for
+
+	// Wanted messages with at most this many others between them come in one pull. A pull costs both
+	// sides about as much as ten small messages.
+	maxUnwanted = 4
+
+	// maxFetches limits the concurrent pulls of one Read for scattered messages.
+	maxFetches = 16
+)
+
+// reading is the state of one Read.
+type reading struct {
+	c      *Consumer
+	q      *queuelog.Log
+	query  *store.Query
+	recent *ring // nil if the queue is not consumed
+	from   int64
+
+	left   int // bytes that may still be returned
+	looked int
+	pulled int // payload bytes of the messages that were looked at
+	recs   []store.Record
+	missed int64
+
+	// These are set by connect, because most reads need no request.
+	ctx        context.Context
+	cancel     context.CancelFunc
+	epoch      int64
+	decoder    *codec.Decoder
+	duplicates queuelog.Duplicates
+}
+
+// connect prepares for pulls.
+func (r *reading) connect() error {
+	if r.ctx != nil {
+		return nil
+	}
+	r.ctx, r.cancel = r.c.cluster.AskContext()
+	r.decoder = r.c.GetDecoder()
+	err := r.c.logs.EnsureMapped(r.ctx, r.q, r.from)
+	r.epoch = r.q.Offsets.Epoch()
+	return err
+}
+
+func (r *reading) close() {
+	if r.ctx != nil {
+		r.cancel()
+		r.c.PutDecoder(r.decoder)
+		r.duplicates.Share()
+	}
+}
+
+// checkOffset finds out whether the queue was truncated below r.from.
+func (r *reading) checkOffset() error {
+	if err := r.connect(); err != nil {
+		return err
+	}
+	end, err := r.c.logs.FindEnd(r.ctx, r.q)
+	if err != nil || end >= r.from {
+		return err
+	}
+	return r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
+}
+
+func (r *reading) isFull() bool { return r.left <= 0 || r.looked >= maxLooked }
+
+// read follows the steps of x, which may be nil, up to the logical offset end.
+func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, missed int64, err error) {
+	for next = r.from; next < end && !r.isFull() && err == nil; {
+		step := x.Find(r.q.Key, next, end, r.query)
+		if step.Kind == index.Gap && !r.recent.has(next) {
+			if next > r.from {
+				break
+			}
+			err = x.Await(r.q.Key, next, end, r.query)
+			continue
+		}
+		r.looked += lookupWeight
+		if next, err = r.readStep(next, &step); next < step.End {
+			break
+		}
+	}
+	return r.result(next, err)
+}
+
+// result returns the records below next. An error counts only if nothing was read before it.
+func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, error) {
+	switch {
+	case errors.Is(err, queuelog.ErrBeyondEnd) && next == r.from:
+		return nil, r.from, 0, r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
+	case r.ctx != nil && r.epoch != r.q.Offsets.Epoch():
+		return nil, r.from, 0, queuelog.ErrMoved
+	case next > r.from:
+		err = nil
+	}
+	return r.recs, next, r.missed, err
+}
+
+// fetch is some neighbouring ranges that are read together.
+type fetch struct {
+	index.Range
+	ranges []index.Range
+	puller *queuelog.Puller // nil until it has started
+}
+
+func groupRanges(ranges []index.Range) (all []fetch) {
+	for len(ranges) > 0 {
+		n := 1
+		for n < len(ranges) && ranges[n].From-ranges[n-1].To <= maxUnwanted {
+			n++
+		}
+		all = append(all, fetch{Range: index.Range{From: ranges[0].From, To: ranges[n-1].To}, ranges: ranges[:n]})
+		ranges = ranges[n:]
+	}
+	return all
+}
+
+// readStep reads the ranges of a step that begins at next, and returns the offset to go on from.
+func (r *reading) readStep(next int64, step *index.Step) (int64, error) {
+	fetches := groupRanges(step.Ranges)
+	for i := range fetches {
+		f := &fetches[i]
+		if r.isFull() {
+			return next, nil
+		}
+		r.countSkipped(next, f.From)
+		var ok bool
+		if next, ok = r.readRecent(f.Range); !ok {
+			if err := r.startFetches(fetches[i:]); err != nil {
+				return f.From, err
+			}
+			var err error
+			if next, err = r.pull(f, step.Kind == index.Exact); err != nil {
+				return next, err
+			}
+		}
+		if next < f.To {
+			return next, nil
+		}
+	}
+	r.countSkipped(next, step.End)
+	return step.End, nil
+}
+
+func (r *reading) countSkipped(from, to int64) {
+	if n := r.q.Offsets.Broker(to) - r.q.Offsets.Broker(from); n > 0 {
+		r.c.stats.Skipped.Add(n)
+	}
+}
+
+// readRecent reads from the follower's ring. ok is false if the ring does not reach back that far.
+func (r *reading) readRecent(part index.Range) (next int64, ok bool) {
+	return r.recent.each(part, func(rec *store.Record) (more bool) {
+		if r.query.Match(rec.Topic) {
+			r.take(rec)
+		}
+		return r.left > 0
+	})
+}
+
+func (r *reading) take(rec *store.Record) {
+	r.recs = append(r.recs, *rec)
+	r.left -= len(rec.Payload) + len(rec.Topic)
+}
+
+// startFetches starts the first fetch, and as many others as the result probably has room for. Until a
+// message has shown how large they are, that is none.
+func (r *reading) startFetches(fetches []fetch) error {
+	if err := r.connect(); err != nil {
+		return err
+	}
+	n := 1
+	if len(r.recs) > 0 {
+		n = min(maxFetches, 1+r.left/(1+r.pulled/len(r.recs)))
+	}
+	for i := range fetches[:min(n, len(fetches))] {
+		if f := &fetches[i]; f.puller == nil && (i == 0 || !r.recent.has(f.From)) {
+			p := r.c.logs.NewPuller(r.q, r.q.Offsets.Broker(f.From))
+			p.Share, p.Limit = true, r.q.Offsets.Broker(f.To)
+			p.Start()
+			f.puller = &p
+		}
+	}
+	return nil
+}
+
+// pull reads the messages of f from RocketMQ, and returns the offset to go on from. If they are exactly
+// those that the index has named, second copies are not among them.
+func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
+	p, ranges := f.puller, f.ranges
+	start := p.Next
+	missed, err := p.Each(r.ctx, r.decoder, func(m *queuelog.Message) (more bool, err error) {
+		logical := r.q.Offsets.Logical(m.Offset)
+		for len(ranges) > 1 && ranges[0].To <= logical {
+			ranges = ranges[1:]
+		}
+		r.looked++
+		r.pulled += len(m.Record.Payload)
+		if logical >= ranges[0].From {
+			err = r.takeIfWanted(m, logical, exact)
+		}
+		return !r.isFull(), err
+	})
+	r.missed += missed
+	switch {
+	case p.Next >= r.q.Offsets.Broker(f.To):
+		return f.To, err
+	case p.Next == start:
+		return f.From, err
+	}
+	return max(f.From, r.q.Offsets.LogicalBefore(p.Next)), err
+}
+
+func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) error {
+	if !exact {
+		r.duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
+	}
+	if m.Bad {
+		return nil // the follower counts and logs it
+	}
+	if !m.Ours {
+		r.q.NoteOtherWriters()
+	}
+	if !r.query.Match(m.Record.Topic) {
+		return nil
+	}
+	if !exact {
+		if second, err := r.duplicates.IsSecond(r.ctx, &m.Decoded, m.Offset); err != nil || second {
+			return err
+		}
+	}
+	rec := m.Record
+	rec.Position = store.Position{Queue: r.q.Key, Offset: logical}
+	rec.Order = store.Order{Log: r.q.Broker.LogID, Place: m.Place, Time: m.StoredAt}
+	r.take(&rec)
+	return nil
+}
