@@ -10,7 +10,7 @@ AREA             ?=
 
 export TESTFLAGS
 
-.PHONY: build test test-long check tools tools-long lint fuzz sim bench capacity microbench dist dist-test clean
+.PHONY: build test test-long check tools tools-long lint fuzz sim bench bench-fleet capacity microbench dist dist-test clean
 
 build: ## bin/rocketmqtt, static
 	CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o bin/rocketmqtt ./cmd/rocketmqtt
@@ -35,7 +35,7 @@ tools-long: ## the same for "make test-long"
 lint: $(GOLANGCI) ## vet, linters, format, go.mod
 	go vet ./...
 	$(GOLANGCI) run --allow-serial-runners ./...
-	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./internal/...
+	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./fleet ./internal/...
 	cd examples/go && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners ./...
 	cd tests/console && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners ./...
 	$(GOLANGCI) fmt --diff
@@ -67,6 +67,9 @@ sim: ## simulations of the sessions' changelog of several nodes, new seeds for S
 
 bench: ## this broker beside mosquitto, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ: bench/RESULTS.md
 	go -C bench run .
+
+bench-fleet: ## device fleets on both stores, beside mosquitto: bench/FLEET.md
+	go -C bench run ./fleet
 
 capacity: ## how the cost grows with the number of connections, filters and more: docs/capacity.md
 	go -C bench run . -grow

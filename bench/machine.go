@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
@@ -25,7 +25,7 @@ type machine struct {
 }
 
 func lookAround(dir string) (*machine, error) {
-	m := &machine{cpu: cpuModel(), before: loadAverage(), began: time.Now()}
+	m := &machine{cpu: peer.CPUModel(), before: loadAverage(), began: time.Now()}
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
 		return nil, fmt.Errorf("ask for the kernel: %w", err)
@@ -77,16 +77,6 @@ func fileSystem(magic int64) string {
 		return "tmpfs (in memory: a sync costs nothing here, and the durable rows mean nothing; use -dir)"
 	}
 	return fmt.Sprintf("a file system of type %#x", magic)
-}
-
-func cpuModel() string {
-	b, _ := os.ReadFile("/proc/cpuinfo")
-	for line := range strings.Lines(string(b)) {
-		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
-			return strings.TrimSpace(value)
-		}
-	}
-	return runtime.GOARCH
 }
 
 func loadAverage() string {

@@ -18,7 +18,15 @@ type Kind struct {
 	// Variant: differs from another kind in durability only, so that what is QoS 0 needs no run of it.
 	Variant bool
 
-	args func(programs, dir string, port int) ([]string, error)
+	args    func(programs, dir string, port int) ([]string, error)
+	metrics bool
+}
+
+const noExporter = "exporterPort=off"
+
+// Node is this broker with these settings and its metrics port.
+func Node(settings ...string) Kind {
+	return Kind{Name: Ours, Program: "rocketmqtt", args: set(settings...), metrics: true}
 }
 
 // Ours is the name of the kind that the others are compared with.
@@ -83,7 +91,7 @@ func rocketmqtt(flush string) func(string, string, int) ([]string, error) {
 func set(settings ...string) func(string, string, int) ([]string, error) {
 	return func(programs, dir string, port int) ([]string, error) {
 		args := []string{filepath.Join(programs, "rocketmqtt"), "serve", "--data-dir", dir}
-		common := []string{"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", "exporterPort=off", "consolePort=off", "logLevel=warn", "maxInflightQoS2=1024", "maxPublishRate=0"}
+		common := []string{"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn", "maxInflightQoS2=1024", "maxPublishRate=0"}
 		for _, s := range slices.Concat(settings, common) {
 			args = append(args, "--set", s)
 		}

@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime"
 	"strconv"
+	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // tick is the unit of processor times in /proc: USER_HZ, 100 on every Linux that Go runs on.
@@ -63,6 +67,27 @@ func parseStatus(b []byte, key string) (int64, error) {
 	return 0, fmt.Errorf("%s %w", key, errProc)
 }
 
+// PreciseCPU is CPU with the resolution of the scheduler instead of 10 ms.
+func PreciseCPU(pid int) (time.Duration, error) {
+	var ts unix.Timespec
+	err := unix.ClockGettime(int32(^pid<<3|2), &ts) // see clock_getcpuclockid(3)
+	return time.Duration(ts.Nano()), err
+}
+
+// BytesRead is what a process has read from files and sockets, whether or not it was cached.
+func BytesRead(pid int) (n int64, err error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	if err == nil {
+		_, err = fmt.Sscanf(string(b), "rchar: %d", &n)
+	}
+	return n, err
+}
+
+// ResetPeak makes the peak of Memory start again from the present value.
+func ResetPeak(pid int) error {
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)
+}
+
 // Busy is the processor time that everything on the machine has used, waiting for disks aside.
 func Busy() (time.Duration, error) {
 	b, err := os.ReadFile("/proc/stat")
@@ -89,4 +114,15 @@ func parseBusy(b []byte) (time.Duration, error) {
 		}
 	}
 	return time.Duration(sum) * tick, nil
+}
+
+// CPUModel names the machine's processor.
+func CPUModel() string {
+	b, _ := os.ReadFile("/proc/cpuinfo")
+	for line := range strings.Lines(string(b)) {
+		if name, value, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(name) == "model name" {
+			return strings.TrimSpace(value)
+		}
+	}
+	return runtime.GOARCH
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
 )
@@ -21,7 +22,8 @@ const (
 
 // Process is a broker that runs, on a directory of its own.
 type Process struct {
-	Addr netip.AddrPort
+	Addr    netip.AddrPort
+	Metrics string // URL; empty unless the Kind is a Node
 
 	args   []string
 	cmd    *exec.Cmd
@@ -56,6 +58,19 @@ func (p *Process) Restart() (time.Duration, error) {
 	return time.Since(began), err
 }
 
+// Crash kills the broker with SIGKILL. Resume or Stop must follow.
+func (p *Process) Crash() {
+	_ = p.cmd.Process.Kill() // it may have ended
+	<-p.exited
+	p.cmd = nil
+}
+
+// Resume starts the broker again after Crash.
+func (p *Process) Resume() error { return p.run() }
+
+// DataDir returns the broker's data directory.
+func (p *Process) DataDir() string { return filepath.Join(p.dir, "data") }
+
 // prepare chooses an address and writes what the broker needs.
 func (p *Process) prepare(k Kind, programs string) error {
 	port, err := freePort()
@@ -63,11 +78,15 @@ func (p *Process) prepare(k Kind, programs string) error {
 		return err
 	}
 	p.Addr = netip.AddrPortFrom(netip.AddrFrom4([4]byte{127, 0, 0, 1}), port)
-	data := filepath.Join(p.dir, "data")
-	if err := os.Mkdir(data, 0o700); err != nil {
+	if err := os.Mkdir(p.DataDir(), 0o700); err != nil {
 		return err
 	}
-	p.args, err = k.args(programs, data, int(port))
+	if p.args, err = k.args(programs, p.DataDir(), int(port)); err != nil || !k.metrics {
+		return err
+	}
+	port, err = freePort()
+	p.Metrics = fmt.Sprintf("http://127.0.0.1:%d/metrics", port)
+	p.args[slices.Index(p.args, noExporter)] = fmt.Sprint("exporterPort=", port)
 	return err
 }
 
@@ -128,7 +147,7 @@ func (p *Process) Stop() error {
 }
 
 func (p *Process) end() error {
-	if p.cmd == nil { // it never ran
+	if p.cmd == nil { // it never ran, or has crashed
 		return nil
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {

@@ -46,6 +46,13 @@ func AppendSubscribe(dst []byte, id uint16, qos byte, filters ...string) []byte 
 	return dst
 }
 
+// AppendPublish appends a QoS 1 PUBLISH.
+func AppendPublish(dst []byte, id uint16, topic, payload []byte) []byte {
+	dst = appendHeader(dst, PUBLISH<<4|2, 2+len(topic)+2+len(payload))
+	dst = append(binary.BigEndian.AppendUint16(dst, uint16(len(topic))), topic...)
+	return append(binary.BigEndian.AppendUint16(dst, id), payload...)
+}
+
 // AppendAck appends PUBACK, PUBREC, PUBREL or PUBCOMP.
 func AppendAck(dst []byte, kind byte, id uint16) []byte {
 	first := kind << 4

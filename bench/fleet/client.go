@@ -1,0 +1,260 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+)
+
+// device says how a client connects.
+type device struct {
+	id         string
+	persistent bool
+	resumes    bool          // the broker must have its session
+	filter     string        // to subscribe to; empty: none
+	stall      time.Duration // after CONNACK it reads nothing for this long, with a small socket buffer
+	busy       bool          // it gets large buffers
+
+	connected func()
+	// receive gets each message. Of a large one it gets only the beginning.
+	receive func(payload []byte)
+}
+
+// client is a connection of a device. A client of a run that has ended does nothing.
+type client struct {
+	l      *lab
+	conn   net.Conn
+	in     *bufio.Reader
+	acked  atomic.Int64
+	wake   chan struct{} // an acknowledgement has come
+	closed atomic.Bool
+	forget func() bool
+	done   chan struct{}
+}
+
+var dials atomic.Uint32
+
+// connect returns when the broker has accepted the device and its subscription. A device that is
+// refused tries again, as real ones do.
+func (l *lab) connect(n *peer.Process, d device) *client {
+	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil; l.pause(200 * time.Millisecond) {
+		c := &client{l: l, wake: make(chan struct{}, 1), done: make(chan struct{})}
+		err := c.open(n, &d)
+		if err == nil {
+			go c.read(&d)
+			return c
+		}
+		c.drop()
+		if time.Now().After(deadline) || errors.Is(err, errNoSession) {
+			l.fail(fmt.Errorf("connect %s: %w", d.id, err))
+		}
+	}
+	return &client{l: l}
+}
+
+var errNoSession = errors.New("the broker has lost the session")
+
+func (c *client) open(n *peer.Process, d *device) (err error) {
+	// One source address has too few ports for repeated storms.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+dials.Add(1)%200))}, KeepAlive: -1}
+	if d.stall > 0 {
+		dialer.Control = func(_, _ string, raw syscall.RawConn) error {
+			return raw.Control(func(fd uintptr) {
+				_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 64<<10) // the default would only be faster
+			})
+		}
+	}
+	if c.conn, err = dialer.DialContext(c.l.ctx, "tcp", n.Addr.String()); err != nil {
+		return err
+	}
+	c.forget = context.AfterFunc(c.l.ctx, func() { _ = c.conn.Close() })
+	size := 512
+	if d.busy || d.stall > 0 {
+		size = 64 << 10
+	}
+	c.in = bufio.NewReaderSize(c.conn, size)
+	p, err := c.exchange(wire.AppendConnect(nil, d.id, !d.persistent), wire.CONNACK)
+	if err == nil && d.resumes && !p.Session {
+		return errNoSession
+	}
+	if err == nil && d.filter != "" {
+		_, err = c.exchange(wire.AppendSubscribe(nil, 1, 1, d.filter), wire.SUBACK)
+	}
+	if err == nil && d.connected != nil {
+		d.connected()
+	}
+	return err
+}
+
+func (c *client) exchange(request []byte, want byte) (p wire.Packet, err error) {
+	if _, err = c.conn.Write(request); err == nil {
+		err = c.next(&p, make([]byte, 0, 64))
+	}
+	if err == nil && (p.Kind != want || want == wire.CONNACK && p.Code != 0 || p.Code >= 0x80) {
+		err = fmt.Errorf("got a packet of type %d with code %#x", p.Kind, p.Code)
+	}
+	return p, err
+}
+
+// next reads a packet into buf, and discards the part of a payload that does not fit.
+func (c *client) next(p *wire.Packet, buf []byte) error {
+	first, err := c.in.ReadByte()
+	if err != nil {
+		return err
+	}
+	length, err := binary.ReadUvarint(c.in)
+	if err != nil {
+		return err
+	}
+	kept := min(int(length), cap(buf)-3)
+	buf = binary.AppendUvarint(append(buf[:0], first), uint64(kept))
+	if _, err := io.ReadFull(c.in, buf[len(buf):len(buf)+kept]); err != nil {
+		return err
+	}
+	if _, err := c.in.Discard(int(length) - kept); err != nil {
+		return err
+	}
+	_, err = p.Parse(buf[:len(buf)+kept])
+	return err
+}
+
+func (c *client) read(d *device) {
+	defer close(c.done)
+	if d.stall > 0 {
+		c.l.pause(d.stall)
+	}
+	var p wire.Packet
+	var acks []byte
+	for buf := make([]byte, 0, 256); ; {
+		err := c.next(&p, buf)
+		if err == nil && p.Kind == wire.PUBLISH {
+			acks = wire.AppendAck(acks, wire.PUBACK, p.ID)
+		}
+		// The acknowledgement goes first, because receive may end the connection.
+		if err == nil && len(acks) > 0 && (!d.busy || c.in.Buffered() == 0 || len(acks) > 1000) {
+			_, err = c.conn.Write(acks)
+			acks = acks[:0]
+		}
+		switch {
+		case err != nil:
+			if !c.closed.Load() {
+				c.l.fail(fmt.Errorf("connection of %s: %w", d.id, err))
+			}
+			return
+		case p.Kind == wire.PUBLISH && d.receive != nil:
+			d.receive(p.Payload)
+		case p.Kind == wire.PUBACK:
+			c.acked.Add(1)
+			if c.in.Buffered() == 0 {
+				select {
+				case c.wake <- struct{}{}:
+				default:
+				}
+			}
+		}
+	}
+}
+
+func (c *client) write(b []byte) {
+	if c.conn != nil {
+		_, err := c.conn.Write(b)
+		c.l.check(err)
+	}
+}
+
+// awaitAcks waits until n messages are acknowledged.
+func (c *client) awaitAcks(n int) {
+	for c.acked.Load() < int64(n) && c.l.ctx.Err() == nil {
+		select {
+		case <-c.wake:
+		case <-c.l.ctx.Done():
+		case <-time.After(timeout):
+			c.l.fail(errors.New("timeout: PUBACK"))
+		}
+	}
+}
+
+// leave sends DISCONNECT and waits until the broker has closed the connection.
+func (c *client) leave() {
+	if c.done != nil {
+		c.closed.Store(true)
+		c.write(wire.AppendDisconnect(nil))
+		<-c.done
+		c.drop()
+	}
+}
+
+// drop ends the connection without DISCONNECT.
+func (c *client) drop() {
+	if c.conn != nil {
+		c.closed.Store(true)
+		c.forget()
+		_ = c.conn.Close() // nothing waits to be written
+	}
+}
+
+var epoch = time.Now()
+
+// stamp writes the time into the first 8 bytes of a payload.
+func stamp(payload []byte) []byte {
+	binary.LittleEndian.PutUint64(payload, uint64(time.Since(epoch)))
+	return payload
+}
+
+// age returns the time since a payload was stamped.
+func age(payload []byte) time.Duration {
+	return time.Since(epoch) - time.Duration(binary.LittleEndian.Uint64(payload))
+}
+
+const (
+	floodPublishers = 4
+	floodWindow     = 1000
+	payloadSize     = 100
+)
+
+// flood publishes as fast as the node acknowledges, until topic returns nil for message i. Publisher p
+// sends the messages with i%floodPublishers == p. flood returns how many were acknowledged.
+func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
+	var total atomic.Int64
+	l.each(floodPublishers, floodPublishers, func(p int) {
+		c := l.connect(n, device{id: fmt.Sprint("publisher", p), busy: true})
+		defer c.leave()
+		var out, name []byte
+		payload, sent := make([]byte, payloadSize), 0
+		for more := true; more && l.ctx.Err() == nil; {
+			c.awaitAcks(sent - floodWindow/2)
+			stamp(payload)
+			for out = out[:0]; sent < int(c.acked.Load())+floodWindow && len(out) < 64<<10; sent++ {
+				if name = topic(name[:0], sent*floodPublishers+p); name == nil {
+					more = false
+					break
+				}
+				out = wire.AppendPublish(out, uint16(1+sent%65535), name, payload)
+			}
+			c.write(out)
+		}
+		c.awaitAcks(sent)
+		total.Add(int64(sent))
+	})
+	return int(total.Load())
+}
+
+func (l *lab) publishOne(n *peer.Process, topic string, size int) {
+	c := l.connect(n, device{id: "publisher"})
+	c.write(wire.AppendPublish(nil, 1, []byte(topic), make([]byte, size)))
+	c.awaitAcks(1)
+	c.leave()
+}
+
+// createTopic makes a node create the RocketMQ topic of a first level, which subscribing does not.
+func (l *lab) createTopic(n *peer.Process, first string) { l.publishOne(n, first, 0) }

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
+)
+
+const (
+	standalone = "standalone"
+	mosquitto  = "mosquitto"
+	onRocketMQ = "rocketmq"
+
+	// timeout bounds each wait for a broker.
+	timeout = 3 * time.Minute
+)
+
+var (
+	allTargets = []string{standalone, mosquitto, onRocketMQ}
+	ourTargets = []string{standalone, onRocketMQ}
+)
+
+// bench is what all scenarios share.
+type bench struct {
+	options
+	base    string
+	cluster *rocketmq.Cluster // started on first use
+	runs    int
+}
+
+func (b *bench) close() (err error) {
+	if b.cluster != nil {
+		err = b.cluster.Close()
+	}
+	return errors.Join(err, os.RemoveAll(b.base))
+}
+
+// lab is one run of a scenario on one target. The first error ends the run: every wait returns, and no
+// further row is recorded.
+type lab struct {
+	*bench
+	target string
+	first  string // first-level topic, new in each run so that runs can share a RocketMQ
+	nodes  []*peer.Process
+	rows   []row
+
+	ctx  context.Context
+	fail context.CancelCauseFunc
+}
+
+func (b *bench) runScenario(s *scenario, target string, size int) (rows []row, err error) {
+	if target == onRocketMQ && b.cluster == nil {
+		if b.cluster, err = rocketmq.Start(b.base, false, b.divide == 1); err != nil {
+			return nil, err
+		}
+	}
+	b.runs++
+	l := &lab{bench: b, target: target, first: fmt.Sprint("fleet", b.runs)}
+	l.ctx, l.fail = context.WithCancelCause(context.Background())
+	s.run(l, size)
+	err = context.Cause(l.ctx)
+	l.fail(nil) // closes the clients
+	for _, n := range l.nodes {
+		err = errors.Join(err, n.Stop())
+	}
+	if err != nil {
+		err = fmt.Errorf("%s, %s, size %d: %w", s.name, target, size, err)
+		l.rows = append(l.rows, row{target: target, what: grouped(int64(size)), note: "failed: " + strings.SplitN(err.Error(), "\n", 2)[0]})
+	}
+	return l.rows, err
+}
+
+// check ends the run if err is not nil, and reports whether it goes on.
+func (l *lab) check(err error) bool {
+	if err != nil {
+		l.fail(err)
+	}
+	return l.ctx.Err() == nil
+}
+
+func (l *lab) scaled(n int) int { return max(n/l.divide, 4) }
+
+// startNode returns nil if the run has ended.
+func (l *lab) startNode(settings ...string) *peer.Process {
+	// All clients come from a few loopback addresses, which a real fleet does not.
+	settings = append(settings, "maxConnectRatePerAddress=0", "maxPacketSizeInByte=5MB")
+	if l.target == onRocketMQ {
+		settings = append(settings, "NAMESRV_ADDR="+l.cluster.Namesrv(), "systemTopicPrefix=MQTT_SYS_"+strings.ToUpper(l.first)+"_")
+	}
+	kind := peer.Node(settings...)
+	if l.target == mosquitto {
+		kinds := peer.Kinds()
+		kind = kinds[slices.IndexFunc(kinds, func(k peer.Kind) bool { return k.Name == mosquitto })]
+	}
+	n, err := peer.Start(kind, l.base, l.base)
+	if err == nil {
+		l.nodes = append(l.nodes, n)
+	}
+	if !l.check(err) {
+		return nil
+	}
+	return n
+}
+
+// crash kills a node, which then no longer counts in measurements.
+func (l *lab) crash(n *peer.Process) {
+	n.Crash()
+	l.nodes = slices.DeleteFunc(l.nodes, func(o *peer.Process) bool { return o == n })
+}
+
+// metric returns a metric of a node, without the prefix. It is 0 if the broker does not have it.
+func (l *lab) metric(n *peer.Process, name string) float64 {
+	if n.Metrics == "" {
+		return 0
+	}
+	req, err := http.NewRequestWithContext(l.ctx, http.MethodGet, n.Metrics, http.NoBody)
+	if !l.check(err) {
+		return 0
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if !l.check(err) {
+		return 0
+	}
+	defer func() { _ = resp.Body.Close() }() // it was read
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+		if value, ok := strings.CutPrefix(lines.Text(), "rocketmqtt_"+name+" "); ok {
+			v, err := strconv.ParseFloat(value, 64)
+			l.check(err)
+			return v
+		}
+	}
+	return 0
+}
+
+func (l *lab) pause(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-l.ctx.Done():
+	}
+}
+
+// until polls for a condition.
+func (l *lab) until(what string, ok func() bool) {
+	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil && !ok(); l.pause(5 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			l.fail(fmt.Errorf("timeout: %s", what))
+		}
+	}
+}
+
+// settle waits until the nodes have finished their background work, which the next measurement would
+// pay for otherwise.
+func (l *lab) settle() {
+	if l.target == onRocketMQ {
+		l.check(l.cluster.Settle())
+	}
+	const step = 500 * time.Millisecond
+	l.until("the nodes become idle", func() bool {
+		before := l.usage().cpu
+		l.pause(step)
+		return l.usage().cpu-before < step/20*time.Duration(len(l.nodes))
+	})
+}
+
+// each calls f for 0 to n-1 on that many goroutines.
+func (l *lab) each(n, goroutines int, f func(i int)) {
+	var next atomic.Int64
+	var all sync.WaitGroup
+	for range min(n, goroutines) {
+		all.Go(func() {
+			for i := next.Add(1) - 1; i < int64(n) && l.ctx.Err() == nil; i = next.Add(1) - 1 {
+				f(int(i))
+			}
+		})
+	}
+	all.Wait()
+}

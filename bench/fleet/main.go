@@ -1,0 +1,118 @@
+// Command fleet measures what device fleets cost: devices that sleep, reconnect together, lose their
+// node, and each have their own topics. It writes FLEET.md.
+//
+//	go run ./fleet                      everything, about 40 minutes
+//	go run ./fleet -run sleep -out -    scenarios whose name matches, to standard output
+//	go run ./fleet -targets standalone  without mosquitto and RocketMQ
+//	go run ./fleet -divide 100 -out -   at a hundredth of the size: a check, not a measurement
+//
+// Each scenario runs at one size and at ten times that. It needs Linux, 20,000 open files, mosquitto
+// on the PATH, and a JDK for RocketMQ.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
+)
+
+type options struct {
+	run, targets string
+	out, dir     string
+	module       string
+	binary       string
+	divide       int
+	duration     time.Duration
+}
+
+func main() {
+	var o options
+	flag.StringVar(&o.run, "run", "", "only scenarios whose name matches this regular expression")
+	flag.StringVar(&o.targets, "targets", strings.Join(allTargets, ","), "brokers to measure")
+	flag.StringVar(&o.out, "out", "FLEET.md", "file to write, or - for standard output")
+	flag.StringVar(&o.dir, "dir", "", "directory on the disk to be measured; default: the temporary directory")
+	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
+	flag.StringVar(&o.binary, "binary", "", "another build of rocketmqtt to measure")
+	flag.IntVar(&o.divide, "divide", 1, "divide all sizes by this")
+	flag.DurationVar(&o.duration, "duration", time.Minute, "of the full-load scenario; the paced ones take a sixth of it")
+	flag.Parse()
+	if err := run(o); err != nil {
+		fmt.Fprintln(os.Stderr, "fleet:", err)
+		os.Exit(1)
+	}
+}
+
+// scenario is a workload with its description for the report.
+type scenario struct {
+	name, title, about string
+	per                string // what the figures are divided by
+	targets            []string
+	sizes              []int
+	run                func(l *lab, size int)
+}
+
+func scenarios() []scenario {
+	return []scenario{sleeping, returning, storm, nodeLoss, firmware, pointToPoint, fanIn, fullLoad, scaleOut}
+}
+
+func run(o options) (err error) {
+	pattern, err := regexp.Compile(o.run)
+	if err != nil {
+		return err
+	}
+	targets := strings.Split(o.targets, ",")
+	if i := slices.IndexFunc(targets, func(t string) bool { return !slices.Contains(allTargets, t) }); i >= 0 {
+		return fmt.Errorf("unknown target %q; there are %s", targets[i], strings.Join(allTargets, ", "))
+	}
+	b := &bench{options: o}
+	if b.base, err = os.MkdirTemp(o.dir, "rocketmqtt-fleet-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.close()) }()
+	if err := b.build(); err != nil {
+		return err
+	}
+	var report strings.Builder
+	b.writeHeader(&report)
+	var failures error
+	for _, s := range scenarios() {
+		if !pattern.MatchString(s.name) {
+			continue
+		}
+		var rows []row
+		for _, target := range targets {
+			for _, size := range s.sizes {
+				if slices.Contains(s.targets, target) {
+					more, err := b.runScenario(&s, target, size)
+					rows, failures = append(rows, more...), errors.Join(failures, err)
+				}
+			}
+		}
+		writeTable(&report, &s, rows)
+	}
+	if o.out == "-" {
+		_, err = os.Stdout.WriteString(report.String())
+	} else {
+		err = os.WriteFile(o.out, []byte(report.String()), 0o600)
+	}
+	return errors.Join(failures, err)
+}
+
+func (b *bench) build() error {
+	if b.binary == "" {
+		return peer.Build(b.module, b.base, "rocketmqtt")
+	}
+	binary, err := filepath.Abs(b.binary)
+	if err != nil {
+		return err
+	}
+	return os.Symlink(binary, filepath.Join(b.base, "rocketmqtt"))
+}
