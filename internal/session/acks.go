@@ -38,6 +38,7 @@ func (c *Client) puback(id uint16) error {
 	}
 	done, _ := c.out.window.Remove(id)
 	c.out.stale = c.out.stale || done.Recorded
+	c.out.overdue = true
 	c.continueDeliveryLocked()
 	c.mu.Unlock()
 	c.settled(&done)

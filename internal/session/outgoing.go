@@ -53,7 +53,7 @@ type outgoing struct {
 	pause     cursor.Pause
 	waiting   bool  // something is owed and there was no room: acknowledgements must schedule
 	follows   bool  // the last Progress said so
-	postponed bool  // the first Progress of this connection was put off by one tick
+	overdue   bool  // the first Progress must not be postponed: it was once, or a PUBACK has arrived
 	stale     bool  // since the last Progress an entry of it was acknowledged, or the session read messages
 	held      int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
 }

@@ -105,10 +105,10 @@ func (c *Client) progress(v []store.Position, now int64) *store.Change {
 		c.out.held = now
 	}
 	write := c.out.stale || live && !c.out.follows && len(c.out.cursors) > 0 || holds && now-c.out.held >= patience
-	if write && !c.out.follows && !c.out.postponed && (!live || c.out.window.Len() > 0) {
-		// A device that has just returned is usually done by the next tick, and then needs one
-		// record.
-		write, c.out.postponed = false, true
+	if write && !c.out.follows && !c.out.overdue && (!live || c.out.window.Len() > 0) {
+		// A device that has just returned has acknowledged nothing that a record could save. It is
+		// usually done by the next tick, and then needs only one record.
+		write, c.out.overdue = false, true
 	}
 	var ch *store.Change
 	if write {

@@ -132,7 +132,7 @@ func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (in
 	for next = from; next < end && r.left > 0 && r.budget > 0; {
 		step := x.Find(0, next, end, r.q)
 		if step.Kind == index.Gap && !r.s.recent.has(next) {
-			if next > from {
+			if next > from && r.q.Ready != nil {
 				break
 			}
 			if err := x.Await(0, next, end, r.q); err != nil {

@@ -140,7 +140,6 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 	for i := range maxAbsent + 100 {
 		s.ReleaseTopic(s.HoldTopic(fmt.Sprintf("n%d", i), true))
 	}
-	if absent() > maxAbsent {
-		t.Errorf("%d are looked for", absent())
-	}
+	// A topic whose route is being refreshed counts until the refresh has released it.
+	testutil.Eventually(t, "the number of missing topics is within its limit", func() bool { return absent() <= maxAbsent })
 }

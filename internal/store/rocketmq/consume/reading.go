@@ -84,7 +84,7 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 	for next = r.from; next < end && !r.isFull() && err == nil; {
 		step := x.Find(r.q.Key, next, end, r.query)
 		if step.Kind == index.Gap && !r.recent.has(next) {
-			if next > r.from {
+			if next > r.from && r.query.Ready != nil {
 				break
 			}
 			err = x.Await(r.q.Key, next, end, r.query)
