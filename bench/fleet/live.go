@@ -191,7 +191,7 @@ var scaleOut = scenario{
 		measure := func(what string, f func(t *latencies)) {
 			t := new(latencies)
 			l.settle()
-			l.measure(fmt.Sprintf("%d nodes, %s", nodes, what), t, func() (int, string) { f(t); return seconds, "" })
+			l.measure(fmt.Sprintf("cluster of %d, %s", nodes, what), t, func() (int, string) { f(t); return seconds, "" })
 		}
 		measure("idle", func(*latencies) { l.pause(duration) })
 		var received atomic.Pointer[latencies]

@@ -1,7 +1,7 @@
 // Command fleet measures what device fleets cost: devices that sleep, reconnect together, lose their
 // node, and each have their own topics. It writes FLEET.md.
 //
-//	go run ./fleet                      everything, about 40 minutes
+//	go run ./fleet                      everything, about 25 minutes
 //	go run ./fleet -run sleep -out -    scenarios whose name matches, to standard output
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
 //	go run ./fleet -divide 100 -out -   at a hundredth of the size: a check, not a measurement
