@@ -49,13 +49,13 @@ type outgoing struct {
 	overtaken  map[string]uint64 // topic of which something newer was sent -> lastReplay then; nil without replays
 	ahead      []ahead           // retained messages that may still come from the tail
 
-	groups    []*share.Group // a member of a shared subscription
-	pause     cursor.Pause
-	waiting   bool  // something is owed and there was no room: acknowledgements must schedule
-	follows   bool  // the last Progress said so
-	overdue   bool  // the first Progress must not be postponed: it was once, or a PUBACK has arrived
-	stale     bool  // since the last Progress an entry of it was acknowledged, or the session read messages
-	held      int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
+	groups  []*share.Group // a member of a shared subscription
+	pause   cursor.Pause
+	waiting bool  // something is owed and there was no room: acknowledgements must schedule
+	follows bool  // the last Progress said so
+	overdue bool  // the first Progress must not be postponed: it was once, or a PUBACK has arrived
+	stale   bool  // since the last Progress an entry of it was acknowledged, or the session read messages
+	held    int64 // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
 }
 
 // addCursor adds the cursor of a queue that came to be known.
