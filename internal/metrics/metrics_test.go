@@ -176,7 +176,7 @@ func TestSeriesAreFixed(t *testing.T) {
 		}
 		return n
 	}
-	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}), count(numbered()); empty != full || empty > 169 {
+	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}), count(numbered()); empty != full || empty > 172 {
 		t.Errorf("%d series of an empty snapshot, %d of a full one", empty, full)
 	}
 }

@@ -86,6 +86,8 @@ func rocketmqSessions() []family {
 			"Records among these that do not count: another one came first, or they came twice. Few of them are as it should be."),
 		count("session_records_unreadable_total", func(r *RocketMQ) int64 { return r.Sessions.Unreadable },
 			"Records among these that this version cannot read. When they go on, nodes of a later version are there: bring all to one version."),
+		count("session_forks_total", func(r *RocketMQ) int64 { return r.Sessions.Forks },
+			"Sessions about which nodes disagreed, and of which this node discarded its own version. Changes that only it had accepted are lost."),
 		count("session_records_appended_total", func(r *RocketMQ) int64 { return r.Sessions.Appended },
 			"Records that this node has given to the changelog."),
 		count("session_changes_refused_total", func(r *RocketMQ) int64 { return r.Sessions.Refused },

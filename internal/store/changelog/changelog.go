@@ -180,6 +180,7 @@ type Stats struct {
 	Waited         atomic.Int64 // take-overs by this node in which the former owner did not answer in time
 	Fences, Fenced atomic.Int64 // of other nodes by this one; of this one
 	Refused        atomic.Int64 // changes, since too much was pending
+	Forks          atomic.Int64 // sessions and groups of which this node discarded its own version
 	WillsDropped   atomic.Int64 // since too many of one client were owed
 }
 

@@ -5,8 +5,9 @@
 //
 // The log has queues, and a client id stands in one of them (queue = hash of the client id). A record names the offset of
 // the last valid record about its name which its writer had read: its base. It is valid only if that is still the last one, so of two
-// writers who build on the same record the first one counts, and a record that was sent twice counts once. All nodes read the
-// same records in the same order and come to the same verdicts (valid.go); nothing else decides. What is valid is applied to a
+// writers who build on the same record the first one counts, and a record that was sent twice counts once. Nodes that have read
+// the whole log come to the same results (valid.go). A node that began in the middle may not; such a fork
+// is ended later, which can lose changes (fork.go). What is valid is applied to a
 // view in Pebble, which can be built again from the log at any time.
 //
 // Logs go back, and give the offsets of what is gone to others: so a base is an offset and the time at which the record there was stored. What a node has appended

@@ -48,6 +48,9 @@ func startFork(t *testing.T) (w *world, knows, begins *node) {
 func (w *world) hasOneBranch(begins *node, subscriptions int) {
 	w.t.Helper()
 	w.sameEverywhere("c")
+	if begins.c.Stats().Forks.Load() == 0 || w.nodes[0].c.Stats().Forks.Load() != 0 {
+		w.t.Error("the fork is not counted on the node that lost its changes alone")
+	}
 	s, err := begins.c.Load("c")
 	if err != nil || s == nil || len(s.Subscriptions) != subscriptions || s.Subscriptions[0].Filter != "a" {
 		w.t.Errorf("the session is %+v: %v", s, err)

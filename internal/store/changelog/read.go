@@ -94,6 +94,11 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 		if !hp.valid {
 			c.stats.Void.Add(1)
 		}
+		if hp.forked && qu.begun {
+			c.stats.Forks.Add(1)
+			c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", hp.name, "queue", q, "offset", en.Offset,
+				"hint", "changes that only this node had accepted are lost")
+		}
 		if err := qu.noteLateStateLocked(x, &hp); err != nil {
 			return nil, err
 		}

@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// txn applies the records of one queue to the view. What it decides depends on the records alone: all nodes decide the same.
+// txn applies the records of one queue to the view. Nodes that have read the queue from its start
+// decide alike. A node that began later has to guess (old.go), and may decide differently.
 type txn struct {
 	*view.Txn
 	q      uint16
@@ -31,6 +32,10 @@ type outcome struct {
 	present bool  // of a connect: there was a session, and it goes on
 	passing bool  // of a connect: it has no will, and its session ends with the connection
 	refused bool  // of a connect: the client id belongs to somebody else
+
+	// forked says that the record has replaced a different history of its key, which this node had
+	// accepted. Changes that only that history had are lost.
+	forked bool
 
 	// outdated is of a state: it names a node that was fenced before the state was stored. A node that has not read the fence takes that node for alive, so the writer appends a new state.
 	outdated bool
@@ -61,6 +66,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		h = *o.was
 	}
 	if x.isLost(r, o.was) {
+		o.forked = o.was.last != none && !o.was.gone
 		if h, err = x.unknown(), x.removeAll(r.name); err != nil {
 			return o, err
 		}
@@ -79,6 +85,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	if !judge {
 		return o, x.noteOtherBase(r, o.was)
 	}
+	o.forked = o.forked || o.was != nil && o.was.last != none && !o.was.isBase(r) && r.kind == kindState
 	h.last, h.time, h.knew = x.rec.Offset, x.rec.Time, 0
 	switch r.kind {
 	case kindConnect:
