@@ -151,6 +151,8 @@ type Config struct {
 	NodeTimeout    time.Duration // without a heartbeat, after which a node is declared dead
 	HandoffTimeout time.Duration // for the previous owner of a session
 
+	FinalizeUpgrade bool // no node of 04ad1fd will join any more
+
 	ReplacedBrokers map[string]string // names of brokers that are gone for good, and of those that replace them
 
 	P2P              bool   // clients get what is published to p2p topics of theirs without SUBSCRIBE

@@ -211,6 +211,9 @@ func rocketmqKeys() []Key {
 				"At least four times nodeHeartbeatInterval. Set it the same on all nodes."),
 		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false), func(c *Config) *time.Duration { return &c.HandoffTimeout },
 			"How long a CONNECT waits for the node that had the session to hand it off. Then the session is taken over by force, and QoS 1 messages may be delivered again."),
+		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.FinalizeUpgrade },
+			"true: no node will be rolled back to version 04ad1fd or earlier, so nodes stop rewriting every session for such a version. "+
+				"It takes effect on all nodes once none of that version runs. A new installation does not need it."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RequireSendOK },
 			"true: a message that a broker has, but not as safe as its settings ask for (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT, SLAVE_NOT_AVAILABLE), is refused to its publisher, who may send it again. false: it is acknowledged and counted."),
 		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.MaxPendingBytes },

@@ -143,6 +143,7 @@ type RocketMQ struct {
 // Changelog is what the sessions of all nodes are read from and written to.
 type Changelog struct {
 	Forks                            int64 // sessions
+	Resets, SnapshotsLoaded          int64 // of single queues
 	Read, Void, Unreadable, Appended int64 // records
 	Taken, Waited                    int64 // client ids
 	Fences, Fenced                   int64 // nodes; of this one

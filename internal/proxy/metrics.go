@@ -193,7 +193,7 @@ func fillChangelog(to *metrics.Changelog, from *changelog.Stats) {
 	to.Read, to.Void, to.Unreadable = from.Read.Load(), from.Void.Load(), from.Unreadable.Load()
 	to.Appended, to.Refused, to.WillsDropped = from.Appended.Load(), from.Refused.Load(), from.WillsDropped.Load()
 	to.Taken, to.Waited = from.Taken.Load(), from.Waited.Load()
-	to.Forks = from.Forks.Load()
+	to.Forks, to.Resets, to.SnapshotsLoaded = from.Forks.Load(), from.Resets.Load(), from.SnapshotsLoaded.Load()
 	to.Fences, to.Fenced = from.Fences.Load(), from.Fenced.Load()
 }
 

@@ -174,6 +174,7 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 		Timers: changelog.Timers{
 			Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout, WillGrace: c.WillGrace,
 		},
+		FinalizeUpgrade: c.FinalizeUpgrade,
 
 		StaticFirstTopics: c.StaticFirstTopics,
 		Cluster:           c.RocketMQCluster,

@@ -28,23 +28,29 @@ func TestKills(t *testing.T) {
 	c.populate("kills", 4, 4)
 	c.publish(steady, 1<<30)
 	c.progress("at first", 10)
+	c.killInTurns(nodes, dirs, kills)
+	c.report()
+	c.update(nodes)
+	c.quiet()
+	c.unrefused()
+	c.report()
+}
+
+// killInTurns kills and restarts one node after the other. Every second one loses its data directory.
+func (c *crowd) killInTurns(nodes []*broker.Broker, dirs []string, kills int) {
+	c.t.Helper()
 	for i := range kills {
 		at := i % len(nodes)
 		nodes[at].Kill()
 		c.leftNode(at)
 		c.progress(fmt.Sprint("kill ", i), 10)
 		if i%2 == 1 {
-			testutil.Must(t, empty(dirs[at]))
+			testutil.Must(c.t, empty(dirs[at]))
 		}
 		nodes[at].Start()
 		c.spread(at)
 		c.progress(fmt.Sprint("back after kill ", i), 5)
 	}
-	c.report()
-	c.update(nodes)
-	c.quiet()
-	c.unrefused()
-	c.report()
 }
 
 // leftNode waits until no session is at a node, and all are connected.

@@ -33,7 +33,16 @@ func TestMoves(t *testing.T) {
 	c.populate("moves", 4, 4)
 	c.publish(steady, 1<<30)
 	c.progress("at first", 10)
-	moves := testutil.Size(t, 10, 25)
+	c.moveAround(testutil.Size(t, 10, 25))
+	c.checked("after the moves")
+	c.progress("in the end", 10)
+	c.quiet()
+	c.unrefused()
+	c.report()
+}
+
+// moveAround moves every session to another node that many times.
+func (c *crowd) moveAround(moves int) {
 	var moving sync.WaitGroup
 	for i, r := range c.roamers {
 		dice := rand.New(rand.NewPCG(1, uint64(i)))
@@ -41,16 +50,11 @@ func TestMoves(t *testing.T) {
 			for range moves {
 				to := (r.node() + 1 + dice.IntN(len(c.addrs)-1)) % len(c.addrs)
 				if err := c.order(r, to, part(dice.IntN(int(parts)))); err != nil {
-					t.Error(err)
+					c.t.Error(err)
 					return
 				}
 			}
 		})
 	}
 	moving.Wait()
-	c.checked("after the moves")
-	c.progress("in the end", 10)
-	c.quiet()
-	c.unrefused()
-	c.report()
 }

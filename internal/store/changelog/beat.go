@@ -78,6 +78,7 @@ func (c *Changelog) Tick() {
 	c.watchShares(&e)
 	e.run(c)
 	c.takeOver()
+	c.continueSnapshots(now)
 }
 
 // tick is Tick for one queue.
@@ -87,35 +88,64 @@ func (c *Changelog) tick(q int, now time.Time, e *effects) {
 	defer qu.reading.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.closed && qu.begun {
-		c.appendHeartbeatLocked(q, now, e)
+	if c.closed || !qu.atEnd || qu.snapshots.status == superseded {
+		return
+	}
+	c.appendHeartbeatLocked(q, now, e)
+	c.beginSnapshotLocked(q, now, e)
+	if qu.begun {
 		c.fenceSilentNodesLocked(q, now, e)
-		if err := errors.Join(c.repairSomeLocked(q, e), c.correctLateStatesLocked(q, now, e), c.endForksLocked(q, now, e)); err != nil {
+		if err := errors.Join(c.repairSomeLocked(q, e), c.tickLegacyLocked(q, now, e)); err != nil {
 			c.keeper.Fail(err)
 		}
 	}
 }
 
-// Begin is told when queue q was read up to where it ended after Open, or Rebuild: from then on this node says that it lives.
+// Begin is called when queue q was read to its end, after Open, Rebuild or a change of Next. From then
+// on this node appends heartbeats, and serves the queue's sessions unless it waits for a snapshot.
+// Like Read, it may change Next instead.
 func (c *Changelog) Begin(q int) error {
-	done, err := c.keeper.Use()
-	if err != nil {
-		return err
-	}
-	c.queues[q].reading.Lock()
-	c.mu.Lock()
 	var e effects
-	c.goLiveLocked(q)
-	c.ready[q], c.readyAt[q] = true, c.opts.Now()
-	err = c.reopenChainsLocked(q, &e)
-	c.mu.Unlock()
-	if err == nil {
-		err = c.loadSharesLocked(q, &e)
-	}
-	c.queues[q].reading.Unlock()
-	done()
-	e.run(c)
-	return err
+	defer e.run(c)
+	return c.updateQueue(q, func(qu *queue) error {
+		s, end := &qu.snapshots, qu.next
+		if s.status == seeking || s.status == loading { // the log has less than Seek was told
+			if err := c.clearLocked(q, s.first, keepNothing); err != nil {
+				return err
+			}
+		}
+		if s.status == unread {
+			c.readFromStartLocked(q)
+		}
+		if qu.next != end {
+			return nil
+		}
+		qu.atEnd, s.alone = true, 0
+		c.mu.Lock()
+		if c.waits[q] = s.status == stranded; c.waits[q] {
+			c.mu.Unlock()
+			c.log.Warn("the session log has no usable snapshot; waiting for one", "queue", q,
+				"hint", "persistent sessions of this queue are refused meanwhile, for a few seconds")
+			return nil
+		}
+		c.goLiveLocked(q)
+		s.served = true
+		c.ready[q], c.readyAt[q] = true, c.opts.Now()
+		err := c.reopenChainsLocked(q, &e)
+		c.mu.Unlock()
+		if err != nil {
+			return err
+		}
+		return c.loadSharesLocked(q, &e)
+	})
+}
+
+// AwaitsSnapshot reports whether this node has read queue q to its end without finding a usable
+// snapshot, and has not loaded one since.
+func (c *Changelog) AwaitsSnapshot(q int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.waits[q]
 }
 
 // goLiveLocked has this node live in queue q. reading and mu are held.
@@ -151,19 +181,14 @@ func (c *Changelog) Heard(q int) time.Time {
 	return c.queues[q].beats.known
 }
 
-// acted is told when what was read of queue q has had its effects.
-func (c *Changelog) acted(q int) {
-	c.queues[q].reading.Lock()
-	defer c.queues[q].reading.Unlock()
-	b := &c.queues[q].beats
-	b.known = b.heard
-}
-
 // heardAllLocked is when the oldest of the last beats was appended that this node has read back, over all queues: what others wrote before that to any queue is in the view.
 // Zero: there is a queue whose first beat has not come back. The reading of all queues is held.
 func (c *Changelog) heardAllLocked() time.Time {
 	oldest := c.queues[0].beats.heard
 	for q := range c.queues {
+		if !c.queues[q].begun {
+			return time.Time{}
+		}
 		if h := c.queues[q].beats.heard; h.Before(oldest) {
 			oldest = h
 		}
@@ -184,7 +209,9 @@ func (c *Changelog) appendHeartbeatLocked(q int, now time.Time, e *effects) {
 	if p := c.queues[q].peers[r.node]; p != nil {
 		r.base = p.last
 	}
-	r.body = binary.AppendVarint(view.AppendPositions(nil, b.said), rules)
+	s := &c.queues[q].snapshots
+	a := announcement{synced: s.status == synced, latest: s.latest.begin, phase: c.announcePhaseLocked(q)}
+	r.body = a.append(binary.AppendVarint(view.AppendPositions(nil, b.said), rules))
 	b.seq = r.seq
 	c.signs.set(q, r.append(nil), now)
 	e.appends = append(e.appends, appended{q, r.append(nil)})

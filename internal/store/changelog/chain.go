@@ -25,7 +25,7 @@ type chain struct {
 	after  *join   // who is to wait for it when the connection before has said where it stood; nil: nobody
 	final  *item   // what is to be said to the new owner, when role is leaving
 	until  time.Time
-	asked  int64 // when role is joining: the offset behind a connect that waits for an answer (ask.go); 0: none does
+	asked  int64 // when role is joining: the offset behind a connect that waits for an answer (legacy_ask.go); 0: none does
 
 	withdraw []uint64      // IDs of the wills that this node is withdrawing (withdraw.go)
 	restore  *store.Change // gives the session back the will that the pending connect cancelled
@@ -415,7 +415,7 @@ func (c *Changelog) landed(ch *chain, o *outcome, e *effects) {
 
 // changed ends changes that were under way.
 func (c *Changelog) changed(ch *chain, f *flight, valid bool, e *effects) {
-	if _, is := shareFilter(ch.name); is && !valid && f.base == ch.head.last { // nobody can judge it now (old.go): whoever reports is to try again, later
+	if _, is := shareFilter(ch.name); is && !valid && f.base == ch.head.last { // nobody can judge it now (legacy_guess.go): whoever reports is to try again, later
 		c.endAll(f.items, fmt.Errorf("group %.200q: what was written of it before is not known: %w", ch.name[1:], store.ErrAway), e)
 		return
 	}

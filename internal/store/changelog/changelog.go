@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"fmt"
@@ -43,6 +44,11 @@ type Options struct {
 	NewID  func() uint64       // ids of nodes, never 0 [random]
 	Logger *slog.Logger        // [none]
 
+	// Finalize declares that no node of 04ad1fd will join any more, so that sessions need not be rewritten
+	// for one. A new installation does not need it.
+	Finalize  bool
+	Snapshots SnapshotLimits
+
 	Timers
 	MaxPending int64 // bytes of changes that have not come back, of all clients; more are refused [64 MiB]
 }
@@ -70,6 +76,8 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	o.Timers = o.WithDefaults()
+	o.Snapshots.MinRecords = cmp.Or(o.Snapshots.MinRecords, 5000)
+	o.Snapshots.ChunkBytes = cmp.Or(o.Snapshots.ChunkBytes, 128<<10)
 	if o.MaxPending == 0 {
 		o.MaxPending = 64 << 20
 	}
@@ -100,7 +108,8 @@ type Changelog struct {
 
 	signs signs
 
-	sessions atomic.Int64
+	sessions     atomic.Int64
+	snapshotTurn atomic.Uint32 // see continueSnapshots
 
 	mu        sync.Mutex
 	chains    map[string]*chain
@@ -110,9 +119,10 @@ type Changelog struct {
 	processes []uint64            // by queue: and that one's
 	begins    []int64             // by queue: see queue.begins
 	ready     []bool              // by queue: it was read to its end, and chains follow what is read
+	waits     []bool              // by queue: it was read to its end, and this node waits for a snapshot
 	readyAt   []time.Time         // by queue: when it became ready
 	sent      [][]sent            // by queue: the records of chains that may be under way, in the order of their numbers
-	due       []view.Due          // by queue: what Renew was told last; nil: it was not called yet
+	due       []view.Due          // by queue: what SetRetention was told last; nil: it was not called yet
 	seq       uint64
 	pending   int64    // bytes of changes that have not come back
 	vectors   []vector // by queue
@@ -125,18 +135,19 @@ type queue struct {
 	// reading guards the queue: what the view has of its names is written with it held. It comes before mu. Who holds that of several has locked all (lockQueues).
 	reading sync.Mutex
 
-	next   int64     // where reading goes on
-	origin int64     // where it began: what was below is not known
-	since  int64     // when what stood there was stored, Unix milliseconds
-	newest int64     // when the latest record that was read was stored, Unix milliseconds
-	buried int64     // when the record was stored at which names were looked for last that are to be forgotten, the same
-	note   []byte    // the reader's
-	begun  bool      // all that stood there when it began was read
-	live   time.Time // since when
-	peers  map[uint64]*peer
-	beats  beats
-	late   lateStates
-	forks  forks
+	next      int64     // where reading goes on
+	origin    int64     // where a guessing node began to read; 0 on any other
+	since     int64     // when what stood there was stored, Unix milliseconds
+	newest    int64     // the log's clock: the highest store time so far, Unix milliseconds
+	buried    int64     // when the record was stored at which names were looked for last that are to be forgotten, the same
+	note      []byte    // the reader's
+	atEnd     bool      // all that stood there when it began was read
+	begun     bool      // it is atEnd, and this node serves the queue's sessions
+	live      time.Time // since when
+	peers     map[uint64]*peer
+	beats     beats
+	snapshots snapshots
+	legacy    legacyQueue
 
 	sessions int64
 	repair   repairing // guarded by mu
@@ -149,7 +160,7 @@ func Open(o Options) (*Changelog, error) {
 		opts: o, log: throttle.New(o.Logger, time.Second, o.Now), chains: map[string]*chain{}, waiting: map[*chain]struct{}{},
 		watched: newWatched(), signs: signs{of: make([]sign, o.Queues)},
 		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), vectors: make([]vector, o.Queues), begins: make([]int64, o.Queues),
-		ready: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sent, o.Queues),
+		ready: make([]bool, o.Queues), waits: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sent, o.Queues),
 	}
 	for q := range c.nodes {
 		c.renewIDLocked(q)
@@ -173,15 +184,17 @@ func (c *Changelog) Stats() *Stats { return &c.stats }
 
 // Stats counts what happens in a Changelog.
 type Stats struct {
-	Read, Void     atomic.Int64 // records, and those of them that did not count
-	Unreadable     atomic.Int64 // those of which at least a part was passed over: of a later version, or damaged
-	Appended       atomic.Int64 // records, not counting what the log repeats
-	Taken          atomic.Int64 // client ids that another node took over from this one
-	Waited         atomic.Int64 // take-overs by this node in which the former owner did not answer in time
-	Fences, Fenced atomic.Int64 // of other nodes by this one; of this one
-	Refused        atomic.Int64 // changes, since too much was pending
-	Forks          atomic.Int64 // sessions and groups of which this node discarded its own version
-	WillsDropped   atomic.Int64 // since too many of one client were owed
+	Read, Void      atomic.Int64 // records, and those of them that did not count
+	Unreadable      atomic.Int64 // those of which at least a part was passed over: of a later version, or damaged
+	Appended        atomic.Int64 // records, not counting what the log repeats
+	Taken           atomic.Int64 // client ids that another node took over from this one
+	Waited          atomic.Int64 // take-overs by this node in which the former owner did not answer in time
+	Fences, Fenced  atomic.Int64 // of other nodes by this one; of this one
+	Refused         atomic.Int64 // changes, since too much was pending
+	Forks           atomic.Int64 // sessions and groups of which this node discarded its own version
+	Resets          atomic.Int64 // of a queue: this node replaced its state, or no node had one
+	SnapshotsLoaded atomic.Int64
+	WillsDropped    atomic.Int64 // since too many of one client were owed
 }
 
 // Close waits for nothing: the log is closed before. What has not come back is answered with store.ErrClosed.
@@ -199,6 +212,11 @@ func (c *Changelog) Close() error {
 	clear(c.chains)
 	c.mu.Unlock()
 	e.run(c)
+	unlock := c.lockQueues()
+	for q := range c.queues {
+		c.queues[q].snapshots.closeWriter()
+	}
+	unlock()
 	if err := c.keeper.Close(c.db); err != nil {
 		return fmt.Errorf("close the view of sessions: %w", err)
 	}

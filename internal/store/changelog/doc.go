@@ -1,40 +1,37 @@
-// Package changelog keeps the sessions of several processes, its nodes, in a log that all of them read: who owns a client id, and what its
-// session is. The log is the only thing that nodes share. It decides by the order of its records, by no clock and no lease.
+// Package changelog keeps the sessions of several processes, its nodes, in a log that all of them read.
+// The order of the records decides who owns a client ID and what its session is. Clocks and leases do
+// not. docs/design/changelog.md has the failure model, the invariants and the records.
 //
 // # Records
 //
-// The log has queues, and a client id stands in one of them (queue = hash of the client id). A record names the offset of
-// the last valid record about its name which its writer had read: its base. It is valid only if that is still the last one, so of two
-// writers who build on the same record the first one counts, and a record that was sent twice counts once. Nodes that have read
-// the whole log come to the same results (valid.go). A node that began in the middle may not; such a fork
-// is ended later, which can lose changes (fork.go). What is valid is applied to a
-// view in Pebble, which can be built again from the log at any time.
+// The log has queues, and the hash of a client ID selects one. A record names its base: the offset and
+// store time of the last accepted record of its key that its writer had read. It is accepted only if
+// that is still the last one (valid.go). Accepted records are applied to a view in Pebble.
 //
-// Logs go back, and give the offsets of what is gone to others: so a base is an offset and the time at which the record there was stored. What a node has appended
-// and not read back when a later beat of its own comes back is appended again as it was. A node that begins in the middle of the log, since what was older
-// has been dropped, waits for each name's next state (old.go).
+// Two nodes at the same offset of a queue have the same state. A node therefore never starts in the
+// middle of the log. It starts at a snapshot (snapshot*.go), or at offset 0. The files legacy*.go let it
+// work beside nodes of 04ad1fd, for which that does not hold.
 //
-// # The way of a change
+// # The path of a change
 //
-// Change -> chain of its client (one record under way, the next one collects) -> Log.Append -> Read, when the record comes back -> verdict ->
-// its completion. So a node acts only on what it has read back: one that was stopped for a while cannot act on what it believed before.
+// Change queues it in the chain of its client, which has one record in flight. Log.Append writes the
+// record, Read validates it when it comes back, and only then is the caller notified. A node that was
+// paused therefore cannot act on what it believed before.
 //
 // # Ownership
 //
-// A node that is told to serve a client appends connect. When another node owned it, that one reads connect, ends its
-// connection and appends final: where the session stands. The new owner goes on when it reads final; or, after
-// Options.Handover, appends take: then what the former owner knew and had not written yet is lost, and costs duplicates of QoS 1.
-// What a former owner writes after connect is void, except final.
+// A node that is to serve a client appends a connect record. The previous owner reads it, closes its
+// connection, and appends a final record with the session's position. If that does not arrive within
+// Options.Handover, the new owner appends a take record, which may cause QoS 1 duplicates. After the
+// connect record, only the final record of the previous owner is accepted.
 //
-// # Wills
+// # Nodes and wills
 //
-// The changelog says which wills are owed. Living nodes claim them one by one, also the wills of clients whose node has died (wills.go).
+// A node has a random ID per start and queue, and appends heartbeats to every queue. A node whose own
+// heartbeats come back fences those whose heartbeats are missing: their sessions lose their owner. A
+// fenced node finds out when it reads on, and continues under a new ID without its clients. The log also
+// decides which wills are due, and live nodes claim them one by one (wills.go).
 //
-// # Nodes
-//
-// A node has a random id per start and queue, and appends a beat a second to every queue, which also carries how far all its sessions that
-// keep up are (store.Checkpoint). One whose beats are missing while one's own come back is fenced: its sessions have no owner
-// and their expiry begins. It finds that out when it reads on, and goes on under a new id, without its clients.
-//
-// The package starts no goroutine and waits for nothing: Read and Tick drive it, so that a simulation can.
+// The package starts no goroutine and waits for nothing. Read and Tick drive it, so that a simulation
+// can.
 package changelog

@@ -22,6 +22,10 @@ type world struct {
 	nodes []*node
 	ids   uint64
 	first int64 // offset at which the log begins; what was below was dropped
+
+	legacy    bool // nodes that are opened from now on act like those of 04ad1fd
+	finalize  bool
+	snapshots SnapshotLimits
 }
 
 const worldQueues = 3
@@ -37,11 +41,19 @@ type node struct {
 	away   error
 	taken  []string
 	closed bool
+
+	legacy  bool              // see legacy_harness_test.go
+	reloads [worldQueues]bool // it has gone back to load a snapshot
 }
 
 func newWorld(t *testing.T, nodes int) *world {
 	t.Helper()
-	w := &world{t: t, now: time.UnixMilli(1_700_000_000_000), log: make([][]Entry, worldQueues)}
+	return startWorld(&world{t: t}, nodes)
+}
+
+func startWorld(w *world, nodes int) *world {
+	w.t.Helper()
+	w.now, w.log = time.UnixMilli(1_700_000_000_000), make([][]Entry, worldQueues)
 	for range nodes {
 		w.start(vfs.NewMem())
 	}
@@ -53,11 +65,10 @@ func newWorld(t *testing.T, nodes int) *world {
 func (w *world) start(fs *vfs.MemFS) *node {
 	w.t.Helper()
 	n := w.open(fs)
-	w.read(n)
+	for w.read(n) {
+	}
 	for q := range worldQueues {
-		if err := n.c.Begin(q); err != nil {
-			w.t.Fatal(err)
-		}
+		check(w.t, n.c.Begin(q))
 	}
 	return n
 }
@@ -65,21 +76,28 @@ func (w *world) start(fs *vfs.MemFS) *node {
 // open opens a node on what its disk has.
 func (w *world) open(fs *vfs.MemFS) *node {
 	w.t.Helper()
-	n := &node{w: w, fs: fs}
+	n := &node{w: w, fs: fs, legacy: w.legacy}
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: worldQueues, Log: n, Taken: func(client string) { n.taken = append(n.taken, client) },
 		Now: func() time.Time { return w.now }, NewID: func() uint64 { w.ids++; return w.ids }, Logger: slog.New(slog.DiscardHandler),
+		Finalize: w.finalize, Snapshots: w.snapshots,
 	})
 	if err != nil {
 		w.t.Fatal(err)
 	}
 	n.c = c
 	w.nodes = append(w.nodes, n)
+	if n.legacy {
+		check(w.t, c.forgetSnapshots())
+	}
 	for q := range worldQueues {
 		if next, _ := c.Next(q); next < w.first {
 			if err := c.Rebuild(q, w.first, true); err != nil {
 				w.t.Fatal(err)
 			}
+		}
+		if !n.legacy {
+			check(w.t, c.Seek(q, int64(len(w.log[q]))))
 		}
 	}
 	w.t.Cleanup(func() { n.stop(w.t) })
@@ -92,6 +110,9 @@ func (n *node) stop(t *testing.T) {
 		return
 	}
 	n.closed = true
+	if n.legacy {
+		check(t, n.c.forgetSnapshots())
+	}
 	if err := n.c.Close(); err != nil {
 		t.Error(err)
 	}
@@ -101,6 +122,9 @@ func (n *node) stop(t *testing.T) {
 func (n *node) Append(q int, record []byte) {
 	if n.closed {
 		return
+	}
+	if n.legacy {
+		record = asLegacyRecord(record)
 	}
 	if n.held {
 		n.back = append(n.back, appended{q, record})
@@ -135,8 +159,15 @@ func (w *world) read(n *node) bool {
 			continue
 		}
 		more = true
-		if err := n.c.Read(q, w.log[q][next:], int64(len(w.log[q])), nil); err != nil {
-			w.t.Fatal(err)
+		entries, end, wasAtEnd := w.log[q][next:], int64(len(w.log[q])), n.c.queues[q].atEnd
+		if n.legacy {
+			entries = asLegacyEntries(entries)
+		}
+		check(w.t, n.c.Read(q, entries, end, nil))
+		n.reloads[q] = n.reloads[q] || wasAtEnd && !n.c.queues[q].atEnd
+		if next, _ = n.c.Next(q); n.reloads[q] && next == end {
+			n.reloads[q] = false
+			check(w.t, n.c.Begin(q))
 		}
 	}
 	return more

@@ -7,11 +7,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// head is what the changelog keeps of a name beside its session: who may write about it. Every node that has read the same records
-// has the same heads.
+// head is what the changelog keeps of a name beside its session: who may write about it. Synced nodes at the same
+// offset have the same heads.
 type head struct {
 	last   int64   // offset of the last valid record
-	old    bool    // this node has not read what stood of it before, and cannot judge what it reads (old.go); last is none, or what is taken for it
+	old    bool    // this node has not read what stood of it before, and cannot judge what it reads (legacy_guess.go); last is none, or what is taken for it
 	below  int64   // the highest base that was seen of such a name
 	seen   []int64 // where its records stand that may have counted since then
 	time   int64   // when that was stored, Unix milliseconds
@@ -101,6 +101,7 @@ func (h *head) decode(b []byte) error {
 
 // Keys beside those of package view. A queue is two bytes, big endian; a time eight.
 //
+//	"a" queue                 what is known of its snapshots (snapshot.go)
 //	"b" queue node            what is known of a node (peer)
 //	"c" client                a head
 //	"d" queue client          what was known of a client id before its queue was read again (repair.go)
@@ -109,17 +110,18 @@ func (h *head) decode(b []byte) error {
 //	"t" queue time client     a head that is gone, by its time
 //	"p" queue filter          a shared subscription group (share.go)
 //	"u" queue client          a client id that owes a will
-//	"v" queue client          the writer of a state that came late, and the time of its base (late.go)
+//	"v" queue client          the writer of a state that came late, and the time of its base (legacy_late.go)
 const (
-	keyPeer   = 'b'
-	keyHead   = 'c'
-	keyRepair = 'd'
-	keyOwned  = 'h'
-	keyQueue  = 'l'
-	keyGrave  = 't'
-	keyShare  = 'p'
-	keyOwes   = 'u'
-	keyLate   = 'v'
+	keySnapshots = 'a'
+	keyPeer      = 'b'
+	keyHead      = 'c'
+	keyRepair    = 'd'
+	keyOwned     = 'h'
+	keyQueue     = 'l'
+	keyGrave     = 't'
+	keyShare     = 'p'
+	keyOwes      = 'u'
+	keyLate      = 'v'
 )
 
 func headKey(name string) []byte { return append([]byte{keyHead}, name...) }
@@ -142,8 +144,8 @@ func splitNumber(key []byte) (n uint64, name string) {
 	return binary.BigEndian.Uint64(key[at:]), string(key[at+8:])
 }
 
-// head returns what is known of a name as of a record that was stored at now; nil: nothing.
-func (x *txn) head(name string, now int64) (*head, error) {
+// head returns what is known of a name; nil: nothing.
+func (x *txn) head(name string) (*head, error) {
 	value, err := x.Get(headKey(name))
 	if err != nil || value == nil {
 		return nil, err
@@ -152,7 +154,7 @@ func (x *txn) head(name string, now int64) (*head, error) {
 	if err := h.decode(value); err != nil {
 		return nil, err
 	}
-	if h.gone && now-h.time > graveTime {
+	if h.gone && x.clock-h.time > graveTime {
 		return nil, x.forget(name, h)
 	}
 	return h, nil

@@ -4,8 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -107,27 +105,4 @@ func TestNodeThatIsBusyReadingLives(t *testing.T) {
 	if n := b.c.stats.Fences.Load(); n != 0 {
 		t.Errorf("%d times it was taken for dead", n)
 	}
-}
-
-// A node that begins to read between a beat and its repetition judges the fence of the node as all others do.
-func TestLogBeginsBeforeRepeatedBeat(t *testing.T) {
-	w := newWorld(t, 2)
-	a := w.nodes[0]
-	w.owns(a, "c")
-	q := a.c.queueOf("c")
-	w.run()
-	w.first = int64(len(w.log[q])) // the last beat that counts stands below
-	if _, err := a.c.Renew("", a.c.olderThan(0)); err != nil {
-		t.Fatal(err)
-	}
-	for range 3 {
-		w.now = w.now.Add(time.Second)
-		a.c.RepeatBeats()
-	}
-	a.stop(t)
-	for range 8 { // the others take it for dead
-		w.run()
-	}
-	w.start(vfs.NewMem())
-	w.sameEverywhere("c")
 }

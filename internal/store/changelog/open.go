@@ -2,6 +2,7 @@ package changelog
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -53,12 +54,32 @@ func (c *Changelog) load(db *pebble.DB) error {
 				qu.note = d.B
 			}
 		}
-		qu.repair, qu.late = repairing{any: true}, lateStates{any: true}
-		c.noteBeginTimeLocked(q)
+		qu.repair = repairing{any: true}
+		c.resetLegacyLocked(q)
 		c.sessions.Add(qu.sessions)
-		if err := c.loadPeers(q); err != nil {
+		if err := errors.Join(c.loadPeers(q), c.loadSnapshots(q)); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+func (c *Changelog) loadSnapshots(q int) error {
+	qu := &c.queues[q]
+	value, err := view.Get(c.db, queueKey(keySnapshots, uint16(q)))
+	if err != nil {
+		return err
+	}
+	s, ok := decodeSnapshots(value, qu.next)
+	if !ok {
+		s = newSnapshots(qu.origin, noUpgrade)
+	}
+	qu.snapshots = s
+	switch {
+	case !ok && qu.next > 0: // 04ad1fd has written the view, and may have guessed
+		qu.snapshots.status, qu.snapshots.phase, qu.snapshots.served = guessing, upgrading, true
+	case s.status == seeking || s.status == loading || s.status == superseded:
+		return c.clearLocked(q, s.first, keepNothing)
 	}
 	return nil
 }
@@ -72,9 +93,7 @@ func (c *Changelog) loadPeers(q int) error {
 		if err := p.decode(value); err != nil {
 			return err
 		}
-		if !p.fenced || now.UnixMilli()-p.time < forgetPeer {
-			c.queues[q].peers[node] = p
-		}
+		c.queues[q].peers[node] = p
 		return nil
 	})
 }

@@ -13,11 +13,20 @@ import (
 // over, or will not; with the session as it was left, or nil when there was none or c.Clean. store.ErrPrincipal: the client id belongs to somebody else.
 // store.ErrTaken: another node wants it since. To be called when this node does not own the client id, and nobody else here waits for it.
 func (c *Changelog) Connect(ch *store.Change, done func(old *store.Session, err error)) {
-	if err := c.opts.Log.Away(c.queueOf(ch.Client)); err != nil {
+	if err := c.whyUnavailable(c.queueOf(ch.Client)); err != nil {
 		done(nil, fmt.Errorf("%w: %w", store.ErrAway, err))
 		return
 	}
 	c.join(ch, done)
+}
+
+var errNoSnapshot = errors.New("this node waits for a snapshot of the session log")
+
+func (c *Changelog) whyUnavailable(q int) error {
+	if c.AwaitsSnapshot(q) {
+		return errNoSnapshot
+	}
+	return c.opts.Log.Away(q)
 }
 
 // Announce is Connect for a session that ends with its connection: nobody waits for it. A node that owned the client id finds out, and so does this one when
@@ -131,7 +140,7 @@ func (c *Changelog) connected(ch *chain, o *outcome, e *effects) {
 		c.fail(ch, store.ErrPrincipal, e)
 	case !o.valid && j.abandoned:
 		ch.join, ch.role = nil, outsider
-	case !o.valid && ch.head.old && ch.head.last == none:
+	case !o.valid && ch.head.isUnknown():
 		c.awaitAnswerLocked(ch)
 	case !o.valid && j.outrun && ch.hasEnded():
 		ch.join, ch.role = nil, outsider
@@ -306,6 +315,7 @@ func (c *Changelog) takeOver() {
 			continue
 		}
 		c.stats.Waited.Add(1)
+		c.log.Info("the previous node did not hand off a session in time; taking it over", "client", ch.name)
 		c.send(ch, kindTake, nil, nil, &e)
 	}
 	c.mu.Unlock()

@@ -307,41 +307,6 @@ func TestLogWentBack(t *testing.T) {
 	w.sameEverywhere("c")
 }
 
-// What is old is written again, once.
-func TestRenew(t *testing.T) {
-	w := newWorld(t, 3)
-	w.owns(w.nodes[0], "c")
-	w.owns(w.nodes[0], "d")
-	w.nodes[0].change(detach("d", 3))
-	w.settle()
-	w.now = w.now.Add(40 * time.Hour)
-	for range 3 {
-		w.run()
-	}
-	before := w.nodes[0].c.stats.Appended.Load() + w.nodes[1].c.stats.Appended.Load() + w.nodes[2].c.stats.Appended.Load()
-	for range 2 {
-		for _, n := range w.nodes {
-			if next, err := n.c.Renew("", n.c.olderThan(36*time.Hour)); err != nil || next != "" {
-				t.Fatalf("%q, %v", next, err)
-			}
-		}
-		w.settle()
-	}
-	after := w.nodes[0].c.stats.Appended.Load() + w.nodes[1].c.stats.Appended.Load() + w.nodes[2].c.stats.Appended.Load()
-	if after-before != 2 {
-		t.Errorf("%d records for two names", after-before)
-	}
-	// A node that reads only what was written again has the same.
-	for q := range w.log {
-		w.log[q] = append([]Entry(nil), w.log[q]...)
-	}
-	w.sameEverywhere("c")
-	w.sameEverywhere("d")
-	more := w.nodes[0].change(subscribe("c", "x"))
-	w.settle()
-	more.must(t)
-}
-
 // Who was announced and has left may come again at once, before the changelog has said anything.
 func TestAnnouncedComesAgainAtOnce(t *testing.T) {
 	w := newWorld(t, 2)
@@ -407,25 +372,5 @@ func TestSessionWithoutExpiryEndsWithItsNode(t *testing.T) {
 	}
 	if !next.told || next.err != nil || next.old != nil {
 		t.Errorf("told %v, %v, of %+v", next.told, next.err, next.old)
-	}
-}
-
-// A name whose sessions begin anew again and again is written again as any: who has not read what stood before them cannot tell whether they count.
-func TestRenewOfSessionsThatBeginAnew(t *testing.T) {
-	w := newWorld(t, 1)
-	a := w.nodes[0]
-	w.owns(a, "c")
-	for range 3 {
-		w.now = w.now.Add(20 * time.Hour)
-		a.change(detach("c", 3)).is(w).must(t)
-		a.connect("c", store.Change{Expiry: 1000, Clean: true})
-		w.settle()
-	}
-	before := a.c.stats.Appended.Load()
-	if _, err := a.c.Renew("", a.c.olderThan(36*time.Hour)); err != nil {
-		t.Fatal(err)
-	}
-	if n := a.c.stats.Appended.Load() - before; n != 1 {
-		t.Errorf("%d records", n)
 	}
 }

@@ -35,10 +35,11 @@ func TestQueuesAreReadAtTheSameTime(t *testing.T) {
 	for q := range worldQueues {
 		all.Go(func() {
 			const most = 50 // in one transaction
-			for i := 0; i < len(w.log[q]); i += most {
-				end := min(i+most, len(w.log[q]))
-				if err := late.c.Read(q, w.log[q][i:end], int64(end), nil); err != nil {
+			for next, _ := late.c.Next(q); next < int64(len(w.log[q])); next, _ = late.c.Next(q) {
+				end := min(next+most, int64(len(w.log[q])))
+				if err := late.c.Read(q, w.log[q][next:end], end, nil); err != nil {
 					t.Error(err)
+					return
 				}
 			}
 		})

@@ -10,9 +10,9 @@ import (
 // peer is what is known of a node in one queue.
 type peer struct {
 	last    int64  // offset of its last beat; none: it was not read
-	below   int64  // the base that was believed (followsBeat); none: there was none
+	below   int64  // the base that was believed (checkBeatBase); none: there was none
 	time    int64  // when its last record was stored, Unix milliseconds
-	from    int64  // it has read nothing that stood below (old.go)
+	from    int64  // it has read nothing that stood below (legacy_guess.go)
 	process uint64 // that it is an id of; 0: no beat of it was read
 	fenced  bool
 	rules   int64 // that it judges by, as its beats say; 0: those of versions that said nothing of it
@@ -30,28 +30,17 @@ type peer struct {
 //	3	knowsLast, of fences: a beat that was repeated
 //	4	isMistaken, of a state on a record that was void here; a question never counts
 //	5	endsFork
-const rules = 5
-
-// allJudgeBy says whether every node that lives knows these rules.
-func (x *txn) allJudgeBy(rules int64) bool {
-	for _, p := range x.peers {
-		if !p.fenced && p.rules < rules && !x.isSilent(p) {
-			return false
-		}
-	}
-	return true
-}
-
-// silentTime is how long a node that lives goes without a beat in the log at most, in milliseconds: less than it takes until others fence it.
-const silentTime = 5000
-
-// isSilent says whether no beat of a node was read since this one began, though one would stand there if it lived, or will soon.
-func (x *txn) isSilent(p *peer) bool { return p.last == none && x.rec.Time >= x.since+silentTime }
+//	6	snapshots, which change no result
+const (
+	rules         = 6
+	snapshotRules = 6
+)
 
 // lateBeats is how long a node may be late in reading its own beats until others take it for dead: who takes over a session from it waits for it meanwhile.
 const lateBeats = 30 * time.Second
 
-// forgetPeer is how long after its fence a node is remembered when the view is opened, in milliseconds. What it writes later still is judged by its base alone.
+// forgetPeer is how long a fenced node is remembered at least, in milliseconds of the log's time. What it
+// writes even later is validated by its base alone.
 const forgetPeer = 24 * 3600 * 1000
 
 func (p *peer) encode(b []byte) []byte {
@@ -78,24 +67,34 @@ func (p *peer) decode(b []byte) error {
 	return d.Err
 }
 
-// peerOf is the node with this id in the queue of x; a new one when it was not known.
-func (x *txn) peerOf(node uint64) *peer {
-	p := x.peers[node]
-	if p == nil {
-		p = &peer{last: none, below: none, seen: x.now, knew: x.now}
-		x.peers[node] = p
+// peerOf returns a node of the queue, and adds it if it is new. A node may own something before its
+// first heartbeat, and has to be fenced if it dies then.
+func (x *txn) peerOf(node uint64) (*peer, error) {
+	if p := x.peers[node]; p != nil {
+		return p, nil
 	}
-	return p
+	p := &peer{last: none, below: none, time: x.rec.Time, seen: x.now, knew: x.now}
+	x.peers[node] = p
+	return p, x.putPeer(node, p)
 }
 
-// know has a node that owns something, or has claimed a will, be known, also when no beat of it was read: it may die before its first one, and is fenced then.
+// know is peerOf for its effect.
 func (x *txn) know(node uint64) error {
-	if x.peers[node] != nil {
-		return nil
+	_, err := x.peerOf(node)
+	return err
+}
+
+// forgetFencedPeers is called at the begin record of a snapshot, so that all nodes do it at one offset.
+func (x *txn) forgetFencedPeers() error {
+	for node, p := range x.peers {
+		if p.fenced && x.clock-p.time >= forgetPeer {
+			delete(x.peers, node)
+			if err := x.Delete(numberKey(keyPeer, x.q, node, "")); err != nil {
+				return err
+			}
+		}
 	}
-	p := x.peerOf(node)
-	p.time = x.rec.Time
-	return x.putPeer(node, p)
+	return nil
 }
 
 func (x *txn) putPeer(node uint64, p *peer) error {
@@ -117,26 +116,13 @@ func mayPublish(peers map[uint64]*peer, node uint64) bool {
 	return p != nil && !p.fenced
 }
 
-// followsBeat is the base rule for beats. A base that was dropped is believed: the writer has read it. But once: what comes on the same one again, or on an older one,
-// is void for those that have read more.
-func (x *txn) followsBeat(base int64, p *peer) bool {
-	if base == p.last {
-		return true
-	}
-	if base >= x.origin || base <= p.below {
-		return false
-	}
-	p.below = base
-	return true
-}
-
 // applyHeartbeat applies a node's beat.
 func (x *txn) applyHeartbeat(r *record) (bool, error) {
-	p := x.peerOf(r.node)
-	if p.fenced {
-		return false, nil
+	p, err := x.peerOf(r.node)
+	if err != nil || p.fenced {
+		return false, err
 	}
-	if !x.followsBeat(r.base, p) {
+	if !x.checkBeatBase(r.base, p) {
 		if x.now.Sub(p.knew) < lateBeats {
 			p.seen = x.now // it lives: it has written its beat again, since it is late in reading it
 		}
@@ -159,33 +145,20 @@ func (x *txn) applyHeartbeat(r *record) (bool, error) {
 	return true, nil
 }
 
-// knowsLast says whether this node can tell if base is the last beat of p that counts. At the begin of a log whose oldest records were dropped that beat may be gone: then it is the last one when none was read since, for long
-// enough. Or one was read that only repeats it: followsBeat finds that out by what the two were built on.
-func (x *txn) knowsLast(base int64, p *peer) bool {
-	switch {
-	case base == p.last || !x.begins():
-		return true
-	case p.last == none:
-		return x.isSilent(p) && x.allJudgeBy(2)
-	}
-	return x.allJudgeBy(3)
-}
-
 // fence applies the fence of a node: valid when its last beat is the one that the writer knew. One that leaves knows best, and whether the fence that it wrote counted once or twice is the same.
 func (x *txn) fence(r *record) (bool, error) {
 	if len(r.name) != 8 {
 		return false, nil
 	}
 	node := binary.BigEndian.Uint64([]byte(r.name))
-	p := x.peerOf(node)
-	switch {
-	case p.fenced:
-		return false, nil
-	case r.node == node:
-	case !x.knowsLast(r.base, p):
-		return false, x.doubtNamesOf(node, r)
-	case !x.followsBeat(r.base, p):
-		return false, nil
+	p, err := x.peerOf(node)
+	if err != nil || p.fenced {
+		return false, err
+	}
+	if r.node != node {
+		if valid, err := x.checkFenceBase(r, node, p); err != nil || !valid {
+			return false, err
+		}
 	}
 	p.fenced, p.time = true, x.rec.Time
 	if err := x.eachOwned(node, x.orphanOne); err != nil {
@@ -235,7 +208,7 @@ func (x *txn) eachOwned(node uint64, disown func(name string) error) error {
 
 // orphanOne takes a name from a node that is fenced: its session has lost the connection.
 func (x *txn) orphanOne(name string) error {
-	was, err := x.head(name, x.rec.Time)
+	was, err := x.head(name)
 	if err != nil || was == nil {
 		return err
 	}

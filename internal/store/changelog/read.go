@@ -2,8 +2,10 @@ package changelog
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -14,24 +16,90 @@ func (c *Changelog) Next(q int) (next int64, note []byte) {
 	return c.queues[q].next, c.queues[q].note
 }
 
-// Read takes what stands in queue q from Next on, in order and without a gap; next is where the log goes on behind it. note is kept for the reader, with what was
-// read. An error is the view's: nothing was applied, and nothing more can be.
+// Read takes the records of queue q from Next on, in order and without a gap; next is where the log goes
+// on after them. note is kept for the reader. An error is the view's, and nothing more can be applied.
+//
+// Afterwards Next may differ from next, because of a snapshot. The reader then goes on there, and calls
+// Begin when it has reached the end again.
 func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error {
-	read, err := c.apply(q, entries, next, note)
+	for more := true; more; {
+		// A snapshot describes the state right after the message with its begin record.
+		n, partNext, partNote := countThroughBegin(entries), next, note
+		if more = n < len(entries); more {
+			partNext, partNote = entries[n].Offset, nil
+		}
+		jumped, err := c.readPart(q, entries[:n], partNext, partNote)
+		if err != nil {
+			return fmt.Errorf("update the view of sessions: %w", err)
+		}
+		more, entries = more && !jumped, entries[n:]
+	}
+	return nil
+}
+
+// countThroughBegin counts the entries up to the end of the first message that has a begin record.
+func countThroughBegin(entries []Entry) int {
+	for i := range entries {
+		var r record
+		if data := entries[i].Data; len(data) > 1 && kind(data[1]) == kindSnapshot && r.parse(data) == nil && len(r.body) > 0 && r.body[0] == partBegin {
+			for offset := entries[i].Offset; i < len(entries) && entries[i].Offset == offset; {
+				i++
+			}
+			return i
+		}
+	}
+	return len(entries)
+}
+
+// readPart reports whether reading goes on somewhere else than at next.
+func (c *Changelog) readPart(q int, entries []Entry, next int64, note []byte) (jumped bool, err error) {
+	var read []happening
+	err = c.updateQueue(q, func(qu *queue) (err error) {
+		if err := c.keeper.Failed(); err != nil {
+			return err
+		}
+		next = max(next, qu.next)
+		switch qu.snapshots.status {
+		case seeking:
+			c.seekLocked(q, entries, next)
+		case loading:
+			err = c.loadLocked(q, entries, next)
+		case unread:
+			c.readFromStartLocked(q)
+			fallthrough
+		default:
+			read, err = c.applyLocked(q, entries, next, note)
+		}
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("update the view of sessions: %w", err)
+		return false, err
 	}
 	var e effects
 	c.mu.Lock()
-	if !c.closed {
-		for i := range read {
-			c.advanceChainsLocked(q, &read[i], &e)
-		}
+	for i := 0; i < len(read) && !c.closed; i++ {
+		c.advanceChainsLocked(q, &read[i], &e)
 	}
 	c.mu.Unlock()
 	e.run(c)
-	c.acted(q)
-	return nil
+	err = c.updateQueue(q, func(qu *queue) (err error) {
+		s := &qu.snapshots
+		if s.status == synced || s.status == guessing {
+			qu.beats.known = qu.beats.heard // what was read has had its effects
+		}
+		switch {
+		case s.status == superseded:
+			err, jumped = c.adoptLocked(q), true
+		case s.status == stranded && qu.atEnd && s.phase == upgrading: // a snapshot may never come
+			err, jumped = c.clearLocked(q, s.first, keepNothing), true
+		}
+		jumped = jumped || qu.next != next
+		return err
+	})
+	if errors.Is(err, store.ErrClosed) { // by an effect
+		return true, nil
+	}
+	return jumped, err
 }
 
 // happening is a record that was read, and what became of it.
@@ -41,6 +109,10 @@ type happening struct {
 	mine   bool // this node wrote it, under the id that it had then
 	fenced bool // it is the fence of this node
 	shares []shareNote
+
+	beginsSnapshot bool
+	unsynced       bool // this node waits for a snapshot, so its result means nothing
+	upgrading      bool // snapshots.phase as of this record
 }
 
 // now is what is known of the name since; nil: nothing.
@@ -51,26 +123,18 @@ func (hp *happening) now() *head {
 	return hp.was
 }
 
-// apply brings the view up to date.
-func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]happening, error) {
-	done, err := c.keeper.Use()
-	if err != nil {
-		return nil, err
-	}
-	defer done()
-	if err := c.keeper.Failed(); err != nil {
-		return nil, err
-	}
+// applyLocked brings the view up to date. It stops early at a snapshot that this node has to load.
+// reading is held.
+func (c *Changelog) applyLocked(q int, entries []Entry, next int64, note []byte) ([]happening, error) {
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
 	if len(entries) > 0 && qu.since == 0 {
 		qu.since = entries[0].Time
 	}
 	x := c.beginTxnLocked(q)
 	defer x.Close()
 	read := make([]happening, 0, len(entries))
-	for i := range entries {
+	writes := false // this node is to write a snapshot
+	for i := 0; i < len(entries) && qu.snapshots.status != superseded; i++ {
 		en := &entries[i]
 		if en.Offset < qu.next {
 			continue
@@ -82,45 +146,64 @@ func (c *Changelog) apply(q int, entries []Entry, next int64, note []byte) ([]ha
 			c.passOver(q, en.Offset, err)
 			continue
 		}
-		x.rec = &view.Record{Offset: en.Offset, Time: en.Time, Run: int64(hp.node)}
-		x.shares, x.unsound = nil, nil
-		var err error
-		if hp.outcome, err = x.apply(&hp.record); err != nil {
+		x.rec, x.clock = &view.Record{Offset: en.Offset, Time: en.Time, Run: int64(hp.node)}, qu.newest
+		if err := c.applyRecordLocked(x, &hp); err != nil {
 			return nil, fmt.Errorf("the record at offset %d of queue %d: %w", en.Offset, q, err)
 		}
-		if x.unsound != nil {
-			c.passOver(q, en.Offset, x.unsound)
-		}
-		if !hp.valid {
-			c.stats.Void.Add(1)
-		}
-		if hp.forked && qu.begun {
-			c.stats.Forks.Add(1)
-			c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", hp.name, "queue", q, "offset", en.Offset,
-				"hint", "changes that only this node had accepted are lost")
-		}
-		if err := qu.noteLateStateLocked(x, &hp); err != nil {
-			return nil, err
-		}
-		c.noteNodeLocked(qu, q, &hp)
-		qu.forks.note(x, &hp)
-		hp.shares = x.shares
-		c.noteSharesLocked(hp.shares, x.now)
-		hp.body = nil // the entry's
+		writes = writes || hp.beginsSnapshot && hp.mine
 		read = append(read, hp)
 	}
 	if len(entries) > 0 {
-		if err := qu.buryNamesLocked(x, entries[len(entries)-1].Time); err != nil {
+		if err := qu.buryNamesLocked(x, qu.newest); err != nil {
 			return nil, err
 		}
 	}
 	c.countDroppedWills(x)
-	qu.next, qu.note = max(qu.next, next), note
+	qu.next, qu.note = next, note
+	if s := &qu.snapshots; s.status == superseded || next <= s.latest.end {
+		// The state is not that of this offset, or depends on an end record that a truncation could
+		// still remove. Without a note, the reader starts over after a restart or a new connection.
+		qu.note = nil
+	}
 	if err := c.commit(x, qu); err != nil {
 		return nil, err
 	}
 	c.noteBeginTimeLocked(q)
-	return read, c.keeper.Failed()
+	if writes && qu.atEnd {
+		return read, c.startWriterLocked(q)
+	}
+	return read, nil
+}
+
+func (c *Changelog) applyRecordLocked(x *txn, hp *happening) (err error) {
+	q := int(x.q)
+	qu := &c.queues[q]
+	x.shares, x.unsound = nil, nil
+	if hp.kind == kindSnapshot {
+		err = c.applySnapshotLocked(x, hp)
+	} else {
+		qu.snapshots.records++
+		hp.outcome, err = x.apply(&hp.record)
+	}
+	if err != nil {
+		return err
+	}
+	if x.unsound != nil {
+		c.passOver(q, x.rec.Offset, x.unsound)
+	}
+	if !hp.valid {
+		c.stats.Void.Add(1)
+	}
+	c.noteNodeLocked(qu, q, hp)
+	if hp.kind == kindBeat {
+		qu.snapshots.hear(&hp.record, hp.mine, x.now)
+	}
+	err = c.noteLegacyLocked(x, hp)
+	hp.upgrading, hp.unsynced = qu.snapshots.phase == upgrading, qu.snapshots.status == stranded
+	hp.shares = x.shares
+	c.noteSharesLocked(hp.shares, x.now)
+	hp.body = nil // the entry's
+	return err
 }
 
 // passOver tells that a record, or a part of it, does nothing here: a later version has written it, or it is damaged.
@@ -133,13 +216,13 @@ func (c *Changelog) passOver(q int, offset int64, err error) {
 func (c *Changelog) beginTxnLocked(q int) *txn {
 	t := view.Begin(c.db)
 	t.Groups = &c.groups
-	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, since: c.queues[q].since, peers: c.queues[q].peers, now: c.opts.Now()}
+	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, clock: c.queues[q].newest, since: c.queues[q].since, peers: c.queues[q].peers, now: c.opts.Now()}
 }
 
 func (c *Changelog) commit(x *txn, qu *queue) error {
 	more := x.Sessions()
 	qu.sessions += more
-	if err := x.Set(queueKey(keyQueue, x.q), qu.encode(nil)); err != nil {
+	if err := errors.Join(x.Set(queueKey(keyQueue, x.q), qu.encode(nil)), x.Set(queueKey(keySnapshots, x.q), qu.snapshots.encode(qu.next))); err != nil {
 		return err
 	}
 	if err := x.Apply(); err != nil {
@@ -175,6 +258,8 @@ func (c *Changelog) noteNodeLocked(qu *queue, q int, hp *happening) {
 // advanceChainsLocked has the chains follow what was read. mu is held.
 func (c *Changelog) advanceChainsLocked(q int, hp *happening, e *effects) {
 	switch {
+	case hp.kind == kindSnapshot || hp.unsynced:
+		return
 	case !c.ready[q]: // what was read before is read again: chains follow when it was read to its end
 		if ch := c.chains[hp.name]; ch != nil && hp.mine && ch.under != nil && ch.under.seq == hp.seq && ch.under.read == nil {
 			ch.under.read = &hp.outcome
@@ -194,10 +279,7 @@ func (c *Changelog) advanceChainsLocked(q int, hp *happening, e *effects) {
 	if hp.kind == kindBeat || hp.kind == kindFence {
 		return
 	}
-	c.askForStateLocked(q, hp, e)
-	if err := c.appendNeededStateLocked(q, hp, e); err != nil {
-		c.keeper.Fail(err)
-	}
+	c.answerLegacyLocked(q, hp, e)
 	ch := c.chains[hp.name]
 	own := ch != nil && hp.mine && ch.under != nil && ch.under.seq == hp.seq
 	if ch != nil && hp.valid {

@@ -11,16 +11,17 @@ import (
 type kind byte
 
 const (
-	kindBeat    kind = iota + 1 // a node lives, and says how far its sessions that keep up are
-	kindFence                   // a node is taken for dead: nothing that it writes after this counts
-	kindConnect                 // a node wants to own a client id
-	kindTake                    // the former owner has not answered: the new one goes on without it
-	kindFinal                   // the former owner says where it was: the new one goes on from there
-	kindChanges                 // the owner changes its session; of a session without owner any node may
-	kindLeft                    // the owner gives up a session of which it knows nothing
-	kindState                   // all there is of a name again: its records are about to be dropped, or were lost
-	kindWill                    // what a node does about wills that are owed (wills.go)
-	lastKind    = kindWill
+	kindBeat     kind = iota + 1 // a node lives, and says how far its sessions that keep up are
+	kindFence                    // a node is taken for dead: nothing that it writes after this counts
+	kindConnect                  // a node wants to own a client id
+	kindTake                     // the former owner has not answered: the new one goes on without it
+	kindFinal                    // the former owner says where it was: the new one goes on from there
+	kindChanges                  // the owner changes its session; of a session without owner any node may
+	kindLeft                     // the owner gives up a session of which it knows nothing
+	kindState                    // all there is of a name again: its records are about to be dropped, or were lost
+	kindWill                     // what a node does about wills that are owed (wills.go)
+	kindSnapshot                 // a part of a snapshot (snapshot.go)
+	lastKind     = kindSnapshot
 )
 
 // record is one entry of the changelog.

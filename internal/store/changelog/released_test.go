@@ -2,16 +2,52 @@ package changelog
 
 import (
 	"bytes"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A view that the first released version has written is opened as it is, and not built again. It has the sessions c0 to c5, with a filter f/0 to f/5 each; c5 has ended.
-func TestReleasedViewOpens(t *testing.T) {
+// Each released version has written a sample: a view with the sessions c0 to c5, and the log that it was
+// made from. Session i has the filter f/i, and c5 has ended.
+func forEachRelease(t *testing.T, f func(t *testing.T, sample string)) {
+	for _, commit := range []string{"48117b1", "04ad1fd"} {
+		t.Run(commit, func(t *testing.T) { f(t, "testdata/"+commit) })
+	}
+}
+
+// The view is opened as it is, and not rebuilt.
+func TestReleasedViewOpens(t *testing.T) { forEachRelease(t, testReleasedView) }
+
+// A new node reads the log, and the next one starts from its snapshot.
+func TestReleasedLogIsRead(t *testing.T) {
+	forEachRelease(t, func(t *testing.T, sample string) {
+		w := newWorld(t, 0)
+		data, err := os.ReadFile(sample + "/log.json")
+		check(t, errors.Join(err, json.Unmarshal(data, &w.log)))
+		w.now = w.now.Add(time.Minute)
+		n := w.start(vfs.NewMem())
+		checkSampleSessions(t, n.c)
+		w.takeSnapshots(n)
+		for range firstWindow {
+			w.run()
+		}
+		n = w.start(vfs.NewMem())
+		checkSampleSessions(t, n.c)
+		if loaded := n.c.stats.SnapshotsLoaded.Load(); loaded != worldQueues {
+			t.Errorf("%d snapshots were loaded", loaded)
+		}
+	})
+}
+
+func testReleasedView(t *testing.T, sample string) {
 	dir := t.TempDir()
-	check(t, os.CopyFS(dir, os.DirFS("testdata/released")))
+	check(t, os.CopyFS(dir, os.DirFS(sample+"/view")))
 	var log bytes.Buffer
 	c, err := Open(Options{
 		Dir: dir, Queues: worldQueues, Log: new(node), Taken: func(string) {}, Failed: func(err error) { t.Error(err) },
@@ -25,6 +61,14 @@ func TestReleasedViewOpens(t *testing.T) {
 			t.Errorf("reading queue %d goes on at %d, with the note %q", q, next, note)
 		}
 	}
+	checkSampleSessions(t, c)
+	if log.Len() > 0 {
+		t.Errorf("the log says %s", &log)
+	}
+}
+
+func checkSampleSessions(t *testing.T, c *Changelog) {
+	t.Helper()
 	for i := range 6 {
 		s, err := c.Load(fmt.Sprint("c", i))
 		check(t, err)
@@ -37,8 +81,5 @@ func TestReleasedViewOpens(t *testing.T) {
 		if s == nil || len(s.Subscriptions) != 1 || s.Subscriptions[0].Filter != fmt.Sprint("f/", i) || i%2 == 0 && s.Cursor[0] != at(7, int64(10+i)) {
 			t.Errorf("c%d: %+v", i, s)
 		}
-	}
-	if log.Len() > 0 {
-		t.Errorf("the log says %s", &log)
 	}
 }

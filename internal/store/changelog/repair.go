@@ -3,6 +3,7 @@ package changelog
 import (
 	"bytes"
 	"encoding/binary"
+	"fmt"
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -43,17 +44,43 @@ const (
 	repairAgain = time.Second // until what was appended is looked at again
 )
 
-// Rebuild has the view of queue q built again from the log, which begins at from now. Reading goes on there, and Begin follows. What this node knows is appended again when
-// the log does not have it; but when there is a gap, since records were dropped that it had not read, it is outdated: whoever has read them has written again what counts.
+// Rebuild has the view of queue q built again from the log, which now begins at from. Reading goes on at
+// Next, and Begin follows. What this node knew is appended again if the log lacks it. With a gap it is
+// outdated instead, because the log has dropped records that this node had not read.
 func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
-	done, err := c.keeper.Use()
-	if err != nil {
-		return err
-	}
-	defer done()
+	return c.updateQueue(q, func(qu *queue) error {
+		keep := keepNothing
+		switch s := &qu.snapshots; {
+		case gap:
+			keep = dropKept
+		case s.status == synced && qu.next > s.latest.end, s.status == guessing: // not a snapshot that is being replayed
+			keep = keepAll
+		}
+		return c.clearLocked(q, from, keep)
+	})
+}
+
+// keeping says what clearLocked sets aside for repair.
+type keeping byte
+
+const (
+	dropKept    keeping = iota // nothing, and it drops what was set aside earlier
+	keepNothing                // more than that
+	keepMissing                // everything, to be appended only where the log has nothing at all
+	keepAll                    // everything, to be appended where the log has nothing as new
+)
+
+// clearLocked empties the state of queue q, whose log begins at from. reading is held.
+func (c *Changelog) clearLocked(q int, from int64, keep keeping) error {
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
+	c.mu.Lock()
+	c.ready[q], qu.repair = false, repairing{any: true}
+	for _, ch := range c.chains {
+		if ch.q == q && ch.under != nil {
+			ch.under.read = nil
+		}
+	}
+	c.mu.Unlock()
 	names, err := c.namesOf(q)
 	if err != nil {
 		return err
@@ -62,7 +89,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	defer x.Close()
 	x.rec = &view.Record{}
 	for i, name := range names {
-		if err := c.setAside(x, name, gap); err != nil {
+		if err := c.setAside(x, name, keep); err != nil {
 			return err
 		}
 		if i%repairChunk == repairChunk-1 {
@@ -77,7 +104,7 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 		}
 	}
 	letters := []byte{keyOwned, keyGrave, keyPeer, keyShare, keyOwes, keyLate}
-	if gap {
+	if keep == dropKept {
 		letters = append(letters, keyRepair)
 	}
 	for _, letter := range letters {
@@ -85,21 +112,12 @@ func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 			return err
 		}
 	}
-	c.mu.Lock()
-	c.ready[q], qu.repair = false, repairing{any: true}
-	for _, ch := range c.chains {
-		if ch.q == q && ch.under != nil {
-			ch.under.read = nil
-		}
-	}
-	c.mu.Unlock()
-	qu.next, qu.origin, qu.since, qu.buried, qu.note, qu.begun = from, from, 0, 0, nil, false
-	qu.peers, qu.beats, qu.forks = map[uint64]*peer{}, beats{}, forks{}
-	if err := c.commit(x, qu); err != nil {
-		return err
-	}
-	c.noteBeginTimeLocked(q)
-	return nil
+	qu.snapshots.closeWriter()
+	qu.snapshots = newSnapshots(from, qu.snapshots.phase)
+	qu.next, qu.origin, qu.since, qu.newest, qu.buried, qu.note = from, 0, 0, 0, 0, nil
+	qu.peers, qu.beats, qu.begun, qu.atEnd = map[uint64]*peer{}, beats{}, false, false
+	c.resetLegacyLocked(q)
+	return c.commit(x, qu)
 }
 
 // namesOf lists the names that stand in queue q.
@@ -113,13 +131,13 @@ func (c *Changelog) namesOf(q int) (names []string, err error) {
 	return names, err
 }
 
-// setAside takes all that is known of a name out of the view, and keeps it for repair, unless there is a gap, or something newer is kept already.
-func (c *Changelog) setAside(x *txn, name string, gap bool) error {
+// setAside takes all that is known of a name out of the view, and keeps it for repair as keep says, unless something newer is kept already.
+func (c *Changelog) setAside(x *txn, name string, keep keeping) error {
 	h, err := c.headOf(name)
 	if err != nil {
 		return err
 	}
-	if !gap && h.last != none && (!h.gone || c.queues[x.q].newest-h.time <= graveTime) {
+	if keep >= keepMissing && h.last != none && (!h.gone || c.queues[x.q].newest-h.time <= graveTime) {
 		kept, err := c.repairOf(int(x.q), name)
 		if err != nil {
 			return err
@@ -129,7 +147,11 @@ func (c *Changelog) setAside(x *txn, name string, gap bool) error {
 			if err != nil {
 				return err
 			}
-			if err := x.Set(repairKey(x.q, name), (&repair{h.last, h.newest(), body}).encode()); err != nil {
+			r := repair{h.last, h.newest(), body}
+			if keep == keepMissing {
+				r.time = 0
+			}
+			if err := x.Set(repairKey(x.q, name), r.encode()); err != nil {
 				return err
 			}
 		}
@@ -160,9 +182,16 @@ func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
 		if err != nil {
 			return err
 		}
+		known := ch.head
+		if f := ch.under; f != nil && f.read != nil && f.read.valid {
+			known = *f.read.is
+		}
 		ch.head = h
 		c.askNoMore(ch)
 		c.resume(ch, e)
+		if h.last != none && h.newest() > known.newest() && (ch.role == outsider || ch.role == joining) {
+			c.lost(ch, e) // another node may have served the client in the records that were not followed
+		}
 		c.findLostLocked(ch)
 	}
 	if err := c.repairSomeLocked(q, e); err != nil {
@@ -171,7 +200,7 @@ func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
 	if err := c.releaseStraysLocked(q, e); err != nil {
 		return err
 	}
-	if err := c.askForAllStatesLocked(q, e); err != nil {
+	if err := c.beginLegacyLocked(q, e); err != nil {
 		return err
 	}
 	for _, ch := range chains {
@@ -268,17 +297,19 @@ func (c *Changelog) findLostLocked(ch *chain) {
 	}
 }
 
-// repaired is told when a state that was appended again was read back. When it does not count another node was first, and may have known less; or nobody can judge the name yet (old.go):
+// repaired is told when a state that was appended again was read back. When it does not count another node was first, and may have known less; or nobody can judge the name yet (legacy_guess.go):
 // then it is tried again later, and whoever wants the client id has to come again.
 func (c *Changelog) repaired(ch *chain, valid bool, e *effects) {
 	switch {
 	case valid:
-	case !ch.head.old || ch.head.last != none:
+	case !ch.head.isUnknown():
 		c.findLostLocked(ch)
 	case ch.role == joining:
 		c.fail(ch, store.ErrAway, e)
 	}
 }
+
+var errUnconfirmed = fmt.Errorf("%w: the session log does not show whether the CONNECT was accepted", store.ErrAway)
 
 // resume says what became of a record that was under way while its queue was read again.
 func (c *Changelog) resume(ch *chain, e *effects) {
@@ -288,6 +319,14 @@ func (c *Changelog) resume(ch *chain, e *effects) {
 		c.landed(ch, f.read, e)
 	case f.read == nil && ch.head.isBase(&f.record) && f.node == c.nodes[ch.q]: // it is on its way, or lost
 		f.appendTo(ch.q, e)
+	case f.read == nil && f.join != nil && (f.join.done != nil || f.join.abandoned) && ch.head.newest() > f.at:
+		// A snapshot may have skipped it. Other records can be repeated, but a second connect would
+		// make the will of the first one due.
+		c.unsend(ch, e)
+		ch.withdrawWillOf(f.join)
+		if f.join == ch.join {
+			c.fail(ch, errUnconfirmed, e)
+		}
 	default: // it does not count
 		c.unsend(ch, e)
 	}

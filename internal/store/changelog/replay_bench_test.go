@@ -1,6 +1,7 @@
 package changelog
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,28 +16,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// BenchmarkReplay is a node that starts: how long it reads, what memory that takes at most, and what its view takes on disk.
+// BenchmarkReplay measures the start of a node: its time, CPU time and peak memory, and the size of its
+// view. Compare "history" with "snapshot": the same sessions after 30 reconnects each, just before the
+// next snapshot is due, and without any.
 func BenchmarkReplay(b *testing.B) {
 	sessions := testutil.Scale(b, 20_000)
-	log := newFileLog(b, 0)
+	fresh := func(name string, log *fileLog, sessions int) {
+		b.Run(name, func(b *testing.B) {
+			for range b.N {
+				replayed(b, replay(b, log, b.TempDir(), sessions))
+			}
+		})
+	}
+	idle := newFileLog(b)
+	idle.beats(3, sessions/12)
+	idle.flush()
+	fresh("beats", idle, 0)
+
+	log, dir := newFileLog(b), b.TempDir()
 	log.fill(sessions)
-	b.Logf("the log has %d MB", log.close()>>20)
-	dir := filepath.Join(b.TempDir(), "view")
-	b.Run("beats", func(b *testing.B) {
-		idle := newFileLog(b, 0)
-		idle.beats(3, sessions/12)
-		idle.close()
-		b.ResetTimer()
-		for range b.N {
-			replayed(b, replay(b, idle, filepath.Join(b.TempDir(), "idle"), 0))
-		}
-	})
-	b.Run("fresh", func(b *testing.B) {
-		for range b.N {
-			c := replay(b, log, dir, sessions)
-			onDisk(b, c, dir, sessions)
-			replayed(b, c)
-		}
+	size := log.flush()
+	b.Run("records", func(b *testing.B) {
+		c := replay(b, log, dir, sessions)
+		onDisk(b, c, dir, sessions)
+		replayed(b, c)
 	})
 	b.Run("restart", func(b *testing.B) {
 		for range b.N {
@@ -48,21 +51,59 @@ func BenchmarkReplay(b *testing.B) {
 			often(b, log, dir)
 		}
 	})
-	again := newFileLog(b, 1000)
-	renewAll(b, log, dir, again)
-	b.Run("renewed", func(b *testing.B) {
-		for range b.N {
-			replayed(b, replay(b, again, filepath.Join(b.TempDir(), "again"), sessions))
-		}
-	})
+	writeSnapshots(b, log, dir, false)
+	b.Logf("the records take %d MB, a snapshot %d MB", size>>20, (log.flush()-size)>>20)
+	fresh("snapshot", log, sessions)
+
+	for i := range 30 * sessions {
+		log.reconnect(i%sessions, nil)
+	}
+	log.flush()
+	writeSnapshots(b, log, dir, true)
+	fresh("history", log, sessions)
 }
 
-func open(b *testing.B, dir string, l Log, now time.Time) *Changelog {
+// writeSnapshots has a node write a snapshot of each queue. With untilDue, sessions then reconnect
+// until the next ones are almost due.
+func writeSnapshots(b *testing.B, log *fileLog, dir string, untilDue bool) {
 	b.Helper()
-	c, err := Open(Options{Dir: dir, Queues: replayQueues, Log: l, Now: func() time.Time { return now }})
-	if err != nil {
-		b.Fatal(err)
+	now := time.UnixMilli(replayBegin)
+	c := open(b, dir, log, &now)
+	defer replayed(b, c)
+	tick := func() (done bool) {
+		c.Tick()
+		log.flush()
+		done = true
+		for q := range replayQueues {
+			testutil.Must(b, log.read(c, q))
+			done = done && !c.isSnapshotDueLocked(q)
+		}
+		return done
 	}
+	tick()
+	for q := range replayQueues {
+		clear(c.queues[q].snapshots.others) // no other node is going to write one
+		testutil.Must(b, c.Begin(q))
+	}
+	for !tick() {
+	}
+	var added [replayQueues]int64
+	for i := 0; untilDue && i < len(log.sessions); i++ {
+		if q := QueueOf(replayClient(i), replayQueues); c.queues[q].snapshots.records+added[q]+3 <= c.maxRecordsLocked(q) {
+			log.reconnect(i, nil)
+			added[q] += 2
+		}
+	}
+	now = now.Add(time.Second) // a heartbeat names the snapshot
+	if !tick() {
+		b.Fatal("the next snapshot is due already")
+	}
+}
+
+func open(b *testing.B, dir string, l Log, now *time.Time) *Changelog {
+	b.Helper()
+	c, err := Open(Options{Dir: dir, Queues: replayQueues, Log: l, Now: func() time.Time { return *now }})
+	testutil.Must(b, err)
 	return c
 }
 
@@ -73,17 +114,12 @@ func replay(b *testing.B, log *fileLog, dir string, sessions int) *Changelog {
 	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // VmHWM begins anew
 	base := memory(b, "VmRSS:")
 	began, spent := time.Now(), processor(b)
-	c := open(b, dir, log, time.UnixMilli(replayBegin))
+	now := time.UnixMilli(replayBegin)
+	c := open(b, dir, discardLog{}, &now)
 	var all sync.WaitGroup
 	for q := range replayQueues {
 		all.Go(func() {
-			if next, _ := c.Next(q); next < log.queues[q].first {
-				if err := c.Rebuild(q, log.queues[q].first, true); err != nil {
-					b.Error(err)
-				}
-			}
-			log.read(c, q, 32)
-			if err := c.Begin(q); err != nil {
+			if err := errors.Join(c.Seek(q, log.queues[q].next), log.read(c, q), c.Begin(q)); err != nil {
 				b.Error(err)
 			}
 		})
@@ -166,7 +202,7 @@ func size(b *testing.B, dir string) (n int64) {
 // often measures what is done again and again, when nothing is to be done.
 func often(b *testing.B, log *fileLog, dir string) {
 	b.Helper()
-	c := replay(b, log, dir, int(sessionsIn(b, dir, log)))
+	c := replay(b, log, dir, len(log.sessions))
 	defer replayed(b, c)
 	measure := func(name string, f func() error) {
 		began := time.Now()
@@ -181,44 +217,10 @@ func often(b *testing.B, log *fileLog, dir string) {
 	measure("wills", func() error { _, _, err := c.PendingWills(now, "", 1000); return err })
 	measure("flush", c.Flush)
 	measure("groups", func() error { _, err := c.Groups(); return err })
-	measure("renew", func() error { return renew(c, 36*time.Hour) })
 }
 
-func sessionsIn(b *testing.B, dir string, log *fileLog) int64 {
-	b.Helper()
-	c := open(b, dir, log, time.UnixMilli(replayBegin))
-	defer replayed(b, c)
-	return c.Sessions()
-}
+// discardLog keeps a node that is being measured from changing the log.
+type discardLog struct{}
 
-// renew is what a node does again and again.
-func renew(c *Changelog, after time.Duration) error {
-	for from := ""; ; {
-		next, err := c.Renew(from, c.olderThan(after))
-		if err != nil || next == "" {
-			return err
-		}
-		from = next
-	}
-}
-
-// renewAll has a node write all sessions again.
-func renewAll(b *testing.B, log *fileLog, dir string, to *fileLog) {
-	b.Helper()
-	c := open(b, dir, to, time.UnixMilli(replayBegin).Add(40*time.Hour))
-	defer replayed(b, c)
-	for q := range replayQueues {
-		c.queues[q].begun = true
-		to.queues[q].next = log.queues[q].next
-		to.queues[q].first = log.queues[q].next
-		to.queues[q].time = replayBegin + 40*3600_000
-		for _, p := range c.queues[q].peers {
-			p.fenced = true // the node that wrote them is dead
-		}
-	}
-	began := time.Now()
-	if err := renew(c, 36*time.Hour); err != nil {
-		b.Fatal(err)
-	}
-	b.Logf("written again in %v: %d MB", time.Since(began).Round(time.Millisecond), to.close()>>20)
-}
+func (discardLog) Append(int, []byte) {}
+func (discardLog) Away(int) error     { return nil }

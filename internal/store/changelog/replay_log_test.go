@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/binary"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -18,37 +17,46 @@ import (
 type fileLog struct {
 	tb     testing.TB
 	queues []fileQueue
+
+	seq      uint64
+	sessions []place // the last record of each
+	beat     [replayQueues]place
 }
 
+// place is where a record is stored.
+type place struct{ at, time int64 }
+
 type fileQueue struct {
-	path  string
-	first int64
-	w     *bufio.Writer
-	file  *os.File
-	next  int64
-	time  int64
-	body  []byte // of the message that collects
-	n     int    // its records
-	bytes int64
+	starts []int64 // file position of every indexEvery-th message
+	w      *bufio.Writer
+	file   *os.File
+	next   int64
+	time   int64
+	body   []byte // of the message that collects
+	n      int    // its records
+	bytes  int64
 }
 
 const (
+	indexEvery    = 32
+	replayNode    = 77
 	replayQueues  = 8
 	replayRecords = 4                 // in one message, on average: many clients write at once where there are so many
 	replayBegin   = 1_800_000_000_000 // Unix milliseconds
 )
 
-func newFileLog(tb testing.TB, first int64) *fileLog {
+func newFileLog(tb testing.TB) *fileLog {
 	tb.Helper()
 	dir := tb.TempDir()
 	l := &fileLog{tb: tb, queues: make([]fileQueue, replayQueues)}
 	for q := range l.queues {
 		qu := &l.queues[q]
-		qu.path, qu.first, qu.next, qu.time = filepath.Join(dir, fmt.Sprint(q)), first, first, replayBegin
-		f, err := os.Create(qu.path)
+		qu.time, l.beat[q].at = replayBegin, none
+		f, err := os.Create(filepath.Join(dir, fmt.Sprint(q)))
 		if err != nil {
 			tb.Fatal(err)
 		}
+		tb.Cleanup(func() { _ = f.Close() })
 		qu.file, qu.w = f, bufio.NewWriterSize(f, 1<<18)
 	}
 	return l
@@ -71,6 +79,9 @@ func (l *fileLog) end(q int) {
 	if qu.n == 0 {
 		return
 	}
+	if qu.next%indexEvery == 0 {
+		qu.starts = append(qu.starts, qu.bytes)
+	}
 	var head [20]byte
 	binary.BigEndian.PutUint64(head[:], uint64(qu.next))
 	binary.BigEndian.PutUint64(head[8:], uint64(qu.time))
@@ -91,14 +102,11 @@ func (l *fileLog) Append(q int, record []byte) { l.add(q, record) }
 // Away implements Log.
 func (l *fileLog) Away(int) error { return nil }
 
-// close has all be in the files.
-func (l *fileLog) close() (bytes int64) {
+// flush makes everything readable, and returns the size of the log.
+func (l *fileLog) flush() (bytes int64) {
 	for q := range l.queues {
 		l.end(q)
 		if err := l.queues[q].w.Flush(); err != nil {
-			l.tb.Fatal(err)
-		}
-		if err := l.queues[q].file.Close(); err != nil {
 			l.tb.Fatal(err)
 		}
 		bytes += l.queues[q].bytes
@@ -106,49 +114,44 @@ func (l *fileLog) close() (bytes int64) {
 	return bytes
 }
 
-// fill writes so many sessions as a node has them written in its life. Each begins with its connection, subscribes to two filters of two topics of 8 queues each, and four
-// of five have ended their connection by the end, after 10,000 others came.
+// write appends a record of replayNode as a message of its own.
+func (l *fileLog) write(q int, k kind, name string, base *place, body []byte) {
+	l.seq++
+	r := record{kind: k, node: replayNode, seq: l.seq, base: base.at, at: base.time, name: name, body: body}
+	if k == kindBeat {
+		r.at = 0
+	}
+	base.at, base.time = l.add(q, r.append(nil))
+	l.end(q)
+}
+
+// fill writes that many sessions. Each connects, subscribes to two filters of two topics with 8 queues
+// each, and disconnects.
 func (l *fileLog) fill(sessions int) {
-	const node, away = 77, 10_000
-	type place struct{ at, time int64 }
-	var (
-		seq   uint64
-		where = make([]place, away)
-		beats [replayQueues]place
-	)
-	for q := range beats {
-		beats[q].at = none
-	}
-	write := func(k kind, name string, base place, body []byte) place {
-		seq++
-		r := record{kind: k, node: node, seq: seq, base: base.at, at: base.time, name: name, body: body}
-		q := QueueOf(name, replayQueues)
-		at, time := l.add(q, r.append(nil))
-		l.end(q) // a client has one record in a message, and this one goes on at once
-		return place{at, time}
-	}
-	for i := range sessions + away {
-		if old := i - away; old >= 0 && old%5 != 0 {
-			name := replayClient(old)
-			write(kindChanges, name, where[i%away], view.AppendBytes(nil, view.AppendChange(nil, &store.Change{
-				Kind: store.Detach, Client: name, Expiry: 7 * 86400, ExpiresAt: replayBegin + 7*86400_000 + int64(old), Cursor: replayPlaces(i), SentUpTo: replayPlaces(i),
-			})))
-		}
-		if i < sessions {
-			name := replayClient(i)
-			at := write(kindConnect, name, place{none, 0}, view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: name, Principal: "fleet", Expiry: 7 * 86400}))
-			where[i%away] = write(kindChanges, name, at, view.AppendBytes(view.AppendBytes(nil, replaySubscribe(name, "devices/"+name+"/#", i)), replaySubscribe(name, "fleet/news/+", i)))
-		}
-		if i%1000 == 0 {
-			for q := range beats {
-				seq++
-				r := record{kind: kindBeat, node: node, seq: seq, base: beats[q].at, body: view.AppendPositions(nil, replayPlaces(i))}
-				at, time := l.add(q, r.append(nil))
-				l.end(q)
-				beats[q] = place{at, time}
-			}
+	for i := range sessions {
+		name := replayClient(i)
+		l.sessions = append(l.sessions, place{at: none})
+		subscribe := view.AppendBytes(nil, replaySubscribe(name, "devices/"+name+"/#", i))
+		l.reconnect(i, view.AppendBytes(subscribe, replaySubscribe(name, "fleet/news/+", i)))
+		for q := 0; i%1000 == 0 && q < replayQueues; q++ {
+			body := binary.AppendVarint(view.AppendPositions(nil, replayPlaces(i)), rules)
+			l.write(q, kindBeat, "", &l.beat[q], (&announcement{latest: none}).append(body))
 		}
 	}
+}
+
+// reconnect writes the two records of a connection, and one with its changes if it has any.
+func (l *fileLog) reconnect(i int, changes []byte) {
+	const expiry = 7 * 86400
+	name, last := replayClient(i), &l.sessions[i]
+	q, at := QueueOf(name, replayQueues), replayPlaces(int(l.seq))
+	l.write(q, kindConnect, name, last, view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: name, Principal: "fleet", Expiry: expiry}))
+	if changes != nil {
+		l.write(q, kindChanges, name, last, changes)
+	}
+	l.write(q, kindChanges, name, last, view.AppendBytes(nil, view.AppendChange(nil, &store.Change{
+		Kind: store.Detach, Client: name, Expiry: expiry, ExpiresAt: last.time + expiry*1000, Cursor: at, SentUpTo: at,
+	})))
 }
 
 // beats writes so many beats of each of some nodes to each queue, each a message of its own: what is there when nothing happens. Nobody's places change.
@@ -186,51 +189,31 @@ func replayPlaces(i int) []store.Position {
 	return v
 }
 
-// read has c read a queue to its end, with so many messages at once.
-func (l *fileLog) read(c *Changelog, q, messages int) {
+// read has c read a queue to its end, in answers of indexEvery messages.
+func (l *fileLog) read(c *Changelog, q int) error {
 	qu := &l.queues[q]
-	f, err := os.Open(qu.path)
-	if err != nil {
-		l.tb.Error(err)
-		return
-	}
-	defer f.Close()
-	in := bufio.NewReaderSize(f, 1<<18)
-	next, _ := c.Next(q)
-	if next == qu.next {
-		return
-	}
-	var entries []Entry
-	n := 0
-	for {
-		var head [20]byte
-		_, err := io.ReadFull(in, head[:])
-		if err == io.EOF {
-			break
+	for next, _ := c.Next(q); next < qu.next; next, _ = c.Next(q) {
+		block, end := int(next/indexEvery), qu.bytes
+		if block+1 < len(qu.starts) {
+			end = qu.starts[block+1]
 		}
-		offset := int64(binary.BigEndian.Uint64(head[:]))
-		body := make([]byte, binary.BigEndian.Uint32(head[16:]))
-		if _, err := io.ReadFull(in, body); err != nil {
-			l.tb.Error(err)
-			return
+		b := make([]byte, end-qu.starts[block])
+		if _, err := qu.file.ReadAt(b, qu.starts[block]); err != nil {
+			return err
 		}
-		if offset < next {
-			continue
-		}
-		for len(body) > 0 {
-			size, k := binary.Uvarint(body)
-			entries = append(entries, Entry{Offset: offset, Time: int64(binary.BigEndian.Uint64(head[8:])), Data: body[k:][:size:size]})
-			body = body[k:][size:]
-		}
-		if n++; n%messages == 0 {
-			if err := c.Read(q, entries, offset+1, []byte("{}")); err != nil {
-				l.tb.Error(err)
-				return
+		var entries []Entry
+		var offset int64
+		for len(b) > 0 {
+			offset = int64(binary.BigEndian.Uint64(b))
+			at, size := int64(binary.BigEndian.Uint64(b[8:])), binary.BigEndian.Uint32(b[16:])
+			for d := newDecoder(b[20:][:size]); len(d.B) > 0 && offset >= next; {
+				entries = append(entries, Entry{Offset: offset, Time: at, Data: d.Bytes()})
 			}
-			entries = nil
+			b = b[20+size:]
+		}
+		if err := c.Read(q, entries, offset+1, []byte("{}")); err != nil {
+			return err
 		}
 	}
-	if err := c.Read(q, entries, qu.next, []byte("{}")); err != nil {
-		l.tb.Error(err)
-	}
+	return nil
 }

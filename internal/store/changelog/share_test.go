@@ -278,35 +278,3 @@ func TestSharesFenced(t *testing.T) {
 		t.Fatalf("units %016b, %016b", a.units, ss[1].units)
 	}
 }
-
-// A group is in what is written again of names, and in a view that is built again.
-func TestSharesState(t *testing.T) {
-	w := newWorld(t, 2)
-	ss := w.sharers(t, 2, 1)
-	q := QueueOf(shareName(jobs), worldQueues)
-	was := len(w.log[q])
-	w.now = w.now.Add(48 * 3600e9)
-	for _, n := range w.nodes {
-		if _, err := n.c.Renew("", n.c.olderThan(3600e9)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	w.settle()
-	if len(w.log[q]) == was {
-		t.Fatal("it is not written again")
-	}
-	n := w.nodes[1]
-	before := ss[1].part(t)
-	if err := n.c.Rebuild(q, 0, false); err != nil {
-		t.Fatal(err)
-	}
-	w.settle()
-	if err := n.c.Begin(q); err != nil {
-		t.Fatal(err)
-	}
-	w.settle()
-	w.sameEverywhere(shareName(jobs))
-	if after := ss[1].part(t); after.Mine != before.Mine || after.Born != before.Born {
-		t.Fatalf("it was %+v, is %+v", before, after)
-	}
-}

@@ -288,6 +288,10 @@ func (conn *simConn) told(old *store.Session, err error) {
 			conn.will.refuse()
 		}
 		c.void(conn.write)
+	case errors.Is(err, errUnconfirmed): // like a timeout
+		if conn.will != nil {
+			conn.will.abandoned = true
+		}
 	case errors.Is(err, store.ErrAway):
 		c.void(conn.write)
 	case errors.Is(err, store.ErrTaken):

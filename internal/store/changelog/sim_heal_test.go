@@ -25,7 +25,9 @@ func (s *sim) heal() {
 			s.start(n, n.fs, 1)
 		}
 	}
-	s.calm(20*time.Second, true)
+	s.calm(time.Second, true)
+	s.awaitServing()
+	s.calm(19*time.Second, true)
 	s.allPublished(ended)
 	s.calmed = true
 	defer func() { s.calmed = false }()
@@ -217,6 +219,7 @@ func (s *sim) full() {
 	s.drain()
 	s.note(stepTrim, -1, 0, "")
 	s.count.dropped++
+	s.noteGraves()
 	for q := range s.log {
 		qu := &s.log[q]
 		if len(qu.cuts) > 0 { // what was written again then may name an owner that is dead, by a fence that would be dropped
@@ -230,6 +233,7 @@ func (s *sim) full() {
 	}
 	s.start(n, vfs.NewCrashableMem(), 0)
 	s.calm(2*time.Second, true)
+	s.awaitServing()
 	s.allConnect()
 	for _, n := range s.nodes {
 		n.renew(0)
@@ -244,7 +248,8 @@ func (s *sim) fromNothing() {
 	n := &simNode{s: s, slot: len(s.nodes)}
 	s.start(n, vfs.NewCrashableMem(), 0)
 	for q := range simQueues {
-		s.read(n, q, 1<<20)
+		for s.read(n, q, 1<<20) {
+		}
 	}
 	s.agreeAmong(append(slices.Clone(s.nodes), n))
 	s.end(n)
@@ -256,6 +261,7 @@ func (s *sim) agree() { s.agreeAmong(s.nodes) }
 func (s *sim) agreeAmong(nodes []*simNode) {
 	for q := range simQueues {
 		for i, n := range nodes {
+			s.checkState(n, q, true)
 			for _, m := range nodes[:i] {
 				if s.comparable(n, q) && s.comparable(m, q) && n.seen[q] == m.seen[q] {
 					s.same(n, m, q)
@@ -282,7 +288,7 @@ func (s *sim) same(n, m *simNode, q int) {
 	}
 }
 
-// sameRecord: two nodes that know the last record that counts of a name know the same one, also when nothing is left of it. false: one of them waits for what others know (old.go); when
+// sameRecord: two nodes that know the last record that counts of a name know the same one, also when nothing is left of it. false: one of them waits for what others know (legacy_guess.go); when
 // nothing goes wrong, none does.
 func (s *sim) sameRecord(n, m *simNode, name string) bool {
 	a, err := n.c.headOf(name)
@@ -310,7 +316,7 @@ func (n *simNode) isAsking(name string) bool {
 	return n.isSending(name, func(r *record) bool { return r.base == none })
 }
 
-// isCorrecting reports whether the other node knows the name from a late state, and the state that corrects it is on its way from this node to the log (late.go).
+// isCorrecting reports whether the other node knows the name from a late state, and the state that corrects it is on its way from this node to the log (legacy_late.go).
 func (n *simNode) isCorrecting(name string, own, other *head) bool {
 	return other.below != none && n.isSending(name, func(r *record) bool { return r.kind == kindState && r.base == own.last && r.base > other.below })
 }

@@ -14,6 +14,8 @@ type simQueue struct {
 	meta    []simMeta
 	synced  int64 // what stands below is not lost when the log goes back
 	cuts    []simCut
+
+	snapshots snapshots // only what follow keeps
 }
 
 // simCut is that a queue went back.
@@ -71,13 +73,16 @@ func (n *simNode) Append(q int, data []byte) {
 	if !n.up {
 		return
 	}
+	if n.legacy {
+		data = asLegacyRecord(data)
+	}
 	n.net[q] = append(n.net[q], simPacket{data, n.s.now})
 	var r record
 	if err := r.parse(data); err != nil {
 		n.s.failf("node %d appends what does not parse: %v", n.slot, err)
 	}
 	switch r.kind {
-	case kindBeat, kindFence, kindState:
+	case kindBeat, kindFence, kindState, kindSnapshot:
 		return
 	}
 	if isShare(r.name) || r.kind == kindWill && len(r.body) == 0 { // it asks
@@ -116,6 +121,9 @@ func (s *sim) append(q int, data []byte) {
 	m.inspect(&r)
 	qu.meta = append(qu.meta, m)
 	s.willsAtRecord(q, &r)
+	if r.kind == kindSnapshot {
+		s.noteSnapshotRecord(q, &r)
+	}
 }
 
 // deliver has one record on its way from a node fare in one of the ways that there are.
@@ -195,7 +203,7 @@ func (s *sim) goBack() {
 	at := cut - qu.first
 	for _, m := range qu.meta[at:] {
 		switch m.kind {
-		case kindBeat:
+		case kindBeat, kindSnapshot:
 		case kindFence: // what it said of all clients in the queue is lost
 			for _, c := range s.clients {
 				if c.q == q {
@@ -213,6 +221,8 @@ func (s *sim) goBack() {
 		cut, qu.first, qu.synced = 0, 0, 0
 		s.loosen(q)
 	}
+	qu.findSnapshots()
+	s.mayReset[q] = s.mayReset[q] || !qu.hasSnapshot()
 	qu.cuts = append(qu.cuts, simCut{s.seq, cut})
 	for _, n := range s.nodes {
 		n.compared[q] = false
@@ -245,6 +255,9 @@ func (s *sim) trim() {
 		}
 	}
 	s.drain()
+	if s.era != simLegacy {
+		s.awaitSnapshots()
+	}
 	s.noteGraves()
 	for q := range s.log {
 		s.trimQueue(q)

@@ -20,13 +20,15 @@ type simNode struct {
 	fs   *vfs.MemFS
 
 	up       bool
+	legacy   bool // the process acts like one of 04ad1fd
 	started  time.Time
 	stopping bool      // its connections have ended, and it takes no more
 	until    time.Time // it is paused until then
 	cut      [simQueues]bool
 	net      [simQueues][]simPacket // what it has appended and the log has not
 	compared [simQueues]bool        // what it has read is known to be there still
-	begun    [simQueues]bool
+	atEnd    [simQueues]bool
+	begun    [simQueues]bool  // it is atEnd, and serves the queue's sessions
 	goal     [simQueues]int64 // where the queue ended when it began to read it
 	ids      map[uint64]bool  // that it had since it started
 
@@ -70,10 +72,12 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, full int64) {
 	n.landed = make([]simLanded, len(s.clients))
 	n.shares = [simGroups]simShare{}
 	n.woke, n.sending, n.outbox = time.Time{}, map[int64]*simSending{}, nil
-	s.note(stepStart, n.slot, 0, "", full)
+	wasLegacy := n.legacy
+	n.legacy = s.era == simLegacy || s.era == simMixed && s.oneIn(2)
+	s.note(stepStart, n.slot, 0, "", full, int64(boolByte(n.legacy)))
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: simQueues, Log: n, Taken: n.taken, Now: func() time.Time { return s.now },
-		Timers: Timers{WillGrace: simCrashGrace},
+		Timers: Timers{WillGrace: simCrashGrace}, Snapshots: s.snapshots, Finalize: s.era == simFinalized,
 		NewID: func() uint64 {
 			s.ids++
 			n.ids[s.ids] = true
@@ -84,8 +88,12 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, full int64) {
 		s.failf("node %d cannot start: %v", n.slot, err)
 	}
 	n.c = c
+	if n.legacy || wasLegacy {
+		s.must(errors.Join(c.forgetSnapshots(), c.Flush()))
+	}
 	for q := range simQueues {
 		n.cut[q], n.compared[q], n.begun[q], n.net[q], n.seen[q] = false, false, false, nil, 0
+		n.atEnd[q] = false
 	}
 }
 
@@ -117,6 +125,7 @@ func (s *sim) end(n *simNode) {
 			conn.over = true
 		}
 	}
+	s.count.loaded += n.c.stats.SnapshotsLoaded.Load()
 	if err := n.c.Close(); err != nil {
 		s.failf("node %d does not close: %v", n.slot, err)
 	}
@@ -179,36 +188,64 @@ func (s *sim) read(n *simNode, q, most int) bool {
 	if !n.compared[q] {
 		s.compare(n, q)
 	}
-	next, _ := n.c.Next(q)
-	if next < qu.first {
+	if next, _ := n.c.Next(q); next < qu.first {
 		s.rebuild(n, q, qu.first, true)
-		next = qu.first
 	}
+	next, _ := n.c.Next(q)
 	entries := qu.entries[next-qu.first:]
 	entries = entries[:min(most, len(entries))]
-	meta := qu.meta[next-qu.first:][:len(entries)]
+	entries = entries[:countThroughBegin(entries)] // Read acts there, and the oracle must know what the node has seen
 	if len(entries) > 0 {
-		s.note(stepRead, n.slot, q, "", next, next+int64(len(entries)), qu.end())
-		s.look(n, q, meta)
-		dead := n.fromDead(q, meta)
-		next += int64(len(entries))
-		note := binary.BigEndian.AppendUint64(nil, uint64(n.seen[q]))
-		n.calls++
-		if err := n.c.Read(q, entries, next, note); err != nil {
-			s.failf("node %d cannot read queue %d: %v", n.slot, q, err)
+		s.readEntries(n, q, entries, qu.meta[next-qu.first:][:len(entries)])
+		if next += int64(len(entries)); s.followJump(n, q, next) {
+			return true
 		}
-		s.deadDoNotCount(n, q, meta, next-int64(len(entries)), dead)
-		s.looked(n, q)
+		s.checkState(n, q, next%4 == 0)
 	}
-	if !n.begun[q] && next >= n.goal[q] {
-		n.begun[q] = true
+	if !n.atEnd[q] && next >= n.goal[q] {
 		s.note(stepBegin, n.slot, q, "", next)
 		n.calls++
-		if err := n.c.Begin(q); err != nil {
-			s.failf("node %d cannot begin queue %d: %v", n.slot, q, err)
-		}
+		n.atEnd[q], n.begun[q] = true, true
+		s.must(n.c.Begin(q))
+		n.begun[q] = n.c.queues[q].begun
+		return s.followJump(n, q, next) || len(entries) > 0
 	}
 	return len(entries) > 0
+}
+
+func (s *sim) readEntries(n *simNode, q int, entries []Entry, meta []simMeta) {
+	from, next := entries[0].Offset, entries[0].Offset+int64(len(entries))
+	s.note(stepRead, n.slot, q, "", from, next, s.log[q].end())
+	s.look(n, q, meta)
+	dead := n.fromDead(q, meta)
+	if n.legacy {
+		entries = asLegacyEntries(entries)
+	}
+	n.calls++
+	s.must(n.c.Read(q, entries, next, binary.BigEndian.AppendUint64(nil, uint64(n.seen[q]))))
+	if now, _ := n.c.Next(q); now == next {
+		s.deadDoNotCount(n, q, meta, from, dead)
+	}
+	s.looked(n, q)
+}
+
+// followJump reports whether the node wants to go on somewhere else than at next.
+func (s *sim) followJump(n *simNode, q int, next int64) bool {
+	now, _ := n.c.Next(q)
+	if now != next {
+		s.note(stepJump, n.slot, q, "", now, int64(n.c.queues[q].snapshots.status))
+		n.goal[q] = max(n.goal[q], next)
+		s.restartReading(n, q)
+	}
+	return now != next
+}
+
+// isRereading reports whether a query has failed, which it may only while its queue is being read.
+func (n *simNode) isRereading(q int, err error) bool {
+	if n.begun[q] || !errors.Is(err, store.ErrAway) {
+		n.s.must(err)
+	}
+	return err != nil
 }
 
 // look finds the node's own records in what it is about to read.
@@ -222,7 +259,7 @@ func (s *sim) look(n *simNode, q int, meta []simMeta) {
 			if len(m.name) == 8 && n.ids[binary.BigEndian.Uint64([]byte(m.name))] {
 				n.fencing = m.seq
 			}
-		case kindBeat, kindState:
+		case kindBeat, kindState, kindSnapshot:
 		default:
 			if isShare(m.name) {
 				continue
@@ -261,13 +298,22 @@ func (s *sim) compare(n *simNode, q int) {
 	next, note := n.c.Next(q)
 	n.compared[q] = true
 	n.goal[q] = s.log[q].end()
-	if len(note) == 0 {
-		return
+	switch {
+	case len(note) > 0:
+		n.seen[q] = int64(binary.BigEndian.Uint64(note))
+		if gone, lost := s.log[q].isGone(next, n.seen[q]); gone {
+			s.rebuild(n, q, lost, false)
+		}
+	case next > 0 && next >= s.log[q].first: // nobody can tell whether it is the same log
+		s.rebuild(n, q, 0, false)
 	}
-	seq := int64(binary.BigEndian.Uint64(note))
-	n.seen[q] = seq
-	if gone, lost := s.log[q].isGone(next, seq); gone {
-		s.rebuild(n, q, lost, false)
+	s.seek(n, q)
+}
+
+func (s *sim) seek(n *simNode, q int) {
+	if next, _ := n.c.Next(q); !n.legacy && next >= s.log[q].first {
+		s.must(n.c.Seek(q, s.log[q].end()))
+		s.followJump(n, q, next)
 	}
 }
 
@@ -275,14 +321,23 @@ func (s *sim) rebuild(n *simNode, q int, lost int64, gap bool) {
 	qu := &s.log[q]
 	s.note(stepRebuild, n.slot, q, "", qu.first, lost)
 	s.count.rebuilt++
-	n.begun[q], n.goal[q], n.seen[q] = false, qu.end(), 0
+	n.goal[q] = qu.end()
+	s.restartReading(n, q)
+	for _, c := range s.clients {
+		if ch := n.c.chains[c.name]; gap && c.q == q && ch != nil && ch.under != nil {
+			c.taint(s.seq) // the node may never learn whether that record was accepted
+		}
+	}
+	s.must(n.c.Rebuild(q, qu.first, gap))
+	s.seek(n, q)
+}
+
+func (s *sim) restartReading(n *simNode, q int) {
+	n.atEnd[q], n.begun[q], n.seen[q] = false, false, 0
 	for _, c := range s.clients {
 		if c.q == q {
 			n.landing[c.i] = 0
 		}
-	}
-	if err := n.c.Rebuild(q, qu.first, gap); err != nil {
-		s.failf("node %d cannot build queue %d again: %v", n.slot, q, err)
 	}
 }
 
@@ -291,7 +346,9 @@ func (n *simNode) renew(after time.Duration) {
 	due := n.c.olderThan(after)
 	for q := range due {
 		due[q].Dropped = n.s.log[q].begins()
+		due[q].Before = max(due[q].Before, min(due[q].Dropped, n.s.now.UnixMilli()))
 	}
+	n.c.SetRetention(due)
 	for from := ""; ; {
 		next, err := n.c.Renew(from, due)
 		if err != nil {

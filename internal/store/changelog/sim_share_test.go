@@ -94,7 +94,7 @@ func (s *sim) follow(n *simNode, sh *simShare) bool {
 			sh.report.Outstanding = []store.Position{{Queue: 1, Offset: sh.at}}
 		}
 	}
-	due := known.Born != 0 && (known.Members != sh.members || known.Give|known.Take != 0) // a group that nobody can judge (old.go) does not begin
+	due := known.Born != 0 && (known.Members != sh.members || known.Give|known.Take != 0) // a group that nobody can judge (legacy_guess.go) does not begin
 	sh.under = true
 	n.c.Report(sh.report, simReported{n, sh, n.c}, 0)
 	return due

@@ -25,6 +25,11 @@ var simEpoch = time.UnixMilli(1_700_000_000_000)
 type sim struct {
 	graves map[string]int64 // head.since of the names that were over when the log was trimmed last
 
+	era       simEra
+	snapshots SnapshotLimits
+	states    map[int64]simQueueState // by the seq of the last record that was read
+	mayReset  [simQueues]bool
+
 	rng     *mathrand.Rand
 	odds    simOdds
 	now     time.Time
@@ -54,6 +59,7 @@ type simCount struct {
 	connects, joined, changes, steps2, delivered, taken, fenced, rebuilt, crashes, trimmed, dropped, healed, reads int64
 	wills, owed, canceled, copies, released                                                                        int64 // published, those owed for certain, those not owed for certain; second copies; given back
 	superseded, withdrawn, restored                                                                                int64 // wills
+	loaded, resets, compared                                                                                       int64 // snapshots; resets in the log; states of two nodes at one offset
 	stops, left, spared                                                                                            int64 // nodes that stopped; of wills: those owed for certain since then, and those of clients that were back in time
 }
 
@@ -164,12 +170,19 @@ var simActions = [...]simAction{
 	}},
 	{30, simOften, func(s *sim) { s.node().sendWill(false) }},
 	{4, simOften, (*sim).deliverLateSend},
+	{3, simSeldom, (*sim).trimToSnapshot},
+	{1, simLossy, (*sim).trimAnywhere},
 }
 
 // newSim makes the world of a seed.
-func newSim(seed uint64) *sim {
+func newSim(seed uint64, era simEra) *sim {
 	s := &sim{rng: mathrand.New(mathrand.NewPCG(seed, seed^0x9E3779B97F4A7C15)), now: simEpoch, byName: map[string]*simClient{}, stored: map[int64]int64{}, wills: map[int64]*simWill{}, connects: map[simSent]int{}}
 	s.odds = s.drawOdds(seed%2 == 0)
+	s.era, s.states = era, map[int64]simQueueState{}
+	s.snapshots = SnapshotLimits{MinRecords: []int64{40, 200, 1000}[s.rng.IntN(3)], ChunkBytes: []int{400, 2000, 1 << 20}[s.rng.IntN(3)]}
+	for q := range s.log {
+		s.log[q].findSnapshots()
+	}
 	for i := range simClients {
 		c := &simClient{s: s, i: i, name: fmt.Sprintf("c%02d", i), principal: 1}
 		c.q = QueueOf(c.name, simQueues)
@@ -293,8 +306,8 @@ func (s *sim) close() {
 }
 
 // runSim runs a seed and tells how it failed; "": it did not.
-func runSim(seed uint64, rounds, steps int) (s *sim, failure string) {
-	s = newSim(seed)
+func runSim(seed uint64, era simEra, rounds, steps int) (s *sim, failure string) {
+	s = newSim(seed, era)
 	defer func() {
 		switch p := recover().(type) {
 		case nil:
@@ -310,6 +323,7 @@ func runSim(seed uint64, rounds, steps int) (s *sim, failure string) {
 			s.step()
 		}
 		s.heal()
+		s.advanceEra()
 	}
 	return s, ""
 }
@@ -320,24 +334,27 @@ const (
 	simSteps  = 4000
 )
 
-var simDuration = flag.Duration("sim.duration", 0, "run TestSimulation with further seeds for this long")
+var (
+	simDuration = flag.Duration("sim.duration", 0, "run TestSimulation with further seeds for this long")
+	simSeeds    = flag.Int("sim.seeds", 0, "run TestSimulation with further seeds until it has run this many")
+)
 
 // regressionSeeds have each found a fault once.
 func regressionSeeds() []uint64 {
-	return []uint64{83764443318526, 117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819}
+	return []uint64{20, 32, 100014, 100066, 200010, 200174, 900494, 83764443318526, 117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819}
 }
 
-// With an even seed the log may lose records that it has not synced.
+// With an even seed the log may lose records. See eraOf for the versions of the nodes.
 func TestSimulation(t *testing.T) {
 	total := new(simTotal)
 	defer func() { t.Log(total) }()
-	seeds := testutil.Seeds(t, 2, 8)
+	seeds := testutil.Seeds(t, 6, 18)
 	for _, seed := range seeds {
-		simulate(t, seed, simRounds, total)
+		simulate(t, seed, total)
 	}
 	end := time.Now().Add(*simDuration)
-	for seed := seeds[len(seeds)-1] + 1; time.Now().Before(end) && !t.Failed(); seed++ {
-		simulate(t, seed, simRounds, total)
+	for seed := seeds[len(seeds)-1] + 1; (time.Now().Before(end) || total.seeds < *simSeeds) && total.failed < 10; seed++ {
+		simulate(t, seed, total)
 	}
 }
 
@@ -345,26 +362,27 @@ func TestSimulationRegressions(t *testing.T) {
 	for _, seed := range regressionSeeds() {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			simulate(t, seed, simRounds, new(simTotal))
+			simulate(t, seed, new(simTotal))
 		})
 	}
 }
 
-func simulate(t *testing.T, seed uint64, rounds int, total *simTotal) {
+func simulate(t *testing.T, seed uint64, total *simTotal) {
 	t.Helper()
 	began := time.Now()
-	s, failure := runSim(seed, rounds, simSteps)
+	s, failure := runSim(seed, eraOf(seed), simRounds, simSteps)
 	total.add(s, time.Since(began))
 	if failure != "" {
+		total.failed++
 		t.Errorf("seed %d, step %d: %s\n%s\nagain: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'", seed, s.steps, failure, s.trace.tell(failure), seed)
 	}
 }
 
 // simTotal is what several simulations have seen.
 type simTotal struct {
-	seeds, steps int
-	took         time.Duration
-	count        simCount
+	seeds, steps, failed int
+	took                 time.Duration
+	count                simCount
 }
 
 func (t *simTotal) add(s *sim, took time.Duration) {
@@ -403,4 +421,7 @@ func (c *simCount) add(o *simCount) {
 	c.superseded += o.superseded
 	c.withdrawn += o.withdrawn
 	c.restored += o.restored
+	c.loaded += o.loaded
+	c.resets += o.resets
+	c.compared += o.compared
 }

@@ -31,7 +31,8 @@ const (
 	stepRead     = "reads [from to of]"
 	stepBegin    = "has read all there was"
 	stepRebuild  = "builds its view again [from lost]"
-	stepStart    = "starts [with its disk]"
+	stepJump     = "goes on elsewhere [at status]"
+	stepStart    = "starts [with its disk, as 04ad1fd]"
 	stepCrash    = "crashes [writes late]"
 	stepStop     = "stops in good order: its connections end"
 	stepLeave    = "leaves"
@@ -56,7 +57,7 @@ const (
 	stepHeal     = "all is well from now on"
 )
 
-var simKinds = [...]string{"", "beat", "fence", "connect", "take", "final", "changes", "left", "state", "will"}
+var simKinds = [...]string{"", "beat", "fence", "connect", "take", "final", "changes", "left", "state", "will", "snapshot"}
 
 func (s *sim) note(what string, node, q int, name string, args ...int64) {
 	e := &s.trace.ring[s.trace.n%len(s.trace.ring)]
@@ -81,7 +82,7 @@ func (t *simTrace) tell(failure string) string {
 // isOfMany says whether it is about more than one client.
 func (e *simNote) isOfMany() bool {
 	switch e.what {
-	case stepWentBack, stepRebuild, stepStart, stepCrash, stepStop, stepFenced, stepHeal:
+	case stepWentBack, stepRebuild, stepJump, stepTrim, stepStart, stepCrash, stepStop, stepFenced, stepHeal:
 		return true
 	}
 	return false

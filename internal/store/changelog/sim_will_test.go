@@ -119,8 +119,8 @@ func (conn *simConn) announceBirth() {
 		return
 	}
 	owed, err := n.c.OwedWills(c.name)
-	if err != nil {
-		n.s.failf("node %d: %v", n.slot, err)
+	if n.isRereading(c.q, err) {
+		return
 	}
 	if len(owed) == 0 {
 		c.born(conn)
@@ -134,10 +134,7 @@ func (n *simNode) publishWill(w *simWill) {
 		return
 	}
 	before, _, ok, err := n.c.Owing(w.client.name, uint64(w.id))
-	if err != nil {
-		n.s.failf("node %d: %v", n.slot, err)
-	}
-	if !ok {
+	if n.isRereading(w.client.q, err) || !ok {
 		return
 	}
 	x := &simSending{n: n, by: n.c, will: w, again: before.Since != 0}
@@ -201,10 +198,7 @@ func (x *simSending) Appended(_ uint64, _ store.Position, err error) {
 		n.s.failf("node %d: a claim ended with: %v", n.slot, err)
 	}
 	got, mine, ok, failed := n.c.Owing(w.client.name, uint64(w.id))
-	if failed != nil {
-		n.s.failf("node %d: %v", n.slot, failed)
-	}
-	if err != nil || !ok || !mine || got != x.claim || n.elapsed() >= x.due {
+	if n.isRereading(w.client.q, failed) || err != nil || !ok || !mine || got != x.claim || n.elapsed() >= x.due {
 		delete(n.sending, w.id)
 		return
 	}

@@ -31,10 +31,12 @@ type simWill struct {
 	owed      time.Time // when it is due, for certain; zero: that is not known
 	disturbed bool      // there was another connect that may count before it was due
 
-	abandoned  bool // its CONNECT was refused because the log was too slow
-	unanswered bool // its node may have been given up on: fenced, or too slow to hand the session off
-	withdrawn  bool // a node has written that it is withdrawn
-	superseded bool // a later connection of its client has published "online"
+	abandoned  bool     // its CONNECT was refused because the log was too slow
+	unanswered bool     // its node may have been given up on: fenced, or too slow to hand the session off
+	restoredBy uint64   // the node ID that gave it back to the session, and is its node since
+	successors []uint64 // node IDs that have appended a connect record of the client since
+	withdrawn  bool     // a node has written that it is withdrawn
+	superseded bool     // a later connection of its client has published "online"
 
 	published int
 }
@@ -209,6 +211,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 	case kindConnect:
 		s.connects[simSent{r.node, r.seq}]++
 		for _, w := range s.client(r.name).wills {
+			w.successors = append(w.successors, r.node)
 			if t := w.conn.tenure; t != nil && t.connectSeq < s.seq && (w.owed.IsZero() || s.now.Before(w.owed)) {
 				w.disturbed = true
 			}
@@ -220,6 +223,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 				s.client(r.name).takenBack()
 			case store.Connect: // chain.restore
 				s.count.restored++
+				s.wills[int64(ch.Will.ID)].restoredBy = r.node
 				s.client(r.name).setsWill(int64(ch.Will.ID))
 			}
 		}
@@ -235,7 +239,8 @@ func (s *sim) willsAtRecord(q int, r *record) {
 			if c.q == q {
 				c.willsMayBeDue(node)
 				for _, w := range c.wills {
-					w.unanswered = w.unanswered || w.nodeIDs[node]
+					// A node that dies while it waits for a handoff ends the wait, as a take record does.
+					w.unanswered = w.unanswered || w.nodeIDs[node] || w.restoredBy == node || w.abandoned && slices.Contains(w.successors, node)
 				}
 			}
 		}

@@ -9,12 +9,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// txn applies the records of one queue to the view. Nodes that have read the queue from its start
-// decide alike. A node that began later has to guess (old.go), and may decide differently.
+// txn applies the records of one queue to the view. On a synced node its results depend only on the
+// state and the record: not on the node's clock, nor on how records are batched.
 type txn struct {
 	*view.Txn
 	q      uint16
-	origin int64 // reading this queue began there: what stood below is not known
+	origin int64 // see queue.origin
+	clock  int64 // see queue.newest
 	since  int64 // when what stands there was stored, Unix milliseconds
 	peers  map[uint64]*peer
 	now    time.Time // of this process's clock: when the records were read
@@ -53,11 +54,8 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 		o.valid, err = x.fence(r)
 		return o, err
 	}
-	if o.was, err = x.head(r.name, x.rec.Time); err != nil {
+	if o.was, err = x.head(r.name); err != nil {
 		return o, err
-	}
-	if r.isQuestion() && !x.isOld(r, o.was) && x.allJudgeBy(4) { // also when nobody lives to answer: a node that comes back still knows the name
-		return o, nil
 	}
 	h := x.unknown()
 	if o.was == nil {
@@ -65,27 +63,9 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	} else {
 		h = *o.was
 	}
-	if x.isLost(r, o.was) {
-		o.forked = o.was.last != none && !o.was.gone
-		if h, err = x.unknown(), x.removeAll(r.name); err != nil {
-			return o, err
-		}
-	}
-	judge := h.isBase(r) || x.endsFork(r, &h) // the base rule
-	if !x.isOld(r, o.was) {
-		h.old, h.seen = false, nil
-	} else if judge, err = x.judgeOld(r, &h); err != nil || !judge {
-		err = errors.Join(err, x.putOld(r.name, o.was, &h))
-		o.was = &h
+	if accepted, err := x.checkBase(r, &h, &o); err != nil || !accepted || !x.lives(r.node) {
 		return o, err
 	}
-	if !x.lives(r.node) {
-		return o, nil
-	}
-	if !judge {
-		return o, x.noteOtherBase(r, o.was)
-	}
-	o.forked = o.forked || o.was != nil && o.was.last != none && !o.was.isBase(r) && r.kind == kindState
 	h.last, h.time, h.knew = x.rec.Offset, x.rec.Time, 0
 	switch r.kind {
 	case kindConnect:

@@ -60,8 +60,8 @@ func (c *Changelog) owedBySessions(now time.Time, max int) (list []store.Pending
 // owedByName adds to list what a name owes.
 func (c *Changelog) owedByName(name string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
 	h, err := c.headOf(name)
-	if err != nil {
-		return nil, err
+	if err != nil || c.checkReady(name) != nil {
+		return list, err
 	}
 	for i := range h.owed {
 		w := &h.owed[i]
@@ -84,13 +84,30 @@ func (c *Changelog) owedByName(name string, now time.Time, list []store.PendingW
 // OwedWills lists the wills that a client's earlier connections left; see store.Store.
 func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err error) {
 	h, err := c.lookUp(client)
+	if err == nil {
+		err = c.checkReady(client)
+	}
+	if err != nil {
+		return nil, err
+	}
 	for i := range h.owed {
 		w := &h.owed[i]
 		_, elsewhere := c.claimed(client, w.by)
 		busy := w.asks || elsewhere || c.isSettlingWills(client)
 		list = append(list, store.PendingWill{Client: client, Principal: h.principal, Will: &w.will, Busy: busy})
 	}
-	return list, err
+	return list, nil
+}
+
+// checkReady is called after reading the view of a key. It fails if the view was incomplete, because
+// the key's queue is being read again.
+func (c *Changelog) checkReady(name string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.ready[c.queueOf(name)] {
+		return fmt.Errorf("%w: the session log is being read", store.ErrAway)
+	}
+	return nil
 }
 
 // skipInGrace is the view.Skip for sessions whose clients may still return after a crash.
@@ -161,6 +178,9 @@ func (c *Changelog) Owing(client string, id uint64) (claim Claim, mine, ok bool,
 	}
 	defer done()
 	h, err := c.headOf(client)
+	if err == nil {
+		err = c.checkReady(client)
+	}
 	if err != nil {
 		return Claim{}, false, false, err
 	}
@@ -246,7 +266,7 @@ func (c *Changelog) willsLanded(ch *chain, f *flight, valid bool, e *effects) {
 	case f.base != ch.head.last: // another record was first
 		ch.wills = append(f.items, ch.wills...)
 		return
-	default: // there is nothing of this name, or nobody can judge it now (old.go)
+	default: // there is nothing of this name, or nobody can judge it now (legacy_guess.go)
 		err = fmt.Errorf("client %.200q: what was written of it before is not known: %w", ch.name, store.ErrAway)
 	}
 	for i := range f.items {

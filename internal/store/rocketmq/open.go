@@ -101,7 +101,7 @@ func (s *Store) build() {
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats, Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
 		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, Changelog: o.Changelog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
-		Timers: o.Timers,
+		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade,
 	})
 }
 

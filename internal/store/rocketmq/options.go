@@ -24,10 +24,11 @@ type Options struct {
 	// Troubles is what the client tells of refusals (remoting.Options.Refused), and health checks ask while Open waits [the store's own].
 	Troubles *cluster.Troubles
 
-	Prefix        registry.Prefix  // of the system topics [MQTT_SYS_]
-	SessionExpiry time.Duration    // for a warning if it exceeds the brokers' retention; negative: for ever
-	Timers        changelog.Timers // of failure detection and session handoff
-	Retained      *retain.Limits   // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
+	Prefix          registry.Prefix  // of the system topics [MQTT_SYS_]
+	SessionExpiry   time.Duration    // for a warning if it exceeds the brokers' retention; negative: for ever
+	Timers          changelog.Timers // of failure detection and session handoff
+	FinalizeUpgrade bool             // see changelog.Options.Finalize
+	Retained        *retain.Limits   // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
 	// Changelog keeps the sessions instead: they are this node's own then. The store closes it [none].
 	Changelog sessions.Changelog
 

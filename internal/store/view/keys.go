@@ -7,7 +7,7 @@ import (
 )
 
 // Keys of a view. Numbers are big endian, so that they sort; names carry their length, so that none is a prefix of
-// another. Letters that are not here are those of whoever keeps the changelog: store/local has 0 c f i m n o v x y, store/changelog b c d h l p t u v.
+// another. Letters that are not here are those of whoever keeps the changelog: store/local has 0 c f i m n o v x y, store/changelog a b c d h l p t u v.
 //
 //	"s" client part                  a session: 0 its head, 1 progress, 2 filter, 3 received id, 4 QoS 2 id, 5 queue, 6 will,
 //	                                 7 id on its way to where it is stored

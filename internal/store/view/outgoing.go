@@ -23,10 +23,13 @@ func (s step) compare(o step) int {
 	return cmp.Or(cmp.Compare(s.offset, o.offset), cmp.Compare(s.n, o.n))
 }
 
-// step returns the next one of the record that is being applied. They are counted through the transaction, which has the whole of a record.
+// step returns the next one at the offset that is being applied. One transaction has all of an offset.
 func (t *Txn) step() step {
-	t.steps++
-	return step{t.rec.Offset, t.steps}
+	if t.lastStep.offset != t.rec.Offset { // so that the result does not depend on how records are batched
+		t.lastStep = step{offset: t.rec.Offset}
+	}
+	t.lastStep.n++
+	return t.lastStep
 }
 
 func (e *exactly) encode(b []byte) []byte {

@@ -41,7 +41,7 @@ type Txn struct {
 	db       *pebble.DB
 	b        *pebble.Batch // nil until there is something to write
 	rec      *Record       // that is being applied
-	steps    uint64        // see step
+	lastStep step
 	sessions int64
 	buf      []byte // what Get has returned
 	latest   latest // see Head

@@ -62,6 +62,9 @@ type Options struct {
 	// Descriptors is how many the process may have; 0: as many as the test.
 	Descriptors int
 
+	// Program is the path of another rocketmqtt than that of this working tree; see Released.
+	Program string
+
 	// NoRace takes a program without the race detector even when the test has it: for figures, and where a node reads much.
 	NoRace bool
 

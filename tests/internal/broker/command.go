@@ -31,9 +31,12 @@ func (b *Broker) command() (*exec.Cmd, error) {
 	if b.opts.Kind == Mosquitto {
 		return b.mosquitto()
 	}
-	bin, err := binary(raceEnabled && !b.opts.NoRace)
-	if err != nil {
-		return nil, err
+	bin := b.opts.Program
+	if bin == "" {
+		var err error
+		if bin, err = binary(raceEnabled && !b.opts.NoRace); err != nil {
+			return nil, err
+		}
 	}
 	_, tcp, _ := net.SplitHostPort(b.TCP)
 	_, ws, _ := net.SplitHostPort(b.WS)

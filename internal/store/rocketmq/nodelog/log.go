@@ -54,6 +54,9 @@ type Options struct {
 type View interface {
 	// Next returns the offset at which reading queue q goes on, and the note that came with the last Read.
 	Next(q int) (next int64, note []byte)
+	// Seek is told where queue q ends, before reading starts or resumes. Seek, Read and Begin may
+	// change Next. Reading then goes on there, and Begin follows again.
+	Seek(q int, end int64) error
 	// Read takes what stands in queue q from Next on; next is where the log goes on behind it.
 	Read(q int, entries []view.Entry, next int64, note []byte) error
 	// Begin is told when queue q was read up to where it ended.

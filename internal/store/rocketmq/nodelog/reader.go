@@ -155,6 +155,9 @@ func (r *Reader) step(ctx context.Context) error {
 		if err := r.log.view.Begin(r.q.Number); err != nil {
 			return &viewError{err}
 		}
+		if r.followView() {
+			return nil
+		}
 		r.reading = true
 		r.setUnread(nil)
 		select {
@@ -180,7 +183,10 @@ func (r *Reader) step(ctx context.Context) error {
 	case outcome == remoting.Messages:
 		return r.readAnswer(&res)
 	case outcome == remoting.Missing && r.pull.Next < res.MinOffset:
-		return r.rebuild(next, true)
+		if err := r.rebuild(next, true); err != nil {
+			return err
+		}
+		return r.seek(res.MaxOffset)
 	case outcome == remoting.Missing:
 		r.pull.Jump(next)
 		r.checkpoint = queuelog.Checkpoint{Offset: next}
@@ -229,6 +235,9 @@ func (r *Reader) compare(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.seek(c.End); err != nil {
+		return err
+	}
 	r.pull.Jump(r.checkpoint.Offset)
 	r.compared = true
 	r.setDeaf(nil) // now: the next answer may take as long as nothing is written
@@ -248,15 +257,39 @@ func (r *Reader) loadCheckpoint() (known bool) {
 
 // rebuild has the queue, which begins at RocketMQ's offset from, be read again; see View.
 func (r *Reader) rebuild(from int64, gap bool) error {
-	r.reading = false
-	r.setUnread(errUnread)
+	r.restartAt(from)
 	if err := r.log.view.Rebuild(r.q.Number, from, gap); err != nil {
 		return &viewError{err}
 	}
-	next, _ := r.log.view.Next(r.q.Number)
-	r.checkpoint = queuelog.Checkpoint{Offset: next}
-	r.pull.Jump(next)
 	return nil
+}
+
+// seek tells the view where the queue ends.
+func (r *Reader) seek(end int64) error {
+	r.end = max(r.end, end)
+	if err := r.log.view.Seek(r.q.Number, end); err != nil {
+		return &viewError{err}
+	}
+	r.followView()
+	return nil
+}
+
+// followView reports whether the view wants to go on somewhere else, and moves there.
+func (r *Reader) followView() (moved bool) {
+	next, _ := r.log.view.Next(r.q.Number)
+	if next == r.checkpoint.Offset {
+		return false
+	}
+	r.end = max(r.end, r.checkpoint.Offset)
+	r.restartAt(next)
+	return true
+}
+
+func (r *Reader) restartAt(offset int64) {
+	r.reading = false
+	r.setUnread(errUnread)
+	r.checkpoint = queuelog.Checkpoint{Offset: offset}
+	r.pull.Jump(offset)
 }
 
 // readAnswer hands the records of an answer to the view.
@@ -274,6 +307,7 @@ func (r *Reader) readAnswer(res *remoting.PullResult) error {
 			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp, Data: record})
 		})
 		if !whole {
+			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp}) // the view counts it as unreadable
 			r.log.cluster.Log.Error("a message of a log of the nodes is damaged: what it says is lost", "log", r.log.opts.Name,
 				"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", m.QueueOffset)
 		}
@@ -300,5 +334,6 @@ func (r *Reader) readOn(entries []view.Entry) error {
 	if err := r.log.view.Read(r.q.Number, entries, r.checkpoint.Offset, note); err != nil {
 		return &viewError{err}
 	}
+	r.followView()
 	return nil
 }

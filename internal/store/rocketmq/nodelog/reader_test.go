@@ -20,6 +20,7 @@ type noView struct{}
 
 func (noView) Next(int) (int64, []byte)                    { return 0, nil }
 func (noView) Read(int, []view.Entry, int64, []byte) error { return nil }
+func (noView) Seek(int, int64) error                       { return nil }
 func (noView) Begin(int) error                             { return nil }
 func (noView) Rebuild(int, int64, bool) error              { return nil }
 

@@ -121,6 +121,9 @@ type nodeView struct {
 	l *Messages
 }
 
+// Seek implements nodelog.View. Retained messages have no snapshots.
+func (nodeView) Seek(int, int64) error { return nil }
+
 // Begin implements nodelog.View. What the log has lost is written again.
 func (v nodeView) Begin(q int) error {
 	err := v.View.Begin(q)

@@ -40,8 +40,10 @@ type sharedLog struct {
 const (
 	// connectMargin is how long a CONNECT waits for RocketMQ, in addition to the handoff timeout.
 	connectMargin = 4 * time.Second
-	tickEvery     = 100 * time.Millisecond
-	flushEvery    = time.Minute // so much of the changelog at most is read again after a crash
+	// snapshotTimeout is how long a start waits for a snapshot that the log does not have yet.
+	snapshotTimeout = 20 * time.Second
+	tickEvery       = 100 * time.Millisecond
+	flushEvery      = time.Minute // so much of the changelog at most is read again after a crash
 )
 
 // openShared opens the changelog and reads it to its end: until then nobody is served. Queues whose broker does not answer are read when it does. Until
@@ -61,7 +63,7 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
 		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Shared: l.notifyShared, Failed: l.fail,
-		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers,
+		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
 	})
 	if err != nil {
 		return nil, err
@@ -73,7 +75,19 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	// The node must notice its own pause before the other nodes can have fenced it.
 	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
 	k.cluster.Tasks.Go(l.keepPulse)
+	l.awaitSnapshots(ctx)
 	return l, nil
+}
+
+// awaitSnapshots delays the start while this node would refuse sessions for lack of a snapshot.
+func (l *sharedLog) awaitSnapshots(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
+	defer cancel()
+	for n := range l.queues {
+		for ctx.Err() == nil && (l.AwaitsSnapshot(n) || l.queues[n].Reader.Unread() != nil && l.queues[n].Reader.Answers()) {
+			cluster.Pause(ctx, tickEvery)
+		}
+	}
 }
 
 // Begin implements nodelog.View. Renew has passed over the queue while it was being read, so it runs again.
@@ -160,6 +174,7 @@ func (l *sharedLog) renewOld(isDue bool) {
 	for n, q := range l.queues {
 		due[n] = l.k.registry.DueOn(q.Broker)
 	}
+	l.SetRetention(due)
 	for from := ""; l.k.ctx.Err() == nil; {
 		next, err := l.Renew(from, due)
 		if err != nil {

@@ -80,6 +80,7 @@ type Options struct {
 	Changelog Changelog
 
 	Timers          changelog.Timers // none of them zero
+	FinalizeUpgrade bool             // see changelog.Options.Finalize
 	QueueFailover   time.Duration    // as Options of the store has it
 	MaxMessageBytes int              // largest payload
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A state is late when it stands behind another record on the same base. It is void, but a node that has read less takes it for the last record (old.go). So its writer appends
+// A state is late when it stands behind another record on the same base. It is void, but a node that has read less takes it for the last record (legacy_guess.go). So its writer appends
 // the state again at once (appendNeededStateLocked). The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
 
 // lateMost is how many late states are looked at in one Tick.
@@ -36,14 +36,14 @@ func (qu *queue) noteLateStateLocked(x *txn, hp *happening) error {
 	if !hp.isLateState() {
 		return nil
 	}
-	qu.late.any = true
+	qu.legacy.late.any = true
 	return x.Set(lateKey(x.q, hp.name), binary.AppendVarint(binary.BigEndian.AppendUint64(nil, hp.node), hp.at))
 }
 
 // correctLateStatesLocked appends the states that dead writers have left late, once in each Options.Beat. reading and mu are held.
 func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
-	if !qu.late.any || now.Before(qu.late.next) || !c.hearsItselfLocked(q, now) {
+	if !qu.legacy.late.any || now.Before(qu.legacy.late.next) || !c.hearsItselfLocked(q, now) {
 		return nil
 	}
 	x := view.Begin(c.db)
@@ -66,7 +66,7 @@ func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) er
 		}
 		return nil
 	})
-	qu.late = lateStates{any: looked > 0, next: now.Add(c.opts.Beat)}
+	qu.legacy.late = lateStates{any: looked > 0, next: now.Add(c.opts.Beat)}
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 // A node that begins to read a queue whose oldest records were dropped does not know what the names were that stood there, and so cannot judge what is
 // written about them. It waits for the state that is written of each name again before its records are dropped (Changelog.Renew), and judges nothing before that.
 // What it sees of their bases until then tells whether a state counts: not if a record before it was built on a later one. If one was built on the same, that may not have counted, and the state is taken. When it was the state
-// that did not count, it is appended again (late.go), and this node learns from that, whatever was built on the first one (isMistaken).
+// that did not count, it is appended again (legacy_late.go), and this node learns from that, whatever was built on the first one (isMistaken).
 //
 // As for what stands at the very begin, within graveTime, a record of it may be a second copy of one that was dropped. So no name is taken for a new one
 // there, and a state counts for certain only when something was built on it. Every name that is left was written again since.
@@ -177,11 +177,39 @@ func (x *txn) doubtNamesOf(node uint64, fence *record) error {
 
 // doubt drops what this node knows of a name, but for the offset of its last record.
 func (x *txn) doubt(name string) error {
-	was, err := x.head(name, x.rec.Time)
+	was, err := x.head(name)
 	if err != nil || was == nil {
 		return err
 	}
 	h := x.unknown()
 	h.old, h.below, h.seen = true, was.last-1, []int64{was.last}
 	return errors.Join(x.removeAll(name), x.putOld(name, was, &h))
+}
+
+// allJudgeBy says whether every node that lives knows these rules.
+func (x *txn) allJudgeBy(rules int64) bool {
+	for _, p := range x.peers {
+		if !p.fenced && p.rules < rules && !x.isSilent(p) {
+			return false
+		}
+	}
+	return true
+}
+
+// silentTime is how long a node that lives goes without a beat in the log at most, in milliseconds: less than it takes until others fence it.
+const silentTime = 5000
+
+// isSilent says whether no beat of a node was read since this one began, though one would stand there if it lived, or will soon.
+func (x *txn) isSilent(p *peer) bool { return p.last == none && x.rec.Time >= x.since+silentTime }
+
+// knowsLast says whether this node can tell if base is the last beat of p that counts. At the begin of a log whose oldest records were dropped that beat may be gone: then it is the last one when none was read since, for long
+// enough. Or one was read that only repeats it: checkBeatBase finds that out by what the two were built on.
+func (x *txn) knowsLast(base int64, p *peer) bool {
+	switch {
+	case base == p.last || !x.begins():
+		return true
+	case p.last == none:
+		return x.isSilent(p) && x.allJudgeBy(2)
+	}
+	return x.allJudgeBy(3)
 }

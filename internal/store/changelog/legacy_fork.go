@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Nodes that began to read a queue at different places can judge a record differently (old.go). Then the name has a fork: each node builds on records that are void for the other.
+// Nodes that began to read a queue at different places can judge a record differently (legacy_guess.go). Then the name has a fork: each node builds on records that are void for the other.
 // The node that has read more ends the fork, whatever has caused it. It appends its state with a second base, the last record of the other branch, and that state counts on both.
 // What only the other branch had is lost. Where there is no fork, the second base is nobody's last record, and the state is as any other.
 
@@ -49,12 +49,12 @@ func (f *forks) note(x *txn, hp *happening) {
 // endForksLocked appends the states that end the forks of queue q. reading and mu are held.
 func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
-	found := qu.forks.found
-	qu.forks.found = nil
+	found := qu.legacy.forks.found
+	qu.legacy.forks.found = nil
 	for _, f := range found {
 		if p := qu.peers[f.writer]; f.writer != c.nodes[q] && (p == nil || p.from <= qu.origin) {
 			if now.Before(f.until) {
-				qu.forks.found = append(qu.forks.found, f)
+				qu.legacy.forks.found = append(qu.legacy.forks.found, f)
 			}
 			continue
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A node that begins where older records were dropped cannot judge what is written of a name before its next state (old.go). Brokers whose disk is nearly full drop records at any age,
+// A node that begins where older records were dropped cannot judge what is written of a name before its next state (legacy_guess.go). Brokers whose disk is nearly full drop records at any age,
 // also those that were not written again yet. So the first record that such a node writes of a name asks, and nodes that have read more answer with the state: that there is a session,
 // or that the writer's own record has begun one. Of names that others write about it asks by a record without a body.
 

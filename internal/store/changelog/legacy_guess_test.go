@@ -68,7 +68,7 @@ func (w *world) tries(n *node, client string, minutes int) *answer {
 
 // Nobody lives who knows what was dropped from the log. So it is lost, and whoever tries again and again comes to be served.
 func TestNobodyKnowsWhatWasDropped(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	w.owns(w.nodes[0], "c")
 	for _, n := range w.nodes {
 		n.stop(t)
@@ -93,7 +93,7 @@ func TestNobodyKnowsWhatWasDropped(t *testing.T) {
 
 // A broker has dropped a session that was not written again yet, though the log is long. A node that begins there takes the client for a new one, and learns better at once.
 func TestSessionIsNotNew(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
 	a.change(subscribe("c", "f")).is(w).must(t)
@@ -133,7 +133,7 @@ func (w *world) appendState(n *node, name string, lost bool) {
 // A state whose base the log has lost is void, also for a node that has read nothing else of the name, or one state at the log's beginning.
 func TestStateOnALostBase(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
-		w := newWorld(t, 1)
+		w := newLegacyWorld(t, 1)
 		a := w.nodes[0]
 		w.owns(a, "c")
 		w.dropAll()
@@ -157,7 +157,7 @@ func TestStateOnALostBase(t *testing.T) {
 
 // A record on a lost base makes a node take a new name for one whose records were dropped. It is answered, though it has read all records of the name.
 func TestNewNameIsTakenForOld(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.startBehindAll()
 	for range 2 * graveTime / 1000 {
@@ -174,7 +174,7 @@ func TestNewNameIsTakenForOld(t *testing.T) {
 
 // A node that begins where all that was older has been dropped asks those that know more: so clients come to it at once, those that have a session and those that are new.
 func TestSomebodyKnowsWhatWasDropped(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]
 	for _, client := range []string{"gone", "c"} {
 		w.owns(a, client)
@@ -212,7 +212,7 @@ func TestSomebodyKnowsWhatWasDropped(t *testing.T) {
 
 // Who knew it, was away, and comes back, takes for new what the others had to.
 func TestComesBackAndKnowsWhatWasDropped(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
 	a.change(subscribe("c", "f"))
@@ -240,7 +240,7 @@ func TestComesBackAndKnowsWhatWasDropped(t *testing.T) {
 
 // So does who has written of it since. The others have read that, and could not judge it.
 func TestComesBackAndKnowsWhatNobodyCouldJudge(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
 	w.dropAll()
@@ -260,7 +260,7 @@ func TestComesBackAndKnowsWhatNobodyCouldJudge(t *testing.T) {
 
 // A node that begins hears that a client is at a node whose last beat was dropped. It takes that one for dead at the same record as all others.
 func TestOwnerDiesWhoseBeatsWereDropped(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	a, dies := w.nodes[0], w.nodes[1]
 	w.owns(dies, "c")
 	dies.change(subscribe("c", "f")).is(w).must(t)
@@ -281,7 +281,7 @@ func TestOwnerDiesWhoseBeatsWereDropped(t *testing.T) {
 
 // A record that was built on one that the log has lost says nothing of its name, to a node that has not read all either.
 func TestBuiltOnWhatWasLost(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]
 	w.dropAll()
 	for _, n := range w.nodes {
@@ -307,7 +307,7 @@ func TestBuiltOnWhatWasLost(t *testing.T) {
 // answerTooLate has a node begin that asks for the session of another one. The answer comes behind a change of that session, and so it does not count; the node that has begun cannot know, and takes it for the last record.
 func answerTooLate(t *testing.T) (w *world, owner, begins *node) {
 	t.Helper()
-	w = newWorld(t, 1)
+	w = newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
 	b := w.startBehindAll()
@@ -369,7 +369,7 @@ func TestMistakenBesideAnEarlierVersion(t *testing.T) {
 
 // The log begins with the state of a session and the fence of its owner, whose last beat was dropped. A new node cannot judge the fence, so it asks for the session.
 func TestLogBeginsJustBeforeAFence(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	a, dies := w.nodes[0], w.nodes[1]
 	w.owns(dies, "c")
 	dies.stop(t)
@@ -389,7 +389,7 @@ func TestLogBeginsJustBeforeAFence(t *testing.T) {
 
 // A question comes when the last node that could answer has left. It does not begin the name anew, so that node comes back with the session.
 func TestQuestionThatNobodyAnswers(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
 	w.owns(a, "c")
 	b := w.startBehindAll()
@@ -412,7 +412,7 @@ func TestQuestionThatNobodyAnswers(t *testing.T) {
 
 // A node appends a session from its old view, whose owner was fenced in a part of the log that is dropped. A node that has read the fence tells it.
 func TestOldStateNamesAFencedOwner(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	a, left := w.nodes[0], w.nodes[1]
 	q := a.c.queueOf("c")
 	was := head{owner: left.c.nodes[q], principal: "p"}

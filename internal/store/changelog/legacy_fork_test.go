@@ -26,7 +26,7 @@ func TestForkEndsWithoutFurtherRecords(t *testing.T) {
 // startFork has two nodes both own "c". The one that has read less has taken the other's connect for nothing.
 func startFork(t *testing.T) (w *world, knows, begins *node) {
 	t.Helper()
-	w = newWorld(t, 1)
+	w = newLegacyWorld(t, 1)
 	knows, begins = w.nodes[0], w.startBehindAll()
 	for range listenTime/time.Second + 1 {
 		w.run()

@@ -12,7 +12,7 @@ import (
 // leaveLateState has the owner of "c" answer the node begins too late, and die. The node knows, which could judge that, is stopped.
 func leaveLateState(t *testing.T) (w *world, knows, begins *node) {
 	t.Helper()
-	w = newWorld(t, 2)
+	w = newLegacyWorld(t, 2)
 	writer, knows := w.nodes[0], w.nodes[1]
 	w.owns(writer, "c")
 	begins = w.startBehindAll()
@@ -43,7 +43,7 @@ func TestWriterOfALateStateDies(t *testing.T) {
 
 // A node has built on a late answer, and the owner has written behind that. The node learns from a state whose base it took for void.
 func TestOwnerIsAheadOfAMistakenNode(t *testing.T) {
-	w := newWorld(t, 1)
+	w := newLegacyWorld(t, 1)
 	owner := w.nodes[0]
 	w.owns(owner, "c")
 	begins := w.startBehindAll()
@@ -67,7 +67,7 @@ func TestOwnerIsAheadOfAMistakenNode(t *testing.T) {
 
 // A node builds on a late answer whose writer lives, and does not read. Another node tells it the state.
 func TestMisledNodeIsTold(t *testing.T) {
-	w := newWorld(t, 2)
+	w := newLegacyWorld(t, 2)
 	writer, knows := w.nodes[0], w.nodes[1]
 	w.owns(writer, "c")
 	begins := w.startBehindAll()
@@ -109,13 +109,13 @@ func (w *world) startBehindOutdatedState(name string) *node {
 // A state names a node that was fenced before the state was stored. A new node that has not read the fence still has what the others have.
 func TestStateNamesADeadNode(t *testing.T) {
 	t.Run("as the owner of a session", func(t *testing.T) {
-		w := newWorld(t, 2)
+		w := newLegacyWorld(t, 2)
 		w.owns(w.nodes[0], "c")
 		w.startBehindOutdatedState("c")
 		w.sameEverywhere("c")
 	})
 	t.Run("as the last member of a group", func(t *testing.T) {
-		w := newWorld(t, 2)
+		w := newLegacyWorld(t, 2)
 		w.sharers(t, 1)
 		begins := w.startBehindOutdatedState(shareName(jobs))
 		for _, n := range []*node{w.nodes[1], begins} {

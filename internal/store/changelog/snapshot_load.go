@@ -1,0 +1,290 @@
+package changelog
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// A node with an empty state reads a queue in three passes. It seeks the latest snapshot at the end of
+// the log, loads the chunks, and then goes back to replay the records after the begin record. The
+// reader follows by asking Next after every Read. Whenever a pass fails, the node reads the log from its
+// start instead, and loads the first complete snapshot that it meets.
+
+// firstWindow is how many offsets the search for a snapshot reads at first. Every heartbeat names the
+// latest one, so that is usually enough.
+const firstWindow = 32
+
+// Seek tells where queue q ends, before reading starts or after Rebuild. It may change Next. Without
+// it, a node with an empty state reads the whole log.
+func (c *Changelog) Seek(q int, end int64) error {
+	return c.updateQueue(q, func(qu *queue) error {
+		s := &qu.snapshots
+		switch {
+		case s.status != unread:
+		case end <= s.first:
+		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)): // see resume
+		default:
+			s.status, s.limit = seeking, end
+			qu.widenSearch(firstWindow)
+		}
+		return nil
+	})
+}
+
+func (c *Changelog) hasRecordsInFlight(q int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, ch := range c.chains {
+		if ch.q == q && ch.under != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// updateQueue calls f with reading held and the view open.
+func (c *Changelog) updateQueue(q int, f func(qu *queue) error) error {
+	done, err := c.keeper.Use()
+	if err != nil {
+		return err
+	}
+	defer done()
+	qu := &c.queues[q]
+	qu.reading.Lock()
+	defer qu.reading.Unlock()
+	return errors.Join(f(qu), c.keeper.Failed())
+}
+
+func (qu *queue) widenSearch(window int64) {
+	s := &qu.snapshots
+	s.window, s.found, s.answered = window, none, false
+	qu.next, qu.note = max(s.first, s.limit-window), nil
+}
+
+// readFromStartLocked has an empty state built from the first record of the log on. reading is held.
+func (c *Changelog) readFromStartLocked(q int) {
+	qu := &c.queues[q]
+	s := &qu.snapshots
+	*s = newSnapshots(s.first, s.phase)
+	qu.next, qu.note = s.first, nil
+	switch {
+	case s.first == 0:
+		s.status = synced
+	case s.phase == upgrading:
+		c.beginGuessingLocked(q)
+	default:
+		s.status = stranded
+	}
+}
+
+// seekLocked is Read while the node is seeking. reading is held.
+func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
+	qu := &c.queues[q]
+	s := &qu.snapshots
+	for i := range entries {
+		var r record
+		switch err := r.parse(entries[i].Data); {
+		case err != nil:
+		case r.kind == kindBeat:
+			a := s.hear(&r, false, c.opts.Now())
+			s.answered = s.answered || a.synced || !a.supported
+			if a.synced {
+				s.found = max(s.found, a.latest)
+			}
+		case r.kind == kindSnapshot && len(r.body) > 0 && r.body[0] == partEnd:
+			s.found = max(s.found, r.base)
+		}
+	}
+	switch qu.next = max(qu.next, next); {
+	case qu.next < s.limit:
+	case !s.answered && s.limit-s.window > s.first:
+		qu.widenSearch(8 * s.window)
+	case s.found >= s.first && s.found < qu.next:
+		qu.beginLoading(s.found, qu.next)
+	default:
+		c.readFromStartLocked(q)
+	}
+}
+
+// beginLoading has an empty state built from the snapshot between the offsets begin and limit.
+func (qu *queue) beginLoading(begin, limit int64) {
+	s := &qu.snapshots
+	*s = newSnapshots(s.first, s.phase)
+	s.status, s.found, s.limit = loading, begin, limit
+	qu.next, qu.note = begin, nil
+}
+
+// loadLocked is Read while the node is loading. reading is held.
+func (c *Changelog) loadLocked(q int, entries []Entry, next int64) error {
+	qu := &c.queues[q]
+	s := &qu.snapshots
+	x := c.beginTxnLocked(q)
+	defer x.Close()
+	qu.next = max(qu.next, next)
+	for i := range entries {
+		var r record
+		if r.parse(entries[i].Data) != nil || r.kind != kindSnapshot {
+			continue
+		}
+		begun := s.attempt
+		x.rec = &view.Record{Offset: entries[i].Offset, Time: entries[i].Time}
+		p, valid := s.follow(&r, x.rec, x.now)
+		if !valid {
+			continue
+		}
+		if p.kind == partEnd {
+			c.finishLoadingLocked(q, begun, p.lineage)
+			return c.commit(x, qu)
+		}
+		if s.attempt.offset != s.found { // another snapshot has superseded it
+			qu.next = s.limit
+			break
+		}
+		if err := c.loadItemsLocked(x, p.items); err != nil {
+			return err
+		}
+	}
+	if err := c.commit(x, qu); err != nil || qu.next < s.limit {
+		return err
+	}
+	if err := c.clearLocked(q, s.first, keepNothing); err != nil {
+		return err
+	}
+	c.readFromStartLocked(q)
+	return nil
+}
+
+// finishLoadingLocked has the node go on after the begin record. reading is held.
+func (c *Changelog) finishLoadingLocked(q int, begun attempt, lineage uint64) {
+	qu := &c.queues[q]
+	s := &qu.snapshots
+	s.status, s.lineage, s.partial = synced, lineage, nil
+	s.attempt = attempt{offset: begun.offset, time: begun.time}
+	qu.next = begun.offset + 1
+	c.stats.SnapshotsLoaded.Add(1)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if p := qu.peers[c.nodes[q]]; p != nil && p.fenced { // the fence itself was skipped
+		c.stats.Fenced.Add(1)
+		c.renewIDLocked(q)
+	}
+}
+
+// loadItemsLocked applies the items that a chunk completes. reading is held.
+func (c *Changelog) loadItemsLocked(x *txn, chunk []byte) error {
+	qu := &c.queues[x.q]
+	qu.snapshots.partial = append(qu.snapshots.partial, chunk...)
+	rest := qu.snapshots.partial
+	for {
+		size, n := binary.Uvarint(rest)
+		if n <= 0 || size > uint64(len(rest)-n) {
+			qu.snapshots.partial = append(qu.snapshots.partial[:0], rest...)
+			return nil
+		}
+		err := x.loadItem(qu, rest[n:][:size])
+		if errors.Is(err, store.ErrCorrupt) {
+			c.passOver(int(x.q), x.rec.Offset, err)
+		} else if err != nil {
+			return err
+		}
+		rest = rest[n:][size:]
+	}
+}
+
+// loadItem returns store.ErrCorrupt for an item that does not decode.
+func (x *txn) loadItem(qu *queue, item []byte) error {
+	if len(item) == 0 {
+		return nil
+	}
+	d := newDecoder(item[1:])
+	switch item[0] {
+	case itemClock:
+		qu.since, qu.newest = d.Int(), d.Int()
+	case itemPeer:
+		node, p := d.uint64(), &peer{seen: x.now, knew: x.now}
+		stored, checkpoint := d.Bytes(), d.Bytes()
+		if d.Err == nil && p.decode(stored) == nil {
+			x.peers[node] = p
+			return errors.Join(x.putPeer(node, p), x.ImportCheckpoint(int64(node), checkpoint))
+		}
+		d.Err = errShort
+	case itemKey:
+		name, h := d.String(), new(head)
+		if stored := d.Bytes(); d.Err == nil && h.decode(stored) == nil && view.Nameable(name) == nil {
+			return x.loadKey(name, h, d.B)
+		}
+		d.Err = errShort
+	case itemExact:
+		if filter, at := d.String(), d.Positions(); d.Err == nil && len(at) == 1 && filter != "" {
+			return x.ImportExact(filter, at[0])
+		}
+	}
+	if d.Err != nil {
+		return fmt.Errorf("snapshot item of kind %d: %w", item[0], store.ErrCorrupt)
+	}
+	return nil
+}
+
+func (x *txn) loadKey(name string, h *head, body []byte) (err error) {
+	filter, isGroup := shareFilter(name)
+	switch {
+	case !isGroup:
+		err = x.ImportSession(name, body)
+	case len(body) > 0:
+		if _, err := parseShare(body); err != nil {
+			return errors.Join(err, store.ErrCorrupt)
+		}
+		err = x.Set(shareKey(x.q, filter), body)
+	}
+	if err != nil {
+		return err
+	}
+	return x.put(name, nil, h)
+}
+
+// applySnapshotLocked handles a snapshot record during normal reading. reading is held.
+func (c *Changelog) applySnapshotLocked(x *txn, hp *happening) error {
+	s := &c.queues[x.q].snapshots
+	p, valid := s.follow(&hp.record, x.rec, x.now)
+	hp.valid = valid
+	switch {
+	case !valid:
+	case p.kind == partBegin:
+		s.beginning = false
+		hp.beginsSnapshot = true
+		return x.forgetFencedPeers()
+	case p.kind == partEnd && (s.status != synced || p.lineage != s.lineage):
+		s.before, s.status = s.status, superseded
+	}
+	return nil
+}
+
+// adoptLocked replaces the state by the snapshot whose end was just read. reading is held.
+//
+// After a reset, whatever this node knew is appended again where the reset lacks it, as after a
+// truncation. Otherwise a node that could reach nobody for some seconds could erase all sessions.
+func (c *Changelog) adoptLocked(q int) error {
+	qu := &c.queues[q]
+	s := &qu.snapshots
+	latest, keep := s.latest, keepNothing
+	switch {
+	case s.before == synced:
+		keep = keepAll
+	case s.before == guessing && latest.reset:
+		keep = keepMissing
+	}
+	if s.served || latest.reset && qu.atEnd {
+		c.stats.Resets.Add(1)
+		c.log.Warn("replacing this node's sessions with a snapshot of another history", "queue", q, "offset", latest.begin, "sessions", latest.keys,
+			"hint", "this is expected once after an upgrade; otherwise no node had the full state, and sessions may be lost")
+	}
+	if err := c.clearLocked(q, s.first, keep); err != nil {
+		return err
+	}
+	qu.beginLoading(latest.begin, latest.end+1)
+	return nil
+}

@@ -1,0 +1,34 @@
+package broker
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+)
+
+// Released builds the rocketmqtt of an earlier commit and returns its path. The clone must have that
+// commit.
+func Released(t testing.TB, commit string) string {
+	t.Helper()
+	root, err := Root()
+	testutil.Must(t, err)
+	dir := t.TempDir()
+	for _, args := range [][]string{
+		{"git", "-C", root, "archive", "-o", filepath.Join(dir, "source.tar"), commit},
+		{"tar", "-xf", "source.tar"},
+		{"go", "build", ReleaseFlag, "-buildvcs=false", "./cmd/rocketmqtt"},
+	} {
+		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
+		cmd.Dir, cmd.Env = dir, append(os.Environ(), ReleaseEnv)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("build %s: %v: %v\n%s", commit, args, err, out)
+		}
+	}
+	return filepath.Join(dir, "rocketmqtt")
+}
+
+// SetProgram changes Options.Program for the next Start.
+func (b *Broker) SetProgram(path string) { b.opts.Program = path }
