@@ -8,62 +8,83 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// goal is what our figure must reach: factor times that of another broker, in the same run.
+// figure is one number of an outcome.
+type figure struct {
+	name string // empty for the scenario's own
+	unit unit
+	of   func(*outcome) float64
+}
+
+// tail is the 99.9th percentile of delivery, in µs.
+func tail(o *outcome) float64 { return float64(o.latency.Quantile(0.999)) / float64(time.Microsecond) }
+
+// goal is what the median of one of our figures must reach: limit times that of another broker in the
+// same run, or the limit itself if there is no other.
 type goal struct {
 	scenario string
-	broker   string
-	factor   float64
-}
-
-func wanted() []goal {
-	return []goal{
-		{"qos0-1to1", "mochi", 1.5},
-		{"qos1-4to4", "mosquitto", 1},
-		{"fanout", "NATS", 1},
-		{"filters", "NATS", 1},
-		{"retained", "NATS", 1},
-		{"offline", "NATS", 1},
-		{"storm", "mosquitto", 1.2},
-		{"subscribe", "mosquitto", 1.2},
-	}
-}
-
-// bound is a goal that is a number: it was set for a machine of two processors.
-type bound struct {
-	scenario string
-	broker   string
-	what     string
-	figure   func(*outcome) float64
-	unit     unit
+	ours     string
+	figure   figure
 	limit    float64
+	other    string
 }
 
-func bounds() []bound {
-	const async = peer.Ours + " async"
-	return []bound{
-		{"rate-qos1", peer.Ours, ", 99th percentile", value, micros, 1000},
-		{"rate-qos1", peer.Ours, ", CPU", perMsg, micros, 120},
-		{"rate-qos1", async, ", CPU without fsync", perMsg, micros, 80},
-		{"qos2-1to1", peer.Ours, "", value, perSecond, 150_000},
-		{"qos2-1to1", async, ", without fsync", value, perSecond, 250_000},
-		{"idle", peer.Ours, "", value, kib, 2},
-		{"kept", peer.Ours, "", value, kib, 0.25},
-		{"start", peer.Ours, "", value, mib, 15},
+func allGoals() []goal {
+	const ours, async = peer.Ours, peer.Ours + " async"
+	own, cpu, p999 := figure{of: value}, figure{"CPU", micros, perMsg}, figure{"99.9th percentile", micros, tail}
+	return []goal{
+		{"rate-qos1", async, cpu, 1.2, "mosquitto"},
+		{"rate-qos1", ours, cpu, 1.3, "floor"},
+		{"rate-qos1", ours, own, 2, "floor"},
+		{"qos1-4to4", async, own, 1, "FlashMQ"},
+		{"qos1-4to4", async, p999, 10_000, ""},
+		{"fanin-qos1", async, own, 1, "FlashMQ"},
+		{"fanin-qos1", async, p999, 10_000, ""},
+		{"qos1-4to4", ours, own, 0.7, "floor"},
+		{"qos2-1to1", ours, own, 1, "rumqttd"},
+		{"idle", ours, own, 2, "mosquitto"},
+		{"qos0-1to1", ours, own, 1.5, "mochi"},
+		{"qos1-4to4", ours, own, 1, "mosquitto"},
+		{"fanout", ours, own, 1, "NATS"},
+		{"filters", ours, own, 1, "NATS"},
+		{"retained", ours, own, 1, "NATS"},
+		{"offline", ours, own, 1, "NATS"},
+		{"storm", ours, own, 1.2, "mosquitto"},
+		{"subscribe", ours, own, 1.2, "mosquitto"},
+		// These were set for a machine with two cores.
+		{"rate-qos1", ours, own, 1000, ""},
+		{"rate-qos1", ours, cpu, 120, ""},
+		{"rate-qos1", async, cpu, 80, ""},
+		{"qos2-1to1", ours, own, 150_000, ""},
+		{"qos2-1to1", async, own, 250_000, ""},
+		{"idle", ours, own, 2, ""},
+		{"kept", ours, own, 0.25, ""},
+		{"start", ours, own, 15, ""},
 	}
 }
 
-// row says whether the bound holds; "": it was not measured.
-func (g *bound) row(t *table) string {
-	s, _ := t.median(g.scenario, g.broker)
-	here := of(t.outcomes[g.scenario][g.broker], g.figure).Median
-	if here == 0 {
+// row returns the goal's row of the table, or "" if it was not measured.
+func (g *goal) row(t *table) string {
+	median := func(broker string) float64 { return of(t.outcomes[g.scenario][broker], g.figure.of).Median }
+	s, _ := t.median(g.scenario, g.ours)
+	title, unit, here, wanted := s.title, s.unit, median(g.ours), g.limit
+	if g.ours != peer.Ours {
+		title += ", without fsync"
+	}
+	if g.figure.name != "" {
+		title, unit = title+", "+g.figure.name, g.figure.unit
+	}
+	if g.other != "" {
+		wanted *= median(g.other)
+		title += fmt.Sprintf(": %v x %s", g.limit, g.other)
+	}
+	if here == 0 || wanted == 0 {
 		return ""
 	}
-	side, holds := "least", here >= g.limit
-	if g.unit.smaller {
-		side, holds = "most", here <= g.limit
+	side, holds := "least", here >= wanted
+	if unit.smaller {
+		side, holds = "most", here <= wanted
 	}
-	return fmt.Sprintf("| %s%s | at %s %s %s | %s | %s |\n", s.title, g.what, side, number(g.limit), g.unit.name, number(here), yes(holds))
+	return fmt.Sprintf("| %s | at %s %s %s | %s | %s |\n", title, side, number(wanted), unit.name, number(here), yes(holds))
 }
 
 // overSync is what a durable PUBACK may take beyond what the disk takes.
@@ -72,19 +93,7 @@ const overSync = 300 * time.Microsecond
 // goals says which hold.
 func goals(b *strings.Builder, t *table, m *machine) {
 	b.WriteString("\n## Goals\n\n| goal | wanted | here | holds |\n| --- | --- | --- | --- |\n")
-	for _, g := range wanted() {
-		s, ours := t.median(g.scenario, peer.Ours)
-		_, theirs := t.median(g.scenario, g.broker)
-		if ours == 0 || theirs == 0 {
-			continue
-		}
-		what := g.broker
-		if g.factor != 1 {
-			what = fmt.Sprintf("%v x %s", g.factor, g.broker)
-		}
-		fmt.Fprintf(b, "| %s: at least %s | %s | %s | %s |\n", s.title, what, number(g.factor*theirs), number(ours), yes(ours >= g.factor*theirs))
-	}
-	for _, g := range bounds() {
+	for _, g := range allGoals() {
 		b.WriteString(g.row(t))
 	}
 	if s, ours := t.median("puback", peer.Ours); ours > 0 {

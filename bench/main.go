@@ -1,4 +1,4 @@
-// Command bench compares this broker with mosquitto, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ with a client of RocketMQ, on this
+// Command bench compares this broker with mosquitto, FlashMQ, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ with a client of RocketMQ, on this
 // machine, in one run, and writes RESULTS.md.
 //
 //	go run .                all of it, at most 40 minutes
@@ -8,7 +8,7 @@
 //	go run . -brokers rocketmqtt,NATS   those brokers only, and nothing in front of RocketMQ
 //
 // In every round each scenario runs with each broker in turn, in a fresh process on an empty directory; the order moves on from
-// round to round. A RocketMQ runs for all rounds. It needs Linux, Go, mosquitto and rumqttd on the PATH, and for RocketMQ a JDK; what is missing is left
+// round to round. A RocketMQ runs for all rounds. It needs Linux, Go, mosquitto and rumqttd on the PATH, the path of a FlashMQ binary in FLASHMQ, and for RocketMQ a JDK; what is missing is left
 // out, with a line that says so.
 package main
 
@@ -49,7 +49,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
 	flag.DurationVar(&o.measure, "measure", 2*time.Second, "time that one scenario is measured with one broker")
 	flag.DurationVar(&o.budget, "budget", 25*time.Minute, "no scenario begins after this time; in front of RocketMQ it begins anew")
-	flag.StringVar(&o.filter, "run", "", "only scenarios whose name contains this")
+	flag.StringVar(&o.filter, "run", "", "only scenarios whose name contains this, or one of several parts separated by commas")
 	flag.StringVar(&o.brokers, "brokers", "", "only these brokers, separated by commas")
 	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output; default RESULTS.md, with -quick -")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk that is to be measured; default the system's for temporary files")
@@ -144,6 +144,11 @@ func chosen(list string) ([]peer.Kind, error) {
 			kinds = slices.DeleteFunc(kinds, func(k peer.Kind) bool { return k.Program == program })
 		}
 	}
+	isFlashMQ := func(k peer.Kind) bool { return k.Program == "flashmq" }
+	if slices.ContainsFunc(kinds, isFlashMQ) && os.Getenv(peer.FlashMQEnv) == "" {
+		fmt.Fprintf(os.Stderr, "FlashMQ is left out: set %s to the path of its binary\n", peer.FlashMQEnv)
+		kinds = slices.DeleteFunc(kinds, isFlashMQ)
+	}
 	if len(kinds) > 0 {
 		return kinds, nil
 	}
@@ -174,7 +179,9 @@ func versions(module string, kinds []peer.Kind) map[string]string {
 }
 
 func matching(filter string) []scenario {
-	return slices.DeleteFunc(scenarios(), func(s scenario) bool { return !strings.Contains(s.name, filter) })
+	return slices.DeleteFunc(scenarios(), func(s scenario) bool {
+		return !slices.ContainsFunc(strings.Split(filter, ","), func(part string) bool { return strings.Contains(s.name, part) })
+	})
 }
 
 // rounds measures; false: the time was up, or the user stopped it.
@@ -185,7 +192,7 @@ func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options)
 			t.scenario(s)
 			for i := range t.kinds {
 				k := t.kinds[(i+round)%len(t.kinds)]
-				if k.Variant && !s.durable {
+				if k.Variant && !s.durable || k.Only != nil && !slices.Contains(k.Only, s.name) {
 					continue
 				}
 				if ctx.Err() != nil || time.Now().After(end) {
@@ -207,8 +214,8 @@ func note(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, er
 		return
 	}
 	t.add(s, k, out)
-	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, generator %.0f %%, others %.0f %%%s\n",
-		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, 100*out.generator, 100*out.others, faultText(out.faults))
+	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, p99.9 %s µs, generator %.0f %%, others %.0f %%%s\n",
+		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(tail(out)), 100*out.generator, 100*out.others, faultText(out.faults))
 }
 
 func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {

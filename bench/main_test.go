@@ -85,23 +85,32 @@ func TestBrokersAreNamed(t *testing.T) {
 }
 
 func TestGoalsNameScenarios(t *testing.T) {
-	for _, g := range wanted() {
+	for _, g := range allGoals() {
 		if len(matching(g.scenario)) != 1 {
 			t.Errorf("%s", g.scenario)
 		}
 	}
 }
 
-// A figure of half the bound holds where less is better, and only there.
-func TestBounds(t *testing.T) {
-	for _, g := range bounds() {
-		tab := newTable(nil)
-		tab.scenario(matching(g.scenario)[0])
+// Half of what a goal wants is enough where less is better, and only there.
+func TestGoals(t *testing.T) {
+	result := func(v float64) []*outcome {
+		o := &outcome{value: v, perMsg: v}
+		o.latency.Add(time.Duration(v * float64(time.Microsecond)))
+		return []*outcome{o}
+	}
+	for _, g := range allGoals() {
+		tab, s := newTable(nil), matching(g.scenario)[0]
+		tab.scenario(s)
 		if row := g.row(tab); row != "" {
 			t.Errorf("without a figure: %s", row)
 		}
-		tab.outcomes[g.scenario][g.broker] = []*outcome{{value: g.limit / 2, perMsg: g.limit / 2}}
-		if row := g.row(tab); !strings.HasSuffix(row, "| "+yes(g.unit.smaller)+" |\n") {
+		wanted := g.limit
+		if g.other != "" {
+			tab.outcomes[g.scenario][g.other], wanted = result(1000), 1000*g.limit
+		}
+		tab.outcomes[g.scenario][g.ours] = result(wanted / 2)
+		if row := g.row(tab); !strings.HasSuffix(row, "| "+yes(s.unit.smaller || g.figure.unit.smaller)+" |\n") {
 			t.Errorf("%s: %q", g.scenario, row)
 		}
 	}

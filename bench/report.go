@@ -45,6 +45,7 @@ func setting(b *strings.Builder, t *table, m *machine, o options) {
 	}
 	b.WriteString(`
 Limits that differ from the peers' defaults, because without that they drop messages here: mosquitto ` + "`max_queued_messages 0`, `max_inflight_messages 1024`" + `;
+FlashMQ its limits of a client's pending messages, write buffer and retained messages;
 rumqttd ` + "`max_inflight_count 1024`" + `, and no pause between connections; mochi MaximumInflight 65535, MaximumClientWritesPending 65536; NATS max_ack_pending 16000. Ours has ` + "`maxInflightQoS2=1024`" + `, as mosquitto, and ` + "`maxPublishRate=0`" + `.
 
 How to read the tables:

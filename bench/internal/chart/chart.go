@@ -173,6 +173,17 @@ func draws(p *plot.Plot, height vg.Length) ([]byte, error) {
 
 // colorOf is the color of a series. They are told apart by those who see no red or green, too.
 func colorOf(i int) color.Color {
-	colors := []color.RGBA{{0, 114, 178, 255}, {86, 180, 233, 255}, {230, 159, 0, 255}, {0, 158, 115, 255}, {204, 121, 167, 255}, {213, 94, 0, 255}, {120, 120, 120, 255}}
+	colors := []color.RGBA{
+		{0, 114, 178, 255},
+		{86, 180, 233, 255},
+		{230, 159, 0, 255},
+		{0, 158, 115, 255},
+		{204, 121, 167, 255},
+		{213, 94, 0, 255},
+		{120, 120, 120, 255},
+		{240, 228, 66, 255},
+		{0, 0, 0, 255},
+		{190, 190, 190, 255},
+	}
 	return colors[i%len(colors)]
 }

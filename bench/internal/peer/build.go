@@ -2,8 +2,10 @@ package peer
 
 import (
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -17,6 +19,7 @@ func Build(module, dir string, names ...string) error {
 	sources := map[string][2]string{
 		"rocketmqtt": {filepath.Dir(module), "./cmd/rocketmqtt"},
 		"mochi":      {module, "./peers/mochi"},
+		"floor":      {module, "./peers/floor"},
 		"nats":       {module, "./peers/nats"},
 	}
 	for _, name := range names {
@@ -40,6 +43,9 @@ func Version(module, program string) string {
 		out, _ := exec.Command("mosquitto", "-h").Output() // ends with 3
 		line, _, _ := strings.Cut(string(out), "\n")
 		return strings.TrimPrefix(strings.TrimSpace(line), "mosquitto version ")
+	case "flashmq":
+		out, _ := exec.Command(os.Getenv(FlashMQEnv), "--version").Output()
+		return regexp.MustCompile(`\d+(\.\d+)+`).FindString(string(out))
 	case "rumqttd":
 		out, _ := exec.Command("rumqttd", "--version").Output()
 		return strings.TrimPrefix(strings.TrimSpace(string(out)), "rumqttd ")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 )
@@ -12,11 +13,14 @@ import (
 // Kind is a broker with one setting of durability.
 type Kind struct {
 	Name       string
-	Program    string // rocketmqtt, mosquitto, rumqttd, mochi or nats
+	Program    string // rocketmqtt, mosquitto, flashmq, rumqttd, mochi, nats or floor
 	Durability string // what a PUBACK promises
 
 	// Variant: differs from another kind in durability only, so that what is QoS 0 needs no run of it.
 	Variant bool
+
+	// Only lists the scenarios that it can run; nil for all.
+	Only []string
 
 	args    func(programs, dir string, port int) ([]string, error)
 	metrics bool
@@ -48,6 +52,10 @@ func Kinds() []Kind {
 			Durability: "none: in memory (persistence would save all of it every 30 minutes, and never before PUBACK)",
 		},
 		{
+			Name: "FlashMQ", Program: "flashmq", args: flashMQ,
+			Durability: "none: in memory",
+		},
+		{
 			Name: "rumqttd", Program: "rumqttd", args: rumqttd,
 			Durability: "none: in memory",
 		},
@@ -62,6 +70,14 @@ func Kinds() []Kind {
 		{
 			Name: "NATS sync", Program: "nats", Variant: true, args: nats("always"),
 			Durability: "JetStream file store, fsync'ed before PUBACK (sync_interval: always)",
+		},
+		{
+			Name: "floor", Program: "floor", Variant: true, Only: floorScenarios, args: floor("-sync"),
+			Durability: "written and fsync'ed before PUBACK; not a broker, but [a bare event loop](peers/floor/main.go)",
+		},
+		{
+			Name: "floor async", Program: "floor", Variant: true, Only: floorScenarios, args: floor(),
+			Durability: "the same, written and never synced",
 		},
 	}
 }
@@ -106,6 +122,38 @@ func mosquitto(_, dir string, port int) ([]string, error) {
 		"max_queued_messages 0\nmax_inflight_messages 1024\nset_tcp_nodelay true\n"
 	name := filepath.Join(dir, "mosquitto.conf")
 	return []string{"mosquitto", "-c", name}, os.WriteFile(name, []byte(conf), 0o600)
+}
+
+// FlashMQEnv names the environment variable with the path of a FlashMQ binary.
+const FlashMQEnv = "FLASHMQ"
+
+// flashMQ has the limits raised at which it would drop messages of a client here.
+func flashMQ(_, dir string, port int) ([]string, error) {
+	conf := fmt.Sprintf(`allow_anonymous true
+log_level error
+thread_count %d
+max_qos_msg_pending_per_client 65535
+max_qos_bytes_pending_per_client 67108864
+client_max_write_buffer_size 67108864
+retained_messages_delivery_limit 1000000
+listen {
+  protocol mqtt
+  inet_protocol ip4
+  inet4_bind_address 127.0.0.1
+  port %d
+  tcp_nodelay true
+}
+`, runtime.NumCPU(), port)
+	name := filepath.Join(dir, "flashmq.conf")
+	return []string{os.Getenv(FlashMQEnv), "--config-file", name}, os.WriteFile(name, []byte(conf), 0o600)
+}
+
+var floorScenarios = []string{"qos1-1to1", "qos1-4to4", "puback", "rate-qos1"}
+
+func floor(flags ...string) func(string, string, int) ([]string, error) {
+	return func(programs, dir string, port int) ([]string, error) {
+		return append([]string{filepath.Join(programs, "floor"), "-port", strconv.Itoa(port), "-file", filepath.Join(dir, "log")}, flags...), nil
+	}
 }
 
 // rumqttd as it comes, but for the messages that it has under way to a client, and for the pause between two connections.
