@@ -21,7 +21,7 @@ const module = "github.com/rocketmqtt/rocketmqtt/"
 func allowed() map[string][]string {
 	return map[string][]string{
 		// auth and operator: it writes password files.
-		"cmd/rocketmqtt": {"internal/admin", "internal/auth", "internal/client", "internal/config", "internal/mqtt", "internal/operator", "internal/proxy", "internal/systemd", "internal/topic"},
+		"cmd/rocketmqtt": {"internal/admin", "internal/auth", "internal/client", "internal/config", "internal/cores", "internal/mqtt", "internal/operator", "internal/proxy", "internal/systemd", "internal/topic"},
 		// The root is the broker for other Go programs.
 		".": {"internal/config", "internal/proxy"},
 
@@ -40,9 +40,9 @@ func allowed() map[string][]string {
 		// admin answers questions about the broker and acts for its operator: plain Go, for whoever serves people.
 		"internal/admin": {"internal/ban", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/session", "internal/store", "internal/topic"},
 
-		"internal/server": {"internal/listen", "internal/mqtt", "internal/pulse", "internal/session", "internal/throttle"},
+		"internal/server": {"internal/cores", "internal/listen", "internal/mqtt", "internal/pulse", "internal/session", "internal/throttle"},
 		"internal/session": {
-			"internal/acl", "internal/auth", "internal/ban", "internal/cursor", "internal/follow", "internal/inflight", "internal/mqtt", "internal/router", "internal/share", "internal/store", "internal/throttle", "internal/topic",
+			"internal/acl", "internal/auth", "internal/ban", "internal/cores", "internal/cursor", "internal/follow", "internal/inflight", "internal/mqtt", "internal/router", "internal/share", "internal/store", "internal/throttle", "internal/topic",
 		},
 		// share is shared subscriptions: it knows clients by an interface, so no packets and no logins.
 		"internal/share":  {"internal/cursor", "internal/router", "internal/store", "internal/throttle", "internal/topic"},
@@ -57,6 +57,7 @@ func allowed() map[string][]string {
 		// cursor is how far sessions and shared subscriptions have come in the queues, and reads pages from there.
 		"internal/cursor": {"internal/store"},
 
+		"internal/cores": {},
 		"internal/store": {},
 		// index finds the messages of a topic filter, whoever keeps the log.
 		"internal/store/index": {"internal/store"},
@@ -141,7 +142,7 @@ func allowed() map[string][]string {
 		"internal/hook": {"internal/acl", "internal/auth", "internal/throttle"},
 
 		// A login may say what its client may do.
-		"internal/auth":      {"internal/acl", "internal/throttle"},
+		"internal/auth":      {"internal/cores", "internal/acl", "internal/throttle"},
 		"internal/ban":       {},
 		"internal/filewatch": {},
 		"internal/acl":       {"internal/topic"},
@@ -163,7 +164,8 @@ func doors() map[string][]string {
 	return map[string][]string{
 		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
 		"github.com/magiconair/properties": {"internal/config"},
-		"github.com/coder/websocket":       {"internal/client", "internal/console", "internal/server"},
+		"github.com/coder/websocket":       {"internal/client", "internal/console"},
+		"github.com/gobwas/ws":             {"internal/server"},
 		"github.com/pires/go-proxyproto":   {"internal/listen", "internal/server"},
 		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/admin/admintest", "internal/store/index", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view"},
 		"github.com/cespare/xxhash/v2":     {"internal/follow", "internal/session", "internal/store/changelog", "internal/store/index", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
@@ -202,7 +204,7 @@ func forbidden() map[string][]string {
 		"internal/share":    {"net", "os"},
 		"internal/cursor":   {"net", "os"},
 		"internal/store":    {"net", "os"},
-		"internal/auth":     {"net", "os"},
+		"internal/auth":     {"internal/cores", "net", "os"},
 		// A codec: addresses are net/netip's.
 		"internal/remoting/message":     {"net", "os"},
 		"internal/store/rocketmq/codec": {"net", "os"},

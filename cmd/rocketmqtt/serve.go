@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
 	"github.com/rocketmqtt/rocketmqtt/internal/systemd"
 )
@@ -48,6 +49,7 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	stopping := func() { service.Stopping(cfg.DrainTime + cfg.StopTimeout + stopMargin) }
 	ctx, done := untilSignal(log, stopping, func() { s.reload(log, &level, service, reload) })
 	defer done()
+	cores.AddSpareProcs()
 	go returnMemory(ctx)
 	err = proxy.Run(ctx, cfg, log, proxy.Control{
 		Reload: reload, LogDropped: out.dropped.Load, Settings: report.Values,

@@ -8,13 +8,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
@@ -151,7 +151,7 @@ func NewPasswordFile(p *Passwords) *PasswordFile {
 	// Half of the CPUs hash passwords at most, so that connected clients are still served. The
 	// timeout is shorter than that of clients and than connectTimeout.
 	const maxWaiting, timeout = 5000, 5 * time.Second
-	f := &PasswordFile{key: randomKey(), gate: throttle.NewGate(max(1, runtime.GOMAXPROCS(0)/2), maxWaiting, timeout)}
+	f := &PasswordFile{key: randomKey(), gate: throttle.NewGate(max(1, cores.Count()/2), maxWaiting, timeout)}
 	f.now.Store(p)
 	return f
 }

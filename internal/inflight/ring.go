@@ -19,6 +19,13 @@ type owed struct {
 // Len is the number of acknowledgements that were not yet taken.
 func (r *Ring) Len() int { return int(r.tail - r.head) }
 
+// Shrink frees the memory of an empty ring. Tokens continue where they were.
+func (r *Ring) Shrink() {
+	if r.Len() == 0 {
+		r.slots = nil
+	}
+}
+
 // Push appends the acknowledgement of packet id and returns the token to complete it with. The caller keeps Len bounded.
 func (r *Ring) Push(id uint16) uint64 {
 	if r.Len() == len(r.slots) {

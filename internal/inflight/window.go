@@ -22,8 +22,7 @@ type Entry struct {
 }
 
 // Window holds the messages on their way to a client, by packet id. Its size is bounded by what Add is given as limit.
-// The zero value is empty; memory is allocated with the first entry and given back by the garbage collector when the
-// window is dropped.
+// The zero value is empty; memory is allocated with the first entry.
 type Window struct {
 	slots []Entry // by PacketID & (len-1); PacketID 0 marks a free one
 	used  int
@@ -33,6 +32,13 @@ type Window struct {
 
 // Len is the number of entries.
 func (w *Window) Len() int { return w.used }
+
+// Shrink frees the memory of an empty window. Packet IDs continue where they were.
+func (w *Window) Shrink() {
+	if w.used == 0 {
+		w.slots = nil
+	}
+}
 
 // Add puts e into the window under a new packet id, which it returns; limit is the largest size the window may
 // reach, at most 65,535. It returns 0 when the window is full. Ids follow one another, those in use are left out

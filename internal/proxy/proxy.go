@@ -50,7 +50,8 @@ type Proxy struct {
 	router    *router.Router
 	sessions  *session.Manager
 	server    *server.Server
-	exporter  *metrics.Server // nil: nobody wants it
+	serving   atomic.Pointer[server.Server] // the same, for the store, which runs earlier
+	exporter  *metrics.Server               // nil: nobody wants it
 	console   console
 	addrs     map[server.Kind]net.Addr
 	metrics   net.Addr    // of the exporter
@@ -120,6 +121,7 @@ func (p *Proxy) start(ctx context.Context) (err error) {
 	if p.server, err = server.New(p.serverOptions()); err != nil {
 		return err
 	}
+	p.serving.Store(p.server)
 	if err := p.listen(ctx); err != nil {
 		return err
 	}
@@ -202,11 +204,15 @@ func orNever(d time.Duration) time.Duration {
 
 func (p *Proxy) serverOptions() server.Options {
 	c := p.cfg
+	var batcher server.Batcher
 	var gate *pulse.Pulse // with the embedded store there is nobody else who could serve its clients
 	if p.rocketmq != nil {
 		gate = p.rocketmq.Pulse()
+	} else {
+		batcher = p.embedded
 	}
 	return server.Options{
+		Batcher:        batcher,
 		Handler:        handler{p.sessions},
 		Log:            p.log,
 		MaxConn:        c.MaxConnections,
@@ -215,6 +221,12 @@ func (p *Proxy) serverOptions() server.Options {
 		LowWater:       c.LowWater,
 		Pulse:          gate,
 		Stopping:       func(ctx context.Context) { p.sessions.Disconnect(ctx, p.cfg.DrainTime) },
+	}
+}
+
+func (p *Proxy) beforeStoreWaits() {
+	if s := p.serving.Load(); s != nil {
+		s.BeforeWait()
 	}
 }
 

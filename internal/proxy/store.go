@@ -145,6 +145,7 @@ func localOptions(p *Proxy) local.Options {
 		DropWills:        !c.MetaModule,
 		NoWillGrace:      c.WillGrace == 0,
 		NoSync:           !c.SyncFlush,
+		BeforeWait:       p.beforeStoreWaits,
 		Logger:           p.log,
 	}
 }
@@ -175,6 +176,7 @@ func rocketmqOptions(ctx context.Context, p *Proxy) rocketmq.Options {
 			Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout, WillGrace: c.WillGrace,
 		},
 		FinalizeUpgrade: c.FinalizeUpgrade,
+		BeforeWait:      p.beforeStoreWaits,
 
 		StaticFirstTopics: c.StaticFirstTopics,
 		Cluster:           c.RocketMQCluster,

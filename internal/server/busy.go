@@ -56,6 +56,9 @@ func (b *busyClient) KeepAliveExpired() {}
 // Drained implements Client.
 func (b *busyClient) Drained() {}
 
+// Quiet implements Client.
+func (b *busyClient) Quiet() {}
+
 // Discarded implements Client.
 func (b *busyClient) Discarded(int, bool) {}
 

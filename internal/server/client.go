@@ -14,12 +14,13 @@ type Handler interface {
 	Accept(conn session.Conn, peer session.Peer) Client
 }
 
-// Client is what the server drives for one connection. Packet, Bad and MaxPacket are called one at a time, on
-// the goroutine that reads the connection; the others on any goroutine, also while Packet runs. After Closed
+// Client is what the server drives for one connection. Packet, Bad and MaxPacket are called one at a time, by
+// the connection's reader; the others on any goroutine, also while Packet runs. After Closed
 // nothing is called.
 type Client interface {
 	// Packet handles one packet; false: stop reading and close. body is a part of a buffer that is used again
-	// when Packet returns. While Packet blocks nothing more is read, and the keep-alive does not run.
+	// when Packet returns. While Packet blocks nothing more is read, and the keep-alive does not run. See
+	// session.Conn.Waits.
 	Packet(h mqtt.Header, body []byte) bool
 	// Bad is called instead of Packet, at most once, when what came is no packet or too large a one (*mqtt.Error). It
 	// answers as the version of the connection has it; the server closes afterwards.
@@ -38,6 +39,8 @@ type Client interface {
 	KeepAliveExpired()
 	// Drained is called once for each time that session.Conn.Full reported true, when there is room again.
 	Drained()
+	// Quiet is called once when no packet has arrived for some seconds. It must not block.
+	Quiet()
 	// Discarded is called before Closed if PUBLISH packets that were read ahead were not handled.
 	// If truncated is set, the socket may have held more.
 	Discarded(publishes int, truncated bool)

@@ -2,82 +2,82 @@ package server
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"io"
+	"math"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/coder/websocket"
 )
 
-// conn is one connection; the session sees it as session.Conn.
+// conn is one connection. The session sees it as session.Conn.
 //
-// One goroutine at a time reads it, from open until end (see run); none while it is parked. Another one, or a worker of the flusher's, writes while there is
-// something to write. Times are ticks of the scanner's.
+// It has one reader at a time: its event loop, or a goroutine of its own. It also has one writer at a
+// time, while there is output. Times are ticks of the scanner.
 type conn struct {
 	sock   sock
 	l      *listener
 	s      *Server
-	stream io.ReadWriter // MQTT's bytes: &sock, a *tls.Conn or a *wsStream
+	stream io.ReadWriter // the MQTT bytes: &sock, a *tls.Conn or a *wsStream
 	client Client        // set before opened
 	index  int           // in Server.conns; Server.mu guards it
 
-	// The reading goroutine's.
-	onReadable func(fd uintptr) bool // c.readable, made once
-	in         *chunk                // what was read and not yet handled; nil while nothing comes
-	ahead      *readAhead            // input that follows in; nil unless the client is throttled
-	readErr    error                 // what readable found
-	last       int                   // bytes of the last read
-	need       int                   // bytes of the packet that in holds the beginning of; 0: not known
-	maxPacket  int                   // 0: ask
+	// Only the reader uses these.
+	in         *chunk     // input that was not handled yet; nil while idle
+	ahead      *readAhead // input that follows in; nil unless the client is throttled
+	step       uint64     // of the loop that the reader may hold, or 0
+	last       int        // bytes of the last read
+	need       int        // size of the packet that begins in in; 0 if unknown
+	maxPacket  int        // 0 until connected
 	connected  bool
-	hot        bool // a read filled its buffer: use larger ones
-	unanswered bool // the last packet of a small read is one that nothing is sent back for: see quickAck
-	promised   bool // flusher.promise was called, and keep not yet
-	begun      int8 // see beginning
+	hot        bool // a read has filled its buffer, so larger ones are used
+	unanswered bool // the last packet of a small read gets no response; see quickAckFD
+	courtesy   bool // the connection exceeds Options.MaxConn, and is only told so
 
+	readiness atomic.Uint32
 	opened    atomic.Bool
-	courtesy  bool          // beyond Options.MaxConn: is told so
 	stop      atomic.Bool   // no more packets are handled
 	closeNext atomic.Bool   // StopReading was called
 	throttled atomic.Bool   // ReadAhead has been called
-	awake     atomic.Bool   // a goroutine reads or waits; the scanner has it parked when the connection is idle
-	parked    atomic.Int32  // descriptor + 1 while parked
-	full      atomic.Bool   // the queue went above its high-water mark, and not below the low one since
-	connectBy atomic.Uint32 // when CONNECT must have been accepted; 0: it was
-	keepAlive atomic.Uint32 // ticks without a packet; 0: for ever
-	active    atomic.Uint32 // when the last packet came; 0: packets are being handled
-	partial   atomic.Uint32 // when the last byte of an incomplete packet came; 0: none is
-	pending   atomic.Uint32 // since when there is something to write; 0: nothing
+	full      atomic.Bool   // the queue exceeded its high-water mark, and has not fallen to the low one
+	connectBy atomic.Uint32 // when CONNECT must have been accepted; 0 once it was
+	keepAlive atomic.Uint32 // ticks allowed without a packet; 0 for no limit
+	active    atomic.Uint32 // when the last packet arrived; 0 while packets are handled
+	partial   atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
+	pending   atomic.Uint32 // since when there is output, or 0
 	closeAt   atomic.Uint32 // when Close was called
 
-	mu        sync.Mutex // guards what follows; taken with the session's lock held, never held during IO or a callback
+	mu        sync.Mutex // guards the rest; comes after the session's lock, and is never held during I/O or a callback
 	out       queue
-	uncounted uint64 // packets that were queued since the last write
-	writing   int    // bytes of out that a worker of the flusher's has taken, and did not note yet as written
+	uncounted uint64 // packets queued since the last write
+	writing   int    // bytes of out that a loop is writing
 	over      int    // bytes queued since full
 	writer    writerState
-	asked     bool           // Full reported true and Drained is owed
-	closing   bool           // nothing more is queued; end when the queue is empty
+	writable  bool           // the socket has reported room since the last write began
+	asked     bool           // Full has returned true, so Drained is due
+	closing   bool           // nothing more is queued; the connection ends when the queue is empty
 	flushed   bool           // closing, and the queue was written
 	muted     bool           // a write failed, but the input of a throttled client is still being handled
 	dead      bool           // the socket is closed or broken
-	ended     bool           // Closed is being called or was: no more calls
-	lingers   bool           // nothing is left to write: end closes the socket
-	wake      chan struct{}  // closed for a goroutine that waits for any of these to change
+	ended     bool           // Closed is being called or was, so no other calls follow
+	lingers   bool           // nothing is left to write, and end closes the socket
+	wake      chan struct{}  // closed when any of these changes; see await
 	reason    string         // why the connection ended
-	calls     sync.WaitGroup // Drained and KeepAliveExpired under way
+	calls     sync.WaitGroup // running calls of Drained and KeepAliveExpired
 
-	next *conn // in the flusher's list; flusher.mu guards it
+	next *conn // in the outputList
 }
-
-// beginning is how many times packets are read before a connection stays on one goroutine.
-const beginning = 4
 
 // open does what is to be done before packets can be read, and then reads; on a goroutine of its own.
 func (c *conn) open() {
 	state, err := c.l.handshake(c)
+	if err == nil {
+		if err := c.sock.attach(c.s.loops.Load()); err != nil {
+			c.kill(readReason(err), false)
+		}
+	}
 	if err != nil {
 		c.s.stats.handshakes.Add(1)
 		if errors.Is(err, errNoHeader) || c.sock.early.bytes == 0 { // the log has it; and who closes at once looks whether the port is open
@@ -95,64 +95,62 @@ func (c *conn) open() {
 	}
 	c.active.Store(c.s.now())
 	c.opened.Store(true)
-	c.run()
+	c.serveAlone()
 }
 
-// run reads and handles packets until the connection ends or is parked. While it waits it holds no buffer, but its stack, and
-// a stack that was deep once stays large. So when the connection has been idle for a second the scanner pokes it, and it parks; and
-// what clients begin with, CONNECT above all, for which the session looks into the store, is handled on goroutines that end with it: in
-// a second thousands may connect.
-func (c *conn) run() {
-	c.awake.Store(true)
-	for {
-		err := c.receive()
-		switch {
+// tls returns the TLS layer of the connection, or nil.
+func (c *conn) tls() *tls.Conn {
+	stream := c.stream
+	if w, ok := stream.(*wsStream); ok {
+		stream = w.under
+	}
+	t, _ := stream.(*tls.Conn)
+	return t
+}
+
+// serveAlone is serve on a goroutine that holds no loop.
+func (c *conn) serveAlone() { c.serve(0, math.MaxInt) }
+
+// serve reads and handles packets until the connection ends, or an attached one has no more input. It
+// stops early after limit bytes, and the caller then remains the reader.
+func (c *conn) serve(step uint64, limit int) (n int, more bool) {
+	c.step = step
+	for !c.stop.Load() {
+		if n >= limit {
+			return n, true
+		}
+		switch err := c.receive(); {
 		case err == nil:
-			switch ok := c.packets(); {
-			case ok && c.connected && c.begun < beginning:
-				c.begun++
-				go c.run()
-				return
-			case ok:
-				continue
+			if n += c.last; !c.packets() {
+				c.stop.Store(true)
 			}
-		case isTimeout(err):
-			_ = c.sock.SetReadDeadline(time.Time{})
-			if !c.stop.Load() {
-				if c.s.parker == nil || !c.s.parker.park(c) {
-					go c.run() // at least on a small stack
-				}
-				return
+		case errors.Is(err, errWouldBlock):
+			if c.rest(); !c.stop.Load() && c.unclaim() {
+				return n, false
 			}
-		default:
+		case !errors.Is(err, os.ErrDeadlineExceeded): // else it was poked
 			c.kill(readReason(err), false)
 		}
-		c.end()
-		return
+	}
+	c.Waits()
+	c.end()
+	return n, false
+}
+
+// Waits implements session.Conn: the loop goes on without this goroutine.
+func (c *conn) Waits() {
+	if c.step != 0 {
+		c.sock.loop.Load().handOver(c.step)
+		c.step = 0
 	}
 }
 
-// claim reports whether the caller is the one who wakes c: it was parked until now.
-func (c *conn) claim() bool {
-	fd := c.parked.Swap(0)
-	if fd == 0 {
-		return false
-	}
-	c.s.parker.forget(int(fd)-1, c)
-	return true
-}
-
-// unpark lets a goroutine read c again if it is parked.
-func (c *conn) unpark() {
-	if c.claim() {
-		go c.run()
-	}
-}
-
-// poke makes a goroutine look at c's state: the one that reads, whose read fails with a timeout, or a new one.
+// poke interrupts the reader's wait for input, or starts a reader if there is none.
 func (c *conn) poke() {
-	c.sock.interrupt()
-	c.unpark()
+	_ = c.sock.SetReadDeadline(time.Unix(1, 0))
+	if c.claim(readable) {
+		go c.serveAlone()
+	}
 }
 
 // end finishes the connection: what is queued is written, the session is told, the client is given time to read it. In this order:
@@ -179,17 +177,13 @@ func (c *conn) end() {
 	dead := c.dead
 	c.mu.Unlock()
 	c.notifySession()
-	if ws, ok := c.stream.(*wsStream); ok {
-		if !dead {
-			ws.goodbye(websocket.StatusNormalClosure)
-		}
-		_ = ws.CloseNow()
-	} else if !dead {
+	if !dead {
 		b := c.s.inPool.get(minChunk)
 		c.sock.linger(c.s.opts.Linger, b.mem)
 		c.s.inPool.put(b)
 	}
 	_ = c.sock.Close()
+	c.sock.dropBacklog()
 	c.s.goroutines.Done()
 }
 
@@ -243,7 +237,6 @@ func (c *conn) kill(reason string, abort bool) {
 	} else {
 		_ = c.sock.Close()
 	}
-	c.unpark()
 }
 
 // dieLocked marks c dead.
@@ -253,8 +246,8 @@ func (c *conn) dieLocked(reason string) {
 		c.reason = reason
 	}
 	c.stop.Store(true)
-	if c.writer == writerIdle {
-		c.out.drop(&c.s.outPool)
+	if c.writer != writerBusy {
+		c.endWriterLocked()
 	}
 	c.wakeWaitersLocked()
 }
@@ -308,13 +301,12 @@ func (c *conn) adopt() {
 
 // readReason says why reading ended, for the log.
 func readReason(err error) string {
+	_, closeFrame := errors.AsType[closeFrameError](err)
 	switch {
 	case errors.Is(err, io.EOF):
 		return "closed by the client"
-	case errors.Is(err, errTextFrame):
-		return errTextFrame.Error()
-	case websocket.CloseStatus(err) != -1:
-		return "closed by the client, WebSocket status " + websocket.CloseStatus(err).String()
+	case closeFrame, errors.Is(err, errTextFrame):
+		return err.Error()
 	}
 	return "read failed: " + err.Error()
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// What a worker is writing at the moment does not wait for the client: a client that reads all it is sent is not full, however long the
-// worker is kept from noting that the kernel took it.
+// What a loop is writing at the moment does not wait for the client: a client that reads all it is sent is not full, however long the
+// loop is kept from noting that the kernel took it.
 func TestFullCountsWhatWaits(t *testing.T) {
 	const size, high = 1000, 64 << 10
 	h := start(t, Options{HighWater: high, LowWater: 1 << 10}, nil)
 	client, r := h.connect()
 	c := r.conn.(*conn)
-	testutil.Eventually(t, "the worker that wrote CONNACK is done, and this test is the next one", func() bool {
+	testutil.Eventually(t, "the loop that wrote CONNACK is done, and this test is the next one", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.wantWriterLocked()
@@ -31,14 +31,13 @@ func TestFullCountsWhatWaits(t *testing.T) {
 		}
 	}
 	queue()
-	op := newWriteOp(pieces)
-	if !c.gatherOutput(op) {
+	op := newWriteOp()
+	if !c.gatherOutput(&op) {
 		t.Fatal("dead")
 	}
-	if err := c.write(op); err != nil {
-		t.Fatal(err)
-	}
-	got := make([]byte, op.n)
+	n, _, err := c.writeAttached(&op)
+	testutil.Must(t, err)
+	got := make([]byte, n)
 	if _, err := io.ReadFull(client, got); err != nil {
 		t.Fatal(err)
 	}
@@ -52,8 +51,8 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	if !r.conn.Full() {
 		t.Error("not full, with more than HighWater that waits")
 	}
-	if c.settle(op.n, nil) {
-		c.s.flusher.push(c)
+	if c.settle(n, nil) {
+		c.startWriter()
 	}
 	rest := make([]byte, sent-len(got))
 	if _, err := io.ReadFull(client, rest); err != nil {

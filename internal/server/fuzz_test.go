@@ -30,6 +30,7 @@ func (n *note) KeepAliveExpired()        {}
 func (n *note) Discarded(int, bool)      {}
 func (n *note) CutOff(*mqtt.Error)       {}
 func (n *note) Drained()                 {}
+func (n *note) Quiet()                   {}
 func (n *note) Closed(string)            {}
 
 // FuzzFraming cuts a stream at arbitrary places and compares what the client is given with what is in the uncut stream. The

@@ -11,7 +11,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
@@ -70,13 +69,13 @@ func deep(kib int) byte {
 	return frame[0]
 }
 
-// The stack that CONNECT was handled on is not kept, also while the connection is not yet idle.
+// The stack that CONNECT was handled on is not kept.
 func TestStackOfConnect(t *testing.T) {
 	const (
 		count = 200
 		stack = 100 // KiB
 	)
-	h := start(t, Options{idle: time.Hour}, func(r *recorder) {
+	h := start(t, Options{}, func(r *recorder) {
 		r.packet = func(r *recorder, hd mqtt.Header, _ []byte) bool {
 			deep(stack)
 			return r.answer(hd)
@@ -117,7 +116,7 @@ func BenchmarkIdleConnections(b *testing.B) {
 	if _, err := io.ReadFull(out, make([]byte, len("connected"))); err != nil {
 		b.Fatal(err)
 	}
-	testutil.Eventually(b, "every connection is parked", func() bool { return parked(h) == count })
+	testutil.Eventually(b, "every connection is idle", func() bool { return countIdle(h) == count })
 	for b.Loop() {
 		b.ReportMetric(float64(resident(b)-before)/count, "B/conn")
 	}

@@ -193,7 +193,7 @@ func TestMaxConn(t *testing.T) {
 	h.connect()
 }
 
-// An idle connection holds no buffer, and goes on working on its new goroutine.
+// An idle connection holds no buffer and no goroutine.
 func TestIdleHoldsNothing(t *testing.T) {
 	h := start(t, Options{}, nil)
 	var conns []net.Conn
@@ -203,7 +203,7 @@ func TestIdleHoldsNothing(t *testing.T) {
 	}
 	for range 3 {
 		testutil.Eventually(t, "the buffers are given back", func() bool { s := h.Stats(); return s.Partial == 0 && s.Queued == 0 })
-		testutil.Eventually(t, "every connection is parked", func() bool { return parked(h) == len(conns) })
+		testutil.Eventually(t, "every connection is idle", func() bool { return countIdle(h) == len(conns) })
 		for _, c := range conns {
 			send(t, c, pingreq)
 			expect(t, c, pingresp)
@@ -211,11 +211,14 @@ func TestIdleHoldsNothing(t *testing.T) {
 	}
 }
 
-func parked(h *harness) (n int) {
+// isIdle reports whether the connection has no reader but its loop.
+func (c *conn) isIdle() bool { return c.readiness.Load()&claimed == 0 }
+
+func countIdle(h *harness) (n int) {
 	h.Server.mu.Lock()
 	defer h.Server.mu.Unlock()
 	for _, c := range h.conns {
-		if c.parked.Load() != 0 {
+		if c.isIdle() {
 			n++
 		}
 	}

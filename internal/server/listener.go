@@ -86,8 +86,7 @@ func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	config := net.ListenConfig{KeepAliveConfig: keepAlive} // TCP_NODELAY is the net package's default
-	nl, err := listen.TCP(ctx, &config, o.Addr)
+	nl, err := listen.TCP(ctx, listenConfig(), o.Addr) // package net sets TCP_NODELAY
 	if err != nil {
 		return nil, fmt.Errorf("listen for %s on %s: %w", o.Kind, o.Addr, err)
 	}
@@ -198,7 +197,8 @@ func acceptHint(err error) string {
 // newConn makes the connection of an accepted socket; the time for its CONNECT begins.
 func (l *listener) newConn(nc net.Conn) *conn {
 	c := &conn{l: l, s: l.s}
-	c.sock.Conn, c.sock.c, c.sock.fd = nc, c, -1
+	c.sock.nc, c.sock.c, c.sock.addr = nc, c, addrOf(nc)
+	c.readiness.Store(claimed | readable) // by open
 	c.stream = &c.sock
 	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
@@ -207,28 +207,25 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	return c
 }
 
-// handshake does what follows accept; on the connection's goroutine.
+// handshake reads the PROXY header and does the TLS handshake, on the connection's own goroutine.
 func (l *listener) handshake(c *conn) (*tls.ConnectionState, error) {
-	if l.web != nil { // HTTP has done it
-		return c.stream.(*wsStream).tls, nil
-	}
-	if err := c.sock.readHeader(); err != nil {
-		return nil, err
-	}
-	var state *tls.ConnectionState
-	if l.tls != nil {
-		t := tls.Server(&c.sock, l.tls)
-		if err := t.Handshake(); err != nil { // the scanner bounds it
-			return nil, fmt.Errorf("TLS handshake: %w", err)
+	if l.web == nil { // otherwise package http has done both
+		if err := c.sock.readHeader(); err != nil {
+			return nil, err
 		}
-		cs := t.ConnectionState()
-		c.stream, state = t, &cs
+		if l.tls != nil {
+			c.stream = tls.Server(&c.sock, l.tls)
+		}
 	}
-	if !l.s.opts.blocking {
-		c.sock.raw = rawConn(c.sock.Conn)
-		c.onReadable = c.readable
+	t := c.tls()
+	if t == nil {
+		return nil, nil
 	}
-	return state, nil
+	if err := t.Handshake(); err != nil { // the scanner bounds it
+		return nil, fmt.Errorf("TLS handshake: %w", err)
+	}
+	state := t.ConnectionState()
+	return &state, nil
 }
 
 // close stops accepting.

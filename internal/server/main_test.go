@@ -44,6 +44,7 @@ type recorder struct {
 	inPacket  atomic.Bool
 	drained   atomic.Int64
 	expired   atomic.Int64
+	quiet     atomic.Int64
 	discarded atomic.Int64
 	truncated atomic.Bool
 	over      atomic.Bool
@@ -112,6 +113,11 @@ func (r *recorder) Drained() {
 	if r.room != nil {
 		r.room <- struct{}{}
 	}
+}
+
+func (r *recorder) Quiet() {
+	r.alive("Quiet")
+	r.quiet.Add(1)
 }
 
 func (r *recorder) CutOff(e *mqtt.Error) {

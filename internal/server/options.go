@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"runtime"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/pulse"
 )
 
@@ -44,14 +44,31 @@ type Options struct {
 	// Pulse is waited for before what was read is handled, and before what is queued is written [it is always open].
 	Pulse *pulse.Pulse
 
+	// Batcher is notified of the turns of the event loops [nobody].
+	Batcher Batcher
+
 	// Stopping is the second step of Shutdown: tell the clients and close their connections [nothing]. ctx is Shutdown's.
 	Stopping func(ctx context.Context)
 
 	tick     time.Duration // how often connections are looked at [a tenth of the shortest timeout, 10 ms to 500 ms]
-	idle     time.Duration // when a connection on which nothing comes is parked [1 s]
-	blocking bool          // use the portable way of reading and writing, which other systems than Linux have
-	flushers int           // goroutines that write [GOMAXPROCS]
+	quiet    time.Duration // without a packet, until Client.Quiet [5 s]
+	blocking bool          // use no event loops, as on other systems than Linux
+	loops    int           // [one per core, at most maxLoops]
 }
+
+// Batcher is a store that commits everything that one turn of an event loop appends as one batch.
+type Batcher interface {
+	// BeginBatch promises that EndBatch follows soon. Calls of different loops overlap.
+	BeginBatch()
+	// EndBatch may commit and deliver the batch itself. It calls Server.BeforeWait before it waits for the
+	// disk.
+	EndBatch()
+}
+
+type noBatcher struct{}
+
+func (noBatcher) BeginBatch() {}
+func (noBatcher) EndBatch()   {}
 
 // Validate reports the first value that makes no sense, by its name.
 func (o *Options) Validate() error {
@@ -109,8 +126,11 @@ func (o *Options) withDefaults() Options {
 	}
 	shortest := min(d.ConnectTimeout, d.PacketTimeout, d.WriteTimeout, d.CloseTimeout)
 	orInt(&d.tick, min(max(shortest/10, 10*time.Millisecond), 500*time.Millisecond))
-	orInt(&d.idle, time.Second)
-	orInt(&d.flushers, runtime.GOMAXPROCS(0))
+	orInt(&d.quiet, 5*time.Second)
+	orInt(&d.loops, min(cores.Count(), maxLoops))
+	if d.Batcher == nil {
+		d.Batcher = noBatcher{}
+	}
 	return d
 }
 

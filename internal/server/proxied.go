@@ -38,7 +38,7 @@ func (s *sock) readHeader() error {
 		return nil
 	}
 	p.once.Do(func() {
-		r := bufio.NewReaderSize(s.Conn, minChunk)
+		r := bufio.NewReaderSize(s.nc, minChunk)
 		h, err := proxyproto.Read(r)
 		if err != nil {
 			p.err = errNoHeader

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"sync"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 )
@@ -68,7 +67,13 @@ func (c *conn) runReadAhead(a *readAhead) {
 		n, err := c.stream.Read(chunk)
 		c.s.stats.bytesIn.Add(uint64(n))
 		c.s.readAhead.Add(int64(n))
-		more = c.bufferReadAhead(a, chunk[:n], err)
+		drained := errors.Is(err, errWouldBlock)
+		if drained {
+			err = nil
+		}
+		if more = c.bufferReadAhead(a, chunk[:n], err); more && drained {
+			c.awaitInput()
+		}
 	}
 }
 
@@ -82,13 +87,6 @@ func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 		c.answerPingsLocked(a)
 	}
 	a.changed.Broadcast()
-	if isTimeout(err) && a.wanted && c.sock.raw != nil { // the scanner took the connection for idle
-		_ = c.sock.SetReadDeadline(time.Time{})
-		c.awake.Store(true)
-		if !c.stop.Load() {
-			err = nil
-		}
-	}
 	for err == nil && a.wanted && c.isReadAheadFull(len(a.buf)) {
 		a.full = true
 		a.changed.Wait()
@@ -137,7 +135,7 @@ func (c *conn) receiveAhead() error {
 	a := c.ahead
 	a.mu.Lock()
 	for a.scanned == 0 && a.running {
-		a.wanted = false
+		c.stopReadAheadLocked(a)
 		a.changed.Wait()
 	}
 	if a.scanned == 0 {
@@ -157,6 +155,13 @@ func (c *conn) receiveAhead() error {
 	return nil
 }
 
+// stopReadAheadLocked ends the goroutine after its current read, which on an attached socket is at once.
+func (c *conn) stopReadAheadLocked(a *readAhead) {
+	a.wanted = false
+	a.changed.Broadcast()
+	c.claim(readable)
+}
+
 // endReadAhead waits for the goroutine that reads ahead, and reports the messages that will not be
 // handled. The socket is closed or its reads are interrupted. unhandled is what is left of c.in.
 func (c *conn) endReadAhead(unhandled []byte) {
@@ -165,8 +170,7 @@ func (c *conn) endReadAhead(unhandled []byte) {
 		return
 	}
 	a.mu.Lock()
-	a.wanted = false
-	a.changed.Broadcast()
+	c.stopReadAheadLocked(a)
 	for a.running {
 		a.changed.Wait()
 	}
@@ -193,22 +197,16 @@ func countPublishes(b []byte) (n int) {
 }
 
 // Gone implements session.Conn.
-func (c *conn) Gone() (gone bool) {
+func (c *conn) Gone() bool {
 	if c.stop.Load() {
 		return true
 	}
 	in := c.in
-	if c.sock.raw == nil || c.ahead != nil || in.r < in.w || len(in.free()) == 0 {
+	if !c.sock.isAttached() || c.ahead != nil || in.r < in.w || len(in.free()) == 0 {
 		return false
 	}
-	_ = c.sock.raw.Read(func(fd uintptr) bool {
-		c.sock.fd = int(fd)
-		n, err := c.stream.Read(in.free())
-		c.sock.fd = -1
-		in.w += n // handled after the current packet
-		c.s.stats.bytesIn.Add(uint64(n))
-		gone = n == 0 && err != nil && !errors.Is(err, errWouldBlock)
-		return true
-	})
-	return gone
+	n, err := c.stream.Read(in.free())
+	in.w += n // handled after the current packet
+	c.s.stats.bytesIn.Add(uint64(n))
+	return n == 0 && err != nil && !errors.Is(err, errWouldBlock)
 }

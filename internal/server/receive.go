@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"runtime"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
@@ -17,55 +16,33 @@ const (
 	freeGrowth = 64 << 10 // a packet's buffer may grow to this whatever Options.MaxPartial says
 )
 
-// receive waits until something came and reads it into c.in. While it waits in a callback of raw.Read and no packet is
-// incomplete, it holds no buffer.
+// receive reads into c.in. An attached connection gets errWouldBlock instead of waiting.
 func (c *conn) receive() error {
 	if c.ahead != nil {
 		return c.receiveAhead()
 	}
-	if c.sock.raw == nil {
-		return c.receiveBlocking()
+	if !c.sock.isAttached() {
+		c.shrink()
 	}
-	c.readErr = nil
-	if err := c.sock.raw.Read(c.onReadable); err != nil {
-		return err
-	}
-	return c.readErr
-}
-
-// readable reads what there is; false: nothing, wait.
-func (c *conn) readable(fd uintptr) bool {
-	c.sock.fd = int(fd)
-	defer func() { c.sock.fd = -1 }()
 	for {
 		n, err := c.stream.Read(c.space())
-		switch {
-		case n > 0:
+		if n > 0 {
 			c.got(n)
-			return true
-		case err == nil:
-		case errors.Is(err, errWouldBlock):
-			if c.unanswered {
-				c.unanswered = false
-				quickAck(fd)
-			}
-			c.shrink()
-			return false
-		default:
-			c.readErr = err
-			return true
+			return nil
+		}
+		if err != nil {
+			return err
 		}
 	}
 }
 
-func (c *conn) receiveBlocking() error {
-	c.shrink()
-	n, err := c.stream.Read(c.space())
-	if n > 0 {
-		c.got(n)
-		return nil
+// rest prepares an attached connection to be idle.
+func (c *conn) rest() {
+	if c.unanswered {
+		c.unanswered = false
+		c.sock.control(quickAckFD)
 	}
-	return err
+	c.shrink()
 }
 
 // space is where to read to; it is never empty. A full buffer holds the beginning of a packet, and grows to at most twice what came
@@ -121,10 +98,6 @@ func (c *conn) packets() bool {
 	c.s.opts.Pulse.Wait()
 	handled, ok := c.handle()
 	c.s.stats.packetsIn.Add(uint64(handled))
-	if c.unanswered && c.sock.raw == nil {
-		c.unanswered = false
-		c.sock.quickAck()
-	}
 	if handled > 0 || c.last >= aliveBytes {
 		before = c.s.now()
 	}
@@ -169,16 +142,19 @@ func (c *conn) handle() (handled int, ok bool) {
 // only be answered with more.
 func (c *conn) packet(h mqtt.Header, body []byte) bool {
 	if c.full.Load() {
-		c.await(func() bool { return c.over <= c.s.opts.HardCap/16 || c.dead || c.stop.Load() })
+		c.awaitOutputRoom()
 	}
-	if !c.connected { // all of CONNECT is there: who only opens connections gets no stack for it
+	if !c.connected {
+		c.Waits()
 		growStack()
+	} else if !isQuick(h.Type) {
+		c.Waits()
 	}
 	if c.stop.Load() {
 		return false
 	}
 	c.in.r += c.need // ReadAhead and Gone look at what follows this packet
-	if !c.hand(h, body) {
+	if !c.client.Packet(h, body) {
 		return false
 	}
 	if !c.connected && c.client.Connected() {
@@ -188,8 +164,11 @@ func (c *conn) packet(h mqtt.Header, body []byte) bool {
 	return true
 }
 
-// growStack makes room on the goroutine's stack, once, for what CONNECT needs below it. Without it the stack grows step by step while it is deep, and each time all
-// of it is copied: a twelfth of what a CONNECT costs.
+// isQuick reports whether the session handles such a packet without blocking, or calls Waits first.
+func isQuick(t mqtt.Type) bool { return t >= mqtt.PUBLISH && t <= mqtt.PUBCOMP || t == mqtt.PINGREQ }
+
+// growStack makes room for CONNECT while the stack is still shallow. Growing it step by step, and copying
+// it each time, would be an eighth of the cost of a CONNECT.
 //
 //go:noinline
 func growStack() {
@@ -197,22 +176,14 @@ func growStack() {
 	runtime.KeepAlive(&room)
 }
 
-// hand calls Packet. What a message of QoS 0 that came alone is to become, this goroutine writes itself: handling it waits for nothing, or calls Waits first.
-func (c *conn) hand(h mqtt.Header, body []byte) bool {
-	if c.last > alone || h.Type != mqtt.PUBLISH || h.Flags != 0 {
-		return c.client.Packet(h, body)
-	}
-	c.s.flusher.promise()
-	c.promised = true
-	defer c.Waits()
-	return c.client.Packet(h, body)
-}
-
-// Waits implements session.Conn: others write what this goroutine has promised to.
-func (c *conn) Waits() {
-	if c.promised {
-		c.promised = false
-		c.s.flusher.keep()
+func (c *conn) awaitOutputRoom() {
+	hasRoom := func() bool { return c.over <= c.s.opts.HardCap/16 || c.dead || c.stop.Load() }
+	c.mu.Lock()
+	ok := hasRoom()
+	c.mu.Unlock()
+	if !ok {
+		c.Waits()
+		c.await(hasRoom)
 	}
 }
 

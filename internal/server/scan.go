@@ -24,7 +24,7 @@ func (s *Server) ticks(d time.Duration) uint32 {
 func since(now, then uint32) int32 { return int32(now - then) }
 
 // limits are the timeouts of Options in ticks.
-type limits struct{ connect, packet, write, close, idle int32 }
+type limits struct{ connect, packet, write, close, quiet int32 }
 
 // scanBatch is how many connections are taken from the list at a time.
 const scanBatch = 512
@@ -40,6 +40,9 @@ func (s *Server) scan() {
 			return
 		}
 		now := s.clock.Add(1)
+		if ls := s.loops.Load(); ls != nil {
+			ls.handOverStuck()
+		}
 		var batch [scanBatch]*conn
 		for i := 0; ; i += scanBatch {
 			n := s.batch(batch[:], i)
@@ -60,7 +63,7 @@ func (s *Server) batch(b []*conn, i int) int {
 	return copy(b, s.conns[min(i, len(s.conns)):])
 }
 
-// checkDeadlines closes or wakes c when it is time.
+// checkDeadlines closes c if a timeout has expired.
 func (c *conn) checkDeadlines(now uint32) {
 	t := &c.s.limits
 	if by := c.connectBy.Load(); by != 0 && since(now, by) >= 0 {
@@ -89,10 +92,22 @@ func (c *conn) checkDeadlines(now uint32) {
 	if k := c.keepAlive.Load(); k != 0 && idle > int32(k) {
 		c.keepAlive.Store(0)
 		c.keepAliveExpired()
-		return
+	} else if idle == t.quiet {
+		c.notifyQuiet()
 	}
-	if idle > t.idle && c.sock.raw != nil && c.awake.CompareAndSwap(true, false) {
-		c.sock.interrupt()
+}
+
+// notifyQuiet starts no goroutine, because a whole fleet may fall quiet in one tick.
+func (c *conn) notifyQuiet() {
+	c.mu.Lock()
+	ended := c.ended
+	if !ended {
+		c.calls.Add(1)
+	}
+	c.mu.Unlock()
+	if !ended {
+		c.client.Quiet()
+		c.calls.Done()
 	}
 }
 

@@ -1,14 +1,15 @@
-// Package server listens for MQTT over TCP, TLS, WebSocket and WebSocket over TLS, cuts what comes into packets, and writes what the
-// sessions send.
+// Package server listens for MQTT over TCP, TLS, WebSocket and secure WebSocket. It splits the input into
+// packets and writes the output of the sessions.
 //
-// New, Listen for each address, Start; later Shutdown. Each connection drives one Client, which Options.Handler
-// makes, and is its session.Conn. What the package promises:
+// Call New, Listen for each address, and Start; later Shutdown. Each connection drives one Client, which
+// Options.Handler creates, and is its session.Conn. The package guarantees:
 //
-//   - A connection on which nothing comes holds no buffer and one goroutine with the smallest stack (TCP and TLS, on
-//     Linux). What a packet claims to be long costs nothing; memory grows with the bytes that came.
-//   - Send never waits. What is queued for a client is bounded, and so is what is queued for all together; a client that does
-//     not read is closed in bounded time, as is one that does not write what it began.
-//   - No timer, no deadline and no goroutine is made for a packet; a scanner enforces all timeouts.
+//   - On Linux an idle connection has no buffer and no goroutine (loop.go). Elsewhere, and for in-process
+//     connections, it has one of each. Memory grows with the bytes that arrive, not with the length that
+//     a packet claims.
+//   - Send never blocks. The output queued for each client is bounded, and so is the total. A client that
+//     stops reading, or does not finish a packet, is disconnected after a timeout.
+//   - A packet creates no timer and sets no deadline. A scanner enforces all timeouts.
 package server
 
 import (
@@ -30,10 +31,9 @@ type Server struct {
 	log       *slog.Logger
 	seldom    *throttle.Logger // for what clients cause
 	limits    limits
-	inPool    pool // what is read
-	outPool   pool // what is queued
-	flusher   flusher
-	parker    *parker // nil: there is none
+	inPool    pool                  // what is read
+	outPool   pool                  // what is queued
+	loops     atomic.Pointer[loops] // nil if there are none
 	stats     counters
 	readAhead atomic.Int64  // bytes in the read-ahead buffers of all connections
 	clock     atomic.Uint32 // ticks
@@ -60,13 +60,12 @@ func New(o Options) (*Server, error) {
 	s := &Server{opts: o.withDefaults(), stopScan: make(chan struct{}), scanned: make(chan struct{})}
 	s.log = s.opts.Log
 	s.seldom = throttle.New(s.log, 10*time.Second, time.Now)
-	s.flusher.most, s.flusher.worker = s.opts.flushers, s.flusher.work
 	s.limits = limits{
 		connect: int32(s.ticks(s.opts.ConnectTimeout)),
 		packet:  int32(s.ticks(s.opts.PacketTimeout)),
 		write:   int32(s.ticks(s.opts.WriteTimeout)),
+		quiet:   int32(s.ticks(s.opts.quiet)),
 		close:   int32(s.ticks(s.opts.CloseTimeout)),
-		idle:    int32(s.ticks(s.opts.idle)),
 	}
 	if err := s.fit(openFiles()); err != nil {
 		return nil, err
@@ -82,14 +81,30 @@ func (s *Server) Start() error {
 		return errors.New("server: already started")
 	}
 	s.started = true
-	if s.parker, _ = newParker(); s.parker == nil {
-		s.log.Debug("idle connections keep a goroutine each")
-	}
 	go s.scan()
 	for _, l := range s.listeners {
-		s.goroutines.Go(l.serve)
+		s.serveLocked(l)
 	}
 	return nil
+}
+
+// serveLocked starts to accept on l. The event loops start with the first listener.
+func (s *Server) serveLocked(l *listener) {
+	if s.loops.Load() == nil && !s.opts.blocking {
+		ls, err := startLoops(s.opts.loops, s.opts.Batcher)
+		if s.loops.Store(ls); err != nil {
+			s.log.Debug("there are no event loops; each connection has a goroutine", "err", err)
+		}
+	}
+	s.goroutines.Go(l.serve)
+}
+
+// BeforeWait is to be called by a goroutine that is about to block inside Client.Packet and cannot call
+// session.Conn.Waits. It is harmless on any other goroutine.
+func (s *Server) BeforeWait() {
+	if ls := s.loops.Load(); ls != nil {
+		ls.handOverAll()
+	}
 }
 
 // add takes l, and starts it if the others are.
@@ -101,7 +116,7 @@ func (s *Server) add(l *listener) error {
 	}
 	s.listeners = append(s.listeners, l)
 	if s.started {
-		s.goroutines.Go(l.serve)
+		s.serveLocked(l)
 	}
 	return nil
 }

@@ -85,7 +85,6 @@ func (s *Server) wait(ctx context.Context) error {
 	done := make(chan struct{})
 	go func() {
 		s.goroutines.Wait()
-		s.flusher.running.Wait()
 		close(done)
 	}()
 	select {
@@ -95,8 +94,8 @@ func (s *Server) wait(ctx context.Context) error {
 	}
 	s.stopRest.Do(func() {
 		close(s.stopScan)
-		if s.parker != nil {
-			s.parker.close()
+		if ls := s.loops.Load(); ls != nil {
+			ls.stop()
 		}
 	})
 	<-s.scanned

@@ -16,7 +16,11 @@ import (
 func TestSocketOptions(t *testing.T) {
 	h := start(t, Options{}, nil)
 	_, r := h.connect()
-	err := r.conn.(*conn).sock.raw.Control(func(fd uintptr) {
+	s := &r.conn.(*conn).sock
+	if !s.isAttached() {
+		t.Fatal("the socket is not attached")
+	}
+	s.control(func(fd int) {
 		for _, o := range []struct {
 			name          string
 			level, option int
@@ -25,16 +29,14 @@ func TestSocketOptions(t *testing.T) {
 			{"TCP_NODELAY", unix.IPPROTO_TCP, unix.TCP_NODELAY, 1},
 			{"SO_KEEPALIVE", unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
 			{"TCP_KEEPIDLE", unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(keepAlive.Idle.Seconds())},
+			{"TCP_KEEPINTVL", unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(keepAlive.Interval.Seconds())},
 			{"TCP_KEEPCNT", unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAlive.Count},
 		} {
-			if got, err := unix.GetsockoptInt(int(fd), o.level, o.option); err != nil || got != o.want {
+			if got, err := unix.GetsockoptInt(fd, o.level, o.option); err != nil || got != o.want {
 				t.Errorf("%s is %d, error %v, want %d", o.name, got, err, o.want)
 			}
 		}
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A client with Nagle's algorithm sends a packet that gets no answer, and then one that does: it holds that back until the first was acknowledged. Were it to wait for the kernel's

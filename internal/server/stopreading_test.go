@@ -9,15 +9,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
 )
 
-// After StopReading the session is told of its end first, and can be sent something still: while it is read from, while it is parked, and whatever carries it.
+// After StopReading the session is told of its end first, and can be sent something still: while it is read from, while it is idle, and whatever carries it.
 func TestSessionIsToldFirst(t *testing.T) {
 	ours := newAuthority(t)
-	o := Options{idle: 20 * time.Millisecond}
-	h := start(t, o, nil, Listener{Kind: TCP}, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})}, Listener{Kind: WS})
+	h := start(t, Options{}, nil, Listener{Kind: TCP}, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})}, Listener{Kind: WS})
 
 	plain, ofPlain := h.connect()
 	parked, ofParked := h.connect()
-	testutil.Eventually(t, "the connection is parked", func() bool { return ofParked.conn.(*conn).parked.Load() != 0 })
+	testutil.Eventually(t, "the connection is idle", ofParked.conn.(*conn).isIdle)
 	secure, err := tls.Dial("tcp", h.addr[TLS], ours.client(nil, 0))
 	if err != nil {
 		t.Fatal(err)

@@ -213,7 +213,7 @@ func TestTLSFraming(t *testing.T) {
 					t.Error("other packets than were sent")
 				}
 				if !o.blocking {
-					testutil.Eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && parked(h) == 1 })
+					testutil.Eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && countIdle(h) == 1 })
 				}
 				send(t, c, disconnect)
 				if reason := r.waitClosed(); reason != "closed by the server" {

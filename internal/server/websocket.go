@@ -1,19 +1,17 @@
 package server
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
-	"errors"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/coder/websocket"
+	"github.com/gobwas/ws"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
 )
@@ -22,8 +20,6 @@ const headerBytes = 8 << 10
 
 // subprotocols are what clients may ask for [MQTT-6.0.0-3]; those of MQTT 3.1 have a name of their own.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
-
-var errTextFrame = errors.New("a WebSocket frame that is not binary")
 
 type connKey struct{}
 
@@ -58,20 +54,25 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 		http.Error(w, fault.Reason, code)
 		return
 	}
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{ // answers with the sub-protocol [MQTT-6.0.0-4]
-		Subprotocols:       subprotocols,
-		InsecureSkipVerify: true, // checkRequest has looked at the origin
-	}) // no compression: no bombs
+	// The response names the sub-protocol [MQTT-6.0.0-4]. It offers no compression, and thus no bombs.
+	nc, buffered, _, err := ws.HTTPUpgrader{Protocol: isSubprotocol}.Upgrade(r, w)
 	if err != nil {
 		l.s.stats.handshakes.Add(1)
 		l.refuse(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", Facts: []any{"err", err}})
+		if nc != nil { // otherwise package http still owns it
+			_ = nc.Close()
+		}
 		return
 	}
-	ws.SetReadLimit(-1) // a message has no meaning in MQTT; packets are limited
-	c.stream = &wsStream{Conn: ws, c: c, tls: r.TLS, client: client}
+	early, _ := buffered.Peek(buffered.Reader.Buffered())
+	c.stream = &wsStream{c: c, under: nc, client: client, early: bytes.Clone(early)}
 	if !l.s.startConn(c) {
-		_ = ws.CloseNow()
+		_ = nc.Close()
 	}
+}
+
+func isSubprotocol(name string) bool {
+	return slices.Contains(subprotocols, strings.ToLower(strings.TrimSpace(name)))
 }
 
 // checkRequest returns the client's address. If the request gets no WebSocket, it also returns the
@@ -100,57 +101,10 @@ func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client ne
 func offersMQTT(h http.Header) bool {
 	for _, line := range h.Values("Sec-WebSocket-Protocol") {
 		for name := range strings.SplitSeq(line, ",") {
-			if slices.Contains(subprotocols, strings.ToLower(strings.TrimSpace(name))) {
+			if isSubprotocol(name) {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-// wsStream is the bytes in the binary frames of a WebSocket, as if there were no frames [MQTT-6.0.0-2].
-type wsStream struct {
-	*websocket.Conn
-	c       *conn
-	tls     *tls.ConnectionState
-	client  netip.AddrPort // from X-Forwarded-For, or the peer of the socket
-	message io.Reader      // of the message that is being read; nil between messages
-}
-
-// Read reads from one message, waiting for it; not at the same time on two goroutines.
-func (w *wsStream) Read(b []byte) (int, error) {
-	for {
-		if w.message == nil {
-			kind, message, err := w.Reader(context.Background())
-			if err != nil {
-				return 0, err
-			}
-			if kind != websocket.MessageBinary { // [MQTT-6.0.0-1]
-				w.goodbye(websocket.StatusUnsupportedData)
-				return 0, errTextFrame
-			}
-			w.message = message
-		}
-		n, err := w.message.Read(b)
-		if errors.Is(err, io.EOF) {
-			w.message, err = nil, nil
-		}
-		if n > 0 || err != nil {
-			return n, err
-		}
-	}
-}
-
-// goodbye closes, and gives the client a bounded time to answer.
-func (w *wsStream) goodbye(status websocket.StatusCode) {
-	_ = w.c.sock.SetReadDeadline(time.Now().Add(w.c.s.opts.Linger))
-	_ = w.Close(status, "")
-}
-
-// Write writes b as one binary message.
-func (w *wsStream) Write(b []byte) (int, error) {
-	if err := w.Conn.Write(context.Background(), websocket.MessageBinary, b); err != nil {
-		return 0, err
-	}
-	return len(b), nil
 }

@@ -1,25 +1,28 @@
 package server
 
 import (
-	"crypto/tls"
 	"errors"
 	"net"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+
+	"github.com/gobwas/ws"
 )
 
 // writerState says who writes what is queued.
 type writerState uint8
 
 const (
-	writerIdle writerState = iota // nobody; nothing is queued
-	writerBusy                    // a worker of the flusher's, or a goroutine in writeAll
+	writerIdle    writerState = iota // nobody; nothing is queued
+	writerBusy                       // it is in the outputList or being written, or a goroutine is in writeAll
+	writerBlocked                    // an attached socket is full, and its loop waits for room
 )
 
 const (
-	pieces    = 32        // most pieces in one write
-	turnBytes = 256 << 10 // about what one connection may write before another has its turn
-	pressed   = 4 << 10   // what a connection may queue when all together are above Options.MaxQueued
+	pieces     = 32        // most pieces in one write
+	turnBytes  = 256 << 10 // about what one connection may write before another has its turn
+	maxEncoded = 64 << 10  // the same for TLS and WebSocket, whose output may have to be copied
+	pressed    = 4 << 10   // what a connection may queue when all together are above Options.MaxQueued
 )
 
 // Send implements session.Conn.
@@ -48,7 +51,7 @@ func (c *conn) send(b, payload []byte) {
 		c.s.stats.slow.Add(1)
 		e := &mqtt.Error{Reason: "too much was queued that the client did not read", Facts: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", tooSlow}}
 		c.dieLocked(e.Reason)
-		c.callLocked(func() { c.sock.abort(); c.unpark(); c.client.CutOff(e) }) // closing a socket may wait; a sender must not
+		c.callLocked(func() { c.sock.abort(); c.client.CutOff(e) }) // closing a socket may wait; a sender must not
 	}
 	c.mu.Unlock()
 	if start {
@@ -111,45 +114,69 @@ func (c *conn) wantWriterLocked() bool {
 	return true
 }
 
+func (c *conn) wantWriter() {
+	c.mu.Lock()
+	start := !c.dead && !c.flushed && c.wantWriterLocked()
+	c.mu.Unlock()
+	if start {
+		c.startWriter()
+	}
+}
+
 func (c *conn) startWriter() {
-	if c.direct() {
-		c.s.flusher.push(c)
+	if l := c.sock.loop.Load(); l != nil {
+		l.loops.output.push(c)
 	} else {
 		go c.writeAll()
 	}
 }
 
-// direct reports whether MQTT's bytes go to the socket as they are, and whether they fit can be seen.
-func (c *conn) direct() bool { return c.sock.raw != nil && c.stream == &c.sock }
-
-// writeAll writes until nothing is queued, waiting as long as it takes; the scanner bounds that.
+// writeAll is the writer of a connection that is not attached. The scanner bounds how long it blocks.
 func (c *conn) writeAll() {
-	op := newWriteOp(pieces / 4)
-	op.wait = true
-	for c.gatherOutput(op) {
-		err := c.write(op)
-		if !c.settle(op.n, err) {
+	op := newWriteOp()
+	for c.gatherOutput(&op) {
+		if !c.settle(c.writeStream(op.bufs, turnBytes)) {
 			return
 		}
 	}
 }
 
-// flush writes once without waiting, on a worker.
+// flush writes once to an attached connection. It does not block.
 func (c *conn) flush(op *writeOp) {
 	if !c.gatherOutput(op) {
 		return
 	}
-	err := c.write(op)
-	switch {
-	case !c.settle(op.n, err):
-	case op.n == 0:
-		go c.writeAll() // the socket is full: waiting is for a goroutine of its own
-	default:
-		c.s.flusher.push(c)
+	n, socketFull, err := c.writeAttached(op)
+	clear(op.bufs)
+	if !c.settle(n, err) {
+		return
+	}
+	c.mu.Lock()
+	blocked := (socketFull || !c.sock.backlog.isEmpty()) && !c.writable && !c.dead
+	if blocked {
+		c.writer = writerBlocked
+	}
+	c.mu.Unlock()
+	if !blocked {
+		c.startWriter()
 	}
 }
 
-// gatherOutput gathers the packets for the connection's next write; false: the connection is dead and the writer has ended.
+// noteWritable is called by the loop when the socket has room.
+func (c *conn) noteWritable() {
+	c.mu.Lock()
+	resume := c.writer == writerBlocked
+	if c.writable = true; resume {
+		c.writer = writerBusy
+	}
+	c.mu.Unlock()
+	if resume {
+		c.startWriter()
+	}
+}
+
+// gatherOutput collects the packets for the next write. If the connection is dead, it ends the writer
+// and returns false.
 func (c *conn) gatherOutput(op *writeOp) bool {
 	c.s.opts.Pulse.Wait()
 	c.mu.Lock()
@@ -159,35 +186,34 @@ func (c *conn) gatherOutput(op *writeOp) bool {
 		return false
 	}
 	op.bufs = c.out.gather(op.bufs[:0], turnBytes)
-	if !op.wait { // else they may wait for ever
-		c.writing = op.size()
+	if c.sock.isAttached() { // a blocking write may never end
+		c.writing, c.writable = op.size(), false
 	}
 	return true
 }
 
-// write writes op.bufs, or what fits of them, and sets op.n.
-func (c *conn) write(op *writeOp) error {
-	op.n, op.err = 0, nil
-	if len(op.bufs) == 0 {
-		return nil
-	}
-	if c.direct() {
-		if err := c.sock.raw.Write(op.try); err != nil {
-			return err
+func (c *conn) writeAttached(op *writeOp) (n int, socketFull bool, err error) {
+	switch {
+	case c.sock.backlog != nil:
+		if err = c.sock.writeBacklog(); err == nil && c.sock.backlog.isEmpty() {
+			n, err = c.writeStream(op.bufs, maxEncoded)
 		}
-		if op.n > 0 {
-			c.sock.wrote.Store(c.s.now())
-		}
-		return op.err
+	case len(op.bufs) > 0:
+		n, err = c.sock.writeAttached(op.bufs)
+		socketFull = n < op.size()
 	}
-	for _, b := range op.bufs {
-		n, err := c.stream.Write(b)
-		op.n += n
-		if err != nil {
-			return err
+	return n, socketFull, err
+}
+
+// writeStream writes up to limit bytes of bufs.
+func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
+	for _, b := range bufs {
+		n, err := c.stream.Write(b[:min(len(b), limit-written)])
+		if written += n; err != nil || written == limit {
+			return written, err
 		}
 	}
-	return nil
+	return written, nil
 }
 
 // settle notes that n bytes were written; false: the writer has ended.
@@ -218,16 +244,13 @@ func (c *conn) settle(n int, err error) bool {
 		return false
 	}
 	c.noteRoomLocked()
-	more := c.out.size > 0
+	more := c.out.size > 0 || !c.sock.backlog.isEmpty()
 	finish := !more && c.closing
 	if !more && !finish {
 		c.endWriterLocked()
 	}
 	c.mu.Unlock()
-	if finish {
-		c.finish()
-	}
-	return more
+	return more || finish && !c.finish()
 }
 
 // noteRoomLocked lets the session and the reader go on when there is room again.
@@ -256,21 +279,25 @@ func (c *conn) endWriterLocked() {
 	}
 }
 
-// finish says that nothing more comes when everything was written, and makes the reading goroutine end the connection.
-func (c *conn) finish() {
-	switch s := c.stream.(type) {
-	case *wsStream: // its goodbye waits for an answer: see end
-	case *tls.Conn:
-		_ = s.CloseWrite()
-		c.sock.closeWrite()
-	default:
-		c.sock.closeWrite()
+// finish ends the output after everything was written, and has the reader end the connection. It
+// returns false if it has to be called again, because the socket did not take the last frames.
+func (c *conn) finish() bool {
+	if w, ok := c.stream.(*wsStream); ok {
+		w.sendClose(ws.StatusNormalClosure)
 	}
-	c.poke() // before flushed is set, when lingering sets a deadline of its own
+	if t := c.tls(); t != nil {
+		_ = t.CloseWrite()
+	}
+	if !c.sock.backlog.isEmpty() {
+		return false
+	}
+	c.sock.closeWrite()
+	c.poke() // before flushed is set, or it would interrupt linger
 	c.mu.Lock()
 	c.flushed = true
 	c.endWriterLocked()
 	c.mu.Unlock()
+	return true
 }
 
 func writeReason(err error) string {
@@ -280,20 +307,10 @@ func writeReason(err error) string {
 	return "write failed: " + err.Error()
 }
 
-// writeOp is one write to a socket, with memory that is used again.
-type writeOp struct {
-	bufs [][]byte
-	n    int // bytes that were written
-	err  error
-	wait bool // until something fits
-	try  func(fd uintptr) bool
-}
+// writeOp is the reusable memory of a write.
+type writeOp struct{ bufs [][]byte }
 
-func newWriteOp(pieces int) *writeOp {
-	op := &writeOp{bufs: make([][]byte, 0, pieces)}
-	op.try = op.writable
-	return op
-}
+func newWriteOp() writeOp { return writeOp{make([][]byte, 0, pieces)} }
 
 // size is how many bytes are to be written.
 func (op *writeOp) size() (n int) {
@@ -301,10 +318,4 @@ func (op *writeOp) size() (n int) {
 		n += len(b)
 	}
 	return n
-}
-
-// writable is called by raw.Write; false: wait.
-func (op *writeOp) writable(fd uintptr) bool {
-	op.n, op.err = writeFD(int(fd), op.bufs)
-	return op.n > 0 || op.err != nil || !op.wait
 }

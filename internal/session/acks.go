@@ -77,7 +77,10 @@ func (c *Client) pubrec(id uint16, code mqtt.ReasonCode) error {
 
 // pubcomp ends a QoS 2 delivery. With order held, that is in the log before what its id is used for next: else it would end that.
 func (c *Client) pubcomp(id uint16) error {
-	c.order.Lock()
+	if !c.order.TryLock() {
+		c.conn.Waits() // its holder may be waiting for the store
+		c.order.Lock()
+	}
 	defer c.order.Unlock()
 	c.mu.Lock()
 	e := c.out.window.Get(id)

@@ -33,7 +33,7 @@ func (b *broker) bench(conn Conn, id string) *Client {
 	b.t.Cleanup(func() {
 		c.end(0, "")
 		c.Closed("")
-		<-c.gone
+		<-c.whenGone()
 	})
 	return c
 }
@@ -154,7 +154,7 @@ func BenchmarkConnect(b *testing.B) {
 					}
 					c.end(0, "")
 					c.Closed("")
-					<-c.gone
+					<-c.whenGone()
 				}
 				b.StartTimer()
 			}
@@ -192,7 +192,7 @@ func BenchmarkSubscribe(b *testing.B) {
 			b.Cleanup(func() {
 				c.end(0, "")
 				c.Closed("")
-				<-c.gone
+				<-c.whenGone()
 			})
 			b.ReportAllocs()
 			for b.Loop() {

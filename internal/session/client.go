@@ -20,7 +20,6 @@ type Client struct {
 	m    *Manager
 	conn Conn
 	peer Peer
-	gone chan struct{} // closed when the end of the session was written
 	task taskFlag
 	live atomic.Bool // CONNACK was sent and the connection has not ended
 
@@ -58,13 +57,14 @@ type Client struct {
 	order sync.Mutex
 
 	mu        sync.Mutex
-	ended     bool        // nothing more is sent
-	overtaken bool        // to be ended once CONNACK was sent
-	unaware   bool        // the connection has ended for the session, but the client was not told yet
-	ending    Ending      // who ended the connection, and why
-	expiry    uint32      // seconds the session outlives the connection
-	will      *store.Will // nil: none, or none any more
-	scratch   []byte      // packets are encoded here
+	ended     bool          // nothing more is sent
+	overtaken bool          // to be ended once CONNACK was sent
+	unaware   bool          // the connection has ended for the session, but the client was not told yet
+	ending    Ending        // who ended the connection, and why
+	expiry    uint32        // seconds the session outlives the connection
+	will      *store.Will   // nil: none, or none any more
+	gone      chan struct{} // see whenGone; nil until somebody waits
+	scratch   []byte        // packets are encoded here
 
 	in  incoming
 	out outgoing
@@ -275,6 +275,19 @@ func (c *Client) Drained() {
 	defer c.mu.Unlock()
 	c.m.work.schedule(c)
 	c.continueDeliveryLocked()
+}
+
+// Quiet frees the memory of messages in flight, if there are none. The next message allocates it again.
+func (c *Client) Quiet() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.out.window.Shrink()
+	c.in.qos1.Shrink()
+	c.in.qos2.Shrink()
+	if c.in.received.Len() == 0 {
+		c.in.received = inflight.Receipts{}
+	}
+	c.scratch, c.out.ids, c.out.matched = nil, nil, nil
 }
 
 var _ driven = (*Client)(nil)

@@ -16,7 +16,7 @@ func (c *Client) Closed(reason string) {
 	claimed := c.subs != nil
 	c.mu.Unlock()
 	if !claimed {
-		close(c.gone)
+		c.markGone()
 		return
 	}
 	if c.loginEnds != 0 {
@@ -44,6 +44,31 @@ func (c *Client) Closed(reason string) {
 	if c.m.opts.Left != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.left == nil {
 		c.leaves(ch)
 	}
+}
+
+// whenGone returns a channel that is closed once the end of the connection is written.
+func (c *Client) whenGone() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.gone == nil {
+		c.gone = make(chan struct{})
+	}
+	return c.gone
+}
+
+var closedChannel = func() chan struct{} {
+	ch := make(chan struct{})
+	close(ch)
+	return ch
+}()
+
+func (c *Client) markGone() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.gone != nil {
+		close(c.gone)
+	}
+	c.gone = closedChannel
 }
 
 // leaves tells Options.Left where the session stands, as ch says.

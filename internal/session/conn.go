@@ -28,7 +28,8 @@ type Conn interface {
 	StopReading()
 	// Close ends the connection after what is queued was written, or after a bounded time. Idempotent.
 	Close()
-	// Waits is called in Client.Packet, on its goroutine, before that waits for something else than the store: what is queued for other connections must not wait with it.
+	// Waits is called in Client.Packet before it blocks, because the caller may be an event loop. It is
+	// needed only for PUBLISH, its acknowledgements and PINGREQ, and not for the store.
 	Waits()
 	// ReadAhead is called in Client.Packet instead of Waits, before it throttles the client. The
 	// connection then keeps reading into a bounded buffer and answers PINGREQ by itself.
@@ -66,6 +67,7 @@ type driven interface {
 	KeepAlive() time.Duration // 0: none
 	KeepAliveExpired()
 	Drained()
+	Quiet()
 	Discarded(publishes int, truncated bool)
 	Closed(reason string)
 }

@@ -166,7 +166,7 @@ func TestDisconnectExpiry(t *testing.T) {
 	cl, _ := b.connect(mqtt.V5, "a", keep)
 	cl.packet(&mqtt.Disconnect{HasSessionExpiry: true})
 	cl.wantClosed()
-	<-cl.c.gone
+	<-cl.c.whenGone()
 	cl, ack := b.connect(mqtt.V5, "a")
 	if ack.SessionPresent {
 		t.Fatal("the session outlived an expiry of 0")
@@ -256,5 +256,5 @@ func TestConnectedBeforeConnack(t *testing.T) {
 	}
 	c.end(0, "")
 	c.Closed("")
-	<-c.gone
+	<-c.whenGone()
 }

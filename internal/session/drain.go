@@ -54,7 +54,7 @@ func (m *Manager) sendAway(ctx context.Context, clients []*Client) {
 	}
 	for _, c := range clients {
 		select {
-		case <-c.gone:
+		case <-c.whenGone():
 		case <-ctx.Done():
 		}
 		c.sayStopping()

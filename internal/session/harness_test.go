@@ -225,7 +225,7 @@ func (b *broker) dial(v mqtt.Version) *client {
 		cl.driving.Lock()
 		defer cl.driving.Unlock()
 		cl.c.Closed("test")
-		<-cl.c.gone
+		<-cl.c.whenGone()
 	})
 	b.t.Cleanup(cl.Close)
 	return cl
@@ -304,7 +304,7 @@ func (cl *client) gone() {
 	cl.t.Helper()
 	cl.Close()
 	select {
-	case <-cl.c.gone:
+	case <-cl.c.whenGone():
 	case <-time.After(testutil.Timeout):
 		cl.t.Fatal("the end of the session was not written")
 	}

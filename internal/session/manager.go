@@ -87,7 +87,7 @@ func New(opts Options) (*Manager, error) {
 
 // Accept begins a connection. The caller drives the Client as described at Conn.
 func (m *Manager) Accept(conn Conn, peer Peer) *Client {
-	return &Client{m: m, conn: conn, peer: peer, opened: time.Now(), gone: make(chan struct{})}
+	return &Client{m: m, conn: conn, peer: peer, opened: time.Now()}
 }
 
 // Stats returns the counters, which go on counting.
@@ -133,7 +133,7 @@ func (m *Manager) settled(ctx context.Context) error {
 			return nil
 		}
 		select {
-		case <-one.gone:
+		case <-one.whenGone():
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -169,7 +169,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 			again = time.After(10 * time.Millisecond) // it may turn out to be the owner, or not
 		}
 		select {
-		case <-old.gone:
+		case <-old.whenGone():
 		case <-again:
 		case <-deadline.C:
 			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "an older connection of the client does not end", Facts: []any{"other", old.peer.Addr}}
@@ -184,7 +184,7 @@ func (m *Manager) forget(c *Client) {
 		delete(m.clients, c.id)
 	}
 	m.mu.Unlock()
-	close(c.gone)
+	c.markGone()
 }
 
 func (m *Manager) now() int64 { return m.opts.Now().UnixMilli() }

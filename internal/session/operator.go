@@ -35,7 +35,7 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 		found = true
 		old.Disconnect()
 		select {
-		case <-old.gone:
+		case <-old.whenGone():
 		case <-ctx.Done():
 			return found, ctx.Err()
 		}

@@ -23,7 +23,7 @@ func TestOrderOfBeginningAndEnd(t *testing.T) {
 	wait(t, "the beginning", came)
 	sub.Close()
 	select {
-	case <-sub.c.gone:
+	case <-sub.c.whenGone():
 		t.Error("the end was written before the beginning")
 	case <-time.After(quiet):
 	}

@@ -87,7 +87,7 @@ func TestTakenWhileADeliveryBegins(t *testing.T) {
 	sub.wantDisconnect(mqtt.SessionTakenOver)
 	sub.Close()
 	select {
-	case <-sub.c.gone:
+	case <-sub.c.whenGone():
 		t.Error("the end was written while it was not known whether the delivery has begun")
 	case <-time.After(quiet):
 	}

@@ -1,8 +1,9 @@
 package session
 
 import (
-	"runtime"
 	"sync"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/cores"
 )
 
 // task has work to do off the store's and the network's goroutines. It is a client or a shared
@@ -51,7 +52,7 @@ type pool struct {
 func newPool() *pool {
 	p := &pool{}
 	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than processors.
-	procs := runtime.GOMAXPROCS(0)
+	procs := cores.Count()
 	for l, n := range [noLane]int{liveLane: max(4, 2*procs), backlogLane: max(16, 4*procs)} {
 		p.lanes[l].wake.L = &p.mu
 		for range n {

@@ -211,7 +211,7 @@ const sweepMost = 1000
 
 // alone calls f with the stored session of a client that is not connected, and owns the client id meanwhile.
 func (m *Manager) alone(id string, f func(*store.Session)) {
-	c := &Client{m: m, id: id, gone: make(chan struct{}), ended: true}
+	c := &Client{m: m, id: id, ended: true}
 	m.mu.Lock()
 	if m.closing || m.clients[id] != nil {
 		m.mu.Unlock()

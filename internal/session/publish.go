@@ -180,6 +180,7 @@ func (c *Client) awaitQuotaLocked() error {
 		c.in.space.L = &c.mu
 	}
 	for c.in.qos1.Len()+c.in.qos2.Len() >= most && !c.ended {
+		c.conn.Waits()
 		c.in.space.Wait()
 	}
 	return nil

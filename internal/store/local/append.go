@@ -63,7 +63,7 @@ func (s *Store) write(m *store.Message, done store.Completion, token uint64) err
 	if m.Retain {
 		s.retains.Store(true)
 	}
-	f := formMessage(m, s.salt)
+	f := formMessage(m)
 	return s.put(&f, m, done, token)
 }
 
@@ -85,10 +85,13 @@ func (s *Store) put(f *messageForm, m *store.Message, done store.Completion, tok
 	f.h.offset, f.h.time = s.assignOffsetLocked(b), now
 	rec := s.slab.allocateRecord(b, n)
 	if r := f.write(rec, m, s.salt); f.h.kind == kindMessage {
+		if b.recs == nil {
+			b.recs = make([]store.Record, 0, s.lastBatch) // growing it would copy pointers
+		}
 		b.recs = append(b.recs, r)
 	}
 	b.add(rec, done, token)
-	s.work.Signal()
+	s.noteAppendLocked()
 	s.mu.Unlock()
 	return nil
 }
@@ -130,7 +133,7 @@ func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uin
 	h.put(rec, s.salt)
 	copy(rec[recordHeader:], body)
 	b.add(rec, done, token)
-	s.work.Signal()
+	s.noteAppendLocked()
 	return nil
 }
 
@@ -145,8 +148,15 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 			return b, nil
 		}
 		s.waits.Add(1)
-		s.room.Wait()
+		s.waitForRoomLocked()
 	}
+}
+
+// waitForRoomLocked blocks until the pending batch was taken or the disk has more room.
+func (s *Store) waitForRoomLocked() {
+	s.opts.BeforeWait()
+	s.work.Signal()
+	s.room.Wait()
 }
 
 // assignOffsetLocked gives out the next offset, for a record of b.

@@ -1,24 +1,64 @@
 package local
 
 import (
-	"fmt"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
-
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The way of a record:
+// A record passes three stages:
 //
-//	Append, Change   encode into the pending batch                         publishers' goroutines, mu held
-//	committer        take the batch, write it, sync it once                one goroutine, no lock
-//	finisher         view, ring, next, completions, sink                   one goroutine, no lock
+//	append   encode it into the pending batch                      publishers, with mu held
+//	commit   take the batch, write it, and sync it                 one goroutine at a time
+//	finish   update the view, acknowledge, and call the sink       one goroutine at a time, in order
 //
-// While the committer writes one batch the next one gathers: the slower the disk, the larger the batches, and with a
-// single publisher each message is written at once. No timer is involved. Rejected: letting the first publisher of a
-// batch do the write on its own goroutine, which saves a switch of goroutines but makes a connection's reader wait
-// for the disk on behalf of others.
+// The next batch collects while one is committed, so a slower disk makes larger batches, and no timer is
+// involved. Under load the committer and the finisher goroutines run the last two stages in parallel.
+// Waking a goroutine costs more than a small batch, so when nothing else is in flight, the committer also
+// finishes, or the goroutine of an event loop does both. That one gives up its loop before it waits for
+// the disk.
+
+// BeginBatch implements server.Batcher.
+func (s *Store) BeginBatch() { s.batchers.Add(1) }
+
+// EndBatch implements server.Batcher.
+func (s *Store) EndBatch() {
+	s.batchers.Add(-1)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.pending.items) == 0 {
+		return
+	}
+	if !s.committing && !s.closing && s.unfinished.Load() == 0 && !s.isForCommitterLocked() {
+		b := s.takeBatchLocked()
+		s.mu.Unlock()
+		if s.needsDisk(b) {
+			s.opts.BeforeWait()
+		}
+		b.err = s.commitBatch(b)
+		s.finishBatch(b)
+		s.mu.Lock()
+		s.committing = false
+	}
+	if s.hasWorkLocked() || s.closing {
+		s.work.Signal()
+	}
+}
+
+// needsDisk reports whether b needs a sync, a new segment or a read of the view.
+func (s *Store) needsDisk(b *batch) bool { return !s.opts.NoSync || b.views > 0 || s.needsRoll(b) }
+
+// isForCommitterLocked reports whether the pending batch is so large that its sync should start now, and
+// overlap with the rest of the event loop's turn.
+func (s *Store) isForCommitterLocked() bool {
+	const maxInline = 16
+	return !s.opts.NoSync && len(s.pending.items) > maxInline
+}
+
+// noteAppendLocked wakes the committer, unless an event loop may commit the batch itself.
+func (s *Store) noteAppendLocked() {
+	if s.batchers.Load() == 0 || s.isForCommitterLocked() {
+		s.work.Signal()
+	}
+}
 
 // commit is the committer's goroutine. It ends when the store is closing and nothing is pending.
 func (s *Store) commit() {
@@ -31,13 +71,22 @@ func (s *Store) commit() {
 		if wants&wantNew != 0 || wants&wantRoll != 0 && s.isOld() {
 			s.guard(s.rollNow())
 		}
-		if wants&wantSync != 0 {
-			s.guard(s.syncLazily())
-		}
 		if b != nil {
 			b.err = s.commitBatch(b)
+		}
+		if wants&wantSync != 0 {
+			s.syncInBackground()
+		}
+		switch {
+		case b == nil:
+		case s.unfinished.Load() == 1 && s.tail.Load() == b.next():
+			s.finishBatch(b)
+		default:
 			s.toFinish <- b
 		}
+		s.mu.Lock()
+		s.committing = false
+		s.mu.Unlock()
 	}
 }
 
@@ -58,30 +107,38 @@ func (s *Store) ask(w wants) {
 	s.mu.Unlock()
 }
 
-// gather waits for something to do. Nothing at all means: end.
+func (s *Store) hasWorkLocked() bool { return len(s.pending.items) > 0 || s.wanted != 0 }
+
+// gather waits for work. It returns none when the committer is to end.
 func (s *Store) gather() (*batch, wants) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.pending.items) == 0 && s.wanted == 0 {
-		if s.closing {
+	for s.committing || !s.hasWorkLocked() {
+		if s.closing && !s.committing {
 			return nil, 0
 		}
 		s.work.Wait()
 	}
 	w := s.wanted
-	s.wanted = 0
+	s.wanted, s.committing = 0, true
 	if len(s.pending.items) == 0 {
 		return nil, w
 	}
+	return s.takeBatchLocked(), w
+}
+
+// takeBatchLocked makes the caller the one who commits.
+func (s *Store) takeBatchLocked() *batch {
 	b := s.pending
-	s.writing = b.size
+	s.writing, s.lastBatch, s.committing = b.size, len(b.recs), true
+	s.unfinished.Add(1)
 	select {
 	case s.pending = <-s.free:
 	default:
 		s.pending = new(batch)
 	}
 	s.room.Broadcast()
-	return b, w
+	return b
 }
 
 // guard turns an error of the committer's into the store's failure.
@@ -96,7 +153,7 @@ func (s *Store) commitBatch(b *batch) error {
 	if err := s.failure.get(); err != nil {
 		return err
 	}
-	if size := s.writer.segment.size.Load(); size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld()) {
+	if s.needsRoll(b) {
 		if err := s.roll(b.first); err != nil {
 			return s.fail("begin a segment", err)
 		}
@@ -108,180 +165,40 @@ func (s *Store) commitBatch(b *batch) error {
 	if s.disk.wrote(int64(b.size)) && s.disk.missing(0, s.opts.SegmentSize) > 0 {
 		s.trimSoon()
 	}
-	return nil
-}
-
-// writer writes the last segment. The committer's alone.
-type writer struct {
-	segment *segment
-	file    vfs.File
-	durable int64 // every record below this offset is synced
-	end     int64 // offset after the last record written
-	filled  int64 // the file has records or zeros up to here, at least
-	syncs   *histogram
-}
-
-// A small batch writes zeros behind its records, which later batches replace. So the file does not grow with each sync,
-// and the file system need not commit its journal for each. A batch above smallBatch pays for that itself.
-const (
-	zerosAhead = 64 << 10
-	smallBatch = 16 << 10
-)
-
-var nothingYet [zerosAhead]byte
-
-// fillAhead writes zeros from pos on, where the records end, unless there are some. It stays below limit.
-func (w *writer) fillAhead(pos, limit int64) error {
-	n := min(zerosAhead, limit-pos)
-	if pos <= w.filled || n <= 0 {
-		return nil
-	}
-	if _, err := w.file.WriteAt(nothingYet[:n], pos); err != nil {
-		return fmt.Errorf("write %d zeros at byte %d of %s: %w", n, pos, w.segment.path, err)
-	}
-	w.filled = pos + n
-	return nil
-}
-
-// write appends b to the segment and syncs it, all in one. What it writes ahead stays below limit.
-func (w *writer) write(b *batch, salt uint32, sync bool, limit int64) error {
-	setLag(b.items[0].rec, lag(b.first, w.durable), salt)
-	b.segment, b.at = w.segment, w.segment.size.Load()
-	pos := b.at
-	for _, chunk := range b.chunks {
-		n, err := w.file.WriteAt(chunk, pos)
-		if err != nil {
-			return fmt.Errorf("write %d bytes at byte %d of %s: %w", len(chunk), pos, w.segment.path, err)
-		}
-		pos += int64(n)
-	}
-	w.end = b.next()
-	w.segment.size.Store(pos)
-	if sync {
-		if b.size <= smallBatch {
-			if err := w.fillAhead(pos, limit); err != nil {
-				return err
-			}
-		}
-		if err := w.sync(); err != nil {
-			return err
-		}
-	}
-	b.durable = w.durable
-	return nil
-}
-
-func (w *writer) sync() error {
-	if w.durable == w.end {
-		return nil
-	}
-	began := time.Now()
-	if err := w.file.SyncData(); err != nil {
-		return fmt.Errorf("sync %s: %w", w.segment.path, err)
-	}
-	w.syncs.since(began)
-	w.durable = w.end
-	return nil
-}
-
-// close closes the file, once.
-func (w *writer) close() error {
-	if w.file == nil {
-		return nil
-	}
-	err := w.file.Close()
-	w.file = nil
-	if err != nil {
-		return fmt.Errorf("close segment %s: %w", w.segment.path, err)
+	if s.writer.unsynced > maxUnsynced {
+		s.syncInBackground()
 	}
 	return nil
 }
 
-// lag is what a record at offset says when everything below durable is synced. A promise that is too old to be
-// expressed is not made.
-func lag(offset, durable int64) uint32 {
-	return uint32(min(offset-durable, noPromise))
+func (s *Store) needsRoll(b *batch) bool {
+	size := s.writer.segment.size.Load()
+	return size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld())
 }
 
-// roll closes the last segment and begins one at offset.
-func (s *Store) roll(offset int64) error {
-	w := &s.writer
-	if err := w.sync(); err != nil {
-		return err
-	}
-	if err := w.close(); err != nil {
-		return err
-	}
-	return s.beginSegment(offset, offset)
-}
-
-// beginSegment makes the segment at base the last one.
-func (s *Store) beginSegment(base, prevEnd int64) error {
-	seg := &segment{
-		path: s.opts.FS.PathJoin(s.logDir, segmentName(base)),
-		base: base, prevBase: -1, prevEnd: prevEnd, created: s.now(), salt: s.salt,
-	}
-	if s.writer.segment != nil {
-		seg.prevBase = s.writer.segment.base
-	}
-	f, err := createSegment(s.opts.FS, s.logDir, seg)
-	if err != nil {
-		return err
-	}
-	s.writer.segment, s.writer.file, s.writer.filled = seg, f, 0
-	s.anchorSegment(seg)
-	s.addSegment(seg)
-	s.trimSoon()
-	return nil
-}
-
-// isOld says that the last segment should be followed by another, so that retention can drop it in time: it holds
-// records of more than a quarter of the retention.
-func (s *Store) isOld() bool {
-	seg := s.writer.segment
-	return s.opts.RetentionTime > 0 && seg.size.Load() > segmentHeader &&
-		s.now()-seg.created > s.opts.RetentionTime.Milliseconds()/4
-}
-
-// rollNow begins a new segment when nothing else does because nothing is published. The finisher is told by a batch
-// without records.
-func (s *Store) rollNow() error {
-	if s.failure.get() != nil || s.writer.segment.size.Load() <= segmentHeader {
-		return nil
-	}
-	w := &s.writer
-	if err := s.roll(w.end); err != nil {
-		return err
-	}
-	s.toFinish <- &batch{first: w.end, durable: w.durable, segment: w.segment, at: segmentHeader}
-	return nil
-}
-
-// syncLazily makes durable what was acknowledged before its sync.
-func (s *Store) syncLazily() error {
-	if s.failure.get() != nil {
-		return nil
-	}
-	return s.writer.sync()
-}
-
-// finish is the finisher's goroutine: what is durable becomes visible, in order.
+// finish is the finisher's goroutine.
 func (s *Store) finish() {
 	for b := range s.toFinish {
-		if b.err == nil {
-			b.err = s.show(b)
-		}
-		s.complete(b)
-		if b.err == nil {
-			s.handed.Store(b.next())
-			s.handing.wakeWaiters()
-		}
-		b.reset() // nobody else holds it; its records and bytes live on
-		select {
-		case s.free <- b:
-		default:
-		}
+		s.finishBatch(b)
 	}
+}
+
+// finishBatch makes a committed batch visible. All earlier ones are finished.
+func (s *Store) finishBatch(b *batch) {
+	if b.err == nil {
+		b.err = s.show(b)
+	}
+	s.complete(b)
+	if b.err == nil {
+		s.handed.Store(b.next())
+		s.handing.wakeWaiters()
+	}
+	b.reset() // nobody else holds it; its records and bytes live on
+	select {
+	case s.free <- b:
+	default:
+	}
+	s.unfinished.Add(-1)
 }
 
 // show makes a durable batch visible to Load and Read.

@@ -20,10 +20,12 @@ func TestConformance(t *testing.T) {
 		name   string
 		opts   local.Options
 		prefix string
+		turns  bool
 	}{
 		{name: "defaults"},
 		{name: "below a first level", prefix: "first"},
 		{name: "small segments", opts: local.Options{SegmentSize: 8 << 10, RecentBytes: 4 << 10}},
+		{name: "on event loops", opts: local.Options{SegmentSize: 8 << 10}, turns: true},
 		{name: "nothing in memory", opts: local.Options{RecentBytes: -1}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -31,10 +33,28 @@ func TestConformance(t *testing.T) {
 			storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
 				b := backend(t, clock, c.opts)
 				b.Prefix = c.prefix
+				if open := b.Open; c.turns {
+					b.Open = func() (store.Store, error) {
+						s, err := open()
+						if err != nil {
+							return nil, err
+						}
+						return onLoop{s.(*local.Store)}, nil
+					}
+				}
 				return b
 			})
 		})
 	}
+}
+
+// onLoop makes each append a turn of an event loop, whose goroutine then commits it.
+type onLoop struct{ *local.Store }
+
+func (s onLoop) Append(m *store.Message, done store.Completion, token uint64) {
+	s.BeginBatch()
+	defer s.EndBatch()
+	s.Store.Append(m, done, token)
 }
 
 // backend is a store on a file system that can crash.

@@ -21,7 +21,7 @@ func FuzzMessage(f *testing.F) {
 		{Topic: "t", QoS: 2, Retain: true, Origin: 7, Expires: 9, Forward: []byte{1, 2}, Client: "c", PacketID: 3},
 		{},
 	} {
-		form := formMessage(&m, 1)
+		form := formMessage(&m)
 		rec := make([]byte, form.h.size())
 		form.write(rec, &m, 1)
 		f.Add(form.h.flags, form.h.topicLen, rec[recordHeader:])
@@ -45,7 +45,7 @@ func FuzzMessage(f *testing.F) {
 			Topic: p.rec.Topic, Payload: p.rec.Payload, QoS: p.rec.QoS, Retain: p.rec.Retain, Origin: p.rec.Origin, Expires: p.rec.Expires,
 			Forward: p.rec.Forward, Client: p.client, PacketID: p.packetID,
 		}
-		form := formMessage(&m, 1)
+		form := formMessage(&m)
 		if form.h.flags != flags { // an optional part that is there and empty
 			return
 		}

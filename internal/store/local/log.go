@@ -37,22 +37,27 @@ type Store struct {
 	salt   uint32 // where the checksums of this log begin
 	lock   closer // the directory's lock file
 
-	mu      sync.Mutex // guards the fields down to slab
-	work    sync.Cond  // the committer waits here
-	room    sync.Cond  // publishers wait here for the pending batch to be taken
-	pending *batch
-	writing int // bytes of the batch that the committer has
-	slab    slab
-	wanted  wants
-	refuse  error // not nil: no append is taken any more
-	closing bool  // the committer ends when nothing is pending
+	mu         sync.Mutex // guards the fields down to slab
+	work       sync.Cond  // the committer waits here
+	room       sync.Cond  // publishers wait here for the pending batch to be taken
+	pending    *batch
+	writing    int // bytes of the batch that the committer has
+	lastBatch  int // messages in it
+	slab       slab
+	wanted     wants
+	refuse     error // not nil: no append is taken any more
+	committing bool  // somebody uses writer
+	closing    bool  // the committer ends when nothing is pending
 
 	tail   atomic.Int64 // offset of the next append; written with mu held
 	next   atomic.Int64 // end of what is visible
 	opened int64        // the log's end when this process opened it
 	waits  atomic.Int64 // how often an append waited for room
 
-	writer   writer   // the committer's
+	batchers   atomic.Int32 // event loops between BeginBatch and EndBatch
+	unfinished atomic.Int32 // batches that were taken, and are not finished
+
+	writer   writer
 	shown    *segment // of the last batch shown; the finisher's
 	toFinish chan *batch
 	free     chan *batch
@@ -260,7 +265,7 @@ func (s *Store) release() error {
 		errs = append(errs, s.writer.close())
 	}
 	if s.view != nil {
-		if s.failure.get() == nil && s.view.state.next == s.writer.durable {
+		if s.failure.get() == nil && s.view.state.next == s.writer.durable.Load() {
 			errs = append(errs, s.view.settle())
 		}
 		if s.failure.get() == nil {

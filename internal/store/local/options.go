@@ -37,6 +37,8 @@ type Options struct {
 	FlushInterval time.Duration // with NoSync: how much time's messages a power loss may cost; 0: 500 ms
 	CheckInterval time.Duration // how often retention and free space are looked at; 0: 1 s
 
+	BeforeWait func() // called before a publish blocks or reads the disk, perhaps with a lock held; see server.Server.BeforeWait
+
 	Logger *slog.Logger     // nil: nothing is logged
 	Clock  func() time.Time // the time by which what is stored ends; nil: Wall, but for jumps (clock.go)
 	Wall   func() time.Time // the machine's clock; nil: time.Now
@@ -70,6 +72,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.RetentionBytes < 0 || o.FlushInterval < 0 || o.CheckInterval < 0 {
 		return o, fmt.Errorf("open store: Options.RetentionBytes, FlushInterval and CheckInterval cannot be negative")
+	}
+	if o.BeforeWait == nil {
+		o.BeforeWait = func() {}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

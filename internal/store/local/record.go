@@ -133,8 +133,8 @@ type messageForm struct {
 	n     int // bytes used of fixed
 }
 
-// formMessage lays out m and computes its checksum.
-func formMessage(m *store.Message, salt uint32) (f messageForm) {
+// formMessage lays out m.
+func formMessage(m *store.Message) (f messageForm) {
 	le := binary.LittleEndian
 	flags := m.QoS & flagQoS
 	if m.Retain {
@@ -164,23 +164,17 @@ func formMessage(m *store.Message, salt uint32) (f messageForm) {
 			flags |= flagWill
 		}
 	}
-	crc := crc32.Update(salt, castagnoli, f.fixed[:f.n])
-	crc = crc32.Update(crc, castagnoli, raw(m.Topic))
-	crc = crc32.Update(crc, castagnoli, m.Forward)
-	crc = crc32.Update(crc, castagnoli, raw(m.Client))
-	crc = crc32.Update(crc, castagnoli, m.Payload)
 	length := f.n + len(m.Topic) + len(m.Forward) + len(m.Client) + len(m.Payload)
 	kind := kindMessage
 	if m.QoS == 0 {
 		kind = kindRetained
 	}
-	f.h = header{bodyCRC: crc, length: uint32(length), lag: noPromise, kind: kind, flags: flags, topicLen: uint16(len(m.Topic))}
+	f.h = header{length: uint32(length), lag: noPromise, kind: kind, flags: flags, topicLen: uint16(len(m.Topic))}
 	return f
 }
 
 // write encodes m, whose form f is, to dst, and returns the record that aliases dst.
 func (f *messageForm) write(dst []byte, m *store.Message, salt uint32) store.Record {
-	f.h.put(dst, salt)
 	n := recordHeader + copy(dst[recordHeader:], f.fixed[:f.n])
 	t := n
 	n += copy(dst[n:], m.Topic)
@@ -190,6 +184,8 @@ func (f *messageForm) write(dst []byte, m *store.Message, salt uint32) store.Rec
 	n += copy(dst[n:], m.Client)
 	p := n
 	n += copy(dst[n:], m.Payload)
+	f.h.bodyCRC = crc32.Update(salt, castagnoli, dst[recordHeader:n])
+	f.h.put(dst, salt)
 	return store.Record{
 		Position: store.Position{Offset: f.h.offset}, Topic: text(dst[t:w]), Payload: dst[p:n:n],
 		QoS: m.QoS, Retain: m.Retain, Origin: m.Origin, Expires: m.Expires, Forward: dst[w:c:c],

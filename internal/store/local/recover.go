@@ -55,7 +55,8 @@ func (s *Store) recover() error {
 	if err := s.resumeClock(t.time); err != nil {
 		return err
 	}
-	s.writer.durable, s.writer.end = t.offset, t.offset
+	s.writer.durable.Store(t.offset)
+	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {
 		return fmt.Errorf("%w; restore the directory from a backup, or take the newest part of the log away: move this segment and all later ones elsewhere", err)
 	}
@@ -70,7 +71,8 @@ func (s *Store) recover() error {
 			return err
 		}
 		end = ahead
-		s.writer.durable, s.writer.end = end, end
+		s.writer.durable.Store(end)
+		s.writer.end = end
 	}
 	s.tail.Store(end)
 	s.next.Store(end)

@@ -98,6 +98,10 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 	}
 	defer s.gate.leave()
 	q := view.Quota{Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes}
+	if q.HasRoom(recordSize(m), s.view.retained.Load(), s.view.retainedBytes.Load()) {
+		return nil
+	}
+	s.opts.BeforeWait()
 	err := q.Fits(s.view.db, retainedKey(m.Topic), retainingKey(topic.First(m.Topic)), recordSize(m), s.view.retainedBytes.Load())
 	if err != nil && !errors.Is(err, store.ErrQuota) {
 		return s.fail("read what is retained", err)

@@ -43,7 +43,7 @@ func (s *Store) awaitRoomLocked(n int64) error {
 	}
 	s.space.short = max(s.space.short, n)
 	s.trimSoon()
-	s.room.Wait()
+	s.waitForRoomLocked()
 	return s.refuse
 }
 

@@ -17,7 +17,16 @@ func (v *View) Fits(m *store.Message) error {
 		return err
 	}
 	defer done()
-	q := view.Quota{Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes}
-	size := int64(len(m.Payload) + len(m.Topic) + len(m.Forward))
-	return q.Fits(v.db, view.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), size, v.stats.Bytes.Load())
+	return v.quota().Fits(v.db, view.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), quotaSize(m), v.stats.Bytes.Load())
 }
+
+// HasRoom reports whether m fits for certain. It reads nothing.
+func (v *View) HasRoom(m *store.Message) bool {
+	return v.quota().HasRoom(quotaSize(m), v.stats.Messages.Load(), v.stats.Bytes.Load())
+}
+
+func (v *View) quota() view.Quota {
+	return view.Quota{Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes}
+}
+
+func quotaSize(m *store.Message) int64 { return int64(len(m.Payload) + len(m.Topic) + len(m.Forward)) }

@@ -60,8 +60,8 @@ func (s *Store) build() {
 	s.cluster = cluster.New(cluster.Options{
 		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Troubles: o.Troubles, Clock: o.Clock,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
-		SessionExpiry: o.SessionExpiry,
-		QueuesOf:      s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
+		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait,
+		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
 		ClientTopics:  func() []string { return s.registry.ClientTopics() },
 		NamesReserved: func(names map[string]struct{}) { s.registry.DisownTopics(names) },
 		Refreshed:     func() { s.registry.Refresh() },

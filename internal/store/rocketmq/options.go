@@ -27,6 +27,7 @@ type Options struct {
 	Prefix          registry.Prefix  // of the system topics [MQTT_SYS_]
 	SessionExpiry   time.Duration    // for a warning if it exceeds the brokers' retention; negative: for ever
 	Timers          changelog.Timers // of failure detection and session handoff
+	BeforeWait      func()           // called before Append blocks; see server.Server.BeforeWait [nothing]
 	FinalizeUpgrade bool             // see changelog.Options.Finalize
 	Retained        *retain.Limits   // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
 	// Changelog keeps the sessions instead: they are this node's own then. The store closes it [none].

@@ -15,6 +15,12 @@ type Quota struct {
 	Bytes  int64 // of all of them
 }
 
+// HasRoom reports whether a message of that size fits whatever its topic is, given the number and the
+// bytes of all retained messages. That spares the reads of Fits.
+func (q Quota) HasRoom(size, messages, bytes int64) bool {
+	return (q.Bytes <= 0 || bytes+size <= q.Bytes) && (q.Topics <= 0 || messages < q.Topics)
+}
+
 // Fits says whether size bytes may be kept under key, in place of what is there; else the error is a store.ErrQuota, or of r. How many topics of the same first level have a retained
 // message is counted under count, and have is how many bytes all retained messages take. What is no larger than what it replaces passes.
 func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error {

@@ -60,6 +60,7 @@ type Options struct {
 	ClientTopics  func() []string                 // topics that have clients' messages
 	RouteChanged  func(topic string)              // a topic has new queues, or exists again. The caller holds no lock
 	NamesReserved func(names map[string]struct{}) // brokers and clusters have these names, so clients' topics cannot
+	BeforeWait    func()                          // may be nil
 	Refreshed     func()                          // all routes were looked at
 }
 
@@ -77,6 +78,13 @@ func New(o Options) *Cluster {
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
 		retention: map[string]time.Duration{},
 		brokers:   map[string]*Broker{}, queues: map[store.Queue]*Queue{}, existing: map[string]*Topic{}, absent: map[string]*Topic{}, lacking: map[string]map[string]bool{},
+	}
+}
+
+// BeforeWait is called before a publish blocks, because its goroutine may be an event loop.
+func (c *Cluster) BeforeWait() {
+	if c.opts.BeforeWait != nil {
+		c.opts.BeforeWait()
 	}
 }
 

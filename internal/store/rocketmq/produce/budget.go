@@ -11,6 +11,8 @@ import (
 // that came is served first, so small messages do not pass a large one for ever. While nobody waits, taking is one
 // atomic operation.
 type Budget struct {
+	beforeWait func()
+
 	most int64
 	used atomic.Int64
 
@@ -28,9 +30,9 @@ type taker struct {
 	ok chan error // capacity 1
 }
 
-// Init sets how many bytes there are. It comes first.
-func (b *Budget) Init(most int64) {
-	b.most = most
+// Init sets the number of bytes, and what Take calls before it blocks. It comes first.
+func (b *Budget) Init(most int64, beforeWait func()) {
+	b.most, b.beforeWait = most, beforeWait
 	b.idle = make(chan struct{})
 }
 
@@ -43,6 +45,7 @@ func (b *Budget) Take(n int64) error {
 	if b.queued.Load() == 0 && b.try(n) {
 		return nil
 	}
+	b.beforeWait()
 	t := taker{n: n, ok: make(chan error, 1)}
 	b.mu.Lock()
 	b.takers = append(b.takers, t)

@@ -11,7 +11,7 @@ import (
 
 func TestBudget(t *testing.T) {
 	var b Budget
-	b.Init(100)
+	b.Init(100, func() {})
 	if err := b.Take(1000); err != nil { // alone
 		t.Fatal(err)
 	}

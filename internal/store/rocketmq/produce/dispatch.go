@@ -61,6 +61,7 @@ func (w *dispatchWindow) await() {
 		return
 	}
 	w.producer.stats.DispatchWaits.Add(1)
+	w.producer.cluster.BeforeWait()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for w.full.Load() {

@@ -14,20 +14,22 @@ import (
 // A move holds the gate like a lock, and may wait for the network and the changelog meanwhile. For a publish the gate
 // is one atomic read.
 type gate struct {
-	n atomic.Uint64 // odd while it is shut
+	n          atomic.Uint64 // odd while it is shut
+	beforeWait func()
 
 	mu     sync.Mutex
 	change sync.Cond
 	inside int
 }
 
-func (g *gate) init() { g.change.L = &g.mu }
+func (g *gate) init(beforeWait func()) { g.change.L, g.beforeWait = &g.mu, beforeWait }
 
 // epoch waits until the gate is open. It returns a number that changes when the gate is shut.
 func (g *gate) epoch() uint64 {
 	if n := g.n.Load(); n&1 == 0 {
 		return n
 	}
+	g.beforeWait()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for g.n.Load()&1 == 1 {

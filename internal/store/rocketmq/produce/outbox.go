@@ -87,6 +87,7 @@ func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 		if b := o.findBatchLocked(e.Size, e.LightQueues, false); b != nil {
 			return b, true
 		}
+		g.cluster.BeforeWait()
 		o.waiters++
 		o.room.Wait()
 		o.waiters--

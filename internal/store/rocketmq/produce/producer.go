@@ -77,8 +77,8 @@ type Stats struct {
 // New returns a Producer without outboxes.
 func New(o Options) *Producer {
 	g := &Producer{opts: o, cluster: o.Cluster, logs: o.Logs, stats: o.Stats, began: o.Monotonic()}
-	g.room.Init(o.MaxPendingBytes)
-	g.gate.init()
+	g.room.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
+	g.gate.init(o.Cluster.BeforeWait)
 	g.scratches.New = func() any { return new(scratch) }
 	g.batches.New = func() any { return newBatch() }
 	return g

@@ -74,6 +74,7 @@ func (r *Registry) FindPlace(topic string) (*cluster.Queue, error) {
 			return q, nil
 		}
 	}
+	r.cluster.BeforeWait()
 	return r.findOrMakePlace(topic)
 }
 

@@ -92,7 +92,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context,
 		dir: filepath.Join(o.Dir, nodelog.ViewDir("retained", names)),
 	}
-	l.room.Init(o.MaxPendingBytes)
+	l.room.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
 		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor,
 		Late: l.notifyLate, Now: l.now, Failed: l.fail, Logger: o.Logger,
@@ -261,9 +261,10 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 
 // RoomToRetain says why m is to be appended without Retain; see store.Store. What this node has ended makes room for it at once.
 func (l *Messages) RoomToRetain(m *store.Message) error {
-	if l == nil {
+	if l == nil || l.view.HasRoom(m) {
 		return nil
 	}
+	l.cluster.BeforeWait()
 	err := l.view.Fits(m)
 	if !errors.Is(err, store.ErrQuota) {
 		return err

@@ -1,0 +1,191 @@
+package server
+
+import (
+	"runtime"
+	"sync/atomic"
+)
+
+// On Linux, each socket belongs to one of several event loops, and a connection has no goroutine. One
+// turn of a loop reads every ready connection and handles its packets, has the store commit what they
+// appended, and writes each connection that has output once.
+//
+// A loop is a role that one goroutine holds at a time. Handlers are ordinary code that may block. Before
+// one does, the loop is handed over to a new goroutine, and the old one keeps only the connection that it
+// was serving. A handover is safe at any time and from any goroutine, so the scanner also forces one when
+// a handler blocks without notice. docs/design/event-loop.md has the reasons.
+
+const (
+	maxLoops   = 32
+	readShare  = 32 << 10  // bytes of one connection's input in one turn
+	turnInput  = 256 << 10 // bytes of input after which a turn goes on to commit and write
+	turnWrites = 256       // connections that one turn writes to
+)
+
+// loops are the event loops of a server.
+type loops struct {
+	all     []*loop
+	output  outputList
+	stopped atomic.Bool
+}
+
+type loop struct {
+	loops   *loops
+	poller  *poller
+	batcher Batcher
+	done    chan struct{} // closed when the loop has ended
+
+	// step identifies the step that the holder is executing, or is 0. Whoever changes it to 0 holds the
+	// loop.
+	step    atomic.Uint64
+	watched uint64 // step at the scanner's last tick; only the scanner uses it
+
+	// The holder owns the rest.
+	steps    uint64
+	ready    []*conn // have input, and are claimed by this loop
+	served   int     // how many of ready are done
+	input    int     // bytes read in this turn
+	batching bool    // Batcher.BeginBatch was called, and EndBatch not yet
+	op       writeOp
+}
+
+// startLoops returns errors.ErrUnsupported where there are none.
+func startLoops(n int, batcher Batcher) (*loops, error) {
+	ls := new(loops)
+	ls.output.init(n)
+	for range n {
+		p, err := newPoller(n)
+		if err != nil {
+			ls.stop()
+			return nil, err
+		}
+		l := &loop{loops: ls, poller: p, batcher: batcher, done: make(chan struct{}), op: newWriteOp()}
+		ls.all = append(ls.all, l)
+		ls.output.join()
+		go l.run()
+	}
+	return ls, nil
+}
+
+// stop ends the loops. They have no connections any more.
+func (ls *loops) stop() {
+	ls.stopped.Store(true)
+	for _, l := range ls.all {
+		l.poller.wake()
+		<-l.done
+		l.poller.close()
+	}
+}
+
+// run executes turns until the loop is handed over or stopped.
+func (l *loop) run() {
+	for l.read() && l.commit() {
+		l.write()
+		if l.loops.stopped.Load() {
+			close(l.done)
+			return
+		}
+		l.poll()
+	}
+}
+
+// read serves the ready connections. Like commit, it reports whether the caller still holds the loop.
+func (l *loop) read() (held bool) {
+	for l.served < len(l.ready) && l.input < turnInput {
+		if !l.batching {
+			l.batching = true
+			l.batcher.BeginBatch()
+		}
+		c := l.ready[l.served]
+		l.ready[l.served] = nil
+		l.served++
+		step := l.beginStep()
+		n, more := c.serve(step, readShare)
+		if !l.endStep(step) {
+			if more {
+				c.serveAlone()
+			}
+			return false
+		}
+		if l.input += n; more {
+			l.ready = append(l.ready, c)
+		}
+	}
+	n := copy(l.ready, l.ready[l.served:])
+	clear(l.ready[n:])
+	l.ready, l.served, l.input = l.ready[:n], 0, 0
+	return true
+}
+
+func (l *loop) commit() (held bool) {
+	if !l.batching {
+		return true
+	}
+	l.batching = false
+	step := l.beginStep()
+	l.batcher.EndBatch()
+	return l.endStep(step)
+}
+
+func (l *loop) write() {
+	for range turnWrites {
+		c := l.loops.output.pop()
+		if c == nil {
+			break
+		}
+		c.flush(&l.op)
+	}
+}
+
+// poll collects the connections of the next turn. It sleeps if there is nothing to do.
+func (l *loop) poll() {
+	if l.poller.poll(false, l.notice) > 0 || len(l.ready) > 0 || !l.loops.output.leave() {
+		runtime.Gosched() // a busy loop would otherwise keep other goroutines waiting for 10 ms
+		return
+	}
+	l.poller.poll(true, l.notice)
+	l.loops.output.join()
+}
+
+// notice handles an event of the poller.
+func (l *loop) notice(c *conn, e readiness) {
+	if e&writable != 0 {
+		c.noteWritable()
+	}
+	if e&readable != 0 && c.claim(e&(readable|hungUp)) {
+		l.ready = append(l.ready, c)
+	}
+}
+
+func (l *loop) beginStep() uint64 {
+	l.steps++
+	step := l.steps
+	l.step.Store(step)
+	return step
+}
+
+func (l *loop) endStep(step uint64) (held bool) { return l.step.CompareAndSwap(step, 0) }
+
+// handOver continues the loop on a new goroutine, if it is still executing that step.
+func (l *loop) handOver(step uint64) {
+	if step != 0 && l.endStep(step) {
+		go l.run()
+	}
+}
+
+// handOverAll is for a goroutine that is about to block and cannot tell whether it holds a loop.
+func (ls *loops) handOverAll() {
+	for _, l := range ls.all {
+		l.handOver(l.step.Load())
+	}
+}
+
+// handOverStuck hands over the loops that are still at the same step as at the last call.
+func (ls *loops) handOverStuck() {
+	for _, l := range ls.all {
+		step := l.step.Load()
+		if step == l.watched {
+			l.handOver(step)
+		}
+		l.watched = step
+	}
+}

@@ -1,0 +1,178 @@
+package server
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// poller is the epoll instance of a loop. Sockets are registered once, edge-triggered.
+type poller struct {
+	epoll, wakeup int // descriptors
+	stride        int // the poller has every stride-th descriptor
+	events        [256]unix.EpollEvent
+
+	mu    sync.Mutex
+	conns []*conn // by descriptor / stride
+}
+
+func newPoller(stride int) (p *poller, err error) {
+	p = &poller{stride: stride}
+	if p.epoll, err = unix.EpollCreate1(unix.EPOLL_CLOEXEC); err != nil {
+		return nil, fmt.Errorf("create an epoll instance: %w", err)
+	}
+	if p.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err == nil {
+		// Each write is an edge, so the counter is never read.
+		err = unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, p.wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: -1})
+	}
+	if err != nil {
+		p.close()
+		return nil, fmt.Errorf("create an eventfd: %w", err)
+	}
+	return p, nil
+}
+
+func (p *poller) close() {
+	_ = unix.Close(p.wakeup)
+	_ = unix.Close(p.epoll)
+}
+
+// wake ends the current or the next poll.
+func (p *poller) wake() {
+	var one [8]byte
+	binary.NativeEndian.PutUint64(one[:], 1)
+	_, _ = unix.Write(p.wakeup, one[:])
+}
+
+func (p *poller) add(fd int, c *conn) error {
+	p.set(fd, c)
+	return unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{
+		Events: unix.EPOLLIN | unix.EPOLLOUT | unix.EPOLLRDHUP | unix.EPOLLET, Fd: int32(fd),
+	})
+}
+
+// closeSocket closes a descriptor, which also removes it from the epoll instance.
+func (p *poller) closeSocket(fd int) {
+	p.set(fd, nil)
+	_ = unix.Close(fd)
+}
+
+func (p *poller) set(fd int, c *conn) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for fd/p.stride >= len(p.conns) {
+		p.conns = append(p.conns, nil)
+	}
+	p.conns[fd/p.stride] = c
+}
+
+func (p *poller) get(fd int) *conn {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.conns[fd/p.stride]
+}
+
+// poll calls notice for each socket that has become ready, and returns the number of events. A late
+// event may reach the next connection with the same descriptor, which then finds nothing to do.
+func (p *poller) poll(block bool, notice func(*conn, readiness)) int {
+	timeout := 0
+	if block {
+		timeout = -1
+	}
+	n, err := unix.EpollWait(p.epoll, p.events[:], timeout)
+	if err != nil { // a signal has interrupted it
+		return 0
+	}
+	for _, e := range p.events[:n] {
+		if e.Fd < 0 {
+			continue
+		}
+		var r readiness
+		if e.Events&unix.EPOLLIN != 0 {
+			r |= readable
+		}
+		if e.Events&(unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 {
+			r |= readable | hungUp | writable
+		}
+		if e.Events&unix.EPOLLOUT != 0 {
+			r |= writable
+		}
+		if c := p.get(int(e.Fd)); c != nil {
+			notice(c, r)
+		}
+	}
+	return n
+}
+
+// listenConfig sets the TCP keep-alive on the listener. Accepted sockets inherit it, which saves four
+// system calls each.
+func listenConfig() *net.ListenConfig {
+	return &net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) (err error) {
+		failed := raw.Control(func(fd uintptr) {
+			err = errors.Join(
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1),
+				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(keepAlive.Idle.Seconds())),
+				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(keepAlive.Interval.Seconds())),
+				unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAlive.Count),
+			)
+		})
+		return errors.Join(failed, err)
+	}}
+}
+
+// duplicate returns a second descriptor of a TCP socket. The original must then be closed: while Go's
+// own poller has the socket too, every packet wakes a second thread.
+func duplicate(nc *net.TCPConn) (fd int, err error) {
+	raw, err := nc.SyscallConn()
+	if err != nil {
+		return -1, err
+	}
+	failed := raw.Control(func(original uintptr) { fd, err = unix.FcntlInt(original, unix.F_DUPFD_CLOEXEC, 0) })
+	return fd, errors.Join(failed, err)
+}
+
+// readFD reads without waiting, so no signal can interrupt it.
+func readFD(fd int, b []byte) (int, error) {
+	switch n, err := unix.Read(fd, b); {
+	case errors.Is(err, unix.EAGAIN):
+		return 0, errWouldBlock
+	case err != nil:
+		return 0, err
+	case n == 0:
+		return 0, io.EOF
+	default:
+		return n, nil
+	}
+}
+
+// writeFD writes as much of bufs as fits without waiting, which may be nothing.
+func writeFD(fd int, bufs [][]byte) (n int, err error) {
+	if len(bufs) == 1 {
+		n, err = unix.Write(fd, bufs[0])
+	} else {
+		n, err = unix.Writev(fd, bufs)
+	}
+	if errors.Is(err, unix.EAGAIN) {
+		err = nil
+	}
+	return max(n, 0), err
+}
+
+// quickAckFD has the kernel acknowledge at once what was read. Otherwise it waits up to 40 ms for a
+// response to carry the acknowledgement, and a client with Nagle's algorithm, such as Paho for Python,
+// holds back its next packet until then. It is called only where no response is due, because it would
+// otherwise cost a fifth more CPU time. QoS 0 is left out: such clients just send it in larger pieces.
+func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
+
+func closeWriteFD(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) }
+
+// discardUnsentFD makes the close of a socket reset the connection.
+func discardUnsentFD(fd int) {
+	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
+}

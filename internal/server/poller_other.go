@@ -1,0 +1,26 @@
+//go:build !linux
+
+package server
+
+import (
+	"errors"
+	"net"
+)
+
+// Other systems have no event loops, so newPoller fails and the rest is not called.
+type poller struct{}
+
+func listenConfig() *net.ListenConfig { return &net.ListenConfig{KeepAliveConfig: keepAlive} }
+
+func newPoller(int) (*poller, error)                  { return nil, errors.ErrUnsupported }
+func (*poller) close()                                {}
+func (*poller) wake()                                 {}
+func (*poller) add(int, *conn) error                  { return errors.ErrUnsupported }
+func (*poller) closeSocket(int)                       {}
+func (*poller) poll(bool, func(*conn, readiness)) int { return 0 }
+func duplicate(*net.TCPConn) (int, error)             { return -1, errors.ErrUnsupported }
+func readFD(int, []byte) (int, error)                 { return 0, errors.ErrUnsupported }
+func writeFD(int, [][]byte) (int, error)              { return 0, errors.ErrUnsupported }
+func quickAckFD(int)                                  {}
+func closeWriteFD(int)                                {}
+func discardUnsentFD(int)                             {}
