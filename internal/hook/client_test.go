@@ -274,8 +274,10 @@ func TestFairLimiter(t *testing.T) {
 		var inFlight, served atomic.Int64
 		var all sync.WaitGroup
 		for i := range 500 {
+			// No two events share an instant, so the outcome does not depend on the scheduler.
+			<-time.After(time.Microsecond)
 			all.Go(func() {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i%50)*time.Second+time.Second/2)
 				defer cancel()
 				g, err := l.acquire(ctx, fmt.Sprint(i%9))
 				if err != nil {

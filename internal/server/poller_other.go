@@ -7,7 +7,7 @@ import (
 	"net"
 )
 
-// Other systems have no event loops, so newPoller fails and the rest is not called.
+// poller is never created here. Other systems have no event loops, so newPoller fails and the rest is not called.
 type poller struct{}
 
 func listenConfig() *net.ListenConfig { return &net.ListenConfig{KeepAliveConfig: keepAlive} }
