@@ -68,7 +68,7 @@ linters:
       - path: _test\.go
         linters: [errcheck]
         source: defer .*\.Close\(\)
-      - path: internal/server/websocket_test\.go
+      - path: internal/protocol/server/websocket_test\.go
         linters: [bodyclose] # coder/websocket: the response of Dial need not be closed
 
 formatters:

@@ -11,7 +11,7 @@ import (
 	"os"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // Options describe a broker. The zero value is one for tests: on a free port of this machine, with its data in a temporary folder, without login.
@@ -26,7 +26,7 @@ type Options struct {
 
 // Broker is a running broker. Its methods may be called on any goroutine.
 type Broker struct {
-	proxy *proxy.Proxy
+	proxy *node.Node
 	stop  context.CancelFunc
 	done  chan struct{}
 	err   error // set before done is closed
@@ -65,11 +65,11 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	b := &Broker{done: make(chan struct{})}
 	running, stop := context.WithCancel(ctx)
 	b.stop = stop
-	ready := make(chan *proxy.Proxy, 1)
+	ready := make(chan *node.Node, 1)
 	go func() {
 		defer close(b.done)
 		defer stop()
-		err := proxy.Run(running, cfg, log, proxy.Control{Settings: report.Values, Ready: func(p *proxy.Proxy) { ready <- p }})
+		err := node.Run(running, cfg, log, node.Control{Settings: report.Values, Ready: func(p *node.Node) { ready <- p }})
 		b.err = errors.Join(err, remove())
 	}()
 	select {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
 // The command in front of a real RocketMQ: every row is there, nothing is lost, and what the file says of the brokers stays. How fast it is

@@ -21,140 +21,207 @@ const module = "github.com/rocketmqtt/rocketmqtt/"
 func allowed() map[string][]string {
 	return map[string][]string{
 		// auth and operator: it writes password files.
-		"cmd/rocketmqtt": {"internal/admin", "internal/auth", "internal/client", "internal/config", "internal/cores", "internal/mqtt", "internal/operator", "internal/proxy", "internal/systemd", "internal/topic"},
+		"cmd/rocketmqtt": {
+			"internal/access/auth", "internal/access/operator", "internal/base/cores", "internal/config", "internal/node",
+			"internal/ops/admin", "internal/ops/systemd", "internal/protocol/client", "internal/protocol/mqtt",
+			"internal/protocol/topic",
+		},
 		// The root is the broker for other Go programs.
-		".": {"internal/config", "internal/proxy"},
+		".": {"internal/config", "internal/node"},
 
 		// proxy builds all of it; nobody but cmd and the root imports it.
-		"internal/proxy": {
-			"internal/acl", "internal/admin", "internal/api", "internal/auth", "internal/ban", "internal/config", "internal/console", "internal/events", "internal/filewatch", "internal/follow", "internal/hook", "internal/listen", "internal/metrics", "internal/mqtt", "internal/operator", "internal/pulse", "internal/remoting", "internal/router", "internal/server", "internal/session",
-			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain", "internal/throttle", "internal/topic", "internal/wire",
+		"internal/node": {
+			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/access/hook",
+			"internal/access/operator", "internal/base/filewatch", "internal/base/pulse", "internal/base/throttle",
+			"internal/config", "internal/ops/admin", "internal/ops/api", "internal/ops/console", "internal/ops/metrics",
+			"internal/ops/trace", "internal/protocol/listen", "internal/protocol/mqtt", "internal/protocol/remoting",
+			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
+			"internal/session/events", "internal/session/router", "internal/store", "internal/store/changelog",
+			"internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster",
+			"internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain",
 		},
 
 		// console shows it to people.
-		"internal/console": {"internal/admin", "internal/api", "internal/operator", "internal/throttle"},
+		"internal/ops/console": {
+			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/ops/api",
+		},
 		// api serves it over HTTP, and says who may ask.
-		"internal/api": {"internal/admin", "internal/listen", "internal/operator", "internal/throttle"},
+		"internal/ops/api": {
+			"internal/access/operator", "internal/base/throttle", "internal/ops/admin", "internal/protocol/listen",
+		},
 		// operator is who may use the console, with passwords as clients have them.
-		"internal/operator": {"internal/auth"},
+		"internal/access/operator": {"internal/access/auth"},
 		// admin answers questions about the broker and acts for its operator: plain Go, for whoever serves people.
-		"internal/admin": {"internal/ban", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/session", "internal/store", "internal/topic"},
+		"internal/ops/admin": {
+			"internal/access/ban", "internal/ops/metrics", "internal/ops/trace", "internal/protocol/mqtt",
+			"internal/protocol/topic", "internal/session", "internal/session/router", "internal/store",
+		},
 
-		"internal/server": {"internal/cores", "internal/listen", "internal/mqtt", "internal/pulse", "internal/session", "internal/throttle"},
+		"internal/protocol/server": {
+			"internal/base/cores", "internal/base/pulse", "internal/base/throttle", "internal/protocol/listen",
+			"internal/protocol/mqtt", "internal/session",
+		},
 		"internal/session": {
-			"internal/acl", "internal/auth", "internal/ban", "internal/cores", "internal/cursor", "internal/follow", "internal/inflight", "internal/mqtt", "internal/router", "internal/share", "internal/store", "internal/throttle", "internal/topic",
+			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/cores",
+			"internal/base/throttle", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic",
+			"internal/session/cursor", "internal/session/inflight", "internal/session/router", "internal/session/share",
+			"internal/store",
 		},
 		// share is shared subscriptions: it knows clients by an interface, so no packets and no logins.
-		"internal/share":  {"internal/cursor", "internal/router", "internal/store", "internal/throttle", "internal/topic"},
-		"internal/follow": {"internal/store", "internal/topic"},
+		"internal/session/share": {
+			"internal/base/throttle", "internal/protocol/topic", "internal/session/cursor", "internal/session/router",
+			"internal/store",
+		},
+		"internal/ops/trace": {"internal/protocol/topic", "internal/store"},
 		// events are messages about clients; sessions know only that somebody is told.
-		"internal/events": {"internal/session", "internal/store", "internal/throttle"},
+		"internal/session/events": {"internal/base/throttle", "internal/session", "internal/store"},
 		// router speaks messages and topics, not packets, so it is tested without a connection.
-		"internal/router":  {"internal/store", "internal/topic"},
-		"internal/metrics": {"internal/listen"},
+		"internal/session/router": {"internal/protocol/topic", "internal/store"},
+		"internal/ops/metrics":    {"internal/protocol/listen"},
 		// inflight keeps packet ids of packets and positions of records; it knows nothing of either's owner.
-		"internal/inflight": {"internal/mqtt", "internal/store"},
+		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
 		// cursor is how far sessions and shared subscriptions have come in the queues, and reads pages from there.
-		"internal/cursor": {"internal/store"},
+		"internal/session/cursor": {"internal/store"},
 
-		"internal/cores": {},
-		"internal/store": {},
+		"internal/base/cores":     {},
+		"internal/base/redact":    {},
+		"internal/store/kv":       {"internal/store"},
+		"internal/store/retaindb": {"internal/store", "internal/store/kv"},
+		"internal/store":          {},
 		// index finds the messages of a topic filter, whoever keeps the log.
 		"internal/store/index": {"internal/store"},
-		"internal/store/local": {"internal/store", "internal/store/index", "internal/store/view", "internal/throttle", "internal/topic"},
+		"internal/store/local": {
+			"internal/base/throttle", "internal/protocol/topic", "internal/store", "internal/store/index", "internal/store/kv",
+			"internal/store/retaindb", "internal/store/view",
+		},
 		// view is what a changelog of sessions amounts to, whoever keeps that.
-		"internal/store/view":      {"internal/store"},
-		"internal/store/changelog": {"internal/store", "internal/store/view", "internal/throttle"},
+		"internal/store/view": {"internal/store", "internal/store/kv"},
+		"internal/store/changelog": {
+			"internal/base/throttle", "internal/store", "internal/store/kv", "internal/store/view",
+		},
 		// retained is the same for retained messages, which need no owner: a log of many nodes, and what it amounts to.
-		"internal/store/retained": {"internal/store", "internal/store/view", "internal/topic"},
+		"internal/store/retained": {
+			"internal/protocol/topic", "internal/store", "internal/store/kv", "internal/store/retaindb", "internal/store/view",
+		},
 
 		"internal/store/rocketmq": {
-			"internal/pulse", "internal/remoting", "internal/remoting/message", "internal/store", "internal/store/changelog",
-			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/consume", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain", "internal/store/rocketmq/sessions", "internal/throttle",
+			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
+			"internal/store", "internal/store/changelog", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
+			"internal/store/rocketmq/consume", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog",
+			"internal/store/rocketmq/produce", "internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
+			"internal/store/rocketmq/retain", "internal/store/rocketmq/sessions",
 		},
-		"internal/store/rocketmq/cluster": {"internal/remoting", "internal/remoting/message", "internal/store", "internal/throttle", "internal/topic"},
+		"internal/store/rocketmq/cluster": {
+			"internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
+			"internal/protocol/topic", "internal/store",
+		},
 		// view: what of a broker is to be written again.
 		"internal/store/rocketmq/registry": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/view",
+			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
+			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/view",
 		},
 		"internal/store/rocketmq/queuelog": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
-			"internal/store/rocketmq/registry",
+			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
+			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/registry",
 		},
 		"internal/store/rocketmq/consume": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/index", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/topic",
+			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/protocol/topic", "internal/store",
+			"internal/store/index", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
+			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
 		},
 		"internal/store/rocketmq/java": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/consume",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/throttle", "internal/topic",
+			"internal/base/throttle", "internal/protocol/remoting", "internal/protocol/remoting/message",
+			"internal/protocol/topic", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
+			"internal/store/rocketmq/consume", "internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
 		},
 		// pulse: a process that was stopped sends nothing until it knows what happened meanwhile.
 		"internal/store/rocketmq/produce": {
-			"internal/pulse", "internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec",
-			"internal/store/rocketmq/queuelog",
+			"internal/base/pulse", "internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
+			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/queuelog",
 		},
 		"internal/store/rocketmq/nodelog": {
-			"internal/remoting", "internal/remoting/message", "internal/store", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/produce",
+			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/store",
+			"internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/produce",
 			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view",
 		},
 		"internal/store/rocketmq/retain": {
-			"internal/store", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/throttle",
+			"internal/base/throttle", "internal/store", "internal/store/retained", "internal/store/rocketmq/cluster",
+			"internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
+			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry",
 		},
 		"internal/store/rocketmq/sessions": {
-			"internal/pulse", "internal/remoting", "internal/store", "internal/store/changelog", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
-			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view", "internal/throttle", "internal/topic",
+			"internal/base/pulse", "internal/base/throttle", "internal/protocol/remoting", "internal/protocol/topic",
+			"internal/store", "internal/store/changelog", "internal/store/kv", "internal/store/rocketmq/cluster",
+			"internal/store/rocketmq/codec", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/produce",
+			"internal/store/rocketmq/queuelog", "internal/store/rocketmq/registry", "internal/store/view",
 		},
 		// mqtt: a publish's properties are bytes of MQTT in store.Message; in RocketMQ its consumers can read them.
-		"internal/store/rocketmq/codec": {"internal/mqtt", "internal/remoting/message", "internal/store", "internal/topic"},
+		"internal/store/rocketmq/codec": {
+			"internal/protocol/mqtt", "internal/protocol/remoting/message", "internal/protocol/topic", "internal/store",
+		},
 
 		// Test kits: no package above lists them, so no production code imports them.
-		"internal/testutil":            {},
-		"internal/mqtttest":            {"internal/mqtt", "internal/testutil", "internal/wire"},
+		"internal/testsupport/testutil": {},
+		"internal/testsupport/mqtttest": {
+			"internal/protocol/mqtt", "internal/protocol/wire", "internal/testsupport/testutil",
+		},
 		"internal/store/local/crashfs": {},
 		"internal/store/rocketmq/testkit": {
-			"internal/remoting", "internal/remoting/message", "internal/remoting/remotingtest", "internal/store", "internal/store/changelog", "internal/store/local", "internal/store/rocketmq/codec",
-			"internal/testutil",
+			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/protocol/remoting/remotingtest",
+			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/rocketmq/codec",
+			"internal/testsupport/testutil",
 		},
-		"internal/store/rocketmq/storekit":  {"internal/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit", "internal/testutil"},
-		"internal/store/storetest":          {"internal/store", "internal/testutil", "internal/topic"},
-		"internal/admin/admintest":          {"internal/admin", "internal/auth", "internal/ban", "internal/follow", "internal/metrics", "internal/mqtt", "internal/router", "internal/server", "internal/session", "internal/store/local", "internal/mqtttest", "internal/testutil"},
-		"internal/remoting/remotingtest":    {},
-		"internal/rocketmqtest":             {"internal/porttest"},
-		"internal/porttest":                 {}, // independent of the client that it is to test
-		"internal/rocketmqtest/withcluster": {"internal/rocketmqtest"},
-		"internal/rocketmqtest/fetch":       {"internal/rocketmqtest"},
+		"internal/store/rocketmq/storekit": {
+			"internal/protocol/remoting", "internal/store", "internal/store/rocketmq", "internal/store/rocketmq/testkit",
+			"internal/testsupport/testutil",
+		},
+		"internal/store/storetest": {
+			"internal/protocol/topic", "internal/store", "internal/testsupport/testutil",
+		},
+		"internal/ops/admin/admintest": {
+			"internal/access/auth", "internal/access/ban", "internal/ops/admin", "internal/ops/metrics", "internal/ops/trace",
+			"internal/protocol/mqtt", "internal/protocol/server", "internal/session", "internal/session/router",
+			"internal/store/local", "internal/testsupport/mqtttest", "internal/testsupport/testutil",
+		},
+		"internal/protocol/remoting/remotingtest":       {},
+		"internal/testsupport/rocketmqtest":             {"internal/testsupport/porttest"},
+		"internal/testsupport/porttest":                 {}, // independent of the client that it is to test
+		"internal/testsupport/rocketmqtest/withcluster": {"internal/testsupport/rocketmqtest"},
+		"internal/testsupport/rocketmqtest/fetch":       {"internal/testsupport/rocketmqtest"},
 
 		// wire is a client that sends single packets.
-		"internal/wire": {"internal/mqtt"},
+		"internal/protocol/wire": {"internal/protocol/mqtt"},
 		// client is one for people and for tests of load: acknowledgements and keep-alive over wire.
-		"internal/client": {"internal/mqtt", "internal/wire"},
+		"internal/protocol/client": {"internal/protocol/mqtt", "internal/protocol/wire"},
 
 		// The codec of stored messages: bytes in, bytes out.
-		"internal/remoting/message": {},
+		"internal/protocol/remoting/message": {},
 
 		// What an address of RocketMQ looks like, files of passwords and permissions, and a server of logins.
-		"internal/config": {"internal/acl", "internal/auth", "internal/hook", "internal/operator", "internal/remoting"},
+		"internal/config": {
+			"internal/access/acl", "internal/access/auth", "internal/access/hook", "internal/access/operator",
+			"internal/base/redact", "internal/protocol/remoting",
+		},
 
 		// hook asks HTTP servers, some of them who may log in and do what.
-		"internal/hook": {"internal/acl", "internal/auth", "internal/throttle"},
+		"internal/access/hook": {
+			"internal/access/acl", "internal/access/auth", "internal/base/redact", "internal/base/throttle",
+		},
 
 		// A login may say what its client may do.
-		"internal/auth":      {"internal/cores", "internal/acl", "internal/throttle"},
-		"internal/ban":       {},
-		"internal/filewatch": {},
-		"internal/acl":       {"internal/topic"},
+		"internal/access/auth":    {"internal/access/acl", "internal/base/cores", "internal/base/throttle"},
+		"internal/access/ban":     {},
+		"internal/base/filewatch": {},
+		"internal/access/acl":     {"internal/protocol/topic"},
 
 		// Leaves: nothing of ours.
-		"internal/listen":   {},
-		"internal/mqtt":     {},
-		"internal/pulse":    {},
-		"internal/remoting": {},
-		"internal/systemd":  {},
-		"internal/throttle": {},
-		"internal/topic":    {},
+		"internal/protocol/listen":   {},
+		"internal/protocol/mqtt":     {},
+		"internal/base/pulse":        {},
+		"internal/protocol/remoting": {},
+		"internal/ops/systemd":       {},
+		"internal/base/throttle":     {},
+		"internal/protocol/topic":    {},
 	}
 }
 
@@ -164,29 +231,29 @@ func doors() map[string][]string {
 	return map[string][]string{
 		"github.com/alecthomas/kong":       {"cmd/rocketmqtt"},
 		"github.com/magiconair/properties": {"internal/config"},
-		"github.com/coder/websocket":       {"internal/client", "internal/console"},
-		"github.com/gobwas/ws":             {"internal/server"},
-		"github.com/pires/go-proxyproto":   {"internal/listen", "internal/server"},
-		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/admin/admintest", "internal/store/index", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view"},
-		"github.com/cespare/xxhash/v2":     {"internal/follow", "internal/session", "internal/store/changelog", "internal/store/index", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
-		"golang.org/x/sys/unix":            {"internal/filewatch", "internal/server"},
+		"github.com/coder/websocket":       {"internal/protocol/client", "internal/ops/console"},
+		"github.com/gobwas/ws":             {"internal/protocol/server"},
+		"github.com/pires/go-proxyproto":   {"internal/protocol/listen", "internal/protocol/server"},
+		"github.com/cockroachdb/pebble/v2": {"internal/store/changelog", "internal/ops/admin/admintest", "internal/store/index", "internal/store/local", "internal/store/local/crashfs", "internal/store/retained", "internal/store/rocketmq/consume", "internal/store/rocketmq/sessions", "internal/store/view", "internal/store/kv", "internal/store/retaindb"},
+		"github.com/cespare/xxhash/v2":     {"internal/ops/trace", "internal/session", "internal/store/changelog", "internal/store/index", "internal/store/retained", "internal/store/rocketmq/cluster", "internal/store/rocketmq/codec", "internal/store/rocketmq/java", "internal/store/rocketmq/nodelog", "internal/store/rocketmq/registry", "internal/store/rocketmq/sessions"},
+		"golang.org/x/sys/unix":            {"internal/base/filewatch", "internal/protocol/server"},
 		"golang.org/x/sync/singleflight":   {"internal/store/local"},
-		"golang.org/x/sync/semaphore":      {"internal/api"},
+		"golang.org/x/sync/semaphore":      {"internal/ops/api"},
 		// It checks requests and describes them (OpenAPI), and needs no other module.
-		"github.com/danielgtaylor/huma/v2": {"internal/api"},
+		"github.com/danielgtaylor/huma/v2": {"internal/ops/api"},
 		// Argon2id is not in the standard library.
-		"golang.org/x/crypto": {"internal/auth"},
+		"golang.org/x/crypto": {"internal/access/auth"},
 		// SCRAM, whose messages are easy to read wrongly.
-		"github.com/xdg-go/scram": {"internal/auth"},
+		"github.com/xdg-go/scram": {"internal/access/auth"},
 		// Tokens of clients, and public keys as identity providers write them.
-		"github.com/golang-jwt/jwt/v5": {"internal/auth"},
-		"github.com/MicahParks/jwkset": {"internal/auth"},
+		"github.com/golang-jwt/jwt/v5": {"internal/access/auth"},
+		"github.com/MicahParks/jwkset": {"internal/access/auth"},
 		// A password is typed without being seen.
 		"golang.org/x/term": {"cmd/rocketmqtt"},
 		// RocketMQ producers may compress bodies with zstd.
-		"github.com/klauspost/compress/zstd": {"internal/remoting/message"},
+		"github.com/klauspost/compress/zstd": {"internal/protocol/remoting/message"},
 		// Counters are each package's own; only who shows them needs the library.
-		"github.com/prometheus/client_golang": {"internal/metrics"},
+		"github.com/prometheus/client_golang": {"internal/ops/metrics"},
 	}
 }
 
@@ -194,20 +261,20 @@ func doors() map[string][]string {
 func forbidden() map[string][]string {
 	return map[string][]string{
 		// net/http/pprof opens /debug/pprof on the default mux of whoever imports it; flag and expvar are global too.
-		"":                  {"net/http/pprof", "expvar", "log", "flag", "math/rand", "io/ioutil"},
-		"internal/mqtt":     {"net", "os", "time"},
-		"internal/topic":    {"net", "os", "time"},
-		"internal/acl":      {"net", "os", "time"},
-		"internal/inflight": {"net", "os", "time"},
-		"internal/router":   {"net", "os"},
-		"internal/session":  {"net", "os"}, // driven by packets in and packets out
-		"internal/share":    {"net", "os"},
-		"internal/cursor":   {"net", "os"},
-		"internal/store":    {"net", "os"},
-		"internal/auth":     {"internal/cores", "net", "os"},
+		"":                          {"net/http/pprof", "expvar", "log", "flag", "math/rand", "io/ioutil"},
+		"internal/protocol/mqtt":    {"net", "os", "time"},
+		"internal/protocol/topic":   {"net", "os", "time"},
+		"internal/access/acl":       {"net", "os", "time"},
+		"internal/session/inflight": {"net", "os", "time"},
+		"internal/session/router":   {"net", "os"},
+		"internal/session":          {"net", "os"}, // driven by packets in and packets out
+		"internal/session/share":    {"net", "os"},
+		"internal/session/cursor":   {"net", "os"},
+		"internal/store":            {"net", "os"},
+		"internal/access/auth":      {"internal/base/cores", "net", "os"},
 		// A codec: addresses are net/netip's.
-		"internal/remoting/message":     {"net", "os"},
-		"internal/store/rocketmq/codec": {"net", "os"},
+		"internal/protocol/remoting/message": {"net", "os"},
+		"internal/store/rocketmq/codec":      {"net", "os"},
 	}
 }
 

@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
 )
 
 // device says how a client connects.
@@ -83,12 +83,12 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 		size = 64 << 10
 	}
 	c.in = bufio.NewReaderSize(c.conn, size)
-	p, err := c.exchange(wire.AppendConnect(nil, d.id, !d.persistent), wire.CONNACK)
+	p, err := c.exchange(minimqtt.AppendConnect(nil, d.id, !d.persistent), minimqtt.CONNACK)
 	if err == nil && d.resumes && !p.Session {
 		return errNoSession
 	}
 	if err == nil && d.filter != "" {
-		_, err = c.exchange(wire.AppendSubscribe(nil, 1, 1, d.filter), wire.SUBACK)
+		_, err = c.exchange(minimqtt.AppendSubscribe(nil, 1, 1, d.filter), minimqtt.SUBACK)
 	}
 	if err == nil && d.connected != nil {
 		d.connected()
@@ -96,18 +96,18 @@ func (c *client) open(n *peer.Process, d *device) (err error) {
 	return err
 }
 
-func (c *client) exchange(request []byte, want byte) (p wire.Packet, err error) {
+func (c *client) exchange(request []byte, want byte) (p minimqtt.Packet, err error) {
 	if _, err = c.conn.Write(request); err == nil {
 		err = c.next(&p, make([]byte, 0, 64))
 	}
-	if err == nil && (p.Kind != want || want == wire.CONNACK && p.Code != 0 || p.Code >= 0x80) {
+	if err == nil && (p.Kind != want || want == minimqtt.CONNACK && p.Code != 0 || p.Code >= 0x80) {
 		err = fmt.Errorf("got a packet of type %d with code %#x", p.Kind, p.Code)
 	}
 	return p, err
 }
 
 // next reads a packet into buf, and discards the part of a payload that does not fit.
-func (c *client) next(p *wire.Packet, buf []byte) error {
+func (c *client) next(p *minimqtt.Packet, buf []byte) error {
 	first, err := c.in.ReadByte()
 	if err != nil {
 		return err
@@ -133,12 +133,12 @@ func (c *client) read(d *device) {
 	if d.stall > 0 {
 		c.l.pause(d.stall)
 	}
-	var p wire.Packet
+	var p minimqtt.Packet
 	var acks []byte
 	for buf := make([]byte, 0, 256); ; {
 		err := c.next(&p, buf)
-		if err == nil && p.Kind == wire.PUBLISH {
-			acks = wire.AppendAck(acks, wire.PUBACK, p.ID)
+		if err == nil && p.Kind == minimqtt.PUBLISH {
+			acks = minimqtt.AppendAck(acks, minimqtt.PUBACK, p.ID)
 		}
 		// The acknowledgement goes first, because receive may end the connection.
 		if err == nil && len(acks) > 0 && (!d.busy || c.in.Buffered() == 0 || len(acks) > 1000) {
@@ -151,9 +151,9 @@ func (c *client) read(d *device) {
 				c.l.fail(fmt.Errorf("connection of %s: %w", d.id, err))
 			}
 			return
-		case p.Kind == wire.PUBLISH && d.receive != nil:
+		case p.Kind == minimqtt.PUBLISH && d.receive != nil:
 			d.receive(p.Payload)
-		case p.Kind == wire.PUBACK:
+		case p.Kind == minimqtt.PUBACK:
 			c.acked.Add(1)
 			if c.in.Buffered() == 0 {
 				select {
@@ -188,7 +188,7 @@ func (c *client) awaitAcks(n int) {
 func (c *client) leave() {
 	if c.done != nil {
 		c.closed.Store(true)
-		c.write(wire.AppendDisconnect(nil))
+		c.write(minimqtt.AppendDisconnect(nil))
 		<-c.done
 		c.drop()
 	}
@@ -239,7 +239,7 @@ func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 					more = false
 					break
 				}
-				out = wire.AppendPublish(out, uint16(1+sent%65535), name, payload)
+				out = minimqtt.AppendPublish(out, uint16(1+sent%65535), name, payload)
 			}
 			c.write(out)
 		}
@@ -251,7 +251,7 @@ func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 
 func (l *lab) publishOne(n *peer.Process, topic string, size int) {
 	c := l.connect(n, device{id: "publisher"})
-	c.write(wire.AppendPublish(nil, 1, []byte(topic), make([]byte, size)))
+	c.write(minimqtt.AppendPublish(nil, 1, []byte(topic), make([]byte, size)))
 	c.awaitAcks(1)
 	c.leave()
 }

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
 )
 
 // pace calls f for 0 to n-1, spread evenly over d.
@@ -40,7 +40,7 @@ func (l *lab) onePerSecond(publishers int, subscribe func(n *peer.Process, recei
 		seconds, payload := l.pacedSeconds(), make([]byte, 16)
 		var out []byte
 		l.pace(seconds*publishers, time.Duration(seconds)*time.Second, func(i int) {
-			out = wire.AppendPublish(out[:0], uint16(1+i/publishers), fmt.Appendf(nil, "%s/%d", l.first, i%publishers), stamp(payload))
+			out = minimqtt.AppendPublish(out[:0], uint16(1+i/publishers), fmt.Appendf(nil, "%s/%d", l.first, i%publishers), stamp(payload))
 			clients[i%publishers].write(out)
 		})
 		l.until("all messages are delivered", func() bool { return t.count() >= seconds*publishers })
@@ -210,9 +210,9 @@ var scaleOut = scenario{
 				total, payload := 2*f.devices*seconds, make([]byte, payloadSize)
 				l.pace(total, duration, func(i int) {
 					c, id := clients[i%f.devices], uint16(1+2*(i/f.devices))
-					c.write(wire.AppendPublish(nil, id, fmt.Appendf(nil, "%s/%d/telemetry", l.first, i%f.devices), payload))
+					c.write(minimqtt.AppendPublish(nil, id, fmt.Appendf(nil, "%s/%d/telemetry", l.first, i%f.devices), payload))
 					if i%100 == 0 {
-						c.write(wire.AppendPublish(nil, id+1, fmt.Appendf(nil, "%s/%d/cmd", layout.first, i/100%f.devices), stamp(payload)))
+						c.write(minimqtt.AppendPublish(nil, id+1, fmt.Appendf(nil, "%s/%d/cmd", layout.first, i/100%f.devices), stamp(payload)))
 					}
 				})
 				l.until("all commands are delivered", func() bool { return t.count() >= (total+99)/100 })

@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
-// node holds the flags of commands that ask a running node.
-type node struct {
+// nodeFlags holds the flags of commands that ask a running node.
+type nodeFlags struct {
 	source
 	Console string `placeholder:"URL" help:"Ask the node whose console is there, such as https://alice:secret@mqtt-1:9091. Default: the one that runs on this machine with the configuration here."`
 	JSON    bool   `name:"json" help:"Print what the node answers, as JSON."`
@@ -32,7 +32,7 @@ type asker struct {
 }
 
 // connect finds the node.
-func (n *node) connect() (*asker, error) {
+func (n *nodeFlags) connect() (*asker, error) {
 	if n.Console != "" {
 		base, err := url.Parse(strings.TrimSuffix(n.Console, "/"))
 		if err != nil || base.Scheme != "http" && base.Scheme != "https" {
@@ -44,7 +44,7 @@ func (n *node) connect() (*asker, error) {
 	if err != nil {
 		return nil, misuse("%w", err)
 	}
-	socket := proxy.SocketPath(cfg)
+	socket := node.SocketPath(cfg)
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		nc, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 		if err != nil {

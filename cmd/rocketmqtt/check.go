@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 type checkCommand struct {
@@ -53,7 +53,7 @@ func (c *checkCommand) explain(cfg *config.Config, wrong error, stdout, stderr i
 	case c.Topic == "":
 		wrong = errors.New("--client and --user need a --topic to ask about")
 	default:
-		lines, wrong = proxy.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
+		lines, wrong = node.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
 	}
 	if wrong != nil {
 		complain(stderr, wrong)
@@ -70,7 +70,7 @@ func (c *checkCommand) explain(cfg *config.Config, wrong error, stdout, stderr i
 func writeSurvey(w io.Writer, cfg *config.Config) error {
 	ctx, cancel := context.WithTimeout(context.Background(), surveyPatience)
 	defer cancel()
-	lines, err := proxy.SurveyJava(ctx, cfg)
+	lines, err := node.SurveyJava(ctx, cfg)
 	if err != nil {
 		lines = []string{fmt.Sprintf("RocketMQ could not be asked: %v", err)}
 	}
@@ -83,7 +83,7 @@ func writeRetention(w io.Writer, cfg *config.Config) error {
 	const timeout = 2 * time.Second // RocketMQ need not be running
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	for _, f := range proxy.ExamineRetention(ctx, cfg) {
+	for _, f := range node.ExamineRetention(ctx, cfg) {
 		if _, err := fmt.Fprintf(w, "\nWarning: %s\n  %s\n", f.Text, f.Hint); err != nil {
 			return err
 		}

@@ -16,9 +16,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/client"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // connection holds the flags that say where a client connects, and as whom. The letters are those of mosquitto_pub and mosquitto_sub.
@@ -94,12 +94,12 @@ func (c *connection) options() (o client.Options, topic string, err error) {
 		return o, "", err
 	}
 	if c.User != "" {
-		logIn(&o.Connect, proxy.Login{User: c.User, Password: c.Password})
+		logIn(&o.Connect, node.Login{User: c.User, Password: c.Password})
 	}
 	return o, topic, c.setConnectProperties(&o.Connect)
 }
 
-func logIn(p *mqtt.Connect, l proxy.Login) {
+func logIn(p *mqtt.Connect, l node.Login) {
 	p.HasUsername, p.Username = l.User != "", []byte(l.User)
 	p.HasPassword, p.Password = l.Password != "", []byte(l.Password)
 }
@@ -126,7 +126,7 @@ func (c *connection) findNode(o *client.Options) error {
 	if err != nil {
 		return misuse("%w\nname the broker with -h and -p to do without the configuration", err)
 	}
-	addr, secure, err := proxy.FindNode(cfg)
+	addr, secure, err := node.FindNode(cfg)
 	if err != nil {
 		return misuse("%w", err)
 	}
@@ -134,7 +134,7 @@ func (c *connection) findNode(o *client.Options) error {
 	if o.TLS == nil || secure == nil {
 		o.TLS = secure
 	}
-	logIn(&o.Connect, proxy.SignatureLogin(cfg, string(o.Connect.ClientID)))
+	logIn(&o.Connect, node.SignatureLogin(cfg, string(o.Connect.ClientID)))
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (c *connection) parseURL(o *client.Options) (topic string, err error) {
 	o.Addr = c.address(u.Hostname(), port, o.TLS != nil)
 	if u.User != nil {
 		password, _ := u.User.Password()
-		logIn(&o.Connect, proxy.Login{User: u.User.Username(), Password: password})
+		logIn(&o.Connect, node.Login{User: u.User.Username(), Password: password})
 	}
 	return topic, nil
 }

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 type doctorCommand struct {
@@ -25,17 +25,17 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 		complain(stderr, err)
 		return exitUsage
 	}
-	findings := make([]proxy.Finding, 0, len(report.Warnings))
+	findings := make([]node.Finding, 0, len(report.Warnings))
 	for _, w := range report.Warnings {
-		findings = append(findings, proxy.Finding{Level: proxy.Doubtful, Text: "configuration: " + w})
+		findings = append(findings, node.Finding{Level: node.Doubtful, Text: "configuration: " + w})
 	}
-	findings = append(findings, proxy.Examine(context.Background(), cfg, proxy.Login{User: d.User, Password: d.Password})...)
-	findings = append(findings, proxy.ExamineSecurity(cfg)...)
+	findings = append(findings, node.Examine(context.Background(), cfg, node.Login{User: d.User, Password: d.Password})...)
+	findings = append(findings, node.ExamineSecurity(cfg)...)
 	for _, f := range findings {
-		if f.Level == proxy.Broken {
+		if f.Level == node.Broken {
 			code = exitFailed
 		}
-		_, err := fmt.Fprintf(stdout, "%-5s %s\n", [...]string{proxy.Fine: "ok", proxy.Doubtful: "warn", proxy.Broken: "FAIL"}[f.Level], f.Text)
+		_, err := fmt.Fprintf(stdout, "%-5s %s\n", [...]string{node.Fine: "ok", node.Doubtful: "warn", node.Broken: "FAIL"}[f.Level], f.Text)
 		if err == nil && f.Hint != "" {
 			_, err = fmt.Fprintf(stdout, "      %s\n", f.Hint)
 		}

@@ -11,11 +11,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 type explainCommand struct {
-	node
+	nodeFlags
 	Topic  string `arg:"" optional:"" help:"Topic of the messages, without wildcards."`
 	Client string `placeholder:"ID" help:"Client that should get them."`
 }

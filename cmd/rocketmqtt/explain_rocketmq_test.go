@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
 // In front of RocketMQ, a first level beyond the limit is named as the cause; one below it has nothing against it.

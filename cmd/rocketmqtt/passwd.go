@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
 type passwdCommand struct {

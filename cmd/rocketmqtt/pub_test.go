@@ -12,7 +12,7 @@ import (
 
 	broker "github.com/rocketmqtt/rocketmqtt"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
 // startBroker runs a broker and returns the flags that lead there.

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
-	"github.com/rocketmqtt/rocketmqtt/internal/cores"
-	"github.com/rocketmqtt/rocketmqtt/internal/proxy"
-	"github.com/rocketmqtt/rocketmqtt/internal/systemd"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/systemd"
 )
 
 type serveCommand struct {
@@ -51,9 +51,9 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	defer done()
 	cores.AddSpareProcs()
 	go returnMemory(ctx)
-	err = proxy.Run(ctx, cfg, log, proxy.Control{
+	err = node.Run(ctx, cfg, log, node.Control{
 		Reload: reload, LogDropped: out.dropped.Load, Settings: report.Values,
-		Ready: func(*proxy.Proxy) { service.Ready() },
+		Ready: func(*node.Node) { service.Ready() },
 		Works: service.Works, WorksEvery: service.Patience / 2,
 	})
 	if err != nil {

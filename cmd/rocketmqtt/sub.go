@@ -14,8 +14,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/client"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 type subCommand struct {

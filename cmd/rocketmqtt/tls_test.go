@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
 // certificate writes one for a name, which it signs itself, and its key.

@@ -15,11 +15,11 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
 type topCommand struct {
-	node
+	nodeFlags
 	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"What puts a client first: lag, in, out, unacked."`
 	Count int    `short:"n" default:"20" help:"How many clients are shown."`
 	Once  bool   `help:"Print once, and stop. So it is when the output is no terminal."`

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // risk is a warning that the console shows too. The remedy follows a semicolon.
@@ -47,7 +49,7 @@ func pins(claims []string, name string) bool {
 
 // sharedProvider names the provider if a key set is known to sign for all of its customers.
 func sharedProvider(keysURL string) string {
-	base, _, _ := strings.Cut(keysURL, "?")
+	base := redact.URL(keysURL)
 	u, err := url.Parse(base)
 	if err != nil {
 		return ""

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
 // ErrInvalid is what every error of Load wraps that stands for a mistake in the configuration.

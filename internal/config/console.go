@@ -6,8 +6,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
 // consoleKeys are about the console and the API.

@@ -5,7 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // hookKeys describe the HTTP servers that authenticate and authorize clients.
@@ -125,7 +126,7 @@ func (l *loader) completeRabbitURL(key string, url *string, suffix, from, fromSu
 	if l.set(key) || !isRabbit || from == "" {
 		return
 	}
-	base, _, _ := strings.Cut(from, "?")
+	base := redact.URL(from)
 	parent, ok := strings.CutSuffix(base, fromSuffix)
 	if !ok {
 		l.fail("%s: set %s to RabbitMQ's %s_path, or to off", l.where("httpPreset"), key, suffix[1:])

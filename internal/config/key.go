@@ -37,9 +37,6 @@ type Key struct {
 	get func(*Config) string
 }
 
-// Env is the name of the environment variable that sets k.
-func (k *Key) Env() string { return envPrefix + envName(k.Name) }
-
 // value shows what is in effect.
 func (k *Key) value(c *Config) string {
 	if k.get == nil {

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
 // dir writes conf files and returns their directory. files alternates names and contents.

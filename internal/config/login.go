@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // login decides who may connect from where. Without any login only this machine can reach the broker, unless the

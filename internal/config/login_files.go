@@ -8,7 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // mostPasswords bounds a password file, and a list of revoked certificates, in bytes: a user has about 150.

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // authKeys are about who may connect. A misspelled one ends the start, see loader.unknown.
@@ -75,7 +76,7 @@ func urls() kind[string] {
 	return kind[string]{
 		allowed: "http://host/path or https://host/path, without user and password",
 		parse: func(s string) (string, error) {
-			base, _, _ := strings.Cut(s, "?")
+			base := redact.URL(s)
 			return s, hook.CheckURL(base)
 		},
 		format: func(s string) string { return s },

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 )
 
 // permissionKeys are about what clients may publish and read.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // Exposure says what can be reached from where. Remedy is empty if there is nothing to change.

@@ -5,7 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
 // summary says who gets in where, and what he may use, as people ask for it. It has no secret.
@@ -75,7 +76,7 @@ func (l *loader) waysIn(own []string) (all []string) {
 		case auth.LoginToken:
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:
-			base, _, _ := strings.Cut(c.HTTP.Login.URL, "?")
+			base := redact.URL(c.HTTP.Login.URL)
 			all = append(all, "as "+base+" decides")
 		case auth.LoginSignature:
 			all = append(all, "signature, as user "+c.Username)

@@ -13,7 +13,7 @@ import (
 func TestEveryFieldIsUsed(t *testing.T) {
 	read := map[string]bool{}
 	var files []string
-	for _, pattern := range []string{"internal/proxy/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/tls.go", "internal/config/login_files.go", "internal/config/quota.go"} {
+	for _, pattern := range []string{"internal/node/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/tls.go", "internal/config/login_files.go", "internal/config/quota.go"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)

@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // A fleet that connects at once must not put all of its CONNECTs into the store at once. They would

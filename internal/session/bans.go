@@ -1,7 +1,7 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // checkBans returns an error if clientID, the user or the address is banned. The reason of the ban

@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 const bridgeState = "$SYS/broker/connection/edge.cloud/state"

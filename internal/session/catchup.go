@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/follow"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -214,7 +214,7 @@ func (c *Client) dropQueuedLocked(rec *store.Record, d *delivery) {
 		c.report(notSent, &mqtt.Error{Reason: reason, Facts: []any{"limit", limit, "key", "maxQueuedMessages"}})
 	}
 	if c.m.opts.Follow.On() {
-		c.noteStationLocked(rec, d.qos, follow.Dropped, reason)
+		c.noteStationLocked(rec, d.qos, trace.Dropped, reason)
 	}
 }
 

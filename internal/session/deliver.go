@@ -4,12 +4,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/follow"
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -40,7 +40,7 @@ func (c *Client) Deliver(rec *store.Record, subs []*router.Subscription) {
 	switch {
 	case !ok:
 		if c.m.opts.Follow.On() {
-			c.noteStationLocked(rec, rec.QoS, follow.Excluded, "by No Local or permissions, or the subscription is newer")
+			c.noteStationLocked(rec, rec.QoS, trace.Excluded, "by No Local or permissions, or the subscription is newer")
 		}
 	case d.qos > 0:
 		c.deliverLive(rec, &d)
@@ -85,7 +85,7 @@ func (c *Client) sendQoS0(rec *store.Record, d *delivery) {
 	if c.conn.Full() || len(c.out.overtaken) >= maxOvertaken {
 		c.m.stats.Dropped[DropFull].Add(1)
 		if c.m.opts.Follow.On() {
-			c.noteStationLocked(rec, 0, follow.Dropped, "the client reads too slowly for QoS 0")
+			c.noteStationLocked(rec, 0, trace.Dropped, "the client reads too slowly for QoS 0")
 		}
 		return
 	}
@@ -117,7 +117,7 @@ func (c *Client) deliverLive(rec *store.Record, d *delivery) {
 		c.out.waiting = true
 		c.m.stats.Lagging.Add(1)
 		if c.m.opts.Follow.On() {
-			c.noteStationLocked(rec, d.qos, follow.Waits, "the client reads too slowly, or has too much that it did not acknowledge")
+			c.noteStationLocked(rec, d.qos, trace.Waits, "the client reads too slowly, or has too much that it did not acknowledge")
 		}
 		return
 	}
@@ -197,7 +197,7 @@ func (c *Client) expired(rec *store.Record) bool {
 	}
 	c.m.stats.Dropped[DropExpired].Add(1)
 	if c.m.opts.Follow.On() {
-		c.noteStationLocked(rec, rec.QoS, follow.Dropped, "it has expired")
+		c.noteStationLocked(rec, rec.QoS, trace.Dropped, "it has expired")
 	}
 	return true
 }
@@ -226,7 +226,7 @@ func (c *Client) write(rec *store.Record, d *delivery, id uint16) {
 	c.m.stats.Out.publish(d.qos, len(rec.Payload))
 	c.out.count++
 	if c.m.opts.Follow.On() {
-		c.noteStationLocked(rec, d.qos, follow.Sent, "")
+		c.noteStationLocked(rec, d.qos, trace.Sent, "")
 	}
 }
 

@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Topics that begin with $ are ordinary ones, but for $SYS and $share, and a filter that begins with a wildcard does not match them [MQTT-4.7.2-1]: not live, retained or

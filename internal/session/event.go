@@ -3,7 +3,7 @@ package session
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Event is what happened to a client: CONNECT was accepted, or its connection has ended. Of one client's connections of this process each Connected comes

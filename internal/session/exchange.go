@@ -3,8 +3,8 @@ package session
 import (
 	"bytes"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // enhanced is the authentication of a client that named a method in CONNECT [MQTT 5.0, 4.12]; the reading goroutine's.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/xdg-go/scram"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // scramUsers has users with the password s3cret. The password of old has no keys for SCRAM.

@@ -1,8 +1,8 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/follow"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -22,7 +22,7 @@ func (c *Client) followPublish(m *store.Message, done store.Completion) store.Co
 	if !f.Wants(m.Topic, c.id, c.origin) {
 		return done
 	}
-	s := follow.Step{Station: follow.Received, Client: c.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: nowhere}
+	s := trace.Step{Station: trace.Received, Client: c.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: nowhere}
 	f.Note(s)
 	return &followed{Completion: done, f: f, step: s}
 }
@@ -32,16 +32,16 @@ var nowhere = store.Position{Offset: -1}
 // followed notes what the store answers to a publish, and hands it on.
 type followed struct {
 	store.Completion
-	f    *follow.Follower
-	step follow.Step
+	f    *trace.Follower
+	step trace.Step
 }
 
 // Appended implements store.Completion.
 func (p *followed) Appended(token uint64, at store.Position, err error) {
 	s := p.step
-	s.Station, s.At = follow.Stored, at
+	s.Station, s.At = trace.Stored, at
 	if err != nil {
-		s.Station, s.At, s.Detail = follow.Refused, nowhere, err.Error()
+		s.Station, s.At, s.Detail = trace.Refused, nowhere, err.Error()
 	} else if s.QoS == 0 {
 		s.Detail = "QoS 0"
 	}
@@ -50,16 +50,16 @@ func (p *followed) Appended(token uint64, at store.Position, err error) {
 }
 
 // noteStationLocked notes what became of a message on its way to this client.
-func (c *Client) noteStationLocked(rec *store.Record, qos byte, at follow.Station, detail string) {
+func (c *Client) noteStationLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
 	if f := c.m.opts.Follow; f.Wants(rec.Topic, c.id, rec.Origin) {
-		f.Note(follow.Step{Station: at, Client: c.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
+		f.Note(trace.Step{Station: at, Client: c.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
 	}
 }
 
 // noteAcknowledged notes that the client has acknowledged the message at this place.
 func (c *Client) noteAcknowledged(at store.Position, qos byte) {
 	if f := c.m.opts.Follow; f.Knows(at) {
-		f.Note(follow.Step{Station: follow.Acknowledged, Client: c.id, QoS: qos, At: at})
+		f.Note(trace.Step{Station: trace.Acknowledged, Client: c.id, QoS: qos, At: at})
 	}
 }
 
@@ -72,6 +72,6 @@ func (c *Client) noteFault(what string, e *mqtt.Error) {
 		}
 	}
 	if f := c.m.opts.Follow; f.Wants(name, c.id, c.origin) {
-		f.Note(follow.Step{Station: follow.Refused, Client: c.id, Topic: name, Detail: what + ": " + e.Reason, At: nowhere})
+		f.Note(trace.Step{Station: trace.Refused, Client: c.id, Topic: name, Detail: what + ": " + e.Reason, At: nowhere})
 	}
 }

@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/follow"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // newFollowed is a broker some of whose messages are followed.
-func newFollowed(t *testing.T, r follow.Rule) (*broker, *follow.Follower) {
+func newFollowed(t *testing.T, r trace.Rule) (*broker, *trace.Follower) {
 	t.Helper()
 	b := newBroker(t)
-	f := follow.New(time.Now, func(*follow.Step) {})
+	f := trace.New(time.Now, func(*trace.Step) {})
 	b.m.opts.Follow = f
 	if _, err := f.Follow(r); err != nil {
 		t.Fatal(err)
@@ -24,7 +24,7 @@ func newFollowed(t *testing.T, r follow.Rule) (*broker, *follow.Follower) {
 }
 
 // stationsOf waits until as many steps of the newest message were noted, and lists them.
-func stationsOf(t *testing.T, f *follow.Follower, steps int) []string {
+func stationsOf(t *testing.T, f *trace.Follower, steps int) []string {
 	t.Helper()
 	var all []string
 	for end := time.Now().Add(testutil.Timeout); len(all) < steps; time.Sleep(time.Millisecond) {
@@ -44,7 +44,7 @@ func stationsOf(t *testing.T, f *follow.Follower, steps int) []string {
 
 // Every station of a message is noted, from its publisher to each client that is subscribed: also why one does not get it.
 func TestFollowMessage(t *testing.T) {
-	b, f := newFollowed(t, follow.Rule{Filter: "f/#"})
+	b, f := newFollowed(t, trace.Rule{Filter: "f/#"})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.subscribe("f/1", 1, func(s *mqtt.SubscribeFilter) { s.NoLocal = true })
 	near, _ := b.connect(mqtt.V5, "near")
@@ -67,7 +67,7 @@ func TestFollowMessage(t *testing.T) {
 
 // Who follows a client sees what it publishes, wherever that goes, what it gets, and why it was refused something.
 func TestFollowClient(t *testing.T) {
-	b, f := newFollowed(t, follow.Rule{Client: "pub"})
+	b, f := newFollowed(t, trace.Rule{Client: "pub"})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	sub, _ := b.connect(mqtt.V5, "sub")
 	sub.subscribe("#", 0)
@@ -84,7 +84,7 @@ func TestFollowClient(t *testing.T) {
 
 	pub.subscribe("a/#/b", 1)
 	steps := f.Steps()
-	if last := steps[len(steps)-1]; last.Station != follow.Refused || last.Detail != "subscription refused: not a topic filter, or its first level is reserved" {
+	if last := steps[len(steps)-1]; last.Station != trace.Refused || last.Detail != "subscription refused: not a topic filter, or its first level is reserved" {
 		t.Errorf("the last step is %+v", last)
 	}
 	f.End("pub", "")

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Quota bounds what the clients of one address, or of one user, take from the others. 0: no bound.

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // subscribeFrom subscribes with the property that asks for what is in the log.

@@ -1,8 +1,8 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
 // subIndex finds, among the subscriptions of one session that are not shared, those that match a topic. It is

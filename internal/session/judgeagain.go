@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // judgeAgain has the Judge asked again about what connected clients were allowed, when that has held for Options.JudgeAgain, or at once after JudgeNow. While the Judge is

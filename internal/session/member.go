@@ -3,9 +3,9 @@ package session
 import (
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 

@@ -5,12 +5,12 @@ import (
 	"math"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/ban"
-	"github.com/rocketmqtt/rocketmqtt/internal/follow"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -62,7 +62,7 @@ type Options struct {
 	// Sample is told of one in 64 messages that clients publish: its topic, the bytes of its payload, and for how many it stands. As Report. nil: nobody is.
 	Sample func(topic string, bytes, times int)
 	// Follow notes the stations of messages that somebody follows; nil: nobody can.
-	Follow *follow.Follower
+	Follow *trace.Follower
 	// Reserved is a first level that clients may not publish to, beside those of router.MayPublish; empty: none.
 	Reserved string
 	// ControlCharacters lets clients publish to topics that have some.

@@ -3,10 +3,10 @@ package session
 import (
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 

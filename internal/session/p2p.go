@@ -1,8 +1,8 @@
 package session
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // With Options.P2P a client gets what is published to first/p2p/client id, or below, without SUBSCRIBE, at the QoS that it was published with. That is a subscription as every other, but for

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // rulesOf are those of a file. The user all may do everything.

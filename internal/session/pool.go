@@ -3,7 +3,7 @@ package session
 import (
 	"sync"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/cores"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 )
 
 // task has work to do off the store's and the network's goroutines. It is a client or a shared

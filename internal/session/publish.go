@@ -4,8 +4,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 

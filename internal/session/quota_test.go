@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // The send quota begins anew with each connection [MQTT-4.9.0-1]: ids that an earlier one left do not count.

@@ -3,8 +3,8 @@ package session
 import (
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/router"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
 // printable reports whether name is a topic that every client bears, or nobody asks for that.

@@ -1,8 +1,8 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 

@@ -1,7 +1,7 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/cursor"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 

@@ -3,7 +3,7 @@ package session
 import (
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // What the broker says of itself is retained for whoever subscribes, and sent again when it changes; it is in no log.

@@ -1,4 +1,4 @@
-# Alerts for Prometheus (rule_files). Written by: go test ./internal/metrics -update
+# Alerts for Prometheus (rule_files). Written by: go test ./internal/ops/metrics -update
 groups:
   - name: rocketmqtt
     rules:

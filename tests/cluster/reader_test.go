@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // reader subscribes to one filter and looks at all that comes. session.mu guards its state.

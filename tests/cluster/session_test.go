@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
 // session is a client id whose session outlives its connections. One goroutine at a time connects it and ends its connections.

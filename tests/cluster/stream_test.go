@@ -6,7 +6,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // stream is what one publisher sends to one topic at one QoS: payloads "name n", n from 0 on. Its methods are for any goroutine.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
 func connectTests() []test {

@@ -3,7 +3,7 @@ package conformance
 import (
 	"fmt"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 func topicTests() []test {

@@ -26,10 +26,10 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/rocketmqtt/rocketmqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // patience is how long a test waits for what must come.

@@ -3,7 +3,7 @@ package crash
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
 // link is one connection, read by a goroutine of its own so that its client can wait for something else as well.

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 

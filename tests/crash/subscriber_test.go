@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // subscriber has a persistent session and acknowledges what comes, in order, at once or late. What it has received of QoS 2 it remembers over

@@ -1,8 +1,8 @@
 package differential
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // model is what the specification says of the sessions of a script, whatever the broker is: which steps can be done,

@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
 // peer is one client at one broker. side.mu guards all of it but the fields of the goroutine that runs the script.

@@ -14,7 +14,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // script is what some clients do, one after the other.

@@ -29,12 +29,12 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/porttest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
-	"github.com/rocketmqtt/rocketmqtt/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 

@@ -3,7 +3,7 @@ package e2e
 import (
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Whoever may connect reads what the broker says of itself, in the names and forms of mosquitto.

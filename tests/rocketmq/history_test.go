@@ -13,9 +13,9 @@ import (
 	"strconv"
 	"testing"
 
-	mqttclient "github.com/rocketmqtt/rocketmqtt/internal/client"
-	"github.com/rocketmqtt/rocketmqtt/internal/mqtt"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	mqttclient "github.com/rocketmqtt/rocketmqtt/internal/protocol/client"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 func user(key, value string) []mqtt.UserProperty {

@@ -12,8 +12,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // javaNode stands for a Java proxy: RocketMQ's own client, which does with it what one does (testdata/JavaNode.java).

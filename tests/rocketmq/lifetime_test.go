@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 

@@ -15,4 +15,4 @@ runs:
     - uses: actions/cache@v4
       with:
         path: ~/.cache/rocketmqtt
-        key: rocketmq-${{ runner.os }}-${{ github.job }}-${{ hashFiles('internal/rocketmqtest/versions.go') }}
+        key: rocketmq-${{ runner.os }}-${{ github.job }}-${{ hashFiles('internal/testsupport/rocketmqtest/versions.go') }}

@@ -8,7 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 const (
@@ -56,14 +56,14 @@ func (c *Conn) connect(addr netip.AddrPort, clientID string, clean bool) (sessio
 	if err != nil {
 		return false, err
 	}
-	if err := c.send(wire.AppendConnect(nil, clientID, clean)); err != nil {
+	if err := c.send(minimqtt.AppendConnect(nil, clientID, clean)); err != nil {
 		return false, err
 	}
-	var p wire.Packet
+	var p minimqtt.Packet
 	if err := c.receive(&p, 4); err != nil {
 		return false, err
 	}
-	if p.Kind != wire.CONNACK || p.Code != 0 {
+	if p.Kind != minimqtt.CONNACK || p.Code != 0 {
 		return false, fmt.Errorf("answered with a packet of type %d, code %d", p.Kind, p.Code)
 	}
 	return p.Session, nil
@@ -73,14 +73,14 @@ func (c *Conn) connect(addr netip.AddrPort, clientID string, clean bool) (sessio
 func (c *Conn) Subscribe(qos byte, filters []string) error {
 	for id := uint16(1); len(filters) > 0; id++ {
 		n := min(len(filters), perSubscribe)
-		if err := c.send(wire.AppendSubscribe(nil, id, qos, filters[:n]...)); err != nil {
+		if err := c.send(minimqtt.AppendSubscribe(nil, id, qos, filters[:n]...)); err != nil {
 			return err
 		}
-		var p wire.Packet
+		var p minimqtt.Packet
 		if err := c.receive(&p, 1); err != nil {
 			return fmt.Errorf("wait for SUBACK: %w", err)
 		}
-		if p.Kind != wire.SUBACK || p.Code >= 0x80 {
+		if p.Kind != minimqtt.SUBACK || p.Code >= 0x80 {
 			return fmt.Errorf("SUBSCRIBE answered with a packet of type %d, code %#x", p.Kind, p.Code)
 		}
 		filters = filters[n:]
@@ -101,7 +101,7 @@ func (c *Conn) send(b []byte) error {
 }
 
 // receive reads one packet, with at most step bytes a read so that nothing behind it is taken; the socket still blocks.
-func (c *Conn) receive(p *wire.Packet, step int) error {
+func (c *Conn) receive(p *minimqtt.Packet, step int) error {
 	var b []byte
 	for {
 		piece := make([]byte, step)
@@ -123,7 +123,7 @@ func (c *Conn) receive(p *wire.Packet, step int) error {
 
 // Disconnect says goodbye and closes.
 func (c *Conn) Disconnect() {
-	_ = c.send(wire.AppendDisconnect(nil))
+	_ = c.send(minimqtt.AppendDisconnect(nil))
 	c.Close()
 }
 
@@ -158,7 +158,7 @@ func (c *Conn) flush() error {
 func (c *Conn) room() bool { return !c.blocked && len(c.out) < maxOut }
 
 // read reads once into buf, behind what was left of the last read, and calls packet for every whole packet, as p.
-func (c *Conn) read(buf []byte, p *wire.Packet, packet func(*Conn, *wire.Packet) error) error {
+func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt.Packet) error) error {
 	kept := copy(buf, c.rest)
 	n, err := unix.Read(c.fd, buf[kept:])
 	switch {

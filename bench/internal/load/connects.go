@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
 )
 
 // dialsAtOnce is how many connections are begun before the others are looked at again.
@@ -153,7 +153,7 @@ func (c *connecting) dial(clientID string) error {
 	if err != nil {
 		return err
 	}
-	conn := &Conn{fd: fd, dialed: c.now(), out: wire.AppendConnect(nil, clientID, c.spec.Clean), blocked: true}
+	conn := &Conn{fd: fd, dialed: c.now(), out: minimqtt.AppendConnect(nil, clientID, c.spec.Clean), blocked: true}
 	c.conns = append(c.conns, conn)
 	if err := unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY, 1); err != nil {
 		return err
@@ -166,8 +166,8 @@ func (c *connecting) dial(clientID string) error {
 }
 
 // answer takes one packet.
-func (c *connecting) answer(conn *Conn, p *wire.Packet) error {
-	if conn.dialed == 0 || p.Kind != wire.CONNACK {
+func (c *connecting) answer(conn *Conn, p *minimqtt.Packet) error {
+	if conn.dialed == 0 || p.Kind != minimqtt.CONNACK {
 		c.result.Damaged++
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 const (
@@ -126,7 +126,7 @@ func (f *flow) subscribe(i int, sub Subscriber) error {
 		if i == 0 {
 			f.edge(true)
 		}
-		c.out = wire.AppendSubscribe(c.out, 1, f.spec.QoS, sub.Filters...)
+		c.out = minimqtt.AppendSubscribe(c.out, 1, f.spec.QoS, sub.Filters...)
 	default:
 		err = c.Subscribe(f.spec.QoS, sub.Filters)
 	}
@@ -150,7 +150,7 @@ func (f *flow) publisher(i, first int, pub Publisher) error {
 	}
 	c.pub = newPublisher(c, len(f.conns)-1, f.spec.Window)
 	for n, topic := range pub.Topics {
-		t := wire.NewTemplate(topic, f.spec.QoS, f.spec.Retain, f.spec.Payload, uint32(first+n), f.mark)
+		t := minimqtt.NewTemplate(topic, f.spec.QoS, f.spec.Retain, f.spec.Payload, uint32(first+n), f.mark)
 		c.pub.streams = append(c.pub.streams, stream{template: t})
 	}
 	f.pubs = append(f.pubs, c.pub)

@@ -4,27 +4,27 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 // handle takes one packet from the broker.
-func (f *flow) handle(c *Conn, p *wire.Packet) error {
+func (f *flow) handle(c *Conn, p *minimqtt.Packet) error {
 	switch p.Kind {
-	case wire.PUBLISH:
+	case minimqtt.PUBLISH:
 		if c.sub == nil {
 			f.result.Damaged++
 			return nil
 		}
 		f.message(c, p)
-	case wire.PUBACK, wire.PUBREC, wire.PUBCOMP:
+	case minimqtt.PUBACK, minimqtt.PUBREC, minimqtt.PUBCOMP:
 		if c.pub == nil {
 			f.result.Unanswered++
 			return nil
 		}
 		f.ack(c.pub, p)
-	case wire.PUBREL:
-		c.out = wire.AppendAck(c.out, wire.PUBCOMP, p.ID)
-	case wire.SUBACK:
+	case minimqtt.PUBREL:
+		c.out = minimqtt.AppendAck(c.out, minimqtt.PUBCOMP, p.ID)
+	case minimqtt.SUBACK:
 		if p.Code >= 0x80 {
 			return fmt.Errorf("SUBSCRIBE refused with %#x", p.Code)
 		}
@@ -32,14 +32,14 @@ func (f *flow) handle(c *Conn, p *wire.Packet) error {
 	return nil
 }
 
-func (f *flow) message(c *Conn, p *wire.Packet) {
+func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 	switch p.QoS {
 	case 1:
-		c.out = wire.AppendAck(c.out, wire.PUBACK, p.ID)
+		c.out = minimqtt.AppendAck(c.out, minimqtt.PUBACK, p.ID)
 	case 2:
-		c.out = wire.AppendAck(c.out, wire.PUBREC, p.ID)
+		c.out = minimqtt.AppendAck(c.out, minimqtt.PUBREC, p.ID)
 	}
-	pay, ok := wire.ReadPayload(p.Payload)
+	pay, ok := minimqtt.ReadPayload(p.Payload)
 	seq := c.sub.of(pay.Stream)
 	if !ok || seq == nil || f.spec.Expect == 0 && pay.Mark != f.mark {
 		f.result.Damaged++
@@ -69,7 +69,7 @@ func (f *flow) message(c *Conn, p *wire.Packet) {
 	}
 }
 
-func (f *flow) ack(p *publisher, a *wire.Packet) {
+func (f *flow) ack(p *publisher, a *minimqtt.Packet) {
 	at, done, ok := p.acked(a.Kind, f.spec.QoS, a.ID)
 	if !ok {
 		f.result.Unanswered++

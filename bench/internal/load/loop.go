@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 const readSize = 256 << 10
@@ -21,9 +21,9 @@ type loop struct {
 	conns  []*Conn
 	events []unix.EpollEvent
 	buf    []byte
-	p      wire.Packet // the one that is handled
+	p      minimqtt.Packet // the one that is handled
 	base   time.Time
-	packet func(*Conn, *wire.Packet) error
+	packet func(*Conn, *minimqtt.Packet) error
 	failed func(*Conn, error) error // called when a connection cannot be read any more; the error that it returns ends the load
 	woke   func()                   // called when a poll returns, before what it found is handled
 }

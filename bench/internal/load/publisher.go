@@ -1,6 +1,6 @@
 package load
 
-import "github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+import "github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 
 // publisher is the state of a connection that publishes.
 type publisher struct {
@@ -16,7 +16,7 @@ type publisher struct {
 }
 
 type stream struct {
-	template wire.Template
+	template minimqtt.Template
 	sent     uint64
 }
 
@@ -68,11 +68,11 @@ func (p *publisher) acked(kind byte, qos byte, id uint16) (at int64, done, ok bo
 	}
 	phase := &p.phases[id-1]
 	switch {
-	case kind == wire.PUBREC && qos == 2 && *phase == idSent:
+	case kind == minimqtt.PUBREC && qos == 2 && *phase == idSent:
 		*phase = idReleased
-		p.conn.out = wire.AppendAck(p.conn.out, wire.PUBREL, id)
+		p.conn.out = minimqtt.AppendAck(p.conn.out, minimqtt.PUBREL, id)
 		return 0, false, true
-	case kind == wire.PUBACK && qos == 1 && *phase == idSent, kind == wire.PUBCOMP && *phase == idReleased:
+	case kind == minimqtt.PUBACK && qos == 1 && *phase == idSent, kind == minimqtt.PUBCOMP && *phase == idReleased:
 		*phase = idFree
 		p.free[(p.head+p.n)%len(p.free)] = id
 		p.n++

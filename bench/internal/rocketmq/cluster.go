@@ -9,8 +9,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
 const (

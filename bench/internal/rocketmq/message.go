@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 const (
@@ -77,7 +77,7 @@ func (c *Cluster) published(ctx context.Context, client *remoting.Client, stream
 			return nil, err
 		}
 		for i := range stored {
-			p, ok := wire.ReadPayload(stored[i].Body)
+			p, ok := minimqtt.ReadPayload(stored[i].Body)
 			if !ok || int(p.Stream) >= streams || all[p.Stream].body != nil {
 				return nil, fmt.Errorf("message %d of queue %d of %s is not the one message of a stream", i, queue, Flooded)
 			}

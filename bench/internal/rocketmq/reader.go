@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
 const (
@@ -54,7 +54,7 @@ func (r *reader) decodeAnswer(body []byte) error {
 		if m, body, err = message.Decode(body); err != nil {
 			return err
 		}
-		p, ok := wire.ReadPayload(m.Body)
+		p, ok := minimqtt.ReadPayload(m.Body)
 		if ok && p.Mark != t.mark {
 			continue // of an earlier run, which did not wait for it
 		}

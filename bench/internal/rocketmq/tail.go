@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
-	"github.com/rocketmqtt/rocketmqtt/bench/internal/wire"
 )
 
 // patience is how long the last messages may take.
@@ -176,7 +176,7 @@ func (t *tail) edge(begin bool) {
 func (t *tail) send(i uint64, at int64) {
 	queue := int32(i % Queues)
 	body := make([]byte, t.spec.Payload)
-	wire.Payload{Stream: uint32(queue), Mark: t.mark, Seq: i / Queues, Time: at}.Put(body)
+	minimqtt.Payload{Stream: uint32(queue), Mark: t.mark, Seq: i / Queues, Time: at}.Put(body)
 	t.mu.Lock()
 	t.sent++
 	if t.begin > 0 {
@@ -204,7 +204,7 @@ func (t *tail) answered(at int64, err error) {
 }
 
 // noteArrivalLocked counts a message that has arrived.
-func (t *tail) noteArrivalLocked(p wire.Payload) {
+func (t *tail) noteArrivalLocked(p minimqtt.Payload) {
 	t.got++
 	select {
 	case t.arrival <- struct{}{}:

@@ -14,9 +14,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
 // Log is the sequence of records that all nodes read. Its queues are numbered from 0 on; how many there are never changes.
@@ -98,7 +99,7 @@ type Changelog struct {
 	db    *pebble.DB
 	stats Stats
 
-	keeper view.Keeper // of db
+	keeper kv.Keeper // of db
 
 	queues []queue // see queue.reading
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -26,10 +27,10 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 		first = append(headKey(q.After), 0)
 	}
 	last, looked := q.After, -1
-	err = view.Range(c.db, first, view.After(headKey(q.Prefix)), func(key, value []byte) error {
+	err = kv.Range(c.db, first, kv.After(headKey(q.Prefix)), func(key, value []byte) error {
 		if looked++; q.IsOver(len(found), looked) {
 			next = last
-			return view.Stop
+			return kv.Stop
 		}
 		last = string(key[1:])
 		if !strings.Contains(last, q.Part) {
@@ -100,12 +101,12 @@ func (c *Changelog) EachSubscription(visit func(*store.Subscription) (more bool)
 	err = view.EachSession(c.db, func(s *store.Session) error {
 		for i := range s.Subscriptions {
 			if !visit(&s.Subscriptions[i]) {
-				return view.Stop
+				return kv.Stop
 			}
 		}
 		return nil
 	})
-	if errors.Is(err, view.Stop) {
+	if errors.Is(err, kv.Stop) {
 		return nil
 	}
 	return err

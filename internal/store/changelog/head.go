@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -230,7 +231,7 @@ func (x *txn) bury(now int64) (done bool, err error) {
 	err = x.Each(prefix, func(key, _ []byte) error {
 		time, name := splitNumber(key)
 		if now-int64(time) <= graveTime || len(names) == most {
-			return view.Stop
+			return kv.Stop
 		}
 		names, times = append(names, name), append(times, int64(time))
 		return nil

@@ -3,7 +3,7 @@ package changelog
 import (
 	"math/bits"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // A node that begins where older records were dropped cannot judge what is written of a name before its next state (legacy_guess.go). Brokers whose disk is nearly full drop records at any age,
@@ -60,7 +60,7 @@ func (c *Changelog) askForAllStatesLocked(q int, e *effects) error {
 		return nil
 	}
 	n := 0
-	return view.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(key, value []byte) error {
+	return kv.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(key, value []byte) error {
 		name := string(key[1:])
 		if c.queueOf(name) != q {
 			return nil
@@ -70,7 +70,7 @@ func (c *Changelog) askForAllStatesLocked(q int, e *effects) error {
 			return err
 		}
 		if n++; n > askMost {
-			return view.Stop
+			return kv.Stop
 		}
 		c.askFor(q, name, e)
 		return nil

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -49,9 +50,9 @@ func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) er
 	x := view.Begin(c.db)
 	defer x.Close()
 	prefix, looked := lateKey(uint16(q), ""), 0
-	err := view.Each(c.db, prefix, func(key, value []byte) error {
+	err := kv.Each(c.db, prefix, func(key, value []byte) error {
 		if looked++; looked > lateMost {
-			return view.Stop
+			return kv.Stop
 		}
 		name, d := string(key[len(prefix):]), newDecoder(value)
 		writer, at := qu.peers[d.uint64()], d.Int()

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -31,11 +32,11 @@ func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) 
 		e.run(c)
 	}()
 	looked := 0
-	err = view.Range(snap, headKey(from), []byte{keyHead + 1}, func(key, value []byte) error {
+	err = kv.Range(snap, headKey(from), []byte{keyHead + 1}, func(key, value []byte) error {
 		name := string(key[1:])
 		if looked++; looked > heads || len(e.appends) == most {
 			next = name
-			return view.Stop
+			return kv.Stop
 		}
 		var h head
 		if err := h.decode(value); err != nil {

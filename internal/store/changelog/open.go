@@ -8,13 +8,14 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
 // openView opens the database.
 func (c *Changelog) openView() error {
 	c.keeper.Told = c.opts.Failed
-	rebuilt, err := view.OpenOrRebuild(&view.OpenOptions{
+	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: c.opts.Dir, FS: c.opts.FS, CacheBytes: 96 << 20, MemTableBytes: 16 << 20, Files: 500,
 		Failed: c.keeper.Failed,
 		Fail:   c.keeper.Fail,
@@ -40,7 +41,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 		qu := &c.queues[q]
 		qu.next, qu.origin, qu.sessions, qu.since, qu.newest, qu.note = 0, 0, 0, 0, 0, nil
 		qu.peers = map[uint64]*peer{}
-		value, err := view.Get(c.db, queueKey(keyQueue, uint16(q)))
+		value, err := kv.Get(c.db, queueKey(keyQueue, uint16(q)))
 		if err != nil {
 			return err
 		}
@@ -66,7 +67,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 
 func (c *Changelog) loadSnapshots(q int) error {
 	qu := &c.queues[q]
-	value, err := view.Get(c.db, queueKey(keySnapshots, uint16(q)))
+	value, err := kv.Get(c.db, queueKey(keySnapshots, uint16(q)))
 	if err != nil {
 		return err
 	}
@@ -87,7 +88,7 @@ func (c *Changelog) loadSnapshots(q int) error {
 func (c *Changelog) loadPeers(q int) error {
 	prefix := queueKey(keyPeer, uint16(q))
 	now := c.opts.Now()
-	return view.Each(c.db, prefix, func(key, value []byte) error {
+	return kv.Each(c.db, prefix, func(key, value []byte) error {
 		node, _ := splitNumber(key)
 		p := &peer{seen: now}
 		if err := p.decode(value); err != nil {
@@ -101,7 +102,7 @@ func (c *Changelog) loadPeers(q int) error {
 // headOf is what is known of a client id now; last is none when that is nothing.
 func (c *Changelog) headOf(client string) (head, error) {
 	h := head{last: none}
-	value, err := view.Get(c.db, headKey(client))
+	value, err := kv.Get(c.db, headKey(client))
 	if err == nil && value != nil {
 		err = h.decode(value)
 	}
@@ -148,7 +149,7 @@ func (c *Changelog) Load(client string) (*store.Session, error) {
 	if err != nil || s == nil || !s.Connected {
 		return s, err
 	}
-	value, err := view.Get(snap, headKey(client))
+	value, err := kv.Get(snap, headKey(client))
 	if err != nil || value == nil {
 		return s, err
 	}

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // peer is what is known of a node in one queue.
@@ -183,7 +183,7 @@ func (x *txn) eachOwned(node uint64, disown func(name string) error) error {
 		var names []string
 		err := x.Each(prefix, func(key, _ []byte) error {
 			if len(names) == orphanChunk {
-				return view.Stop
+				return kv.Stop
 			}
 			_, name := splitNumber(key)
 			names = append(names, name)

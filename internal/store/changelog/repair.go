@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -122,7 +123,7 @@ func (c *Changelog) clearLocked(q int, from int64, keep keeping) error {
 
 // namesOf lists the names that stand in queue q.
 func (c *Changelog) namesOf(q int) (names []string, err error) {
-	err = view.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(key, _ []byte) error {
+	err = kv.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(key, _ []byte) error {
 		if name := string(key[1:]); c.queueOf(name) == q {
 			names = append(names, name)
 		}
@@ -166,7 +167,7 @@ func repairKey(q uint16, name string) []byte { return append(queueKey(keyRepair,
 
 // repairOf is what is kept of a name; nil: nothing.
 func (c *Changelog) repairOf(q int, name string) (*repair, error) {
-	value, err := view.Get(c.db, repairKey(uint16(q), name))
+	value, err := kv.Get(c.db, repairKey(uint16(q), name))
 	if err != nil || value == nil {
 		return nil, err
 	}
@@ -231,11 +232,11 @@ func (c *Changelog) repairSomeLocked(q int, e *effects) error {
 	prefix := queueKey(keyRepair, uint16(q))
 	looked, next := 0, ""
 	var over [][]byte
-	err := view.Range(c.db, repairKey(uint16(q), r.next), view.After(prefix), func(key, value []byte) error {
+	err := kv.Range(c.db, repairKey(uint16(q), r.next), kv.After(prefix), func(key, value []byte) error {
 		name := string(key[len(prefix):])
 		if looked++; looked > repairMost {
 			next = name
-			return view.Stop
+			return kv.Stop
 		}
 		needed, err := c.repairOne(q, name, value, e)
 		if !needed && err == nil {
@@ -334,7 +335,7 @@ func (c *Changelog) resume(ch *chain, e *effects) {
 
 // releaseStraysLocked gives up what this node owns and has no use for. reading and mu are held.
 func (c *Changelog) releaseStraysLocked(q int, e *effects) error {
-	return view.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(key, _ []byte) error {
+	return kv.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(key, _ []byte) error {
 		_, name := splitNumber(key)
 		if c.chains[name] != nil {
 			return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -15,7 +16,7 @@ func shareKey(q uint16, filter string) []byte { return append(queueKey(keyShare,
 
 // shareOf is the state of a group; nil: there is none.
 func shareOf(r pebble.Reader, q int, filter string) (*share, error) {
-	value, err := view.Get(r, shareKey(uint16(q), filter))
+	value, err := kv.Get(r, shareKey(uint16(q), filter))
 	if err != nil || value == nil {
 		return nil, err
 	}
@@ -156,5 +157,5 @@ func dump(r pebble.Reader, q int, name string) ([]byte, error) {
 	if !ok {
 		return view.Dump(r, name)
 	}
-	return view.Get(r, shareKey(uint16(q), filter))
+	return kv.Get(r, shareKey(uint16(q), filter))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -223,7 +224,7 @@ func (c *Changelog) endShare(filter string) {
 func (c *Changelog) loadSharesLocked(q int, e *effects) error {
 	prefix := queueKey(keyShare, uint16(q))
 	now := c.opts.Now()
-	return view.Each(c.db, prefix, func(key, value []byte) error {
+	return kv.Each(c.db, prefix, func(key, value []byte) error {
 		filter := string(key[len(prefix):])
 		s, err := parseShare(value)
 		if err != nil {

@@ -4,7 +4,7 @@ import (
 	"math"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // simQueue is one queue of the modelled log. Offsets that were lost are given to other records, as RocketMQ does.
@@ -267,7 +267,7 @@ func (s *sim) trim() {
 // noteGraves notes the names that are over. When a node that has started since puts one to use again, it has no state until the next Renew.
 func (s *sim) noteGraves() {
 	s.graves = map[string]int64{}
-	err := view.Each(s.nodes[0].c.db, []byte{keyHead}, func(key, value []byte) error {
+	err := kv.Each(s.nodes[0].c.db, []byte{keyHead}, func(key, value []byte) error {
 		var h head
 		err := h.decode(value)
 		if h.gone {

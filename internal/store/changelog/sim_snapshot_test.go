@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -102,7 +103,7 @@ func (c *Changelog) describeState(q int) (string, error) {
 		return "", err
 	}
 	defer sessions.Close()
-	err = view.Each(c.db, []byte{keyHead}, func(key, value []byte) (err error) {
+	err = kv.Each(c.db, []byte{keyHead}, func(key, value []byte) (err error) {
 		var h head
 		name := string(key[1:])
 		if err := h.decode(value); err != nil || c.queueOf(name) != q || h.gone && qu.newest-h.time > graveTime {
@@ -110,7 +111,7 @@ func (c *Changelog) describeState(q int) (string, error) {
 		}
 		var body []byte
 		if filter, ok := shareFilter(name); ok {
-			body, err = view.Get(c.db, shareKey(uint16(q), filter))
+			body, err = kv.Get(c.db, shareKey(uint16(q), filter))
 		} else {
 			body, err = view.ExportSession(nil, sessions, name)
 		}
@@ -119,7 +120,7 @@ func (c *Changelog) describeState(q int) (string, error) {
 	})
 	for _, letter := range []byte{keyOwned, keyOwes} {
 		if err == nil {
-			err = view.Each(c.db, queueKey(letter, uint16(q)), func(key, _ []byte) error {
+			err = kv.Each(c.db, queueKey(letter, uint16(q)), func(key, _ []byte) error {
 				b = fmt.Appendf(b, "index %q\n", key)
 				return nil
 			})

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -260,10 +261,10 @@ func (w *snapshotWriter) addKeys(c *Changelog, size int) (err error) {
 	defer sessions.Close() //nolint:errcheck // ExportSession has returned its errors
 	from := w.from
 	w.from = nil
-	err = view.Range(w.view, from, []byte{keyHead + 1}, func(key, value []byte) error {
+	err = kv.Range(w.view, from, []byte{keyHead + 1}, func(key, value []byte) error {
 		if len(w.pending) >= size {
 			w.from = slices.Clone(key)
-			return view.Stop
+			return kv.Stop
 		}
 		if name := string(key[1:]); c.queueOf(name) == w.q {
 			return w.addKey(sessions, name, value)
@@ -288,7 +289,7 @@ func (w *snapshotWriter) addKey(sessions *pebble.Iterator, name string, storedHe
 	b := view.AppendBytes(view.AppendString(append(w.scratch[:0], itemKey), name), h.encode(nil))
 	if filter, ok := shareFilter(name); ok {
 		var group []byte
-		group, err = view.Get(w.view, shareKey(uint16(w.q), filter))
+		group, err = kv.Get(w.view, shareKey(uint16(w.q), filter))
 		b = append(b, group...)
 	} else if !h.gone {
 		b, err = view.ExportSession(b, sessions, name)

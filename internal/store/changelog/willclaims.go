@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -28,10 +29,10 @@ func (c *Changelog) PendingWills(now time.Time, from string, max int) (list []st
 		}
 		from = string(keyOwes)
 	}
-	err = view.Range(c.db, []byte(from), []byte{keyOwes + 1}, func(key, _ []byte) error {
+	err = kv.Range(c.db, []byte(from), []byte{keyOwes + 1}, func(key, _ []byte) error {
 		if len(list) >= max {
 			next = string(key)
-			return view.Stop
+			return kv.Stop
 		}
 		list, err = c.owedByName(string(key[3:]), now, list)
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 var deviceFilters = []string{"fleet/site7/7/cmd", "fleet/site7/7/cmd/#", "fleet/+/7/cmd", "+/+/7/cmd"}

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // history is a run of one workload over crashes: what was done to the store and what it has answered.

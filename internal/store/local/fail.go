@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // failure remembers why the store can accept nothing more.
@@ -42,9 +42,9 @@ func (s *Store) fail(what string, cause error) error {
 		advice = "free space on the disk or lower the retention, then restart: what was acknowledged is kept"
 	}
 	if errors.Is(cause, fs.ErrNotExist) { // Pebble or the log noticed before watchFiles did
-		cause = fmt.Errorf("%w: a part of %s %w", cause, s.opts.Dir, view.ErrFileGone)
+		cause = fmt.Errorf("%w: a part of %s %w", cause, s.opts.Dir, kv.ErrFileGone)
 	}
-	if errors.Is(cause, view.ErrFileGone) {
+	if errors.Is(cause, kv.ErrFileGone) {
 		advice = "put the directory back or restore a backup, then restart: what was deleted is lost"
 	}
 	err := fmt.Errorf("%w: %s: %w; %s", store.ErrFailed, what, cause, advice)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -108,10 +109,10 @@ func (s *Store) putOwed(base int64, l *inventory) error {
 	return b.Commit(pebble.NoSync)
 }
 
-// eachKept calls f for the kept records from an offset on that are below end, until it returns an error; view.Stop is none. damaged is called for one that
+// eachKept calls f for the kept records from an offset on that are below end, until it returns an error; kv.Stop is none. damaged is called for one that
 // does not have its checksum.
 func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
-	return view.Range(s.view.db, keptKey(from), keptKey(end), func(key, value []byte) error {
+	return kv.Range(s.view.db, keptKey(from), keptKey(end), func(key, value []byte) error {
 		h, ok := parseHeader(value, s.salt)
 		if !ok || !h.bodyOK(value[recordHeader:], s.salt) {
 			at, _ := view.SplitNumber(key)
@@ -143,7 +144,7 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 	err = r.s.eachKept(part.From, part.To, func(h *header, value []byte) error {
 		next = h.offset
 		if stopped = r.budget <= 0 || !r.fits(len(value)); stopped {
-			return view.Stop
+			return kv.Stop
 		}
 		r.budget -= int64(len(value))
 		if r.wants(messageTopic(h, value[recordHeader:])) {
@@ -197,7 +198,7 @@ func (s *Store) dropKept(reason string, over func(h *header, k *kept) bool) erro
 	was := k.count
 	err := s.eachKept(0, k.first, func(h *header, _ []byte) error {
 		if !over(h, &k) {
-			return view.Stop
+			return kv.Stop
 		}
 		k.floor = max(k.floor, h.offset+1)
 		k.count--

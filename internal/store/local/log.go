@@ -23,9 +23,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Store is the embedded store. All methods may be called concurrently.
@@ -73,7 +73,7 @@ type Store struct {
 	readers       atomic.Pointer[func() []store.Reader] // nil: nobody is connected
 	space         room                                  // guarded by mu
 	nextExpiry    time.Time                             // when overdue segments may next be surveyed; only the trim goroutine uses it
-	segmentAnchor atomic.Pointer[view.Anchor]           // of the last segment
+	segmentAnchor atomic.Pointer[kv.Anchor]             // of the last segment
 	nextRoom      time.Time                             // not before is there anything to gain on the disk; of the goroutine that trims, as the next one
 	toldFull      bool                                  // the log says that publishes are refused
 	tidied        struct {
@@ -140,7 +140,7 @@ func Open(o Options) (*Store, error) {
 // open brings everything up; on error it takes down what it brought up.
 func (s *Store) open() (err error) {
 	fs := s.opts.FS
-	if err := view.MakeDir(fs, s.logDir); err != nil {
+	if err := kv.MakeDir(fs, s.logDir); err != nil {
 		return err
 	}
 	lock := fs.PathJoin(s.opts.Dir, "LOCK")
@@ -170,7 +170,7 @@ func (s *Store) open() (err error) {
 			"hint", "no message is lost, but returning sessions catch up more slowly")
 	}
 	s.anchorSegment(s.writer.segment)
-	anchors := []*view.Anchor{view.NewAnchor(fs, lock), view.NewAnchor(fs, fs.PathJoin(s.opts.Dir, "view"))}
+	anchors := []*kv.Anchor{kv.NewAnchor(fs, lock), kv.NewAnchor(fs, fs.PathJoin(s.opts.Dir, "view"))}
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)

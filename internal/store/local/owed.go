@@ -7,10 +7,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // Which messages are owed: those that a session or a shared subscription has still to read, and those that are sent and not acknowledged. The view

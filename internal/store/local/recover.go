@@ -10,7 +10,7 @@ import (
 	"math"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Opening a log:
@@ -36,7 +36,7 @@ func (s *Store) recover() error {
 	if len(list) == 0 {
 		return s.create()
 	}
-	if err := view.SyncDir(s.opts.FS, s.logDir); err != nil { // a crash may have come between a segment and its entry
+	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil { // a crash may have come between a segment and its entry
 		return err
 	}
 	s.salt = list[0].salt
@@ -156,7 +156,7 @@ func (s *Store) removeSegment(path string) error {
 	if err := s.opts.FS.Remove(path); err != nil {
 		return fmt.Errorf("remove %s: %w", path, err)
 	}
-	return view.SyncDir(s.opts.FS, s.logDir)
+	return kv.SyncDir(s.opts.FS, s.logDir)
 }
 
 // logTail is where the log ends.

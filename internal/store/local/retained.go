@@ -9,16 +9,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // Retained messages are a part of the view: for each topic the record that was retained last, whole, so that it
 // outlives the segment it came in. A message of QoS 1 or 2 is its own record; one of QoS 0, which is not in the log, is
-// written beside its way to the sink as kindRetained. view.FindRetained finds them.
+// written beside its way to the sink as kindRetained. retaindb.FindRetained finds them.
 
-func retainedKey(name string) []byte { return view.TopicKey(keyRetained, name) }
+func retainedKey(name string) []byte { return retaindb.TopicKey(keyRetained, name) }
 
 func retainingKey(first string) []byte { return append([]byte{keyRetaining}, first...) }
 
@@ -97,7 +99,7 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 		return store.ErrClosed
 	}
 	defer s.gate.leave()
-	q := view.Quota{Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes}
+	q := retaindb.Quota{Topics: s.opts.MaxRetained, Bytes: s.opts.MaxRetainedBytes}
 	if q.HasRoom(recordSize(m), s.view.retained.Load(), s.view.retainedBytes.Load()) {
 		return nil
 	}
@@ -114,7 +116,7 @@ func (s *Store) MayRetain() bool { return s.retains.Load() || s.view.retained.Lo
 
 // hasExpired reports whether the retained message rec, which has the header h, is over at now.
 func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {
-	return view.HasExpired(rec, h.time, now, s.opts.RetainFor.Milliseconds())
+	return retaindb.HasExpired(rec, h.time, now, s.opts.RetainFor.Milliseconds())
 }
 
 // FindRetained returns retained messages that filter matches; see store.Store.
@@ -129,7 +131,7 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 	}
 	defer s.gate.leave()
 	now := s.now()
-	return view.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
+	return retaindb.FindRetained(s.view.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
 		h, p, err := s.parseStored(value)
 		if err != nil || s.hasExpired(&h, &p.rec, now) {
 			return false, err
@@ -213,10 +215,10 @@ func (s *Store) expiredRetained(from string) (over []store.Record, next string, 
 		return nil, "", err
 	}
 	now, n := s.now(), 0
-	err = view.Scan(it, func(key, value []byte) error {
+	err = kv.Scan(it, func(key, value []byte) error {
 		if n++; n > sweepMost {
 			next = string(key[1:])
-			return view.Stop
+			return kv.Stop
 		}
 		h, p, err := s.parseStored(value)
 		if err != nil || !s.hasExpired(&h, &p.rec, now) {

@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -204,7 +205,7 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
 	// One sync per segment: a crash must not bring back an older one without those behind it.
-	if err := view.SyncDir(s.opts.FS, s.logDir); err != nil {
+	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
 		return err
 	}
 	s.stats.dropped.Add(1)

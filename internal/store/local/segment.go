@@ -14,7 +14,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // A segment is a file named by the offset of its first record, 20 digits and ".log". It begins with
@@ -108,7 +108,7 @@ func createSegment(fs vfs.FS, dir string, s *segment) (vfs.File, error) {
 	}
 	if _, err = f.WriteAt(s.appendHeader(nil), 0); err == nil {
 		if err = f.Sync(); err == nil {
-			err = view.SyncDir(fs, dir)
+			err = kv.SyncDir(fs, dir)
 		}
 	}
 	if err != nil {

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // spread is as free as the contract lets a store be: its messages are in three logs, by topic, which others write to as

@@ -10,7 +10,7 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // The topic index follows the log in the background, mostly from the ring. The write path only tells
@@ -224,7 +224,7 @@ func (s *Store) fillKeptIndex(_ store.Queue, gap index.Range) error {
 	err := s.eachKept(gap.From, gap.To, func(h *header, value []byte) error {
 		if len(records) == fillRecords {
 			gap.To = h.offset
-			return view.Stop
+			return kv.Stop
 		}
 		records = append(records, indexRecord(h, value[recordHeader:]))
 		return nil
@@ -233,7 +233,7 @@ func (s *Store) fillKeptIndex(_ store.Queue, gap index.Range) error {
 			return store.ErrCorrupt
 		}
 		gap.To = offset
-		return view.Stop
+		return kv.Stop
 	})
 	if err == nil {
 		s.topics.kept.Add(0, gap, records)

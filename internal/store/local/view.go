@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -61,7 +62,7 @@ func (v *viewState) decode(b []byte) error {
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
 	dir := s.opts.FS.PathJoin(s.opts.Dir, "view")
-	db, err := view.Open(&view.OpenOptions{
+	db, err := kv.Open(&kv.OpenOptions{
 		Dir: dir, FS: s.opts.FS, Locked: true, Files: 200,
 		CacheBytes: 12 << 20, MemTableBytes: 4 << 20, // Pebble keeps two memtables: 4 MiB are left for blocks
 		Failed: s.failure.get,

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // watchFiles fails the store when its files are deleted or replaced. Writes to an open file keep
 // succeeding after that, so the store would acknowledge messages that no restart can find.
-func (s *Store) watchFiles(anchors []*view.Anchor) {
-	tick := time.NewTicker(view.AnchorInterval)
+func (s *Store) watchFiles(anchors []*kv.Anchor) {
+	tick := time.NewTicker(kv.AnchorInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -34,5 +34,5 @@ func (s *Store) watchFiles(anchors []*view.Anchor) {
 }
 
 func (s *Store) anchorSegment(seg *segment) {
-	s.segmentAnchor.Store(view.NewAnchor(s.opts.FS, seg.path))
+	s.segmentAnchor.Store(kv.NewAnchor(s.opts.FS, seg.path))
 }

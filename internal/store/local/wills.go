@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -62,7 +63,7 @@ type afterSink struct{ store.Completion }
 // OwedWills lists the wills that a client's earlier connections left; see store.Store.
 func (s *Store) OwedWills(client string) (list []store.PendingWill, err error) {
 	err = s.withView(func() error {
-		return view.Each(s.view.db, owedPrefix(client), func(_, value []byte) error {
+		return kv.Each(s.view.db, owedPrefix(client), func(_, value []byte) error {
 			d := view.Decoder{B: value}
 			list = append(list, store.PendingWill{Client: client, Principal: d.String(), Will: d.Will()})
 			return d.Err
@@ -81,7 +82,7 @@ func (s *Store) owes(client string, id uint64) (owes bool, err error) {
 		if owes = sess != nil && sess.Will != nil && sess.Will.ID == id; owes {
 			return nil
 		}
-		value, err := view.Get(s.view.db, owedKey(client, id))
+		value, err := kv.Get(s.view.db, owedKey(client, id))
 		owes = value != nil
 		return err
 	})
@@ -97,10 +98,10 @@ func (s *Store) PendingWills(now time.Time, from string, max int) (list []store.
 			}
 			from = string([]byte{keyOwed})
 		}
-		return view.Range(s.view.db, []byte(from), []byte{keyOwed + 1}, func(key, value []byte) error {
+		return kv.Range(s.view.db, []byte(from), []byte{keyOwed + 1}, func(key, value []byte) error {
 			if len(list) >= max {
 				next = string(key)
-				return view.Stop
+				return kv.Stop
 			}
 			d := view.Decoder{B: value}
 			list = append(list, store.PendingWill{Client: owedBy(key), Principal: d.String(), Will: d.Will()})
@@ -148,7 +149,7 @@ func (t *txn) endWill(client string, number uint16) error {
 	err = t.Each(owedPrefix(client), func(key, _ []byte) error {
 		if willNumber(binary.BigEndian.Uint64(key[len(key)-8:])) == number {
 			ended = append(ended, key...)
-			return view.Stop
+			return kv.Stop
 		}
 		return nil
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // What is counted, and where messages are found by their places, is what is retained, whatever records came.
@@ -30,7 +30,7 @@ func TestCounted(t *testing.T) {
 	}
 	var size, messages int64
 	places := map[string]string{}
-	check(t, view.Range(v.db, []byte{keyRetained}, []byte{keyRetained + 1}, func(_, value []byte) error {
+	check(t, kv.Range(v.db, []byte{keyRetained}, []byte{keyRetained + 1}, func(_, value []byte) error {
 		var e entry
 		err := e.decode(value)
 		messages, size = messages+1, size+int64(len(value))
@@ -41,7 +41,7 @@ func TestCounted(t *testing.T) {
 		t.Errorf("%d messages of %d bytes are counted, there are %d of %d", s.Messages.Load(), s.Bytes.Load(), messages, size)
 	}
 	n := 0
-	check(t, view.Range(v.db, []byte{keyPlace}, []byte{keyPlace + 1}, func(key, value []byte) error {
+	check(t, kv.Range(v.db, []byte{keyPlace}, []byte{keyPlace + 1}, func(key, value []byte) error {
 		if n++; places[string(key)] != string(value) {
 			t.Errorf("%q is said to stand at %x", value, key[1:])
 		}

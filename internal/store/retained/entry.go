@@ -11,7 +11,7 @@ import (
 
 // Keys of the view:
 //
-//	"r" topic          the retained message of a topic (view.TopicKey): an entry
+//	"r" topic          the retained message of a topic (retaindb.TopicKey): an entry
 //	"t" topic          the tombstone of a topic: an entry
 //	"g" time topic     a tombstone by when it was stored
 //	"p" queue offset   the topic whose retained message stands there

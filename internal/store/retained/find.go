@@ -2,7 +2,8 @@ package retained
 
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
 // Find returns retained messages as store.Store.FindRetained does. It knows the records that this node has read so far.
@@ -13,7 +14,7 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 	}
 	defer done()
 	now := v.opts.Now()
-	return view.FindRetained(v.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
+	return retaindb.FindRetained(v.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
 		var e entry
 		if err := e.decode(value); err != nil || v.isOver(&e, now) {
 			return false, err
@@ -24,7 +25,7 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 }
 
 func (v *View) isOver(e *entry, now int64) bool {
-	return view.HasExpired(&e.rec.Record, e.rec.time, now, v.opts.KeepFor.Milliseconds())
+	return retaindb.HasExpired(&e.rec.Record, e.rec.time, now, v.opts.KeepFor.Milliseconds())
 }
 
 // Get returns the retained message that stands at a place; found is false when there is none.
@@ -36,11 +37,11 @@ func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) 
 	defer done()
 	snap := v.db.NewSnapshot()
 	defer snap.Close() //nolint:errcheck // it only reads
-	name, err := view.Get(snap, placeKey(at))
+	name, err := kv.Get(snap, placeKey(at))
 	if err != nil || name == nil {
 		return rec, false, err
 	}
-	value, err := view.Get(snap, view.TopicKey(keyRetained, string(name)))
+	value, err := kv.Get(snap, retaindb.TopicKey(keyRetained, string(name)))
 	if err != nil || value == nil {
 		return rec, false, err
 	}

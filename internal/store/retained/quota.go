@@ -1,9 +1,9 @@
 package retained
 
 import (
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
 // Fits says whether the limits allow m to be retained; else the error is a store.ErrQuota. What is on its way to the view, from any node, is not counted yet,
@@ -17,7 +17,7 @@ func (v *View) Fits(m *store.Message) error {
 		return err
 	}
 	defer done()
-	return v.quota().Fits(v.db, view.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), quotaSize(m), v.stats.Bytes.Load())
+	return v.quota().Fits(v.db, retaindb.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), quotaSize(m), v.stats.Bytes.Load())
 }
 
 // HasRoom reports whether m fits for certain. It reads nothing.
@@ -25,8 +25,8 @@ func (v *View) HasRoom(m *store.Message) bool {
 	return v.quota().HasRoom(quotaSize(m), v.stats.Messages.Load(), v.stats.Bytes.Load())
 }
 
-func (v *View) quota() view.Quota {
-	return view.Quota{Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes}
+func (v *View) quota() retaindb.Quota {
+	return retaindb.Quota{Topics: v.opts.MaxTopics, Bytes: v.opts.MaxBytes}
 }
 
 func quotaSize(m *store.Message) int64 { return int64(len(m.Payload) + len(m.Topic) + len(m.Forward)) }

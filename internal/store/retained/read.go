@@ -7,9 +7,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // graveTime is how long after a tombstone was stored a record of an older message may come, in milliseconds of the log's time: a node that was stopped
@@ -94,7 +96,7 @@ func (v *View) write(q int, f func(t *txn) error) error {
 // get is what the view has of a topic; nil: nothing. It is valid until the next Get.
 func (t *txn) get(name string) (*entry, error) {
 	for _, kind := range []byte{keyRetained, keyTombstone} {
-		value, err := t.Get(view.TopicKey(kind, name))
+		value, err := t.Get(retaindb.TopicKey(kind, name))
 		if err != nil || value != nil {
 			e := new(entry)
 			if err == nil {
@@ -117,7 +119,7 @@ func (t *txn) put(was, e *entry) error {
 			return err
 		}
 	}
-	if err := t.Set(view.TopicKey(e.kind(), name), value); err != nil {
+	if err := t.Set(retaindb.TopicKey(e.kind(), name), value); err != nil {
 		return err
 	}
 	if e.kind() == keyTombstone {
@@ -132,7 +134,7 @@ func (t *txn) put(was, e *entry) error {
 // replace is put for a retained message in place of another: as many are there as before.
 func (t *txn) replace(was, e *entry, value []byte) error {
 	name := e.rec.Topic
-	if err := t.Set(view.TopicKey(keyRetained, name), value); err != nil {
+	if err := t.Set(retaindb.TopicKey(keyRetained, name), value); err != nil {
 		return err
 	}
 	t.qu.bytes += int64(len(value) - len(was.value()))
@@ -148,7 +150,7 @@ func (t *txn) replace(was, e *entry, value []byte) error {
 // drop removes e.
 func (t *txn) drop(e *entry) error {
 	name := e.rec.Topic
-	if err := t.Delete(view.TopicKey(e.kind(), name)); err != nil {
+	if err := t.Delete(retaindb.TopicKey(e.kind(), name)); err != nil {
 		return err
 	}
 	if e.kind() == keyTombstone {
@@ -211,10 +213,10 @@ func (t *txn) read(en *view.Entry) error {
 // bury removes tombstones of this queue that were stored before, Unix milliseconds.
 func (t *txn) bury(before int64) error {
 	var names []string
-	err := view.Range(t.v.db, []byte{keyGrave}, graveKey(before, ""), func(key, _ []byte) error {
+	err := kv.Range(t.v.db, []byte{keyGrave}, graveKey(before, ""), func(key, _ []byte) error {
 		_, name := view.SplitNumber(key)
 		if names = append(names, string(name)); len(names) == buryMost {
-			return view.Stop
+			return kv.Stop
 		}
 		return nil
 	})
@@ -373,10 +375,10 @@ const (
 // entries are some of a kind, from a key on, that want returns true for; next is the key to go on from, nil at the end. It looks at so many at most.
 func entries(r pebble.Reader, from []byte, kind byte, most int, want func(e *entry) bool) (some []*entry, next []byte, err error) {
 	steps, size := 0, 0
-	err = view.Range(r, from, []byte{kind + 1}, func(key, value []byte) error {
+	err = kv.Range(r, from, []byte{kind + 1}, func(key, value []byte) error {
 		if steps++; steps > most || len(some) == entriesMost || size >= entriesBytes {
 			next = bytes.Clone(key)
-			return view.Stop
+			return kv.Stop
 		}
 		var e entry
 		if err := e.decode(value); err != nil {

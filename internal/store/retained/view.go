@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -40,7 +41,7 @@ type View struct {
 	db    *pebble.DB
 	stats Stats
 
-	keeper view.Keeper // of db
+	keeper kv.Keeper // of db
 
 	// reading is held while the view is written.
 	reading sync.Mutex
@@ -102,7 +103,7 @@ func Open(o Options) (*View, error) {
 	}
 	v := &View{opts: o, queues: make([]queue, o.Queues), next: make([]int64, o.Queues), watched: map[store.Queue]int64{}}
 	v.keeper.Told = o.Failed
-	rebuilt, err := view.OpenOrRebuild(&view.OpenOptions{
+	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: o.Dir, FS: o.FS, CacheBytes: 64 << 20, MemTableBytes: 16 << 20, Files: 500,
 		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) { o.Logger.Warn("the view of retained messages", "text", text) },
 	}, v.load)
@@ -122,7 +123,7 @@ func (v *View) load(db *pebble.DB) error {
 	for q := range v.queues {
 		qu := &v.queues[q]
 		*qu, v.next[q] = queue{}, 0
-		value, err := view.Get(v.db, queueKey(q))
+		value, err := kv.Get(v.db, queueKey(q))
 		if err != nil || value == nil {
 			if err != nil {
 				return err

@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
@@ -214,8 +215,8 @@ func TestTombstones(t *testing.T) {
 	w.now += graveTime
 	w.append(w.rec("other", "x", 1, 7))
 	w.read(v)
-	check(t, view.Each(v.db, []byte{keyTombstone}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
-	check(t, view.Each(v.db, []byte{keyGrave}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
+	check(t, kv.Each(v.db, []byte{keyTombstone}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
+	check(t, kv.Each(v.db, []byte{keyGrave}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
 }
 
 // due is what is to be written again; what was stored before dropped is not in the log any more.

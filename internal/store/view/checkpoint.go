@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // checkpoint is the value of a run's key.
@@ -22,7 +23,7 @@ func (c *checkpoint) read(d *Decoder) { c.at, c.cursor = d.Int(), d.Positions() 
 
 // checkpointOf returns the last one of a run; zero when there is none.
 func checkpointOf(r pebble.Reader, run int64) (c checkpoint, err error) {
-	value, err := get(r, nil, NumberKey(keyCheckpoint, run, ""))
+	value, err := kv.AppendValue(r, nil, NumberKey(keyCheckpoint, run, ""))
 	if err != nil || value == nil {
 		return c, err
 	}

@@ -9,11 +9,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // HeadOf returns the head of a session; nil when there is none.
 func HeadOf(r pebble.Reader, client string) (*Head, error) {
-	value, err := Get(r, sessionKey(client, partHead))
+	value, err := kv.Get(r, sessionKey(client, partHead))
 	if err != nil || value == nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 	defer it.Close() //nolint:errcheck // it only reads, and says so by it.Error
 	first := namePrefix(nil, keySession, q.Prefix)
 	if q.After != "" && CompareClients(q.After, q.Prefix) >= 0 {
-		first = After(namePrefix(nil, keySession, q.After))
+		first = kv.After(namePrefix(nil, keySession, q.After))
 	}
 	last := q.After
 	looked := -1
@@ -61,7 +62,7 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 			}
 			found = append(found, known(last, &h))
 		}
-		ok = it.SeekGE(After(namePrefix(nil, keySession, last)))
+		ok = it.SeekGE(kv.After(namePrefix(nil, keySession, last)))
 	}
 	if err := it.Error(); err != nil {
 		return nil, "", fmt.Errorf("list clients: %w", err)

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // EachSession calls f with every session, as Load returns it, until f returns an error. Inflight is in no order. r is to be a snapshot.
@@ -20,7 +21,7 @@ func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 		}
 		return f(w.load())
 	}
-	err := Each(r, []byte{keySession}, func(key, value []byte) error {
+	err := kv.Each(r, []byte{keySession}, func(key, value []byte) error {
 		name, rest := splitName(key)
 		if w == nil || w.session.Client != string(name) {
 			if err := finish(); err != nil {

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // A snapshot copies parts of one view to another. Unlike Dump and Replace, which every node applies,
@@ -14,7 +15,7 @@ import (
 // ExportSession appends the stored values of a session. It appends nothing if there is none.
 func ExportSession(dst []byte, it *pebble.Iterator, client string) ([]byte, error) {
 	prefix := namePrefix(nil, keySession, client)
-	it.SetBounds(prefix, After(prefix))
+	it.SetBounds(prefix, kv.After(prefix))
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if err != nil {
@@ -54,7 +55,7 @@ func (t *Txn) ImportSession(client string, b []byte) error {
 
 // ExportCheckpoint returns the stored checkpoint of a run, or nil.
 func ExportCheckpoint(r pebble.Reader, run int64) ([]byte, error) {
-	return Get(r, NumberKey(keyCheckpoint, run, ""))
+	return kv.Get(r, NumberKey(keyCheckpoint, run, ""))
 }
 
 // ImportCheckpoint is the inverse of ExportCheckpoint.
@@ -71,7 +72,7 @@ func (t *Txn) ImportCheckpoint(run int64, b []byte) error {
 
 // EachExact calls f for the QoS 2 deliveries of all groups that have begun.
 func EachExact(r pebble.Reader, f func(filter string, at store.Position)) error {
-	return Each(r, []byte{keyGroup}, func(key, _ []byte) error {
+	return kv.Each(r, []byte{keyGroup}, func(key, _ []byte) error {
 		if filter, rest := splitName(key); len(rest) > 0 && rest[0] == partExact {
 			if at, ok := splitExact(rest[1:]); ok {
 				f(string(filter), at)

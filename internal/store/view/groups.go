@@ -9,6 +9,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // isShared says that a filter names a group.
@@ -144,7 +145,7 @@ func (t *Txn) PassExact(filter string, below func(p store.Position) bool, pendin
 // Exact lists the QoS 2 deliveries of a group that have begun.
 func Exact(r pebble.Reader, filter string) (list []store.Position, err error) {
 	prefix := groupKey(filter, partExact)
-	err = Each(r, prefix, func(key, _ []byte) error {
+	err = kv.Each(r, prefix, func(key, _ []byte) error {
 		if p, ok := splitExact(key[len(prefix):]); ok {
 			list = append(list, p)
 		}
@@ -155,6 +156,6 @@ func Exact(r pebble.Reader, filter string) (list []store.Position, err error) {
 
 // HasMembers says whether a session is a member of the group.
 func HasMembers(r pebble.Reader, filter string) (bool, error) {
-	value, err := get(r, nil, groupKey(filter, partHead))
+	value, err := kv.AppendValue(r, nil, groupKey(filter, partHead))
 	return value != nil, err
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Groups lists the shared subscription groups; see store.Store.
 func Groups(r pebble.Reader) ([]store.Group, error) {
 	var groups []store.Group
-	err := Each(r, []byte{keyGroup}, func(key, value []byte) error { return groupPart(&groups, key, value) })
+	err := kv.Each(r, []byte{keyGroup}, func(key, value []byte) error { return groupPart(&groups, key, value) })
 	if err != nil {
 		return nil, fmt.Errorf("list shared subscriptions: %w", err)
 	}
@@ -86,9 +87,9 @@ func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions 
 // due lists the clients of an index by time.
 func due(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
 	var clients []string
-	err := Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {
+	err := kv.Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {
 		if len(clients) >= max {
-			return Stop
+			return kv.Stop
 		}
 		_, client := SplitNumber(key)
 		if skip != nil {

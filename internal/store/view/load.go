@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Load returns the session as its changelog has it, and its head; nil when there is none. r is to be a snapshot, or what nobody writes to. SentUpTo is as of the last
@@ -32,7 +33,7 @@ type whole struct {
 func read(r pebble.Reader, client string) (*whole, error) {
 	w, found := &whole{session: store.Session{Client: client}}, false
 	prefix := namePrefix(nil, keySession, client)
-	err := Each(r, prefix, func(key, value []byte) error {
+	err := kv.Each(r, prefix, func(key, value []byte) error {
 		found = true
 		return w.part(key[len(prefix):], value)
 	})

@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // note keeps value for q, in place of what was kept. There are as many notes as queues, and none is larger than a record.
@@ -18,7 +19,7 @@ func (t *Txn) note(q store.Queue, value []byte) error {
 
 // Note returns what the last store.Note of q keeps; nil: nothing. It is the caller's copy.
 func Note(r pebble.Reader, q store.Queue) ([]byte, error) {
-	value, err := get(r, nil, noteKey(q))
+	value, err := kv.AppendValue(r, nil, noteKey(q))
 	if err != nil {
 		return nil, fmt.Errorf("note of queue %d: %w", q, err)
 	}

@@ -1,6 +1,10 @@
 package view
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+)
 
 // startChunk bounds the memory of a start after a crash with many connected sessions.
 const startChunk = 10000
@@ -17,7 +21,7 @@ func (t *Txn) EndRunsBelow(r *Record) error {
 		err := t.Each([]byte{keyConnected}, func(key, _ []byte) error {
 			run, client := SplitNumber(key)
 			if run >= r.Run || len(list) == startChunk {
-				return Stop
+				return kv.Stop
 			}
 			list = append(list, left{string(client), bytes.Clone(key)})
 			return nil

@@ -5,11 +5,12 @@ package view
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
 // Record is where changes stand in their changelog. Those about one client are applied in the order of their offsets.
@@ -108,24 +109,11 @@ func (t *Txn) Delete(key []byte) error { return t.Batch().Delete(key, nil) }
 
 // Get returns the value of key, valid until the next Get; nil when there is none, not nil when it is empty.
 func (t *Txn) Get(key []byte) ([]byte, error) {
-	value, err := get(t.reader(), t.buf[:0], key)
+	value, err := kv.AppendValue(t.reader(), t.buf[:0], key)
 	if value != nil {
 		t.buf = value
 	}
 	return value, err
-}
-
-// get appends the value of key to b; nil when there is none.
-func get(r pebble.Reader, b, key []byte) ([]byte, error) {
-	value, done, err := r.Get(key)
-	if errors.Is(err, pebble.ErrNotFound) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the view: %w", err)
-	}
-	defer done.Close() //nolint:errcheck // cannot fail
-	return append(b, value...), nil
 }
 
 // reader is the batch, if there is one: to ask does not make one.
@@ -144,7 +132,7 @@ func (t *Txn) Has(key []byte) (bool, error) {
 
 // Each calls f for every key with prefix, in order, until it returns an error; Stop is none to the caller. The slices are valid during the call; f must not write.
 func (t *Txn) Each(prefix []byte, f func(key, value []byte) error) error {
-	return Each(t.reader(), prefix, f)
+	return kv.Each(t.reader(), prefix, f)
 }
 
 // DeleteAll deletes every key with prefix. One by one: they are few, and range deletions slow down every reader.
@@ -162,52 +150,6 @@ func (t *Txn) DeleteAll(prefix []byte) error {
 	return err
 }
 
-// Each is Txn.Each for what is visible to r.
-func Each(r pebble.Reader, prefix []byte, f func(key, value []byte) error) error {
-	return Range(r, prefix, After(prefix), f)
-}
-
-// Range is Each for the keys from the first to before the last.
-func Range(r pebble.Reader, first, last []byte, f func(key, value []byte) error) error {
-	it, err := r.NewIter(&pebble.IterOptions{LowerBound: first, UpperBound: last})
-	if err != nil {
-		return fmt.Errorf("read the view: %w", err)
-	}
-	return Scan(it, f)
-}
-
-// Scan calls f for every key of it, as Each does, and closes it.
-func Scan(it *pebble.Iterator, f func(key, value []byte) error) error {
-	var err error
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		var value []byte
-		if value, err = it.ValueAndErr(); err == nil {
-			err = f(it.Key(), value)
-		}
-	}
-	if errors.Is(err, Stop) {
-		err = nil
-	}
-	return errors.Join(err, it.Close())
-}
-
-// Stop ends an Each early, without error.
-var Stop = errors.New("stop") //nolint:errname,revive,staticcheck // it is no error but to Each
-
-// After is the first key behind all that have this prefix; nil: there is none.
-func After(prefix []byte) []byte {
-	end := bytes.Clone(prefix)
-	for i := len(end) - 1; i >= 0; i-- {
-		if end[i]++; end[i] != 0 {
-			return end[:i+1]
-		}
-	}
-	return nil
-}
-
-// Get returns a copy of what r has under key; nil when there is nothing, not nil when it is empty.
-func Get(r pebble.Reader, key []byte) ([]byte, error) { return get(r, []byte{}, key) }
-
 // Count adds n to the number under key, which is gone when it comes to nothing.
 func (t *Txn) Count(key []byte, n int64) error {
 	value, err := t.Get(key)
@@ -222,14 +164,4 @@ func (t *Txn) Count(key []byte, n int64) error {
 		return t.Delete(key)
 	}
 	return t.Set(key, binary.AppendVarint(nil, n))
-}
-
-// Counted is the number under key that Count keeps.
-func Counted(r pebble.Reader, key []byte) (int64, error) {
-	value, err := Get(r, key)
-	if err != nil || value == nil {
-		return 0, err
-	}
-	d := Decoder{B: value}
-	return d.Int(), d.Err
 }

@@ -3,7 +3,7 @@ package broker
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Timers are settings of failure detection. All nodes of a test must have the same ones.

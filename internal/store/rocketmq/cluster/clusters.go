@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // Several clusters can be registered at one name server. A route then names the brokers of all clusters that have the

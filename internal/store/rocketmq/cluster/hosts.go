@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // host is a topic's queues on one broker. Topic.mu guards it.

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // Hosts are written as words: a name, and what it is. "a" is a good one; "a-failed", "a-dropped:5s", "a-readonly", "a-gone:20s" (dropped, and

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // A broker can lack a topic and still have its messages. Slaves copy the log at once, but the list of topics only every

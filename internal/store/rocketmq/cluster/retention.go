@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // DefaultRetention is the default of a broker's fileReservedTime.

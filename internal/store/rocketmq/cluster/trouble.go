@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
 // Troubles are the things that are wrong with RocketMQ now and that an operator can mend. The log has a line when a

@@ -3,7 +3,7 @@ package codec
 import (
 	"strings"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
 // maxTopic limits the name of a RocketMQ topic, bytes (TopicValidator.TOPIC_MAX_LENGTH).

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
-	"github.com/rocketmqtt/rocketmqtt/internal/throttle"
 )
 
 // Light queues are written for some time after the last Java proxy was seen: its clients have sessions.

@@ -9,13 +9,13 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // While light queues are written, clients may go to a Java proxy at any time. A Java proxy goes on from the client's offsets of light queues (missed.go). So when the connection of

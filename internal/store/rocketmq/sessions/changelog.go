@@ -11,10 +11,11 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/pulse"
-	"github.com/rocketmqtt/rocketmqtt/internal/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
@@ -30,8 +31,8 @@ type sharedLog struct {
 	events atomic.Pointer[store.Events]
 	begun  atomic.Bool // a queue was read to its end since renewOld ran
 
-	dir     string       // of the view
-	anchor  *view.Anchor // of dir
+	dir     string     // of the view
+	anchor  *kv.Anchor // of dir
 	failing sync.Once
 	failed  chan struct{}
 	err     error // set before failed is closed
@@ -68,7 +69,7 @@ func (k *Keeper) openShared(ctx context.Context) (*sharedLog, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.anchor = view.NewAnchor(vfs.Default, l.dir)
+	l.anchor = kv.NewAnchor(vfs.Default, l.dir)
 	from.Read(ctx, l)
 	k.cluster.Tasks.Go(l.keep)
 	k.cluster.Tasks.Go(l.repeatBeats)
@@ -131,7 +132,7 @@ func (l *sharedLog) keep() {
 	defer tick.Stop()
 	flush := time.NewTicker(flushEvery)
 	defer flush.Stop()
-	check := time.NewTicker(view.AnchorInterval)
+	check := time.NewTicker(kv.AnchorInterval)
 	defer check.Stop()
 	for {
 		select {
@@ -204,11 +205,11 @@ func (l *sharedLog) fail(err error) { l.failView("the sessions' changelog", l.di
 func (l *sharedLog) failView(log, dir string, err error) {
 	l.failing.Do(func() {
 		advice := "free the disk or replace it, and start again"
-		if view.IsDamage(err) || errors.Is(err, view.ErrFileGone) {
+		if kv.IsDamage(err) || errors.Is(err, kv.ErrFileGone) {
 			advice = "start again: it is built again from RocketMQ"
 		}
-		if view.IsDamage(err) {
-			err = errors.Join(err, view.MarkDamaged(vfs.Default, dir))
+		if kv.IsDamage(err) {
+			err = errors.Join(err, kv.MarkDamaged(vfs.Default, dir))
 		}
 		l.err = fmt.Errorf("the view of %s in %s failed; %s: %w", log, dir, advice, err)
 		l.k.log.Error("the store has failed", "err", l.err)

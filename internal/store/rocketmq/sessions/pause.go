@@ -3,7 +3,7 @@ package sessions
 import (
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
-	"github.com/rocketmqtt/rocketmqtt/internal/topic"
 )
 
 // Change appends to the changelog; see store.Store.

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/testutil"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // Logger returns the log of a store: none, unless the environment has STORE_LOG.

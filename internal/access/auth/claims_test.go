@@ -1,0 +1,170 @@
+package auth
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/base64"
+	"encoding/json"
+	"math/big"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+)
+
+// The claims have the shapes that each provider documents.
+func TestProviderClaims(t *testing.T) {
+	const (
+		keycloak = `"sub":"f3","typ":"Bearer","aud":["mqtt","account"],"scope":"openid mqtt:connect","email_verified":true,` +
+			`"realm_access":{"roles":["device"]},"resource_access":{"mqtt.example":{"roles":["pump"]}},"preferred_username":"alice"`
+		entra    = `"sub":"x","aud":"api://mqtt","scp":"read write","roles":["Device"],"tid":"t1","name":"a b"`
+		google   = `"sub":"110169484474386276334","aud":"1.apps.googleusercontent.com","iss":"https://accounts.google.com","hd":"example.com"`
+		firebase = `"sub":"u1","aud":"project","firebase":{"sign_in_provider":"anonymous"},"https://example.com/plant":7`
+	)
+	secret := []byte("0123456789abcdef0123456789abcdef")
+	for _, tt := range []struct{ claims, userClaim, required, wantUser string }{
+		{keycloak, "preferred_username", "aud=mqtt", "alice"},
+		{keycloak, "sub", "scope=mqtt:connect", "f3"},
+		{keycloak, "sub", "scope=mqtt", ""},
+		{keycloak, "sub", "email_verified=true", "f3"},
+		{keycloak, "sub", "email_verified=false", ""},
+		{keycloak, "sub", "realm_access.roles=device", "f3"},
+		{keycloak, "sub", "realm_access.roles=admin", ""},
+		{keycloak, "sub", "realm_access=device", ""},
+		{keycloak, "sub", "resource_access.mqtt.example.roles=pump", "f3"},
+		{entra, "sub", "scp=write", "x"},
+		{entra, "sub", "roles=Device", "x"},
+		{entra, "sub", "name=a", ""}, // only scopes are split
+		{google, "sub", "hd=example.com", "110169484474386276334"},
+		{google, "sub", "aud=2.apps.googleusercontent.com", ""},
+		{firebase, "sub", "firebase.sign_in_provider=password", ""},
+		{firebase, "firebase.sign_in_provider", "https://example.com/plant=7", "anonymous"},
+		{`"sub":9007199254740993`, "sub", "sub=9007199254740993", "9007199254740993"}, // above float64's integers
+		{`"sub":9007199254740993`, "sub", "sub=9007199254740992", ""},
+	} {
+		claims := jwt.MapClaims{"exp": in(time.Hour)}
+		d := json.NewDecoder(strings.NewReader("{" + tt.claims + "}"))
+		d.UseNumber()
+		if err := d.Decode(&claims); err != nil {
+			t.Fatal(err)
+		}
+		name, value, _ := strings.Cut(tt.required, "=")
+		login := &Token{Sources: []KeySource{NewKeyFile(SecretKey(secret))}, UserClaim: tt.userClaim, Claims: []Claim{{name, value}}}
+		who, result := login.Authenticate(&Request{Password: []byte(sign(t, jwt.SigningMethodHS256, secret, claims, nil))})
+		if who.Principal != tt.wantUser || (result == Allowed) != (tt.wantUser != "") {
+			t.Errorf("%s: %v, %+v", tt.required, result, who)
+		}
+	}
+}
+
+func TestKeyIssuer(t *testing.T) {
+	const v2 = "https://login.microsoftonline.com/"
+	for _, tt := range []struct {
+		key, issuer, tenant string
+		ok                  bool
+	}{
+		{"", "anything", "", true},
+		{v2 + "{tenantid}/v2.0", v2 + "t1/v2.0", "t1", true},
+		{v2 + "{tenantid}/v2.0", v2 + "t1/v2.0", "t2", false},
+		{v2 + "t1/v2.0", "https://sts.windows.net/t1/", "t1", true},
+		{v2 + "consumers/v2.0", v2 + "t1/v2.0", "t1", false},
+	} {
+		if err := checkKeyIssuer(&key{issuer: tt.key}, jwt.MapClaims{"iss": tt.issuer, "tid": tt.tenant}); (err == nil) != tt.ok {
+			t.Errorf("%+v: %v", tt, err)
+		}
+	}
+}
+
+func TestCertificateBoundToken(t *testing.T) {
+	ca := newAuthority(t, "plant")
+	own, other := ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2)}), ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(3)})
+	sum := sha256.Sum256(own.Raw)
+	claims := jwt.MapClaims{"cnf": map[string]any{"x5t#S256": base64.RawURLEncoding.EncodeToString(sum[:])}}
+	if checkConfirmation(ca.shows(own), claims) != nil || checkConfirmation(ca.shows(other), claims) == nil {
+		t.Error("the token is not bound to its certificate")
+	}
+}
+
+func TestBinding(t *testing.T) {
+	for _, tt := range []struct {
+		binding        Binding
+		user, id, want string // an empty id is assigned; an empty want is refused
+	}{
+		{BindOff, "pump-7", "pump-8", "pump-8"},
+		{BindEqual, "pump-7", "pump-7", "pump-7"},
+		{BindEqual, "pump-7", "pump-8", ""},
+		{BindEqual, "pump-7", "", "pump-7"},
+		{BindReplace, "pump-7", "pump-8", "pump-7"},
+		{BindPrefix, "pump-7", "pump-7", "pump-7"},
+		{BindPrefix, "pump-7", "pump-7:ota", "pump-7:ota"},
+		{BindPrefix, "pump-7", "pump-70", ""},
+		{BindPrefix, "pump-7", "", "pump-7:auto"},
+		{BindPrefix, "a", "a:b:1", ""},
+		{BindPrefix, "a:b", "a:b:1", "a:b:1"},
+		{BindPrefix, "a:b", "a:b", ""}, // it belongs to the user a
+		{BindReplace, "", "pump-7", ""},
+		{BindEqual, "", "", "auto"},
+	} {
+		id, assigned := tt.id, tt.id == ""
+		if assigned {
+			id = "auto"
+		}
+		if got, err := tt.binding.ClientID(&Identity{Principal: tt.user}, id, assigned); got != tt.want || (err != nil) != (tt.want == "") {
+			t.Errorf("%+v: %q, %v", tt, got, err)
+		}
+	}
+	who, _ := (&Signature{Username: "fleet", SecretKey: "k"}).Authenticate(request("pump-7", "fleet:"+Password("k", "pump-7")))
+	if got, err := BindEqual.ClientID(&who, "pump-7", false); got != "pump-7" {
+		t.Errorf("a signature is made for its client ID: %v", err)
+	}
+}
+
+func TestBlankCredentialsAreAnonymous(t *testing.T) {
+	if _, result := (&Anonymous{Nameless: true}).Authenticate(&Request{HasUsername: true, HasPassword: true}); result != Allowed {
+		t.Error(result)
+	}
+}
+
+// Whatever parses contains only rules that package acl can enforce.
+func FuzzParseRules(f *testing.F) {
+	f.Add(`{"acl":[{"permission":"deny","action":"all","topics":["${clientid}/#","eq a/#"],"qos":[0,1,2]}]}`, "pump")
+	f.Add(`{"is_superuser":"0","acl":{"pub":["${cert_common_name}/%u"],"all":null}}`, "a/#")
+	f.Fuzz(func(t *testing.T, text, commonName string) {
+		var fields map[string]any
+		if json.Unmarshal([]byte(text), &fields) != nil {
+			return
+		}
+		rules, err := ParseRules(fields, &Request{ProxyCommonName: commonName}, "w")
+		if err != nil && rules != nil || len(rules) > maxRules+1 {
+			t.Fatalf("%d rules, %v", len(rules), err)
+		}
+		for _, r := range rules {
+			if r.All && r.Allow && !isTrue(fields["is_superuser"]) || !r.All && !r.Exact && acl.CheckFilter(r.Filter) != nil {
+				t.Fatalf("%+v", r)
+			}
+		}
+		(*acl.Rules)(nil).For("c", "u", rules).MaySubscribe("a/#")
+	})
+}
+
+func FuzzParseKeys(f *testing.F) {
+	f.Add([]byte(`{"keys":[{"kty":"OKP","crv":"Ed25519","alg":"EdDSA","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`))
+	f.Add([]byte(`{"keys":[{"kty":"EC","crv":"P-256","x":"AA","y":"AA"},{"kty":"RSA","n":"AA","e":"AQAB"},{"kty":"OKP","crv":"Ed25519","x":"AA"}]}`))
+	f.Fuzz(func(t *testing.T, set []byte) {
+		keys, err := ParseKeys(set)
+		if err != nil {
+			return
+		}
+		login := &Token{Sources: []KeySource{NewKeyFile(keys)}, UserClaim: "sub"}
+		for _, k := range keys.all {
+			b64 := base64.RawURLEncoding.EncodeToString
+			token := b64([]byte(`{"alg":"`+k.methods[0]+`"}`)) + "." + b64([]byte(`{}`)) + "." + b64(make([]byte, 64))
+			if _, result := login.Authenticate(&Request{Password: []byte(token)}); result == Allowed {
+				t.Fatal("a token without claims is allowed")
+			}
+		}
+	})
+}

@@ -1,0 +1,271 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Hashes of the password s3cret. The first two were computed with Python's hashlib, those of argon2id with argon2-cffi.
+func vectors() map[string]string {
+	return map[string]string{
+		"sha":      "$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==",
+		"pbkdf2":   "$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==",
+		"argon":    "$argon2id$v=19$m=47104,t=1,p=1$AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8gISIjJCUmJygpKissLS4vMDEyMzQ1Njc4OTo7PD0+Pw$aF9LGXBkEoiOUik2tyfZ0KkRaBjcoieC37QaHCPwK9BOFjhdUEkXL+rBYixZy8ssfdE4wD8vude2PJjJdVrtng",
+		"scram":    "SCRAM-SHA-256$4096:AAECAwQFBgcICQoLDA0ODw==$gJ4pC97thnuVQBJdGIO+xGHlnKL1Zx2S+230NRJ3HR8=:KGKxEt3VINf+beX/v4NCNbxlZg8u9RrT3JVaR+py5ig=",
+		"argon, 2": "$argon2id$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU",
+	}
+}
+
+func mustParse(t testing.TB, text string) *Passwords {
+	t.Helper()
+	p, err := ParsePasswords([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return p
+}
+
+// Every hash that mosquitto's tools write lets in who has the password, and nobody else.
+func TestPasswordFile(t *testing.T) {
+	var file strings.Builder
+	file.WriteString("# devices\n\n")
+	for name, hash := range vectors() {
+		fmt.Fprintf(&file, " %s : %s \r\n", name, hash)
+	}
+	f := NewPasswordFile(mustParse(t, file.String()))
+	for name := range vectors() {
+		wrong := []string{"s3cret2", "s3cre", "S3cret", "s3cret ", ""}
+		if name == "argon" { // its checks take a while
+			wrong = wrong[:1]
+		}
+		for _, password := range wrong {
+			if who, result := f.Authenticate(request("c", name+":"+password)); result != WrongPassword || who.Principal != "" {
+				t.Errorf("%s with %q: %+v, %v", name, password, who, result)
+			}
+		}
+		for range 2 { // the second time its digest is known
+			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name || !who.Holds() {
+				t.Errorf("%s: %+v, %v", name, who, result)
+			}
+		}
+		if _, result := f.Authenticate(request("c", name)); result != WrongPassword {
+			t.Errorf("%s without a password: %v", name, result)
+		}
+	}
+	for _, login := range []string{"", "nobody:s3cret", "SHA:s3cret", "sha :s3cret", ":s3cret", "#:s3cret"} {
+		if who, result := f.Authenticate(request("c", login)); result != NotKnown || who.Principal != "" {
+			t.Errorf("%q: %+v, %v", login, who, result)
+		}
+	}
+	if _, result := NewPasswordFile(mustParse(t, "# nobody\n")).Authenticate(request("c", "a:b")); result != NotKnown {
+		t.Errorf("an empty file: %v", result)
+	}
+}
+
+func TestPasswordFileRefused(t *testing.T) {
+	good := vectors()["pbkdf2"]
+	for _, tt := range []struct{ line, want string }{
+		{"alice:s3cret", "not hashed"},
+		{"alice:", "not hashed"},
+		{"alice", "no colon"},
+		{":" + good, "the user name is empty"},
+		{"a\x01:" + good, "control characters"},
+		{"a\xff:" + good, "not UTF-8"},
+		{" #a:" + good, "no # at the beginning"},
+		{"first:" + good, "in a line above"},
+		{"a:PBKDF2$sha512$100000$c2FsdA==$aGFzaA==", "of another program"},
+		{"a:$2a$10$abcdefghijklmnopqrstuv", "of another program"},
+		{"a:$argon2i$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU", "of another program"},
+		{"a:" + good[:len(good)-4], "damaged"},
+		{"a:" + good + "$", "damaged"},
+		{"a:$7$$AAECAwQFBgcICQoL$", "damaged"},
+		{"a:" + strings.Replace(pencil, "4096", "4095", 1), "damaged"},
+		{"a:" + strings.Replace(pencil, "4096", "1000001", 1), "1000000 are allowed"},
+		{"a:" + pencil[:len(pencil)-4], "damaged"},
+		{"a:" + strings.Replace(good, "101", "-1", 1), "damaged"},
+		{"a:" + strings.Replace(good, "101", "1000001", 1), "1000000 are allowed"},
+		{"a:" + strings.Replace(good, "AAECAwQFBgcICQoL", "AAEC", 1), "damaged"},
+		{"a:" + strings.Replace(vectors()["argon"], "m=47104", "m=4194304", 1), "allowed are m=262144"},
+		{"a:" + strings.Replace(vectors()["argon"], "t=1", "t=0", 1), "damaged"},
+		{"a:" + strings.Replace(vectors()["argon"], "v=19", "v=16", 1), "only v=19 is"},
+		{"a:" + strings.Replace(vectors()["argon"], "m=47104,t=1,p=1", "t=1,m=47104,p=1", 1), "damaged"},
+	} {
+		_, err := ParsePasswords([]byte("first:" + good + "\n" + tt.line + "\n"))
+		var at *LineError
+		if !errors.As(err, &at) || at.Line != 2 || !strings.Contains(err.Error(), tt.want) {
+			t.Errorf("%q: %v, want %q", tt.line, err, tt.want)
+		}
+		if err != nil && (strings.Contains(err.Error(), "s3cret") || strings.Contains(err.Error(), good[10:30])) {
+			t.Errorf("%q: the error tells a secret: %v", tt.line, err)
+		}
+	}
+}
+
+// When the file is read again, the logins of those who are gone or have another password do not hold any more, and only theirs.
+func TestPasswordFileRenewed(t *testing.T) {
+	one, other := vectors()["pbkdf2"], vectors()["sha"]
+	f := NewPasswordFile(mustParse(t, "stays:"+one+"\nchanges:"+one+"\ngoes:"+one+"\n"))
+	holds := map[string]func() bool{}
+	for _, name := range []string{"stays", "changes", "goes"} {
+		who, result := f.Authenticate(request("c", name+":s3cret"))
+		if result != Allowed {
+			t.Fatalf("%s: %v", name, result)
+		}
+		holds[name] = who.Holds
+	}
+	f.Renew(mustParse(t, "new:"+one+"\nchanges:"+other+"\nstays:"+one+"\n"))
+	f.Renew(mustParse(t, "stays:"+one+"\nnew:"+one+"\nchanges:"+other+"\n"))
+	for name, want := range map[string]bool{"stays": true, "changes": false, "goes": false} {
+		if got := holds[name](); got != want {
+			t.Errorf("the login of %s holds: %v", name, got)
+		}
+	}
+	for login, want := range map[string]Result{"new:s3cret": Allowed, "changes:s3cret": Allowed, "stays:s3cret": Allowed, "goes:s3cret": NotKnown} {
+		if _, result := f.Authenticate(request("c", login)); result != want {
+			t.Errorf("%s: %v", login, result)
+		}
+	}
+}
+
+// The first login that knows the client decides, and is counted.
+func TestChain(t *testing.T) {
+	c := NewChain(
+		Login{LoginFile, NewPasswordFile(mustParse(t, "alice:"+vectors()["sha"]))},
+		Login{LoginSignature, &Signature{Username: "fleet", SecretKey: "s3cret", Others: true}},
+		Login{LoginAnonymous, &Anonymous{Nameless: true}},
+	)
+	for login, want := range map[string]struct {
+		who    string
+		result Result
+	}{
+		"alice:s3cret":                      {"alice", Allowed},
+		"alice:x":                           {"", WrongPassword},
+		"fleet:" + Password("s3cret", "c1"): {"fleet", Allowed},
+		"fleet:x":                           {"", BadCredentials},
+		"":                                  {"", Allowed},
+		"bob:s3cret":                        {"", NotKnown},
+		"alice2":                            {"", NotKnown},
+		"Alice:" + Password("s3cret", "c1"): {"", NotKnown},
+	} {
+		who, result := c.Authenticate(request("c1", login))
+		if result != want.result || who.Principal != want.who {
+			t.Errorf("%q: %+v, %v", login, who, result)
+		}
+		if result == NotKnown && who.Fault.Error() != "file: no such user; signature: another user name" {
+			t.Errorf("%q: %v", login, who.Fault)
+		}
+	}
+	if s := c.Stats(); s.File.Load() != 1 || s.Signature.Load() != 1 || s.Anonymous.Load() != 1 || s.Busy.Load() != 0 {
+		t.Errorf("%d, %d, %d, %d", s.File.Load(), s.Signature.Load(), s.Anonymous.Load(), s.Busy.Load())
+	}
+}
+
+// Whatever users are set and removed, the file has the last password of each, and every comment. The seed is in the failure.
+func TestSetPassword(t *testing.T) {
+	seed := testutil.Seed(t)
+	random := rand.New(rand.NewPCG(seed, 0))
+	hashes := []string{vectors()["sha"], vectors()["pbkdf2"], vectors()["argon"]}
+	file := []byte("# first\n\n#u1:not a user\nu1:" + hashes[0]) // without an end of its line
+	want := map[string]string{"u1": hashes[0]}
+	for range 300 {
+		name, hash := fmt.Sprintf("u%d", random.IntN(9)), hashes[random.IntN(3)]
+		if random.IntN(3) == 0 {
+			hash = ""
+		}
+		next, found := SetPassword(file, name, hash)
+		if _, had := want[name]; had != found {
+			t.Fatalf("seed %d: found %v in\n%s", seed, found, file)
+		}
+		if delete(want, name); hash != "" {
+			want[name] = hash
+		}
+		file = next
+		p := mustParse(t, string(file))
+		for name, hash := range want {
+			if u := p.users[name]; u == nil || u.text != hash {
+				t.Fatalf("seed %d: %s is not there:\n%s", seed, name, file)
+			}
+		}
+		if p.Users() != len(want) || !strings.HasPrefix(string(file), "# first\n\n#u1:not a user\n") {
+			t.Fatalf("seed %d: %d users, want %d:\n%s", seed, p.Users(), len(want), file)
+		}
+	}
+}
+
+// What HashPassword makes is read again, and is another text each time.
+func TestHashPassword(t *testing.T) {
+	one, err := HashPassword("pässwörd: $7$", 1000)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if two, _ := HashPassword("pässwörd: $7$", 1000); one == two {
+		t.Error("the salt is always the same")
+	}
+	for _, n := range []int{-1, 0, mostIterations + 1} {
+		if _, err := HashPassword("x", n); err == nil {
+			t.Errorf("%d iterations are taken", n)
+		}
+	}
+	f := NewPasswordFile(mustParse(t, "a b:"+one))
+	if who, result := f.Authenticate(request("c", "a b:pässwörd: $7$")); result != Allowed || who.Principal != "a b" {
+		t.Errorf("%+v, %v", who, result)
+	}
+}
+
+// Whatever a file holds, reading it ends with users that can be written again, or with a line that there is.
+func FuzzParsePasswords(f *testing.F) {
+	for name, hash := range vectors() {
+		f.Add([]byte(name + ":" + hash + "\n"))
+	}
+	f.Add([]byte("# c\n\na:b\nc"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		p, err := ParsePasswords(b)
+		var at *LineError
+		switch {
+		case err != nil && (!errors.As(err, &at) || at.Line < 1 || at.Line > strings.Count(string(b), "\n")+1):
+			t.Fatalf("%v of %q", err, b)
+		case err != nil:
+			return
+		}
+		for _, u := range p.all {
+			if CheckUserName(u.name) != nil {
+				t.Fatalf("user %q of %q", u.name, b)
+			}
+			if _, found := SetPassword(b, u.name, ""); !found {
+				t.Fatalf("%q is not found in %q", u.name, b)
+			}
+		}
+	})
+}
+
+func BenchmarkPassword(b *testing.B) {
+	for name, text := range vectors() {
+		h, err := parseHash(text)
+		if err != nil {
+			b.Fatal(err)
+		}
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				h.fits([]byte("s3cret"))
+			}
+		})
+	}
+	made, err := HashPassword("s3cret", 10_000)
+	if err != nil {
+		b.Fatal(err)
+	}
+	h, err := parseHash(made)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Run("made here", func(b *testing.B) {
+		for b.Loop() {
+			h.fits([]byte("s3cret"))
+		}
+	})
+}

@@ -1,0 +1,404 @@
+package hook
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// These tables are the contracts of the presets. They follow these sources:
+//
+//	emqx4     EMQX 4.4: emqx_auth_http.erl, emqx_acl_http.erl, emqx_auth_http_cli.erl
+//	emqx5     EMQX 5.8: emqx_authn_http.erl, emqx_authz_http.erl, emqx_authz_rule_raw.erl
+//	go-auth   mosquitto-go-auth: backends/http.go
+//	nanomq    NanoNNG: auth_http.c
+//	rabbitmq  rabbit_auth_backend_http.erl, rabbit_mqtt_processor.erl
+//	vernemq   vmq_webhooks_plugin.erl
+
+const (
+	postJSON = " application/json "
+	postForm = " application/x-www-form-urlencoded "
+)
+
+func TestRequests(t *testing.T) {
+	const rabbit, rabbitEnd = "username=u&vhost=%2F&", "&tags=a+b&client_id=c1"
+	rabbitTopic := func(permission, key string) string {
+		return "POST /acl" + postForm + rabbit + "resource=topic&name=amq.topic&permission=" + permission + "&tags=a+b&routing_key=" + key +
+			"&variable_map.client_id=c1&variable_map.username=u&variable_map.vhost=%2F"
+	}
+	rabbitResource := func(what string) string { return "POST /resource" + postForm + rabbit + what + rabbitEnd }
+	for _, tt := range []struct {
+		options                   Options
+		allow                     string
+		login, publish, subscribe []string
+	}{
+		{
+			Options{SuperuserURL: "/super"},
+			"ok",
+			[]string{"POST /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`, "POST /super" + postJSON + `{"clientid":"c1","username":"u"}`},
+			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","action":"publish","topic":"a/b"}`},
+			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","action":"subscribe","topic":"a/+/#"}`},
+		},
+		{
+			Options{Preset: EMQX4, SuperuserURL: "/super"},
+			"",
+			[]string{"POST /login" + postForm + "clientid=c1&username=u&password=p", "POST /super" + postForm + "clientid=c1&username=u"},
+			[]string{"POST /acl" + postForm + "access=2&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2Fb&mountpoint="},
+			[]string{"POST /acl" + postForm + "access=1&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2F%2B%2F%23&mountpoint="},
+		},
+		{
+			Options{Preset: EMQX5},
+			`{"result":"allow"}`,
+			[]string{"POST /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`},
+			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"publish","topic":"a/b","qos":"1","retain":"true"}`},
+			[]string{"POST /acl" + postJSON + `{"clientid":"c1","username":"u","peerhost":"192.0.2.7","action":"subscribe","topic":"a/+/#","qos":"2","retain":"false"}`},
+		},
+		{
+			Options{Preset: EMQX5, Method: "GET"},
+			`{"result":"allow"}`,
+			[]string{"GET /login?clientid=c1&password=p&username=u "},
+			[]string{"GET /acl?action=publish&clientid=c1&peerhost=192.0.2.7&qos=1&retain=true&topic=a%2Fb&username=u "},
+			[]string{"GET /acl?action=subscribe&clientid=c1&peerhost=192.0.2.7&qos=2&retain=false&topic=a%2F%2B%2F%23&username=u "},
+		},
+		{
+			Options{Preset: GoAuth, Method: "PUT", SuperuserURL: "/super"},
+			"ok",
+			[]string{"PUT /login" + postJSON + `{"clientid":"c1","username":"u","password":"p"}`, "PUT /super" + postJSON + `{"username":"u"}`},
+			[]string{"PUT /acl" + postJSON + `{"username":"u","clientid":"c1","topic":"a/b","acc":2}`},
+			[]string{
+				"PUT /acl" + postJSON + `{"username":"u","clientid":"c1","topic":"a/+/#","acc":4}`,
+				"PUT /acl" + postJSON + `{"username":"u","clientid":"c1","topic":"a/b/c","acc":1}`,
+			},
+		},
+		{
+			Options{Preset: NanoMQ, SuperuserURL: "/super"},
+			"",
+			[]string{"POST /login" + postForm + "clientid=c1&username=u&password=p", "POST /super" + postForm + "clientid=c1&username=u&password=p"},
+			[]string{"POST /acl" + postForm + "access=2&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2Fb"},
+			[]string{"POST /acl" + postForm + "access=1&username=u&clientid=c1&ipaddr=192.0.2.7&topic=a%2F%2B%2F%23"},
+		},
+		{
+			Options{Preset: RabbitMQ, VhostURL: "/vhost", ResourceURL: "/resource"},
+			"allow",
+			[]string{"POST /login" + postForm + rabbit + "client_id=c1&password=p", "POST /vhost" + postForm + rabbit + "ip=192.0.2.7" + rabbitEnd},
+			[]string{rabbitTopic("write", "a.b"), rabbitResource("resource=exchange&name=amq.topic&permission=write")},
+			[]string{
+				rabbitTopic("read", "a.%2A.%23"), rabbitResource("resource=exchange&name=amq.topic&permission=read"),
+				rabbitResource("resource=queue&name=mqtt-subscription-c1qos1&permission=configure"),
+				rabbitResource("resource=queue&name=mqtt-subscription-c1qos1&permission=write"),
+				rabbitResource("resource=queue&name=mqtt-subscription-c1qos1&permission=read"),
+			},
+		},
+		{
+			Options{Preset: VerneMQ},
+			`{"result":"ok"}`,
+			[]string{"POST /login" + postJSON + `auth_on_register {"mountpoint":"","client_id":"c1","username":"u","password":"p",` +
+				`"peer_addr":"192.0.2.7","peer_port":4711,"clean_session":true}`},
+			[]string{"POST /acl" + postJSON + `auth_on_publish {"mountpoint":"","client_id":"c1","username":"u","qos":1,"topic":"a/b","retain":true}`},
+			[]string{"POST /acl" + postJSON + `auth_on_subscribe {"mountpoint":"","client_id":"c1","username":"u","topics":[{"topic":"a/+/#","qos":2}]}`},
+		},
+	} {
+		t.Run(tt.options.Preset+tt.options.Method, func(t *testing.T) {
+			s, o := newServer(t, reply{200, "", tt.allow}), tt.options
+			if o.Preset == RabbitMQ {
+				s.set("/login", reply{200, "", "allow a b"})
+			}
+			o.Login.URL, o.ACL.URL = "/login", "/acl"
+			for _, url := range []*string{&o.Login.URL, &o.ACL.URL, &o.SuperuserURL, &o.VhostURL, &o.ResourceURL} {
+				if *url != "" {
+					*url = s.url + *url
+				}
+			}
+			expect := func(want []string) {
+				t.Helper()
+				if got := s.take(); !slices.Equal(got, want) {
+					t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+				}
+			}
+			client := connectAs("u", "p")
+			who, result := newLogin(t, o).Authenticate(client)
+			if expect(tt.login); result != auth.Allowed {
+				t.Fatalf("%v, %v", result, who.Fault)
+			}
+			client.Tags = who.Tags
+			p := newPermissions(t, o)
+			ask := func(q auth.Question) {
+				t.Helper()
+				q.Client = client
+				if opinion, err := p.Judge(t.Context(), &q); err != nil || !opinion.Allowed {
+					t.Errorf("%s: %+v, %v", q.Topic, opinion, err)
+				}
+			}
+			ask(auth.Question{Action: acl.Publish, Topic: "a/b", QoS: 1, Retain: true})
+			expect(tt.publish)
+			ask(auth.Question{Action: acl.Read, Topic: "a/+/#", QoS: 2})
+			if p.ChecksDeliveries() {
+				ask(auth.Question{Action: acl.Read, Delivery: true, Topic: "a/b/c"})
+			}
+			expect(tt.subscribe)
+		})
+	}
+}
+
+// protocols are the columns of responses.
+var protocols = []struct{ preset, answer string }{
+	{"", AnswerJSON},
+	{"", AnswerStatus},
+	{EMQX4, ""},
+	{NanoMQ, ""},
+	{EMQX5, ""},
+	{GoAuth, ""},
+	{GoAuth, AnswerStatus},
+	{GoAuth, AnswerText},
+	{GoAuth, AnswerJSON},
+	{RabbitMQ, ""},
+	{VerneMQ, ""},
+}
+
+// responses says what each response to a login means in each protocol: A allows, d denies, i passes
+// to the next method, and ? tells the client to try again.
+//
+// Columns: json, status | emqx4, nanomq | emqx5 | go-auth, with status, text, json | rabbitmq |
+// vernemq.
+var responses = []struct {
+	reply
+	want string
+}{
+	{reply{200, "", ""}, "?A AA ? AAdd ? ?"},
+	{reply{200, "text/html", "ok"}, "AA AA ? AAAd ? ?"},
+	{reply{200, "text/plain", "OK"}, "AA AA ? AAdd ? ?"},
+	{reply{200, "text/plain", "welcome"}, "dA AA ? dAdd ? ?"},
+	{reply{200, "text/html", "<html>"}, "?A AA ? dAdd ? ?"},
+	{reply{200, "", "ignore"}, "ii ii i didd ? i"},
+	{reply{200, "", "\ufeff\"Ignore\"\r\n"}, "ii ii i didd ? i"},
+	{reply{200, "", "allow"}, "AA AA ? dAdd A ?"},
+	{reply{200, "", "Allow administrator"}, "AA AA ? dAdd A ?"},
+	{reply{200, "", "allowed? no"}, "dA AA ? dAdd ? ?"},
+	{reply{200, "", "deny"}, "dd dd d dddd d d"},
+	{reply{200, "", "deny locked out"}, "dd dd d dddd d d"},
+	{reply{200, "", "false"}, "dd dd d dddd d d"},
+	{reply{200, "", "Wrong password."}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{}`}, "?A AA ? dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow"}`}, "AA AA A dAdd ? ?"},
+	{reply{200, "text/html", `{"result":"allow"}`}, "AA AA ? dAdd ? ?"},
+	{reply{200, mediaForm, `result=allow&is_superuser=false`}, "AA AA A dAdd ? ?"},
+	{reply{200, mediaForm, `result=deny`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":"deny"}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"Result":"DENY"}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":"ignore"}`}, "ii ii i didd ? i"},
+	{reply{200, mediaJSON, `{"result":"ok"}`}, "AA AA ? dAdd ? A"},
+	{reply{200, mediaJSON, `{"result":"ok","modifiers":{}}`}, "AA AA ? dAdd ? A"},
+	{reply{200, mediaJSON, `{"result":"next"}`}, "ii ii i didd ? i"},
+	{reply{200, mediaJSON, `{"result":{"error":"not_allowed"}}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"ok":true,"error":""}`}, "AA AA ? AAdA ? ?"},
+	{reply{200, mediaJSON, `{"Ok":true}`}, "AA AA ? AAdA ? ?"},
+	{reply{200, mediaJSON, `{"ok":false}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"success":false}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"error":"no such user"}`}, "dd dd d dddd d d"},
+
+	// Contradictory or damaged.
+	{reply{200, mediaJSON, `{"result":"allow","ok":false}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"ok":true,"OK":false}`}, "dd dd d dddd d d"},
+	{reply{200, mediaJSON, `{"result":"deny","result":"allow"}`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow"}{"result":"deny"}`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow"`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaJSON, `{"result":"maybe"}`}, "?? ?? ? d?dd ? ?"},
+	{reply{200, mediaJSON, `{"ok":"false"}`}, "?? ?? ? d?dd ? ?"},
+
+	// Allows with something that we do not implement.
+	{reply{200, mediaJSON, `{"mountpoint":"tenant-a/"}`}, "?d dd ? dddd ? ?"},
+	{reply{200, mediaJSON, `{"result":"ok","modifiers":{"mountpoint":"a"}}`}, "dd dd ? dddd ? d"},
+	{reply{200, mediaJSON, `{"result":"allow","clientid_override":"x"}`}, "dd dd d dddd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","zone_override":"x"}`}, "dd dd d dddd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","client_attrs":{"tns":"a"}}`}, "dd dd d dddd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","client_attrs":{"role":"a"}}`}, "AA AA A dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","expire_at":1}`}, "dd dd d dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","expire_at":"tomorrow"}`}, "dd dd d dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","expire_at":4102444800000}`}, "dd dd d dAdd ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","acl":"all"}`}, "?? AA ? dAdd ? ?"},
+
+	{reply{201, "", "allow"}, "AA dd d dAdd A d"},
+	{reply{204, "", ""}, "AA dd A AAdd d d"},
+	{reply{302, "", "ok"}, "?? ?? ? ???? ? ?"},
+	{reply{400, "", ""}, "?d dd i dddd d d"},
+	{reply{401, "", ""}, "dd dd d dddd d d"},
+	{reply{403, "", "allow"}, "dd dd d dddd d d"},
+	{reply{404, mediaJSON, `{"result":"allow"}`}, "?d dd i dddd d d"},
+	{reply{429, "", ""}, "?? ?? ? ???? ? ?"},
+	{reply{500, mediaJSON, `{"result":"allow"}`}, "?? ?? ? ???? ? ?"},
+	{reply{200, mediaJSON, `{"result":"allow","x":"` + strings.Repeat("x", maxResponse) + `"}`}, "?? ?? ? ???? ? ?"},
+}
+
+func TestResponses(t *testing.T) {
+	s := newServer(t, reply{})
+	letters := map[auth.Result]byte{auth.Allowed: 'A', auth.HookDenied: 'd', auth.NotKnown: 'i', auth.HookAway: '?'}
+	for column, p := range protocols {
+		l := newLogin(t, Options{Preset: p.preset, Login: Hook{URL: s.url, Answer: p.answer}})
+		for _, tt := range responses {
+			s.set("", tt.reply)
+			who, result := l.Authenticate(connectAs("u", "s3cret"))
+			want := strings.ReplaceAll(tt.want, " ", "")[column]
+			if letters[result] != want || (who.Principal == "u") != (result == auth.Allowed) || strings.Contains(fmt.Sprint(who.Fault), "s3cret") {
+				t.Errorf("%v: %d %.60s: got %c, want %c (%v)", p, tt.status, tt.body, letters[result], want, who.Fault)
+			}
+		}
+	}
+}
+
+// The responses to authorization requests differ from those to logins in these points.
+func TestAuthorizationResponses(t *testing.T) {
+	s := newServer(t, reply{})
+	for _, tt := range []struct {
+		preset string
+		reply
+		allowed bool
+	}{
+		{EMQX5, reply{404, "", ""}, false}, // not an ignore, which would leave the decision to the file
+		{RabbitMQ, reply{200, "", "allow nothing"}, false},
+		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":1}]}`}, true},
+		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":128}]}`}, false},
+		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"tenant/a/#","qos":1}]}`}, false},
+		{"", reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":128}]}`}, false},
+	} {
+		s.set("", tt.reply)
+		p := newPermissions(t, Options{Preset: tt.preset, ACL: Hook{URL: s.url}})
+		got, _ := p.Judge(t.Context(), &auth.Question{Client: connectAs("u", ""), Action: acl.Read, Topic: "a/#", QoS: 1})
+		if got.Allowed != tt.allowed || got.Silent {
+			t.Errorf("%s, %v: %+v", tt.preset, tt.reply, got)
+		}
+	}
+}
+
+func TestPermissionsInAResponse(t *testing.T) {
+	end := time.Now().Add(time.Hour).Unix()
+	s := newServer(t, reply{200, mediaJSON, fmt.Sprintf(`{"result":"allow","expire_at":%d,"acl":{"pub":["a"]}}`, end)})
+	for _, answer := range []string{AnswerJSON, AnswerStatus} {
+		who, result := newLogin(t, Options{Login: Hook{URL: s.url, Answer: answer}}).Authenticate(connectAs("u", "p"))
+		if result != auth.Allowed || len(who.Rules) != 2 || who.Expires.Unix() != end {
+			t.Errorf("%s: %v, %+v", answer, result, who)
+		}
+	}
+	s.set("", reply{200, mediaJSON, `{"result":"ok","ok":true,"is_superuser":true}`})
+	for _, preset := range []string{EMQX4, NanoMQ, GoAuth, VerneMQ} {
+		who, result := newLogin(t, Options{Preset: preset, Login: Hook{URL: s.url}}).Authenticate(connectAs("u", "p"))
+		if result != auth.Allowed || who.Rules != nil {
+			t.Errorf("%s has no is_superuser: %v, %+v", preset, result, who)
+		}
+	}
+}
+
+// isListedAllow is the list of allows of each protocol, as docs/hooks.md states it. It shares no
+// code with the decoders.
+func isListedAllow(preset, answer string, r reply) bool {
+	text := strings.TrimSpace(strings.TrimPrefix(r.body, "\ufeff"))
+	lower := strings.ToLower(text)
+	var object map[string]any
+	isObject := strings.HasPrefix(text, "{") && json.Unmarshal([]byte(text), &object) == nil
+	has := func(name string, value any) (found bool) {
+		for key, v := range object {
+			found = found || strings.EqualFold(key, name) && v == value
+		}
+		return found
+	}
+	bare := strings.Trim(lower, `"`)
+	saysNo := has("result", "deny") || has("result", "ignore") || has("result", "next") || has("ok", false) ||
+		slices.Contains([]string{"deny", "ignore", "next", "false"}, bare) || strings.HasPrefix(bare, "deny ") || text == "result=deny"
+	changes, _ := object["modifiers"].(map[string]any)
+	mountpoint, _ := object["mountpoint"].(string)
+	if r.status/100 != 2 || r.status != 204 && (saysNo || len(changes) > 0 || mountpoint != "" || strings.HasPrefix(text, "{") && !isObject) {
+		return false
+	}
+	saysAllow := bare == "allow" || strings.HasPrefix(bare, "allow ")
+	formAllows := strings.Contains(lower, "result=allow") || strings.Contains(lower, "result=ok")
+	switch {
+	case preset == EMQX4 || preset == NanoMQ:
+		return r.status == 200
+	case answer == AnswerStatus:
+		return true
+	case preset == EMQX5:
+		return r.status == 204 || r.status == 200 && (object["result"] == "allow" || strings.Contains(text, "result=allow"))
+	case preset == GoAuth && answer == AnswerText:
+		return text == "ok"
+	case preset == GoAuth && answer == AnswerJSON:
+		return has("ok", true)
+	case preset == GoAuth:
+		return text == "" || lower == "ok" || has("ok", true)
+	case preset == RabbitMQ:
+		return (r.status == 200 || r.status == 201) && saysAllow
+	case preset == VerneMQ:
+		return r.status == 200 && object["result"] == "ok"
+	}
+	return r.status == 204 || bare == "ok" || saysAllow || formAllows || has("result", "allow") || has("result", "ok") || has("ok", true)
+}
+
+// checkOnlyListedAllows returns the number of protocols in which r allows.
+func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
+	t.Helper()
+	if r.status == 204 {
+		r.body = "" // HTTP does not transfer one
+	}
+	for _, p := range protocols {
+		for _, isLogin := range []bool{true, false} {
+			a, err := presetOf(p.preset, p.answer).decode(&response{status: r.status, mediaType: r.mediaType, body: []byte(r.body), isLogin: isLogin})
+			if a.Verdict != Allow {
+				continue
+			}
+			if allows++; err != nil || !isListedAllow(p.preset, p.answer, r) {
+				t.Fatalf("%v allows %d %q (error: %v)", p, r.status, r.body, err)
+			}
+		}
+	}
+	return allows
+}
+
+func TestOnlyListedResponsesAllow(t *testing.T) {
+	random := rand.New(rand.NewPCG(testutil.Seed(t), 0))
+	pick := func(from ...string) string { return from[random.IntN(len(from))] }
+	allows := 0
+	for range testutil.Size(t, 5_000, 300_000) {
+		r := responses[random.IntN(len(responses)-1)].reply
+		if random.IntN(2) == 0 {
+			var fields []string
+			for range random.IntN(4) {
+				fields = append(fields, pick(`"result"`, `"result"`, `"Result"`, `"ok"`, `"OK"`, `"error"`, `"mountpoint"`, `"modifiers"`, `"x"`)+":"+
+					pick(`"allow"`, `"ok"`, `"deny"`, `"ignore"`, `"next"`, `true`, `false`, `null`, `0`, `""`, `["allow"]`, `{"result":"allow"}`))
+			}
+			r.body = "{" + strings.Join(fields, ",") + "}"
+		}
+		switch cut := random.IntN(len(r.body) + 1); random.IntN(8) {
+		case 0:
+			r.body = r.body[:cut]
+		case 1:
+			r.body = r.body[:cut] + pick(" ", "\n", `"`, "}", "\x00", "allow", "ok") + r.body[cut:]
+		case 2:
+			r.status = 100 + random.IntN(500)
+		case 3:
+			r.mediaType = pick("", mediaJSON, "text/plain", "text/html")
+		}
+		allows += checkOnlyListedAllows(t, r)
+	}
+	if allows == 0 {
+		t.Error("no response allowed, so the test proves nothing")
+	}
+}
+
+func FuzzResponse(f *testing.F) {
+	for _, tt := range responses[:len(responses)-1] {
+		f.Add(tt.status, tt.body)
+	}
+	f.Fuzz(func(t *testing.T, status int, body string) {
+		if strings.Contains(body, "=") { // isListedAllow does not decode forms
+			_, _ = decodeAny(&response{status: status, body: []byte(body)})
+			return
+		}
+		checkOnlyListedAllows(t, reply{status, "", body})
+	})
+}

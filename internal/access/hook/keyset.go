@@ -1,0 +1,172 @@
+package hook
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+)
+
+const (
+	// keysPause is the least time between fetches, however many tokens name unknown keys.
+	keysPause   = 10 * time.Second
+	keysRetry   = time.Second // after the first failure; it doubles up to keysPause
+	keysTimeout = 5 * time.Second
+)
+
+// KeySetOptions configure a KeySet.
+type KeySetOptions struct {
+	URL     string
+	Refresh time.Duration
+	Log     *slog.Logger
+	// Removed is called when a key has left the set.
+	Removed func()
+}
+
+// KeySet is the JSON Web Key Set at a URL. It is fetched on a timer, and when a token names a key
+// that it does not have. While the server is unavailable, the last keys stay in use.
+type KeySet struct {
+	opts KeySetOptions
+	http *http.Client
+	log  *throttle.Logger
+	keys *auth.KeyFile
+
+	wake chan struct{}
+	stop context.CancelFunc
+	done chan struct{}
+
+	mu      sync.Mutex
+	err     error         // of the last fetch
+	fetched time.Time     // when the last fetch ended
+	pending chan struct{} // closed when the fetch that was asked for ends; nil if there is none
+}
+
+// NewKeySet starts to fetch the keys. Close stops it.
+func NewKeySet(o KeySetOptions) *KeySet {
+	k := &KeySet{
+		opts: o, http: newHTTP(1), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),
+		wake: make(chan struct{}, 1), done: make(chan struct{}), pending: make(chan struct{}),
+	}
+	k.http.Timeout = keysTimeout
+	ctx, stop := context.WithCancel(context.Background())
+	k.stop = stop
+	go k.run(ctx)
+	return k
+}
+
+// Close stops fetching.
+func (k *KeySet) Close() {
+	k.stop()
+	<-k.done
+}
+
+// Keys implements auth.KeySource. If the key is unknown and the last fetch has failed, it returns
+// an error, because the token may well be valid.
+func (k *KeySet) Keys(id string) (*auth.Keys, error) {
+	if keys, _ := k.keys.Keys(id); keys.Len() > 0 && keys.Has(id) {
+		return keys, nil
+	}
+	k.mu.Lock()
+	if k.pending == nil && time.Since(k.fetched) >= keysPause {
+		k.requestLocked()
+	}
+	pending := k.pending
+	k.mu.Unlock()
+	if pending != nil {
+		select {
+		case <-pending:
+		case <-k.done:
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.err != nil {
+		return nil, k.err
+	}
+	return k.keys.Keys(id)
+}
+
+// Fetch starts a fetch now.
+func (k *KeySet) Fetch() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.requestLocked()
+}
+
+func (k *KeySet) requestLocked() {
+	if k.pending == nil {
+		k.pending = make(chan struct{})
+	}
+	select {
+	case k.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Err returns the error of the last fetch.
+func (k *KeySet) Err() error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.err
+}
+
+func (k *KeySet) run(ctx context.Context) {
+	defer close(k.done)
+	for retry := keysRetry; ; {
+		wait := k.opts.Refresh
+		if err := k.refresh(ctx); err == nil {
+			retry = keysRetry
+		} else if ctx.Err() == nil {
+			k.log.Warn("failed to fetch the token keys; keeping the previous ones", "err", err)
+			wait, retry = min(wait, retry), min(2*retry, keysPause)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-k.wake:
+		case <-time.After(wait):
+		}
+	}
+}
+
+func (k *KeySet) refresh(ctx context.Context) error {
+	keys, err := k.fetch(ctx)
+	removed := err == nil && k.keys.Replace(keys)
+	if err != nil {
+		base := redact.URL(k.opts.URL)
+		err = fmt.Errorf("%s: %w", base, withoutURL(err))
+	}
+	k.mu.Lock()
+	k.err, k.fetched = err, time.Now()
+	if k.pending != nil {
+		close(k.pending)
+		k.pending = nil
+	}
+	k.mu.Unlock()
+	if removed {
+		k.opts.Removed()
+	}
+	return err
+}
+
+func (k *KeySet) fetch(ctx context.Context) (*auth.Keys, error) {
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, k.opts.URL, http.NoBody)
+	if err != nil {
+		return nil, err
+	}
+	r.Close = true // the next request is minutes away
+	resp, err := fetch(k.http, r)
+	switch {
+	case err != nil:
+		return nil, err
+	case resp.status != http.StatusOK:
+		return nil, resp.statusError()
+	}
+	return auth.ParseKeySet(resp.body)
+}

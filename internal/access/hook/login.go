@@ -1,0 +1,157 @@
+package hook
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+)
+
+// superuserRecheck is how often the server is asked whether a connected superuser still is one,
+// unless Options.Recheck says otherwise.
+const superuserRecheck = time.Minute
+
+// Login authenticates clients with a server. The principal is the user name that the client sent.
+type Login struct {
+	*client
+	opts      Options
+	user      *endpoint
+	vhost     *endpoint // nil unless the preset is RabbitMQ's
+	superuser *endpoint // nil if there is none
+}
+
+// NewLogin validates the options. It sends no request.
+func NewLogin(o Options) (*Login, error) {
+	l := &Login{client: newClient(&o, &o.Login), opts: o}
+	p := presetOf(o.Preset, o.Login.Answer)
+	spec := endpointSpec{url: o.Login.URL, body: *cmp.Or(o.Login.Body, &p.login), headers: o.Login.Headers, names: loginNames()}
+	if o.Preset == VerneMQ {
+		spec.headers = slices.Concat(spec.headers, []string{"vernemq-hook: auth_on_register"})
+	}
+	var err error
+	if l.user, err = newEndpoint(&o, spec, p.decode); err != nil {
+		return nil, err
+	}
+	l.user.isLogin = true
+	if o.VhostURL != "" {
+		spec.url, spec.body = o.VhostURL, rabbitVhost
+		if l.vhost, err = newEndpoint(&o, spec, p.decode); err != nil {
+			return nil, fmt.Errorf("httpVhostUrl: %w", err)
+		}
+	}
+	if o.SuperuserURL != "" {
+		if p.superuser == "" {
+			return nil, fmt.Errorf("httpSuperuserUrl: the protocol of %s has no superuser request", o.Preset)
+		}
+		spec.url, spec.body = o.SuperuserURL, *cmp.Or(o.SuperuserBody, &p.superuser)
+		if l.superuser, err = newEndpoint(&o, spec, p.decode); err != nil {
+			return nil, fmt.Errorf("httpSuperuserUrl: %w", err)
+		}
+	}
+	return l, nil
+}
+
+// Authenticate implements auth.Authenticator.
+func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
+	if l.opts.Preset == RabbitMQ {
+		switch {
+		case r.Username == "" || len(r.Password) == 0: // RabbitMQ never asks its server about these
+			return auth.Identity{Fault: errors.New("no user name or no password")}, auth.NotKnown
+		case strings.Contains(r.Username, ":"):
+			return auth.Identity{Fault: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
+		}
+	}
+	q := call{values: clientValues(&l.opts, r), group: addressGroup(r)}
+	q.values["password"], q.values["clean_session"] = string(r.Password), strconv.FormatBool(r.CleanStart)
+	q.values["password_or_null"] = quoteOrNull(q.values["password"], r.HasPassword)
+
+	a, err := l.askUser(context.Background(), q)
+	switch {
+	case err != nil:
+		return auth.Identity{Fault: err}, auth.HookAway
+	case a.Verdict == Ignore:
+		return auth.Identity{Fault: errors.New("the server does not know the client")}, auth.NotKnown
+	case a.Verdict == Deny:
+		return auth.Identity{Fault: a.Reason}, auth.HookDenied
+	}
+	who, where := auth.Identity{Principal: r.Username, Expires: a.Expires, Tags: a.Tags}, "HTTP login of "+r.Username
+	if who.Rules, err = auth.ParseRules(a.Fields, r, where); err != nil {
+		return auth.Identity{Fault: err}, auth.HookAway
+	}
+	// If this request fails, the client is told to try again. Connecting it with fewer rights would
+	// silently drop the messages of an MQTT 3 client.
+	isSuperuser, err := l.askSuperuser(context.Background(), q)
+	if err != nil {
+		return auth.Identity{Fault: err}, auth.HookAway
+	}
+	switch {
+	case l.opts.Recheck > 0:
+		who.Recheck = l.recheckAll(q, r, &who, isSuperuser)
+	case isSuperuser:
+		who.Recheck = l.recheckSuperuser(q)
+	}
+	if isSuperuser {
+		who.Rules = auth.SuperuserRules("httpSuperuserUrl")
+	}
+	return who, auth.Allowed
+}
+
+// askUser asks whether the client may connect. For RabbitMQ that takes a second request.
+func (l *Login) askUser(ctx context.Context, q call) (Answer, error) {
+	q.endpoint = l.user
+	a, err := l.ask(ctx, q)
+	if err != nil || a.Verdict != Allow || l.vhost == nil {
+		return a, err
+	}
+	q.endpoint, q.values["tags"] = l.vhost, a.Tags
+	if vhost, err := l.ask(ctx, q); err != nil || vhost.Verdict != Allow {
+		return Answer{Reason: errors.New("httpVhostUrl denies access to the virtual host")}, err
+	}
+	return a, nil
+}
+
+func (l *Login) askSuperuser(ctx context.Context, q call) (bool, error) {
+	if l.superuser == nil {
+		return false, nil
+	}
+	q.endpoint = l.superuser
+	a, err := l.ask(ctx, q)
+	return a.Verdict == Allow, err
+}
+
+// recheckSuperuser keeps the password in memory only if the request needs it.
+func (l *Login) recheckSuperuser(q call) *auth.Recheck {
+	if q.fresh = true; !l.superuser.uses("password") {
+		maps.DeleteFunc(q.values, func(name, _ string) bool { return strings.HasPrefix(name, "password") })
+	}
+	return &auth.Recheck{Interval: superuserRecheck, Check: func(ctx context.Context) (bool, error) { return l.askSuperuser(ctx, q) }}
+}
+
+// recheckAll repeats the whole authentication. If the permissions have changed, the client is
+// disconnected and gets the new ones when it reconnects.
+func (l *Login) recheckAll(q call, r *auth.Request, who *auth.Identity, wasSuperuser bool) *auth.Recheck {
+	q.fresh = true
+	client := &auth.Request{TLS: r.TLS, ProxyCommonName: r.ProxyCommonName}
+	rules, tags, where := who.Rules, who.Tags, "HTTP login of "+r.Username
+	return &auth.Recheck{Interval: l.opts.Recheck, Check: func(ctx context.Context) (bool, error) {
+		a, err := l.askUser(ctx, q)
+		if err != nil || a.Verdict != Allow {
+			return false, err
+		}
+		now, bad := auth.ParseRules(a.Fields, client, where)
+		if bad != nil || !slices.Equal(now, rules) || (now == nil) != (rules == nil) || a.Tags != tags {
+			return false, nil
+		}
+		if !wasSuperuser {
+			return true, nil
+		}
+		return l.askSuperuser(ctx, q)
+	}}
+}

@@ -1,0 +1,116 @@
+package hook
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+)
+
+// Permissions asks a server what clients may do with topics.
+type Permissions struct {
+	*client
+	opts               Options
+	log                *throttle.Logger
+	publish, subscribe *endpoint
+	resource           *endpoint // nil unless the preset is RabbitMQ's
+}
+
+// NewPermissions validates the options. It sends no request.
+func NewPermissions(o Options) (*Permissions, error) {
+	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	p := &Permissions{client: newClient(&o, &o.ACL), opts: o, log: throttle.New(log, 10*time.Second, time.Now)}
+	p.cacheDenial = true
+	preset := presetOf(o.Preset, o.ACL.Answer)
+	forAction := func(body, verneHook string) (*endpoint, error) {
+		spec := endpointSpec{url: o.ACL.URL, body: *cmp.Or(o.ACL.Body, &body), headers: o.ACL.Headers, names: aclNames()}
+		if o.Preset == VerneMQ {
+			spec.headers = slices.Concat(spec.headers, []string{"vernemq-hook: " + verneHook})
+		}
+		return newEndpoint(&o, spec, preset.decode)
+	}
+	var err error
+	if p.publish, err = forAction(preset.publish, "auth_on_publish"); err != nil {
+		return nil, err
+	}
+	if p.subscribe, err = forAction(preset.subscribe, "auth_on_subscribe"); err != nil {
+		return nil, err
+	}
+	if o.ResourceURL != "" {
+		spec := endpointSpec{o.ResourceURL, rabbitResource, o.ACL.Headers, append(aclNames(), "resource", "name")}
+		if p.resource, err = newEndpoint(&o, spec, preset.decode); err != nil {
+			return nil, fmt.Errorf("httpResourceUrl: %w", err)
+		}
+	}
+	return p, nil
+}
+
+// Name implements auth.Judge.
+func (p *Permissions) Name() string { return p.publish.base }
+
+// ChecksDeliveries reports whether the server expects a question for each topic that a client
+// receives. In mosquitto, allowing a subscription does not allow what it matches.
+func (p *Permissions) ChecksDeliveries() bool { return p.opts.Preset == GoAuth }
+
+// toRoutingKey converts a topic as RabbitMQ does.
+var toRoutingKey = strings.NewReplacer("/", ".", "+", "*")
+
+// Judge implements auth.Judge.
+func (p *Permissions) Judge(ctx context.Context, question *auth.Question) (auth.Opinion, error) {
+	v := clientValues(&p.opts, question.Client)
+	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username}
+	if question.Client.Username == "" {
+		q.group = addressGroup(question.Client)
+	}
+	v["action"], v["access"], v["acc"], v["permission"] = "publish", "2", "2", "write"
+	if question.Action == acl.Read {
+		q.endpoint = p.subscribe
+		v["action"], v["access"], v["acc"], v["permission"] = "subscribe", "1", "4", "read"
+	}
+	if question.Delivery {
+		v["acc"] = "1"
+	}
+	v["topic"], v["routing_key"] = question.Topic, toRoutingKey.Replace(question.Topic)
+	v["qos"], v["retain"] = strconv.Itoa(int(question.QoS)), strconv.FormatBool(question.Retain)
+
+	a, err := p.ask(ctx, q)
+	if err == nil && a.Verdict == Allow && p.resource != nil {
+		a, err = p.askResources(ctx, q, question, a)
+	}
+	if a.Reason != nil {
+		p.log.Warn("the response of the authorization server counts as a denial", "reason", a.Reason.Error(),
+			"client", question.Client.ClientID, "topic", question.Topic)
+	}
+	return auth.Opinion{Allowed: a.Verdict == Allow, Silent: a.Verdict == Ignore, Until: a.Until}, err
+}
+
+// askResources asks about the exchange and the queue that RabbitMQ would use. topic is the answer
+// about the topic, which was an allow.
+func (p *Permissions) askResources(ctx context.Context, q call, question *auth.Question, topic Answer) (Answer, error) {
+	type access struct{ resource, name, permission string }
+	needed := []access{{"exchange", "amq.topic", q.values["permission"]}}
+	if question.Action == acl.Read {
+		queue := "mqtt-subscription-" + question.Client.ClientID + "qos" + strconv.Itoa(int(min(question.QoS, 1)))
+		needed = append(needed, access{"queue", queue, "configure"}, access{"queue", queue, "write"}, access{"queue", queue, "read"})
+	}
+	q.endpoint = p.resource
+	for _, n := range needed {
+		q.values["resource"], q.values["name"], q.values["permission"] = n.resource, n.name, n.permission
+		a, err := p.ask(ctx, q)
+		if err != nil || a.Verdict != Allow {
+			return a, err
+		}
+		if a.Until.Before(topic.Until) {
+			topic.Until = a.Until
+		}
+	}
+	return topic, nil
+}

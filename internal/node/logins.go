@@ -1,0 +1,164 @@
+package node
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/filewatch"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+)
+
+// logins is the authentication of clients.
+type logins struct {
+	chain  *auth.Chain                   // of listeners that have none of their own
+	all    auth.Authenticator            // asks the chain of each listener
+	made   map[string]auth.Authenticator // methods that several chains may share, by name
+	trust  *auth.Trust                   // wraps all; nil without TLS
+	files  *filewatch.Watcher
+	hook   *hook.Login  // nil without httpLoginUrl
+	keySet *hook.KeySet // nil without jwtKeysUrl
+
+	keyRemoved chan struct{} // a key has left keySet
+}
+
+func newLogins() *logins {
+	return &logins{made: map[string]auth.Authenticator{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1)}
+}
+
+func (l *logins) close() {
+	l.files.Close()
+	if l.hook != nil {
+		l.hook.Close()
+	}
+	if l.keySet != nil {
+		l.keySet.Close()
+	}
+}
+
+// open builds the chains and loads their files. After an error, close releases what was opened.
+func (l *logins) open(c *config.Config, log *slog.Logger) error {
+	names := slices.Clone(c.Logins)
+	if c.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
+		names = append(names, auth.LoginAnonymous)
+	}
+	common, err := l.inOrder(names, c.LoopbackOnly, c, log)
+	if err != nil {
+		return err
+	}
+	l.chain = auth.NewChain(common...)
+	all := &auth.ByListener{Authenticator: l.chain, Own: map[string]auth.Authenticator{}}
+	for kind, on := range map[server.Kind]*config.Listener{server.TCP: &c.OnMQTT, server.TLS: &c.OnTLS, server.WS: &c.OnWS, server.WSS: &c.OnWSS} {
+		if on.Logins == nil {
+			continue
+		}
+		own, err := l.inOrder(on.Logins, false, c, log)
+		if err != nil {
+			return err
+		}
+		all.Own[string(kind)] = l.chain.Beside(own...)
+	}
+	l.all = all
+	if c.TLS {
+		l.trust = auth.NewTrust(all)
+		l.all = l.trust
+	}
+	return nil
+}
+
+// inOrder makes the logins of a chain. loopbackOnly: anonymous clients come from this machine.
+func (l *logins) inOrder(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Login, err error) {
+	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) { // whoever gives a name is the signature's then, and hears what it has to say
+		names = []string{auth.LoginAnonymous, auth.LoginSignature}
+	}
+	for _, name := range names {
+		one := l.made[name]
+		switch {
+		case one != nil:
+		case name == auth.LoginSignature:
+			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
+			one = &auth.Signature{Username: c.Username, SecretKey: c.SecretKey, Others: others}
+		case name == auth.LoginAnonymous:
+			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, Nameless: len(names) > 1}
+		default:
+			if one, err = l.login(name, c, log); err != nil {
+				return nil, err
+			}
+			l.made[name] = one
+		}
+		all = append(all, auth.Login{Name: name, Authenticator: one})
+	}
+	return all, nil
+}
+
+// login makes the one of that name, which is the same on all listeners.
+func (l *logins) login(name string, c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
+	switch name {
+	case auth.LoginFile:
+		f := auth.NewPasswordFile(&auth.Passwords{})
+		return f, watch(l.files, c.PasswordFile, c.Passwords, f.Renew)
+	case auth.LoginToken:
+		return l.tokens(c, log)
+	case auth.LoginHTTP:
+		var err error
+		l.hook, err = hook.NewLogin(hookOptions(c, log))
+		return l.hook, err
+	}
+	return &auth.Certificate{Name: cmp.Or(c.CertUser, auth.CommonName)}, nil
+}
+
+func (l *logins) tokens(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
+	t := &auth.Token{InUsername: c.TokenIn == config.TokenInUsername, UserClaim: c.TokenUser}
+	for _, pair := range c.TokenClaims {
+		name, value, _ := strings.Cut(pair, "=")
+		t.Claims = append(t.Claims, auth.Claim{Name: name, Value: value})
+	}
+	for _, f := range []struct {
+		path string
+		read func() (*auth.Keys, error)
+	}{{c.TokenSecret, c.SecretKeys}, {c.TokenKeys, c.PublicKeys}} {
+		if f.path == "" {
+			continue
+		}
+		keys := auth.NewKeyFile(&auth.Keys{})
+		if err := watch(l.files, f.path, f.read, keys.Renew); err != nil {
+			return nil, err
+		}
+		t.Sources = append(t.Sources, keys)
+	}
+	if c.TokenKeysURL != "" {
+		l.keySet = hook.NewKeySet(hook.KeySetOptions{URL: c.TokenKeysURL, Refresh: c.TokenKeysRefresh, Log: log, Removed: func() {
+			select {
+			case l.keyRemoved <- struct{}{}:
+			default:
+			}
+		}})
+		t.Sources = append(t.Sources, l.keySet)
+	}
+	return t, nil
+}
+
+func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
+	o := c.HTTP
+	o.Log = log
+	o.Ports = map[string]int{
+		string(server.TCP): int(c.MQTTPort), string(server.TLS): int(c.TLSPort), string(server.WS): int(c.WSPort), string(server.WSS): int(c.WSSPort),
+	}
+	return o
+}
+
+// recheckTick returns session.Options.RecheckTick.
+func recheckTick(c *config.Config) time.Duration {
+	switch {
+	case c.HTTP.Recheck > 0:
+		return min(c.HTTP.Recheck/10, 5*time.Second)
+	case c.HTTP.SuperuserURL != "":
+		return time.Second
+	}
+	return 0
+}

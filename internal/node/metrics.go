@@ -1,0 +1,213 @@
+package node
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/retained"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
+)
+
+// export answers questions about the broker from now on, if anybody wants that.
+func (p *Node) export(ctx context.Context) error {
+	if !p.cfg.Exporter || p.cfg.ExporterPort == config.Off {
+		return nil
+	}
+	p.exporter = metrics.New(metrics.Options{
+		Snapshot: p.snapshot, Alive: p.alive, Ready: p.isReady, Warnings: p.warnings, Address: p.cfg.LocalAddress,
+		Balancers: p.cfg.AllBalancers(),
+		Log:       throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
+	})
+	var err error
+	p.metrics, err = listen.Hosts(ctx, p.cfg.ExporterAddress, p.cfg.ExporterPort.String(), func(addr string) (net.Addr, error) {
+		return p.exporter.Listen(ctx, addr)
+	}, p.log)
+	return err
+}
+
+// snapshot gathers what every part says of itself; nil before they are there.
+func (p *Node) snapshot() *metrics.Snapshot {
+	if !p.complete.Load() {
+		return nil
+	}
+	s := &metrics.Snapshot{}
+	if p.control.LogDropped != nil {
+		s.LogDropped = p.control.LogDropped()
+	}
+	fillServer(s, p.server.Stats())
+	fillSessions(s, p.sessions.Stats(), p.sessions.Snapshot())
+	fillLogins(&s.Logins, p.logins.chain.Stats())
+	if p.judge != nil {
+		fillAnswers(&s.Permissions, p.judge.Stats())
+	}
+	if p.embedded != nil {
+		fillStore(s, p.embedded.Stats())
+	}
+	s.Bans = int64(p.bans.Count())
+	s.Sessions.Stored = p.store.CountSessions()
+	s.Sessions.CatchUpBytes = p.sessions.CatchUpBytes()
+	s.Sessions.Filters = int64(p.router.Filters())
+	s.SurvivesPowerLoss, _ = p.describeDurability()
+	s.Failed = p.store.Err() != nil
+	if p.events != nil {
+		s.Events = &metrics.Events{}
+		fillEvents(s.Events, p.events.Stats())
+	}
+	if p.rocketmq != nil {
+		s.RocketMQ = &metrics.RocketMQ{}
+		fillRocketMQ(s.RocketMQ, p.rocketmq.Stats())
+		fillChangelog(&s.RocketMQ.Sessions, p.rocketmq.ChangelogStats())
+		fillRetained(&s.RocketMQ.Retained, p.rocketmq.RetainedStats())
+		fillClient(s.RocketMQ, p.client.Stats())
+		s.RocketMQ.Discarded = p.router.Unmatched()
+		s.RocketMQ.IndexBytes = p.rocketmq.IndexBytes()
+		s.RocketMQ.Unavailable = p.rocketmq.Accepting() != nil
+	}
+	return s
+}
+
+func fillServer(s *metrics.Snapshot, from server.Stats) {
+	c := &s.Connections
+	c.Open, c.Limit = from.Open, from.Limit
+	c.Accepted = int64(from.Accepted)
+	c.Refused.Limit = int64(from.Refused)
+	c.Refused.Handshake = int64(from.Handshakes)
+	c.Closed.Slow = int64(from.Slow)
+	c.Closed.Timeout = int64(from.Timeouts)
+	c.AcceptErrors = int64(from.AcceptErrs)
+	c.QueuedBytes = from.Queued
+	c.PartialBytes = from.Partial
+	c.Discarded = int64(from.Dropped)
+	s.In.Bytes, s.Out.Bytes = int64(from.BytesIn), int64(from.BytesOut)
+	s.In.Packets, s.Out.Packets = int64(from.PacketsIn), int64(from.PacketsOut)
+}
+
+func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot) {
+	c := &s.Connections
+	c.Connects = from.Connects.Load()
+	c.Refused.Login = from.Refused[session.RefusedLogin].Load()
+	c.Refused.Protocol = from.Refused[session.RefusedProtocol].Load()
+	c.Refused.Quota = from.Refused[session.RefusedQuota].Load()
+	c.Refused.Unsupported = from.Refused[session.RefusedUnsupported].Load()
+	c.Refused.Unavailable = from.Refused[session.RefusedUnavailable].Load()
+	c.Closed.Protocol = from.Broken.Load()
+	c.Closed.TakenOver = from.TakenOver.Load()
+	c.HeldBack = from.HeldBack.Load()
+	fillTraffic(&s.In, &from.In)
+	fillTraffic(&s.Out, &from.Out)
+	s.Dropped = metrics.Drops{
+		Full:       from.Dropped[session.DropFull].Load(),
+		Expired:    from.Dropped[session.DropExpired].Load(),
+		TooLarge:   from.Dropped[session.DropLarge].Load(),
+		SharedGone: from.Dropped[session.DropShared].Load(),
+
+		QueueLimit:  from.Dropped[session.DropQueueLimit].Load(),
+		NotRetained: from.Dropped[session.DropRetained].Load(),
+	}
+	s.Rejected = metrics.Rejections{
+		Topic:    from.Rejected[session.RejectedTopic].Load(),
+		Denied:   from.Rejected[session.RejectedRight].Load(),
+		Retain:   from.Rejected[session.RejectedRetain].Load(),
+		Full:     from.Rejected[session.RejectedFull].Load(),
+		TooLarge: from.Rejected[session.RejectedLarge].Load(),
+		Quota:    from.Rejected[session.RejectedQuota].Load(),
+		Failed:   from.Rejected[session.RejectedFailed].Load(),
+
+		Throttled: from.Rejected[session.RejectedThrottled].Load(),
+	}
+	s.Sessions = metrics.Sessions{
+		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
+		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.Furthest,
+		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),
+	}
+}
+
+func fillLogins(to *metrics.Logins, from *auth.Stats) {
+	to.File, to.Token, to.HTTP = from.File.Load(), from.Token.Load(), from.HTTP.Load()
+	to.Signature, to.Certificate, to.Anonymous = from.Signature.Load(), from.Certificate.Load(), from.Anonymous.Load()
+	to.Busy, to.Unavailable = from.Busy.Load(), from.Unavailable.Load()
+}
+
+func fillAnswers(to *metrics.Answers, from *hook.Stats) {
+	to.Allowed, to.Denied, to.Ignored, to.Unavailable = from.Allowed.Load(), from.Denied.Load(), from.Ignored.Load(), from.Failed.Load()
+}
+
+func fillTraffic(to *metrics.Traffic, from *session.Traffic) {
+	for qos := range to.Messages {
+		to.Messages[qos], to.Payload[qos] = from.Messages[qos].Load(), from.Bytes[qos].Load()
+	}
+	ack := func(t mqtt.Type) int64 { return from.Acks[t-mqtt.PUBACK].Load() }
+	to.Acks = metrics.Acks{Puback: ack(mqtt.PUBACK), Pubrec: ack(mqtt.PUBREC), Pubrel: ack(mqtt.PUBREL), Pubcomp: ack(mqtt.PUBCOMP)}
+}
+
+func fillEvents(to *metrics.Events, from *events.Stats) {
+	to.Stored, to.Full, to.Refused = from.Stored.Load(), from.Full.Load(), from.Refused.Load()
+}
+
+func fillStore(s *metrics.Snapshot, from local.Stats) {
+	s.Store = &metrics.Store{
+		IndexBytes: from.IndexBytes, IndexBackfilled: from.IndexBackfilled, IndexEvictions: from.IndexEvictions,
+		Append: metrics.Histogram(from.Appends), Sync: metrics.Histogram(from.Syncs), Batch: metrics.Histogram(from.Batches),
+		WrittenBytes: from.Written, Waits: from.Waits,
+		FirstOffset: from.First, NextOffset: from.Next,
+		Segments: int64(from.Segments), Bytes: from.LogBytes, Oldest: from.Oldest,
+		DroppedSegments: from.Dropped, DroppedBytes: from.DroppedBytes,
+		LostMessages: from.Lost, FreedSegments: from.Freed, Kept: from.Kept, KeptBytes: from.KeptBytes,
+		DiskFree: from.DiskFree, DiskReserve: from.DiskReserve,
+		Full:     from.Full,
+		Retained: from.Retained, RetainedBytes: from.RetainedBytes,
+	}
+}
+
+func fillRocketMQ(to *metrics.RocketMQ, from *rocketmq.Stats) {
+	to.Appended, to.Sends, to.Resent = from.Appended.Load(), from.Sends.Load(), from.Resent.Load()
+	to.Refused, to.DroppedQoS0 = from.Refused.Load(), from.DroppedQoS0.Load()
+	to.DispatchWaits = from.DispatchWaits.Load()
+	to.NotOK, to.Moved, to.LMQLeftOut, to.LMQNotMoved = from.NotOK.Load(), from.Moved.Load(), from.LMQLeftOut.Load(), from.LMQNotMoved.Load()
+	to.Read, to.Duplicates = from.Read.Load(), from.Duplicates.Load()
+	to.Foreign, to.Unreadable = from.Foreign.Load(), from.Unreadable.Load()
+	to.WentBack, to.Expired, to.Paused = from.WentBack.Load(), from.Expired.Load(), from.Paused.Load()
+	to.Skipped, to.Shared, to.IndexHalved = from.Skipped.Load(), from.Shared.Load(), from.Index.Evictions.Load()
+	to.IndexBackfilled = from.Index.Backfilled.Load()
+	to.RouteErrors, to.BrokersFailed = from.RouteErrors.Load(), from.BrokersFailed.Load()
+	to.TopicsCreated, to.TopicsDenied = from.TopicsCreated.Load(), from.TopicsRefused.Load()
+	to.NotRetained, to.RetainedUnread = from.NotRetained.Load(), from.RetainedUnread.Load()
+	to.NotRegistered, to.Forgotten = from.NotRegistered.Load(), from.Forgotten.Load()
+}
+
+func fillChangelog(to *metrics.Changelog, from *changelog.Stats) {
+	to.Read, to.Void, to.Unreadable = from.Read.Load(), from.Void.Load(), from.Unreadable.Load()
+	to.Appended, to.Refused, to.WillsDropped = from.Appended.Load(), from.Refused.Load(), from.WillsDropped.Load()
+	to.Taken, to.Waited = from.Taken.Load(), from.Waited.Load()
+	to.Forks, to.Resets, to.SnapshotsLoaded = from.Forks.Load(), from.Resets.Load(), from.SnapshotsLoaded.Load()
+	to.Fences, to.Fenced = from.Fences.Load(), from.Fenced.Load()
+}
+
+// fillRetained fills in nothing when from is nil: no retained messages are kept.
+func fillRetained(to *metrics.Retained, from *retained.Stats) {
+	if from == nil {
+		return
+	}
+	to.Messages, to.Bytes = from.Messages.Load(), from.Bytes.Load()
+	to.Read, to.Older, to.Unreadable = from.Read.Load(), from.Older.Load(), from.Unreadable.Load()
+	to.Late, to.Renewed = from.Late.Load(), from.Renewed.Load()
+}
+
+func fillClient(to *metrics.RocketMQ, from remoting.Stats) {
+	to.Lost, to.NoRoom, to.TimedOut = int64(from.Lost), int64(from.Refused), int64(from.Expired)
+	to.Stray, to.Requested = int64(from.Stray), int64(from.Foreign)
+}

@@ -1,0 +1,224 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
+)
+
+const (
+	bansFile         = "bans.jsonl" // in dataDir
+	banPurgeInterval = time.Minute
+)
+
+// storage is what is asked of either store, beside the contract.
+type storage interface {
+	store.Store
+	store.Directory
+	// Accepting is nil while messages are taken; else it says why they are not.
+	Accepting() error
+}
+
+// newClient makes the client of RocketMQ, which dials nothing yet; nil with the embedded store.
+func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, error) {
+	if c.Store != config.StoreRocketMQ {
+		return nil, nil
+	}
+	tls, err := c.RocketMQTLSConfig()
+	if err != nil {
+		return nil, fmt.Errorf("rocketmqCaCertFile: %w", err)
+	}
+	return remoting.New(remoting.Options{
+		Namesrv: c.NamesrvAddr,
+		TLS:     tls,
+		Refused: troubles.Refused,
+		Credentials: remoting.Credentials{
+			AccessKey:     c.RocketMQAccessKey,
+			SecretKey:     c.RocketMQSecretKey,
+			SecurityToken: c.RocketMQSecurityToken,
+		},
+	})
+}
+
+// openStore opens the embedded log, or RocketMQ, for which it waits until ctx ends.
+func (p *Node) openStore(ctx context.Context) error {
+	var err error
+	if p.client != nil {
+		if err = mayFollow(p.cfg); err != nil {
+			return err
+		}
+	}
+	if err = claimDataDir(p.cfg.DataDir, p.cfg.Store); err != nil {
+		return err
+	}
+	if p.bans, err = ban.Open(filepath.Join(p.cfg.DataDir, bansFile), time.Now); err != nil {
+		return fmt.Errorf("load the bans: %w", err)
+	}
+	if p.client == nil {
+		if p.embedded, err = local.Open(localOptions(p)); err != nil {
+			return err
+		}
+		p.store = p.embedded
+		return nil
+	}
+	if len(p.cfg.StaticFirstTopics) == 0 {
+		p.log.Info("topics are followed on demand: staticFirstTopics is not set")
+		if p.cfg.P2P {
+			p.log.Info("p2p topics reach their clients below first levels in ALL_FIRST_TOPICS",
+				"hint", "staticFirstTopics adds others; below the rest they do while somebody on this node subscribes there")
+		}
+	}
+	if p.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, p)); err != nil {
+		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(p.cfg.NamesrvAddr, ";"), err)
+	}
+	p.store = p.rocketmq
+	return nil
+}
+
+// closeStore closes the store, if it was opened.
+func (p *Node) closeStore(patience time.Duration) error {
+	switch {
+	case p.store == nil:
+		return nil
+	case p.rocketmq != nil:
+		return p.rocketmq.CloseWithin(patience)
+	}
+	return p.store.Close()
+}
+
+// mayFollow refuses names in the configuration that are no topics for clients' messages: RocketMQ's own, and those of this project's changelogs.
+func mayFollow(c *config.Config) error {
+	for _, first := range c.StaticFirstTopics {
+		if topic.Reserved(first) {
+			return fmt.Errorf("staticFirstTopics: %s is a topic of RocketMQ's own or of this broker's, which has no messages of clients; take it out", first)
+		}
+	}
+	if topic.Reserved(c.DefaultTopic) {
+		return fmt.Errorf("defaultTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", c.DefaultTopic)
+	}
+	return nil
+}
+
+// maxIndexBytes translates the key for the stores, in whose options 0 is the default.
+func maxIndexBytes(c *config.Config) int64 {
+	if c.MaxIndexBytes == config.Auto {
+		return 0
+	}
+	return cmp.Or(c.MaxIndexBytes, -1)
+}
+
+func localOptions(p *Node) local.Options {
+	c := p.cfg
+	return local.Options{
+		Dir:            c.DataDir,
+		SegmentSize:    c.SegmentSize,
+		RetentionTime:  orNever(c.RetentionTime),
+		RetentionBytes: c.RetentionBytes,
+		DiskReserve:    c.DiskReserve,
+		MaxIndexBytes:  maxIndexBytes(c),
+		LendBytes:      server.CopiedPayload, // sessions keep nothing of a QoS 0 message but its topic
+
+		MaxRetained:      int64(c.MaxRetained),
+		MaxRetainedBytes: c.MaxRetainedBytes,
+		RetainFor:        max(orNever(c.RetainFor), 0),
+		LeaveRetained:    !c.MetaModule,
+		DropWills:        !c.MetaModule,
+		NoWillGrace:      c.WillGrace == 0,
+		NoSync:           !c.SyncFlush,
+		BeforeWait:       p.beforeStoreWaits,
+		Logger:           p.log,
+	}
+}
+
+func rocketmqOptions(ctx context.Context, p *Node) rocketmq.Options {
+	c := p.cfg
+	var listed func(first string) bool
+	if c.MetaModule {
+		listed = router.MayPublish
+	}
+	var retained *retain.Limits
+	if c.MetaModule {
+		retained = &retain.Limits{MaxTopics: int64(c.MaxRetained), MaxBytes: c.MaxRetainedBytes, KeepFor: max(orNever(c.RetainFor), 0)}
+	}
+	return rocketmq.Options{
+		Retained: retained,
+		Bans:     p.bans,
+
+		Client:   p.client,
+		Dir:      c.DataDir,
+		Logger:   p.log,
+		Troubles: p.troubles,
+		Context:  ctx,
+
+		SessionExpiry: orNever(c.MaxSessionExpiry),
+		Prefix:        registry.Prefix(c.SystemTopicPrefix),
+		Timers: changelog.Timers{
+			Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout, WillGrace: c.WillGrace,
+		},
+		FinalizeUpgrade: c.FinalizeUpgrade,
+		BeforeWait:      p.beforeStoreWaits,
+
+		StaticFirstTopics: c.StaticFirstTopics,
+		Cluster:           c.RocketMQCluster,
+		ReplacedBrokers:   c.ReplacedBrokers,
+		DefaultTopic:      c.DefaultTopic,
+		MaxFirstTopics:    c.MaxFirstTopics,
+		TopicQueues:       int32(c.TopicQueues),
+		QueueFailover:     c.QueueFailover,
+		RequireSendOK:     c.RequireSendOK,
+		MaxPendingBytes:   c.MaxPendingBytes,
+		MaxRecentBytes:    c.MaxRecentBytes,
+		MaxIndexBytes:     maxIndexBytes(c),
+		Java:              java.Settings{Dispatch: java.Dispatch(c.LMQDispatch), MaxLightQueues: c.MaxLMQs, RetryTopic: c.RetryTopic, Listed: listed},
+		Address:           hostAddress(c.LocalIP()),
+	}
+}
+
+// hostAddress is said, when it is an address, else the first of this machine's that others may know, IPv4 before IPv6. Not valid: there is
+// none.
+func hostAddress(said netip.Addr) netip.Addr {
+	if said.IsValid() {
+		return said
+	}
+	all, err := net.InterfaceAddrs()
+	if err != nil {
+		return said // the store has a default
+	}
+	return firstAddress(all)
+}
+
+func firstAddress(all []net.Addr) netip.Addr {
+	var six netip.Addr
+	for _, a := range all {
+		prefix, err := netip.ParsePrefix(a.String())
+		ip := prefix.Addr().Unmap()
+		switch {
+		case err != nil || !ip.IsGlobalUnicast(): // loopback and link-local ones are not
+		case ip.Is4():
+			return ip
+		case !six.IsValid():
+			six = ip
+		}
+	}
+	return six
+}

@@ -1,0 +1,120 @@
+package admin_test
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+)
+
+// mustFail asserts what kind of error it is, and that it says what to do.
+func mustFail(t *testing.T, err error, kind admin.Kind) {
+	t.Helper()
+	var no *admin.Error
+	if !errors.As(err, &no) || no.Kind != kind || no.Title == "" || no.Hint == "" {
+		t.Errorf("%#v, want kind %d and a hint", err, kind)
+	}
+}
+
+// A client that is disconnected is told why, and comes back to its session.
+func TestDisconnect(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	c.TrySubscribe(1, "a")
+	if err := n.Admin.Disconnect("dev-1"); err != nil {
+		t.Fatal(err)
+	}
+	if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
+		t.Errorf("it was told %v", d.Code)
+	}
+	one, err := n.Admin.Client("dev-1")
+	if err != nil || one.State != admin.Away || len(one.Filters) != 1 {
+		t.Errorf("afterwards: %+v, %v", one, err)
+	}
+	mustFail(t, n.Admin.Disconnect("dev-1"), admin.Conflict)
+	mustFail(t, n.Admin.Disconnect("dev-2"), admin.NotFound)
+}
+
+// A session that is ended is gone, whether its client is connected or not.
+func TestEndSession(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	for _, away := range []bool{false, true} {
+		c := n.Connect("dev-1")
+		c.TrySubscribe(1, "a")
+		if away {
+			c.MustSend(&mqtt.Disconnect{})
+			n.AwaitEnd("dev-1")
+		}
+		done := make(chan error, 1)
+		go func() { done <- n.Admin.EndSession(t.Context(), "dev-1") }()
+		if !away {
+			mqtttest.Await[mqtt.Disconnect](c)
+		}
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		mustFail(t, n.Admin.EndSession(t.Context(), "dev-1"), admin.NotFound)
+		if _, err := n.Admin.Client("dev-1"); err == nil {
+			t.Error("it is still there")
+		}
+	}
+}
+
+// A message of an operator reaches subscribers as one of a client does.
+func TestPublish(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	c.TrySubscribe(1, "a/#")
+	done, err := n.Admin.Publish(&admin.Message{
+		Topic: "a/b", Payload: []byte("on"), QoS: 1, Retain: true, Expiry: 100, ContentType: "text/plain", ResponseTopic: "r", UserProperties: map[string]string{"k": "v"},
+	})
+	if err != nil || !done.Retained {
+		t.Fatalf("%+v, %v", done, err)
+	}
+	p := mqtttest.Await[mqtt.Publish](c)
+	var of mqtt.Properties
+	if err := of.Decode(p.Forward); err != nil {
+		t.Fatal(err)
+	}
+	if string(p.Payload) != "on" || string(of.ContentType) != "text/plain" || string(of.ResponseTopic) != "r" || len(of.User) != 1 || !p.HasMessageExpiry {
+		t.Errorf("it came as %+v %+v", p, of)
+	}
+	for _, topic := range []string{"", "a/+", "$SYS/x", "a\x01b", "a\xff"} {
+		if _, err := n.Admin.Publish(&admin.Message{Topic: topic}); err == nil {
+			t.Errorf("%q was taken", topic)
+		}
+	}
+}
+
+// Retained messages are listed by filter, and cleared when the caller knows how many there are.
+func TestRetained(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	for i := range 5 {
+		c.PublishRetained(fmt.Sprintf("a/%d", i), "on", 1)
+	}
+	c.PublishRetained("b", "\xff\x00", 1)
+	all, err := n.Admin.Retained("a/#", "", 100)
+	if err != nil || len(all.Messages) != 5 || all.Next != "" || *all.Messages[0].Payload != "on" || all.Messages[0].Size != 2 {
+		t.Fatalf("%+v, %v", all, err)
+	}
+	if b, err := n.Admin.Retained("b", "", 1); err != nil || *b.Messages[0].Payload != "ff00" || b.Messages[0].Encoding != "hex" {
+		t.Errorf("no text: %+v, %v", b, err)
+	}
+	_, err = n.Admin.ClearRetained("a/#", 4)
+	mustFail(t, err, admin.Conflict)
+	if cleared, err := n.Admin.ClearRetained("a/#", 5); err != nil || cleared != 5 {
+		t.Errorf("%d cleared, %v", cleared, err)
+	}
+	if all, err := n.Admin.Retained("#", "", 100); err != nil || len(all.Messages) != 1 {
+		t.Errorf("left: %+v, %v", all, err)
+	}
+	for _, filter := range []string{"", "a/#/b", "$p2p", "a\x00"} {
+		_, err := n.Admin.Retained(filter, "", 1)
+		mustFail(t, err, admin.Invalid)
+	}
+}

@@ -1,0 +1,165 @@
+// Package admintest runs a node in the process of a test: an embedded store in memory, sessions, and clients that send single packets. No socket is opened.
+package admintest
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Node is a running node.
+type Node struct {
+	Admin    *admin.Admin
+	Sessions *session.Manager
+	Store    *local.Store
+	History  *admin.History
+	t        testing.TB
+	server   *server.Server
+}
+
+// Options of a node; the zero value will do.
+type Options struct {
+	Session func(*session.Options) // changes those of the sessions
+	Admin   func(*admin.Options)   // and those of the Admin
+}
+
+type everybody struct{}
+
+// Authenticate implements auth.Authenticator: who gives a name is called so.
+func (everybody) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
+	return auth.Identity{Principal: r.Username}, auth.Allowed
+}
+
+// Start runs a node until the test ends.
+func Start(t testing.TB, o Options) *Node {
+	t.Helper()
+	log := slog.New(slog.DiscardHandler)
+	n := &Node{t: t}
+	var err error
+	if n.Store, err = local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1, Logger: log}); err != nil {
+		t.Fatal(err)
+	}
+	n.History = admin.NewHistory()
+	bans, err := ban.Open(filepath.Join(t.TempDir(), "bans"), time.Now)
+	testutil.Must(t, err)
+	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
+	so := session.Options{
+		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Follow: trace.New(time.Now, func(*trace.Step) {}), Auth: everybody{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
+		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
+	}
+	if o.Session != nil {
+		o.Session(&so)
+	}
+	if n.Sessions, err = session.New(so); err != nil {
+		t.Fatal(err)
+	}
+	n.server, err = server.New(server.Options{
+		Handler: handler{n.Sessions}, Log: log,
+		Stopping: func(ctx context.Context) { n.Sessions.Disconnect(ctx, 0) },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := n.server.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(n.stop)
+	ao := admin.Options{
+		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Follow: so.Follow,
+		Bans:     bans,
+		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
+		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Warnings: func() []string { return nil },
+		Promise: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
+	}
+	if o.Admin != nil {
+		o.Admin(&ao)
+	}
+	n.Admin = admin.New(ao)
+	return n
+}
+
+// snapshot has the figures that tests look at.
+func (n *Node) snapshot() *metrics.Snapshot {
+	s, stats := n.Sessions.Snapshot(), n.Sessions.Stats()
+	out := &metrics.Snapshot{Store: &metrics.Store{}}
+	out.Sessions.Connected, out.Sessions.Subscriptions, out.Sessions.Stored = int64(s.Connected), int64(s.Subscriptions), n.Store.CountSessions()
+	for qos := range out.In.Messages {
+		out.In.Messages[qos], out.Out.Messages[qos] = stats.In.Messages[qos].Load(), stats.Out.Messages[qos].Load()
+	}
+	return out
+}
+
+func (n *Node) stop() {
+	n.Admin.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
+	defer cancel()
+	if err := n.server.Shutdown(ctx); err != nil {
+		n.t.Error(err)
+	}
+	if err := n.Sessions.Close(ctx); err != nil {
+		n.t.Error(err)
+	}
+	if err := n.Store.Close(); err != nil {
+		n.t.Error(err)
+	}
+}
+
+type handler struct{ m *session.Manager }
+
+// Accept implements server.Handler.
+func (h handler) Accept(conn session.Conn, peer session.Peer) server.Client {
+	return h.m.Accept(conn, peer)
+}
+
+// Pipe is a connection to the broker, for a client of the test's own.
+func (n *Node) Pipe() (net.Conn, error) { return n.server.Dial() }
+
+// Dial opens a connection on which nothing was sent.
+func (n *Node) Dial() *mqtttest.Client {
+	n.t.Helper()
+	nc, err := n.server.Dial()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	c := mqtttest.New(n.t, nc, mqtt.V5)
+	c.Lenient = true
+	return c
+}
+
+// Connect connects a client whose session outlives its connection by an hour, unless change says otherwise.
+func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Client {
+	n.t.Helper()
+	c := n.Dial()
+	hello := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 100, SessionExpiry: 3600, RequestProblem: true}
+	for _, f := range change {
+		f(hello)
+	}
+	c.Handshake(hello)
+	return c
+}
+
+// AwaitEnd waits until the end of a client's connection is among the events. Nothing answers a DISCONNECT, so the client cannot know when that is.
+func (n *Node) AwaitEnd(id string) {
+	n.t.Helper()
+	testutil.Eventually(n.t, id+" has left", func() bool {
+		return n.Sessions.Client(id) == nil && len(n.Admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
+	})
+}

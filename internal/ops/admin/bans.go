@@ -1,0 +1,97 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+)
+
+// Ban is a ban that is in effect.
+type Ban struct {
+	Kind    string     `json:"kind" enum:"client,user,address"`
+	Value   string     `json:"value"`
+	Reason  string     `json:"reason,omitempty"`
+	By      string     `json:"by,omitempty" doc:"The operator, or automatic for a flapping client."`
+	Since   time.Time  `json:"since"`
+	Expires *time.Time `json:"expires,omitempty" doc:"Missing if it lasts until it is lifted."`
+}
+
+// BanPage is one page of bans, ordered by kind and value.
+type BanPage struct {
+	Bans []Ban  `json:"bans"`
+	Next string `json:"next,omitempty" doc:"Pass it as after to get the next page. Missing on the last page."`
+}
+
+func banOf(b *ban.Ban) Ban {
+	out := Ban{Kind: string(b.Kind), Value: b.Value, Reason: b.Reason, By: b.By, Since: time.UnixMilli(b.Version).UTC()}
+	if b.Expires != 0 {
+		out.Expires = new(time.UnixMilli(b.Expires).UTC())
+	}
+	return out
+}
+
+// Bans lists the bans in effect. after is BanPage.Next, or "" for the first page.
+func (a *Admin) Bans(after string, limit int) BanPage {
+	kind, value, _ := strings.Cut(after, ":")
+	bans, more := a.opts.Bans.Page(ban.Key{Kind: ban.Kind(kind), Value: value}, limit)
+	page := BanPage{Bans: make([]Ban, len(bans))}
+	for i, b := range bans {
+		if page.Bans[i] = banOf(b); more {
+			page.Next = string(b.Kind) + ":" + b.Value
+		}
+	}
+	return page
+}
+
+// Ban adds a ban, or replaces the one with the same kind and value. A duration of 0 is forever.
+func (a *Admin) Ban(ctx context.Context, kind, value, reason, by string, duration time.Duration) (Ban, error) {
+	key, err := ban.NewKey(ban.Kind(kind), value)
+	if err != nil {
+		return Ban{}, banError(err)
+	}
+	added, err := a.opts.Bans.Add(key, reason, by, duration)
+	if err != nil {
+		return Ban{}, banError(err)
+	}
+	return banOf(&added), a.shareBans(ctx)
+}
+
+// LiftBan ends a ban.
+func (a *Admin) LiftBan(ctx context.Context, kind, value string) error {
+	key, err := ban.NewKey(ban.Kind(kind), value)
+	if err == nil {
+		err = a.opts.Bans.Lift(key)
+	}
+	if err != nil {
+		return banError(err)
+	}
+	return a.shareBans(ctx)
+}
+
+func (a *Admin) shareBans(ctx context.Context) error {
+	if a.opts.ShareBans == nil {
+		return nil
+	}
+	if err := a.opts.ShareBans(ctx); err != nil {
+		return &Error{
+			Kind: Unavailable, Title: "the change only applies to this node so far", Detail: err.Error(),
+			Hint: "it is saved, and reaches the other nodes when RocketMQ is available again",
+		}
+	}
+	return nil
+}
+
+func banError(err error) *Error {
+	switch {
+	case errors.Is(err, ban.ErrInvalid):
+		return &Error{Kind: Invalid, Title: "the ban is not valid", Detail: err.Error(), Hint: "correct the request"}
+	case errors.Is(err, ban.ErrNotFound):
+		return &Error{Kind: NotFound, Title: "there is no such ban", Hint: "GET /api/v1/bans lists them"}
+	case errors.Is(err, ban.ErrFull):
+		return &Error{Kind: Conflict, Title: "there are too many bans", Detail: err.Error(), Hint: "ban networks instead of single addresses"}
+	}
+	return &Error{Kind: Unavailable, Title: "the ban could not be saved", Detail: err.Error(), Hint: "check the disk of dataDir"}
+}

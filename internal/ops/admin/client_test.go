@@ -1,0 +1,54 @@
+package admin_test
+
+import (
+	"errors"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// A client is shown while it is connected, while its session waits for it, and not when it has left for good.
+func TestClient(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1", func(p *mqtt.Connect) { p.HasUsername, p.Username, p.KeepAlive = true, []byte("alice"), 60 })
+	c.TrySubscribe(1, "a/+", "$share/g/b/#")
+	c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
+	mqtttest.Await[mqtt.Publish](c) // it comes back, and is not acknowledged
+
+	one, err := n.Admin.Client("dev-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if one.State != admin.Online || one.User != "alice" || one.Session == nil || one.Session.Expiry != 3600 || one.Session.Expires != nil {
+		t.Errorf("connected: %+v %+v", one, one.Session)
+	}
+	at := one.Connection
+	if at == nil || at.Protocol != "MQTT 5" || at.KeepAlive != 60 || at.Since.IsZero() || at.Received != 1 || at.Sent != 1 || at.Unacknowledged != 1 || at.Window != 100 || at.Behind {
+		t.Errorf("connection: %+v", at)
+	}
+	if len(one.Filters) != 2 || one.Filters[0].Filter != "$share/g/b/#" || one.Filters[1].Filter != "a/+" || one.Filters[1].QoS != 1 || one.Filters[1].Partly {
+		t.Errorf("filters: %+v", one.Filters)
+	}
+
+	c.MustSend(&mqtt.Disconnect{})
+	testutil.Eventually(t, "its session is away", func() bool {
+		one, err = n.Admin.Client("dev-1")
+		return err == nil && one.State == admin.Away && one.Session.Expires != nil
+	})
+	if one.Connection != nil || one.User != "alice" || len(one.Filters) != 2 {
+		t.Errorf("away: %+v", one)
+	}
+
+	var no *admin.Error
+	if _, err := n.Admin.Client("dev-2"); !errors.As(err, &no) || no.Kind != admin.NotFound || no.Hint == "" {
+		t.Errorf("a client that nobody knows: %v", err)
+	}
+}

@@ -1,0 +1,94 @@
+package admin_test
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// noSession has a client leave nothing behind.
+func noSession(p *mqtt.Connect) { p.SessionExpiry = 0 }
+
+// The list has clients that are connected and those whose session waits, each once, in one order and on pages of any size.
+func TestClients(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	var want []string
+	for i := range 30 {
+		id := fmt.Sprintf("dev-%d", i)
+		want = append(want, id+" online")
+		switch i % 3 {
+		case 0:
+			n.Connect(id)
+		case 1:
+			n.Connect(id, noSession)
+		case 2:
+			n.Connect(id).MustSend(&mqtt.Disconnect{})
+			n.AwaitEnd(id)
+			want[i] = id + " away"
+		}
+	}
+	n.Connect("gate")
+	for _, limit := range []int{1, 7, 1000} {
+		var got []string
+		for after := ""; ; {
+			p, err := n.Admin.Clients("dev-", after, limit)
+			if err != nil || len(p.Clients) > limit {
+				t.Fatalf("%d clients on a page of %d, %v", len(p.Clients), limit, err)
+			}
+			for _, c := range p.Clients {
+				got = append(got, c.ID+" "+string(c.State))
+				if (c.Connection != nil) != (c.State == admin.Online) {
+					t.Errorf("%+v", c)
+				}
+			}
+			if after = p.Next; after == "" {
+				break
+			}
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("pages of %d: %q", limit, got)
+		}
+	}
+	for search, count := range map[string]int{"dev-2": 11, "dev-2*": 11, "*v-2*": 11, "*ate": 1, "nobody": 0, "": 31} {
+		if p, err := n.Admin.Clients(search, "", 100); err != nil || len(p.Clients) != count {
+			t.Errorf("%q finds %d clients, want %d; %v", search, len(p.Clients), count, err)
+		}
+	}
+}
+
+// The first clients are those with the most of what is asked for.
+func TestTop(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	for i := range 5 {
+		c := n.Connect(fmt.Sprintf("dev-%d", i))
+		for range i {
+			c.Publish("a", "x", 1)
+		}
+	}
+	top := n.Admin.Top(admin.ByReceived, 3)
+	if len(top) != 3 || top[0].ID != "dev-4" || top[1].ID != "dev-3" || top[2].ID != "dev-2" || top[0].Received <= top[1].Received {
+		t.Errorf("by messages received: %+v", top)
+	}
+	if top := n.Admin.Top(admin.ByLag, 3); len(top) != 0 {
+		t.Errorf("nobody is behind: %+v", top)
+	}
+}
+
+func BenchmarkClients(b *testing.B) {
+	const clients = 10_000
+	n := admintest.Start(b, admintest.Options{})
+	for i := range clients {
+		n.Connect(fmt.Sprintf("dev-%d", i), noSession)
+	}
+	b.Run("page", func(b *testing.B) {
+		for b.Loop() {
+			if p, err := n.Admin.Clients("dev-1", "", 50); err != nil || len(p.Clients) != 50 {
+				b.Fatal(err)
+			}
+		}
+	})
+}

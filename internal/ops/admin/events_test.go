@@ -1,0 +1,195 @@
+package admin_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Why a client has left, or is not served, is known afterwards, with what to do, and a cause that repeats is one entry.
+func TestEvents(t *testing.T) {
+	rules, err := acl.Parse("acl", []byte("topic read #\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := admintest.Start(t, admintest.Options{Session: func(o *session.Options) { o.Rules = rules }})
+	c := n.Connect("dev-1")
+	for range 3 {
+		c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/b"), Payload: []byte("x")})
+		mqtttest.Await[mqtt.Ack](c)
+	}
+	c.MustSend(&mqtt.Publish{Topic: []byte("a/+")}) // not allowed by MQTT: it is cut off
+	mqtttest.Await[mqtt.Disconnect](c)
+	n.AwaitEnd("dev-1")
+	n.Connect("dev-2").MustSend(&mqtt.Disconnect{})
+
+	var p admin.EventPage
+	testutil.Eventually(t, "both have left", func() bool {
+		p = n.Admin.Events(admin.EventQuery{Limit: 10})
+		return len(p.Events) == 3 && p.Events[1].By != ""
+	})
+	left, cut, refused := p.Events[0], p.Events[1], p.Events[2]
+	if left.Client != "dev-2" || left.What != "disconnected" || left.By != "client" {
+		t.Errorf("who left: %+v", left)
+	}
+	if cut.Client != "dev-1" || cut.What != "disconnected" || cut.By != "server" || cut.Reason == "" || cut.Code == "" {
+		t.Errorf("who was cut off: %+v", cut)
+	}
+	if refused.What != "publish refused" || refused.Count != 3 || !strings.Contains(refused.About, "topic=a/b") {
+		t.Errorf("who may not publish: %+v", refused)
+	}
+	for want, q := range map[int]admin.EventQuery{2: {Client: "dev-1", Limit: 9}, 1: {What: "refused", Limit: 9}, 0: {Client: "dev-3", Limit: 9}} {
+		if got := n.Admin.Events(q); len(got.Events) != want {
+			t.Errorf("%+v finds %+v", q, got)
+		}
+	}
+	first := n.Admin.Events(admin.EventQuery{Limit: 2})
+	if rest := n.Admin.Events(admin.EventQuery{Limit: 2, Before: first.Next}); len(first.Events) != 2 || len(rest.Events) != 1 || rest.Next != 0 {
+		t.Errorf("pages: %+v, then %+v", first, rest)
+	}
+}
+
+// However much happens, the number of events is bounded, and those who are refused push no ending out.
+func TestEventsAreBounded(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	n.History.OnEvent(&session.Event{Kind: session.Disconnected, Client: "important"})
+	for i := range 20_000 {
+		n.History.OnReport(&session.Report{What: "client refused", Client: fmt.Sprint(i), Error: &mqtt.Error{Reason: strings.Repeat("é", 1000)}})
+	}
+	count, before := 0, int64(0)
+	for {
+		p := n.Admin.Events(admin.EventQuery{Limit: 1000, Before: before})
+		count += len(p.Events)
+		if before = p.Next; before == 0 {
+			if last := p.Events[len(p.Events)-1]; last.Client != "important" {
+				t.Errorf("the oldest one is %+v", last)
+			}
+			break
+		}
+	}
+	if count != 5001 {
+		t.Errorf("%d events", count)
+	}
+}
+
+// What is published while somebody looks is shown, QoS 0 included, and what was before is found in the log.
+func TestMessages(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	c.Publish("a/1", "old", 1)
+	c.Publish("b", "other", 1)
+	if w, err := n.Admin.Messages("a/#"); err != nil || len(w.Messages) != 1 || *w.Messages[0].Payload != "old" {
+		t.Fatalf("before: %+v, %v", w, err)
+	}
+	c.MustSend(&mqtt.Publish{Topic: []byte("a/2"), Payload: []byte("zero")})
+	c.Publish("a/3", strings.Repeat("x", 10_000), 1)
+	var w admin.Watched
+	var err error
+	testutil.Eventually(t, "the messages are there", func() bool { // PUBACK comes first
+		w, err = n.Admin.Messages("a/#")
+		return err != nil || len(w.Messages) == 3
+	})
+	if err != nil || len(w.Messages) != 3 || w.Count != 2 || *w.Messages[1].Payload != "zero" || len(*w.Messages[0].Payload) != 4096 || w.Messages[0].Size != 10_000 {
+		t.Errorf("%+v, %v", w, err)
+	}
+	for i := range 7 {
+		if _, err := n.Admin.Messages(fmt.Sprint(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err = n.Admin.Messages("one/more")
+	mustFail(t, err, admin.Unavailable)
+}
+
+// Somebody who begins to look while messages come sees each of them once: from the log, or as it is delivered.
+func TestMessagesWhileTheyCome(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	c := n.Connect("dev-1")
+	const messages = 50
+	for round := range 8 {
+		name := fmt.Sprint("a/", round)
+		var want []string
+		for i := range messages {
+			want = append(want, fmt.Sprint(messages-1-i))
+			c.MustSend(&mqtt.Publish{PacketID: uint16(i + 1), QoS: 1, Topic: []byte(name), Payload: fmt.Append(nil, i)})
+		}
+		mqtttest.Await[mqtt.Ack](c)
+		if _, err := n.Admin.Messages(name); err != nil {
+			t.Fatal(err)
+		}
+		for range messages - 1 {
+			mqtttest.Await[mqtt.Ack](c)
+		}
+		c.Publish("other", "", 1) // the batches before this one are delivered
+		w, err := n.Admin.Messages(name)
+		var got []string
+		for _, m := range w.Messages {
+			got = append(got, *m.Payload)
+		}
+		if err != nil || !slices.Equal(got, want) {
+			t.Fatalf("%s: %v, %v", name, got, err)
+		}
+	}
+}
+
+// The overview tells problems with what to do about them, and rates.
+func TestOverview(t *testing.T) {
+	s := &metrics.Snapshot{Store: &metrics.Store{}, Connections: metrics.Connections{Limit: 10, Open: 1}}
+	warnings := []string{}
+	n := admintest.Start(t, admintest.Options{Admin: func(o *admin.Options) {
+		o.Snapshot, o.Warnings = func() *metrics.Snapshot { return s }, func() []string { return warnings }
+	}})
+	before := *s
+	n.History.Record(&before, time.Now().Add(-10*time.Second))
+	s.In.Messages[1], s.Sessions.Connected = 1000, 7
+	if o := n.Admin.Overview(); o.Health != admin.Well || len(o.Problems) != 0 || o.Clients != 7 || o.Rates.Received < 50 || o.Rates.Received > 100 {
+		t.Errorf("%+v", o)
+	}
+	warnings = []string{"a broker is away; start it"}
+	if o := n.Admin.Overview(); o.Health != admin.Look || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
+		t.Errorf("%+v", o)
+	}
+	n.History.Record(s, time.Now())
+	if day := n.Admin.Series(true); len(day.Times) != 0 {
+		t.Errorf("a day: %+v", day)
+	}
+	if hour := n.Admin.Series(false); len(hour.Times) != 1 || hour.Values["clients"][0] != 7 || hour.Values["received"][0] < 50 {
+		t.Errorf("an hour: %+v", hour)
+	}
+}
+
+// Shared subscriptions have their members, connected or not.
+func TestGroups(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	n.Connect("dev-1").TrySubscribe(1, "$share/g/a")
+	n.Connect("dev-2", noSession).TrySubscribe(1, "$share/g/a", "$share/h/a")
+	all, err := n.Admin.Groups()
+	if err != nil || len(all) != 2 || all[0].Name != "$share/g/a" || all[0].Count != 2 || all[1].Count != 1 {
+		t.Errorf("%+v, %v", all, err)
+	}
+}
+
+// The topics with most messages are found among many.
+func TestLoudest(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	for i := range 20_000 {
+		n.History.OnPublish(fmt.Sprintf("quiet/%d", i), 10, 64)
+		if i%10 == 0 {
+			n.History.OnPublish("loud", 1, 64)
+		}
+	}
+	if loud := n.Admin.Loudest(false, 3); len(loud) != 3 || loud[0].Topic != "loud" {
+		t.Errorf("%+v", loud)
+	}
+}

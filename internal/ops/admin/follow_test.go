@@ -1,0 +1,38 @@
+package admin_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+)
+
+// An operator follows a topic and sees the way of each message.
+func TestFollow(t *testing.T) {
+	n := admintest.Start(t, admintest.Options{})
+	sub, pub := n.Connect("sub"), n.Connect("pub")
+	pub.Publish("a/b", "nobody follows yet", 1)
+	sub.TrySubscribe(1, "a/#")
+	if _, err := n.Admin.Follow("", "a/#", 0); err != nil {
+		t.Fatal(err)
+	}
+	pub.Publish("a/b", "on", 1)
+	got := n.Admin.Following(10)
+	if len(got.Rules) != 1 || got.Rules[0].Filter != "a/#" || len(got.Messages) != 1 {
+		t.Fatalf("%+v", got)
+	}
+	m := got.Messages[0]
+	if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Station != "received" || m.Steps[0].Client != "pub" {
+		t.Errorf("%+v", m)
+	}
+	n.Admin.Unfollow("", "a/#")
+	pub.Publish("a/b", "nobody follows any more", 1)
+	if got := n.Admin.Following(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
+		t.Errorf("%+v", got)
+	}
+	var e *admin.Error
+	if _, err := n.Admin.Follow("", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
+		t.Errorf("a filter that is none: %v", err)
+	}
+}

@@ -1,0 +1,93 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+)
+
+// Decoding and validating JSON takes many times the memory of the text, so the role is checked
+// before a body is read, and bodies are bounded in size, in number of values, and in total.
+const (
+	maxBody       = 4 << 20 // bytes
+	maxBodyValues = 4096
+
+	smallBody  = 64 << 10 // bytes; the limit on connections bounds these
+	bodyBudget = 8 << 20  // bytes of larger bodies that are handled at a time
+	bodyWait   = 700 * time.Millisecond
+)
+
+func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
+	return func(ctx huma.Context, next func(huma.Context)) {
+		r, w := humago.Unwrap(ctx)
+		if role := WhoOf(r.Context()).Role; !role.May(right) {
+			(&Fault{
+				Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "you are a " + string(role),
+				Hint: "write another role at the end of your line in consoleUsers: :operator",
+			}).write(w)
+			return
+		}
+		next(ctx)
+	}
+}
+
+func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
+	r, w := humago.Unwrap(ctx)
+	if r.Method != http.MethodPost { // no other route reads a body
+		next(ctx)
+		return
+	}
+	body, err := io.ReadAll(io.LimitReader(r.Body, smallBody+1))
+	if err == nil && len(body) > smallBody && r.ContentLength <= maxBody {
+		size := r.ContentLength
+		if size < 0 {
+			size = maxBody
+		}
+		wait, cancel := context.WithTimeout(r.Context(), bodyWait)
+		defer cancel()
+		if api.bodies.Acquire(wait, size) != nil {
+			w.Header().Set("Retry-After", "1")
+			(&Fault{Title: "too many large requests at once", Status: http.StatusServiceUnavailable, Hint: "try again"}).write(w)
+			return
+		}
+		defer api.bodies.Release(size)
+		whole := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
+		_, err = whole.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody))
+		body = whole.Bytes()
+	}
+	switch {
+	case err != nil:
+		(&Fault{Title: "the body could not be read", Status: http.StatusBadRequest, Detail: err.Error(), Hint: "try again"}).write(w)
+	case r.ContentLength > maxBody || len(body) > maxBody || countValues(body) > maxBodyValues:
+		(&Fault{
+			Title: http.StatusText(http.StatusRequestEntityTooLarge), Status: http.StatusRequestEntityTooLarge,
+			Hint: "a body may have 4 MiB and 4,096 JSON values",
+		}).write(w)
+	default:
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		next(ctx)
+	}
+}
+
+// countValues returns an upper bound for the number of values in a JSON text.
+func countValues(text []byte) (n int) {
+	inString := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '"':
+			inString = !inString
+		case inString && c == '\\':
+			i++
+		case !inString && (c == ',' || c == '[' || c == '{'):
+			n++
+		}
+	}
+	return n
+}

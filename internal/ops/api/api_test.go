@@ -1,0 +1,394 @@
+package api_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+	"go.uber.org/goleak"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+var update = flag.Bool("update", false, "rewrite docs/openapi.json")
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// service is an API on a port of this machine.
+type service struct {
+	t    *testing.T
+	node *admintest.Node
+	url  string
+	log  bytes.Buffer
+	*api.Server
+}
+
+// users are alice, an operator, bob, a viewer, and shop, a publisher; each has his name as password.
+func users(t *testing.T) *operator.Accounts {
+	t.Helper()
+	text := ""
+	for name, role := range map[string]string{"alice": "operator", "bob": "viewer", "shop": "publisher"} {
+		hash, err := auth.HashPassword(name, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		text += name + ":" + hash + ":" + role + "\n"
+	}
+	u, err := operator.ParseUsers([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return operator.NewAccounts(u)
+}
+
+func serve(t *testing.T, accounts *operator.Accounts) *service {
+	t.Helper()
+	s := &service{t: t, node: admintest.Start(t, admintest.Options{})}
+	log := slog.New(slog.NewTextHandler(&s.log, nil))
+	s.Server = api.NewServer(api.NewGate(accounts), api.Waiting(func() error { return nil }), slog.DiscardHandler)
+	s.Use(api.New(s.node.Admin, s.node.History, log))
+	addr, err := s.Listen(t.Context(), "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		http.DefaultClient.CloseIdleConnections()
+		if err := s.Shutdown(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	s.url = "http://" + addr.String() + api.Prefix
+	return s
+}
+
+// ask sends a request, with a user's name as password; it returns the status and the body.
+func (s *service) ask(method, path, user, body string, change ...func(*http.Request)) (int, []byte) {
+	s.t.Helper()
+	r, err := http.NewRequestWithContext(s.t.Context(), method, s.url+path, strings.NewReader(body))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if user != "" {
+		r.SetBasicAuth(user, user)
+	}
+	for _, f := range change {
+		f(r)
+	}
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	b, err := io.ReadAll(resp.Body)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	if resp.StatusCode >= 400 {
+		var p api.Fault
+		if err := json.Unmarshal(b, &p); err != nil || p.Title == "" || p.Hint == "" || p.Status != resp.StatusCode || resp.Header.Get("Content-Type") != "application/problem+json" {
+			s.t.Errorf("%s %s: %d %s is no problem with a hint", method, path, resp.StatusCode, b)
+		}
+	}
+	return resp.StatusCode, b
+}
+
+// document is the OpenAPI document as the server has it.
+func (s *service) document() []byte {
+	s.t.Helper()
+	status, b := s.ask(http.MethodGet, "/openapi.json", "", "")
+	if status != http.StatusOK {
+		s.t.Fatalf("%d %s", status, b)
+	}
+	var out bytes.Buffer
+	if err := json.Indent(&out, b, "", "  "); err != nil {
+		s.t.Fatal(err)
+	}
+	return append(out.Bytes(), '\n')
+}
+
+// docs/openapi.json is what the server says of itself.
+func TestDocument(t *testing.T) {
+	const path = "../../../docs/openapi.json"
+	want := serve(t, nil).document()
+	got, err := os.ReadFile(path)
+	if bytes.Equal(got, want) {
+		return
+	}
+	if !*update {
+		t.Fatalf("docs/openapi.json is not what internal/ops/api declares (%v); run: go test ./internal/ops/api -update", err)
+	}
+	if err := os.WriteFile(path, want, 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// Every route answers as the document says.
+func TestAnswersMatchTheDocument(t *testing.T) {
+	s := serve(t, nil)
+	c := s.node.Connect("dev-1")
+	c.TrySubscribe(1, "a/#", "$share/g/b")
+	c.PublishRetained("a/b", "on", 1)
+	s.node.Connect("dev-2").MustSend(&mqtt.Disconnect{})
+	s.node.AwaitEnd("dev-2")
+	s.node.Connect("dev-3")
+
+	var doc struct{ Paths map[string]*huma.PathItem }
+	if err := json.Unmarshal(s.document(), &doc); err != nil {
+		t.Fatal(err)
+	}
+	if status, b := s.ask(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
+		t.Fatalf("%d %s", status, b)
+	}
+	query := map[string]string{"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2", "DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1"}
+	body := map[string]string{"POST /bans": `{"kind":"address","value":"10.0.0.0/8","reason":"scan","seconds":60}`, "POST /client/disconnect": `{"id":"dev-3"}`, "POST /follow": `{"filter":"a/#","minutes":5}`, "POST /publish": `{"topic":"a/b","payload":"b24=","encoding":"base64","qos":0,"userProperties":{"k":"v"}}`}
+	registry := schemas(t, s.document())
+	for path, item := range doc.Paths {
+		for method, op := range map[string]*huma.Operation{http.MethodGet: item.Get, http.MethodPost: item.Post, http.MethodDelete: item.Delete} {
+			if op == nil {
+				continue
+			}
+			key := method + " " + path
+			status, b := s.ask(method, path+query[key], "", body[key])
+			if status != http.StatusOK {
+				t.Errorf("%s: %d %s", key, status, b)
+				continue
+			}
+			var answer any
+			if err := json.Unmarshal(b, &answer); err != nil {
+				t.Fatal(err)
+			}
+			var result huma.ValidateResult
+			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, answer, &result)
+			for _, err := range result.Errors {
+				t.Errorf("%s: %v", key, err)
+			}
+			result.Reset()
+			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, map[string]any{"no": "answer"}, &result)
+			if len(result.Errors) == 0 {
+				t.Errorf("%s: the document takes any answer", key)
+			}
+		}
+	}
+}
+
+// schemas has those of the document.
+func schemas(t *testing.T, document []byte) huma.Registry {
+	t.Helper()
+	var doc struct {
+		Components struct{ Schemas map[string]*huma.Schema }
+	}
+	if err := json.Unmarshal(document, &doc); err != nil {
+		t.Fatal(err)
+	}
+	return fixed{huma.NewMapRegistry("#/components/schemas/", huma.DefaultSchemaNamer), doc.Components.Schemas}
+}
+
+type fixed struct {
+	huma.Registry
+	all map[string]*huma.Schema
+}
+
+// SchemaFromRef implements huma.Registry.
+func (f fixed) SchemaFromRef(ref string) *huma.Schema {
+	s := f.all[filepath.Base(ref)]
+	s.PrecomputeMessages()
+	return s
+}
+
+// A role may do what is its own, and nobody anything.
+func TestRoles(t *testing.T) {
+	s := serve(t, users(t))
+	s.node.Connect("dev-1").PublishRetained("a", "secret", 1)
+	const publish = `{"topic":"a/b"}`
+	for _, c := range []struct {
+		user, method, path, body string
+		want                     int
+	}{
+		{"", http.MethodGet, "/overview", "", http.StatusUnauthorized},
+		{"eve", http.MethodGet, "/overview", "", http.StatusUnauthorized},
+		{"bob", http.MethodGet, "/clients", "", http.StatusOK},
+		{"bob", http.MethodPost, "/publish", publish, http.StatusForbidden},
+		{"bob", http.MethodPost, "/client/disconnect", `{"id":"dev-1"}`, http.StatusForbidden},
+		{"bob", http.MethodDelete, "/client?id=dev-1", "", http.StatusForbidden},
+		{"bob", http.MethodDelete, "/retained?filter=a&expect=1", "", http.StatusForbidden},
+		{"bob", http.MethodPost, "/publish", `{"not":"valid"}`, http.StatusForbidden},
+		{"bob", http.MethodGet, "/bans", "", http.StatusOK},
+		{"bob", http.MethodPost, "/bans", `{"kind":"user","value":"alice"}`, http.StatusForbidden},
+		{"bob", http.MethodDelete, "/bans?kind=user&value=bob", "", http.StatusForbidden},
+		{"shop", http.MethodPost, "/publish", publish, http.StatusOK},
+		{"shop", http.MethodGet, "/clients", "", http.StatusForbidden},
+		{"alice", http.MethodPost, "/publish", publish, http.StatusOK},
+		{"alice", http.MethodDelete, "/client?id=dev-1", "", http.StatusOK},
+	} {
+		if status, b := s.ask(c.method, c.path, c.user, c.body); status != c.want {
+			t.Errorf("%s: %s %s: %d %s, want %d", c.user, c.method, c.path, status, b, c.want)
+		}
+	}
+	for user, sees := range map[string]bool{"bob": false, "alice": true} {
+		if _, b := s.ask(http.MethodGet, "/retained", user, ""); bytes.Contains(b, []byte("secret")) != sees {
+			t.Errorf("%s gets %s", user, b)
+		}
+	}
+	for _, want := range []string{`action=publish`, `action="delete session" about=dev-1 who=alice from=127.0.0.1 result=done`} {
+		if !strings.Contains(s.log.String(), want) {
+			t.Errorf("the log has no %s:\n%s", want, s.log.String())
+		}
+	}
+}
+
+// A page of another site can neither read nor change anything, whatever name it gives itself, and a proxy brings nobody in without a login.
+func TestOtherSites(t *testing.T) {
+	s := serve(t, nil)
+	head := func(name, value string) func(*http.Request) {
+		return func(r *http.Request) { r.Header.Set(name, value) }
+	}
+	for name, c := range map[string]struct {
+		change func(*http.Request)
+		want   int
+	}{
+		"this site":        {head("Sec-Fetch-Site", "same-origin"), http.StatusOK},
+		"a program":        {func(*http.Request) {}, http.StatusOK},
+		"another site":     {head("Sec-Fetch-Site", "cross-site"), http.StatusForbidden},
+		"an old browser":   {head("Origin", "https://example.com"), http.StatusForbidden},
+		"a rebound name":   {func(r *http.Request) { r.Host = "example.com" }, http.StatusMisdirectedRequest},
+		"a proxy":          {head("X-Forwarded-For", "10.0.0.1"), http.StatusForbidden},
+		"localhost":        {func(r *http.Request) { r.Host = "localhost:9091" }, http.StatusOK},
+		"the IPv6 address": {func(r *http.Request) { r.Host = "[::1]:9091" }, http.StatusOK},
+	} {
+		if status, b := s.ask(http.MethodPost, "/publish", "", `{"topic":"a"}`, c.change); status != c.want {
+			t.Errorf("%s: %d %s, want %d", name, status, b, c.want)
+		}
+	}
+	r := httptest.NewRequestWithContext(t.Context(), http.MethodGet, s.url+"/overview", http.NoBody)
+	r.RequestURI = ""
+	resp, err := http.DefaultClient.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.Header.Get("Access-Control-Allow-Origin") != "" || !strings.HasPrefix(resp.Header.Get("Content-Security-Policy"), "default-src 'none'") {
+		t.Errorf("headers: %v", resp.Header)
+	}
+}
+
+// What is wrong with a request is said, and nothing that a device is called breaks one.
+func TestRequests(t *testing.T) {
+	s := serve(t, nil)
+	for path, want := range map[string]int{
+		"/client": http.StatusUnprocessableEntity, "/client?id=nobody": http.StatusNotFound, "/clients?limit=0": http.StatusUnprocessableEntity, "/clients?find=x": http.StatusUnprocessableEntity,
+		"/nothing": http.StatusNotFound, "/retained?filter=a/%23/b": http.StatusBadRequest, "/retained?after=%C3%A9": http.StatusBadRequest,
+	} {
+		if status, b := s.ask(http.MethodGet, path, "", ""); status != want {
+			t.Errorf("%s: %d %s, want %d", path, status, b, want)
+		}
+	}
+	for _, id := range []string{"../../x", "a/b?c=d&e#f", "<img src=x>", "%2F", "a b", "é\u202e"} {
+		s.node.Connect(id)
+		status, b := s.ask(http.MethodGet, "/client?id="+url.QueryEscape(id), "", "")
+		var c struct{ ID string }
+		if err := json.Unmarshal(b, &c); status != http.StatusOK || err != nil || c.ID != id {
+			t.Errorf("%q: %d %s", id, status, b)
+		}
+	}
+}
+
+// The socket is for its owner, who needs no password.
+func TestSocket(t *testing.T) {
+	s := serve(t, users(t))
+	path := filepath.Join(t.TempDir(), "api.sock")
+	if err := os.WriteFile(path, nil, 0o644); err != nil { // as after a crash
+		t.Fatal(err)
+	}
+	if err := s.ListenOnSocket(t.Context(), path); err != nil {
+		t.Fatal(err)
+	}
+	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("%v, %v", info.Mode(), err)
+	}
+	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return new(net.Dialer).DialContext(ctx, "unix", path)
+	}}
+	defer transport.CloseIdleConnections()
+	client := http.Client{Transport: transport, Timeout: time.Minute}
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://node"+api.Prefix+"/publish", strings.NewReader(`{"topic":"a"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp, err := client.Do(r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		t.Errorf("%s", resp.Status)
+	}
+}
+
+func TestBodiesAreBounded(t *testing.T) {
+	s := serve(t, nil)
+	var unknown strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&unknown, `"key%d":"%s",`, i, strings.Repeat("s3cret", 100))
+	}
+	for name, tt := range map[string]struct {
+		body string
+		want int
+	}{
+		"unknown keys":    {"{" + unknown.String() + `"topic":"a"}`, http.StatusUnprocessableEntity},
+		"many values":     {"[" + strings.Repeat("{},", 10_000) + "{}]", http.StatusRequestEntityTooLarge},
+		"commas in text":  {`{"topic":"a","payload":"\"` + strings.Repeat(",", 100_000) + `"}`, http.StatusOK},
+		"not JSON":        {`{"topic":"s3cret`, http.StatusBadRequest},
+		"a long property": {`{"topic":"a","userProperties":{"k":"` + strings.Repeat("v", 1<<16) + `"}}`, http.StatusBadRequest},
+	} {
+		status, answer := s.ask(http.MethodPost, "/publish", "", tt.body)
+		if status != tt.want || len(answer) > 4096 || bytes.Contains(answer, []byte("s3cret")) {
+			t.Errorf("%s: %d %.500s", name, status, answer)
+		}
+	}
+}
+
+func TestBanPages(t *testing.T) {
+	s := serve(t, nil)
+	for _, id := range []string{"c:3", "c:1", "c:2"} {
+		s.ask(http.MethodPost, "/bans", "", `{"kind":"client","value":"`+id+`"}`)
+	}
+	var got []string
+	for after, more := "", true; more; more = after != "" {
+		var page admin.BanPage
+		_, b := s.ask(http.MethodGet, "/bans?limit=2&after="+url.QueryEscape(after), "", "")
+		testutil.Must(t, json.Unmarshal(b, &page))
+		for _, ban := range page.Bans {
+			got = append(got, ban.Value)
+		}
+		after = page.Next
+	}
+	if strings.Join(got, " ") != "c:1 c:2 c:3" {
+		t.Error(got)
+	}
+	if status, _ := s.ask(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`); status != http.StatusBadRequest {
+		t.Error(status)
+	}
+	if status, _ := s.ask(http.MethodDelete, "/bans?kind=user&value=nobody", "", ""); status != http.StatusNotFound {
+		t.Error(status)
+	}
+}

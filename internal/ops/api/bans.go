@@ -1,0 +1,45 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+type newBan struct {
+	Body struct {
+		Kind    string `json:"kind" enum:"client,user,address"`
+		Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
+		Reason  string `json:"reason,omitempty" doc:"For operators, up to 256 bytes. The client is not told."`
+		Seconds uint32 `json:"seconds,omitempty" doc:"How long the ban lasts; 0: until it is lifted."`
+	}
+}
+
+func (api *API) bans() {
+	type list struct {
+		After string `query:"after" doc:"The value of next on the previous page."`
+		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
+	}
+	route(api, operator.See, http.MethodGet, "/bans", "Bans in effect", func(_ context.Context, in *list) (admin.BanPage, error) {
+		return api.admin.Bans(in.After, in.Limit), nil
+	})
+	route(api, operator.Act, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
+		func(ctx context.Context, in *newBan) (admin.Ban, error) {
+			b := &in.Body
+			added, err := api.admin.Ban(ctx, b.Kind, b.Value, b.Reason, WhoOf(ctx).Name, time.Duration(b.Seconds)*time.Second)
+			api.audit(ctx, "ban "+b.Kind, b.Value, err)
+			return added, err
+		})
+	type key struct {
+		Kind  string `query:"kind" required:"true" enum:"client,user,address"`
+		Value string `query:"value" required:"true" minLength:"1"`
+	}
+	route(api, operator.Act, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
+		err := api.admin.LiftBan(ctx, in.Kind, in.Value)
+		api.audit(ctx, "lift ban of "+in.Kind, in.Value, err)
+		return done{err == nil}, err
+	})
+}

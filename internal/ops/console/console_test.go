@@ -1,0 +1,278 @@
+package console_test
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/cookiejar"
+	"net/url"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+	"go.uber.org/goleak"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/console"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// browser keeps cookies and follows links; it has no script.
+type browser struct {
+	t    *testing.T
+	node *admintest.Node
+	url  string
+	http.Client
+}
+
+// open serves a console, for alice, an operator, and bob, a viewer, if people log in.
+func open(t *testing.T, login bool) *browser {
+	t.Helper()
+	b := &browser{t: t, node: admintest.Start(t, admintest.Options{})}
+	var accounts *operator.Accounts
+	if login {
+		text := ""
+		for name, role := range map[string]string{"alice": "operator", "bob": "viewer"} {
+			hash, err := auth.HashPassword(name, 1)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text += name + ":" + hash + ":" + role + "\n"
+		}
+		users, err := operator.ParseUsers([]byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		accounts = operator.NewAccounts(users)
+	}
+	log := slog.New(slog.DiscardHandler)
+	gate := api.NewGate(accounts)
+	server := api.NewServer(gate, console.Waiting(func() error { return io.ErrNoProgress }), slog.DiscardHandler)
+	server.Use(console.New(console.Options{Admin: b.node.Admin, History: b.node.History, Gate: gate, Node: "node-1", Dial: b.node.Pipe, Log: log}))
+	addr, err := server.Listen(t.Context(), "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	transport := &http.Transport{}
+	t.Cleanup(func() {
+		transport.CloseIdleConnections()
+		if err := server.Shutdown(context.Background()); err != nil {
+			t.Error(err)
+		}
+	})
+	jar, err := cookiejar.New(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.url, b.Client = "http://"+addr.String(), http.Client{Transport: transport, Jar: jar, Timeout: time.Minute}
+	return b
+}
+
+// read returns the status, the path that the browser is at, and the page.
+func (b *browser) read(resp *http.Response, err error) (status int, at, page string) {
+	b.t.Helper()
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return resp.StatusCode, resp.Request.URL.RequestURI(), string(body)
+}
+
+func (b *browser) see(path string) (status int, at, page string) {
+	b.t.Helper()
+	return b.read(b.Get(b.url + path))
+}
+
+func (b *browser) send(path string, form url.Values) (status int, at, page string) {
+	b.t.Helper()
+	return b.read(b.PostForm(b.url+path, form))
+}
+
+var values = regexp.MustCompile(`value="[^"]*"`)
+
+// Whatever clients choose is text on every page.
+func TestNamesAreText(t *testing.T) {
+	b := open(t, false)
+	const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
+	if _, err := b.node.Admin.Follow("", "#", 0); err != nil {
+		t.Fatal(err)
+	}
+	c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
+	c.TrySubscribe(1, evil+"/#", "$share/g/"+evil)
+	c.PublishRetained(evil, evil, 1)
+	for range 64 {
+		c.Publish(evil+"/loud", evil, 1)
+	}
+	b.node.Connect(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
+	b.node.AwaitEnd(evil + "2")
+	q := url.QueryEscape(evil)
+	for path, shows := range map[string]bool{
+		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true, "/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
+		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false, "/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true, "/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
+	} {
+		_, _, page := b.see(path)
+		shown := values.ReplaceAllString(page, "") // forms have to send the very same name
+		if strings.Contains(page, "<img src=x") || strings.Contains(shown, "\u202e") {
+			t.Errorf("%s has it as it is", path)
+		}
+		if shows && !strings.Contains(page, "&lt;img src=x onerror=alert(1)&gt;&#39;&amp;") {
+			t.Errorf("%s does not show it:\n%s", path, page)
+		}
+	}
+}
+
+// What the pages offer works: find a client, look at it, disconnect it, publish, clear.
+func TestActions(t *testing.T) {
+	b := open(t, false)
+	c := b.node.Connect("pump-7")
+	c.TrySubscribe(1, "fleet/7/#")
+	if _, at, page := b.see("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
+		t.Errorf("the search for a client leads to %s", at)
+	}
+	if _, at, _ := b.see("/search?search=fleet/7/set"); at != "/topics?filter=fleet%2F7%2Fset" {
+		t.Errorf("the search for a topic leads to %s", at)
+	}
+	_, _, page := b.send("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
+	if !strings.Contains(page, "The message is published.") || !strings.Contains(page, "pump-7") {
+		t.Errorf("after publishing:\n%s", page)
+	}
+	if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
+		t.Errorf("it came as %+v", p)
+	}
+	if status, _, page := b.send("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict || !strings.Contains(page, "1 match, 2 were expected") {
+		t.Errorf("another number: %d\n%s", status, page)
+	}
+	if _, _, page := b.send("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page, "Nothing is retained there") {
+		t.Errorf("after clearing:\n%s", page)
+	}
+	follow := url.Values{"filter": {"fleet/7/light"}, "client": {"pump-7"}} // what was published before may still be on its way, but not there
+	if _, at, page := b.send("/follow", follow); at != "/follow" || !strings.Contains(page, "No such message has come yet.") {
+		t.Errorf("after following, at %s:\n%s", at, page)
+	}
+	b.send("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
+	testutil.Eventually(t, "the page shows the message on its way to the client", func() bool {
+		_, _, page := b.see("/follow")
+		return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
+	})
+	if _, _, page := b.send("/follow/end", follow); strings.Contains(page, "Until") {
+		t.Errorf("it is followed still:\n%s", page)
+	}
+	if _, _, page := b.send("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The connection has ended.") {
+		t.Errorf("after disconnecting:\n%s", page)
+	}
+	b.node.AwaitEnd("pump-7")
+	if _, at, _ := b.send("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
+		t.Errorf("after deleting: %s", at)
+	}
+	if _, _, page := b.see("/client?id=pump-7"); !strings.Contains(page, "no session waits for it") || !strings.Contains(page, "an operator has ended the connection") {
+		t.Errorf("why it is gone:\n%s", page)
+	}
+}
+
+// People log in first, and come to the page that they wanted. A viewer sees no payload, and can do nothing.
+func TestLogin(t *testing.T) {
+	b := open(t, true)
+	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
+	if _, at, page := b.see("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page, "node-1 ·") && strings.Contains(page, "secret") {
+		t.Fatalf("without a login: %s", at)
+	}
+	if status, _, page := b.send("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized || !strings.Contains(page, "Wrong user name or password") {
+		t.Errorf("a wrong password: %d\n%s", status, page)
+	}
+	_, at, page := b.send("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
+	if at != "/topics?filter=a" || strings.Contains(page, "secret payload") || strings.Contains(page, `action="/publish"`) {
+		t.Errorf("a viewer is at %s:\n%s", at, page)
+	}
+	if status, _, _ := b.send("/publish", url.Values{"topic": {"a"}}); status != http.StatusForbidden {
+		t.Errorf("a viewer publishes: %d", status)
+	}
+	if _, at, _ := b.send("/logout", nil); at != "/login" {
+		t.Errorf("after the logout: %s", at)
+	}
+	if _, at, _ := b.see("/"); !strings.HasPrefix(at, "/login") {
+		t.Errorf("and then: %s", at)
+	}
+	for _, to := range []string{"https://example.com/", "//example.com", `/\example.com`, "javascript:alert(1)"} {
+		if _, at, _ := b.send("/login", url.Values{"name": {"alice"}, "password": {"alice"}, "to": {to}}); at != "/" {
+			t.Errorf("%s leads to %s", to, at)
+		}
+		b.send("/logout", nil)
+	}
+}
+
+// Templates have no style or script of their own, which the policy would refuse, and ask nobody else.
+func TestTemplates(t *testing.T) {
+	wrong := regexp.MustCompile(`(?i)\son\w+=|\sstyle=|<style|<script>|https?://|javascript:`)
+	for _, dir := range []string{"pages", "static"} {
+		files, err := os.ReadDir(dir)
+		if err != nil || len(files) == 0 {
+			t.Fatal(err)
+		}
+		for _, f := range files {
+			b, err := os.ReadFile(dir + "/" + f.Name())
+			if err != nil {
+				t.Fatal(err)
+			}
+			text := strings.ReplaceAll(string(b), `xmlns="http://www.w3.org/2000/svg"`, "")
+			if m := wrong.FindString(text); m != "" {
+				t.Errorf("%s has %q", f.Name(), m)
+			}
+		}
+	}
+}
+
+// The test client of a page is a client as every other. Only operators have it, and no page of another site.
+func TestPageIsAClient(t *testing.T) {
+	b := open(t, true)
+	socket := func(origin string) (*websocket.Conn, error) {
+		ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt", &websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
+		if resp != nil && resp.Body != nil {
+			_ = resp.Body.Close()
+		}
+		return ws, err
+	}
+	b.send("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
+	if _, err := socket(b.url); err == nil {
+		t.Error("a viewer has a client")
+	}
+	b.send("/logout", nil)
+	b.send("/login", url.Values{"name": {"alice"}, "password": {"alice"}})
+	if _, err := socket("https://example.com"); err == nil {
+		t.Error("a page of another site has a client")
+	}
+	ws, err := socket(b.url)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+	c.Handshake(mqtttest.Hello("page"))
+	if b.node.Sessions.Client("page") == nil {
+		t.Error("the node does not know the page's client")
+	}
+	if err := c.Close(); err != nil {
+		t.Error(err)
+	}
+	testutil.Eventually(t, "the client has left", func() bool { return b.node.Sessions.Client("page") == nil })
+
+	ws, err = socket(b.url)
+	testutil.Must(t, err)
+	c = mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
+	c.Handshake(mqtttest.Hello("page"))
+	b.send("/logout", nil)
+	testutil.Eventually(t, "the client has ended with the login", func() bool { return b.node.Sessions.Client("page") == nil })
+}

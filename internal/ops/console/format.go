@@ -1,0 +1,167 @@
+package console
+
+import (
+	"fmt"
+	"html/template"
+	"math"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// functions are what templates may call.
+func functions() template.FuncMap {
+	return template.FuncMap{
+		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
+		"capital": capital, "after": after, "unshared": unshared, "hasPort": func(address string) bool { return address != "" && address != "invalid AddrPort" },
+		"online": func(s admin.ClientState) bool { return s == admin.Online },
+		"join":   strings.Join, "iso": func(t time.Time) string { return t.Format(time.RFC3339) },
+	}
+}
+
+// showText shows characters that cannot be seen, or that change how others are read, as codes. What clients choose goes through it, so that a name looks like no other one.
+func showText(s string) string {
+	hidden := func(r rune) bool {
+		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) || unicode.Is(unicode.Variation_Selector, r)
+	}
+	if !strings.ContainsFunc(s, hidden) {
+		return s
+	}
+	var b strings.Builder
+	for _, r := range s {
+		switch {
+		case !hidden(r):
+			b.WriteRune(r)
+		case r > math.MaxUint16:
+			fmt.Fprintf(&b, `\U%08X`, r)
+		default:
+			fmt.Fprintf(&b, `\u%04X`, r)
+		}
+	}
+	return b.String()
+}
+
+// payload is showText of what may have several lines.
+func payload(s *string) string {
+	if s == nil {
+		return ""
+	}
+	lines := strings.Split(strings.ReplaceAll(*s, "\r\n", "\n"), "\n")
+	for i, l := range lines {
+		lines[i] = showText(strings.ReplaceAll(l, "\t", "    "))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// count writes a whole number with commas.
+func count(v any) string {
+	var n int64
+	switch v := v.(type) {
+	case int:
+		n = int64(v)
+	case int64:
+		n = v
+	case uint32:
+		n = int64(v)
+	}
+	s := fmt.Sprint(n)
+	digits := strings.TrimPrefix(s, "-")
+	var b strings.Builder
+	for i, c := range digits {
+		if i > 0 && (len(digits)-i)%3 == 0 {
+			b.WriteByte(',')
+		}
+		b.WriteRune(c)
+	}
+	return s[:len(s)-len(digits)] + b.String()
+}
+
+// rate writes a number a second: small ones with a decimal.
+func rate(v float64) string {
+	if v > 0 && v < 10 {
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", v), ".0")
+	}
+	return count(int64(math.Round(v)))
+}
+
+// size writes bytes as people do.
+func size(v any) string {
+	var n float64
+	switch v := v.(type) {
+	case int:
+		n = float64(v)
+	case int64:
+		n = float64(v)
+	case float64:
+		n = v
+	}
+	units := []string{"B", "kB", "MB", "GB", "TB"}
+	i := 0
+	for ; n >= 1000 && i < len(units)-1; i++ {
+		n /= 1000
+	}
+	if i > 0 && n < 10 {
+		return fmt.Sprintf("%.1f %s", n, units[i])
+	}
+	return fmt.Sprintf("%.0f %s", n, units[i])
+}
+
+// ago says how long something is past.
+func ago(t time.Time) string { return span(time.Since(t)) }
+
+// span writes a duration in its largest unit.
+func span(v any) string {
+	var d time.Duration
+	switch v := v.(type) {
+	case time.Duration:
+		d = v
+	case uint32: // seconds, of a session
+		if v == math.MaxUint32 {
+			return "for ever"
+		}
+		d = time.Duration(v) * time.Second
+	case int:
+		d = time.Duration(v) * time.Second
+	case float64:
+		d = time.Duration(v * float64(time.Second))
+	}
+	const day = 24 * time.Hour
+	switch {
+	case d < time.Millisecond && d > 0:
+		return fmt.Sprintf("%d µs", d.Microseconds())
+	case d < time.Second && d > 0:
+		return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
+	case d < 2*time.Minute:
+		return fmt.Sprintf("%d s", int(d.Seconds()))
+	case d < 2*time.Hour:
+		return fmt.Sprintf("%d min", int(d.Minutes()))
+	case d < 2*day:
+		return fmt.Sprintf("%d h", int(d.Hours()))
+	}
+	return fmt.Sprintf("%d days", int(d/day))
+}
+
+// moment is a time as the log has it: today's without the date.
+func moment(t time.Time) string {
+	now := time.Now()
+	if t.YearDay() == now.YearDay() && t.Year() == now.Year() {
+		return t.Format("15:04:05")
+	}
+	return t.Format("Jan 2 15:04")
+}
+
+// unshared is the topic filter of a subscription that may be shared.
+func unshared(filter string) string {
+	if rest, shared := strings.CutPrefix(filter, "$share/"); shared {
+		_, filter, _ = strings.Cut(rest, "/")
+	}
+	return filter
+}
+
+func capital(s string) string {
+	r, n := utf8.DecodeRuneInString(s)
+	return string(unicode.ToUpper(r)) + s[n:]
+}

@@ -1,0 +1,253 @@
+package trace
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Spans sends steps to a collector of OpenTelemetry, in OTLP over HTTP as JSON. A message is one trace: a span for its way into the log, and one for each subscriber, until that has acknowledged it. The
+// trace's id comes from the message's place in the log, so what several nodes tell of a message comes together.
+//
+// The protocol is five types of JSON; OpenTelemetry's own library for it would be a third of the broker's dependencies.
+type Spans struct {
+	url     string
+	query   string // of the URL; it may have a secret, so no error has it
+	node    string
+	client  *http.Client
+	failed  func(error)
+	steps   chan Step
+	dropped atomic.Int64
+
+	received map[uint64]Step    // of publishes that are not stored yet
+	sent     map[delivered]Step // and of deliveries that are not acknowledged yet
+}
+
+type delivered struct {
+	at     store.Position
+	client string
+}
+
+const (
+	queuedSteps = 10_000 // beyond that they are dropped, and counted
+	openSpans   = 10_000 // beyond that the ones that are open are forgotten
+	spanBatch   = 500
+	spanPause   = time.Second
+	spanTimeout = 5 * time.Second
+)
+
+// NewSpans returns one that sends to the collector at endpoint ("http://localhost:4318"). failed is told of each batch that was not taken.
+func NewSpans(endpoint, node string, failed func(error)) *Spans {
+	endpoint, query, _ := strings.Cut(endpoint, "?")
+	endpoint = strings.TrimSuffix(endpoint, "/")
+	return &Spans{
+		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout}, failed: failed, steps: make(chan Step, queuedSteps),
+		received: map[uint64]Step{}, sent: map[delivered]Step{},
+	}
+}
+
+// Tell takes a step. It does not block.
+func (s *Spans) Tell(step *Step) {
+	select {
+	case s.steps <- *step:
+	default:
+		s.dropped.Add(1)
+	}
+}
+
+// Run sends spans until ctx ends.
+func (s *Spans) Run(ctx context.Context) {
+	tick := time.NewTicker(spanPause)
+	defer tick.Stop()
+	var batch []span
+	for {
+		full := false
+		select {
+		case <-ctx.Done():
+			return
+		case step := <-s.steps:
+			if done, ok := s.spanOf(&step); ok {
+				batch = append(batch, done)
+			}
+			full = len(batch) >= spanBatch
+		case <-tick.C:
+			full = len(batch) > 0
+		}
+		if full {
+			if err := s.send(ctx, batch); err != nil && ctx.Err() == nil {
+				s.failed(fmt.Errorf("%d spans were not sent, %d steps dropped so far: %w", len(batch), s.dropped.Load(), err))
+			}
+			batch = nil
+		}
+	}
+}
+
+// spanOf returns the span that ends with a step, if one does.
+func (s *Spans) spanOf(step *Step) (span, bool) {
+	if len(s.received)+len(s.sent) > openSpans {
+		clear(s.received)
+		clear(s.sent)
+	}
+	switch step.Station {
+	case Received:
+		s.received[step.Publish] = *step
+		return span{}, false
+	case Stored, Refused:
+		began, ok := s.received[step.Publish]
+		delete(s.received, step.Publish)
+		if !ok {
+			began = *step
+		}
+		return s.newSpan("publish", &began, step), true
+	case Sent:
+		if step.QoS > 0 && step.At.Offset >= 0 {
+			s.sent[delivered{step.At, step.Client}] = *step
+			return span{}, false
+		}
+	case Acknowledged:
+		began, ok := s.sent[delivered{step.At, step.Client}]
+		delete(s.sent, delivered{step.At, step.Client})
+		if ok {
+			return s.newSpan("deliver", &began, step), true
+		}
+	}
+	return s.newSpan(string(step.Station), step, step), true
+}
+
+// The part of OTLP that is used.
+type (
+	span struct {
+		TraceID    string      `json:"traceId"`
+		SpanID     string      `json:"spanId"`
+		Parent     string      `json:"parentSpanId,omitempty"`
+		Name       string      `json:"name"`
+		Kind       int         `json:"kind"`
+		Start      string      `json:"startTimeUnixNano"`
+		End        string      `json:"endTimeUnixNano"`
+		Attributes []attribute `json:"attributes"`
+		Status     status      `json:"status"`
+	}
+	attribute struct {
+		Key   string `json:"key"`
+		Value struct {
+			String string `json:"stringValue"`
+		} `json:"value"`
+	}
+	status struct {
+		Code    int    `json:"code,omitempty"`
+		Message string `json:"message,omitempty"`
+	}
+)
+
+// Values of OTLP.
+const (
+	kindProducer = 4
+	kindConsumer = 5
+	statusError  = 2
+)
+
+func (s *Spans) newSpan(what string, began, ended *Step) span {
+	trace, publish := ids(ended)
+	one := span{
+		TraceID: trace, SpanID: publish, Name: what + " " + began.Topic, Kind: kindProducer,
+		Start: strconv.FormatInt(began.Time.UnixNano(), 10), End: strconv.FormatInt(ended.Time.UnixNano(), 10),
+		Attributes: attributes("messaging.system", "mqtt", "messaging.destination.name", began.Topic, "messaging.client.id", began.Client,
+			"mqtt.qos", strconv.Itoa(int(began.QoS)), "mqtt.station", string(ended.Station)),
+	}
+	if ended.Publish == 0 {
+		one.Parent, one.Kind = publish, kindConsumer
+		one.SpanID = hash(publish, began.Client, what, one.Start)
+	}
+	if ended.Detail != "" {
+		one.Attributes = append(one.Attributes, attributes("mqtt.detail", ended.Detail)...)
+	}
+	if ended.Station == Refused || ended.Station == Dropped {
+		one.Status = status{statusError, ended.Detail}
+	}
+	return one
+}
+
+// ids are those of a message's trace and of its first span: by its place, or else by the publish.
+func ids(s *Step) (trace, publish string) {
+	var b [24]byte
+	binary.BigEndian.PutUint64(b[:], uint64(s.At.Queue))
+	binary.BigEndian.PutUint64(b[8:], uint64(s.At.Offset))
+	if s.At.Offset < 0 {
+		binary.BigEndian.PutUint64(b[16:], uint64(s.Time.UnixNano()))
+	}
+	first := xxhash.Sum64(b[:])
+	var out [16]byte
+	binary.BigEndian.PutUint64(out[:], first)
+	binary.BigEndian.PutUint64(out[8:], xxhash.Sum64(out[:8]))
+	return hex.EncodeToString(out[:]), hex.EncodeToString(out[8:])
+}
+
+func hash(parts ...string) string {
+	d := xxhash.New()
+	for _, p := range parts {
+		_, _ = d.WriteString(p + "\x00") // never fails
+	}
+	return fmt.Sprintf("%016x", d.Sum64())
+}
+
+func attributes(pairs ...string) []attribute {
+	var all []attribute
+	for i := 0; i < len(pairs); i += 2 {
+		a := attribute{Key: pairs[i]}
+		a.Value.String = pairs[i+1]
+		all = append(all, a)
+	}
+	return all
+}
+
+// send posts spans.
+func (s *Spans) send(ctx context.Context, batch []span) error {
+	type scope struct {
+		Spans []span `json:"spans"`
+	}
+	type resource struct {
+		Resource struct {
+			Attributes []attribute `json:"attributes"`
+		} `json:"resource"`
+		Scopes []scope `json:"scopeSpans"`
+	}
+	var r resource
+	r.Resource.Attributes = attributes("service.name", "rocketmqtt", "service.instance.id", s.node)
+	r.Scopes = []scope{{batch}}
+	body, err := json.Marshal(map[string]any{"resourceSpans": []resource{r}})
+	if err != nil {
+		return err
+	}
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, s.url, bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	req.URL.RawQuery = s.query
+	res, err := s.client.Do(req)
+	if err != nil {
+		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err)) // err itself quotes the query
+	}
+	defer func() { _ = res.Body.Close() }()
+	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, 1<<16)); err != nil {
+		return err
+	}
+	if res.StatusCode/100 != 2 {
+		return fmt.Errorf("%s answers %s", s.url, res.Status)
+	}
+	return nil
+}

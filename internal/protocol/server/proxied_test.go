@@ -1,0 +1,144 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/pires/go-proxyproto"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+var thisMachine = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
+
+// headerOf is the PROXY header for a client.
+func headerOf(t *testing.T, version byte, client string) []byte {
+	t.Helper()
+	h := proxyproto.HeaderProxyFromAddrs(version, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)), net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)))
+	b, err := h.Format()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
+// A client behind a load balancer has its own address, in the session and in the log, on every kind of port, whether the header comes alone or with what follows it.
+func TestProxyHeader(t *testing.T) {
+	ours := newAuthority(t)
+	for _, kind := range []Kind{TCP, TLS, WS, WSS} {
+		for version, client := range map[byte]string{1: "192.0.2.7:4711", 2: "[2001:db8::7]:4711"} {
+			t.Run(fmt.Sprint(kind, " ", version), func(t *testing.T) {
+				h := start(t, Options{}, nil, Listener{Kind: kind, TLS: ours.files(TLSFiles{}), Balancers: thisMachine})
+				dial := func() net.Conn {
+					nc, err := net.Dial("tcp", h.addr[kind])
+					if err != nil {
+						t.Fatal(err)
+					}
+					_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
+					return &begins{Conn: nc, first: headerOf(t, version, client)}
+				}
+				switch kind {
+				case TCP:
+					nc := dial()
+					defer nc.Close()
+					send(t, nc, slices.Concat(connect, pingreq))
+					expect(t, nc, slices.Concat(connack, pingresp))
+				case TLS:
+					c := ours.client(nil, 0)
+					c.ServerName = "127.0.0.1"
+					nc := tls.Client(dial(), c)
+					defer nc.Close()
+					send(t, nc, connect)
+					expect(t, nc, connack)
+				default:
+					ws := dialThrough(t, string(kind)+"://"+h.addr[kind], dial, ours.client(nil, 0))
+					sendWS(t, ws, websocket.MessageBinary, connect)
+				}
+				if got := h.next().peer.Addr; got != netip.MustParseAddrPort(client) {
+					t.Errorf("the client's address is %s, want %s", got, client)
+				}
+			})
+		}
+	}
+}
+
+// begins is a connection whose first bytes go with the first write.
+type begins struct {
+	net.Conn
+	mu    sync.Mutex // package http writes the upgrade on a goroutine of its own
+	first []byte
+}
+
+func (b *begins) Write(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.first == nil {
+		return b.Conn.Write(p)
+	}
+	n, err := b.Conn.Write(slices.Concat(b.first, p))
+	n -= len(b.first)
+	b.first = nil
+	return n, err
+}
+
+// The load balancer's own looks at the port are served as itself, or leave no trace. Who has to send a header and does not is refused, as is who
+// sends one and may not; the log names the key.
+func TestProxyHeaderRefused(t *testing.T) {
+	local := []byte("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00")
+	for _, c := range []struct {
+		name      string
+		balancers []netip.Prefix
+		sent      []byte
+		answered  bool
+		log       string
+	}{
+		{"health check", thisMachine, slices.Concat(local, connect), true, ""},
+		{"UNKNOWN", thisMachine, slices.Concat([]byte("PROXY UNKNOWN\r\n"), connect), true, ""},
+		{"a look at the port", thisMachine, nil, false, ""},
+		{"no header", thisMachine, connect, false, "key=proxyProtocolTrustedIPs"},
+		{"a bad header", thisMachine, []byte("PROXY TCP4 300.0.0.1 1.1.1.1 1 2\r\n"), false, "key=proxyProtocolTrustedIPs"},
+		{"no end", thisMachine, []byte("PROXY " + strings.Repeat("x", 200)), false, "key=proxyProtocolTrustedIPs"},
+		{"not from here", []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, headerOf(t, 1, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
+		{"version 2, not from here", nil, headerOf(t, 2, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			log := &lines{}
+			h := start(t, Options{Log: log.logger()}, nil, Listener{Kind: TCP, Balancers: c.balancers})
+			nc := h.dial()
+			if c.sent == nil {
+				_ = nc.Close()
+				testutil.Eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
+			} else {
+				send(t, nc, c.sent)
+				if c.answered {
+					expect(t, nc, connack)
+					if addr := h.next().peer.Addr; addr.String() != nc.LocalAddr().String() {
+						t.Errorf("the client's address is %s", addr)
+					}
+				} else {
+					expectEnd(t, nc)
+				}
+			}
+			if h.Stats().Handshakes == 0 && c.log != "" { // the session has the line
+				for _, err := range h.next().failures() {
+					if fault := (*mqtt.Error)(nil); errors.As(err, &fault) {
+						log.logger().Warn("refused", fault.Facts...)
+					}
+				}
+			}
+			if got := log.String(); !strings.Contains(got, c.log) || c.log == "" && strings.Contains(got, "WARN") {
+				t.Errorf("the log has no %q:\n%s", c.log, got)
+			}
+		})
+	}
+}

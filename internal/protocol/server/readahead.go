@@ -1,0 +1,212 @@
+package server
+
+import (
+	"errors"
+	"math"
+	"sync"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// While the session throttles a client, the reader goroutine is blocked in Client.Packet. If nobody
+// read the socket meanwhile, the client's PINGREQ would wait behind its messages until the client
+// gave up the connection. So a second goroutine reads ahead into a bounded buffer and answers
+// PINGREQ, and the reader takes its input from that buffer until it is empty.
+
+const (
+	maxReadAhead    = 1 << 20  // bytes for one connection
+	minReadAhead    = 16 << 10 // bytes that a connection may buffer even if maxAllReadAhead is reached
+	maxAllReadAhead = 64 << 20 // bytes for all connections
+	readAheadChunk  = 4 << 10  // bytes of one read
+)
+
+var pingresp = []byte{byte(mqtt.PINGRESP) << 4, 0}
+
+// readAhead is the buffer between the goroutine that reads ahead and the reader goroutine.
+type readAhead struct {
+	mu      sync.Mutex
+	changed sync.Cond
+	buf     []byte
+	scanned int   // bytes of buf that were searched for PINGREQ; the reader may take these
+	skip    int   // bytes of the last scanned packet that have not arrived yet
+	running bool  // the goroutine has not ended
+	wanted  bool  // it should continue after its current read
+	full    bool  // it is waiting for room
+	err     error // why reading ended
+}
+
+// ReadAhead implements session.Conn.
+func (c *conn) ReadAhead() {
+	c.Waits()
+	a := c.ahead
+	if a == nil {
+		a = new(readAhead)
+		a.changed.L = &a.mu
+		c.ahead = a
+		c.throttled.Store(true)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.wanted = true
+	if a.running || a.err != nil {
+		return
+	}
+	// The search for PINGREQ has to start at a packet boundary, so it takes over the unhandled
+	// input.
+	rest := c.in.mem[c.in.r:c.in.w]
+	c.in.w = c.in.r
+	c.s.readAhead.Add(int64(len(rest)))
+	a.buf, a.scanned, a.skip, a.running = append(append([]byte(nil), rest...), a.buf...), 0, 0, true
+	c.answerPingsLocked(a)
+	go c.runReadAhead(a)
+}
+
+func (c *conn) runReadAhead(a *readAhead) {
+	chunk := make([]byte, readAheadChunk)
+	for more := true; more; {
+		n, err := c.stream.Read(chunk)
+		c.s.stats.bytesIn.Add(uint64(n))
+		c.s.readAhead.Add(int64(n))
+		drained := errors.Is(err, errWouldBlock)
+		if drained {
+			err = nil
+		}
+		if more = c.bufferReadAhead(a, chunk[:n], err); more && drained {
+			c.awaitInput()
+		}
+	}
+}
+
+// bufferReadAhead adds the result of a read to the buffer and waits for room. It reports whether
+// to read again.
+func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.buf = append(a.buf, b...)
+	if a.wanted { // otherwise the reader is waiting, and must see a PINGREQ to reset the keep-alive
+		c.answerPingsLocked(a)
+	}
+	a.changed.Broadcast()
+	for err == nil && a.wanted && c.isReadAheadFull(len(a.buf)) {
+		a.full = true
+		a.changed.Wait()
+	}
+	if a.err = err; err == nil && a.wanted && !c.stop.Load() {
+		a.full = false
+		return true
+	}
+	a.running, a.scanned = false, len(a.buf)
+	a.changed.Broadcast()
+	return false
+}
+
+func (c *conn) isReadAheadFull(n int) bool {
+	return n >= maxReadAhead || n >= minReadAhead && c.s.readAhead.Load() >= maxAllReadAhead
+}
+
+// answerPingsLocked removes each PINGREQ from the unscanned part of the buffer, and answers it
+// [MQTT-3.12.4-1]. It stops at a malformed header, which the reader reports in its turn.
+func (c *conn) answerPingsLocked(a *readAhead) {
+	from := a.scanned
+	for {
+		n := copy(a.buf[a.scanned:], a.buf[from:min(from+a.skip, len(a.buf))])
+		a.scanned, from, a.skip = a.scanned+n, from+n, a.skip-n
+		h, size, err := mqtt.ParseHeader(a.buf[from:])
+		if err != nil {
+			a.skip = math.MaxInt32
+			continue
+		}
+		if size == 0 {
+			break
+		}
+		if a.skip = size + h.Length; h.Type == mqtt.PINGREQ && h.Flags == 0 && h.Length == 0 {
+			from, a.skip = from+size, 0
+			c.s.readAhead.Add(int64(-size))
+			c.s.stats.packetsIn.Add(1)
+			c.Send(pingresp)
+		}
+	}
+	a.buf = append(a.buf[:a.scanned], a.buf[from:]...)
+}
+
+// receiveAhead is receive for a connection that has read ahead. Once the buffer is empty, the
+// connection goes back to reading its socket directly.
+func (c *conn) receiveAhead() error {
+	a := c.ahead
+	a.mu.Lock()
+	for a.scanned == 0 && a.running {
+		c.stopReadAheadLocked(a)
+		a.changed.Wait()
+	}
+	if a.scanned == 0 {
+		a.mu.Unlock()
+		if c.ahead = nil; a.err != nil {
+			return a.err
+		}
+		return c.receive()
+	}
+	defer a.mu.Unlock()
+	n := copy(c.space(), a.buf[:a.scanned])
+	a.buf, a.scanned = a.buf[n:], a.scanned-n
+	c.s.readAhead.Add(int64(-n))
+	c.last = n
+	c.in.w += n
+	a.changed.Broadcast()
+	return nil
+}
+
+// stopReadAheadLocked ends the goroutine after its current read, which on an attached socket is at once.
+func (c *conn) stopReadAheadLocked(a *readAhead) {
+	a.wanted = false
+	a.changed.Broadcast()
+	c.claim(readable)
+}
+
+// endReadAhead waits for the goroutine that reads ahead, and reports the messages that will not be
+// handled. The socket is closed or its reads are interrupted. unhandled is what is left of c.in.
+func (c *conn) endReadAhead(unhandled []byte) {
+	a := c.ahead
+	if a == nil {
+		return
+	}
+	a.mu.Lock()
+	c.stopReadAheadLocked(a)
+	for a.running {
+		a.changed.Wait()
+	}
+	a.mu.Unlock()
+	c.ahead = nil
+	c.s.readAhead.Add(int64(-len(a.buf)))
+	if n := countPublishes(append(unhandled, a.buf...)); n > 0 {
+		c.client.Discarded(n, a.full)
+	}
+}
+
+// countPublishes counts the PUBLISH packets that begin in b.
+func countPublishes(b []byte) (n int) {
+	for {
+		h, size, err := mqtt.ParseHeader(b)
+		if err != nil || size == 0 {
+			return n
+		}
+		if h.Type == mqtt.PUBLISH {
+			n++
+		}
+		b = b[min(size+h.Length, len(b)):]
+	}
+}
+
+// Gone implements session.Conn.
+func (c *conn) Gone() bool {
+	if c.stop.Load() {
+		return true
+	}
+	in := c.in
+	if !c.sock.isAttached() || c.ahead != nil || in.r < in.w || len(in.free()) == 0 {
+		return false
+	}
+	n, err := c.stream.Read(in.free())
+	in.w += n // handled after the current packet
+	c.s.stats.bytesIn.Add(uint64(n))
+	return n == 0 && err != nil && !errors.Is(err, errWouldBlock)
+}

@@ -1,0 +1,167 @@
+package server
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// throttling returns a server whose clients read ahead at each PUBLISH, and wait there until
+// release is closed.
+func throttling(t *testing.T) (h *harness, release chan struct{}) {
+	release = make(chan struct{})
+	return start(t, Options{}, func(r *recorder) {
+		r.packet = func(r *recorder, h mqtt.Header, _ []byte) bool {
+			if h.Type == mqtt.PUBLISH {
+				r.conn.ReadAhead()
+				select {
+				case <-release:
+				case <-t.Context().Done():
+				}
+				r.conn.Send(connack) // any answer will do
+			}
+			return r.answer(h)
+		}
+	}), release
+}
+
+func mustWrite(t *testing.T, c net.Conn, packets ...[]byte) {
+	t.Helper()
+	_, err := c.Write(slices.Concat(packets...))
+	testutil.Must(t, err)
+}
+
+// ping sends packets and a PINGREQ, which must be answered next.
+func ping(t *testing.T, c net.Conn, packets ...[]byte) {
+	t.Helper()
+	mustWrite(t, c, append(packets, frame(mqtt.PINGREQ, 0, nil))...)
+	got := make([]byte, 2)
+	if _, err := io.ReadFull(c, got); err != nil || !bytes.Equal(got, pingresp) {
+		t.Fatalf("PINGREQ is answered with % x, %v", got, err)
+	}
+}
+
+// A throttled client gets its PINGRESP. Its other packets are handled in order, up to DISCONNECT,
+// although it has closed its socket and the answers cannot be written.
+func TestReadAhead(t *testing.T) {
+	h, release := throttling(t)
+	c, r := h.connect()
+	want := r.got()
+	for i := range 200 {
+		body := bytes.Repeat([]byte{byte(mqtt.PINGREQ) << 4, 0}, i*10) // looks like PINGREQ
+		ping(t, c, frame(mqtt.PUBLISH, 0, body))
+		want = append(want, fmt.Sprintf("%s0:%s", mqtt.PUBLISH, body))
+	}
+	mustWrite(t, c, frame(mqtt.DISCONNECT, 0, nil))
+	want = append(want, fmt.Sprintf("%s0:", mqtt.DISCONNECT))
+	testutil.Must(t, c.Close())
+	close(release)
+	r.waitClosed()
+	if got := r.got(); !slices.Equal(got, want) || r.discarded.Load() != 0 {
+		t.Errorf("%d of %d packets were handled, and %d discarded", len(got), len(want), r.discarded.Load())
+	}
+}
+
+// The buffer is bounded, and the messages in it are reported when the connection ends.
+func TestReadAheadIsBounded(t *testing.T) {
+	const size = 1 << 10
+	h, release := throttling(t)
+	c, r := h.connect()
+	written := make(chan struct{})
+	go func() {
+		defer close(written)
+		_, _ = c.Write(bytes.Repeat(frame(mqtt.PUBLISH, 0, make([]byte, size-3)), 4*maxReadAhead/size))
+	}()
+	buffered := &h.readAhead
+	testutil.Eventually(t, "the buffer is full", func() bool { return buffered.Load() >= maxReadAhead })
+	r.conn.Close()
+	close(release)
+	r.waitClosed()
+	_ = c.Close()
+	<-written
+	if n := r.discarded.Load(); n < maxReadAhead/size || n > (maxReadAhead+readAheadChunk)/size+1 || !r.truncated.Load() {
+		t.Errorf("%d messages were discarded, truncated: %v", n, r.truncated.Load())
+	}
+	if n := buffered.Load(); n != 0 {
+		t.Errorf("%d bytes are still counted", n)
+	}
+}
+
+// However a stream is cut into writes, and whenever reading ahead starts and stops, every PUBLISH
+// is handled once and in order, and every PINGREQ is answered once.
+func TestReadAheadKeepsTheStream(t *testing.T) {
+	for _, seed := range testutil.Seeds(t, 10, 100) {
+		rng := rand.New(rand.NewPCG(seed, 0))
+		h := start(t, Options{}, func(r *recorder) {
+			r.packet = func(r *recorder, h mqtt.Header, body []byte) bool {
+				if h.Type == mqtt.PUBLISH && len(body)%3 == 0 {
+					r.conn.ReadAhead()
+				}
+				return r.answer(h)
+			}
+		})
+		c, r := h.connect()
+		var stream []byte
+		want, pings := r.got(), 0
+		for range 300 {
+			if rng.IntN(3) == 0 {
+				stream, pings = append(stream, frame(mqtt.PINGREQ, 0, nil)...), pings+1
+				continue
+			}
+			body := bytes.Repeat([]byte{byte(rng.Uint32())}, rng.IntN(1<<rng.IntN(14)))
+			stream, want = append(stream, frame(mqtt.PUBLISH, 0, body)...), append(want, fmt.Sprintf("%s0:%s", mqtt.PUBLISH, body))
+		}
+		for len(stream) > 0 {
+			n := min(1+rng.IntN(1<<rng.IntN(12)), len(stream))
+			mustWrite(t, c, stream[:n])
+			stream = stream[n:]
+		}
+		testutil.Must(t, c.(*net.TCPConn).CloseWrite())
+		r.waitClosed()
+		got := slices.DeleteFunc(r.got(), func(p string) bool { return p == fmt.Sprintf("%s0:", mqtt.PINGREQ) })
+		if answered := h.stats.packetsIn.Load() - uint64(len(want)); !slices.Equal(got, want) || answered != uint64(pings) {
+			t.Fatalf("seed %d: %d of %d packets were handled, and %d of %d pings", seed, len(got), len(want), answered, pings)
+		}
+	}
+}
+
+// Gone is true only if the client has closed its socket with nothing behind the current packet.
+func TestGone(t *testing.T) {
+	for _, behind := range [][]byte{nil, frame(mqtt.PUBLISH, 0, []byte("last"))} {
+		wait := testutil.Timeout
+		if behind != nil {
+			wait = 100 * time.Millisecond // for what must not happen
+		}
+		handling, closed, gone := make(chan struct{}), make(chan struct{}), make(chan bool, 2)
+		h := start(t, Options{}, func(r *recorder) {
+			r.packet = func(r *recorder, h mqtt.Header, _ []byte) bool {
+				if h.Type == mqtt.CONNECT {
+					gone <- r.conn.Gone()
+					close(handling)
+					<-closed
+					gone <- testutil.Within(wait, r.conn.Gone)
+				}
+				return true
+			}
+		})
+		c := h.dial()
+		mustWrite(t, c, frame(mqtt.CONNECT, 0, nil))
+		<-handling
+		mustWrite(t, c, behind)
+		testutil.Must(t, c.Close())
+		close(closed)
+		r := h.next()
+		r.waitClosed()
+		if open, after := <-gone, <-gone; open || after != (behind == nil) || behind != nil && len(r.got()) != 2 {
+			t.Errorf("with %q behind CONNECT: gone while open %v, after the close %v; handled %q", behind, open, after, r.got())
+		}
+	}
+}

@@ -1,0 +1,75 @@
+package server
+
+import (
+	"bytes"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/coder/websocket"
+	"golang.org/x/sys/unix"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Accepted sockets send small packets at once, and find out when the peer has vanished.
+func TestSocketOptions(t *testing.T) {
+	h := start(t, Options{}, nil)
+	_, r := h.connect()
+	s := &r.conn.(*conn).sock
+	if !s.isAttached() {
+		t.Fatal("the socket is not attached")
+	}
+	s.control(func(fd int) {
+		for _, o := range []struct {
+			name          string
+			level, option int
+			want          int
+		}{
+			{"TCP_NODELAY", unix.IPPROTO_TCP, unix.TCP_NODELAY, 1},
+			{"SO_KEEPALIVE", unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
+			{"TCP_KEEPIDLE", unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(keepAlive.Idle.Seconds())},
+			{"TCP_KEEPINTVL", unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(keepAlive.Interval.Seconds())},
+			{"TCP_KEEPCNT", unix.IPPROTO_TCP, unix.TCP_KEEPCNT, keepAlive.Count},
+		} {
+			if got, err := unix.GetsockoptInt(fd, o.level, o.option); err != nil || got != o.want {
+				t.Errorf("%s is %d, error %v, want %d", o.name, got, err, o.want)
+			}
+		}
+	})
+}
+
+// A client with Nagle's algorithm sends a packet that gets no answer, and then one that does: it holds that back until the first was acknowledged. Were it to wait for the kernel's
+// 40 ms each time, the rounds would take longer than the test has the timeout.
+func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
+	const delayed = 40 * time.Millisecond
+	for _, kind := range []Kind{TCP, WS} {
+		t.Run(string(kind), func(t *testing.T) {
+			h := start(t, Options{}, nil, Listener{Kind: kind})
+			nc, err := net.Dial("tcp", h.addr[kind])
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer nc.Close()
+			_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
+			_ = nc.(*net.TCPConn).SetNoDelay(false)
+			write, read := func(b []byte) { send(t, nc, b) }, func(want []byte) { expect(t, nc, want) }
+			if kind == WS {
+				ws := dialThrough(t, "ws://"+h.addr[WS], func() net.Conn { return nc }, nil)
+				write = func(b []byte) { sendWS(t, ws, websocket.MessageBinary, b) }
+				read = func(want []byte) {
+					if _, got, err := ws.Read(t.Context()); err != nil || !bytes.Equal(got, want) {
+						t.Fatalf("read %x, %v", got, err)
+					}
+				}
+			}
+			write(connect)
+			read(connack)
+			for range testutil.Timeout / delayed {
+				write([]byte{0x40, 2, 0, 1}) // PUBACK
+				write(pingreq)
+				read(pingresp)
+			}
+		})
+	}
+}

@@ -1,0 +1,72 @@
+// Package retaindb lays out retained messages in a Pebble database: their keys, the search by topic
+// filter, and their quotas. Both stores use it.
+package retaindb
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+const (
+	pageSteps    = 10_000   // keys that are looked at for one page
+	recordWeight = 100      // bytes that a record counts beside its own
+	pieceBytes   = 16 << 10 // small values share pieces of memory of at most this size
+)
+
+// HasExpired reports whether a retained message is over at now. Times are Unix milliseconds. keep is how long a message is kept at most, in milliseconds; 0: no limit.
+func HasExpired(rec *store.Record, published, now, keep int64) bool {
+	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-published > keep
+}
+
+// DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a message that has expired.
+type DecodeRetained func(value []byte, rec *store.Record) (valid bool, err error)
+
+// FindRetained returns one page of the retained messages that filter matches, as the stores' method of that name does.
+// The messages stand in db under TopicKey(kind, topic).
+func FindRetained(db *pebble.DB, kind byte, filter, after string, maxBytes int, decode DecodeRetained) (recs []store.Record, next string, err error) {
+	p := page{left: maxBytes, decode: decode}
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
+	if err == nil {
+		next, err = walkTopics(it, kind, filter, after, pageSteps, p.addMessage)
+		err = errors.Join(err, it.Close())
+	}
+	if err != nil {
+		return nil, after, fmt.Errorf("read retained messages: %w", err)
+	}
+	return p.recs, next, nil
+}
+
+// page collects the records of one FindRetained.
+type page struct {
+	decode DecodeRetained
+	left   int // bytes that may still be taken
+	recs   []store.Record
+	piece  []byte // copies of the last values; the first piece fits its value exactly, since most pages have no other
+}
+
+// addMessage adds the message in value to the page, unless the page is full. The first message always fits.
+func (p *page) addMessage(value []byte) (full bool, err error) {
+	n, weight := len(p.recs), recordWeight+len(value)
+	if weight > p.left && n > 0 {
+		return true, nil
+	}
+	if n == cap(p.recs) {
+		p.recs = slices.Grow(p.recs, min(7*n, p.left/weight)+1) // append alone would move a page ten times
+	}
+	if len(p.piece)+len(value) > cap(p.piece) {
+		p.piece = make([]byte, 0, max(len(value), min(2*cap(p.piece), pieceBytes)))
+	}
+	start := len(p.piece)
+	p.recs, p.piece = p.recs[:n+1], append(p.piece, value...)
+	if valid, err := p.decode(slices.Clip(p.piece[start:]), &p.recs[n]); !valid || err != nil {
+		p.recs, p.piece = p.recs[:n], p.piece[:start] // the next message takes its memory
+		return false, err
+	}
+	p.left -= weight
+	return false, nil
+}

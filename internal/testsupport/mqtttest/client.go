@@ -1,0 +1,186 @@
+package mqtttest
+
+import (
+	"net"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Client is a connection that a test drives step by step. Its methods fail the test, so they must
+// be called on the test's goroutine. The connection is closed when the test ends.
+type Client struct {
+	*wire.Conn
+
+	// LastID is the packet identifier that was used last.
+	LastID uint16
+	// Lenient lets other packets arrive before the acknowledgement of a publish, as they do for a
+	// client that subscribes to its own topics.
+	Lenient bool
+
+	t      testing.TB
+	queued []any // packets that arrived while the client waited for another one
+}
+
+// Reader is a Client, or a type that embeds one.
+type Reader interface{ client() *Client }
+
+func (c *Client) client() *Client { return c }
+
+// New returns a client on an open connection. It sends nothing.
+func New(t testing.TB, nc net.Conn, v mqtt.Version) *Client {
+	t.Cleanup(func() { _ = nc.Close() })
+	return &Client{Conn: wire.New(nc, v), t: t}
+}
+
+// Dial opens a TCP connection. It sends nothing.
+func Dial(t testing.TB, addr string, v mqtt.Version) *Client {
+	t.Helper()
+	nc, err := net.DialTimeout("tcp", addr, testutil.Timeout)
+	testutil.Must(t, err)
+	return New(t, nc, v)
+}
+
+// Connect returns a client whose CONNECT was accepted.
+func Connect(t testing.TB, addr string, p *mqtt.Connect) *Client {
+	t.Helper()
+	c := Dial(t, addr, p.Version)
+	c.Handshake(p)
+	return c
+}
+
+// Handshake sends CONNECT, which must be accepted.
+func (c *Client) Handshake(p *mqtt.Connect) *mqtt.Connack {
+	c.t.Helper()
+	ack, err := Handshake(c.Conn, p)
+	if err != nil {
+		c.t.Fatalf("connect %.100q: %v", p.ClientID, err)
+	}
+	return ack
+}
+
+// MustSend sends packets in one write.
+func (c *Client) MustSend(packets ...wire.Packet) {
+	c.t.Helper()
+	if err := c.Send(packets...); err != nil {
+		c.t.Fatalf("send %T: %v", packets[0], err)
+	}
+}
+
+// SendBytes writes bytes that need not be a valid packet.
+func (c *Client) SendBytes(b []byte) {
+	c.t.Helper()
+	if _, err := c.Net().Write(b); err != nil {
+		c.t.Fatalf("send % x: %v", b, err)
+	}
+}
+
+// NextID returns a new packet identifier.
+func (c *Client) NextID() uint16 {
+	c.LastID++
+	return c.LastID
+}
+
+// Next returns the next packet.
+func (c *Client) Next() any {
+	c.t.Helper()
+	if len(c.queued) == 0 {
+		return c.read()
+	}
+	p := c.queued[0]
+	c.queued = c.queued[1:]
+	return p
+}
+
+func (c *Client) read() any {
+	c.t.Helper()
+	p, err := c.Read(testutil.Timeout)
+	if err != nil {
+		c.t.Fatalf("read a packet: %v", err)
+	}
+	return p
+}
+
+// Expect returns the next packet, which must be a P.
+func Expect[P any](r Reader) *P {
+	c := r.client()
+	c.t.Helper()
+	packet := c.Next()
+	p, ok := packet.(*P)
+	if !ok {
+		c.t.Fatalf("read %T, want %T: %+v", packet, new(P), packet)
+	}
+	return p
+}
+
+// Await returns the next packet that is a P. It discards the packets before it.
+func Await[P any](r Reader) *P {
+	c := r.client()
+	c.t.Helper()
+	for {
+		if p, ok := c.Next().(*P); ok {
+			return p
+		}
+	}
+}
+
+// awaitReply reads until a P arrives that matches, and queues the other packets for Next.
+func awaitReply[P any](c *Client, matches func(*P) bool) *P {
+	c.t.Helper()
+	for {
+		packet := c.read()
+		if p, ok := packet.(*P); ok && matches(p) {
+			return p
+		}
+		c.queued = append(c.queued, packet)
+	}
+}
+
+// Ping sends PINGREQ. PINGRESP must be the next packet, which shows that the broker has sent
+// nothing else.
+func (c *Client) Ping() {
+	c.t.Helper()
+	c.MustSend(wire.Ping{})
+	if p := c.Next(); p != any(wire.Ping{}) {
+		c.t.Fatalf("read %T before PINGRESP: %+v", p, p)
+	}
+}
+
+// Disconnect sends DISCONNECT and waits until the broker has closed the connection. That is the
+// only sign that the broker has read it.
+func (c *Client) Disconnect() {
+	c.t.Helper()
+	c.MustSend(&mqtt.Disconnect{})
+	c.ReadToEnd()
+}
+
+// Drop ends a TCP connection without a DISCONNECT, and waits until the broker has noticed.
+func (c *Client) Drop() {
+	c.t.Helper()
+	tcp, ok := c.Net().(*net.TCPConn)
+	if !ok {
+		c.t.Fatalf("cannot half-close a %T", c.Net())
+	}
+	testutil.Must(c.t, tcp.CloseWrite())
+	c.ReadToEnd()
+	_ = c.Close()
+}
+
+// ReadToEnd reads until the broker closes the connection, and returns the packets that arrived.
+func (c *Client) ReadToEnd() []any {
+	c.t.Helper()
+	all := c.queued
+	c.queued = nil
+	for {
+		p, err := c.Read(testutil.Timeout)
+		if IsClosed(err) {
+			return all
+		}
+		if err != nil {
+			c.t.Fatalf("the connection was not closed: %v; read %v", err, all)
+		}
+		all = append(all, p)
+	}
+}

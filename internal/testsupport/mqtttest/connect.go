@@ -1,0 +1,144 @@
+// Package mqtttest is the MQTT client of the tests. It works on single packets (package wire), so a
+// test can send and see exactly what it wants to.
+//
+// The functions in connect.go return errors and may be called on any goroutine. Two types build on
+// them. A Client goes through an exchange step by step on the test's goroutine, and fails the test
+// on any surprise. An Async acknowledges messages in the background and collects them in an Inbox.
+package mqtttest
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"syscall"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// Option changes a CONNECT packet.
+type Option = func(*mqtt.Connect)
+
+// Hello returns an MQTT 5 CONNECT without keep-alive, for a session that ends with its connection.
+func Hello(id string, options ...Option) *mqtt.Connect {
+	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), CleanStart: true, RequestProblem: true}
+	for _, apply := range options {
+		apply(p)
+	}
+	return p
+}
+
+// Persistent asks to resume the session, and to keep it after the connection ends.
+func Persistent(p *mqtt.Connect) {
+	p.CleanStart = false
+	if p.Version == mqtt.V5 {
+		p.SessionExpiry = 3600
+	}
+}
+
+// V311 selects MQTT 3.1.1.
+func V311(p *mqtt.Connect) { p.Version = mqtt.V311 }
+
+// RefusedError is a reason code with which the broker refused a packet.
+type RefusedError struct {
+	Code   mqtt.ReasonCode
+	Reason string
+}
+
+func (e *RefusedError) Error() string { return fmt.Sprintf("refused with %v: %s", e.Code, e.Reason) }
+
+// IsRefused reports whether err is a refusal with the given code.
+func IsRefused(err error, code mqtt.ReasonCode) bool {
+	var refused *RefusedError
+	return errors.As(err, &refused) && refused.Code == code
+}
+
+// IsClosed reports whether err means that a connection was closed, and not that a read timed out or
+// a packet was malformed.
+func IsClosed(err error) bool {
+	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+}
+
+// Open connects to addr and completes the handshake. The caller closes the connection.
+func Open(addr string, p *mqtt.Connect) (*wire.Conn, *mqtt.Connack, error) {
+	conn, err := wire.Dial(addr, p.Version)
+	if err != nil {
+		return nil, nil, err
+	}
+	ack, err := Handshake(conn, p)
+	if err != nil {
+		_ = conn.Close()
+		return nil, nil, fmt.Errorf("connect %.100q: %w", p.ClientID, err)
+	}
+	return conn, ack, nil
+}
+
+// OpenRetrying is Open for a node that may be waiting for RocketMQ. Like a real device, it tries
+// again while the answer is "server unavailable".
+func OpenRetrying(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
+	testutil.Within(testutil.Timeout, func() bool {
+		conn, ack, err = Open(addr, p)
+		return !IsRefused(err, mqtt.ServerUnavailable)
+	})
+	return conn, ack, err
+}
+
+// Handshake sends CONNECT and reads CONNACK. A refusal is a *RefusedError.
+func Handshake(conn *wire.Conn, p *mqtt.Connect) (*mqtt.Connack, error) {
+	ack, err := Call[mqtt.Connack](conn, p)
+	if err != nil {
+		return nil, err
+	}
+	if ack.Code != mqtt.Success {
+		return nil, &RefusedError{ack.Code, ack.Reason}
+	}
+	return ack, nil
+}
+
+// Call sends a packet and reads the next one, which must be a P.
+func Call[P any](conn *wire.Conn, request wire.Packet) (*P, error) {
+	if err := conn.Send(request); err != nil {
+		return nil, err
+	}
+	return Read[P](conn)
+}
+
+// Read reads the next packet, which must be a P.
+func Read[P any](conn *wire.Conn) (*P, error) {
+	packet, err := conn.Read(testutil.Timeout)
+	if err != nil {
+		return nil, fmt.Errorf("read %T: %w", new(P), err)
+	}
+	p, ok := packet.(*P)
+	if !ok {
+		return nil, fmt.Errorf("read %T, want %T: %+v", packet, new(P), packet)
+	}
+	return p, nil
+}
+
+// Subscription returns a SUBSCRIBE for filters at one QoS.
+func Subscription(id uint16, qos byte, filters ...string) *mqtt.Subscribe {
+	p := &mqtt.Subscribe{PacketID: id}
+	for _, f := range filters {
+		p.Filters = append(p.Filters, mqtt.SubscribeFilter{Filter: []byte(f), QoS: qos})
+	}
+	return p
+}
+
+// Disconnect sends DISCONNECT and waits until the broker has closed the connection. ended is closed
+// by the goroutine that reads conn when its read fails.
+//
+// MQTT does not answer a DISCONNECT, so the close is the only sign that the broker has read it. A
+// test that goes on before that races with the broker, which still delivers to the client.
+func Disconnect(conn *wire.Conn, ended <-chan struct{}) {
+	_ = conn.Send(&mqtt.Disconnect{}) // fails only if the connection has already ended
+	select {
+	case <-ended:
+	case <-time.After(testutil.Timeout): // the test has paused the broker
+	}
+	_ = conn.Close()
+	<-ended
+}
