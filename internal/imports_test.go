@@ -36,9 +36,10 @@ func allowed() map[string][]string {
 			"internal/config", "internal/ops/admin", "internal/ops/api", "internal/ops/console", "internal/ops/metrics",
 			"internal/ops/trace", "internal/protocol/listen", "internal/protocol/mqtt", "internal/protocol/remoting",
 			"internal/protocol/server", "internal/protocol/topic", "internal/protocol/wire", "internal/session",
-			"internal/session/events", "internal/session/router", "internal/store", "internal/store/changelog",
-			"internal/store/local", "internal/store/retained", "internal/store/rocketmq", "internal/store/rocketmq/cluster",
-			"internal/store/rocketmq/java", "internal/store/rocketmq/registry", "internal/store/rocketmq/retain",
+			"internal/session/events", "internal/session/limit", "internal/session/router", "internal/store",
+			"internal/store/changelog", "internal/store/local", "internal/store/retained", "internal/store/rocketmq",
+			"internal/store/rocketmq/cluster", "internal/store/rocketmq/java", "internal/store/rocketmq/registry",
+			"internal/store/rocketmq/retain",
 		},
 
 		// console shows it to people.
@@ -62,10 +63,10 @@ func allowed() map[string][]string {
 			"internal/protocol/mqtt", "internal/session",
 		},
 		"internal/session": {
-			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/cores",
-			"internal/base/throttle", "internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic",
-			"internal/session/cursor", "internal/session/inflight", "internal/session/router", "internal/session/share",
-			"internal/store",
+			"internal/access/acl", "internal/access/auth", "internal/access/ban", "internal/base/throttle",
+			"internal/ops/trace", "internal/protocol/mqtt", "internal/protocol/topic", "internal/session/cursor",
+			"internal/session/inflight", "internal/session/limit", "internal/session/pool", "internal/session/router",
+			"internal/session/share", "internal/session/sys", "internal/session/will", "internal/store",
 		},
 		// share is shared subscriptions: it knows clients by an interface, so no packets and no logins.
 		"internal/session/share": {
@@ -82,6 +83,10 @@ func allowed() map[string][]string {
 		"internal/session/inflight": {"internal/protocol/mqtt", "internal/store"},
 		// cursor is how far sessions and shared subscriptions have come in the queues, and reads pages from there.
 		"internal/session/cursor": {"internal/store"},
+		"internal/session/limit":  {"internal/protocol/mqtt"},
+		"internal/session/pool":   {"internal/base/cores"},
+		"internal/session/sys":    {"internal/store"},
+		"internal/session/will":   {"internal/base/throttle", "internal/protocol/mqtt", "internal/store"},
 
 		"internal/base/cores":     {},
 		"internal/base/redact":    {},
@@ -270,6 +275,10 @@ func forbidden() map[string][]string {
 		"internal/session":          {"net", "os"}, // driven by packets in and packets out
 		"internal/session/share":    {"net", "os"},
 		"internal/session/cursor":   {"net", "os"},
+		"internal/session/limit":    {},
+		"internal/session/pool":     {},
+		"internal/session/sys":      {},
+		"internal/session/will":     {},
 		"internal/store":            {"net", "os"},
 		"internal/access/auth":      {"internal/base/cores", "net", "os"},
 		// A codec: addresses are net/netip's.

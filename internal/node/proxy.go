@@ -24,6 +24,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -174,8 +175,8 @@ func (p *Node) sessionOptions() session.Options {
 			Sessions:        int64(c.MaxSessions),
 			SessionExpiry:   orNever(c.MaxSessionExpiry),
 			KeepAlive:       c.MaxKeepAlive,
-			Address:         session.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
-			User:            session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
+			Address:         limit.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
+			User:            limit.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
 			FailedLogins:    c.FailedLogins,
 			QueuedMessages:  c.QueuedMessages,
 			CatchUpBytes:    c.MaxCatchUpBytes,

@@ -17,9 +17,6 @@ const (
 	admissionTimeout = 5 * time.Second
 	// waitingPerSlot bounds the CONNECTs that wait, as a multiple of Limits.PendingConnects.
 	waitingPerSlot = 32
-	// slowConnect is the time after which a closed socket means that the client gave up. Before
-	// that, it may be a client that closes its side after sending and still reads the answer.
-	slowConnect = 500 * time.Millisecond
 )
 
 // needsStore reports whether CONNACK has to wait for a write. Other CONNECTs bypass admission, so
@@ -46,10 +43,6 @@ func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	}
 	return c.beginSession(p)
 }
-
-// hasGivenUp reports whether the client closed the connection while its CONNECT waited. Only the
-// reader goroutine calls it.
-func (c *Client) hasGivenUp() bool { return time.Since(c.opened) > slowConnect && c.conn.Gone() }
 
 func gaveUp() *mqtt.Error {
 	return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "the client closed the connection before CONNACK"}

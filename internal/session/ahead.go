@@ -17,18 +17,18 @@ type ahead struct {
 }
 
 // noteAheadLocked notes a retained message that is being sent for s, unless the tail is beyond it or s begins above it. At most maxOvertaken are noted: others may come twice.
-func (c *Client) noteAheadLocked(s *subscription, at store.Position) {
-	if len(c.out.ahead) < maxOvertaken && s.Wants(at) && at.Offset >= c.m.opts.Router.Done(at.Queue) {
-		c.out.ahead = append(c.out.ahead, ahead{&s.Subscription, at})
+func (rd *retainedDelivery) noteAheadLocked(s *subscription, at store.Position) {
+	if len(rd.ahead) < maxOvertaken && s.Wants(at) && at.Offset >= rd.env.opts.Router.Done(at.Queue) {
+		rd.ahead = append(rd.ahead, ahead{&s.Subscription, at})
 	}
 }
 
 // forgetAheadLocked forgets the messages that the tail is beyond.
-func (c *Client) forgetAheadLocked() {
-	c.out.ahead = slices.DeleteFunc(c.out.ahead, func(a ahead) bool { return a.at.Offset < c.m.opts.Router.Done(a.at.Queue) })
+func (rd *retainedDelivery) forgetAheadLocked() {
+	rd.ahead = slices.DeleteFunc(rd.ahead, func(a ahead) bool { return a.at.Offset < rd.env.opts.Router.Done(a.at.Queue) })
 }
 
 // wasAheadLocked reports whether the message at this place was sent for s already.
-func (c *Client) wasAheadLocked(s *router.Subscription, at store.Position) bool {
-	return slices.Contains(c.out.ahead, ahead{s, at})
+func (rd *retainedDelivery) wasAheadLocked(s *router.Subscription, at store.Position) bool {
+	return slices.Contains(rd.ahead, ahead{s, at})
 }

@@ -9,32 +9,30 @@ import (
 // Closed ends the connection for the session: what must outlive it is written, everything else forgotten. It may
 // wait for the store.
 func (c *Client) Closed(reason string) {
-	c.uncountConnection()
+	c.m.connections.Release(c.limitKey())
 	c.mu.Lock()
-	c.leaveTailLocked()
-	c.live.Store(false)
-	claimed := c.subs != nil
+	c.stopLocked(phaseEnded)
 	c.mu.Unlock()
-	if !claimed {
+	if c.holding() == holdsNothing {
 		c.markGone()
 		return
 	}
-	if c.loginEnds != 0 {
+	if c.login.loginEnds != 0 {
 		c.m.expiries.remove(c)
 	}
-	if c.recheck != nil {
+	if c.login.recheck != nil {
 		c.m.rechecks.remove(c)
 	}
 	c.m.log.Debug("client disconnected", "client", c.id, "peer", c.peer.Addr, "reason", reason)
 	c.disconnected(reason)
-	c.awaitBegins()
+	c.out.awaitBegins()
 	c.unroute()
 	willAt, spare := c.willAtEnd()
 	c.order.Lock()
 	defer c.order.Unlock()
 	ch := c.lastChange(willAt, spare)
 	if ch == nil {
-		if c.owner.Load() {
+		if c.holding() >= holdsOwnership {
 			c.m.opts.Store.Gone(c.id)
 		}
 		c.m.forget(c)
@@ -46,37 +44,12 @@ func (c *Client) Closed(reason string) {
 	}
 }
 
-// whenGone returns a channel that is closed once the end of the connection is written.
-func (c *Client) whenGone() <-chan struct{} {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.gone == nil {
-		c.gone = make(chan struct{})
-	}
-	return c.gone
-}
-
-var closedChannel = func() chan struct{} {
-	ch := make(chan struct{})
-	close(ch)
-	return ch
-}()
-
-func (c *Client) markGone() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.gone != nil {
-		close(c.gone)
-	}
-	c.gone = closedChannel
-}
-
 // leaves tells Options.Left where the session stands, as ch says.
 func (c *Client) leaves(ch *store.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var filters []string
-	for _, s := range c.subs {
+	for _, s := range c.subs.byName {
 		if s.share == "" {
 			filters = append(filters, s.Filter)
 		}
@@ -107,20 +80,20 @@ func (d detached) Appended(_ uint64, _ store.Position, err error) {
 			"hint", "after a restart unacknowledged messages are sent again")
 	}
 	if d.will {
-		d.c.m.publishAtOnce(d.c)
+		d.c.publishWill()
 	}
 	d.c.m.forget(d.c)
 }
 
 // unroute takes every subscription out of the router and gives back what groups handed to this member.
 func (c *Client) unroute() {
-	for _, s := range c.subs { // the reading goroutine has ended: nobody else changes it
+	for _, s := range c.subs.byName { // the reading goroutine has ended: nobody else changes it
 		if s.share == "" {
 			c.unrouteFrom(s)
 		}
 	}
-	c.leaveGroups()
-	for _, s := range c.subs {
+	c.member.leaveGroups()
+	for _, s := range c.subs.byName {
 		c.m.opts.Store.Unwatch(s.Filter)
 	}
 }
@@ -135,7 +108,7 @@ func (c *Client) lastChange(willAt int64, spare bool) *store.Change {
 	case c.expiry == 0 && willAt == store.AtOnce:
 		return &store.Change{Kind: store.Remove, Client: c.id, WillAt: willAt}
 	case c.expiry != 0 || willAt != 0: // without expiry: until the will is published
-		ch := c.progressLocked()
+		ch := c.out.progressLocked()
 		ch.Kind = store.Detach
 		ch.Follows, c.out.follows = false, false
 		ch.Expiry = c.expiry
@@ -146,7 +119,7 @@ func (c *Client) lastChange(willAt int64, spare bool) *store.Change {
 			ch.ExpiresAt = max(ch.ExpiresAt, willAt)
 		}
 		return ch
-	case c.recorded.Load():
+	case c.holding() >= holdsWill:
 		return &store.Change{Kind: store.Remove, Client: c.id}
 	}
 	return nil

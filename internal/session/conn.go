@@ -8,9 +8,6 @@ package session
 import (
 	"crypto/tls"
 	"net/netip"
-	"time"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
 // Conn is the connection of one client, as the session sees it; package server implements it. No method blocks or
@@ -47,27 +44,4 @@ type Peer struct {
 	TLS      *tls.ConnectionState // nil without TLS
 
 	ProxyCommonName string // see auth.Request
-}
-
-// driven is a Client as the server drives it:
-//
-//	c := manager.Accept(conn, peer)
-//	for each packet: if !c.Packet(h, body) { stop reading }   // one goroutine; body is valid during the call; may block: back pressure
-//	c.Bad(err)             // instead of Packet, when framing failed (mqtt.Error): answers and closes
-//	c.KeepAliveExpired()   // when 1.5 x c.KeepAlive() passed without a packet
-//	c.Drained()            // see Conn.Full
-//	c.Closed(reason)       // once, last, after the reading goroutine has returned from Packet; nothing more is sent, but after Conn.StopReading
-//
-// Before CONNECT was accepted, MaxPacket is 16 KiB; afterwards the configured maximum.
-type driven interface {
-	Packet(h mqtt.Header, body []byte) bool
-	Bad(err error)
-	MaxPacket() int
-	Connected() bool
-	KeepAlive() time.Duration // 0: none
-	KeepAliveExpired()
-	Drained()
-	Quiet()
-	Discarded(publishes int, truncated bool)
-	Closed(reason string)
 }

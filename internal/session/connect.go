@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"crypto/rand"
 	"encoding/hex"
 	"math"
@@ -10,12 +11,13 @@ import (
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
 // first handles the first packet, which must be CONNECT [MQTT-3.1.0-1].
 func (c *Client) first(h mqtt.Header, body []byte) bool {
-	if c.enhanced != nil {
+	if c.login.enhanced != nil {
 		return c.answerChallenge(h, body)
 	}
 	if h.Type != mqtt.CONNECT {
@@ -35,10 +37,10 @@ func (c *Client) first(h mqtt.Header, body []byte) bool {
 	}
 	fault := c.admit(&p)
 	if fault == nil {
-		if c.enhanced != nil {
+		if c.login.enhanced != nil {
 			return c.challenge(&p, h.Flags, body)
 		}
-		fault = c.loggedIn(c.authenticate(&p))
+		fault = c.login.loggedIn(c.login.authenticate(&p))
 	}
 	return c.welcome(&p, fault)
 }
@@ -46,7 +48,7 @@ func (c *Client) first(h mqtt.Header, body []byte) bool {
 // welcome begins the session of a client that has logged in. fault is not nil when it is refused already. It reports whether to read on.
 func (c *Client) welcome(p *mqtt.Connect, fault *mqtt.Error) bool {
 	if fault == nil {
-		fault = c.permitWill(p) // no failed login: the guard must not count it
+		fault = c.authz.permitWill(p) // no failed login: the guard must not count it
 	}
 	if fault == nil {
 		fault = c.beginAdmitted(p)
@@ -56,7 +58,7 @@ func (c *Client) welcome(p *mqtt.Connect, fault *mqtt.Error) bool {
 		c.refuse(fault.Code, fault.Reason)
 		return false
 	}
-	return c.live.Load()
+	return c.isLive()
 }
 
 // admit checks everything about a CONNECT that needs neither login nor session, and takes over its parameters. Not nil: it is refused.
@@ -66,7 +68,7 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.identify(p); fault != nil {
 		return fault
 	}
-	if fault := c.admitMethod(p); fault != nil {
+	if fault := c.login.admitMethod(p); fault != nil {
 		return fault
 	}
 	if fault := c.admitWill(p); fault != nil {
@@ -76,10 +78,10 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 	if most := limits.KeepAlive / time.Second; most > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > most) {
 		c.keepAlive = uint16(min(most, math.MaxUint16))
 	}
-	c.clientAliases = min(int(p.TopicAliasMaximum), limits.TopicAliases)
-	c.sendWindow = min(int(p.ReceiveMaximum), limits.SendWindow)
+	c.out.clientAliases = min(int(p.TopicAliasMaximum), limits.TopicAliases)
+	c.out.sendWindow = min(int(p.ReceiveMaximum), limits.SendWindow)
 	if p.Version != mqtt.V5 {
-		c.sendWindow = limits.SendWindow
+		c.out.sendWindow = limits.SendWindow
 		if !p.CleanStart {
 			p.SessionExpiry = neverExpires
 		}
@@ -97,7 +99,7 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 	if needsStore(p) && c.m.admission.Full() { // before a password is hashed
 		return c.m.tooManyConnects()
 	}
-	return c.admitAddress()
+	return c.m.connections.Attempt(c.peer.Addr, c.m.opts.Now())
 }
 
 func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
@@ -125,24 +127,25 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		return fault
 	}
 	c.mu.Lock()
-	c.subs = map[string]*subscription{} // from here on Closed gives the claim back
+	c.subs.byName = map[string]*subscription{}
+	c.acquire(holdsClientID)
 	c.mu.Unlock()
 	if fault := c.watchLogin(); fault != nil {
 		return fault
 	}
-	if fault := c.countConnection(); fault != nil {
+	if fault := c.m.connections.Acquire(c.limitKey(), c.m.opts.Now()); fault != nil {
 		return fault
 	}
-	c.followRules() // they may have changed before SetRules could find this client
+	c.authz.followRules() // they may have changed before SetRules could find this client
 	early, fault := c.checkStoredSession(p)
 	if fault != nil {
 		return fault
 	}
-	will := willOf(p)
-	if will != nil {
-		will.Granted = c.may.Load().MayPublish(will.Topic).Own
+	w := will.FromConnect(p)
+	if w != nil {
+		w.Granted = c.authz.may.Load().MayPublish(w.Topic).Own
 	}
-	old, err := c.connect(p, early, will)
+	old, err := c.connect(p, early, w)
 	if err != nil {
 		return c.storeRefuses(err)
 	}
@@ -152,7 +155,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 		}
 		return fault
 	}
-	if c.accept(p, old, will) {
+	if c.accept(p, old, w) {
 		c.connected(p.CleanStart, old != nil)
 		c.countFlapping()
 	}
@@ -169,10 +172,10 @@ func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
 	if other == nil || other.principal != c.principal { // claim refuses another user's client ID
 		return nil
 	}
-	if c.loginHolds != nil && !c.loginHolds() {
+	if c.login.loginHolds != nil && !c.login.loginHolds() {
 		return loginGone()
 	}
-	if fault := c.checkConnectionQuota(other); fault != nil {
+	if fault := c.m.connections.CheckTakeover(c.limitKey(), other.limitKey()); fault != nil {
 		return fault
 	}
 	stored, err := c.m.opts.Store.Load(c.id)
@@ -185,11 +188,11 @@ func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
 // prepareSession does what remains between the store's answer and CONNACK. early is the session as
 // it was checked, and old the one that is resumed. A non-nil result refuses the CONNECT.
 func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
-	if fault := c.judgeStored(old); fault != nil { // another node may have changed the subscriptions
+	if fault := c.authz.judgeStored(old); fault != nil { // another node may have changed the subscriptions
 		return fault
 	}
-	if c.judged != nil {
-		c.judged.askedAtConnect = nil
+	if c.authz.judged != nil {
+		c.authz.judged.askedAtConnect = nil
 	}
 	if old != nil {
 		if err := c.watchAgain(old); err != nil {
@@ -209,7 +212,7 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 	}
 	// If the CONNECT cancelled a will, it is accepted anyway. Its own will then reports that the
 	// client has gone, which nothing else would.
-	if !cancelsWill(early) && c.hasGivenUp() {
+	if !will.MayCancel(early) && c.hasGivenUp() {
 		return gaveUp()
 	}
 	return nil
@@ -228,25 +231,26 @@ func (c *Client) storeRefuses(err error) *mqtt.Error {
 }
 
 // accept answers with CONNACK and resumes what the session owes, in that order. old is nil for a session that begins. It reports whether it has answered.
-func (c *Client) accept(p *mqtt.Connect, old *store.Session, will *store.Will) (accepted bool) {
+func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (accepted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	accepted = !c.ended // by a takeover, or the stop of the server
+	accepted = !c.hasEnded() // by a takeover, or the stop of the server
 	if accepted {
 		c.m.stats.Connects.Add(1)
 		c.since = c.m.opts.Wall().UnixMilli()
-		c.will = will
+		c.will = w
 		if old == nil {
 			c.routeP2PLocked() // messages for the client wait for CONNACK: c.mu is held
 			if len(c.out.resend) > 0 {
-				c.m.work.schedule(c)
+				c.schedule()
 			}
 		}
 		a := c.connack(p, c.expiry)
 		a.SessionPresent = old != nil // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
-		c.live.Store(true)            // first: a client that has its CONNACK is found by Manager.Client
+		superseded := c.phase() == phaseSuperseded
+		c.setPhaseLocked(phaseLive) // first: a client that has its CONNACK is found by Manager.Client
 		c.sendPacketLocked(a)
-		if c.overtaken {
+		if superseded {
 			c.endLocked(mqtt.SessionTakenOver, connectedAgain)
 		}
 	}
@@ -269,8 +273,8 @@ func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	if !c.m.opts.Capabilities.Retain {
 		a.RetainAvailable = new(false)
 	}
-	if c.enhanced != nil { // [MQTT-4.12.0-5]
-		a.AuthMethod, a.AuthData = []byte(c.enhanced.method), c.enhanced.data
+	if c.login.enhanced != nil { // [MQTT-4.12.0-5]
+		a.AuthMethod, a.AuthData = []byte(c.login.enhanced.method), c.login.enhanced.data
 	}
 	if len(p.ClientID) == 0 {
 		a.AssignedClientID = c.id // [MQTT-3.1.3-7]
@@ -284,31 +288,46 @@ func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	return a
 }
 
-// refuse answers a CONNECT that is not accepted, and closes [MQTT-3.1.4-5] [MQTT-3.2.2-5].
-func (c *Client) refuse(code mqtt.ReasonCode, reason string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.refuseLocked(code, reason)
+// challenge begins the login of a CONNECT that was admitted. It reports whether to read on.
+func (c *Client) challenge(p *mqtt.Connect, flags byte, body []byte) bool {
+	c.login.enhanced.connect, c.login.enhanced.flags = bytes.Clone(body), flags
+	return c.stepLogin(p.AuthData)
 }
 
-// refuseLocked is refuse on any goroutine, once the client id is claimed.
-func (c *Client) refuseLocked(code mqtt.ReasonCode, reason string) {
-	if c.ended {
-		return
+// answerChallenge handles what comes before CONNACK.
+func (c *Client) answerChallenge(h mqtt.Header, body []byte) bool {
+	if h.Type == mqtt.DISCONNECT {
+		return false
 	}
-	c.ended = true
-	if c.judged != nil {
-		c.judged.stop()
+	if h.Type != mqtt.AUTH {
+		c.Bad(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "a packet that is not AUTH before the login is over"}) // [MQTT-3.1.2-30]
+		return false
 	}
-	c.m.stats.Refused[refusal(code)].Add(1)
-	if c.version != 0 { // else it was no CONNECT: nothing is sent
-		a := &mqtt.Connack{Code: code}
-		if c.version == mqtt.V5 && c.problem {
-			a.Reason = reason
-		}
-		if c.version == mqtt.V5 || code != mqtt.MalformedPacket && code != mqtt.ProtocolError { // [MQTT-3.1.4-1 in 3.1.1]
-			c.sendPacketLocked(a)
-		}
+	a, err := c.login.authPacket(h, body)
+	if err == nil && a.Code != mqtt.ContinueAuthentication {
+		err = errWrongStep() // [MQTT-4.12.0-3]
 	}
-	c.conn.Close()
+	if err != nil {
+		c.Bad(err)
+		return false
+	}
+	return c.stepLogin(a.Data)
+}
+
+// stepLogin hands the exchange what the client says, and answers. When it is over, so is CONNECT.
+func (c *Client) stepLogin(data []byte) bool {
+	e := c.login.enhanced
+	answer, who, result := e.exchange.Step(data)
+	if result == auth.Continues {
+		c.login.sendAuth(mqtt.ContinueAuthentication, answer) // [MQTT-4.12.0-2]
+		return true
+	}
+	var p mqtt.Connect
+	err := p.Decode(0, e.flags, e.connect)
+	e.exchange, e.connect, e.data = nil, nil, answer
+	if err != nil { // it was decoded before
+		c.Bad(err)
+		return false
+	}
+	return c.welcome(&p, c.login.loggedIn(c.login.identified(who, result, &p)))
 }

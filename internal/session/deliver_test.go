@@ -325,7 +325,7 @@ func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	if len(recs) != 1 {
 		t.Fatal(recs)
 	}
-	sub.c.Deliver(&recs[0], []*router.Subscription{&sub.c.subs["t/+"].Subscription})
+	sub.c.Deliver(&recs[0], []*router.Subscription{&sub.c.subs.byName["t/+"].Subscription})
 	sub.nothing()
 }
 

@@ -37,6 +37,7 @@ func (m *Manager) refuseMore() []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closing = true
+	m.wills.BeginShutdown()
 	all := make([]*Client, 0, len(m.clients))
 	for _, c := range m.clients {
 		all = append(all, c)
@@ -65,15 +66,12 @@ func (m *Manager) sendAway(ctx context.Context, clients []*Client) {
 func (c *Client) stopReading() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.live.Load() {
+	if !c.isLive() {
 		c.endLocked(mqtt.ServerShuttingDown, stopping)
 		return
 	}
 	c.ending = Ending{ByServer, mqtt.ServerShuttingDown, stopping}
-	c.leaveTailLocked()
-	c.in.wake()
-	c.live.Store(false)
-	c.unaware = true
+	c.stopLocked(phaseDraining)
 	c.conn.StopReading()
 }
 
@@ -81,8 +79,8 @@ func (c *Client) stopReading() {
 func (c *Client) sayStopping() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.unaware {
-		c.unaware = false
+	if c.phase() == phaseDraining {
+		c.setPhaseLocked(phaseEnded)
 		c.closeConnLocked(true)
 	}
 }

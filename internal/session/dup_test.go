@@ -54,7 +54,7 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 	pub.send(other, "overtakes", 1)
 	sub.accept(sub.wantPublish(other, "overtakes", 1))
 	sub.Close()
-	testutil.Eventually(t, "end", func() bool { sub.c.mu.Lock(); defer sub.c.mu.Unlock(); return sub.c.ended })
+	testutil.Eventually(t, "end", func() bool { sub.c.mu.Lock(); defer sub.c.mu.Unlock(); return sub.c.hasEnded() })
 	release()
 	sub.gone()
 	sub, _ = b.connect(mqtt.V5, "sub", keep)

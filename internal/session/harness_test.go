@@ -61,7 +61,10 @@ type broker struct {
 }
 
 // clock is the time of a test; it stands still until it is moved.
-type clock struct{ ms atomic.Int64 }
+type clock struct {
+	ms      atomic.Int64
+	started time.Time // see runningClock
+}
 
 func newClock() *clock {
 	c := &clock{}
@@ -69,7 +72,17 @@ func newClock() *clock {
 	return c
 }
 
-func (c *clock) now() time.Time        { return time.UnixMilli(c.ms.Load()) }
+// runningClock makes the broker's clock advance in real time, for tests that wait for timers.
+func runningClock(b *broker) { b.clock.started = time.Now() }
+
+func (c *clock) now() time.Time {
+	now := time.UnixMilli(c.ms.Load())
+	if c.started.IsZero() {
+		return now
+	}
+	return now.Add(time.Since(c.started))
+}
+
 func (c *clock) move(by time.Duration) { c.ms.Add(by.Milliseconds()) }
 
 type everybody struct{}

@@ -206,22 +206,22 @@ func TestSubscribeNeedsTheJudge(t *testing.T) {
 func TestJudgeIsAskedAgain(t *testing.T) {
 	j := &judge{}
 	log := &lines{}
-	b := newBroker(t, meta, judgedBy(j), logTo(log), func(b *broker) { b.judgeAgain = 20 * time.Millisecond })
+	b := newBroker(t, meta, judgedBy(j), logTo(log), runningClock, func(b *broker) { b.judgeAgain = 20 * time.Millisecond })
 	me, _ := b.connect(mqtt.V5, "me", as("me"), withWill(0, func(w *mqtt.Will) { w.Topic = []byte("a/will") }))
 	me.subscribe("a/#", 1)
 	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 	pub.subscribe("a/will", 1)
-	allowed := func() bool { return len(me.c.may.Load().Refused()) == 0 }
+	allowed := func() bool { return len(me.c.authz.may.Load().Refused()) == 0 }
 	j.say(func() { j.no = []string{"a"} })
-	testutil.Eventually(t, "the right is taken back", func() bool { return !allowed() && me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is taken back", func() bool { return !allowed() && me.c.authz.judged.noWill.Load() })
 	log.wantLine(t, `msg="subscription refused"`, "filter=a/#", "rule=http://judge/acl")
 	pub.send("a/1", "m", 1)
 	j.say(func() { j.no = nil })
-	testutil.Eventually(t, "the right is given again", func() bool { return allowed() && !me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is given again", func() bool { return allowed() && !me.c.authz.judged.noWill.Load() })
 	pub.send("a/2", "m", 1)
 	me.gets("a/2")
 	j.say(func() { j.no = []string{"a"} })
-	testutil.Eventually(t, "the right is taken back", func() bool { return me.c.judged.noWill.Load() })
+	testutil.Eventually(t, "the right is taken back", func() bool { return me.c.authz.judged.noWill.Load() })
 	me.gone()
 	pub.nothing()
 }
@@ -234,7 +234,7 @@ func TestJudgeNow(t *testing.T) {
 	me.subscribe("a", 1)
 	j.say(func() { j.no = []string{"a"} })
 	b.m.JudgeNow()
-	testutil.Eventually(t, "the right is taken back", func() bool { return len(me.c.may.Load().Refused()) == 1 })
+	testutil.Eventually(t, "the right is taken back", func() bool { return len(me.c.authz.may.Load().Refused()) == 1 })
 }
 
 // While a client waits for an answer others are served, and its end ends the waiting.

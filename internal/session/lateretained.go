@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
-	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -16,61 +15,46 @@ import (
 // maxLateRetained bounds the replays of a connection to which late messages are added, each as one. Beyond it the client takes nothing: they are dropped and counted.
 const maxLateRetained = 1000
 
-// sendLateRetained is store.Events.RetainedLate.
-func (m *Manager) sendLateRetained(rec *store.Record) {
-	if !m.opts.Capabilities.Retain {
-		return
-	}
-	told := map[*Client]bool{}
-	m.opts.Router.Match(rec.Topic, func(s *router.Subscription) {
-		if c, ok := s.Target.(*Client); ok && !told[c] {
-			told[c] = true
-			c.sendLateRetained(rec)
-		}
-	})
-}
-
 // missesRetainedLocked says that a retained message, which came to be known now, was not sent for this subscription and should have been.
 func (s *subscription) missesRetainedLocked(at store.Position) bool {
 	return s.retainHandling <= retainIfNew && (cursor.Below(at, s.Start) || cursor.Below(at, s.routed) && !slices.Contains(s.between, at))
 }
 
 // sendLateRetained has rec sent for the subscriptions that begin above it.
-func (c *Client) sendLateRetained(rec *store.Record) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.ended {
+func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
+	rd.mu.Lock()
+	defer rd.mu.Unlock()
+	if rd.hasEnded() {
 		return
 	}
 	var begun []*subscription
-	for _, is := range c.subscriptionIndexLocked().match(nil, rec.Topic) {
-		if s := c.subs[is.Filter]; s != nil && &s.Subscription == is && s.missesRetainedLocked(rec.Position) {
+	for _, is := range rd.out.subs.indexLocked(rd.id).match(nil, rec.Topic) {
+		if s := rd.out.subs.byName[is.Filter]; s != nil && &s.Subscription == is && s.missesRetainedLocked(rec.Position) {
 			begun = append(begun, s)
 		}
 	}
 	if len(begun) == 0 {
 		return
 	}
-	o := &c.out
-	if len(o.replays) >= maxLateRetained {
-		c.m.stats.Dropped[DropFull].Add(1)
+	if len(rd.replays) >= maxLateRetained {
+		rd.env.stats.Dropped[DropFull].Add(1)
 		return
 	}
-	if o.overtaken == nil {
-		o.overtaken = map[string]uint64{}
+	if rd.overtaken == nil {
+		rd.overtaken = map[string]uint64{}
 	}
-	if len(o.replays) > 0 { // what they have of this topic is older
-		o.overtaken[rec.Topic] = o.lastReplay
+	if len(rd.replays) > 0 { // what they have of this topic is older
+		rd.overtaken[rec.Topic] = rd.lastReplay
 	}
 	for _, s := range begun {
-		before := slices.ContainsFunc(o.replays, func(r *replay) bool { return r.sub == s && !r.late })
+		before := slices.ContainsFunc(rd.replays, func(r *replay) bool { return r.sub == s && !r.late })
 		if before && len(rec.Payload) == 0 { // what it ends is not sent, see overtaken
 			continue
 		}
-		o.lastReplay++
-		o.replays = append(o.replays, &replay{
-			sub: s, number: o.lastReplay, routed: true, begun: true, read: true, late: !before, recs: []store.Record{*rec},
+		rd.lastReplay++
+		rd.replays = append(rd.replays, &replay{
+			sub: s, number: rd.lastReplay, routed: true, begun: true, read: true, late: !before, recs: []store.Record{*rec},
 		})
 	}
-	c.m.work.schedule(c)
+	rd.schedule()
 }

@@ -43,7 +43,7 @@ func (c *Client) migrateUnacknowledged(old *store.Session) error {
 		c.out.window.Add(inflight.Entry{Inflight: store.Inflight{QoS: 1, At: at}}, len(list))
 	}
 	c.out.resend = c.out.window.InOrder()
-	ch := c.progressLocked()
+	ch := c.out.progressLocked()
 	c.mu.Unlock()
 	return c.m.change(ch)
 }
@@ -93,7 +93,7 @@ func (c *Client) rewindLocked(s *subscription) {
 		if p.Since != 0 || now <= at.Offset { // it is read from before that anyway
 			continue
 		}
-		for _, other := range c.subs {
+		for _, other := range c.subs.byName {
 			if other != s && other.share == "" && other.beginAtLocked(store.Position{Queue: at.Queue, Offset: now}) {
 				s.moved = append(s.moved, other)
 			}
@@ -107,22 +107,11 @@ func (c *Client) rewindLocked(s *subscription) {
 
 // recordAllLocked has the QoS 2 messages recorded that wait for it, before s goes back. It releases c.mu in between.
 func (c *Client) recordAllLocked(s *subscription) {
-	for len(s.missing) > 0 && len(c.out.records) > 0 && !c.ended {
+	for len(s.missing) > 0 && len(c.out.records) > 0 && !c.hasEnded() {
 		c.mu.Unlock()
-		c.beginAll()
+		c.out.beginAll()
 		c.mu.Lock()
 	}
-}
-
-// noteBegun2Locked notes, for rewindLocked, that a QoS 2 delivery of the record at p is begun.
-func (o *outgoing) noteBegun2Locked(p store.Position) {
-	for i := range o.first2 {
-		if o.first2[i].Queue == p.Queue {
-			o.first2[i].Offset = max(o.first2[i].Offset, p.Offset+1)
-			return
-		}
-	}
-	o.first2 = append(o.first2, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
 }
 
 // beginAtLocked moves the start of s in one queue on, and reports whether it was below.
@@ -146,7 +135,7 @@ func (c *Client) storeBack(s *subscription) {
 		return
 	}
 	c.mu.Lock()
-	changes := []*store.Change{c.progressLocked()}
+	changes := []*store.Change{c.out.progressLocked()}
 	for _, other := range s.moved {
 		changes = append(changes, &store.Change{Kind: store.Subscribe, Client: c.id, Subscription: other.stored()})
 	}

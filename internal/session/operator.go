@@ -18,7 +18,7 @@ func (c *Client) Disconnect() { c.end(mqtt.AdministrativeAction, byOperator) }
 // EndSession ends the connection of a client, if it is connected to this process, and deletes its session. It returns false when there is neither. store.ErrTaken: another
 // process has the client connected.
 func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err error) {
-	own := &Client{m: m, id: id, gone: make(chan struct{}), ended: true}
+	own := newPlaceholder(m, id)
 	for {
 		m.mu.Lock()
 		old := m.clients[id]
@@ -70,4 +70,12 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 		return false, storeFault(err)
 	}
 	return msg.Retain, nil
+}
+
+// SetStatus replaces the $SYS values, which are keyed by topic, and sends those that have changed to
+// their subscribers at QoS 0.
+func (m *Manager) SetStatus(values map[string]string) {
+	if changed := m.sys.Set(values); len(changed) > 0 {
+		m.opts.Router.Deliver(changed)
+	}
 }

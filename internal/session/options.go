@@ -10,6 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -92,7 +93,7 @@ type Limits struct {
 	Sessions         int64         // sessions that outlive their connection, of all clients [1,000,000]
 	SessionExpiry    time.Duration // longest a session outlives its connection [7 days]; negative: for ever
 	KeepAlive        time.Duration // longest keep-alive [none]
-	Address, User    Quota         // of one address, and of one user that has logged in [none]
+	Address, User    limit.Quota   // of one address, and of one user that has logged in [none]
 	FailedLogins     int           // in a row from one address, before only ten a second are looked at [any number]
 	QueuedMessages   int           // messages that a session receives of those that arrived while it was offline [all]
 	CatchUpBytes     int64         // of large payloads that were read from the log and wait for slow clients [128 MiB]

@@ -25,7 +25,7 @@ const (
 	heldOverhead   = 256      // bytes that a held message takes beside its topic and payload
 )
 
-// ordering holds the messages that wait for older ones of their topic. Client.mu guards it.
+// ordering holds the messages that wait for older ones of their topic. link.mu guards it.
 type ordering struct {
 	unsent2       map[string]unsent2             // by topic
 	backlog       map[store.Queue][]*heldMessage // QoS 0 messages that wait for the session to catch up
@@ -53,43 +53,43 @@ func heldSize(rec *store.Record) int {
 
 // holdLocked copies a delivery. It returns false for a QoS 0 message that exceeds the limits; the
 // send window bounds the others.
-func (c *Client) holdLocked(rec *store.Record, d *delivery, id uint16, after int64) (heldMessage, bool) {
-	h := heldMessage{beginning{delivery: *d, id: id, rec: *rec, may: c.may.Load()}, after}
+func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after int64) (heldMessage, bool) {
+	h := heldMessage{beginning{delivery: *d, id: id, rec: *rec, may: out.authz.may.Load()}, after}
 	h.ids = slices.Clone(d.ids)
 	if d.qos > 0 {
 		return h, true
 	}
 	size := heldSize(rec)
-	if c.out.order.bytes+size > maxHeldQoS0 || c.m.heldQoS0.Load() > maxAllHeldQoS0 {
+	if out.ordering.bytes+size > maxHeldQoS0 || out.env.heldQoS0.Load() > maxAllHeldQoS0 {
 		return h, false
 	}
-	c.countHeldLocked(size)
+	out.countHeldLocked(size)
 	h.rec.Payload, h.rec.Forward = bytes.Clone(rec.Payload), bytes.Clone(rec.Forward) // the store only lends them
 	return h, true
 }
 
-func (c *Client) countHeldLocked(size int) {
-	c.out.order.bytes += size
-	c.m.heldQoS0.Add(int64(size))
+func (out *sender) countHeldLocked(size int) {
+	out.ordering.bytes += size
+	out.env.heldQoS0.Add(int64(size))
 }
 
 // releaseQoS0Locked ends the hold on a QoS 0 message, and reports whether the client may still
 // read it.
-func (c *Client) releaseQoS0Locked(h *heldMessage) bool {
-	c.countHeldLocked(-heldSize(&h.rec))
-	return h.may == c.may.Load() || c.mayHaveLocked(&h.rec, h.group)
+func (out *sender) releaseQoS0Locked(h *heldMessage) bool {
+	out.countHeldLocked(-heldSize(&h.rec))
+	return h.may == out.authz.may.Load() || out.mayHaveLocked(&h.rec, h.group)
 }
 
 // dropHeldLocked discards the held messages when the connection ends.
-func (c *Client) dropHeldLocked() {
-	c.countHeldLocked(-c.out.order.bytes)
-	c.out.order = ordering{}
+func (out *sender) dropHeldLocked() {
+	out.countHeldLocked(-out.ordering.bytes)
+	out.ordering = ordering{}
 }
 
 // noteUnsent2Locked notes a QoS 2 delivery that cannot be sent at once. noteSent2Locked must
 // follow.
-func (c *Client) noteUnsent2Locked(topic string, d *delivery) {
-	o := &c.out.order
+func (out *sender) noteUnsent2Locked(topic string, d *delivery) {
+	o := &out.ordering
 	if d.unsent {
 		return
 	}
@@ -102,17 +102,17 @@ func (c *Client) noteUnsent2Locked(topic string, d *delivery) {
 }
 
 // noteSent2Locked notes that a QoS 2 delivery was sent or given up, and sends what waited for it.
-func (c *Client) noteSent2Locked(topic string, d *delivery) {
-	o := &c.out.order
+func (out *sender) noteSent2Locked(topic string, d *delivery) {
+	o := &out.ordering
 	t, found := o.unsent2[topic]
 	if !d.unsent || !found {
 		return
 	}
 	for t.sent++; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
 		h := &t.held[0]
-		e := c.out.window.Get(h.id)
-		if h.qos == 0 && c.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !c.isWithdrawnLocked(&h.beginning, e) {
-			c.write(&h.rec, &h.delivery, h.id)
+		e := out.window.Get(h.id)
+		if h.qos == 0 && out.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !out.isWithdrawnLocked(&h.beginning, e) {
+			out.write(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
 	}
@@ -124,58 +124,58 @@ func (c *Client) noteSent2Locked(topic string, d *delivery) {
 }
 
 // writeInOrderLocked writes a message of QoS 0 or 1 after the unsent QoS 2 messages of its topic.
-func (c *Client) writeInOrderLocked(rec *store.Record, d *delivery, id uint16) {
-	t, found := c.out.order.unsent2[rec.Topic]
+func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16) {
+	t, found := out.ordering.unsent2[rec.Topic]
 	if !found {
-		c.write(rec, d, id)
+		out.write(rec, d, id)
 		return
 	}
-	h, ok := c.holdLocked(rec, d, id, t.begun)
+	h, ok := out.holdLocked(rec, d, id, t.begun)
 	if !ok {
-		c.m.stats.Dropped[DropFull].Add(1)
+		out.env.stats.Dropped[DropFull].Add(1)
 		return
 	}
 	t.held = append(t.held, h)
-	c.out.order.unsent2[rec.Topic] = t
+	out.ordering.unsent2[rec.Topic] = t
 }
 
 // holdLiveLocked holds a live QoS 0 message that might overtake one in the session's backlog. It
 // returns false if the message is to be sent now.
-func (c *Client) holdLiveLocked(rec *store.Record, d *delivery, subs []*router.Subscription) bool {
-	follows := c.out.order.backlogTopics[rec.Topic] > 0
-	if !follows && (!rec.Retain || !c.hasBacklogLocked(rec.Queue, subs)) {
+func (out *sender) holdLiveLocked(rec *store.Record, d *delivery, subs []*router.Subscription) bool {
+	follows := out.ordering.backlogTopics[rec.Topic] > 0
+	if !follows && (!rec.Retain || !out.hasBacklogLocked(rec.Queue, subs)) {
 		return false
 	}
 	after := rec.Offset
 	if after < 0 { // the embedded store does not give QoS 0 an offset
-		after = c.m.opts.Store.Next(rec.Queue)
+		after = out.env.opts.Store.Next(rec.Queue)
 	}
-	if c.holdForBacklogLocked(rec, d, after) {
-		c.noteOvertakenLocked(rec)
+	if out.holdForBacklogLocked(rec, d, after) {
+		out.retained.noteOvertakenLocked(rec)
 		return true
 	}
 	if follows { // it must not overtake another QoS 0 message [MQTT-4.6.0-5]
-		c.m.stats.Dropped[DropFull].Add(1)
+		out.env.stats.Dropped[DropFull].Add(1)
 	}
 	return follows
 }
 
 // holdReplayedLocked is holdLiveLocked for a retained QoS 0 message that a subscription begins
 // with.
-func (c *Client) holdReplayedLocked(r *replay, rec *store.Record, d *delivery) bool {
+func (out *sender) holdReplayedLocked(r *replay, rec *store.Record, d *delivery) bool {
 	after := rec.Offset
 	if after < 0 {
 		after = r.readAt
 	}
-	p := c.out.cursors.Find(rec.Queue)
-	return r.sub.QoS > 0 && p != nil && !p.Live && p.Next < after && c.holdForBacklogLocked(rec, d, after)
+	p := out.cursors.Find(rec.Queue)
+	return r.sub.QoS > 0 && p != nil && !p.Live && p.Next < after && out.holdForBacklogLocked(rec, d, after)
 }
 
 // holdForBacklogLocked holds a QoS 0 message until the session has read its queue up to after. It
 // returns false if too much is held already.
-func (c *Client) holdForBacklogLocked(rec *store.Record, d *delivery, after int64) bool {
-	o := &c.out.order
-	h, ok := c.holdLocked(rec, d, 0, after)
+func (out *sender) holdForBacklogLocked(rec *store.Record, d *delivery, after int64) bool {
+	o := &out.ordering
+	h, ok := out.holdLocked(rec, d, 0, after)
 	if !ok {
 		return false
 	}
@@ -190,17 +190,17 @@ func (c *Client) holdForBacklogLocked(rec *store.Record, d *delivery, after int6
 }
 
 // hasBacklogLocked reports whether older messages for one of subs may be waiting in queue q.
-func (c *Client) hasBacklogLocked(q store.Queue, subs []*router.Subscription) bool {
-	p := c.out.cursors.Find(q)
+func (out *sender) hasBacklogLocked(q store.Queue, subs []*router.Subscription) bool {
+	p := out.cursors.Find(q)
 	return p != nil && !p.Live && slices.ContainsFunc(subs, func(s *router.Subscription) bool { return s.QoS > 0 })
 }
 
 // sendHeldBeforeLocked sends the held QoS 0 messages that come before the position at. It returns
 // false if the connection has no room for all of them.
-func (c *Client) sendHeldBeforeLocked(at store.Position) bool {
-	o := &c.out.order
+func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
+	o := &out.ordering
 	for held := o.backlog[at.Queue]; len(held) > 0 && held[0].after <= at.Offset; held = o.backlog[at.Queue] {
-		if c.conn.Full() {
+		if out.conn.Full() {
 			return false
 		}
 		h := held[0]
@@ -208,8 +208,8 @@ func (c *Client) sendHeldBeforeLocked(at store.Position) bool {
 		if o.backlogTopics[h.rec.Topic]--; o.backlogTopics[h.rec.Topic] == 0 {
 			delete(o.backlogTopics, h.rec.Topic)
 		}
-		if c.releaseQoS0Locked(h) {
-			c.writeQoS0Locked(&h.rec, &h.delivery)
+		if out.releaseQoS0Locked(h) {
+			out.writeQoS0Locked(&h.rec, &h.delivery)
 		}
 	}
 	if len(o.backlogTopics) == 0 {
@@ -220,12 +220,46 @@ func (c *Client) sendHeldBeforeLocked(at store.Position) bool {
 
 // sendCaughtUpHeldLocked sends the held QoS 0 messages that the session has caught up with. If the
 // connection is full, Drained schedules the rest.
-func (c *Client) sendCaughtUpHeldLocked() {
-	for q := range c.out.order.backlog {
+func (out *sender) sendCaughtUpHeldLocked() {
+	for q := range out.ordering.backlog {
 		at := store.Position{Queue: q, Offset: store.UnknownEnd}
-		if p := c.out.cursors.Find(q); p != nil && !p.Live {
+		if p := out.cursors.Find(q); p != nil && !p.Live {
 			at.Offset = p.Next
 		}
-		c.sendHeldBeforeLocked(at)
+		out.sendHeldBeforeLocked(at)
+	}
+}
+
+// passesReadCheckLocked reports whether a QoS 0 message can be sent now. If it has to wait, it is
+// queued.
+func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
+	state, o := out.authz.checkReadLocked(rec.Topic), &out.ordering
+	if state == readDenied || state == readAllowed && len(o.unchecked) == 0 {
+		return state == readAllowed
+	}
+	if h, ok := out.holdLocked(rec, d, 0, 0); ok {
+		o.unchecked = append(o.unchecked, h)
+	} else {
+		out.env.stats.Dropped[DropFull].Add(1)
+	}
+	return false
+}
+
+// sendCheckedLocked sends the held QoS 0 messages whose topics have been authorized in the meantime.
+func (out *sender) sendCheckedLocked() {
+	o := &out.ordering
+	for !out.hasEnded() && len(o.unchecked) > 0 {
+		h := &o.unchecked[0]
+		state := out.authz.checkReadLocked(h.rec.Topic)
+		if state == readPending {
+			for i := range min(len(o.unchecked), maxReadBatch) {
+				out.authz.checkReadLocked(o.unchecked[i].rec.Topic)
+			}
+			break
+		}
+		if out.releaseQoS0Locked(h) && state == readAllowed {
+			out.writeInOrderLocked(&h.rec, &h.delivery, 0)
+		}
+		*h, o.unchecked = heldMessage{}, o.unchecked[1:]
 	}
 }

@@ -41,7 +41,7 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.over(stored)) {
 		stored = nil
 	}
-	return c.judgeStored(stored)
+	return c.authz.judgeStored(stored)
 }
 
 // replace ends the session that another user has left under this client id: a login was switched on or off, or a user has another name now. A client
@@ -75,10 +75,15 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 			return nil, err
 		}
 	}
-	c.owner.Store(true)
 	c.expiry = expiry
-	c.kept = expiry != 0 || old != nil
-	c.recorded.Store(c.kept || will != nil)
+	switch {
+	case expiry != 0 || old != nil:
+		c.acquire(holdsSession)
+	case will != nil:
+		c.acquire(holdsWill)
+	default:
+		c.acquire(holdsOwnership)
+	}
 	if early != nil && old == nil {
 		c.m.groups.Forget(early)
 	}
@@ -128,7 +133,7 @@ func (m *Manager) taken(client string) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.live.Load() {
+	if c.isLive() {
 		c.takeOverLocked(takenElsewhere)
 		m.noteTakeover(c, "another server")
 	} else {

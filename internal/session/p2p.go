@@ -1,7 +1,6 @@
 package session
 
 import (
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -9,16 +8,10 @@ import (
 // its name, store.P2P, which no client can use: it begins at CONNECT, is kept with the session, has no retained messages, cannot be ended by the
 // client, and is not counted. The router finds it by the client's id, not by a filter.
 
-// p2p reports whether s is that subscription.
-func (s *subscription) p2p() bool { return s.Filter == store.P2P }
-
-// addressed reports whether the client has it.
-func (c *Client) addressed() bool { return c.m.opts.P2P && topic.Addressable(c.id) }
-
 // beginP2P gives it to a session that does not have it yet: a new one, or one that began where or when there was none. A session that outlives its connection has
 // it in the store when beginP2P returns, so before CONNACK. The reading goroutine's.
 func (c *Client) beginP2P() error {
-	if !c.addressed() || c.subs[store.P2P] != nil {
+	if !c.addressed() || c.subs.byName[store.P2P] != nil {
 		return nil
 	}
 	s := &subscription{since: c.m.now(), retainHandling: retainNever}
@@ -37,8 +30,8 @@ func (c *Client) beginP2P() error {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.limitToReadableLocked(s)
-	c.subs[store.P2P] = s
+	c.authz.limitToReadableLocked(s)
+	c.subs.byName[store.P2P] = s
 	return nil
 }
 
@@ -49,7 +42,7 @@ func (c *Client) endP2P() {
 
 // routeP2PLocked routes that of a session that begins; resume does it for the others.
 func (c *Client) routeP2PLocked() {
-	s := c.subs[store.P2P]
+	s := c.subs.byName[store.P2P]
 	if s == nil {
 		return
 	}
@@ -58,7 +51,7 @@ func (c *Client) routeP2PLocked() {
 	c.rewindLocked(s)
 	if len(s.missing) > 0 {
 		s.missing = nil // beginP2P has stored it
-		c.m.work.schedule(c)
+		c.schedule()
 	}
 	c.routeTo(s)
 }
@@ -79,13 +72,4 @@ func (c *Client) unrouteFrom(s *subscription) {
 		return
 	}
 	c.m.opts.Router.Remove(&s.Subscription)
-}
-
-// countFiltersLocked returns how many subscriptions the client has made.
-func (c *Client) countFiltersLocked() int {
-	n := len(c.subs)
-	if c.subs[store.P2P] != nil {
-		n--
-	}
-	return n
 }

@@ -453,7 +453,7 @@ func TestRulesChangeDuringConnect(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
 	b.m.opts.Auth = granting{early: func() { go b.m.SetRules(rulesOf(t)) }}
 	me, _ := b.connect(mqtt.V5, "me", as("me"))
-	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.may.Load().MayPublish("a").Allowed })
+	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.authz.may.Load().MayPublish("a").Allowed })
 }
 
 var _ store.Store = (*process)(nil)

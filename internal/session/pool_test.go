@@ -9,19 +9,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// idle reports whether no task waits or runs.
-func (p *pool) idle() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.lanes[liveLane].queue)+len(p.lanes[backlogLane].queue) == 0 && p.running == 0
-}
-
 // wantIdle fails the test unless the pool comes to rest and stays so: nobody waits by running in circles.
 func (b *broker) wantIdle() {
 	b.t.Helper()
 	rest := 0
 	testutil.Eventually(b.t, "the pool comes to rest", func() bool {
-		if rest++; !b.m.work.idle() {
+		if rest++; !b.m.work.Idle() {
 			rest = 0
 		}
 		return rest >= 20

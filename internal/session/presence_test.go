@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
@@ -103,7 +104,7 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 			b.connect(mqtt.V5, "other", keep)
 			return b.dial(mqtt.V5)
 		}},
-		"maxConnPerAddress": {Limits{Address: Quota{Connections: 1}}, func(b *broker) *client {
+		"maxConnPerAddress": {Limits{Address: limit.Quota{Connections: 1}}, func(b *broker) *client {
 			other, cl := b.dial(mqtt.V5), b.dial(mqtt.V5)
 			other.c.peer.Addr = netip.MustParseAddrPort("10.0.0.1:1")
 			cl.c.peer.Addr = other.c.peer.Addr
@@ -128,7 +129,7 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 // connectInBackground sends a CONNECT with a will that has already waited for a long time.
 func (b *broker) connectInBackground(id string) *client {
 	cl := b.dial(mqtt.V5)
-	cl.c.opened = time.Now().Add(-2 * slowConnect)
+	cl.c.opened = cl.c.opened.Add(-2 * slowConnect)
 	p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 1}
 	keep(p)
 	withWill(0)(p)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -18,337 +19,314 @@ type publishing struct {
 var publishings = sync.Pool{New: func() any { return new(publishing) }}
 
 // publish handles PUBLISH: the message goes to the store, its acknowledgement into the ring of its QoS.
-func (c *Client) publish(h mqtt.Header, body []byte) error {
+func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	pub := publishings.Get().(*publishing)
 	defer func() {
 		pub.m = store.Message{}
 		publishings.Put(pub)
 	}()
 	p := &pub.p
-	if err := p.Decode(c.version, h.Flags, body); err != nil {
+	if err := p.Decode(in.version, h.Flags, body); err != nil {
 		return err
 	}
 	if len(p.SubscriptionIDs) > 0 {
 		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH of a client with a subscription identifier"} // [MQTT-3.3.4-6]
 	}
-	name, err := c.topicOf(p)
+	name, err := in.topicOf(p)
 	if err != nil {
 		return err
 	}
-	if n := c.m.stats.In.publish(p.QoS, len(p.Payload)); n%sampleOne == 0 && c.m.opts.Sample != nil {
-		c.m.opts.Sample(name, len(p.Payload), sampleOne)
+	if n := in.env.stats.In.publish(p.QoS, len(p.Payload)); n%sampleOne == 0 && in.env.opts.Sample != nil {
+		in.env.opts.Sample(name, len(p.Payload), sampleOne)
 	}
-	c.in.count.Add(1)
-	c.pace(len(body))
-	if p.Retain && !c.m.opts.Capabilities.Retain {
-		c.m.stats.Rejected[RejectedRetain].Add(1)
+	in.count.Add(1)
+	in.pace(len(body))
+	if p.Retain && !in.env.opts.Capabilities.Retain {
+		in.env.stats.Rejected[RejectedRetain].Add(1)
 		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: []any{"topic", name, "hint", turnOn}} // [MQTT-3.2.2-14]
 	}
-	if err := c.m.checkTopic(p, name, c.in.checked); err != nil {
-		return c.reject(p, err)
+	if err := in.env.checkTopic(p, name, in.checked); err != nil {
+		return in.reject(p, err)
 	}
-	c.in.checked = name
-	if d, ok := c.mayPublish(name); !ok {
-		return c.deny(p, name, d)
+	in.checked = name
+	switch d, err := in.authz.authorizePublish(p, name); {
+	case d.Allowed:
+	case !in.isLive(): // the connection ended while the authorization server was asked
+		return nil
+	case err != nil:
+		return in.failUnauthorized(p, name, err)
+	default:
+		return in.deny(p, name, d)
 	}
-	if c.judged != nil {
-		if taken, err := c.judgePublish(p, name); !taken {
-			return err
-		}
-	}
-	c.message(&pub.m, p, name)
-	if err := c.m.settleRetain(&pub.m); err != nil {
-		c.m.stats.Rejected[rejection(err)].Add(1)
+	in.message(&pub.m, p, name)
+	if err := in.env.settleRetain(&pub.m); err != nil {
+		in.env.stats.Rejected[rejection(err)].Add(1)
 		e := storeFault(err)
 		e.Code = mqtt.Success // for its publisher
-		c.report(notRetained, e)
+		in.report(notRetained, e)
 	}
 	switch p.QoS {
 	case 0:
-		c.storeMessage(&pub.m, appended0{c}, 0)
+		in.storeMessage(&pub.m, appended0{in}, 0)
 		return nil
 	case 1:
-		return c.publish1(&pub.m, p)
+		return in.publish1(&pub.m, p)
 	}
-	return c.publish2(&pub.m, p)
-}
-
-// checkTopic says why nobody may publish p to name; nil: it is a topic of clients. checked is a name that was found to be one.
-func (m *Manager) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
-	if p.ResponseTopic != nil && !m.printable(string(p.ResponseTopic)) || name != checked && !m.printable(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: []any{"topic", name, "key", "allowControlCharacters"}}
-	}
-	if name != checked && !m.mayPublish(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, Facts: []any{"topic", name}}
-	}
-	return nil
+	return in.publish2(&pub.m, p)
 }
 
 // topicOf is the topic name, by alias where one is used [MQTT-3.3.2-7 to -12].
-func (c *Client) topicOf(p *mqtt.Publish) (string, error) {
+func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	if p.TopicAlias == 0 {
-		return c.intern(p.Topic), nil
+		return in.intern(p.Topic), nil
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	in.mu.Lock()
+	defer in.mu.Unlock()
 	i := int(p.TopicAlias) - 1
-	if i >= c.m.opts.Limits.TopicAliases {
+	if i >= in.env.opts.Limits.TopicAliases {
 		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "topic alias above the Topic Alias Maximum"}
 	}
 	if len(p.Topic) == 0 {
-		if i >= len(c.in.aliases) || c.in.aliases[i] == "" {
+		if i >= len(in.aliases) || in.aliases[i] == "" {
 			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "topic alias without a topic"}
 		}
-		return c.in.aliases[i], nil
+		return in.aliases[i], nil
 	}
-	for len(c.in.aliases) <= i {
-		c.in.aliases = append(c.in.aliases, "")
+	for len(in.aliases) <= i {
+		in.aliases = append(in.aliases, "")
 	}
-	c.in.aliases[i] = string(p.Topic)
-	return c.in.aliases[i], nil
+	in.aliases[i] = string(p.Topic)
+	return in.aliases[i], nil
 }
 
 // intern spares a publisher that stays with one topic an allocation per message. Only the reading goroutine calls it.
-func (c *Client) intern(name []byte) string {
-	if string(name) != c.in.lastTopic {
-		c.in.lastTopic = string(name)
+func (in *receiver) intern(name []byte) string {
+	if string(name) != in.lastTopic {
+		in.lastTopic = string(name)
 	}
-	return c.in.lastTopic
+	return in.lastTopic
 }
 
-func (c *Client) message(m *store.Message, p *mqtt.Publish, name string) {
-	*m = store.Message{Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Origin: c.origin, Forward: p.Forward}
+func (in *receiver) message(m *store.Message, p *mqtt.Publish, name string) {
+	*m = store.Message{Topic: name, Payload: p.Payload, QoS: p.QoS, Retain: p.Retain, Origin: in.origin, Forward: p.Forward}
 	if p.HasMessageExpiry {
-		m.Expires = c.m.now() + 1000*int64(p.MessageExpiry)
+		m.Expires = in.env.now() + 1000*int64(p.MessageExpiry)
 	}
 }
 
-func (c *Client) publish1(m *store.Message, p *mqtt.Publish) error {
-	c.mu.Lock()
-	if err := c.awaitQuotaLocked(); err != nil {
-		c.mu.Unlock()
+func (in *receiver) publish1(m *store.Message, p *mqtt.Publish) error {
+	in.mu.Lock()
+	if err := in.awaitQuotaLocked(); err != nil {
+		in.mu.Unlock()
 		return err
 	}
-	token := c.in.qos1.Push(p.PacketID)
-	c.mu.Unlock()
-	c.storeMessage(m, appended1{c}, token)
+	token := in.qos1.Push(p.PacketID)
+	in.mu.Unlock()
+	in.storeMessage(m, appended1{in}, token)
 	return nil
 }
 
-func (c *Client) publish2(m *store.Message, p *mqtt.Publish) error {
-	c.mu.Lock()
-	if c.answerAgainLocked(p.PacketID) {
-		c.mu.Unlock()
+func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
+	in.mu.Lock()
+	if in.answerAgainLocked(p.PacketID) {
+		in.mu.Unlock()
 		return nil
 	}
-	if err := c.awaitQuotaLocked(); err != nil {
-		c.mu.Unlock()
+	if err := in.awaitQuotaLocked(); err != nil {
+		in.mu.Unlock()
 		return err
 	}
-	c.in.received.Set(p.PacketID, inflight.Storing)
-	token := c.in.qos2.Push(p.PacketID)
-	if c.expiry != 0 { // the packet id is as durable as the message
-		m.Client, m.PacketID = c.id, p.PacketID
+	in.received.Set(p.PacketID, inflight.Storing)
+	token := in.qos2.Push(p.PacketID)
+	if in.expiry != 0 { // the packet id is as durable as the message
+		m.Client, m.PacketID = in.id, p.PacketID
 	}
-	c.mu.Unlock()
-	c.storeMessage(m, appended2{c}, token)
+	in.mu.Unlock()
+	in.storeMessage(m, appended2{in}, token)
 	return nil
 }
 
 // answerAgainLocked reports whether the QoS 2 message with this packet id came before: then the message is there, and only the answer is repeated [MQTT-4.3.3-10]. While it is on
 // its way to the store, the answer is too.
-func (c *Client) answerAgainLocked(id uint16) bool {
-	receipt := c.in.received.Get(id)
+func (in *receiver) answerAgainLocked(id uint16) bool {
+	receipt := in.received.Get(id)
 	if receipt != nil && *receipt != inflight.Storing {
-		c.in.qos2.Complete(c.in.qos2.Push(id), mqtt.Success)
-		c.acknowledge2Locked()
+		in.qos2.Complete(in.qos2.Push(id), mqtt.Success)
+		in.acknowledge2Locked()
 	}
 	return receipt != nil
 }
 
 // awaitQuotaLocked keeps what a client has under way within the Receive Maximum: who was told it must respect it
 // [MQTT-3.3.4-9], others wait.
-func (c *Client) awaitQuotaLocked() error {
-	most := c.m.opts.Limits.ReceiveMaximum
-	if c.version == mqtt.V5 {
-		if c.in.sent() >= most {
+func (in *receiver) awaitQuotaLocked() error {
+	most := in.env.opts.Limits.ReceiveMaximum
+	if in.version == mqtt.V5 {
+		if in.sent() >= most {
 			return &mqtt.Error{Code: mqtt.ReceiveMaximumExceeded, Reason: "more messages under way than the Receive Maximum allows"}
 		}
 		return nil
 	}
-	if c.in.space.L == nil {
-		c.in.space.L = &c.mu
+	if in.space.L == nil {
+		in.space.L = &in.mu
 	}
-	for c.in.qos1.Len()+c.in.qos2.Len() >= most && !c.ended {
-		c.conn.Waits()
-		c.in.space.Wait()
+	for in.qos1.Len()+in.qos2.Len() >= most && !in.hasEnded() {
+		in.conn.Waits()
+		in.space.Wait()
 	}
 	return nil
 }
 
 // reject answers a publish that is not taken: with a reason code where there is one, else by closing: a client below MQTT 5
 // must not believe that the message arrived.
-func (c *Client) reject(p *mqtt.Publish, e *mqtt.Error) error {
-	c.m.stats.Rejected[RejectedTopic].Add(1)
-	if c.version != mqtt.V5 || p.QoS == 0 {
+func (in *receiver) reject(p *mqtt.Publish, e *mqtt.Error) error {
+	in.env.stats.Rejected[RejectedTopic].Add(1)
+	if in.version != mqtt.V5 || p.QoS == 0 {
 		return e
 	}
-	c.report(publishRefused, e)
-	return c.answerPublish(p, e.Code)
+	in.report(publishRefused, e)
+	return in.answerPublish(p, e.Code)
 }
 
 // answerPublish answers a publish that is not handed to the store.
-func (c *Client) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
+func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	if p.QoS == 0 {
 		return nil
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if p.QoS == 2 && c.answerAgainLocked(p.PacketID) { // it was taken then
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if p.QoS == 2 && in.answerAgainLocked(p.PacketID) { // it was taken then
 		return nil
 	}
-	if err := c.awaitQuotaLocked(); err != nil {
+	if err := in.awaitQuotaLocked(); err != nil {
 		return err
 	}
 	if p.QoS == 1 {
-		c.in.qos1.Complete(c.in.qos1.Push(p.PacketID), code)
-		c.acknowledge1Locked()
+		in.qos1.Complete(in.qos1.Push(p.PacketID), code)
+		in.acknowledge1Locked()
 		return nil
 	}
 	if code == mqtt.Success {
-		c.in.received.Set(p.PacketID, inflight.Storing)
+		in.received.Set(p.PacketID, inflight.Storing)
 	}
-	c.in.qos2.Complete(c.in.qos2.Push(p.PacketID), code)
-	c.acknowledge2Locked()
+	in.qos2.Complete(in.qos2.Push(p.PacketID), code)
+	in.acknowledge2Locked()
 	return nil
 }
 
 // appended0 is told of QoS 0 publishes; the client is not.
-type appended0 struct{ c *Client }
+type appended0 struct{ in *receiver }
 
 // Appended implements store.Completion.
-func (a appended0) Appended(_ uint64, _ store.Position, err error) { a.c.publishCode(err) }
+func (a appended0) Appended(_ uint64, _ store.Position, err error) { a.in.publishCode(err) }
 
 // appended1 completes QoS 1 publishes.
-type appended1 struct{ c *Client }
+type appended1 struct{ in *receiver }
 
 // Appended implements store.Completion.
 func (a appended1) Appended(token uint64, at store.Position, err error) {
-	a.c.mu.Lock()
-	defer a.c.mu.Unlock()
-	a.c.noteStoredLocked(&a.c.in.qos1, token, at, err)
-	a.c.in.qos1.Complete(token, a.c.publishCode(err))
-	a.c.acknowledge1Locked()
+	a.in.mu.Lock()
+	defer a.in.mu.Unlock()
+	a.in.noteStoredLocked(&a.in.qos1, token, at, err)
+	a.in.qos1.Complete(token, a.in.publishCode(err))
+	a.in.acknowledge1Locked()
 }
 
 // appended2 completes QoS 2 publishes.
-type appended2 struct{ c *Client }
+type appended2 struct{ in *receiver }
 
 // Appended implements store.Completion.
 func (a appended2) Appended(token uint64, at store.Position, err error) {
-	a.c.mu.Lock()
-	defer a.c.mu.Unlock()
-	a.c.noteStoredLocked(&a.c.in.qos2, token, at, err)
-	a.c.in.qos2.Complete(token, a.c.publishCode(err))
-	a.c.acknowledge2Locked()
+	a.in.mu.Lock()
+	defer a.in.mu.Unlock()
+	a.in.noteStoredLocked(&a.in.qos2, token, at, err)
+	a.in.qos2.Complete(token, a.in.publishCode(err))
+	a.in.acknowledge2Locked()
 }
 
 // publishCode is the answer to a publish, by what the store said of it.
-func (c *Client) publishCode(err error) mqtt.ReasonCode {
+func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 	if err == nil {
 		return mqtt.Success
 	}
 	if errors.Is(err, store.ErrTaken) {
 		return mqtt.SessionTakenOver
 	}
-	c.m.stats.Rejected[rejection(err)].Add(1)
-	return c.storeCode(err, publishRefused)
+	in.env.stats.Rejected[rejection(err)].Add(1)
+	return in.storeCode(err, publishRefused)
 }
 
 // acknowledge1Locked sends the PUBACKs that are due.
-func (c *Client) acknowledge1Locked() {
+func (in *receiver) acknowledge1Locked() {
 	for {
-		id, code, ok := c.in.qos1.Take()
+		id, code, ok := in.qos1.Take()
 		if !ok {
 			break
 		}
-		c.answerLocked(mqtt.PUBACK, id, code)
+		in.answerLocked(mqtt.PUBACK, id, code)
 	}
-	c.in.wake()
+	in.wake()
 }
 
 // acknowledge2Locked sends the PUBRECs that are due.
-func (c *Client) acknowledge2Locked() {
+func (in *receiver) acknowledge2Locked() {
 	for {
-		id, code, ok := c.in.qos2.Take()
+		id, code, ok := in.qos2.Take()
 		if !ok {
 			break
 		}
 		if code >= mqtt.UnspecifiedError {
-			c.in.forget(id) // [MQTT-4.3.3-9]: the exchange is over
-		} else if receipt := c.in.received.Get(id); receipt != nil && *receipt == inflight.Storing {
+			in.forget(id) // [MQTT-4.3.3-9]: the exchange is over
+		} else if receipt := in.received.Get(id); receipt != nil && *receipt == inflight.Storing {
 			*receipt = inflight.Stored
 		}
-		c.answerLocked(mqtt.PUBREC, id, code)
+		in.answerLocked(mqtt.PUBREC, id, code)
 	}
-	c.in.wake()
-}
-
-// endForStoreLocked ends the connection since the store did not take a step of it. Nothing was acknowledged: the client
-// repeats it when it comes back.
-func (c *Client) endForStoreLocked(err error) {
-	e := storeFault(err)
-	if e.Code != mqtt.SessionTakenOver {
-		c.report(cutOff, e)
-		e.Code = mqtt.UnspecifiedError
-	}
-	c.endLocked(e.Code, e.Reason)
+	in.wake()
 }
 
 // answerLocked sends an acknowledgement; below MQTT 5 a failure can only be said by closing.
-func (c *Client) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
-	if c.ended {
+func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
+	if in.hasEnded() {
 		return
 	}
 	if code == mqtt.SessionTakenOver {
-		c.endLocked(code, takenElsewhere)
+		in.endLocked(code, takenElsewhere)
 		return
 	}
-	if code >= mqtt.UnspecifiedError && c.version != mqtt.V5 {
-		c.endLocked(code, "")
+	if code >= mqtt.UnspecifiedError && in.version != mqtt.V5 {
+		in.endLocked(code, "")
 		return
 	}
-	c.sendAckLocked(c.ackPacketLocked(t, id, code))
+	a := in.ackPacketLocked(t, id, code)
+	if in.stored != nil {
+		in.addPlaceToAckLocked(&a)
+	}
+	in.sendAckLocked(a)
 }
 
-// sendAckLocked is sendPacketLocked for PUBACK, PUBREC, PUBREL and PUBCOMP. Nearly all of them say nothing but their packet id: these need no memory.
-func (c *Client) sendAckLocked(a mqtt.Ack) {
-	c.m.stats.Out.ack(a.Type)
-	if a.Reason == "" && len(a.User) == 0 {
-		c.sendEncodedLocked(a.Append(c.scratch[:0], c.version))
-		return
+// deny answers a publish that the client has no right to. Below MQTT 5 it can be told by the end of the connection only [MQTT-3.3.5-2 in 3.1.1]; most come back then and
+// publish the same again, so they are answered as if it were taken.
+func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
+	in.env.stats.Rejected[RejectedRight].Add(1)
+	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, Facts: []any{"topic", name, "rule", placeOf(d)}}
+	code := e.Code
+	if in.version != mqtt.V5 {
+		if in.env.opts.CloseDenied {
+			return e
+		}
+		code = mqtt.Success
 	}
-	telling := a
-	c.sendPacketLocked(&telling)
+	in.report(publishRefused, e)
+	return in.answerPublish(p, code)
 }
 
-func (c *Client) ackPacketLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) mqtt.Ack {
-	a := mqtt.Ack{Type: t, PacketID: id, Code: code}
-	if code >= mqtt.UnspecifiedError && c.problem {
-		a.Reason = reasonOf[code]
-	}
-	if c.in.stored != nil {
-		c.addPlaceToAckLocked(&a)
-	}
-	return a
-}
-
-var reasonOf = map[mqtt.ReasonCode]string{
-	mqtt.QuotaExceeded:    "the store is full, the message too large, or there are too many retained messages",
-	mqtt.TopicNameInvalid: "the first level of this topic is reserved, or has no place in the store",
-	mqtt.UnspecifiedError: storeFailed,
-	mqtt.NotAuthorized:    mayNotPublish,
-
-	mqtt.ImplementationSpecific: judgeAway,
-	mqtt.PacketIDNotFound:       "no such packet id under way",
+// failUnauthorized answers a publish that the authorization server could not be asked about. Before
+// MQTT 5 that ends the connection, so that the client does not assume that the message was accepted.
+func (in *receiver) failUnauthorized(p *mqtt.Publish, name string, err error) error {
+	in.env.stats.Rejected[RejectedFailed].Add(1)
+	e := awayFault(mqtt.ImplementationSpecific, err)
+	e.Facts = append(e.Facts, "topic", name)
+	in.report(publishRefused, e)
+	return in.answerPublish(p, e.Code)
 }

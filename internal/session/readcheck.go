@@ -45,24 +45,24 @@ type readAnswer struct {
 
 // checkReadLocked returns whether the client may receive a topic. After readPending,
 // continueDeliveryLocked is called when there are new answers.
-func (c *Client) checkReadLocked(topic string) readState {
-	if !c.m.opts.CheckDeliveries {
+func (az *authorizer) checkReadLocked(topic string) readState {
+	if !az.env.opts.CheckDeliveries {
 		return readAllowed
 	}
-	return c.lookUpReadLocked(topic)
+	return az.lookUpReadLocked(topic)
 }
 
-func (c *Client) lookUpReadLocked(topic string) readState {
-	r := &c.judged.reads
-	if a, found := r.answers[topic]; found && time.Now().Before(a.until) {
+func (az *authorizer) lookUpReadLocked(topic string) readState {
+	r := &az.judged.reads
+	if a, found := r.answers[topic]; found && time.Until(a.until) > 0 {
 		return a.state
 	}
-	if c.may.Load().MayRead(topic).Own { // the client's own rules have decided
+	if az.may.Load().MayRead(topic).Own { // the client's own rules have decided
 		return readAllowed
 	}
 	if len(r.wanted) == 0 {
 		r.wanted = map[string]struct{}{}
-		go c.askAboutReads()
+		go az.askAboutReads()
 	}
 	if len(r.wanted) < maxReadBatch {
 		r.wanted[topic] = struct{}{}
@@ -72,41 +72,26 @@ func (c *Client) lookUpReadLocked(topic string) readState {
 
 // checkFirstReadLocked is checkReadLocked for the first record. If that has to wait, it also asks
 // about those that follow.
-func (c *Client) checkFirstReadLocked(recs []store.Record) readState {
-	state := c.checkReadLocked(recs[0].Topic)
+func (az *authorizer) checkFirstReadLocked(recs []store.Record) readState {
+	state := az.checkReadLocked(recs[0].Topic)
 	for i := 1; state == readPending && i < min(len(recs), maxReadBatch); i++ {
-		c.checkReadLocked(recs[i].Topic)
+		az.checkReadLocked(recs[i].Topic)
 	}
 	return state
 }
 
-// passesReadCheckLocked reports whether a QoS 0 message can be sent now. If it has to wait, it is
-// queued.
-func (c *Client) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
-	state, o := c.checkReadLocked(rec.Topic), &c.out.order
-	if state == readDenied || state == readAllowed && len(o.unchecked) == 0 {
-		return state == readAllowed
-	}
-	if h, ok := c.holdLocked(rec, d, 0, 0); ok {
-		o.unchecked = append(o.unchecked, h)
-	} else {
-		c.m.stats.Dropped[DropFull].Add(1)
-	}
-	return false
-}
-
 // askAboutReads runs until no topic is wanted, or the connection has ended.
-func (c *Client) askAboutReads() {
-	for more := true; more && c.judged.ctx.Err() == nil; {
-		c.mu.Lock()
-		topics := slices.Collect(maps.Keys(c.judged.reads.wanted))
-		c.mu.Unlock()
-		answers, err := c.askAboutTopics(topics)
-		more = c.storeReadAnswers(answers)
-		if err != nil && c.judged.ctx.Err() == nil {
-			c.report(notSent, awayFault(mqtt.Success, err))
+func (az *authorizer) askAboutReads() {
+	for more := true; more && az.judged.ctx.Err() == nil; {
+		az.mu.Lock()
+		topics := slices.Collect(maps.Keys(az.judged.reads.wanted))
+		az.mu.Unlock()
+		answers, err := az.askAboutTopics(topics)
+		more = az.storeReadAnswers(answers)
+		if err != nil && az.judged.ctx.Err() == nil {
+			az.report(notSent, awayFault(mqtt.Success, err))
 			select {
-			case <-c.judged.ctx.Done():
+			case <-az.judged.ctx.Done():
 			case <-time.After(minReadAnswerTime):
 			}
 		}
@@ -114,14 +99,14 @@ func (c *Client) askAboutReads() {
 }
 
 // askAboutTopics returns the answers that it got, and one of the errors.
-func (c *Client) askAboutTopics(topics []string) (answers map[string]readAnswer, failure error) {
+func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAnswer, failure error) {
 	answers = map[string]readAnswer{}
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	for worker := range min(len(topics), judgesAtOnce) {
 		running.Go(func() {
 			for i := worker; i < len(topics); i += judgesAtOnce {
-				allowed, until, err := c.ask(c.judged.ctx, &auth.Question{Action: acl.Read, Delivery: true, Topic: topics[i]})
+				allowed, until, err := az.ask(az.judged.ctx, &auth.Question{Action: acl.Read, Delivery: true, Topic: topics[i]})
 				a := readAnswer{readDenied, until}
 				if allowed {
 					a.state = readAllowed
@@ -144,14 +129,14 @@ func (c *Client) askAboutTopics(topics []string) (answers map[string]readAnswer,
 }
 
 // storeReadAnswers resumes delivery, and reports whether topics are still wanted.
-func (c *Client) storeReadAnswers(answers map[string]readAnswer) (more bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	r, o := &c.judged.reads, &c.out.order
+func (az *authorizer) storeReadAnswers(answers map[string]readAnswer) (more bool) {
+	az.mu.Lock()
+	defer az.mu.Unlock()
+	r := &az.judged.reads
 	if r.answers == nil || len(r.answers)+len(answers) > maxReadAnswers {
 		r.answers = map[string]readAnswer{}
 	}
-	earliest := time.Now().Add(minReadAnswerTime)
+	earliest := time.Now().Add(minReadAnswerTime) // the hook client dates answers by the system clock
 	for topic, a := range answers {
 		if a.until.Before(earliest) {
 			a.until = earliest
@@ -160,22 +145,8 @@ func (c *Client) storeReadAnswers(answers map[string]readAnswer) (more bool) {
 		delete(r.wanted, topic)
 	}
 	more = len(r.wanted) > 0 // otherwise checkReadLocked starts a new goroutine
-	for !c.ended && len(o.unchecked) > 0 {
-		h := &o.unchecked[0]
-		state := c.checkReadLocked(h.rec.Topic)
-		if state == readPending {
-			for i := range min(len(o.unchecked), maxReadBatch) {
-				c.checkReadLocked(o.unchecked[i].rec.Topic)
-			}
-			break
-		}
-		if c.releaseQoS0Locked(h) && state == readAllowed {
-			c.writeInOrderLocked(&h.rec, &h.delivery, 0)
-		}
-		*h, o.unchecked = heldMessage{}, o.unchecked[1:]
-	}
 	if len(answers) > 0 {
-		c.continueDeliveryLocked()
+		az.owner.permissionsChangedLocked()
 	}
 	return more
 }

@@ -1,6 +1,9 @@
 package session
 
-import "github.com/rocketmqtt/rocketmqtt/internal/store"
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
 
 // readers lists the connected clients that are behind the log's end, and the shared subscriptions; see store.Events.Readers.
 func (m *Manager) readers() []store.Reader {
@@ -14,11 +17,11 @@ func (m *Manager) readers() []store.Reader {
 func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended || c.out.cursors.Live() {
+	if c.hasEnded() || c.out.cursors.Live() {
 		return all
 	}
 	var filters []string
-	for _, s := range c.subs {
+	for _, s := range c.subs.byName {
 		if s.share == "" && s.QoS > 0 {
 			filters = append(filters, s.Filter)
 		}
@@ -29,4 +32,18 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 		}
 	}
 	return all
+}
+
+// sendLateRetained is store.Events.RetainedLate.
+func (m *Manager) sendLateRetained(rec *store.Record) {
+	if !m.opts.Capabilities.Retain {
+		return
+	}
+	told := map[*Client]bool{}
+	m.opts.Router.Match(rec.Topic, func(s *router.Subscription) {
+		if c, ok := s.Target.(*Client); ok && !told[c] {
+			told[c] = true
+			c.retained.sendLateRetained(rec)
+		}
+	})
 }

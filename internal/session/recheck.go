@@ -23,7 +23,7 @@ func (r *rechecks) schedule(c *Client) {
 	if r.due == nil {
 		r.due = map[*Client]time.Time{}
 	}
-	r.due[c] = time.Now().Add(c.recheck.Interval - rand.N(c.recheck.Interval/2))
+	r.due[c] = c.m.opts.Now().Add(c.login.recheck.Interval - rand.N(c.login.recheck.Interval/2))
 }
 
 func (r *rechecks) remove(c *Client) {
@@ -39,7 +39,7 @@ func (r *rechecks) takeDue(now time.Time) (clients []*Client) {
 	defer r.mu.Unlock()
 	for c, due := range r.due {
 		if all || !now.Before(due) {
-			clients, r.due[c] = append(clients, c), now.Add(c.recheck.Interval)
+			clients, r.due[c] = append(clients, c), now.Add(c.login.recheck.Interval)
 		}
 	}
 	return clients
@@ -61,8 +61,8 @@ func (m *Manager) recheckLoop() {
 		select {
 		case <-ctx.Done():
 			return
-		case now := <-tick.C:
-			m.recheck(ctx, m.rechecks.takeDue(now))
+		case <-tick.C:
+			m.recheck(ctx, m.rechecks.takeDue(m.opts.Now()))
 		}
 	}
 }
@@ -77,9 +77,9 @@ func (m *Manager) recheck(ctx context.Context, clients []*Client) {
 		}
 		running.Go(func() {
 			defer func() { <-slots }()
-			switch valid, err := c.recheck.Check(ctx); {
+			switch valid, err := c.login.recheck.Check(ctx); {
 			case err == nil && !valid:
-				c.endLogin(loginGone())
+				c.login.endLogin(loginGone())
 			case err != nil && ctx.Err() == nil:
 				m.log.Warn("failed to authenticate a connected client again; it stays connected", "err", err)
 			}

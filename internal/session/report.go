@@ -20,35 +20,26 @@ const (
 )
 
 // report says in the log why a client was refused, cut off or not served. Nothing else does, here and in package server.
-func (c *Client) report(what string, e *mqtt.Error) {
-	if c.m.opts.Follow.On() {
-		c.noteFault(what, e)
+func (l *link) report(what string, e *mqtt.Error) {
+	if l.env.opts.Follow.On() {
+		l.noteFault(what, e)
 	}
 	args := make([]any, 0, 10+len(e.Facts))
 	args = append(args, "reason", e.Reason)
-	if c.id != "" {
-		args = append(args, "client", c.id)
+	if l.id != "" {
+		args = append(args, "client", l.id)
 	}
-	if c.principal != "" {
-		args = append(args, "user", c.principal)
+	if l.principal != "" {
+		args = append(args, "user", l.principal)
 	}
-	args = append(args, "address", c.peer.Addr)
+	args = append(args, "address", l.peer.Addr)
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	c.m.log.Log(severity(e), what, append(args, e.Facts...)...)
-	if tell := c.m.opts.Report; tell != nil {
-		tell(&Report{What: what, Client: c.id, Principal: c.principal, Peer: c.peer, Error: e})
+	l.env.log.Log(severity(e), what, append(args, e.Facts...)...)
+	if tell := l.env.opts.Report; tell != nil {
+		tell(&Report{What: what, Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
 	}
-}
-
-// Report is that a client was refused, cut off or not served, as the log says it.
-type Report struct {
-	What      string // "client refused", ...
-	Client    string // empty: it has not said
-	Principal string // empty: it has not logged in
-	Peer      Peer
-	Error     *mqtt.Error // the reason, with facts for the log
 }
 
 func severity(e *mqtt.Error) slog.Level {
@@ -68,17 +59,18 @@ func severity(e *mqtt.Error) slog.Level {
 }
 
 // CutOff is told why the server is about to end the connection by itself, with no packet; on any goroutine.
-func (c *Client) CutOff(e *mqtt.Error) {
-	if c.live.Load() {
-		c.report(cutOff, e)
+func (l *link) CutOff(e *mqtt.Error) {
+	if l.isLive() {
+		l.report(cutOff, e)
 		return
 	}
-	(&Client{m: c.m, peer: c.peer}).report(refused, e) // CONNECT may be on its way to c
+	(&link{env: l.env, peer: l.peer}).report(refused, e) // CONNECT may be on its way to c
 }
 
 // Reasons that stand in several places.
 const (
 	somebodyElses   = "the client id is in use by another user"
+	connectedAgain  = "the client connected again"
 	takenElsewhere  = "the client connected to another server"
 	noWills         = "wills are turned off"
 	noRetained      = "retained messages are turned off"
@@ -127,10 +119,10 @@ func storeFault(err error) *mqtt.Error {
 
 // storeCode reports that the store did not take something, and returns what the client is told. SessionTakenOver is told by ending the
 // connection alone.
-func (c *Client) storeCode(err error, what string) mqtt.ReasonCode {
+func (l *link) storeCode(err error, what string) mqtt.ReasonCode {
 	e := storeFault(err)
 	if e.Code != mqtt.SessionTakenOver {
-		c.report(what, e)
+		l.report(what, e)
 	}
 	return e.Code
 }

@@ -138,15 +138,3 @@ func TestTwinsAreAnswered(t *testing.T) {
 		all.Wait()
 	}
 }
-
-// However many client ids go from one connection to another, few are remembered.
-func TestTwinsAreBounded(t *testing.T) {
-	var tw twins
-	now := time.Now()
-	for i := range 3 * mostTwins {
-		tw.overtaken(strings.Repeat("x", i%100)+string(rune(i+1000)), now)
-	}
-	if len(tw.last) > mostTwins {
-		t.Errorf("%d are remembered", len(tw.last))
-	}
-}

@@ -3,8 +3,10 @@ package session
 import (
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
@@ -34,146 +36,146 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 }
 
 // resendAll sends the unacknowledged packets of earlier connections again, messages with DUP [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all packets were sent.
-func (c *Client) resendAll() bool {
+func (out *sender) resendAll() bool {
 	for sent := false; ; sent = true {
-		c.mu.Lock()
-		if c.ended || len(c.out.resend) == 0 {
-			ended := c.ended
+		out.mu.Lock()
+		if out.hasEnded() || len(out.resend) == 0 {
+			ended := out.hasEnded()
 			if sent {
-				c.continueDeliveryLocked() // shared subscriptions waited for these packets
+				out.continueDeliveryLocked() // shared subscriptions waited for these packets
 			}
-			c.mu.Unlock()
+			out.mu.Unlock()
 			return !ended
 		}
-		e := c.out.resend[0]
-		if c.conn.Full() || c.out.oldQoS2.heldBytes > maxHeldBytes || !e.Released && c.countUnacknowledgedLocked() >= c.sendWindow {
-			c.out.waiting = true
-			c.mu.Unlock()
+		e := out.resend[0]
+		if out.conn.Full() || out.oldQoS2.heldBytes > maxHeldBytes || !e.Released && out.countUnacknowledgedLocked() >= out.sendWindow {
+			out.waiting = true
+			out.mu.Unlock()
 			return false
 		}
-		c.out.resend = c.out.resend[1:]
-		if !e.Released && c.isBehindAsideLocked(e.At.Queue) {
-			c.out.aside = append(c.out.aside, e)
-			c.mu.Unlock()
+		out.resend = out.resend[1:]
+		if !e.Released && out.isBehindAsideLocked(e.At.Queue) {
+			out.aside = append(out.aside, e)
+			out.mu.Unlock()
 			continue
 		}
-		c.mu.Unlock()
-		if !c.resend(&e) {
+		out.mu.Unlock()
+		if !out.resendOne(&e) {
 			return false
 		}
 	}
 }
 
-func (c *Client) resend(e *inflight.Entry) bool {
+func (out *sender) resendOne(e *inflight.Entry) bool {
 	if e.Released {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
+		out.mu.Lock()
+		defer out.mu.Unlock()
+		out.sendAckLocked(mqtt.Ack{Type: mqtt.PUBREL, PacketID: e.PacketID})
 		return true
 	}
-	rec, err := c.m.opts.Store.Get(e.At)
+	rec, err := out.env.opts.Store.Get(e.At)
 	switch {
 	case errors.Is(err, store.ErrExpired):
-		c.report(notSent, &mqtt.Error{Reason: "it was deleted from the store before the client acknowledged it"})
-		c.m.stats.MissedOffsets.Add(1)
-		c.abandon(e)
+		out.report(notSent, &mqtt.Error{Reason: "it was deleted from the store before the client acknowledged it"})
+		out.env.stats.MissedOffsets.Add(1)
+		out.abandon(e)
 		return true
 	case errors.Is(err, store.ErrAway):
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.setAsideLocked(e)
+		out.mu.Lock()
+		defer out.mu.Unlock()
+		out.setAsideLocked(e)
 		return true
 	case err != nil:
-		return c.readFailed(e.At, err)
+		return out.readFailed(e.At, err)
 	}
-	c.mu.Lock()
-	if !c.holdPayloadLocked(&rec, false) {
-		c.out.resend = slices.Insert(c.out.resend, 0, *e)
-		c.mu.Unlock()
+	out.mu.Lock()
+	if !out.holdPayloadLocked(&rec, false) {
+		out.resend = slices.Insert(out.resend, 0, *e)
+		out.mu.Unlock()
 		return false
 	}
-	may := c.mayHaveLocked(&rec, e.Group)
-	d := c.redeliveryLocked(&rec, e)
-	ok := may && (e.QoS == 2 || !c.expired(&rec)) && c.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
+	may := out.mayHaveLocked(&rec, e.Group)
+	d := out.redeliveryLocked(&rec, e)
+	ok := may && (e.QoS == 2 || !out.expired(&rec)) && out.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
 	if ok {
-		c.writeOrHoldLocked(&rec, &d, e.PacketID)
+		out.writeOrHoldLocked(&rec, &d, e.PacketID)
 	}
-	c.releasePayloadsLocked()
-	c.mu.Unlock()
+	out.releasePayloadsLocked()
+	out.mu.Unlock()
 	if !ok {
-		c.abandon(e)
+		out.abandon(e)
 	}
 	return true
 }
 
 // setAsideLocked has a message sent again later, since its queue is out of reach. Newer messages of that queue wait for it, even if the queue is back
 // sooner [MQTT-4.6.0-1]. Other queues go on.
-func (c *Client) setAsideLocked(e *inflight.Entry) {
-	c.out.aside = append(c.out.aside, *e)
-	queues := c.queuesInOrderWith(e.At.Queue)
-	c.out.cursors.FallBack(queues, c.m.opts.Router.Done)
+func (out *sender) setAsideLocked(e *inflight.Entry) {
+	out.aside = append(out.aside, *e)
+	queues := out.queuesInOrderWith(e.At.Queue)
+	out.cursors.FallBack(queues, out.env.opts.Router.Done)
 	for _, q := range queues {
-		if p := c.out.cursors.Find(q); p != nil {
+		if p := out.cursors.Find(q); p != nil {
 			p.Away = true
 		}
 	}
-	c.retryLaterLocked()
+	out.retryLaterLocked()
 }
 
 // isBehindAsideLocked reports whether messages of q wait for one that was set aside.
-func (c *Client) isBehindAsideLocked(q store.Queue) bool {
-	if len(c.out.aside) == 0 {
+func (out *sender) isBehindAsideLocked(q store.Queue) bool {
+	if len(out.aside) == 0 {
 		return false
 	}
-	queues := c.queuesInOrderWith(q)
-	return slices.ContainsFunc(c.out.aside, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
+	queues := out.queuesInOrderWith(q)
+	return slices.ContainsFunc(out.aside, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
 }
 
 // queuesInOrderWith lists q and the queues whose messages share one order with the messages of q.
-func (c *Client) queuesInOrderWith(q store.Queue) []store.Queue {
-	if spread := c.m.opts.Store.Spread(q); spread != nil {
+func (out *sender) queuesInOrderWith(q store.Queue) []store.Queue {
+	if spread := out.env.opts.Store.Spread(q); spread != nil {
 		return spread
 	}
 	return []store.Queue{q}
 }
 
 // hasEndsToFindLocked reports whether findUnknownEnds is due.
-func (c *Client) hasEndsToFindLocked() bool {
-	return !c.ended && !c.out.retrying && slices.ContainsFunc(c.out.old, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+func (out *sender) hasEndsToFindLocked() bool {
+	return !out.hasEnded() && !out.retrying && slices.ContainsFunc(out.old, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
 }
 
 // findUnknownEnds asks how far each queue went when this connection began, where the store could not tell then. Until a queue answers, all its messages get DUP,
 // also over later connections. No error ends the connection: an unknown end costs only that flag.
-func (c *Client) findUnknownEnds() {
-	c.mu.Lock()
-	ends, began := slices.Clone(c.out.old), c.since // deliveries read the old ends meanwhile
-	c.mu.Unlock()
+func (out *sender) findUnknownEnds() {
+	out.mu.Lock()
+	ends, began := slices.Clone(out.old), out.since // deliveries read the old ends meanwhile
+	out.mu.Unlock()
 	away := false
 	for i, end := range ends {
 		if end.Offset != store.UnknownEnd {
 			continue
 		}
-		if offset, err := c.m.opts.Store.At(end.Queue, began+store.ClockSkew); err == nil {
+		if offset, err := out.env.opts.Store.At(end.Queue, began+store.ClockSkew); err == nil {
 			ends[i].Offset = offset
 		} else {
 			away = true
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.out.old = ends
+	out.mu.Lock()
+	defer out.mu.Unlock()
+	out.old = ends
 	if away {
-		c.retryLaterLocked()
+		out.retryLaterLocked()
 	}
 }
 
 // redeliveryLocked returns the delivery as it was, as far as the subscriptions are still what they were.
-func (c *Client) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
+func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
 	var d delivery
-	if s := c.subs[e.Group]; s != nil {
-		d = c.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
+	if s := out.subs.byName[e.Group]; s != nil {
+		d = out.sharedDeliveryLocked(rec, &s.Subscription, e.Group)
 	} else if e.Group == "" {
-		d, _ = c.mergeMatchingLocked(rec)
+		d, _ = out.mergeMatchingLocked(rec)
 	}
 	d.qos, d.dup = e.QoS, true
 	d.retain = d.retain || e.Retained
@@ -181,12 +183,45 @@ func (c *Client) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery
 }
 
 // abandon ends a delivery that cannot be made any more.
-func (c *Client) abandon(e *inflight.Entry) {
-	c.mu.Lock()
-	_, was := c.out.window.Remove(e.PacketID)
-	c.writeHeldLocked(e.PacketID)
-	c.mu.Unlock()
+func (out *sender) abandon(e *inflight.Entry) {
+	out.mu.Lock()
+	_, was := out.window.Remove(e.PacketID)
+	out.writeHeldLocked(e.PacketID)
+	out.mu.Unlock()
 	if was && e.QoS == 2 {
-		c.m.opts.Store.Change(&store.Change{Kind: store.Done2, Client: c.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
+		out.env.opts.Store.Change(&store.Change{Kind: store.Done2, Client: out.id, Inflight: []store.Inflight{e.Inflight}}, nil, 0)
 	}
+}
+
+// readFailed: what is out of reach is tried again later, and holds up nothing else; anything else ends the connection.
+// It reports whether there is more to do at once.
+func (out *sender) readFailed(from store.Position, err error) (again bool) {
+	if errors.Is(err, store.ErrAway) {
+		out.mu.Lock()
+		defer out.mu.Unlock()
+		out.cursors.At(from.Queue).Away = true
+		out.retryLaterLocked()
+		return true
+	}
+	out.mu.Lock()
+	defer out.mu.Unlock()
+	out.endForStoreLocked(err)
+	return false
+}
+
+// retryLaterLocked has the session read again, later, the queues whose broker did not answer.
+func (out *sender) retryLaterLocked() {
+	if out.retrying || out.hasEnded() {
+		return
+	}
+	out.retrying = true
+	time.AfterFunc(cursor.RetryAfter, func() {
+		out.mu.Lock()
+		defer out.mu.Unlock()
+		out.retrying = false
+		out.cursors.Retry()
+		out.resend = slices.Insert(out.resend, 0, out.aside...)
+		out.aside = nil
+		out.schedule()
+	})
 }

@@ -7,14 +7,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// printable reports whether name is a topic that every client bears, or nobody asks for that.
-func (m *Manager) printable(name string) bool {
-	return m.opts.ControlCharacters || topic.Printable(name)
-}
-
-// mayPublish reports whether clients may publish to name, in a will too.
-func (m *Manager) mayPublish(name string) bool { return Publishable(name, m.opts.Reserved) }
-
 // Publishable reports whether name is no topic of the server's: clients may publish there, if they have the right to. What is below reserved is refused behind a slash
 // as well, since on RocketMQ that is the same topic; empty: there is none.
 func Publishable(name, reserved string) bool {

@@ -3,6 +3,7 @@ package session
 import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/cursor"
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -32,10 +33,10 @@ func (c *Client) watchAgain(old *store.Session) error {
 		}
 	}
 	c.mu.Lock()
-	c.out.queuedBelow = queuedBelow
-	c.subs = subs
+	c.backlog.queuedBelow = queuedBelow
+	c.subs.byName = subs
 	for _, s := range subs {
-		c.limitToReadableLocked(s)
+		c.authz.limitToReadableLocked(s)
 	}
 	c.mu.Unlock()
 	return nil
@@ -60,32 +61,32 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 		}
 		c.in.resumed[id] = true
 	}
-	for _, s := range c.subs {
+	for _, s := range c.subs.byName {
 		if s.share == "" {
 			s.Target = c
 			c.out.cursors.Resume(s.Start, s.since, c.m.opts.Store.Queues(s.Filter))
-			if c.out.since == 0 || s.since < c.out.since {
-				c.out.since = s.since
+			if c.out.offlineSince == 0 || s.since < c.out.offlineSince {
+				c.out.offlineSince = s.since
 			}
 		}
 	}
 	c.out.rewind(old)
-	c.out.returning = true
+	c.backlog.returning = true
 	c.oweAgain()
-	c.setMany(c.countFiltersLocked() > 1)
-	for _, s := range c.subs {
+	c.subs.setMany(c.subs.countFiltersLocked() > 1)
+	for _, s := range c.subs.byName {
 		if s.share == "" {
 			c.routeTo(s)
 		}
 	}
-	c.m.work.scheduleIn(backlogLane, c)
+	c.m.work.ScheduleIn(pool.Backlog, c)
 }
 
 // joinAll makes the client a connected member of the groups that it resumed.
 func (c *Client) joinAll() {
-	for _, s := range c.subs { // the reading goroutine's, as this is
+	for _, s := range c.subs.byName { // the reading goroutine's, as this is
 		if s.share != "" {
-			c.joinGroup(s)
+			c.member.joinGroup(s)
 		}
 	}
 }
@@ -95,17 +96,17 @@ func (c *Client) oweAgain() {
 	if !c.m.opts.Capabilities.Retain {
 		return
 	}
-	for _, s := range c.subs {
+	for _, s := range c.subs.byName {
 		if s.replay {
-			c.beginReplayLocked(s).routed = true // in a moment, and nothing is sent before that
+			c.retained.beginReplayLocked(s).routed = true // in a moment, and nothing is sent before that
 		}
 	}
 }
 
 // rewind puts every cursor back to the stored cursor.
-func (o *outgoing) rewind(old *store.Session) {
+func (out *sender) rewind(old *store.Session) {
 	for _, at := range old.Cursor {
-		p := o.cursors.At(at.Queue)
+		p := out.cursors.At(at.Queue)
 		p.Live, p.Next, p.Since = false, at.Offset, 0
 	}
 }

@@ -388,7 +388,7 @@ func TestRetainedSubscribeFlood(t *testing.T) {
 		sub.subscribe("t", 0)
 	}
 	sub.c.mu.Lock()
-	n := len(sub.c.out.replays)
+	n := len(sub.c.retained.replays)
 	sub.c.mu.Unlock()
 	if n > 2 {
 		t.Errorf("%d replays are owed", n)

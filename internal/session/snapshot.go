@@ -32,7 +32,7 @@ func (m *Manager) connected() []*Client {
 	defer m.mu.Unlock()
 	all := make([]*Client, 0, len(m.clients))
 	for _, c := range m.clients {
-		if c.live.Load() {
+		if c.isLive() {
 			all = append(all, c)
 		}
 	}
@@ -42,11 +42,11 @@ func (m *Manager) connected() []*Client {
 func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended {
+	if c.hasEnded() {
 		return
 	}
 	s.Connected++
-	s.Subscriptions += c.countFiltersLocked()
+	s.Subscriptions += c.subs.countFiltersLocked()
 	s.Sending += c.out.window.Len()
 	s.Receiving += c.in.qos1.Len() + c.in.received.Len()
 	s.addBehind(c.out.cursors, m, next)

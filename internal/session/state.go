@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -45,14 +46,14 @@ func (m *Manager) Clients() []*Client {
 		all = append(all, c)
 	}
 	m.mu.Unlock() // before the clients are looked at, which takes longer than the list
-	return slices.DeleteFunc(all, func(c *Client) bool { return !c.live.Load() })
+	return slices.DeleteFunc(all, func(c *Client) bool { return !c.isLive() })
 }
 
 // Client returns the connected client with this id; nil: there is none.
 func (m *Manager) Client(id string) *Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if c := m.clients[id]; c != nil && c.live.Load() {
+	if c := m.clients[id]; c != nil && c.isLive() {
 		return c
 	}
 	return nil
@@ -65,15 +66,15 @@ func (c *Client) ID() string { return c.id }
 func (c *Client) State() (State, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ended {
+	if c.hasEnded() {
 		return State{}, false
 	}
 	s := State{
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
 		Connected: time.UnixMilli(c.since), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
 		Received: c.in.count.Load(), Sent: c.out.count,
-		Unacknowledged: c.out.window.Len(), Window: c.sendWindow, Receiving: c.in.qos1.Len() + c.in.received.Len(),
-		Full: c.conn.Full(), Filters: c.countFiltersLocked(),
+		Unacknowledged: c.out.window.Len(), Window: c.out.sendWindow, Receiving: c.in.qos1.Len() + c.in.received.Len(),
+		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
 	}
 	if c.will != nil {
 		s.Will = c.will.Topic
@@ -86,9 +87,19 @@ func (c *Client) State() (State, bool) {
 func (c *Client) Filters() []Filter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := make([]Filter, 0, len(c.subs))
-	for _, s := range c.subs {
+	all := make([]Filter, 0, len(c.subs.byName))
+	for _, s := range c.subs.byName {
 		all = append(all, Filter{s.stored(), s.Only})
 	}
 	return all
+}
+
+// GroupStates lists the shared subscriptions that this process knows, in no order.
+func (m *Manager) GroupStates() []share.State { return m.groups.States() }
+
+// CatchUpBytes returns how much of Limits.CatchUpBytes is in use.
+func (m *Manager) CatchUpBytes() int64 {
+	m.payloads.mu.Lock()
+	defer m.payloads.mu.Unlock()
+	return m.payloads.used
 }

@@ -2,9 +2,7 @@ package session
 
 import (
 	"errors"
-	"log/slog"
 	"sync/atomic"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
@@ -124,29 +122,4 @@ const (
 // String is the name of the reason in logs.
 func (r DropReason) String() string {
 	return [...]string{"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages"}[r]
-}
-
-// dropLog tells, now and then, what was dropped: a line for each message would let clients fill the disk.
-type dropLog struct {
-	told [dropReasons]int64
-	last time.Time
-}
-
-func (d *dropLog) logDrops(m *Manager) {
-	const interval = 10 * time.Second
-	now := m.opts.Now()
-	if now.Sub(d.last) < interval {
-		return
-	}
-	var args []any
-	for r := range dropReasons {
-		if n := m.stats.Dropped[r].Load(); n != d.told[r] {
-			args = append(args, slog.Int64(r.String(), n-d.told[r]))
-			d.told[r] = n
-		}
-	}
-	if args != nil {
-		d.last = now
-		m.opts.Log.Warn("messages dropped", args...)
-	}
 }

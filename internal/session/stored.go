@@ -22,24 +22,24 @@ func asksForPlaces(p *mqtt.Connect) bool {
 }
 
 // noteStoredLocked keeps where a message is until it is acknowledged; owed is the ring that token is of.
-func (c *Client) noteStoredLocked(owed *inflight.Ring, token uint64, at store.Position, err error) {
-	if c.in.stored == nil || err != nil {
+func (in *receiver) noteStoredLocked(owed *inflight.Ring, token uint64, at store.Position, err error) {
+	if in.stored == nil || err != nil {
 		return
 	}
 	if id, is := owed.PacketID(token); is {
-		c.in.stored[id] = at
+		in.stored[id] = at
 	}
 }
 
 // addPlaceToAckLocked writes it into the acknowledgement.
-func (c *Client) addPlaceToAckLocked(a *mqtt.Ack) {
-	at, known := c.in.stored[a.PacketID]
+func (in *receiver) addPlaceToAckLocked(a *mqtt.Ack) {
+	at, known := in.stored[a.PacketID]
 	if !known || a.Type != mqtt.PUBACK && a.Type != mqtt.PUBREC {
 		return
 	}
-	delete(c.in.stored, a.PacketID)
-	if c.m.opts.Locate != nil {
-		a.User = c.m.opts.Locate(at)
+	delete(in.stored, a.PacketID)
+	if in.env.opts.Locate != nil {
+		a.User = in.env.opts.Locate(at)
 		return
 	}
 	a.User = []mqtt.UserProperty{{Key: []byte("offset"), Value: strconv.AppendInt(nil, at.Offset, 10)}}

@@ -29,8 +29,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 			subs[i], codes[i] = history.setStart(subs[i], codes[i])
 		}
 	}
-	if c.judged != nil {
-		c.judgeSubscribe(subs, codes)
+	if c.authz.judged != nil {
+		c.authz.judgeSubscribe(subs, codes)
 	}
 	for i, s := range subs {
 		if s == nil {
@@ -58,7 +58,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
 		return nil, 0, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "No Local on a shared subscription"}
 	}
-	if !c.maySubscribe(inner) {
+	if !c.authz.maySubscribe(inner) {
 		return nil, mqtt.NotAuthorized, nil
 	}
 	s := &subscription{retainHandling: f.RetainHandling}
@@ -76,14 +76,6 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 		s.Target = c
 	}
 	return s, mqtt.ReasonCode(f.QoS), nil
-}
-
-// name is the topic filter as subscribed.
-func (s *subscription) name() string {
-	if s.share != "" {
-		return s.share
-	}
-	return s.Filter
 }
 
 // route makes s effective in place of what its filter named before [MQTT-3.8.4-3]. It may wait for the store.
@@ -112,9 +104,9 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 		})
 		return mqtt.QuotaExceeded
 	}
-	c.readyReplay(s)
+	c.retained.readyReplay(s)
 	if s.share != "" && !s.replaces {
-		if err := c.joinGroup(s).Await(); err != nil {
+		if err := c.member.joinGroup(s).Await(); err != nil {
 			c.unrouteOne(s)
 			return c.storeCode(err, subscribeFailed)
 		}
@@ -128,49 +120,34 @@ func (c *Client) enter(s *subscription, start []store.Position) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.recordAllLocked(s)
-	if old := c.subs[s.name()]; old != nil {
+	if old := c.subs.byName[s.name()]; old != nil {
 		s.replaces = true
 		s.Start, s.since = old.Start, old.since // what the old one owed is owed still
 		old.takeOptionsLocked(s)
-		c.out.index = nil
-		c.oweRetainedLocked(s, old)
+		c.subs.index = nil
+		c.retained.oweRetainedLocked(s, old)
 		return true
 	}
-	if c.countFiltersLocked() >= c.m.opts.Limits.Subscriptions {
+	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions {
 		return false
 	}
 	s.Start = start
-	c.limitToReadableLocked(s)
-	c.subs[s.name()] = s
-	c.out.index = nil
+	c.authz.limitToReadableLocked(s)
+	c.subs.byName[s.name()] = s
+	c.subs.index = nil
 	if s.share != "" {
 		return true
 	}
 	c.rewindLocked(s)
 	c.out.cursors.Follow(start)
-	c.oweRetainedLocked(s, s)
-	if n := c.countFiltersLocked(); n == 2 {
-		c.setMany(true) // on the first one, too
+	c.retained.oweRetainedLocked(s, s)
+	if n := c.subs.countFiltersLocked(); n == 2 {
+		c.subs.setMany(true) // on the first one, too
 	} else {
 		s.SetMany(n > 1)
 	}
 	c.m.opts.Router.Add(&s.Subscription)
 	return true
-}
-
-// takeOptionsLocked takes over the options of next.
-func (s *subscription) takeOptionsLocked(next *subscription) {
-	s.QoS = next.QoS
-	s.NoLocal = next.NoLocal
-	s.RetainAsPublished = next.RetainAsPublished
-	s.ID = next.ID
-	s.retainHandling = next.retainHandling
-}
-
-func (c *Client) setMany(many bool) {
-	for _, s := range c.subs {
-		s.SetMany(many)
-	}
 }
 
 // writeSubscription makes s durable for sessions that outlive their connection.
@@ -185,7 +162,7 @@ func (c *Client) writeSubscription(s *subscription, w *suback, i uint64) {
 	var upgrade *store.Change
 	if s.QoS == 2 && c.out.window.Len() > 0 {
 		// What was sent at QoS 1 and is not acknowledged must not be taken for a QoS 2 delivery begun (store.Session.Sent2).
-		upgrade = c.progressLocked()
+		upgrade = c.out.progressLocked()
 	}
 	c.mu.Unlock()
 	if upgrade != nil {
@@ -193,35 +170,6 @@ func (c *Client) writeSubscription(s *subscription, w *suback, i uint64) {
 	}
 	c.storeBack(s)
 	c.m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()}, w, i)
-}
-
-func (s *subscription) stored() store.Subscription {
-	return store.Subscription{
-		Filter:            s.name(),
-		QoS:               s.QoS,
-		NoLocal:           s.NoLocal,
-		RetainAsPublished: s.RetainAsPublished,
-		RetainHandling:    s.retainHandling,
-		ID:                s.ID,
-		Start:             s.Start,
-		Since:             s.since,
-		Replay:            s.replay,
-	}
-}
-
-func subscriptionOf(from *store.Subscription) *subscription {
-	s := &subscription{retainHandling: from.RetainHandling}
-	s.Filter = from.Filter
-	if _, inner, shared, err := topic.ParseShare(from.Filter); shared && err == nil {
-		s.share, s.Filter = from.Filter, inner
-	}
-	s.QoS = from.QoS
-	s.NoLocal = from.NoLocal
-	s.RetainAsPublished = from.RetainAsPublished
-	s.ID = from.ID
-	s.Start, s.since = from.Start, from.Since
-	s.replay = from.Replay
-	return s
 }
 
 // suback is a SUBACK or UNSUBACK that waits for the store.
@@ -244,15 +192,15 @@ func (w *suback) one(i int, err error) {
 	if w.Type == mqtt.UNSUBACK && i >= 0 && err == nil {
 		w.c.leaveQueuesLocked(w.subs[i])
 	}
-	if w.left--; w.left == 0 && !w.c.ended {
+	if w.left--; w.left == 0 && !w.c.hasEnded() {
 		w.c.sendPacketLocked(&w.Suback)
 		for i, s := range w.subs {
 			if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
-				w.c.sendStatusLocked(s)
+				w.c.out.sendStatusLocked(s)
 			}
 		}
-		if len(w.c.out.replays) > 0 || !w.c.out.cursors.Live() { // rewindLocked
-			w.c.m.work.schedule(w.c)
+		if len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() { // rewindLocked
+			w.c.schedule()
 		}
 	}
 }
@@ -311,7 +259,7 @@ func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
 	w.left++
 	w.subs[i] = s
 	c.mu.Unlock()
-	if mine := c.adoptShared(s); mine != nil {
+	if mine := c.member.adoptShared(s); mine != nil {
 		c.m.opts.Store.Change(mine, nil, 0)
 	}
 	c.m.opts.Store.Change(&store.Change{Kind: store.Unsubscribe, Client: c.id, Subscription: store.Subscription{Filter: filter}}, w, i)
@@ -324,7 +272,7 @@ func (c *Client) leaveQueuesLocked(s *subscription) {
 		return
 	}
 	left := c.m.opts.Store.Queues(s.Filter)
-	for _, other := range c.subs {
+	for _, other := range c.subs.byName {
 		if len(left) == 0 {
 			return
 		}
@@ -340,22 +288,22 @@ func (c *Client) leaveQueuesLocked(s *subscription) {
 func (c *Client) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.subs[filter]
+	return c.subs.byName[filter]
 }
 
 // unrouteOne ends s, unless another subscription has taken its place or all are being ended.
 func (c *Client) unrouteOne(s *subscription) {
 	c.mu.Lock()
-	if c.ended || c.subs[s.name()] != s {
+	if c.hasEnded() || c.subs.byName[s.name()] != s {
 		c.mu.Unlock()
 		return
 	}
-	delete(c.subs, s.name())
+	delete(c.subs.byName, s.name())
 	s.Ended = true
-	c.out.index = nil
+	c.subs.index = nil
 	c.mu.Unlock()
 	if s.share != "" {
-		c.leaveGroup(s)
+		c.member.leaveGroup(s)
 	} else {
 		c.m.opts.Router.Remove(&s.Subscription)
 	}

@@ -9,20 +9,20 @@ import (
 // Options.Follow notes the stations of messages that somebody follows. Whoever notes one asks Follow.On first, so that nothing is done while nobody does.
 
 // storeMessage hands a message to the store.
-func (c *Client) storeMessage(m *store.Message, done store.Completion, token uint64) {
-	if c.m.opts.Follow.On() {
-		done = c.followPublish(m, done)
+func (l *link) storeMessage(m *store.Message, done store.Completion, token uint64) {
+	if l.env.opts.Follow.On() {
+		done = l.followPublish(m, done)
 	}
-	c.m.opts.Store.Append(m, done, token)
+	l.env.opts.Store.Append(m, done, token)
 }
 
 // followPublish has the answer of the store noted, if somebody follows m.
-func (c *Client) followPublish(m *store.Message, done store.Completion) store.Completion {
-	f := c.m.opts.Follow
-	if !f.Wants(m.Topic, c.id, c.origin) {
+func (l *link) followPublish(m *store.Message, done store.Completion) store.Completion {
+	f := l.env.opts.Follow
+	if !f.Wants(m.Topic, l.id, l.origin) {
 		return done
 	}
-	s := trace.Step{Station: trace.Received, Client: c.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: nowhere}
+	s := trace.Step{Station: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: nowhere}
 	f.Note(s)
 	return &followed{Completion: done, f: f, step: s}
 }
@@ -50,28 +50,28 @@ func (p *followed) Appended(token uint64, at store.Position, err error) {
 }
 
 // noteStationLocked notes what became of a message on its way to this client.
-func (c *Client) noteStationLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
-	if f := c.m.opts.Follow; f.Wants(rec.Topic, c.id, rec.Origin) {
-		f.Note(trace.Step{Station: at, Client: c.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
+func (l *link) noteStationLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
+	if f := l.env.opts.Follow; f.Wants(rec.Topic, l.id, rec.Origin) {
+		f.Note(trace.Step{Station: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
 	}
 }
 
 // noteAcknowledged notes that the client has acknowledged the message at this place.
-func (c *Client) noteAcknowledged(at store.Position, qos byte) {
-	if f := c.m.opts.Follow; f.Knows(at) {
-		f.Note(trace.Step{Station: trace.Acknowledged, Client: c.id, QoS: qos, At: at})
+func (l *link) noteAcknowledged(at store.Position, qos byte) {
+	if f := l.env.opts.Follow; f.Knows(at) {
+		f.Note(trace.Step{Station: trace.Acknowledged, Client: l.id, QoS: qos, At: at})
 	}
 }
 
 // noteFault notes what the log says of this client.
-func (c *Client) noteFault(what string, e *mqtt.Error) {
+func (l *link) noteFault(what string, e *mqtt.Error) {
 	var name string
 	for i := 0; i+1 < len(e.Facts); i += 2 {
 		if e.Facts[i] == "topic" {
 			name, _ = e.Facts[i+1].(string)
 		}
 	}
-	if f := c.m.opts.Follow; f.Wants(name, c.id, c.origin) {
-		f.Note(trace.Step{Station: trace.Refused, Client: c.id, Topic: name, Detail: what + ": " + e.Reason, At: nowhere})
+	if f := l.env.opts.Follow; f.Wants(name, l.id, l.origin) {
+		f.Note(trace.Step{Station: trace.Refused, Client: l.id, Topic: name, Detail: what + ": " + e.Reason, At: nowhere})
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
 // judgeAgain has the Judge asked again about what connected clients were allowed, when that has held for Options.JudgeAgain, or at once after JudgeNow. While the Judge is
@@ -43,9 +42,9 @@ func (m *Manager) judgeDue(all bool) {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
 	slots := make(chan struct{}, judgesAtOnce)
-	start := time.Now()
+	start := m.opts.Now()
 	for _, c := range m.allClients() {
-		if !c.live.Load() || !all && start.Before(c.judged.again) {
+		if !c.isLive() || !all && start.Before(c.authz.judged.again) {
 			continue
 		}
 		slots <- struct{}{}
@@ -53,7 +52,10 @@ func (m *Manager) judgeDue(all bool) {
 			break
 		}
 		running.Go(func() {
-			if err := c.judgeConnected(); err != nil && c.live.Load() {
+			c.mu.Lock()
+			will := c.will
+			c.mu.Unlock()
+			if err := c.authz.judgeConnected(will); err != nil && c.isLive() {
 				failed.Store(&err)
 			}
 			<-slots
@@ -65,28 +67,10 @@ func (m *Manager) judgeDue(all bool) {
 	}
 }
 
-// judgeConnected asks about all that a connected client has subscribed to, and its will.
-func (c *Client) judgeConnected() error {
-	c.mu.Lock()
-	var asked []auth.Question
-	for _, s := range c.subs {
-		asked = append(asked, c.questionAbout(s))
+// SetRules replaces the rules of the file, also for clients that are connected and what they have subscribed to. nil: there is no file.
+func (m *Manager) SetRules(rules *acl.Rules) {
+	m.rules.Store(rules)
+	for _, c := range m.allClients() {
+		c.authz.followRules()
 	}
-	will := c.will
-	clear(c.judged.reads.answers)
-	c.mu.Unlock()
-	refused, err := c.askAll(asked)
-	if err != nil {
-		return err
-	}
-	c.settle(asked, refused, true)
-	if will != nil && !will.Granted {
-		allowed, _, err := c.ask(c.judged.ctx, &auth.Question{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
-		if err != nil {
-			return err
-		}
-		c.judged.noWill.Store(!allowed)
-	}
-	c.judged.again = time.Now().Add(c.m.opts.JudgeAgain)
-	return nil
 }

@@ -1,10 +1,9 @@
-package session
+package will
 
 import (
 	"errors"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
@@ -23,30 +22,16 @@ const (
 
 var errWillTimeout = errors.New("the store did not confirm it in time")
 
-// publishEarlierWills returns once no earlier connection of the client has a will that is due.
-// A non-nil result refuses the CONNECT.
-func (c *Client) publishEarlierWills() *mqtt.Error {
-	if !c.m.opts.Capabilities.Will {
-		return nil
-	}
-	if err := c.m.awaitWills(c.id); err != nil {
-		return &mqtt.Error{
-			Code: mqtt.ServerUnavailable, Reason: "the will of its previous connection could not be stored",
-			Facts: []any{"err", err},
-		}
-	}
-	return nil
-}
-
-func (m *Manager) awaitWills(client string) error {
+// Await returns once no earlier connection of the client has a will that is due.
+func (p *Publisher) Await(client string) error {
 	var timeout <-chan time.Time
 	for poll := minWillPoll; ; poll = min(2*poll, maxWillPoll) {
 		// The store is asked first, because it forgets a QoS 0 will before the will is delivered.
-		owed, err := m.opts.Store.OwedWills(client)
+		owed, err := p.opts.Store.OwedWills(client)
 		if err != nil {
 			return err
 		}
-		w := m.wills.first(client)
+		w := p.first(client)
 		if w == nil && len(owed) == 0 {
 			return nil
 		}
@@ -61,8 +46,8 @@ func (m *Manager) awaitWills(client string) error {
 		case owed[0].Busy:
 			again = time.After(poll)
 		default:
-			if w = m.beginWillForConnect(owed[0]); w == nil {
-				return errStopping
+			if w = p.beginWillForConnect(owed[0]); w == nil {
+				return ErrStopping
 			}
 			done = w.done
 		}
@@ -74,8 +59,8 @@ func (m *Manager) awaitWills(client string) error {
 		case <-again:
 		case <-timeout:
 			return errWillTimeout
-		case <-m.stop:
-			return errStopping
+		case <-p.opts.Stop:
+			return ErrStopping
 		}
 	}
 }
@@ -83,21 +68,15 @@ func (m *Manager) awaitWills(client string) error {
 // beginWillForConnect starts to publish a will without taking one of the sweep's slots, so that a
 // returning client does not wait behind the wills of a whole node. Limits.PendingConnects bounds
 // these wills. It returns nil during shutdown.
-func (m *Manager) beginWillForConnect(o store.PendingWill) *willInFlight {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.closing {
+func (p *Publisher) beginWillForConnect(o store.PendingWill) *willInFlight {
+	p.closeMu.Lock()
+	defer p.closeMu.Unlock()
+	if p.closing {
 		return nil
 	}
-	w, isNew := m.wills.begin(o.Client, o.Will.ID)
+	w, isNew := p.begin(o.Client, o.Will.ID)
 	if isNew {
-		m.stopped.Go(func() { m.publishPendingWill(&o, w) })
+		p.running.Go(func() { p.publishPendingWill(&o, w) })
 	}
 	return w
-}
-
-// cancelsWill reports whether a CONNECT may cancel the will of the stored session s, instead of
-// causing it to be published.
-func cancelsWill(s *store.Session) bool {
-	return s != nil && s.Will != nil && (s.Will.Delay > 0 || s.Stopped || s.Connected)
 }

@@ -1,0 +1,247 @@
+// Package limit holds the rate limits and quotas that keep one client, address or user from taking
+// resources from the others. It reads no clock: callers pass the time.
+package limit
+
+import (
+	"maps"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// Quota limits the clients of one address or of one user. A zero field means no limit.
+type Quota struct {
+	Connections int // concurrent connections
+	ConnectRate int // CONNECTs per second, averaged over connectBurst
+}
+
+const (
+	// connectBurst is long enough to let a whole fleet behind one address reconnect at once.
+	connectBurst = 100 * time.Second
+	// failedPause is the interval between attempts from an address with too many failures. A device
+	// with a wrong password tries about three times per second, so its neighbors still get in.
+	failedPause = 100 * time.Millisecond
+	// idleAfter is how long an address or user without connections is remembered.
+	idleAfter = 2 * connectBurst
+	// maxTracked bounds the addresses, and the users. Beyond it, idle ones are evicted early.
+	maxTracked = 100_000
+)
+
+// Connections enforces quotas per address and per user. Its methods are safe for concurrent use.
+// Those that return an error return the reason for refusing the CONNECT.
+type Connections struct {
+	Address, User Quota
+	// MaxFailures is the number of consecutive authentication failures after which an address is
+	// throttled. Zero means no limit.
+	MaxFailures int
+
+	mu        sync.Mutex
+	addresses map[netip.Addr]*usage
+	users     map[string]*usage
+	pruned    time.Time
+}
+
+// Client identifies a connection. User is empty for an anonymous client.
+type Client struct {
+	Addr netip.AddrPort
+	User string
+	Slot *Slot
+}
+
+// Slot records whether a connection is counted. Connections.mu guards it.
+type Slot struct{ taken bool }
+
+type usage struct {
+	connections int
+	seen        time.Time
+	due         time.Time // when the CONNECTs so far would have ended at the allowed rate
+	failures    int       // consecutive
+	nextAttempt time.Time // applies after too many failures
+}
+
+// network returns the address that a client is counted under. For IPv6 that is its /64 network,
+// because one host can use all of it.
+func network(a netip.AddrPort) netip.Addr {
+	addr := a.Addr().Unmap().WithZone("")
+	if addr.Is6() {
+		if net, err := addr.Prefix(64); err == nil {
+			return net.Addr()
+		}
+	}
+	return addr
+}
+
+// track returns the usage of key, and creates it if necessary.
+func track[K comparable](all *map[K]*usage, key K, now time.Time) *usage {
+	if *all == nil {
+		*all = map[K]*usage{}
+	}
+	u := (*all)[key]
+	if u == nil {
+		if len(*all) >= maxTracked {
+			evictIdle(*all)
+		}
+		u = &usage{}
+		(*all)[key] = u
+	}
+	u.seen = now
+	return u
+}
+
+// evictIdle samples a few entries and deletes the first one without connections.
+func evictIdle[K comparable](all map[K]*usage) {
+	left := 16
+	for key, u := range all {
+		if u.connections == 0 {
+			delete(all, key)
+			return
+		}
+		if left--; left == 0 {
+			return
+		}
+	}
+}
+
+// Prune deletes idle addresses and users. It scans them rarely, so it is cheap to call often.
+func (g *Connections) Prune(now time.Time) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if now.Sub(g.pruned) < connectBurst {
+		return
+	}
+	g.pruned = now
+	maps.DeleteFunc(g.addresses, func(_ netip.Addr, u *usage) bool { return u.idle(now) })
+	maps.DeleteFunc(g.users, func(_ string, u *usage) bool { return u.idle(now) })
+}
+
+func (u *usage) idle(now time.Time) bool { return u.connections == 0 && now.Sub(u.seen) > idleAfter }
+
+// allowConnect counts a CONNECT and reports whether it is within the rate.
+func (u *usage) allowConnect(now time.Time, rate int) bool {
+	if rate == 0 {
+		return true
+	}
+	due := u.due
+	if due.Before(now) {
+		due = now
+	}
+	due = due.Add(time.Second / time.Duration(rate))
+	if due.Sub(now) > connectBurst {
+		return false
+	}
+	u.due = due
+	return true
+}
+
+// reaches reports whether u, which may be nil, has limit connections. A limit of 0 is no limit.
+func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
+
+// Attempt counts a CONNECT from addr before it is authenticated.
+func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
+	if g.Address.ConnectRate == 0 && g.MaxFailures == 0 {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	u := track(&g.addresses, network(addr), now)
+	if g.MaxFailures != 0 && u.failures >= g.MaxFailures {
+		if now.Before(u.nextAttempt) {
+			return &mqtt.Error{
+				Code: mqtt.ConnectionRateExceeded, Reason: "too many logins from its address have failed",
+				Facts: []any{"limit", g.MaxFailures, "key", "maxFailedLogins"},
+			}
+		}
+		u.nextAttempt = now.Add(failedPause)
+	}
+	if !u.allowConnect(now, g.Address.ConnectRate) {
+		return &mqtt.Error{
+			Code: mqtt.ConnectionRateExceeded, Reason: "there are too many connects a second of its address",
+			Facts: []any{"limit", g.Address.ConnectRate, "key", "maxConnectRatePerAddress"},
+		}
+	}
+	return nil
+}
+
+// Failed counts an authentication failure.
+func (g *Connections) Failed(addr netip.AddrPort, now time.Time) {
+	if g.MaxFailures == 0 {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	track(&g.addresses, network(addr), now).failures++
+}
+
+// Authenticated counts a CONNECT of the client's user, and resets the failures of its address.
+func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !track(&g.users, c.User, now).allowConnect(now, rate) {
+		return &mqtt.Error{
+			Code: mqtt.ConnectionRateExceeded, Reason: "there are too many connects a second of its user",
+			Facts: []any{"limit", rate, "key", "maxConnectRatePerUser"},
+		}
+	}
+	if u := g.addresses[network(c.Addr)]; u != nil {
+		u.failures = 0
+	}
+	return nil
+}
+
+// Acquire counts a connection until Release.
+func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
+	if g.Address.Connections == 0 && g.User.Connections == 0 {
+		return nil
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if fault := g.checkLocked(c, false, false); fault != nil {
+		return fault
+	}
+	track(&g.addresses, network(c.Addr), now).connections++
+	if c.User != "" {
+		track(&g.users, c.User, now).connections++
+	}
+	c.Slot.taken = true
+	return nil
+}
+
+// CheckTakeover returns what Acquire would return for c after the release of old, which is a
+// connection of the same user.
+func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.checkLocked(c, old.Slot.taken && network(old.Addr) == network(c.Addr), old.Slot.taken)
+}
+
+func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Error {
+	if limit := g.Address.Connections; !skipAddress && g.addresses[network(c.Addr)].reaches(limit) {
+		return &mqtt.Error{
+			Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its address",
+			Facts: []any{"limit", limit, "key", "maxConnPerAddress"},
+		}
+	}
+	if limit := g.User.Connections; !skipUser && g.users[c.User].reaches(limit) {
+		return &mqtt.Error{
+			Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its user",
+			Facts: []any{"limit", limit, "key", "maxConnPerUser"},
+		}
+	}
+	return nil
+}
+
+// Release undoes Acquire, if that has counted the connection. It must not run concurrently with it.
+func (g *Connections) Release(c Client) {
+	if !c.Slot.taken {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	c.Slot.taken = false
+	g.addresses[network(c.Addr)].connections--
+	if c.User != "" {
+		g.users[c.User].connections--
+	}
+}

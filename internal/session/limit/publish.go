@@ -1,0 +1,44 @@
+package limit
+
+import "time"
+
+const (
+	// publishBurst is how much unused rate a client can save up.
+	publishBurst = time.Second
+	// clockInterval is the cost that may accumulate before the clock is read again.
+	clockInterval = time.Millisecond
+)
+
+// PublishCost returns the time that a message of size bytes takes at the stricter of two rates. A
+// rate of zero is no limit.
+func PublishCost(size, messagesPerSecond int, bytesPerSecond int64) (cost time.Duration) {
+	if messagesPerSecond != 0 {
+		cost = time.Second / time.Duration(messagesPerSecond)
+	}
+	if bytesPerSecond != 0 {
+		cost = max(cost, time.Duration(size)*time.Second/time.Duration(bytesPerSecond))
+	}
+	return cost
+}
+
+// Bucket is the token bucket of one publisher. It is not safe for concurrent use.
+type Bucket struct {
+	due       time.Time
+	uncounted time.Duration // cost that due does not include yet
+}
+
+// Take counts a message and reports whether it has to wait until Due.
+func (b *Bucket) Take(cost time.Duration, clock func() time.Time) (wait bool) {
+	if b.uncounted += cost; b.uncounted < clockInterval {
+		return false
+	}
+	now := clock()
+	if earliest := now.Add(-publishBurst); b.due.Before(earliest) {
+		b.due = earliest
+	}
+	b.due, b.uncounted = b.due.Add(b.uncounted), 0
+	return b.due.After(now)
+}
+
+// Due returns when the messages so far would have been published at the allowed rate.
+func (b *Bucket) Due() time.Time { return b.due }

@@ -1,0 +1,35 @@
+package limit
+
+import (
+	"maps"
+	"sync"
+	"time"
+)
+
+const (
+	// takeoverWindow separates a client that reconnects once from two clients with the same ID.
+	takeoverWindow = time.Minute
+	// maxTakeovers bounds the remembered client IDs. Beyond it, old entries are evicted first.
+	maxTakeovers = 10_000
+)
+
+// Takeovers detects devices that share a client ID and keep disconnecting each other.
+type Takeovers struct {
+	mu   sync.Mutex
+	last map[string]time.Time // by client ID
+}
+
+// Record notes a takeover of id and reports whether there was another one in the last minute.
+func (t *Takeovers) Record(id string, now time.Time) (repeated bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	at, known := t.last[id]
+	if len(t.last) >= maxTakeovers {
+		maps.DeleteFunc(t.last, func(_ string, at time.Time) bool { return now.Sub(at) >= takeoverWindow })
+	}
+	if t.last == nil || len(t.last) >= maxTakeovers {
+		t.last = map[string]time.Time{}
+	}
+	t.last[id] = now
+	return known && now.Sub(at) < takeoverWindow
+}

@@ -1,0 +1,81 @@
+package session
+
+import (
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+)
+
+// byPassword lets in who has the password "right".
+type byPassword struct{}
+
+func (byPassword) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
+	if string(r.Password) != "right" {
+		return auth.Identity{}, auth.WrongPassword
+	}
+	return auth.Identity{Principal: r.Username}, auth.Allowed
+}
+
+func withPassword(password string) func(*mqtt.Connect) {
+	return func(p *mqtt.Connect) {
+		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("user"), true, []byte(password)
+	}
+}
+
+// Connections are counted by address and by user. A client that comes back takes the place of its own older connection.
+func TestConnectionsOfOneAddressAndUser(t *testing.T) {
+	for name, quota := range map[string]func(*Limits){
+		"address": func(l *Limits) { l.Address.Connections = 2 },
+		"user":    func(l *Limits) { l.User.Connections = 2 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			b := newBroker(t, func(b *broker) { b.auth = byPassword{}; quota(&b.limits) })
+			login := withPassword("right")
+			b.connect(mqtt.V5, "a", login)
+			c, _ := b.connect(mqtt.V5, "c", login)
+			b.connect(mqtt.V5, "a", login)
+			if _, ack := b.tryConnect(mqtt.V5, "d", login); ack.Code != mqtt.QuotaExceeded {
+				t.Errorf("the third client is answered with %v", ack.Code)
+			}
+			c.gone()
+			b.connect(mqtt.V5, "d", login)
+		})
+	}
+}
+
+// After too many logins have failed the next one is not looked at, even with the right password; one that succeeds before that begins the count anew.
+func TestFailedLogins(t *testing.T) {
+	b := newBroker(t, func(b *broker) { b.auth = byPassword{}; b.limits.FailedLogins = 3 })
+	fail := func(want mqtt.ReasonCode) {
+		t.Helper()
+		if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("wrong")); ack.Code != want {
+			t.Errorf("a wrong password is answered with %v, want %v", ack.Code, want)
+		}
+	}
+	for range 2 {
+		fail(mqtt.BadUserNameOrPassword)
+		fail(mqtt.BadUserNameOrPassword)
+		b.connect(mqtt.V5, "a", withPassword("right"))
+	}
+	for range 4 { // the fourth is the first one after which some time has to pass
+		fail(mqtt.BadUserNameOrPassword)
+	}
+	if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {
+		t.Errorf("the right password is answered with %v", ack.Code)
+	}
+}
+
+// A client that publishes more than it may is held back, and loses nothing.
+func TestPace(t *testing.T) {
+	b := newBroker(t, runningClock, func(b *broker) { b.limits.PublishRate = 500 })
+	sub, _ := b.connect(mqtt.V5, "sub")
+	sub.subscribe("t", 0)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	for range 600 {
+		pub.publish("t", "x", 0, 0)
+	}
+	for range 600 {
+		sub.wantPublish("t", "x", 0)
+	}
+}

@@ -1,0 +1,167 @@
+// Package pool runs the background work of sessions and shared subscriptions on a fixed number of
+// goroutines, so that the number of goroutines does not grow with the number of clients.
+package pool
+
+import (
+	"sync"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
+)
+
+// Task has work to do off the store's and the network's goroutines. It is a client or a shared
+// subscription.
+type Task interface {
+	// Run does a bounded part of the work and returns the lane in which to go on at once, or
+	// None.
+	Run(in Lane) (next Lane)
+	TaskState() *State
+}
+
+// Lane is a queue of tasks with its own goroutines.
+type Lane int
+
+const (
+	// Live has everything that connected clients wait for: QoS 2 deliveries, retained messages,
+	// shared subscriptions, and sessions that fell behind for a moment.
+	Live Lane = iota
+	// Backlog has the sessions that read what they missed while they were offline. After an
+	// outage that is the whole fleet, and nobody else should wait behind it.
+	Backlog
+
+	// None means that a task has nothing more to do.
+	None
+)
+
+// State is the state of a task; Pool.mu guards it. A task is in each lane at most once, so no
+// lane is longer than there are tasks. It runs on one goroutine at a time.
+type State struct {
+	queued  [None]bool
+	again   [None]bool // to be queued when the current run ends
+	running bool
+}
+
+// Pool runs tasks in turn on a fixed number of goroutines.
+type Pool struct {
+	mu    sync.Mutex
+	lanes [None]struct {
+		queue []Task
+		wake  sync.Cond
+	}
+	running int // tasks
+	closed  bool
+	done    sync.WaitGroup
+}
+
+// New starts the goroutines of a pool.
+func New() *Pool {
+	p := &Pool{}
+	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than processors.
+	procs := cores.Count()
+	for l, n := range [None]int{Live: max(4, 2*procs), Backlog: max(16, 4*procs)} {
+		p.lanes[l].wake.L = &p.mu
+		for range n {
+			p.done.Go(func() { p.loop(Lane(l)) })
+		}
+	}
+	return p
+}
+
+// Schedule makes t run in the live lane at least once more. It does not block.
+func (p *Pool) Schedule(t Task) { p.ScheduleIn(Live, t) }
+
+// ScheduleIn is Schedule for the given lane.
+func (p *Pool) ScheduleIn(l Lane, t Task) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pushLocked(t, l)
+}
+
+func (p *Pool) pushLocked(t Task, l Lane) {
+	switch f := t.TaskState(); {
+	case p.closed || f.queued[l]:
+	case f.running:
+		f.again[l] = true
+	default:
+		f.queued[l] = true
+		p.lanes[l].queue = append(p.lanes[l].queue, t)
+		p.lanes[l].wake.Signal()
+	}
+}
+
+func (p *Pool) loop(l Lane) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for own := &p.lanes[l]; !p.closed; {
+		if len(own.queue) == 0 {
+			own.wake.Wait()
+			continue
+		}
+		t := own.queue[0]
+		own.queue[0] = nil
+		own.queue = own.queue[1:]
+		t.TaskState().queued[l] = false
+		p.runLocked(t, l)
+	}
+}
+
+// runLocked runs t, without holding mu meanwhile.
+func (p *Pool) runLocked(t Task, l Lane) {
+	f := t.TaskState()
+	if f.running { // in the other lane
+		f.again[l] = true
+		return
+	}
+	f.running = true
+	p.running++
+	p.mu.Unlock()
+	next := t.Run(l)
+	p.mu.Lock()
+	p.running--
+	again := f.again
+	f.running, f.again = false, [None]bool{}
+	for l := range None {
+		if again[l] || l == next {
+			p.pushLocked(t, l)
+		}
+	}
+}
+
+// Close ends all goroutines after their current tasks.
+func (p *Pool) Close() {
+	p.mu.Lock()
+	p.closed = true
+	for l := range p.lanes {
+		p.lanes[l].queue = nil
+		p.lanes[l].wake.Broadcast()
+	}
+	p.mu.Unlock()
+	p.done.Wait()
+}
+
+// Idle reports whether no task is queued or running.
+func (p *Pool) Idle() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.lanes[Live].queue)+len(p.lanes[Backlog].queue) == 0 && p.running == 0
+}
+
+// Func returns a function that schedules do in the live lane. It is run again for as long as it
+// returns true.
+func (p *Pool) Func(do func() (again bool)) (schedule func()) {
+	t := &funcTask{do: do}
+	return func() { p.Schedule(t) }
+}
+
+type funcTask struct {
+	do    func() (again bool)
+	state State
+}
+
+func (t *funcTask) TaskState() *State { return &t.state }
+
+func (t *funcTask) Run(Lane) Lane {
+	if t.do() {
+		return Live
+	}
+	return None
+}

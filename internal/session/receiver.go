@@ -1,0 +1,91 @@
+package session
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// receiver handles the messages that a client publishes, and acknowledges them in order.
+type receiver struct {
+	*link
+	authz *authorizer
+
+	count          atomic.Int64 // PUBLISH packets of this connection
+	throttledUntil atomic.Int64 // Unix nanoseconds; 0 if the client was never throttled
+
+	qos1, qos2 inflight.Ring
+	received   inflight.Receipts         // QoS 2 messages that are not released yet
+	resumed    map[uint16]bool           // those that an earlier connection began
+	stored     map[uint16]store.Position // positions to report in acknowledgments; see stored.go
+	aliases    []string                  // topic of alias i+1
+	space      sync.Cond                 // signals room in the rings
+
+	// Only the reader goroutine uses these fields.
+	lastTopic string
+	checked   string // the last topic that passed checkTopic
+	bucket    limit.Bucket
+}
+
+// forget ends the receipt of packet id.
+func (in *receiver) forget(id uint16) {
+	in.received.Remove(id)
+	delete(in.resumed, id)
+}
+
+// sent is how much of the Receive Maximum the client has used up in this connection [MQTT-4.9.0-1].
+func (in *receiver) sent() int { return in.qos1.Len() + in.received.Len() - len(in.resumed) }
+
+func (in *receiver) wake() {
+	if in.space.L != nil {
+		in.space.Broadcast()
+	}
+}
+
+// pubrel ends the receipt of a QoS 2 message; the id is forgotten durably before PUBCOMP.
+func (in *receiver) pubrel(id uint16) error {
+	durably, err := in.release(id)
+	if err != nil || !durably {
+		return err
+	}
+	in.env.opts.Store.Change(&store.Change{Kind: store.Release, Client: in.id, PacketID: id}, pubrelStored{in}, uint64(id))
+	return nil
+}
+
+// release answers PUBREL at once, unless the store must forget the id first.
+func (in *receiver) release(id uint16) (durably bool, err error) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	receipt := in.received.Get(id)
+	switch {
+	case receipt == nil:
+		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound)) // below MQTT 5 it has no code
+	case *receipt == inflight.Storing:
+		return false, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREL before PUBREC"}
+	case *receipt == inflight.Releasing: // it came twice: the answer to the first is on its way
+	case in.expiry == 0:
+		in.forget(id)
+		in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
+	default:
+		*receipt = inflight.Releasing
+		return true, nil
+	}
+	return false, nil
+}
+
+// pubrelStored sends PUBCOMP once the client's PUBREL is durable. The token is the packet ID.
+type pubrelStored struct{ in *receiver }
+
+// Appended implements store.Completion.
+func (p pubrelStored) Appended(id uint64, _ store.Position, err error) {
+	p.in.mu.Lock()
+	defer p.in.mu.Unlock()
+	if p.in.continuesAfterLocked(err) {
+		p.in.forget(uint16(id))
+		p.in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: uint16(id)})
+	}
+}

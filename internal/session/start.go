@@ -1,0 +1,99 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/share"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/will"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// New returns a Manager that serves the sessions of opts.Store. It starts the store.
+func New(opts Options) (*Manager, error) {
+	opts.Limits = opts.Limits.withDefaults()
+	if opts.Now == nil {
+		opts.Now = time.Now
+	}
+	if opts.Wall == nil {
+		opts.Wall = opts.Now
+	}
+	m := &Manager{clients: map[string]*Client{}, judgeNow: make(chan struct{}, 1)}
+	m.opts, m.stop = opts, make(chan struct{})
+	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
+	m.rules.Store(opts.Rules)
+	m.log = throttle.New(opts.Log, 10*time.Second, opts.Now)
+	m.payloads.held, m.payloads.needs = map[store.Position]*heldPayload{}, map[*link]int64{}
+	m.work = pool.New()
+	if err := m.loadGroups(); err != nil {
+		m.work.Close()
+		return nil, err
+	}
+	m.wills = will.NewPublisher(will.Options{
+		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
+		Allowed: m.stillWill, SettleRetain: m.settleRetain, Append: m.append,
+	})
+	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
+	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.taken, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
+	m.stopped.Go(m.tick)
+	if opts.Judge != nil {
+		m.stopped.Go(m.judgeAgain)
+	}
+	if opts.RecheckTick > 0 {
+		m.stopped.Go(m.recheckLoop)
+	}
+	if opts.Capabilities.Will {
+		// Wills have their own goroutine, because they may wait for a broker that does not answer.
+		m.stopped.Go(func() { m.everyInterval(func() { m.wills.PublishDue(m.stop) }) })
+	}
+	return m, nil
+}
+
+// Close writes what was acknowledged so far, waits for the sessions that are being written, at most until ctx ends, and stops
+// all goroutines. To be called after Disconnect, when every connection was closed.
+func (m *Manager) Close(ctx context.Context) error {
+	err := m.settled(ctx)
+	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 { // clients get no time to reconnect
+		m.wills.PublishDue(ctx.Done())
+	}
+	m.groups.Settle(ctx)
+	close(m.stop)
+	m.stopped.Wait()
+	m.wills.Wait()
+	m.work.Close()
+	m.groups.Save()
+	return err
+}
+
+func (m *Manager) settled(ctx context.Context) error {
+	for {
+		m.mu.Lock()
+		var one *Client
+		for _, c := range m.clients {
+			one = c
+			break
+		}
+		m.mu.Unlock()
+		if one == nil {
+			return nil
+		}
+		select {
+		case <-one.whenGone():
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// loadGroups brings the groups of shared subscriptions back.
+func (m *Manager) loadGroups() (err error) {
+	m.groups, err = share.Load(share.Options{
+		Store: m.opts.Store, Router: m.opts.Router, Log: m.log, Task: m.work.Func,
+		Counters: share.Counters{
+			Lagging: &m.stats.Lagging, Full: &m.stats.Dropped[DropFull], Lost: &m.stats.MissedOffsets, Ended: &m.stats.Dropped[DropShared],
+		},
+	})
+	return err
+}

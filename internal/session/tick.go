@@ -1,0 +1,101 @@
+package session
+
+import (
+	"cmp"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// tick keeps what the store knows about acknowledged messages within an interval of the truth, and ends sessions whose
+// time is over.
+func (m *Manager) tick() {
+	var last []store.Position
+	var drops dropLog
+	m.everyInterval(func() {
+		last = m.checkpoint(last)
+		m.groups.Save()
+		if !m.wills.InGrace() {
+			m.sweep()
+		}
+		m.wakePayloadWaiters()
+		drops.logDrops(m)
+		m.connections.Prune(m.opts.Now())
+		m.ticked.Add(1)
+	})
+}
+
+// everyInterval calls do once in each ProgressInterval, until the Manager stops or the store has failed.
+func (m *Manager) everyInterval(do func()) {
+	t := time.NewTicker(m.opts.Limits.ProgressInterval)
+	defer t.Stop()
+	for {
+		select {
+		case <-m.stop:
+			return
+		case <-m.opts.Store.Failed():
+			return
+		case <-t.C:
+			do()
+		}
+	}
+}
+
+// checkpoint writes one vector for all sessions that keep up, and a record of their own for those that would hold it
+// back. last is the vector written before; the new one is returned.
+func (m *Manager) checkpoint(last []store.Position) []store.Position {
+	var v []store.Position
+	for _, q := range m.opts.Store.Queues("#") {
+		v = append(v, store.Position{Queue: q, Offset: m.opts.Router.Done(q)})
+	}
+	slices.SortFunc(v, func(a, b store.Position) int { return cmp.Compare(a.Queue, b.Queue) })
+	now := m.now()
+	m.recorded = m.recordedClients(m.recorded[:0])
+	for _, c := range m.recorded {
+		c.out.saveProgress(v, now)
+	}
+	clear(m.recorded)
+	if !slices.Equal(v, last) {
+		m.opts.Store.Change(&store.Change{Kind: store.Checkpoint, Cursor: v}, nil, 0)
+	}
+	return v
+}
+
+// recordedClients appends to all the clients that the store has a session of, those included whose end is being written.
+func (m *Manager) recordedClients(all []*Client) []*Client {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, c := range m.clients {
+		if c.holding() == holdsSession {
+			all = append(all, c)
+		}
+	}
+	return all
+}
+
+// dropLog tells, now and then, what was dropped: a line for each message would let clients fill the disk.
+type dropLog struct {
+	told [dropReasons]int64
+	last time.Time
+}
+
+func (d *dropLog) logDrops(m *Manager) {
+	const interval = 10 * time.Second
+	now := m.opts.Now()
+	if now.Sub(d.last) < interval {
+		return
+	}
+	var args []any
+	for r := range dropReasons {
+		if n := m.stats.Dropped[r].Load(); n != d.told[r] {
+			args = append(args, slog.Int64(r.String(), n-d.told[r]))
+			d.told[r] = n
+		}
+	}
+	if args != nil {
+		d.last = now
+		m.opts.Log.Warn("messages dropped", args...)
+	}
+}

@@ -1,0 +1,208 @@
+package will
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Options configure a Publisher.
+type Options struct {
+	Store store.Store
+	Log   *throttle.Logger
+	Now   func() time.Time
+	// Grace is how long clients have to reconnect after their node has stopped.
+	Grace time.Duration
+	// Stop is closed when the node no longer waits for the store.
+	Stop <-chan struct{}
+	// Allowed reports whether the client may still publish its will.
+	Allowed func(client, principal string, w *store.Will) bool
+	// SettleRetain clears the RETAIN flag of a message that cannot be retained, and returns why.
+	SettleRetain func(*store.Message) error
+	// Append stores a message and waits until it is durable. After Stop it returns ErrStopping.
+	Append func(*store.Message) error
+}
+
+// ErrStopping means that the node stopped before it knew whether a message was stored.
+var ErrStopping = errors.New("the server stops")
+
+// maxListed is the number of due wills that are read from the store at a time.
+const maxListed = 1000
+
+// Publisher publishes the wills that the store reports as due.
+type Publisher struct {
+	opts      Options
+	graceEnds time.Time
+	slots     chan struct{} // holds a token for each will in flight
+	running   sync.WaitGroup
+
+	closeMu sync.Mutex // held while a client starts a will; taken before mu
+	closing bool
+
+	mu       sync.Mutex
+	inFlight map[string][]*willInFlight // by client ID
+}
+
+// NewPublisher returns a Publisher. The caller has to call PublishDue regularly.
+func NewPublisher(opts Options) *Publisher {
+	return &Publisher{
+		opts: opts, graceEnds: opts.Now().Add(opts.Grace),
+		slots: make(chan struct{}, maxInFlight), inFlight: map[string][]*willInFlight{},
+	}
+}
+
+// InGrace reports whether the node has just started, so that the clients of its previous run may
+// still reconnect.
+func (p *Publisher) InGrace() bool { return p.opts.Now().Before(p.graceEnds) }
+
+// BeginShutdown makes PublishNow and Await start no more wills. PublishDue still does.
+func (p *Publisher) BeginShutdown() {
+	p.closeMu.Lock()
+	defer p.closeMu.Unlock()
+	p.closing = true
+}
+
+// Wait returns when no will is in flight.
+func (p *Publisher) Wait() { p.running.Wait() }
+
+// PublishNow starts to publish the will of a connection whose end is durable. If too many are in
+// flight, it leaves the will to PublishDue.
+func (p *Publisher) PublishNow(w store.PendingWill) {
+	p.closeMu.Lock()
+	defer p.closeMu.Unlock()
+	if p.closing {
+		return
+	}
+	select {
+	case p.slots <- struct{}{}:
+		p.beginPendingWill(w)
+	default:
+	}
+}
+
+// maxInFlight is how many wills this process publishes at a time. More wait, also those of other processes that have died: they are in the store.
+const maxInFlight = 256
+
+// willInFlight is a will that this process has started to publish.
+type willInFlight struct {
+	id   uint64
+	done chan struct{}
+	err  error // valid once done is closed
+}
+
+// begin registers a will. If it is in flight already, begin returns that entry and false.
+func (p *Publisher) begin(client string, id uint64) (w *willInFlight, isNew bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, w := range p.inFlight[client] {
+		if w.id == id {
+			return w, false
+		}
+	}
+	w = &willInFlight{id: id, done: make(chan struct{})}
+	p.inFlight[client] = append(p.inFlight[client], w)
+	return w, true
+}
+
+// end removes a will and wakes those who wait for it.
+func (p *Publisher) end(client string, w *willInFlight, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inFlight[client] = slices.DeleteFunc(p.inFlight[client], func(other *willInFlight) bool { return other == w })
+	if len(p.inFlight[client]) == 0 {
+		delete(p.inFlight, client)
+	}
+	w.err = err
+	close(w.done)
+}
+
+// first returns the client's oldest will in flight, or nil.
+func (p *Publisher) first(client string) *willInFlight {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if list := p.inFlight[client]; len(list) > 0 {
+		return list[0]
+	}
+	return nil
+}
+
+// PublishDue begins to publish all wills that are due now. It stops early when end is closed.
+func (p *Publisher) PublishDue(end <-chan struct{}) {
+	for p.publishPendingWills(end) {
+	}
+}
+
+// publishPendingWills begins to publish some of the wills that are due now. more says that there may be more of them.
+func (p *Publisher) publishPendingWills(end <-chan struct{}) (more bool) {
+	for from := ""; ; {
+		list, next, err := p.opts.Store.PendingWills(p.opts.Now(), from, maxListed)
+		if err != nil {
+			p.opts.Log.Error("listing the wills that are owed failed", "err", err)
+			return false
+		}
+		for _, o := range list {
+			if o.Stopped && p.InGrace() { // other processes publish it, or the client comes back to this one
+				continue
+			}
+			select {
+			case p.slots <- struct{}{}:
+				more = p.beginPendingWill(o) && len(list) >= maxListed || more
+			case <-end:
+				return false
+			}
+		}
+		if next == "" {
+			return more
+		}
+		from = next
+	}
+}
+
+// beginPendingWill starts to publish a will, and returns false if it is in flight already. The
+// caller has taken a slot.
+func (p *Publisher) beginPendingWill(o store.PendingWill) bool {
+	w, isNew := p.begin(o.Client, o.Will.ID)
+	if !isNew {
+		<-p.slots
+		return false
+	}
+	p.running.Go(func() {
+		p.publishPendingWill(&o, w)
+		<-p.slots
+	})
+	return true
+}
+
+// publishPendingWill publishes a will, unless another process does, and then ends w.
+func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
+	msg := p.willMessage(o.Client, o.Will)
+	msg.Client, msg.Will, msg.WillID = o.Client, true, o.Will.ID
+	if !p.opts.Allowed(o.Client, o.Principal, o.Will) {
+		msg.Withdrawn, msg.Retain = true, false
+	}
+	err := p.appendWill(o.Client, msg)
+	switch {
+	case err == nil:
+	case errors.Is(err, ErrStopping):
+		return // the store still has the message, so a sweep that listed the will must not send it again
+	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
+		over := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
+		p.opts.Log.Error("a will cannot be published", "client", o.Client, "topic", o.Will.Topic, "err", errors.Join(err, over))
+		err = over
+	default:
+		p.opts.Log.Error("a will could not be published; it is tried again", "client", o.Client, "topic", o.Will.Topic, "err", err)
+	}
+	p.end(o.Client, w, err)
+}
+
+// appendWill publishes msg, which is the will of client; without RETAIN where it cannot be retained.
+func (p *Publisher) appendWill(client string, msg *store.Message) error {
+	if err := p.opts.SettleRetain(msg); err != nil {
+		p.opts.Log.Warn("a will is published, but not retained", "client", client, "topic", msg.Topic, "err", err)
+	}
+	return p.opts.Append(msg)
+}
