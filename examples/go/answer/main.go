@@ -1,4 +1,5 @@
-// Command answer answers what devices ask: an MQTT 5 request has a response topic and correlation data, which the answer needs to have too.
+// Command answer replies to MQTT 5 requests from devices. It sends each reply to the request's
+// response topic, with the request's correlation data.
 //
 //	go run ./answer 127.0.0.1:9876 fleet
 package main
@@ -28,7 +29,8 @@ func main() {
 	c, err := rocketmq.NewPushConsumer(consumer.WithNameServer(namesrv), consumer.WithGroupName("answer-"+topic),
 		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset))
 	check(err)
-	fromDevices := consumer.MessageSelector{Type: consumer.TAG, Expression: "MQTT_COMMON"} // not the answers
+	// Only messages from devices have this tag, so the program does not consume its own replies.
+	fromDevices := consumer.MessageSelector{Type: consumer.TAG, Expression: "MQTT_COMMON"}
 	check(c.Subscribe(topic, fromDevices, func(ctx context.Context, requests ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 		for _, request := range requests {
 			if err := answer(ctx, p, request); err != nil {
@@ -49,11 +51,13 @@ func main() {
 func answer(ctx context.Context, p rocketmq.Producer, request *primitive.MessageExt) error {
 	responseTopic := request.GetProperty("responseTopic")
 	if !strings.HasPrefix(responseTopic, request.Topic+"/") {
-		return nil // no request, or one that wants its answer where this application does not write
+		// The message is not a request, or it asks for a reply outside this application's topic.
+		return nil
 	}
 	m := primitive.NewMessage(request.Topic, []byte("answer to "+string(request.Body)))
 	m.WithProperty("mqttTopic", responseTopic)
-	for _, name := range []string{"correlationData", "correlationDataBase64"} { // as text, or in base64 where it is none
+	// The correlation data is either text or, if it is binary, base64-encoded.
+	for _, name := range []string{"correlationData", "correlationDataBase64"} {
 		if value := request.GetProperty(name); value != "" {
 			m.WithProperty(name, value)
 		}

@@ -1,4 +1,4 @@
-// Command receive prints what devices publish: it consumes a RocketMQ topic, and of that what came through MQTT.
+// Command receive consumes a RocketMQ topic, and prints the messages that MQTT devices published.
 //
 //	go run ./receive 127.0.0.1:9876 fleet
 package main
@@ -24,7 +24,8 @@ func main() {
 	c, err := rocketmq.NewPushConsumer(
 		consumer.WithNameServer([]string{namesrv}),
 		consumer.WithGroupName("receive-"+topic),
-		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset), // a new group begins with what is there
+		// A new consumer group starts with the oldest stored message.
+		consumer.WithConsumeFromWhere(consumer.ConsumeFromFirstOffset),
 	)
 	check(err)
 	fromDevices := consumer.MessageSelector{Type: consumer.TAG, Expression: "MQTT_COMMON"}
@@ -36,12 +37,13 @@ func main() {
 	check(c.Shutdown())
 }
 
-// receive is called with one message by default; several goroutines call it. A message may come twice: UNIQ_KEY is its id.
+// receive prints messages. The consumer calls it from several goroutines, by default with one
+// message per call. A message may be delivered twice; use its UNIQ_KEY to detect duplicates.
 func receive(_ context.Context, messages ...*primitive.MessageExt) (consumer.ConsumeResult, error) {
 	for _, m := range messages {
 		payload := m.Body
 		if m.GetProperty("IS_EMPTY_MSG") == "true" {
-			payload = nil // RocketMQ takes no empty body: what is there stands for one
+			payload = nil // the body is a placeholder, because RocketMQ rejects empty bodies
 		}
 		fmt.Printf("%s QoS %s: %s\n", m.GetProperty("originMqttTopic"), m.GetProperty("qosLevel"), payload)
 	}

@@ -1,4 +1,4 @@
-// Command send sends a message to devices: those that have subscribed to its MQTT topic get it.
+// Command send sends a message to the devices that subscribe to an MQTT topic.
 //
 //	go run ./send 127.0.0.1:9876 fleet/7/set on
 package main
@@ -30,9 +30,9 @@ func main() {
 	topic, _, _ := strings.Cut(mqttTopic, "/") // the RocketMQ topic must be the first level
 	m := primitive.NewMessage(topic, []byte(payload))
 	m.WithProperty("mqttTopic", mqttTopic)
-	m.WithProperty("contentType", "text/plain")     // these two are properties of MQTT 5
-	m.WithProperty("messageExpiryInterval", "3600") // seconds
-	m.WithProperty("sender", "application")         // and any other name is a user property there
+	m.WithProperty("contentType", "text/plain")     // an MQTT 5 property
+	m.WithProperty("messageExpiryInterval", "3600") // an MQTT 5 property, in seconds
+	m.WithProperty("sender", "application")         // other names become MQTT 5 user properties
 	result, err := p.SendSync(context.Background(), m)
 	check(err)
 	fmt.Println("sent", result.MsgID)

@@ -8,12 +8,15 @@ import org.apache.rocketmq.common.message.Message;
 import org.apache.rocketmq.common.message.MessageExt;
 
 /**
- * Answers what devices ask: an MQTT 5 request has a response topic and correlation data, which the answer needs to have too.
+ * Replies to MQTT 5 requests from devices. Each reply goes to the request's response topic, with
+ * the request's correlation data.
  *
  * <pre>mvn -q compile exec:java -Dexec.mainClass=Answer -Dexec.args="127.0.0.1:9876 fleet"</pre>
  */
 public class Answer {
-    static final int TIMEOUT = 30_000; // ms, of a request; the default of 3,000 is short for a JVM that starts on a busy machine
+    // The request timeout in milliseconds. The default of 3,000 can expire while a JVM is still
+    // starting on a busy machine.
+    static final int TIMEOUT = 30_000;
 
     public static void main(String[] args) throws Exception {
         String namesrv = args[0];
@@ -27,7 +30,8 @@ public class Answer {
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(TIMEOUT);
         consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
-        consumer.subscribe(topic, "MQTT_COMMON"); // what comes from devices, not the answers
+        // Only messages from devices have this tag, so the program skips its own replies.
+        consumer.subscribe(topic, "MQTT_COMMON");
         consumer.registerMessageListener((MessageListenerConcurrently) (requests, context) -> {
             try {
                 for (MessageExt request : requests) {
@@ -39,7 +43,7 @@ public class Answer {
                 return ConsumeConcurrentlyStatus.RECONSUME_LATER;
             }
         });
-        consumer.start(); // its threads keep the process
+        consumer.start(); // the consumer's threads keep the JVM running
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             consumer.shutdown();
             producer.shutdown();
@@ -49,12 +53,14 @@ public class Answer {
     static void answer(DefaultMQProducer producer, MessageExt request) throws Exception {
         String responseTopic = request.getProperty("responseTopic");
         if (responseTopic == null || !responseTopic.startsWith(request.getTopic() + "/")) {
-            return; // no request, or one that wants its answer where this application does not write
+            // The message is not a request, or asks for a reply outside this application's topic.
+            return;
         }
         String answer = "answer to " + new String(request.getBody(), StandardCharsets.UTF_8);
         Message m = new Message(request.getTopic(), answer.getBytes(StandardCharsets.UTF_8));
         m.putUserProperty("mqttTopic", responseTopic);
-        for (String name : new String[] {"correlationData", "correlationDataBase64"}) { // as text, or in base64 where it is none
+        // The correlation data is either text or, if it is binary, base64-encoded.
+        for (String name : new String[] {"correlationData", "correlationDataBase64"}) {
             if (request.getProperty(name) != null) {
                 m.putUserProperty(name, request.getProperty(name));
             }

@@ -6,12 +6,14 @@ import org.apache.rocketmq.common.consumer.ConsumeFromWhere;
 import org.apache.rocketmq.common.message.MessageExt;
 
 /**
- * Prints what devices publish: consumes a RocketMQ topic, and of that what came through MQTT.
+ * Consumes a RocketMQ topic, and prints the messages that MQTT devices published.
  *
  * <pre>mvn -q compile exec:java -Dexec.mainClass=Receive -Dexec.args="127.0.0.1:9876 fleet"</pre>
  */
 public class Receive {
-    static final int TIMEOUT = 30_000; // ms, of a request; the default of 3,000 is short for a JVM that starts on a busy machine
+    // The request timeout in milliseconds. The default of 3,000 can expire while a JVM is still
+    // starting on a busy machine.
+    static final int TIMEOUT = 30_000;
 
     public static void main(String[] args) throws Exception {
         String namesrv = args[0];
@@ -19,19 +21,23 @@ public class Receive {
         DefaultMQPushConsumer consumer = new DefaultMQPushConsumer("receive-" + topic);
         consumer.setNamesrvAddr(namesrv);
         consumer.setMqClientApiTimeout(TIMEOUT);
-        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET); // a new group begins with what is there
-        consumer.subscribe(topic, "MQTT_COMMON"); // the tag of all that comes from devices
+        // A new consumer group starts with the oldest stored message.
+        consumer.setConsumeFromWhere(ConsumeFromWhere.CONSUME_FROM_FIRST_OFFSET);
+        consumer.subscribe(topic, "MQTT_COMMON"); // every message from a device has this tag
         consumer.registerMessageListener((MessageListenerConcurrently) (messages, context) -> {
             messages.forEach(Receive::receive);
             return ConsumeConcurrentlyStatus.CONSUME_SUCCESS;
         });
-        consumer.start(); // its threads keep the process
+        consumer.start(); // the consumer's threads keep the JVM running
         Runtime.getRuntime().addShutdownHook(new Thread(consumer::shutdown));
     }
 
-    /** Is called by several threads. A message may come twice: its id is getMsgId(), the property UNIQ_KEY. */
+    /**
+     * Prints a message. The consumer calls this method from several threads. A message may be
+     * delivered twice; use getMsgId(), which is the UNIQ_KEY property, to detect duplicates.
+     */
     static void receive(MessageExt m) {
-        // RocketMQ takes no empty body: what is there then stands for one.
+        // RocketMQ rejects empty bodies, so an empty payload is stored as a placeholder.
         String payload = "true".equals(m.getProperty("IS_EMPTY_MSG")) ? "" : new String(m.getBody(), StandardCharsets.UTF_8);
         System.out.printf("%s QoS %s: %s%n", m.getProperty("originMqttTopic"), m.getProperty("qosLevel"), payload);
     }

@@ -3,12 +3,14 @@ import org.apache.rocketmq.client.producer.DefaultMQProducer;
 import org.apache.rocketmq.common.message.Message;
 
 /**
- * Sends a message to devices: those that have subscribed to its MQTT topic get it.
+ * Sends a message to the devices that subscribe to an MQTT topic.
  *
  * <pre>mvn -q compile exec:java -Dexec.mainClass=Send -Dexec.args="127.0.0.1:9876 fleet/7/set on"</pre>
  */
 public class Send {
-    static final int TIMEOUT = 30_000; // ms, of a request; the default of 3,000 is short for a JVM that starts on a busy machine
+    // The request timeout in milliseconds. The default of 3,000 can expire while a JVM is still
+    // starting on a busy machine.
+    static final int TIMEOUT = 30_000;
 
     public static void main(String[] args) throws Exception {
         String namesrv = args[0];
@@ -23,9 +25,9 @@ public class Send {
             String topic = mqttTopic.split("/", 2)[0]; // the RocketMQ topic must be the first level
             Message m = new Message(topic, payload.getBytes(StandardCharsets.UTF_8));
             m.putUserProperty("mqttTopic", mqttTopic);
-            m.putUserProperty("contentType", "text/plain"); // these two are properties of MQTT 5
-            m.putUserProperty("messageExpiryInterval", "3600"); // seconds
-            m.putUserProperty("sender", "application"); // and any other name is a user property there
+            m.putUserProperty("contentType", "text/plain"); // an MQTT 5 property
+            m.putUserProperty("messageExpiryInterval", "3600"); // an MQTT 5 property, in seconds
+            m.putUserProperty("sender", "application"); // other names become user properties
             System.out.println("sent " + producer.send(m).getMsgId());
         } finally {
             producer.shutdown();
