@@ -23,12 +23,13 @@ linters:
   settings:
     depguard:
       rules:
-        # internal/imports_test.go holds the rules between packages; these are about what no package needs.
+        # internal/imports_test.go checks the imports between our packages. This list bans packages
+        # that no code should import.
         everywhere:
           list-mode: lax
           deny:
             - pkg: net/http/pprof
-              desc: opens /debug/pprof on the default mux of whoever imports it
+              desc: importing it exposes /debug/pprof on the default mux
             - pkg: io/ioutil
               desc: use io and os
             - pkg: math/rand$
@@ -38,8 +39,8 @@ linters:
     govet:
       enable-all: true
       disable:
-        - fieldalignment # order fields for the reader; sizes that matter have a test
-        - shadow # err in an inner scope is the habit of the language
+        - fieldalignment # fields are ordered for readability, and important sizes have a test
+        - shadow # shadowing err is idiomatic Go
     misspell:
       ignore-rules:
         - mosquitto
@@ -69,7 +70,7 @@ linters:
         linters: [errcheck]
         source: defer .*\.Close\(\)
       - path: internal/protocol/server/websocket_test\.go
-        linters: [bodyclose] # coder/websocket: the response of Dial need not be closed
+        linters: [bodyclose] # the response from coder/websocket's Dial need not be closed
 
 formatters:
   enable:

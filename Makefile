@@ -1,4 +1,5 @@
-# Build, test and check rocketmqtt. "make test" is the promise; CONTRIBUTING.md says what the rest is for.
+# Builds, tests and checks rocketmqtt. Every change must pass "make test". CONTRIBUTING.md describes
+# the other targets.
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI         := .tools/golangci-lint-$(GOLANGCI_VERSION)
@@ -12,27 +13,27 @@ export TESTFLAGS
 
 .PHONY: build test test-long check tools tools-long lint fuzz sim bench bench-fleet capacity microbench dist dist-test clean
 
-build: ## bin/rocketmqtt, static
+build: ## builds the static binary bin/rocketmqtt
 	CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o bin/rocketmqtt ./cmd/rocketmqtt
 
-test: ## unit tests, process tests and the core guarantees on one RocketMQ cluster, in ten minutes
+test: ## runs unit tests, process tests and core tests on one RocketMQ cluster, in ten minutes
 	@tests/run
 
-test-long: ## everything else, or one area of it: make test-long AREA=cluster
+test-long: ## runs all other tests, or one area of them: make test-long AREA=cluster
 	@tests/run long $(AREA)
 
-check: ## vet, and the unit tests without the race detector, for use while you work
+check: ## runs go vet and the unit tests without the race detector, for quick feedback
 	go vet -tags long ./...
 	go test . ./cmd/... ./internal/...
 
-tools: ## installs what "make test" needs and this machine lacks
+tools: ## installs the missing dependencies of "make test"
 	@tests/install
 
-tools-long: ## the same for "make test-long"
+tools-long: ## installs the missing dependencies of "make test-long"
 	@tests/install long $(AREA)
 
 # The linters run with the tag "long" (.golangci.yml), and go vet checks the files without it.
-lint: $(GOLANGCI) ## vet, linters, format, go.mod
+lint: $(GOLANGCI) ## runs go vet and the linters, and checks formatting and go.mod
 	go vet ./...
 	$(GOLANGCI) run --allow-serial-runners ./...
 	cd bench && $(CURDIR)/$(GOLANGCI) run --allow-serial-runners . ./fleet ./internal/...
@@ -49,8 +50,9 @@ $(GOLANGCI):
 	mv .tools/install/golangci-lint $@
 	rmdir .tools/install
 
-# Before 1.27 Go may report the end of the fuzz time as a failure (golang/go#75804); a real one writes down its input.
-fuzz: ## every fuzz target for FUZZTIME
+# Before version 1.27, Go may report the end of the fuzz time as a failure (golang/go#75804). A real
+# failure can be told apart because it saves its failing input.
+fuzz: ## runs every fuzz target for FUZZTIME
 	@set -eu; \
 	for dir in $$(grep -rlE '^func Fuzz' --include='*_test.go' internal | xargs -n1 dirname | sort -u); do \
 		for target in $$(go test -list '^Fuzz' ./$$dir | grep '^Fuzz'); do \
@@ -62,26 +64,26 @@ fuzz: ## every fuzz target for FUZZTIME
 		done; \
 	done
 
-sim: ## simulations of the sessions' changelog of several nodes, new seeds for SIMMINUTES; a seed that fails is printed
+sim: ## simulates the session log with new seeds for SIMMINUTES, and prints any seed that fails
 	go test -tags long -count=1 -timeout 0 -v -run '^TestSimulation$$' ./internal/store/changelog -sim.duration $(SIMMINUTES)m
 
-bench: ## this broker beside mosquitto, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ: bench/RESULTS.md
+bench: ## compares with other brokers, measures the cost on RocketMQ, and writes bench/RESULTS.md
 	go -C bench run .
 
-bench-fleet: ## device fleets on both stores, beside mosquitto: bench/FLEET.md
+bench-fleet: ## runs device fleets on both stores and on mosquitto, and writes bench/FLEET.md
 	go -C bench run ./fleet
 
-capacity: ## how the cost grows with the number of connections, filters and more: docs/capacity.md
+capacity: ## measures how cost grows with connections, filters and more; writes docs/capacity.md
 	go -C bench run . -grow
 
-microbench: ## benchmarks of packages; BENCH names some
+microbench: ## runs the Go benchmarks that match BENCH
 	go test -tags long -run '^$$' -bench '$(BENCH)' -benchmem ./internal/...
 
-dist: ## a release of the current commit, in dist/: archives, deb, rpm, image, chart; PLATFORMS="linux/amd64" for some
+dist: ## builds archives, deb, rpm, image and chart in dist/; PLATFORMS=linux/amd64 builds fewer
 	tests/install dist
 	packaging/build
 
-dist-test: dist ## installs, upgrades, runs and removes what dist/ has
+dist-test: dist ## installs, upgrades, runs and removes the packages in dist/
 	tests/dist/run
 
 clean:

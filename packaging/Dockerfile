@@ -1,4 +1,4 @@
-# The image of a release, from what packaging/build (make dist) has put into dist/:
+# Builds the release image from the files that packaging/build (make dist) has put into dist/:
 #
 #   docker build -t rocketmqtt -f packaging/Dockerfile dist
 #   docker run -p 1883:1883 -v rocketmqtt:/data -e ROCKETMQTT_ALLOW_ANONYMOUS=true rocketmqtt
@@ -7,7 +7,8 @@ ARG TARGETARCH
 COPY ca-certificates.crt /etc/ssl/certs/
 COPY --chown=65532:65532 data /data
 COPY linux_${TARGETARCH}/LICENSES linux_${TARGETARCH}/rocketmqtt /
-# Who may connect is said when it is run. Metrics and health have no login: publish 9090 to those that ask, not to the world.
+# Configure authentication when you run the container. Metrics and health checks have no
+# authentication, so publish port 9090 only to your monitoring systems.
 ENV ROCKETMQTT_BIND_ADDRESS=* ROCKETMQTT_EXPORTER_ADDRESS=* ROCKETMQTT_DATA_DIR=/data
 USER 65532:65532
 WORKDIR /data

@@ -1,16 +1,17 @@
-# What deb and rpm packages have. ARCH, VERSION and BINARIES come from packaging/build.
+# Defines the deb and rpm packages. packaging/build sets ARCH, VERSION and BINARIES.
 name: rocketmqtt
 arch: ${ARCH}
 version: ${VERSION}
 maintainer: rocketmqtt <https://github.com/rocketmqtt/rocketmqtt>
 homepage: https://github.com/rocketmqtt/rocketmqtt
-description: MQTT broker, in front of Apache RocketMQ or on a durable log of its own
+description: MQTT broker that runs standalone or as a cluster on Apache RocketMQ
 license: Apache-2.0
 section: net
 contents:
   - {src: "${BINARIES}/rocketmqtt", dst: /usr/bin/rocketmqtt, expand: true}
   - {src: packaging/rocketmqtt.service, dst: /usr/lib/systemd/system/rocketmqtt.service, file_info: {mode: 0644}}
-  # Short files that stay as they are: else an upgrade would ask about each that somebody has changed. They may have secrets.
+  # These files are short and stay the same between releases, so that an upgrade does not prompt
+  # about local changes to them. They are not world-readable because they may contain secrets.
   - {src: "packaging/conf/*.conf", dst: /etc/rocketmqtt, type: config|noreplace, file_info: {mode: 0640, group: rocketmqtt}}
   - {src: "conf/*.conf", dst: /usr/share/rocketmqtt/conf, file_info: {mode: 0644}}
   - {src: "packaging/monitoring/*", dst: /usr/share/rocketmqtt/monitoring, file_info: {mode: 0644}}

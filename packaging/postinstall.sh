@@ -1,5 +1,6 @@
 #!/bin/sh
-# A broker that runs goes on with the new version. Its start may wait for RocketMQ, which the installation does not.
+# Restarts a running broker with the new version. The restart does not block the installation,
+# because the broker may have to wait for RocketMQ.
 set -e
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The broker has a user of its own, whom the conf files belong to as well.
+# Creates the broker's system user, and the group that owns the configuration files.
 set -e
 getent passwd rocketmqtt >/dev/null ||
 	useradd --system --user-group --home-dir /var/lib/rocketmqtt --no-create-home --shell /usr/sbin/nologin rocketmqtt

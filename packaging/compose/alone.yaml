@@ -1,10 +1,14 @@
-# One broker with a log of its own: docker compose -f packaging/compose/alone.yaml up
-# Devices connect to port 1883 of this machine, as "fleet", with a password that docs/security.md explains.
+# Runs one standalone broker:
+#
+#   docker compose -f packaging/compose/alone.yaml up
+#
+# Devices connect to port 1883 of the host as the user "fleet". Their password is a signature, as
+# described in docs/security.md.
 services:
   rocketmqtt:
     image: rocketmqtt
     restart: unless-stopped
-    ports: ["1883:1883", "127.0.0.1:9090:9090"] # metrics and health have no login
+    ports: ["1883:1883", "127.0.0.1:9090:9090"] # port 9090 has no authentication
     environment:
       ROCKETMQTT_USERNAME: fleet
       ROCKETMQTT_SECRET_KEY: ${SECRET_KEY:?choose one}

@@ -1,5 +1,8 @@
-# Two nodes in front of RocketMQ, behind a load balancer: docker compose -f packaging/compose/rocketmq.yaml up
-# Devices connect to port 1883 of this machine. Either node, and either name server, may be stopped.
+# Runs two nodes on RocketMQ, behind a load balancer:
+#
+#   docker compose -f packaging/compose/rocketmq.yaml up
+#
+# Devices connect to port 1883 of the host. You can stop either node and either name server.
 x-node: &node
   image: rocketmqtt
   restart: unless-stopped
@@ -29,7 +32,8 @@ services:
     image: apache/rocketmq:5.4.0
     restart: unless-stopped
     command: sh mqbroker -n "namesrv-1:9876;namesrv-2:9876"
-    # Its messages go with the container. To keep them, mount a folder that uid 3000 may write at /home/rocketmq/store.
+    # Messages are deleted with this container. To keep them, mount a directory that is writable by
+    # UID 3000 at /home/rocketmq/store.
 volumes:
   node-1:
   node-2:

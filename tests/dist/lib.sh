@@ -1,25 +1,25 @@
-# What the tests of this folder share; sourced by bash.
+# Helper functions for the tests in this directory, which source this file from bash.
 set -euo pipefail
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 
-# await SECONDS COMMAND...: until it succeeds.
+# await SECONDS COMMAND... retries the command until it succeeds, and fails after SECONDS.
 await() {
 	local until=$((SECONDS + $1))
 	shift
 	until "$@" >/dev/null 2>&1; do
-		[ $SECONDS -lt $until ] || fail "not within its time: $*"
+		[ $SECONDS -lt $until ] || fail "timed out waiting for: $*"
 		sleep 0.1
 	done
 }
 
-# answers PATH: the broker's port for health says yes.
+# answers PATH reports whether a GET request for PATH on the broker's metrics port succeeds.
 answers() { python3 -c 'import sys, urllib.request; urllib.request.urlopen("http://127.0.0.1:9090" + sys.argv[1], timeout=5)' "$1"; }
 
-# password CLIENT: what it logs in with when the secret key is s3cret.
+# password CLIENT prints the signature password of that client ID for the secret key s3cret.
 password() { printf %s "$1" | openssl dgst -sha1 -hmac s3cret -binary | base64; }
 
-# as CLIENT COMMAND...: mosquitto_pub or mosquitto_sub with its login, at QoS 1.
+# as CLIENT COMMAND... runs mosquitto_pub or mosquitto_sub at QoS 1 with that client's credentials.
 as() {
 	local id=$1 program=$2
 	shift 2

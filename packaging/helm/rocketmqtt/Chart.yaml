@@ -1,8 +1,8 @@
 apiVersion: v2
 name: rocketmqtt
-description: MQTT broker, in front of Apache RocketMQ or on a durable log of its own
+description: MQTT broker that runs standalone or as a cluster on Apache RocketMQ
 type: application
 home: https://github.com/rocketmqtt/rocketmqtt
-# make dist puts the version of the release in both places.
+# "make dist" sets both fields to the release version.
 version: 0.0.0
 appVersion: 0.0.0

@@ -1,48 +1,55 @@
 image:
   repository: rocketmqtt
-  tag: "" # the chart's appVersion
+  tag: "" # defaults to the chart's appVersion
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
-# Nodes. More than one need a RocketMQ: config.NAMESRV_ADDR.
+# The number of nodes. More than one requires RocketMQ, so set config.NAMESRV_ADDR too.
 replicas: 1
 
-# Keys of the configuration, as docs/configuration.md lists them, such as {maxConn: 50000, NAMESRV_ADDR: "namesrv:9876"}. Who may connect has to be said:
-# username here and the secret key below, or passwordSecret, or allowAnonymous: true.
+# Configuration keys from docs/configuration.md, for example:
+#
+#   {maxConn: 50000, NAMESRV_ADDR: "namesrv:9876"}
+#
+# You must configure who may connect. Set username here and the secret key under secrets, or set
+# passwordSecret, or set allowAnonymous: true here.
 config: {}
 
-# Secrets, as variables of the environment: {ROCKETMQTT_SECRET_KEY: ...}. Or the name of a Secret that has them.
+# Secrets to pass as environment variables, such as {ROCKETMQTT_SECRET_KEY: ...}. Alternatively, set
+# existingSecret to the name of a Secret that contains these variables.
 secrets: {}
 existingSecret: ""
 
-# Name of a Secret whose key "passwords" is a file of users and passwords: rocketmqtt passwd passwords alice;
-# kubectl create secret generic NAME --from-file=passwords
+# The name of a Secret that has a password file under the key "passwords". To create one, run:
+#
+#   rocketmqtt passwd passwords alice
+#   kubectl create secret generic NAME --from-file=passwords
 passwordSecret: ""
 
-# Name of a Secret of type kubernetes.io/tls. With it the broker speaks TLS on port 8883.
+# The name of a Secret of type kubernetes.io/tls. If it is set, the broker accepts TLS on port 8883.
 tlsSecret: ""
 
-# More than config.drainTime and config.stopTimeout together.
+# Must be longer than the sum of config.drainTime and config.stopTimeout.
 terminationGracePeriodSeconds: 30
 
 service:
-  type: ClusterIP # LoadBalancer: for devices outside of the cluster
+  type: ClusterIP # use LoadBalancer for devices outside the cluster
   annotations: {}
 
 storage:
   size: 10Gi
-  className: "" # the cluster's default
+  className: "" # defaults to the cluster's default storage class
 
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
-# For the operator of Prometheus.
+# Creates a ServiceMonitor for the Prometheus Operator.
 serviceMonitor:
   enabled: false
   interval: 30s
   labels: {}
 
-# Alerts, for the same. docs/metrics.md lists them.
+# Creates a PrometheusRule with the alerts that docs/metrics.md lists.
 prometheusRule:
   enabled: false
   labels: {}

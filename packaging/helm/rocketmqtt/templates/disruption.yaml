@@ -1,4 +1,4 @@
-# Nodes of Kubernetes are emptied so that one broker at a time moves.
+# When Kubernetes nodes are drained, evict only one broker pod at a time.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:

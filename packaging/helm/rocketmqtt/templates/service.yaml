@@ -1,4 +1,4 @@
-# For devices.
+# The service that devices connect to.
 apiVersion: v1
 kind: Service
 metadata:
@@ -17,7 +17,8 @@ spec:
     {{- end }}
     - {name: ws, port: 8888, targetPort: ws}
 ---
-# For Prometheus, node by node, and inside of the cluster only: there is no login on metrics.
+# A headless service that lets Prometheus scrape each node. It is reachable only inside the cluster,
+# because the metrics port has no authentication.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 {{- if and (gt (int .Values.replicas) 1) (not .Values.config.NAMESRV_ADDR) }}
-{{- fail "several replicas need a RocketMQ behind them: set config.NAMESRV_ADDR, or replicas=1" }}
+{{- fail "more than one replica requires RocketMQ; set config.NAMESRV_ADDR, or replicas=1" }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -14,7 +14,7 @@ spec:
   template:
     metadata:
       labels: {{- include "labels" . | nindent 8 }}
-      annotations: # a new secret starts the nodes again, one after the other
+      annotations: # changing a secret triggers a rolling restart
         checksum/secrets: {{ toJson .Values.secrets | sha256sum }}
     spec:
       enableServiceLinks: false
