@@ -2,34 +2,39 @@ package store
 
 import "time"
 
-// Directory lists clients, for people who look for one. It is a part of what stores can do beside the contract.
+// Directory is an optional interface of a Store. It lets operators list and search the stored
+// clients.
 type Directory interface {
-	// Clients returns the clients that the store knows and q asks for, in the order of CompareClients. next is behind which client to go on; empty: there are no more.
+	// Clients returns one page of the stored clients that match q, sorted by CompareClients. To get
+	// the following page, pass next as q.After. next is empty on the last page.
 	Clients(q *ClientQuery) (found []Known, next string, err error)
-	// CompareClients orders client ids as Clients does.
+	// CompareClients compares two client IDs in the sort order that Clients uses.
 	CompareClients(a, b string) int
 }
 
-// ClientQuery asks for clients.
+// ClientQuery selects the clients that Directory.Clients returns.
 type ClientQuery struct {
-	After  string    // begins behind this client id; empty: with the first
-	Prefix string    // that the client id has
-	Part   string    // that is in the client id
-	Limit  int       // most clients that are returned, above 0
-	Until  time.Time // when the search ends, whatever it has found; zero: never
+	After  string    // list only IDs that sort after this one; empty for the first page
+	Prefix string    // list only IDs with this prefix
+	Part   string    // list only IDs that contain this string
+	Limit  int       // maximum number of clients to return; must be positive
+	Until  time.Time // when to return a partial page; zero for no deadline
 }
 
-// Known is what a store knows of a client at a glance.
+// ClientInfo summarizes a stored client.
 type Known struct {
 	Client    string
 	Principal string
-	Kept      bool  // the session outlives the connection
-	Served    bool  // another process that shares the store has the client connected now
-	ExpiresAt int64 // when the session ends, Unix milliseconds; 0: never, or not before the client has left
+	Kept      bool // the session outlives the connection
+	Served    bool // the client is currently connected to another node
+	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 if the session never
+	// expires or the client is still connected.
+	ExpiresAt int64
 }
 
-// IsOver reports whether a search ends before the next client id, after it has found some and looked at others.
-func (q *ClientQuery) IsOver(found, looked int) bool {
-	const step = 256 // client ids between two looks at the clock
-	return found >= q.Limit || looked%step == step-1 && !q.Until.IsZero() && time.Now().After(q.Until)
+// ShouldStop reports whether a search has reached its limit or its deadline, given how many clients
+// it has found and how many it has examined.
+func (q *ClientQuery) IsOver(found, examined int) bool {
+	const step = 256 // the clock is read only once per this many client IDs
+	return found >= q.Limit || examined%step == step-1 && !q.Until.IsZero() && time.Now().After(q.Until)
 }

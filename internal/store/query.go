@@ -5,33 +5,35 @@ import (
 	"sync/atomic"
 )
 
-// Query says which topics a reader wants, in a form that lets a store skip what cannot match.
+// Query describes the topics that a reader wants, in a form that lets a store skip messages that
+// cannot match.
 //
-// A reader should use one Query for all its pages, because the store keeps the results of index
-// lookups in it. Its fields must not change after the first Read. Concurrent calls of Read may
-// share a Query if they read different queues.
+// A reader should use the same Query for all its pages, because the store caches the results of
+// index lookups in it. Its fields must not change after the first Read. Concurrent calls of Read
+// may share a Query if they read different queues.
 type Query struct {
 	// Filters are MQTT topic filters without $share. A message is wanted if one of them matches.
 	Filters []string
-	// Match decides exactly. It is called for the topics that Filters may match.
+	// Match makes the final decision on a topic. It is called for the topics that Filters may
+	// match.
 	Match func(topic string) bool
 	// Ready, if not nil, lets Read return ErrPending instead of waiting for the store to index a
 	// backlog. The store then calls Ready, on any goroutine, when Read can make progress.
 	Ready func()
 
-	once      sync.Once
-	state     any
-	cancelled atomic.Bool
+	once     sync.Once
+	state    any
+	canceled atomic.Bool
 }
 
-// State returns the store's private state of q. The first call creates it.
+// State returns the private state that the store attaches to q. The first call creates it.
 func (q *Query) State(create func() any) any {
 	q.once.Do(func() { q.state = create() })
 	return q.state
 }
 
 // Cancel tells the store that the reader no longer waits for Ready.
-func (q *Query) Cancel() { q.cancelled.Store(true) }
+func (q *Query) Cancel() { q.canceled.Store(true) }
 
-// IsCancelled reports whether Cancel was called.
-func (q *Query) IsCancelled() bool { return q.cancelled.Load() }
+// IsCanceled reports whether Cancel was called.
+func (q *Query) IsCancelled() bool { return q.canceled.Load() }

@@ -5,202 +5,293 @@ import (
 	"time"
 )
 
-// Sessions keeps the persistent sessions in a changelog, and knows which process owns a client id.
+// Sessions stores persistent sessions and tracks which node owns each client ID. Sessions are
+// stored as a sequence of changes, the session log.
 //
-// Example: pump-7 connects with an expiry of an hour. Connect makes this process the owner, and returns what an earlier connection has left. Each step of the session is a
-// Change. The connection ends with the change Detach; from then on another process may become the owner.
+// For example, pump-7 connects with a session expiry of one hour. Connect makes this node the owner
+// of the client ID and returns the state that the previous connection left. Every later update of
+// the session is written with Change. When the connection ends, the node writes a Detach change,
+// and from then on another node may become the owner.
 type Sessions interface {
-	// Change appends c to the changelog, in one order with Log.Append and as durable. Load shows it before done is told. The store reads c only until Change returns.
-	// Client ids may have up to 65,535 bytes of any UTF-8. ErrTaken: the change does not count, since another process owns the session.
+	// Change appends c to the session log and then calls done. Changes are ordered with the
+	// messages of Log.Append and are equally durable. Load reflects the change before done is
+	// called. The store does not use c after Change returns.
+	//
+	// A client ID may be any UTF-8 string of up to 65,535 bytes. If another node owns the session,
+	// the change is rejected with ErrTakenOver.
 	Change(c *Change, done Completion, token uint64)
 
-	// Connect begins or resumes the session of c.Client, and makes this process the one owner of the client id. c.Kind is Connect, and c is durable when Connect returns.
-	// If another process has the client connected, it is told to stop, and Connect waits until it has handed over or its time is up. That may take the network.
-	// The caller does not own the client id yet, and makes one call at a time for each.
+	// Connect starts or resumes the session of c.Client and makes this node the only owner of the
+	// client ID. c.Kind must be Connect, and c is durable when the call returns. If the client is
+	// connected to another node, that node is asked to hand the session off, and Connect waits for
+	// the handoff or for a timeout, so it may block on the network. The caller must not own the
+	// client ID yet, and must not make concurrent calls for the same client ID.
 	//
-	// old is the session as it was before c. It is nil when the session is a new one: there was none, its time was over, or c.Clean is set.
-	// A new session with neither Expiry nor Will is not stored; an older one of the client is deleted.
+	// old is the session as it was before c. It is nil if the session is new, because none was
+	// stored, the stored one had expired, or c.Clean is set. A new session that has neither an
+	// Expiry nor a Will is not stored, but the client's previous session is still deleted.
 	//
-	// After Connect returns without error, this process owns the client id until it calls Detach, Remove or, for a session that is not stored, Gone. After an error it is not the owner.
+	// If Connect succeeds, this node owns the client ID until it writes a Detach or Remove change
+	// or, for a session that is not stored, calls Gone. If Connect fails, this node is not the
+	// owner. The errors include:
 	//
-	// ErrPrincipal: the session is somebody else's. ErrTaken: another process has taken the client over meanwhile. ErrAway: nobody can tell now.
+	//   - ErrPrincipal: the session belongs to another principal.
+	//   - ErrTakenOver: another node has taken the client over in the meantime.
+	//   - ErrUnavailable: the owner cannot be determined at the moment.
 	Connect(c *Change) (old *Session, err error)
-	// Announce is Connect for a session that begins with nothing and leaves nothing. It does not wait; another process that serves the client finds out.
+	// Announce replaces Connect for a session that starts clean and ends with its connection. It
+	// does not block. If the client is connected to another node, that node is notified
+	// asynchronously.
 	Announce(client, principal string)
-	// Gone ends what Announce began, or Connect for a session that is not stored. It does nothing for a client that this process does not own.
+	// Gone releases a client ID that was acquired by Announce, or by Connect for a session that is
+	// not stored. It does nothing if this node does not own the client ID.
 	Gone(client string)
 
-	// Load returns the session as the changelog has it; nil: there is none.
+	// Load returns the client's session as recorded in the session log, or nil if there is none.
 	Load(client string) (*Session, error)
-	// Expired lists up to max clients whose sessions were due to end at or before now.
+	// Expired lists up to max clients whose sessions expired at or before now.
 	Expired(now time.Time, max int) ([]string, error)
-	// PendingWills lists the wills that this process is to publish now, by appending them (Message.Will). Their clients may be connected again, anywhere. It lists up to max:
-	// first the wills of stored sessions, then the wills whose sessions have ended. The latter begin behind from, "" at first; next is where they go on, "" when there are no more.
+	// PendingWills lists up to max will messages that this node should publish now, which it does
+	// by appending them with Message.Will set. Their clients may have reconnected since, to any
+	// node.
+	//
+	// Wills that still belong to a stored session come first, followed by wills whose sessions have
+	// ended. The second kind is paginated: pass "" as from on the first call, and next on later
+	// calls. next is empty on the last page.
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
-	// OwedWills lists the wills of the client's earlier connections that are due and
-	// have left its session. The owner of the client ID publishes them before it sends CONNACK.
+	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
+	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
 	OwedWills(client string) ([]PendingWill, error)
-	// CountSessions counts the persistent sessions.
+	// CountSessions returns the number of persistent sessions.
 	CountSessions() int64
 }
 
-// Session is a persistent session's durable state.
+// Session is the durable state of a persistent session.
 type Session struct {
 	Client    string
-	Principal string // who owns it
-	Expiry    uint32 // seconds after the connection ends; 0xFFFFFFFF never
-	ExpiresAt int64  // Unix milliseconds; 0 while connected, and for never
-	Connected bool   // no Detach followed the last Connect: the process died meanwhile
-	Served    bool   // or did not: another process that shares the store has the client connected now
-	Created   int64  // Unix milliseconds
+	Principal string // the authenticated identity that owns the session
+	Expiry    uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
+	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 while the client is
+	// connected, and for a session that never expires.
+	ExpiresAt int64
+	// Connected is true if no Detach has followed the last Connect. Unless the client is still
+	// connected, this means that its node crashed.
+	Connected bool
+	// ConnectedElsewhere is true if the client is currently connected to another node.
+	Served  bool
+	Created int64 // Unix milliseconds
 
 	Subscriptions []Subscription
-	// Everything below Cursor that is not in Inflight was dealt with. One per queue.
-	Cursor   []Position
-	Follows  bool       // the later one of Cursor and the owner's last Checkpoint holds (Inflight still counts)
-	Inflight []Inflight // sent and not yet acknowledged; QoS 2 exactly, QoS 1 as of the last Progress, but for those whose packet id a QoS 2 message has since
-	Sent2    []Position // per queue the highest place that a Send2 without Group named: QoS 2 deliveries up to there have begun, once
-	Received []uint16   // packet ids of incoming QoS 2 messages not yet released
-	Pending  []Receipt  // and those of which it is not known whether they are stored; a store's own business
-	Will     *Will      // nil: none
-	WillAt   int64      // when it is due, Unix milliseconds; 0 while connected
-	Stopped  bool       // its process stopped while the client was connected, see Change.Stops
-	// SentUpTo: what lies below may have been sent before. As of the last Detach; when Connected, set by Connect, in a store of one process by Load too: the log's
-	// end when this process opened it.
+	// Cursor holds one position per queue. Every message below it has been acknowledged or skipped,
+	// except for the messages in Inflight.
+	Cursor []Position
+	// Follows is true if the owning node's checkpoints advance this session. The effective cursor
+	// is then the later of Cursor and that node's last Checkpoint. Inflight applies either way.
+	Follows bool
+	// Inflight lists the messages that were sent but not yet acknowledged. It is exact for QoS 2.
+	// The QoS 1 entries are those of the last Progress change, minus any whose packet ID has since
+	// been reused for a QoS 2 message.
+	Inflight []Inflight
+	// Sent2 holds, per queue, the highest position recorded by a Send2 change without a Group. QoS
+	// 2 deliveries up to that position have already started and must not start again.
+	Sent2 []Position
+	// Received lists the packet IDs of incoming QoS 2 messages whose PUBREL has not arrived.
+	Received []uint16
+	// Pending lists incoming QoS 2 messages that may or may not have been stored. Only the store
+	// itself uses it.
+	Pending []Receipt
+	// Will is the session's will message, or nil.
+	Will *Will
+	// WillAt is when the will is due, in Unix milliseconds. It is 0 while the client is connected.
+	WillAt int64
+	// Stopped is true if the connection ended because its node shut down. See Change.Stops.
+	Stopped bool
+	// SentUpTo holds, per queue, the offset below which messages may already have been sent. It
+	// normally comes from the last Detach. If Connected is true, Connect sets it to where the log
+	// ended when this node opened the store, and so does Load in a standalone store.
 	SentUpTo []Position
-	// Torn: how far its last connection came is not known exactly, since its process could not tell. A store whose processes are several sets it; SentUpTo then
-	// covers all that may have been sent.
+	// UncleanDisconnect is true if the progress of the last connection is not known exactly,
+	// because its node could not record it. Only a clustered store sets it. SentUpTo then covers
+	// every message that may have been sent.
 	Torn bool
 }
 
-// UnknownEnd stands in Session.SentUpTo for the end of a queue that was out of reach: any of its messages may have been sent.
+// UnknownEnd is the offset in Session.SentUpTo of a queue whose end could not be determined because
+// it was unavailable. Any message in that queue may have been sent.
 const UnknownEnd = math.MaxInt64
 
-// Subscription is one topic filter of a session, as subscribed ("$share/..." included).
+// Subscription is one subscription of a session. Filter is stored as the client sent it, including
+// any "$share/name/" prefix.
 type Subscription struct {
 	Filter            string
 	QoS               byte
 	NoLocal           bool
 	RetainAsPublished bool
 	RetainHandling    byte
-	ID                uint32     // subscription identifier; 0 none
-	Start             []Position // older records are not for it
-	Since             int64      // when it began, Unix milliseconds: in queues that Start does not name, it begins there
-	Replay            bool       // the retained messages that it begins with are owed
+	ID                uint32     // subscription identifier, or 0 for none
+	Start             []Position // messages below these positions predate the subscription
+	// Since is when the subscription was made, in Unix milliseconds. In a queue that is missing
+	// from Start, the subscription begins at this time.
+	Since int64
+	// Replay is true until the retained messages for the new subscription have been sent.
+	Replay bool
 }
 
-// Will is the message that is published when a client is gone [MQTT-3.1.2-8].
+// Will is a will message, which is published when a client's connection ends without a normal
+// DISCONNECT [MQTT-3.1.2-8].
 type Will struct {
-	ID        uint64 // no two wills have the same; random
+	ID        uint64 // random and unique among all wills
 	Topic     string
 	Payload   []byte
 	QoS       byte
 	Retain    bool
-	Delay     uint32 // seconds after the connection ended
+	Delay     uint32 // will delay interval in seconds
 	HasExpiry bool
-	Expiry    uint32 // of the message, seconds after it was published
-	Forward   []byte // as in Message
-	Granted   bool   // the login itself allowed it, which cannot be asked again when it is due
+	Expiry    uint32 // message expiry interval in seconds, counted from publication
+	Forward   []byte // see Message.Forward
+	// Granted is true if the client's credentials carried the permission to publish the will. They
+	// are no longer available when the will is due, so the permission is not checked again.
+	Granted bool
 }
 
-// PendingWill is a will that is to be published.
+// PendingWill is a will message that is waiting to be published.
 type PendingWill struct {
 	Client    string
-	Principal string // who owns the session, or had it last
+	Principal string // the current or last owner of the session
 	Will      *Will
-	Stopped   bool // the server has lost the connection, not the client, which may come back until the will is published
-	Busy      bool // OwedWills only: another process is publishing it, or it is being withdrawn
+	// Stopped is true if the connection ended because its node shut down or crashed. The client can
+	// then cancel the will by reconnecting before it is published.
+	Stopped bool
+	// Busy is true if another node is publishing the will, or if it is being withdrawn. Only
+	// EarlierWills sets it.
+	Busy bool
 }
 
-// AtOnce is Change.WillAt of a will that is due with the end of the connection.
+// Immediately is the value of Change.WillAt for a will that is due as soon as the connection ends.
 const AtOnce int64 = 1
 
-// Receipt is an incoming QoS 2 message that is about to be stored by a store whose messages are not where its changelog is.
+// Receipt describes an incoming QoS 2 message that is about to be stored. It is used by stores that
+// keep messages apart from the session log, and therefore cannot write a message and its packet ID
+// atomically.
 type Receipt struct {
 	PacketID uint16
-	Key      string   // what the message carries, whenever it is stored, and no other message does
-	Sum      uint64   // hash of topic and payload: what comes with this packet id and is not the same is another message
-	At       Position // if it is stored, then there or above, in this queue
-	Since    int64    // and not before, Unix milliseconds
+	// Key is unique to the message, and is stored with it on every attempt.
+	Key string
+	// Sum is a hash of the topic and payload. A PUBLISH with the same packet ID but a different
+	// hash is a different message.
+	Sum   uint64
+	At    Position // if the message was stored, it is in this queue, at or above this offset
+	Since int64    // earliest time at which it can have been stored, in Unix milliseconds
 }
 
-// Inflight is one message on its way to the client.
+// Inflight is a message that was sent to a client and is not yet fully acknowledged.
 type Inflight struct {
 	PacketID uint16
-	QoS      byte // granted
-	Released bool // PUBREC was received: only PUBREL and PUBCOMP remain
+	QoS      byte // the QoS of the delivery
+	Released bool // PUBREC has arrived, so only PUBREL and PUBCOMP remain
 	At       Position
-	Group    string // "$share/name/filter" when it came through a shared subscription
-	Retained bool   // the retained message of a new subscription: it is not a part of what Cursor and Sent2 count
+	Group    string // "$share/name/filter" if delivered through a shared subscription
+	// Retained is true for a retained message that was sent for a new subscription. Such a delivery
+	// does not affect Session.Cursor or Session.Sent2.
+	Retained bool
 }
 
-// Group is the durable state of one shared subscription.
+// Group is the durable state of a shared subscription group.
 type Group struct {
-	Filter      string // "$share/name/filter"
-	Members     []string
-	Founded     []Position // Start of the subscription that founded it
-	Since       int64      // and its Since
-	Cursor      []Position // as in Session
-	Outstanding []Position // handed to members and not yet acknowledged, above which nothing but Cursor counts
-	Exact       []Position // QoS 2 deliveries begun: belong to a session for good [MQTT-4.8.2-4]
+	Filter  string // "$share/name/filter"
+	Members []string
+	Founded []Position // Subscription.Start of the group's first subscription
+	Since   int64      // Subscription.Since of the group's first subscription
+	Cursor  []Position // see Session.Cursor
+	// Outstanding lists the messages that were dispatched to members and are not yet acknowledged.
+	// They are the exceptions to Cursor.
+	Outstanding []Position
+	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
+	// and must not be sent to another member [MQTT-4.8.2-4].
+	Exact []Position
 }
 
-// Reader is somebody who reads a queue of the store and is owed what he has not read.
+// Reader describes the progress of a connected client or a shared subscription group in one queue.
+// The store uses it to find out which messages are still pending.
 type Reader struct {
-	Client  string     // empty: a shared subscription
-	Filters []string   // without $share; P2P too
-	From    Position   // it has read what is below
-	Pending []Position // but for these
+	Client  string     // empty for a shared subscription group
+	Filters []string   // topic filters without the $share prefix; may include P2P
+	From    Position   // the reader has processed all messages below this position
+	Pending []Position // messages below From that the reader still needs
 }
 
-// ChangeKind says what a Change does.
+// ChangeKind is the type of a Change.
 type ChangeKind byte
 
-// Kinds of changes. Each names the fields of Change that it uses beside Client.
+// The kinds of changes. Each comment names the fields of Change that the kind uses in addition to
+// Client.
 const (
-	// Connect begins or resumes the session: Principal, Expiry, Will in place of the one that it had. Clean deletes what there was first. It is
-	// what Store.Connect is given; with Change, by the owner, it changes these three.
+	// Connect starts or resumes a session, and replaces its Principal, Expiry and Will. If Clean is
+	// set, the existing session is deleted first. This is the kind that Sessions.Connect takes. The
+	// owner may also pass it to Sessions.Change to update those three fields.
 	Connect ChangeKind = iota + 1
-	// Detach ends the connection: Expiry, ExpiresAt, Cursor, Inflight, as Progress; SentUpTo. The will is due at WillAt; 0: it is no more.
-	// With Stops the process stops, which says nothing of the client: one that connects before its will is published has none, also when it begins anew.
+	// Detach records the end of the connection. It stores Expiry, ExpiresAt and SentUpTo, and
+	// stores Cursor and Inflight as Progress does. The will becomes due at WillAt, or is discarded
+	// if WillAt is 0.
+	//
+	// Stops means that the connection ended because the node is shutting down, through no fault of
+	// the client. If the client then reconnects before its will is published, the will is
+	// discarded, even if the client starts a clean session.
 	Detach
-	// Remove deletes the session and all its state, memberships of groups included. With WillAt, which is AtOnce, the session's will is to be published.
+	// Remove deletes the session and all its state, including its group memberships. If WillAt is
+	// Immediately, the session's will outlives it and is due at once.
 	Remove
-	// Subscribe adds or replaces Subscription. With a shared filter the client becomes a member of the group; the first one founds it at Subscription.Start.
+	// Subscribe adds or replaces Subscription. A shared subscription makes the client a member of
+	// the group. The first member creates the group, which begins at Subscription.Start.
 	Subscribe
-	// Unsubscribe removes Subscription.Filter. The group whose last member left is deleted.
+	// Unsubscribe removes the subscription to Subscription.Filter. A group is deleted when its last
+	// member leaves.
 	Unsubscribe
-	// Release removes PacketID from Received, and from Pending.
+	// Release records a PUBREL by removing PacketID from Session.Received and Session.Pending.
 	Release
-	// Send2 records Inflight[0], a QoS 2 message, before it is sent, and raises Sent2 (or, with Inflight[0].Group set, adds to the group's Exact).
+	// Send2 records the QoS 2 message Inflight[0] before it is sent, and advances Session.Sent2. If
+	// Inflight[0].Group is set, it adds the message to Group.QoS2Started instead of advancing
+	// Session.Sent2.
 	Send2
-	// Pubrec marks Inflight[0].PacketID as released.
+	// Pubrec marks the QoS 2 message with the packet ID Inflight[0].PacketID as released.
 	Pubrec
-	// Done2 removes the QoS 2 message Inflight[0].PacketID; in group Inflight[0].Group its Exact entry is kept until the cursor passes it.
+	// Done2 removes the completed QoS 2 message with the packet ID Inflight[0].PacketID. If it came
+	// through the group Inflight[0].Group, it stays in Group.QoS2Started until the group's cursor
+	// has passed it.
 	Done2
-	// Progress replaces Cursor, Follows and the QoS 1 part of Inflight; SentUpTo is settled again by the next Detach.
+	// Progress replaces the session's Cursor, Follows and in-flight QoS 1 messages (Inflight). It
+	// clears Session.SentUpTo, which the next Detach sets again.
 	Progress
-	// GroupProgress replaces Cursor and Outstanding of the group Subscription.Filter, and drops Exact entries that are below Cursor and not in Outstanding. Client is empty.
-	// It is about the group that was founded at Subscription.Start, and does nothing to one that has come in its place.
+	// GroupProgress replaces Cursor and Outstanding of the group Subscription.Filter, and drops the
+	// entries of Group.QoS2Started that are below Cursor and not in Outstanding. Client is empty.
+	//
+	// The change applies only to the group that began at Subscription.Start. It is ignored if that
+	// group has since been replaced by another one with the same name.
 	GroupProgress
-	// Checkpoint: every session with Follows that is connected in this process has dealt with everything below Cursor but its Inflight. Client is empty.
+	// Checkpoint advances many sessions with a single record. Every session that is connected to
+	// this node and has Follows set has processed all messages below Cursor, except for its
+	// in-flight messages. Client is empty.
 	Checkpoint
-	// WillDone removes a will: the session's, or with Will the one that has its ID. It is a store's own business, see Message.Will.
+	// WillDone removes the will with the ID Will.ID, or the session's will if Will is nil. Only the
+	// store itself writes it; see Message.Will.
 	WillDone
 
-	// The rest is for stores whose messages are not where their changelog is.
+	// The remaining kinds are for stores that keep messages apart from the session log.
 
-	// Receive adds Receipt to Pending, in place of one with its packet id.
+	// Receive adds Receipt to Session.Pending, replacing any receipt with the same packet ID.
 	Receive
-	// Receipted moves PacketID from Pending, if it is there, to Received: the message is stored.
+	// Receipted records that an incoming message was stored. It moves PacketID from Session.Pending
+	// to Session.Received, and does nothing if the ID is not pending.
 	Receipted
-	// Refused removes PacketID from Pending: the message is not stored and never will be.
+	// Refused records that an incoming message was not stored and never will be. It removes
+	// PacketID from Session.Pending.
 	Refused
-	// Note keeps Value for the queue Cursor[0].Queue, in place of what was kept; empty: nothing is. Client is empty.
+	// Note stores Value, which is opaque, for the queue Cursor[0].Queue, replacing the previous
+	// value. An empty Value deletes the note. Client is empty.
 	Note
 )
 
-// Change is one entry of the sessions' changelog.
+// Change is one entry of the session log. Kind determines which of the other fields are used.
 type Change struct {
 	Kind         ChangeKind
 	Client       string

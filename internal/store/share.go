@@ -1,75 +1,102 @@
 package store
 
-// ShareUnits is into how many parts the messages of a shared subscription are divided among processes: a message belongs to one by its offset, whatever its
-// queue is, so one busy topic feeds all of them.
+// ShareUnits is the number of partitions, called units, into which the messages of a shared
+// subscription are divided so that they can be distributed among nodes. A message's unit depends on
+// its offset and not on its queue, so even a single busy topic is spread over all units.
 const ShareUnits = 16
 
-// Units is a set of them.
+// Units is a bit set of the units of a shared subscription.
 type Units uint16
 
-// AllUnits is what a process holds that shares the store with no other.
+// AllUnits contains every unit. A standalone node holds all of them.
 const AllUnits Units = 1<<ShareUnits - 1
 
-// UnitOf is the unit of the message at p, by its number.
+// UnitOf returns the number of the unit that the message at p belongs to.
 func UnitOf(p Position) int { return int(uint64(p.Offset) % ShareUnits) }
 
-// Has says whether unit u is one of them.
+// Has reports whether the set contains unit u.
 func (us Units) Has(u int) bool { return us>>u&1 != 0 }
 
-// With returns the set with unit u.
+// With returns the set with unit u added.
 func (us Units) With(u int) Units { return us | 1<<u }
 
-// Shares says which part this process has in each shared subscription. The members are in Sessions: a group begins with the first subscription to it, and ends with the last.
+// Shares coordinates shared subscription groups among nodes. Group membership is stored through
+// Sessions: a group is created by its first subscription and deleted with its last one.
 //
-// Where the store is not Clustered, this process has all of every group: it goes on from Groups, and writes GroupProgress. Share and Report are for the others.
+// If the store is not clustered, this node dispatches all messages of every group. It resumes from
+// Groups and records its progress with GroupProgress changes. A clustered store uses Share and
+// Report instead.
 type Shares interface {
-	// Clustered reports whether other processes may share the store.
+	// Clustered reports whether other nodes may share the store.
 	Clustered() bool
-	// Groups lists the groups; to be called at start.
+	// Groups lists all groups. It is meant to be called at startup.
 	Groups() ([]Group, error)
-	// Share is this process's part in a group, as far as it has read the changelog; nil: there is no such group. Redo is what was added since the version seen.
+	// Share returns this node's assignment in a group, as far as the node has read the session log,
+	// or nil if the group does not exist. Share.Redo contains only the messages that were added
+	// after the version seen.
 	Share(filter string, seen int64) (*Share, error)
-	// Report tells the other processes of this one's part in a group. r is the store's from then on. done is told when Share shows it. After an error
-	// the same report is to be made again.
+	// Report publishes this node's state in a group to the other nodes, and takes ownership of r.
+	// done is called once Share reflects the report. After an error, the caller should send the
+	// same report again.
 	Report(r *ShareReport, done Completion, token uint64)
 }
 
-// Share is this process's part in a shared subscription group that members of several processes are in.
+// Share is this node's assignment in a shared subscription group whose members may be connected to
+// several nodes.
 type Share struct {
-	Version int64      // grows with whatever becomes known of the group
-	Born    int64      // which group of this name it is
-	Founded []Position // Start of the subscription that founded it
-	Since   int64      // and its Since
-	Members int        // of this process, as the others know it
+	Version int64      // increases with every update of the group
+	Born    int64      // distinguishes the group from earlier groups with the same name
+	Founded []Position // Subscription.Start of the group's first subscription
+	Since   int64      // Subscription.Since of the group's first subscription
+	Members int        // number of members on this node, as last reported
 
-	Mine Units                  // what this process holds: it hands out the messages of these units, and of no others
-	Give Units                  // of those, what another process is to have: to be given up
-	Take Units                  // what nobody holds, and this process is to have
-	At   [ShareUnits][]Position // where each of Mine stood when it was told last: what is below was dealt with, but for Redo; in queues that it does not name the unit begins at Since
-	Redo []Position             // messages of Mine that were handed out, and are to be handed out again, to be told of since the version asked for
+	// Mine is the set of units that this node holds. It dispatches only their messages.
+	Mine Units
+	// Give is the subset of Mine that this node should release to other nodes.
+	Give Units
+	// Take is the set of units that no node holds and that this node should acquire.
+	Take Units
+	// At holds the last reported cursor of each unit in Mine. All messages below it have been
+	// dispatched, except for those in Redo. In a queue that the cursor does not list, the unit
+	// begins at the time Since.
+	At [ShareUnits][]Position
+	// Redo lists messages of Mine that were dispatched before and must be dispatched again. It
+	// contains only those added after the version passed to Shares.Share.
+	Redo []Position
 
-	Exact []Position // QoS 2 deliveries begun: they belong to a session for good [MQTT-4.8.2-4]
+	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
+	// and must not be sent to another member [MQTT-4.8.2-4].
+	Exact []Position
 }
 
-// ShareReport is what a process tells of its part in a group. Units that it does not hold are passed over wherever it names them.
+// ShareReport is a node's report on its state in a shared subscription group. Progress that it
+// reports for units that it does not hold is ignored.
 type ShareReport struct {
-	Filter string     // "$share/name/filter"
-	Start  []Position // if the group is not there, it begins here, with Members
-	Since  int64      // as Share
-	Born   int64      // Share.Born of the group that the rest but Members and Take is about; 0: it is not known
-	Seen   int64      // Share.Version that it knows
+	Filter string // "$share/name/filter"
+	// Start is where the group begins if this report creates it, which happens if the group does
+	// not exist and Members is positive.
+	Start []Position
+	Since int64 // see Share.Since
+	// Generation is the Share.Generation of the group that the report refers to, or 0 if the node
+	// does not know it yet. If it does not match, only Members and Take are applied.
+	Born int64
+	Seen int64 // the latest Share.Version that the node has seen
 
-	Members     int          // connected ones, of this process
-	Units       Units        // that it holds: they have dealt with what is below Cursor, and below Ahead, but for Outstanding
-	Cursor      []Position   // as Session
-	Ahead       []ShareAhead // of units that are ahead of Cursor
-	Outstanding []Position   // handed out to members of this process and not acknowledged; of any unit
-	Give        Units        // of Units, what it does not hand out any more
-	Back        []Position   // handed out, not acknowledged, and given up
-	Take        Units        // what it is to hold, if nobody does
+	Members int // number of members that are connected to this node
+	// Units is the set of units that the node holds. It has processed their messages below Cursor,
+	// or below the unit's entry in Ahead, except for those in Outstanding.
+	Units  Units
+	Cursor []Position   // see Session.Cursor
+	Ahead  []ShareAhead // cursors of the units that are ahead of Cursor
+	// Outstanding lists the unacknowledged messages that were dispatched to members on this node.
+	// They may belong to any unit, including units that the node no longer holds.
+	Outstanding []Position
+	Give        Units      // the subset of Units that the node releases
+	Back        []Position // unacknowledged messages that the node returns for redelivery
+	Take        Units      // units that the node acquires, unless another node holds them
 }
 
-// ShareAhead says how far one unit is.
+// ShareAhead is the cursor of a single unit that is ahead of ShareReport.Cursor.
 type ShareAhead struct {
 	Unit int
 	At   []Position

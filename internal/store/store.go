@@ -1,65 +1,102 @@
-// Package store is the contract between the broker and whatever keeps its messages and sessions.
+// Package store defines the interface between the broker and the storage of its messages and
+// sessions. It has two implementations: the embedded log of a standalone broker (package local) and
+// RocketMQ (package rocketmq).
 //
-// A store is a log: Append makes a message durable and gives it a place, the sink (Events.Records) is
-// handed every message in the order of its queue, Read catches up from any place. Beside it, in the same order
-// and with the same durability, stands the changelog of sessions. package storetest is the suite that every
-// implementation passes.
+// A store is a log that consists of one or more queues. Append makes a message durable and assigns
+// it a position, which is a queue and an offset. The store then passes the message to a callback
+// called the sink (Events.Records), in queue order, for live delivery. A session that has fallen
+// behind catches up by calling Read from any position.
+//
+// Session state is stored as a sequence of changes, the session log, with the same ordering and
+// durability guarantees as messages.
+//
+// Package storetest contains the conformance suite that every implementation must pass.
 package store
 
 import "errors"
 
-// Errors that callers decide by. Implementations wrap them.
+// Errors that callers can test for with errors.Is. Implementations wrap them.
 var (
-	ErrFull     = errors.New("store: no room")          // refused before anything was written; later appends may succeed
-	ErrFailed   = errors.New("store: failed")           // an earlier write or sync failed: nothing is accepted until a restart
-	ErrClosed   = errors.New("store: closed")           // Close was called
-	ErrTooLarge = errors.New("store: record too large") // one message exceeds the store's limit
-	ErrExpired  = errors.New("store: expired")          // the place read is older than what is kept
-	ErrCorrupt  = errors.New("store: corrupt")          // what was read is not what was written
-	ErrQuota    = errors.New("store: quota exceeded")   // a limit on retained messages
-	ErrAway     = errors.New("store: out of reach")     // what is asked for is, or would go, where nothing answers now; to be tried again
-	ErrTopic    = errors.New("store: topic refused")    // there is no place for messages of this topic, and none may be made
+	// ErrFull means that a write was refused for lack of space, before anything was written. Later
+	// writes may succeed.
+	ErrFull = errors.New("store: out of space")
+	// ErrFailed means that an earlier write or sync failed. The store accepts nothing more until it
+	// is restarted.
+	ErrFailed = errors.New("store: failed")
+	// ErrClosed means that Close was called.
+	ErrClosed = errors.New("store: closed")
+	// ErrTooLarge means that a single record exceeds the store's size limit.
+	ErrTooLarge = errors.New("store: record too large")
+	// ErrExpired means that the requested position is older than the oldest stored record.
+	ErrExpired = errors.New("store: expired")
+	// ErrCorrupt means that the data that was read differs from the data that was written.
+	ErrCorrupt = errors.New("store: corrupt")
+	// ErrQuota means that a limit on retained messages was reached.
+	ErrQuota = errors.New("store: quota exceeded")
+	// ErrUnavailable means that the server needed for the operation is not responding. The caller
+	// should retry later.
+	ErrAway = errors.New("store: unavailable")
+	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
+	// create one.
+	ErrTopic = errors.New("store: topic refused")
 
-	ErrPending = errors.New("store: backlog not indexed yet") // see Query.Ready
+	// ErrPending means that Read is waiting for the topic index. See Query.Ready.
+	ErrPending = errors.New("store: backlog not indexed yet")
 
-	ErrPrincipal = errors.New("store: somebody else's session") // the session belongs to another principal
-	ErrTaken     = errors.New("store: session taken over")      // another process serves the client: what this one writes about its session does not count
+	// ErrPrincipal means that the session was created by a different authenticated identity.
+	ErrPrincipal = errors.New("store: session belongs to another principal")
+	// ErrTakenOver means that another node owns the client ID, so this node's changes to the
+	// session are rejected.
+	ErrTaken = errors.New("store: session taken over")
 )
 
-// P2P stands, in place of a filter, for the topics that are addressed to one client (topic.Addressee). It is no filter that a client can subscribe to.
+// P2P is a pseudo filter that stands for the topics addressed to a single client (see
+// topic.Addressee). Clients cannot subscribe to it.
 const P2P = "$p2p"
 
-// ClockSkew is by how many milliseconds the store's clock may differ from this node's.
+// ClockSkew is the maximum expected difference between the store's clock and this node's clock, in
+// milliseconds.
 const ClockSkew = 60_000
 
-// Queue names one ordered sequence of records, for ever. The embedded log has one, 0; on RocketMQ it is a hash of topic, broker and queue id.
+// Queue permanently identifies one ordered sequence of records. The embedded log has a single
+// queue, 0. On RocketMQ, the value is a hash of the topic, the broker and the queue ID.
 type Queue uint64
 
-// Position is the place of one record: Offset counts up within Queue and has gaps.
+// Position is the location of a record. Offsets increase within a queue but may have gaps.
 type Position struct {
 	Queue  Queue
 	Offset int64
 }
 
-// Message is what a publisher hands in.
+// Message is a published message, as passed to Log.Append.
 type Message struct {
 	Topic   string
 	Payload []byte
 	QoS     byte
-	Retain  bool   // RETAIN as published: becomes the retained message of Topic, or with an empty Payload ends it
-	Origin  uint64 // hash of the publisher's client id, for No Local
-	Expires int64  // Unix milliseconds; 0 never
-	Forward []byte // MQTT 5 properties to pass on, in wire form (mqtt.Publish.Forward)
+	// Retain is the RETAIN flag as published. The message becomes the retained message of Topic or,
+	// if Payload is empty, deletes it.
+	Retain  bool
+	Origin  uint64 // hash of the publisher's client ID, for the No Local option
+	Expires int64  // Unix milliseconds, or 0 if the message never expires
+	Forward []byte // encoded MQTT 5 properties to forward (mqtt.Publish.Forward)
 
-	// For applications that read the store without MQTT: what RocketMQ's consumers filter by, and find the message by. Not of what clients publish: they
-	// may have no white space and no control characters. The embedded log has no such readers.
-	Tag string // empty: MQTT_COMMON
-	Key string // empty: none
+	// Tag and Key are for applications that consume the store without MQTT. RocketMQ consumers
+	// filter by the tag and look messages up by the key. Neither may contain white space or control
+	// characters, so they are not taken from messages that clients publish. The embedded log
+	// ignores them.
+	Tag string // defaults to MQTT_COMMON
+	Key string // optional
 
-	// An incoming QoS 2 message of a persistent session: {Client, PacketID} become durable with the message.
-	// With Will: the message is the will of Client with this ID, which is over with it. Of several processes that append it one does; it is no error, and nothing is
-	// appended, when there is no such will any more. With Withdrawn the will is over, and nothing is appended.
-	Client   string // empty: none
+	// The remaining fields tie the message to a session.
+	//
+	// For an incoming QoS 2 message of a persistent session, Client and PacketID become durable
+	// together with the message.
+	//
+	// If Will is set, the message is the will of Client with the ID WillID, and appending it
+	// removes that will. If several nodes append the same will, only one message is stored. If the
+	// will no longer exists, nothing is appended and no error is reported. If Withdrawn is also
+	// set, the will is removed without being published.
+	Client   string // empty if the message is not tied to a session
 	PacketID uint16
 	Will     bool
 	WillID   uint64
@@ -67,126 +104,181 @@ type Message struct {
 	Withdrawn bool
 }
 
-// Record is a stored Message. Its bytes are immutable and shared: hold them as long as needed, never write to them.
+// Record is a stored Message. Its byte slices are shared and immutable: callers may keep them for
+// as long as they like, but must never modify them.
 type Record struct {
-	Position // of a QoS 0 record that is not written: Offset -1
+	Position // Offset is -1 for a QoS 0 message that was not written
 	Topic    string
 	Payload  []byte
 	QoS      byte
 	Retain   bool
 	Origin   uint64
-	Expires  int64 // Unix milliseconds; 0 never
+	Expires  int64 // Unix milliseconds, or 0 if the message never expires
 	Forward  []byte
 	Order    Order
 }
 
-// Order is where a record stands among those of other queues; see Store.Spread. The zero value, of a store with one queue, tells nothing.
+// Order orders a record relative to the records of other queues; see Log.Spread. A store with a
+// single queue leaves it zero.
 type Order struct {
-	Log   uint64 // whose places Place is one of
+	Log   uint64 // identifies the physical log that LogOffset refers to
 	Place int64
-	Time  int64 // when it was stored, Unix milliseconds by that log's clock
+	Time  int64 // when the record was stored, in Unix milliseconds by that log's clock
 }
 
-// Before reports whether a record was stored before another one: for certain in one log, else by their clocks.
-func (o *Order) Before(than *Order) bool {
-	if o.Log == than.Log {
-		return o.Place < than.Place
+// Before reports whether the record with order o was stored before the other one. The result is
+// exact if both are in the same physical log, and otherwise relies on their timestamps.
+func (o *Order) Before(other *Order) bool {
+	if o.Log == other.Log {
+		return o.Place < other.Place
 	}
-	return o.Time < than.Time
+	return o.Time < other.Time
 }
 
-// Completion is told, exactly once and on any goroutine, how an append ended. It must not block and must not call the store's Append.
+// Completion receives the result of an asynchronous write. It is called exactly once per write, on
+// any goroutine. It must not block or call Log.Append.
 type Completion interface {
-	// Appended: token is the one given with the append.
+	// Appended reports the position of the record, or an error. token is the value that the caller
+	// passed with the write.
 	Appended(token uint64, at Position, err error)
 }
 
-// Log keeps messages. Those of one queue have an order.
+// Log stores messages. Messages are ordered within each queue.
 //
-// Example: Watch("a/#") answers {Queue: 0, Offset: 41}. The next message to a/b gets offset 41 or a later one, and the sink (Events.Records) is handed it. A session that has no room
-// for it reads it later, with Read from there on.
+// For example, Watch("a/#") returns {Queue: 0, Offset: 41}. The next message published to a/b gets
+// an offset of at least 41 and is passed to the sink (Events.Records). A session that cannot accept
+// the message right away fetches it later by calling Read from that position.
 type Log interface {
-	// Append makes m durable, then tells done (nil: nobody). The store reads m and its slices only until Append returns.
-	// Append blocks while the store can take no more: so publishers are slowed down.
-	// A message of QoS 0 survives nothing, unless it is retained. done is told at once, and the sink may be handed the message before Append returns, on the caller's goroutine.
+	// Append makes m durable and then calls done, which may be nil. The store does not use m or its
+	// slices after Append returns. Append blocks while the store's buffers are full, which applies
+	// backpressure to publishers.
+	//
+	// A QoS 0 message has no durability guarantee unless it is retained. done is called
+	// immediately, and the sink may receive the message on the caller's goroutine, before Append
+	// returns.
 	Append(m *Message, done Completion, token uint64)
 
-	// Next is an offset in q at or above the one that the sink is handed next. The sink has been handed every record below it, or is being handed it now: the store raises Next
+	// Next returns the offset up to which live delivery has advanced in q. Every record below it
+	// has been passed to the sink or is being passed to it now, because the store advances Next
 	// before it calls the sink.
 	Next(q Queue) int64
 
-	// Watch has the sink be handed the messages that filter (without $share) matches, until Unwatch was called as often.
-	// It returns where that begins: a message that anybody appends after the call gets the offset named for its queue, or a later one.
-	// A queue that is not named is out of reach, or does not exist yet. When it is there, the sink is handed its messages from before the call on.
-	// Watch may wait for the network. After an error nothing is watched.
+	// Watch makes the store pass the messages that match filter to the sink. filter must not have a
+	// $share prefix. Calls are reference counted, so each needs its own Unwatch.
 	//
-	// The filter P2P, which Queues takes as well, has nothing more handed over. A store that follows only some topics names the queues of those that it follows from its start.
+	// Watch returns the starting position in each queue. Any message that any node appends after
+	// the call gets that offset or a later one. A queue that is missing from the result is
+	// unavailable or does not exist yet. Once it becomes available, the sink receives its messages
+	// from a point before the call.
+	//
+	// Watch may block on the network. If it fails, nothing is watched.
+	//
+	// Watch and Queues also accept the filter P2P, which adds nothing to the messages that the sink
+	// receives. A store that consumes only some topics returns the queues of the topics that it has
+	// consumed since startup.
 	Watch(filter string) ([]Position, error)
 	Unwatch(filter string)
-	// Queues lists the known queues that may have messages matching filter. With a filter that is watched these are all of its queues.
+	// Queues lists the known queues that may contain messages matching filter. The list is complete
+	// if the filter is being watched.
 	Queues(filter string) []Queue
-	// Spread lists the queues, q among them, over which somebody spreads the messages of one topic. nil: as far as is known, each topic is in one queue.
-	// The sink is handed such messages in their order. Who reads the queues finds it in Record.Order. Reading a queue may find out that it is one of several. Spread does not block.
+	// Spread lists the queues, including q, over which a producer distributes the messages of a
+	// single topic. It returns nil if every topic is in a single queue as far as the store knows.
+	// Reading a queue may reveal that it belongs to such a set.
+	//
+	// The sink receives such messages in their original order. A caller that reads the queues must
+	// restore that order from Record.Order. Spread does not block.
 	Spread(q Queue) []Queue
 
-	// At is an offset of q at or below the first record that was stored at or after ms, Unix milliseconds. It may wait for the network.
+	// At returns an offset in q at or below the first record that was stored at or after ms, a time
+	// in Unix milliseconds. It may block on the network.
 	At(q Queue, ms int64) (int64, error)
 
-	// Read returns records of from.Queue, in order, beginning at from.Offset: those whose topic q wants. next is the offset to go on from, above every record that Read looked at.
-	// It stops after about maxBytes, at the durable end, or earlier. At the end there are no records, and next is from.Offset.
-	// When the records at from have expired, Read goes on with the oldest that is kept, without error. missed counts the offsets in between.
-	// ErrAway: the same call is to be tried again later. ErrPending: it is to be repeated when
+	// Read returns the records of from.Queue that match q, in order, starting at from.Offset. next
+	// is the offset to continue from, which is above every record that Read examined. Read stops
+	// after about maxBytes or at the end of the durable records, and may stop earlier. At the end
+	// of the queue it returns no records, and next equals from.Offset.
+	//
+	// If the records at from have expired, Read continues with the oldest stored record and returns
+	// no error. missed is the number of offsets that it skipped.
+	//
+	// After ErrUnavailable, the caller should retry later. After ErrPending, it should retry once
 	// q.Ready has been called.
 	Read(from Position, q *Query, maxBytes int) (recs []Record, next int64, missed int64, err error)
 
-	// Get returns the record at p. ErrExpired: it is no longer kept. ErrAway: as Read. A retained message is kept.
+	// Get returns the record at p. It returns ErrExpired if the record is no longer stored, and
+	// ErrUnavailable if the caller should retry later. A message stays available for as long as it
+	// is retained.
 	Get(p Position) (Record, error)
 }
 
-// Retained finds the retained messages. An Append with Message.Retain makes or ends one.
+// Retained provides access to retained messages. They are set and deleted by appending a Message
+// with Retain set.
 type Retained interface {
-	// FindRetained returns retained messages whose topic filter (without $share) matches, without those that have expired. They are in an order of the store's: after is the place
-	// behind which to begin, "" at first, and next is the place to go on from, "" when there are no more. FindRetained stops after about maxBytes, or earlier.
-	// It first waits until the store has looked at all that was appended below at. The records say Retain, and have the place at which the sink was handed them.
+	// FindRetained returns one page of the unexpired retained messages that match filter, which
+	// must not have a $share prefix. The store defines their order. Pass "" as after on the first
+	// call, and next on later calls; next is empty on the last page. A page holds at most about
+	// maxBytes, and may hold less.
+	//
+	// FindRetained first waits until the store has applied every message below the positions in at.
+	// The records have Retain set, and have the same positions as when they were passed to the
+	// sink.
 	FindRetained(filter, after string, at []Position, maxBytes int) (recs []Record, next string, err error)
-	// RoomToRetain says why m, which has Retain, is to be appended without it. ErrQuota: there are too many retained messages. ErrFull: the disk is full. A message that ends a retained one
-	// needs no room.
+	// RoomToRetain checks whether there is room to retain m, which has Retain set. If it returns an
+	// error, m should be appended without Retain. The error is ErrQuota if there are too many
+	// retained messages, or ErrFull if the disk is full. Deleting a retained message needs no room.
 	RoomToRetain(m *Message) error
-	// MayRetain is false when there is no retained message, and this process has none on its way. Of one that another process has on its way, Events.RetainedLate is told.
+	// MayHaveRetained reports whether any retained message may exist. It is false only if none is
+	// stored and this node is not writing one. A retained message that another node is still
+	// writing is reported later through Events.RetainedLate.
 	MayRetain() bool
 }
 
-// Events are functions that the store calls, on any goroutine. All but Records must not block. nil: the store calls nobody.
+// Events holds the callbacks of a store. They may be called on any goroutine, and only Records may
+// block. Any of them may be nil.
 type Events struct {
-	// Records is the sink. It is handed at least the messages that are watched, each when it is durable, in the order of their queue: one call at a time for each queue.
-	// Messages of QoS 0 that are not written come beside these calls, on any goroutine. The slice is valid during the call only, the records' bytes for ever.
+	// Records is the sink, which receives messages for live delivery. It receives at least the
+	// watched messages, each once it is durable, in queue order. Calls for the same queue never
+	// overlap. QoS 0 messages that are not written to the log arrive in separate calls, which may
+	// be concurrent. The slice is valid only during the call, but the bytes of the records stay
+	// valid.
 	Records func(batch []Record)
-	// OwnerChanged is told that another process owns a client id now, which this one owned or had announced. The connection is to be ended (0x8E). Then Detach, Remove
-	// or Gone follow as ever. The first two are answered also when there is nothing left to write. OwnerChanged may be told late, after that connection has ended.
+	// OwnerChanged is called when another node takes over a client ID that this node owned or had
+	// announced. The caller of the store must close the connection (reason code 0x8E) and then
+	// write Detach or Remove, or call Gone, as usual. Detach and Remove complete even if there is
+	// nothing left to write. The call may come late, after the connection has already ended.
 	OwnerChanged func(client string)
-	// GroupChanged is told that this process's part in a shared subscription may have changed; also when it has no member there. Only a store that is Clustered calls it.
+	// GroupChanged is called when this node's assignment in a shared subscription group may have
+	// changed, even if the node has no members in that group. Only a clustered store calls it.
 	GroupChanged func(filter string)
-	// RetainedLate is told of a message that became the retained one of its topic (with an empty Payload: that ended it), and that lies below what Watch has returned. Who has
-	// subscribed since then got it neither from the sink nor among the retained messages. FindRetained finds it after the call.
-	// RetainedLate must not call the store. Only a store that several processes share calls it.
+	// RetainedLate is called for a message that set its topic's retained message, or deleted it if
+	// Payload is empty, and that was applied only after Watch had returned a higher position. A
+	// client that subscribed in between received the message neither from the sink nor from
+	// FindRetained. After the call, FindRetained reflects it.
+	//
+	// RetainedLate must not call the store. Only a clustered store calls it.
 	RetainedLate func(rec *Record)
-	// Readers lists the connected clients and the shared subscriptions that read the store at this moment; stored sessions need not be in it. The embedded store asks before
-	// it makes room: it deletes what nobody is owed. Readers must not call the store.
+	// Readers lists the connected clients and shared subscription groups that are currently reading
+	// the store. It may omit stored sessions. The embedded store calls it before freeing disk
+	// space, so that it deletes only messages that no reader still needs. Readers must not call the
+	// store.
 	Readers func() []Reader
 }
 
-// Store keeps messages and sessions. Whoever needs only a part takes that. All methods may be called concurrently.
+// Store stores messages and sessions. Code that needs only one part should depend on the smaller
+// interface. All methods may be called concurrently.
 type Store interface {
 	Log
 	Sessions
 	Shares
 	Retained
 
-	// Start hands over whom the store tells. To be called once, before the first Append, Connect and Watch.
+	// Start registers the callbacks. It must be called once, before the first call of Append,
+	// Connect or Watch.
 	Start(e Events)
-	// Failed is closed when the store can accept nothing more. Err then says why, and what to do.
+	// Failed returns a channel that is closed when the store has failed permanently. Err then
+	// returns the cause, with advice for the operator.
 	Failed() <-chan struct{}
 	Err() error
-	// Close waits for appends under way, then releases everything. Idempotent.
+	// Close waits for in-flight appends and then releases all resources. It is idempotent.
 	Close() error
 }
