@@ -10,8 +10,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Append stores m; see store.Store. The bytes of m are copied once: into the batch that is written, that the sink is
-// handed and that readers near the end read. A QoS 0 message is handed to the sink on this goroutine and not written.
+// Append implements store.Log. It copies the bytes of m once, into the batch. The disk write, the
+// sink and readers near the end of the log all share that copy. A QoS 0 message is passed to the
+// sink on the calling goroutine, and is written only if it is retained.
 func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	if m.Will {
 		s.appendWill(m, done, token)
@@ -24,28 +25,29 @@ func (s *Store) appendMessage(m *store.Message, done store.Completion, token uin
 	var err error
 	if m.QoS == 0 {
 		if err = s.prepareQoS0(m); err == nil {
-			s.direct(m, done, token)
+			s.deliverDirect(m, done, token)
 		}
 	} else if err = s.checkSize(m); err == nil {
 		err = s.write(m, done, token)
 	}
 	if err != nil {
-		answer(done, token, err)
+		completeWithError(done, token, err)
 	}
 }
 
 func (s *Store) checkSize(m *store.Message) error {
 	if size := recordSize(m); size > s.opts.MaxRecord {
-		return fmt.Errorf("message of %d bytes, the limit is %d: %w", size, s.opts.MaxRecord, store.ErrTooLarge)
+		return fmt.Errorf("message of %d bytes exceeds the limit of %d: %w", size, s.opts.MaxRecord, store.ErrTooLarge)
 	}
 	if len(m.Topic) > math.MaxUint16 || len(m.Client) > math.MaxUint16 {
-		return fmt.Errorf("topic of %d and client id of %d bytes, the limit is 65535: %w", len(m.Topic), len(m.Client), store.ErrTooLarge)
+		return fmt.Errorf("topic (%d bytes) or client ID (%d bytes) exceeds the limit of 65535: %w", len(m.Topic), len(m.Client), store.ErrTooLarge)
 	}
 	return nil
 }
 
-// prepareQoS0 does what comes before the delivery of a QoS 0 message. A retained one goes into the
-// log for the view alone, so that anybody who subscribes after its delivery finds it.
+// prepareQoS0 checks the size of a QoS 0 message before its delivery. If the message is retained,
+// it is also written to the log, solely to update the view, so that a client that subscribes after
+// the delivery finds it.
 func (s *Store) prepareQoS0(m *store.Message) error {
 	if err := s.checkSize(m); err != nil || !m.Retain {
 		return err
@@ -53,27 +55,27 @@ func (s *Store) prepareQoS0(m *store.Message) error {
 	return s.write(m, nil, 0)
 }
 
-// recordSize is how large the record of m is at most.
+// recordSize returns an upper bound on the encoded size of m.
 func recordSize(m *store.Message) int64 {
 	return int64(recordHeader+maxFixed) + int64(len(m.Topic)) + int64(len(m.Forward)) + int64(len(m.Client)) + int64(len(m.Payload))
 }
 
-// write puts m into the log.
+// write encodes m and adds it to the log.
 func (s *Store) write(m *store.Message, done store.Completion, token uint64) error {
 	if m.Retain {
-		s.retains.Store(true)
+		s.sawRetained.Store(true)
 	}
-	f := formMessage(m)
+	f := layOutMessage(m)
 	return s.put(&f, m, done, token)
 }
 
-// put adds a message to the pending batch, waiting for room.
-func (s *Store) put(f *messageForm, m *store.Message, done store.Completion, token uint64) error {
+// put adds a message to the pending batch. It blocks until the batch and the disk have room.
+func (s *Store) put(f *messageLayout, m *store.Message, done store.Completion, token uint64) error {
 	n := int(f.h.size())
 	now := s.now()
 	s.mu.Lock()
 	b, err := s.awaitBatchLocked(n)
-	for err == nil && s.disk.lacks(int64(s.writing+b.size+n)) && !s.disk.takes(m) {
+	for err == nil && s.disk.lacks(int64(s.writing+b.size+n)) && !s.disk.isExempt(m) {
 		if err = s.awaitRoomLocked(int64(s.writing + b.size + n)); err == nil {
 			b, err = s.awaitBatchLocked(n)
 		}
@@ -86,7 +88,7 @@ func (s *Store) put(f *messageForm, m *store.Message, done store.Completion, tok
 	rec := s.slab.allocateRecord(b, n)
 	if r := f.write(rec, m, s.salt); f.h.kind == kindMessage {
 		if b.recs == nil {
-			b.recs = make([]store.Record, 0, s.lastBatch) // growing it would copy pointers
+			b.recs = make([]store.Record, 0, s.lastBatch) // avoid growing a slice of pointers
 		}
 		b.recs = append(b.recs, r)
 	}
@@ -96,22 +98,23 @@ func (s *Store) put(f *messageForm, m *store.Message, done store.Completion, tok
 	return nil
 }
 
-// Change stores c; see store.Store.
+// Change implements store.Sessions.
 func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 	if s.disk.refusesChange(c.Kind, s.isFull) {
-		answer(done, token, s.disk.fullError())
+		completeWithError(done, token, s.disk.fullError())
 		return
 	}
 	if err := view.Sound(c); err != nil {
-		answer(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err)) // in the log it would stop every start
+		// An invalid change must not reach the log, because every later replay would fail on it.
+		completeWithError(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err))
 		return
 	}
 	bufp := s.changeBufs.Get().(*[]byte)
 	body := view.AppendChange((*bufp)[:0], c)
 	if int64(len(body)) > s.opts.MaxRecord {
-		answer(done, token, fmt.Errorf("change of %d bytes, the limit is %d: %w", len(body), s.opts.MaxRecord, store.ErrTooLarge))
+		completeWithError(done, token, fmt.Errorf("change of %d bytes exceeds the limit of %d: %w", len(body), s.opts.MaxRecord, store.ErrTooLarge))
 	} else if err := s.putBody(kindChange, body, done, token); err != nil {
-		answer(done, token, err)
+		completeWithError(done, token, err)
 	}
 	if cap(body) <= slabSize {
 		*bufp = body
@@ -119,9 +122,9 @@ func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 	}
 }
 
-// putBody adds a record that is not a message.
+// putBody adds a record other than a message to the pending batch.
 func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uint64) error {
-	h := header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noPromise, kind: kind, time: s.now()}
+	h := header{bodyCRC: crc32.Update(s.salt, castagnoli, body), length: uint32(len(body)), lag: noWatermark, kind: kind, time: s.now()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	b, err := s.awaitBatchLocked(recordHeader + len(body))
@@ -137,7 +140,8 @@ func (s *Store) putBody(kind byte, body []byte, done store.Completion, token uin
 	return nil
 }
 
-// awaitBatchLocked waits until the pending batch can take n bytes and returns it. It releases mu while it waits.
+// awaitBatchLocked waits until the pending batch has room for n bytes, and returns it. It releases
+// mu while it waits.
 func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 	for {
 		if s.refuse != nil {
@@ -152,43 +156,45 @@ func (s *Store) awaitBatchLocked(n int) (*batch, error) {
 	}
 }
 
-// waitForRoomLocked blocks until the pending batch was taken or the disk has more room.
+// waitForRoomLocked blocks until the pending batch has been taken for writing or disk space has
+// been freed.
 func (s *Store) waitForRoomLocked() {
 	s.opts.BeforeWait()
 	s.work.Signal()
 	s.room.Wait()
 }
 
-// assignOffsetLocked gives out the next offset, for a record of b.
+// assignOffsetLocked allocates the next offset for a record of b.
 func (s *Store) assignOffsetLocked(b *batch) int64 {
 	offset := s.tail.Load()
 	s.tail.Store(offset + 1)
 	if len(b.items) == 0 {
-		b.first, b.since = offset, time.Now() // once a batch: asking for the time costs more than encoding a record
+		// Read the clock only once per batch, because that costs more than encoding a record.
+		b.first, b.since = offset, time.Now()
 	}
 	return offset
 }
 
-// directBuf is what one QoS 0 message needs on its way to the sink.
+// directBuf holds the reusable buffers for passing one QoS 0 message to the sink.
 type directBuf struct {
 	rec  [1]store.Record
 	slab []byte
 }
 
-// directSlab is smaller than slabSize: every processor may hold one.
+// directSlab is smaller than slabSize because the pool may hold one slab per CPU.
 const directSlab = 16 << 10
 
 func newDirectBuf() any { return new(directBuf) }
 
-// direct hands a QoS 0 message to the sink.
-func (s *Store) direct(m *store.Message, done store.Completion, token uint64) {
+// deliverDirect passes a QoS 0 message straight to the sink, bypassing the log.
+func (s *Store) deliverDirect(m *store.Message, done store.Completion, token uint64) {
 	if !s.gate.enter() {
-		answer(done, token, store.ErrClosed)
+		completeWithError(done, token, store.ErrClosed)
 		return
 	}
 	defer s.gate.leave()
 	if err := s.failure.get(); err != nil {
-		answer(done, token, err)
+		completeWithError(done, token, err)
 		return
 	}
 	at := store.Position{Offset: -1}
@@ -211,7 +217,8 @@ func (s *Store) direct(m *store.Message, done store.Completion, token uint64) {
 	}
 }
 
-// copy copies the payload of m and its properties behind what the slab holds.
+// copy copies the payload and properties of m into the slab, or into their own allocation if they
+// are large.
 func (d *directBuf) copy(m *store.Message) (payload, forward []byte) {
 	n := len(m.Payload) + len(m.Forward)
 	var b []byte
@@ -232,7 +239,7 @@ func (d *directBuf) copy(m *store.Message) (payload, forward []byte) {
 	return b[:p:p], b[p:n:n]
 }
 
-func answer(done store.Completion, token uint64, err error) {
+func completeWithError(done store.Completion, token uint64, err error) {
 	if done != nil {
 		done.Appended(token, store.Position{Offset: -1}, err)
 	}

@@ -8,16 +8,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// takenAhead is how long a record may wait for its place in the log after it got its time, in milliseconds: of those that wait together a later one may be the older.
-const takenAhead = 1000
+// maxTimeInversion is how far, in milliseconds, timestamps in the log may be out of order. A record
+// is timestamped before it waits for an offset, so it can end up after a newer record.
+const maxTimeInversion = 1000
 
-// At finds the place of a time; see store.Store. It looks at some 20 records.
+// At implements store.Log. It does a binary search, which reads about 20 records.
 func (s *Store) At(_ store.Queue, ms int64) (int64, error) {
 	if !s.gate.enter() {
 		return 0, store.ErrClosed
 	}
 	defer s.gate.leave()
-	ms -= takenAhead
+	ms -= maxTimeInversion
 	for {
 		end, segs := s.next.Load(), *s.segs.Load()
 		i := sort.Search(len(segs), func(i int) bool { return segs[i].created > ms }) - 1
@@ -26,13 +27,14 @@ func (s *Store) At(_ store.Queue, ms int64) (int64, error) {
 		}
 		at, err := s.searchSegment(segs, i, end, ms)
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
-			continue // retention took a segment away meanwhile
+			continue // retention deleted the segment in the meantime
 		}
 		return at, err
 	}
 }
 
-// searchSegment returns the first offset in segment i of a record that is not older than ms; the segment's end, if there is none.
+// searchSegment returns the offset of the first record in segment i whose time is at least ms, or
+// the end of the segment if there is none.
 func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error) {
 	r := s.newScanner(segs, end)
 	defer r.release()
@@ -40,12 +42,12 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 	for low < high {
 		middle := low + (high-low)/2
 		if err := s.seek(&r, middle); err != nil {
-			return low, pastDamage(err)
+			return low, ignoreCorruption(err)
 		}
 		h, err := r.header()
 		switch {
 		case err != nil:
-			return low, pastDamage(err)
+			return low, ignoreCorruption(err)
 		case h.time < ms:
 			low = middle + 1
 		default:
@@ -55,8 +57,10 @@ func (s *Store) searchSegment(segs segments, i int, end, ms int64) (int64, error
 	return low, nil
 }
 
-// pastDamage leaves it to Read to tell of damage: all that is older than the time lies below where the search had come.
-func pastDamage(err error) error {
+// ignoreCorruption returns nil for store.ErrCorrupt, leaving it to Read to report the damage. An
+// interrupted search still has a valid result, because every record below its lower bound is older
+// than the requested time.
+func ignoreCorruption(err error) error {
 	if errors.Is(err, store.ErrCorrupt) {
 		return nil
 	}

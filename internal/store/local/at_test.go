@@ -7,9 +7,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// The place of a time is that of the first record since then, or of one of the second before it, in each of many segments and after a restart; before the log it is what is kept.
+// At returns the offset of the first record stored at or after the given time, or of one stored up
+// to a second earlier. This holds in every segment and after a restart. For a time before the log,
+// it returns the start of the log.
 func TestAt(t *testing.T) {
-	k := newKeeper(t, local.Options{RetentionTime: -1})
+	k := newRetentionFixture(t, local.Options{RetentionTime: -1})
 	var since []int64
 	for range 20 {
 		since = append(since, k.clock.Now().UnixMilli())
@@ -23,10 +25,10 @@ func TestAt(t *testing.T) {
 			}
 		}
 		if at, err := k.store.At(0, 0); err != nil || at > k.at[0] {
-			t.Errorf("at the beginning: offset %d, error %v", at, err)
+			t.Errorf("before the first record: offset %d, error %v", at, err)
 		}
 		if at, err := k.store.At(0, k.clock.Now().Add(time.Hour).UnixMilli()); err != nil || at != k.store.Next(0) {
-			t.Errorf("in an hour: offset %d, error %v, want the end, %d", at, err, k.store.Next(0))
+			t.Errorf("an hour from now: offset %d, error %v, want the end of the log, %d", at, err, k.store.Next(0))
 		}
 		k.close()
 		k.open()

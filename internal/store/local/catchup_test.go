@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// countingFS counts what is read of the log.
+// countingFS counts the bytes that are read from segment files.
 type countingFS struct {
 	vfs.FS
 	read atomic.Int64
@@ -44,20 +44,22 @@ func (f *countingFile) ReadAt(p []byte, at int64) (int, error) {
 	return n, err
 }
 
-// archive is a log of many messages of which few have a rare topic.
+// archive is a log with many messages, a few of which have a rare topic.
 type archive struct {
 	disk  *countingFS
 	opts  local.Options
 	store *local.Store
 	size  int64
-	rare  []string // payloads
+	rare  []string // payloads of the messages with a rare topic
 }
 
 const (
-	archived = 60 * 128 // messages
-	body     = 1 << 10  // of a payload
+	archived = 60 * 128 // number of messages
+	body     = 1 << 10  // payload size
 
-	perMessage = 16 * body // that may be read for one: the records since the last mark, and read-ahead
+	// Bytes that may be read to fetch one message: the records since the last indexed position,
+	// plus read-ahead.
+	perMessage = 16 * body
 )
 
 func fillArchive(tb testing.TB, n, every int) *archive {
@@ -65,7 +67,7 @@ func fillArchive(tb testing.TB, n, every int) *archive {
 	a := &archive{disk: &countingFS{FS: vfs.NewMem()}}
 	a.opts = local.Options{Dir: "data", FS: a.disk, DiskReserve: -1, SegmentSize: 2 << 20, RecentBytes: -1}
 	a.open(tb)
-	w := make(waiting, n)
+	w := make(replies, n)
 	for i := range n {
 		m := store.Message{Topic: fmt.Sprintf("common/%d/%d", i%50, i%3), QoS: 1, Payload: fmt.Appendf(nil, "%0*d", body, i)}
 		if i%every == every-1 {
@@ -99,7 +101,8 @@ func (a *archive) close(tb testing.TB) {
 	}
 }
 
-// catchUp reads what a filter matches, from the beginning, and returns the payloads and how much was read for it.
+// catchUp reads all messages that match the filters. It returns their payloads and the number of
+// bytes read from the segments.
 func (a *archive) catchUp(tb testing.TB, filters ...string) (got []string, read int64) {
 	tb.Helper()
 	before := a.disk.read.Load()
@@ -121,7 +124,7 @@ func (a *archive) catchUp(tb testing.TB, filters ...string) (got []string, read 
 	}
 }
 
-// Catching up costs what was missed, not what the log carried.
+// The cost of catching up depends on the number of matching messages, not on the size of the log.
 func TestCatchUpReadsWhatMatches(t *testing.T) {
 	a := fillArchive(t, archived, archived/4)
 	defer func() { a.close(t) }()
@@ -141,20 +144,21 @@ func TestCatchUpReadsWhatMatches(t *testing.T) {
 	} {
 		got, read := a.catchUp(t, c.filters...)
 		if int64(len(got)) != c.rare || c.rare > 0 && !slices.Equal(got, a.rare) {
-			t.Errorf("%v: %d messages are read, want %d", c.filters, len(got), c.rare)
+			t.Errorf("%v: read %d messages, want %d", c.filters, len(got), c.rare)
 		}
 		if read > c.rare*perMessage || read < c.rare*body {
-			t.Errorf("%v: %d bytes of %d were read", c.filters, read, a.size)
+			t.Errorf("%v: read %d of %d bytes", c.filters, read, a.size)
 		}
 	}
-	for _, filter := range []string{"#", "+/+/+", "common/#"} { // they match everywhere
+	for _, filter := range []string{"#", "+/+/+", "common/#"} { // these match throughout the log
 		if _, read := a.catchUp(t, filter); read < a.size*9/10 || read > 2*a.size {
-			t.Errorf("%s: %d bytes of %d were read", filter, read, a.size)
+			t.Errorf("%s: read %d of %d bytes", filter, read, a.size)
 		}
 	}
 }
 
-// A data directory of an older version, or one that has lost its derived data, is indexed once.
+// A data directory that an older version wrote, or that has lost its derived data, is indexed only
+// once.
 func TestIndexIsRebuilt(t *testing.T) {
 	a := fillArchive(t, archived, archived/4)
 	defer func() { a.close(t) }()
@@ -163,7 +167,7 @@ func TestIndexIsRebuilt(t *testing.T) {
 		"without the index": func(t *testing.T) { testutil.Must(t, a.disk.RemoveAll("data/index")) },
 		"without the index and the positions": func(t *testing.T) {
 			testutil.Must(t, a.disk.RemoveAll("data/index"))
-			forget(t, a.disk.FS, 5, 50)
+			deletePositions(t, a.disk.FS, 5, 50)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -175,14 +179,14 @@ func TestIndexIsRebuilt(t *testing.T) {
 			for range 10 {
 				readers.Go(func() {
 					if got, _ := a.catchUp(t, "rare/#"); !slices.Equal(got, a.rare) {
-						t.Errorf("%d messages are read, want %d", len(got), len(a.rare))
+						t.Errorf("read %d messages, want %d", len(got), len(a.rare))
 					}
 				})
 			}
 			readers.Wait()
 			first := a.disk.read.Load() - before
 			if _, second := a.catchUp(t, "rare/#"); first > a.size*12/10 || second > 4*perMessage {
-				t.Errorf("%d bytes of %d were read for ten readers, and then %d for one", first, a.size, second)
+				t.Errorf("ten readers read %d of %d bytes, and the next one read %d", first, a.size, second)
 			}
 		})
 	}
@@ -195,18 +199,18 @@ func TestWithoutIndex(t *testing.T) {
 	a.open(t)
 	defer a.close(t)
 	if got, _ := a.catchUp(t, "rare/#"); !slices.Equal(got, a.rare) {
-		t.Errorf("%d messages are read, want %d", len(got), len(a.rare))
+		t.Errorf("read %d messages, want %d", len(got), len(a.rare))
 	}
 	if _, err := a.disk.Stat("data/index"); err == nil {
-		t.Error("the index still takes space")
+		t.Error("the index directory was not deleted")
 	}
 }
 
-// Readers of a large message share its memory, and it is read from the disk once.
+// The readers of a large message share one copy in memory, and it is read from the disk only once.
 func TestLargeMessageIsShared(t *testing.T) {
 	a := fillArchive(t, 1, 1)
 	defer a.close(t)
-	w := make(waiting, 1)
+	w := make(replies, 1)
 	a.store.Append(&store.Message{Topic: "firmware", QoS: 1, Payload: make([]byte, 1<<20)}, w, 0)
 	at := (<-w).at
 	first, err := a.store.Get(at)
@@ -215,12 +219,12 @@ func TestLargeMessageIsShared(t *testing.T) {
 	recs, _, _, err := a.store.Read(at, nil, 100)
 	testutil.Must(t, err)
 	if read := a.disk.read.Load() - before; &recs[0].Payload[0] != &first.Payload[0] || read > 1<<20 {
-		t.Errorf("the second reader has its own copy, and read %d bytes", read)
+		t.Errorf("the second reader did not share the first one's copy; it read %d bytes", read)
 	}
 }
 
-// forget deletes index entries of blocks from..to (not included) in the view.
-func forget(t *testing.T, fs vfs.FS, from, to byte) {
+// deletePositions deletes the file positions of the blocks in [from, to) from the view.
+func deletePositions(t *testing.T, fs vfs.FS, from, to byte) {
 	t.Helper()
 	db, err := pebble.Open("data/view", &pebble.Options{FS: fs})
 	if err != nil {
@@ -228,7 +232,7 @@ func forget(t *testing.T, fs vfs.FS, from, to byte) {
 	}
 	key := func(block byte) []byte { return []byte{'i', 0, 0, 0, 0, 0, 0, 0, block} }
 	if _, done, err := db.Get(key(from)); err != nil {
-		t.Fatalf("the view has no entry of block %d: %v", from, err)
+		t.Fatalf("the view has no entry for block %d: %v", from, err)
 	} else {
 		done.Close() //nolint:errcheck,gosec // cannot fail
 	}
@@ -243,7 +247,8 @@ func forget(t *testing.T, fs vfs.FS, from, to byte) {
 	}
 }
 
-// What catching up costs, by how much of a log of 50,000 messages the filter matches.
+// Measures the cost of catching up on a log of 50,000 messages, for different numbers of matching
+// messages.
 func BenchmarkCatchUp(b *testing.B) {
 	for _, every := range []int{50000, 5000, 500, 50, 5} {
 		b.Run(fmt.Sprintf("missed=%d", 50000/every), func(b *testing.B) {

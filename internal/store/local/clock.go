@@ -11,25 +11,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// clock is the time by which all that is stored begins and ends: records, segments, sessions, messages, wills. Store.now and Store.Now are the only way to it.
+// clock is the store's time source. It timestamps records and segments, and decides when sessions,
+// messages and wills expire. Use it only through Store.now and Store.Now.
 //
-// It goes on with the monotonic clock. So nothing ends early, and nothing stays for ever, when somebody sets the machine's clock: a Raspberry Pi starts in 1970, or years ahead, and
-// is corrected a minute later. A new log begins at the machine's time. From then on the two may differ; the view remembers by how much, so that the next start can tell from the
-// machine's clock how long the process was away. Example: the log's last record is of 10:00, the machine said 12:00 then and says 12:30 now: it is 10:30.
+// It advances with the monotonic clock, so setting the system clock neither expires data early nor
+// keeps it forever. That matters on a machine like a Raspberry Pi, which may boot in 1970, or years
+// in the future, and be corrected a minute later.
+//
+// A new log starts at the system time, and the two clocks may diverge after that. The view stores
+// their difference, so that the next startup can work out from the system clock how long the
+// process was down. For example, if the last record was written at 10:00 store time, when the
+// system clock read 12:00, and the system clock now reads 12:30, then the store time is 10:30.
 type clock struct {
-	wall  func() time.Time // the machine's clock
-	fixed func() time.Time // Options.Clock; nil: none of the rest is nil
+	wall  func() time.Time // the system clock
+	fixed func() time.Time // Options.Clock; if set, it overrides the other fields
 
 	began time.Time    // a reading of the monotonic clock
-	start int64        // the time then, Unix milliseconds
-	ahead atomic.Int64 // milliseconds that the machine's clock is ahead of this one, as of the last look
+	start int64        // the store time at began, in Unix milliseconds
+	ahead atomic.Int64 // system time minus store time at the last check, in milliseconds
 }
 
 const (
-	// longestAbsence is how long a process can have been away. A machine's clock that says more is wrong, and the time goes on from the last record.
-	longestAbsence = 30 * 24 * time.Hour
-	// clockSlack is by how much the machine's clock may be set without a word.
-	clockSlack = 10 * time.Second
+	// maxDowntime is the longest plausible time between two runs. If the system clock implies a
+	// longer one, it is assumed to be wrong, and the store time resumes from the last record.
+	maxDowntime = 30 * 24 * time.Hour
+	// minClockJump is the smallest change of the system clock that is logged and stored.
+	minClockJump = 10 * time.Second
 )
 
 func (c *clock) init(o *Options) {
@@ -37,7 +44,7 @@ func (c *clock) init(o *Options) {
 	c.began, c.start = time.Now(), c.wall().UnixMilli()
 }
 
-// now is what Store.Now returns.
+// now returns the store time.
 func (c *clock) now() time.Time {
 	if c.fixed != nil {
 		return c.fixed()
@@ -45,40 +52,44 @@ func (c *clock) now() time.Time {
 	return time.UnixMilli(c.start).Add(time.Since(c.began))
 }
 
-// resume goes on from last, the time of the last record, when the machine's clock was ahead by so much. jump is by how much that clock cannot be believed.
+// resume restarts the clock from last, the time of the last record, plus the downtime. ahead is how
+// far the system clock was ahead during the previous run. If the downtime is negative or
+// implausibly long, resume ignores it and returns it as jump.
 func (c *clock) resume(last, ahead int64) (jump time.Duration) {
 	c.began = time.Now()
 	wall := c.wall().UnixMilli()
-	away := time.Duration(wall-ahead-last) * time.Millisecond
+	downtime := time.Duration(wall-ahead-last) * time.Millisecond
 	c.start = last
-	if away >= 0 && away <= longestAbsence {
-		c.start += away.Milliseconds()
-		away = 0
+	if downtime >= 0 && downtime <= maxDowntime {
+		c.start += downtime.Milliseconds()
+		downtime = 0
 	}
 	c.ahead.Store(wall - c.start)
-	return away
+	return downtime
 }
 
-// detectJump compares the clocks; jump is by how much the machine's was set since the last time, 0 when that is not worth a word.
+// detectJump returns how far the system clock has jumped since the last jump, or 0 if that is less
+// than minClockJump.
 func (c *clock) detectJump() (jump time.Duration) {
 	if c.fixed != nil {
 		return 0
 	}
 	ahead := c.wall().UnixMilli() - c.now().UnixMilli()
-	if jump = time.Duration(ahead-c.ahead.Load()) * time.Millisecond; jump.Abs() < clockSlack {
+	if jump = time.Duration(ahead-c.ahead.Load()) * time.Millisecond; jump.Abs() < minClockJump {
 		return 0
 	}
 	c.ahead.Store(ahead)
 	return jump
 }
 
-// Now is the time by which sessions and messages end. It is not what the machine's clock says after somebody has set that.
+// Now returns the store time, which decides when sessions and messages expire. It differs from the
+// system time once the system clock has been changed.
 func (s *Store) Now() time.Time { return s.clock.now() }
 
-// now is Now in Unix milliseconds.
+// now returns the store time in Unix milliseconds.
 func (s *Store) now() int64 { return s.clock.now().UnixMilli() }
 
-// resumeClock goes on from the time of the last record.
+// resumeClock restarts the clock at startup, given the time of the last record.
 func (s *Store) resumeClock(last int64) error {
 	if s.clock.fixed != nil {
 		return nil
@@ -86,17 +97,18 @@ func (s *Store) resumeClock(last int64) error {
 	ahead := int64(0)
 	err := s.view.load(keyClock, func(b []byte) error { d := view.Decoder{B: b}; ahead = d.Int(); return d.Err })
 	if err != nil {
-		return fmt.Errorf("read the difference of clocks: %w", err)
+		return fmt.Errorf("read the clock offset: %w", err)
 	}
-	return s.noteJump(s.clock.resume(last, ahead))
+	return s.recordClockJump(s.clock.resume(last, ahead))
 }
 
-// noteJump says that the machine's clock was set, and remembers how far it is ahead now.
-func (s *Store) noteJump(by time.Duration) error {
-	if by.Abs() < clockSlack {
+// recordClockJump logs a jump of the system clock and durably stores the new difference between the
+// two clocks. It ignores small jumps.
+func (s *Store) recordClockJump(by time.Duration) error {
+	if by.Abs() < minClockJump {
 		return nil
 	}
-	s.log.Warn("the machine's clock jumped: what is stored ends as if it had not", "by", by.Round(time.Second), "clock", s.clock.wall().Format(time.RFC3339))
+	s.log.Warn("system clock jumped; expiry of stored data is not affected", "by", by.Round(time.Second), "clock", s.clock.wall().Format(time.RFC3339))
 	if err := s.view.db.Set([]byte{keyClock}, binary.AppendVarint(nil, s.clock.ahead.Load()), pebble.NoSync); err != nil {
 		return fmt.Errorf("write to the view: %w", err)
 	}

@@ -12,21 +12,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// machine is a machine's clock that can be set.
-type machine struct{ by atomic.Int64 }
+// systemClock is a fake system clock that the test can set.
+type systemClock struct{ by atomic.Int64 }
 
-func (m *machine) set(to time.Time)    { m.by.Store(int64(time.Until(to))) }
-func (m *machine) now() time.Time      { return time.Now().Round(0).Add(time.Duration(m.by.Load())) }
-func (m *machine) add(d time.Duration) { m.by.Add(int64(d)) }
+func (m *systemClock) set(to time.Time)    { m.by.Store(int64(time.Until(to))) }
+func (m *systemClock) now() time.Time      { return time.Now().Round(0).Add(time.Duration(m.by.Load())) }
+func (m *systemClock) add(d time.Duration) { m.by.Add(int64(d)) }
 
-// Nothing that is stored ends early, or stays longer, because somebody sets the machine's clock: while the broker runs, while it is stopped, or while it has crashed. A clock that
-// starts in 1970 or years ahead is as good as any. The time that the broker was away counts.
-func TestTheMachinesClockIsSet(t *testing.T) {
+// Changing the system clock makes stored data expire neither earlier nor later, whether the broker
+// is running, stopped or has crashed at the time. This also holds if the clock starts in 1970 or
+// years in the future. Real downtime does count toward expiry.
+func TestSystemClockJumps(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for name, first := range map[string]time.Time{"right": time.Now(), "1970": time.Unix(60, 0), "ahead": time.Now().Add(2 * year)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			clock, log, disk := new(machine), new(lines), crashfs.New(1)
+			clock, log, disk := new(systemClock), new(lines), crashfs.New(1)
 			clock.set(first)
 			opts := local.Options{
 				Dir: "data", FS: disk, Wall: clock.now, SegmentSize: 8 << 10, RecentBytes: -1, DiskReserve: -1,
@@ -55,22 +56,23 @@ func TestTheMachinesClockIsSet(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			check := func(what string, passed time.Duration) { // records have the time in milliseconds
+			// check tolerates a millisecond, which is the resolution of record times.
+			check := func(what string, passed time.Duration) {
 				t.Helper()
 				if d := s.Now().Sub(began) - passed; d < -time.Millisecond || d > 30*time.Minute {
-					t.Fatalf("%s: %v have passed, want %v", what, d+passed, passed)
+					t.Fatalf("%s: the store time advanced by %v, want %v", what, d+passed, passed)
 				}
-				over := 0
+				wantExpired := 0
 				if passed >= time.Hour {
-					over = 1
+					wantExpired = 1
 				}
 				expired, err := s.Expired(s.Now(), 10)
 				wills, _, err2 := s.PendingWills(s.Now(), "", 10)
-				if err != nil || err2 != nil || len(expired) != over || len(wills) != over {
-					t.Errorf("%s: sessions %v and wills %v are over, %v, %v", what, expired, wills, err, err2)
+				if err != nil || err2 != nil || len(expired) != wantExpired || len(wills) != wantExpired {
+					t.Errorf("%s: expired sessions %v, due wills %v, errors %v, %v", what, expired, wills, err, err2)
 				}
-				if recs, _, err := s.FindRetained("camera", "", nil, 1); err != nil || len(recs) != 1-over {
-					t.Errorf("%s: %d messages are retained, %v", what, len(recs), err)
+				if recs, _, err := s.FindRetained("camera", "", nil, 1); err != nil || len(recs) != 1-wantExpired {
+					t.Errorf("%s: %d retained messages, error %v", what, len(recs), err)
 				}
 				if n := count(t, s); n != 101 {
 					t.Errorf("%s: %d messages are left", what, n)
@@ -78,12 +80,12 @@ func TestTheMachinesClockIsSet(t *testing.T) {
 			}
 			jump := func(what string, by time.Duration) {
 				t.Helper()
-				said := log.count("clock jumped")
+				logged := log.count("clock jumped")
 				clock.add(by)
-				testutil.Eventually(t, what+" is said", func() bool { return log.count("clock jumped") == said+1 })
+				testutil.Eventually(t, what+" is logged", func() bool { return log.count("clock jumped") == logged+1 })
 				check(what, 0)
 			}
-			restart := func(crash bool, away, by time.Duration) {
+			restart := func(crash bool, downtime, by time.Duration) {
 				t.Helper()
 				if crash {
 					disk.Crash()
@@ -95,24 +97,24 @@ func TestTheMachinesClockIsSet(t *testing.T) {
 					disk = disk.Restart()
 					opts.FS = disk
 				}
-				clock.add(away + by)
+				clock.add(downtime + by)
 				if s, err = local.Open(opts); err != nil {
 					t.Fatal(err)
 				}
 			}
-			check("at first", 0)
+			check("initially", 0)
 			jump("two years ahead", 2*year)
-			jump("and back", -2*year)
+			jump("two years back", -2*year)
 			jump("four years back", -4*year)
 			restart(true, 0, 0)
 			check("after a crash", 0)
 			restart(false, 0, 4*year)
-			check("set while the broker was stopped", 0)
+			check("set forward while the broker was stopped", 0)
 			restart(false, 0, -4*year)
 			check("set back while the broker was stopped", 0)
 			jump("corrected", 4*year)
 			restart(false, 2*time.Hour, 0)
-			check("after two hours without the broker", 2*time.Hour)
+			check("after two hours of downtime", 2*time.Hour)
 		})
 	}
 }

@@ -4,17 +4,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A record passes three stages:
+// A record passes through three stages:
 //
-//	append   encode it into the pending batch                      publishers, with mu held
-//	commit   take the batch, write it, and sync it                 one goroutine at a time
-//	finish   update the view, acknowledge, and call the sink       one goroutine at a time, in order
+//	append   encode it into the pending batch                  publishers, with mu held
+//	commit   take the batch, write it, and sync it             one goroutine at a time
+//	finish   update the view, acknowledge, and call the sink   one goroutine at a time, in order
 //
-// The next batch collects while one is committed, so a slower disk makes larger batches, and no timer is
-// involved. Under load the committer and the finisher goroutines run the last two stages in parallel.
-// Waking a goroutine costs more than a small batch, so when nothing else is in flight, the committer also
-// finishes, or the goroutine of an event loop does both. That one gives up its loop before it waits for
-// the disk.
+// This is group commit: the next batch fills while the previous one is being committed, so a slower
+// disk results in larger batches and no timer is needed. Under load, two goroutines, the committer
+// and the finisher, run the last two stages in parallel.
+//
+// Waking a goroutine costs more than processing a small batch. So when no other batch is in flight,
+// the committer also finishes the batch, or an event loop's goroutine runs both stages itself. In
+// that case, the goroutine hands its event loop to another one before it blocks on the disk.
 
 // BeginBatch implements server.Batcher.
 func (s *Store) BeginBatch() { s.batchers.Add(1) }
@@ -43,11 +45,12 @@ func (s *Store) EndBatch() {
 	}
 }
 
-// needsDisk reports whether b needs a sync, a new segment or a read of the view.
+// needsDisk reports whether committing b may block on the disk, for a sync, a new segment or a read
+// from the view.
 func (s *Store) needsDisk(b *batch) bool { return !s.opts.NoSync || b.views > 0 || s.needsRoll(b) }
 
-// isForCommitterLocked reports whether the pending batch is so large that its sync should start now, and
-// overlap with the rest of the event loop's turn.
+// isForCommitterLocked reports whether the pending batch is large enough for the committer to sync
+// it right away, in parallel with the rest of the event loop's iteration.
 func (s *Store) isForCommitterLocked() bool {
 	const maxInline = 16
 	return !s.opts.NoSync && len(s.pending.items) > maxInline
@@ -60,21 +63,21 @@ func (s *Store) noteAppendLocked() {
 	}
 }
 
-// commit is the committer's goroutine. It ends when the store is closing and nothing is pending.
+// commit is the committer goroutine. It exits when the store is closing and no batch is pending.
 func (s *Store) commit() {
 	defer close(s.toFinish)
 	for {
-		b, wants := s.gather()
-		if b == nil && wants == 0 {
+		b, reqs := s.awaitWork()
+		if b == nil && reqs == 0 {
 			return
 		}
-		if wants&wantNew != 0 || wants&wantRoll != 0 && s.isOld() {
-			s.guard(s.rollNow())
+		if reqs&requestRoll != 0 || reqs&requestRollIfOld != 0 && s.isOld() {
+			s.failOnWriteError(s.rollNow())
 		}
 		if b != nil {
 			b.err = s.commitBatch(b)
 		}
-		if wants&wantSync != 0 {
+		if reqs&requestSync != 0 {
 			s.syncInBackground()
 		}
 		switch {
@@ -90,27 +93,27 @@ func (s *Store) commit() {
 	}
 }
 
-// wants are what others ask of the committer beside batches.
-type wants uint8
+// requests is a bit set of tasks for the committer other than writing batches.
+type requests uint8
 
 const (
-	wantRoll wants = 1 << iota // begin a new segment when the last one is old
-	wantNew                    // begin one anyway
-	wantSync                   // sync what was acknowledged before its sync
+	requestRollIfOld requests = 1 << iota // start a new segment if the current one is old
+	requestRoll                           // start a new segment regardless of its age
+	requestSync                           // sync the records that were acknowledged without a sync
 )
 
-// ask wakes the committer.
-func (s *Store) ask(w wants) {
+// request asks the committer to run the given tasks.
+func (s *Store) request(w requests) {
 	s.mu.Lock()
-	s.wanted |= w
+	s.requested |= w
 	s.work.Signal()
 	s.mu.Unlock()
 }
 
-func (s *Store) hasWorkLocked() bool { return len(s.pending.items) > 0 || s.wanted != 0 }
+func (s *Store) hasWorkLocked() bool { return len(s.pending.items) > 0 || s.requested != 0 }
 
-// gather waits for work. It returns none when the committer is to end.
-func (s *Store) gather() (*batch, wants) {
+// awaitWork waits for a batch or a request. It returns neither when the committer should exit.
+func (s *Store) awaitWork() (*batch, requests) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.committing || !s.hasWorkLocked() {
@@ -119,15 +122,16 @@ func (s *Store) gather() (*batch, wants) {
 		}
 		s.work.Wait()
 	}
-	w := s.wanted
-	s.wanted, s.committing = 0, true
+	w := s.requested
+	s.requested, s.committing = 0, true
 	if len(s.pending.items) == 0 {
 		return nil, w
 	}
 	return s.takeBatchLocked(), w
 }
 
-// takeBatchLocked makes the caller the one who commits.
+// takeBatchLocked replaces the pending batch with an empty one and returns it. The caller then has
+// exclusive use of the writer until it clears s.committing.
 func (s *Store) takeBatchLocked() *batch {
 	b := s.pending
 	s.writing, s.lastBatch, s.committing = b.size, len(b.recs), true
@@ -141,28 +145,29 @@ func (s *Store) takeBatchLocked() *batch {
 	return b
 }
 
-// guard turns an error of the committer's into the store's failure.
-func (s *Store) guard(err error) {
+// failOnWriteError fails the store if err is not nil.
+func (s *Store) failOnWriteError(err error) {
 	if err != nil {
-		s.fail("write the log", err) //nolint:errcheck // it is the failure itself
+		s.fail("write the log", err) //nolint:errcheck // fail records the error
 	}
 }
 
-// commitBatch makes b durable. An error is the store's failure.
+// commitBatch writes b to the log and, unless Options.NoSync is set, syncs it. Any error fails the
+// store.
 func (s *Store) commitBatch(b *batch) error {
 	if err := s.failure.get(); err != nil {
 		return err
 	}
 	if s.needsRoll(b) {
 		if err := s.roll(b.first); err != nil {
-			return s.fail("begin a segment", err)
+			return s.fail("start a new segment", err)
 		}
 	}
 	if err := s.writer.write(b, s.salt, !s.opts.NoSync, s.opts.SegmentSize); err != nil {
 		return s.fail("write the log", err)
 	}
 	s.stats.written.Add(int64(b.size))
-	if s.disk.wrote(int64(b.size)) && s.disk.missing(0, s.opts.SegmentSize) > 0 {
+	if s.disk.recordWrite(int64(b.size)) && s.disk.bytesToFree(0, s.opts.SegmentSize) > 0 {
 		s.trimSoon()
 	}
 	if s.writer.unsynced > maxUnsynced {
@@ -176,24 +181,25 @@ func (s *Store) needsRoll(b *batch) bool {
 	return size > segmentHeader && (size+int64(b.size) > s.opts.SegmentSize || s.isOld())
 }
 
-// finish is the finisher's goroutine.
+// finish is the finisher goroutine.
 func (s *Store) finish() {
 	for b := range s.toFinish {
 		s.finishBatch(b)
 	}
 }
 
-// finishBatch makes a committed batch visible. All earlier ones are finished.
+// finishBatch makes a committed batch visible, acknowledges it and delivers it. All earlier batches
+// must be finished.
 func (s *Store) finishBatch(b *batch) {
 	if b.err == nil {
-		b.err = s.show(b)
+		b.err = s.makeVisible(b)
 	}
 	s.complete(b)
 	if b.err == nil {
-		s.handed.Store(b.next())
-		s.handing.wakeWaiters()
+		s.delivered.Store(b.next())
+		s.onDelivered.wakeWaiters()
 	}
-	b.reset() // nobody else holds it; its records and bytes live on
+	b.reset() // the batch itself is no longer referenced, although its records may be
 	select {
 	case s.free <- b:
 	default:
@@ -201,23 +207,24 @@ func (s *Store) finishBatch(b *batch) {
 	s.unfinished.Add(-1)
 }
 
-// show makes a durable batch visible to Load and Read.
-func (s *Store) show(b *batch) error {
-	if err := s.view.applyBatch(b, b.segment != s.shown); err != nil {
-		return s.fail("update the view of sessions", err)
+// makeVisible makes a committed batch visible to Load and Read.
+func (s *Store) makeVisible(b *batch) error {
+	if err := s.view.applyBatch(b, b.segment != s.visibleSegment); err != nil {
+		return s.fail("update the view", err)
 	}
 	s.recent.add(b, s.view.lastSum)
 	s.next.Store(b.next())
 	s.topics.noteBatch(b)
-	s.shows.wakeWaiters()
-	if b.segment != s.shown {
-		s.shown = b.segment
+	s.onVisible.wakeWaiters()
+	if b.segment != s.visibleSegment {
+		s.visibleSegment = b.segment
 		s.flushSoon()
 	}
 	return nil
 }
 
-// complete tells the publishers, then the sink: an acknowledgement does not wait for the delivery.
+// complete notifies the publishers before it calls the sink, so that acknowledgments do not wait
+// for delivery.
 func (s *Store) complete(b *batch) {
 	wills := b.notify(false)
 	if b.err == nil && len(b.items) > 0 {
@@ -232,8 +239,8 @@ func (s *Store) complete(b *batch) {
 	}
 }
 
-// notify calls either the afterSink completions of b or the others, and reports whether it skipped
-// any.
+// notify calls the completions of b: those of type afterSink if delivered is true, and the others
+// if it is false. It reports whether it skipped any.
 func (b *batch) notify(delivered bool) (skipped bool) {
 	for i := range b.items {
 		it := &b.items[i]

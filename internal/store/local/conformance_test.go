@@ -14,7 +14,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// The suite that every store passes, with segments and a ring so small that all cases cross many of them.
+// Runs the store conformance suite. Some configurations make the segments and the ring so small
+// that the cases span many of them.
 func TestConformance(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -23,10 +24,10 @@ func TestConformance(t *testing.T) {
 		turns  bool
 	}{
 		{name: "defaults"},
-		{name: "below a first level", prefix: "first"},
+		{name: "under a first-level topic", prefix: "first"},
 		{name: "small segments", opts: local.Options{SegmentSize: 8 << 10, RecentBytes: 4 << 10}},
 		{name: "on event loops", opts: local.Options{SegmentSize: 8 << 10}, turns: true},
-		{name: "nothing in memory", opts: local.Options{RecentBytes: -1}},
+		{name: "without the ring", opts: local.Options{RecentBytes: -1}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -48,7 +49,7 @@ func TestConformance(t *testing.T) {
 	}
 }
 
-// onLoop makes each append a turn of an event loop, whose goroutine then commits it.
+// onLoop wraps each append in an event loop iteration, so that the calling goroutine commits it.
 type onLoop struct{ *local.Store }
 
 func (s onLoop) Append(m *store.Message, done store.Completion, token uint64) {
@@ -57,7 +58,7 @@ func (s onLoop) Append(m *store.Message, done store.Completion, token uint64) {
 	s.Store.Append(m, done, token)
 }
 
-// backend is a store on a file system that can crash.
+// backend returns a backend whose store is on a file system that can crash.
 func backend(t *testing.T, clock *storetest.Clock, opts local.Options) storetest.Backend {
 	fs := crashfs.New(1)
 	opts.Dir, opts.Clock, opts.DiskReserve, opts.MaxRecord = "data/broker", clock.Now, -1, 2<<20
@@ -76,7 +77,7 @@ func backend(t *testing.T, clock *storetest.Clock, opts local.Options) storetest
 		},
 		Crash: func() {
 			fs.Crash()
-			open.Close() //nolint:errcheck // it cannot write any more
+			open.Close() //nolint:errcheck // writes fail after the crash
 			fs = fs.Restart()
 		},
 	}

@@ -6,14 +6,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Connect begins or resumes a session; see store.Store. No other process shares the store, so there is nobody to take it from.
+// Connect implements store.Sessions. No other node shares the embedded store, so there is never a
+// handoff.
 func (s *Store) Connect(c *store.Change) (*store.Session, error) {
-	was, err := s.Load(c.Client)
+	stored, err := s.Load(c.Client)
 	if err != nil {
 		return nil, err
 	}
-	old := was
-	if was != nil && s.isOver(was) {
+	old := stored
+	if stored != nil && s.isSessionExpired(stored) {
 		old = nil
 	}
 	if old != nil && old.Principal != c.Principal {
@@ -22,56 +23,60 @@ func (s *Store) Connect(c *store.Change) (*store.Session, error) {
 	if c.Clean {
 		old = nil
 	}
-	ch := connectChange(c, was != nil, old != nil)
+	ch := connectChange(c, stored != nil, old != nil)
 	if ch == nil {
 		return nil, nil
 	}
-	if s.isWillOwed(was, old != nil) {
-		ch.WillAt, was.Will, was.WillAt = store.AtOnce, nil, 0
+	if s.shouldPublishWill(stored, old != nil) {
+		ch.WillAt, stored.Will, stored.WillAt = store.AtOnce, nil, 0
 	}
-	if err := s.changed(ch); err != nil {
+	if err := s.changeSync(ch); err != nil {
 		return nil, err
 	}
 	return old, nil
 }
 
-// isWillOwed says whether the will of a session is to be published when its client is back: its time has come, or the session does not go on [MQTT-3.1.3-9]. When the server lost
-// the connection, the client is back in time.
-func (s *Store) isWillOwed(was *store.Session, resumes bool) bool {
-	if s.opts.DropWills || was == nil || was.Will == nil || was.WillAt == 0 {
+// shouldPublishWill reports whether the will of the stored session must be published now that its
+// client is reconnecting. That is the case if the will delay has passed or the session is not
+// resumed [MQTT-3.1.3-9]. If the connection ended because the broker stopped, the will is discarded
+// instead, unless Options.NoWillGrace is set.
+func (s *Store) shouldPublishWill(stored *store.Session, resumes bool) bool {
+	if s.opts.DropWills || stored == nil || stored.Will == nil || stored.WillAt == 0 {
 		return false
 	}
-	spared := lostByServer(was) && !s.opts.NoWillGrace
-	return !spared && (!resumes || was.WillAt <= s.now())
+	discard := lostByServer(stored) && !s.opts.NoWillGrace
+	return !discard && (!resumes || stored.WillAt <= s.now())
 }
 
-// connectChange is what is written of a connection; nil: nothing. there says that something is stored, resumes that it is gone on with.
-func connectChange(c *store.Change, there, resumes bool) *store.Change {
+// connectChange returns the change to write for a new connection, or nil if none is needed. exists
+// is true if the client has a stored session, and resumes is true if the connection resumes it.
+func connectChange(c *store.Change, exists, resumes bool) *store.Change {
 	switch {
 	case resumes || c.Expiry != 0 || c.Will != nil:
 		ch := *c
 		ch.Clean = !resumes
 		return &ch
-	case there:
+	case exists:
 		return &store.Change{Kind: store.Remove, Client: c.Client}
 	}
 	return nil
 }
 
-// isOver says that the time of a session has passed. One without expiry ended with its connection, whether that was written or not.
-func (s *Store) isOver(sess *store.Session) bool {
+// isSessionExpired reports whether a session has expired. A session with an expiry interval of 0
+// ended with its connection, even if that was never recorded.
+func (s *Store) isSessionExpired(sess *store.Session) bool {
 	return sess.Expiry == 0 || sess.ExpiresAt != 0 && s.now() >= sess.ExpiresAt
 }
 
-// changed is Change that waits until c is durable.
-func (s *Store) changed(c *store.Change) error {
+// changeSync writes c and waits until it is durable.
+func (s *Store) changeSync(c *store.Change) error {
 	w := waiter{done: make(chan error, 1)}
 	s.Change(c, &w, 0)
 	return <-w.done
 }
 
-// Announce does nothing: there is nobody to tell.
+// Announce does nothing, because there are no other nodes to notify.
 func (s *Store) Announce(string, string) {}
 
-// Gone does nothing.
+// Gone does nothing, because there are no other nodes to notify.
 func (s *Store) Gone(string) {}

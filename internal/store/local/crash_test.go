@@ -18,26 +18,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// history is a run of one workload over crashes: what was done to the store and what it has answered.
+// history runs a random workload across crashes. It records the steps that were issued and which of
+// them the store acknowledged.
 type history struct {
 	t     *testing.T
 	clock *storetest.Clock
 	fs    *crashfs.FS
-	opts  setting
+	opts  workloadConfig
 	rng   *rand.Rand
 	store *local.Store
 
-	model *storetest.Model // after all steps that are certain
-	kept  []string         // payloads of the messages among them
-	open  []storetest.Step // issued since, not certain
-	seq   int
+	model       *storetest.Model // state after all confirmed steps
+	kept        []string         // payloads of the messages among the confirmed steps
+	unconfirmed []storetest.Step // steps issued after the confirmed ones
+	seq         int
 
 	mu    sync.Mutex
-	acked int   // guarded by mu: how many of open were answered well
-	wrong error // guarded by mu: an answer out of turn
+	acked int   // number of unconfirmed steps that were acknowledged; guarded by mu
+	wrong error // set if a completion was out of order or unexpected; guarded by mu
 }
 
-func newHistory(t *testing.T, seed uint64, opts setting) *history {
+func newHistory(t *testing.T, seed uint64, opts workloadConfig) *history {
 	clock := storetest.NewClock()
 	opts.Dir, opts.Clock, opts.DiskReserve = "data", clock.Now, -1
 	if opts.CheckInterval == 0 {
@@ -49,7 +50,7 @@ func newHistory(t *testing.T, seed uint64, opts setting) *history {
 	}
 }
 
-// start opens the store. An error is only right when something was wrong with the file system.
+// start opens the store. It should fail only if a fault was injected into the file system.
 func (h *history) start() error {
 	h.opts.FS = h.fs
 	s, err := local.Open(h.opts.Options)
@@ -60,19 +61,19 @@ func (h *history) start() error {
 	return nil
 }
 
-// answered is the completion of one step.
-type answered struct {
+// stepCompletion is the store.Completion of one step.
+type stepCompletion struct {
 	h    *history
 	turn int
 	wg   *sync.WaitGroup
 }
 
 // Appended implements store.Completion.
-func (a answered) Appended(_ uint64, _ store.Position, err error) {
+func (a stepCompletion) Appended(_ uint64, _ store.Position, err error) {
 	a.h.mu.Lock()
 	defer a.h.mu.Unlock()
 	if err == nil && a.h.acked != a.turn {
-		a.h.wrong = fmt.Errorf("step %d was acknowledged when %d were", a.turn, a.h.acked)
+		a.h.wrong = fmt.Errorf("step %d was acknowledged out of order, after %d others", a.turn, a.h.acked)
 	}
 	if err == nil {
 		a.h.acked++
@@ -82,7 +83,7 @@ func (a answered) Appended(_ uint64, _ store.Position, err error) {
 	a.wg.Done()
 }
 
-// steps does n random steps, a few of them at a time; it ends early when the store has failed.
+// steps issues n random steps, a few at a time. It stops early if the store fails.
 func (h *history) steps(n int) {
 	h.t.Helper()
 	script := storetest.Script{Rng: h.rng, Now: h.clock.Now, Changelog: true}
@@ -97,12 +98,14 @@ func (h *history) steps(n int) {
 				s.Message.Payload = append(fmt.Appendf(nil, "%06d ", h.seq), make([]byte, h.rng.IntN(h.opts.payload))...)
 			}
 			will := s.Message != nil && s.Message.Will
-			if will { // the store asks the sessions that are acknowledged whether the client owes the will
+			// The store checks only acknowledged changes to see whether the will exists, so wait
+			// for them.
+			if will {
 				wg.Wait()
 			}
-			h.open = append(h.open, s)
+			h.unconfirmed = append(h.unconfirmed, s)
 			wg.Add(1)
-			done := answered{h, len(h.open) - 1, &wg}
+			done := stepCompletion{h, len(h.unconfirmed) - 1, &wg}
 			if s.Change != nil {
 				h.store.Change(s.Change, done, 0)
 			} else {
@@ -113,8 +116,8 @@ func (h *history) steps(n int) {
 			}
 		}
 		wg.Wait()
-		if h.acked == len(h.open) {
-			h.settle(len(h.open))
+		if h.acked == len(h.unconfirmed) {
+			h.confirm(len(h.unconfirmed))
 			h.clock.Advance(time.Duration(h.rng.IntN(500)) * time.Millisecond)
 		}
 	}
@@ -123,16 +126,17 @@ func (h *history) steps(n int) {
 	}
 }
 
-// settle makes the first n open steps certain and forgets the others.
-func (h *history) settle(n int) {
-	h.kept = h.after(h.model, n)
-	h.open, h.acked = nil, 0
+// confirm applies the first n unconfirmed steps to the model and discards the rest.
+func (h *history) confirm(n int) {
+	h.kept = h.applySteps(h.model, n)
+	h.unconfirmed, h.acked = nil, 0
 }
 
-// after does the first n open steps to m and returns the messages that there are then.
-func (h *history) after(m *storetest.Model, n int) []string {
+// applySteps applies the first n unconfirmed steps to m, and returns the payloads that the log
+// should then contain.
+func (h *history) applySteps(m *storetest.Model, n int) []string {
 	kept := slices.Clip(h.kept)
-	for _, s := range h.open[:n] {
+	for _, s := range h.unconfirmed[:n] {
 		if m.Do(s, h.clock.Now()) {
 			kept = append(kept, string(s.Message.Payload))
 		}
@@ -140,16 +144,17 @@ func (h *history) after(m *storetest.Model, n int) []string {
 	return kept
 }
 
-// stop closes the store, whatever it says.
+// stop closes the store and ignores any error.
 func (h *history) stop() {
 	if h.store != nil {
-		h.store.Close() //nolint:errcheck // a store that has failed may say so
+		h.store.Close() //nolint:errcheck // a failed store returns an error
 		h.store = nil
 	}
 }
 
-// check opens the store and compares it with what it may hold: every step that was acknowledged, then some of those
-// that were not, in their order, and nothing else. These are certain from then on.
+// check opens the store and verifies its contents. It must hold every acknowledged step, followed
+// by a prefix of the unacknowledged steps, and nothing else. The steps that it holds then count as
+// confirmed.
 func (h *history) check() {
 	h.t.Helper()
 	if err := h.start(); err != nil {
@@ -158,32 +163,34 @@ func (h *history) check() {
 	end := h.probe()
 	got := h.read()
 	var why []string
-	for n := h.acked; n <= len(h.open); n++ {
+	for n := h.acked; n <= len(h.unconfirmed); n++ {
 		model := h.model.Clone()
-		kept := h.after(model, n)
+		kept := h.applySteps(model, n)
 		model.Open(end, h.clock.Now().UnixMilli())
 		err := storetest.Compare(h.store, model, h.clock.Now())
 		if err == nil {
-			err = sameEnd(got, kept)
+			err = checkSuffix(got, kept)
 		}
 		if err == nil {
-			h.model, h.kept, h.open, h.acked = model, kept, nil, 0
+			h.model, h.kept, h.unconfirmed, h.acked = model, kept, nil, 0
 			return
 		}
-		why = append(why, fmt.Sprintf("with %d of %d unacknowledged steps: %v", n-h.acked, len(h.open)-h.acked, err))
+		why = append(why, fmt.Sprintf("with %d of %d unacknowledged steps: %v", n-h.acked, len(h.unconfirmed)-h.acked, err))
 	}
-	h.t.Fatalf("the store holds something else than was acknowledged:\n%s", strings.Join(why, "\n"))
+	h.t.Fatalf("the store does not match the acknowledged steps:\n%s", strings.Join(why, "\n"))
 }
 
-// sameEnd compares what is read with what was kept. Retention may have dropped the beginning.
-func sameEnd(got, want []string) error {
+// checkSuffix checks that got is a suffix of want, because retention may have deleted the oldest
+// messages.
+func checkSuffix(got, want []string) error {
 	if len(got) > len(want) || !slices.Equal(got, want[len(want)-len(got):]) {
-		return fmt.Errorf("%d messages are read and %d were kept, or others", len(got), len(want))
+		return fmt.Errorf("the %d messages read are not a suffix of the %d written", len(got), len(want))
 	}
 	return nil
 }
 
-// read returns the payloads of all messages that the log has. What retention has taken from it is not all there: see TestCrashWhileOwedMessagesAreKept.
+// read returns the payloads of all messages in the segments. It ignores the messages kept from
+// deleted segments, which TestCrashWhileKeepingPendingMessages covers.
 func (h *history) read() []string {
 	h.t.Helper()
 	for {
@@ -211,38 +218,39 @@ func (h *history) readFrom(first int64) (out []string) {
 	}
 }
 
-// probe returns the log's end when the store was opened, and shows that it can be written.
+// probe checks that the store accepts writes, and returns where the log ended when the store was
+// opened.
 func (h *history) probe() []store.Position {
 	h.t.Helper()
 	var wg sync.WaitGroup
 	wg.Add(2)
-	h.store.Change(&store.Change{Kind: store.Connect, Client: "probe"}, probed{h.t, &wg}, 0)
-	h.store.Change(&store.Change{Kind: store.Checkpoint}, probed{h.t, &wg}, 0)
+	h.store.Change(&store.Change{Kind: store.Connect, Client: "probe"}, probeCompletion{h.t, &wg}, 0)
+	h.store.Change(&store.Change{Kind: store.Checkpoint}, probeCompletion{h.t, &wg}, 0)
 	wg.Wait()
 	s, err := h.store.Load("probe")
 	if err != nil || s == nil {
 		h.t.Fatalf("load: %v, %v", s, err)
 	}
 	wg.Add(1)
-	h.store.Change(&store.Change{Kind: store.Remove, Client: "probe"}, probed{h.t, &wg}, 0)
+	h.store.Change(&store.Change{Kind: store.Remove, Client: "probe"}, probeCompletion{h.t, &wg}, 0)
 	wg.Wait()
 	return s.SentUpTo
 }
 
-type probed struct {
+type probeCompletion struct {
 	t  *testing.T
 	wg *sync.WaitGroup
 }
 
 // Appended implements store.Completion.
-func (p probed) Appended(_ uint64, _ store.Position, err error) {
+func (p probeCompletion) Appended(_ uint64, _ store.Position, err error) {
 	if err != nil {
-		p.t.Errorf("the store does not take changes: %v", err)
+		p.t.Errorf("the store refused a change: %v", err)
 	}
 	p.wg.Done()
 }
 
-// workload opens the store, does something, closes it, and does something after another open.
+// workload opens the store, runs some steps and closes it, twice.
 func (h *history) workload() error {
 	for range 2 {
 		if err := h.start(); err != nil {
@@ -259,33 +267,34 @@ func (h *history) workload() error {
 	return nil
 }
 
-// setting is a way to run the workload.
-type setting struct {
+// workloadConfig configures the store and the workload.
+type workloadConfig struct {
 	local.Options
-	payload int   // bytes, at most
-	step    int64 // only every so many operations are tried in one round; 0: all
+	payload int   // maximum payload size in bytes
+	step    int64 // inject a fault only at every step-th operation; 0 means all
 }
 
-// small makes a workload of some dozen steps cross several segments.
-func small() setting {
-	return setting{Options: local.Options{SegmentSize: 4096, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 500}
+// small uses segments so small that a few dozen steps fill several of them.
+func small() workloadConfig {
+	return workloadConfig{Options: local.Options{SegmentSize: 4096, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 500}
 }
 
-// large makes batches of many disk blocks, of which a crash may keep any.
-func large() setting {
-	return setting{Options: local.Options{SegmentSize: 64 << 10, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 9000, step: 3}
+// large writes batches that span many disk blocks, of which a crash may keep any subset.
+func large() workloadConfig {
+	return workloadConfig{Options: local.Options{SegmentSize: 64 << 10, RecentBytes: 2048, MaxRecord: 64 << 10}, payload: 9000, step: 3}
 }
 
-// retained makes retention drop segments all the time.
-func retained() setting {
+// withRetention makes retention delete segments constantly.
+func withRetention() workloadConfig {
 	s := small()
 	s.RetentionBytes, s.CheckInterval, s.step = 8192, time.Millisecond, 3
 	return s
 }
 
-// everywhere calls f for every workload and n = 1, 2, 3 ... until it says that nothing happened at the n-th operation.
-// With a step the rounds take turns.
-func everywhere(t *testing.T, set setting, f func(h *history, n int64) (happened bool)) {
+// atEveryOperation calls f with a new history for n = 1, 2, 3 and so on, until f reports that the
+// workload ended before operation n. If set.step is greater than 1, the seed determines which
+// operations are tried.
+func atEveryOperation(t *testing.T, set workloadConfig, f func(h *history, n int64) (happened bool)) {
 	for _, seed := range testutil.Seeds(t, 1, 1) {
 		step := max(set.step, 1)
 		n := 1 + int64(seed%uint64(step))
@@ -301,21 +310,22 @@ func everywhere(t *testing.T, set setting, f func(h *history, n int64) (happened
 	}
 }
 
-// A crash at any operation, in the log as in the view, while opening as while running, loses nothing acknowledged and
-// invents nothing; neither does a second crash during the recovery from it.
+// A crash at any file operation loses nothing that was acknowledged and adds nothing that was not
+// written. This covers the log and the view, both during Open and afterwards, as well as a second
+// crash during recovery.
 func TestCrashAtEveryOperation(t *testing.T) {
-	for name, set := range map[string]setting{"small segments": small(), "large batches": large(), "retention": retained()} {
+	for name, set := range map[string]workloadConfig{"small segments": small(), "large batches": large(), "retention": withRetention()} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			everywhere(t, set, func(h *history, n int64) bool {
+			atEveryOperation(t, set, func(h *history, n int64) bool {
 				h.fs.Set(crashfs.Fault{At: n})
-				h.workload() //nolint:errcheck // the crash may be noticed anywhere, or in the background
+				h.workload() //nolint:errcheck // the crash may surface anywhere
 				h.stop()
 				happened := h.fs.Crashed()
 				h.fs = h.fs.Restart()
 				if n%3 == 0 {
 					h.fs.Set(crashfs.Fault{At: 1 + h.rng.Int64N(25)})
-					h.start() //nolint:errcheck // it may crash
+					h.start() //nolint:errcheck // the fault may crash it
 					h.stop()
 					h.fs = h.fs.Restart()
 				}
@@ -330,37 +340,37 @@ func TestCrashAtEveryOperation(t *testing.T) {
 	}
 }
 
-// An operation that fails, be it a write, a sync or another one, stops the store or does not matter: nothing is
-// acknowledged that is not kept, also when the power goes after the restart; and no segment is synced again after a
-// failed sync, which would succeed and lie.
+// An error in any file operation either fails the store or is harmless. Everything that was
+// acknowledged survives, even a power loss after the restart. A segment is never synced again after
+// a failed sync, because the retry would falsely report success.
 func TestErrorAtEveryOperation(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		fault crashfs.Fault
-		set   setting
+		set   workloadConfig
 	}{
 		{"EIO", crashfs.Fault{Err: syscall.EIO}, small()},
 		{"EIO in batches of many disk blocks", crashfs.Fault{Err: syscall.EIO}, large()},
-		{"EIO with retention", crashfs.Fault{Err: syscall.EIO}, retained()},
+		{"EIO with retention", crashfs.Fault{Err: syscall.EIO}, withRetention()},
 		{"ENOSPC", crashfs.Fault{Err: syscall.ENOSPC, Ops: crashfs.OpWrite | crashfs.OpMeta}, small()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			everywhere(t, c.set, func(h *history, n int64) bool {
+			atEveryOperation(t, c.set, func(h *history, n int64) bool {
 				fault := c.fault
 				fault.At = n
 				h.fs.Set(fault)
-				h.workload() //nolint:errcheck // the error may be noticed anywhere, or nowhere
+				h.workload() //nolint:errcheck // the error may surface anywhere, or not at all
 				h.stop()
 				happened := h.fs.Clear()
-				h.check() // the process starts again
+				h.check() // restart the process
 				h.stop()
 				for _, name := range h.fs.Retried() {
 					if strings.HasPrefix(name, "data/log/") {
-						t.Errorf("after a failed sync of %s it was synced again", name)
+						t.Errorf("%s was synced again after a failed sync", name)
 					}
 				}
-				h.fs = h.fs.Restart() // the power goes
+				h.fs = h.fs.Restart() // simulate a power loss
 				h.check()
 				h.stop()
 				return happened

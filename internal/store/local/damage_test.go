@@ -16,19 +16,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local/crashfs"
 )
 
-// written is a log on a disk that can be copied and damaged, and the messages in it.
-type written struct {
+// sampleLog is a log on a disk that can be cloned and corrupted, together with the messages that it
+// should contain.
+type sampleLog struct {
 	disk  *vfs.MemFS
 	opts  local.Options
 	recs  map[int64]string // topic and payload by offset
-	begin int64            // offset of the first record of the last batch
+	begin int64            // offset of the last message
 }
 
-// write makes a log of some segments. It ends by an orderly stop, or by a crash.
-func write(t *testing.T, orderly bool) *written {
+// write creates a log with several segments, and ends with either a clean shutdown or a crash.
+func write(t *testing.T, orderly bool) *sampleLog {
 	t.Helper()
 	disk := crashfs.New(7)
-	w := &written{recs: map[int64]string{}, opts: local.Options{Dir: "data", SegmentSize: 8 << 10, RecentBytes: -1, DiskReserve: -1}}
+	w := &sampleLog{recs: map[int64]string{}, opts: local.Options{Dir: "data", SegmentSize: 8 << 10, RecentBytes: -1, DiskReserve: -1}}
 	opts := w.opts
 	opts.FS = disk
 	s, err := local.Open(opts)
@@ -62,15 +63,15 @@ func write(t *testing.T, orderly bool) *written {
 		return w
 	}
 	disk.Crash()
-	s.Close() //nolint:errcheck // it cannot write any more
+	s.Close() //nolint:errcheck // writes fail after the crash
 	w.disk = disk.Restart().Mem()
 	return w
 }
 
-// client is the id of the session that was begun after the i-th message.
+// client returns the client ID of the session that was started after message i.
 func client(i int) string { return fmt.Sprint("client-", i) }
 
-// message is the i-th of a sequence, between 150 and 300 bytes.
+// message returns message i of a fixed sequence. Its size is between 150 and 300 bytes.
 func message(i int) *store.Message {
 	return &store.Message{
 		Topic: fmt.Sprintf("house/%d/room/%d", i/40, i%7), QoS: 1, Origin: uint64(i % 3),
@@ -78,23 +79,23 @@ func message(i int) *store.Message {
 	}
 }
 
-// publish appends m and waits for the answer.
+// publish appends m and waits for the result.
 func publish(s *local.Store, m *store.Message) (store.Position, error) {
-	w := make(waiting, 1)
+	w := make(replies, 1)
 	s.Append(m, w, 0)
 	a := <-w
 	return a.at, a.err
 }
 
-// change makes c and waits for the answer.
+// change writes c and waits for the result.
 func change(s *local.Store, c *store.Change) error {
-	w := make(waiting, 1)
+	w := make(replies, 1)
 	s.Change(c, w, 0)
 	return (<-w).err
 }
 
-// waiting is a completion to receive from.
-type waiting chan reply
+// replies is a store.Completion that sends each result to the channel.
+type replies chan reply
 
 type reply struct {
 	at  store.Position
@@ -102,10 +103,10 @@ type reply struct {
 }
 
 // Appended implements store.Completion.
-func (w waiting) Appended(_ uint64, at store.Position, err error) { w <- reply{at, err} }
+func (w replies) Appended(_ uint64, at store.Position, err error) { w <- reply{at, err} }
 
-// segments lists the paths of the log's files, in order.
-func (w *written) segments(t *testing.T) []string {
+// segments returns the paths of the segment files, in order.
+func (w *sampleLog) segments(t *testing.T) []string {
 	t.Helper()
 	names, err := w.disk.List("data/log")
 	if err != nil {
@@ -118,8 +119,8 @@ func (w *written) segments(t *testing.T) []string {
 	return names
 }
 
-// damage copies the disk, damages one file of the copy and opens it.
-func (w *written) damage(t *testing.T, path string, what func(b []byte) []byte) (*local.Store, error) {
+// damage clones the disk, corrupts one file of the clone, and opens the store on it.
+func (w *sampleLog) damage(t *testing.T, path string, what func(b []byte) []byte) (*local.Store, error) {
 	t.Helper()
 	disk := w.disk.CrashClone(vfs.CrashCloneCfg{})
 	f, err := disk.Open(path)
@@ -130,7 +131,7 @@ func (w *written) damage(t *testing.T, path string, what func(b []byte) []byte) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.Close() //nolint:errcheck,gosec // only read
+	f.Close() //nolint:errcheck,gosec // read-only
 	if b = what(b); b == nil {
 		err = disk.Remove(path)
 	} else if f, err = disk.Create(path, vfs.WriteCategoryUnspecified); err == nil {
@@ -145,17 +146,17 @@ func (w *written) damage(t *testing.T, path string, what func(b []byte) []byte) 
 	return local.Open(opts)
 }
 
-// reports says that an error says that the log is damaged, and where.
-func reports(err error, path string) error {
+// checkCorruptError checks that err is store.ErrCorrupt and names path.
+func checkCorruptError(err error, path string) error {
 	if !errors.Is(err, store.ErrCorrupt) || !strings.Contains(err.Error(), path) {
 		return fmt.Errorf("the error does not say that %s is corrupt: %w", path, err)
 	}
 	return nil
 }
 
-// verify reads what q wants: every message is as it was written, or lies in a range that was reported as damaged. It
-// returns how many ranges were.
-func (w *written) verify(s *local.Store, path string, q *store.Query) (int, error) {
+// verify reads all messages that match q. Each must be intact or lie in a range that was reported
+// as corrupt. It returns the number of such ranges.
+func (w *sampleLog) verify(s *local.Store, path string, q *store.Query) (int, error) {
 	wanted := map[int64]string{}
 	for offset, rec := range w.recs {
 		if topic, _, _ := strings.Cut(rec, " "); q.Match(topic) {
@@ -166,16 +167,16 @@ func (w *written) verify(s *local.Store, path string, q *store.Query) (int, erro
 	for from := (store.Position{}); ; {
 		recs, next, missed, err := s.Read(from, q, 2000)
 		if missed > 0 {
-			return reported, fmt.Errorf("%d records from %d on are said to have expired", missed, from.Offset)
+			return reported, fmt.Errorf("%d records from offset %d on were reported as expired", missed, from.Offset)
 		}
 		for _, r := range recs {
 			if got := r.Topic + " " + string(r.Payload); got != wanted[r.Offset] {
-				return reported, fmt.Errorf("at offset %d %q is read, written was %q", r.Offset, got, wanted[r.Offset])
+				return reported, fmt.Errorf("offset %d: read %q, want %q", r.Offset, got, wanted[r.Offset])
 			}
 			delete(wanted, r.Offset)
 		}
 		if err != nil {
-			if err := reports(err, path); err != nil {
+			if err := checkCorruptError(err, path); err != nil {
 				return reported, err
 			}
 			reported++
@@ -189,21 +190,21 @@ func (w *written) verify(s *local.Store, path string, q *store.Query) (int, erro
 		from.Offset = next
 	}
 	if len(wanted) > 0 {
-		return reported, fmt.Errorf("%d messages are neither read nor reported", len(wanted))
+		return reported, fmt.Errorf("%d messages were neither read nor reported as corrupt", len(wanted))
 	}
 	return reported, nil
 }
 
-// get looks up every message: it is as it was written, or reported as damaged.
-func (w *written) get(s *local.Store, path string) error {
+// get fetches every message by its offset. Each must be intact or be reported as corrupt.
+func (w *sampleLog) get(s *local.Store, path string) error {
 	for offset, want := range w.recs {
 		rec, err := s.Get(store.Position{Offset: offset})
 		if err != nil {
-			if err := reports(err, path); err != nil {
+			if err := checkCorruptError(err, path); err != nil {
 				return err
 			}
 		} else if got := rec.Topic + " " + string(rec.Payload); got != want {
-			return fmt.Errorf("Get of offset %d returns %q, written was %q", offset, got, want)
+			return fmt.Errorf("Get of offset %d returned %q, want %q", offset, got, want)
 		}
 	}
 	return nil
@@ -213,16 +214,17 @@ func everything() *store.Query {
 	return &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}
 }
 
-// found says that the damage to a segment is found, when it is opened or when it is read, and that all else is right.
-// Of the last segment, when nothing is left of it, the one before is said to end early.
-func (w *written) found(t *testing.T, path, before string, what func(b []byte) []byte) error {
+// checkDetected corrupts a segment and checks that Open or a read detects it, and that all other
+// records are intact. If the last segment is destroyed entirely, the error may name the previous
+// segment, before, instead.
+func (w *sampleLog) checkDetected(t *testing.T, path, before string, what func(b []byte) []byte) error {
 	t.Helper()
 	s, err := w.damage(t, path, what)
-	if err != nil && before != "" && reports(err, before) == nil {
+	if err != nil && before != "" && checkCorruptError(err, before) == nil {
 		return nil
 	}
 	if err != nil {
-		return reports(err, path)
+		return checkCorruptError(err, path)
 	}
 	defer s.Close()
 	ranges, err := w.verify(s, path, everything())
@@ -230,7 +232,7 @@ func (w *written) found(t *testing.T, path, before string, what func(b []byte) [
 		return err
 	}
 	if ranges == 0 {
-		return errors.New("nothing is reported")
+		return errors.New("no corruption was reported")
 	}
 	if err := w.get(s, path); err != nil {
 		return err
@@ -240,7 +242,7 @@ func (w *written) found(t *testing.T, path, before string, what func(b []byte) [
 	return err
 }
 
-// flip, zero, cut and remove are what may happen to a file.
+// flip, zero, cut and remove are the ways in which the tests corrupt a file.
 func flip(at int) func([]byte) []byte {
 	return func(b []byte) []byte { b[at] ^= 1 << (at % 8); return b }
 }
@@ -255,8 +257,8 @@ func cut(size int) func([]byte) []byte {
 
 func remove([]byte) []byte { return nil }
 
-// size is where the contents of a file end. Behind the records of a segment are zeros.
-func (w *written) size(t *testing.T, path string) int {
+// size returns the length of a file without the zeros that follow the records of a segment.
+func (w *sampleLog) size(t *testing.T, path string) int {
 	t.Helper()
 	f, err := w.disk.Open(path)
 	if err != nil {
@@ -270,9 +272,9 @@ func (w *written) size(t *testing.T, path string) int {
 	return len(bytes.TrimRight(b, "\x00"))
 }
 
-// After an orderly stop any damage to the log is found: the start is refused, or Read and Get say which records are
-// lost; what they return is what was written.
-func TestDamageIsFound(t *testing.T) {
+// After a clean shutdown, any corruption of the log is detected. Either Open fails, or Read and Get
+// report which records are lost. They never return altered data.
+func TestCorruptionIsDetected(t *testing.T) {
 	w := write(t, true)
 	segments := w.segments(t)
 	for i, path := range segments {
@@ -283,27 +285,28 @@ func TestDamageIsFound(t *testing.T) {
 				before = segments[i-1]
 			}
 			try := func(name string, what func([]byte) []byte) {
-				if err := w.found(t, path, before, what); err != nil {
+				if err := w.checkDetected(t, path, before, what); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}
 			}
 			for at := i * 5; at < size; at += 911 {
-				try(fmt.Sprintf("bit of byte %d of %d", at, size), flip(at))
+				try(fmt.Sprintf("bit flipped in byte %d of %d", at, size), flip(at))
 			}
 			for at := 0; at < size; at += 4096 {
-				try(fmt.Sprintf("page at byte %d of %d", at, size), zero(at, at+4096))
+				try(fmt.Sprintf("page zeroed at byte %d of %d", at, size), zero(at, at+4096))
 			}
 			for at := 0; at < size; at += 2503 {
-				try(fmt.Sprintf("%d of %d bytes left", at, size), cut(at))
+				try(fmt.Sprintf("truncated to %d of %d bytes", at, size), cut(at))
 			}
-			try("a byte less", cut(size-1))
-			try("the file removed", remove)
+			try("truncated by one byte", cut(size-1))
+			try("file removed", remove)
 		})
 	}
 }
 
-// A change that cannot be applied is refused before it is in the log, where it would stop every start.
-func TestChangeThatCannotBeMeant(t *testing.T) {
+// An invalid change is rejected before it reaches the log, where it would make every later startup
+// fail.
+func TestInvalidChangeIsRejected(t *testing.T) {
 	s, err := local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1})
 	if err != nil {
 		t.Fatal(err)
@@ -315,21 +318,22 @@ func TestChangeThatCannotBeMeant(t *testing.T) {
 	for _, kind := range []store.ChangeKind{
 		store.Send2, store.Pubrec, store.Done2, store.Receive, // without a message
 		store.Note,              // without a queue
-		0, store.Note + 1, 0xFF, // nobody knows these
+		0, store.Note + 1, 0xFF, // unknown kinds
 	} {
 		for _, client := range []string{"c", "", "nobody"} {
 			if err := change(s, &store.Change{Kind: kind, Client: client}); err == nil {
-				t.Errorf("a change of kind %d of client %q is taken", kind, client)
+				t.Errorf("a change of kind %d for client %q was accepted", kind, client)
 			}
 		}
 	}
 	if _, err := publish(s, message(1)); err != nil {
-		t.Errorf("publish after that: %v", err)
+		t.Errorf("publish after the invalid changes: %v", err)
 	}
 }
 
-// Of the view nothing that is damaged is taken for what was written either: it is read as it was, or not at all.
-func TestDamageToTheView(t *testing.T) {
+// Corruption of the view is never mistaken for valid data either. A read returns either the
+// original data or an error.
+func TestViewCorruption(t *testing.T) {
 	w := write(t, true)
 	names, err := w.disk.List("data/view")
 	if err != nil {
@@ -349,62 +353,64 @@ func TestDamageToTheView(t *testing.T) {
 				if err != nil {
 					refused++
 				} else if read++; session == nil || session.Principal != "p" || len(session.Subscriptions) != 1 || session.Subscriptions[0].Filter != "house/#" {
-					t.Errorf("%s, bit of byte %d: session %d is read as %+v", path, at, i, session)
+					t.Errorf("%s, bit flipped in byte %d: session %d was loaded as %+v", path, at, i, session)
 				}
 			}
 			if _, err := w.verify(s, path, everything()); err != nil {
-				t.Errorf("%s, bit of byte %d: %v", path, at, err)
+				t.Errorf("%s, bit flipped in byte %d: %v", path, at, err)
 			}
-			s.Close() //nolint:errcheck,gosec // it may have failed
+			s.Close() //nolint:errcheck,gosec // the store may have failed
 		}
 	}
 	if refused == 0 || read == 0 {
-		t.Errorf("%d times something was refused, %d times read: both should happen", refused, read)
+		t.Errorf("%d operations failed and %d succeeded, want some of each", refused, read)
 	}
 }
 
-// After a crash the end of the log may be cut off: at the first bad record, if that one may not have been synced. That
-// is the last one here. Damage before it is refused, and what is left of a file that ends early is a true beginning.
-func TestEndOfTheLog(t *testing.T) {
+// After a crash, recovery truncates the log at the first bad record, provided that the record may
+// not have been synced. Here that is true only of the last record. Corruption before it makes Open
+// fail, and a truncated file yields an intact prefix of the log.
+func TestTornTail(t *testing.T) {
 	w := write(t, false)
 	segments := w.segments(t)
 	path := segments[len(segments)-1]
 	size := w.size(t, path)
 	last := w.recs[w.begin]
-	record := 36 + len(last) - 1 // its header, topic and payload; it has no optional part
-	unsure := size - record
-	t.Run("a flipped bit", func(t *testing.T) {
+	record := 36 + len(last) - 1 // header, topic and payload; it has no optional parts
+	lastRecordPos := size - record
+	t.Run("flipped bit", func(t *testing.T) {
 		t.Parallel()
 		for at := 3; at < size; at += 53 {
-			err := w.ends(t, path, flip(at), w.begin)
-			if err == nil != (at >= unsure) || err != nil && reports(err, path) != nil {
-				t.Errorf("bit of byte %d of %d, where the last record begins at %d: %v", at, size, unsure, err)
+			err := w.checkPrefix(t, path, flip(at), w.begin)
+			if err == nil != (at >= lastRecordPos) || err != nil && checkCorruptError(err, path) != nil {
+				t.Errorf("bit flipped in byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
 			}
 		}
 	})
-	t.Run("bytes of zero", func(t *testing.T) {
+	t.Run("zeroed bytes", func(t *testing.T) {
 		t.Parallel()
 		for at := 64; at < size; at += 71 {
-			err := w.ends(t, path, zero(at, at+16), w.begin)
-			if err == nil != (at >= unsure) || err != nil && reports(err, path) != nil {
-				t.Errorf("zeros at byte %d of %d, where the last record begins at %d: %v", at, size, unsure, err)
+			err := w.checkPrefix(t, path, zero(at, at+16), w.begin)
+			if err == nil != (at >= lastRecordPos) || err != nil && checkCorruptError(err, path) != nil {
+				t.Errorf("zeros at byte %d of %d, last record at byte %d: %v", at, size, lastRecordPos, err)
 			}
 		}
 	})
-	t.Run("an early end", func(t *testing.T) {
+	t.Run("truncated file", func(t *testing.T) {
 		t.Parallel()
 		for at := 512; at < size; at += 151 {
 			for _, what := range []func([]byte) []byte{cut(at), zero(at, size)} {
-				if err := w.ends(t, path, what, 0); err != nil && reports(err, path) != nil {
-					t.Errorf("end at byte %d of %d: %v", at, size, err)
+				if err := w.checkPrefix(t, path, what, 0); err != nil && checkCorruptError(err, path) != nil {
+					t.Errorf("truncated at byte %d of %d: %v", at, size, err)
 				}
 			}
 		}
 	})
 }
 
-// ends opens a damaged log. It must be the beginning of what was written, up to least at least, and go on from there.
-func (w *written) ends(t *testing.T, path string, what func([]byte) []byte, least int64) error {
+// checkPrefix opens a corrupted log. It must contain a prefix of the written records, including all
+// offsets below least, and must accept new messages after them.
+func (w *sampleLog) checkPrefix(t *testing.T, path string, what func([]byte) []byte, least int64) error {
 	t.Helper()
 	s, err := w.damage(t, path, what)
 	if err != nil {
@@ -416,17 +422,17 @@ func (w *written) ends(t *testing.T, path string, what func([]byte) []byte, leas
 	if err != nil {
 		t.Fatal(err)
 	}
-	left := &written{recs: map[int64]string{at.Offset: fresh.Topic + " " + string(fresh.Payload)}}
+	left := &sampleLog{recs: map[int64]string{at.Offset: fresh.Topic + " " + string(fresh.Payload)}}
 	for offset, rec := range w.recs {
-		if offset < at.Offset-1 { // between them is the record of the start
+		if offset < at.Offset-1 { // the start record lies in between
 			left.recs[offset] = rec
 		}
 	}
 	if at.Offset-1 < least {
-		t.Fatalf("the log goes on from offset %d, although everything below %d was synced", at.Offset-1, least)
+		t.Fatalf("the log continues at offset %d, but everything below %d was synced", at.Offset-1, least)
 	}
 	if n, err := left.verify(s, path, everything()); err != nil || n > 0 {
-		t.Fatalf("%d damaged ranges after the end was cut off, error %v", n, err)
+		t.Fatalf("%d corrupt ranges after recovery truncated the log, error %v", n, err)
 	}
 	return nil
 }

@@ -5,13 +5,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Clients lists clients with a session; see store.Directory.
+// Clients implements store.Directory. It lists the clients that have a stored session.
 func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
 	err = s.withView(func() error { found, next, err = view.Clients(s.view.db, q); return err })
 	return found, next, err
 }
 
-// CompareClients orders client ids as Clients does.
+// CompareClients implements store.Directory.
 func (s *Store) CompareClients(a, b string) int { return view.CompareClients(a, b) }
 
 var _ store.Directory = (*Store)(nil)

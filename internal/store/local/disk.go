@@ -11,40 +11,47 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// disk watches the free space, so that publishes are refused before the disk is full.
+// disk tracks the free disk space, so that publishes are refused before the disk is full.
 //
-// Before the free space comes to the reserve, old messages that nobody is owed are deleted (room.go). Below the reserve, messages and new subscriptions are refused with store.ErrFull. Every other change is taken, and what ends a retained
-// message: it frees (Remove, Unsubscribe, Done2), lets subscribers drain what there is (Connect, Send2, Progress ...) or keeps
-// books, and is small. Below a quarter of the reserve changes are refused as well, so that those cannot fill the disk
-// either: a log that meets ENOSPC has failed and must be restarted.
+// As the free space approaches the reserve, the store deletes old messages that are not pending for
+// any session (room.go).
+//
+// Below the reserve, messages and new subscriptions are refused with store.ErrFull. Deletions of
+// retained messages and all other session changes are still accepted, because they are small and
+// either free space (Remove, Unsubscribe, Done2), let subscribers drain their backlog (Connect,
+// Send2, Progress), or are bookkeeping.
+//
+// Below a quarter of the reserve, those are refused as well so that they cannot fill the disk. A
+// write that fails with ENOSPC would fail the store and require a restart.
 type disk struct {
 	fs      vfs.FS
 	dir     string
 	reserve int64
-	level   atomic.Int32 // a fullness
-	freeMu  sync.Mutex   // keeps a measurement from overwriting a later write
-	free    atomic.Int64 // bytes at the last look, less what the log has written since
-	written int64        // since the last look; the committer's
+	level   atomic.Int32 // holds a spaceLevel
+	freeMu  sync.Mutex   // keeps a measurement from overwriting the effect of a later write
+	free    atomic.Int64 // free bytes at the last measurement, minus the bytes written since
+	written int64        // bytes since the last measurement; only the committer uses it
 }
 
-// fullness is how far the free space has shrunk.
-type fullness = int32
+// spaceLevel classifies the free disk space relative to the reserve.
+type spaceLevel = int32
 
 const (
-	enough   fullness = iota
-	low               // below the reserve
-	critical          // below a quarter of it
+	enough   spaceLevel = iota
+	low                 // less than the reserve is free
+	critical            // less than a quarter of the reserve is free
 )
 
-// lookEvery is how much the log may write before the free space is looked at again.
-const lookEvery = 8 << 20
+// measureEvery is the maximum number of bytes that the log writes between two measurements of the
+// free space.
+const measureEvery = 8 << 20
 
 func (d *disk) init(o *Options) {
 	d.fs, d.dir, d.reserve = o.FS, o.Dir, o.DiskReserve
 }
 
 // measureLevel measures the free space and returns the level.
-func (d *disk) measureLevel() fullness {
+func (d *disk) measureLevel() spaceLevel {
 	now := enough
 	if d.reserve < 0 {
 		return now
@@ -53,7 +60,8 @@ func (d *disk) measureLevel() fullness {
 	defer d.freeMu.Unlock()
 	u, err := d.fs.GetDiskUsage(d.dir)
 	if err != nil {
-		return d.level.Load() // a file system that cannot say is taken at its word when it is full
+		// If the file system cannot report its usage, keep the last level and rely on write errors.
+		return d.level.Load()
 	}
 	free := int64(min(u.AvailBytes, 1<<62))
 	d.free.Store(free)
@@ -67,14 +75,15 @@ func (d *disk) measureLevel() fullness {
 	return now
 }
 
-// wrote accounts for n bytes of the log; looked says that the free space was measured.
-func (d *disk) wrote(n int64) (looked bool) {
+// recordWrite accounts for n bytes written to the log, and reports whether it measured the free
+// space again.
+func (d *disk) recordWrite(n int64) (measured bool) {
 	d.freeMu.Lock()
 	if free := d.free.Load(); free > 0 {
 		d.free.Store(max(free-n, 1)) // 0 means unknown
 	}
 	d.freeMu.Unlock()
-	if d.written += n; d.written < min(lookEvery, max(d.reserve/8, 1)) {
+	if d.written += n; d.written < min(measureEvery, max(d.reserve/8, 1)) {
 		return false
 	}
 	d.written = 0
@@ -82,8 +91,8 @@ func (d *disk) wrote(n int64) (looked bool) {
 	return true
 }
 
-// reserveForIndex reports whether the topic index may write a file of n bytes. It never uses the
-// reserve, because the log must not meet a full disk.
+// reserveForIndex reports whether the topic index may write a file of n bytes, and if so accounts
+// for them. The index never uses the reserve, because the log must not run out of space.
 func (d *disk) reserveForIndex(n int64) bool {
 	d.measureLevel()
 	d.freeMu.Lock()
@@ -101,8 +110,9 @@ func (d *disk) reserveForIndex(n int64) bool {
 
 func (d *disk) refusesMessages() bool { return d.level.Load() != enough }
 
-// lacks says that n bytes of messages, all that are under way, are too many: so many that the last of them might leave
-// less than half of the reserve. The rest of it is for the view.
+// lacks reports whether there is too little space for n bytes of in-flight messages. That is the
+// case if the disk is already below the reserve, or if writing them would leave less than half of
+// the reserve, which the view needs.
 func (d *disk) lacks(n int64) bool {
 	if d.refusesMessages() {
 		return true
@@ -111,29 +121,33 @@ func (d *disk) lacks(n int64) bool {
 	return d.reserve > 0 && free > 0 && free-n < d.reserve/2
 }
 
-// missing is how much is to be freed, so that n bytes can be written and there is something left above the reserve: publishers should not have to wait.
-func (d *disk) missing(n, segment int64) int64 {
+// bytesToFree returns how many bytes must be freed so that n bytes can be written. It aims for some
+// headroom above the reserve, so that publishers do not have to wait.
+func (d *disk) bytesToFree(n, segment int64) int64 {
 	if d.reserve < 0 {
 		return 0
 	}
 	return max(d.reserve+min(d.reserve/2, 2*segment), d.reserve/2+n) - d.free.Load()
 }
 
-// mayKeep is how many bytes of deleted segments may be kept in the view: so many that Pebble can write all of them again, as its compactions do, in what is left on a
-// disk that is full for everybody else. A view that meets the end of the disk would end the store.
-func (d *disk) mayKeep() int64 {
+// maxKeptBytes returns how many bytes of messages from deleted segments the view may hold. A Pebble
+// compaction may rewrite all of them, and that has to fit in the remaining space when the disk is
+// otherwise full. The store would fail if the view ran out of space.
+func (d *disk) maxKeptBytes() int64 {
 	if d.reserve < 0 {
 		return math.MaxInt64
 	}
 	return d.reserve / 2
 }
 
-// takes says that m is taken although others are refused: it ends a retained message, which makes room.
-func (d *disk) takes(m *store.Message) bool {
+// isExempt reports whether m is accepted even though other messages are refused. That applies to
+// the deletion of a retained message, because it frees space.
+func (d *disk) isExempt(m *store.Message) bool {
 	return m.Retain && len(m.Payload) == 0 && d.level.Load() != critical
 }
 
-// refusesChange: full says that messages are refused too, and not kept waiting.
+// refusesChange reports whether a change of this kind must be refused for lack of space. full
+// reports whether messages are being refused, as opposed to waiting for space to be freed.
 func (d *disk) refusesChange(kind store.ChangeKind, full func() bool) bool {
 	switch d.level.Load() {
 	case enough:

@@ -11,13 +11,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// failure remembers why the store can accept nothing more.
+// failure holds the error that permanently failed the store.
 type failure struct {
-	err  atomic.Pointer[error] // each publish looks at it; nil: none
-	done chan struct{}         // closed with the first failure
+	err  atomic.Pointer[error] // nil until the store fails; read on every publish
+	done chan struct{}         // closed on the first failure
 }
 
-// set notes the first failure; true when it is that.
+// set records err and reports whether it is the first failure.
 func (f *failure) set(err error) bool {
 	if !f.err.CompareAndSwap(nil, &err) {
 		return false
@@ -33,25 +33,26 @@ func (f *failure) get() error {
 	return nil
 }
 
-// fail stops the store: nothing is acknowledged from here on, and nothing is written, so that what is on disk stays
-// what a crash at this moment would leave. A failed sync is never tried again: the kernel may have marked pages as
-// written that are not, and a second sync would succeed and lie.
+// fail stops the store permanently. Nothing is acknowledged or written afterwards, so the disk
+// holds what a crash at this moment would have left. A failed sync is never retried, because the
+// kernel may have marked unwritten pages as clean, and a second sync would then falsely report
+// success.
 func (s *Store) fail(what string, cause error) error {
-	advice := "check the disk and the kernel's log, then restart: what was acknowledged is kept"
+	advice := "check the disk and the kernel log, then restart; acknowledged messages are safe"
 	if errors.Is(cause, syscall.ENOSPC) || errors.Is(cause, syscall.EDQUOT) {
-		advice = "free space on the disk or lower the retention, then restart: what was acknowledged is kept"
+		advice = "free space on the disk or lower the retention, then restart; acknowledged messages are safe"
 	}
 	if errors.Is(cause, fs.ErrNotExist) { // Pebble or the log noticed before watchFiles did
-		cause = fmt.Errorf("%w: a part of %s %w", cause, s.opts.Dir, kv.ErrFileGone)
+		cause = fmt.Errorf("%w: part of %s %w", cause, s.opts.Dir, kv.ErrFileGone)
 	}
 	if errors.Is(cause, kv.ErrFileGone) {
-		advice = "put the directory back or restore a backup, then restart: what was deleted is lost"
+		advice = "put the directory back or restore a backup, then restart; data in deleted files is lost"
 	}
 	err := fmt.Errorf("%w: %s: %w; %s", store.ErrFailed, what, cause, advice)
 	if !s.failure.set(err) {
 		return s.failure.get()
 	}
-	s.log.Error("store failed: nothing more is accepted", "err", err, "dir", s.opts.Dir)
+	s.log.Error("store failed; refusing all further writes", "err", err, "dir", s.opts.Dir)
 	s.mu.Lock()
 	s.refuse = err
 	s.room.Broadcast()
@@ -60,8 +61,9 @@ func (s *Store) fail(what string, cause error) error {
 	return err
 }
 
-// Failed is closed when the store can accept nothing more.
+// Failed returns a channel that is closed when the store has failed permanently.
 func (s *Store) Failed() <-chan struct{} { return s.failure.done }
 
-// Err says why the store failed and what to do; nil while it has not.
+// Err returns the cause of the store's failure with advice for the operator, or nil if it has not
+// failed.
 func (s *Store) Err() error { return s.failure.get() }

@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// fill publishes messages of size bytes, some at a time, until each publisher was refused, and returns how many were
-// taken.
+// fill publishes messages of the given size from concurrent publishers, until each of them is
+// refused. It returns the number of accepted messages.
 func fill(t *testing.T, s *local.Store, publishers, size int) int {
 	t.Helper()
 	var wg sync.WaitGroup
@@ -44,8 +44,9 @@ func fill(t *testing.T, s *local.Store, publishers, size int) int {
 	return sum
 }
 
-// await has a session that is away wait for what filter matches, and returns from where on.
-func await(t *testing.T, s *local.Store, client, filter string) (from store.Position) {
+// subscribeOffline creates an offline session that subscribes to filter, so that matching messages
+// become pending. It returns the position at which the subscription starts.
+func subscribeOffline(t *testing.T, s *local.Store, client, filter string) (from store.Position) {
 	t.Helper()
 	at, err := s.Watch(filter)
 	if err != nil {
@@ -63,7 +64,7 @@ func await(t *testing.T, s *local.Store, client, filter string) (from store.Posi
 	return at[0]
 }
 
-// count reads all messages.
+// count returns the number of messages in the store.
 func count(t *testing.T, s *local.Store) int {
 	t.Helper()
 	return countFrom(t, s, store.Position{})
@@ -84,9 +85,10 @@ func countFrom(t *testing.T, s *local.Store, from store.Position) int {
 	}
 }
 
-// Publishes are refused before the disk is full, however many are under way and however large they are: the log never
-// meets the end of the disk, which it would not survive. All that was answered well is kept.
-func TestFullBeforeTheDiskIs(t *testing.T) {
+// Publishes are refused before the disk is full, regardless of how many are in flight and how large
+// they are, because running out of space would fail the store. Every acknowledged message is
+// stored.
+func TestRefusesBeforeDiskIsFull(t *testing.T) {
 	for _, c := range []struct{ publishers, size int }{{1, 20 << 10}, {100, 2000}, {30, 300 << 10}, {8, 5 << 20}, {1, 11 << 20}} {
 		t.Run(fmt.Sprintf("%d publishers of %d bytes", c.publishers, c.size), func(t *testing.T) {
 			t.Parallel()
@@ -99,16 +101,16 @@ func TestFullBeforeTheDiskIs(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			start := await(t, s, "away", "full")
+			start := subscribeOffline(t, s, "away", "full")
 			taken := fill(t, s, c.publishers, c.size)
 			if err := s.Err(); err != nil {
 				t.Fatal(err)
 			}
 			if taken*c.size > 10<<20 || (taken+c.publishers)*c.size < 6<<20 {
-				t.Errorf("%d messages were taken", taken)
+				t.Errorf("%d messages were accepted", taken)
 			}
 			if got := countFrom(t, s, start); got != taken {
-				t.Errorf("%d messages were taken and %d are read", taken, got)
+				t.Errorf("%d messages were accepted, but %d were read", taken, got)
 			}
 			if err := s.Close(); err != nil {
 				t.Error(err)
@@ -117,8 +119,9 @@ func TestFullBeforeTheDiskIs(t *testing.T) {
 	}
 }
 
-// On a disk that is nearly full what gives room, or lets subscribers take what there is, goes on; on one that is fuller
-// still nothing does. Everything is taken again when there is room.
+// On a nearly full disk, the store still accepts changes that free space or let subscribers drain
+// their backlog. On an even fuller disk, it refuses those too. It accepts everything again once
+// there is space.
 func TestChangesOnAFullDisk(t *testing.T) {
 	disk := crashfs.New(1)
 	disk.Limit(12 << 20)
@@ -160,19 +163,19 @@ func TestChangesOnAFullDisk(t *testing.T) {
 		}
 	}
 	all(before, nil)
-	await(t, s, "away", "full")
+	subscribeOffline(t, s, "away", "full")
 	fill(t, s, 4, 10<<10)
 	all(taken, nil)
 	all(refused, store.ErrFull)
-	if err := live(s); err != nil {
-		t.Errorf("QoS 0, which is not written: %v", err)
+	if err := publishLive(s); err != nil {
+		t.Errorf("QoS 0 message, which needs no disk space: %v", err)
 	}
 	picture, none := &store.Message{Topic: "camera", Payload: []byte("x"), Retain: true}, &store.Message{Topic: "camera", QoS: 1, Retain: true}
 	if err := s.RoomToRetain(picture); !errors.Is(err, store.ErrFull) {
-		t.Errorf("QoS 0 with RETAIN is to be retained: %v", err)
+		t.Errorf("RoomToRetain for a QoS 0 message returned %v, want ErrFull", err)
 	}
 	if _, err := publish(s, none); err != nil || s.RoomToRetain(none) != nil {
-		t.Errorf("a retained message cannot be ended: %v", err)
+		t.Errorf("failed to delete a retained message: %v", err)
 	}
 
 	used := 12<<20 - s.Stats().DiskFree
@@ -181,16 +184,16 @@ func TestChangesOnAFullDisk(t *testing.T) {
 	all(slices.Concat(taken, refused), store.ErrFull)
 
 	disk.Limit(1 << 30)
-	testutil.Eventually(t, "messages are taken", func() bool { _, err := publish(s, message(1)); return err == nil })
+	testutil.Eventually(t, "messages are accepted", func() bool { _, err := publish(s, message(1)); return err == nil })
 	all(slices.Concat(taken, refused), nil)
 	if err := s.Err(); err != nil {
 		t.Error(err)
 	}
 }
 
-// live publishes a QoS 0 message and says whether it was handed over.
-func live(s *local.Store) error {
-	err := errors.New("it was not handed to the sink")
+// publishLive publishes a QoS 0 message and returns an error unless the sink received it.
+func publishLive(s *local.Store) error {
+	err := errors.New("the sink did not receive the message")
 	s.Start(store.Events{Records: func(batch []store.Record) {
 		if len(batch) == 1 && batch[0].Topic == "live" {
 			err = nil
@@ -202,9 +205,9 @@ func live(s *local.Store) error {
 	return err
 }
 
-// A disk that others fill, beyond the reserve, ends the store with a message that says what to do. What was answered
-// well is there when there is room again.
-func TestDiskWithoutRoom(t *testing.T) {
+// If other programs fill the disk completely, the store fails with an error that tells the operator
+// what to do. The acknowledged messages are still there once space has been freed.
+func TestDiskFilledByOthers(t *testing.T) {
 	disk := crashfs.New(1)
 	opts := local.Options{Dir: "data", FS: disk, DiskReserve: 4 << 20, CheckInterval: time.Hour}
 	s, err := local.Open(opts)
@@ -227,13 +230,13 @@ func TestDiskWithoutRoom(t *testing.T) {
 	default:
 		t.Error("the store has not failed")
 	}
-	s.Close() //nolint:errcheck,gosec // it has failed
+	s.Close() //nolint:errcheck,gosec // the store has failed
 	disk.Limit(1 << 30)
 	if s, err = local.Open(opts); err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
 	if got := count(t, s); got != n {
-		t.Errorf("%d messages are read, want the %d that were answered well", got, n)
+		t.Errorf("read %d messages, want the %d that were acknowledged", got, n)
 	}
 }

@@ -14,21 +14,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A message body of any flags decodes within itself or is refused, and what decodes is encoded to the same bytes.
+// For any flags, a message body is either rejected or decoded without reading out of bounds. A
+// decoded message encodes to the same bytes again.
 func FuzzMessage(f *testing.F) {
 	for _, m := range []store.Message{
 		{Topic: "a/b", Payload: []byte("payload"), QoS: 1},
 		{Topic: "t", QoS: 2, Retain: true, Origin: 7, Expires: 9, Forward: []byte{1, 2}, Client: "c", PacketID: 3},
 		{},
 	} {
-		form := formMessage(&m)
+		form := layOutMessage(&m)
 		rec := make([]byte, form.h.size())
 		form.write(rec, &m, 1)
 		f.Add(form.h.flags, form.h.topicLen, rec[recordHeader:])
 	}
-	f.Add(flagOrigin|flagExpires|flagForward|flagClient, uint16(1), []byte{1, 2, 3})                   // fixed parts cut short
-	f.Add(flagForward, uint16(0), []byte{0xFF, 0xFF, 0xFF, 0xFF, 'a'})                                 // a length that is not there
-	f.Add(flagClient, uint16(0xFFFF), append([]byte{0xFF, 0xFF, 0, 1}, bytes.Repeat([]byte{0}, 9)...)) // names that are not there
+	// The fixed-size parts are truncated.
+	f.Add(flagOrigin|flagExpires|flagForward|flagClient, uint16(1), []byte{1, 2, 3})
+	// The length of the properties exceeds the body.
+	f.Add(flagForward, uint16(0), []byte{0xFF, 0xFF, 0xFF, 0xFF, 'a'})
+	// The lengths of the topic and client ID exceed the body.
+	f.Add(flagClient, uint16(0xFFFF), append([]byte{0xFF, 0xFF, 0, 1}, bytes.Repeat([]byte{0}, 9)...))
 	f.Fuzz(func(t *testing.T, flags byte, topicLen uint16, body []byte) {
 		h := header{kind: kindMessage, flags: flags, topicLen: topicLen, length: uint32(len(body))}
 		var p messageParts
@@ -39,32 +43,32 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		if p.rec.Topic != topic {
-			t.Errorf("the topic is %q by itself and %q in the message", topic, p.rec.Topic)
+			t.Errorf("messageTopic returned %q, but parseMessage returned %q", topic, p.rec.Topic)
 		}
 		m := store.Message{
 			Topic: p.rec.Topic, Payload: p.rec.Payload, QoS: p.rec.QoS, Retain: p.rec.Retain, Origin: p.rec.Origin, Expires: p.rec.Expires,
 			Forward: p.rec.Forward, Client: p.client, PacketID: p.packetID,
 		}
-		form := formMessage(&m)
-		if form.h.flags != flags { // an optional part that is there and empty
+		form := layOutMessage(&m)
+		if form.h.flags != flags { // an optional part is present but empty
 			return
 		}
 		rec := make([]byte, form.h.size())
 		form.write(rec, &m, 1)
 		if !bytes.Equal(rec[recordHeader:], body) || !form.h.bodyOK(body, 1) {
-			t.Errorf("%x was encoded to %x", body, rec[recordHeader:])
+			t.Errorf("%x was re-encoded as %x", body, rec[recordHeader:])
 		}
 	})
 }
 
-// The values of the view decode or are refused.
+// Decoding arbitrary bytes as a value of the view never panics or allocates excessively.
 func FuzzView(f *testing.F) {
 	f.Add(viewState{next: 1, durable: 2, run: 3, sessions: 4}.encode())
 	f.Add([]byte{1, 64, 0, 0, 0, 1, 2, 3, 4})
 	f.Add((&marks{positions: [16]uint32{64, 900}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
 		storetest.Bounded(t, len(b), 100, func() {
-			new(viewState).decode(b) //nolint:errcheck,gosec // any answer will do
+			new(viewState).decode(b) //nolint:errcheck,gosec // any result is acceptable
 			m := parseMarks(1, b)
 			if near, pos := m.nearest(130, 200); near != -1 && (near < 130 || near > 200 || pos < segmentHeader) {
 				t.Errorf("the nearest record to offset 200 is %d, at byte %d", near, pos)
@@ -75,8 +79,8 @@ func FuzzView(f *testing.F) {
 
 const fuzzSalt = 7
 
-// segmentOf is a segment whose records have the right checksums and the content that a script says: for each kind,
-// flags, topic length 2, length 2, body.
+// segmentOf builds a segment with valid checksums from a script. For each record, the script has
+// the kind (1 byte), the flags (1), the topic length (2), the body length (2) and the body.
 func segmentOf(script []byte) []byte {
 	seg := segment{salt: fuzzSalt, prevBase: -1}
 	out := seg.appendHeader(nil)
@@ -94,7 +98,7 @@ func segmentOf(script []byte) []byte {
 	return out
 }
 
-// script is the input of segmentOf for some records.
+// script encodes records as input for segmentOf.
 func script(kinds []byte, bodies [][]byte) []byte {
 	var out []byte
 	for i, body := range bodies {
@@ -105,7 +109,8 @@ func script(kinds []byte, bodies [][]byte) []byte {
 	return out
 }
 
-// tryLog opens a log of one segment and uses it. It opens, or is refused; nothing else.
+// tryLog opens a log that consists of the given segment, and exercises it. Open may fail, but if it
+// succeeds, the store must work.
 func tryLog(t *testing.T, file []byte) {
 	t.Helper()
 	fs := vfs.NewMem()
@@ -123,9 +128,9 @@ func tryLog(t *testing.T, file []byte) {
 	if err != nil {
 		return
 	}
-	s.Load("c")                     //nolint:errcheck,gosec // any answer will do
-	s.Groups()                      //nolint:errcheck,gosec // any answer will do
-	s.Expired(time.UnixMilli(1), 9) //nolint:errcheck,gosec // any answer will do
+	s.Load("c")                     //nolint:errcheck,gosec // any result is acceptable
+	s.Groups()                      //nolint:errcheck,gosec // any result is acceptable
+	s.Expired(time.UnixMilli(1), 9) //nolint:errcheck,gosec // any result is acceptable
 	for from := int64(0); ; {
 		recs, next, _, err := s.Read(store.Position{Offset: from}, nil, 1000)
 		if err == nil && next <= from {
@@ -139,14 +144,15 @@ func tryLog(t *testing.T, file []byte) {
 	w := waiter{done: make(chan error, 1)}
 	s.Append(&store.Message{Topic: "t", QoS: 1}, &w, 0)
 	if err := <-w.done; err != nil {
-		t.Errorf("a log that was opened takes no message: %v", err)
+		t.Errorf("the log opened, but refused a message: %v", err)
 	}
 	if err := s.Close(); err != nil {
 		t.Error(err)
 	}
 }
 
-// Records that are whole, whatever they say, are applied when a log is opened, or refuse it.
+// Records with valid checksums and arbitrary content are either applied during replay or make Open
+// fail.
 func FuzzReplay(f *testing.F) {
 	var kinds []byte
 	var bodies [][]byte
@@ -155,12 +161,13 @@ func FuzzReplay(f *testing.F) {
 	}
 	f.Add(script(kinds, bodies))
 	f.Add(script([]byte{kindStart, kindChange, kindStart}, [][]byte{nil, bodies[0], nil}))
-	f.Add(script([]byte{kindMessage, 99}, [][]byte{[]byte("payload"), nil})) // a kind that is not known
+	f.Add(script([]byte{kindMessage, 99}, [][]byte{[]byte("payload"), nil})) // an unknown kind
 	f.Add([]byte{kindMessage, flagClient | 2, 1, 0, 6, 0, 1, 0, 5, 0, 't', 'c'})
 	f.Fuzz(func(t *testing.T, b []byte) { tryLog(t, segmentOf(b)) })
 }
 
-// A file of any content is a log, with its end cut off, or refused.
+// A segment file with arbitrary content either opens, possibly with its end truncated, or makes
+// Open fail.
 func FuzzSegment(f *testing.F) {
 	whole := segmentOf(script([]byte{kindStart, kindMessage, kindMessage}, [][]byte{nil, []byte("one"), []byte("two")}))
 	f.Add(whole)

@@ -2,15 +2,16 @@ package local
 
 import "sync/atomic"
 
-// gate counts the callers inside a resource, so that closing it can wait for them. A caller may enter again from
-// inside, which a sync.RWMutex would not allow once somebody waits to close.
+// gate counts the callers that are using a resource, so that closing the resource can wait for
+// them. It is reentrant, unlike a sync.RWMutex, which blocks new readers once a writer is waiting.
 type gate struct {
 	inside atomic.Int64
 	closed atomic.Bool
-	left   chan struct{} // capacity 1: somebody may have been the last to leave
+	left   chan struct{} // capacity 1; signals that the last caller may have left
 }
 
-// enter is false once the gate is closed. leave must follow when it is true.
+// enter registers a caller, or returns false if the gate is closed. If it returns true, the caller
+// must call leave.
 func (g *gate) enter() bool {
 	g.inside.Add(1)
 	if g.closed.Load() {
@@ -29,7 +30,7 @@ func (g *gate) leave() {
 	}
 }
 
-// close lets nobody in any more and waits for those inside. To be called once.
+// close rejects new callers and waits for the current ones to leave. It must be called only once.
 func (g *gate) close() {
 	g.closed.Store(true)
 	for g.inside.Load() != 0 {

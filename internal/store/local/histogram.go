@@ -5,18 +5,20 @@ import (
 	"time"
 )
 
-// Histogram is how often values up to each bound were seen.
+// Histogram is a snapshot of a cumulative histogram.
 type Histogram struct {
-	Bounds []float64 // rising
-	Counts []uint64  // of values up to Bounds[i], those below Bounds[i-1] included; the last one, beyond all bounds, is of all values
-	Sum    float64   // of all values
+	Bounds []float64 // upper bounds of the buckets, in ascending order
+	// Counts[i] is the number of values that are at most Bounds[i]. One extra element at the end
+	// counts all values.
+	Counts []uint64
+	Sum    float64 // sum of all values
 }
 
-// histogram counts whole numbers. Its methods may be called on any goroutine; observe is two atomic additions, so it is for batches, not for
-// messages.
+// histogram is a histogram of integers that is safe for concurrent use. observe costs two atomic
+// additions, so call it once per batch rather than once per message.
 type histogram struct {
 	bounds []int64
-	per    float64 // of the numbers counted, in one of those shown
+	per    float64 // observed units per reported unit, such as 1e9 ns per second
 	counts []atomic.Uint64
 	sum    atomic.Int64
 }
@@ -25,14 +27,15 @@ func newHistogram(per float64, bounds ...int64) *histogram {
 	return &histogram{bounds: bounds, per: per, counts: make([]atomic.Uint64, len(bounds)+1)}
 }
 
-// newDurations is a histogram of nanoseconds, shown as seconds: from what a fast disk needs to what nobody waits for.
+// newDurations returns a histogram that observes nanoseconds and reports seconds. Its buckets range
+// from the latency of a fast disk to 10 seconds.
 func newDurations() *histogram {
 	const us, ms, s = int64(time.Microsecond), int64(time.Millisecond), int64(time.Second)
 	return newHistogram(1e9,
 		50*us, 100*us, 200*us, 500*us, ms, 2*ms, 5*ms, 10*ms, 20*ms, 50*ms, 100*ms, 200*ms, 500*ms, s, 2*s, 5*s, 10*s)
 }
 
-// newCounts is a histogram of records in a batch.
+// newCounts returns a histogram for the number of records per batch.
 func newCounts() *histogram {
 	var bounds []int64
 	for n := int64(1); n <= maxPendingItems; n *= 2 {

@@ -14,29 +14,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// When a segment is deleted, the messages in it that somebody is owed are kept in the view, whole,
-// under their offsets. Read and Get find them below the log's first offset. They are on the disk
-// before the segment is removed, by the flush that comes before that anyway; what a crash leaves of
-// an attempt lies at or above the log's first offset, where nobody looks for it.
+// Before a segment is deleted, the messages in it that are still pending for a session are copied
+// to the view, keyed by their offsets. These are called kept messages. Read and Get look for them
+// when an offset is below the start of the log.
 //
-// One goroutine writes them: the one that removes segments.
+// The view is flushed before a segment is removed in any case, and that makes the copies durable.
+// If a crash interrupts the process, the leftover copies are at or above the start of the log,
+// where they are never read.
+//
+// Only the goroutine that removes segments writes kept messages.
 
-// kept is what the view says of them.
-type kept struct {
-	first int64 // where the log began when this was written
-	floor int64 // what is owed from here on is there; what was below has expired
-	count int64 // messages
-	bytes int64 // of those
+// keptState summarizes the messages that were copied to the view from deleted segments. It is
+// stored in the view.
+type keptState struct {
+	first int64 // first offset of the log when this state was written
+	floor int64 // pending messages from this offset on are kept; older ones have expired
+	count int64 // number of kept messages
+	bytes int64 // total size of the kept messages
 }
 
-func (k kept) encode() []byte {
+func (k keptState) encode() []byte {
 	b := binary.AppendVarint(nil, k.first)
 	b = binary.AppendVarint(b, k.floor)
 	b = binary.AppendVarint(b, k.count)
 	return binary.AppendVarint(b, k.bytes)
 }
 
-func (k *kept) decode(b []byte) error {
+func (k *keptState) decode(b []byte) error {
 	d := view.Decoder{B: b}
 	k.first, k.floor, k.count, k.bytes = d.Int(), d.Int(), d.Int(), d.Int()
 	return d.Err
@@ -44,28 +48,30 @@ func (k *kept) decode(b []byte) error {
 
 func keptKey(offset int64) []byte { return view.NumberKey(keyKept, offset, "") }
 
-// openKept reads what is kept. A log that has been shortened since by a program that keeps nothing has nothing.
+// openKept loads the state of the kept messages. If an older version that does not keep messages
+// has shortened the log since the state was written, it discards them all.
 func (s *Store) openKept() error {
-	if err := s.endDrop(); err != nil {
+	if err := s.removeDroppedSegments(); err != nil {
 		return err
 	}
 	first := (*s.segs.Load())[0].base
-	var k kept
+	var k keptState
 	if err := s.view.load(keyKeptState, k.decode); err != nil {
-		return fmt.Errorf("read what is kept: %w", err)
+		return fmt.Errorf("read the state of kept messages: %w", err)
 	}
 	if k.first != s.view.first {
-		k = kept{first: first, floor: first}
+		k = keptState{first: first, floor: first}
 		if err := s.view.db.DeleteRange(keptKey(0), keptKey(first), pebble.NoSync); err != nil {
-			return fmt.Errorf("remove what was kept: %w", err)
+			return fmt.Errorf("delete stale kept messages: %w", err)
 		}
 	}
 	s.kept.Store(&k)
 	return nil
 }
 
-// endDrop removes segments that a crash has left, of which the view says that the log begins behind them.
-func (s *Store) endDrop() error {
+// removeDroppedSegments finishes deletions that a crash interrupted. It removes the segments that
+// lie below the start of the log as recorded in the view.
+func (s *Store) removeDroppedSegments() error {
 	segs := *s.segs.Load()
 	for len(segs) > 1 && segs[0].base < s.view.first {
 		if err := s.removeSegment(segs[0].path); err != nil {
@@ -77,13 +83,14 @@ func (s *Store) endDrop() error {
 	return nil
 }
 
-// putOwed writes the marked records of the segment that begins at base.
-func (s *Store) putOwed(base int64, l *inventory) error {
-	const most = 1 << 20 // bytes of one batch
+// copyPending copies the marked records of the segment that starts at base to the view.
+func (s *Store) copyPending(base int64, l *recordList) error {
+	const maxBatchBytes = 1 << 20 // size limit of one Pebble batch
 	db := s.view.db
 	b := db.NewBatch()
-	defer func() { b.Close() }()                                                   //nolint:errcheck // it holds memory only
-	if err := b.DeleteRange(keptKey(base), []byte{keyKept + 1}, nil); err != nil { // of an attempt that did not come to its end
+	defer func() { b.Close() }() //nolint:errcheck // only frees memory
+	// Delete any leftovers of an interrupted attempt.
+	if err := b.DeleteRange(keptKey(base), []byte{keyKept + 1}, nil); err != nil {
 		return err
 	}
 	if l.count > 0 {
@@ -94,7 +101,7 @@ func (s *Store) putOwed(base int64, l *inventory) error {
 			value := make([]byte, h.size())
 			h.put(value, s.salt)
 			copy(value[recordHeader:], body)
-			if err := b.Set(keptKey(h.offset), value, nil); err != nil || b.Len() < most {
+			if err := b.Set(keptKey(h.offset), value, nil); err != nil || b.Len() < maxBatchBytes {
 				return err
 			}
 			err := b.Commit(pebble.NoSync)
@@ -109,8 +116,9 @@ func (s *Store) putOwed(base int64, l *inventory) error {
 	return b.Commit(pebble.NoSync)
 }
 
-// eachKept calls f for the kept records from an offset on that are below end, until it returns an error; kv.Stop is none. damaged is called for one that
-// does not have its checksum.
+// eachKept calls f for each kept record with an offset in [from, end), until f returns an error.
+// kv.Stop ends the iteration without an error. For a record with a bad checksum, it calls damaged
+// instead.
 func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error, damaged func(offset int64) error) error {
 	return kv.Range(s.view.db, keptKey(from), keptKey(end), func(key, value []byte) error {
 		h, ok := parseHeader(value, s.salt)
@@ -122,17 +130,19 @@ func (s *Store) eachKept(from, end int64, f func(h *header, value []byte) error,
 	})
 }
 
-// skipDamaged is for who deletes kept messages: what cannot be read goes with them.
+// skipDamaged logs a corrupt kept message and continues. It is used when deleting kept messages, so
+// that the corrupt ones are deleted along with the rest.
 func (s *Store) skipDamaged(offset int64) error {
-	s.seldom.Error("the view is damaged: a kept message cannot be read", "offset", offset)
+	s.limitedLog.Error("view is corrupt; failed to read a message kept from a deleted segment", "offset", offset)
 	return nil
 }
 
-// readKept is Read for what lies below base, where the log begins.
+// readKept implements Read for offsets below base, the first offset of the log.
 func (s *Store) readKept(from, base int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
 	r := s.newReader(q, maxBytes)
 	next, err := r.run(s.topics.kept, from, base, r.readKept)
-	if err != nil && len(r.recs) == 0 { // otherwise the next call meets the error again
+	// With a partial result, drop the error. The next call will run into it again.
+	if err != nil && len(r.recs) == 0 {
 		return nil, next, fmt.Errorf("read kept messages: %w", err)
 	}
 	return r.recs, next, nil
@@ -161,7 +171,7 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 		if len(r.recs) == 0 {
 			next = offset + 1
 		}
-		return fmt.Errorf("the message at offset %d does not have its checksum: %w", offset, store.ErrCorrupt)
+		return fmt.Errorf("checksum mismatch in the message at offset %d: %w", offset, store.ErrCorrupt)
 	})
 	if err != nil || stopped {
 		return next, err
@@ -169,12 +179,12 @@ func (r *reader) readKept(part index.Range) (next int64, err error) {
 	return part.To, nil
 }
 
-// getKept returns the kept message at offset; found is false when there is none.
+// getKept returns the kept message at offset, and whether it exists.
 func (s *Store) getKept(offset int64) (rec store.Record, found bool, err error) {
 	return s.recordAt(keptKey(offset))
 }
 
-// recordAt returns the record that the view has whole under a key; found is false when there is none.
+// recordAt returns the record that is stored in the view under key, and whether it exists.
 func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	value, done, err := s.view.db.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -188,16 +198,16 @@ func (s *Store) recordAt(key []byte) (rec store.Record, found bool, err error) {
 	return rec, err == nil, err
 }
 
-// dropKept deletes kept messages, the oldest first, while over says so of the next one and what is
-// kept. They have expired, for reason.
-func (s *Store) dropKept(reason string, over func(h *header, k *kept) bool) error {
+// dropKept deletes kept messages, oldest first, for as long as shouldDrop returns true for the next
+// message and the state so far. The messages count as lost, and reason is logged.
+func (s *Store) dropKept(reason string, shouldDrop func(h *header, k *keptState) bool) error {
 	k := *s.kept.Load()
 	if k.count == 0 {
 		return nil
 	}
-	was := k.count
+	before := k.count
 	err := s.eachKept(0, k.first, func(h *header, _ []byte) error {
-		if !over(h, &k) {
+		if !shouldDrop(h, &k) {
 			return kv.Stop
 		}
 		k.floor = max(k.floor, h.offset+1)
@@ -205,24 +215,26 @@ func (s *Store) dropKept(reason string, over func(h *header, k *kept) bool) erro
 		k.bytes -= h.size()
 		return nil
 	}, s.skipDamaged)
-	if err != nil || k.count == was {
+	if err != nil || k.count == before {
 		return err
 	}
-	s.reportLoss(reason, was-k.count)
+	s.reportLoss(reason, before-k.count)
 	b := s.view.db.NewBatch()
-	defer b.Close() //nolint:errcheck // it holds memory only
+	defer b.Close() //nolint:errcheck // only frees memory
 	if err := b.DeleteRange(keptKey(0), keptKey(k.floor), nil); err != nil {
 		return err
 	}
 	return s.putKept(b, &k)
 }
 
-// putKept commits b together with k. Pebble gives the space back once the deletions have left its memory.
-func (s *Store) putKept(b *pebble.Batch, k *kept) error {
+// putKept commits b together with the state k, and flushes the view, because Pebble can reclaim the
+// space only after the deletions have left the memtable.
+func (s *Store) putKept(b *pebble.Batch, k *keptState) error {
 	if err := b.Set([]byte{keyKeptState}, k.encode(), nil); err != nil {
 		return err
 	}
-	s.kept.Store(k) // first: a reader is to hear that something has expired before it is missing
+	// Publish the state first, so that a reader learns of the expiry before it misses a message.
+	s.kept.Store(k)
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write to the view: %w", err)
 	}
@@ -231,32 +243,33 @@ func (s *Store) putKept(b *pebble.Batch, k *kept) error {
 	return s.view.flushAll()
 }
 
-// tidyKept deletes the kept messages that nobody is owed any more.
-func (s *Store) tidyKept() error {
+// pruneKept deletes the kept messages that are no longer pending for any session.
+func (s *Store) pruneKept() error {
 	k := *s.kept.Load()
 	if k.count == 0 {
 		return nil
 	}
 	began := time.Now()
-	defer func() { s.tidied.at, s.tidied.took = time.Now(), time.Since(began) }()
-	l := &inventory{each: func(_ []index.Range, visit visitor) error {
+	defer func() { s.lastPrune.at, s.lastPrune.took = time.Now(), time.Since(began) }()
+	l := &recordList{each: func(_ []index.Range, visit visitor) error {
 		i := -1
 		return s.eachKept(0, k.first, func(h *header, value []byte) error {
 			i++
 			return visit(i, h, value[recordHeader:])
 		}, s.skipDamaged)
 	}}
-	lowest, err := s.markOwedRecords(k.first, l)
+	lowest, err := s.markPendingRecords(k.first, l)
 	if err != nil {
-		return fmt.Errorf("%w: %w", errSurvey, err)
+		return fmt.Errorf("%w: %w", errPendingScan, err)
 	}
 	if l.count == k.count {
 		return nil
 	}
 	b := s.view.db.NewBatch()
-	defer b.Close() //nolint:errcheck // it holds memory only
+	defer b.Close() //nolint:errcheck // only frees memory
 	from := int64(0)
-	gap := func(to int64) error { // one deletion for all between two that stay
+	// Use one range deletion for each gap between two messages that stay.
+	gap := func(to int64) error {
 		if to <= from {
 			return nil
 		}

@@ -1,26 +1,26 @@
 package local
 
-// Keys of the view beside those of package view.
+// Key prefixes that this package adds to the ones in package view:
 //
-//	"0"                              state: what the view reflects
-//	"f"                              first: the oldest offset that is kept
-//	"i" block                        file positions of a block of offsets (positions.go)
-//	"m" topic                        a retained message (retained.go)
-//	"n" first level                  how many retained messages are below it
-//	"o" offset                       the topic whose retained message stands there
-//	"v" client id                    a will that the client owes (wills.go)
-//	"x" offset                       a message that is owed, of a segment that is gone (kept.go)
-//	"c"                              how far the machine's clock is ahead of the store's (clock.go)
-//	"y"                              what is said of all of these
+//	"0"               how far the view reflects the log (viewState)
+//	"f"               the first offset of the log
+//	"i" block         file positions of a block of offsets (positions.go)
+//	"m" topic         a retained message (retained.go)
+//	"n" first level   number of retained messages under that first-level topic
+//	"o" offset        topic of the retained message with that offset
+//	"v" client ID     a will that is due and has left its session (wills.go)
+//	"x" offset        a pending message from a deleted segment (kept.go)
+//	"y"               summary of the "x" entries (keptState)
+//	"c"               how far the system clock is ahead of the store time (clock.go)
 const (
-	keyState      = '0'
-	keyFirst      = 'f'
-	keyMarks      = 'i'
-	keyRetained   = 'm'
-	keyRetaining  = 'n'
-	keyRetainedAt = 'o'
-	keyClock      = 'c'
-	keyOwed       = 'v'
-	keyKept       = 'x'
-	keyKeptState  = 'y'
+	keyState         = '0'
+	keyFirst         = 'f'
+	keyMarks         = 'i'
+	keyRetained      = 'm'
+	keyRetainedCount = 'n'
+	keyRetainedAt    = 'o'
+	keyClock         = 'c'
+	keyDetachedWill  = 'v'
+	keyKept          = 'x'
+	keyKeptState     = 'y'
 )

@@ -9,11 +9,11 @@ import (
 	"golang.org/x/sync/singleflight"
 )
 
-// largeRecord is the size from which readers share the body of a record.
+// largeRecord is the minimum size of a record body that readers share instead of copying.
 const largeRecord = scanChunk
 
-// largeBodies lets readers of a large message, such as a firmware image, share one copy and one read.
-// Its pointers are weak, so it keeps nothing in memory by itself.
+// largeBodies lets the readers of a large message, such as a firmware image, share one disk read
+// and one copy in memory. It holds only weak pointers, so it never keeps a body alive.
 type largeBodies struct {
 	reads singleflight.Group
 
@@ -24,7 +24,7 @@ type largeBodies struct {
 	}
 }
 
-// load returns the body of the record h, at which r stands, and moves r past it.
+// load returns the body of the scanner's current record, whose header is h, and advances r past it.
 func (l *largeBodies) load(r *scanner, h *header) ([]byte, error) {
 	slot := &l.slots[h.offset%int64(len(l.slots))]
 	body, err, _ := l.reads.Do(strconv.FormatInt(h.offset, 10), func() (any, error) {

@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// A QoS 0 message is lent to the sink when the options allow that and it is small; else the sink keeps it, whatever the publisher does with its buffer.
+// A small QoS 0 message is passed to the sink without a copy if LendBytes allows it. Otherwise the
+// sink gets a copy, which is unaffected when the publisher reuses its buffer.
 func TestLendBytes(t *testing.T) {
 	for _, k := range []struct {
 		lend, size int
@@ -25,7 +26,7 @@ func TestLendBytes(t *testing.T) {
 		payload, forward := bytes.Repeat([]byte{'a'}, k.size), []byte("properties")
 		s.Append(&store.Message{Topic: "t", Payload: payload, Forward: forward}, nil, 0)
 		if len(got) != 1 || got[0].Topic != "t" || !bytes.Equal(got[0].Payload, payload) || string(got[0].Forward) != "properties" {
-			t.Fatalf("lend %d, size %d: the sink was handed %+v", k.lend, k.size, got)
+			t.Fatalf("lend %d, size %d: the sink received %+v", k.lend, k.size, got)
 		}
 		clear(forward)
 		if lent := got[0].Forward[0] == 0; lent != k.lent {

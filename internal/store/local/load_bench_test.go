@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// What a CONNECT pays for looking a client up among 100,000 sessions, which is more than the memtables take.
+// Measures the session lookup of a CONNECT among 100,000 sessions, which is more than the memtables
+// hold.
 func BenchmarkLoad(b *testing.B) {
 	const sessions = 100_000
 	s, err := local.Open(local.Options{Dir: b.TempDir(), DiskReserve: -1})
@@ -16,7 +17,7 @@ func BenchmarkLoad(b *testing.B) {
 		b.Fatal(err)
 	}
 	b.Cleanup(func() { _ = s.Close() })
-	w := make(waiting, 2*sessions)
+	w := make(replies, 2*sessions)
 	for i := range sessions {
 		client := fmt.Sprint("device-", i*7919%sessions)
 		s.Change(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600}, w, 0)

@@ -1,18 +1,23 @@
-// Package local is the embedded store: a log of its own on one disk, and a view of it in Pebble.
+// Package local implements the embedded store of a standalone broker: an append-only log on the
+// local disk, and a view of it in Pebble.
 //
-// The log is a directory of segments (segment.go, record.go), written by one goroutine that syncs once per batch
-// (commit.go). Messages and the sessions' changelog share it, so one sync makes both durable and one number, the
-// offset, orders both. Pebble holds what can be had again from the log: sessions, groups, the
-// expiry index, the file positions of records (view.go). It writes no WAL: each batch of the view
-// says up to which offset it reflects the log, and Open replays the log from there. A segment is
-// dropped only after the view of it has been flushed.
+// The log is a directory of segment files (segment.go, record.go). One goroutine at a time writes
+// to it and syncs once per batch (commit.go). Messages and session changes share the log, so a
+// single sync makes both durable and a single offset orders both.
 //
-// What is promised: an append that was answered without error survives the death of the process and, unless
-// Options.NoSync, of the machine. What a crash cut short is cut off at the next Open; damage anywhere else is
-// reported, never skipped (recover.go, read.go). After a failed write or sync nothing is acknowledged until a restart.
+// The view holds state that is derived from the log: sessions, groups, the expiry index and the
+// file positions of records (view.go). Pebble runs without a write-ahead log. Instead, every update
+// of the view records the log offset that it reflects, and Open replays the log from there. A
+// segment is deleted only after the view has been flushed past it.
 //
-// Limits: 2 MiB or 8,192 records wait for the disk, then Append blocks; as much is being written, and two more such
-// batches wait for the sink. Readers near the end are served from Options.RecentBytes of memory.
+// An append that completed without an error survives a crash of the process and, unless
+// Options.NoSync is set, a power loss. Open truncates a torn write at the end of the log.
+// Corruption anywhere else is reported and never silently skipped (recover.go, read.go). After a
+// failed write or sync, nothing is acknowledged until a restart.
+//
+// Append blocks once 2 MiB or 8,192 records are waiting to be written. One more batch of that size
+// can be in the middle of being written, and two more can wait for the sink. Readers near the end
+// of the log are served from memory, up to Options.RecentBytes.
 package local
 
 import (
@@ -30,58 +35,61 @@ import (
 
 // Store is the embedded store. All methods may be called concurrently.
 type Store struct {
-	opts   Options
-	log    *slog.Logger
-	seldom *throttle.Logger // for what clients cause
-	logDir string
-	salt   uint32 // where the checksums of this log begin
-	lock   closer // the directory's lock file
+	opts       Options
+	log        *slog.Logger
+	limitedLog *throttle.Logger // rate-limited, for messages that clients can trigger
+	logDir     string
+	salt       uint32 // initial value of all record checksums in this log
+	lock       closer // the directory's lock file
 
 	mu         sync.Mutex // guards the fields down to slab
-	work       sync.Cond  // the committer waits here
-	room       sync.Cond  // publishers wait here for the pending batch to be taken
+	work       sync.Cond  // the committer waits here for work
+	room       sync.Cond  // publishers wait here for room in the batch or on the disk
 	pending    *batch
-	writing    int // bytes of the batch that the committer has
-	lastBatch  int // messages in it
+	writing    int // size in bytes of the batch that was last taken for writing
+	lastBatch  int // number of messages in that batch
 	slab       slab
-	wanted     wants
-	refuse     error // not nil: no append is taken any more
-	committing bool  // somebody uses writer
-	closing    bool  // the committer ends when nothing is pending
+	requested  requests
+	refuse     error // if not nil, every append fails with this error
+	committing bool  // a goroutine is using writer
+	closing    bool  // the committer exits once nothing is pending
 
 	tail   atomic.Int64 // offset of the next append; written with mu held
-	next   atomic.Int64 // end of what is visible
-	opened int64        // the log's end when this process opened it
-	waits  atomic.Int64 // how often an append waited for room
+	next   atomic.Int64 // every record below this offset is visible to readers
+	opened int64        // end of the log when this process opened it
+	waits  atomic.Int64 // number of times that an append waited for room in the batch
 
 	batchers   atomic.Int32 // event loops between BeginBatch and EndBatch
-	unfinished atomic.Int32 // batches that were taken, and are not finished
+	unfinished atomic.Int32 // batches that were taken for writing but are not finished
 
-	writer   writer
-	shown    *segment // of the last batch shown; the finisher's
-	toFinish chan *batch
-	free     chan *batch
+	writer         writer
+	visibleSegment *segment // segment of the last visible batch; only the finisher uses it
+	toFinish       chan *batch
+	free           chan *batch
 
-	segMu sync.Mutex               // held by those who replace segs
+	segMu sync.Mutex               // held while replacing segs
 	segs  atomic.Pointer[segments] // never empty once open
 
-	shows   shows        // when next has moved
-	handed  atomic.Int64 // every message below was given to the sink, which has returned
-	handing shows        // when handed has moved
+	onVisible   notifier     // notified when next advances
+	delivered   atomic.Int64 // the sink has returned for every message below this offset
+	onDelivered notifier     // notified when delivered advances
 
-	kept          atomic.Pointer[kept]                  // replaced by the goroutine that trims
-	readers       atomic.Pointer[func() []store.Reader] // nil: nobody is connected
-	space         room                                  // guarded by mu
-	nextExpiry    time.Time                             // when overdue segments may next be surveyed; only the trim goroutine uses it
-	segmentAnchor atomic.Pointer[kv.Anchor]             // of the last segment
-	nextRoom      time.Time                             // not before is there anything to gain on the disk; of the goroutine that trims, as the next one
-	toldFull      bool                                  // the log says that publishes are refused
-	tidied        struct {
+	kept    atomic.Pointer[keptState]             // only the trim goroutine replaces it
+	readers atomic.Pointer[func() []store.Reader] // Events.Readers, or nil
+	space   spaceState                            // guarded by mu
+	// The earliest time to scan overdue segments again. Only the trim goroutine uses it.
+	nextExpiry    time.Time
+	segmentAnchor atomic.Pointer[kv.Anchor] // detects the deletion of the last segment
+	// The earliest time to try to free disk space again. Only the trim goroutine uses it.
+	nextReclaim time.Time
+	// Whether the full disk has been logged. Only the trim goroutine uses it.
+	loggedFull bool
+	lastPrune  struct {
 		at   time.Time
 		took time.Duration
-	} // when kept was last gone through
+	} // time and duration of the last pruneKept
 
-	retains atomic.Bool // a retained message was published
+	sawRetained atomic.Bool // a retained message was published during this run
 
 	sink   atomic.Pointer[func([]store.Record)]
 	recent ring
@@ -95,21 +103,22 @@ type Store struct {
 	changeBufs sync.Pool // *[]byte
 	directBufs sync.Pool // *directBuf
 
-	failure failure
-	gate    gate // users of the view and of the sink
-	stop    chan struct{}
-	flushes chan struct{}
-	trims   chan struct{}
-	tasks   sync.WaitGroup // committer, finisher, keeper, and who trims
-	closeMu sync.Once
-	closeEr error // guarded by closeMu
+	failure   failure
+	gate      gate // counts the users of the view and the sink
+	stop      chan struct{}
+	flushes   chan struct{}
+	trims     chan struct{}
+	tasks     sync.WaitGroup // all background goroutines
+	closeOnce sync.Once
+	closeErr  error // set by closeOnce
 }
 
 var _ store.Store = (*Store)(nil)
 
 type closer interface{ Close() error }
 
-// Open opens the store in o.Dir, or makes it. It returns when the log has been checked and the view is up to date.
+// Open opens the store in o.Dir, creating it if necessary. It returns once the log has been checked
+// and the view is up to date.
 func Open(o Options) (*Store, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -121,7 +130,7 @@ func Open(o Options) (*Store, error) {
 		gate: gate{left: make(chan struct{}, 1)},
 		stop: make(chan struct{}), flushes: make(chan struct{}, 1), trims: make(chan struct{}, 1),
 	}
-	s.seldom = throttle.New(s.log, time.Second, time.Now)
+	s.limitedLog = throttle.New(s.log, time.Second, time.Now)
 	s.work.L, s.room.L = &s.mu, &s.mu
 	s.failure.done = make(chan struct{})
 	s.changeBufs.New = func() any { return new([]byte) }
@@ -137,7 +146,8 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
-// open brings everything up; on error it takes down what it brought up.
+// open recovers the log and starts the background goroutines. On error, it releases everything that
+// it has acquired.
 func (s *Store) open() (err error) {
 	fs := s.opts.FS
 	if err := kv.MakeDir(fs, s.logDir); err != nil {
@@ -145,11 +155,11 @@ func (s *Store) open() (err error) {
 	}
 	lock := fs.PathJoin(s.opts.Dir, "LOCK")
 	if s.lock, err = fs.Lock(lock); err != nil {
-		return fmt.Errorf("lock %s: %w; another process uses this directory: stop it, or choose another directory", lock, err)
+		return fmt.Errorf("lock %s: %w; another process is using this directory: stop it or choose another directory", lock, err)
 	}
 	defer func() {
 		if err != nil {
-			s.release() //nolint:errcheck // err is what led here
+			s.release() //nolint:errcheck // err is the original error
 		}
 	}()
 	if s.view, err = openView(s); err != nil {
@@ -161,7 +171,7 @@ func (s *Store) open() (err error) {
 	if err = s.openKept(); err != nil {
 		return err
 	}
-	s.handed.Store(s.next.Load())
+	s.delivered.Store(s.next.Load())
 	s.disk.measureLevel()
 	if err := s.openIndexes(); err != nil {
 		s.topics.close()
@@ -174,9 +184,9 @@ func (s *Store) open() (err error) {
 	s.tasks.Go(func() { s.watchFiles(anchors) })
 	s.tasks.Go(s.commit)
 	s.tasks.Go(s.finish)
-	s.tasks.Go(s.keep)
+	s.tasks.Go(s.housekeep)
 	if err = s.beginRun(); err == nil {
-		err = s.makeRoom() // what is full is full from the start
+		err = s.makeRoom() // detect a full disk before the first append
 	}
 	if err != nil {
 		s.stopTasks()
@@ -187,7 +197,7 @@ func (s *Store) open() (err error) {
 	return nil
 }
 
-// beginRun writes the record whose offset names this process's run.
+// beginRun writes the start record, whose offset identifies this run.
 func (s *Store) beginRun() error {
 	s.opened = s.tail.Load()
 	w := waiter{done: make(chan error, 1)}
@@ -197,13 +207,15 @@ func (s *Store) beginRun() error {
 	return <-w.done
 }
 
-// waiter is a Completion to wait for.
+// waiter is a store.Completion that sends its result to a channel.
 type waiter struct{ done chan error }
 
 // Appended implements store.Completion.
 func (w *waiter) Appended(_ uint64, _ store.Position, err error) { w.done <- err }
 
-// Start sets the sink, and who reads the store; see store.Store. The rest never happens: no other process shares the store, and FindRetained waits for all that was appended.
+// Start implements store.Store. It uses only Events.Records and Events.Readers. The other events
+// never occur, because no other node shares the store and FindRetained waits for all earlier
+// appends.
 func (s *Store) Start(e store.Events) {
 	if e.Records != nil {
 		s.sink.Store(&e.Records)
@@ -213,34 +225,35 @@ func (s *Store) Start(e store.Events) {
 	}
 }
 
-// Next is the end of what was handed to the sink; see store.Store. The log has one queue, 0.
+// Next implements store.Log. The embedded log has a single queue, 0.
 func (s *Store) Next(store.Queue) int64 { return s.next.Load() }
 
-// Watch returns where the next message goes at the earliest; see store.Store. Everything is handed to the sink, watched or not.
+// Watch implements store.Log. It only returns the next offset to be assigned, because the sink
+// receives all messages whether or not they are watched.
 func (s *Store) Watch(string) ([]store.Position, error) {
 	return []store.Position{{Offset: s.tail.Load()}}, nil
 }
 
-// Unwatch does nothing.
+// Unwatch does nothing, because the sink receives all messages.
 func (s *Store) Unwatch(string) {}
 
-// Queues is always queue 0; see store.Store.
+// Queues implements store.Log. It always returns queue 0.
 func (s *Store) Queues(string) []store.Queue { return []store.Queue{0} }
 
-// Spread implements store.Store: there is one queue.
+// Spread implements store.Log. It returns nil because there is only one queue.
 func (s *Store) Spread(store.Queue) []store.Queue { return nil }
 
-// Close waits for the appends under way, then releases everything. Idempotent.
+// Close waits for in-flight appends and then releases all resources. It is idempotent.
 func (s *Store) Close() error {
-	s.closeMu.Do(func() {
+	s.closeOnce.Do(func() {
 		s.stopTasks()
 		s.gate.close()
-		s.closeEr = s.release()
+		s.closeErr = s.release()
 	})
-	return s.closeEr
+	return s.closeErr
 }
 
-// stopTasks refuses new appends and waits for the goroutines to end.
+// stopTasks refuses new appends and waits for the background goroutines to exit.
 func (s *Store) stopTasks() {
 	s.mu.Lock()
 	if s.refuse == nil {
@@ -255,7 +268,8 @@ func (s *Store) stopTasks() {
 	s.topics.close()
 }
 
-// release gives back what open took. What the view has is flushed, so that the next Open has little to replay.
+// release closes the resources that open acquired. It flushes the view first, so that the next Open
+// has little to replay.
 func (s *Store) release() error {
 	var errs []error
 	if s.writer.file != nil {
@@ -266,7 +280,7 @@ func (s *Store) release() error {
 	}
 	if s.view != nil {
 		if s.failure.get() == nil && s.view.state.next == s.writer.durable.Load() {
-			errs = append(errs, s.view.settle())
+			errs = append(errs, s.view.markLogDurable())
 		}
 		if s.failure.get() == nil {
 			errs = append(errs, s.view.flush())

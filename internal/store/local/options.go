@@ -8,40 +8,78 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Options configures Open. Only Dir must be set.
+// Options configures Open. Only Dir is required.
 type Options struct {
-	Dir string // directory of the store; made when missing, used by one process at a time
-	FS  vfs.FS // all file access; nil: the operating system's
+	// Dir is the store's directory. It is created if it is missing, and only one process can use it
+	// at a time.
+	Dir string
+	// FS is used for all file access. The default is the operating system's file system.
+	FS vfs.FS
 
-	SegmentSize    int64         // bytes after which a new segment is begun; 0: 64 MiB, at most 2 GiB
-	RetentionTime  time.Duration // messages older than this may be dropped; 0: 72 h, negative: never
-	RetentionBytes int64         // segments above this total are dropped, the oldest first; 0: no limit
-	MaxRecord      int64         // bytes of one stored message or change; 0: 257 MiB, enough for the largest MQTT packet
-	RecentBytes    int64         // newest messages kept in memory for readers near the end; 0: 16 MiB, negative: none
+	// SegmentSize is the size in bytes at which a new segment is started. The default is 64 MiB and
+	// the maximum is 2 GiB.
+	SegmentSize int64
+	// RetentionTime is the age after which messages may be deleted. The default is 72 hours. A
+	// negative value disables deletion by age.
+	RetentionTime time.Duration
+	// RetentionBytes is the log size above which the oldest segments are deleted. 0 means no limit.
+	RetentionBytes int64
+	// MaxRecord is the maximum size in bytes of a stored message or change. The default, 257 MiB,
+	// fits the largest MQTT packet.
+	MaxRecord int64
+	// RecentBytes is the size of the in-memory cache of the newest messages. The default is 16 MiB.
+	// A negative value disables the cache.
+	RecentBytes int64
 
-	MaxIndexBytes   int64 // of the topic index on disk; 0: it only shrinks with the log, negative: there is none
-	IndexRunRecords int   // see index.Options.MemtableRecords
+	// MaxIndexBytes limits the size of the topic index on disk. With 0, the index shrinks only when
+	// the log does. A negative value disables the index.
+	MaxIndexBytes int64
+	// IndexRunRecords sets index.Options.MemtableRecords.
+	IndexRunRecords int
 
-	// LendBytes: a QoS 0 payload of up to so many bytes is not copied for the sink, which may use it and Record.Forward only until it returns. 0: the sink keeps what it likes.
+	// LendBytes is the size of the largest QoS 0 payload that is passed to the sink without being
+	// copied. The sink may use such a payload, and Record.Forward, only until it returns. With 0,
+	// every message is copied, so the sink may keep it.
 	LendBytes int
 
-	MaxRetained      int64         // retained messages below one first level; 0: no limit
-	MaxRetainedBytes int64         // of all retained messages; 0: no limit
-	RetainFor        time.Duration // retained messages end after this; 0: never
-	LeaveRetained    bool          // those that have expired are not removed: nobody asks for any
-	DropWills        bool          // a will ends when its client connects: nobody publishes any
-	NoWillGrace      bool          // a will is published even if a restart ended its connection
+	// MaxRetained limits the number of retained messages per first-level topic. 0 means no limit.
+	MaxRetained int64
+	// MaxRetainedBytes limits the total size of all retained messages. 0 means no limit.
+	MaxRetainedBytes int64
+	// RetainFor is the maximum lifetime of a retained message. 0 means no limit.
+	RetainFor time.Duration
+	// LeaveRetained disables the removal of expired retained messages. It is for a broker that does
+	// not serve retained messages.
+	LeaveRetained bool
+	// DropWills discards a stored will when its client reconnects. It is for a broker that does not
+	// publish wills.
+	DropWills bool
+	// NoWillGrace publishes a will even if its connection was ended by a broker restart.
+	NoWillGrace bool
 
-	DiskReserve   int64         // publishes are refused while less space is free; 0: 256 MiB, negative: no check
-	NoSync        bool          // acknowledge before the sync, which then happens every FlushInterval (ASYNC_FLUSH)
-	FlushInterval time.Duration // with NoSync: how much time's messages a power loss may cost; 0: 500 ms
-	CheckInterval time.Duration // how often retention and free space are looked at; 0: 1 s
+	// DiskReserve is the free space in bytes below which publishes are refused. The default is 256
+	// MiB. A negative value disables the check.
+	DiskReserve int64
+	// NoSync acknowledges appends before they are synced (ASYNC_FLUSH). The log is then synced
+	// every FlushInterval.
+	NoSync bool
+	// FlushInterval is the time between syncs with NoSync, and so bounds what a power loss can
+	// lose. The default is 500 ms.
+	FlushInterval time.Duration
+	// CheckInterval is how often retention and free space are checked. The default is 1 s.
+	CheckInterval time.Duration
 
-	BeforeWait func() // called before a publish blocks or reads the disk, perhaps with a lock held; see server.Server.BeforeWait
+	// BeforeWait is called before a publish blocks or reads from the disk, possibly with a lock
+	// held. See server.Server.BeforeWait.
+	BeforeWait func()
 
-	Logger *slog.Logger     // nil: nothing is logged
-	Clock  func() time.Time // the time by which what is stored ends; nil: Wall, but for jumps (clock.go)
-	Wall   func() time.Time // the machine's clock; nil: time.Now
+	// Logger may be nil to disable logging.
+	Logger *slog.Logger
+	// Clock overrides the store time, which decides when data expires. By default the store time
+	// follows Wall but ignores its jumps (clock.go).
+	Clock func() time.Time
+	// Wall is the system clock. The default is time.Now.
+	Wall func() time.Time
 }
 
 const (
@@ -49,10 +87,10 @@ const (
 	maxRecordLimit = 1 << 30
 )
 
-// withDefaults returns o with every default filled in, or what is wrong with it.
+// withDefaults validates o and returns it with the defaults filled in.
 func (o Options) withDefaults() (Options, error) {
 	if o.Dir == "" {
-		return o, fmt.Errorf("open store: Options.Dir is empty; name a directory for the log")
+		return o, fmt.Errorf("open store: Options.Dir is required")
 	}
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -65,10 +103,10 @@ func (o Options) withDefaults() (Options, error) {
 	setDefault(&o.FlushInterval, 500*time.Millisecond)
 	setDefault(&o.CheckInterval, time.Second)
 	if o.SegmentSize < 4096 || o.SegmentSize > maxSegmentSize {
-		return o, fmt.Errorf("open store: Options.SegmentSize is %d; allowed are 4096 to %d bytes", o.SegmentSize, int64(maxSegmentSize))
+		return o, fmt.Errorf("open store: Options.SegmentSize is %d; it must be between 4096 and %d bytes", o.SegmentSize, int64(maxSegmentSize))
 	}
 	if o.MaxRecord < 1024 || o.MaxRecord > maxRecordLimit {
-		return o, fmt.Errorf("open store: Options.MaxRecord is %d; allowed are 1024 to %d bytes", o.MaxRecord, int64(maxRecordLimit))
+		return o, fmt.Errorf("open store: Options.MaxRecord is %d; it must be between 1024 and %d bytes", o.MaxRecord, int64(maxRecordLimit))
 	}
 	if o.RetentionBytes < 0 || o.FlushInterval < 0 || o.CheckInterval < 0 {
 		return o, fmt.Errorf("open store: Options.RetentionBytes, FlushInterval and CheckInterval cannot be negative")

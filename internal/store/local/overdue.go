@@ -6,18 +6,19 @@ import (
 	"time"
 )
 
-// A message that is pending for a session outlives RetentionTime. When a segment is overdue, its
-// pending messages are copied to the view (kept.go) and the segment is deleted. Once the view holds
-// as much as it may, overdue segments stay in place. Pending messages that are overdue are deleted
-// only when the disk is so short that publishes would otherwise be refused.
+// A message that is pending for a session outlives RetentionTime. A segment whose records are all
+// older than that is called overdue. Its pending messages are copied to the view (kept.go), and
+// then it is deleted. Once the view has reached its limit for such messages, overdue segments stay
+// in place. Overdue pending messages are deleted only when disk space is so low that publishes
+// would otherwise be refused.
 
 // Reasons for deleting pending messages.
 const (
-	diskShort = "the disk is nearly full, and they are older than retentionTime"
-	overLimit = "the log is larger than retentionBytes"
+	reasonDiskFull  = "the disk is nearly full and the messages are older than retentionTime"
+	reasonSizeLimit = "the log is larger than retentionBytes"
 )
 
-// maxExpiredAtOnce is how many segments one pass over the sessions covers.
+// maxExpiredAtOnce is the maximum number of segments that one scan of the sessions covers.
 const maxExpiredAtOnce = 64
 
 // overdue lists the oldest segments whose records are all older than RetentionTime.
@@ -26,7 +27,7 @@ func (s *Store) overdue() segments {
 		return nil
 	}
 	segs, all, n := s.droppable(), *s.segs.Load(), 0
-	// A segment is created after the last record of the one before it.
+	// The creation time of a segment is an upper bound on the record times in the previous one.
 	for n < len(segs) && s.now()-all[n+1].created > s.opts.RetentionTime.Milliseconds() {
 		n++
 	}
@@ -34,7 +35,7 @@ func (s *Store) overdue() segments {
 }
 
 // expireSegments deletes overdue segments and keeps their pending messages. Finding those takes a
-// pass over all sessions, so it pauses between passes to use at most a twentieth of a core.
+// scan of all sessions, so it pauses between scans to use at most 5% of a core.
 func (s *Store) expireSegments() error {
 	segs := s.overdue()
 	began := time.Now()
@@ -42,13 +43,13 @@ func (s *Store) expireSegments() error {
 		return nil
 	}
 	segs = segs[:min(len(segs), maxExpiredAtOnce)]
-	lists, lowest, err := s.surveySegments(segs)
+	lists, lowest, err := s.findPending(segs)
 	s.nextExpiry = time.Now().Add(20 * time.Since(began))
 	if err != nil {
 		return err
 	}
 	for _, pending := range lists {
-		if pending.bytes > 0 && s.kept.Load().bytes+pending.bytes > s.disk.mayKeep() {
+		if pending.bytes > 0 && s.kept.Load().bytes+pending.bytes > s.disk.maxKeptBytes() {
 			s.nextExpiry = time.Now().Add(100 * time.Since(began))
 			return nil
 		}
@@ -59,19 +60,20 @@ func (s *Store) expireSegments() error {
 	return nil
 }
 
-// dropOverdue deletes pending messages that are older than RetentionTime, oldest first, until need
-// bytes are free or none is left. It returns the bytes that it freed.
+// dropOverdue deletes pending messages that are older than RetentionTime, oldest first, in order to
+// free need bytes. It returns the number of bytes freed, which may be less.
 func (s *Store) dropOverdue(need int64) (freed int64, err error) {
 	if s.opts.RetentionTime <= 0 {
 		return 0, nil
 	}
 	before, oldest := s.kept.Load().bytes, s.now()-s.opts.RetentionTime.Milliseconds()
-	err = s.dropKept(diskShort, func(h *header, k *kept) bool { return h.time < oldest && before-k.bytes < need })
+	err = s.dropKept(reasonDiskFull, func(h *header, k *keptState) bool { return h.time < oldest && before-k.bytes < need })
 	if err != nil {
 		return 0, err
 	}
 	k := s.kept.Load()
-	if freed = before - k.bytes; freed > 0 { // publishers are waiting, so Pebble must free the space now
+	// Publishers are waiting, so make Pebble free the space now.
+	if freed = before - k.bytes; freed > 0 {
 		if err := s.view.db.Compact(context.Background(), keptKey(0), keptKey(k.floor), false); err != nil {
 			return freed, fmt.Errorf("compact the view: %w", err)
 		}
@@ -81,17 +83,17 @@ func (s *Store) dropOverdue(need int64) (freed int64, err error) {
 	if len(segs) == 0 {
 		return 0, nil
 	}
-	lists, _, err := s.surveySegments(segs[:1])
+	lists, _, err := s.findPending(segs[:1])
 	if err != nil {
 		return 0, err
 	}
-	s.reportLoss(diskShort, lists[0].count)
+	s.reportLoss(reasonDiskFull, lists[0].count)
 	return segs[0].size.Load(), s.dropOldest(nil, 0)
 }
 
-// reportLoss logs and counts the deletion of n messages that sessions had not received.
+// reportLoss logs and counts the deletion of n messages that sessions had not yet received.
 func (s *Store) reportLoss(reason string, n int64) {
 	if n > 0 {
-		s.seldom.Warn("pending messages were deleted", "messages", n, "total", s.stats.lost.Add(n), "reason", reason)
+		s.limitedLog.Warn("pending messages were deleted", "messages", n, "total", s.stats.lost.Add(n), "reason", reason)
 	}
 }

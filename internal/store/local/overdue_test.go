@@ -17,9 +17,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Pending messages outlive the retention time, even more of them than the view may hold. They are
-// deleted, and counted, as soon as younger messages need their space.
-func TestOverdueMessagesGoWhenTheDiskIsShort(t *testing.T) {
+// Pending messages outlive the retention time, even if there are more than the view may hold. They
+// are deleted, and counted as lost, as soon as newer messages need their space.
+func TestOverdueMessagesAreDeletedWhenDiskIsFull(t *testing.T) {
 	const size = 20 << 10
 	disk, clock := crashfs.New(1), storetest.NewClock()
 	disk.Limit(24 << 20)
@@ -29,7 +29,7 @@ func TestOverdueMessagesGoWhenTheDiskIsShort(t *testing.T) {
 	})
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, s.Close()) }()
-	start := await(t, s, "asleep", "full")
+	start := subscribeOffline(t, s, "asleep", "full")
 	old := fill(t, s, 1, size)
 	clock.Advance(time.Hour)
 	testutil.Eventually(t, "the last segment is empty", func() bool { return lastSegmentIsEmpty(t, disk, s) })
@@ -41,7 +41,7 @@ func TestOverdueMessagesGoWhenTheDiskIsShort(t *testing.T) {
 
 	young := fill(t, s, 1, size)
 	if young < old*9/10 {
-		t.Errorf("%d messages fit on the empty disk, but only %d beside overdue ones", old, young)
+		t.Errorf("%d messages fit on the empty disk, but only %d once it held overdue messages", old, young)
 	}
 	left := 0
 	for from := start; from.Offset < s.Next(0); {
@@ -62,7 +62,7 @@ func lastSegmentIsEmpty(t *testing.T, disk *crashfs.FS, s *local.Store) bool {
 	return err == nil && base == s.Next(0)
 }
 
-// With room on the disk, overdue messages stay for as long as their session does.
+// While the disk has space, overdue messages are kept for as long as their session exists.
 func TestOverdueMessagesStayWithTheirSession(t *testing.T) {
 	const n = 100
 	disk, clock := crashfs.New(1), storetest.NewClock()
@@ -73,13 +73,13 @@ func TestOverdueMessagesStayWithTheirSession(t *testing.T) {
 	})
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, s.Close()) }()
-	start := await(t, s, "asleep", "t")
-	for range n { // four times what the view may hold
+	start := subscribeOffline(t, s, "asleep", "t")
+	for range n { // four times the view's limit
 		_, err := publish(s, &store.Message{Topic: "t", QoS: 1, Payload: make([]byte, 20<<10)})
 		testutil.Must(t, err)
 	}
 	clock.Advance(2 * time.Hour)
-	testutil.Eventually(t, "the view holds what it may", func() bool { return s.Stats().KeptBytes > 400<<10 })
+	testutil.Eventually(t, "the view reaches its limit", func() bool { return s.Stats().KeptBytes > 400<<10 })
 	if got := countFrom(t, s, start); got != n {
 		t.Errorf("%d of %d messages are left", got, n)
 	}
@@ -90,9 +90,9 @@ func TestOverdueMessagesStayWithTheirSession(t *testing.T) {
 	}
 }
 
-// A store whose files are gone stops acknowledging, and says why.
+// A store whose files have disappeared stops acknowledging messages and reports why.
 func TestDataDirectoryDisappears(t *testing.T) {
-	remove := func(dir string) error { // Pebble may be creating files in it
+	remove := func(dir string) error { // rename first; Pebble may be adding files
 		return errors.Join(os.Rename(dir, dir+".removed"), os.RemoveAll(dir+".removed"))
 	}
 	for name, damage := range map[string]func(dir string) error{
@@ -115,7 +115,7 @@ func TestDataDirectoryDisappears(t *testing.T) {
 				return err != nil
 			})
 			if !errors.Is(err, store.ErrFailed) || !strings.Contains(err.Error(), "was deleted, moved or replaced") {
-				t.Errorf("the error is %v", err)
+				t.Errorf("unexpected error: %v", err)
 			}
 		})
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// To find a record by its offset, the view has an entry for each block of 128 offsets with the file
-// position of every eighth record, or 0 if that offset does not exist:
+// The view has a sparse index from offsets to file positions. It has one entry per block of 128
+// offsets, which holds the position of every eighth record, or 0 if that offset does not exist:
 //
 //	[version 2][16 positions of 4 bytes, little endian]
 //
-// Version 1 (stored formats 1 and 2) has only the first position, followed by bytes that are ignored.
+// A version 1 entry (storage formats 1 and 2) has only the first position, followed by bytes that
+// are ignored.
 const (
 	blockShift = 7
 	blockMask  = 1<<blockShift - 1
@@ -24,14 +25,14 @@ const (
 	marksVersion = 2
 )
 
-// marks are the positions of one block.
+// marks holds the indexed file positions of one block of offsets.
 type marks struct {
 	block     int64
 	positions [(1 << blockShift) / markStride]uint32
 }
 
-// add notes the position of a record, and reports whether that completes the block. Records must be
-// added in order.
+// add records the file position of a record, and reports whether that completes the block. Records
+// must be added in order.
 func (m *marks) add(offset, pos int64) (complete bool) {
 	if block := offset >> blockShift; block != m.block {
 		*m = marks{block: block}
@@ -52,7 +53,7 @@ func (m *marks) encode() []byte {
 	return b
 }
 
-// parseMarks decodes an entry. One that it cannot read has no positions.
+// parseMarks decodes an index entry. An entry that it cannot decode yields no positions.
 func parseMarks(block int64, b []byte) marks {
 	m := marks{block: block}
 	n := 0
@@ -68,7 +69,8 @@ func parseMarks(block int64, b []byte) marks {
 	return m
 }
 
-// nearest returns the last marked record from base to offset, or the offset -1.
+// nearest returns the offset and file position of the last indexed record between base and offset,
+// inclusive. It returns the offset -1 if there is none.
 func (m *marks) nearest(base, offset int64) (near, pos int64) {
 	for i := len(m.positions) - 1; i >= 0; i-- {
 		near, pos = m.block<<blockShift+int64(i)*markStride, int64(m.positions[i])
@@ -79,7 +81,8 @@ func (m *marks) nearest(base, offset int64) (near, pos int64) {
 	return -1, 0
 }
 
-// findMarks returns the entry of the first or the last block from low to high that has one.
+// findMarks returns the first or the last index entry, as chosen by pick, among the blocks from low
+// to high.
 func (v *sessionView) findMarks(low, high int64, pick func(*pebble.Iterator) bool) (m marks, found bool, err error) {
 	if low > high {
 		return m, false, nil
@@ -117,9 +120,9 @@ func (s *Store) seek(r *scanner, offset int64) (err error) {
 	return r.seek(offset, near, pos)
 }
 
-// beyond returns the first offset after a damaged record that can be found again: the start of a
-// later block in the same segment, or else the start of the next segment.
-func (s *Store) beyond(r *scanner, bad int64) int64 {
+// nextReadableOffset returns the first offset after a corrupt record at which reading can resume.
+// That is the start of a later block in the same segment, or else the start of the next segment.
+func (s *Store) nextReadableOffset(r *scanner, bad int64) int64 {
 	end := r.end
 	if i := max(r.segs.find(bad), 0); i+1 < len(r.segs) {
 		end = r.segs[i+1].base

@@ -14,21 +14,22 @@ import (
 )
 
 const (
-	readDefault  = 64 << 10 // bytes returned when the caller does not say
-	readScanMin  = 4 << 20  // bytes looked at in one call, at least, before it returns with what it has
-	lookupWeight = 16 << 10 // what one index lookup counts for in those bytes
-	recordWeight = 64       // what a record costs beside its bytes
+	readDefault  = 64 << 10 // default for maxBytes
+	readScanMin  = 4 << 20  // minimum scan budget of one call, in bytes
+	lookupWeight = 16 << 10 // cost of one index lookup against the scan budget
+	recordWeight = 64       // per-record overhead that counts toward maxBytes
 )
 
 var scanBufs = sync.Pool{New: func() any { b := make([]byte, 0, scanChunk); return &b }}
 
-// newScanner returns a scanner of segs, up to end; release must follow.
+// newScanner returns a scanner that reads segs up to the offset end. The caller must release it.
 func (s *Store) newScanner(segs segments, end int64) scanner {
 	buf := scanBufs.Get().(*[]byte)
 	return scanner{fs: s.opts.FS, salt: s.salt, limit: maxRecordLimit, segs: segs, end: end, buf: (*buf)[:0]}
 }
 
-// release closes the scanner and gives its memory back, unless a large record has made it large.
+// release closes the scanner and returns its buffer to the pool, unless a large record has inflated
+// the buffer.
 func (r *scanner) release() {
 	r.close()
 	if buf := r.buf; cap(buf) <= 4*scanChunk {
@@ -36,11 +37,12 @@ func (r *scanner) release() {
 	}
 }
 
-// Read returns messages from a place on; see store.Store. Near the end it reads memory only.
+// Read implements store.Log. Near the end of the log, it reads from memory only.
 //
-// Damage is never passed over in silence: what stands before it is returned first, then the call that starts at it
-// returns store.ErrCorrupt, naming segment and byte, and as next the first offset behind the range that cannot be
-// read. A caller who goes on from there knows what it has lost.
+// Corruption is never skipped silently. Read first returns the records before the damage. The
+// following call returns store.ErrCorrupt with the segment and byte position, and sets next to the
+// first offset after the unreadable range. A caller that continues from there therefore knows which
+// offsets it has lost.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next int64, missed int64, err error) {
 	if !s.gate.enter() {
 		return nil, from.Offset, 0, store.ErrClosed
@@ -68,41 +70,43 @@ func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []
 		}
 		recs, next, err = s.readLog(segs, next, end, q, maxBytes)
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
-			continue // retention took a segment away meanwhile
+			continue // retention deleted the segment in the meantime
 		}
 		return recs, next, missed, err
 	}
 }
 
-// readLog is Read for the offsets that the segments have.
+// readLog implements Read for offsets that are still in the segments.
 func (s *Store) readLog(segs segments, from, end int64, q *store.Query, maxBytes int) ([]store.Record, int64, error) {
 	r := s.newReader(q, maxBytes)
 	r.scan = s.newScanner(segs, end)
 	next, err := r.run(s.topics.log, from, end, r.readRange)
 	r.scan.release()
 	if recs := r.records(); len(recs) > 0 {
-		return recs, next, nil // the next call meets the error again
+		return recs, next, nil // the next call will run into any error again
 	}
 	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		next = s.beyond(&r.scan, max(next, bad.offset))
-		s.seldom.Error("the log is damaged: records cannot be read", "segment", bad.path, "byte", bad.pos,
-			"from_offset", bad.offset, "to_offset", next, "what", bad.what)
+		next = s.nextReadableOffset(&r.scan, max(next, bad.offset))
+		s.limitedLog.Error("log is corrupt; failed to read a range of records", "segment", bad.path, "byte", bad.pos,
+			"from_offset", bad.offset, "to_offset", next, "what", bad.reason)
 		err = fmt.Errorf("read offsets %d to %d: %w", bad.offset, next, err)
 	}
 	return nil, next, err
 }
 
-// reader is the state of one Read.
+// reader holds the state of one call of Read.
 type reader struct {
 	s      *Store
 	q      *store.Query
-	left   int   // bytes that may still be returned
-	budget int64 // bytes that may still be looked at
+	left   int   // remaining size of the result, in bytes
+	budget int64 // remaining bytes that may be scanned
 	scan   scanner
 
-	recs   []store.Record  // read from files
-	out    []byte          // recs alias slabs like this one
-	recent []*store.Record // found in the ring, after recs; pointers, because a growing slice of records is costly
+	recs []store.Record // records read from files
+	out  []byte         // current slab for the bytes of recs
+	// recent holds the records found in the ring, which come after recs. It holds pointers because
+	// growing a slice of records is expensive.
+	recent []*store.Record
 }
 
 func (s *Store) newReader(q *store.Query, maxBytes int) reader {
@@ -126,8 +130,8 @@ func (r *reader) fits(size int) bool {
 	return recordWeight+size <= r.left || len(r.recs)+len(r.recent) == 0
 }
 
-// run calls read for the ranges that x selects until the result is full, and returns the offset to
-// go on from. read returns the same for its range.
+// run calls read for each range that the topic index x selects, until the result is full. It
+// returns the offset to continue from, and read does the same for its range.
 func (r *reader) run(x *index.Index, from, end int64, read func(index.Range) (int64, error)) (next int64, err error) {
 	for next = from; next < end && r.left > 0 && r.budget > 0; {
 		step := x.Find(0, next, end, r.q)
@@ -157,7 +161,8 @@ func (r *reader) readRange(part index.Range) (int64, error) {
 	switch {
 	case ok:
 		return r.readRecent(batches, part), nil
-	case len(r.recent) > 0: // the ring has moved on, and records must stay in order
+	// The ring has dropped this range in the meantime. Stop here to keep the records in order.
+	case len(r.recent) > 0:
 		return part.From, nil
 	}
 	return r.readSegments(part)
@@ -193,7 +198,8 @@ func (r *reader) readSegments(part index.Range) (next int64, err error) {
 	for next = part.From; next < part.To && r.budget > 0; {
 		h, err := r.scan.peek()
 		switch {
-		case errors.Is(err, io.EOF), err == nil && h.offset >= part.To: // the rest was lost before it was synced
+		// The remaining offsets were lost before they were synced.
+		case errors.Is(err, io.EOF), err == nil && h.offset >= part.To:
 			return part.To, nil
 		case err != nil:
 			return next, err
@@ -209,14 +215,15 @@ func (r *reader) readSegments(part index.Range) (next int64, err error) {
 	return next, nil
 }
 
-// readRecord adds the record at which the scanner stands to the result, if it is wanted.
+// readRecord adds the scanner's current record to the result if it matches the query.
 func (r *reader) readRecord(h *header) error {
 	body, shared, err := r.s.readBody(&r.scan, h)
 	if err != nil || h.kind != kindMessage || !r.wants(messageTopic(h, body)) {
 		return err
 	}
 	if !shared {
-		if cap(r.out)-len(r.out) < len(body) { // slabs grow, because most readers get a single message
+		// Start with a small slab and grow it, because most reads return a single message.
+		if cap(r.out)-len(r.out) < len(body) {
 			r.out = make([]byte, 0, max(len(body), min(slabSize, r.left, 4*cap(r.out))))
 		}
 		r.out = append(r.out, body...)
@@ -231,8 +238,8 @@ func (r *reader) readRecord(h *header) error {
 	return nil
 }
 
-// readBody returns the body of the record at which r stands. Unless it is shared, it is valid only
-// until r is used again.
+// readBody returns the body of the scanner's current record. Unless shared is true, the body is
+// valid only until r is used again.
 func (s *Store) readBody(r *scanner, h *header) (body []byte, shared bool, err error) {
 	if h.length >= largeRecord {
 		body, err = s.large.load(r, h)
@@ -242,7 +249,7 @@ func (s *Store) readBody(r *scanner, h *header) (body []byte, shared bool, err e
 	return body, false, err
 }
 
-// Get returns the record at p; see store.Store.
+// Get implements store.Log.
 func (s *Store) Get(p store.Position) (store.Record, error) {
 	if !s.gate.enter() {
 		return store.Record{}, store.ErrClosed
@@ -257,7 +264,7 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 					return rec, err
 				}
 			}
-			return store.Record{}, fmt.Errorf("offset %d: the oldest kept is %d: %w", p.Offset, segs[0].base, store.ErrExpired)
+			return store.Record{}, fmt.Errorf("offset %d: the log starts at %d: %w", p.Offset, segs[0].base, store.ErrExpired)
 		}
 		if p.Offset >= end {
 			return store.Record{}, fmt.Errorf("offset %d: the log ends at %d: %w", p.Offset, end, store.ErrExpired)
@@ -268,24 +275,24 @@ func (s *Store) Get(p store.Position) (store.Record, error) {
 			}
 			return rec, nil
 		}
-		rec, err := s.getSegment(segs, p.Offset, end)
+		rec, err := s.getFromSegment(segs, p.Offset, end)
 		if err != nil && errors.Is(err, fs.ErrNotExist) && (*s.segs.Load())[0] != segs[0] {
-			continue // retention took a segment away meanwhile
+			continue // retention deleted the segment in the meantime
 		}
 		return rec, err
 	}
 }
 
-// getSegment reads one record from its segment.
-func (s *Store) getSegment(segs segments, offset, end int64) (store.Record, error) {
+// getFromSegment reads a single record from its segment file.
+func (s *Store) getFromSegment(segs segments, offset, end int64) (store.Record, error) {
 	r := s.newScanner(segs, end)
 	defer r.release()
 	if err := s.seek(&r, offset); err != nil {
-		return store.Record{}, s.damaged(err)
+		return store.Record{}, s.logCorruption(err)
 	}
 	h, err := r.peek()
 	if err != nil {
-		return store.Record{}, s.damaged(err)
+		return store.Record{}, s.logCorruption(err)
 	}
 	if h.offset != offset {
 		return store.Record{}, fmt.Errorf("offset %d was lost before it was synced: %w", offset, store.ErrExpired)
@@ -295,22 +302,22 @@ func (s *Store) getSegment(segs segments, offset, end int64) (store.Record, erro
 	}
 	body, shared, err := s.readBody(&r, &h)
 	if err != nil {
-		return store.Record{}, s.damaged(err)
+		return store.Record{}, s.logCorruption(err)
 	}
 	if !shared {
 		body = slices.Clone(body)
 	}
 	p, err := parseMessage(&h, body)
 	if err != nil {
-		return store.Record{}, s.damaged(r.malformed(&h, err))
+		return store.Record{}, s.logCorruption(r.malformed(&h, err))
 	}
 	return p.rec, nil
 }
 
-// damaged logs corruption.
-func (s *Store) damaged(err error) error {
+// logCorruption logs err if it describes a corrupt record, and returns it.
+func (s *Store) logCorruption(err error) error {
 	if bad := (*corruption)(nil); errors.As(err, &bad) {
-		s.seldom.Error("the log is damaged: a record cannot be read", "segment", bad.path, "byte", bad.pos, "offset", bad.offset, "what", bad.what)
+		s.limitedLog.Error("log is corrupt; failed to read a record", "segment", bad.path, "byte", bad.pos, "offset", bad.offset, "what", bad.reason)
 	}
 	return err
 }

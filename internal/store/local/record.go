@@ -10,24 +10,28 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A record as it stands in a segment, little endian:
+// A record has the following layout in a segment. Integers are little endian.
 //
-//	+----------+----------+--------+-------+----------+--------+------+-------+-----------+
-//	| head CRC | body CRC | length |  lag  |  offset  |  time  | kind | flags | topic len |  body ...
-//	|    4     |    4     |   4    |   4   |    8     |   8    |  1   |   1   |     2     |  length bytes
-//	+----------+----------+--------+-------+----------+--------+------+-------+-----------+
+//	+----------+----------+--------+-----+--------+------+------+-------+-----------+--------+
+//	| head CRC | body CRC | length | lag | offset | time | kind | flags | topic len |  body  |
+//	|    4     |    4     |   4    |  4  |   8    |  8   |  1   |   1   |     2     | length |
+//	+----------+----------+--------+-----+--------+------+------+-------+-----------+--------+
 //
-// head CRC covers what follows it in the header, body CRC the body; both are CRC32C that start from the log's salt,
-// so that a payload cannot contain a record that would be taken for one of ours.
-// offset - lag is a promise made when the record was written: everything below that offset was durable by then. A
-// damaged record below such a promise is corruption; a damaged record above every promise is an unfinished write. Of a
-// batch only the first record makes one: the disk may keep the end of a batch and lose its beginning.
+// The head CRC covers the rest of the header, and the body CRC covers the body. Both are CRC32C
+// seeded with the log's random salt, so that bytes in a payload cannot be mistaken for a record.
 //
-// The body of a message, optional parts as flags say:
+// offset - lag is a sync watermark: every record below that offset was durable when this record was
+// written. Recovery uses it to classify a bad record. Below some watermark it is corruption, and
+// above all watermarks it is a torn write. Only the first record of a batch carries a watermark,
+// because the disk may persist the end of a batch and lose its beginning.
 //
-//	[origin 8][expires 8][forward len 4][client len 2, packet id 2] topic, forward, client, payload
+// The body of a message is as follows. The flags indicate which of the parts in brackets are
+// present.
 //
-// The message of a will has the will's number for a packet id (wills.go); it has 0 where a version before 9691f49 has written it.
+//	[origin 8][expires 8][forward len 4][client len 2, packet ID 2] topic forward client payload
+//
+// A will message stores the will's number in place of the packet ID (wills.go). Older versions
+// wrote 0 there.
 const (
 	recordHeader = 36
 	offLag       = 12
@@ -36,18 +40,18 @@ const (
 	offKind      = 32
 	offFlags     = 33
 	offTopicLen  = 34
-	maxFixed     = 8 + 8 + 4 + 4 // optional fixed parts of a message body
+	maxFixed     = 8 + 8 + 4 + 4 // total size of the optional fixed-size parts of a body
 
-	noPromise = math.MaxUint32 // a lag that promises nothing
+	noWatermark = math.MaxUint32 // the lag of a record without a sync watermark
 )
 
 // Kinds of records.
 const (
 	kindMessage byte = iota + 1
 	kindChange
-	kindStart        // the first record of every process that opens the log: its offset names the run
-	kindRetained     // a message of QoS 0, for the view only
-	kindRetainedOver // a retained message has expired
+	kindStart           // first record of each run; its offset identifies the run
+	kindRetained        // a retained QoS 0 message, which only updates the view
+	kindRetainedExpired // the expiry of a retained message
 )
 
 // Flags of a message.
@@ -58,7 +62,7 @@ const (
 	flagExpires byte = 0x10
 	flagForward byte = 0x20
 	flagClient  byte = 0x40
-	flagWill    byte = 0x80 // beside flagClient: of a will
+	flagWill    byte = 0x80 // the message is a will; set together with flagClient
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -75,10 +79,10 @@ type header struct {
 	topicLen uint16
 }
 
-// size is the number of bytes of the whole record.
+// size returns the size of the whole record in bytes.
 func (h *header) size() int64 { return recordHeader + int64(h.length) }
 
-// put writes h to the front of dst, which holds at least recordHeader bytes.
+// put encodes h at the start of dst, which must hold at least recordHeader bytes.
 func (h *header) put(dst []byte, salt uint32) {
 	le := binary.LittleEndian
 	le.PutUint32(dst[4:], h.bodyCRC)
@@ -91,7 +95,8 @@ func (h *header) put(dst []byte, salt uint32) {
 	le.PutUint32(dst, crc32.Update(salt, castagnoli, dst[4:recordHeader]))
 }
 
-// parseHeader decodes the header at the front of b; false when b is short or its checksum is wrong.
+// parseHeader decodes the header at the start of b. It returns false if b is too short or the
+// checksum does not match.
 func parseHeader(b []byte, salt uint32) (h header, ok bool) {
 	if len(b) < recordHeader {
 		return h, false
@@ -106,12 +111,12 @@ func parseHeader(b []byte, salt uint32) (h header, ok bool) {
 	return h, true
 }
 
-// bodyOK checks the body against the header.
+// bodyOK reports whether body has the length and checksum given in the header.
 func (h *header) bodyOK(body []byte, salt uint32) bool {
 	return uint32(len(body)) == h.length && crc32.Update(salt, castagnoli, body) == h.bodyCRC
 }
 
-// setLag changes the promise of an encoded record.
+// setLag updates the sync watermark and the header checksum of an encoded record.
 func setLag(rec []byte, lag uint32, salt uint32) {
 	binary.LittleEndian.PutUint32(rec[offLag:], lag)
 	binary.LittleEndian.PutUint32(rec, crc32.Update(salt, castagnoli, rec[4:recordHeader]))
@@ -126,15 +131,16 @@ func isZero(b []byte) bool {
 	return true
 }
 
-// messageForm is what is computed of a message before its offset is known, outside the lock.
-type messageForm struct {
+// messageLayout holds the parts of a message record that can be computed before its offset is
+// known, and therefore outside the lock.
+type messageLayout struct {
 	h     header
 	fixed [maxFixed]byte
-	n     int // bytes used of fixed
+	n     int // bytes of fixed that are in use
 }
 
-// formMessage lays out m.
-func formMessage(m *store.Message) (f messageForm) {
+// layOutMessage computes the header and the fixed-size parts of the record for m.
+func layOutMessage(m *store.Message) (f messageLayout) {
 	le := binary.LittleEndian
 	flags := m.QoS & flagQoS
 	if m.Retain {
@@ -169,12 +175,12 @@ func formMessage(m *store.Message) (f messageForm) {
 	if m.QoS == 0 {
 		kind = kindRetained
 	}
-	f.h = header{length: uint32(length), lag: noPromise, kind: kind, flags: flags, topicLen: uint16(len(m.Topic))}
+	f.h = header{length: uint32(length), lag: noWatermark, kind: kind, flags: flags, topicLen: uint16(len(m.Topic))}
 	return f
 }
 
-// write encodes m, whose form f is, to dst, and returns the record that aliases dst.
-func (f *messageForm) write(dst []byte, m *store.Message, salt uint32) store.Record {
+// write encodes m, whose layout is f, into dst. It returns a record that aliases dst.
+func (f *messageLayout) write(dst []byte, m *store.Message, salt uint32) store.Record {
 	n := recordHeader + copy(dst[recordHeader:], f.fixed[:f.n])
 	t := n
 	n += copy(dst[n:], m.Topic)
@@ -187,19 +193,19 @@ func (f *messageForm) write(dst []byte, m *store.Message, salt uint32) store.Rec
 	f.h.bodyCRC = crc32.Update(salt, castagnoli, dst[recordHeader:n])
 	f.h.put(dst, salt)
 	return store.Record{
-		Position: store.Position{Offset: f.h.offset}, Topic: text(dst[t:w]), Payload: dst[p:n:n],
+		Position: store.Position{Offset: f.h.offset}, Topic: unsafeString(dst[t:w]), Payload: dst[p:n:n],
 		QoS: m.QoS, Retain: m.Retain, Origin: m.Origin, Expires: m.Expires, Forward: dst[w:c:c],
 	}
 }
 
-// messageParts is a decoded message body; it aliases the body.
+// messageParts is a decoded message body. It aliases the encoded body.
 type messageParts struct {
 	rec      store.Record
 	client   string
 	packetID uint16
 }
 
-// parseMessage decodes a body whose checksum was right. The result aliases body.
+// parseMessage decodes a body whose checksum has been verified. The result aliases body.
 func parseMessage(h *header, body []byte) (p messageParts, err error) {
 	le := binary.LittleEndian
 	b := body
@@ -228,16 +234,17 @@ func parseMessage(h *header, body []byte) (p messageParts, err error) {
 		client, p.packetID = int(le.Uint16(v)), le.Uint16(v[2:])
 	}
 	if err != nil || int(h.topicLen)+forward+client > len(b) {
-		return p, fmt.Errorf("message at offset %d: its parts exceed its body of %d bytes: %w", h.offset, len(body), store.ErrCorrupt)
+		return p, fmt.Errorf("message at offset %d: field lengths exceed the body of %d bytes: %w", h.offset, len(body), store.ErrCorrupt)
 	}
-	p.rec.Topic = text(take(int(h.topicLen)))
+	p.rec.Topic = unsafeString(take(int(h.topicLen)))
 	p.rec.Forward = take(forward)
-	p.client = text(take(client))
+	p.client = unsafeString(take(client))
 	p.rec.Payload = b[:len(b):len(b)]
 	return p, nil
 }
 
-// messageTopic returns the topic of a message body without decoding the rest; it aliases body.
+// messageTopic returns the topic of a message body without decoding the rest. The result aliases
+// body.
 func messageTopic(h *header, body []byte) string {
 	n := 0
 	for _, part := range [...]struct {
@@ -252,13 +259,14 @@ func messageTopic(h *header, body []byte) string {
 	if end > len(body) {
 		return ""
 	}
-	return text(body[n:end])
+	return unsafeString(body[n:end])
 }
 
 var zeros [16]byte
 
-// text views b as a string. b must never change: it is part of a record.
-func text(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
+// unsafeString returns b as a string without copying it. b must never change, which holds for the
+// bytes of a record.
+func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }
 
-// raw views s as bytes, to be read only.
-func raw(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
+// unsafeBytes returns the bytes of s without copying them. They must not be modified.
+func unsafeBytes(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }

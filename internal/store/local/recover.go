@@ -13,15 +13,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Opening a log:
+// Recovery has four steps:
 //
-//  1. Read every segment's header: they must name one salt and each the one before.
-//  2. Read the last segment in full. It ends at the first record that is not valid. If a valid record behind that
-//     place promises that the place was synced (record.go), or the view knows of records behind it that were synced,
-//     then this is no unfinished write but damage, and Open refuses.
-//  3. Write the end again: what the last sync may not have reached is only in the kernel's cache, and the cache may
-//     hold what a failed sync has lost. The rest of the file becomes zeros.
-//  4. Replay what the view does not reflect. Damage there refuses as well; damage before it is found by Read.
+//  1. Read the header of every segment. All must have the same salt, and each must refer to its
+//     predecessor.
+//  2. Read the last segment in full. The log ends at the first invalid record. However, if a later
+//     valid record has a sync watermark above it (record.go), or the view knows of synced records
+//     after it, then it is corruption rather than a torn write, and Open fails.
+//  3. Rewrite the end of the log and zero the rest of the file. Records after the last known sync
+//     may exist only in the page cache, which can even hold data that a failed sync has lost.
+//  4. Replay the records that the view does not reflect yet. Corruption among them also makes Open
+//     fail. Corruption in earlier records is detected by Read.
 
 // recover loads the log and makes it ready for writing.
 func (s *Store) recover() error {
@@ -36,7 +38,8 @@ func (s *Store) recover() error {
 	if len(list) == 0 {
 		return s.create()
 	}
-	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil { // a crash may have come between a segment and its entry
+	// A crash may have left a segment whose directory entry is not yet durable.
+	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
 		return err
 	}
 	s.salt = list[0].salt
@@ -58,12 +61,12 @@ func (s *Store) recover() error {
 	s.writer.durable.Store(t.offset)
 	s.writer.end = t.offset
 	if err := s.replay(list, t.offset); err != nil {
-		return fmt.Errorf("%w; restore the directory from a backup, or take the newest part of the log away: move this segment and all later ones elsewhere", err)
+		return fmt.Errorf("%w; restore the directory from a backup, or discard the newest part of the log by moving this segment and all later ones elsewhere", err)
 	}
 	end := t.offset
 	if ahead := s.view.state.next; ahead > end {
-		s.log.Warn("the log ends before what was acknowledged", "lost", ahead-end, "from_offset", end,
-			"hint", "it had not been synced: flushDiskType=SYNC_FLUSH keeps it over a power loss")
+		s.log.Warn("acknowledged records are missing from the end of the log", "lost", ahead-end, "from_offset", end,
+			"hint", "they had not been synced; flushDiskType=SYNC_FLUSH protects against a power loss")
 		if err := s.writer.close(); err != nil {
 			return err
 		}
@@ -79,21 +82,22 @@ func (s *Store) recover() error {
 	return nil
 }
 
-// create begins an empty log.
+// create starts an empty log.
 func (s *Store) create() error {
 	if n := s.view.state.next; n > 0 {
-		return fmt.Errorf("%s has no segments, but its view reflects %d records: segments are missing; restore them, or remove the whole directory to begin anew: %w",
+		return fmt.Errorf("%s has no segments, but its view reflects %d records; restore the missing segments, or remove the whole directory to start over: %w",
 			s.logDir, n, store.ErrCorrupt)
 	}
 	var salt [4]byte
 	if _, err := rand.Read(salt[:]); err != nil {
-		return fmt.Errorf("choose a salt: %w", err)
+		return fmt.Errorf("generate a salt: %w", err)
 	}
 	s.salt = binary.LittleEndian.Uint32(salt[:])
 	return s.beginSegment(0, 0)
 }
 
-// loadSegments reads the headers. The last segment may be one whose creation was cut short: it is removed.
+// loadSegments reads and cross-checks the segment headers. It removes the last segment if a crash
+// interrupted its creation.
 func (s *Store) loadSegments(bases []int64) (segments, error) {
 	var list segments
 	for i, base := range bases {
@@ -105,7 +109,7 @@ func (s *Store) loadSegments(bases []int64) (segments, error) {
 				return nil, emptyErr
 			}
 			if empty {
-				s.log.Info("removed a segment that a crash left unfinished", "segment", path)
+				s.log.Info("removed an incomplete segment left by a crash", "segment", path)
 				return list, s.removeSegment(path)
 			}
 		}
@@ -118,10 +122,10 @@ func (s *Store) loadSegments(bases []int64) (segments, error) {
 		if i > 0 {
 			prev := list[i-1]
 			if seg.salt != prev.salt {
-				return nil, fmt.Errorf("segment %s belongs to another log than %s: %w", path, prev.path, store.ErrCorrupt)
+				return nil, fmt.Errorf("segments %s and %s belong to different logs: %w", path, prev.path, store.ErrCorrupt)
 			}
 			if seg.prevBase != prev.base || seg.prevEnd < prev.base || seg.prevEnd > base {
-				return nil, fmt.Errorf("segment %s is missing: %s follows it, but the one before that is %s; restore it: %w",
+				return nil, fmt.Errorf("segment %s is missing: it should precede %s, but the preceding file is %s; restore it: %w",
 					s.opts.FS.PathJoin(s.logDir, segmentName(seg.prevBase)), path, prev.path, store.ErrCorrupt)
 			}
 		}
@@ -130,13 +134,14 @@ func (s *Store) loadSegments(bases []int64) (segments, error) {
 	return list, nil
 }
 
-// neverWritten says that no record was ever written to the file: nothing stands behind its header.
+// neverWritten reports whether no record was ever written to a segment file, which means that only
+// zeros follow its header.
 func (s *Store) neverWritten(path string) (bool, error) {
 	f, err := s.opts.FS.Open(path)
 	if err != nil {
 		return false, fmt.Errorf("open segment %s: %w", path, err)
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() //nolint:errcheck // read-only
 	buf := make([]byte, scanChunk)
 	for pos := int64(segmentHeader); ; pos += int64(len(buf)) {
 		n, err := f.ReadAt(buf, pos)
@@ -159,17 +164,17 @@ func (s *Store) removeSegment(path string) error {
 	return kv.SyncDir(s.opts.FS, s.logDir)
 }
 
-// logTail is where the log ends.
+// logTail describes the end of the log.
 type logTail struct {
-	offset int64 // of the next record
-	pos    int64 // where it will stand
-	sure   int64 // everything before this position was synced; 0: not even the header
-	size   int64 // of the file
-	time   int64 // of the last record, or of the segment when it has none
-	why    error // what is there instead of a record; nil: nothing
+	offset  int64 // offset of the next record
+	pos     int64 // file position of the next record
+	synced  int64 // the file is known to be synced up to this position; may be 0
+	size    int64 // size of the file
+	time    int64 // time of the last record, or the segment's creation time if it is empty
+	invalid error // why the data at pos is invalid, or nil if there is no data
 }
 
-// readTail reads the whole of the last segment.
+// readTail reads the entire last segment to find the end of the log.
 func (s *Store) readTail(last *segment) (t logTail, err error) {
 	r := scanner{fs: s.opts.FS, salt: s.salt, limit: maxRecordLimit, segs: segments{last}, end: math.MaxInt64}
 	defer r.close()
@@ -181,7 +186,7 @@ func (s *Store) readTail(last *segment) (t logTail, err error) {
 		at := r.pos
 		h, _, err := r.next()
 		if bad := (*corruption)(nil); errors.As(err, &bad) {
-			t.why = err
+			t.invalid = err
 			break
 		}
 		if err != nil {
@@ -189,18 +194,19 @@ func (s *Store) readTail(last *segment) (t logTail, err error) {
 		}
 		t.time = h.time
 		if h.lag == 0 {
-			t.sure = at
+			t.synced = at
 		}
 	}
 	t.offset, t.pos = r.offset, r.pos
-	if t.why == nil {
+	if t.invalid == nil {
 		return t, nil
 	}
-	return t, s.judgeTail(last, &r, &t)
+	return t, s.validateTail(last, &r, &t)
 }
 
-// judgeTail decides whether the log may end at t: an error when what stands there was once durable.
-func (s *Store) judgeTail(last *segment, r *scanner, t *logTail) error {
+// validateTail checks that the log may be truncated at t. It returns an error if the invalid data
+// there had been synced, because that means corruption rather than a torn write.
+func (s *Store) validateTail(last *segment, r *scanner, t *logTail) error {
 	rest := make([]byte, t.size-t.pos)
 	n, err := r.file.ReadAt(rest, t.pos)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -208,20 +214,21 @@ func (s *Store) judgeTail(last *segment, r *scanner, t *logTail) error {
 	}
 	rest = rest[:n]
 	if isZero(rest) {
-		t.why = nil
+		t.invalid = nil
 		return nil
 	}
-	if at := findPromise(rest, t.offset, s.salt); at >= 0 {
-		return fmt.Errorf("%w; a record at byte %d was written after this one had been synced, so it is damage and not an unfinished write; "+
-			"restore the file from a backup, or give up the records from offset %d on by moving the file elsewhere", t.why, t.pos+int64(at), last.base)
+	if at := findWatermarkAbove(rest, t.offset, s.salt); at >= 0 {
+		return fmt.Errorf("%w; the record at byte %d was written after this one was synced, so this is corruption and not a torn write; "+
+			"restore the file from a backup, or discard the records from offset %d on by moving the file elsewhere", t.invalid, t.pos+int64(at), last.base)
 	}
-	s.log.Warn("the log ends with an unfinished write, which was not acknowledged",
-		"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", len(bytes.TrimRight(rest, "\x00")), "why", t.why)
+	s.log.Warn("discarding an incomplete, unacknowledged write at the end of the log",
+		"segment", last.path, "byte", t.pos, "offset", t.offset, "bytes", len(bytes.TrimRight(rest, "\x00")), "why", t.invalid)
 	return nil
 }
 
-// findPromise looks for a valid record in b that says that the record at offset was synced.
-func findPromise(b []byte, offset int64, salt uint32) int {
+// findWatermarkAbove searches b for a valid record whose sync watermark shows that the record at
+// offset had been synced. It returns the record's index in b, or -1.
+func findWatermarkAbove(b []byte, offset int64, salt uint32) int {
 	le := binary.LittleEndian
 	for i := 1; i+recordHeader <= len(b); i++ {
 		if o := int64(le.Uint64(b[i+offOffset:])); o <= offset || o > offset+math.MaxUint32 {
@@ -238,25 +245,26 @@ func findPromise(b []byte, offset int64, salt uint32) int {
 	return -1
 }
 
-// checkView compares what the view knows with what the log has.
+// checkView verifies that the view is consistent with the start and the end of the log.
 func (s *Store) checkView(first, last *segment, t logTail) error {
 	v := &s.view.state
 	if t.offset < v.durable {
-		return fmt.Errorf("segment %s ends at byte %d, offset %d, but %d was synced: its end, or what followed it, is missing; restore the files from a backup: %w",
+		return fmt.Errorf("segment %s ends at byte %d, offset %d, but the log was synced up to offset %d, so its end or a later segment is missing; restore the files from a backup: %w",
 			last.path, t.pos, t.offset, v.durable, store.ErrCorrupt)
 	}
 	if first.base > s.view.first {
-		return fmt.Errorf("segment %s is missing: the log begins with %s, at offset %d, and nothing from offset %d on has expired; restore it: %w",
+		return fmt.Errorf("segment %s is missing: the log starts with %s at offset %d, but retention has not deleted anything from offset %d on; restore it: %w",
 			s.opts.FS.PathJoin(s.logDir, segmentName(s.view.first)), first.path, first.base, s.view.first, store.ErrCorrupt)
 	}
 	if v.next < first.base {
-		return fmt.Errorf("the view of the log ends at offset %d and the oldest segment, %s, begins at %d: the sessions in between are lost; restore the directory \"view\" from a backup: %w",
+		return fmt.Errorf("the view ends at offset %d, but the oldest segment, %s, starts at %d, so the session changes in between are lost; restore the directory \"view\" from a backup: %w",
 			v.next, first.path, first.base, store.ErrCorrupt)
 	}
 	return nil
 }
 
-// repairTail makes the end of the log what was read of it, on the disk too, and opens it for writing.
+// repairTail rewrites and syncs the end of the last segment, so that the disk holds exactly the
+// valid records followed by zeros. It leaves the segment open for writing.
 func (s *Store) repairTail(last *segment, t logTail) error {
 	f, err := s.opts.FS.OpenReadWrite(last.path, writeCategory)
 	if err != nil {
@@ -264,7 +272,7 @@ func (s *Store) repairTail(last *segment, t logTail) error {
 	}
 	s.writer.segment, s.writer.file = last, f
 	buf := make([]byte, scanChunk)
-	for pos := t.sure; pos < t.size; {
+	for pos := t.synced; pos < t.size; {
 		b := buf[:min(int64(len(buf)), t.size-pos)]
 		if _, err := f.ReadAt(b, pos); err != nil && !errors.Is(err, io.EOF) {
 			return fmt.Errorf("read segment %s at byte %d: %w", last.path, pos, err)
@@ -285,11 +293,12 @@ func (s *Store) repairTail(last *segment, t logTail) error {
 	return nil
 }
 
-// replayChunk is how many records one transaction of a replay applies.
+// replayChunk is the number of records that a replay applies per transaction.
 const replayChunk = 4096
 
-// replay brings the view up to end. It starts a little earlier, at the beginning of a block, for
-// its positions.
+// replay applies the log to the view, up to the offset end. It starts at the beginning of an index
+// block, slightly earlier than the view needs, in order to collect the file positions of that
+// block.
 func (s *Store) replay(list segments, end int64) error {
 	v := s.view
 	from := max(min(v.state.next, end)&^blockMask, list[0].base)
@@ -311,7 +320,8 @@ func (s *Store) replay(list segments, end int64) error {
 		if err != nil {
 			return err
 		}
-		if n == replayChunk || h.kind == kindStart { // start may apply in steps: only its own
+		// A start record may be committed in several steps, so commit the earlier records first.
+		if n == replayChunk || h.kind == kindStart {
 			if err := t.commit(max(h.offset, v.state.next), v.state.durable); err != nil {
 				return err
 			}

@@ -12,11 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The data of the first released version (48117b1) open as they are, also after a crash. They were written at 1,700,000,000 s, and after a restart 10 s later:
+// A data directory of the first release (48117b1) opens without migration, even after a crash. The
+// sample was written at Unix time 1,700,000,000, and after a restart 10 seconds later. It contains:
 //
-//   - a/1, a/2 (retained) and a/3; the will of c2, which ended that will;
-//   - c1 with a will that is due after 60 s, and a subscription to a/#; c3 in the group g;
-//   - c4 with a will, connected when the process was killed.
+//   - the messages a/1, a/2 (retained) and a/3, and the published will of c2;
+//   - c1, with a subscription to a/# and a will that is due after 60 seconds;
+//   - c3, a member of the group g;
+//   - c4, which has a will and was connected when the process was killed.
 func TestReleasedDataOpen(t *testing.T) {
 	dir := t.TempDir()
 	testutil.Must(t, os.CopyFS(dir, os.DirFS("testdata/released")))
@@ -53,17 +55,18 @@ func TestReleasedDataOpen(t *testing.T) {
 		return clients
 	}
 	if soon, later := wills(0), wills(time.Minute); fmt.Sprint(soon, later) != "[c4] [c4 c1]" {
-		t.Errorf("wills of %v are to be published, and of %v a minute later", soon, later)
+		t.Errorf("the wills of %v are due now, and those of %v a minute later", soon, later)
 	}
 }
 
-// A data directory of 04ad1fd (format 2) has Bloom filters and no topic index. It holds 400 messages
-// with their number as the payload, to fleet/N/telemetry for N = number%10, except that numbers 50, 150,
-// 250 and 350 went to fleet/7/cmd. The session "device" subscribed to +/7/cmd before them.
+// A data directory in format 2 (04ad1fd) has Bloom filters and no topic index. The sample holds 400
+// messages whose payload is their number. They were published to fleet/N/telemetry with N =
+// number%10, except for numbers 50, 150, 250 and 350, which were published to fleet/7/cmd. The
+// session "device" subscribed to +/7/cmd beforehand.
 func TestFormat2Opens(t *testing.T) {
 	dir := t.TempDir()
 	testutil.Must(t, os.CopyFS(dir, os.DirFS("testdata/format2")))
-	for range 2 { // the second time with an index
+	for range 2 { // the second pass uses the index
 		s, err := local.Open(local.Options{Dir: dir, RetentionTime: -1, DiskReserve: -1, Clock: func() time.Time { return time.UnixMilli(1_700_000_020_000) }})
 		testutil.Must(t, err)
 		device, err := s.Load("device")
@@ -78,7 +81,7 @@ func TestFormat2Opens(t *testing.T) {
 			got = append(got, string(rec.Payload))
 		}
 		if all := readMatching(t, s, 0, "fleet/#", "#"); fmt.Sprint(got) != "[50 150 250 350]" || len(all) != 400 {
-			t.Errorf("the session gets %v, of %d messages", got, len(all))
+			t.Errorf("the session receives %v out of %d messages", got, len(all))
 		}
 		testutil.Must(t, s.Close())
 	}

@@ -16,21 +16,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Retained messages are a part of the view: for each topic the record that was retained last, whole, so that it
-// outlives the segment it came in. A message of QoS 1 or 2 is its own record; one of QoS 0, which is not in the log, is
-// written beside its way to the sink as kindRetained. retaindb.FindRetained finds them.
+// retainedKey returns the view key of a topic's retained message.
+//
+// The view holds a full copy of the last retained record of each topic, so the message outlives its
+// segment. A QoS 1 or 2 message is in the log anyway. A QoS 0 message normally is not, so a
+// retained one is written as a kindRetained record, independently of its delivery.
+// retaindb.FindRetained searches the retained messages.
 
 func retainedKey(name string) []byte { return retaindb.TopicKey(keyRetained, name) }
 
-func retainingKey(first string) []byte { return append([]byte{keyRetaining}, first...) }
+func retainedCountKey(first string) []byte { return append([]byte{keyRetainedCount}, first...) }
 
-// retain applies a record whose message becomes the retained one of its topic, or ends it when it is empty [MQTT-3.3.1-5] [MQTT-3.3.1-6].
+// retain makes a record the retained message of its topic or, if its payload is empty, deletes the
+// retained message [MQTT-3.3.1-5] [MQTT-3.3.1-6].
 func (t *txn) retain(h *header, body []byte) error {
 	p, err := parseMessage(h, body)
 	if err != nil {
 		return err
 	}
-	if err := t.endRetained(p.rec.Topic, -1); err != nil || len(p.rec.Payload) == 0 {
+	if err := t.deleteRetained(p.rec.Topic, -1); err != nil || len(p.rec.Payload) == 0 {
 		return err
 	}
 	value := make([]byte, recordHeader+len(body))
@@ -39,14 +43,15 @@ func (t *txn) retain(h *header, body []byte) error {
 	if err := t.Set(retainedKey(p.rec.Topic), value); err != nil {
 		return err
 	}
-	if err := t.Set(view.NumberKey(keyRetainedAt, h.offset, ""), raw(p.rec.Topic)); err != nil {
+	if err := t.Set(view.NumberKey(keyRetainedAt, h.offset, ""), unsafeBytes(p.rec.Topic)); err != nil {
 		return err
 	}
 	return t.countRetained(p.rec.Topic, 1, int64(len(value)))
 }
 
-// endRetained removes the retained message of a topic; with offset not negative only when it is the one that stands there.
-func (t *txn) endRetained(name string, offset int64) error {
+// deleteRetained deletes the retained message of a topic. If offset is not negative, it does so
+// only if the message has that offset.
+func (t *txn) deleteRetained(name string, offset int64) error {
 	value, err := t.Get(retainedKey(name))
 	if err != nil || value == nil {
 		return err
@@ -71,27 +76,28 @@ func (t *txn) endRetained(name string, offset int64) error {
 func (t *txn) countRetained(name string, n, size int64) error {
 	t.state.retained += n
 	t.state.retainedBytes += size
-	return t.Count(retainingKey(topic.First(name)), n)
+	return t.Count(retainedCountKey(topic.First(name)), n)
 }
 
-// retainedOver applies the end of a retained message that has expired. The body is its offset and its topic.
-func (t *txn) retainedOver(h *header, body []byte) error {
+// expireRetained applies a kindRetainedExpired record, whose body is the offset and topic of the
+// expired message.
+func (t *txn) expireRetained(h *header, body []byte) error {
 	d := view.Decoder{B: body}
 	offset, name := d.Int(), d.String()
 	if d.Err != nil {
 		return fmt.Errorf("offset %d: %w: %w", h.offset, d.Err, store.ErrCorrupt)
 	}
-	return t.endRetained(name, offset)
+	return t.deleteRetained(name, offset)
 }
 
-// RoomToRetain says why m is to be appended without Retain; see store.Store. What is on its way to the view is not counted yet, so the limits
-// may be exceeded by what publishers have under way at one moment.
+// RoomToRetain implements store.Retained. Messages that have not reached the view yet are not
+// counted, so the limits can be exceeded by the messages that are in flight.
 func (s *Store) RoomToRetain(m *store.Message) error {
 	switch {
 	case len(m.Payload) == 0:
 		return nil
-	case m.QoS == 0: // the others are refused altogether
-		if err := s.roomOnDisk(recordSize(m)); err != nil {
+	case m.QoS == 0: // At QoS 1 and 2, a full disk rejects the whole publish instead.
+		if err := s.awaitDiskSpace(recordSize(m)); err != nil {
 			return err
 		}
 	}
@@ -104,25 +110,26 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 		return nil
 	}
 	s.opts.BeforeWait()
-	err := q.Fits(s.view.db, retainedKey(m.Topic), retainingKey(topic.First(m.Topic)), recordSize(m), s.view.retainedBytes.Load())
+	err := q.Fits(s.view.db, retainedKey(m.Topic), retainedCountKey(topic.First(m.Topic)), recordSize(m), s.view.retainedBytes.Load())
 	if err != nil && !errors.Is(err, store.ErrQuota) {
-		return s.fail("read what is retained", err)
+		return s.fail("read retained messages", err)
 	}
 	return err
 }
 
-// MayRetain is false when there is no retained message; see store.Store. Once one was published it stays true.
-func (s *Store) MayRetain() bool { return s.retains.Load() || s.view.retained.Load() > 0 }
+// MayHaveRetained implements store.Retained. Once a retained message has been published, it stays
+// true for the rest of the run.
+func (s *Store) MayRetain() bool { return s.sawRetained.Load() || s.view.retained.Load() > 0 }
 
-// hasExpired reports whether the retained message rec, which has the header h, is over at now.
+// hasExpired reports whether the retained message rec, whose header is h, has expired at now.
 func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {
 	return retaindb.HasExpired(rec, h.time, now, s.opts.RetainFor.Milliseconds())
 }
 
-// FindRetained returns retained messages that filter matches; see store.Store.
+// FindRetained implements store.Retained.
 func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes int) ([]store.Record, string, error) {
 	for _, p := range at {
-		if err := s.shownUpTo(p.Offset); err != nil {
+		if err := s.awaitVisible(p.Offset); err != nil {
 			return nil, after, err
 		}
 	}
@@ -140,13 +147,14 @@ func (s *Store) FindRetained(filter, after string, at []store.Position, maxBytes
 			return false, errStored
 		}
 		if *rec = p.rec; rec.QoS == 0 {
-			rec.Offset = -1 // the log does not deliver it
+			rec.Offset = -1 // QoS 0 messages are delivered without an offset
 		}
 		return true, nil
 	})
 }
 
-// storedRecord is the record in a copy of value.
+// storedRecord decodes and verifies a record that is stored in the view. The result does not alias
+// value.
 func (s *Store) storedRecord(value []byte) (rec store.Record, err error) {
 	value = bytes.Clone(value)
 	h, p, err := s.parseStored(value)
@@ -156,9 +164,10 @@ func (s *Store) storedRecord(value []byte) (rec store.Record, err error) {
 	return p.rec, err
 }
 
-var errStored = fmt.Errorf("a message in the view does not have its checksum: %w", store.ErrCorrupt)
+var errStored = fmt.Errorf("checksum mismatch in a message in the view: %w", store.ErrCorrupt)
 
-// parseStored decodes a value, which the result aliases. The body's checksum is not looked at.
+// parseStored decodes a record that is stored in the view, without verifying the checksum of its
+// body. The result aliases value.
 func (s *Store) parseStored(value []byte) (h header, p messageParts, err error) {
 	h, ok := parseHeader(value, s.salt)
 	if !ok {
@@ -168,7 +177,7 @@ func (s *Store) parseStored(value []byte) (h header, p messageParts, err error) 
 	return h, p, err
 }
 
-// getRetained returns the retained message that stands at offset; found is false when there is none.
+// getRetained returns the retained message with the given offset, and whether it exists.
 func (s *Store) getRetained(offset int64) (rec store.Record, found bool, err error) {
 	name, done, err := s.view.db.Get(view.NumberKey(keyRetainedAt, offset, ""))
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -183,29 +192,30 @@ func (s *Store) getRetained(offset int64) (rec store.Record, found bool, err err
 	return rec, found && rec.Offset == offset, err
 }
 
-// sweepMost is how many retained messages are looked at in one sweep.
-const sweepMost = 1000
+// sweepLimit is the maximum number of retained messages that one sweep examines.
+const sweepLimit = 1000
 
-// sweepRetained ends retained messages that have expired, a few at a time, going round and round.
+// sweepRetained deletes expired retained messages, examining a limited number from the key from on.
+// It returns the key for the next call, or "" to start over.
 func (s *Store) sweepRetained(from string) (next string) {
 	if s.opts.LeaveRetained || s.view.retained.Load() == 0 || s.failure.get() != nil {
 		return ""
 	}
-	over, next, err := s.expiredRetained(from)
+	expired, next, err := s.expiredRetained(from)
 	if err != nil {
-		s.log.Error("looking for expired retained messages failed", "err", err)
+		s.log.Error("failed to scan for expired retained messages", "err", err)
 		return ""
 	}
-	for _, rec := range over {
+	for _, rec := range expired {
 		body := view.AppendString(binary.AppendVarint(nil, rec.Offset), rec.Topic)
-		if err := s.putBody(kindRetainedOver, body, nil, 0); err != nil {
+		if err := s.putBody(kindRetainedExpired, body, nil, 0); err != nil {
 			return ""
 		}
 	}
 	return next
 }
 
-func (s *Store) expiredRetained(from string) (over []store.Record, next string, err error) {
+func (s *Store) expiredRetained(from string) (expired []store.Record, next string, err error) {
 	if !s.gate.enter() {
 		return nil, "", store.ErrClosed
 	}
@@ -216,7 +226,7 @@ func (s *Store) expiredRetained(from string) (over []store.Record, next string, 
 	}
 	now, n := s.now(), 0
 	err = kv.Scan(it, func(key, value []byte) error {
-		if n++; n > sweepMost {
+		if n++; n > sweepLimit {
 			next = string(key[1:])
 			return kv.Stop
 		}
@@ -225,19 +235,19 @@ func (s *Store) expiredRetained(from string) (over []store.Record, next string, 
 			return err
 		}
 		rec, err := s.storedRecord(value)
-		over = append(over, rec)
+		expired = append(expired, rec)
 		return err
 	})
-	return over, next, err
+	return expired, next, err
 }
 
-// shows tells those who wait that more has become visible.
-type shows struct {
+// notifier wakes all goroutines that are waiting for an offset to advance.
+type notifier struct {
 	mu   sync.Mutex
-	more chan struct{} // guarded by mu; closed when there is more; nil: nobody waits
+	more chan struct{} // closed to wake the waiters, or nil if there are none; guarded by mu
 }
 
-func (w *shows) next() <-chan struct{} {
+func (w *notifier) next() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.more == nil {
@@ -246,7 +256,7 @@ func (w *shows) next() <-chan struct{} {
 	return w.more
 }
 
-func (w *shows) wakeWaiters() {
+func (w *notifier) wakeWaiters() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.more != nil {
@@ -255,10 +265,10 @@ func (w *shows) wakeWaiters() {
 	}
 }
 
-// shownUpTo waits until every record below offset is visible.
-func (s *Store) shownUpTo(offset int64) error {
+// awaitVisible waits until every record below offset is visible.
+func (s *Store) awaitVisible(offset int64) error {
 	for {
-		more := s.shows.next()
+		more := s.onVisible.next()
 		if s.next.Load() >= offset {
 			return nil
 		}

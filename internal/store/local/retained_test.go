@@ -12,14 +12,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 )
 
-// retaining is a store whose retained messages are looked at.
-type retaining struct {
+// retainedFixture wraps a store with helpers for testing retained messages.
+type retainedFixture struct {
 	*testing.T
 	*local.Store
 	clock *storetest.Clock
 }
 
-func openRetaining(t *testing.T, o local.Options) *retaining {
+func newRetainedFixture(t *testing.T, o local.Options) *retainedFixture {
 	t.Helper()
 	clock := storetest.NewClock()
 	o.Dir, o.FS, o.Clock, o.DiskReserve = "data", crashfs.New(1), clock.Now, -1
@@ -32,15 +32,15 @@ func openRetaining(t *testing.T, o local.Options) *retaining {
 			t.Error(err)
 		}
 	})
-	return &retaining{t, s, clock}
+	return &retainedFixture{t, s, clock}
 }
 
 type done struct{ err chan error }
 
 func (d done) Appended(_ uint64, _ store.Position, err error) { d.err <- err }
 
-// retain publishes a message with RETAIN if there is room for it.
-func (r *retaining) retain(topic, payload string, qos byte) error {
+// retain publishes a retained message, or returns the error of RoomToRetain.
+func (r *retainedFixture) retain(topic, payload string, qos byte) error {
 	d := done{make(chan error, 1)}
 	m := &store.Message{Topic: topic, Payload: []byte(payload), QoS: qos, Retain: true}
 	if err := r.RoomToRetain(m); err != nil {
@@ -50,14 +50,14 @@ func (r *retaining) retain(topic, payload string, qos byte) error {
 	return <-d.err
 }
 
-func (r *retaining) must(topic, payload string) {
+func (r *retainedFixture) must(topic, payload string) {
 	r.Helper()
 	if err := r.retain(topic, payload, 1); err != nil {
 		r.Fatal(err)
 	}
 }
 
-func (r *retaining) refused(topic, payload string) {
+func (r *retainedFixture) refused(topic, payload string) {
 	r.Helper()
 	for qos := range byte(3) {
 		if err := r.retain(topic, payload, qos); !errors.Is(err, store.ErrQuota) {
@@ -66,8 +66,8 @@ func (r *retaining) refused(topic, payload string) {
 	}
 }
 
-// end is the log's end.
-func (r *retaining) end() []store.Position {
+// end returns the end of the log.
+func (r *retainedFixture) end() []store.Position {
 	r.Helper()
 	at, err := r.Watch("#")
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *retaining) end() []store.Position {
 	return at
 }
 
-func (r *retaining) count(filter string) int {
+func (r *retainedFixture) count(filter string) int {
 	r.Helper()
 	recs, next, err := r.FindRetained(filter, "", r.end(), 1<<20)
 	if err != nil || next != "" {
@@ -85,17 +85,18 @@ func (r *retaining) count(filter string) int {
 	return len(recs)
 }
 
-// The number of topics is limited below each first level; one that is there may be replaced, and ending one makes room.
+// The number of retained messages is limited per first-level topic. Replacing an existing one is
+// always allowed, and deleting one makes room.
 func TestRetainedTopicsAreLimited(t *testing.T) {
-	r := openRetaining(t, local.Options{MaxRetained: 3})
+	r := newRetainedFixture(t, local.Options{MaxRetained: 3})
 	for i := range 3 {
 		r.must(fmt.Sprint("a/", i), "x")
 	}
 	r.refused("a/3", "x")
 	r.refused("a", "x")
 	r.must("a/1", "replaced")
-	r.must("b/1", "another first level")
-	r.must("a/3", "") // ends what is not there
+	r.must("b/1", "another first-level topic")
+	r.must("a/3", "") // deletes a message that does not exist
 	r.must("a/0", "")
 	r.must("a/3", "x")
 	r.refused("a/0", "x")
@@ -104,9 +105,9 @@ func TestRetainedTopicsAreLimited(t *testing.T) {
 	}
 }
 
-// The size of all together is limited.
+// The total size of the retained messages is limited.
 func TestRetainedBytesAreLimited(t *testing.T) {
-	r := openRetaining(t, local.Options{MaxRetainedBytes: 1000})
+	r := newRetainedFixture(t, local.Options{MaxRetainedBytes: 1000})
 	large := string(make([]byte, 400))
 	r.must("a", large)
 	r.must("b", large)
@@ -117,9 +118,10 @@ func TestRetainedBytesAreLimited(t *testing.T) {
 	r.refused("a", large)
 }
 
-// What has expired is neither found nor counted after a while, by the message's own time or by that of the store; a newer one is not touched.
+// Expired retained messages are no longer found, and soon stop counting toward the limit. A message
+// that replaced one of them is not affected.
 func TestRetainedExpire(t *testing.T) {
-	r := openRetaining(t, local.Options{RetainFor: time.Hour, MaxRetained: 100, CheckInterval: time.Millisecond})
+	r := newRetainedFixture(t, local.Options{RetainFor: time.Hour, MaxRetained: 100, CheckInterval: time.Millisecond})
 	for i := range 100 {
 		r.must(fmt.Sprint("a/", i), "x")
 	}
@@ -131,7 +133,7 @@ func TestRetainedExpire(t *testing.T) {
 	}
 	r.clock.Advance(2 * time.Minute)
 	if n := r.count("a/+"); n != 1 {
-		t.Fatalf("%d messages are retained after their time", n)
+		t.Fatalf("%d messages are retained after the expiry", n)
 	}
 	deadline := time.Now().Add(20 * time.Second)
 	for i := 0; i < 99; {
@@ -147,9 +149,10 @@ func TestRetainedExpire(t *testing.T) {
 	r.refused("a/more", "x")
 }
 
-// A retained message outlives the segment that it came in, for those who are still to acknowledge it too.
+// A retained message outlives its segment. It can still be fetched by offset, which a session needs
+// until it has acknowledged the message.
 func TestRetainedOutlivesItsSegment(t *testing.T) {
-	r := openRetaining(t, local.Options{SegmentSize: 4096, RetentionBytes: 8192, CheckInterval: time.Millisecond})
+	r := newRetainedFixture(t, local.Options{SegmentSize: 4096, RetentionBytes: 8192, CheckInterval: time.Millisecond})
 	r.must("t", "kept")
 	recs, _, err := r.FindRetained("t", "", r.end(), 100)
 	if err != nil || len(recs) != 1 {
@@ -170,7 +173,7 @@ func TestRetainedOutlivesItsSegment(t *testing.T) {
 		dropped = missed > at.Offset
 	}
 	if n := r.count("t"); n != 1 {
-		t.Fatal("it is gone")
+		t.Fatal("the retained message was deleted with its segment")
 	}
 	if rec, err := r.Get(at); err != nil || string(rec.Payload) != "kept" {
 		t.Fatal(rec, err)

@@ -12,14 +12,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// trim is the goroutine that shortens the log: by age, by size, and when the disk is full (room.go). Nobody else removes a segment.
+// trim is the goroutine that deletes old segments: by age, by log size, and when the disk is nearly
+// full (room.go). No other goroutine removes segments while it runs.
 func (s *Store) trim() {
 	check := time.NewTicker(s.opts.CheckInterval)
 	defer check.Stop()
 	for {
 		if s.failure.get() == nil {
-			if err := s.retain(); err != nil {
-				s.fail("shorten the log", err) //nolint:errcheck // it is the failure itself
+			if err := s.applyRetention(); err != nil {
+				s.fail("apply retention", err) //nolint:errcheck // fail records the error
 			}
 		}
 		select {
@@ -31,7 +32,7 @@ func (s *Store) trim() {
 	}
 }
 
-// trimSoon has the log's size and the disk looked at.
+// trimSoon wakes the trim goroutine to check the log size and the free disk space.
 func (s *Store) trimSoon() {
 	select {
 	case s.trims <- struct{}{}:
@@ -39,36 +40,39 @@ func (s *Store) trimSoon() {
 	}
 }
 
-// retain drops what is too old, or too much. The last segment always stays.
-func (s *Store) retain() error {
+// applyRetention deletes data that exceeds the age or size limits. It never deletes the last
+// segment.
+func (s *Store) applyRetention() error {
 	if s.opts.RetentionTime > 0 {
-		if err := s.unsure(s.expireSegments()); err != nil {
+		if err := s.tolerateScanError(s.expireSegments()); err != nil {
 			return err
 		}
-		s.ask(wantRoll)
+		s.request(requestRollIfOld)
 	}
-	if err := s.unsure(s.shrink()); err != nil {
+	if err := s.tolerateScanError(s.shrink()); err != nil {
 		return err
 	}
-	if took := s.tidied.took; time.Since(s.tidied.at) > max(time.Minute, 100*took) {
-		if err := s.unsure(s.tidyKept()); err != nil {
+	if took := s.lastPrune.took; time.Since(s.lastPrune.at) > max(time.Minute, 100*took) {
+		if err := s.tolerateScanError(s.pruneKept()); err != nil {
 			return err
 		}
 	}
 	return s.makeRoom()
 }
 
-// droppable lists the segments whose messages were all handed over, the oldest first, without the last one. Who becomes a reader from now on begins behind them.
+// droppable lists the segments whose messages have all been passed to the sink, oldest first,
+// excluding the last segment. Any new reader starts after them.
 func (s *Store) droppable() segments {
-	segs, handed := *s.segs.Load(), s.handed.Load()
+	segs, delivered := *s.segs.Load(), s.delivered.Load()
 	n := 0
-	for n+1 < len(segs) && segs[n+1].base <= handed {
+	for n+1 < len(segs) && segs[n+1].base <= delivered {
 		n++
 	}
 	return segs[:n]
 }
 
-// size is what the messages on the disk take: the segments, and what is kept of former ones.
+// size returns the disk space used by messages: the segments, plus the messages kept from deleted
+// segments.
 func (s *Store) size() int64 {
 	total := s.kept.Load().bytes
 	for _, seg := range *s.segs.Load() {
@@ -77,20 +81,23 @@ func (s *Store) size() int64 {
 	return total
 }
 
-// errSurvey is why nobody knows what is owed. Nothing is deleted then, and the store goes on.
-var errSurvey = errors.New("the messages that sessions wait for cannot be listed")
+// errPendingScan means that the pending messages could not be determined. Nothing is deleted in
+// that case, and the store keeps running.
+var errPendingScan = errors.New("failed to determine which messages are pending")
 
-// unsure logs an errSurvey; any other error is the store's failure.
-func (s *Store) unsure(err error) error {
-	if !errors.Is(err, errSurvey) {
+// tolerateScanError logs an errPendingScan and returns nil for it. It returns any other error
+// unchanged, and that error then fails the store.
+func (s *Store) tolerateScanError(err error) error {
+	if !errors.Is(err, errPendingScan) {
 		return err
 	}
-	s.seldom.Error("old messages stay, although room is needed", "err", err)
+	s.limitedLog.Error("failed to free space; keeping old messages", "err", err)
 	return nil
 }
 
-// shrink drops the oldest segments while the log is larger than RetentionBytes. What is owed of them may take up to half of that, and what disk.mayKeep says; then the
-// oldest messages go, whoever waits for them.
+// shrink deletes the oldest segments while the log is larger than RetentionBytes. Their pending
+// messages are kept, up to half of that limit and no more than disk.maxKeptBytes. Beyond that, the
+// oldest messages are deleted even though they are pending.
 func (s *Store) shrink() error {
 	limit := s.opts.RetentionBytes
 	for limit > 0 && s.size() > limit {
@@ -98,18 +105,18 @@ func (s *Store) shrink() error {
 		if len(segs) == 0 {
 			excess := s.size() - limit
 			enough := s.kept.Load().bytes - excess
-			return s.dropKept(overLimit, func(_ *header, k *kept) bool { return k.bytes > enough })
+			return s.dropKept(reasonSizeLimit, func(_ *header, k *keptState) bool { return k.bytes > enough })
 		}
-		list, lowest, err := s.surveySegments(segs[:1])
+		list, lowest, err := s.findPending(segs[:1])
 		if err != nil {
 			return err
 		}
-		room := min(limit/2, s.disk.mayKeep()) - list[0].bytes
-		if err := s.dropKept(overLimit, func(_ *header, k *kept) bool { return k.bytes > room }); err != nil {
+		room := min(limit/2, s.disk.maxKeptBytes()) - list[0].bytes
+		if err := s.dropKept(reasonSizeLimit, func(_ *header, k *keptState) bool { return k.bytes > room }); err != nil {
 			return err
 		}
 		if room < 0 {
-			s.reportLoss(overLimit, list[0].count)
+			s.reportLoss(reasonSizeLimit, list[0].count)
 			list[0] = nil
 		}
 		if err := s.dropOldest(list[0], lowest); err != nil {
@@ -119,26 +126,26 @@ func (s *Store) shrink() error {
 	return nil
 }
 
-// surveySegments marks what is owed of segments that follow each other.
-func (s *Store) surveySegments(segs segments) (lists []*inventory, lowest int64, err error) {
+// findPending marks the pending messages in consecutive segments.
+func (s *Store) findPending(segs segments) (lists []*recordList, lowest int64, err error) {
 	all := *s.segs.Load()
 	end := int64(0)
 	for _, seg := range segs {
 		next := all[all.find(seg.base)+1]
 		end = next.base
-		lists = append(lists, &inventory{
+		lists = append(lists, &recordList{
 			offsets: index.Range{From: seg.base, To: next.prevEnd},
 			each:    func(ranges []index.Range, visit visitor) error { return s.eachRecord(seg, next, ranges, visit) },
 		})
 	}
-	if lowest, err = s.markOwedRecords(end, lists...); err != nil {
-		return nil, 0, fmt.Errorf("%w: %w", errSurvey, err)
+	if lowest, err = s.markPendingRecords(end, lists...); err != nil {
+		return nil, 0, fmt.Errorf("%w: %w", errPendingScan, err)
 	}
 	return lists, lowest, nil
 }
 
-// eachRecord visits the records of seg, which next follows, that are in the sorted ranges. Damaged
-// records are logged and lost with the segment.
+// eachRecord visits the records of seg that are in the sorted ranges. next is the segment after
+// seg. Corrupt records are logged and skipped, so they are lost when the segment is deleted.
 func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visitor) error {
 	r := s.newScanner(segments{seg, next}, next.prevEnd)
 	defer r.release()
@@ -155,9 +162,9 @@ func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visit
 				h, body, err = r.next()
 			}
 			if bad := (*corruption)(nil); errors.As(err, &bad) {
-				at = s.beyond(&r, at)
-				s.seldom.Error("the log is damaged: records are lost with their segment", "segment", bad.path, "byte", bad.pos,
-					"from_offset", bad.offset, "to_offset", at, "what", bad.what)
+				at = s.nextReadableOffset(&r, at)
+				s.limitedLog.Error("log is corrupt; unreadable records will be deleted with their segment", "segment", bad.path, "byte", bad.pos,
+					"from_offset", bad.offset, "to_offset", at, "what", bad.reason)
 				continue
 			}
 			if err == nil {
@@ -172,22 +179,26 @@ func (s *Store) eachRecord(seg, next *segment, ranges []index.Range, visit visit
 	return nil
 }
 
-// dropOldest removes the oldest segment. What owed marks of it is kept in the view; nil: nothing is, and all that is older has expired with it. No session stands
-// below lowest. Before the file goes, the view of it becomes durable: what sessions need of it lives there.
-func (s *Store) dropOldest(owed *inventory, lowest int64) error {
+// dropOldest deletes the oldest segment, after copying the records marked in pending to the view.
+// If pending is nil, nothing is copied, and all older kept messages are deleted too. lowest is the
+// lowest offset from which any session continues.
+//
+// The view is flushed before the file is removed, because afterwards it is the only copy of the
+// session state and pending messages from that segment.
+func (s *Store) dropOldest(pending *recordList, lowest int64) error {
 	segs := *s.segs.Load()
 	old, first, overdue := segs[0], segs[1].base, len(s.overdue()) > 0
 	k := *s.kept.Load()
 	k.first = first
-	if owed != nil {
-		if err := s.putOwed(old.base, owed); err != nil {
-			return fmt.Errorf("keep what is owed of %s: %w", old.path, err)
+	if pending != nil {
+		if err := s.copyPending(old.base, pending); err != nil {
+			return fmt.Errorf("copy the pending messages of %s to the view: %w", old.path, err)
 		}
 		k.floor = max(k.floor, min(lowest, first))
-		k.count += owed.count
-		k.bytes += owed.bytes
+		k.count += pending.count
+		k.bytes += pending.bytes
 	} else {
-		k = kept{first: first, floor: first}
+		k = keptState{first: first, floor: first}
 		if err := s.view.db.DeleteRange(keptKey(0), []byte{keyKept + 1}, pebble.NoSync); err != nil {
 			return fmt.Errorf("write to the view: %w", err)
 		}
@@ -204,18 +215,19 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 	if err := s.opts.FS.Remove(old.path); err != nil {
 		return fmt.Errorf("remove %s: %w", old.path, err)
 	}
-	// One sync per segment: a crash must not bring back an older one without those behind it.
+	// Sync after every removal. Otherwise a crash could bring back an older segment without its
+	// successors.
 	if err := kv.SyncDir(s.opts.FS, s.logDir); err != nil {
 		return err
 	}
 	s.stats.dropped.Add(1)
 	s.stats.droppedBytes.Add(old.size.Load())
-	if owed == nil || overdue {
-		s.seldom.Info("dropped the oldest segment", "segment", old.path, "from_offset", old.base, "to_offset", first, "kept_messages", k.count)
+	if pending == nil || overdue {
+		s.limitedLog.Info("deleted the oldest segment", "segment", old.path, "from_offset", old.base, "to_offset", first, "kept_messages", k.count)
 	} else {
 		s.stats.freed.Add(1)
-		s.seldom.Info("made room: deleted old messages that no session waits for", "segment", old.path, "bytes", old.size.Load()-owed.bytes,
-			"kept_messages", owed.count, "kept_bytes", owed.bytes, "free", s.disk.free.Load())
+		s.limitedLog.Info("freed space by deleting old messages that no session needs", "segment", old.path, "bytes", old.size.Load()-pending.bytes,
+			"kept_messages", pending.count, "kept_bytes", pending.bytes, "free", s.disk.free.Load())
 	}
 	if err := s.view.db.DeleteRange([]byte{keyMarks}, view.NumberKey(keyMarks, first>>blockShift, ""), pebble.NoSync); err != nil {
 		return fmt.Errorf("delete the positions of %s: %w", old.path, err)
@@ -223,7 +235,7 @@ func (s *Store) dropOldest(owed *inventory, lowest int64) error {
 	return nil
 }
 
-// addSegment lists a new last segment.
+// addSegment appends a new segment to the list of segments.
 func (s *Store) addSegment(seg *segment) {
 	s.segMu.Lock()
 	defer s.segMu.Unlock()

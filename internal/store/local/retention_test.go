@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// keeper is a store with retention, and what was published to it.
-type keeper struct {
+// retentionFixture holds a store with retention enabled, and the messages published to it.
+type retentionFixture struct {
 	*testing.T
 	clock *storetest.Clock
 	disk  *crashfs.FS
@@ -27,8 +27,8 @@ type keeper struct {
 	sent  []string // payloads
 }
 
-func newKeeper(t *testing.T, opts local.Options) *keeper {
-	k := &keeper{T: t, clock: storetest.NewClock(), disk: crashfs.New(1), opts: opts}
+func newRetentionFixture(t *testing.T, opts local.Options) *retentionFixture {
+	k := &retentionFixture{T: t, clock: storetest.NewClock(), disk: crashfs.New(1), opts: opts}
 	k.opts.Dir, k.opts.FS, k.opts.Clock = "data", k.disk, k.clock.Now
 	k.opts.SegmentSize, k.opts.DiskReserve, k.opts.RecentBytes = 8<<10, -1, -1
 	if k.opts.CheckInterval == 0 {
@@ -38,7 +38,7 @@ func newKeeper(t *testing.T, opts local.Options) *keeper {
 	return k
 }
 
-func (k *keeper) open() {
+func (k *retentionFixture) open() {
 	k.Helper()
 	s, err := local.Open(k.opts)
 	if err != nil {
@@ -47,7 +47,7 @@ func (k *keeper) open() {
 	k.store = s
 }
 
-func (k *keeper) close() {
+func (k *retentionFixture) close() {
 	k.Helper()
 	if err := k.store.Close(); err != nil {
 		k.Error(err)
@@ -55,7 +55,7 @@ func (k *keeper) close() {
 }
 
 // publish publishes n messages.
-func (k *keeper) publish(n int) {
+func (k *retentionFixture) publish(n int) {
 	k.Helper()
 	for range n {
 		m := message(len(k.sent))
@@ -67,22 +67,22 @@ func (k *keeper) publish(n int) {
 	}
 }
 
-// files is the size of all segments, and the offset at which the first begins.
-func (k *keeper) files() (bytes, first int64) {
+// files returns the total size of the segment files and the first offset of the oldest one.
+func (k *retentionFixture) files() (bytes, first int64) {
 	k.Helper()
 	names := k.segments()
 	for _, name := range names {
 		info, err := k.disk.Mem().Stat("data/log/" + name)
 		if err != nil {
-			continue // retention was faster
+			continue // retention has just deleted it
 		}
 		bytes += info.Size()
 	}
 	return bytes, k.base(names[0])
 }
 
-// segments are the names of the segments, the oldest first.
-func (k *keeper) segments() []string {
+// segments returns the names of the segment files, oldest first.
+func (k *retentionFixture) segments() []string {
 	k.Helper()
 	names, err := k.disk.Mem().List("data/log")
 	if err != nil {
@@ -92,8 +92,8 @@ func (k *keeper) segments() []string {
 	return names
 }
 
-// base is the offset at which a segment begins.
-func (k *keeper) base(name string) (at int64) {
+// base returns the first offset of a segment.
+func (k *retentionFixture) base(name string) (at int64) {
 	k.Helper()
 	if _, err := fmt.Sscanf(name, "%d.log", &at); err != nil {
 		k.Fatal(err)
@@ -101,8 +101,9 @@ func (k *keeper) base(name string) (at int64) {
 	return at
 }
 
-// check reads all from the beginning: what is below first is missed, everything else is there.
-func (k *keeper) check(first int64) {
+// check reads the whole log. Offsets below first must be reported as missed, and all other messages
+// must be present.
+func (k *retentionFixture) check(first int64) {
 	k.Helper()
 	var got []string
 	for from := (store.Position{}); ; {
@@ -120,7 +121,7 @@ func (k *keeper) check(first int64) {
 	}
 	old, _ := slices.BinarySearch(k.at, first)
 	if !slices.Equal(got, k.sent[old:]) {
-		k.Errorf("%d messages are read, want the last %d", len(got), len(k.sent)-old)
+		k.Errorf("read %d messages, want the last %d", len(got), len(k.sent)-old)
 	}
 	for i := range old {
 		if _, err := k.store.Get(store.Position{Offset: k.at[i]}); !errors.Is(err, store.ErrExpired) {
@@ -129,9 +130,10 @@ func (k *keeper) check(first int64) {
 	}
 }
 
-// When the segments exceed the limit the oldest ones go, whole, and no more of them than must.
+// When the log exceeds the size limit, the oldest segments are deleted, and no more of them than
+// necessary.
 func TestRetentionBySize(t *testing.T) {
-	k := newKeeper(t, local.Options{RetentionBytes: 40 << 10})
+	k := newRetentionFixture(t, local.Options{RetentionBytes: 40 << 10})
 	defer func() { k.close() }()
 	k.publish(500)
 	testutil.Eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 40<<10 })
@@ -146,16 +148,17 @@ func TestRetentionBySize(t *testing.T) {
 	k.publish(1)
 }
 
-// A session that is owed more than the limit gets the newest of it, without gaps, and hears that something is missing; the limit holds.
-func TestRetentionBySizeOfOwedMessages(t *testing.T) {
+// If more messages are pending for a session than the size limit allows, the limit wins. The
+// session gets the newest messages without gaps, and Read reports that older ones were missed.
+func TestRetentionBySizeWithPendingMessages(t *testing.T) {
 	const limit = 40 << 10
-	k := newKeeper(t, local.Options{RetentionBytes: limit})
+	k := newRetentionFixture(t, local.Options{RetentionBytes: limit})
 	defer func() { k.close() }()
-	from := await(t, k.store, "away", "house/#")
+	from := subscribeOffline(t, k.store, "away", "house/#")
 	k.publish(2000)
 	testutil.Eventually(t, "the log is small enough", func() bool { st := k.store.Stats(); return st.LogBytes+st.KeptBytes <= limit })
 	if k.store.Stats().Kept == 0 {
-		t.Error("nothing is kept of the segments that are gone: the test shows nothing")
+		t.Error("no messages were kept from deleted segments, so the test proves nothing")
 	}
 	check := func() {
 		t.Helper()
@@ -168,7 +171,7 @@ func TestRetentionBySizeOfOwedMessages(t *testing.T) {
 			t.Errorf("the first of %d messages is %.20q, want %.20q", n, recs[0].Payload, want)
 		}
 		if size := n * len(recs[0].Payload); size < limit/4 {
-			t.Errorf("%d messages of %d bytes are left", n, size)
+			t.Errorf("%d messages with a total of %d bytes are left", n, size)
 		}
 	}
 	check()
@@ -177,29 +180,32 @@ func TestRetentionBySizeOfOwedMessages(t *testing.T) {
 	check()
 }
 
-// A segment goes when its last record is older than the limit, and a quarter of that later at most, also when nothing
-// is published any more. The last one stays, empty.
+// A segment is deleted once its last record is older than the retention time, with a delay of at
+// most a quarter of that time. This also happens when nothing more is published, which leaves a
+// single empty segment.
 func TestRetentionByTime(t *testing.T) {
-	k := newKeeper(t, local.Options{RetentionTime: 8 * time.Hour})
+	k := newRetentionFixture(t, local.Options{RetentionTime: 8 * time.Hour})
 	defer func() { k.close() }()
 	k.publish(100)
 	segments := k.store.Stats().Segments
 	k.clock.Advance(2*time.Hour + time.Second)
-	testutil.Eventually(t, "a new segment is begun", func() bool { return k.store.Stats().Segments > segments })
+	testutil.Eventually(t, "a new segment is started", func() bool { return k.store.Stats().Segments > segments })
 	k.clock.Advance(5 * time.Hour)
 	k.publish(100)
 	k.check(0)
 
-	k.clock.Advance(3*time.Hour + time.Second) // now the first hundred are 10 h old and the others 3 h
+	// The first hundred messages are now 10 hours old, and the others 3 hours.
+	k.clock.Advance(3*time.Hour + time.Second)
 	testutil.Eventually(t, "the old segments are gone", func() bool { _, first := k.files(); return first > k.at[99] })
 	_, first := k.files()
 	if first != k.at[100] {
-		t.Errorf("the log begins at %d and messages from %d on are younger than the limit", first, k.at[100])
+		t.Errorf("the log starts at %d, want %d, the oldest message within the retention time", first, k.at[100])
 	}
 	k.check(first)
 
-	// The time of the segment that follows is now; begun only after the next step, it would keep the one before it for so much longer.
-	testutil.Eventually(t, "a segment follows them", func() bool { names := k.segments(); return k.base(names[len(names)-1]) > k.at[199] })
+	// Wait for the next segment to be created. If it were created after the clock advances, its
+	// later timestamp would delay the deletion of the previous segment.
+	testutil.Eventually(t, "a new segment follows the last message", func() bool { names := k.segments(); return k.base(names[len(names)-1]) > k.at[199] })
 	k.clock.Advance(8*time.Hour + time.Second)
 	testutil.Eventually(t, "all messages are gone", func() bool { _, first := k.files(); return first > k.at[199] })
 	_, first = k.files()
@@ -211,16 +217,16 @@ func TestRetentionByTime(t *testing.T) {
 	k.check(first)
 }
 
-// A session outlives the part of the log that made it.
+// A session survives the deletion of the segment in which it was created.
 func TestSessionsOutliveTheLog(t *testing.T) {
-	k := newKeeper(t, local.Options{RetentionBytes: 20 << 10})
+	k := newRetentionFixture(t, local.Options{RetentionBytes: 20 << 10})
 	if err := change(k.store, &store.Change{Kind: store.Connect, Client: "c", Principal: "p", Expiry: 100}); err != nil {
 		t.Fatal(err)
 	}
 	k.publish(200)
 	testutil.Eventually(t, "the log is small enough", func() bool { bytes, _ := k.files(); return bytes <= 20<<10 })
 	k.disk.Crash()
-	k.store.Close() //nolint:errcheck,gosec // it cannot write any more
+	k.store.Close() //nolint:errcheck,gosec // writes fail after the crash
 	k.disk = k.disk.Restart()
 	k.opts.FS = k.disk
 	k.open()
@@ -230,22 +236,22 @@ func TestSessionsOutliveTheLog(t *testing.T) {
 	}
 }
 
-// With ASYNC_FLUSH a power loss takes what came after the last sync, and nothing else: what is left is a beginning of
-// what was answered, and the log goes on behind it.
+// With ASYNC_FLUSH, a power loss loses only records written after the last sync. The remaining
+// records are a prefix of the acknowledged ones, and the log continues after them.
 func TestPowerLossWithoutSync(t *testing.T) {
 	lost := 0
 	for seed := range uint64(10) {
-		k := newKeeper(t, local.Options{NoSync: true, FlushInterval: time.Hour})
+		k := newRetentionFixture(t, local.Options{NoSync: true, FlushInterval: time.Hour})
 		k.close()
 		k.disk = crashfs.New(seed)
 		k.opts.FS, k.opts.CheckInterval = k.disk, time.Hour
 		k.open()
 		k.publish(50)
-		k.close() // an orderly stop loses nothing
+		k.close() // a clean shutdown loses nothing
 		k.open()
 		k.publish(150)
 		k.disk.Crash()
-		k.store.Close() //nolint:errcheck,gosec // it cannot write any more
+		k.store.Close() //nolint:errcheck,gosec // writes fail after the crash
 		k.disk = k.disk.Restart()
 		k.opts.FS = k.disk
 		k.open()
@@ -260,13 +266,13 @@ func TestPowerLossWithoutSync(t *testing.T) {
 		k.close()
 	}
 	if lost == 0 {
-		t.Error("no power loss lost anything: the test shows nothing")
+		t.Error("no power loss lost any messages, so the test proves nothing")
 	}
 }
 
-// With ASYNC_FLUSH what was answered is on the disk a little later.
+// With ASYNC_FLUSH, acknowledged messages reach the disk shortly afterwards.
 func TestFlushInterval(t *testing.T) {
-	k := newKeeper(t, local.Options{NoSync: true, FlushInterval: time.Millisecond})
+	k := newRetentionFixture(t, local.Options{NoSync: true, FlushInterval: time.Millisecond})
 	defer k.close()
 	k.publish(100)
 	testutil.Eventually(t, "a power loss loses nothing", func() bool {

@@ -8,17 +8,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// ring holds the newest batches in memory, for readers near the end and for Get of what is in flight. The oldest are
-// given up when their bytes exceed the limit; the last batch always stays.
+// ring caches the newest batches in memory, for readers near the end of the log and for Get of
+// in-flight messages. It evicts the oldest batches when their size exceeds the limit, but always
+// keeps the newest one.
 type ring struct {
 	limit int64
 
 	mu      sync.Mutex
-	batches []recentBatch // guarded by mu; oldest first, without gaps between next and first
+	batches []recentBatch // oldest first, with contiguous offsets; guarded by mu
 	bytes   int64         // guarded by mu
 }
 
-// recentBatch is what the ring keeps of a batch. Its records are immutable.
+// recentBatch is a batch as cached in the ring. Its records are immutable.
 type recentBatch struct {
 	first, next int64
 	bytes       int64
@@ -26,7 +27,7 @@ type recentBatch struct {
 	lastSum     uint64         // header.sum of the last record
 }
 
-// add takes the records of a batch that is durable.
+// add caches the records of a committed batch.
 func (r *ring) add(b *batch, lastSum uint64) {
 	if r.limit < 0 {
 		return
@@ -46,10 +47,11 @@ func (r *ring) add(b *batch, lastSum uint64) {
 	r.batches = r.batches[drop:]
 }
 
-// ringChunk is how many batches a reader gets at once. They are copied: add reuses their places.
+// ringChunk is the maximum number of batches that a reader gets at once. The reader gets copies,
+// because add clears the entries that it evicts.
 const ringChunk = 64
 
-// from appends to dst up to ringChunk batches that have offsets from offset to end. It returns
+// from appends to dst up to ringChunk batches that overlap the range from offset to end. It returns
 // false if offset is older than the ring.
 func (r *ring) from(offset, end int64, dst []recentBatch) ([]recentBatch, bool) {
 	r.mu.Lock()
@@ -70,7 +72,7 @@ func (r *ring) has(offset int64) bool {
 	return ok
 }
 
-// batch returns the batch that holds offset, false when the ring has none.
+// batch returns the batch that contains offset, or false if the ring does not have it.
 func (r *ring) batch(offset int64) (recentBatch, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,7 +83,8 @@ func (r *ring) batch(offset int64) (recentBatch, bool) {
 	return r.batches[i], true
 }
 
-// get returns the message at offset; known is false when the ring does not reach back to it, found when there is one.
+// get returns the message at offset. known reports whether the ring covers the offset, and found
+// whether the record there is a message.
 func (r *ring) get(offset int64) (rec store.Record, found, known bool) {
 	b, ok := r.batch(offset)
 	if !ok {

@@ -4,25 +4,31 @@ import (
 	"time"
 )
 
-// When the disk is nearly full, the oldest segments go before their time, and what is owed of them is kept in the view. Publishers wait for that: they are refused
-// only when there is nothing to gain and no overdue message is left (overdue.go), since almost all
-// that is stored is owed to somebody, or others fill the disk.
+// When the disk is nearly full, the oldest segments are deleted before their retention time has
+// passed, and their pending messages are copied to the view. Publishers wait while this happens.
+// They are refused only if no space can be reclaimed and no overdue message is left (overdue.go),
+// which happens when almost all stored messages are pending or other programs fill the disk.
 //
-// Rejected: to write segments again without what nobody is owed. Then a segment has gaps, its blocks other places than the index says, and files that have become small
-// are to be joined, each with a crash in between; the view has all of that already. Its price is that what is owed is written once more, and again when
-// Pebble compacts.
+// A rejected alternative is to rewrite segments with only their pending messages. Segments would
+// then have gaps, the index of file positions would be out of date, and small files would have to
+// be merged, and each of those steps would need its own crash recovery. The view provides all of
+// that already. The cost is write amplification: pending messages are written once more, and again
+// whenever Pebble compacts them.
 
-// worth is what must be gained of the segments that go, as a part of their size: copying more costs more than it gives.
-const worth = 1.0 / 8
+// minReclaimRatio is the minimum fraction of the deleted segments' size that must be freed. Below
+// it, copying their pending messages costs more than it gains.
+const minReclaimRatio = 1.0 / 8
 
-// room is what is known of the space that can be made. Store.mu guards it.
-type room struct {
-	short int64 // bytes that somebody who waits is to write
-	none  bool  // nothing can be gained: nobody waits
+// spaceState is shared between the publishers that wait for disk space and the goroutine that frees
+// it. Store.mu guards it.
+type spaceState struct {
+	needed    int64 // the most bytes that any waiting publisher needs to write
+	exhausted bool  // no space can be freed, so publishers are refused instead of waiting
 }
 
-// roomOnDisk waits until there is space for n bytes; store.ErrFull: there will not be.
-func (s *Store) roomOnDisk(n int64) error {
+// awaitDiskSpace waits until the disk has space for n bytes. It returns store.ErrFull if no space
+// can be freed.
+func (s *Store) awaitDiskSpace(n int64) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for s.disk.lacks(n) {
@@ -33,81 +39,86 @@ func (s *Store) roomOnDisk(n int64) error {
 	return nil
 }
 
-// awaitRoomLocked waits until something has happened to the disk, for somebody who lacks n bytes. It releases mu while it waits.
+// awaitRoomLocked asks the trim goroutine to free space for n bytes, and waits for a wakeup, after
+// which the caller must check the space again. It releases mu while it waits.
 func (s *Store) awaitRoomLocked(n int64) error {
 	if s.refuse != nil {
 		return s.refuse
 	}
-	if s.space.none {
+	if s.space.exhausted {
 		return s.disk.fullError()
 	}
-	s.space.short = max(s.space.short, n)
+	s.space.needed = max(s.space.needed, n)
 	s.trimSoon()
 	s.waitForRoomLocked()
 	return s.refuse
 }
 
-// isFull says that messages are refused for lack of space.
+// isFull reports whether messages are being refused for lack of space.
 func (s *Store) isFull() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.space.none && s.disk.refusesMessages()
+	return s.space.exhausted && s.disk.refusesMessages()
 }
 
-// makeRoom drops the oldest segments while the disk is nearly full, and tells those who wait.
+// makeRoom deletes the oldest segments while the disk is nearly full, and then wakes the waiting
+// publishers.
 func (s *Store) makeRoom() error {
 	s.mu.Lock()
-	short, none := s.space.short, s.space.none
-	s.space.short = 0
+	needed, none := s.space.needed, s.space.exhausted
+	s.space.needed = 0
 	s.mu.Unlock()
 	s.disk.measureLevel()
-	need := s.disk.missing(short, s.opts.SegmentSize)
+	need := s.disk.bytesToFree(needed, s.opts.SegmentSize)
 	began := time.Now()
-	if need > 0 && (none || short == 0) && began.Before(s.nextRoom) { // it would cost much, and give nothing
-		s.answerWaiting(none && s.disk.lacks(short))
+	// The last attempt freed nothing, and another one would be expensive, so back off.
+	if need > 0 && (none || needed == 0) && began.Before(s.nextReclaim) {
+		s.wakeSpaceWaiters(none && s.disk.lacks(needed))
 		return nil
 	}
 	for need > 0 {
-		gained, err := s.gain(need)
-		if err = s.unsure(err); err != nil {
+		gained, err := s.reclaim(need)
+		if err = s.tolerateScanError(err); err != nil {
 			return err
 		}
-		if need -= gained; gained > 0 || s.closeLast() {
+		if need -= gained; gained > 0 || s.sealLastSegment() {
 			continue
 		}
 		gained, err = s.dropOverdue(need)
-		if err = s.unsure(err); err != nil {
+		if err = s.tolerateScanError(err); err != nil {
 			return err
 		}
 		if need -= gained; gained == 0 {
-			s.nextRoom = time.Now().Add(max(time.Second, 10*time.Since(began)))
+			s.nextReclaim = time.Now().Add(max(time.Second, 10*time.Since(began)))
 			break
 		}
 	}
 	s.disk.measureLevel()
-	s.answerWaiting(need > 0 && s.disk.lacks(short))
+	s.wakeSpaceWaiters(need > 0 && s.disk.lacks(needed))
 	return nil
 }
 
-// answerWaiting has those who wait for room look again; none: there will not be any.
-func (s *Store) answerWaiting(none bool) {
+// wakeSpaceWaiters wakes the publishers that are waiting for disk space. exhausted is true if no
+// more space can be freed.
+func (s *Store) wakeSpaceWaiters(none bool) {
 	s.mu.Lock()
-	s.space.none = none
+	s.space.exhausted = none
 	s.room.Broadcast()
 	s.mu.Unlock()
 	s.logDiskLevel()
 }
 
-// closeLast begins a new segment, so that the last one can go; false when there is too little in it.
-func (s *Store) closeLast() bool {
+// sealLastSegment starts a new segment and waits until the previous one can be deleted. It returns
+// false if that segment is too small to be worth it, or if the store stops.
+func (s *Store) sealLastSegment() bool {
 	segs := *s.segs.Load()
 	last := segs[len(segs)-1]
 	if last.size.Load() < min(s.opts.SegmentSize, s.opts.DiskReserve)/8 {
 		return false
 	}
-	s.ask(wantNew)
+	s.request(requestRoll)
 	for {
-		more := s.handing.next()
+		more := s.onDelivered.next()
 		if now := s.droppable(); len(now) > 0 && now[len(now)-1].base >= last.base {
 			return true
 		}
@@ -121,26 +132,27 @@ func (s *Store) closeLast() bool {
 	}
 }
 
-// gain drops as many of the oldest segments as give need bytes, or all; it returns how many bytes that gave. 0: there is nothing to gain.
-func (s *Store) gain(need int64) (gained int64, err error) {
-	if time.Since(s.tidied.at) > 10*s.tidied.took {
-		if err := s.tidyKept(); err != nil {
+// reclaim deletes as many of the oldest segments as it takes to free need bytes, or all that can be
+// deleted. It returns the number of bytes freed, which is 0 if there is too little to gain.
+func (s *Store) reclaim(need int64) (gained int64, err error) {
+	if time.Since(s.lastPrune.at) > 10*s.lastPrune.took {
+		if err := s.pruneKept(); err != nil {
 			return 0, err
 		}
 	}
 	segs := s.droppable()
-	var plan []*inventory
-	var size, owed, lowest int64
-	for len(plan) < len(segs) && (size-owed < need || float64(size-owed) < worth*float64(size)) {
+	var plan []*recordList
+	var size, pending, lowest int64
+	for len(plan) < len(segs) && (size-pending < need || float64(size-pending) < minReclaimRatio*float64(size)) {
 		from := len(plan)
-		for more := need - (size - owed); len(plan) < len(segs) && more > 0; {
+		for more := need - (size - pending); len(plan) < len(segs) && more > 0; {
 			plan = append(plan, nil)
 			more -= segs[len(plan)-1].size.Load()
 		}
 		if len(plan) == from {
 			plan = append(plan, nil)
 		}
-		lists, low, err := s.surveySegments(segs[from:len(plan)])
+		lists, low, err := s.findPending(segs[from:len(plan)])
 		if err != nil {
 			return 0, err
 		}
@@ -150,14 +162,14 @@ func (s *Store) gain(need int64) (gained int64, err error) {
 		}
 		for i, l := range lists {
 			size += segs[from+i].size.Load()
-			owed += l.bytes
+			pending += l.bytes
 		}
 	}
-	if float64(size-owed) < worth*float64(size) {
+	if float64(size-pending) < minReclaimRatio*float64(size) {
 		return 0, nil
 	}
 	for i, l := range plan {
-		if l.bytes > 0 && s.kept.Load().bytes+l.bytes > s.disk.mayKeep() {
+		if l.bytes > 0 && s.kept.Load().bytes+l.bytes > s.disk.maxKeptBytes() {
 			break
 		}
 		if err := s.dropOldest(l, lowest); err != nil {
@@ -168,18 +180,18 @@ func (s *Store) gain(need int64) (gained int64, err error) {
 	return gained, nil
 }
 
-// logDiskLevel says when messages begin to be refused, and when they are taken again.
+// logDiskLevel logs when the store starts to refuse messages, and when it accepts them again.
 func (s *Store) logDiskLevel() {
 	full := s.isFull()
 	switch {
-	case full == s.toldFull:
+	case full == s.loggedFull:
 		return
 	case full:
-		s.log.Warn("the disk is nearly full: publishes are refused",
+		s.log.Warn("the disk is nearly full; refusing publishes",
 			"free", s.disk.free.Load(), "reserve", s.opts.DiskReserve, "log_bytes", s.size(), "dir", s.opts.Dir,
-			"hint", "sessions wait for what is stored: free space, lower retentionTime or retentionBytes, or end sessions that nobody comes back to")
+			"hint", "the stored messages are pending for sessions; free disk space, lower retentionTime or retentionBytes, or delete abandoned sessions")
 	default:
-		s.log.Info("there is room on the disk again: publishes are accepted", "free", s.disk.free.Load())
+		s.log.Info("disk space is available again; accepting publishes", "free", s.disk.free.Load())
 	}
-	s.toldFull = full
+	s.loggedFull = full
 }

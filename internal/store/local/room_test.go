@@ -16,7 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// readAll reads what a filter matches from a place on, and fails when something of it has expired.
+// readAll returns the payloads of the messages to one topic, starting at from. It fails the test if
+// any have expired.
 func readAll(t *testing.T, s *local.Store, from store.Position, filter string) (payloads []string) {
 	t.Helper()
 	for {
@@ -35,15 +36,16 @@ func readAll(t *testing.T, s *local.Store, from store.Position, filter string) (
 	}
 }
 
-// small disk: 24 MB, of which 4 are the reserve, and segments of 1 MB.
+// smallDisk returns options for a 24 MiB disk with a 4 MiB reserve and 1 MiB segments.
 func smallDisk(fs *crashfs.FS) local.Options {
 	fs.Limit(24 << 20)
 	return local.Options{Dir: "data", FS: fs, DiskReserve: 4 << 20, SegmentSize: 1 << 20, RecentBytes: -1, CheckInterval: 10 * time.Millisecond}
 }
 
-// Retained pictures of six times the disk are all taken, at any QoS, while a session that was away the whole time keeps what it is owed, in order: what it has not read,
-// and what was sent to it and not acknowledged. The last picture of each camera is retained.
-func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
+// Retained pictures that add up to six times the disk size are all accepted, at every QoS. A
+// session that is offline throughout keeps its pending messages in order, both the unread and the
+// unacknowledged ones. The last picture of each camera stays retained.
+func TestUnneededMessagesAreDeletedToFreeSpace(t *testing.T) {
 	opts := smallDisk(crashfs.New(1))
 	s, err := local.Open(opts)
 	if err != nil {
@@ -54,7 +56,7 @@ func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	from := await(t, s, "away", "alarm")
+	from := subscribeOffline(t, s, "away", "alarm")
 	detach := store.Change{
 		Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{from},
 		Inflight: []store.Inflight{{PacketID: 1, QoS: 1, At: sent}},
@@ -70,7 +72,7 @@ func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
 		last[camera] = fmt.Sprint(i, picture)
 		m := store.Message{Topic: fmt.Sprint("camera/", camera), QoS: byte(camera), Retain: true, Payload: []byte(last[camera])}
 		if err := s.RoomToRetain(&m); err != nil {
-			t.Fatalf("picture %d is not to be retained: %v", i, err)
+			t.Fatalf("no room to retain picture %d: %v", i, err)
 		}
 		if _, err := publish(s, &m); err != nil {
 			t.Fatalf("picture %d: %v", i, err)
@@ -88,7 +90,7 @@ func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
 			t.Errorf("the session reads %q, want %q", got, alarms)
 		}
 		if rec, err := s.Get(sent); err != nil || string(rec.Payload) != "sent" {
-			t.Errorf("what was sent is %.20q, %v", rec.Payload, err)
+			t.Errorf("the in-flight message is %.20q, error %v", rec.Payload, err)
 		}
 		for camera, want := range last {
 			recs, _, err := s.FindRetained(fmt.Sprint("camera/", camera), "", nil, 1)
@@ -109,7 +111,7 @@ func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
 	}
 	check()
 
-	// When the session has read all, nothing is kept any more.
+	// Once the session no longer needs them, the kept messages are deleted.
 	if err := change(s, &store.Change{Kind: store.Remove, Client: "away"}); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +125,8 @@ func TestMessagesThatNobodyWaitsForMakeRoom(t *testing.T) {
 	}
 }
 
-// Who is owed a message need not be stored: a client that reads slowly, whose session ends with its connection, and a shared subscription of such clients.
+// Messages are also kept for readers without a stored session: a slow client whose session ends
+// with its connection, and a shared subscription group of such clients.
 func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 	s, err := local.Open(smallDisk(crashfs.New(1)))
 	if err != nil {
@@ -133,7 +136,7 @@ func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 	var mu sync.Mutex
 	var readers []store.Reader
 	s.Start(store.Events{Readers: func() []store.Reader { mu.Lock(); defer mu.Unlock(); return readers }})
-	pending, err := publish(s, &store.Message{Topic: "job", QoS: 1, Payload: []byte("handed out")})
+	pending, err := publish(s, &store.Message{Topic: "job", QoS: 1, Payload: []byte("dispatched")})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -154,33 +157,34 @@ func TestConnectedReadersKeepTheirMessages(t *testing.T) {
 		}
 	}
 	if s.Stats().Freed == 0 {
-		t.Fatal("no segment is gone: the test shows nothing")
+		t.Fatal("no segment was deleted, so the test proves nothing")
 	}
 	if got := readAll(t, s, from, "news"); len(got) != 1 || !strings.HasPrefix(got[0], "10x") {
-		t.Errorf("%d news", len(got))
+		t.Errorf("read %d news messages, want only message 10", len(got))
 	}
 	if got := readAll(t, s, from, "first/p2p/slow"); len(got) != 1 || !strings.HasPrefix(got[0], "20x") {
-		t.Errorf("%d messages to the client", len(got))
+		t.Errorf("read %d P2P messages, want only message 20", len(got))
 	}
 	if _, err := s.Get(pending); err != nil {
 		t.Error(err)
 	}
 }
 
-// Publishes are refused when what is stored is owed, and taken again when the session has it.
-func TestOwedMessagesAreNotDeleted(t *testing.T) {
+// Publishes are refused when the disk is full of pending messages, and accepted again once the
+// session has received them.
+func TestPendingMessagesAreNotDeleted(t *testing.T) {
 	s, err := local.Open(smallDisk(crashfs.New(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	from := await(t, s, "away", "full")
+	from := subscribeOffline(t, s, "away", "full")
 	taken := fill(t, s, 3, 50<<10)
 	if taken*50<<10 < 12<<20 {
-		t.Errorf("%d messages were taken", taken)
+		t.Errorf("%d messages were accepted", taken)
 	}
 	if got := len(readAll(t, s, from, "full")); got != taken {
-		t.Errorf("%d messages were taken and %d are read", taken, got)
+		t.Errorf("%d messages were accepted, but %d were read", taken, got)
 	}
 	if st := s.Stats(); !st.Full || st.Freed != 0 {
 		t.Errorf("%+v", st)
@@ -189,7 +193,7 @@ func TestOwedMessagesAreNotDeleted(t *testing.T) {
 	if err := change(s, &done); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "messages are taken", func() bool {
+	testutil.Eventually(t, "messages are accepted", func() bool {
 		_, err := publish(s, message(1))
 		if err != nil && !errors.Is(err, store.ErrFull) {
 			t.Fatal(err)
@@ -198,8 +202,9 @@ func TestOwedMessagesAreNotDeleted(t *testing.T) {
 	})
 }
 
-// A crash at any operation while segments go and what is owed of them is kept, and another one during the recovery, costs the session nothing that was acknowledged.
-func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
+// The session loses no acknowledged message if the machine crashes while segments are being deleted
+// and their pending messages copied, even if it crashes again during recovery.
+func TestCrashWhileKeepingPendingMessages(t *testing.T) {
 	noise := strings.Repeat("x", 1500)
 	happened, freed := true, int64(0)
 	for n := int64(30); happened; n += 7 {
@@ -211,7 +216,7 @@ func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		from := await(t, s, "away", "alarm")
+		from := subscribeOffline(t, s, "away", "alarm")
 		fs.Set(crashfs.Fault{At: n})
 		var acked []string
 		run := func() {
@@ -228,7 +233,7 @@ func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
 			}
 		}
 		run()
-		testutil.Eventually(t, "a segment is dropped, or the machine has crashed", func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
+		testutil.Eventually(t, "a segment is deleted or the machine has crashed", func() bool { return s.Stats().Freed > 0 || fs.Crashed() })
 		freed += s.Stats().Freed
 		s.Close() //nolint:errcheck,gosec // the machine may have crashed
 		happened = fs.Crashed()
@@ -248,7 +253,7 @@ func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
 		check := func() {
 			t.Helper()
 			got := readAll(t, s, from, "alarm")
-			if len(got) == len(acked)+1 { // it was on its way
+			if len(got) == len(acked)+1 { // the last message was stored but not acknowledged
 				acked = append(acked, got[len(got)-1])
 			}
 			if !slices.Equal(got, acked) {
@@ -263,23 +268,23 @@ func TestCrashWhileOwedMessagesAreKept(t *testing.T) {
 		}
 	}
 	if freed == 0 {
-		t.Error("no segment was dropped: the test shows nothing")
+		t.Error("no segment was deleted, so the test proves nothing")
 	}
 }
 
-// The space of what was kept for a session comes back when the session has read it, without a restart.
-func TestKeptMessagesGiveTheirSpaceBack(t *testing.T) {
+// The disk space of kept messages is reclaimed once the session has read them, without a restart.
+func TestSpaceOfKeptMessagesIsReclaimed(t *testing.T) {
 	s, err := local.Open(smallDisk(crashfs.New(1)))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	from := await(t, s, "away", "full")
+	from := subscribeOffline(t, s, "away", "full")
 	random := rand.New(rand.NewPCG(1, 2))
 	payload := make([]byte, 50<<10)
 	taken := 0
 	for i := 0; ; i++ {
-		for j := range payload { // nothing to compress
+		for j := range payload { // make the payload incompressible
 			payload[j] = byte(random.Uint32())
 		}
 		name := "noise"
@@ -297,13 +302,13 @@ func TestKeptMessagesGiveTheirSpaceBack(t *testing.T) {
 		t.Fatalf("%v, %+v", err, st)
 	}
 	if got := len(readAll(t, s, from, "full")); got != taken {
-		t.Errorf("%d messages were taken and %d are read", taken, got)
+		t.Errorf("%d messages were accepted, but %d were read", taken, got)
 	}
 	done := store.Change{Kind: store.Detach, Client: "away", Expiry: 1 << 20, Cursor: []store.Position{{Offset: s.Next(0)}}}
 	if err := change(s, &done); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "messages are taken", func() bool {
+	testutil.Eventually(t, "messages are accepted", func() bool {
 		_, err := publish(s, message(1))
 		return err == nil && s.Stats().Kept == 0
 	})

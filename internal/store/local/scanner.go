@@ -17,50 +17,51 @@ const (
 	scanChunk    = 128 << 10
 )
 
-// scanner reads records from segments in order and checks them. It is used by one goroutine.
+// scanner reads records from segments in order and verifies them. It is not safe for concurrent
+// use.
 type scanner struct {
 	fs    vfs.FS
 	salt  uint32
-	limit int64 // of one record
+	limit int64 // maximum size of one record
 	segs  segments
-	end   int64 // offset to stop before
+	end   int64 // offset at which to stop
 
 	seg    int // index of the open segment
 	file   vfs.File
-	size   int64 // bytes of it that may be read
-	offset int64 // of the next record
-	pos    int64 // where it stands
+	size   int64 // readable size of the open segment
+	offset int64 // offset of the next record
+	pos    int64 // file position of the next record
 	buf    []byte
-	bufPos int64 // where buf begins in the file
+	bufPos int64 // file position of the start of buf
 	ahead  int   // size of the next read
-	bytes  int64 // read from files so far
-	marks  marks // of the last block that was sought
+	bytes  int64 // total bytes read from files
+	marks  marks // cached index entry of the last seek
 }
 
-// corruption is a place in a segment that is not what was written.
+// corruption is an error that describes corrupt data in a segment.
 type corruption struct {
 	path   string
 	pos    int64
 	offset int64
-	what   string
+	reason string
 }
 
 // Error implements error.
 func (c *corruption) Error() string {
-	return fmt.Sprintf("segment %s, byte %d, offset %d: %s", c.path, c.pos, c.offset, c.what)
+	return fmt.Sprintf("segment %s, byte %d, offset %d: %s", c.path, c.pos, c.offset, c.reason)
 }
 
-// Unwrap makes it store.ErrCorrupt.
+// Unwrap returns store.ErrCorrupt.
 func (c *corruption) Unwrap() error { return store.ErrCorrupt }
 
 func (r *scanner) close() {
 	if r.file != nil {
-		r.file.Close() //nolint:errcheck,gosec // only read
+		r.file.Close() //nolint:errcheck,gosec // read-only
 		r.file = nil
 	}
 }
 
-// open makes segment i the one that is read, at its first record.
+// open opens segment i and moves the scanner to its first record.
 func (r *scanner) open(i int) error {
 	r.close()
 	seg := r.segs[i]
@@ -73,8 +74,9 @@ func (r *scanner) open(i int) error {
 	return nil
 }
 
-// seek goes to the record at offset. near is the position of an earlier record of the same segment, or of that one,
-// whose offset is nearOffset; a nearOffset below the segment means: from its first record.
+// seek moves the scanner to the record at offset. nearOffset and near are a hint: the offset and
+// file position of that record or of an earlier one in the same segment. A nearOffset below the
+// start of the segment means that there is no hint.
 func (r *scanner) seek(offset, nearOffset, near int64) error {
 	i := max(r.segs.find(offset), 0)
 	if r.file == nil || r.seg != i || r.offset > offset {
@@ -95,7 +97,7 @@ func (r *scanner) seek(offset, nearOffset, near int64) error {
 	return nil
 }
 
-// next returns the next record. body is valid until the next call. io.EOF: the end was reached.
+// next returns the next record, or io.EOF at the end. body is valid until the next call.
 func (r *scanner) next() (h header, body []byte, err error) {
 	if h, err = r.peek(); err == nil {
 		body, err = r.body(&h)
@@ -116,7 +118,7 @@ func (r *scanner) peek() (h header, err error) {
 	return r.header()
 }
 
-// body returns the body of the record that peek has returned, and moves past it.
+// body returns the body of the record whose header peek returned, and moves past the record.
 func (r *scanner) body(h *header) ([]byte, error) {
 	body, err := r.checkedBody(h)
 	if err == nil {
@@ -125,7 +127,8 @@ func (r *scanner) body(h *header) ([]byte, error) {
 	return body, err
 }
 
-// ownBody returns the body of the record that peek has returned in memory of its own.
+// ownBody returns the body of the record whose header peek returned, in a new allocation that the
+// caller may keep.
 func (r *scanner) ownBody(h *header) ([]byte, error) {
 	buf, bufPos := r.buf, r.bufPos
 	defer func() { r.buf, r.bufPos = buf, bufPos }()
@@ -139,7 +142,7 @@ func (r *scanner) checkedBody(h *header) ([]byte, error) {
 		return nil, err
 	}
 	if !h.bodyOK(rec[recordHeader:], r.salt) {
-		return nil, r.corrupt("the checksum of the record's body is wrong")
+		return nil, r.corrupt("checksum mismatch in the record body")
 	}
 	return rec[recordHeader:], nil
 }
@@ -158,22 +161,22 @@ func (r *scanner) header() (h header, err error) {
 	h, ok := parseHeader(b, r.salt)
 	switch {
 	case !ok:
-		return h, r.corrupt("the checksum of the record's header is wrong")
+		return h, r.corrupt("checksum mismatch in the record header")
 	case h.offset != r.offset:
-		return h, r.corrupt(fmt.Sprintf("the record there has offset %d", h.offset))
+		return h, r.corrupt(fmt.Sprintf("record has the unexpected offset %d", h.offset))
 	case h.size() > r.limit:
-		return h, r.corrupt(fmt.Sprintf("the record there claims %d bytes", h.size()))
+		return h, r.corrupt(fmt.Sprintf("record size of %d bytes exceeds the limit", h.size()))
 	}
 	return h, nil
 }
 
-// fill returns n bytes at pos, valid until the next call.
+// fill returns n bytes from the current file position. They are valid until the next call.
 func (r *scanner) fill(n int) ([]byte, error) {
 	if from := r.pos - r.bufPos; len(r.buf) > 0 && from >= 0 && from+int64(n) <= int64(len(r.buf)) {
 		return r.buf[from : from+int64(n)], nil
 	}
 	if r.pos+int64(n) > r.size {
-		return nil, r.corrupt(fmt.Sprintf("the file ends at byte %d, within a record", r.size))
+		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.size))
 	}
 	ahead := min(max(r.ahead, minReadAhead), scanChunk)
 	r.ahead = 2 * ahead
@@ -189,16 +192,17 @@ func (r *scanner) fill(n int) ([]byte, error) {
 	}
 	r.buf = r.buf[:0]
 	if err == nil || errors.Is(err, io.EOF) {
-		return nil, r.corrupt(fmt.Sprintf("the file ends at byte %d, within a record", r.pos+int64(got)))
+		return nil, r.corrupt(fmt.Sprintf("file ends at byte %d, in the middle of a record", r.pos+int64(got)))
 	}
 	return nil, fmt.Errorf("read segment %s at byte %d: %w", r.segs[r.seg].path, r.pos, err)
 }
 
-// malformed is the corruption of the record that next has just returned: its checksums are right, its content is not.
+// malformed returns the error for the record that was just read, whose checksums match but whose
+// content cannot be decoded.
 func (r *scanner) malformed(h *header, err error) error {
-	return &corruption{path: r.segs[r.seg].path, pos: r.pos - h.size(), offset: h.offset, what: err.Error()}
+	return &corruption{path: r.segs[r.seg].path, pos: r.pos - h.size(), offset: h.offset, reason: err.Error()}
 }
 
 func (r *scanner) corrupt(what string) error {
-	return &corruption{path: r.segs[r.seg].path, pos: r.pos, offset: r.offset, what: what}
+	return &corruption{path: r.segs[r.seg].path, pos: r.pos, offset: r.offset, reason: what}
 }

@@ -17,40 +17,45 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// A segment is a file named by the offset of its first record, 20 digits and ".log". It begins with
+// A segment is a file whose name is the offset of its first record, as 20 digits, followed by
+// ".log". It starts with this header:
 //
 //	+-------+---------+------+------+----------+---------+---------+------+-----+
 //	| magic | version | salt | base | prevBase | prevEnd | created | zero | CRC |
 //	|   8   |    4    |  4   |  8   |    8     |    8    |    8    |  12  |  4  |
 //	+-------+---------+------+------+----------+---------+---------+------+-----+
 //
-// and goes on with records without gaps. What follows the last record is zeros, or the remains of a write that a
-// crash cut short: only the last segment is ever written, and the next segment's prevEnd says where this one's
-// records end. prevEnd differs from base only where a log that had been flushed lazily lost its end (see recover.go).
+// Records follow without gaps. After the last record come zeros, or the remains of a torn write.
+// Only the last segment is ever written, so a segment does not store its own end: that is the
+// prevEnd of the next segment. prevEnd differs from base only where a crash lost unsynced records
+// with Options.NoSync (see recover.go).
 const (
 	segmentHeader  = 64
 	segmentMagic   = "RMQTTLOG"
-	segmentVersion = 2 // of records and of the view as well
+	segmentVersion = 2 // also covers the formats of records and of the view
 	segmentSuffix  = ".log"
 )
 
-// writeCategory names the log's writes to file systems that account for them.
+// writeCategory labels the log's writes for file systems that keep statistics by category.
 const writeCategory = vfs.DiskWriteCategory("rocketmqtt-log")
 
-// segment is one file of the log. Its fields do not change once it is listed, but for size.
+// segment is one file of the log. Once it is in Store.segs, only its size changes.
 type segment struct {
 	path     string
 	base     int64 // offset of the first record
-	prevBase int64 // base of the segment before, -1 for the first one ever
-	prevEnd  int64 // end of the segment before
+	prevBase int64 // base of the previous segment, or -1 for the log's very first segment
+	prevEnd  int64 // offset after the last record of the previous segment
 	created  int64 // Unix milliseconds
 	salt     uint32
-	size     atomic.Int64 // bytes of header and records; of segments that another process closed, the file's size
+	// size is the number of bytes in the header and the records. For a segment that was completed
+	// in an earlier run, it is the size of the file.
+	size atomic.Int64
 }
 
 func segmentName(base int64) string { return fmt.Sprintf("%020d%s", base, segmentSuffix) }
 
-// parseSegmentName returns the offset in a segment's name; false for any other file.
+// parseSegmentName returns the offset in a segment's file name, or false if the name is not that of
+// a segment.
 func parseSegmentName(name string) (int64, bool) {
 	digits, ok := strings.CutSuffix(name, segmentSuffix)
 	if !ok || len(digits) != 20 {
@@ -74,7 +79,7 @@ func (s *segment) appendHeader(b []byte) []byte {
 	return le.AppendUint32(b, crc32.Checksum(b[n:], castagnoli))
 }
 
-var errSegmentHeader = errors.New("its header is damaged")
+var errSegmentHeader = errors.New("corrupt segment header")
 
 // parseHeader fills in s from the first bytes of its file.
 func (s *segment) parseHeader(b []byte) error {
@@ -86,14 +91,14 @@ func (s *segment) parseHeader(b []byte) error {
 		return errSegmentHeader
 	}
 	if v := le.Uint32(b[8:]); v != segmentVersion {
-		return fmt.Errorf("it has format version %d and this program reads version %d: use the version that wrote it", v, segmentVersion)
+		return fmt.Errorf("unsupported format version %d (this program reads version %d); use the release that wrote it", v, segmentVersion)
 	}
 	s.salt, s.base = le.Uint32(b[12:]), int64(le.Uint64(b[16:]))
 	s.prevBase, s.prevEnd, s.created = int64(le.Uint64(b[24:])), int64(le.Uint64(b[32:])), int64(le.Uint64(b[40:]))
 	return nil
 }
 
-// createSegment makes s durable as an empty segment and returns it open for writing.
+// createSegment durably creates the file of the empty segment s, and returns it open for writing.
 func createSegment(fs vfs.FS, dir string, s *segment) (vfs.File, error) {
 	f, err := fs.Create(s.path, writeCategory)
 	if err != nil {
@@ -102,7 +107,7 @@ func createSegment(fs vfs.FS, dir string, s *segment) (vfs.File, error) {
 	if err := f.Close(); err != nil {
 		return nil, fmt.Errorf("create segment %s: %w", s.path, err)
 	}
-	f, err = fs.OpenReadWrite(s.path, writeCategory) // only such a handle allows WriteAt
+	f, err = fs.OpenReadWrite(s.path, writeCategory) // only this kind of handle supports WriteAt
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w", s.path, err)
 	}
@@ -118,13 +123,14 @@ func createSegment(fs vfs.FS, dir string, s *segment) (vfs.File, error) {
 	return f, nil
 }
 
-// readSegment opens the header of one file. A header that is damaged is errSegmentHeader, wrapped.
+// readSegment reads the header of a segment file. If the header is corrupt, the error wraps
+// errSegmentHeader.
 func readSegment(fs vfs.FS, path string, base int64) (*segment, error) {
 	f, err := fs.Open(path)
 	if err != nil {
 		return nil, fmt.Errorf("open segment %s: %w", path, err)
 	}
-	defer f.Close() //nolint:errcheck // only read
+	defer f.Close() //nolint:errcheck // read-only
 	info, err := f.Stat()
 	if err != nil {
 		return nil, fmt.Errorf("stat segment %s: %w", path, err)
@@ -140,12 +146,12 @@ func readSegment(fs vfs.FS, path string, base int64) (*segment, error) {
 		return s, fmt.Errorf("segment %s at byte 0: %w", path, err)
 	}
 	if s.base != base {
-		return s, fmt.Errorf("segment %s says that it begins at offset %d: %w", path, s.base, store.ErrCorrupt)
+		return s, fmt.Errorf("segment %s has the mismatched start offset %d in its header: %w", path, s.base, store.ErrCorrupt)
 	}
 	return s, nil
 }
 
-// listSegments returns the bases of the segments in dir, in order.
+// listSegments returns the base offsets of the segments in dir, in ascending order.
 func listSegments(fs vfs.FS, dir string) ([]int64, error) {
 	names, err := fs.List(dir)
 	if err != nil {
@@ -161,7 +167,7 @@ func listSegments(fs vfs.FS, dir string) ([]int64, error) {
 	return bases, nil
 }
 
-// segments is an immutable list, the oldest first. The last one is being written.
+// segments is an immutable list of segments, oldest first. The last one is being written.
 type segments []*segment
 
 // find returns the index of the segment that holds offset, which must not be below the first base.
@@ -181,7 +187,7 @@ func (l segments) find(offset int64) int {
 	return i - 1
 }
 
-// end is the offset after the last record of segment i, of which durable is the end of the whole log.
+// end returns the offset after the last record of segment i. durable is the end of the whole log.
 func (l segments) end(i int, durable int64) int64 {
 	if i+1 < len(l) {
 		return l[i+1].prevEnd

@@ -5,36 +5,36 @@ import (
 	"time"
 )
 
-// Stats is what a Store says of itself at one moment. Counts begin with Open.
+// Stats is a snapshot of a Store's statistics. Counters start at zero when the store is opened.
 type Stats struct {
-	Appends Histogram // seconds from the first append of a batch until those who appended are told
-	Syncs   Histogram // seconds of one sync of the log
-	Batches Histogram // records of a batch
-	Written int64     // bytes of records
-	Waits   int64     // times an append waited for room in the batch
+	Appends Histogram // seconds from the first append of a batch to its acknowledgment
+	Syncs   Histogram // seconds per sync of the log
+	Batches Histogram // records per batch
+	Written int64     // bytes of records written
+	Waits   int64     // times that an append waited for room in the batch
 
-	First, Next  int64 // offsets: of the oldest record kept, and where the next visible one will be
+	First, Next  int64 // first offset of the log, and the offset after its last visible record
 	Segments     int
 	LogBytes     int64
-	Oldest       time.Time // when the oldest segment was begun
-	Dropped      int64     // segments dropped by retention
-	DroppedBytes int64     // of those
-	Freed        int64     // segments among them that went before their time, since the disk or the log was full
-	Kept         int64     // messages of dropped segments that are still pending
-	KeptBytes    int64     // of those
-	Lost         int64     // pending messages that were deleted to make room
-	DiskFree     int64     // bytes at the last look, which is a second ago at most
+	Oldest       time.Time // when the oldest segment was created
+	Dropped      int64     // segments deleted by retention
+	DroppedBytes int64     // total size of the deleted segments
+	Freed        int64     // segments deleted early because the disk or the log was full
+	Kept         int64     // pending messages that were kept from deleted segments
+	KeptBytes    int64     // total size of the kept messages
+	Lost         int64     // pending messages that were deleted to free space
+	DiskFree     int64     // free bytes, measured at most a second ago
 	DiskReserve  int64
-	Full, Failed bool // messages are refused for lack of space; for good
+	Full, Failed bool // messages are refused for lack of space, or permanently
 
-	IndexBytes      int64 // of the topic index on disk
-	IndexEvictions  int64 // times that it reached its limit
+	IndexBytes      int64 // size of the topic index on disk
+	IndexEvictions  int64 // times that the topic index reached its size limit
 	IndexBackfilled int64 // offsets that were indexed while sessions waited
 
-	Retained, RetainedBytes int64 // messages, and what they take in the view
+	Retained, RetainedBytes int64 // number of retained messages and their size in the view
 }
 
-// counters are what Stats counts.
+// counters holds the live values from which Stats is built.
 type counters struct {
 	appends, syncs, batches        *histogram
 	written, dropped, droppedBytes atomic.Int64
@@ -45,7 +45,7 @@ func newCounters() counters {
 	return counters{appends: newDurations(), syncs: newDurations(), batches: newCounts()}
 }
 
-// Stats returns where the store stands.
+// Stats returns a snapshot of the store's statistics.
 func (s *Store) Stats() Stats {
 	segs := *s.segs.Load()
 	st := Stats{
@@ -66,7 +66,7 @@ func (s *Store) Stats() Stats {
 	return st
 }
 
-// Accepting is nil while messages are taken; else it says why they are not.
+// Accepting returns nil if the store is accepting messages, and otherwise the reason why it is not.
 func (s *Store) Accepting() error {
 	s.mu.Lock()
 	err := s.refuse

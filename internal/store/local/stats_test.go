@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// lines is a log that can be read while it is written.
+// lines captures log output. It is safe for concurrent use.
 type lines struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -52,23 +52,24 @@ func openStats(t *testing.T, o local.Options) *local.Store {
 	return s
 }
 
-type told chan error
+type errCompletion chan error
 
-func (a told) Appended(_ uint64, _ store.Position, err error) { a <- err }
+func (a errCompletion) Appended(_ uint64, _ store.Position, err error) { a <- err }
 
-// appendOne appends a message of n bytes and waits for the answer.
+// appendOne appends a message of n bytes and waits for the result.
 func appendOne(s *local.Store, n int) error {
-	done := make(told, 1)
+	done := make(errCompletion, 1)
 	s.Append(&store.Message{Topic: "t", QoS: 1, Payload: make([]byte, n)}, done, 0)
 	return <-done
 }
 
-// What is appended one by one is counted one by one: batches, syncs, records, bytes; the log's size and its segments follow.
+// Sequential appends are counted individually as batches, syncs, records and bytes. The log size
+// and the segment count grow accordingly.
 func TestStats(t *testing.T) {
 	s := openStats(t, local.Options{FS: crashfs.New(1), DiskReserve: -1, SegmentSize: 8 << 10})
 	const n, size = 20, 1000
 	var before local.Stats
-	testutil.Eventually(t, "what Open has written was counted", func() bool {
+	testutil.Eventually(t, "the records written by Open are counted", func() bool {
 		before = s.Stats()
 		return before.Batches.Sum == float64(before.Next) && last(before.Appends.Counts) == last(before.Batches.Counts)
 	})
@@ -78,7 +79,8 @@ func TestStats(t *testing.T) {
 		}
 	}
 	var after local.Stats
-	testutil.Eventually(t, "the last batch was counted", func() bool { // that is after the answer
+	// A batch is counted only after it has been acknowledged.
+	testutil.Eventually(t, "the last batch is counted", func() bool {
 		after = s.Stats()
 		return last(after.Appends.Counts)-last(before.Appends.Counts) == n
 	})
@@ -86,7 +88,7 @@ func TestStats(t *testing.T) {
 		t.Errorf("%d batches of %v records, want %d", got, after.Batches.Sum-before.Batches.Sum, n)
 	}
 	if got := last(after.Syncs.Counts) - last(before.Syncs.Counts); got < n {
-		t.Errorf("%d syncs, want %d at least", got, n)
+		t.Errorf("%d syncs, want at least %d", got, n)
 	}
 	if after.Next-before.Next != n || after.First != 0 {
 		t.Errorf("offsets %d to %d, want 0 to %d", after.First, after.Next, before.Next+n)
@@ -107,7 +109,7 @@ func TestStats(t *testing.T) {
 		t.Errorf("bounds %v", b)
 	}
 	if time.Since(after.Oldest) < 0 || time.Since(after.Oldest) > time.Hour {
-		t.Errorf("oldest segment of %v", after.Oldest)
+		t.Errorf("the oldest segment was created at %v", after.Oldest)
 	}
 }
 
@@ -120,19 +122,21 @@ func TestStatsOfRetention(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testutil.Eventually(t, "segments were dropped", func() bool {
+	testutil.Eventually(t, "segments are deleted", func() bool {
 		st := s.Stats()
 		return st.LogBytes <= 20<<10 && st.Dropped > 0 && st.DroppedBytes+st.LogBytes >= st.Written && st.First > 0
 	})
 }
 
-// A disk that becomes full while the log is written is said once, as is that there is room again; in between nothing is accepted.
+// When the disk fills up, the store logs that once, and logs once more when there is space again.
+// In between, it refuses messages.
 func TestFullDisk(t *testing.T) {
 	const reserve = 4 << 20
 	fs, log := crashfs.New(1), new(lines)
 	fs.Limit(reserve + 3<<20)
 	s := openStats(t, local.Options{
-		FS: fs, DiskReserve: reserve, CheckInterval: 300 * time.Millisecond, // the writer is to see it before the keeper does
+		// The interval is long enough for the write path to notice the full disk first.
+		FS: fs, DiskReserve: reserve, CheckInterval: 300 * time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(log, nil)),
 	})
 	if err := s.Accepting(); err != nil {
@@ -141,7 +145,7 @@ func TestFullDisk(t *testing.T) {
 	if st := s.Stats(); st.Full || st.DiskFree < reserve || st.DiskReserve != reserve {
 		t.Errorf("%+v", st)
 	}
-	await(t, s, "away", "t")
+	subscribeOffline(t, s, "away", "t")
 	for appendOne(s, 100<<10) == nil {
 	}
 	if err := s.Accepting(); !errors.Is(err, store.ErrFull) {
@@ -150,16 +154,16 @@ func TestFullDisk(t *testing.T) {
 	if st := s.Stats(); !st.Full || st.Failed || st.DiskFree >= reserve {
 		t.Errorf("%+v", st)
 	}
-	testutil.Eventually(t, "it is said", func() bool { return log.count("the disk is nearly full") == 1 })
+	testutil.Eventually(t, "the full disk is logged", func() bool { return log.count("the disk is nearly full") == 1 })
 	fs.Limit(1 << 30)
 	testutil.Eventually(t, "messages are accepted", func() bool { return s.Accepting() == nil })
-	testutil.Eventually(t, "it is said", func() bool { return log.count("there is room on the disk again") == 1 })
+	testutil.Eventually(t, "the recovery is logged", func() bool { return log.count("disk space is available again") == 1 })
 	if n := log.count("the disk is nearly full"); n != 1 {
-		t.Errorf("said %d times", n)
+		t.Errorf("the full disk was logged %d times, want 1", n)
 	}
 }
 
-// A disk that is full at the start is known before the first message comes.
+// A disk that is already full at startup is detected before the first message arrives.
 func TestFullDiskAtOpen(t *testing.T) {
 	fs := crashfs.New(1)
 	fs.Limit(64 << 20)
@@ -172,8 +176,8 @@ func TestFullDiskAtOpen(t *testing.T) {
 	}
 }
 
-// A store that failed says so, as does one that is closed.
-func TestAcceptingNothing(t *testing.T) {
+// Accepting returns an error for a failed store and for a closed one.
+func TestAcceptingAfterFailureOrClose(t *testing.T) {
 	fs := crashfs.New(1)
 	s, err := local.Open(local.Options{Dir: "data", FS: fs, DiskReserve: -1})
 	if err != nil {
@@ -186,7 +190,7 @@ func TestAcceptingNothing(t *testing.T) {
 	if err := s.Accepting(); !errors.Is(err, store.ErrFailed) || !s.Stats().Failed {
 		t.Errorf("accepting: %v", err)
 	}
-	_ = s.Close() // it has failed
+	_ = s.Close() // the store has failed
 
 	s, err = local.Open(local.Options{Dir: "data", FS: crashfs.New(1), DiskReserve: -1})
 	if err != nil {

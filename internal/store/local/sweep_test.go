@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// openForSweep opens a store whose housekeeping is the test's, with n retained messages that expire in an hour.
+// openForSweep opens a store with n retained messages that expire in an hour. Its housekeeping runs
+// only when the test calls it.
 func openForSweep(t testing.TB, o Options, n int) (s *Store, advance func(time.Duration)) {
 	t.Helper()
 	now := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
@@ -36,20 +37,21 @@ func openForSweep(t testing.TB, o Options, n int) (s *Store, advance func(time.D
 	return s, func(d time.Duration) { now = now.Add(d) }
 }
 
-// What has expired is removed a few at a time; with LeaveRetained nothing is written.
+// Expired retained messages are removed in batches of limited size. With LeaveRetained, nothing is
+// written.
 func TestSweepRetained(t *testing.T) {
 	for _, leave := range []bool{false, true} {
-		s, advance := openForSweep(t, Options{LeaveRetained: leave}, sweepMost+10)
+		s, advance := openForSweep(t, Options{LeaveRetained: leave}, sweepLimit+10)
 		advance(2 * time.Hour)
 		before := s.tail.Load()
 		next := s.sweepRetained("")
-		if n := s.tail.Load() - before; leave && (n != 0 || next != "") || !leave && (n != sweepMost || next == "") {
-			t.Errorf("leave %v: %d records were written, go on at %q", leave, n, next)
+		if n := s.tail.Load() - before; leave && (n != 0 || next != "") || !leave && (n != sweepLimit || next == "") {
+			t.Errorf("leave %v: %d records were written, next is %q", leave, n, next)
 		}
 	}
 }
 
-// What it costs to find the retained messages of a filter follows what matches, among 100,000.
+// Finding retained messages among 100,000 should cost in proportion to the number of matches.
 func BenchmarkRetained(b *testing.B) {
 	s, _ := openForSweep(b, Options{}, 100_000)
 	for _, filter := range []string{"building/7/room/7/light0", "building/7/room/7/+", "building/+/room/7/light0", "building/7/#", "nothing/#", "building/+/nothing"} {

@@ -13,39 +13,41 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// The topic index follows the log in the background, mostly from the ring. The write path only tells
-// it now and then that there is more, and readers scan the few records that it has not reached.
+// The topic index is built in the background, mostly from the ring of recent batches. The write
+// path only signals it now and then, and readers scan the few records that it has not reached yet.
 const (
 	indexEveryRecords = 512
 	indexEveryBytes   = 2 << 20
 
-	// One call of a Fill function reads about this much at most.
+	// These are the approximate limits on the records and bytes that one Fill call reads.
 	fillRecords = 4096
 	fillBytes   = 16 << 20
 
-	// What one call reads ahead in vain, the next one reads again.
+	// fillReadAhead is small because the next call has to read any unused data again.
 	fillReadAhead = 16 << 10
 )
 
-// topicIndexes are the topic indexes of a store. Both are nil if Options.MaxIndexBytes is negative.
+// topicIndexes holds the two topic indexes of a store. Both are nil if Options.MaxIndexBytes is
+// negative.
 type topicIndexes struct {
-	log   *index.Index
-	kept  *index.Index // of the messages that outlived their segments; built on demand in each run
+	log *index.Index
+	// kept indexes the messages that outlived their segments. It is built on demand in each run.
+	kept  *index.Index
 	stats index.Stats
-	due   chan struct{}
+	wake  chan struct{}
 
-	// What the log has gained since the last signal on due. Only the finisher uses them.
+	// The growth of the log since the last signal on wake. Only the finisher uses these fields.
 	newRecords, newBytes int
 
-	records []index.Record // buffer of fillFromRing
+	records []index.Record // scratch buffer for fillFromRing
 }
 
 // openIndexes opens the topic indexes. It must run before anything is appended.
 func (s *Store) openIndexes() (err error) {
 	x := &s.topics
-	x.due = make(chan struct{}, 1)
+	x.wake = make(chan struct{}, 1)
 	o := index.Options{
-		FS: s.opts.FS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.seldom, Stats: &x.stats,
+		FS: s.opts.FS, Dir: s.opts.FS.PathJoin(s.opts.Dir, "index"), Logger: s.limitedLog, Stats: &x.stats,
 		MaxBytes: s.opts.MaxIndexBytes, MemtableRecords: s.opts.IndexRunRecords, Fill: s.fillIndex, Reserve: s.disk.reserveForIndex,
 	}
 	kept := o
@@ -71,13 +73,14 @@ func (x *topicIndexes) close() {
 	x.kept.Close()
 }
 
-// trimIndexes drops what the indexes have about deleted messages.
+// trimIndexes removes the index entries of deleted messages.
 func (s *Store) trimIndexes() {
 	s.topics.log.Trim(map[store.Queue]int64{0: (*s.segs.Load())[0].base})
 	s.topics.kept.Trim(map[store.Queue]int64{0: s.kept.Load().floor})
 }
 
-// hasRecord is the check of index.Index.Verify.
+// hasRecord reports whether the log has a record with the given sum at offset. It is the callback
+// for index.Index.Verify.
 func (s *Store) hasRecord(offset int64, sum uint64) (bool, error) {
 	segs, end := *s.segs.Load(), s.next.Load()
 	if offset < segs[0].base || offset >= segs.end(segs.find(offset), end) {
@@ -86,16 +89,18 @@ func (s *Store) hasRecord(offset int64, sum uint64) (bool, error) {
 	r := s.newScanner(segs, end)
 	defer r.release()
 	if err := s.seek(&r, offset); err != nil {
-		return false, pastDamage(err)
+		return false, ignoreCorruption(err)
 	}
 	h, err := r.header()
-	return err == nil && h.sum() == sum, pastDamage(err)
+	return err == nil && h.sum() == sum, ignoreCorruption(err)
 }
 
-// sum tells this record from any other that could have had its offset.
+// sum returns a fingerprint that distinguishes the record from any other record that could have had
+// the same offset.
 func (h *header) sum() uint64 { return uint64(h.time)<<32 ^ uint64(h.bodyCRC) }
 
-// noteBatch is called by the finisher when a batch has become visible.
+// noteBatch wakes the indexer once enough new records have accumulated. The finisher calls it for
+// each batch that becomes visible.
 func (x *topicIndexes) noteBatch(b *batch) {
 	x.newRecords += len(b.items)
 	x.newBytes += b.size
@@ -104,26 +109,27 @@ func (x *topicIndexes) noteBatch(b *batch) {
 	}
 	x.newRecords, x.newBytes = 0, 0
 	select {
-	case x.due <- struct{}{}:
+	case x.wake <- struct{}{}:
 	default:
 	}
 }
 
-// keepIndexed is the goroutine that has the log indexed, beginning with what the index lacks of it.
+// keepIndexed is the goroutine that keeps the topic index up to date with the log, starting with
+// any gaps left from earlier runs.
 func (s *Store) keepIndexed() {
 	for from := (*s.segs.Load())[0].base; ; {
 		end := s.next.Load()
 		s.topics.log.Build(0, index.Range{From: from, To: end})
 		from = end
 		select {
-		case <-s.topics.due:
+		case <-s.topics.wake:
 		case <-s.stop:
 			return
 		}
 	}
 }
 
-// fillIndex is index.Options.Fill for the log.
+// fillIndex implements index.Options.Fill for the log.
 func (s *Store) fillIndex(_ store.Queue, gap index.Range) error {
 	if s.fillFromRing(gap) {
 		return nil
@@ -140,7 +146,8 @@ func (s *Store) fillIndex(_ store.Queue, gap index.Range) error {
 	return err
 }
 
-// fillFromRing indexes whole batches, and reports false if the ring has none at the start of gap.
+// fillFromRing indexes whole batches from the ring. It returns false if the ring has no batch at
+// the start of gap.
 func (s *Store) fillFromRing(gap index.Range) bool {
 	var space [ringChunk]recentBatch
 	records, next := s.topics.records[:0], gap.From
@@ -154,13 +161,13 @@ func (s *Store) fillFromRing(gap index.Range) bool {
 		}
 	}
 	s.topics.log.Add(0, index.Range{From: gap.From, To: next}, records)
-	clear(records) // they would keep their batches in memory
+	clear(records) // otherwise the topics would keep their batches in memory
 	s.topics.records = records
 	return next > gap.From
 }
 
-// appendIndexRecords appends the messages from an offset on. Only the last record of a batch gets a
-// sum, which suffices because every Add ends with one.
+// appendIndexRecords appends the batch's messages, from the given offset on, to dst. Only the last
+// record of the batch gets a sum, which is enough because every Add ends with such a record.
 func (b *recentBatch) appendIndexRecords(dst []index.Record, from int64) []index.Record {
 	for i := range b.recs {
 		if rec := &b.recs[i]; rec.Offset >= from {
@@ -177,8 +184,8 @@ func (b *recentBatch) appendIndexRecords(dst []index.Record, from int64) []index
 	return dst
 }
 
-// fillFromSegments also rewrites the positions of the blocks that it reads, because an older version
-// stored fewer of them.
+// fillFromSegments indexes the start of gap from the segment files. It also rewrites the file
+// positions of the blocks that it reads, because older versions stored fewer of them.
 func (s *Store) fillFromSegments(segs segments, gap index.Range) error {
 	r := s.newScanner(segs, gap.To)
 	defer r.release()
@@ -217,8 +224,8 @@ func indexRecord(h *header, body []byte) index.Record {
 	return rec
 }
 
-// fillKeptIndex is index.Options.Fill for the kept messages. Below the start of the log they are only
-// ever deleted, so the index misses none.
+// fillKeptIndex implements index.Options.Fill for the kept messages. No message is ever added below
+// the start of the log, so a range that has been indexed stays complete.
 func (s *Store) fillKeptIndex(_ store.Queue, gap index.Range) error {
 	var records []index.Record
 	err := s.eachKept(gap.From, gap.To, func(h *header, value []byte) error {

@@ -16,7 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// readMatching returns the offsets of the messages that match. With "#" for a hint, it scans.
+// readMatching returns the offsets of the messages that match filter. hint is the filter given to
+// the topic index, so "#" forces a full scan.
 func readMatching(t *testing.T, s *local.Store, from int64, hint, filter string) (offsets []int64) {
 	t.Helper()
 	q := &store.Query{Filters: []string{hint}, Match: func(name string) bool { return topic.Match(filter, name) }}
@@ -33,8 +34,9 @@ func readMatching(t *testing.T, s *local.Store, from int64, hint, filter string)
 	}
 }
 
-// The index finds what a scan finds, across power losses that take the end of the log and across
-// retention. Retention, which uses the index itself, keeps every message of an offline session.
+// The index finds the same messages as a scan, even after retention and after power losses that
+// truncate the log. Retention, which uses the index itself, keeps every message of an offline
+// session.
 func TestIndexEqualsScan(t *testing.T) {
 	for _, seed := range testutil.Seeds(t, 4, 100) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -49,7 +51,7 @@ func TestIndexEqualsScan(t *testing.T) {
 			}
 			s := open()
 			defer func() { testutil.Must(t, s.Close()) }()
-			w := make(waiting, 1000)
+			w := make(replies, 1000)
 			const sleeper = "+/3/cmd"
 			for _, c := range []store.Change{
 				{Kind: store.Connect, Expiry: 1 << 30},
@@ -68,7 +70,7 @@ func TestIndexEqualsScan(t *testing.T) {
 				case 0:
 					image := fs.CrashClone(vfs.CrashCloneCfg{})
 					testutil.Must(t, s.Close())
-					if rng.IntN(2) == 0 { // the index has reached the disk, and the log has not
+					if rng.IntN(2) == 0 { // the index reached the disk, but the log did not
 						testutil.Must(t, image.RemoveAll("data/index"))
 						_, err := vfs.Clone(fs, image, "data/index", "data/index")
 						testutil.Must(t, err)
@@ -97,7 +99,7 @@ func TestIndexEqualsScan(t *testing.T) {
 				filter := fmt.Sprintf([]string{"a/%d/cmd", "+/%d/cmd", "b/%d/#", "+/%d/+"}[rng.IntN(4)], 2+rng.IntN(3))
 				from := rng.Int64N(s.Next(0)) * rng.Int64N(2)
 				var got, want []int64
-				testutil.Eventually(t, "retention rests", func() bool {
+				testutil.Eventually(t, "retention is idle", func() bool {
 					before := s.Stats().Dropped
 					got, want = readMatching(t, s, from, filter, filter), readMatching(t, s, from, "#", filter)
 					return s.Stats().Dropped == before && slices.Equal(want, readMatching(t, s, from, "#", filter))

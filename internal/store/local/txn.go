@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// txn applies records of the log to the view: all of a batch, or none.
+// txn applies log records to the view atomically.
 type txn struct {
 	*view.Txn
 	v     *sessionView
@@ -16,7 +16,8 @@ type txn struct {
 
 func (v *sessionView) txn() *txn { return &txn{Txn: view.Begin(v.db), v: v, state: v.state} }
 
-// commit makes what was applied visible and notes that everything below next is; below durable it was synced.
+// commit makes the applied records visible. It records that the view reflects all offsets below
+// next, and that the log was synced up to durable.
 func (t *txn) commit(next, durable int64) error {
 	t.state.next, t.state.durable = next, durable
 	t.state.sessions = t.v.state.sessions + t.Sessions()
@@ -35,7 +36,7 @@ func (t *txn) commit(next, durable int64) error {
 	return nil
 }
 
-// record applies one record that stands at pos of its segment.
+// record applies one record, which is at file position pos in its segment.
 func (t *txn) record(h *header, body []byte, pos int64) error {
 	t.v.lastSum = h.sum()
 	if err := t.mark(h, pos); err != nil {
@@ -46,8 +47,8 @@ func (t *txn) record(h *header, body []byte, pos int64) error {
 		return t.message(h, body)
 	case kindRetained:
 		return t.retain(h, body)
-	case kindRetainedOver:
-		return t.retainedOver(h, body)
+	case kindRetainedExpired:
+		return t.expireRetained(h, body)
 	case kindChange:
 		c, err := view.ParseChange(body)
 		if err != nil {
@@ -61,10 +62,11 @@ func (t *txn) record(h *header, body []byte, pos int64) error {
 		t.state.run = h.offset
 		return t.EndRunsBelow(t.at(h))
 	}
-	return fmt.Errorf("record at offset %d is of unknown kind %d; use the version that wrote it: %w", h.offset, h.kind, store.ErrCorrupt)
+	return fmt.Errorf("record at offset %d has the unknown kind %d; use the release that wrote it: %w", h.offset, h.kind, store.ErrCorrupt)
 }
 
-// mark notes the position of a record, and stores the positions of its block if it is the last one.
+// mark records the file position of a record. If the record is the last one in its block, it stores
+// the block's index entry.
 func (t *txn) mark(h *header, pos int64) error {
 	if m := &t.v.marks; m.add(h.offset, pos) {
 		return t.Set(m.key(), m.encode())
@@ -72,25 +74,27 @@ func (t *txn) mark(h *header, pos int64) error {
 	return nil
 }
 
-// change applies a change of a session or a group, and what it says of the session's will.
+// change applies a session or group change, including its effect on wills that have left their
+// session.
 func (t *txn) change(h *header, c *store.Change) error {
 	switch {
 	case c.Kind == store.WillDone && c.Will != nil:
-		return t.endWill(c.Client, willNumber(c.Will.ID))
+		return t.deleteWill(c.Client, willNumber(c.Will.ID))
 	case c.WillAt == store.AtOnce && (c.Kind == store.Connect || c.Kind == store.Remove):
-		if err := t.oweWill(c.Client); err != nil {
+		if err := t.detachWill(c.Client); err != nil {
 			return err
 		}
 	}
 	return t.Change(t.at(h), c)
 }
 
-// at is where the record with header h stands.
+// at returns the offset, time and run of the record with header h.
 func (t *txn) at(h *header) *view.Record {
 	return &view.Record{Offset: h.offset, Time: h.time, Run: t.state.run}
 }
 
-// message applies what a message says beside itself.
+// message applies the side effects of a message: retaining it, removing the will that it publishes,
+// or recording its QoS 2 packet ID.
 func (t *txn) message(h *header, body []byte) error {
 	if h.flags&flagRetain != 0 {
 		if err := t.retain(h, body); err != nil {
@@ -105,7 +109,7 @@ func (t *txn) message(h *header, body []byte) error {
 		return err
 	}
 	if h.flags&flagWill != 0 {
-		return t.endWill(p.client, p.packetID)
+		return t.deleteWill(p.client, p.packetID)
 	}
 	return t.Received(p.client, p.packetID)
 }

@@ -13,33 +13,37 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// sessionView is what Pebble holds: everything that can be had again from the log. One goroutine applies (the finisher, or
-// Open while it replays); any may read.
+// sessionView is the Pebble database that holds the state derived from the log. One goroutine at a
+// time updates it, either the finisher or Open during replay. Any goroutine may read it.
 type sessionView struct {
 	s        *Store
 	db       *pebble.DB
-	state    viewState    // as of the last batch applied; the applying goroutine's
-	sessions atomic.Int64 // state.sessions, for anybody
+	state    viewState    // as of the last applied batch; only the updating goroutine uses it
+	sessions atomic.Int64 // copy of state.sessions for other goroutines
 
-	retained, retainedBytes atomic.Int64 // of state
+	retained, retainedBytes atomic.Int64 // copies of the state fields for other goroutines
 
-	marks   marks  // of the block at the end of the log; the applying goroutine's
-	lastSum uint64 // header.sum of the last record applied; the same goroutine's
+	// marks is the index entry of the last block of the log. Only the updating goroutine uses it.
+	marks marks
+	// lastSum is the header.sum of the last applied record. Only the updating goroutine uses it.
+	lastSum uint64
 
-	noted   atomic.Int64 // state.next as last written
-	first   int64        // as of Open: the log was not to begin later
+	written atomic.Int64 // state.next as last written to Pebble
+	first   int64        // first offset of the log according to the view, as of Open
 	flushMu sync.Mutex
-	flushed int64 // guarded by flushMu: state.next as last flushed; no replay begins below
+	// flushed is state.next as of the last flush. A replay never has to apply records below it. It
+	// is guarded by flushMu.
+	flushed int64
 }
 
-// viewState is written with every batch: what the view reflects.
+// viewState records how far the view reflects the log. It is written with every update of the view.
 type viewState struct {
-	next     int64 // every record below is reflected
-	durable  int64 // every record below was synced when this was written: a log that ends below has lost something
-	run      int64 // offset of the last kindStart
+	next     int64 // the view reflects every record below this offset
+	durable  int64 // the log was synced up to this offset, so a shorter log has lost data
+	run      int64 // offset of the last kindStart record
 	sessions int64
 
-	retained, retainedBytes int64 // messages, and what they take in the view
+	retained, retainedBytes int64 // number of retained messages and their size in the view
 }
 
 func (v viewState) encode() []byte {
@@ -58,18 +62,19 @@ func (v *viewState) decode(b []byte) error {
 	return d.Err
 }
 
-// openView opens the view in the store's directory, or makes it.
+// openView opens the view in the store's directory, creating it if necessary.
 func openView(s *Store) (*sessionView, error) {
 	v := &sessionView{s: s}
 	dir := s.opts.FS.PathJoin(s.opts.Dir, "view")
 	db, err := kv.Open(&kv.OpenOptions{
 		Dir: dir, FS: s.opts.FS, Locked: true, Files: 200,
-		CacheBytes: 12 << 20, MemTableBytes: 4 << 20, // Pebble keeps two memtables: 4 MiB are left for blocks
+		// Pebble charges its two memtables to the cache, which leaves 4 MiB for blocks.
+		CacheBytes: 12 << 20, MemTableBytes: 4 << 20,
 		Failed: s.failure.get,
 		Fail: func(err error) {
-			s.fail("keep the view of sessions", err) //nolint:errcheck // it is the failure itself
+			s.fail("maintain the view", err) //nolint:errcheck // fail records the error
 		},
-		Warn: func(text string) { s.seldom.Warn("the view of sessions", "text", text) },
+		Warn: func(text string) { s.limitedLog.Warn("warning from the session view's database", "text", text) },
 	})
 	if err != nil {
 		return nil, err
@@ -87,7 +92,7 @@ func openView(s *Store) (*sessionView, error) {
 	return v, nil
 }
 
-// load decodes the value of a key that may be missing.
+// load passes the value of a key to decode. It does nothing if the key does not exist.
 func (v *sessionView) load(key byte, decode func([]byte) error) error {
 	value, done, err := v.db.Get([]byte{key})
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -104,15 +109,16 @@ func (v *sessionView) publish() {
 	v.sessions.Store(v.state.sessions)
 	v.retained.Store(v.state.retained)
 	v.retainedBytes.Store(v.state.retainedBytes)
-	v.noted.Store(v.state.next)
+	v.written.Store(v.state.next)
 }
 
-// applyBatch brings the view up to the end of b. A batch of messages that completes no block writes nothing, but
-// when note is set: then the view says at least that it has seen it.
-func (v *sessionView) applyBatch(b *batch, note bool) error {
+// applyBatch applies b to the view. A batch of plain messages that does not complete an index block
+// writes nothing to Pebble, unless forceWrite is set, in which case at least the viewState is
+// written.
+func (v *sessionView) applyBatch(b *batch, forceWrite bool) error {
 	t := v.txn()
 	defer t.Close()
-	if note {
+	if forceWrite {
 		t.Batch()
 	}
 	pos := b.at
@@ -127,23 +133,24 @@ func (v *sessionView) applyBatch(b *batch, note bool) error {
 	return t.commit(b.next(), b.durable)
 }
 
-// flush makes durable what the view has been told.
+// flush makes all updates of the view durable, if there are any new ones.
 func (v *sessionView) flush() error {
 	v.flushMu.Lock()
 	defer v.flushMu.Unlock()
-	if v.noted.Load() <= v.flushed {
+	if v.written.Load() <= v.flushed {
 		return nil
 	}
 	return v.flushAll()
 }
 
-// commitLogStart makes durable that the log is to begin at k.first, together with the view of what lies below, and k. It comes before a
-// segment is removed: otherwise one that is missing could not be told from one that was dropped.
-func (v *sessionView) commitLogStart(k *kept) error {
+// commitLogStart durably records that the log starts at k.first, together with k and all earlier
+// updates of the view. It must precede the removal of a segment, or recovery could not distinguish
+// a missing segment from one that retention deleted.
+func (v *sessionView) commitLogStart(k *keptState) error {
 	v.flushMu.Lock()
 	defer v.flushMu.Unlock()
 	b := v.db.NewBatch()
-	defer b.Close() //nolint:errcheck // it holds memory only
+	defer b.Close() //nolint:errcheck // only frees memory
 	err := b.Set([]byte{keyFirst}, binary.AppendVarint(nil, k.first), nil)
 	if err == nil {
 		err = b.Set([]byte{keyKeptState}, k.encode(), nil)
@@ -157,25 +164,26 @@ func (v *sessionView) commitLogStart(k *kept) error {
 	return v.flushAll()
 }
 
-// settle notes that all of the log is durable, so that an end that is missing will be missed. For the applying
-// goroutine, when nothing is under way.
-func (v *sessionView) settle() error {
+// markLogDurable records that the whole log has been synced, so that the next Open detects a
+// missing end. Only the updating goroutine may call it, and only when no batch is in flight.
+func (v *sessionView) markLogDurable() error {
 	t := v.txn()
 	defer t.Close()
 	t.Batch()
 	return t.commit(v.state.next, v.state.next)
 }
 
-// flushAll flushes whatever there is. flushMu held.
+// flushAll flushes the view unconditionally. The caller must hold flushMu.
 func (v *sessionView) flushAll() error {
-	next := v.noted.Load()
+	next := v.written.Load()
 	done, err := v.db.AsyncFlush()
 	if err != nil {
 		return fmt.Errorf("flush the view: %w", err)
 	}
 	<-done
 	if err := v.s.failure.get(); err != nil {
-		return err // it was not flushed, whatever Pebble says
+		// The flush did not reach the disk, even though Pebble reported success (see kv/halt.go).
+		return err
 	}
 	v.flushed = next
 	return nil

@@ -8,7 +8,8 @@ import (
 )
 
 // watchFiles fails the store when its files are deleted or replaced. Writes to an open file keep
-// succeeding after that, so the store would acknowledge messages that no restart can find.
+// succeeding after that, so the store would otherwise acknowledge messages that are lost on
+// restart.
 func (s *Store) watchFiles(anchors []*kv.Anchor) {
 	tick := time.NewTicker(kv.AnchorInterval)
 	defer tick.Stop()
@@ -20,14 +21,15 @@ func (s *Store) watchFiles(anchors []*kv.Anchor) {
 		}
 		last := s.segmentAnchor.Load()
 		err := last.Check()
-		if last != s.segmentAnchor.Load() { // retention may have deleted that segment since
+		// Retention may have deleted that segment in the meantime.
+		if last != s.segmentAnchor.Load() {
 			err = nil
 		}
 		for _, a := range anchors {
 			err = cmp.Or(a.Check(), err)
 		}
 		if err != nil {
-			s.fail("check the data directory", err) //nolint:errcheck // it is the failure itself
+			s.fail("check the data directory", err) //nolint:errcheck // fail records the error
 			return
 		}
 	}

@@ -9,42 +9,45 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// writer writes the last segment. It belongs to whoever has set Store.committing.
+// writer appends to the last segment. Only the goroutine that has set Store.committing may use it.
 type writer struct {
 	segment  *segment
 	file     vfs.File
 	durable  atomic.Int64 // every record below this offset is synced
 	unsynced int          // bytes written since the last sync began
 	syncing  sync.Mutex   // held during a sync, which may run in the background
-	syncErr  error        // syncing guards it
+	syncErr  error        // guarded by syncing
 	end      int64        // offset after the last record written
-	filled   int64        // the file has records or zeros up to here, at least
+	filled   int64        // the file holds records or zeros at least up to this position
 	syncs    *histogram
 }
 
-// A small batch writes zeros behind its records, which later batches replace. So the file does not grow with each sync,
-// and the file system need not commit its journal for each. A batch above smallBatch pays for that itself.
+// A small batch preallocates space by writing zeros after its records, which later batches
+// overwrite. The file then does not grow on every sync, which would force the file system to commit
+// its journal each time. A batch larger than smallBatch skips this, because it amortizes that cost.
 const (
 	zerosAhead = 64 << 10
 	smallBatch = 16 << 10
 )
 
-var nothingYet [zerosAhead]byte
+var zeroBlock [zerosAhead]byte
 
-// fillAhead writes zeros from pos on, where the records end, unless there are some. It stays below limit.
+// fillAhead writes zeros from pos, the end of the records, unless zeros are already there. It does
+// not extend the file beyond limit.
 func (w *writer) fillAhead(pos, limit int64) error {
 	n := min(zerosAhead, limit-pos)
 	if pos <= w.filled || n <= 0 {
 		return nil
 	}
-	if _, err := w.file.WriteAt(nothingYet[:n], pos); err != nil {
+	if _, err := w.file.WriteAt(zeroBlock[:n], pos); err != nil {
 		return fmt.Errorf("write %d zeros at byte %d of %s: %w", n, pos, w.segment.path, err)
 	}
 	w.filled = pos + n
 	return nil
 }
 
-// write appends b to the segment and syncs it, all in one. What it writes ahead stays below limit.
+// write appends b to the segment and, if synced is true, syncs it. Preallocation does not extend
+// the file beyond limit.
 func (w *writer) write(b *batch, salt uint32, synced bool, limit int64) error {
 	setLag(b.items[0].rec, lag(b.first, w.durable.Load()), salt)
 	b.segment, b.at = w.segment, w.segment.size.Load()
@@ -79,8 +82,8 @@ func (w *writer) sync() error {
 	return w.syncAndUnlock(w.end)
 }
 
-// syncAndUnlock makes the records below end durable. After a failure, every later sync fails too, because
-// the kernel reports a lost write only once.
+// syncAndUnlock makes the records below end durable. After a failure, every later sync fails too,
+// because the kernel reports a lost write only once.
 func (w *writer) syncAndUnlock(end int64) error {
 	defer w.syncing.Unlock()
 	if w.syncErr != nil || w.durable.Load() == end {
@@ -96,7 +99,7 @@ func (w *writer) syncAndUnlock(end int64) error {
 	return nil
 }
 
-// close closes the file, once.
+// close closes the file. It is idempotent.
 func (w *writer) close() error {
 	if w.file == nil {
 		return nil
@@ -109,13 +112,13 @@ func (w *writer) close() error {
 	return nil
 }
 
-// lag is what a record at offset says when everything below durable is synced. A promise that is too old to be
-// expressed is not made.
+// lag returns the lag field for a record at offset, given that all records below durable are
+// synced. It returns noWatermark if the distance does not fit in the field.
 func lag(offset, durable int64) uint32 {
-	return uint32(min(offset-durable, noPromise))
+	return uint32(min(offset-durable, noWatermark))
 }
 
-// roll closes the last segment and begins one at offset.
+// roll closes the last segment and starts a new one at offset.
 func (s *Store) roll(offset int64) error {
 	w := &s.writer
 	if err := w.sync(); err != nil {
@@ -127,7 +130,7 @@ func (s *Store) roll(offset int64) error {
 	return s.beginSegment(offset, offset)
 }
 
-// beginSegment makes the segment at base the last one.
+// beginSegment creates a segment that starts at base and makes it the last one.
 func (s *Store) beginSegment(base, prevEnd int64) error {
 	seg := &segment{
 		path: s.opts.FS.PathJoin(s.logDir, segmentName(base)),
@@ -147,16 +150,16 @@ func (s *Store) beginSegment(base, prevEnd int64) error {
 	return nil
 }
 
-// isOld says that the last segment should be followed by another, so that retention can drop it in time: it holds
-// records of more than a quarter of the retention.
+// isOld reports whether the last segment has records and is older than a quarter of the retention
+// time. It should then be closed, so that retention can delete it on time.
 func (s *Store) isOld() bool {
 	seg := s.writer.segment
 	return s.opts.RetentionTime > 0 && seg.size.Load() > segmentHeader &&
 		s.now()-seg.created > s.opts.RetentionTime.Milliseconds()/4
 }
 
-// rollNow begins a new segment when nothing else does because nothing is published. The finisher is told by a batch
-// without records.
+// rollNow starts a new segment without waiting for an append to trigger it. It notifies the
+// finisher with an empty batch.
 func (s *Store) rollNow() error {
 	if s.failure.get() != nil || s.writer.segment.size.Load() <= segmentHeader {
 		return nil
@@ -170,15 +173,17 @@ func (s *Store) rollNow() error {
 	return nil
 }
 
-// maxUnsynced is how many bytes start a sync before Options.FlushInterval does. A segment has to be synced
-// before the next one begins, and publishers wait for what is left then.
+// maxUnsynced is the number of unsynced bytes that triggers a sync before Options.FlushInterval has
+// passed. A segment must be synced before the next one starts, and this limit keeps publishers from
+// waiting long for that.
 const maxUnsynced = 4 << 20
 
-// syncInBackground starts to sync what was acknowledged without a sync. Writes go on meanwhile.
+// syncInBackground starts a sync of the records that were acknowledged without one. Writes continue
+// in the meantime.
 func (s *Store) syncInBackground() {
 	w := &s.writer
 	if end := w.end; s.failure.get() == nil && w.durable.Load() < end && w.syncing.TryLock() {
 		w.unsynced = 0
-		s.tasks.Go(func() { s.guard(w.syncAndUnlock(end)) })
+		s.tasks.Go(func() { s.failOnWriteError(w.syncAndUnlock(end)) })
 	}
 }

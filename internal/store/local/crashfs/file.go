@@ -8,14 +8,15 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// span is a part of a file that a failed sync has lost: the disk holds old, whatever is read.
+// span is a byte range of a file that a failed sync has lost. Reads still return the new data, but
+// the disk holds old.
 type span struct {
 	at   int64
-	size int64 // of what is read there
+	size int64 // length of the range, which may exceed len(old)
 	old  []byte
 }
 
-// restore puts what the disk holds into an image.
+// restore overwrites the range in a crash image with the data that the disk really holds.
 func (s span) restore(image *vfs.MemFS, name string) {
 	b, err := image.UnsafeGetFileDataBuffer(name)
 	if err != nil || s.at >= int64(len(b)) {
@@ -38,10 +39,10 @@ type crashFile struct {
 func (f *crashFile) Write(p []byte) (int, error) {
 	done := 0
 	err := f.fs.do(OpWrite, f.name, len(p), func(n int) (err error) {
-		f.fs.rewritten(f.name, f.pos, int64(n))
+		f.fs.markRewritten(f.name, f.pos, int64(n))
 		done, err = f.File.Write(bytes.Clone(p[:n]))
 		f.pos += int64(done)
-		f.fs.grown(f.name, f.pos)
+		f.fs.recordSize(f.name, f.pos)
 		return err
 	})
 	return done, err
@@ -51,9 +52,9 @@ func (f *crashFile) Write(p []byte) (int, error) {
 func (f *crashFile) WriteAt(p []byte, at int64) (int, error) {
 	done := 0
 	err := f.fs.do(OpWrite, f.name, len(p), func(n int) (err error) {
-		f.fs.rewritten(f.name, at, int64(n))
+		f.fs.markRewritten(f.name, at, int64(n))
 		done, err = f.File.WriteAt(p[:n], at)
-		f.fs.grown(f.name, at+int64(done))
+		f.fs.recordSize(f.name, at+int64(done))
 		return err
 	})
 	return done, err
@@ -94,10 +95,10 @@ func (f *crashFile) Sync() error {
 // SyncData implements vfs.File.
 func (f *crashFile) SyncData() error { return f.Sync() }
 
-// SyncTo implements vfs.File; it promises nothing.
+// SyncTo implements vfs.File. It makes nothing durable.
 func (f *crashFile) SyncTo(int64) (bool, error) { return false, nil }
 
-// noteSync notes a successful sync of a file that had a failed one.
+// noteSync records a successful sync if the file still has data that an earlier failed sync lost.
 func (f *FS) noteSync(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,8 +107,9 @@ func (f *FS) noteSync(name string) {
 	}
 }
 
-// rewritten notes that n bytes were written at a place, which a later sync will write.
-func (f *FS) rewritten(name string, at, n int64) {
+// markRewritten records a write of n bytes at position at. Those bytes are no longer lost, because
+// the next sync will write them.
+func (f *FS) markRewritten(name string, at, n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var rest []span
@@ -126,7 +128,7 @@ func (f *FS) rewritten(name string, at, n int64) {
 	f.lost[name] = rest
 }
 
-// slice is the part of s between two places of the file.
+// slice returns the part of s between two file positions.
 func (s span) slice(from, to int64) span {
 	from, to = max(from, s.at), min(to, s.at+s.size)
 	if to <= from {
@@ -136,13 +138,13 @@ func (s span) slice(from, to int64) span {
 	return span{at: from, size: to - from, old: s.old[skip:min(to-s.at, int64(len(s.old)))]}
 }
 
-// loseUnsynced notes what a failed sync of a file has lost.
+// loseUnsynced marks a file's unsynced data as lost after a failed sync.
 func (f *FS) loseUnsynced(name string) {
 	durable := f.mem.CrashClone(vfs.CrashCloneCfg{})
-	old, _ := contents(durable, name) // none: its directory entry is not durable either
+	old, _ := contents(durable, name) // empty if the file's directory entry is not durable either
 	now, err := contents(f.mem, name)
 	if err != nil {
-		return // a directory
+		return // name is a directory
 	}
 	same := 0
 	for same < len(old) && same < len(now) && old[same] == now[same] {
@@ -162,6 +164,6 @@ func contents(fs *vfs.MemFS, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() //nolint:errcheck // only read
+	defer file.Close() //nolint:errcheck // read-only
 	return io.ReadAll(file)
 }

@@ -1,12 +1,12 @@
-// Package crashfs is a file system in memory that fails and crashes when a test says so.
+// Package crashfs is an in-memory file system that injects errors and crashes for tests.
 //
-// Every operation that changes something has a number, counted from 1: creating, writing, syncing, renaming,
-// removing. A Fault makes the n-th one fail with an error, or crash the machine there: then every operation fails, and
-// Restart returns the file system that the next start finds: what was synced, and of what was not, a random part. The
-// write that is cut short leaves a random prefix.
+// The mutating operations (create, write, sync, rename and remove) are numbered from 1. A Fault
+// makes the nth operation return an error or crash the machine. After a crash, every operation
+// fails, and Restart returns the file system as the next startup would find it: all synced data,
+// and a random part of the unsynced data. An interrupted write leaves a random prefix.
 //
-// A sync that fails behaves as it does on Linux: the data stays readable, counts as clean, and no later sync writes
-// it; only writing it again does.
+// A failed sync behaves as it does on Linux. The data stays readable, but its pages are marked
+// clean, so no later sync writes them unless the data is written a second time.
 package crashfs
 
 import (
@@ -20,49 +20,52 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// ErrCrashed is what every operation returns after a crash.
+// ErrCrashed is returned by every operation after a crash.
 var ErrCrashed = errors.New("crashfs: the machine has crashed")
 
 // Op is a kind of operation.
 type Op uint8
 
-// Kinds of operations, to be combined.
+// Kinds of operations. They can be combined with bitwise OR.
 const (
 	OpWrite Op = 1 << iota // Write, WriteAt
-	OpSync                 // Sync, SyncData, of files and directories
-	OpMeta                 // Create, Rename, Remove, MkdirAll ...
+	OpSync                 // Sync and SyncData, on files and directories
+	OpMeta                 // Create, Rename, Remove, MkdirAll and similar
 	OpAny   = OpWrite | OpSync | OpMeta
 )
 
-// Fault is something that goes wrong, once.
+// Fault describes a single injected failure.
 type Fault struct {
-	At   int64                  // at the At-th operation of the kinds Ops, from the moment it is set on, counted from 1
-	Ops  Op                     // 0: OpAny
-	Only func(name string) bool // counts the operations on such files only; nil: on all
-	Err  error                  // what the operation returns; nil: a crash
+	At   int64                  // the At-th matching operation after Set fails, counting from 1
+	Ops  Op                     // the kinds of operations that match; 0 means OpAny
+	Only func(name string) bool // the files that match; nil means all
+	Err  error                  // the error to return; nil means a crash
 }
 
 // FS is the file system. All methods may be called concurrently.
 type FS struct {
 	mem *vfs.MemFS
 
-	freeze sync.RWMutex // read-held by every operation; held by a crash, so that none is half in its image
+	// Every operation holds freeze for reading. A crash holds it for writing, so that the crash
+	// image never contains half an operation.
+	freeze sync.RWMutex
 
-	mu      sync.Mutex // guards what follows
+	mu      sync.Mutex // guards the fields below
 	rng     *rand.Rand
 	count   int64 // operations so far
 	faults  []*Fault
-	seen    []int64 // per fault, the operations that counted
+	seen    []int64 // per fault, the number of matching operations
 	crashed bool
 	image   *vfs.MemFS
-	lost    map[string][]span // what failed syncs have lost, by file
-	retried []string          // files that were synced again after a failed sync without being written
-	limit   int64             // bytes that fit; 0: any number
+	lost    map[string][]span // per file, the ranges that failed syncs have lost
+	// retried lists the files that were synced again after a failed sync without being rewritten.
+	retried []string
+	limit   int64 // capacity in bytes; 0 means unlimited
 	used    int64
 	sizes   map[string]int64
 }
 
-// New returns an empty file system whose random choices follow seed.
+// New returns an empty file system whose random choices are determined by seed.
 func New(seed uint64) *FS { return wrap(vfs.NewCrashableMem(), seed) }
 
 func wrap(mem *vfs.MemFS, seed uint64) *FS {
@@ -71,7 +74,7 @@ func wrap(mem *vfs.MemFS, seed uint64) *FS {
 
 var _ vfs.FS = (*FS)(nil)
 
-// Count is the number of operations so far.
+// Count returns the number of operations so far.
 func (f *FS) Count() int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -88,7 +91,7 @@ func (f *FS) Set(fault Fault) {
 	f.faults, f.seen = append(f.faults, &fault), append(f.seen, 0)
 }
 
-// Clear takes all faults back; false when one had not hit yet.
+// Clear removes all faults and reports whether all of them had been triggered.
 func (f *FS) Clear() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,7 +103,7 @@ func (f *FS) Clear() bool {
 	return hit
 }
 
-// Limit sets how many bytes fit into all files; more fails with ENOSPC.
+// Limit sets the capacity of the file system in bytes. Writes beyond it fail with ENOSPC.
 func (f *FS) Limit(bytes int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -114,7 +117,7 @@ func (f *FS) Retried() []string {
 	return f.retried
 }
 
-// Crash crashes now, unless that has happened.
+// Crash crashes the machine now, unless it has already crashed.
 func (f *FS) Crash() {
 	f.freeze.Lock()
 	defer f.freeze.Unlock()
@@ -123,7 +126,7 @@ func (f *FS) Crash() {
 	f.takeImageLocked()
 }
 
-// takeImageLocked takes the image. freeze and mu held.
+// takeImageLocked captures the state that survives the crash. The caller must hold freeze and mu.
 func (f *FS) takeImageLocked() {
 	if f.crashed {
 		return
@@ -138,14 +141,15 @@ func (f *FS) takeImageLocked() {
 	}
 }
 
-// Crashed says whether the crash has happened.
+// Crashed reports whether the machine has crashed.
 func (f *FS) Crashed() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.crashed
 }
 
-// Restart returns what is left after the crash, with no fault set.
+// Restart crashes the machine if necessary, and returns a new file system with the surviving data
+// and no faults.
 func (f *FS) Restart() *FS {
 	f.Crash()
 	f.mu.Lock()
@@ -161,22 +165,23 @@ func (f *FS) Restart() *FS {
 	return n
 }
 
-// Mem is the file system below, for looking at files and damaging them. It sees no faults.
+// Mem returns the underlying file system, for inspecting and corrupting files. Faults do not apply
+// to it.
 func (f *FS) Mem() *vfs.MemFS { return f.mem }
 
-// verdict is what becomes of an operation.
-type verdict struct {
+// outcome describes how an operation fails, if it does.
+type outcome struct {
 	err   error
-	crash bool // with this operation
-	part  bool // of a write, a random prefix is written
+	crash bool // the machine crashes during this operation
+	part  bool // a write stores a random prefix of its data
 }
 
-// judge counts an operation and finds the fault that hits it.
-func (f *FS) judge(op Op, name string) verdict {
+// decide counts an operation and returns the outcome of the fault that it triggers, if any.
+func (f *FS) decide(op Op, name string) outcome {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.crashed {
-		return verdict{err: ErrCrashed}
+		return outcome{err: ErrCrashed}
 	}
 	f.count++
 	for i, fault := range f.faults {
@@ -188,19 +193,20 @@ func (f *FS) judge(op Op, name string) verdict {
 			continue
 		}
 		if fault.Err != nil {
-			return verdict{err: fault.Err, part: true}
+			return outcome{err: fault.Err, part: true}
 		}
-		return verdict{err: ErrCrashed, crash: true, part: true}
+		return outcome{err: ErrCrashed, crash: true, part: true}
 	}
-	return verdict{}
+	return outcome{}
 }
 
-// do runs an operation, or a part of it, or nothing. f gets the part of n bytes that is to be done.
+// do runs an operation fully, partially or not at all, depending on the faults. For a write of n
+// bytes, run receives the number of bytes to write.
 func (f *FS) do(op Op, name string, n int, run func(n int) error) error {
 	f.freeze.RLock()
-	v := f.judge(op, name)
+	v := f.decide(op, name)
 	if v.err == nil {
-		v.err = f.room(name, n, op)
+		v.err = f.checkSpace(name, n, op)
 	}
 	var err error
 	switch {
@@ -208,7 +214,8 @@ func (f *FS) do(op Op, name string, n int, run func(n int) error) error {
 		err = run(n)
 	case op == OpWrite && v.part:
 		err = errors.Join(v.err, run(f.intn(n+1)))
-	case v.crash && f.intn(2) == 0: // it happened, but nobody was told
+	// The operation takes effect, but the caller sees only the crash.
+	case v.crash && f.intn(2) == 0:
 		err = errors.Join(v.err, run(n))
 	default:
 		err = v.err
@@ -226,8 +233,8 @@ func (f *FS) intn(n int) int {
 	return f.rng.IntN(n)
 }
 
-// room checks the limit for a write of n bytes at most.
-func (f *FS) room(_ string, n int, op Op) error {
+// checkSpace returns ENOSPC if a write of n bytes could exceed the capacity.
+func (f *FS) checkSpace(_ string, n int, op Op) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if op == OpWrite && f.limit > 0 && f.used+int64(n) > f.limit {
@@ -236,8 +243,8 @@ func (f *FS) room(_ string, n int, op Op) error {
 	return nil
 }
 
-// grown notes the size of a file after a write.
-func (f *FS) grown(name string, size int64) {
+// recordSize accounts for the size of a file after a write.
+func (f *FS) recordSize(name string, size int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if more := size - f.sizes[name]; more > 0 {
@@ -246,8 +253,8 @@ func (f *FS) grown(name string, size int64) {
 	}
 }
 
-// freed notes that a file is gone.
-func (f *FS) freed(name string) {
+// recordRemoval accounts for the deletion of a file.
+func (f *FS) recordRemoval(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.used -= f.sizes[name]
@@ -259,7 +266,7 @@ func (f *FS) freed(name string) {
 func (f *FS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	var file vfs.File
 	err := f.do(OpMeta, name, 0, func(int) (err error) {
-		f.freed(name)
+		f.recordRemoval(name)
 		file, err = f.mem.Create(name, c)
 		return err
 	})
@@ -317,7 +324,7 @@ func (f *FS) Link(oldname, newname string) error {
 // Remove implements vfs.FS.
 func (f *FS) Remove(name string) error {
 	return f.do(OpMeta, name, 0, func(int) error {
-		f.freed(name)
+		f.recordRemoval(name)
 		return f.mem.Remove(name)
 	})
 }
@@ -333,9 +340,9 @@ func (f *FS) Rename(oldname, newname string) error {
 		f.mu.Lock()
 		size := f.sizes[oldname]
 		f.mu.Unlock()
-		f.freed(oldname)
-		f.freed(newname)
-		f.grown(newname, size)
+		f.recordRemoval(oldname)
+		f.recordRemoval(newname)
+		f.recordSize(newname, size)
 		return f.mem.Rename(oldname, newname)
 	})
 }
@@ -373,7 +380,7 @@ func (f *FS) PathJoin(elem ...string) string { return f.mem.PathJoin(elem...) }
 // PathDir implements vfs.FS.
 func (f *FS) PathDir(path string) string { return f.mem.PathDir(path) }
 
-// GetDiskUsage implements vfs.FS; without a limit nobody knows.
+// GetDiskUsage implements vfs.FS. It returns vfs.ErrUnsupported unless a limit is set.
 func (f *FS) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

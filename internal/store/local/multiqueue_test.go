@@ -14,72 +14,79 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 )
 
-// spread is as free as the contract lets a store be: its messages are in three logs, by topic, which others write to as
-// well, QoS 0 goes through them, only what is watched is handed over, and the sessions are apart, so that a message of
-// one becomes durable in steps. It shows that the suite asks for no more.
-type spread struct {
-	store.Store // the changelog of sessions
+// multiQueueStore uses all the freedom that the store contract allows, to show that the conformance
+// suite requires no more than the contract:
+//
+//   - Messages are distributed by topic over three logs, which other writers share.
+//   - QoS 0 messages go through the logs.
+//   - The sink receives only watched messages.
+//   - Sessions are stored separately, so a message that is tied to a session becomes durable in
+//     several steps.
+type multiQueueStore struct {
+	store.Store // the session log
 	logs        []store.Store
 
 	mu      sync.Mutex
-	watched map[string]int // guarded by mu; how often
+	watched map[string]int // reference count per filter; guarded by mu
 }
 
-// queueOf is the name of the i-th log, and its inverse.
+// queueOf returns the queue of log i. multiQueueStore.at is its inverse.
 func queueOf(i int) store.Queue { return store.Queue(i+1) << 62 }
 
-func (s *spread) at(q store.Queue) (log store.Store, i int, err error) {
+func (s *multiQueueStore) at(q store.Queue) (log store.Store, i int, err error) {
 	if i = int(q>>62) - 1; i < 0 || q != queueOf(i) {
 		return nil, 0, errors.New("there is no such queue")
 	}
 	return s.logs[i], i, nil
 }
 
-// placed passes an answer on, with the place as spread names it.
-type placed struct {
+// queueCompletion forwards a completion, translating its position to the outer store's queue.
+type queueCompletion struct {
 	i    int
 	qos  byte
 	done store.Completion
 }
 
-func (p placed) Appended(token uint64, at store.Position, err error) {
+func (p queueCompletion) Appended(token uint64, at store.Position, err error) {
 	if at.Queue = queueOf(p.i); p.qos == 0 {
 		at = store.Position{Offset: -1}
 	}
 	p.done.Appended(token, at, err)
 }
 
-// Append writes m with its QoS behind its properties: a log keeps nothing of QoS 0.
-func (s *spread) Append(m *store.Message, done store.Completion, token uint64) {
+// Append writes m at QoS 1 or higher, because the embedded log does not store QoS 0 messages. It
+// saves the original QoS after the properties.
+func (s *multiQueueStore) Append(m *store.Message, done store.Completion, token uint64) {
 	sum := fnv.New32a()
 	sum.Write([]byte(m.Topic))
 	i := int(sum.Sum32() % uint32(len(s.logs)))
 	inner := *m
 	inner.QoS, inner.Client, inner.Will = max(m.QoS, 1), "", false
 	inner.Forward = append(slices.Clone(m.Forward), m.QoS)
-	var told store.Completion
+	var completion store.Completion
 	if done != nil {
-		told = placed{i, m.QoS, done}
+		completion = queueCompletion{i, m.QoS, done}
 	}
 	if m.Client == "" {
-		s.logs[i].Append(&inner, told, token)
+		s.logs[i].Append(&inner, completion, token)
 		return
 	}
-	put := s.appendOf
+	put := s.appendQoS2
 	if m.Will {
 		put = s.appendWill
 	}
 	a, err := put(m, s.logs[i], &inner)
-	if told != nil {
-		told.Appended(token, a, err)
+	if completion != nil {
+		completion.Appended(token, a, err)
 	}
 }
 
-// appendOf appends what the session of m is told of: inner to log, between the steps that make it so.
-func (s *spread) appendOf(m *store.Message, log store.Store, inner *store.Message) (store.Position, error) {
+// appendQoS2 appends inner, the stored form of m, to log. It records the packet ID in the session
+// with a Receive change before the append and a Receipted change after it.
+func (s *multiQueueStore) appendQoS2(m *store.Message, log store.Store, inner *store.Message) (store.Position, error) {
 	before := store.Change{Kind: store.Receive, Client: m.Client, Receipt: store.Receipt{PacketID: m.PacketID}}
 	after := store.Change{Kind: store.Receipted, Client: m.Client, PacketID: m.PacketID}
-	w := make(waiting, 1)
+	w := make(replies, 1)
 	s.Change(&before, w, 0)
 	if a := <-w; a.err != nil {
 		return a.at, a.err
@@ -93,12 +100,13 @@ func (s *spread) appendOf(m *store.Message, log store.Store, inner *store.Messag
 	return a.at, (<-w).err
 }
 
-// appendWill appends inner, which is the will m, to log, and then ends the will; it does nothing when the will is over.
-func (s *spread) appendWill(m *store.Message, log store.Store, inner *store.Message) (at store.Position, err error) {
-	if owed, err := s.owes(m); err != nil || !owed {
+// appendWill appends inner, the stored form of the will m, to log and then removes the will. It
+// does nothing if the will no longer exists.
+func (s *multiQueueStore) appendWill(m *store.Message, log store.Store, inner *store.Message) (at store.Position, err error) {
+	if exists, err := s.hasWill(m); err != nil || !exists {
 		return at, err
 	}
-	w := make(waiting, 1)
+	w := make(replies, 1)
 	if !m.Withdrawn {
 		log.Append(inner, w, 0)
 		a := <-w
@@ -106,13 +114,13 @@ func (s *spread) appendWill(m *store.Message, log store.Store, inner *store.Mess
 			return at, err
 		}
 	}
-	over := *m
-	over.Withdrawn = true
-	s.Store.Append(&over, w, 0)
+	withdrawal := *m
+	withdrawal.Withdrawn = true
+	s.Store.Append(&withdrawal, w, 0)
 	return at, (<-w).err
 }
 
-func (s *spread) owes(m *store.Message) (bool, error) {
+func (s *multiQueueStore) hasWill(m *store.Message) (bool, error) {
 	session, err := s.Store.Load(m.Client)
 	if err != nil || session != nil && session.Will != nil && session.Will.ID == m.WillID {
 		return err == nil, err
@@ -121,7 +129,7 @@ func (s *spread) owes(m *store.Message) (bool, error) {
 	return slices.ContainsFunc(list, func(w store.PendingWill) bool { return w.Client == m.Client && w.Will.ID == m.WillID }), err
 }
 
-// outer returns recs of the i-th log as they were appended.
+// outer converts records of log i back to the form in which they were published.
 func outer(i int, recs []store.Record) []store.Record {
 	recs = slices.Clone(recs)
 	for k := range recs {
@@ -133,7 +141,7 @@ func outer(i int, recs []store.Record) []store.Record {
 	return recs
 }
 
-func (s *spread) Start(e store.Events) {
+func (s *multiQueueStore) Start(e store.Events) {
 	for i, log := range s.logs {
 		log.Start(store.Events{Records: func(batch []store.Record) {
 			recs := slices.DeleteFunc(outer(i, batch), func(r store.Record) bool { return !s.wants(r.Topic) })
@@ -144,7 +152,7 @@ func (s *spread) Start(e store.Events) {
 	}
 }
 
-func (s *spread) wants(name string) bool {
+func (s *multiQueueStore) wants(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for filter := range s.watched {
@@ -155,7 +163,7 @@ func (s *spread) wants(name string) bool {
 	return false
 }
 
-func (s *spread) Watch(filter string) ([]store.Position, error) {
+func (s *multiQueueStore) Watch(filter string) ([]store.Position, error) {
 	s.mu.Lock()
 	s.watched[filter]++
 	s.mu.Unlock()
@@ -170,7 +178,7 @@ func (s *spread) Watch(filter string) ([]store.Position, error) {
 	return all, nil
 }
 
-func (s *spread) Unwatch(filter string) {
+func (s *multiQueueStore) Unwatch(filter string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.watched[filter]--; s.watched[filter] == 0 {
@@ -178,11 +186,11 @@ func (s *spread) Unwatch(filter string) {
 	}
 }
 
-func (s *spread) Queues(string) []store.Queue {
+func (s *multiQueueStore) Queues(string) []store.Queue {
 	return []store.Queue{queueOf(2), queueOf(0), queueOf(1)}
 }
 
-func (s *spread) Next(q store.Queue) int64 {
+func (s *multiQueueStore) Next(q store.Queue) int64 {
 	log, _, err := s.at(q)
 	if err != nil {
 		return 0
@@ -190,12 +198,12 @@ func (s *spread) Next(q store.Queue) int64 {
 	return log.Next(0)
 }
 
-func (s *spread) At(q store.Queue, _ int64) (int64, error) {
+func (s *multiQueueStore) At(q store.Queue, _ int64) (int64, error) {
 	_, _, err := s.at(q)
-	return 0, err // its time is not that of its logs
+	return 0, err // this store's clock differs from the clocks of its logs
 }
 
-func (s *spread) Read(from store.Position, q *store.Query, maxBytes int) ([]store.Record, int64, int64, error) {
+func (s *multiQueueStore) Read(from store.Position, q *store.Query, maxBytes int) ([]store.Record, int64, int64, error) {
 	log, i, err := s.at(from.Queue)
 	if err != nil {
 		return nil, from.Offset, 0, err
@@ -204,7 +212,7 @@ func (s *spread) Read(from store.Position, q *store.Query, maxBytes int) ([]stor
 	return outer(i, recs), next, missed, err
 }
 
-func (s *spread) Get(p store.Position) (store.Record, error) {
+func (s *multiQueueStore) Get(p store.Position) (store.Record, error) {
 	log, i, err := s.at(p.Queue)
 	if err != nil {
 		return store.Record{}, err
@@ -216,8 +224,8 @@ func (s *spread) Get(p store.Position) (store.Record, error) {
 	return outer(i, []store.Record{rec})[0], nil
 }
 
-// Load knows of the messages' queues what the changelog does not.
-func (s *spread) Load(client string) (*store.Session, error) {
+// Load sets SentUpTo from the message logs, which the session log knows nothing about.
+func (s *multiQueueStore) Load(client string) (*store.Session, error) {
 	session, err := s.Store.Load(client)
 	if session != nil && session.Connected {
 		session.SentUpTo, _ = s.Watch("load")
@@ -226,11 +234,11 @@ func (s *spread) Load(client string) (*store.Session, error) {
 	return session, err
 }
 
-func (s *spread) FindRetained(string, string, []store.Position, int) ([]store.Record, string, error) {
-	return nil, "", errors.New("there are no retained messages here")
+func (s *multiQueueStore) FindRetained(string, string, []store.Position, int) ([]store.Record, string, error) {
+	return nil, "", errors.New("this store has no retained messages")
 }
 
-func (s *spread) Close() error {
+func (s *multiQueueStore) Close() error {
 	errs := []error{s.Store.Close()}
 	for _, log := range s.logs {
 		errs = append(errs, log.Close())
@@ -238,24 +246,26 @@ func (s *spread) Close() error {
 	return errors.Join(errs...)
 }
 
-// The suite takes a store of many queues that is shared with others, as a cluster is.
+// The conformance suite accepts a store with several queues that it shares with other writers, as
+// on a RocketMQ cluster.
 func TestConformanceOfManyQueues(t *testing.T) {
 	storetest.Run(t, func(t *testing.T, clock *storetest.Clock) storetest.Backend {
-		return spreadBackend(backend(t, clock, local.Options{}), []storetest.Backend{
+		return multiQueueBackend(backend(t, clock, local.Options{}), []storetest.Backend{
 			backend(t, clock, local.Options{}), backend(t, clock, local.Options{SegmentSize: 8 << 10}), backend(t, clock, local.Options{RecentBytes: -1}),
 		})
 	})
 }
 
-// spreadBackend is a spread store at these places, of which others use the logs at the same time.
-func spreadBackend(changelog storetest.Backend, places []storetest.Backend) storetest.Backend {
+// multiQueueBackend returns a backend for a multiQueueStore on the given backends. Other writers
+// also append to its logs.
+func multiQueueBackend(changelog storetest.Backend, places []storetest.Backend) storetest.Backend {
 	open := func() (store.Store, error) {
 		sessions, err := changelog.Open()
-		s := &spread{Store: sessions, watched: map[string]int{}}
+		s := &multiQueueStore{Store: sessions, watched: map[string]int{}}
 		for i := 0; i < len(places) && err == nil; i++ {
 			var log store.Store
 			if log, err = places[i].Open(); err == nil {
-				err = errors.Join(others(log), others(log))
+				err = errors.Join(appendUnrelated(log), appendUnrelated(log))
 				s.logs = append(s.logs, log)
 			}
 		}
@@ -271,15 +281,15 @@ func spreadBackend(changelog storetest.Backend, places []storetest.Backend) stor
 		},
 		TooLarge: changelog.TooLarge,
 		Prefix:   "case", ManyQueues: true, Later: true, NoRetained: true,
-		Now: func() time.Time { return time.UnixMilli(1 << 41) }, // which is not the clock's
+		Now: func() time.Time { return time.UnixMilli(1 << 41) }, // deliberately not the test clock
 	}
 }
 
-// others write to log what is not of the case.
-func others(log store.Store) error {
-	w := make(waiting, 1)
+// appendUnrelated appends messages that do not belong to the test case.
+func appendUnrelated(log store.Store) error {
+	w := make(replies, 1)
 	for _, name := range []string{"a/b", "cases/t", "t"} {
-		log.Append(&store.Message{Topic: name, QoS: 1, Payload: []byte("of others"), Forward: []byte{1}}, w, 0)
+		log.Append(&store.Message{Topic: name, QoS: 1, Payload: []byte("from another writer"), Forward: []byte{1}}, w, 0)
 		if a := <-w; a.err != nil {
 			return a.err
 		}

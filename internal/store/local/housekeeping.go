@@ -1,0 +1,49 @@
+package local
+
+import (
+	"time"
+)
+
+// housekeep is the housekeeping goroutine. It triggers periodic syncs, flushes the view, detects
+// clock jumps and deletes expired retained messages.
+func (s *Store) housekeep() {
+	check := time.NewTicker(s.opts.CheckInterval)
+	defer check.Stop()
+	var lazy <-chan time.Time
+	if s.opts.NoSync {
+		t := time.NewTicker(s.opts.FlushInterval)
+		defer t.Stop()
+		lazy = t.C
+	}
+	swept := "" // key at which the sweep of retained messages continues
+	for {
+		select {
+		case <-s.stop:
+			return
+		case <-lazy:
+			s.request(requestSync)
+		case <-s.flushes:
+			s.flushView()
+		case <-check.C:
+			if err := s.recordClockJump(s.clock.detectJump()); err != nil {
+				s.fail("record a clock jump", err) //nolint:errcheck // fail records the error
+			}
+			swept = s.sweepRetained(swept)
+		}
+	}
+}
+
+// flushSoon schedules a flush of the view, which limits how much of the log has to be replayed
+// after a crash.
+func (s *Store) flushSoon() {
+	select {
+	case s.flushes <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Store) flushView() {
+	if err := s.view.flush(); err != nil {
+		s.fail("flush the view", err) //nolint:errcheck // fail records the error
+	}
+}
