@@ -6,21 +6,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Record is what the index needs of one record of a log.
+// Record holds the fields of a log record that the index needs.
 type Record struct {
 	Offset int64
-	Topic  string // empty if no reader should find the record; not retained
-	Sum    uint64 // tells this record from another one at the same offset; see Verify
+	// Topic is empty for a record that no reader should find. The index keeps no reference to it.
+	Topic string
+	// Sum distinguishes this record from a different one at the same offset. See Index.Verify.
+	Sum uint64
 }
 
-// addChunk bounds the records that are added while the lock is held.
+// addChunk is the maximum number of records that are added without releasing the lock.
 const addChunk = 256
 
-// Add indexes the offsets r of q. records must have all messages in r, in order, and no more than a
-// few thousand. Offsets that are already covered are ignored. Add waits while both memtables are full.
+// Add indexes the offset range r of queue q. records must contain all messages in r, in order, and
+// should number no more than a few thousand. Offsets that are already covered are ignored. Add
+// blocks while both memtables are full.
 func (x *Index) Add(q store.Queue, r Range, records []Record) { x.add(q, r, records, true) }
 
-// TryAdd is Add for callers that must not wait for the disk. It leaves a gap instead.
+// TryAdd is like Add, for callers that must not block on the disk. If both memtables are full, it
+// leaves a gap.
 func (x *Index) TryAdd(q store.Queue, r Range, records []Record) { x.add(q, r, records, false) }
 
 func (x *Index) add(q store.Queue, r Range, records []Record, wait bool) {
@@ -51,7 +55,8 @@ func countBelow(records []Record, offset int64) int {
 	return sort.Search(len(records), func(i int) bool { return records[i].Offset >= offset })
 }
 
-// makeRoom reports whether the active memtable can take more records.
+// makeRoom starts a flush if the active memtable is full, and reports whether more records can be
+// added.
 func (x *Index) makeRoom(wait bool) bool {
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -6,36 +6,40 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// When a fleet returns to a node that has no index, every session meets the same gap. They do not
-// scan it. They wait, without holding a goroutine, while one goroutine per queue indexes the gap
-// piece by piece. After each piece one reader goes on, so that a single reader streams its backlog
-// and a crowd does not repeat its lookups. All the others go on when their gaps are closed.
+// When many clients reconnect to a node that has no index, all their sessions reach the same gap.
+// Instead of scanning it, they wait without blocking a goroutine, while one goroutine per queue
+// indexes the gap piece by piece.
+//
+// After each piece, a single reader is resumed. A lone reader therefore streams its backlog, and a
+// large number of readers do not repeat their lookups for every piece. The others are resumed when
+// their gaps are closed.
 
 const (
 	maxConcurrentFills = 8
 
-	// Readers whose gaps start within this distance are served together, from the lowest offset on.
-	// Otherwise readers at many different offsets would make the pieces tiny.
+	// Readers whose gaps start within this distance of each other are served together, from the
+	// lowest offset on. Otherwise readers at many different offsets would make the pieces tiny.
 	nearby = 1 << 16
 
-	// After an error a background build skips this many offsets. Readers report the error.
+	// After an error, a background build skips this many offsets. The error is reported when a
+	// reader reaches them.
 	skipAfterError = 1 << 12
 )
 
-// backfill has the readers that wait for one queue. Index.mu guards it. Each query has at most one
-// entry, so there are no more than there are sessions.
+// backfill holds the readers that are waiting for one queue to be indexed. Index.mu guards it. Each
+// query has at most one entry, so the number of entries is bounded by the number of sessions.
 type backfill struct {
-	waiters map[*store.Query]*waiter // the key nil is the background build
+	waiters map[*store.Query]*waiter // the nil key stands for the background build
 }
 
 type waiter struct {
-	Range        // what the reader needs; From advances as that is indexed
+	Range        // offsets that the reader needs; From advances as they are indexed
 	ready func() // nil for the background build
 }
 
-// Await has the gaps between from and end indexed. If query.Ready is set, Await returns
-// store.ErrPending and Ready is called later. Otherwise it waits and returns nil. Either way the
-// reader then calls Find again.
+// Await requests that the gaps between from and end be indexed. If query.Ready is set, Await
+// returns store.ErrPending and Ready is called later. Otherwise it blocks and returns nil. In both
+// cases, the reader then calls Find again.
 func (x *Index) Await(q store.Queue, from, end int64, query *store.Query) error {
 	w := &waiter{Range{from, end}, query.Ready}
 	var done chan struct{}
@@ -59,8 +63,8 @@ func (x *Index) Await(q store.Queue, from, end int64, query *store.Query) error 
 	return nil
 }
 
-// Build has the gaps in r indexed in the background, after those that readers wait for. Successive
-// calls must pass successive ranges.
+// Build requests that the gaps in r be indexed in the background, with lower priority than gaps
+// that readers are waiting for. Successive calls must pass consecutive ranges.
 func (x *Index) Build(q store.Queue, r Range) {
 	if x == nil {
 		return
@@ -76,7 +80,7 @@ func (x *Index) Build(q store.Queue, r Range) {
 	}
 }
 
-// backfillLocked returns the backfill of q, which it starts if necessary. It returns nil after Close.
+// backfillLocked returns the backfill of q, starting it if necessary. It returns nil after Close.
 func (x *Index) backfillLocked(q store.Queue) *backfill {
 	if x.closed.Load() {
 		return nil
@@ -131,7 +135,7 @@ func (x *Index) removeSatisfiedLocked(q store.Queue, b *backfill, served *waiter
 		}
 		w.From = x.covered.gap(q, w.From).From
 		hasGap := w.From < w.To && w.From >= floor && !x.closed.Load()
-		if goesOn := isReader && (w == served || query.IsCancelled()); hasGap && !goesOn {
+		if resume := isReader && (w == served || query.IsCancelled()); hasGap && !resume {
 			continue
 		}
 		delete(b.waiters, query)
@@ -142,8 +146,9 @@ func (x *Index) removeSatisfiedLocked(q store.Queue, b *backfill, served *waiter
 	return woken
 }
 
-// choose returns the waiter to serve next, or nil. The newest gap comes first: all readers need it,
-// and a session that was offline briefly does not wait for one that was offline for days.
+// choose returns the waiter to serve next, or nil. The newest gap comes first, because all readers
+// need it, and so that a session that was offline briefly does not wait for one that was offline
+// for days.
 func (b *backfill) choose() (chosen *waiter) {
 	highest := int64(math.MinInt64 + nearby)
 	for query, w := range b.waiters {
@@ -170,8 +175,8 @@ func (x *Index) countBackfilled(q store.Queue, gap Range) {
 	}
 }
 
-// failBackfill makes the readers that wait at offset scan for themselves. They then get the store's
-// error, or find that the queue ends there.
+// failBackfill makes the readers that are waiting at offset scan the log themselves. They then
+// either get the store's error or find that the queue ends there.
 func (x *Index) failBackfill(q store.Queue, b *backfill, offset int64) {
 	failed := map[*store.Query]*waiter{}
 	x.mu.Lock()

@@ -9,20 +9,21 @@ import (
 )
 
 const (
-	// mergeWidth runs of one level become one run of the next. A wider merge rewrites each posting
-	// less often, and leaves more runs for a lookup to visit.
+	// mergeWidth is the number of runs of one level that are merged into a run of the next level. A
+	// wider merge rewrites each posting less often, but leaves more runs for a lookup to visit.
 	mergeWidth = 8
 
-	// maxRuns bounds the open files. Beyond it flushes wait for merges, or the oldest run is dropped.
+	// maxRuns limits the number of open files. At the limit, flushes wait for merges, or the oldest
+	// run is dropped.
 	maxRuns = 64
 
-	// maxRunBytes bounds a merge, and with it the disk space that a merge needs temporarily.
+	// maxRunBytes limits the size of a merge, and thus the temporary disk space that it needs.
 	maxRunBytes = 4 << 30
 )
 
 var errNoRoom = errors.New("the disk is nearly full")
 
-// flushLocked starts to write the active memtable to a run. No other flush may be running.
+// flushLocked starts writing the active memtable to a run. No other flush may be running.
 func (x *Index) flushLocked() {
 	m, id := x.active, runID{x.nextNumber, x.nextNumber}
 	x.nextNumber++
@@ -54,7 +55,8 @@ func (x *Index) flush(m *memtable, id runID) {
 	x.compactLocked()
 }
 
-// writeRun merges inputs into a new file of at most about size bytes.
+// writeRun merges inputs into a new file. size is an approximate upper bound on the size of that
+// file.
 func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (_ *run, err error) {
 	if x.opts.Reserve != nil && !x.opts.Reserve(size) {
 		return nil, errNoRoom
@@ -73,8 +75,8 @@ func (x *Index) writeRun(id runID, level uint64, inputs []*input, size int64) (_
 	if err == nil {
 		r.size, err = w.finish()
 	}
-	// A flush is not synced, because checksums find what a crash has damaged and little is lost with
-	// it. A merge replaces much more.
+	// A flushed memtable is not synced, because checksums detect any damage from a crash and the
+	// run is cheap to rebuild. The output of a merge is synced, because it replaces much more data.
 	if err == nil && level > 0 {
 		err = r.file.SyncData()
 	}
@@ -91,7 +93,7 @@ func (x *Index) reportWriteError(err error) {
 	}
 }
 
-// compactLocked starts the merges that are due and enforces the limits.
+// compactLocked starts any merges that are possible and enforces the size limits.
 func (x *Index) compactLocked() {
 	defer x.changed.Broadcast()
 	for i := 0; i+mergeWidth <= len(x.runs) && !x.closed.Load(); i++ {
@@ -109,15 +111,17 @@ func (x *Index) compactLocked() {
 	}
 	if full && x.stats.Evictions.Add(1)%100 == 1 {
 		x.opts.Logger.Warn("the topic index is full; dropping its oldest part", "bytes", x.bytes, "key", "maxIndexBytes",
-			"hint", "raise it, or sessions that were offline for a long time catch up more slowly")
+			"hint", "raise the limit, or sessions that were offline for a long time will catch up more slowly")
 	}
 }
 
-// mayMergeLocked allows one merge per level, so that a large one does not hold up the small ones.
+// mayMergeLocked reports whether runs can be merged now. It allows one merge per level, so that a
+// large merge does not delay the small ones.
 func (x *Index) mayMergeLocked(runs []*run) bool {
 	level, limit := runs[0].level, int64(maxRunBytes)
 	if x.opts.MaxBytes > 0 {
-		limit = min(limit, x.opts.MaxBytes/4) // so that the limit never drops most of the index
+		// Keep runs small enough that evicting one never drops most of the index.
+		limit = min(limit, x.opts.MaxBytes/4)
 	}
 	return totalSize(runs) <= limit &&
 		!slices.ContainsFunc(runs, func(r *run) bool { return r.level != level }) &&
@@ -170,13 +174,13 @@ func (x *Index) merge(runs []*run) {
 		return
 	case intact:
 		x.insertLocked(merged)
-	default: // the output would bring back what was dropped
+	default: // An input was dropped during the merge, and the output would bring its data back.
 		x.toRemove, x.toClose = append(x.toRemove, merged), append(x.toClose, merged)
 	}
 	x.compactLocked()
 }
 
-// dropIfDamaged drops the run that err blames, if it blames one.
+// dropIfDamaged drops the run that err refers to if err is a readError, and reports whether it did.
 func (x *Index) dropIfDamaged(err error) bool {
 	bad, ok := errors.AsType[*readError](err)
 	if !ok {
@@ -189,15 +193,16 @@ func (x *Index) dropIfDamaged(err error) bool {
 	return true
 }
 
-// Expire notes that q has no messages below offset, so that gaps there are not filled.
+// Expire records that q has no messages below offset, so that gaps there are not filled.
 func (x *Index) Expire(q store.Queue, offset int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.floors[q] = max(x.floors[q], offset)
 }
 
-// Trim drops the runs that cover only expired messages. oldest has the offset of the oldest message
-// in some queues. The others are assumed to have expired as far, since dropping a run is always safe.
+// Trim drops the runs that cover only expired messages. oldest maps some of the queues to the
+// offset of their oldest message. Other queues are assumed to have expired to the same extent,
+// which is safe because dropping a run never affects results.
 func (x *Index) Trim(oldest map[store.Queue]int64) {
 	if x == nil {
 		return

@@ -8,10 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Range is the offsets from From up to, but not including, To.
+// Range is the half-open range of offsets [From, To).
 type Range struct{ From, To int64 }
 
-// maxSpan is the length of the longest span that has postings. They are 32-bit offsets into it.
+// maxSpan is the maximum length of a span with postings, because postings are 32-bit offsets into
+// their span.
 const maxSpan = math.MaxUint32
 
 // span is a range of one queue that a memtable or a run covers completely. Each span has its own
@@ -19,10 +20,10 @@ const maxSpan = math.MaxUint32
 type span struct {
 	Range
 	queue   store.Queue
-	number  uint32 // among the spans of its memtable or run
+	number  uint32 // index among the spans of its memtable or run
 	witness witness
 
-	memtable *memtable // either this or run is set
+	memtable *memtable // exactly one of memtable and run is set
 	run      *run
 }
 
@@ -32,7 +33,7 @@ type witness struct {
 	sum    uint64
 }
 
-// coverage has the spans of each queue, sorted by offset.
+// coverage holds the spans of each queue, sorted by offset.
 type coverage map[store.Queue][]*span
 
 // after returns the first span of q that ends above offset, or nil.

@@ -9,53 +9,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Step tells a reader how to get from its offset to End.
+// Step tells a reader which offsets to read in order to advance from its current offset to End.
 type Step struct {
 	Kind   Kind
 	End    int64
-	Ranges []Range // to be read, in order; the reader must not change them
+	Ranges []Range // the ranges to read, in order; the reader must not modify them
 }
 
-// Kind says where a Step comes from.
+// Kind describes how a Step was determined.
 type Kind uint8
 
-// The kinds of steps. Only with Exact can Ranges leave out any offset.
+// The kinds of steps. Only an Exact step can skip offsets.
 const (
-	// Exact means that Ranges has the offsets of exactly the messages that match.
+	// Exact means that Ranges covers exactly the matching messages.
 	Exact Kind = iota
-	// Scan means that the index cannot help.
+	// Scan means that the index cannot help, so the reader has to read every offset.
 	Scan
-	// Gap means that the offsets are not indexed yet. The reader should call Await, unless it can scan
-	// them cheaply.
+	// Gap means that the offsets are not indexed yet. The reader should call Await, unless it can
+	// scan them cheaply.
 	Gap
 )
 
-// ScanStep returns the step that reads all offsets from from to end.
+// ScanStep returns a step that reads all offsets in [from, end).
 func ScanStep(from, end int64) Step { return Step{Scan, end, []Range{{from, end}}} }
 
-// plans is the state of a store.Query. A reader may use more than one index.
+// plans is the state that is attached to a store.Query. It has one plan per index, because a reader
+// may use more than one.
 type plans struct {
-	// mu is held during lookups, which read files. Only the goroutines of one reader contend for it.
+	// mu is held during lookups, which read files. Only the goroutines of one reader contend for
+	// it.
 	mu  sync.Mutex
 	all map[*Index]*plan
 }
 
-// plan has the compiled filters of a query, and the results of recent lookups.
+// plan holds the compiled filters of a query, and the results of recent lookups.
 type plan struct {
 	filters    [][]clause
 	selectsAll bool
 
 	found    map[store.Queue]found
-	mustScan map[store.Queue]bool    // a backfill failed, so the reader has to see the error itself
-	heads    map[headsKey][]listHead // lets the queues of a topic share one lookup
+	mustScan map[store.Queue]bool    // a backfill failed, so the reader must scan to get the error
+	heads    map[headsKey][]listHead // cache that lets the queues of a topic share one lookup
 	matches  map[matchKey]bool
 }
 
-// limit bounds the ranges of one lookup, and the caches. A lookup costs a few reads per filter, so
-// more filters get more results.
+// limit returns the maximum number of ranges per lookup, which also bounds the caches. A lookup
+// costs a few reads per filter, so the limit grows with the number of filters.
 func (p *plan) limit() int { return 64 + 2*len(p.filters) }
 
-// matchKey names a filter, by the address of its clauses, and a topic.
+// matchKey identifies a filter, by the address of its clauses, and a topic.
 type matchKey struct {
 	filter *clause
 	topic  term
@@ -66,7 +68,7 @@ type headsKey struct {
 	term term
 }
 
-// found is the result of a lookup. It never goes stale, because a log does not change.
+// found is the result of a lookup. It never goes stale, because existing log records do not change.
 type found struct {
 	Range
 	ranges []Range
@@ -92,8 +94,8 @@ func (x *Index) lockPlan(query *store.Query) (*plan, *sync.Mutex) {
 	return p, &state.mu
 }
 
-// Find returns the next step of a reader at from, which must be below end. A nil query wants every
-// message. The step ends above from and not above end.
+// Find returns the next step for a reader at the offset from, which must be below end. A nil query
+// matches every message. The step's End is in (from, end].
 func (x *Index) Find(q store.Queue, from, end int64, query *store.Query) Step {
 	if x == nil || query == nil {
 		return ScanStep(from, end)
@@ -142,8 +144,8 @@ func clip(ranges []Range, bounds Range) []Range {
 	return ranges
 }
 
-// lookUp searches span after span until it has enough ranges, or reaches end or a gap. In that last
-// case it also returns the end of the gap.
+// lookUp searches one span after another until it has enough ranges, or reaches end or a gap. If it
+// stops at a gap, it also returns the end of that gap.
 func (x *Index) lookUp(p *plan, q store.Queue, from, end int64) (f found, gapEnd int64) {
 	s := newSearch(p)
 	defer s.release()

@@ -14,24 +14,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options configure an Index. FS, Dir, Logger and Fill are required.
+// Options configures an Index. FS, Dir, Logger and Fill are required.
 type Options struct {
 	FS     vfs.FS
 	Dir    string
 	Logger interface{ Warn(msg string, args ...any) }
 	Stats  *Stats // may be nil
 
-	// MaxBytes limits the files. At the limit the oldest runs are dropped, and readers scan what they
-	// covered. 0 means no limit.
+	// MaxBytes limits the total size of the files. At the limit, the oldest runs are dropped, and
+	// readers scan the offsets that they covered. 0 means no limit.
 	MaxBytes int64
-	// MemtableRecords is the most records that a memtable takes, and so the most that must be indexed
-	// again after a crash. 0 means 262,144.
+	// MemtableRecords is the maximum number of records per memtable, and so bounds how many must be
+	// reindexed after a crash. 0 means 262,144.
 	MemtableRecords int
 
 	// Fill reads the first part of a gap, at least one offset, and passes it to Add. It may instead
-	// call Expire if that part has expired. It is called for one gap of a queue at a time.
+	// call Expire if that part has expired. Calls for the same queue never overlap.
 	Fill func(q store.Queue, gap Range) error
-	// Reserve reports whether a file of that size may be written. nil means always.
+	// Reserve reports whether there is space for a file of the given size. If it is nil, there
+	// always is.
 	Reserve func(bytes int64) bool
 }
 
@@ -49,22 +50,23 @@ type Index struct {
 	hasher hasher
 	closed atomic.Bool
 	tasks  sync.WaitGroup
-	slots  chan struct{} // bounds concurrent calls of Fill
+	slots  chan struct{} // semaphore that limits concurrent calls of Fill
 
 	mu         sync.Mutex
-	changed    sync.Cond // a flush or a merge has ended
+	changed    sync.Cond // signaled when a flush or a merge ends
 	covered    coverage
 	floors     map[store.Queue]int64 // gaps below these offsets are not filled
 	active     *memtable
-	spare      *memtable // the previous one, for reuse
+	spare      *memtable // the last flushed memtable, kept for reuse
 	flushing   bool
 	runs       []*run // oldest first
-	bytes      int64  // of runs, and reserved for running merges
+	bytes      int64  // size of all runs, plus space reserved for running merges
 	merges     int
-	nextNumber uint64 // of the next memtable; see runID
+	nextNumber uint64 // number of the next memtable; see runID
 	backfills  map[store.Queue]*backfill
 
-	toRemove, toClose []*run // unlock does this, to keep I/O out of the lock
+	// Files that unlock removes and closes, so that no I/O happens under the lock.
+	toRemove, toClose []*run
 }
 
 // Open opens the index in o.Dir, or creates it. It deletes files that it cannot use.
@@ -101,11 +103,13 @@ func (x *Index) load() error {
 		if id, ok := parseRunID(name); ok {
 			ids = append(ids, id)
 			x.nextNumber = max(x.nextNumber, id.last+1)
-		} else if err := fs.RemoveAll(fs.PathJoin(x.opts.Dir, name)); err != nil { // an older format
+		} else if err := fs.RemoveAll(fs.PathJoin(x.opts.Dir, name)); err != nil {
+			// The file is from an older format.
 			return err
 		}
 	}
-	// The output of a merge sorts before its inputs, which are then rejected because they overlap it.
+	// The output of a merge sorts before its inputs, which are then rejected because they overlap
+	// it.
 	slices.SortFunc(ids, func(a, b runID) int { return cmp.Or(cmp.Compare(a.first, b.first), cmp.Compare(b.last, a.last)) })
 	for _, id := range ids {
 		if x.loadRun(id) {
@@ -118,7 +122,7 @@ func (x *Index) load() error {
 	return x.syncDir()
 }
 
-// loadRun adds a file to the index and reports whether it could.
+// loadRun adds a file to the index and reports whether it succeeded.
 func (x *Index) loadRun(id runID) bool {
 	file, err := x.opts.FS.Open(x.path(id))
 	if err != nil {
@@ -154,7 +158,7 @@ func (x *Index) insertLocked(r *run) {
 	x.bytes += r.size
 }
 
-// retireLocked removes r from the index, unless that has happened already.
+// retireLocked removes r from the index. It is idempotent.
 func (x *Index) retireLocked(r *run) {
 	if r.retired {
 		return
@@ -181,19 +185,19 @@ func (x *Index) unlock() {
 	x.toRemove, x.toClose = nil, nil
 	x.mu.Unlock()
 	for _, r := range toClose {
-		_ = r.file.Close() // nothing that it holds is needed
+		_ = r.file.Close() // its contents are no longer needed
 	}
 	for _, r := range toRemove {
 		x.reportWriteError(x.opts.FS.Remove(x.path(r.id)))
 	}
 }
 
-// Verify checks that the runs describe the present contents of q. They may not if a crash took the
-// end of the log and its offsets were used again, or if the log was replaced. The store must call it
-// before it first uses the index for q.
+// Verify checks that the runs describe the current contents of q, and drops those that do not. A
+// run can be stale if a crash truncated the log and its offsets were reused, or if the log was
+// replaced. The store must call Verify before it first uses the index for q.
 //
 // matches reports whether the record at offset has the Sum that was passed to Add, or has expired.
-// One match vouches for everything below it, because a log changes only at its end.
+// One match validates all lower offsets, because a log changes only at its end.
 func (x *Index) Verify(q store.Queue, matches func(offset int64, sum uint64) (bool, error)) error {
 	if x == nil {
 		return nil
@@ -203,7 +207,8 @@ func (x *Index) Verify(q store.Queue, matches func(offset int64, sum uint64) (bo
 		if s == nil {
 			return nil
 		}
-		if s.witness.offset == s.To-1 { // nothing vouches for offsets without a record at the end
+		// A span whose last offset has no record cannot be validated.
+		if s.witness.offset == s.To-1 {
 			if ok, err := matches(s.witness.offset, s.witness.sum); ok || err != nil {
 				return err
 			}
@@ -225,8 +230,8 @@ func (x *Index) lastStoredSpan(q store.Queue) *span {
 	return nil
 }
 
-// dropStale durably removes the run of s. If it came back after a crash, newer runs would hide it
-// from Verify.
+// dropStale durably removes the run of s. If the file reappeared after a crash, newer runs would
+// hide it from Verify.
 func (x *Index) dropStale(s *span) error {
 	x.mu.Lock()
 	for s.run.merging {
@@ -240,7 +245,7 @@ func (x *Index) dropStale(s *span) error {
 	return x.syncDir()
 }
 
-// Covers reports whether the index has anything about q.
+// Covers reports whether the index covers any offsets of q.
 func (x *Index) Covers(q store.Queue) bool {
 	if x == nil {
 		return false
@@ -250,7 +255,7 @@ func (x *Index) Covers(q store.Queue) bool {
 	return len(x.covered[q]) > 0
 }
 
-// Bytes returns the size of the files.
+// Bytes returns the total size of the files.
 func (x *Index) Bytes() int64 {
 	if x == nil {
 		return 0
@@ -260,8 +265,8 @@ func (x *Index) Bytes() int64 {
 	return totalSize(x.runs)
 }
 
-// Close stops merges and backfills, wakes waiting readers, and writes the memtable. Lookups that
-// come later find nothing covered.
+// Close stops merges and backfills, wakes waiting readers, and flushes the memtable. Later lookups
+// behave as if the index were empty.
 func (x *Index) Close() {
 	if x == nil {
 		return

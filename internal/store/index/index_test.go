@@ -16,14 +16,15 @@ import (
 
 var deviceFilters = []string{"fleet/site7/7/cmd", "fleet/site7/7/cmd/#", "fleet/+/7/cmd", "+/+/7/cmd"}
 
-// A device reads its own message and nothing else, and a much longer backlog hardly adds to the lookup.
+// A device reads only its own message, and a much longer backlog barely increases the cost of the
+// lookup.
 func TestLookupCostIsLogarithmic(t *testing.T) {
 	fs := &countingFS{FS: vfs.NewMem()}
 	f := newFixture(t, Options{FS: fs, MemtableRecords: 1000})
 	f.publish(0, "fleet/site7/7/cmd")
 	for _, n := range []int{2_000, testutil.Size(t, 60_000, 1_000_000)} {
 		topics := fleetTopics(n, 50)
-		for i := 0; i < n; i += 10 { // the lists of both the device and "cmd" are long
+		for i := 0; i < n; i += 10 { // make the lists of both the device and "cmd" long
 			topics[i] = fmt.Sprintf("fleet/site1/%d/cmd", 100+i)
 		}
 		f.publish(0, topics...)
@@ -33,7 +34,7 @@ func TestLookupCostIsLogarithmic(t *testing.T) {
 			wasted := f.check(0, 0, filter)
 			reads, bytes = fs.reads.Load()-reads, fs.bytes.Load()-bytes
 			if wasted > 0 || reads > 50 || bytes > 10_000 {
-				t.Errorf("%s after %d messages: %d others were read, and %d bytes of the index in %d reads", filter, n, wasted, bytes, reads)
+				t.Errorf("%s after %d messages: read %d non-matching messages, and %d bytes of the index in %d reads", filter, n, wasted, bytes, reads)
 			}
 		}
 	}
@@ -45,7 +46,7 @@ func TestLongLists(t *testing.T) {
 	topics := make([]string, 45_000)
 	for i := range topics {
 		topics[i] = fmt.Sprintf("a/%d/%d", i%2, i%3)
-		if i > 30_000 && i%1000 > 10 { // unevenly filled lists defeat interpolation
+		if i > 30_000 && i%1000 > 10 { // unevenly distributed lists defeat interpolation search
 			topics[i] = "b"
 		}
 	}
@@ -53,7 +54,7 @@ func TestLongLists(t *testing.T) {
 	f.settle()
 	for from := int64(0); from < 45_000; from += 4001 {
 		if wasted := f.check(0, from, "+/1/2") + f.check(0, from, "a/0/#", "a/1/1"); wasted > 0 {
-			t.Errorf("from %d: %d other messages were read", from, wasted)
+			t.Errorf("from %d: read %d non-matching messages", from, wasted)
 		}
 	}
 }
@@ -73,7 +74,7 @@ func TestQueuesShareOneLookup(t *testing.T) {
 		testutil.Must(t, err)
 	}
 	if reads, runs := fs.reads.Load()-before, len(f.runFiles()); runs != 2 || reads != 4 {
-		t.Errorf("%d reads of %d runs for 8 queues, want 2 for each of 2", reads, runs)
+		t.Errorf("%d reads from %d runs for 8 queues, want 4 reads from 2 runs", reads, runs)
 	}
 }
 
@@ -83,12 +84,12 @@ func TestSurvivesRestart(t *testing.T) {
 	f.x.Close()
 	f.open()
 	if wasted := f.check(0, 0, "+/+/7/#"); wasted > 0 || f.filled.Load() > 0 {
-		t.Errorf("%d other messages were read, and %d were indexed again", wasted, f.filled.Load())
+		t.Errorf("read %d non-matching messages and reindexed %d", wasted, f.filled.Load())
 	}
 }
 
-// Even if every message has a new topic, the files stay within the limit. What was dropped is scanned,
-// and not indexed again and again.
+// The files stay within the size limit even if every message has a new topic. Evicted ranges are
+// scanned instead of being reindexed repeatedly.
 func TestSizeLimit(t *testing.T) {
 	const limit = 200 << 10
 	f := newFixture(t, Options{MemtableRecords: 1000, MaxBytes: limit})
@@ -108,7 +109,7 @@ func TestSizeLimit(t *testing.T) {
 		t.Errorf("%d bytes, %d evictions, %d warnings", size, f.opts.Stats.Evictions.Load(), f.warnings.Load())
 	}
 	if old, recent := f.check(0, 0, "+/site3/#"), f.check(0, 48_000, "+/site3/#"); old == 0 || recent > 0 || f.filled.Load() > 0 {
-		t.Errorf("%d old and %d recent messages were read in vain, and %d were indexed again", old, recent, f.filled.Load())
+		t.Errorf("read %d old and %d recent non-matching messages, and reindexed %d", old, recent, f.filled.Load())
 	}
 }
 
@@ -119,7 +120,7 @@ func TestTrimDeletesFiles(t *testing.T) {
 	f.x.Trim(map[store.Queue]int64{0: 9500})
 	testutil.Eventually(t, "only the run that ends at 10,000 is left", func() bool { return len(f.runFiles()) == 1 })
 	if wasted := f.check(0, 9500, "+/+/7/#"); wasted > 0 {
-		t.Errorf("%d other messages were read", wasted)
+		t.Errorf("read %d non-matching messages", wasted)
 	}
 }
 
@@ -141,11 +142,11 @@ func TestDamagedRunIsRebuilt(t *testing.T) {
 	testutil.Must(t, err)
 	clear(b)
 	if wasted := f.check(0, 0, "+/+/7/#"); wasted > 0 || f.filled.Load() != 1000 || f.warnings.Load() != 1 {
-		t.Errorf("%d other messages were read, %d were indexed again, %d warnings", wasted, f.filled.Load(), f.warnings.Load())
+		t.Errorf("read %d non-matching messages, reindexed %d, logged %d warnings", wasted, f.filled.Load(), f.warnings.Load())
 	}
 }
 
-// However many readers meet a gap, and wherever, it is read once.
+// A gap is read only once, regardless of how many readers reach it and at which offsets.
 func TestGapIsReadOnce(t *testing.T) {
 	const messages, readers = 20_000, 200
 	f := newFixture(t, Options{MemtableRecords: 3000})
@@ -154,19 +155,19 @@ func TestGapIsReadOnce(t *testing.T) {
 	for i := range readers {
 		all.Go(func() {
 			from, query := int64(i%10*1000), queryOf(fmt.Sprintf("+/+/%d/#", i))
-			got, looked, err := f.read(0, from, query)
-			if want, _ := f.scan(0, Range{from, messages}, query); err != nil || !slices.Equal(got, want) || looked != len(want) {
-				t.Errorf("reader %d found %d of %d messages among %d: %v", i, len(got), len(want), looked, err)
+			got, examined, err := f.read(0, from, query)
+			if want, _ := f.scan(0, Range{from, messages}, query); err != nil || !slices.Equal(got, want) || examined != len(want) {
+				t.Errorf("reader %d found %d of %d messages and examined %d: %v", i, len(got), len(want), examined, err)
 			}
 		})
 	}
 	all.Wait()
 	if filled, counted := f.filled.Load(), f.opts.Stats.Backfilled.Load(); filled != messages || counted != messages {
-		t.Errorf("%d of %d messages were read, and %d counted", filled, messages, counted)
+		t.Errorf("%d of %d messages were read, and %d were counted", filled, messages, counted)
 	}
 }
 
-// A reader with a callback does not block, and a backfill that nobody waits for stops.
+// A reader with a callback does not block, and a backfill stops once no reader is waiting for it.
 func TestAwaitCallsBack(t *testing.T) {
 	var f *fixture
 	entered, proceed := make(chan struct{}), make(chan struct{})
@@ -195,12 +196,13 @@ func TestAwaitCallsBack(t *testing.T) {
 	}
 }
 
-// The reader has to meet the store's error itself, so it must not wait again.
+// After a failed backfill, the reader must scan instead of waiting again, so that it gets the
+// store's error itself.
 func TestFailedBackfillMakesReadersScan(t *testing.T) {
 	f := newFixture(t, Options{Fill: func(store.Queue, Range) error { return store.ErrAway }})
 	f.write(0, 0, fleetTopics(1000, 100)...)
 	if wasted := f.check(0, 0, "+/+/7/#"); wasted != 990 {
-		t.Errorf("%d other messages were read", wasted)
+		t.Errorf("read %d non-matching messages", wasted)
 	}
 }
 
@@ -211,11 +213,12 @@ func TestBuildIndexesInTheBackground(t *testing.T) {
 	f.x.Build(0, Range{3000, 5000})
 	testutil.Eventually(t, "everything is indexed", func() bool { return f.filled.Load() == 5000 })
 	if wasted := f.check(0, 0, "+/+/7/#"); wasted > 0 || f.filled.Load() != 5000 {
-		t.Errorf("%d other messages were read, and %d were indexed", wasted, f.filled.Load())
+		t.Errorf("read %d non-matching messages and indexed %d", wasted, f.filled.Load())
 	}
 }
 
-// Any file is refused or can be searched and merged, without a panic or an endless loop.
+// A run file with arbitrary content is either rejected or can be searched and merged, without a
+// panic or an endless loop.
 func FuzzRun(f *testing.F) {
 	mem := vfs.NewMem()
 	sample := newFixture(f, Options{FS: mem})
@@ -225,7 +228,7 @@ func FuzzRun(f *testing.F) {
 	testutil.Must(f, err)
 	f.Add(b)
 	f.Fuzz(func(t *testing.T, b []byte) {
-		_, _ = decodePostings(nil, b) // in a file a checksum guards it
+		_, _ = decodePostings(nil, b) // call it directly, because checksums shield it in a file
 		fs := vfs.NewMem()
 		testutil.Must(t, fs.MkdirAll("index", 0o750))
 		file, err := fs.Create("index/"+runID{}.fileName(), "")
@@ -263,7 +266,7 @@ func BenchmarkAdd(b *testing.B) {
 	}
 }
 
-// BenchmarkFind looks for one command before the telemetry of 10,000 devices.
+// BenchmarkFind looks up a single command that is followed by the telemetry of 10,000 devices.
 func BenchmarkFind(b *testing.B) {
 	topics := fleetTopics(100_000, 10_000)
 	for i := 1; i < len(topics); i += 1000 {

@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// fixture is an index over logs in memory.
+// fixture is an index over in-memory logs.
 type fixture struct {
 	tb   testing.TB
 	opts Options
@@ -117,7 +117,7 @@ func queryOf(filters ...string) *store.Query {
 }
 
 // scan returns the matching offsets without the index.
-func (f *fixture) scan(q store.Queue, r Range, query *store.Query) (offsets []int64, looked int) {
+func (f *fixture) scan(q store.Queue, r Range, query *store.Query) (offsets []int64, examined int) {
 	log := f.log(q)
 	log = log[countBelow(log, r.From):countBelow(log, r.To)]
 	for _, rec := range log {
@@ -128,8 +128,9 @@ func (f *fixture) scan(q store.Queue, r Range, query *store.Query) (offsets []in
 	return offsets, len(log)
 }
 
-// read catches up as a store does. It returns the matching offsets, and how many records it looked at.
-func (f *fixture) read(q store.Queue, from int64, query *store.Query) (offsets []int64, looked int, err error) {
+// read catches up in the same way as a store. It returns the matching offsets and the number of
+// records that it examined.
+func (f *fixture) read(q store.Queue, from int64, query *store.Query) (offsets []int64, examined int, err error) {
 	for end := f.end(q); from < end; {
 		step := f.x.Find(q, from, end, query)
 		if step.End <= from || step.End > end {
@@ -137,32 +138,33 @@ func (f *fixture) read(q store.Queue, from int64, query *store.Query) (offsets [
 		}
 		if step.Kind == Gap {
 			if err := f.x.Await(q, from, end, query); err != nil {
-				return offsets, looked, err
+				return offsets, examined, err
 			}
 			continue
 		}
 		for _, r := range step.Ranges {
 			found, n := f.scan(q, r, query)
-			offsets, looked = append(offsets, found...), looked+n
+			offsets, examined = append(offsets, found...), examined+n
 		}
 		from = step.End
 	}
-	return offsets, looked, nil
+	return offsets, examined, nil
 }
 
-// check compares the index with a scan, and returns how many records were looked at in vain.
+// check compares the index with a scan, and returns the number of non-matching records that were
+// examined.
 func (f *fixture) check(q store.Queue, from int64, filters ...string) (wasted int) {
 	f.tb.Helper()
 	query := queryOf(filters...)
-	got, looked, err := f.read(q, from, query)
+	got, examined, err := f.read(q, from, query)
 	testutil.Must(f.tb, err)
 	if want, _ := f.scan(q, Range{from, f.end(q)}, query); !slices.Equal(got, want) {
 		f.tb.Fatalf("queue %d from offset %d, filters %q: found %d messages, want %d\n got %v\nwant %v", q, from, filters, len(got), len(want), got, want)
 	}
-	return looked - len(got)
+	return examined - len(got)
 }
 
-// fleetTopics returns n telemetry topics of some devices.
+// fleetTopics returns n telemetry topics, spread over the given number of devices.
 func fleetTopics(n, devices int) []string {
 	topics := make([]string, n)
 	for i := range topics {
@@ -172,7 +174,7 @@ func fleetTopics(n, devices int) []string {
 	return topics
 }
 
-// countingFS counts the reads of files that it has opened.
+// countingFS counts the reads from the files that it has opened.
 type countingFS struct {
 	vfs.FS
 	reads, bytes atomic.Int64

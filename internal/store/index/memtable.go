@@ -8,13 +8,13 @@ import (
 
 // Limits of a memtable. Reaching any of them makes it full. Together they allow about 10 MiB.
 const (
-	maxSlots    = 88_000  // posting lists; their table then has 2^17 slots
-	maxArena    = 1 << 19 // postings and topics of lists that have more than one
+	maxSlots    = 88_000  // posting lists; the hash table then has 2^17 slots
+	maxArena    = 1 << 19 // postings and topics stored outside the slots
 	maxMemSpans = 1 << 13 // must fit into the low 16 bits of slot.key
 )
 
-// posting is a range of offsets, relative to the start of its span. Ranges make the lists of
-// common terms short, because consecutive messages tend to share them.
+// posting is a range of offsets, relative to the start of its span. Ranges keep the lists of common
+// terms short, because consecutive messages tend to share those terms.
 type posting struct{ from, to uint32 }
 
 // memtable holds the newest posting lists in an open-addressing hash table. Its lists contain no
@@ -27,26 +27,28 @@ type memtable struct {
 	spans   []*span
 	records int
 
-	prefetched uint32 // keeps the compiler from removing the loads of prefetch
+	prefetched uint32 // keeps the compiler from optimizing away the loads in prefetch
 }
 
 // slot is the posting list of one term in one span.
 type slot struct {
-	key uint64 // the term, then 16 bits of span number
+	key uint64 // the term, followed by the 16-bit span number
 	n   uint32 // number of postings; 0 marks a free slot
 
-	// If n is 1, this is the list. Otherwise from is where the list starts in the arena, where it has
-	// room up to the next power of two.
+	// If n is 1, inline is the list itself. Otherwise inline[0].from is the list's start in the
+	// arena, where its capacity is n rounded up to a power of two.
 	inline [1]posting
 
-	// The list of a level also has its topics: the newest one here, and the others in a chain.
+	// The list of a level also tracks its distinct topics. The newest one is stored here, and the
+	// others in a linked list.
 	topics topicNode
 }
 
-// topicNode is a topic's term, and then 16 bits with the length of the chain from here on. The next
-// node is in memtable.topics. The length is 0 if topics are not tracked, and stops at maxTopics+1.
+// topicNode is a node in a linked list of topics. It packs a topic's term and the 16-bit length of
+// the list from this node on. next is an index into memtable.topics. The length is 0 if topics are
+// not tracked, and saturates at maxTopics+1.
 type topicNode struct {
-	high, low uint32 // two halves, to make a slot 32 bytes
+	high, low uint32 // split in two so that a slot is 32 bytes
 	next      uint32
 }
 
@@ -71,14 +73,15 @@ func (m *memtable) reset() {
 	*m = memtable{slots: m.slots, arena: m.arena[:0], topics: m.topics[:0]}
 }
 
-// home returns where the search for a key starts. Slots are thereby almost in the order of their terms,
-// so that a flush reads memory sequentially. The lists of one term keep some distance from each other.
+// home returns the slot at which probing for key starts. It uses the high bits of the term, so
+// slots are almost in term order and a flush reads memory sequentially. It also spaces out the
+// lists that one term has in different spans.
 func (m *memtable) home(key uint64) int {
 	mask := uint64(len(m.slots) - 1)
 	return int((key>>bits.LeadingZeros64(mask) + 17*(key&0xFFFF)) & mask)
 }
 
-// slot returns the slot that has key, or the free one in which it belongs.
+// slot returns the slot that holds key, or the free slot in which key belongs.
 func (m *memtable) slot(key uint64) *slot {
 	for i := m.home(key); ; i++ {
 		if s := &m.slots[i&(len(m.slots)-1)]; s.n == 0 || s.key == key {
@@ -87,7 +90,7 @@ func (m *memtable) slot(key uint64) *slot {
 	}
 }
 
-// prefetch loads the slots of some messages into the CPU's cache. These loads overlap, whereas add
+// prefetch loads the slots of several messages into the CPU cache. These loads overlap, whereas add
 // would wait for each in turn.
 func (m *memtable) prefetch(s *span, messages []topicTerms) {
 	for i := range messages {
@@ -134,7 +137,7 @@ func (m *memtable) add(key uint64, p posting) *slot {
 	return s
 }
 
-// addTopic notes that the list in s has a message of the topic t.
+// addTopic records that the list in s contains a message with the topic t.
 func (m *memtable) addTopic(s *slot, t term) {
 	length := s.topics.length()
 	if length > maxTopics {
@@ -155,7 +158,7 @@ func (m *memtable) addTopic(s *slot, t term) {
 	s.topics = newTopicNode(t, length+1, next)
 }
 
-// appendTopics appends listHead.topics of the list in s.
+// appendTopics appends the topics of the list in s, in the format of listHead.topics.
 func (m *memtable) appendTopics(dst []byte, s *slot) []byte {
 	for node := &s.topics; node.length() > 0 && node.length() <= maxTopics; node = &m.topics[node.next] {
 		if dst = appendTerm(dst, node.term()); node.length() == 1 {
@@ -175,8 +178,8 @@ func (m *memtable) grow() {
 	}
 }
 
-// sortedSlots returns the numbers of the used slots, ordered by key. Terms are uniformly distributed,
-// so one pass of a counting sort leaves almost nothing to compare.
+// sortedSlots returns the indexes of the used slots, ordered by key. Terms are uniformly
+// distributed, so one pass of a counting sort leaves almost nothing to compare.
 func (m *memtable) sortedSlots() []uint32 {
 	shift := 64 - bits.Len(uint(m.used))
 	ends := make([]uint32, 1<<(64-shift)+1)
@@ -205,12 +208,12 @@ func (m *memtable) sortedSlots() []uint32 {
 	return order
 }
 
-// memtableScanner is the scanner of a memtable that no longer changes.
+// memtableScanner implements scanner for a memtable that no longer changes.
 type memtableScanner struct {
 	m      *memtable
 	order  []uint32
 	heads  []listHead
-	topics []byte // memory of heads
+	topics []byte // backing array for the topics in heads
 }
 
 func (s *memtableScanner) next() ([]listHead, error) {

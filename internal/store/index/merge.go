@@ -10,10 +10,10 @@ import (
 
 // scanner reads all posting lists of a memtable or a run in the order of their terms.
 type scanner interface {
-	// next returns more list heads, or none at the end. All heads of a term come in one call. They
-	// are valid until the next call.
+	// next returns more list heads, or none at the end. All heads of a term are returned by the
+	// same call, and are valid until the next one.
 	next() ([]listHead, error)
-	// copyList adds the postings of a list to w, each moved up by shift.
+	// copyList adds the postings of a list to w, adding shift to each offset.
 	copyList(h *listHead, w *runWriter, shift uint32) error
 }
 
@@ -27,14 +27,14 @@ type input struct {
 	heads   []listHead
 }
 
-// target says where the postings of an input's span go.
+// target maps a span of an input to its place in the new run.
 type target struct {
-	span  uint32 // number in the new run
-	shift uint32 // where the input's span starts in it
+	span  uint32 // span number in the new run
+	shift uint32 // offset of the input's span within that span
 }
 
-// joinSpans returns the spans of the new run r, in which adjacent spans of the inputs are one. It
-// sets the inputs' targets.
+// joinSpans returns the spans of the new run r, joining adjacent spans of the inputs. It also sets
+// the inputs' targets.
 func joinSpans(r *run, inputs []*input) (joined []*span) {
 	type part struct {
 		*span
@@ -70,10 +70,10 @@ type piece struct {
 	head *listHead
 }
 
-// mergeLists writes the lists of all inputs to w. It gives up when stopped returns true.
+// mergeLists writes the lists of all inputs to w. It aborts when stopped returns true.
 func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) {
-	// The front has the next term of each input, above its number. Finding its minimum needs no branch,
-	// and a branch on random terms would be mispredicted.
+	// front holds the next term of each input, with the input's number in the low byte. Finding its
+	// minimum needs no branches, which would be mispredicted on random terms.
 	front := make([]uint64, len(inputs))
 	for i, in := range inputs {
 		if front[i], err = in.refill(i); err != nil {
@@ -98,7 +98,7 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 		if err := writeTerm(w, t, pieces); err != nil {
 			return err
 		}
-		for _, i := range drained { // only now, because the pieces refer to the heads
+		for _, i := range drained { // Refill only now, because the pieces refer to the old heads.
 			if stopped() {
 				return store.ErrClosed
 			}
@@ -113,7 +113,8 @@ func mergeLists(w *runWriter, inputs []*input, stopped func() bool) (err error) 
 
 const endOfInput = math.MaxUint64
 
-// refill reads more list heads, and returns the input's entry in the front.
+// refill reads more list heads, and returns the input's new entry for the front slice in
+// mergeLists.
 func (in *input) refill(number int) (front uint64, err error) {
 	if in.heads, err = in.next(); err != nil || len(in.heads) == 0 {
 		return endOfInput, err

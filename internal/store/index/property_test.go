@@ -13,7 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Whatever happens to the logs and the files, a reader finds what a scan finds.
+// After any sequence of appends, crashes and file corruption, a reader finds the same messages as a
+// scan.
 func TestIndexEqualsScan(t *testing.T) {
 	for _, seed := range testutil.Seeds(t, 12, 300) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -45,7 +46,7 @@ func (h *history) step() {
 	switch n := h.rng.IntN(100); {
 	case n < 45:
 		h.publish(q, h.topics()...)
-	case n < 52: // while the node does not consume the queue
+	case n < 52: // messages arrive while the node is not consuming the queue
 		h.write(q, h.end(q), h.topics()...)
 	case n < 54: // logical offsets jump after a truncation
 		from := h.end(q)
@@ -71,7 +72,7 @@ func (h *history) step() {
 	}
 }
 
-// offset returns that of some record.
+// offset returns the offset of a random record.
 func (h *history) offset(q store.Queue) int64 {
 	if log := h.log(q); len(log) > 0 {
 		return log[h.rng.IntN(len(log))].Offset
@@ -91,7 +92,8 @@ func (h *history) levels() []string {
 	return levels
 }
 
-// topics returns messages with repetitions, and with records that no reader should find.
+// topics returns random topics, including repeated ones and empty ones, which no reader should
+// find.
 func (h *history) topics() []string {
 	topics := make([]string, 1+h.rng.IntN(1<<h.rng.IntN(11)))
 	for i := range topics {
@@ -119,8 +121,8 @@ func (h *history) filter() string {
 	return strings.Join(levels, "/")
 }
 
-// crash loses unsynced data, even in the middle of a merge. Logs lose their ends too, and other
-// messages may take those offsets before the index is opened again.
+// crash discards unsynced data, possibly in the middle of a merge. It also truncates the logs, and
+// new messages may reuse those offsets before the index is reopened.
 func (h *history) crash() {
 	image := h.fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: h.rng.IntN(101), RNG: h.rng})
 	h.x.Close()

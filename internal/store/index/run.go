@@ -29,8 +29,8 @@ import (
 //	block      checksum (4 bytes), length of the postings (2 bytes), postings, padding to blockSize
 //	postings   varints: distance from the previous one<<1 | has length; then length-2 if it has one
 //
-// Numbers are little endian. The first posting of a block is relative to the start of the span, so a
-// long list can be searched without a skip table. Checksums start from the run's nonce and the
+// Numbers are little endian. The first posting of a block is relative to the start of the span, so
+// a long list can be searched without a skip table. Checksums start from the run's nonce and the
 // number of the bucket or the position of the block. Data in the wrong place therefore fails them.
 const (
 	runVersion = 1
@@ -54,14 +54,15 @@ type run struct {
 	size int64
 	file vfs.File
 
-	// Index.mu guards the rest.
-	users   int  // lookups and merges that read the file
-	merging bool // it is an input of a merge
-	retired bool // it has left the index; the last user closes it
+	// Index.mu guards the fields below.
+	users   int  // lookups and merges that are reading the file
+	merging bool // the run is an input of a merge
+	retired bool // removed from the index; the last user closes the file
 }
 
-// runID names a run by the memtables that went into it, which are numbered consecutively. If a crash
-// leaves both the inputs and the output of a merge, the IDs tell which is which.
+// runID identifies a run by the range of memtables that went into it, which are numbered
+// consecutively. If a crash leaves both the inputs and the output of a merge, the IDs distinguish
+// them.
 type runID struct{ first, last uint64 }
 
 func (id runID) fileName() string { return fmt.Sprintf("%010d-%010d.run", id.first, id.last) }
@@ -86,7 +87,8 @@ func (f *footer) bucketOf(t term) uint64 {
 }
 
 func (f *footer) bucketSum(bucket uint64, b []byte) uint32 {
-	return crc32.Update(uint32(f.nonce+bucket), castagnoli, b) | 1 // zeros never pass
+	// The sum is never 0, so that zeroed data fails the check.
+	return crc32.Update(uint32(f.nonce+bucket), castagnoli, b) | 1
 }
 
 func (f *footer) blockSum(pos int64, b []byte) uint32 {
@@ -163,16 +165,16 @@ func (w *window) read(pos, n int64) ([]byte, error) {
 	return w.buf[pos-w.pos:][:n], nil
 }
 
-// listHead says where the posting list of a term in a span is.
+// listHead locates the posting list of a term in a span.
 type listHead struct {
 	term  term
 	span  uint32
 	size  int64  // in bytes
-	pos   int64  // of a long list
+	pos   int64  // file position of a long list
 	short []byte // the postings of a short list; nil for a long one
 
-	// topics has the encoded terms of all topics in the list of a level. It is empty if there are more
-	// than maxTopics, and for other lists.
+	// topics holds the encoded terms of the distinct topics in the list of a level. It is empty if
+	// there are more than maxTopics, and for other kinds of lists.
 	topics []byte
 }
 
@@ -180,7 +182,7 @@ func appendTerm(b []byte, t term) []byte {
 	return binary.LittleEndian.AppendUint16(binary.LittleEndian.AppendUint32(b, uint32(t)), uint16(t>>32))
 }
 
-// readBucket appends the list heads of a bucket. They alias the buffer of data.
+// readBucket appends the list heads of a bucket to dst. They alias the buffer of data.
 func (r *run) readBucket(dst []listHead, bucket uint64, directory, data *window) ([]listHead, error) {
 	b, err := directory.read(int64(bucket)*directoryEntry, directoryEntry)
 	if err != nil {
@@ -212,10 +214,10 @@ func (r *run) readBucket(dst []listHead, bucket uint64, directory, data *window)
 	return dst, nil
 }
 
-// blocks returns how many parts readPostings divides the list into.
+// blocks returns the number of blocks in the list. A short list counts as one block.
 func (h *listHead) blocks() int64 { return (h.size + blockSize - 1) / blockSize }
 
-// readPostings decodes one block of a list into dst. The result is not empty.
+// readPostings decodes one block of a list into dst. The result is never empty.
 func (r *run) readPostings(dst []posting, h *listHead, block int64, data *window) ([]posting, error) {
 	if h.short != nil {
 		return decodePostings(dst, h.short)
@@ -299,7 +301,7 @@ func (d *decoder) term() term {
 	return term(binary.LittleEndian.Uint32(b)) | term(binary.LittleEndian.Uint16(b[4:]))<<32
 }
 
-// runScanner is the scanner of a run.
+// runScanner implements scanner for a run.
 type runScanner struct {
 	run                       *run
 	bucket                    uint64
@@ -331,7 +333,7 @@ func (s *runScanner) copyList(h *listHead, w *runWriter, shift uint32) (err erro
 	return nil
 }
 
-// readError names the run that could not be read.
+// readError is an error that identifies the run that could not be read.
 type readError struct {
 	run *run
 	err error

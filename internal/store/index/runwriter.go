@@ -8,28 +8,29 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// runWriter writes the file of a run; run.go has the format. Lists must be written in the order of
-// their terms. It keeps the first error for finish, and its memory does not depend on the run's size.
+// runWriter writes the file of a run, in the format described in run.go. Lists must be written in
+// the order of their terms. Write errors are deferred until finish. Its memory use does not depend
+// on the size of the run.
 type runWriter struct {
 	footer          *footer
 	directory, data output
 
 	bucketNumber uint64
-	bucket       []byte // room for the checksum, then the list heads
+	bucket       []byte // space for the checksum, followed by the list heads
 
-	// The list that is being written.
-	start   int64   // position of its first block
-	block   []byte  // room for the block header, then postings
-	end     uint32  // of the last posting in block
-	pending posting // may still be extended; empty if there is none
+	// The fields below describe the list that is being written.
+	start   int64   // file position of its first block
+	block   []byte  // space for the block header, followed by postings
+	end     uint32  // end of the last posting in block
+	pending posting // last posting, which may still be extended; may be empty
 	topics  []byte  // see listHead.topics
-	tooMany bool    // topics
+	tooMany bool    // the list has too many topics to record them
 }
 
-// output is a buffered sequential writer at a position of a file.
+// output is a buffered writer that writes sequentially from a given file position.
 type output struct {
 	file vfs.File
-	pos  int64 // of buf
+	pos  int64 // file position of buf
 	buf  []byte
 	err  error
 }
@@ -49,7 +50,7 @@ func (o *output) flush() {
 	o.pos, o.buf = o.end(), o.buf[:0]
 }
 
-// newRunWriter returns a writer for at most maxLists lists. It completes f as it writes.
+// newRunWriter returns a writer for at most maxLists lists. It fills in f as it writes.
 func newRunWriter(file vfs.File, f *footer, maxLists uint64) *runWriter {
 	f.buckets = maxLists/listsPerBucket + 1
 	return &runWriter{
@@ -66,7 +67,7 @@ func (w *runWriter) beginList(t term) {
 	w.start, w.topics, w.tooMany = w.data.end(), w.topics[:0], false
 }
 
-// addTopics adds the topics of a list that goes into this one.
+// addTopics adds the topics of an input list to the list that is being written.
 func (w *runWriter) addTopics(topics []byte) {
 	w.tooMany = w.tooMany || len(topics) == 0
 	for known := len(w.topics); len(topics) > 0 && !w.tooMany; topics = topics[termBytes:] {
@@ -81,7 +82,7 @@ func (w *runWriter) addTopics(topics []byte) {
 	}
 }
 
-// addPostings adds postings to the list, each moved up by shift.
+// addPostings adds postings to the list, adding shift to each offset.
 func (w *runWriter) addPostings(all []posting, shift uint32) {
 	for _, p := range all {
 		if p.from+shift != w.pending.to {
@@ -132,8 +133,8 @@ func (w *runWriter) endList(t term, span uint32) {
 	w.footer.lists++
 }
 
-// moveShortList writes a list that is merged with no other. With many topics most lists are such, and
-// only their first posting changes.
+// moveShortList copies a short list that does not have to be merged with any other. This is the
+// common case when there are many topics, and only the first posting needs to be re-encoded.
 func (w *runWriter) moveShortList(h *listHead, to target) {
 	w.writeBucketsBelow(w.footer.bucketOf(h.term))
 	d := decoder{b: h.short}

@@ -7,19 +7,20 @@ import (
 	"sync"
 )
 
-// maxSeeks bounds the work of one filter in one lookup. Two long lists may have nothing in common.
+// maxSeeks bounds the work for one filter in one lookup, because intersecting two long lists may
+// yield no hits at all.
 const maxSeeks = 1 << 14
 
 // clause is one term that a filter requires.
 type clause struct {
 	term     term
-	postings int64 // about how many its list had in the last span
+	postings int64 // estimated length of its list in the previous span
 }
 
 // search evaluates the filters of a plan in one span at a time. It is pooled for its buffers.
 type search struct {
 	plan  *plan
-	limit int // of ranges
+	limit int // maximum number of ranges
 
 	cursors [maxLevels + 1]cursor
 	hits    []posting
@@ -43,9 +44,10 @@ func (s *search) release() {
 	searches.Put(s)
 }
 
-// searchSpan extends f by the matches in sp. It may stop before the end of sp, but makes progress.
+// searchSpan extends f with the matches in sp. It may stop before the end of sp, but always makes
+// progress.
 func (s *search) searchSpan(sp *span, f *found) error {
-	if sp.To-sp.From > maxSpan { // it has no postings
+	if sp.To-sp.From > maxSpan { // such a span has no postings
 		f.To = sp.To
 		return nil
 	}
@@ -68,8 +70,8 @@ func (s *search) searchSpan(sp *span, f *found) error {
 	return nil
 }
 
-// uniteHits sorts and joins the hits, and keeps at most limit of those below end. It returns the
-// offset up to which they are then complete.
+// uniteHits sorts and merges the hits, and keeps at most s.limit of those below end. It returns the
+// offset up to which the hits are complete.
 func (s *search) uniteHits(end uint32) uint32 {
 	slices.SortFunc(s.hits, func(a, b posting) int { return cmp.Compare(a.from, b.from) })
 	united := s.hits[:0]
@@ -89,8 +91,9 @@ func (s *search) uniteHits(end uint32) uint32 {
 	return end
 }
 
-// searchFilter adds to s.hits the offsets within bounds that have all terms, and returns how far it
-// got. It leaves the clauses sorted for the next span, the most selective one first.
+// searchFilter adds to s.hits the offsets within bounds that have all the terms, and returns the
+// offset that it reached. It leaves the clauses sorted for the next span, with the most selective
+// one first.
 func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end uint32, err error) {
 	defer slices.SortStableFunc(clauses, func(a, b clause) int { return cmp.Compare(a.postings, b.postings) })
 	end, narrow, err := s.intersect(sp, clauses, bounds, len(clauses) > 1)
@@ -100,10 +103,12 @@ func (s *search) searchFilter(sp *span, clauses []clause, bounds posting) (end u
 	return end, err
 }
 
-// intersect is searchFilter by the posting lists alone. It opens a list only when an offset has passed
-// all earlier ones, so a filter that matches nothing in the span usually costs one lookup.
+// intersect implements searchFilter by intersecting posting lists. It opens a list only once an
+// offset has matched all earlier lists, so a filter that matches nothing in the span usually costs
+// one lookup.
 //
-// With mayYield, it stops before its first hit if it opens a long list of few topics, and returns that.
+// If mayYield is set and it opens a long list with few distinct topics, it stops before its first
+// hit and returns that list as narrow.
 func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield bool) (end uint32, narrow *listHead, err error) {
 	opened, first := 0, len(s.hits)
 	candidate := bounds
@@ -140,13 +145,13 @@ func (s *search) intersect(sp *span, clauses []clause, bounds posting, mayYield 
 // isNarrow reports whether the list has several postings for each of its topics.
 func (h *listHead) isNarrow() bool { return len(h.topics) > 0 && h.size > 2*int64(len(h.topics)) }
 
-// readTopics is searchFilter for a filter with a narrow list. The list of a device's ID has all its
-// telemetry, and the list of "cmd" the commands of all devices, so intersecting them would be slow.
-// But the device has few topics. One message of each shows whether that topic matches, and then the
-// topic's own list has the result.
+// readTopics implements searchFilter for a filter with a narrow list. For example, the list for a
+// device's ID has all its telemetry, and the list for "cmd" has the commands of all devices, so
+// intersecting them would be slow. But the device has few topics. One sample message per topic
+// shows whether that topic matches, and if so, the topic's own list is the result.
 //
-// That is wrong only if two of those few topics have the same term, which happens in fewer than one of
-// 10^11 lists.
+// The result is wrong only if two of those few topics hash to the same term, which happens in fewer
+// than one in 10^11 lists.
 func (s *search) readTopics(sp *span, clauses []clause, narrow *listHead, bounds posting) (end uint32, err error) {
 	for d := (decoder{b: narrow.topics}); len(d.b) > 0 && err == nil; {
 		whole := d.term()
@@ -182,7 +187,8 @@ func (s *search) topicMatches(sp *span, clauses []clause, level, whole term) (bo
 	return s.plan.matches[key], nil
 }
 
-// open points c at the list of t in sp, and returns an estimate of the offsets in that list.
+// open points c at the list of t in sp, and returns an estimate of the number of offsets in that
+// list.
 func (s *search) open(c *cursor, sp *span, t term) (int64, error) {
 	*c = cursor{buffer: c.buffer, length: uint32(sp.To - sp.From)}
 	if m := sp.memtable; m != nil {
@@ -207,7 +213,8 @@ func (s *search) open(c *cursor, sp *span, t term) (int64, error) {
 	return estimate(c.postings), nil
 }
 
-// estimate extrapolates from the first posting, because a short list of long ranges is not selective.
+// estimate estimates the number of offsets in list. It extrapolates from the length of the first
+// posting, because a short list of long ranges is not selective.
 func estimate(list []posting) int64 {
 	if len(list) == 0 {
 		return 0
@@ -239,11 +246,11 @@ func (s *search) findHeads(r *run, t term) (heads []listHead, err error) {
 
 // cursor moves forward through one posting list.
 type cursor struct {
-	postings []posting // of the current block, from the cursor on
+	postings []posting // remaining postings of the current block
 	head     *listHead // nil for a list in memory
 	next     int64     // the block after the current one
-	passed   uint32    // the blocks before next end here
-	length   uint32    // of the span
+	passed   uint32    // offset at which the blocks before next end
+	length   uint32    // length of the span
 	buffer   []posting
 }
 
@@ -264,8 +271,9 @@ func (c *cursor) seek(offset uint32, data *window) (p posting, ok bool, err erro
 	return c.postings[0], true, nil
 }
 
-// findBlock loads the first block that ends above offset, if there is one. Interpolation finds it
-// with one or two reads in an evenly filled list. Bisection bounds the reads in any other.
+// findBlock loads the first block that ends above offset, if there is one. Interpolation search
+// finds it with one or two reads in an evenly distributed list. Falling back to binary search
+// bounds the reads for any other list.
 func (c *cursor) findBlock(offset uint32, data *window) (err error) {
 	high, highOffset := c.head.blocks(), c.length // the block is in [c.next, high]
 	for try := 0; c.next < c.head.blocks(); try++ {

@@ -6,25 +6,29 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// term is the hash of one property of a topic: one of its levels, its depth, or all of it. Runs store
-// terms, so changing how they are computed needs a new runVersion.
+// term is the hash of one property of a topic: one of its levels, its depth, or the whole topic.
+// Terms are stored in runs, so changing how they are computed requires a new runVersion.
 //
-// Two terms collide with a probability of 2^-48. That costs a needless read, because stores match each
-// message against the query. search.readTopics has the one case in which it could cost more.
+// Two terms collide with a probability of 2^-48. A collision only causes an unnecessary read,
+// because the stores match each message against the query. The one exception is described at
+// search.readTopics.
 type term uint64
 
 const (
 	termBits  = 48
 	termBytes = termBits / 8
 
-	// maxTopics is the most topics that the list of a level names. See search.readTopics.
+	// maxTopics is the maximum number of distinct topics that the list of a level records. See
+	// search.readTopics.
 	maxTopics = 32
 
-	// maxLevels bounds the terms of one topic. Only exact filters can select by deeper levels.
+	// maxLevels is the number of topic levels that are indexed. Only exact filters can select by
+	// deeper levels.
 	maxLevels = 16
 )
 
-// hasher computes terms. It is a random seed, which keeps clients from choosing topics that collide.
+// hasher computes terms. Its value is a random seed, which keeps clients from choosing topics that
+// collide.
 type hasher uint64
 
 func (s hasher) mix(h uint64) uint64 {
@@ -46,7 +50,7 @@ func toTerm(h uint64) term { return term(h >> (64 - termBits)) }
 type topicTerms struct {
 	whole, depth term
 	levels       [maxLevels]term
-	n            int // of levels
+	n            int // number of entries in levels
 }
 
 func (s hasher) topicTerms(t *topicTerms, topic string) {
@@ -66,8 +70,8 @@ func (s hasher) topicTerms(t *topicTerms, topic string) {
 	t.whole, t.depth, t.n = toTerm(whole), s.depth(depth), min(depth, maxLevels)
 }
 
-// filterTerms returns the terms that all topics matching filter have. It returns none for a filter
-// such as "#". Deeper levels come first, because they are usually the more selective ones.
+// filterTerms returns the terms that every topic matching filter has. It returns none for a filter
+// such as "#". Deeper levels come first, because they are usually more selective.
 func (s hasher) filterTerms(filter string) (all []term) {
 	if !strings.ContainsAny(filter, "+#") {
 		var t topicTerms

@@ -17,19 +17,20 @@ const AnchorInterval = time.Second
 // ErrFileGone means that a file in use is no longer at its path.
 var ErrFileGone = errors.New("was deleted, moved or replaced while the broker was running")
 
-// Anchor detects that a path no longer leads to the same file. The process must hold the file or
+// Anchor detects when a path no longer refers to the same file. The process must hold the file or
 // directory open, so that the file system cannot reuse its inode. A nil Anchor detects nothing.
 type Anchor struct {
 	path string
 	file os.FileInfo
 }
 
-// NewAnchor remembers the file at path. It returns nil unless fsys is the operating system's.
+// NewAnchor records the identity of the file at path. It returns nil unless fsys is the operating
+// system's file system.
 func NewAnchor(fsys vfs.FS, path string) *Anchor {
 	if fsys != vfs.Default {
 		return nil
 	}
-	file, _ := os.Stat(path) // if it is gone already, Check says so
+	file, _ := os.Stat(path) // if the file is already gone, Check reports that
 	return &Anchor{path: path, file: file}
 }
 

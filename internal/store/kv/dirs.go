@@ -21,8 +21,9 @@ func SyncDir(fs vfs.FS, dir string) error {
 	return d.Close()
 }
 
-// MakeDir makes dir with its parents, level by level, and makes every new entry durable before the next one. So a
-// crash leaves at most the deepest one that exists in doubt, and that one is made durable again.
+// MakeDir creates dir and its missing parents one level at a time, and syncs each new entry before
+// it creates the next. After a crash, only the deepest existing directory may not be durable, so
+// MakeDir syncs that one again first.
 func MakeDir(fs vfs.FS, dir string) error {
 	var missing []string
 	for {
@@ -36,11 +37,13 @@ func MakeDir(fs vfs.FS, dir string) error {
 		dir = fs.PathDir(dir)
 	}
 	if err := SyncDir(fs, fs.PathDir(dir)); err != nil && !errors.Is(err, os.ErrPermission) {
-		return err // somebody else's directory, in which this one has been for long, need not be readable
+		// A permission error is ignored, because a long-standing parent directory that belongs to
+		// another user may not be readable.
+		return err
 	}
 	for _, d := range slices.Backward(missing) {
 		if err := fs.MkdirAll(d, 0o700); err != nil {
-			return fmt.Errorf("make directory %s: %w", d, err)
+			return fmt.Errorf("create directory %s: %w", d, err)
 		}
 		if err := SyncDir(fs, fs.PathDir(d)); err != nil {
 			return err

@@ -10,20 +10,23 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// haltingFS is the disk as Pebble sees it. To a failed write Pebble answers by trying again for ever, by a panic or by
-// Fatalf, depending on where it happens, and none of that may happen to a broker that has yet to say why it stops. So
-// Pebble never learns of one: the first failure is the keeper's, and from then on nothing is written any more and Pebble
-// hears that all went well. On the disk it is as if the process had ended there. What Pebble reads again and was not
-// written is missing, and a reader gets that as an error.
+// haltingFS is a file system wrapper that hides write errors from Pebble. Depending on where a
+// write fails, Pebble retries forever, panics or calls Fatalf, and each of those would keep the
+// broker from reporting why it stops.
 //
-// Rejected: to pass the errors on, slowed down. Then a flush never ends, and an Open never returns.
+// Instead, the first error goes to OpenOptions.Fail. From then on, all writes are discarded and
+// reported to Pebble as successful, so the disk looks as if the process had exited at that point.
+// If Pebble later reads data that was discarded, the reader gets an error.
+//
+// A rejected alternative is to pass the errors on after a delay. A flush would then never finish,
+// and Open would never return.
 type haltingFS struct {
 	vfs.FS
 	o *OpenOptions
 }
 
-// do runs an operation that changes something, unless the store has failed. What an operation says of a name, that it
-// exists or not, is an answer and no failure.
+// do runs a mutating operation, unless the store has failed. It passes fs.ErrNotExist and
+// fs.ErrExist on to Pebble, because they are ordinary results rather than disk failures.
 func (f *haltingFS) do(op func() error) error {
 	if f.o.Failed() != nil {
 		return nil
@@ -36,9 +39,9 @@ func (f *haltingFS) do(op func() error) error {
 	return nil
 }
 
-// file is do for an operation that opens a file for writing.
+// file is like do, for an operation that opens a file for writing.
 func (f *haltingFS) file(open func() (vfs.File, error)) (vfs.File, error) {
-	file := vfs.File(unwritten{})
+	file := vfs.File(discardFile{})
 	err := f.do(func() error {
 		opened, err := open()
 		if err == nil {
@@ -54,8 +57,9 @@ func (f *haltingFS) file(open func() (vfs.File, error)) (vfs.File, error) {
 
 // Create implements vfs.FS.
 func (f *haltingFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
-	// A marker names another new file, and Pebble makes both entries durable by one sync of the directory. Nothing
-	// promises that a crash in between keeps them in order, so the other file goes first.
+	// A marker file refers to another new file, and Pebble makes both directory entries durable
+	// with a single sync. A crash before that sync could persist the marker alone, so sync the
+	// other file's entry first.
 	if strings.HasPrefix(f.PathBase(name), "marker.") {
 		if err := f.do(func() error { return SyncDir(f.FS, f.PathDir(name)) }); err != nil {
 			return nil, err
@@ -107,7 +111,7 @@ func (f *haltingFS) MkdirAll(dir string, perm os.FileMode) error {
 // Lock implements vfs.FS.
 func (f *haltingFS) Lock(name string) (io.Closer, error) {
 	if f.o.Locked {
-		return unwritten{}, nil
+		return discardFile{}, nil
 	}
 	return f.FS.Lock(name)
 }
@@ -115,7 +119,7 @@ func (f *haltingFS) Lock(name string) (io.Closer, error) {
 // Unwrap implements vfs.FS.
 func (f *haltingFS) Unwrap() vfs.FS { return f.FS }
 
-// haltingFile is a file of a haltingFS that can be written, or a directory.
+// haltingFile is a writable file or a directory of a haltingFS.
 type haltingFile struct {
 	vfs.File
 	fs *haltingFS
@@ -148,26 +152,27 @@ func (f *haltingFile) SyncTo(length int64) (full bool, err error) {
 	return full, err
 }
 
-// Close implements vfs.File. The file is closed in any case.
+// Close implements vfs.File. It closes the file even if the store has failed.
 func (f *haltingFile) Close() error {
 	err := f.File.Close()
 	return f.fs.do(func() error { return err })
 }
 
-// unwritten is a file that was opened for writing after the failure. Nobody reads from such a handle.
-type unwritten struct{}
+// discardFile stands in for a file that is opened for writing after the failure. It discards all
+// writes, and Pebble never reads from it.
+type discardFile struct{}
 
-func (unwritten) Close() error                           { return nil }
-func (unwritten) Read([]byte) (int, error)               { return 0, io.EOF }
-func (unwritten) ReadAt([]byte, int64) (int, error)      { return 0, io.EOF }
-func (unwritten) Write(p []byte) (int, error)            { return len(p), nil }
-func (unwritten) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
-func (unwritten) Preallocate(int64, int64) error         { return nil }
-func (unwritten) Stat() (vfs.FileInfo, error)            { return nil, fs.ErrNotExist }
-func (unwritten) Sync() error                            { return nil }
-func (unwritten) SyncTo(int64) (bool, error)             { return false, nil }
-func (unwritten) SyncData() error                        { return nil }
-func (unwritten) Prefetch(int64, int64) error            { return nil }
-func (unwritten) Fd() uintptr                            { return vfs.InvalidFd }
+func (discardFile) Close() error                           { return nil }
+func (discardFile) Read([]byte) (int, error)               { return 0, io.EOF }
+func (discardFile) ReadAt([]byte, int64) (int, error)      { return 0, io.EOF }
+func (discardFile) Write(p []byte) (int, error)            { return len(p), nil }
+func (discardFile) WriteAt(p []byte, _ int64) (int, error) { return len(p), nil }
+func (discardFile) Preallocate(int64, int64) error         { return nil }
+func (discardFile) Stat() (vfs.FileInfo, error)            { return nil, fs.ErrNotExist }
+func (discardFile) Sync() error                            { return nil }
+func (discardFile) SyncTo(int64) (bool, error)             { return false, nil }
+func (discardFile) SyncData() error                        { return nil }
+func (discardFile) Prefetch(int64, int64) error            { return nil }
+func (discardFile) Fd() uintptr                            { return vfs.InvalidFd }
 
 var _ vfs.FS = (*haltingFS)(nil)

@@ -11,17 +11,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Keeper is what the keeper of a database holds of it: that it is open while it is used, and why it cannot be written any more. Told must be set before anything
-// else; the methods may be called concurrently.
+// Keeper manages the lifetime of a database for its owner. It keeps the database open while it is
+// in use, and remembers the first write failure. OnFailure must be set before any method is called.
+// The methods may be called concurrently.
 type Keeper struct {
-	Told func(error) // of the failure, once, on any goroutine; it must not block
+	// OnFailure is called once, on any goroutine, with the first failure. It must not block.
+	Told func(error)
 
 	failure atomic.Pointer[error]
-	using   sync.RWMutex // held, shared, while the database is used; it comes before the locks of the keeper
-	gone    bool         // guarded by using: it is closed
+	// using is held for reading while the database is in use. It is acquired before any of the
+	// owner's locks.
+	using  sync.RWMutex
+	closed bool // guarded by using
 }
 
-// Failed says why the database cannot be written; nil: it can.
+// Failed returns the error that made the database unwritable, or nil.
 func (k *Keeper) Failed() error {
 	if err := k.failure.Load(); err != nil {
 		return *err
@@ -29,31 +33,34 @@ func (k *Keeper) Failed() error {
 	return nil
 }
 
-// Fail notes that the database cannot be written: nothing that comes is to be applied any more.
+// Fail records that the database can no longer be written. The owner must not apply anything to it
+// afterwards.
 func (k *Keeper) Fail(err error) {
 	if k.failure.CompareAndSwap(nil, &err) {
 		k.Told(err)
 	}
 }
 
-// Use has the database stay open until done is called; the error is store.ErrClosed. It must not be called again before that by the same goroutine.
+// Use keeps the database open until done is called. It returns store.ErrClosed if the database is
+// already closed. It is not reentrant: a goroutine must call done before it calls Use again.
 func (k *Keeper) Use() (done func(), err error) {
 	k.using.RLock()
-	if k.gone {
+	if k.closed {
 		k.using.RUnlock()
 		return nil, store.ErrClosed
 	}
 	return k.using.RUnlock, nil
 }
 
-// Close waits for those who use db, has what was applied survive a crash, unless db has failed, and closes it. Idempotent.
+// Close waits for all users of db, flushes it unless it has failed, and closes it. It is
+// idempotent.
 func (k *Keeper) Close(db *pebble.DB) error {
 	k.using.Lock()
 	defer k.using.Unlock()
-	if k.gone {
+	if k.closed {
 		return nil
 	}
-	k.gone = true
+	k.closed = true
 	if k.Failed() == nil {
 		if err := db.Flush(); err != nil {
 			return errors.Join(fmt.Errorf("flush: %w", err), db.Close())

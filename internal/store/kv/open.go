@@ -9,27 +9,30 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// OpenOptions are for Open. All of it but Locked is demanded.
+// OpenOptions configures Open. All fields except Locked are required.
 type OpenOptions struct {
 	Dir    string
 	FS     vfs.FS
-	Locked bool // the caller sees to it that no other process opens Dir
+	Locked bool // the caller ensures that no other process opens Dir
 
-	CacheBytes    int64 // memtables are counted in it: what they leave is for blocks
+	CacheBytes    int64 // includes the memtables; the remainder caches blocks
 	MemTableBytes uint64
-	Files         int // open at most
+	Files         int // maximum number of open files
 
-	// Failed is what Fail was told first; nil: nothing. Fail is told when the view cannot be written, or a file is missing: nothing is written any more then, and
-	// the keeper is to end. Warn is told what Pebble complains about. Any goroutine calls them.
+	// Fail is called when the view cannot be written or a file is missing. Nothing more is written
+	// after that, and the owner should shut down. Failed returns the first error passed to Fail, or
+	// nil. Warn receives Pebble's error messages. All three may be called on any goroutine.
 	Failed func() error
 	Fail   func(error)
 	Warn   func(text string)
 }
 
-// format is the Pebble format that is written: pinned, so that an upgrade of the library changes no files by itself.
+// format is the Pebble format version to write. It is pinned so that upgrading the library does not
+// change the files.
 const format = pebble.FormatTableFormatV6
 
-// Open opens the database of a view, or makes it. It has no write-ahead log: what a crash takes from it is read again from the changelog.
+// Open opens the database of a view, creating it if necessary. The database has no write-ahead log,
+// because updates that a crash loses are replayed from the log that the view is built from.
 func Open(o *OpenOptions) (*pebble.DB, error) {
 	if err := MakeDir(o.FS, o.Dir); err != nil {
 		return nil, err
@@ -37,7 +40,8 @@ func Open(o *OpenOptions) (*pebble.DB, error) {
 	return openLocked(o, nil)
 }
 
-// openLocked is Open for a directory that exists; the caller has locked it, unless lock is nil.
+// openLocked is like Open, for a directory that exists. lock is the directory lock if the caller
+// already holds it, or nil.
 func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 	cache := pebble.NewCache(o.CacheBytes)
 	defer cache.Unref()
@@ -55,7 +59,8 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 		Logger:                     l,
 		EventListener:              &pebble.EventListener{BackgroundError: l.background},
 	}
-	for n := range opts.Levels { // most look-ups are of what is not there
+	// Use Bloom filters, because most lookups are for keys that do not exist.
+	for n := range opts.Levels {
 		opts.Levels[n].FilterPolicy = bloom.FilterPolicy(10)
 	}
 	db, err := pebble.Open(o.Dir, opts)
@@ -70,12 +75,13 @@ func openLocked(o *OpenOptions, lock *pebble.Lock) (*pebble.DB, error) {
 	return db, nil
 }
 
-// noStopWrites lets no write wait for a compaction: where compactions fail because something cannot be read, there
-// might be none any more. Writes still wait for flushes, of which none fails (haltingFS).
+// noStopWrites is high enough that writes never stall on compactions, which could block them
+// forever if compactions keep failing on unreadable data. Writes still wait for flushes, but those
+// never fail (see haltingFS).
 const noStopWrites = 1 << 20
 
-// compactions is how many run at once, at least and at most. After a failure there is nothing to gain by one: what it
-// writes is lost, and what it reads may be.
+// compactions returns the minimum and maximum number of concurrent compactions. After a failure
+// they are pointless, because their output is discarded and their input may be missing.
 func (o *OpenOptions) compactions() (atLeast, atMost int) {
 	if o.Failed() != nil {
 		return 0, 1
@@ -83,9 +89,10 @@ func (o *OpenOptions) compactions() (atLeast, atMost int) {
 	return 1, 1
 }
 
-// logger takes what Pebble says. Pebble calls Fatalf when it finds a file missing or itself in a state that cannot
-// be, and expects the process to end. A broker must not vanish: its store fails instead, and haltingFS keeps Pebble
-// from writing anything after that, which is all that the end of the process would have done to the files.
+// logger receives Pebble's log messages. Pebble calls Fatalf when a file is missing or an invariant
+// is violated, and expects the process to exit. The broker must not exit abruptly, so the store
+// fails instead. haltingFS then blocks all further writes, which leaves the files in the same state
+// as an exit would.
 type logger struct{ o *OpenOptions }
 
 func (l logger) Infof(string, ...any) {}

@@ -1,5 +1,5 @@
-// Package kv opens, guards and reads the Pebble databases that hold state derived from a log. They
-// have no write-ahead log, because whatever a crash loses is replayed from that log.
+// Package kv opens, protects and reads the Pebble databases that hold state derived from a log.
+// They have no write-ahead log, because any updates that a crash loses are replayed from that log.
 package kv
 
 import (
@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// AppendValue appends the value of key to b; nil when there is none.
+// AppendValue appends the value of key to b. It returns nil if the key does not exist.
 func AppendValue(r pebble.Reader, b, key []byte) ([]byte, error) {
 	value, done, err := r.Get(key)
 	if errors.Is(err, pebble.ErrNotFound) {
@@ -26,12 +26,13 @@ func AppendValue(r pebble.Reader, b, key []byte) ([]byte, error) {
 	return append(b, value...), nil
 }
 
-// Each is Txn.Each for what is visible to r.
+// Each calls f for every key with the given prefix, in order, until f returns an error. Stop ends
+// the iteration without an error. The slices are valid only during the call.
 func Each(r pebble.Reader, prefix []byte, f func(key, value []byte) error) error {
 	return Range(r, prefix, After(prefix), f)
 }
 
-// Range is Each for the keys from the first to before the last.
+// Range is like Each, for the keys in [first, last).
 func Range(r pebble.Reader, first, last []byte, f func(key, value []byte) error) error {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: first, UpperBound: last})
 	if err != nil {
@@ -40,7 +41,7 @@ func Range(r pebble.Reader, first, last []byte, f func(key, value []byte) error)
 	return Scan(it, f)
 }
 
-// Scan calls f for every key of it, as Each does, and closes it.
+// Scan is like Each, for the keys of an iterator. It closes the iterator.
 func Scan(it *pebble.Iterator, f func(key, value []byte) error) error {
 	var err error
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
@@ -55,10 +56,12 @@ func Scan(it *pebble.Iterator, f func(key, value []byte) error) error {
 	return errors.Join(err, it.Close())
 }
 
-// Stop ends an Each early, without error.
-var Stop = errors.New("stop") //nolint:errname,revive,staticcheck // it is no error but to Each
+// Stop can be returned by the callback of Each, Range or Scan to end the iteration without an
+// error.
+var Stop = errors.New("stop") //nolint:errname,revive,staticcheck // a sentinel, not a real error
 
-// After is the first key behind all that have this prefix; nil: there is none.
+// PrefixEnd returns the smallest key that sorts after all keys with the given prefix, or nil if
+// there is none.
 func After(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
@@ -69,10 +72,11 @@ func After(prefix []byte) []byte {
 	return nil
 }
 
-// Get returns a copy of what r has under key; nil when there is nothing, not nil when it is empty.
+// Get returns a copy of the value of key. It returns nil if the key does not exist, and a non-nil
+// slice if the value is empty.
 func Get(r pebble.Reader, key []byte) ([]byte, error) { return AppendValue(r, []byte{}, key) }
 
-// Counted returns the signed varint that is stored under key, or 0 if there is none.
+// ReadCounter returns the signed varint that is stored under key, or 0 if the key does not exist.
 func Counted(r pebble.Reader, key []byte) (int64, error) {
 	value, err := Get(r, key)
 	if err != nil || value == nil {

@@ -12,39 +12,43 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A view can be built again from its log. So nobody has to remove a directory by hand: OpenOrRebuild begins anew where the files of a view cannot be read, and where
-// MarkDamaged said that what they contain cannot.
+// A view can be rebuilt from its log, so an operator never has to delete a corrupt one by hand.
+// OpenOrRebuild starts from an empty database if the files cannot be opened, or if MarkDamaged has
+// flagged their contents as unreadable.
 
-// damagedMark is a file in the directory of a view that is to be built again.
+// damagedMark is the name of a marker file in the directory of a view that must be rebuilt.
 const damagedMark = "damaged"
 
-// IsDamage says whether a view failed with err because of what is in its files. A disk that is full, or fails, is no reason to build it again.
+// IsDamage reports whether err was caused by corrupt or missing files of a view. A full or failing
+// disk is not a reason to rebuild the view.
 func IsDamage(err error) bool {
 	var disk syscall.Errno
 	return err != nil && !errors.Is(err, store.ErrClosed) && (!errors.As(err, &disk) || errors.Is(err, fs.ErrNotExist))
 }
 
-// MarkDamaged has the next OpenOrRebuild of dir begin anew.
+// MarkDamaged makes the next OpenOrRebuild of dir start from an empty database.
 func MarkDamaged(fsys vfs.FS, dir string) error {
 	f, err := fsys.Create(fsys.PathJoin(dir, damagedMark), vfs.WriteCategoryUnspecified)
 	if err != nil {
-		return fmt.Errorf("have the view in %s built again: %w", dir, err)
+		return fmt.Errorf("mark the view in %s for rebuilding: %w", dir, err)
 	}
 	return f.Close()
 }
 
-// OpenOrRebuild is Open for a view whose keeper builds it again: a damaged one is removed, and begins with nothing. load reads what the keeper needs of it, and may be called
-// twice. rebuilt says what was damaged; nil: nothing was.
+// OpenOrRebuild opens a view that its owner can rebuild. If the view is corrupt, it is replaced
+// with an empty one, and rebuilt describes the corruption. load receives the database and reads the
+// owner's initial state from it. It may be called twice.
 func OpenOrRebuild(o *OpenOptions, load func(db *pebble.DB) error) (rebuilt, err error) {
 	if err := MakeDir(o.FS, o.Dir); err != nil {
 		return nil, err
 	}
-	lock, err := pebble.LockDirectory(o.Dir, o.FS) // before anything is removed: another process may use it
+	// Lock the directory before deleting anything, because another process may be using it.
+	lock, err := pebble.LockDirectory(o.Dir, o.FS)
 	if err != nil {
-		return nil, fmt.Errorf("open the view in %s: another process uses it: %w", o.Dir, err)
+		return nil, fmt.Errorf("open the view in %s: another process is using it: %w", o.Dir, err)
 	}
 	if _, err := o.FS.Stat(o.FS.PathJoin(o.Dir, damagedMark)); err == nil {
-		rebuilt = errors.New("it was damaged when it was used last")
+		rebuilt = errors.New("the view was marked as damaged in a previous run")
 	} else {
 		rebuilt = openAndLoad(o, lock, load)
 	}
@@ -61,7 +65,7 @@ func OpenOrRebuild(o *OpenOptions, load func(db *pebble.DB) error) (rebuilt, err
 	return rebuilt, openAndLoad(o, nil, load)
 }
 
-// openAndLoad closes the database again when load fails.
+// openAndLoad opens the database and calls load. It closes the database if load fails.
 func openAndLoad(o *OpenOptions, lock *pebble.Lock, load func(db *pebble.DB) error) error {
 	db, err := openLocked(o, lock)
 	if err != nil {

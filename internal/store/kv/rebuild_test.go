@@ -11,10 +11,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// diskView opens the view in dir and returns what it has under "key"; rebuilt as OpenOrRebuild has it.
+// diskView opens the view in dir with OpenOrRebuild.
 func diskView(t *testing.T, dir string, load func(db *pebble.DB) error) (db *pebble.DB, rebuilt error) {
 	t.Helper()
-	k := &Keeper{Told: func(err error) { t.Errorf("the keeper was told %v", err) }}
+	k := &Keeper{Told: func(err error) { t.Errorf("OnFailure was called with %v", err) }}
 	rebuilt, err := OpenOrRebuild(&OpenOptions{
 		Dir: dir, FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, Files: 10, Failed: k.Failed, Fail: k.Fail, Warn: func(string) {},
 	}, func(opened *pebble.DB) error {
@@ -27,8 +27,8 @@ func diskView(t *testing.T, dir string, load func(db *pebble.DB) error) (db *peb
 	return db, rebuilt
 }
 
-// Whatever becomes of a view's files, it opens, and begins with nothing when it has to.
-func TestDamagedViewBeginsAnew(t *testing.T) {
+// A view opens no matter how its files are corrupted, and starts empty if it has to.
+func TestDamagedViewIsRebuilt(t *testing.T) {
 	truncate := func(path string) error { return os.Truncate(path, 3) }
 	scramble := func(path string) error { return os.WriteFile(path, []byte(strings.Repeat("not a view ", 100)), 0o600) }
 	for _, c := range []struct {
@@ -36,20 +36,20 @@ func TestDamagedViewBeginsAnew(t *testing.T) {
 		harm        func(path string) error
 	}{
 		{"a table is missing", "*.sst", os.Remove},
-		{"a table is torn", "*.sst", truncate},
-		{"a table is of something else", "*.sst", scramble},
+		{"a table is truncated", "*.sst", truncate},
+		{"a table contains garbage", "*.sst", scramble},
 		{"the manifest is missing", "MANIFEST-*", os.Remove},
-		{"the manifest is torn", "MANIFEST-*", truncate},
-		{"the manifest is of something else", "MANIFEST-*", scramble},
-		{"the options are torn", "OPTIONS-*", truncate},
-		{"it was marked", "LOCK", func(path string) error { return MarkDamaged(vfs.Default, filepath.Dir(path)) }},
+		{"the manifest is truncated", "MANIFEST-*", truncate},
+		{"the manifest contains garbage", "MANIFEST-*", scramble},
+		{"the options file is truncated", "OPTIONS-*", truncate},
+		{"marked as damaged", "LOCK", func(path string) error { return MarkDamaged(vfs.Default, filepath.Dir(path)) }},
 	} {
 		t.Run(c.what, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "view")
 			read := func(db *pebble.DB) error { _, err := Get(db, []byte("key")); return err }
 			db, rebuilt := diskView(t, dir, read)
 			if rebuilt != nil {
-				t.Fatalf("a new one was rebuilt: %v", rebuilt)
+				t.Fatalf("a new view was rebuilt: %v", rebuilt)
 			}
 			if err := errors.Join(db.Set([]byte("key"), []byte("value"), pebble.NoSync), db.Flush(), db.Close()); err != nil {
 				t.Fatal(err)
@@ -66,10 +66,10 @@ func TestDamagedViewBeginsAnew(t *testing.T) {
 			for _, again := range []bool{false, true} {
 				db, rebuilt = diskView(t, dir, read)
 				if again && rebuilt != nil {
-					t.Errorf("it was rebuilt again: %v", rebuilt)
+					t.Errorf("the view was rebuilt a second time: %v", rebuilt)
 				}
 				if value, err := Get(db, []byte("key")); err != nil || !again && rebuilt != nil && value != nil {
-					t.Errorf("rebuilt for %v, it has %q, %v", rebuilt, value, err)
+					t.Errorf("after a rebuild because of %v, the view has %q, error %v", rebuilt, value, err)
 				}
 				if err := db.Close(); err != nil {
 					t.Error(err)
@@ -79,7 +79,7 @@ func TestDamagedViewBeginsAnew(t *testing.T) {
 	}
 }
 
-// What the keeper cannot read counts as well; another process's view is left alone.
+// An error from load also triggers a rebuild. A view that another process has locked is left alone.
 func TestViewThatDoesNotLoad(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "view")
 	tries, errShort := 0, errors.New("truncated value")
@@ -90,11 +90,11 @@ func TestViewThatDoesNotLoad(t *testing.T) {
 		return nil
 	})
 	if !errors.Is(rebuilt, errShort) || tries != 2 {
-		t.Errorf("rebuilt for %v after %d tries", rebuilt, tries)
+		t.Errorf("rebuilt because of %v, after %d calls of load", rebuilt, tries)
 	}
 	k := &Keeper{Told: func(error) {}}
 	if _, err := OpenOrRebuild(&OpenOptions{Dir: dir, FS: vfs.Default, Failed: k.Failed, Fail: k.Fail}, nil); err == nil {
-		t.Error("it was taken from who uses it")
+		t.Error("opened a view that is already in use")
 	}
 	if err := db.Close(); err != nil {
 		t.Error(err)

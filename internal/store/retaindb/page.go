@@ -13,21 +13,23 @@ import (
 )
 
 const (
-	pageSteps    = 10_000   // keys that are looked at for one page
-	recordWeight = 100      // bytes that a record counts beside its own
-	pieceBytes   = 16 << 10 // small values share pieces of memory of at most this size
+	pageSteps    = 10_000   // maximum number of keys examined per page
+	recordWeight = 100      // per-record overhead that counts toward maxBytes
+	pieceBytes   = 16 << 10 // maximum size of a buffer that small values share
 )
 
-// HasExpired reports whether a retained message is over at now. Times are Unix milliseconds. keep is how long a message is kept at most, in milliseconds; 0: no limit.
+// HasExpired reports whether a retained message has expired at now. Times are in Unix milliseconds.
+// keep is the maximum lifetime of a retained message in milliseconds, or 0 for no limit.
 func HasExpired(rec *store.Record, published, now, keep int64) bool {
 	return rec.Expires != 0 && now > rec.Expires || keep > 0 && now-published > keep
 }
 
-// DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a message that has expired.
+// DecodeRetained decodes a retained message into rec, which may alias value. It returns false for a
+// message that has expired.
 type DecodeRetained func(value []byte, rec *store.Record) (valid bool, err error)
 
-// FindRetained returns one page of the retained messages that filter matches, as the stores' method of that name does.
-// The messages stand in db under TopicKey(kind, topic).
+// FindRetained returns one page of the retained messages that match filter; see store.Retained. The
+// messages are stored in db under TopicKey(kind, topic).
 func FindRetained(db *pebble.DB, kind byte, filter, after string, maxBytes int, decode DecodeRetained) (recs []store.Record, next string, err error) {
 	p := page{left: maxBytes, decode: decode}
 	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{kind}, UpperBound: []byte{kind + 1}})
@@ -41,22 +43,26 @@ func FindRetained(db *pebble.DB, kind byte, filter, after string, maxBytes int, 
 	return p.recs, next, nil
 }
 
-// page collects the records of one FindRetained.
+// page collects the records for one call of FindRetained.
 type page struct {
 	decode DecodeRetained
-	left   int // bytes that may still be taken
+	left   int // remaining size of the page, in bytes
 	recs   []store.Record
-	piece  []byte // copies of the last values; the first piece fits its value exactly, since most pages have no other
+	// piece is the current buffer for copies of values. The first one is sized exactly for its
+	// value, because most pages hold a single message.
+	piece []byte
 }
 
-// addMessage adds the message in value to the page, unless the page is full. The first message always fits.
+// addMessage adds the message in value to the page, unless the page is full. The first message
+// always fits.
 func (p *page) addMessage(value []byte) (full bool, err error) {
 	n, weight := len(p.recs), recordWeight+len(value)
 	if weight > p.left && n > 0 {
 		return true, nil
 	}
 	if n == cap(p.recs) {
-		p.recs = slices.Grow(p.recs, min(7*n, p.left/weight)+1) // append alone would move a page ten times
+		// Grow quickly, because plain append would reallocate a page about ten times.
+		p.recs = slices.Grow(p.recs, min(7*n, p.left/weight)+1)
 	}
 	if len(p.piece)+len(value) > cap(p.piece) {
 		p.piece = make([]byte, 0, max(len(value), min(2*cap(p.piece), pieceBytes)))
@@ -64,7 +70,7 @@ func (p *page) addMessage(value []byte) (full bool, err error) {
 	start := len(p.piece)
 	p.recs, p.piece = p.recs[:n+1], append(p.piece, value...)
 	if valid, err := p.decode(slices.Clip(p.piece[start:]), &p.recs[n]); !valid || err != nil {
-		p.recs, p.piece = p.recs[:n], p.piece[:start] // the next message takes its memory
+		p.recs, p.piece = p.recs[:n], p.piece[:start] // the next message reuses the memory
 		return false, err
 	}
 	p.left -= weight

@@ -15,7 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// retain returns a view that has these values below "a", in their order.
+// retain returns a database that holds the values, in order, under subtopics of "a".
 func retain(t *testing.T, values [][]byte) *pebble.DB {
 	t.Helper()
 	db, err := pebble.Open("", &pebble.Options{FS: vfs.NewMem()})
@@ -36,7 +36,7 @@ func decodePayload(value []byte, rec *store.Record) (bool, error) {
 	return !isExpired(value), nil
 }
 
-func TestPagesHaveEachValidMessageOnceAndWhole(t *testing.T) {
+func TestPagesContainEachValidMessageOnce(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	values := make([][]byte, 500)
 	for i := range values {
@@ -55,17 +55,17 @@ func TestPagesHaveEachValidMessageOnceAndWhole(t *testing.T) {
 				got, size = append(got, rec.Payload), size+len(rec.Payload)
 			}
 			if len(recs) > 1 && size > maxBytes {
-				t.Errorf("a page of at most %d bytes has %d", maxBytes, size)
+				t.Errorf("a page limited to %d bytes has %d", maxBytes, size)
 			}
 			after = next
 		}
 		if !slices.EqualFunc(got, want, bytes.Equal) {
-			t.Errorf("pages of %d bytes: the %d messages found differ from the %d that are valid", maxBytes, len(got), len(want))
+			t.Errorf("pages of %d bytes: the %d messages found differ from the %d unexpired ones", maxBytes, len(got), len(want))
 		}
 	}
 }
 
-func TestPageAllocatesNothingForEachMessage(t *testing.T) {
+func TestPageDoesNotAllocatePerMessage(t *testing.T) {
 	const messages = 1000
 	value := bytes.Repeat([]byte{1}, 128)
 	allocations := testing.AllocsPerRun(20, func() {

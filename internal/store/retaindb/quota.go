@@ -10,20 +10,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Quota bounds retained messages; 0: no limit.
+// Quota limits retained messages. A zero field means no limit.
 type Quota struct {
-	Topics int64 // below one first level
-	Bytes  int64 // of all of them
+	Topics int64 // maximum number per first-level topic
+	Bytes  int64 // maximum total size
 }
 
-// HasRoom reports whether a message of that size fits whatever its topic is, given the number and the
-// bytes of all retained messages. That spares the reads of Fits.
+// HasRoom reports whether a message of the given size fits regardless of its topic, given the
+// number and total size of all retained messages. If it does, the caller can skip Fits and its
+// database reads.
 func (q Quota) HasRoom(size, messages, bytes int64) bool {
 	return (q.Bytes <= 0 || bytes+size <= q.Bytes) && (q.Topics <= 0 || messages < q.Topics)
 }
 
-// Fits says whether size bytes may be kept under key, in place of what is there; else the error is a store.ErrQuota, or of r. How many topics of the same first level have a retained
-// message is counted under count, and have is how many bytes all retained messages take. What is no larger than what it replaces passes.
+// Fits checks whether a message of size bytes may be stored under key, replacing any existing one.
+// It returns store.ErrQuota if not, or an error from r. count is the key of the counter for the
+// message's first-level topic, and have is the total size of all retained messages. A message that
+// is no larger than the one it replaces always fits.
 func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error {
 	old, done, err := r.Get(key)
 	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
@@ -35,7 +38,7 @@ func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error 
 		done.Close() //nolint:errcheck // cannot fail
 	}
 	if q.Bytes > 0 && size > 0 && have+size > q.Bytes {
-		return fmt.Errorf("%d bytes of retained messages are kept, the limit is %d (maxRetainedBytes): %w", have, q.Bytes, store.ErrQuota)
+		return fmt.Errorf("retained messages use %d bytes, and the limit is %d (maxRetainedBytes): %w", have, q.Bytes, store.ErrQuota)
 	}
 	if !isNew || q.Topics <= 0 {
 		return nil
@@ -45,7 +48,7 @@ func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error 
 		return err
 	}
 	if n >= q.Topics {
-		return fmt.Errorf("%d topics with this first level have a retained message, the limit is %d (maxRetainedTopicNum): %w", n, q.Topics, store.ErrQuota)
+		return fmt.Errorf("this first-level topic has %d retained messages, and the limit is %d (maxRetainedTopicNum): %w", n, q.Topics, store.ErrQuota)
 	}
 	return nil
 }

@@ -7,10 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Keys that are a topic, of one kind each: a slash is a zero byte in them, which no topic contains. So everything below a topic follows it at once, and a
-// walk for a filter jumps over what it cannot match.
+// A topic's key is a kind byte followed by the topic, with each slash replaced by a zero byte,
+// which no topic may contain. All subtopics of a topic therefore sort directly after it, and a
+// search for a filter can skip whole subtrees that cannot match.
 
-// TopicKey is the key of that kind for a topic.
+// TopicKey returns the key of the given kind for a topic.
 func TopicKey(kind byte, name string) []byte {
 	b := append(make([]byte, 0, len(name)+1), kind)
 	for i := range len(name) {
@@ -23,14 +24,20 @@ func TopicKey(kind byte, name string) []byte {
 	return b
 }
 
-// walkTopics calls take with the values of the topics that filter (without $share) matches, in the order of their keys, from behind after on; "" is the first. It
-// returns where to go on, "" at the end: after take has said that it is full, which leaves that topic to the next walk, or when so many keys were looked at.
-// What it costs follows what matches: for each "+" the values of that level are visited, and below them only what may match. The value is valid
-// during the call; it must be bounded to the kind.
+// walkTopics calls take, in key order, with the value of each topic that matches filter, which must
+// not have a $share prefix. It starts after the key after, or at the beginning if that is empty.
+// The iterator must be bounded to keys of the given kind, and each value is valid only during the
+// call.
+//
+// The walk stops once it has examined steps keys, or when take reports that it is full, in which
+// case that topic is left for the next walk. It returns the key to resume after, or "" at the end.
+//
+// The cost is proportional to the matches. For each "+", the walk visits every value of that level,
+// but below each one only the keys that may match.
 func walkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int, take func(value []byte) (full bool, err error)) (next string, err error) {
 	f := newTopicFilter(filter)
 	w := walk{it: it, kind: kind, last: []byte(after)}
-	from := f.below(nil, 0)
+	from := f.firstMatchUnder(nil, 0)
 	if after != "" {
 		from = append([]byte(after), 0)
 	}
@@ -59,30 +66,31 @@ func walkTopics(it *pebble.Iterator, kind byte, filter, after string, steps int,
 	return string(w.last), nil
 }
 
-// walk is one call of walkTopics.
+// walk holds the state of one call of walkTopics.
 type walk struct {
 	it   *pebble.Iterator
 	kind byte
-	last []byte // the topic that was looked at last
-	key  []byte // memory of seek
+	last []byte // the last topic examined
+	key  []byte // scratch buffer for seek
 }
 
-// seek goes to the first topic that is not below to.
+// seek moves to the first topic that sorts at or after to.
 func (w *walk) seek(to []byte) bool {
 	w.key = append(append(w.key[:0], w.kind), to...)
 	return w.it.SeekGE(w.key)
 }
 
-// jump goes on to the first topic that is not below to. Mostly that is the next one, which costs a part of what it takes to seek.
+// jump moves forward to the first topic that sorts at or after to. It tries the next key first,
+// because that is usually the right one and is much cheaper than a seek.
 func (w *walk) jump(to []byte) bool {
 	return w.it.Next() && (bytes.Compare(w.it.Key()[1:], to) >= 0 || w.seek(to))
 }
 
-// topicFilter finds its way through keys of topics, level by level.
+// topicFilter matches topic keys level by level, and computes how far a search can skip ahead.
 type topicFilter struct {
-	levels [][]byte // without a last "#"
-	deep   bool     // there was one
-	memory []byte   // of what below, beside and look return: valid until the next call
+	levels [][]byte // without a trailing "#"
+	deep   bool     // the filter ends with "#"
+	buf    []byte   // backs the keys that the methods return, which are valid until the next call
 }
 
 func newTopicFilter(filter string) (f topicFilter) {
@@ -95,37 +103,38 @@ func newTopicFilter(filter string) (f topicFilter) {
 	return f
 }
 
-// any says that level i takes every value.
-func (f *topicFilter) any(i int) bool { return len(f.levels[i]) == 1 && f.levels[i][0] == '+' }
+// isWildcard reports whether level i is "+".
+func (f *topicFilter) isWildcard(i int) bool { return len(f.levels[i]) == 1 && f.levels[i][0] == '+' }
 
-// matchKey compares key, a topic in the form of keys. jump is the smallest key behind it that can match; nil: there is none.
+// matchKey reports whether key, a topic in key form, matches the filter. jump is the smallest
+// greater key that could match, or nil if there is none.
 func (f *topicFilter) matchKey(key []byte) (match bool, jump []byte) {
-	if key[0] == '$' && (len(f.levels) == 0 || f.any(0)) { // [MQTT-4.7.2-1]
+	if key[0] == '$' && (len(f.levels) == 0 || f.isWildcard(0)) { // [MQTT-4.7.2-1]
 		return false, []byte{'$' + 1}
 	}
-	start := 0 // of level i in key
+	start := 0 // start of level i in key
 	for i, want := range f.levels {
 		if start > len(key) { // key has fewer levels
-			return false, f.below(key, i)
+			return false, f.firstMatchUnder(key, i)
 		}
 		end := levelEnd(key, start)
-		if !f.any(i) {
+		if !f.isWildcard(i) {
 			switch bytes.Compare(key[start:end], want) {
 			case -1:
-				return false, f.below(key[:max(start-1, 0)], i)
+				return false, f.firstMatchUnder(key[:max(start-1, 0)], i)
 			case 1:
-				return false, f.beside(key, i)
+				return false, f.nextSibling(key, i)
 			}
 		}
 		start = end + 1
 	}
 	if f.deep {
-		return true, f.remember(key, 0)
+		return true, f.withSuffix(key, 0)
 	}
-	return start > len(key), f.beside(key, len(f.levels))
+	return start > len(key), f.nextSibling(key, len(f.levels))
 }
 
-// levelEnd is where the level that begins at start ends.
+// levelEnd returns the end of the level that begins at start.
 func levelEnd(key []byte, start int) int {
 	if n := bytes.IndexByte(key[start:], 0); n >= 0 {
 		return start + n
@@ -133,24 +142,26 @@ func levelEnd(key []byte, start int) int {
 	return len(key)
 }
 
-// below is the smallest key that can match among those below prefix, which has i levels.
-func (f *topicFilter) below(prefix []byte, i int) []byte {
-	f.memory = append(f.memory[:0], prefix...)
+// firstMatchUnder returns the smallest key that could match among the subtopics of prefix, which
+// has i levels.
+func (f *topicFilter) firstMatchUnder(prefix []byte, i int) []byte {
+	f.buf = append(f.buf[:0], prefix...)
 	for ; i < len(f.levels); i++ {
 		if i > 0 {
-			f.memory = append(f.memory, 0)
+			f.buf = append(f.buf, 0)
 		}
-		if f.any(i) {
+		if f.isWildcard(i) {
 			break
 		}
-		f.memory = append(f.memory, f.levels[i]...)
+		f.buf = append(f.buf, f.levels[i]...)
 	}
-	return f.memory
+	return f.buf
 }
 
-// beside is the smallest key that has another value in the last level before i that takes any; nil: there is none.
-func (f *topicFilter) beside(key []byte, i int) []byte {
-	for i--; i >= 0 && !f.any(i); i-- {
+// nextSibling returns the smallest key that has a greater value than key at the last "+" before
+// level i, or nil if there is no such "+".
+func (f *topicFilter) nextSibling(key []byte, i int) []byte {
+	for i--; i >= 0 && !f.isWildcard(i); i-- {
 	}
 	if i < 0 {
 		return nil
@@ -159,11 +170,11 @@ func (f *topicFilter) beside(key []byte, i int) []byte {
 	for range i {
 		end = levelEnd(key, end+1)
 	}
-	return f.remember(key[:end], 1)
+	return f.withSuffix(key[:end], 1)
 }
 
-// remember is key, and b behind it.
-func (f *topicFilter) remember(key []byte, b byte) []byte {
-	f.memory = append(append(f.memory[:0], key...), b)
-	return f.memory
+// withSuffix returns key with the byte b appended, in the filter's buffer.
+func (f *topicFilter) withSuffix(key []byte, b byte) []byte {
+	f.buf = append(append(f.buf[:0], key...), b)
+	return f.buf
 }

@@ -4,8 +4,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Change applies c, which stands in r. A change of a session or group that does not exist (any more) does nothing: its writer lost a
-// race against Remove.
+// Change applies c, which is part of the record r. A change to a session or group that does not
+// exist is ignored, because its writer lost a race against Remove.
 func (t *Txn) Change(r *Record, c *store.Change) error {
 	t.rec = r
 	if err := Sound(c); err != nil {
@@ -15,7 +15,7 @@ func (t *Txn) Change(r *Record, c *store.Change) error {
 	case store.Connect:
 		return t.connect(c)
 	case store.Remove:
-		return t.makeWay(c.Client, nil)
+		return t.removeSession(c.Client, nil)
 	case store.GroupProgress:
 		return t.groupProgress(c)
 	case store.Checkpoint:
@@ -33,7 +33,7 @@ func (t *Txn) Change(r *Record, c *store.Change) error {
 	return t.changeSession(c)
 }
 
-// changeSession applies a change of a session that is there.
+// changeSession applies a change to an existing session.
 func (t *Txn) changeSession(c *store.Change) error {
 	switch c.Kind {
 	case store.Subscribe:
@@ -45,7 +45,7 @@ func (t *Txn) changeSession(c *store.Change) error {
 	case store.Progress:
 		return t.putProgress(c.Client, &progress{cursor: c.Cursor, follows: c.Follows, inflight: c.Inflight})
 	case store.Send2, store.Pubrec, store.Done2:
-		return t.exactlyOnce(c)
+		return t.applyOutgoingQoS2(c)
 	default:
 		return t.incoming(c)
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// checkpoint is the value of a run's key.
+// checkpoint is the stored form of a run's last store.Checkpoint.
 type checkpoint struct {
-	at     int64 // offset of the record
+	at     int64 // offset of the checkpoint's record
 	cursor []store.Position
 }
 
@@ -21,7 +21,7 @@ func (c *checkpoint) encode(b []byte) []byte {
 
 func (c *checkpoint) read(d *Decoder) { c.at, c.cursor = d.Int(), d.Positions() }
 
-// checkpointOf returns the last one of a run; zero when there is none.
+// checkpointOf returns the last checkpoint of a run, or the zero value if there is none.
 func checkpointOf(r pebble.Reader, run int64) (c checkpoint, err error) {
 	value, err := kv.AppendValue(r, nil, NumberKey(keyCheckpoint, run, ""))
 	if err != nil || value == nil {
@@ -32,13 +32,14 @@ func checkpointOf(r pebble.Reader, run int64) (c checkpoint, err error) {
 	return c, d.end()
 }
 
-// putCheckpoint puts v in place of the last checkpoint of the run that is being applied.
+// putCheckpoint makes v the checkpoint of the run that wrote the current record.
 func (t *Txn) putCheckpoint(v []store.Position) error {
 	c := checkpoint{at: t.rec.Offset, cursor: v}
 	return t.Set(NumberKey(keyCheckpoint, t.rec.Run, ""), c.encode(nil))
 }
 
-// MergeCheckpoint is a store.Checkpoint that names only what has changed since the last one of its run.
+// MergeCheckpoint applies an incremental store.Checkpoint, which lists only the queues that have
+// changed since the run's previous checkpoint.
 func (t *Txn) MergeCheckpoint(r *Record, v []store.Position) error {
 	t.rec = r
 	c, err := checkpointOf(t.reader(), r.Run)
@@ -48,15 +49,16 @@ func (t *Txn) MergeCheckpoint(r *Record, v []store.Position) error {
 	return t.putCheckpoint(merge(c.cursor, v, func(_, now int64) int64 { return now }))
 }
 
-// merge returns the positions of a and b, and of queues that both name the offset that which chooses. It may write to a.
-func merge(a, b []store.Position, which func(a, b int64) int64) []store.Position {
+// merge returns the union of the positions in a and b. For a queue that is in both, pick chooses
+// the offset. It may modify a.
+func merge(a, b []store.Position, pick func(a, b int64) int64) []store.Position {
 	at := make(map[store.Queue]int, len(a))
 	for i, p := range a {
 		at[p.Queue] = i
 	}
 	for _, p := range b {
 		if i, ok := at[p.Queue]; ok {
-			a[i].Offset = which(a[i].Offset, p.Offset)
+			a[i].Offset = pick(a[i].Offset, p.Offset)
 		} else {
 			at[p.Queue] = len(a)
 			a = append(a, p)
@@ -65,5 +67,6 @@ func merge(a, b []store.Position, which func(a, b int64) int64) []store.Position
 	return a
 }
 
-// EndCheckpoint forgets the checkpoint of a run that is over, once it was folded into the sessions that it is about.
+// DeleteCheckpoint deletes the checkpoint of a run that has ended. The checkpoint must already have
+// been applied to that run's sessions.
 func (t *Txn) EndCheckpoint(run int64) error { return t.Delete(NumberKey(keyCheckpoint, run, "")) }

@@ -9,21 +9,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Values of the changelog and of the view are sequences of varints, strings (length, bytes) and lists (count, elements).
+// Session log entries and view values are encoded as sequences of varints, strings (length, then
+// bytes) and lists (count, then elements). These are the decoding errors.
 
 var (
-	errShort = errors.New("value ends early")
-	errLong  = errors.New("value does not end where it should")
+	errShort = errors.New("truncated value")
+	errLong  = errors.New("trailing bytes after value")
 	errRange = errors.New("number out of range")
 )
 
-// Decoder reads such a sequence from B. After the first error everything reads as zero.
+// Decoder decodes varints, strings and lists from B. After the first error, which is stored in Err,
+// every read returns a zero value.
 type Decoder struct {
 	B   []byte
 	Err error
 }
 
-// Uint reads a number.
+// Uint reads an unsigned varint.
 func (d *Decoder) Uint() uint64 {
 	v, n := binary.Uvarint(d.B)
 	if n <= 0 {
@@ -34,22 +36,22 @@ func (d *Decoder) Uint() uint64 {
 	return v
 }
 
-// uint16 reads a number that has to be one.
+// uint16 reads an unsigned varint that must fit in 16 bits.
 func (d *Decoder) uint16() uint16 { return uint16(d.atMost(math.MaxUint16)) }
 
-// uint32 reads a number that has to be one.
+// uint32 reads an unsigned varint that must fit in 32 bits.
 func (d *Decoder) uint32() uint32 { return uint32(d.atMost(math.MaxUint32)) }
 
-func (d *Decoder) atMost(most uint64) uint64 {
+func (d *Decoder) atMost(limit uint64) uint64 {
 	v := d.Uint()
-	if v > most {
+	if v > limit {
 		d.B, d.Err = nil, errRange
 		return 0
 	}
 	return v
 }
 
-// end says what was wrong with B; that there is more of it, too.
+// end returns the first decoding error, or an error if there are unread bytes.
 func (d *Decoder) end() error {
 	if d.Err == nil && len(d.B) > 0 {
 		return errLong
@@ -57,7 +59,7 @@ func (d *Decoder) end() error {
 	return d.Err
 }
 
-// Int reads a number.
+// Int reads a signed varint.
 func (d *Decoder) Int() int64 {
 	v, n := binary.Varint(d.B)
 	if n <= 0 {
@@ -68,8 +70,8 @@ func (d *Decoder) Int() int64 {
 	return v
 }
 
-// count reads the length of a list whose elements take at least min bytes each, so that no length that is only
-// claimed is allocated.
+// count reads the length of a list whose elements take at least min bytes each. It checks the
+// length against the remaining input, so that a corrupt length cannot cause a huge allocation.
 func (d *Decoder) count(min int) int {
 	n := d.Uint()
 	if n > uint64(len(d.B)/min) {
@@ -79,7 +81,7 @@ func (d *Decoder) count(min int) int {
 	return int(n)
 }
 
-// String reads a string. It is a copy.
+// String reads a string. The result does not alias B.
 func (d *Decoder) String() string {
 	n := d.count(1)
 	s := string(d.B[:n])
@@ -87,7 +89,7 @@ func (d *Decoder) String() string {
 	return s
 }
 
-// Bytes is String for a slice; nil when it is empty.
+// Bytes reads a byte slice, which is nil if it is empty. The result does not alias B.
 func (d *Decoder) Bytes() []byte {
 	n := d.count(1)
 	b := append([]byte(nil), d.B[:n]...)
@@ -95,7 +97,7 @@ func (d *Decoder) Bytes() []byte {
 	return b
 }
 
-// list reads a list whose elements take at least min bytes each; nil when it is empty.
+// list reads a list whose elements take at least min bytes each. It returns nil for an empty list.
 func list[T any](d *Decoder, min int, read func(*Decoder) T) []T {
 	n := d.count(min)
 	if n == 0 {
@@ -108,7 +110,7 @@ func list[T any](d *Decoder, min int, read func(*Decoder) T) []T {
 	return out
 }
 
-// Positions reads a list; nil when it is empty.
+// Positions reads a list of positions. It returns nil for an empty list.
 func (d *Decoder) Positions() []store.Position { return list(d, 2, (*Decoder).position) }
 
 func (d *Decoder) position() store.Position {
@@ -132,7 +134,7 @@ func (d *Decoder) subscription() store.Subscription {
 	}
 }
 
-// AppendString appends a string as Decoder.String reads it.
+// AppendString appends s in the format that Decoder.String reads.
 func AppendString(b []byte, s string) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
@@ -141,7 +143,7 @@ func appendPosition(b []byte, p *store.Position) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(b, uint64(p.Queue)), p.Offset)
 }
 
-// appendList appends a list as Decoder.list reads it.
+// appendList appends a list in the format that the function list reads.
 func appendList[T any](b []byte, list []T, one func(b []byte, v *T) []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for i := range list {
@@ -150,7 +152,7 @@ func appendList[T any](b []byte, list []T, one func(b []byte, v *T) []byte) []by
 	return b
 }
 
-// AppendPositions appends a list as Decoder.Positions reads it.
+// AppendPositions appends ps in the format that Decoder.Positions reads.
 func AppendPositions(b []byte, ps []store.Position) []byte { return appendList(b, ps, appendPosition) }
 
 func appendID(b []byte, id *uint16) []byte { return binary.AppendUvarint(b, uint64(*id)) }
@@ -174,12 +176,12 @@ func appendSubscription(b []byte, s *store.Subscription) []byte {
 	return AppendString(b, s.Filter)
 }
 
-// AppendBytes appends a slice as Decoder.Bytes reads it.
+// AppendBytes appends s in the format that Decoder.Bytes reads.
 func AppendBytes(b, s []byte) []byte {
 	return append(binary.AppendUvarint(b, uint64(len(s))), s...)
 }
 
-// AppendWill appends w; nil takes one byte.
+// AppendWill appends w in the format that Decoder.Will reads. A nil will takes one byte.
 func AppendWill(b []byte, w *store.Will) []byte {
 	if w == nil {
 		return append(b, 0)
@@ -193,7 +195,7 @@ func AppendWill(b []byte, w *store.Will) []byte {
 	return AppendBytes(b, w.Forward)
 }
 
-// Will reads a will; nil: there is none.
+// Will reads a will, which may be nil.
 func (d *Decoder) Will() *store.Will {
 	f := d.Uint()
 	if f&1 == 0 {
@@ -205,7 +207,7 @@ func (d *Decoder) Will() *store.Will {
 	}
 }
 
-// appendReceipt appends r; none, with packet id 0, takes one byte.
+// appendReceipt appends r. An absent receipt, which has the packet ID 0, takes one byte.
 func appendReceipt(b []byte, r *store.Receipt) []byte {
 	b = binary.AppendUvarint(b, uint64(r.PacketID))
 	if r.PacketID == 0 {
@@ -232,7 +234,8 @@ func bit(set bool, v uint64) uint64 {
 	return 0
 }
 
-// AppendChange encodes c: the body of a kindChange record. Every field is written; an absent one takes a byte.
+// AppendChange appends the encoding of c, as it is stored in the session log. Every field is
+// written, even if the kind of change does not use it.
 func AppendChange(b []byte, c *store.Change) []byte {
 	b = append(b, byte(c.Kind))
 	b = binary.AppendUvarint(b, bit(c.Clean, 1)|bit(c.Follows, 2)|bit(c.Stops, 4))
@@ -252,7 +255,7 @@ func AppendChange(b []byte, c *store.Change) []byte {
 	return AppendBytes(b, c.Value)
 }
 
-// ParseChange decodes the body of a kindChange record. The result does not alias it.
+// ParseChange decodes a change that AppendChange encoded. The result does not alias body.
 func ParseChange(body []byte) (c store.Change, err error) {
 	if len(body) == 0 {
 		return c, fmt.Errorf("empty change: %w", store.ErrCorrupt)

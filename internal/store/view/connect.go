@@ -4,10 +4,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// connect begins or resumes a session.
+// connect starts or resumes a session.
 func (t *Txn) connect(c *store.Change) error {
 	if c.Clean {
-		if err := t.makeWay(c.Client, nil); err != nil {
+		if err := t.removeSession(c.Client, nil); err != nil {
 			return err
 		}
 	}
@@ -31,7 +31,7 @@ func (t *Txn) connect(c *store.Change) error {
 	return t.putHead(c.Client, head)
 }
 
-// endConnection takes away what is left of the connection before.
+// endConnection clears the state that the session's previous connection left behind.
 func (t *Txn) endConnection(client string, head *Head) error {
 	if err := t.endFollowing(client, head); err != nil {
 		return err
@@ -42,8 +42,9 @@ func (t *Txn) endConnection(client string, head *Head) error {
 	return t.setWill(client, nil)
 }
 
-// endFollowing settles where a session stands whose former connection ended without Detach: at the last checkpoint
-// of the run that it belonged to. Checkpoints of this run are not about what it did there.
+// endFollowing fixes the cursor of a session whose previous connection ended without a Detach. It
+// applies the last checkpoint of that connection's run and stops following checkpoints, because
+// those of a later run say nothing about that connection's progress.
 func (t *Txn) endFollowing(client string, head *Head) error {
 	key := sessionKey(client, partProgress)
 	value, err := t.Get(key)

@@ -4,13 +4,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// detach ends the connection of a session.
+// detach records the end of a session's connection.
 func (t *Txn) detach(c *store.Change, head *Head) error {
 	if err := t.unindex(c.Client, head); err != nil {
 		return err
 	}
 	head.Expiry, head.Due, head.Stopped = c.Expiry, c.ExpiresAt, c.Stops
-	if err := t.willFrom(c.Client, head, c.WillAt); err != nil {
+	if err := t.scheduleWill(c.Client, head, c.WillAt); err != nil {
 		return err
 	}
 	p := progress{cursor: c.Cursor, sentUpTo: c.SentUpTo, inflight: c.Inflight}

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// HeadOf returns the head of a session; nil when there is none.
+// HeadOf returns the Head of a session, or nil if the session does not exist.
 func HeadOf(r pebble.Reader, client string) (*Head, error) {
 	value, err := kv.Get(r, sessionKey(client, partHead))
 	if err != nil || value == nil {
@@ -23,34 +23,36 @@ func HeadOf(r pebble.Reader, client string) (*Head, error) {
 	return h, d.end()
 }
 
-// CompareClients is the order in which Clients lists them, that of their keys: shorter client ids come first. So dev-2 stands before dev-10.
+// CompareClients compares client IDs in key order, which is the order that Clients uses. Shorter
+// IDs sort first, so dev-2 comes before dev-10.
 func CompareClients(a, b string) int {
 	return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 }
 
-// Clients lists clients with a session; see store.Directory. What does not begin with the prefix costs one step for each length of client ids.
+// Clients lists the clients that have a stored session; see store.Directory. Keys are sorted by the
+// length of the client ID, so skipping the IDs without the prefix costs one seek per length.
 func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next string, err error) {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{keySession}, UpperBound: []byte{keySession + 1}})
 	if err != nil {
 		return nil, "", fmt.Errorf("list clients: %w", err)
 	}
-	defer it.Close() //nolint:errcheck // it only reads, and says so by it.Error
+	defer it.Close() //nolint:errcheck // it.Error is checked below
 	first := namePrefix(nil, keySession, q.Prefix)
 	if q.After != "" && CompareClients(q.After, q.Prefix) >= 0 {
 		first = kv.After(namePrefix(nil, keySession, q.After))
 	}
 	last := q.After
-	looked := -1
+	examined := -1
 	for ok := it.SeekGE(first); ok; {
 		name, rest := splitName(it.Key())
 		if !bytes.HasPrefix(name, []byte(q.Prefix)) {
-			if first = beginsWith(q.Prefix, name); first == nil {
+			if first = nextPrefixKey(q.Prefix, name); first == nil {
 				break
 			}
 			ok = it.SeekGE(first)
 			continue
 		}
-		if looked++; q.IsOver(len(found), looked) {
+		if examined++; q.IsOver(len(found), examined) {
 			return found, last, nil
 		}
 		last = string(name)
@@ -60,7 +62,7 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 			if err := d.end(); err != nil {
 				return nil, "", fmt.Errorf("list clients: %.200q: %w", last, err)
 			}
-			found = append(found, known(last, &h))
+			found = append(found, clientInfo(last, &h))
 		}
 		ok = it.SeekGE(kv.After(namePrefix(nil, keySession, last)))
 	}
@@ -70,10 +72,12 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 	return found, "", nil
 }
 
-// beginsWith is the key of the first client id behind name that may begin with prefix, which name does not; nil: there is none.
-func beginsWith(prefix string, name []byte) []byte {
+// nextPrefixKey returns the smallest key after name whose client ID may start with prefix, or nil
+// if there is none. name itself must not start with prefix.
+func nextPrefixKey(prefix string, name []byte) []byte {
 	length := max(len(name), len(prefix))
-	if length == len(name) && string(name) > prefix { // of this length all that begin so stand before name
+	// All IDs of this length that have the prefix sort before name.
+	if length == len(name) && string(name) > prefix {
 		length++
 	}
 	const longest = 1<<16 - 1
@@ -83,7 +87,7 @@ func beginsWith(prefix string, name []byte) []byte {
 	return append([]byte{keySession, byte(length >> 8), byte(length)}, prefix...)
 }
 
-func known(client string, h *Head) store.Known {
+func clientInfo(client string, h *Head) store.Known {
 	k := store.Known{Client: client, Principal: h.Principal, Kept: true}
 	if !h.Connected {
 		k.ExpiresAt = h.Due

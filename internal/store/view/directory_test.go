@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Pages of clients have every client once, in order, whatever is asked for.
+// For any query, the pages contain every matching client exactly once and in order.
 func TestClients(t *testing.T) {
 	db := open(t)
 	r := rand.New(rand.NewPCG(1, 2))
@@ -19,7 +19,7 @@ func TestClients(t *testing.T) {
 	for i := range 500 {
 		name := fmt.Sprintf("%s%d", []string{"dev-", "d", "gate/", "\xff", "dev-é"}[r.IntN(5)], i)
 		all = append(all, name)
-		changes = append(changes, begins(name), joins(name, "a/b", 1))
+		changes = append(changes, connectChange(name), subscribeChange(name, "a/b", 1))
 	}
 	write(t, db, 1, changes...)
 	slices.SortFunc(all, CompareClients)
@@ -59,7 +59,7 @@ func TestClients(t *testing.T) {
 			q.After = next
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("prefix %.10q part %q: %d clients, want %d: %q", q.Prefix, q.Part, len(got), len(want), got)
+			t.Errorf("prefix %.10q, substring %q: %d clients, want %d: %q", q.Prefix, q.Part, len(got), len(want), got)
 		}
 	}
 }

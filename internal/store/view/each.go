@@ -9,9 +9,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// EachSession calls f with every session, as Load returns it, until f returns an error. Inflight is in no order. r is to be a snapshot.
+// EachSession calls f for every session until f returns an error. The sessions are as Load returns
+// them, except that Inflight is unordered. r should be a snapshot.
 func EachSession(r pebble.Reader, f func(*store.Session) error) error {
-	var w *whole
+	var w *sessionState
 	finish := func() error {
 		if w == nil {
 			return nil
@@ -27,9 +28,9 @@ func EachSession(r pebble.Reader, f func(*store.Session) error) error {
 			if err := finish(); err != nil {
 				return err
 			}
-			w = &whole{session: store.Session{Client: string(name)}}
+			w = &sessionState{session: store.Session{Client: string(name)}}
 		}
-		return w.part(rest, value)
+		return w.decodePart(rest, value)
 	})
 	if err == nil {
 		err = finish()

@@ -9,10 +9,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// A snapshot copies parts of one view to another. Unlike Dump and Replace, which every node applies,
-// the copy must behave exactly like the original, so it consists of the stored values themselves.
+// The functions in this file copy parts of one view to another for a snapshot. Dump and Replace may
+// normalize a session, because every node applies the result. A snapshot must behave exactly like
+// the original, so it consists of the stored values themselves.
 
-// ExportSession appends the stored values of a session. It appends nothing if there is none.
+// ExportSession appends the stored values of a session to dst. It appends nothing if the session
+// does not exist.
 func ExportSession(dst []byte, it *pebble.Iterator, client string) ([]byte, error) {
 	prefix := namePrefix(nil, keySession, client)
 	it.SetBounds(prefix, kv.After(prefix))
@@ -26,15 +28,15 @@ func ExportSession(dst []byte, it *pebble.Iterator, client string) ([]byte, erro
 	return dst, it.Error()
 }
 
-// ImportSession adds an exported session, which the view must not have. If b does not decode, it
-// changes nothing and returns store.ErrCorrupt.
+// ImportSession adds an exported session, which must not exist in the view yet. If b cannot be
+// decoded, it changes nothing and returns store.ErrCorrupt.
 func (t *Txn) ImportSession(client string, b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	w := &whole{session: store.Session{Client: client}}
+	w := &sessionState{session: store.Session{Client: client}}
 	for d := (Decoder{B: b}); len(d.B) > 0; {
-		if part, value := d.Bytes(), d.Bytes(); d.Err != nil || w.part(part, value) != nil || tooLong(client) {
+		if part, value := d.Bytes(), d.Bytes(); d.Err != nil || w.decodePart(part, value) != nil || tooLong(client) {
 			return fmt.Errorf("session %.200q: %w", client, store.ErrCorrupt)
 		}
 	}
@@ -70,11 +72,11 @@ func (t *Txn) ImportCheckpoint(run int64, b []byte) error {
 	return t.Set(NumberKey(keyCheckpoint, run, ""), b)
 }
 
-// EachExact calls f for the QoS 2 deliveries of all groups that have begun.
+// EachQoS2Started calls f for every started QoS 2 delivery of every group.
 func EachExact(r pebble.Reader, f func(filter string, at store.Position)) error {
 	return kv.Each(r, []byte{keyGroup}, func(key, _ []byte) error {
-		if filter, rest := splitName(key); len(rest) > 0 && rest[0] == partExact {
-			if at, ok := splitExact(rest[1:]); ok {
+		if filter, rest := splitName(key); len(rest) > 0 && rest[0] == partStarted {
+			if at, ok := parseStartedPosition(rest[1:]); ok {
 				f(string(filter), at)
 			}
 		}
@@ -82,7 +84,8 @@ func EachExact(r pebble.Reader, f func(filter string, at store.Position)) error 
 	})
 }
 
-// ImportExact notes that a QoS 2 delivery of a group has begun, if the group has members.
+// ImportQoS2Started records that a group's QoS 2 delivery has started. It does nothing if the group
+// has no members.
 func (t *Txn) ImportExact(filter string, at store.Position) error {
-	return t.begun("", &store.Inflight{Group: filter, At: at})
+	return t.markStarted("", &store.Inflight{Group: filter, At: at})
 }

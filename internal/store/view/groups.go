@@ -12,10 +12,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// isShared says that a filter names a group.
+// isShared reports whether filter is a shared subscription.
 func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
 
-// groupHead is the value of a group's first key.
+// groupHead holds the fields of a group that are stored under its first key.
 type groupHead struct {
 	members     int64
 	founded     []store.Position
@@ -37,7 +37,7 @@ func (g *groupHead) read(d *Decoder) {
 	g.cursor, g.outstanding = d.Positions(), d.Positions()
 }
 
-// group returns the head of a group, nil when there is none.
+// group returns the head of a group, or nil if the group does not exist.
 func (t *Txn) group(filter string) (*groupHead, error) {
 	t.lockGroups()
 	value, err := t.Get(groupKey(filter, partHead))
@@ -53,7 +53,7 @@ func (t *Txn) putGroup(filter string, g *groupHead) error {
 	return t.Set(groupKey(filter, partHead), g.encode(nil))
 }
 
-// join makes client a member of the group, founding it when it is the first.
+// join adds client to the group, and creates the group if client is its first member.
 func (t *Txn) join(client string, sub *store.Subscription) error {
 	g, err := t.group(sub.Filter)
 	if err != nil {
@@ -73,7 +73,7 @@ func (t *Txn) join(client string, sub *store.Subscription) error {
 	return t.putGroup(sub.Filter, g)
 }
 
-// leave ends a membership, and the group with its last one.
+// leave removes client from the group, and deletes the group if client was its last member.
 func (t *Txn) leave(client, filter string) error {
 	g, err := t.group(filter)
 	if err != nil || g == nil {
@@ -92,14 +92,15 @@ func (t *Txn) leave(client, filter string) error {
 	return t.putGroup(filter, g)
 }
 
-// isBelow says that p is below the position of its queue in cursor.
+// isBelow reports whether p is below the cursor's position in the same queue.
 func isBelow(p store.Position, cursor []store.Position) bool {
 	i := slices.IndexFunc(cursor, func(q store.Position) bool { return q.Queue == p.Queue })
 	return i >= 0 && p.Offset < cursor[i].Offset
 }
 
-// passed says that the group has done with the message at p, if it had to do with it.
-func (g *groupHead) passed(p store.Position) bool {
+// isDone reports whether the group has finished with position p, which means that p is below its
+// cursor and not outstanding.
+func (g *groupHead) isDone(p store.Position) bool {
 	return isBelow(p, g.cursor) && !slices.Contains(g.outstanding, p)
 }
 
@@ -117,18 +118,20 @@ func (t *Txn) groupProgress(c *store.Change) error {
 	return t.putGroup(filter, g)
 }
 
-// PassExact forgets the QoS 2 deliveries of a group that began below where it is, and are not pending: nobody will hand them out any more.
+// PruneQoS2Started deletes a group's records of started QoS 2 deliveries that are below its cursor
+// and not in pending. Those messages will never be dispatched again.
 func (t *Txn) PassExact(filter string, below func(p store.Position) bool, pending []store.Position) error {
 	t.lockGroups()
-	prefix := groupKey(filter, partExact)
-	held := make(map[store.Position]struct{}, len(pending)) // thousands, of thousands that have begun
+	prefix := groupKey(filter, partStarted)
+	// Use a set, because both lists can have thousands of entries.
+	held := make(map[store.Position]struct{}, len(pending))
 	for _, p := range pending {
 		held[p] = struct{}{}
 	}
 	var done [][]byte
 	err := t.Each(prefix, func(key, _ []byte) error {
-		if p, ok := splitExact(key[len(prefix):]); ok && below(p) {
-			if _, is := held[p]; !is {
+		if p, ok := parseStartedPosition(key[len(prefix):]); ok && below(p) {
+			if _, isPending := held[p]; !isPending {
 				done = append(done, bytes.Clone(key))
 			}
 		}
@@ -142,11 +145,11 @@ func (t *Txn) PassExact(filter string, below func(p store.Position) bool, pendin
 	return err
 }
 
-// Exact lists the QoS 2 deliveries of a group that have begun.
+// QoS2Started lists the messages of a group whose QoS 2 delivery has started.
 func Exact(r pebble.Reader, filter string) (list []store.Position, err error) {
-	prefix := groupKey(filter, partExact)
+	prefix := groupKey(filter, partStarted)
 	err = kv.Each(r, prefix, func(key, _ []byte) error {
-		if p, ok := splitExact(key[len(prefix):]); ok {
+		if p, ok := parseStartedPosition(key[len(prefix):]); ok {
 			list = append(list, p)
 		}
 		return nil
@@ -154,7 +157,7 @@ func Exact(r pebble.Reader, filter string) (list []store.Position, err error) {
 	return list, err
 }
 
-// HasMembers says whether a session is a member of the group.
+// HasMembers reports whether any stored session is a member of the group.
 func HasMembers(r pebble.Reader, filter string) (bool, error) {
 	value, err := kv.AppendValue(r, nil, groupKey(filter, partHead))
 	return value != nil, err

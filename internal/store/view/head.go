@@ -2,16 +2,21 @@ package view
 
 import "encoding/binary"
 
-// Head is what a session is, beside its subscriptions and its messages.
+// Head holds the scalar fields of a session, that is, everything but its subscriptions, cursor and
+// messages.
 type Head struct {
 	Principal string
-	Expiry    uint32 // seconds after the end of the connection
-	Due       int64  // when it ends, Unix milliseconds; 0: never, or its connection is not known to be over
-	WillDue   int64  // when its will is due, the same; 0 also when it has none
-	Connected bool   // no Detach followed the last Connect
-	Stopped   bool   // the last Detach said store.Change.Stops
-	Run       int64  // in which it connected last
-	Created   int64  // Unix milliseconds
+	Expiry    uint32 // session expiry interval in seconds
+	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 if the session never
+	// expires or its connection is not known to have ended.
+	Due int64
+	// WillDue is when the will is due, in Unix milliseconds. It is 0 if there is no will or the
+	// connection is not known to have ended.
+	WillDue   int64
+	Connected bool  // no Detach has followed the last Connect
+	Stopped   bool  // the last Detach had store.Change.Stops set
+	Run       int64 // the run in which the client last connected
+	Created   int64 // Unix milliseconds
 }
 
 func (h *Head) encode(b []byte) []byte {
@@ -32,56 +37,60 @@ func (h *Head) read(d *Decoder) {
 	h.Principal = d.String()
 }
 
-// latest is the head that a transaction has met last: a change asks for that of its session more than once, and most look-ups of one session follow each other.
-type latest struct {
-	met    bool
+// headCache caches the last Head that a transaction used. One entry is enough, because a change
+// looks up its session several times and lookups of the same session are usually consecutive.
+type headCache struct {
+	valid  bool
 	client string
-	is     bool // there is such a session
+	exists bool // the session exists
 	head   Head
 }
 
-// Head returns the head of a session, which is the caller's; nil when there is none.
+// Head returns a copy of a session's Head, or nil if the session does not exist.
 func (t *Txn) Head(client string) (*Head, error) {
-	l := &t.latest
-	if !l.met || l.client != client {
+	l := &t.lastHead
+	if !l.valid || l.client != client {
 		value, err := t.Get(sessionKey(client, partHead))
 		if err != nil {
 			return nil, err
 		}
-		*l = latest{client: client, is: value != nil}
-		if l.is {
+		*l = headCache{client: client, exists: value != nil}
+		if l.exists {
 			d := Decoder{B: value}
 			l.head.read(&d)
 			if err := d.end(); err != nil {
 				return nil, err
 			}
 		}
-		l.met = true
+		l.valid = true
 	}
-	if !l.is {
+	if !l.exists {
 		return nil, nil
 	}
 	h := l.head
 	return &h, nil
 }
 
-// Absent is told what the caller knows: that there is no session of this client. It spares the look-up, which is the dearest one of a name that is new.
-func (t *Txn) Absent(client string) { t.latest = latest{met: true, client: client} }
+// MarkAbsent tells the transaction that the client has no session. This saves a lookup, and lookups
+// of missing keys are the most expensive ones.
+func (t *Txn) Absent(client string) { t.lastHead = headCache{valid: true, client: client} }
 
-// putHead writes a head, and enters the session into the indexes: unindex undoes that.
+// putHead writes a session's Head and adds the session to the indexes. unindex removes it from
+// them.
 func (t *Txn) putHead(client string, h *Head) error {
-	for _, e := range h.indexed() {
+	for _, e := range h.indexEntries() {
 		if err := t.Set(NumberKey(e.letter, e.n, client), nil); err != nil {
 			return err
 		}
 	}
-	t.latest = latest{met: true, client: client, is: true, head: *h}
+	t.lastHead = headCache{valid: true, client: client, exists: true, head: *h}
 	return t.Set(sessionKey(client, partHead), h.encode(nil))
 }
 
-// unindex takes a session out of the indexes: it is not connected, and nothing is due.
+// unindex removes a session from the indexes, and clears the connection state and the deadlines in
+// h.
 func (t *Txn) unindex(client string, h *Head) error {
-	for _, e := range h.indexed() {
+	for _, e := range h.indexEntries() {
 		if err := t.Delete(NumberKey(e.letter, e.n, client)); err != nil {
 			return err
 		}
@@ -90,22 +99,22 @@ func (t *Txn) unindex(client string, h *Head) error {
 	return nil
 }
 
-// entry is one of a session in an index.
-type entry struct {
+// indexEntry is a session's entry in one of the indexes.
+type indexEntry struct {
 	letter byte
 	n      int64
 }
 
-// indexed lists the entries of a session in the indexes of connections, of expiry and of wills.
-func (h *Head) indexed() (list []entry) {
+// indexEntries lists the session's entries in the connection, expiry and will indexes.
+func (h *Head) indexEntries() (list []indexEntry) {
 	if h.Connected {
-		list = append(list, entry{keyConnected, h.Run})
+		list = append(list, indexEntry{keyConnected, h.Run})
 	}
 	if h.Due != 0 {
-		list = append(list, entry{keyExpiry, h.Due})
+		list = append(list, indexEntry{keyExpiry, h.Due})
 	}
 	if h.WillDue != 0 {
-		list = append(list, entry{keyWill, h.WillDue})
+		list = append(list, indexEntry{keyWill, h.WillDue})
 	}
 	return list
 }

@@ -4,12 +4,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// An incoming QoS 2 message is either in the log with its packet id (received), or in another place: then Receive comes
-// before it is sent there, and Receipted or Refused when that has been answered. The two lists of a session are
-// independent of each other: a Receive under an id that is still in Received leaves it there, since the client has not
-// released the former message, and only Release takes the id out of both.
+// An incoming QoS 2 message is recorded in one of two ways. If messages share a log with the
+// sessions, the message record carries the packet ID (Txn.Received). Otherwise a Receive change
+// precedes the write of the message, and a Receipted or Refused change records the result.
+//
+// A session's Received and Pending lists are independent. A Receive for a packet ID that is still
+// in Received leaves it there, because the client has not released the earlier message. Only
+// Release removes the ID from both lists.
 
-// Received notes an incoming QoS 2 message that is in the log.
+// Received records the packet ID of an incoming QoS 2 message that is stored in the same log.
 func (t *Txn) Received(client string, id uint16) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {
@@ -18,7 +21,7 @@ func (t *Txn) Received(client string, id uint16) error {
 	return t.Set(idKey(client, partReceived, id), nil)
 }
 
-// incoming applies the steps of an incoming QoS 2 message.
+// incoming applies a change that concerns an incoming QoS 2 message.
 func (t *Txn) incoming(c *store.Change) error {
 	switch c.Kind {
 	case store.Receive:
@@ -31,12 +34,12 @@ func (t *Txn) incoming(c *store.Change) error {
 		if err := t.Delete(idKey(c.Client, partReceived, c.PacketID)); err != nil {
 			return err
 		}
-		return t.deleteIf(idKey(c.Client, partPending, c.PacketID))
+		return t.deleteIfExists(idKey(c.Client, partPending, c.PacketID))
 	}
 }
 
-// receipted moves an id from Pending to Received. One that is not pending was released, or was another session's that
-// this one has replaced.
+// receipted moves a packet ID from Pending to Received. An ID that is not pending is ignored,
+// because it has already been released or belonged to a session that this one replaced.
 func (t *Txn) receipted(client string, id uint16) error {
 	key := idKey(client, partPending, id)
 	if pending, err := t.Has(key); err != nil || !pending {
@@ -48,9 +51,10 @@ func (t *Txn) receipted(client string, id uint16) error {
 	return t.Set(idKey(client, partReceived, id), nil)
 }
 
-// deleteIf is delete for a key that is seldom there: most releases leave no tombstone of it.
-func (t *Txn) deleteIf(key []byte) error {
-	if there, err := t.Has(key); err != nil || !there {
+// deleteIfExists deletes a key that rarely exists. Checking first avoids writing a tombstone on
+// most releases.
+func (t *Txn) deleteIfExists(key []byte) error {
+	if exists, err := t.Has(key); err != nil || !exists {
 		return err
 	}
 	return t.Delete(key)

@@ -6,17 +6,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Keys of a view. Numbers are big endian, so that they sort; names carry their length, so that none is a prefix of
-// another. Letters that are not here are those of whoever keeps the changelog: store/local has 0 c f i m n o v x y, store/changelog a b c d h l p t u v.
+// Key prefixes of a view. Numbers are big endian so that they sort correctly. Names are
+// length-prefixed so that no name is a prefix of another. Other letters belong to the owner of the
+// view: store/local uses 0 c f i m n o v x y, and store/changelog uses a b c d h l p t u v.
 //
-//	"s" client part                  a session: 0 its head, 1 progress, 2 filter, 3 received id, 4 QoS 2 id, 5 queue, 6 will,
-//	                                 7 id on its way to where it is stored
-//	"g" filter part                  a group: 0 its head, 1 member, 2 exact position
-//	"e" due client                   a session that is due to end
-//	"w" due client                   a will that is due
-//	"k" run client                   a session connected in that run
-//	"r" run                          the last checkpoint of that run
-//	"q" queue                        the note of that queue (notes.go)
+//	"s" client part   a session; part is 0 head, 1 progress, 2 subscription,
+//	                  3 received packet ID, 4 outgoing QoS 2 message, 5 Sent2 of a queue,
+//	                  6 will, 7 pending receipt
+//	"g" filter part   a group; part is 0 head, 1 member, 2 started QoS 2 delivery
+//	"e" time client   index of sessions by expiry time
+//	"w" time client   index of wills by due time
+//	"k" run client    index of connected sessions by run
+//	"r" run           the last checkpoint of a run
+//	"q" queue         the note for a queue (notes.go)
 const (
 	keySession    = 's'
 	keyGroup      = 'g'
@@ -27,28 +29,28 @@ const (
 	keyNote       = 'q'
 )
 
-// Parts of a session and of a group.
+// The byte after the name in a session or group key.
 const (
 	partHead     byte = 0
 	partProgress byte = 1
 	partFilter   byte = 2
 	partReceived byte = 3
-	partExactly  byte = 4
+	partQoS2     byte = 4
 	partSent2    byte = 5
 	partWill     byte = 6
 	partPending  byte = 7
 	partMember   byte = 1
-	partExact    byte = 2
+	partStarted  byte = 2
 )
 
-// namePrefix is the prefix of all keys of one session or group.
+// namePrefix appends the common prefix of all keys of one session or group to b.
 func namePrefix(b []byte, kind byte, name string) []byte {
 	b = append(b, kind)
 	b = binary.BigEndian.AppendUint16(b, uint16(len(name)))
 	return append(b, name...)
 }
 
-// splitName returns the name in a key that namePrefix began, and what follows it.
+// splitName splits a key that starts with a namePrefix into the name and the remainder.
 func splitName(key []byte) (name, rest []byte) {
 	if len(key) < 3 {
 		return nil, nil
@@ -84,12 +86,12 @@ func memberKey(filter, client string) []byte {
 	return append(groupKey(filter, partMember), client...)
 }
 
-func exactKey(filter string, p store.Position) []byte {
-	b := binary.BigEndian.AppendUint64(groupKey(filter, partExact), uint64(p.Queue))
+func startedKey(filter string, p store.Position) []byte {
+	b := binary.BigEndian.AppendUint64(groupKey(filter, partStarted), uint64(p.Queue))
 	return binary.BigEndian.AppendUint64(b, uint64(p.Offset))
 }
 
-// NumberKey is a key of a number and, where the kind has one, a client.
+// NumberKey returns the key for a number and, for kinds of keys that have one, a client ID.
 func NumberKey(kind byte, n int64, client string) []byte {
 	b := append(make([]byte, 0, 9+len(client)), kind)
 	b = binary.BigEndian.AppendUint64(b, uint64(n))
@@ -108,8 +110,8 @@ func SplitNumber(key []byte) (n int64, rest []byte) {
 	return int64(binary.BigEndian.Uint64(key[1:])), key[9:]
 }
 
-// splitExact is the inverse of what exactKey appends.
-func splitExact(b []byte) (store.Position, bool) {
+// parseStartedPosition decodes the position at the end of a key made by startedKey.
+func parseStartedPosition(b []byte) (store.Position, bool) {
 	if len(b) != 16 {
 		return store.Position{}, false
 	}

@@ -10,18 +10,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Groups lists the shared subscription groups; see store.Store.
+// Groups lists the shared subscription groups; see store.Shares.
 func Groups(r pebble.Reader) ([]store.Group, error) {
 	var groups []store.Group
-	err := kv.Each(r, []byte{keyGroup}, func(key, value []byte) error { return groupPart(&groups, key, value) })
+	err := kv.Each(r, []byte{keyGroup}, func(key, value []byte) error { return decodeGroupKey(&groups, key, value) })
 	if err != nil {
 		return nil, fmt.Errorf("list shared subscriptions: %w", err)
 	}
 	return groups, nil
 }
 
-// groupPart takes one key of a group; those of one group follow each other, the head first.
-func groupPart(groups *[]store.Group, key, value []byte) error {
+// decodeGroupKey adds one key and its value to groups. The keys of a group are adjacent, and its
+// head comes first.
+func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 	name, rest := splitName(key)
 	if len(rest) == 0 {
 		return store.ErrCorrupt
@@ -41,8 +42,8 @@ func groupPart(groups *[]store.Group, key, value []byte) error {
 	switch rest[0] {
 	case partMember:
 		g.Members = append(g.Members, string(rest[1:]))
-	case partExact:
-		p, ok := splitExact(rest[1:])
+	case partStarted:
+		p, ok := parseStartedPosition(rest[1:])
 		if !ok {
 			return store.ErrCorrupt
 		}
@@ -53,20 +54,21 @@ func groupPart(groups *[]store.Group, key, value []byte) error {
 	return nil
 }
 
-// Skip reports whether a client is to be left out of a list. A nil Skip leaves out none.
+// Skip reports whether to omit a client from a list. A nil Skip omits none.
 type Skip func(client string) (bool, error)
 
-// Expired lists sessions that were due to end; see store.Store. The one that is due longest comes first.
+// Expired lists up to max clients whose sessions have expired at now, earliest first.
 func Expired(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
-	return due(r, keyExpiry, now, max, skip)
+	return listDue(r, keyExpiry, now, max, skip)
 }
 
-// WillsDue lists sessions whose will is due; see store.Store. The one that is due longest comes first.
+// WillsDue lists up to max clients whose wills are due at now, earliest first.
 func WillsDue(r pebble.Reader, now time.Time, max int, skip Skip) ([]string, error) {
-	return due(r, keyWill, now, max, skip)
+	return listDue(r, keyWill, now, max, skip)
 }
 
-// LoadWillsDue loads the sessions that WillsDue lists, as far as their wills are still due: a client may be back meanwhile, and have another one.
+// LoadWillsDue loads the sessions that WillsDue lists. It omits those whose will is no longer due,
+// because a client may have reconnected with a new will in the meantime.
 func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions []*store.Session, err error) {
 	clients, err := WillsDue(r, now, max, skip)
 	if err != nil {
@@ -84,8 +86,8 @@ func LoadWillsDue(r pebble.Reader, now time.Time, max int, skip Skip) (sessions 
 	return sessions, nil
 }
 
-// due lists the clients of an index by time.
-func due(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
+// listDue lists the clients in a time index whose time is at or before now.
+func listDue(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]string, error) {
 	var clients []string
 	err := kv.Range(r, []byte{kind}, NumberKey(kind, now.UnixMilli()+1, ""), func(key, _ []byte) error {
 		if len(clients) >= max {
@@ -101,7 +103,7 @@ func due(r pebble.Reader, kind byte, now time.Time, max int, skip Skip) ([]strin
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("list what is due: %w", err)
+		return nil, fmt.Errorf("list expired sessions or due wills: %w", err)
 	}
 	return clients, nil
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Load returns the session as its changelog has it, and its head; nil when there is none. r is to be a snapshot, or what nobody writes to. SentUpTo is as of the last
-// Detach; of a session that is Connected, Cursor includes the last checkpoint of its run.
+// Load returns a session and its Head, or nil if the session does not exist. r must be a snapshot
+// or have no concurrent writers. SentUpTo is that of the last Detach. If the session is connected,
+// Cursor includes the last checkpoint of its run.
 func Load(r pebble.Reader, client string) (*store.Session, *Head, error) {
 	w, err := read(r, client)
 	if err != nil || w == nil {
@@ -21,21 +22,27 @@ func Load(r pebble.Reader, client string) (*store.Session, *Head, error) {
 	return w.load(), &w.head, nil
 }
 
-// whole is all that the view has of a session, but for what groups have of it.
-type whole struct {
+// sessionState holds everything that the view stores under a session's keys. It excludes the state
+// of the session's groups.
+type sessionState struct {
 	head     Head
 	progress progress
-	exactly  []exactly     // PUBRELs in the order of the PUBRECs, then PUBLISHes in the order of sending [MQTT-4.6.0-1], [MQTT-4.6.0-4]
-	session  store.Session // Client, Subscriptions, Received, Pending and Sent2, in the order of their keys, and Will; load adds the rest
+	// qos2 lists the outgoing QoS 2 messages in resend order: PUBRELs in the order of their
+	// PUBRECs, then PUBLISHes in the order in which they were sent [MQTT-4.6.0-1], [MQTT-4.6.0-4].
+	qos2 []outgoingQoS2
+	// session holds Client and Will, as well as Subscriptions, Received, Pending and Sent2 in key
+	// order. load fills in the other fields.
+	session store.Session
 }
 
-// read collects the keys of a session, and what the last checkpoint of its run says of it; nil when there is none.
-func read(r pebble.Reader, client string) (*whole, error) {
-	w, found := &whole{session: store.Session{Client: client}}, false
+// read decodes all keys of a session and applies the last checkpoint of its run. It returns nil if
+// the session does not exist.
+func read(r pebble.Reader, client string) (*sessionState, error) {
+	w, found := &sessionState{session: store.Session{Client: client}}, false
 	prefix := namePrefix(nil, keySession, client)
 	err := kv.Each(r, prefix, func(key, value []byte) error {
 		found = true
-		return w.part(key[len(prefix):], value)
+		return w.decodePart(key[len(prefix):], value)
 	})
 	if err == nil {
 		err = w.progress.resolve(r, &w.head)
@@ -46,12 +53,12 @@ func read(r pebble.Reader, client string) (*whole, error) {
 	if !found {
 		return nil, nil
 	}
-	slices.SortFunc(w.exactly, exactly.compare)
+	slices.SortFunc(w.qos2, outgoingQoS2.compare)
 	return w, nil
 }
 
-// part takes one key of the session, without what all of them begin with.
-func (w *whole) part(key, value []byte) error {
+// decodePart decodes one value of the session. key must not include the session's prefix.
+func (w *sessionState) decodePart(key, value []byte) error {
 	if len(key) == 0 {
 		return store.ErrCorrupt
 	}
@@ -70,8 +77,8 @@ func (w *whole) part(key, value []byte) error {
 		s.Received = append(s.Received, binary.BigEndian.Uint16(key))
 	case partPending:
 		s.Pending = append(s.Pending, d.receipt())
-	case partExactly:
-		w.exactly = append(w.exactly, d.exactly())
+	case partQoS2:
+		w.qos2 = append(w.qos2, d.outgoingQoS2())
 	case partWill:
 		s.Will = d.Will()
 	case partSent2:
@@ -85,8 +92,8 @@ func (w *whole) part(key, value []byte) error {
 	return d.end()
 }
 
-// load returns the session, filled in.
-func (w *whole) load() *store.Session {
+// load fills in the remaining fields of w.session and returns it.
+func (w *sessionState) load() *store.Session {
 	out, h, p := &w.session, &w.head, &w.progress
 	out.Principal, out.Expiry = h.Principal, h.Expiry
 	if !h.Connected {
@@ -98,22 +105,24 @@ func (w *whole) load() *store.Session {
 	return out
 }
 
-// inflight lists what is under way to the client, in the order in which it is to be sent again.
-func (w *whole) inflight() (list []store.Inflight) {
+// inflight lists the in-flight outgoing messages in the order in which they must be resent.
+func (w *sessionState) inflight() (list []store.Inflight) {
 	n, taken := 0, map[uint16]bool{}
-	for i := range w.exactly {
-		taken[w.exactly[i].PacketID] = true
+	for i := range w.qos2 {
+		taken[w.qos2[i].PacketID] = true
 	}
-	for ; n < len(w.exactly) && w.exactly[n].Released; n++ {
-		list = append(list, w.exactly[n].Inflight)
+	for ; n < len(w.qos2) && w.qos2[n].Released; n++ {
+		list = append(list, w.qos2[n].Inflight)
 	}
 	for _, in := range w.progress.inflight {
-		if !taken[in.PacketID] { // else it was acknowledged since the last Progress, and its packet id is a QoS 2 message's now
+		// If a QoS 2 message has reused the packet ID, the QoS 1 message was acknowledged after the
+		// last Progress.
+		if !taken[in.PacketID] {
 			list = append(list, in)
 		}
 	}
-	for ; n < len(w.exactly); n++ {
-		list = append(list, w.exactly[n].Inflight)
+	for ; n < len(w.qos2); n++ {
+		list = append(list, w.qos2[n].Inflight)
 	}
 	return list
 }

@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// note keeps value for q, in place of what was kept. There are as many notes as queues, and none is larger than a record.
+// note replaces the note for q, or deletes it if value is empty. Notes need no limit, because there
+// is one per queue and each fits in a record.
 func (t *Txn) note(q store.Queue, value []byte) error {
 	if len(value) == 0 {
 		return t.Delete(noteKey(q))
@@ -17,11 +18,11 @@ func (t *Txn) note(q store.Queue, value []byte) error {
 	return t.Set(noteKey(q), value)
 }
 
-// Note returns what the last store.Note of q keeps; nil: nothing. It is the caller's copy.
+// Note returns a copy of the value of the last store.Note change for q, or nil if there is none.
 func Note(r pebble.Reader, q store.Queue) ([]byte, error) {
 	value, err := kv.AppendValue(r, nil, noteKey(q))
 	if err != nil {
-		return nil, fmt.Errorf("note of queue %d: %w", q, err)
+		return nil, fmt.Errorf("read the note for queue %d: %w", q, err)
 	}
 	return value, nil
 }

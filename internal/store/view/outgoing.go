@@ -7,13 +7,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// exactly is the value of an outgoing QoS 2 message's key.
-type exactly struct {
+// outgoingQoS2 is the stored state of an outgoing QoS 2 message.
+type outgoingQoS2 struct {
 	store.Inflight
-	step step // of its last change: the order of sending, or of releasing
+	step step // when it was sent or, once released, when its PUBREC arrived
 }
 
-// step is the place of a change among all about its client: that of its record, and one record may carry several.
+// step orders the changes of one client. It consists of the record's offset and a counter, because
+// one record may carry several changes.
 type step struct {
 	offset int64
 	n      uint64
@@ -23,39 +24,41 @@ func (s step) compare(o step) int {
 	return cmp.Or(cmp.Compare(s.offset, o.offset), cmp.Compare(s.n, o.n))
 }
 
-// step returns the next one at the offset that is being applied. One transaction has all of an offset.
+// step returns the next step within the current record. All changes with the same offset are
+// applied in one transaction.
 func (t *Txn) step() step {
-	if t.lastStep.offset != t.rec.Offset { // so that the result does not depend on how records are batched
+	// Restart the counter for each record, so that steps do not depend on how records are batched.
+	if t.lastStep.offset != t.rec.Offset {
 		t.lastStep = step{offset: t.rec.Offset}
 	}
 	t.lastStep.n++
 	return t.lastStep
 }
 
-func (e *exactly) encode(b []byte) []byte {
+func (e *outgoingQoS2) encode(b []byte) []byte {
 	b = binary.AppendUvarint(binary.AppendVarint(b, e.step.offset), e.step.n)
 	return appendMessage(b, &e.Inflight)
 }
 
-func (d *Decoder) exactly() exactly {
-	return exactly{step: step{d.Int(), d.Uint()}, Inflight: d.message()}
+func (d *Decoder) outgoingQoS2() outgoingQoS2 {
+	return outgoingQoS2{step: step{d.Int(), d.Uint()}, Inflight: d.message()}
 }
 
-// compare puts what was released first.
-func (e exactly) compare(o exactly) int {
+// compare sorts released messages first, and otherwise by step.
+func (e outgoingQoS2) compare(o outgoingQoS2) int {
 	return cmp.Or(cmp.Compare(bit(o.Released, 1), bit(e.Released, 1)), e.step.compare(o.step))
 }
 
-// exactlyOnce applies the steps of an outgoing QoS 2 message.
-func (t *Txn) exactlyOnce(c *store.Change) error {
+// applyOutgoingQoS2 applies a change that concerns an outgoing QoS 2 message.
+func (t *Txn) applyOutgoingQoS2(c *store.Change) error {
 	in := c.Inflight[0]
-	key := idKey(c.Client, partExactly, in.PacketID)
+	key := idKey(c.Client, partQoS2, in.PacketID)
 	switch c.Kind {
 	case store.Send2:
-		if err := t.begun(c.Client, &in); err != nil {
+		if err := t.markStarted(c.Client, &in); err != nil {
 			return err
 		}
-		e := exactly{Inflight: in, step: t.step()}
+		e := outgoingQoS2{Inflight: in, step: t.step()}
 		return t.Set(key, e.encode(nil))
 	case store.Pubrec:
 		value, err := t.Get(key)
@@ -63,7 +66,7 @@ func (t *Txn) exactlyOnce(c *store.Change) error {
 			return err
 		}
 		d := Decoder{B: value}
-		e := d.exactly()
+		e := d.outgoingQoS2()
 		if err := d.end(); err != nil || e.Released {
 			return err
 		}
@@ -74,14 +77,15 @@ func (t *Txn) exactlyOnce(c *store.Change) error {
 	}
 }
 
-// begun notes that the delivery of a QoS 2 message has begun: with the session, or with the group that it came through.
-func (t *Txn) begun(client string, in *store.Inflight) error {
+// markStarted records that the delivery of a QoS 2 message has started. It records this in the
+// group if the message came through a shared subscription, and otherwise in the session.
+func (t *Txn) markStarted(client string, in *store.Inflight) error {
 	if in.Group != "" {
 		g, err := t.group(in.Group)
 		if err != nil || g == nil {
 			return err
 		}
-		return t.Set(exactKey(in.Group, in.At), nil)
+		return t.Set(startedKey(in.Group, in.At), nil)
 	}
 	if in.Retained {
 		return nil

@@ -8,12 +8,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// progress is the value of a session's progress key.
+// progress is a session's stored delivery state, as of its last Progress or Detach change.
 type progress struct {
 	cursor   []store.Position
-	sentUpTo []store.Position // of the last Detach
+	sentUpTo []store.Position // from the last Detach
 	follows  bool
-	at       int64 // offset of the record: later checkpoints count
+	at       int64 // offset of the change; only later checkpoints apply
 	inflight []store.Inflight
 }
 
@@ -33,7 +33,8 @@ func (p *progress) read(d *Decoder) {
 	p.inflight = d.inflight()
 }
 
-// resolve includes the last checkpoint of the run that the session is connected in, if it came after p.
+// resolve advances the cursor to the last checkpoint of the session's run, if the session follows
+// checkpoints and that checkpoint is newer than p.
 func (p *progress) resolve(r pebble.Reader, h *Head) error {
 	if !h.Connected || !p.follows {
 		return nil
@@ -45,10 +46,11 @@ func (p *progress) resolve(r pebble.Reader, h *Head) error {
 	return err
 }
 
-// putProgress writes what Progress and Detach tell. Of p.inflight QoS 1 counts; what is known of QoS 2 comes from its own changes alone.
+// putProgress stores the state from a Progress or Detach change. It keeps only the QoS 1 entries of
+// p.inflight, because QoS 2 messages are tracked by their own changes.
 func (t *Txn) putProgress(client string, p *progress) error {
 	p.at = t.rec.Offset
-	var list []store.Inflight // of its own: the one in p is the change's
+	var list []store.Inflight // a new slice, because p.inflight belongs to the caller
 	for i := range p.inflight {
 		if p.inflight[i].QoS == 1 {
 			list = append(list, p.inflight[i])

@@ -1,7 +1,8 @@
 package view
 
-// makeWay deletes a session and everything about it, but for its memberships of the groups in stays.
-func (t *Txn) makeWay(client string, stays map[string]bool) error {
+// removeSession deletes a session and all its state, except for its memberships in the groups
+// listed in keepGroups.
+func (t *Txn) removeSession(client string, keepGroups map[string]bool) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {
 		return err
@@ -9,7 +10,7 @@ func (t *Txn) makeWay(client string, stays map[string]bool) error {
 	var left []string
 	filters := sessionKey(client, partFilter)
 	err = t.Each(filters, func(key, _ []byte) error {
-		if filter := string(key[len(filters):]); isShared(filter) && !stays[filter] {
+		if filter := string(key[len(filters):]); isShared(filter) && !keepGroups[filter] {
 			left = append(left, filter)
 		}
 		return nil

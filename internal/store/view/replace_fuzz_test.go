@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 )
 
-// Any bytes are refused as a dump, and then nothing is changed; or they are a session, which the view gives back as it is, and of which nothing is left when it ends.
+// Replace either rejects arbitrary bytes and changes nothing, or stores a session that loads
+// unchanged and leaves no keys behind when it is deleted.
 func FuzzReplace(f *testing.F) {
 	db := open(f)
 	x := Begin(db)
@@ -24,32 +25,33 @@ func FuzzReplace(f *testing.F) {
 	}
 	f.Add(bytes.Repeat([]byte{0xFF}, 40))
 	f.Fuzz(func(t *testing.T, dump []byte) {
-		x := Begin(db) // and never applied
+		x := Begin(db) // never committed
 		defer x.Close()
-		change(t, x, 1, begins("c"), joins("c", "$share/g/a/#", 5), joins("c", "$share/old", 6), joins("c", "b", 6))
+		change(t, x, 1, connectChange("c"), subscribeChange("c", "$share/g/a/#", 5), subscribeChange("c", "$share/old", 6), subscribeChange("c", "b", 6))
 		before, _ := session(t, x)
 		if err := x.Replace(&Record{Offset: 2}, "c", dump); err != nil {
 			if after, _ := session(t, x); !errors.Is(err, store.ErrCorrupt) || !reflect.DeepEqual(before, after) {
-				t.Errorf("refused with %v: %+v became %+v", err, before, after)
+				t.Errorf("rejected with %v, but %+v became %+v", err, before, after)
 			}
 			return
 		}
 		if len(dump) > 0 {
-			isReplaced(t, x, dump)
+			checkReplaced(t, x, dump)
 		}
 		if err := x.Replace(&Record{Offset: 4}, "c", nil); err != nil {
 			t.Fatal(err)
 		}
-		if err := x.Each(nil, func(key, _ []byte) error { t.Errorf("left: %q", key); return nil }); err != nil || x.Sessions() != 0 {
-			t.Errorf("left: %d sessions, %v", x.Sessions(), err)
+		if err := x.Each(nil, func(key, _ []byte) error { t.Errorf("leftover key %q", key); return nil }); err != nil || x.Sessions() != 0 {
+			t.Errorf("%d sessions are left, error %v", x.Sessions(), err)
 		}
 	})
 }
 
-// isReplaced says that the session is what a dump says, and so is what is dumped of it.
-func isReplaced(t *testing.T, x *Txn, dump []byte) {
+// checkReplaced checks that the stored session matches dump, and that it survives another round of
+// Dump and Replace.
+func checkReplaced(t *testing.T, x *Txn, dump []byte) {
 	t.Helper()
-	var w *whole
+	var w *sessionState
 	var err error
 	storetest.Bounded(t, len(dump), 40, func() { w, err = parseDump("c", dump) })
 	if err != nil {
@@ -67,7 +69,7 @@ func isReplaced(t *testing.T, x *Txn, dump []byte) {
 	}
 }
 
-// session is what x has of "c".
+// session returns the session "c" as x sees it, and its dump.
 func session(t testing.TB, x *Txn) (s *store.Session, dump []byte) {
 	t.Helper()
 	s, _, err := Load(x.reader(), "c")

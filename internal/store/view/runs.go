@@ -6,11 +6,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// startChunk bounds the memory of a start after a crash with many connected sessions.
+// startChunk is the number of sessions that EndRunsBelow updates per batch. It bounds memory use at
+// startup after a crash with many connected sessions.
 const startChunk = 10000
 
-// EndRunsBelow is for a changelog with one process at a time, whose runs grow: sessions that a run below r.Run left connected have lost their
-// connection, and their expiry counts from r.Time, the first moment that is known not to be earlier than the end of the connection.
+// EndRunsBelow marks as lost the connections of all runs before r.Run. It is for a session log that
+// is used by one process at a time and whose run numbers increase. Session expiry counts from
+// r.Time, the earliest time at which the connections are known to have ended.
 func (t *Txn) EndRunsBelow(r *Record) error {
 	for {
 		type left struct {
@@ -40,18 +42,19 @@ func (t *Txn) EndRunsBelow(r *Record) error {
 		if len(list) < startChunk {
 			return nil
 		}
-		// Without the state: a crash in between begins again from the state before, where these steps find
-		// nothing left to do.
+		// Commit without advancing the view's offset. After a crash, the replay repeats this record
+		// and skips the sessions that are already updated.
 		if err := t.Apply(); err != nil {
 			return err
 		}
 	}
 }
 
-// neverExpires is the Expiry of a session that ends when it is told to.
+// neverExpires is the session expiry interval of a session that does not expire.
 const neverExpires = 0xFFFFFFFF
 
-// LoseConnection notes when a session whose process died ends, and when its will is due: its connection was lost at r.Time.
+// MarkConnectionLost sets the expiry time and the will's due time of a session whose node has died,
+// counting from r.Time.
 func (t *Txn) LoseConnection(r *Record, client string) error {
 	t.rec = r
 	head, err := t.Head(client)
@@ -71,7 +74,8 @@ func (t *Txn) LoseConnection(r *Record, client string) error {
 	return t.putHead(client, head)
 }
 
-// Settle ends that checkpoints move a session, of which the last one of its run counts: its run is over.
+// ApplyFinalCheckpoint applies the last checkpoint of a run that has ended to one of its sessions.
+// Checkpoints no longer advance the session after that.
 func (t *Txn) Settle(client string) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {

@@ -1,5 +1,6 @@
-// Package view is what a changelog of sessions amounts to: it applies changes (store.Change), one after the other, to Pebble, and puts sessions and
-// groups together from what is there. A view can be built again from its changelog at any time; it is the changelog's owner who knows how far it is.
+// Package view materializes the session log in Pebble. It applies changes (store.Change) in order,
+// and assembles sessions and groups from the resulting keys. A view can be rebuilt from its session
+// log at any time. The caller keeps track of how much of the log has been applied.
 package view
 
 import (
@@ -13,56 +14,68 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// Record is where changes stand in their changelog. Those about one client are applied in the order of their offsets.
+// Record identifies the session log record that a change belongs to. The changes for one client are
+// applied in offset order.
 type Record struct {
 	Offset int64
-	Time   int64 // when it was stored, Unix milliseconds
-	Run    int64 // who wrote it: a process of those that share the changelog, from its start to its end
+	Time   int64 // when it was stored, in Unix milliseconds
+	Run    int64 // the run (one process lifetime of a node) that wrote it
 }
 
-// Entry is a record as it stands in a log that views are made of.
+// Entry is a raw record of a log from which a view is built.
 type Entry struct {
-	Offset int64 // above that of the one before, or the same when one message has both
-	Time   int64 // when it was stored, Unix milliseconds
+	// Offset is higher than that of the previous entry, or equal to it if both are in the same
+	// message.
+	Offset int64
+	Time   int64 // when it was stored, in Unix milliseconds
 	Data   []byte
 }
 
-// Due says what of a queue is to be written again, since its log drops what is old. Times are Unix milliseconds.
+// RefreshCutoff specifies which records of a queue must be rewritten because the log is about to
+// delete them. Times are in Unix milliseconds.
 type Due struct {
-	Before  int64 // what was stored before, by the node that is chosen for it
-	Dropped int64 // what was stored before is dropped already. A node that began since does not know it, and may be the one that is chosen: so all write it that do
+	// Records stored before this time are rewritten by the node that is responsible for them.
+	Before int64
+	// Records stored before this time have already been deleted from the log. The responsible node
+	// may have started later and never seen them, so every node that knows them rewrites them.
+	Dropped int64
 }
 
-// Txn applies changes to a view: all that come before a call of Apply, or none. It reads what it wrote. It is for one goroutine. Several may be under way at once when
-// each is about clients of its own; groups, which have members among the clients of many, take Groups then.
+// Txn is a transaction on a view. Apply commits its writes atomically, and its reads see its own
+// writes. A Txn is not safe for concurrent use.
+//
+// Several transactions may run concurrently if they concern different clients. They must then share
+// a Groups lock, because a group can have members in more than one of them.
 type Txn struct {
-	Groups sync.Locker // held from where a group is read to what was written of it; nil: no other transaction is under way
-	locked bool        // Groups is held
+	// Groups is held from the first read of a group until the writes are committed. It may be nil
+	// if there are no concurrent transactions.
+	Groups sync.Locker
+	locked bool // Groups is held
 
 	db       *pebble.DB
-	b        *pebble.Batch // nil until there is something to write
-	rec      *Record       // that is being applied
+	b        *pebble.Batch // nil until the first write
+	rec      *Record       // the record being applied
 	lastStep step
 	sessions int64
-	buf      []byte // what Get has returned
-	latest   latest // see Head
+	buf      []byte    // buffer for the result of Get
+	lastHead headCache // see Head
 }
 
-// Begin begins a transaction. Close ends it.
+// Begin starts a transaction. The caller must Close it.
 func Begin(db *pebble.DB) *Txn { return &Txn{db: db, buf: make([]byte, 0, 64)} }
 
-// Close releases the transaction; what was not applied is forgotten.
+// Close releases the transaction and discards any writes that were not applied.
 func (t *Txn) Close() {
 	defer t.unlockGroups()
 	if t.b != nil {
-		t.b.Close() //nolint:errcheck // an indexed batch holds memory only
+		t.b.Close() //nolint:errcheck // only frees memory
 	}
 }
 
-// Empty says that there is nothing to apply.
+// Empty reports whether there is nothing to apply.
 func (t *Txn) Empty() bool { return t.b == nil }
 
-// Sessions is how many sessions more there are than when the transaction began.
+// Sessions returns the net number of sessions that the transaction has added.
 func (t *Txn) Sessions() int64 { return t.sessions }
 
 func (t *Txn) lockGroups() {
@@ -79,7 +92,7 @@ func (t *Txn) unlockGroups() {
 	}
 }
 
-// Apply makes visible what was written so far, without a sync. The transaction can go on.
+// Apply commits the writes so far, without a sync. The transaction remains usable.
 func (t *Txn) Apply() error {
 	defer t.unlockGroups()
 	if t.b == nil {
@@ -88,12 +101,13 @@ func (t *Txn) Apply() error {
 	if err := t.b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("commit to the view: %w", err)
 	}
-	t.b.Close() //nolint:errcheck // committed
+	t.b.Close() //nolint:errcheck // already committed
 	t.b = nil
 	return nil
 }
 
-// Batch is what the transaction has written. Whoever asks for it has something applied, be it nothing.
+// Batch returns the transaction's Pebble batch, creating it if necessary. After the call, Empty is
+// false even if nothing has been written.
 func (t *Txn) Batch() *pebble.Batch {
 	if t.b == nil {
 		t.b = t.db.NewIndexedBatch()
@@ -101,13 +115,15 @@ func (t *Txn) Batch() *pebble.Batch {
 	return t.b
 }
 
-// Set sets the value of a key. Keys that are not of this package's letters are the caller's.
+// Set sets the value of a key. Callers may use any key prefix that this package does not (see
+// keys.go).
 func (t *Txn) Set(key, value []byte) error { return t.Batch().Set(key, value, nil) }
 
 // Delete removes a key.
 func (t *Txn) Delete(key []byte) error { return t.Batch().Delete(key, nil) }
 
-// Get returns the value of key, valid until the next Get; nil when there is none, not nil when it is empty.
+// Get returns the value of key, which is valid until the next Get. It returns nil if the key does
+// not exist, and a non-nil slice if the value is empty.
 func (t *Txn) Get(key []byte) ([]byte, error) {
 	value, err := kv.AppendValue(t.reader(), t.buf[:0], key)
 	if value != nil {
@@ -116,7 +132,8 @@ func (t *Txn) Get(key []byte) ([]byte, error) {
 	return value, err
 }
 
-// reader is the batch, if there is one: to ask does not make one.
+// reader returns the batch if there is one, and otherwise the database, so that reads do not create
+// a batch.
 func (t *Txn) reader() pebble.Reader {
 	if t.b != nil {
 		return t.b
@@ -124,18 +141,21 @@ func (t *Txn) reader() pebble.Reader {
 	return t.db
 }
 
-// Has says whether key exists, whatever its value.
+// Has reports whether key exists.
 func (t *Txn) Has(key []byte) (bool, error) {
 	value, err := t.Get(key)
 	return value != nil, err
 }
 
-// Each calls f for every key with prefix, in order, until it returns an error; Stop is none to the caller. The slices are valid during the call; f must not write.
+// Each calls f for every key with the given prefix, in order, until f returns an error. kv.Stop
+// ends the iteration without an error. The slices are valid only during the call, and f must not
+// write to the transaction.
 func (t *Txn) Each(prefix []byte, f func(key, value []byte) error) error {
 	return kv.Each(t.reader(), prefix, f)
 }
 
-// DeleteAll deletes every key with prefix. One by one: they are few, and range deletions slow down every reader.
+// DeleteAll deletes every key with the given prefix. It deletes them individually, because there
+// are few and range deletions slow down every reader.
 func (t *Txn) DeleteAll(prefix []byte) error {
 	var keys [][]byte
 	err := t.Each(prefix, func(key, _ []byte) error {
@@ -150,7 +170,7 @@ func (t *Txn) DeleteAll(prefix []byte) error {
 	return err
 }
 
-// Count adds n to the number under key, which is gone when it comes to nothing.
+// Count adds n to the counter stored under key, and deletes the key when the counter drops to zero.
 func (t *Txn) Count(key []byte, n int64) error {
 	value, err := t.Get(key)
 	if err != nil {

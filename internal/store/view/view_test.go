@@ -23,12 +23,12 @@ func open(t testing.TB) *pebble.DB {
 	return db
 }
 
-// quiet is Pebble's logger, without what it says of every opening.
+// quiet is a Pebble logger that drops informational messages.
 type quiet struct{ pebble.Logger }
 
 func (quiet) Infof(string, ...any) {}
 
-// change is a record with these changes.
+// change adds a record with the given changes to the transaction x.
 func change(t testing.TB, x *Txn, offset int64, changes ...store.Change) {
 	t.Helper()
 	r := &Record{Offset: offset, Time: 1, Run: 1}
@@ -39,7 +39,7 @@ func change(t testing.TB, x *Txn, offset int64, changes ...store.Change) {
 	}
 }
 
-// write applies a record with these changes.
+// write commits a record with the given changes.
 func write(t testing.TB, db *pebble.DB, offset int64, changes ...store.Change) {
 	t.Helper()
 	x := Begin(db)
@@ -50,7 +50,7 @@ func write(t testing.TB, db *pebble.DB, offset int64, changes ...store.Change) {
 	}
 }
 
-// replace applies a record with a dump.
+// replace commits a record that replaces a session with a dump.
 func replace(t testing.TB, db *pebble.DB, offset int64, client string, dump []byte) {
 	t.Helper()
 	x := Begin(db)
@@ -72,7 +72,7 @@ func dump(t testing.TB, db *pebble.DB, client string) []byte {
 	return b
 }
 
-// dumpOf is the dump of "c" after these changes.
+// dumpOf returns the dump of the session "c" after the given changes.
 func dumpOf(t testing.TB, changes ...store.Change) []byte {
 	t.Helper()
 	db := open(t)
@@ -80,17 +80,18 @@ func dumpOf(t testing.TB, changes ...store.Change) []byte {
 	return dump(t, db, "c")
 }
 
-func begins(client string) store.Change {
+func connectChange(client string) store.Change {
 	return store.Change{Kind: store.Connect, Client: client, Expiry: 100}
 }
 
-func joins(client, filter string, start int64) store.Change {
+func subscribeChange(client, filter string, start int64) store.Change {
 	return store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: filter, QoS: 2, Start: at(start)}}
 }
 
 func at(offset int64) []store.Position { return []store.Position{{Queue: 1, Offset: offset}} }
 
-// step2 is one of the QoS 2 message id, which came through group, "" being none.
-func step2(kind store.ChangeKind, id uint16, offset int64, group string) store.Change {
+// qos2Change returns a change for the outgoing QoS 2 message with the packet ID id. group is empty
+// unless the message came through a shared subscription.
+func qos2Change(kind store.ChangeKind, id uint16, offset int64, group string) store.Change {
 	return store.Change{Kind: kind, Client: "c", Inflight: []store.Inflight{{PacketID: id, QoS: 2, At: at(offset)[0], Group: group}}}
 }

@@ -4,7 +4,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// setWill makes w the session's will; nil: none.
+// setWill sets the session's will, or deletes it if w is nil.
 func (t *Txn) setWill(client string, w *store.Will) error {
 	key := sessionKey(client, partWill)
 	if w == nil {
@@ -13,7 +13,7 @@ func (t *Txn) setWill(client string, w *store.Will) error {
 	return t.Set(key, AppendWill(nil, w))
 }
 
-// Will returns the session's will; nil: none.
+// Will returns the session's will, or nil if it has none.
 func (t *Txn) Will(client string) (*store.Will, error) {
 	value, err := t.Get(sessionKey(client, partWill))
 	if err != nil || value == nil {
@@ -23,7 +23,7 @@ func (t *Txn) Will(client string) (*store.Will, error) {
 	return d.Will(), d.end()
 }
 
-// WillDone ends a will.
+// WillDone deletes the session's will and its entry in the will index.
 func (t *Txn) WillDone(client string) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {
@@ -41,8 +41,9 @@ func (t *Txn) WillDone(client string) error {
 	return t.setWill(client, nil)
 }
 
-// willFrom notes that the session's will is due at a time, or with 0 that it has none any more. head is to be put.
-func (t *Txn) willFrom(client string, head *Head, due int64) error {
+// scheduleWill sets the time at which the session's will is due, or deletes the will if due is 0.
+// The caller must store head afterwards.
+func (t *Txn) scheduleWill(client string, head *Head, due int64) error {
 	if due == 0 {
 		return t.setWill(client, nil)
 	}

@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Dump is all that the view has of a session, for Replace; nil when there is none. Where it stands includes the last checkpoint of the run that it is connected in. r
-// is to be a snapshot, or what nobody writes to.
+// Dump encodes a whole session for Replace, or returns nil if the session does not exist. If the
+// session is connected, its cursor includes the last checkpoint of its run. r must be a snapshot or
+// have no concurrent writers.
 func Dump(r pebble.Reader, client string) ([]byte, error) {
 	w, err := read(r, client)
 	if err != nil || w == nil {
@@ -19,12 +20,13 @@ func Dump(r pebble.Reader, client string) ([]byte, error) {
 	return w.encode(nil), nil
 }
 
-// Replace puts a session as Dump gave it in the place of what there is; an empty dump removes it. Groups that both are in go on from where they are. A dump that
-// does not decode, or that is of no session which could be, is store.ErrCorrupt, and nothing is changed by it.
+// Replace overwrites the stored session with a dump made by Dump. An empty dump deletes the
+// session. Groups that the session belongs to both before and after keep their progress. If the
+// dump cannot be decoded or is invalid, Replace changes nothing and returns store.ErrCorrupt.
 func (t *Txn) Replace(r *Record, client string, dump []byte) error {
 	t.rec = r
 	if len(dump) == 0 {
-		return t.makeWay(client, nil)
+		return t.removeSession(client, nil)
 	}
 	w, err := parseDump(client, dump)
 	if err != nil {
@@ -36,14 +38,15 @@ func (t *Txn) Replace(r *Record, client string, dump []byte) error {
 			groups[filter] = true
 		}
 	}
-	if err := t.makeWay(client, groups); err != nil {
+	if err := t.removeSession(client, groups); err != nil {
 		return err
 	}
 	return t.restore(w)
 }
 
-// encode appends the session. Where its records stand is left out: Replace is a record of its own.
-func (w *whole) encode(b []byte) []byte {
+// encode appends the dump of the session to b. It omits the offsets of the session's changes,
+// because Replace assigns the offset of its own record.
+func (w *sessionState) encode(b []byte) []byte {
 	s, p := &w.session, w.progress
 	p.at = 0
 	b = p.encode(w.head.encode(b))
@@ -51,13 +54,13 @@ func (w *whole) encode(b []byte) []byte {
 	b = appendList(b, s.Received, appendID)
 	b = appendList(b, s.Pending, appendReceipt)
 	b = AppendPositions(b, s.Sent2)
-	b = appendList(b, w.exactly, func(b []byte, e *exactly) []byte { return appendMessage(b, &e.Inflight) })
+	b = appendList(b, w.qos2, func(b []byte, e *outgoingQoS2) []byte { return appendMessage(b, &e.Inflight) })
 	return AppendWill(b, s.Will)
 }
 
 // parseDump is the inverse of encode.
-func parseDump(client string, dump []byte) (*whole, error) {
-	d, w := Decoder{B: dump}, &whole{session: store.Session{Client: client}}
+func parseDump(client string, dump []byte) (*sessionState, error) {
+	d, w := Decoder{B: dump}, &sessionState{session: store.Session{Client: client}}
 	s := &w.session
 	w.head.read(&d)
 	w.progress.read(&d)
@@ -65,19 +68,20 @@ func parseDump(client string, dump []byte) (*whole, error) {
 	s.Received = list(&d, 1, (*Decoder).uint16)
 	s.Pending = list(&d, 5, (*Decoder).receipt)
 	s.Sent2 = d.Positions()
-	w.exactly = list(&d, 5, func(d *Decoder) exactly { return exactly{Inflight: d.message()} })
+	w.qos2 = list(&d, 5, func(d *Decoder) outgoingQoS2 { return outgoingQoS2{Inflight: d.message()} })
 	s.Will = d.Will()
 	if err := d.end(); err != nil {
 		return nil, err
 	}
-	return w, w.fits()
+	return w, w.validate()
 }
 
-// restore writes a session for which way was made, and what refers to it.
-func (t *Txn) restore(w *whole) error {
-	w.progress.at = t.rec.Offset // later checkpoints count
-	for i := range w.exactly {
-		w.exactly[i].step = t.step() // in their order, behind all that came before
+// restore writes a session, with its index entries and group memberships. The previous session must
+// already have been removed.
+func (t *Txn) restore(w *sessionState) error {
+	w.progress.at = t.rec.Offset // only later checkpoints apply
+	for i := range w.qos2 {
+		w.qos2[i].step = t.step() // keep their order, after all earlier changes
 	}
 	var err error
 	w.keys(func(key, value []byte) {
@@ -95,8 +99,9 @@ func (t *Txn) restore(w *whole) error {
 	return err
 }
 
-// keys calls set with every key that part takes, but for the head's.
-func (w *whole) keys(set func(key, value []byte)) {
+// keys calls set for every key and value of the session except the head. It is the inverse of
+// decodePart.
+func (w *sessionState) keys(set func(key, value []byte)) {
 	client, s := w.session.Client, &w.session
 	set(sessionKey(client, partProgress), w.progress.encode(nil))
 	for i := range s.Subscriptions {
@@ -111,16 +116,17 @@ func (w *whole) keys(set func(key, value []byte)) {
 	for _, p := range s.Sent2 {
 		set(sent2Key(client, p.Queue), binary.AppendVarint(nil, p.Offset))
 	}
-	for i := range w.exactly {
-		set(idKey(client, partExactly, w.exactly[i].PacketID), w.exactly[i].encode(nil))
+	for i := range w.qos2 {
+		set(idKey(client, partQoS2, w.qos2[i].PacketID), w.qos2[i].encode(nil))
 	}
 	if s.Will != nil {
 		set(sessionKey(client, partWill), AppendWill(nil, s.Will))
 	}
 }
 
-// joinAll makes a session a member of its groups, and has groups know which of their QoS 2 messages are the session's.
-func (t *Txn) joinAll(w *whole) error {
+// joinAll adds a session to its groups, and records in each group the QoS 2 deliveries that the
+// session has in flight.
+func (t *Txn) joinAll(w *sessionState) error {
 	for i := range w.session.Subscriptions {
 		if sub := &w.session.Subscriptions[i]; isShared(sub.Filter) {
 			if err := t.join(w.session.Client, sub); err != nil {
@@ -128,14 +134,14 @@ func (t *Txn) joinAll(w *whole) error {
 			}
 		}
 	}
-	for i := range w.exactly {
-		in := &w.exactly[i].Inflight
+	for i := range w.qos2 {
+		in := &w.qos2[i].Inflight
 		if in.Group == "" {
 			continue
 		}
 		g, err := t.group(in.Group)
-		if err == nil && g != nil && !g.passed(in.At) {
-			err = t.Set(exactKey(in.Group, in.At), nil)
+		if err == nil && g != nil && !g.isDone(in.At) {
+			err = t.Set(startedKey(in.Group, in.At), nil)
 		}
 		if err != nil {
 			return err

@@ -13,28 +13,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/storetest"
 )
 
-// A session that was dumped and put into another view is the same there, whatever its changes were; and so are the lists that it is in.
+// After any sequence of changes, a session that is dumped and restored into another view is
+// identical there. So are the expiry, will and group lists.
 func TestDumpAndReplace(t *testing.T) {
-	much, listed := 0, map[string]int{}
+	complexSessions, listed := 0, map[string]int{}
 	for seed := range uint64(30) {
 		from, to := open(t), open(t)
 		script := storetest.Script{Rng: rand.New(rand.NewPCG(seed, 2)), Now: func() time.Time { return time.UnixMilli(1 << 40) }, Changelog: true}
 		for i := range int64(150) {
 			advance(t, from, i, &script)
-			much += copied(t, from, to, i, fmt.Sprint("client-", script.Rng.IntN(6)))
+			complexSessions += copySession(t, from, to, i, fmt.Sprint("client-", script.Rng.IntN(6)))
 		}
 		for i := range 6 {
-			copied(t, from, to, 150, fmt.Sprint("client-", i))
+			copySession(t, from, to, 150, fmt.Sprint("client-", i))
 		}
 		sameLists(t, from, to, listed)
 	}
-	if much < 20 || listed["expired"] < 10 || listed["wills due"] < 3 || listed["members"] < 10 {
-		t.Errorf("%d sessions had much to them, listed were %v", much, listed)
+	if complexSessions < 20 || listed["expired"] < 10 || listed["wills due"] < 3 || listed["members"] < 10 {
+		t.Errorf("the script covered too little: %d complex sessions, list entries %v", complexSessions, listed)
 	}
 }
 
-// copied replaces a client's session in to by that in from; it returns 1 when there is much to it.
-func copied(t *testing.T, from, to *pebble.DB, i int64, client string) int {
+// copySession copies a client's session from one view to the other and compares them. It returns 1
+// if the session is complex, with QoS 2 state and several in-flight messages, and otherwise 0.
+func copySession(t *testing.T, from, to *pebble.DB, i int64, client string) int {
 	t.Helper()
 	first := dump(t, from, client)
 	replace(t, to, i, client, first)
@@ -55,7 +57,7 @@ func copied(t *testing.T, from, to *pebble.DB, i int64, client string) int {
 	return 0
 }
 
-// advance applies a step of the script, in runs that end now and then.
+// advance applies the next step of the script. Every 50 steps, it starts a new run instead.
 func advance(t *testing.T, db *pebble.DB, i int64, script *storetest.Script) {
 	t.Helper()
 	x := Begin(db)
@@ -80,7 +82,8 @@ func advance(t *testing.T, db *pebble.DB, i int64, script *storetest.Script) {
 	}
 }
 
-// sameLists compares what is listed of all sessions, and counts it.
+// sameLists compares the expiry, will and group lists of two views, and adds their lengths to
+// count.
 func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	t.Helper()
 	now := time.UnixMilli(1 << 41)
@@ -101,7 +104,7 @@ func sameLists(t *testing.T, from, to *pebble.DB, count map[string]int) {
 	count["members"] += len(want)
 }
 
-// members are those of all groups.
+// members returns the members of each group.
 func members(t *testing.T, db *pebble.DB) map[string][]string {
 	t.Helper()
 	groups, err := Groups(db)

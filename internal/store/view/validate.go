@@ -9,22 +9,23 @@ import (
 )
 
 var (
-	errUnknownKind = errors.New("its kind is unknown: use the version that wrote it")
-	errNoMessage   = errors.New("it names no message")
-	errNoQueue     = errors.New("it names no queue")
-	errNameTooLong = fmt.Errorf("a name has more than 65,535 bytes: %w", store.ErrTooLarge)
-	errPacketID    = errors.New("a packet id is 0, or there twice")
-	errQoS         = errors.New("a message has another QoS than what is told of it can have")
+	errUnknownKind = errors.New("unknown kind of change; use the release that wrote it")
+	errNoMessage   = errors.New("the change refers to no message")
+	errNoQueue     = errors.New("the change refers to no queue")
+	errNameTooLong = fmt.Errorf("a name is longer than 65,535 bytes: %w", store.ErrTooLarge)
+	errPacketID    = errors.New("a packet ID is 0 or duplicated")
+	errQoS         = errors.New("an in-flight message has the wrong QoS")
 )
 
-// Sound says whether c has what its kind needs. It is asked before c is written, and when it is read.
+// Validate checks that c has the fields that its kind requires. It is called before a change is
+// written, and again when it is read.
 func Sound(c *store.Change) error {
 	if tooLong(c.Client) || tooLong(c.Subscription.Filter) {
 		return errNameTooLong
 	}
 	switch c.Kind {
 	case store.Send2:
-		return soundSend2(c.Inflight)
+		return validateSend2(c.Inflight)
 	case store.Pubrec, store.Done2:
 		if len(c.Inflight) == 0 || c.Inflight[0].PacketID == 0 {
 			return errNoMessage
@@ -49,8 +50,8 @@ func Sound(c *store.Change) error {
 	return nil
 }
 
-// soundSend2 is Sound for the list of a Send2.
-func soundSend2(list []store.Inflight) error {
+// validateSend2 validates the Inflight field of a Send2 change.
+func validateSend2(list []store.Inflight) error {
 	switch {
 	case len(list) == 0 || list[0].PacketID == 0:
 		return errNoMessage
@@ -62,7 +63,7 @@ func soundSend2(list []store.Inflight) error {
 	return nil
 }
 
-// Nameable is nil when a client id or a filter may be part of keys; else the error is a store.ErrTooLarge.
+// ValidateName returns store.ErrTooLarge if a client ID or filter is too long to be part of a key.
 func Nameable(name string) error {
 	if tooLong(name) {
 		return errNameTooLong
@@ -70,10 +71,10 @@ func Nameable(name string) error {
 	return nil
 }
 
-// tooLong says that a name does not fit where keys and packets have it.
+// tooLong reports whether name exceeds the 16-bit length field of keys and MQTT strings.
 func tooLong(name string) bool { return len(name) > math.MaxUint16 }
 
-// uniqueIDs says that no packet id is 0 or there twice [MQTT-2.2.1-4].
+// uniqueIDs reports whether all packet IDs are nonzero and distinct [MQTT-2.2.1-4].
 func uniqueIDs[T any](list []T, id func(*T) uint16) bool {
 	seen := make(map[uint16]struct{}, len(list))
 	for i := range list {
