@@ -1,4 +1,4 @@
-// Package store runs the conformance suite of stores (storetest) on a real RocketMQ.
+// Package store runs the store conformance suite (storetest) against a real RocketMQ cluster.
 package store
 
 import (
@@ -24,7 +24,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// queues is the number of queues of a topic that the store creates.
+// queues is the number of queues in each topic that the store creates.
 const queues = 8
 
 func TestMain(m *testing.M) {

@@ -11,48 +11,48 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// waiter waits for one append.
-type waiter struct{ done chan answer }
+// waiter is a store.Completion for waiting on one write at a time.
+type waiter struct{ done chan result }
 
-type answer struct {
+type result struct {
 	token uint64
 	at    store.Position
 	err   error
 }
 
-func newWaiter() *waiter { return &waiter{done: make(chan answer, 16)} }
+func newWaiter() *waiter { return &waiter{done: make(chan result, 16)} }
 
 // Appended implements store.Completion.
 func (w *waiter) Appended(token uint64, at store.Position, err error) {
-	w.done <- answer{token, at, err}
+	w.done <- result{token, at, err}
 }
 
 func (w *waiter) wait(t *testing.T) (store.Position, error) {
 	t.Helper()
-	at, err := w.answer()
-	if errors.Is(err, errUnanswered) {
+	at, err := w.await()
+	if errors.Is(err, errTimeout) {
 		t.Fatal(err)
 	}
 	return at, err
 }
 
-var errUnanswered = errors.New("an append was never answered")
+var errTimeout = errors.New("an append never completed")
 
-// answer is wait for any goroutine.
-func (w *waiter) answer() (store.Position, error) {
+// await is like wait, but returns a timeout as an error, so that any goroutine can call it.
+func (w *waiter) await() (store.Position, error) {
 	select {
 	case a := <-w.done:
 		return a.at, a.err
-	case <-time.After(patience):
-		return store.Position{}, errUnanswered
+	case <-time.After(timeout):
+		return store.Position{}, errTimeout
 	}
 }
 
-// recorder is a sink, and a completion that keeps all answers.
+// recorder is both a sink and a store.Completion. It records everything that it receives.
 type recorder struct {
 	mu      sync.Mutex
-	recs    []store.Record // guarded by mu; in the order of the sink
-	answers []answer       // guarded by mu
+	recs    []store.Record // in the order of arrival; guarded by mu
+	answers []result       // guarded by mu
 }
 
 func (r *recorder) recordBatch(batch []store.Record) {
@@ -65,14 +65,14 @@ func (r *recorder) recordBatch(batch []store.Record) {
 func (r *recorder) Appended(token uint64, at store.Position, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.answers = append(r.answers, answer{token, at, err})
+	r.answers = append(r.answers, result{token, at, err})
 }
 
-// records waits until the sink was handed n records and returns all that it has.
+// records waits until the sink has received at least n records, and returns all of them.
 func (r *recorder) records(t *testing.T, n int) []store.Record {
 	t.Helper()
 	var out []store.Record
-	poll(t, "the sink to be handed its records", func() error {
+	poll(t, "the sink to receive the records", func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		out = append([]store.Record(nil), r.recs...)
@@ -81,14 +81,14 @@ func (r *recorder) records(t *testing.T, n int) []store.Record {
 	return out
 }
 
-// wait waits for n answers and returns all that came.
-func (r *recorder) wait(t *testing.T, n int) []answer {
+// wait waits for at least n completions, and returns all of them.
+func (r *recorder) wait(t *testing.T, n int) []result {
 	t.Helper()
-	var out []answer
-	poll(t, "the answers", func() error {
+	var out []result
+	poll(t, "the completions", func() error {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		out = append([]answer(nil), r.answers...)
+		out = append([]result(nil), r.answers...)
 		return atLeast(n, len(out))
 	})
 	return out
@@ -96,7 +96,7 @@ func (r *recorder) wait(t *testing.T, n int) []answer {
 
 func atLeast(n, got int) error {
 	if got < n {
-		return fmt.Errorf("%d of %d", got, n)
+		return fmt.Errorf("got %d of %d", got, n)
 	}
 	return nil
 }

@@ -8,29 +8,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// patience is how long a test waits for what must happen.
-const patience = 20 * time.Second
+// timeout is how long a test waits for something that must happen.
+const timeout = 20 * time.Second
 
-// fixture is one case's store and what it has seen.
+// fixture holds the store of one test case and the events that the store has produced.
 type fixture struct {
 	*testing.T
 	backend Backend
 	clock   *Clock
-	raw     store.Store      // what the backend opened
-	store   store.Store      // raw, seen from below the backend's prefix; nil: closed
-	begin   []store.Position // where the case began; not nil once that is known
+	raw     store.Store      // the store as the backend opened it
+	store   store.Store      // raw, restricted to the backend's prefix; nil while closed
+	begin   []store.Position // queue positions at the start of the case; nil until known
 	sink    *recorder
-	changed chan string // names of shared subscriptions that the store told of
+	changed chan string // filters passed to Events.GroupChanged
 }
 
-// open opens the store, watches everything and records what the sink is handed.
+// open opens the store, watches all topics, and records the messages that the sink receives.
 func (f *fixture) open() {
 	f.Helper()
 	f.sink = &recorder{}
 	f.openWith(f.sink.recordBatch)
 }
 
-// openWith is open with a sink of the case's own.
+// openWith is like open, with a custom sink.
 func (f *fixture) openWith(sink func([]store.Record)) {
 	f.Helper()
 	s, err := f.backend.Open()
@@ -45,7 +45,7 @@ func (f *fixture) openWith(sink func([]store.Record)) {
 	f.store.Start(store.Events{Records: sink, GroupChanged: func(name string) {
 		select {
 		case f.changed <- name:
-		default: // no case has so many
+		default: // no test case fills the channel
 		}
 	}})
 	at := f.watch("#")
@@ -71,7 +71,7 @@ func (f *fixture) reopen() {
 	f.open()
 }
 
-// crash crashes the store and opens it again; false when the backend cannot.
+// crash crashes the store and reopens it. It returns false if the backend does not support crashes.
 func (f *fixture) crash() bool {
 	f.Helper()
 	if f.backend.Crash == nil {
@@ -83,7 +83,7 @@ func (f *fixture) crash() bool {
 	return true
 }
 
-// append publishes m and waits for its place.
+// append publishes m, waits for it, and returns its position.
 func (f *fixture) append(m store.Message) store.Position {
 	f.Helper()
 	at, err := f.try(m)
@@ -100,7 +100,7 @@ func (f *fixture) try(m store.Message) (store.Position, error) {
 	return w.wait(f.T)
 }
 
-// change makes c and waits for it.
+// change writes c and waits for it.
 func (f *fixture) change(c store.Change) {
 	f.Helper()
 	w := newWaiter()
@@ -110,7 +110,7 @@ func (f *fixture) change(c store.Change) {
 	}
 }
 
-// watch watches filter and returns where that begins.
+// watch watches filter and returns the starting positions.
 func (f *fixture) watch(filter string) []store.Position {
 	f.Helper()
 	at, err := f.store.Watch(filter)
@@ -120,15 +120,15 @@ func (f *fixture) watch(filter string) []store.Position {
 	return at
 }
 
-// end is a place at or below which nothing is appended any more.
+// end returns the current end of each queue. Later appends get these offsets or higher ones.
 func (f *fixture) end() []store.Position {
 	f.Helper()
 	defer f.store.Unwatch("#")
 	return f.watch("#")
 }
 
-// load returns the session in the form of Normal. In a store of many queues its SentUpTo is not looked at while it is connected, and in a shared one neither
-// is when it began.
+// load returns the normalized session. It clears the fields that the backend cannot predict:
+// SentUpTo of a connected session if there are many queues, and Created if the store is shared.
 func (f *fixture) load(client string) *store.Session {
 	f.Helper()
 	s, err := f.store.Load(client)
@@ -145,8 +145,9 @@ func (f *fixture) load(client string) *store.Session {
 	return s
 }
 
-// agree demands that check finds nothing wrong: at once, in a store of many queues soon.
-func (f *fixture) agree(what string, check func() error) {
+// expectConsistent fails the test unless check returns nil. With a single queue it must do so
+// immediately, and with many queues eventually.
+func (f *fixture) expectConsistent(what string, check func() error) {
 	f.Helper()
 	if f.backend.ManyQueues {
 		poll(f.T, what, check)
@@ -155,15 +156,16 @@ func (f *fixture) agree(what string, check func() error) {
 	}
 }
 
-// lane names what a message keeps its order with: its topic, in a store of one queue all others.
-func (f *fixture) lane(topic string) string {
+// orderKey returns the key within which messages are ordered: the topic if the store has many
+// queues, and otherwise the same key for all messages.
+func (f *fixture) orderKey(topic string) string {
 	if f.backend.ManyQueues {
 		return topic
 	}
 	return ""
 }
 
-// beginning is where the case began in q.
+// beginning returns the position in q at which the test case started.
 func (f *fixture) beginning(q store.Queue) store.Position {
 	i := slices.IndexFunc(f.begin, func(p store.Position) bool { return p.Queue == q })
 	if f.backend.Prefix == "" || i < 0 {
@@ -172,7 +174,7 @@ func (f *fixture) beginning(q store.Queue) store.Position {
 	return f.begin[i]
 }
 
-// stamp is the time that records get now, Unix milliseconds.
+// stamp returns the timestamp that a record would get now, in Unix milliseconds.
 func (f *fixture) stamp() int64 {
 	if f.backend.Now != nil {
 		return f.backend.Now().UnixMilli()

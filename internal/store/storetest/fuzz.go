@@ -8,19 +8,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Bounded fails when f allocates more than factor times n bytes, and 64 KiB. Nothing else is to run meanwhile.
+// CheckAllocs fails the test if f allocates more than factor*n bytes plus 64 KiB. Nothing else may
+// run concurrently.
 func Bounded(t *testing.T, n, factor int, f func()) {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	f()
 	runtime.ReadMemStats(&after)
-	if got, most := after.TotalAlloc-before.TotalAlloc, uint64(factor*n+64<<10); got > most {
-		t.Errorf("%d bytes were allocated for %d, at most %d may be", got, n, most)
+	if got, limit := after.TotalAlloc-before.TotalAlloc, uint64(factor*n+64<<10); got > limit {
+		t.Errorf("allocated %d bytes for %d bytes of input, want at most %d", got, n, limit)
 	}
 }
 
-// Changes has every kind of change about the client "c", and fills every field. What ends the session comes last, so that the others find it.
+// Changes returns one change of every kind for the client "c", with every field populated. The
+// changes that end the session come last, so that it still exists for the others.
 func Changes() []store.Change {
 	at := []store.Position{{Queue: 1<<64 - 1, Offset: 1 << 40}, {Offset: -1}}
 	var out []store.Change
@@ -39,5 +41,5 @@ func Changes() []store.Change {
 			Value:   []byte("value"),
 		})
 	}
-	return slices.Concat(out[:1], out[3:], out[1:3]) // Detach and Remove
+	return slices.Concat(out[:1], out[3:], out[1:3]) // move Detach and Remove to the end
 }

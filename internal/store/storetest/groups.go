@@ -36,9 +36,9 @@ func testGroups(f *fixture) {
 	}
 	f.change(store.Change{Kind: store.Done2, Client: "x", Inflight: []store.Inflight{{PacketID: 20, Group: filter}}})
 	want[0].Exact = []store.Position{at(20), at(25), at(30)}
-	check("send2 and done2")
+	check("Send2 and Done2")
 	if s := f.load("x"); s.Sent2 != nil || len(s.Inflight) != 2 || s.Inflight[0].Group != filter {
-		f.Errorf("session of a member: %+v", s)
+		f.Errorf("the member's session is %+v", s)
 	}
 	progress := store.Change{
 		Kind: store.GroupProgress, Subscription: store.Subscription{Filter: filter, Start: atAll(5)},
@@ -48,7 +48,7 @@ func testGroups(f *fixture) {
 	want[0].Cursor, want[0].Outstanding, want[0].Exact = atAll(30), []store.Position{at(25), at(28)}, []store.Position{at(25), at(30)}
 	check("progress")
 	f.reopen()
-	check("open again")
+	check("reopen")
 	f.change(store.Change{Kind: store.Remove, Client: "x"})
 	want = want[:1]
 	want[0].Members = []string{"y"}
@@ -58,10 +58,10 @@ func testGroups(f *fixture) {
 	check("the last member unsubscribes")
 	share("y", filter, 70)
 	want = []store.Group{{Filter: filter, Members: []string{"y"}, Founded: atAll(70), Since: 1070, Cursor: atAll(70)}}
-	check("founded anew")
+	check("the group is recreated")
 	f.change(progress)
-	check("progress of the group that was there before")
+	check("progress for the previous group")
 	f.change(store.Change{Kind: store.Connect, Client: "y", Clean: true})
 	want = nil
-	check("a clean connect of the last member")
+	check("the last member connects with a clean start")
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// sameMessage says in what rec differs from what was published as m; empty: in nothing.
-func sameMessage(rec *store.Record, m *store.Message) string {
+// diffMessage describes how rec differs from the published message m. It returns "" if they match.
+func diffMessage(rec *store.Record, m *store.Message) string {
 	switch {
 	case rec.Topic != m.Topic:
 		return fmt.Sprintf("topic %.40q, want %.40q", rec.Topic, m.Topic)
 	case !bytes.Equal(rec.Payload, m.Payload):
-		return fmt.Sprintf("a payload of %d bytes, want %d, or other bytes", len(rec.Payload), len(m.Payload))
+		return fmt.Sprintf("a different payload, of %d bytes, want %d", len(rec.Payload), len(m.Payload))
 	case rec.QoS != m.QoS || rec.Retain != m.Retain:
 		return fmt.Sprintf("QoS %d, retain %v, want %d, %v", rec.QoS, rec.Retain, m.QoS, m.Retain)
 	case rec.Origin != m.Origin || rec.Expires != m.Expires:
@@ -29,32 +29,34 @@ func sameMessage(rec *store.Record, m *store.Message) string {
 	return ""
 }
 
-// same compares records with what was published. Both are in order: of everything in a store of one queue, else topic by topic.
-func (f *fixture) same(where string, recs []store.Record, want []store.Message) {
+// expectMessages compares records with the published messages. Their order must match overall if
+// the store has one queue, and otherwise per topic.
+func (f *fixture) expectMessages(where string, recs []store.Record, want []store.Message) {
 	f.Helper()
 	if len(recs) != len(want) {
 		f.Fatalf("%s: %d records, want %d", where, len(recs), len(want))
 	}
-	lanes := map[string][]int{} // what is next
+	remaining := map[string][]int{} // per order key, the indexes of the messages still expected
 	for i := range want {
-		lane := f.lane(want[i].Topic)
-		lanes[lane] = append(lanes[lane], i)
+		key := f.orderKey(want[i].Topic)
+		remaining[key] = append(remaining[key], i)
 	}
 	for i := range recs {
-		lane := f.lane(recs[i].Topic)
-		if len(lanes[lane]) == 0 {
-			f.Fatalf("%s: record %d is one too many of topic %.40q", where, i, recs[i].Topic)
+		key := f.orderKey(recs[i].Topic)
+		if len(remaining[key]) == 0 {
+			f.Fatalf("%s: record %d is an extra message for topic %.40q", where, i, recs[i].Topic)
 		}
-		next := lanes[lane][0]
-		lanes[lane] = lanes[lane][1:]
-		if diff := sameMessage(&recs[i], &want[next]); diff != "" {
-			f.Fatalf("%s: record %d, where message %d was next, has %s", where, i, next, diff)
+		next := remaining[key][0]
+		remaining[key] = remaining[key][1:]
+		if diff := diffMessage(&recs[i], &want[next]); diff != "" {
+			f.Fatalf("%s: record %d, which should be message %d, has %s", where, i, next, diff)
 		}
 	}
 }
 
-// variety are messages that differ in every field, from the smallest to large ones.
-func (f *fixture) variety() []store.Message {
+// variedMessages returns messages that vary in every field, from the smallest possible to large
+// ones.
+func (f *fixture) variedMessages() []store.Message {
 	longest, deep := 65535, 10_000
 	if f.backend.LongestTopic != 0 {
 		longest, deep = f.backend.LongestTopic, 100
@@ -71,21 +73,21 @@ func (f *fixture) variety() []store.Message {
 		{Topic: strings.Repeat("level/", deep), QoS: 2, Payload: []byte{0}, Forward: bytes.Repeat([]byte{0x26, 0, 1, 'k', 0, 1, 'v'}, 400)},
 		{Topic: "$SYS/x", QoS: 1, Payload: bytes.Repeat([]byte("0123456789"), 100_000)},
 		{Topic: strings.Repeat("t", longest), QoS: 1},
-		{Topic: "q", QoS: 2, Client: "a client", PacketID: 65535, Payload: []byte("with an id"), Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain},
+		{Topic: "q", QoS: 2, Client: "a client", PacketID: 65535, Payload: []byte("with a packet ID"), Forward: []byte{0x01, 0x00}, Origin: 7, Expires: 9, Retain: retain},
 	}
 }
 
 func testMessages(f *fixture) {
-	all := f.variety()
-	places := map[string]store.Position{} // by topic
+	all := f.variedMessages()
+	positions := map[string]store.Position{} // by topic
 	for _, m := range all {
-		places[m.Topic] = f.append(m)
+		positions[m.Topic] = f.append(m)
 	}
 	check := func(where string, recs []store.Record) {
 		f.Helper()
-		f.same(where, recs, all)
+		f.expectMessages(where, recs, all)
 		for i := range recs {
-			if want := places[recs[i].Topic]; recs[i].Position != want {
+			if want := positions[recs[i].Topic]; recs[i].Position != want {
 				f.Errorf("%s: %.40q is at %v, want %v", where, recs[i].Topic, recs[i].Position, want)
 			}
 		}
@@ -95,14 +97,14 @@ func testMessages(f *fixture) {
 	f.reopen()
 	check("read after reopening", f.readAll(everything(), 1<<20, len(all)))
 	if n := len(f.sink.records(f.T, 0)); n != 0 {
-		f.Errorf("the sink was handed %d old records after reopening, want none", n)
+		f.Errorf("the sink received %d old records after reopening, want none", n)
 	}
 	for i := range all {
-		rec, err := f.store.Get(places[all[i].Topic])
+		rec, err := f.store.Get(positions[all[i].Topic])
 		if err != nil {
 			f.Fatalf("get message %d: %v", i, err)
 		}
-		if diff := sameMessage(&rec, &all[i]); diff != "" {
+		if diff := diffMessage(&rec, &all[i]); diff != "" {
 			f.Errorf("get: message %d has %s", i, diff)
 		}
 	}
@@ -118,12 +120,13 @@ func testCopies(f *fixture) {
 		fill(forward[3:], letter)
 		copy(forward, []byte{0x03, 0, 10})
 		f.store.Append(&store.Message{Topic: "t", QoS: byte(i % 3), Payload: payload, Forward: forward}, w, 0)
-		clear(payload) // the publisher reads its next packet
+		clear(payload) // the publisher reuses its buffer for the next packet
 		clear(forward)
 		if _, err := w.wait(f.T); err != nil {
 			f.Fatal(err)
 		}
-		f.sink.records(f.T, i+1) // QoS 0 may overtake the others on their way to the sink
+		// Wait for each message, because QoS 0 messages may overtake the others.
+		f.sink.records(f.T, i+1)
 	}
 	for i, rec := range f.sink.records(f.T, n) {
 		letter := []byte{byte('A' + i)}
@@ -152,42 +155,43 @@ func testOrder(f *fixture) {
 	}
 	got := answers.wait(f.T, n)
 	recs := f.sink.records(f.T, n)
-	f.same("sink", recs, all)
-	f.answeredInOrder(got, all)
+	f.expectMessages("sink", recs, all)
+	f.expectCompletedInOrder(got, all)
 	last := map[store.Queue]int64{}
-	places := map[store.Position]string{}
+	positions := map[store.Position]string{}
 	for i := range recs {
 		r := &recs[i]
 		if before, seen := last[r.Queue]; seen && r.Offset <= before {
-			f.Fatalf("the sink was handed offset %d after %d", r.Offset, before)
+			f.Fatalf("the sink received offset %d after %d", r.Offset, before)
 		}
 		last[r.Queue] = r.Offset
-		places[r.Position] = string(r.Payload)
+		positions[r.Position] = string(r.Payload)
 	}
 	for i := range got {
-		if a := got[i]; places[a.at] != fmt.Sprint(a.token) {
-			f.Fatalf("append %d was answered with %v, where the sink saw %q", a.token, a.at, places[a.at])
+		if a := got[i]; positions[a.at] != fmt.Sprint(a.token) {
+			f.Fatalf("append %d completed with position %v, at which the sink saw %q", a.token, a.at, positions[a.at])
 		}
 	}
 	if len(f.sink.records(f.T, n)) != n || len(answers.wait(f.T, n)) != n {
-		f.Errorf("more answers or records than appends")
+		f.Errorf("more completions or records than appends")
 	}
 }
 
-// answeredInOrder checks that each of all, whose index is its token, was answered once, without error and in its turn.
-func (f *fixture) answeredInOrder(got []answer, all []store.Message) {
+// expectCompletedInOrder checks that each message in all completed once, in order and without an
+// error. A message's token is its index.
+func (f *fixture) expectCompletedInOrder(got []result, all []store.Message) {
 	f.Helper()
 	next := map[string][]uint64{}
 	for i := range all {
-		lane := f.lane(all[i].Topic)
-		next[lane] = append(next[lane], uint64(i))
+		key := f.orderKey(all[i].Topic)
+		next[key] = append(next[key], uint64(i))
 	}
 	for i, a := range got {
-		lane := f.lane(all[a.token].Topic)
-		if len(next[lane]) == 0 || next[lane][0] != a.token || a.err != nil {
-			f.Fatalf("answer %d is of append %d, error %v", i, a.token, a.err)
+		key := f.orderKey(all[a.token].Topic)
+		if len(next[key]) == 0 || next[key][0] != a.token || a.err != nil {
+			f.Fatalf("completion %d is for append %d, error %v", i, a.token, a.err)
 		}
-		next[lane] = next[lane][1:]
+		next[key] = next[key][1:]
 	}
 }
 
@@ -209,7 +213,7 @@ func testParallel(f *fixture) {
 	tokens := map[uint64]bool{}
 	for _, a := range got {
 		if a.err != nil || tokens[a.token] {
-			f.Fatalf("append %d: error %v, answered before: %v", a.token, a.err, tokens[a.token])
+			f.Fatalf("append %d: error %v, duplicate completion: %v", a.token, a.err, tokens[a.token])
 		}
 		tokens[a.token] = true
 	}
@@ -217,7 +221,7 @@ func testParallel(f *fixture) {
 		next := map[uint64]int{}
 		for i := range list {
 			if want := fmt.Sprint(next[list[i].Origin]); string(list[i].Payload) != want {
-				f.Fatalf("publisher %d: message %s where %s was next", list[i].Origin, list[i].Payload, want)
+				f.Fatalf("publisher %d: got message %s, want %s", list[i].Origin, list[i].Payload, want)
 			}
 			next[list[i].Origin]++
 		}
@@ -233,14 +237,14 @@ func testQoS0(f *fixture) {
 	f.sink.records(f.T, 1)
 	at := f.append(m)
 	recs := f.sink.records(f.T, 2)
-	if diff := sameMessage(&recs[1], &m); diff != "" {
-		f.Errorf("the sink was handed %s", diff)
+	if diff := diffMessage(&recs[1], &m); diff != "" {
+		f.Errorf("the sink received a record with %s", diff)
 	}
 	if f.backend.Later && recs[1].Offset < 0 {
-		f.Errorf("handed over as %v, which is not of the log", recs[1].Position)
+		f.Errorf("delivered with position %v, which is not in the log", recs[1].Position)
 	}
 	if !f.backend.Later && recs[1].Position != at {
-		f.Errorf("handed over as %v, answered as %v", recs[1].Position, at)
+		f.Errorf("delivered with position %v, but completed with %v", recs[1].Position, at)
 	}
 	big := store.Message{Topic: "t", Payload: make([]byte, 200_000)}
 	f.append(big)
@@ -248,7 +252,7 @@ func testQoS0(f *fixture) {
 		f.Errorf("a large payload arrived with %d bytes", len(recs[2].Payload))
 	}
 	if !f.backend.Later {
-		f.readAll(everything(), 1<<20, 1) // the one with QoS 1
+		f.readAll(everything(), 1<<20, 1) // only the QoS 1 message is in the log
 	}
 }
 
@@ -270,7 +274,7 @@ func testNext(f *fixture) {
 	}
 	f.sink.records(f.T, n)
 	if wrong.Load() != 0 {
-		f.Errorf("%d records were handed over before Next was above them", wrong.Load())
+		f.Errorf("%d records were delivered before Next had advanced past them", wrong.Load())
 	}
 }
 
@@ -287,7 +291,7 @@ func testTooLarge(f *fixture) {
 	f.readAll(everything(), 1<<20, 1)
 }
 
-// randomTopic is one of some hundred topics of one to five levels.
+// randomTopic returns a topic of one to five levels, each of which has one of four values.
 func randomTopic(rng *rand.Rand) string {
 	levels := make([]string, 1+rng.IntN(5))
 	for i := range levels {

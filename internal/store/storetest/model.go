@@ -8,17 +8,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Model is the sessions' changelog in plain maps: what a store must make of it. It is for one goroutine.
+// Model is a reference implementation of the session log in plain maps. It defines the state that a
+// store must reach. It is not safe for concurrent use.
 type Model struct {
-	sessions    map[string]*modelSession
-	groups      map[string]*modelGroup
-	checkpoints map[int]modelCheckpoint // by run
-	run         int                     // counts the openings of the store
-	opened      []store.Position        // the log's end at the last one; nil: not known
-	step        int                     // counts the changes
-	retained    map[string]string       // payload by topic
-	notes       map[store.Queue]string
-	owed        []modelWill // by clients whose sessions do not have them any more
+	sessions      map[string]*modelSession
+	groups        map[string]*modelGroup
+	checkpoints   map[int]modelCheckpoint // by run
+	run           int                     // number of times that the store was opened
+	opened        []store.Position        // end of the log at the last open, or nil if unknown
+	step          int                     // number of changes so far
+	retained      map[string]string       // payload by topic
+	notes         map[store.Queue]string
+	detachedWills []modelWill // wills that are due and have left their sessions
 }
 
 type modelWill struct {
@@ -28,19 +29,19 @@ type modelWill struct {
 
 type modelSession struct {
 	store.Session
-	run      int
-	left     bool  // its process died
-	due      int64 // when it ends then
-	exactly  []store.Inflight
-	released []store.Inflight
-	progress int   // step of the last Progress
-	willDue  int64 // when its will is due, if its connection has ended
+	run       int
+	lost      bool  // the process died while the client was connected
+	expiresAt int64 // expiry time, if lost is set
+	qos2      []store.Inflight
+	released  []store.Inflight
+	progress  int   // step of the last Progress
+	willDue   int64 // when the will is due, once the connection has ended
 }
 
 type modelGroup struct {
 	store.Group
-	members map[string]bool
-	exact   map[store.Position]bool
+	members     map[string]bool
+	qos2Started map[store.Position]bool
 }
 
 type modelCheckpoint struct {
@@ -48,7 +49,7 @@ type modelCheckpoint struct {
 	cursor []store.Position
 }
 
-// NewModel returns the changelog of an empty store.
+// NewModel returns the model of an empty store.
 func NewModel() *Model {
 	return &Model{
 		sessions: map[string]*modelSession{}, groups: map[string]*modelGroup{}, checkpoints: map[int]modelCheckpoint{},
@@ -59,35 +60,35 @@ func NewModel() *Model {
 // Clone returns an independent copy.
 func (m *Model) Clone() *Model {
 	c := *m
-	c.owed = slices.Clone(m.owed)
+	c.detachedWills = slices.Clone(m.detachedWills)
 	c.sessions, c.groups = map[string]*modelSession{}, map[string]*modelGroup{}
 	c.checkpoints, c.retained, c.notes = maps.Clone(m.checkpoints), maps.Clone(m.retained), maps.Clone(m.notes)
 	for id, s := range m.sessions {
 		n := *s
 		n.Subscriptions, n.Received, n.Pending = slices.Clone(s.Subscriptions), slices.Clone(s.Received), slices.Clone(s.Pending)
-		n.exactly, n.released, n.Sent2 = slices.Clone(s.exactly), slices.Clone(s.released), slices.Clone(s.Sent2)
+		n.qos2, n.released, n.Sent2 = slices.Clone(s.qos2), slices.Clone(s.released), slices.Clone(s.Sent2)
 		c.sessions[id] = &n
 	}
 	for name, g := range m.groups {
 		n := *g
-		n.members, n.exact = maps.Clone(g.members), maps.Clone(g.exact)
+		n.members, n.qos2Started = maps.Clone(g.members), maps.Clone(g.qos2Started)
 		c.groups[name] = &n
 	}
 	return &c
 }
 
-// Open notes that the store was opened at now (Unix milliseconds), its log ending at end; nil: what Load says of that
-// is the store's own business.
+// Open records that the store was opened at now, in Unix milliseconds, with its log ending at end.
+// If end is nil, SentUpTo of connected sessions is not checked.
 func (m *Model) Open(end []store.Position, now int64) {
 	m.run++
 	m.opened = end
 	for _, s := range m.sessions {
-		if !s.Connected || s.left {
+		if !s.Connected || s.lost {
 			continue
 		}
-		s.left = true
+		s.lost = true
 		if s.Expiry != 0xFFFFFFFF {
-			s.due = now + int64(s.Expiry)*1000
+			s.expiresAt = now + int64(s.Expiry)*1000
 		}
 		if s.Will != nil {
 			s.willDue = now + int64(min(s.Will.Delay, s.Expiry))*1000
@@ -95,7 +96,8 @@ func (m *Model) Open(end []store.Position, now int64) {
 	}
 }
 
-// Message notes a durable message. It returns false when nothing is appended: the message is a will that is over.
+// Message applies a durable message. It returns false if nothing is appended because the message is
+// a will that no longer exists.
 func (m *Model) Message(msg *store.Message) bool {
 	if msg.Will && !m.endWill(msg.Client, msg.WillID) {
 		return false
@@ -113,31 +115,31 @@ func (m *Model) Message(msg *store.Message) bool {
 	return true
 }
 
-// endWill ends a will of the client; false: it is over.
+// endWill removes one of the client's wills and reports whether it existed.
 func (m *Model) endWill(client string, id uint64) bool {
 	if s := m.sessions[client]; s != nil && s.Will != nil && s.Will.ID == id {
 		s.Will, s.willDue = nil, 0
 		return true
 	}
-	i := slices.Index(m.owed, modelWill{client, id})
+	i := slices.Index(m.detachedWills, modelWill{client, id})
 	if i >= 0 {
-		m.owed = slices.Delete(m.owed, i, i+1)
+		m.detachedWills = slices.Delete(m.detachedWills, i, i+1)
 	}
 	return i >= 0
 }
 
-// Received notes a durable incoming QoS 2 message.
+// Received records the packet ID of a durable incoming QoS 2 message.
 func (m *Model) Received(client string, id uint16) {
 	if s := m.sessions[client]; s != nil && !slices.Contains(s.Received, id) {
 		s.Received = append(s.Received, id)
 	}
 }
 
-// Apply applies a change that was made at now (Unix milliseconds).
+// Apply applies a change that was made at now, in Unix milliseconds.
 func (m *Model) Apply(c *store.Change, now int64) {
 	m.step++
 	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.AtOnce && (c.Kind == store.Connect || c.Kind == store.Remove) {
-		m.owed = append(m.owed, modelWill{c.Client, s.Will.ID})
+		m.detachedWills = append(m.detachedWills, modelWill{c.Client, s.Will.ID})
 	}
 	switch c.Kind {
 	case store.Connect:
@@ -159,7 +161,7 @@ func (m *Model) Apply(c *store.Change, now int64) {
 	}
 	switch c.Kind {
 	case store.Detach:
-		s.Connected, s.left, s.due, s.willDue = false, false, 0, 0
+		s.Connected, s.lost, s.expiresAt, s.willDue = false, false, 0, 0
 		if c.WillAt == 0 {
 			s.Will = nil
 		} else if s.Will != nil {
@@ -182,12 +184,13 @@ func (m *Model) Apply(c *store.Change, now int64) {
 	case store.Release, store.Receive, store.Receipted, store.Refused:
 		m.incoming(s, c)
 	default:
-		m.exactlyOnce(s, c)
+		m.outgoingQoS2(s, c)
 	}
 }
 
-// incoming does the steps of an incoming QoS 2 message. Pending and Received do not know of each other, but that
-// Receipted moves what is pending, and Release ends both.
+// incoming applies a change that concerns an incoming QoS 2 message. Pending and Received are
+// independent, except that Receipted moves an ID from one to the other and Release removes it from
+// both.
 func (m *Model) incoming(s *modelSession, c *store.Change) {
 	id := c.PacketID
 	if c.Kind == store.Receive {
@@ -235,12 +238,13 @@ func (m *Model) connect(c *store.Change, now int64) {
 	if s.Connected && s.Follows {
 		s.Cursor = m.resolved(s)
 	}
-	s.Follows, s.Connected, s.left, s.run, s.due, s.willDue = false, true, false, m.run, 0, 0
+	s.Follows, s.Connected, s.lost, s.run, s.expiresAt, s.willDue = false, true, false, m.run, 0, 0
 	s.Will = c.Will
 	s.Principal, s.Expiry, s.ExpiresAt, s.Stopped = c.Principal, c.Expiry, 0, false
 }
 
-// resolved is the cursor of a connected session that follows: a later checkpoint of its owner counts.
+// resolved returns the cursor of a connected session that follows checkpoints, including any later
+// checkpoint of its run.
 func (m *Model) resolved(s *modelSession) []store.Position {
 	out := slices.Clone(s.Cursor)
 	cp := m.checkpoints[s.run]
@@ -276,7 +280,7 @@ func (m *Model) subscribe(s *modelSession, sub store.Subscription) {
 	}
 	g := m.groups[sub.Filter]
 	if g == nil {
-		g = &modelGroup{Group: store.Group{Filter: sub.Filter, Founded: sub.Start, Since: sub.Since, Cursor: sub.Start}, members: map[string]bool{}, exact: map[store.Position]bool{}}
+		g = &modelGroup{Group: store.Group{Filter: sub.Filter, Founded: sub.Start, Since: sub.Since, Cursor: sub.Start}, members: map[string]bool{}, qos2Started: map[store.Position]bool{}}
 		m.groups[sub.Filter] = g
 	}
 	g.members[s.Client] = true
@@ -300,22 +304,22 @@ func (m *Model) groupProgress(c *store.Change) {
 	}
 	g.Cursor, g.Outstanding = slices.Clone(c.Cursor), slices.Clone(c.Outstanding)
 	for _, cursor := range g.Cursor {
-		maps.DeleteFunc(g.exact, func(p store.Position, _ bool) bool {
+		maps.DeleteFunc(g.qos2Started, func(p store.Position, _ bool) bool {
 			return p.Queue == cursor.Queue && p.Offset < cursor.Offset && !slices.Contains(g.Outstanding, p)
 		})
 	}
 }
 
-func (m *Model) exactlyOnce(s *modelSession, c *store.Change) {
+func (m *Model) outgoingQoS2(s *modelSession, c *store.Change) {
 	in := c.Inflight[0]
 	same := func(o store.Inflight) bool { return o.PacketID == in.PacketID }
 	switch c.Kind {
 	case store.Send2:
-		s.exactly, s.released = slices.DeleteFunc(s.exactly, same), slices.DeleteFunc(s.released, same)
-		s.exactly = append(s.exactly, in)
+		s.qos2, s.released = slices.DeleteFunc(s.qos2, same), slices.DeleteFunc(s.released, same)
+		s.qos2 = append(s.qos2, in)
 		if in.Group != "" {
 			if g := m.groups[in.Group]; g != nil {
-				g.exact[in.At] = true
+				g.qos2Started[in.At] = true
 			}
 			return
 		}
@@ -328,18 +332,18 @@ func (m *Model) exactlyOnce(s *modelSession, c *store.Change) {
 			s.Sent2[i].Offset = max(s.Sent2[i].Offset, in.At.Offset)
 		}
 	case store.Pubrec:
-		if i := slices.IndexFunc(s.exactly, same); i >= 0 {
-			was := s.exactly[i]
+		if i := slices.IndexFunc(s.qos2, same); i >= 0 {
+			was := s.qos2[i]
 			was.Released = true
 			s.released = append(s.released, was)
-			s.exactly = slices.Delete(s.exactly, i, i+1)
+			s.qos2 = slices.Delete(s.qos2, i, i+1)
 		}
 	case store.Done2:
-		s.exactly, s.released = slices.DeleteFunc(s.exactly, same), slices.DeleteFunc(s.released, same)
+		s.qos2, s.released = slices.DeleteFunc(s.qos2, same), slices.DeleteFunc(s.released, same)
 	}
 }
 
-// Session is what Load must return, in the form of Normal; nil when there is none.
+// Session returns the normalized session that Load must return, or nil if there is none.
 func (m *Model) Session(client string) *store.Session {
 	s := m.sessions[client]
 	if s == nil {
@@ -347,41 +351,42 @@ func (m *Model) Session(client string) *store.Session {
 	}
 	out := s.Session
 	if s.Connected {
-		out.SentUpTo, out.ExpiresAt = m.opened, s.due
+		out.SentUpTo, out.ExpiresAt = m.opened, s.expiresAt
 		if s.Follows {
 			out.Cursor = m.resolved(s)
 		}
 	}
 	out.WillAt = s.willDue
-	again := func(in store.Inflight) bool { // a QoS 1 message whose packet id is a QoS 2 message's now was acknowledged
+	// A QoS 1 message was acknowledged if a QoS 2 message has reused its packet ID.
+	again := func(in store.Inflight) bool {
 		same := func(o store.Inflight) bool { return o.PacketID == in.PacketID }
-		return slices.ContainsFunc(s.released, same) || slices.ContainsFunc(s.exactly, same)
+		return slices.ContainsFunc(s.released, same) || slices.ContainsFunc(s.qos2, same)
 	}
-	out.Inflight = slices.Concat(s.released, slices.DeleteFunc(slices.Clone(s.Inflight), again), s.exactly)
+	out.Inflight = slices.Concat(s.released, slices.DeleteFunc(slices.Clone(s.Inflight), again), s.qos2)
 	return Normal(&out)
 }
 
-// Clients lists the sessions.
+// Clients lists the clients that have a session, sorted.
 func (m *Model) Clients() []string { return slices.Sorted(maps.Keys(m.sessions)) }
 
-// Groups is what Store.Groups must return, in the form of NormalGroups.
+// Groups returns the normalized groups that Store.Groups must return.
 func (m *Model) Groups() []store.Group {
 	var out []store.Group
 	for _, g := range m.groups {
 		n := g.Group
-		n.Members, n.Exact = slices.Collect(maps.Keys(g.members)), slices.Collect(maps.Keys(g.exact))
+		n.Members, n.Exact = slices.Collect(maps.Keys(g.members)), slices.Collect(maps.Keys(g.qos2Started))
 		out = append(out, n)
 	}
 	return NormalGroups(out)
 }
 
-// Expired lists the sessions due at now, sorted.
+// Expired lists the clients whose sessions have expired at now, sorted.
 func (m *Model) Expired(now int64) []string {
 	var out []string
 	for id, s := range m.sessions {
 		at := s.ExpiresAt
 		if s.Connected {
-			at = s.due
+			at = s.expiresAt
 		}
 		if at != 0 && at <= now {
 			out = append(out, id)
@@ -397,10 +402,10 @@ func (m *Model) RetainedTopics() []string { return slices.Sorted(maps.Keys(m.ret
 // Notes lists the queues that have a note, sorted.
 func (m *Model) Notes() []store.Queue { return slices.Sorted(maps.Keys(m.notes)) }
 
-// PendingWills lists the clients whose will is to be published at now, sorted.
+// PendingWills lists the clients whose wills are due at now, sorted.
 func (m *Model) PendingWills(now int64) []string {
 	var out []string
-	for _, w := range m.owed {
+	for _, w := range m.detachedWills {
 		out = append(out, w.client)
 	}
 	for id, s := range m.sessions {

@@ -6,14 +6,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// prefixed is a store as it looks from below one first level: topics and filters get it on their way in, and lose it on
-// their way out. Messages of other first levels are not seen.
+// prefixed restricts a store to one first-level topic. It adds that level to topics and filters on
+// the way in, and strips it on the way out. Messages under other first-level topics are hidden.
 type prefixed struct {
 	store.Store
-	level string // with its slash
+	level string // including the trailing slash
 }
 
-// path is name as the store has it.
+// path returns a topic or filter as the underlying store sees it.
 func (f *fixture) path(name string) string {
 	if f.backend.Prefix == "" {
 		return name
@@ -21,8 +21,8 @@ func (f *fixture) path(name string) string {
 	return f.backend.Prefix + "/" + name
 }
 
-// seen returns recs without the level, and without those of others. It writes nothing to recs.
-func (p *prefixed) seen(recs []store.Record) []store.Record {
+// strip returns the records under the prefix, with the prefix removed. It does not modify recs.
+func (p *prefixed) strip(recs []store.Record) []store.Record {
 	var out []store.Record
 	for _, r := range recs {
 		var ours bool
@@ -42,7 +42,7 @@ func (p *prefixed) Append(m *store.Message, done store.Completion, token uint64)
 func (p *prefixed) Start(e store.Events) {
 	sink := e.Records
 	e.Records = func(batch []store.Record) {
-		if ours := p.seen(batch); len(ours) > 0 {
+		if ours := p.strip(batch); len(ours) > 0 {
 			sink(ours)
 		}
 	}
@@ -66,7 +66,7 @@ func (p *prefixed) Read(from store.Position, q *store.Query, maxBytes int) ([]st
 		inner.Filters = append(inner.Filters, p.level+filter)
 	}
 	recs, next, missed, err := p.Store.Read(from, inner, maxBytes)
-	return p.seen(recs), next, missed, err
+	return p.strip(recs), next, missed, err
 }
 
 func (p *prefixed) Get(at store.Position) (store.Record, error) {
@@ -77,5 +77,5 @@ func (p *prefixed) Get(at store.Position) (store.Record, error) {
 
 func (p *prefixed) FindRetained(filter, after string, at []store.Position, maxBytes int) ([]store.Record, string, error) {
 	recs, next, err := p.Store.FindRetained(p.level+filter, after, at, maxBytes)
-	return p.seen(recs), next, err
+	return p.strip(recs), next, err
 }

@@ -12,21 +12,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Script makes random changes of few clients, groups and packet ids, so that they meet.
+// Script generates random steps. It uses few clients, groups and packet IDs, so that the steps
+// often interact.
 type Script struct {
 	Rng        *rand.Rand
 	Now        func() time.Time
-	NoRetained bool // no message has RETAIN
-	Changelog  bool // with the changes of stores whose messages are not where their changelog is
-	Shared     bool // without checkpoints, and wills are owed by rules that the model does not know; see Backend
+	NoRetained bool // generate no retained messages
+	// Changelog adds the changes for stores that keep messages apart from the session log.
+	Changelog bool
+	// Shared omits checkpoints and detached wills, whose rules in a shared store the model does not
+	// know. See Backend.Shared.
+	Shared bool
 
-	wills map[string]uint64 // how many each client had
+	wills map[string]uint64 // number of wills generated per client
 }
 
-// farQueue is, beside queue 0, the one that positions are in.
+// farQueue is the only queue other than 0 that generated positions use.
 const farQueue store.Queue = 1<<63 + 5
 
-// Step is one thing to do to a store: a change, or a message when Change is nil.
+// Step is one operation on a store: a change or, if Change is nil, a message.
 type Step struct {
 	Change  *store.Change
 	Message *store.Message
@@ -58,7 +62,7 @@ func (s *Script) Next() Step {
 	return Step{Change: c}
 }
 
-// fill makes up what the kind of c uses.
+// fill sets the fields that the kind of c uses to random values.
 func (s *Script) fill(c *store.Change) {
 	switch c.Kind {
 	case store.Connect:
@@ -66,7 +70,7 @@ func (s *Script) fill(c *store.Change) {
 		if s.Rng.IntN(2) == 0 {
 			c.Will = s.will(c.Client)
 		}
-		c.WillAt = s.owes()
+		c.WillAt = s.randomWillAt()
 	case store.Detach:
 		if c.Expiry = s.expiry(); c.Expiry != 0xFFFFFFFF {
 			c.ExpiresAt = s.Now().UnixMilli() + int64(c.Expiry)*1000
@@ -77,10 +81,10 @@ func (s *Script) fill(c *store.Change) {
 			c.Stops = c.WillAt%2 == 0
 		}
 	case store.Remove:
-		if s.Rng.IntN(3) != 0 { // most sessions live longer
+		if s.Rng.IntN(3) != 0 { // let most sessions live longer
 			c.Kind = store.Connect
 		}
-		c.WillAt = s.owes()
+		c.WillAt = s.randomWillAt()
 	case store.Subscribe, store.Unsubscribe:
 		c.Subscription = store.Subscription{
 			Filter: s.filter(), QoS: byte(s.Rng.IntN(3)), ID: s.Rng.Uint32N(5), Start: s.start(), Since: s.Rng.Int64N(3),
@@ -103,8 +107,9 @@ func (s *Script) fill(c *store.Change) {
 	}
 }
 
-// owes is store.AtOnce when the will of a session is to be published that ends, or that a client resumes.
-func (s *Script) owes() int64 {
+// randomWillAt returns either 0 or store.Immediately, which publishes the will of a session that is
+// being removed or resumed.
+func (s *Script) randomWillAt() int64 {
 	if s.Shared || s.Rng.IntN(2) == 0 {
 		return 0
 	}
@@ -128,7 +133,8 @@ func (s *Script) expiry() uint32 { return []uint32{0, 5, 60, 0xFFFFFFFF}[s.Rng.I
 
 func (s *Script) group() string { return fmt.Sprintf("$share/g%d/a/#", s.Rng.IntN(3)) }
 
-// start is one of two, so that groups are founded again at another place, and progress is told of the one that is there.
+// start returns one of two positions. Groups are thus sometimes recreated at a different position,
+// while progress changes still often match the current group.
 func (s *Script) start() []store.Position { return []store.Position{{Offset: int64(s.Rng.IntN(2))}} }
 
 func (s *Script) filter() string {
@@ -142,7 +148,7 @@ func (s *Script) position() store.Position {
 	return store.Position{Queue: farQueue * store.Queue(s.Rng.IntN(2)), Offset: s.Rng.Int64N(20)}
 }
 
-// positions are of one queue each, or none.
+// positions returns at most one random position for each of the two queues.
 func (s *Script) positions() []store.Position {
 	var out []store.Position
 	for _, q := range []store.Queue{0, farQueue} {
@@ -153,7 +159,7 @@ func (s *Script) positions() []store.Position {
 	return out
 }
 
-// list are one to three messages, of different ids.
+// list returns one to three in-flight messages with distinct packet IDs.
 func (s *Script) list(qos byte) []store.Inflight {
 	var out []store.Inflight
 	for _, id := range s.Rng.Perm(4)[:1+s.Rng.IntN(3)] {
@@ -168,7 +174,7 @@ func (s *Script) list(qos byte) []store.Inflight {
 	return out
 }
 
-// do does a step to the store and the model.
+// do applies a step to both the store and the model.
 func (f *fixture) do(m *Model, s Step) {
 	f.Helper()
 	if s.Change != nil {
@@ -179,7 +185,7 @@ func (f *fixture) do(m *Model, s Step) {
 	m.Do(s, f.clock.Now())
 }
 
-// compare is Compare, as far as the store is to be asked.
+// compare is like Compare, but skips the checks that do not apply to the backend.
 func (f *fixture) compare(m *Model) error {
 	s := f.raw
 	if f.backend.Shared {
@@ -191,7 +197,7 @@ func (f *fixture) compare(m *Model) error {
 	return compareRetained(f.store, m)
 }
 
-// undated is a store whose sessions began when the model's did.
+// undated is a store whose sessions have no creation time, so that it is left out of comparisons.
 type undated struct{ store.Store }
 
 func (u undated) Load(client string) (*store.Session, error) {
@@ -202,7 +208,8 @@ func (u undated) Load(client string) (*store.Session, error) {
 	return s, err
 }
 
-// Compare says in what the store differs from the model at now; nil: in nothing.
+// Compare returns an error that describes how the store differs from the model at now, or nil if
+// they match.
 func Compare(s store.Store, m *Model, now time.Time) error {
 	if err := compareChangelog(s, m, now); err != nil {
 		return err
@@ -217,7 +224,7 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 		}
 	}
 	for _, q := range []store.Queue{0, farQueue} {
-		if err := sameNote(s, q, m.notes[q]); err != nil {
+		if err := checkNote(s, q, m.notes[q]); err != nil {
 			return err
 		}
 	}
@@ -229,7 +236,7 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 		return fmt.Errorf("groups:\n got %+v\nwant %+v", got, want)
 	}
 	if got, want := s.CountSessions(), int64(len(m.Clients())); got != want {
-		return fmt.Errorf("%d sessions are counted, want %d", got, want)
+		return fmt.Errorf("CountSessions is %d, want %d", got, want)
 	}
 	for _, d := range []time.Duration{0, 5 * time.Second, time.Minute, time.Hour} {
 		got, err := s.Expired(now.Add(d), 100)
@@ -247,13 +254,14 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 			return err
 		}
 		if want := m.PendingWills(now.Add(d).UnixMilli()); !slices.Equal(got, want) {
-			return fmt.Errorf("wills to be published in %v: %v, want %v", d, got, want)
+			return fmt.Errorf("wills due in %v: %v, want %v", d, got, want)
 		}
 	}
 	return nil
 }
 
-// willsOf lists the clients whose wills are to be published, sorted. Of sessions that are stored there are at most six.
+// willsOf lists the clients whose wills are due, sorted. The page size of seven exceeds the number
+// of stored sessions, whose wills are not paginated.
 func willsOf(s store.Store, now time.Time) (clients []string, err error) {
 	for from := ""; ; {
 		list, next, err := s.PendingWills(now, from, 7)
@@ -281,7 +289,7 @@ func compareSession(s store.Store, m *Model, client string) error {
 		got.SentUpTo = nil
 	}
 	want := m.Session(client)
-	if _, is := s.(undated); is && want != nil {
+	if _, ok := s.(undated); ok && want != nil {
 		want.Created = 0
 	}
 	if !reflect.DeepEqual(got, want) {
@@ -305,15 +313,16 @@ func compareRetained(s store.Store, m *Model) error {
 		}
 	}
 	if !maps.Equal(got, m.retained) {
-		return fmt.Errorf("retained messages of %q, want %q, or other payloads", slices.Sorted(maps.Keys(got)), m.RetainedTopics())
+		return fmt.Errorf("retained topics or payloads differ: got topics %q, want %q", slices.Sorted(maps.Keys(got)), m.RetainedTopics())
 	}
 	if len(got) > 0 && !s.MayRetain() {
-		return errors.New("MayRetain is false")
+		return errors.New("MayHaveRetained is false")
 	}
 	return nil
 }
 
-// Do does the step to the model as well, once the store has answered without error.
+// Do applies a step to the model, and reports whether it appends a message. Call it once the store
+// has completed the step without an error.
 func (m *Model) Do(s Step, now time.Time) (appended bool) {
 	if s.Change != nil {
 		m.Apply(s.Change, now.UnixMilli())
@@ -323,7 +332,7 @@ func (m *Model) Do(s Step, now time.Time) (appended bool) {
 }
 
 func testRandom(f *fixture) {
-	_, changelog := f.raw.(noteKeeper)
+	_, changelog := f.raw.(noteStore)
 	for seed := range uint64(2) {
 		rng := rand.New(rand.NewPCG(seed, 7))
 		script := Script{Rng: rng, Now: f.clock.Now, NoRetained: f.backend.NoRetained, Changelog: changelog, Shared: f.backend.Shared}
@@ -347,7 +356,7 @@ func testRandom(f *fixture) {
 			if i%4 != 0 {
 				continue
 			}
-			f.agree(fmt.Sprintf("seed %d, after step %d", seed, i), func() error { return f.compare(m) })
+			f.expectConsistent(fmt.Sprintf("seed %d, after step %d", seed, i), func() error { return f.compare(m) })
 		}
 		f.removeAll(m)
 		if s, g := f.store.CountSessions(), f.groups(); s != 0 || g != nil {
@@ -367,13 +376,13 @@ func (f *fixture) detachAll(m *Model) {
 	}
 }
 
-// removeAll ends what the model has.
+// removeAll deletes everything in the model from the store.
 func (f *fixture) removeAll(m *Model) {
 	f.Helper()
 	for _, client := range m.Clients() {
 		f.change(store.Change{Kind: store.Remove, Client: client})
 	}
-	for _, w := range m.owed {
+	for _, w := range m.detachedWills {
 		f.append(store.Message{Client: w.client, Will: true, WillID: w.id, Withdrawn: true})
 	}
 	for _, q := range m.Notes() {
@@ -403,6 +412,6 @@ func testCrash(f *fixture) {
 			kept = append(kept, m)
 		}
 		f.crash()
-		f.same(fmt.Sprint("round ", round), f.readAll(everything(), 100_000, len(kept)), kept)
+		f.expectMessages(fmt.Sprint("round ", round), f.readAll(everything(), 100_000, len(kept)), kept)
 	}
 }

@@ -14,7 +14,7 @@ func everything() *store.Query {
 	return &store.Query{Filters: []string{"#"}, Match: func(string) bool { return true }}
 }
 
-// query asks for the topics that filters match.
+// query returns a query for the topics that match any of the filters.
 func query(filters ...string) *store.Query {
 	return &store.Query{Filters: filters, Match: func(topic string) bool {
 		for _, filter := range filters {
@@ -26,12 +26,13 @@ func query(filters ...string) *store.Query {
 	}}
 }
 
-// filterMatches is the plain rule of MQTT, without the exception for topics that begin with $.
+// filterMatches implements MQTT topic matching, without the special case for topics that begin with
+// $.
 func filterMatches(filter, topic string) bool {
 	fs, ts := strings.Split(filter, "/"), strings.Split(topic, "/")
 	for i, l := range fs {
 		if l == "#" {
-			return true // also what stands one level above [MQTT-4.7.1-2]
+			return true // "#" also matches the parent level [MQTT-4.7.1-2]
 		}
 		if i >= len(ts) || l != "+" && l != ts[i] {
 			return false
@@ -40,11 +41,11 @@ func filterMatches(filter, topic string) bool {
 	return len(fs) == len(ts)
 }
 
-// readAll reads every queue from where the case began to its end, where there are to be n records.
+// readAll reads every queue from the start of the test case to its end, and expects n records.
 func (f *fixture) readAll(q *store.Query, maxBytes, n int) []store.Record {
 	f.Helper()
 	var all []store.Record
-	f.agree(fmt.Sprintf("read %q in steps of %d bytes", q.Filters, maxBytes), func() error {
+	f.expectConsistent(fmt.Sprintf("read %q in steps of %d bytes", q.Filters, maxBytes), func() error {
 		if all = f.readOnce(q, maxBytes); len(all) != n {
 			return fmt.Errorf("%d records, want %d", len(all), n)
 		}
@@ -53,7 +54,7 @@ func (f *fixture) readAll(q *store.Query, maxBytes, n int) []store.Record {
 	return all
 }
 
-// readOnce is readAll of whatever there is.
+// readOnce is like readAll, but returns whichever records exist right now.
 func (f *fixture) readOnce(q *store.Query, maxBytes int) []store.Record {
 	f.Helper()
 	var all []store.Record
@@ -75,11 +76,11 @@ func (f *fixture) readOnce(q *store.Query, maxBytes int) []store.Record {
 	return all
 }
 
-// checkStep checks what one Read has returned.
+// checkStep checks the offsets that one Read returned.
 func (f *fixture) checkStep(from store.Position, next int64, recs []store.Record) {
 	f.Helper()
 	if next < from.Offset || len(recs) > 0 && next == from.Offset {
-		f.Fatalf("read from %v goes on at %d after %d records", from, next, len(recs))
+		f.Fatalf("read from %v returned next %d with %d records", from, next, len(recs))
 	}
 	at := from.Offset
 	for i := range recs {
@@ -98,7 +99,7 @@ func testReadFilters(f *fixture) {
 	for i := range all {
 		all[i] = store.Message{Topic: randomTopic(rng), QoS: 1, Payload: []byte(fmt.Sprint(i))}
 		if i/500%2 == 0 {
-			all[i].Topic = "quiet/" + all[i].Topic // so that whole ranges hold nothing of interest
+			all[i].Topic = "quiet/" + all[i].Topic // so that long ranges contain no matches
 		}
 		f.store.Append(&all[i], answers, 0)
 	}
@@ -132,32 +133,32 @@ func testReadFilters(f *fixture) {
 					want = append(want, m)
 				}
 			}
-			f.same(fmt.Sprintf("filters %q", filters), f.readAll(q, 10_000, len(want)), want)
+			f.expectMessages(fmt.Sprintf("filters %q", filters), f.readAll(q, 10_000, len(want)), want)
 		}
 	}
 	check()
-	f.reopen() // not from memory
+	f.reopen() // force reads from the disk
 	check()
 }
 
 func testReadSteps(f *fixture) {
 	const n = 200
-	var places []store.Position
+	var positions []store.Position
 	for i := range n {
-		places = append(places, f.append(store.Message{Topic: "t", QoS: 1, Payload: fmt.Appendf(nil, "%0100d", i)}))
+		positions = append(positions, f.append(store.Message{Topic: "t", QoS: 1, Payload: fmt.Appendf(nil, "%0100d", i)}))
 	}
 	for range 2 {
-		f.agree("Next", func() error { return f.above(places[n-1]) })
-		first := places[0]
+		f.expectConsistent("Next", func() error { return f.checkNextAbove(positions[n-1]) })
+		first := positions[0]
 		recs, _, _, err := f.store.Read(first, everything(), 1)
 		if err != nil || len(recs) != 1 {
 			f.Errorf("asked for one byte: %d records, error %v; want one record", len(recs), err)
 		}
 		recs, _, _, err = f.store.Read(first, everything(), 2000)
 		if err != nil || len(recs) < 2 || len(recs) > 40 {
-			f.Errorf("asked for 2,000 bytes: %d records of 100, error %v", len(recs), err)
+			f.Errorf("asked for 2,000 bytes: %d records of 100 bytes, error %v", len(recs), err)
 		}
-		middle := places[n/2]
+		middle := positions[n/2]
 		if recs, _, _, err = f.store.Read(middle, everything(), 1); err != nil || len(recs) != 1 || recs[0].Position != middle {
 			f.Errorf("read from %v: %v, error %v", middle, recs, err)
 		}
@@ -171,10 +172,10 @@ func testReadSteps(f *fixture) {
 	}
 }
 
-// above says whether Next is above p.
-func (f *fixture) above(p store.Position) error {
+// checkNextAbove returns an error unless Next is above p.
+func (f *fixture) checkNextAbove(p store.Position) error {
 	if next := f.store.Next(p.Queue); next <= p.Offset {
-		return fmt.Errorf("it is %d, not above %v", next, p)
+		return fmt.Errorf("Next is %d, want above %v", next, p)
 	}
 	return nil
 }
@@ -198,11 +199,11 @@ func testReadTail(f *fixture) {
 		}
 		f.checkStep(from, next, recs)
 		if next == from.Offset && next < limit {
-			f.Fatalf("read from %v stays there, below Next %d", from, limit)
+			f.Fatalf("read from %v made no progress, although Next is %d", from, limit)
 		}
 		for i := range recs {
 			if string(recs[i].Payload) != fmt.Sprint(got) {
-				f.Fatalf("message %s where %d was next", recs[i].Payload, got)
+				f.Fatalf("got message %s, want %d", recs[i].Payload, got)
 			}
 			got++
 		}
@@ -223,7 +224,7 @@ func testGet(f *fixture) {
 		f.reopen()
 	}
 	if _, err := f.store.Get(store.Position{Queue: at.Queue, Offset: at.Offset + 1_000_000}); err == nil {
-		f.Errorf("get of what was never written succeeded")
+		f.Errorf("Get succeeded for an offset that was never written")
 	}
 }
 
@@ -238,7 +239,7 @@ func testClose(f *fixture) {
 	got := answers.wait(f.T, n)
 	for i := range got {
 		if got[i].err != nil {
-			f.Fatalf("append %d, taken before Close: %v", i, got[i].err)
+			f.Fatalf("append %d, issued before Close: %v", i, got[i].err)
 		}
 	}
 	if err := s.Close(); err != nil {
@@ -248,7 +249,7 @@ func testClose(f *fixture) {
 	for qos := range byte(3) {
 		s.Append(&store.Message{Topic: "t", QoS: qos}, w, 0)
 		if _, err := w.wait(f.T); !errors.Is(err, store.ErrClosed) {
-			f.Errorf("append of QoS %d after Close: %v, want ErrClosed", qos, err)
+			f.Errorf("QoS %d append after Close: %v, want ErrClosed", qos, err)
 		}
 	}
 	s.Change(&store.Change{Kind: store.Connect, Client: "c"}, w, 0)

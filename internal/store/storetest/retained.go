@@ -11,14 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// retained returns all retained messages that filter matches, read in small steps.
+// retained returns all retained messages that match filter. It reads them in small pages.
 func (f *fixture) retained(filter string) []store.Record {
 	f.Helper()
 	var all []store.Record
 	for after := ""; ; {
 		recs, next, err := f.store.FindRetained(filter, after, f.end(), 200)
 		if err != nil {
-			f.Fatalf("retained messages of %q: %v", filter, err)
+			f.Fatalf("find retained messages for %q: %v", filter, err)
 		}
 		all = append(all, recs...)
 		if after = next; next == "" {
@@ -33,11 +33,11 @@ func (f *fixture) expectRetained(step string, want ...string) {
 	for _, rec := range f.retained("#") {
 		got = append(got, fmt.Sprintf("%s=%s", rec.Topic, rec.Payload))
 		if !rec.Retain {
-			f.Errorf("%s: %s does not say that it is retained", step, rec.Topic)
+			f.Errorf("%s: the record for %s does not have Retain set", step, rec.Topic)
 		}
 	}
 	if slices.Sort(got); !slices.Equal(got, want) {
-		f.Errorf("%s: retained are %q, want %q", step, got, want)
+		f.Errorf("%s: retained messages are %q, want %q", step, got, want)
 	}
 }
 
@@ -46,7 +46,7 @@ func testRetained(f *fixture) {
 		return
 	}
 	if f.store.MayRetain() {
-		f.Error("MayRetain is true in an empty store")
+		f.Error("MayHaveRetained is true in an empty store")
 	}
 	message := func(name, payload string) store.Message {
 		return store.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true, Origin: 7, Forward: []byte{1, 1}}
@@ -60,30 +60,30 @@ func testRetained(f *fixture) {
 		f.Errorf("got %+v, want %+v", got, want)
 	}
 	got, err := f.store.Get(at)
-	got.Order = store.Order{} // the store's affair
+	got.Order = store.Order{} // depends on the implementation
 	if err != nil || !reflect.DeepEqual(got, want) {
 		f.Errorf("Get: %+v, %v, want %+v", got, err, want)
 	}
 	f.append(message("a/b", "3"))
 	f.expectRetained("another", "a/b=3", "a=2")
 	f.reopen()
-	f.expectRetained("another, and open again", "a/b=3", "a=2")
+	f.expectRetained("replaced, then reopened", "a/b=3", "a=2")
 	f.append(message("a", ""))
 	f.append(message("nothing", ""))
-	f.expectRetained("an empty one", "a/b=3")
+	f.expectRetained("deleted", "a/b=3")
 	if f.crash() {
-		f.expectRetained("an empty one, and a crash", "a/b=3")
+		f.expectRetained("deleted, then crashed", "a/b=3")
 	}
 	if !f.store.MayRetain() {
-		f.Error("MayRetain is false")
+		f.Error("MayHaveRetained is false")
 	}
 	f.append(store.Message{Topic: "short", Payload: []byte("x"), QoS: 2, Retain: true, Expires: f.millis() + 1000})
-	f.expectRetained("one that expires", "a/b=3", "short=x")
+	f.expectRetained("before the expiry", "a/b=3", "short=x")
 	f.clock.Advance(2 * time.Second)
-	f.expectRetained("it has expired", "a/b=3")
+	f.expectRetained("after the expiry", "a/b=3")
 }
 
-// testRetainedFilters compares every answer with what a walk through all topics finds.
+// testRetainedFilters compares FindRetained with a brute-force match against all topics.
 func testRetainedFilters(f *fixture) {
 	if f.backend.NoRetained {
 		return
@@ -142,7 +142,7 @@ func testRetainedQoS0(f *fixture) {
 		f.store.Append(&store.Message{Topic: "t", Payload: payload, Retain: true}, nil, 0)
 		at := f.sink.records(f.T, i+1)[i].Position
 		if got := f.retained("t"); len(got) != 1 || string(got[0].Payload) != string(payload) || got[0].QoS != 0 || got[0].Position != at {
-			f.Fatalf("after %d was handed over at %v %v is retained", i, at, got)
+			f.Fatalf("after message %d was delivered at %v, the retained messages are %v", i, at, got)
 		}
 	}
 	if !f.backend.Later {
@@ -159,7 +159,7 @@ func testWills(f *fixture) {
 	due := func(step string, after time.Duration, want ...string) {
 		f.Helper()
 		if got, err := willsOf(f.store, f.clock.Now().Add(after)); err != nil || !slices.Equal(got, want) {
-			f.Errorf("%s: the wills of %q are to be published in %v (%v), want %q", step, got, after, err, want)
+			f.Errorf("%s: the wills of %q are due in %v (error %v), want %q", step, got, after, err, want)
 		}
 	}
 	has := func(step, client string, want *store.Will) {
@@ -178,7 +178,7 @@ func testWills(f *fixture) {
 	has("connected", "a", will)
 	due("connected", time.Hour)
 	connect("b", nil)
-	has("connected without one", "b", nil)
+	has("connected without a will", "b", nil)
 
 	f.change(store.Change{Kind: store.Detach, Client: "a", Expiry: 60, ExpiresAt: f.millis() + 60_000, WillAt: f.millis() + 10_000})
 	due("detached", 9*time.Second)
@@ -187,7 +187,7 @@ func testWills(f *fixture) {
 	if !f.backend.NoRetained {
 		f.expectRetained("published", "w=gone")
 	}
-	f.agree("published", func() error {
+	f.expectConsistent("published", func() error {
 		if s := f.load("a"); s == nil || s.Will != nil {
 			return fmt.Errorf("the session is %+v, want no will", s)
 		}
@@ -199,34 +199,38 @@ func testWills(f *fixture) {
 	due("detached with DISCONNECT", time.Hour)
 
 	if f.backend.Shared {
-		return // when the others find out is the log's time
+		// In a shared store, the log's time decides when other nodes notice a lost connection.
+		return
 	}
 	connect("a", will)
 	connect("b", &store.Will{Topic: "w", Delay: 1000})
 	connect("c", &store.Will{Topic: "w"})
 	f.change(store.Change{Kind: store.WillDone, Client: "c"})
-	f.reopen() // as after a crash: nobody said how the connections ended
-	due("left connected", 9*time.Second)
-	due("left connected", 10*time.Second, "a")
-	due("left connected", 60*time.Second, "a", "b") // with the session at the latest
+	f.reopen() // as after a crash, no Detach was written for these connections
+	due("connection lost", 9*time.Second)
+	due("connection lost", 10*time.Second, "a")
+	// A will is due no later than the session's expiry.
+	due("connection lost", 60*time.Second, "a", "b")
 	f.change(store.Change{Kind: store.Remove, Client: "a"})
 	connect("b", will)
 	due("removed and connected", time.Hour)
 }
 
-// testOwedWills: a will is published once, whatever became of its session, and when it is owed no more it is not.
-func testOwedWills(f *fixture) {
+// testDetachedWills checks that a will is published exactly once, regardless of what happened to
+// its session, and that a discarded will is not published.
+func testDetachedWills(f *fixture) {
 	if f.backend.Shared {
-		return // package changelog has the rules, and a simulation of them
+		// Package changelog defines the rules for a shared store and tests them in a simulation.
+		return
 	}
 	connect := func(id uint64, qos byte, at int64) {
 		f.Helper()
 		f.change(store.Change{Kind: store.Connect, Client: "c", Expiry: 60, WillAt: at, Will: &store.Will{ID: id, Topic: "w", QoS: qos}})
 	}
-	owed := func(step string, want ...string) {
+	expectPending := func(step string, want ...string) {
 		f.Helper()
 		if got, err := willsOf(f.store, f.clock.Now()); err != nil || !slices.Equal(got, want) {
-			f.Errorf("%s: the wills of %q are owed (%v), want %q", step, got, err, want)
+			f.Errorf("%s: the wills of %q are pending (error %v), want %q", step, got, err, want)
 		}
 	}
 	publish := func(id uint64, qos byte, withdrawn bool) {
@@ -236,21 +240,21 @@ func testOwedWills(f *fixture) {
 	connect(1, 0, 0)
 	connect(2, 1, store.AtOnce)
 	connect(3, 2, store.AtOnce)
-	connect(4, 1, 0) // the third is not owed: its client was back in time
-	owed("replaced", "c", "c")
+	connect(4, 1, 0) // discards will 3, because its client reconnected in time
+	expectPending("replaced", "c", "c")
 	publish(3, 2, false)
 	f.reopen()
 	f.change(store.Change{Kind: store.Remove, Client: "c", WillAt: store.AtOnce})
-	owed("removed", "c", "c", "c")
+	expectPending("removed", "c", "c", "c")
 	for range 2 {
 		publish(1, 0, false)
 		publish(2, 1, false)
 		publish(4, 1, true)
-		owed("published")
+		expectPending("published")
 	}
 	f.reopen()
-	owed("opened again")
-	f.agree("the log has the will of QoS 1 once", func() error {
+	expectPending("reopened")
+	f.expectConsistent("the log contains the QoS 1 will exactly once", func() error {
 		var got []byte
 		for _, r := range f.readOnce(everything(), 1000) {
 			if r.QoS > 0 {

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// at is a place in queue 0.
+// at returns a position in queue 0.
 func at(offset int64) store.Position { return store.Position{Offset: offset} }
 
 func atAll(offset int64) []store.Position { return []store.Position{at(offset)} }
@@ -39,11 +39,11 @@ func (f *fixture) expect(step string, want store.Session) {
 func (f *fixture) expectNone(step, client string) {
 	f.Helper()
 	if got := f.load(client); got != nil {
-		f.Errorf("%s: there is a session %+v", step, *got)
+		f.Errorf("%s: unexpected session %+v", step, *got)
 	}
 }
 
-// millis is the clock's time, in Unix milliseconds.
+// millis returns the test clock's time in Unix milliseconds.
 func (f *fixture) millis() int64 { return f.clock.Now().UnixMilli() }
 
 func testChanges(f *fixture) {
@@ -78,7 +78,7 @@ func testChanges(f *fixture) {
 	want.Cursor, want.Follows, want.Inflight = atAll(41), false, []store.Inflight{inflight(5, 1, 40)}
 	f.expect("progress again", want)
 
-	f.exactlyOnce(&want)
+	f.exerciseOutgoingQoS2(&want)
 
 	f.change(store.Change{
 		Kind: store.Detach, Client: "c", Expiry: 90, ExpiresAt: f.millis() + 90_000,
@@ -89,7 +89,7 @@ func testChanges(f *fixture) {
 	want.Inflight[1] = inflight(6, 1, 48)
 	f.expect("detach", want)
 	f.reopen()
-	f.expect("detach, and open again", want)
+	f.expect("detach, then reopen", want)
 
 	f.clock.Advance(time.Second)
 	f.change(store.Change{Kind: store.Connect, Client: "c", Principal: "other", Expiry: 0xFFFFFFFF})
@@ -106,31 +106,32 @@ func testChanges(f *fixture) {
 	}
 }
 
-// exactlyOnce walks through outgoing QoS 2; it leaves want with the released id 7 and the sent id 3 beside what it had.
-func (f *fixture) exactlyOnce(want *store.Session) {
+// exerciseOutgoingQoS2 tests the changes for outgoing QoS 2 messages. It leaves two more messages
+// in flight in want: packet ID 7, which is released, and packet ID 3, which is not.
+func (f *fixture) exerciseOutgoingQoS2(want *store.Session) {
 	f.Helper()
-	lazy := want.Inflight
+	qos1 := want.Inflight
 	for _, in := range []store.Inflight{inflight(8, 2, 45), inflight(7, 2, 44), inflight(3, 2, 46)} {
 		f.change(store.Change{Kind: store.Send2, Client: "c", Inflight: []store.Inflight{in}})
 	}
-	want.Inflight = slices.Concat(lazy, []store.Inflight{inflight(8, 2, 45), inflight(7, 2, 44), inflight(3, 2, 46)})
+	want.Inflight = slices.Concat(qos1, []store.Inflight{inflight(8, 2, 45), inflight(7, 2, 44), inflight(3, 2, 46)})
 	want.Sent2 = atAll(46)
 	f.expect("send2", *want)
 	f.change(store.Change{Kind: store.Pubrec, Client: "c", Inflight: []store.Inflight{{PacketID: 7}}})
 	f.change(store.Change{Kind: store.Pubrec, Client: "c", Inflight: []store.Inflight{{PacketID: 8}}})
 	released := []store.Inflight{inflight(7, 2, 44), inflight(8, 2, 45)}
 	released[0].Released, released[1].Released = true, true
-	want.Inflight = slices.Concat(released, lazy, []store.Inflight{inflight(3, 2, 46)})
+	want.Inflight = slices.Concat(released, qos1, []store.Inflight{inflight(3, 2, 46)})
 	f.expect("pubrec", *want)
 	f.change(store.Change{Kind: store.Pubrec, Client: "c", Inflight: []store.Inflight{{PacketID: 99}}})
-	f.expect("pubrec of what was not sent", *want)
+	f.expect("pubrec for a message that was not sent", *want)
 	f.change(store.Change{Kind: store.Done2, Client: "c", Inflight: []store.Inflight{{PacketID: 8}}})
-	want.Inflight = slices.Concat(released[:1], lazy, []store.Inflight{inflight(3, 2, 46)})
+	want.Inflight = slices.Concat(released[:1], qos1, []store.Inflight{inflight(3, 2, 46)})
 	f.expect("done2", *want)
 }
 
-// opened is the place that the first thing written after the last open has or exceeds, as Load reports it; nil when that
-// is the store's own business.
+// opened returns the end of the log at the last open, as Load reports it in SentUpTo. It returns
+// nil for a store with many queues, where that value depends on the implementation.
 func (f *fixture) opened() []store.Position {
 	f.Helper()
 	if f.backend.ManyQueues {
@@ -150,7 +151,7 @@ func (f *fixture) opened() []store.Position {
 	return s.SentUpTo
 }
 
-func testGone(f *fixture) {
+func testMissingSession(f *fixture) {
 	for _, kind := range []store.ChangeKind{
 		store.Detach, store.Remove, store.Subscribe, store.Unsubscribe, store.Release, store.Send2, store.Pubrec,
 		store.Done2, store.Progress, store.GroupProgress, store.Receive, store.Receipted, store.Refused,
@@ -160,12 +161,12 @@ func testGone(f *fixture) {
 			Subscription: store.Subscription{Filter: "$share/g/a"}, Inflight: []store.Inflight{inflight(1, 2, 2)},
 			Receipt: store.Receipt{PacketID: 1, Key: "key"},
 		})
-		f.expectNone("a change of a session that does not exist", "nobody")
+		f.expectNone("a change for a session that does not exist", "nobody")
 	}
 	f.append(store.Message{Topic: "t", QoS: 2, Client: "nobody", PacketID: 3})
-	f.expectNone("a message of a session that does not exist", "nobody")
+	f.expectNone("a message from a session that does not exist", "nobody")
 	if g := f.groups(); g != nil {
-		f.Errorf("there are groups %+v", g)
+		f.Errorf("unexpected groups %+v", g)
 	}
 	if ids, err := f.store.Expired(f.clock.Now().Add(time.Hour), 10); err != nil || len(ids) != 0 {
 		f.Errorf("expired: %v, %v", ids, err)
@@ -174,7 +175,7 @@ func testGone(f *fixture) {
 		f.Errorf("CountSessions is %d, want 0", f.store.CountSessions())
 	}
 	f.change(store.Change{Kind: store.Connect, Client: "nobody"})
-	f.expect("connect after all that", store.Session{Client: "nobody", Connected: true, Created: f.millis(), SentUpTo: f.opened()})
+	f.expect("connect after the ignored changes", store.Session{Client: "nobody", Connected: true, Created: f.millis(), SentUpTo: f.opened()})
 }
 
 func testReceived(f *fixture) {
@@ -182,9 +183,9 @@ func testReceived(f *fixture) {
 	want := store.Session{Client: "c", Expiry: 10, Connected: true, Created: f.millis(), SentUpTo: f.opened()}
 	for _, id := range []uint16{1, 65535, 1, 300} {
 		f.append(store.Message{Topic: "t", QoS: 2, Client: "c", PacketID: id})
-		f.agree("the packet id of a message that was answered", func() error {
+		f.expectConsistent("the packet ID of an acknowledged message", func() error {
 			if s := f.load("c"); !slices.Contains(s.Received, id) {
-				return fmt.Errorf("id %d is not in %v", id, s.Received)
+				return fmt.Errorf("packet ID %d is not in %v", id, s.Received)
 			}
 			return nil
 		})
@@ -198,7 +199,7 @@ func testReceived(f *fixture) {
 	if f.crash() {
 		got := f.load("c")
 		if got == nil || !slices.Equal(got.Received, want.Received) {
-			f.Errorf("after a crash: %+v, want ids %v", got, want.Received)
+			f.Errorf("after a crash: %+v, want packet IDs %v", got, want.Received)
 		}
 	}
 }
@@ -215,7 +216,7 @@ func testCheckpoint(f *fixture) {
 			f.Errorf("%s: session %s is %+v; want cursor %d, follows %v", step, id, s, want, follows)
 		}
 	}
-	reaches := func(step, id string, want int64, follows bool) {
+	awaitCursor := func(step, id string, want int64, follows bool) {
 		f.Helper()
 		if f.backend.Shared {
 			poll(f.T, step, func() error {
@@ -234,44 +235,45 @@ func testCheckpoint(f *fixture) {
 	progress("ahead", true, 90)
 	f.change(store.Change{Kind: store.Detach, Client: "left", Cursor: atAll(12), Expiry: 1000, ExpiresAt: f.millis() + 1_000_000})
 	f.change(store.Change{Kind: store.Checkpoint, Cursor: atAll(50)})
-	reaches("checkpoint", "follows", 50, true)
+	awaitCursor("checkpoint", "follows", 50, true)
 	connect("late")
 	progress("late", true, 20)
 	follow := true
 	check := func(step string) {
 		f.Helper()
-		reaches(step, "follows", 50, follow)
+		awaitCursor(step, "follows", 50, follow)
 		cursor(step, "stays", 10, false)
 		cursor(step, "left", 12, false)
 		cursor(step, "ahead", 90, follow)
-		cursor(step, "late", 20, follow) // the checkpoint came before it followed
+		cursor(step, "late", 20, follow) // the checkpoint predates its Progress change
 		if s := f.load("follows"); len(s.Inflight) != 1 {
-			f.Errorf("%s: a checkpoint changed what is in flight: %+v", step, s.Inflight)
+			f.Errorf("%s: a checkpoint changed the in-flight messages: %+v", step, s.Inflight)
 		}
 	}
 	check("checkpoint")
 	if !f.crash() {
 		f.reopen()
 	}
-	follow = !f.backend.Shared // there the others settle at once what a node leaves
+	// In a shared store, the other nodes immediately finalize the sessions of a stopped node.
+	follow = !f.backend.Shared
 	check("the process died")
-	// Another process's checkpoints say nothing about sessions that have not connected to it, nor about what one that
-	// has connected did before.
+	// The checkpoints of a new run do not apply to sessions that have not connected to it, nor to a
+	// reconnected session until it reports progress.
 	f.change(store.Change{Kind: store.Checkpoint, Cursor: atAll(200)})
-	check("a later checkpoint of another process")
+	check("a checkpoint of a later run")
 	connect("follows", "ahead")
 	cursor("connect", "follows", 50, false)
 	f.change(store.Change{Kind: store.Checkpoint, Cursor: atAll(300)})
-	cursor("a checkpoint before it follows again", "follows", 50, false)
-	cursor("a checkpoint before it follows again", "ahead", 90, false)
+	cursor("a checkpoint before the session follows again", "follows", 50, false)
+	cursor("a checkpoint before the session follows again", "ahead", 90, false)
 	progress("follows", true, 60)
 	f.change(store.Change{Kind: store.Checkpoint, Cursor: atAll(400)})
-	reaches("it follows again", "follows", 400, true)
+	awaitCursor("the session follows again", "follows", 400, true)
 	connect("follows")
 	cursor("taken over without detach", "follows", 400, false)
 }
 
-// connect has this process own clients.
+// connect makes this node the owner of the given client IDs.
 func (f *fixture) connect(expiry uint32, ids ...string) {
 	f.Helper()
 	for _, id := range ids {
@@ -281,7 +283,7 @@ func (f *fixture) connect(expiry uint32, ids ...string) {
 	}
 }
 
-func testLeftConnected(f *fixture) {
+func testConnectedDuringCrash(f *fixture) {
 	if f.backend.Crash == nil {
 		return
 	}
@@ -297,7 +299,7 @@ func testLeftConnected(f *fixture) {
 	for id, due := range map[string]int64{"ten": restart + 10_000, "zero": restart, "never": 0, "back": restart + 10_000} {
 		s := f.load(id)
 		if !s.Connected || s.ExpiresAt != due {
-			f.Errorf("%s: connected %v, due %d, want true and %d", id, s.Connected, s.ExpiresAt, due)
+			f.Errorf("%s: connected %v, expires at %d, want true and %d", id, s.Connected, s.ExpiresAt, due)
 		}
 		if f.backend.ManyQueues {
 			continue
@@ -311,14 +313,15 @@ func testLeftConnected(f *fixture) {
 	}
 	f.change(store.Change{Kind: store.Connect, Client: "back", Expiry: 10})
 	if s := f.load("back"); s.ExpiresAt != 0 {
-		f.Errorf("a session that is back is due at %d", s.ExpiresAt)
+		f.Errorf("a reconnected session expires at %d", s.ExpiresAt)
 	}
 	f.expired(restart, "detached", "zero")
 	f.expired(restart+9_999, "detached", "zero")
 	f.expired(restart+10_000, "detached", "ten", "zero")
 }
 
-// expired compares what is due at now (Unix milliseconds) with want, in any order.
+// expired checks that the sessions that have expired at now, in Unix milliseconds, are want, in any
+// order.
 func (f *fixture) expired(now int64, want ...string) {
 	f.Helper()
 	got, err := f.store.Expired(time.UnixMilli(now), 1000)
@@ -339,7 +342,7 @@ func testExpired(f *fixture) {
 	f.expired(now+1000, "a")
 	f.expired(now+100_000, "a", "b", "c")
 	if got, err := f.store.Expired(time.UnixMilli(now+100_000), 2); err != nil || !slices.Equal(got, []string{"a", "b"}) {
-		f.Errorf("two of three: %v, %v; want those longest due", got, err)
+		f.Errorf("limit of 2: %v, %v; want the two that expired first", got, err)
 	}
 	f.change(store.Change{Kind: store.Connect, Client: "a", Expiry: 100})
 	f.change(store.Change{Kind: store.Remove, Client: "b"})
@@ -363,7 +366,7 @@ func testNames(f *fixture) {
 		s := f.load(name)
 		if s == nil || s.Client != name || s.Principal != name || s.Expiry != uint32(i) || len(s.Subscriptions) != 1 ||
 			s.Subscriptions[0].Filter != "f"+name[:min(len(name), 65534)] || !slices.Equal(s.Received, []uint16{uint16(i + 1)}) {
-			f.Errorf("session %d of %d bytes differs", i, len(name))
+			f.Errorf("session %d, whose client ID has %d bytes, differs", i, len(name))
 		}
 	}
 	for i, name := range names {
@@ -375,11 +378,11 @@ func testNames(f *fixture) {
 	w := newWaiter()
 	f.store.Change(&store.Change{Kind: store.Connect, Client: strings.Repeat("x", 65536)}, w, 0)
 	if _, err := w.wait(f.T); !errors.Is(err, store.ErrTooLarge) {
-		f.Errorf("a client id of 65,536 bytes: %v, want ErrTooLarge", err)
+		f.Errorf("a client ID of 65,536 bytes: %v, want ErrTooLarge", err)
 	}
 }
 
-// visible loads a session on the goroutine that tells it that its change is done.
+// visible is a store.Completion that loads the changed session from within the callback.
 type visible struct {
 	f    *fixture
 	done chan bool
@@ -402,10 +405,10 @@ func testVisible(f *fixture) {
 		select {
 		case ok := <-v.done:
 			if !ok {
-				f.Fatal("a session was not there when its Connect was answered")
+				f.Fatal("a session was not visible when its Connect change completed")
 			}
-		case <-time.After(patience):
-			f.Fatal("a change was never answered")
+		case <-time.After(timeout):
+			f.Fatal("a change never completed")
 		}
 	}
 }

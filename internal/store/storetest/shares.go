@@ -6,7 +6,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// wasNotifiedOf reports whether the store has told of a change of this group.
+// wasNotifiedOf reports whether the store has called Events.GroupChanged for the group.
 func (f *fixture) wasNotifiedOf(group string) bool {
 	for {
 		select {
@@ -20,13 +20,14 @@ func (f *fixture) wasNotifiedOf(group string) bool {
 	}
 }
 
-// sharing is a process's part in a group, reported and looked up.
+// sharing tracks this node's state in a group, for reporting it and reading it back.
 type sharing struct {
 	f    *fixture
 	next store.ShareReport
 }
 
-// report makes the next report and waits until it counts; change is for it alone.
+// report sends the next report and waits until it has been applied. change modifies only this
+// report.
 func (s *sharing) report(change func(*store.ShareReport)) {
 	s.f.Helper()
 	r := s.next
@@ -34,7 +35,7 @@ func (s *sharing) report(change func(*store.ShareReport)) {
 	w := newWaiter()
 	s.f.store.Report(&r, w, 0)
 	if _, err := w.wait(s.f.T); err != nil {
-		s.f.Fatalf("report of %s: %v", r.Filter, err)
+		s.f.Fatalf("report for %s: %v", r.Filter, err)
 	}
 }
 
@@ -47,12 +48,12 @@ func (s *sharing) part() *store.Share {
 	return sh
 }
 
-// know has the next report be made in the knowledge of sh.
-func (s *sharing) know(sh *store.Share) {
+// observe bases the next report on sh.
+func (s *sharing) observe(sh *store.Share) {
 	s.next.Born, s.next.Seen, s.next.Units = sh.Born, sh.Version, sh.Mine
 }
 
-// testShares: a group of a store that several processes share, of which one is there.
+// testShares tests a group in a clustered store, with a single node.
 func testShares(f *fixture) {
 	const filter = "$share/g/shares/#"
 	if shared := f.store.Clustered(); shared != f.backend.Shared {
@@ -62,20 +63,20 @@ func testShares(f *fixture) {
 		return
 	}
 	if sh, err := f.store.Share(filter, 0); err != nil || sh != nil {
-		f.Fatalf("before it begins: %+v, %v", sh, err)
+		f.Fatalf("before the group exists: %+v, %v", sh, err)
 	}
 	s := &sharing{f: f, next: store.ShareReport{Filter: filter, Start: atAll(40), Since: 1040, Members: 2}}
 	s.report(func(*store.ShareReport) {})
 	sh := s.part()
 	if sh.Take != store.AllUnits || sh.Mine != 0 || sh.Members != 2 || sh.Since != 1040 || !slices.Equal(sh.Founded, atAll(40)) {
-		f.Fatalf("when it begins: %+v", sh)
+		f.Fatalf("after the group was created: %+v", sh)
 	}
-	s.know(sh)
+	s.observe(sh)
 	s.report(func(r *store.ShareReport) { r.Take = sh.Take })
 	if sh = s.part(); sh.Mine != store.AllUnits || sh.Take|sh.Give != 0 || !slices.Equal(sh.At[3], atAll(40)) {
-		f.Fatalf("when all was taken: %+v", sh)
+		f.Fatalf("after acquiring all units: %+v", sh)
 	}
-	s.know(sh)
+	s.observe(sh)
 	s.next.Cursor, s.next.Outstanding = atAll(60), []store.Position{at(50), at(51)}
 	s.report(func(r *store.ShareReport) {
 		r.Ahead = []store.ShareAhead{{Unit: 4, At: atAll(68)}}
@@ -83,15 +84,15 @@ func testShares(f *fixture) {
 	})
 	sh = s.part()
 	if !slices.Equal(sh.At[3], atAll(60)) || !slices.Equal(sh.At[4], atAll(68)) || !slices.Equal(sh.Redo, []store.Position{at(51)}) {
-		f.Fatalf("progress: %+v", sh)
+		f.Fatalf("after reporting progress: %+v", sh)
 	}
-	s.know(sh)
+	s.observe(sh)
 	s.next.Members = 0
 	s.report(func(r *store.ShareReport) { r.Give, r.Outstanding = r.Units, nil })
 	if sh = s.part(); sh.Mine|sh.Take|sh.Give != 0 || sh.Members != 0 || len(sh.Redo) != 0 {
-		f.Fatalf("when all was given: %+v", sh)
+		f.Fatalf("after releasing all units: %+v", sh)
 	}
 	if !f.wasNotifiedOf(filter) {
-		f.Error("nobody was told")
+		f.Error("GroupChanged was not called")
 	}
 }

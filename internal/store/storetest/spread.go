@@ -7,15 +7,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// testSpread has a producer send each message when the one before has arrived, to the next queue where the store has several. The sink gets the messages in that order, and who reads
-// the queues can put them into it.
+// testSpread sends messages to one topic sequentially, rotating through the queues if the store has
+// several. The sink must receive them in that order, and a reader of the queues must be able to
+// restore it.
 func testSpread(f *fixture) {
 	const topic = "spread"
 	payloads := make([]string, 500)
 	for i := range payloads {
 		payloads[i] = fmt.Sprint(i)
 	}
-	f.append(store.Message{Topic: topic, QoS: 1, Payload: []byte("first")}) // from here on its queues are known
+	// The first message makes the topic's queues known.
+	f.append(store.Message{Topic: topic, QoS: 1, Payload: []byte("first")})
 	if f.backend.Spread != nil {
 		f.backend.Spread(f.T, f.backend.Prefix+"/"+topic, payloads)
 	} else {
@@ -23,12 +25,12 @@ func testSpread(f *fixture) {
 			f.append(store.Message{Topic: topic, QoS: 1, Payload: []byte(p)})
 		}
 	}
-	f.inTurn("sink", f.sink.records(f.T, 1+len(payloads)))
+	f.expectSendOrder("sink", f.sink.records(f.T, 1+len(payloads)))
 	recs := f.readAll(query(topic), 1000, 1+len(payloads))
 	if f.backend.Spread != nil {
 		queues := f.store.Spread(recs[0].Queue)
 		if i := slices.IndexFunc(recs, func(r store.Record) bool { return !slices.Contains(queues, r.Queue) }); i >= 0 {
-			f.Errorf("queue %d has messages of the topic, and is not among %v", recs[i].Queue, queues)
+			f.Errorf("queue %d has messages for the topic, but is not among %v", recs[i].Queue, queues)
 		}
 		slices.SortStableFunc(recs, func(a, b store.Record) int {
 			switch {
@@ -40,15 +42,15 @@ func testSpread(f *fixture) {
 			return 0
 		})
 	}
-	f.inTurn("read", recs)
+	f.expectSendOrder("read", recs)
 }
 
-// inTurn demands that the messages of testSpread are in the order in which they were sent.
-func (f *fixture) inTurn(where string, recs []store.Record) {
+// expectSendOrder checks that the messages of testSpread are in the order in which they were sent.
+func (f *fixture) expectSendOrder(where string, recs []store.Record) {
 	f.Helper()
 	for i, r := range recs[1:] {
 		if string(r.Payload) != fmt.Sprint(i) {
-			f.Fatalf("%s: message %s came when it was the turn of %d", where, r.Payload, i)
+			f.Fatalf("%s: got message %s, want %d", where, r.Payload, i)
 		}
 	}
 }

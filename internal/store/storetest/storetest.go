@@ -1,8 +1,8 @@
-// Package storetest is the suite that every store.Store passes.
+// Package storetest is the conformance suite that every store.Store must pass.
 //
-// A test calls Run with a function that makes an empty Backend; every case gets one of its own. A Backend that can
-// crash is tested for what survives as well. Model says what the sessions' changelog means; implementations use it in
-// tests of their own.
+// A test calls Run with a function that creates an empty Backend, and each case gets its own. If
+// the Backend supports crashes, the suite also tests durability. Model is a reference
+// implementation of the session log, which implementations can use in their own tests.
 package storetest
 
 import (
@@ -13,104 +13,114 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Backend is one store's place: a directory, a cluster, whatever Open finds again what an earlier store left in.
+// Backend is the storage behind a store, such as a directory or a cluster. It keeps its data from
+// one Open to the next.
 type Backend struct {
-	// Open opens the store; at most one is open at a time.
+	// Open opens the store. At most one store is open at a time.
 	Open func() (store.Store, error)
-	// Crash ends the open store as a power loss would: without Close, and only what was durable is found by the next
-	// Open. nil: not supported.
+	// Crash stops the open store as a power loss would, without calling Close. The next Open finds
+	// only durable data. It is nil if the backend does not support crashes.
 	Crash func()
-	// TooLarge is the size of a payload that the store refuses; 0: it has no limit that can be tested.
+	// TooLarge is a payload size that the store refuses, or 0 if it has no limit that can be
+	// tested.
 	TooLarge int
 
-	// The rest tells what a store on a network is free to do. The zero value is a store on one disk.
+	// The remaining fields relax the suite for networked stores. Their zero values describe a store
+	// on a local disk.
 
-	// Prefix is the first level that all topics of the case get; "": none. With one of its own for every case, all cases
-	// may use the same place: what others have written is neither read nor seen.
+	// Prefix, if not empty, is a first-level topic that is prepended to all topics of the case.
+	// With a unique prefix per case, all cases can share the same storage without seeing each
+	// other's messages.
 	Prefix string
-	// ManyQueues: messages are in order by topic only, and are answered so; what was answered may be read, and a will
-	// be gone, a moment later; what Load says in SentUpTo of a connected session is the store's own business.
+	// ManyQueues means that messages are ordered, and complete in order, only within a topic. After
+	// an append has completed, it may take a moment for the message to become readable and for its
+	// will to be removed. SentUpTo of a connected session is not checked.
 	ManyQueues bool
-	// Later: QoS 0 comes through the log.
+	// QoS0ViaLog means that QoS 0 messages are written to the log and delivered from there.
 	Later bool
-	// LongestTopic is how many bytes a topic may have with the properties of the suite's messages, and not more than a hundred levels; 0: as many as in
-	// MQTT.
+	// LongestTopic is the maximum topic length in bytes, given the properties of the suite's
+	// messages. If it is set, topics are also limited to about a hundred levels. 0 means the MQTT
+	// limit.
 	LongestTopic int
-	// NoRetained: the store keeps no retained messages. No message is published with RETAIN.
+	// NoRetained means that the store does not support retained messages, so the suite publishes
+	// none.
 	NoRetained bool
-	// Shared: several processes may share the store. Then the log's time counts for what it says of sessions, not the clock's; a process that closes it while
-	// sessions are connected leaves them to the others; and a checkpoint counts a moment later.
+	// Shared means that several nodes may share the store. Session times then come from the log
+	// instead of the test clock, a node that closes the store leaves its connected sessions to the
+	// other nodes, and a checkpoint takes effect after a short delay.
 	Shared bool
-	// Spread has somebody else send messages to a topic of the open store, one after the other, each to another queue than the one before. nil: the store has one queue.
+	// Spread makes an external producer send messages to a topic of the open store, one at a time,
+	// each to a different queue than the previous one. It is nil if the store has one queue.
 	Spread func(t *testing.T, topic string, payloads []string)
-	// Now is the time that records get; nil: the clock's.
+	// Now returns the timestamp that records get. If it is nil, they use the test clock.
 	Now func() time.Time
 }
 
-// Clock is the time of the stores under test. It moves only when told.
+// Clock is a fake clock for the stores under test. It moves only when Advance is called.
 type Clock struct {
 	mu  sync.Mutex
 	now time.Time // guarded by mu
 }
 
-// NewClock returns a clock that stands at a fixed date.
+// NewClock returns a clock that is set to a fixed date.
 func NewClock() *Clock { return &Clock{now: time.UnixMilli(1_700_000_000_000)} }
 
-// Now is the clock's time.
+// Now returns the clock's time.
 func (c *Clock) Now() time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.now
 }
 
-// Advance moves the clock.
+// Advance moves the clock forward by d.
 func (c *Clock) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.now = c.now.Add(d)
 }
 
-// Run runs the suite. make returns an empty backend whose stores use clock as their time.
+// Run runs the suite. makeBackend returns an empty backend whose stores use clock as their time
+// source.
 func Run(t *testing.T, makeBackend func(t *testing.T, clock *Clock) Backend) {
 	for _, c := range []struct {
 		name string
 		f    func(*fixture)
 	}{
-		{"messages reach the sink and readers as they were published", testMessages},
-		{"a publisher may use its buffers again", testCopies},
-		{"every append is answered once, in order, with the place that the sink sees", testOrder},
-		{"parallel publishers keep their own order", testParallel},
-		{"a topic has one order, whatever queues its messages are in", testSpread},
-		{"QoS 0 is handed over", testQoS0},
-		{"Next is raised before the sink is called", testNext},
-		{"what is watched is handed over", testWatched},
-		{"Watch lies at or below what is appended later", testWatch},
-		{"At lies at or below what was stored from that time on", testAt},
-		{"a message that is too large is refused and nothing else", testTooLarge},
-		{"Read finds what the filters want", testReadFilters},
-		{"Read stops and goes on", testReadSteps},
+		{"messages reach the sink and readers unchanged", testMessages},
+		{"a publisher may reuse its buffers", testCopies},
+		{"every append completes once, in order, with the position that the sink sees", testOrder},
+		{"concurrent publishers each keep their order", testParallel},
+		{"a topic stays ordered across queues", testSpread},
+		{"QoS 0 messages reach the sink", testQoS0},
+		{"Next advances before the sink is called", testNext},
+		{"watched messages reach the sink", testWatched},
+		{"Watch returns a lower bound for later appends", testWatch},
+		{"At returns a lower bound for records stored since that time", testAt},
+		{"an oversized message is refused without affecting others", testTooLarge},
+		{"Read returns the messages that match the filters", testReadFilters},
+		{"Read paginates", testReadSteps},
 		{"Read keeps up with appends", testReadTail},
-		{"Get returns a message by its place", testGet},
-		{"each change does what it says", testChanges},
-		{"changes of a session that is gone do nothing", testGone},
-		{"an incoming QoS 2 message is noted with itself", testReceived},
-		{"a message on its way to where it is stored", testPending},
-		{"a note by queue", testNotes},
-		{"checkpoints move sessions that follow, and no others", testCheckpoint},
-		{"a session that its process left connected", testLeftConnected},
-		{"shared groups begin, progress and end", testGroups},
-		{"what processes have of a shared group", testShares},
-		{"a retained message is the last one of its topic", testRetained},
-		{"retained messages are found by every filter that matches", testRetainedFilters},
-		{"a retained message of QoS 0 is found by who subscribes later", testRetainedQoS0},
-		{"wills are due, done and replaced", testWills},
-		{"a will is published once, whatever became of its session", testOwedWills},
-		{"expired sessions are listed, the longest due first", testExpired},
-		{"names of any length and content", testNames},
-		{"random changes mean what the model says", testRandom},
-		{"a change is visible before it is answered", testVisible},
-		{"Close waits, is idempotent, and everything after it is refused", testClose},
-		{"what was acknowledged survives crashes", testCrash},
+		{"Get returns a message by its position", testGet},
+		{"each kind of change has its documented effect", testChanges},
+		{"changes to a missing session are ignored", testMissingSession},
+		{"an incoming QoS 2 message is stored with its packet ID", testReceived},
+		{"receipts track incoming QoS 2 messages until they are stored", testPending},
+		{"notes are stored per queue", testNotes},
+		{"checkpoints advance only the sessions that follow them", testCheckpoint},
+		{"sessions that were connected during a crash expire", testConnectedDuringCrash},
+		{"shared subscription groups are created, advanced and deleted", testGroups},
+		{"a node acquires and releases the units of a group", testShares},
+		{"the last retained message of a topic wins", testRetained},
+		{"retained messages are found by every matching filter", testRetainedFilters},
+		{"a retained QoS 0 message is visible to later subscribers", testRetainedQoS0},
+		{"wills become due, are published and are replaced", testWills},
+		{"a will is published once, regardless of its session", testDetachedWills},
+		{"expired sessions are listed, earliest first", testExpired},
+		{"client IDs of any length and content", testNames},
+		{"random changes match the model", testRandom},
+		{"a change is visible before it completes", testVisible},
+		{"Close waits for appends, is idempotent, and refuses later calls", testClose},
+		{"acknowledged messages survive crashes", testCrash},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := &fixture{T: t, clock: NewClock()}

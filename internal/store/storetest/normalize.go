@@ -7,9 +7,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Normal returns a copy of s in which what has no order is sorted and what is empty is nil, so that two can be compared.
-// Inflight keeps its order: messages that were released first, in the order of their PUBREC, then QoS 1 as in the last
-// Progress, then QoS 2 in the order of sending.
+// Normalize returns a copy of s that can be compared with reflect.DeepEqual. It sorts the unordered
+// lists and replaces empty ones with nil.
+//
+// Inflight keeps its order, which is significant: released messages in the order of their PUBRECs,
+// then QoS 1 messages as in the last Progress, then QoS 2 messages in the order in which they were
+// sent.
 func Normal(s *store.Session) *store.Session {
 	if s == nil {
 		return nil
@@ -27,7 +30,7 @@ func Normal(s *store.Session) *store.Session {
 	return &n
 }
 
-// NormalGroups is Normal for groups.
+// NormalizeGroups is like Normalize, for groups.
 func NormalGroups(list []store.Group) []store.Group {
 	out := sorted(list, func(a, b store.Group) int { return cmp.Compare(a.Filter, b.Filter) })
 	for i := range out {
