@@ -1,4 +1,5 @@
-// Package permissions asks mosquitto what it makes of files with rules, and compares.
+// Package permissions compares the decisions of package acl with mosquitto's for the same ACL
+// files.
 package permissions
 
 import (
@@ -17,20 +18,21 @@ import (
 )
 
 const (
-	questions = 100 // topics that each client is asked for, to publish and to read
-	admin     = "the one who publishes"
+	topicsPerClient = 100 // topics checked per client, for both publishing and reading
+	admin           = "test administrator"
 )
 
-// files are what people have: the example that mosquitto comes with, and more of the same kind.
+// files returns the ACL files to compare: the example that ships with mosquitto, and one that uses
+// every kind of rule.
 func files() map[string]string {
 	return map[string]string{
-		"the example of mosquitto": `
+		"mosquitto example": `
 topic read $SYS/#
 user roger
 topic foo/bar
 pattern write $SYS/broker/connection/%c/state
 `,
-		"all forms": `
+		"all kinds of rules": `
 topic read public/#
 topic write in/+
 topic deny public/secret
@@ -53,13 +55,14 @@ pattern deny in/+
 	}
 }
 
-// asker is one client and what it is.
-type asker struct {
+// testClient is a connected client with its ID and user name.
+type testClient struct {
 	id, user string
 	*mqtttest.Client
 }
 
-// TestSameAsMosquitto asks the same of mosquitto and of package acl: may this client publish to this topic, may it read it? The questions are the same every time.
+// TestSameAsMosquitto checks that mosquitto and package acl agree on whether each client may
+// publish to and read each topic. The clients and topics are the same on every run.
 func TestSameAsMosquitto(t *testing.T) {
 	for name, text := range files() {
 		t.Run(name, func(t *testing.T) {
@@ -75,37 +78,38 @@ func TestSameAsMosquitto(t *testing.T) {
 				t.Fatal(err)
 			}
 			b := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{"acl_file " + file, "log_type error", "set_tcp_nodelay true", "max_queued_messages 100000", "max_inflight_messages 0"}})
-			var askers []asker
+			var clients []testClient
 			users := []string{"", "roger", "ann", "a/b", "+", "%u", "$x"}
 			for _, id := range []string{"c", "dev1", "a/b", "a/secret", "+", "#", "x+", "%c", "%u", "$x", ".*", "é x", "secret"} {
 				for _, more := range []string{"", "2", "/", "/3"} {
-					askers = append(askers, connect(t, b, id+more, users[len(askers)%len(users)]))
+					clients = append(clients, connect(t, b, id+more, users[len(clients)%len(users)]))
 				}
 			}
-			names := topics(r, askers)
-			wide := compare(t, rules, askers, names, "publish", published(t, b, askers, names))
-			wide += compare(t, rules, askers, names, "read", delivered(t, b, askers, names))
-			t.Logf("%d questions; %d answers of mosquitto depend on letters in a name", 2*len(askers)*len(names), wide)
+			names := topics(r, clients)
+			tolerated := compare(t, rules, clients, names, "publish", published(t, b, clients, names))
+			tolerated += compare(t, rules, clients, names, "read", delivered(t, b, clients, names))
+			t.Logf("%d checks; in %d, mosquitto grants more because of special characters in a name", 2*len(clients)*len(names), tolerated)
 		})
 	}
 }
 
-func connect(t *testing.T, b *broker.Broker, id, user string) asker {
+func connect(t *testing.T, b *broker.Broker, id, user string) testClient {
 	t.Helper()
 	hello := mqtttest.Hello(id)
 	hello.HasUsername, hello.Username = user != "", []byte(user)
-	return asker{id, user, mqtttest.Connect(t, b.TCP, hello)}
+	return testClient{id, user, mqtttest.Connect(t, b.TCP, hello)}
 }
 
-// topics are some that the rules speak of, for the names that the askers have.
-func topics(r *rand.Rand, askers []asker) []string {
+// topics generates topics that the rules cover, using the IDs and user names of the clients.
+func topics(r *rand.Rand, clients []testClient) []string {
 	known := map[string]bool{}
 	var all []string
-	for len(all) < questions {
-		a, b := askers[r.IntN(len(askers))], askers[r.IntN(len(askers))]
+	for len(all) < topicsPerClient {
+		a, b := clients[r.IntN(len(clients))], clients[r.IntN(len(clients))]
 		forms := []string{"foo/bar", "foo", "foo/%/x", "foo/secret", "public/%", "public/secret", "in/%", "dev/%", "dev/%/x", "dev/%/secret", "users/%/1", "users/%", "p-%/x", "$x/%", "$x/secret", "$SYS/broker/connection/%/state", "%/bar", "%", "/%", "%/"}
 		name := strings.ReplaceAll(forms[r.IntN(len(forms))], "%", []string{a.id, b.user, "x", ""}[r.IntN(4)])
-		bridge := strings.HasPrefix(name, "$SYS/") && strings.Count(name, "/") == 4 // nobody publishes elsewhere below $SYS
+		// the only part of $SYS that clients can publish to
+		bridge := strings.HasPrefix(name, "$SYS/") && strings.Count(name, "/") == 4
 		if name == "" || strings.ContainsAny(name, "+#") || known[name] || name[0] == '$' && !bridge && !strings.HasPrefix(name, "$x/") {
 			continue
 		}
@@ -115,48 +119,50 @@ func topics(r *rand.Rand, askers []asker) []string {
 	return all
 }
 
-// published says which of the topics mosquitto lets each client publish to: what arrives at one who may read everything.
-func published(t *testing.T, b *broker.Broker, askers []asker, names []string) (all []map[string]bool) {
+// published returns the topics that mosquitto lets each client publish to, as observed by a
+// subscriber that may read everything.
+func published(t *testing.T, b *broker.Broker, clients []testClient, names []string) (all []map[string]bool) {
 	to := connect(t, b, "admin", admin)
 	to.subscribe(t)
-	for i := range askers {
-		askers[i].publish(t, names)
-		all = append(all, to.got(t))
+	for i := range clients {
+		clients[i].publish(t, names)
+		all = append(all, to.drain(t))
 	}
 	return all
 }
 
-// delivered says the messages of which topics mosquitto delivers to each client, which has subscribed to all.
-func delivered(t *testing.T, b *broker.Broker, askers []asker, names []string) (all []map[string]bool) {
-	for i := range askers {
-		askers[i].subscribe(t)
+// delivered subscribes each client to everything, and returns the topics that mosquitto delivers to
+// it.
+func delivered(t *testing.T, b *broker.Broker, clients []testClient, names []string) (all []map[string]bool) {
+	for i := range clients {
+		clients[i].subscribe(t)
 	}
 	from := connect(t, b, "admin", admin)
 	from.publish(t, names)
-	for i := range askers {
-		all = append(all, askers[i].got(t))
+	for i := range clients {
+		all = append(all, clients[i].drain(t))
 	}
 	return all
 }
 
-func (a *asker) subscribe(t *testing.T) {
+func (a *testClient) subscribe(t *testing.T) {
 	t.Helper()
 	a.TrySubscribe(0, "#", "$x/#", "$SYS/broker/connection/#")
 }
 
-// publish returns when mosquitto has dealt with all of it.
-func (a *asker) publish(t *testing.T, names []string) {
+// publish publishes to each topic, and returns once mosquitto has processed all of the messages.
+func (a *testClient) publish(t *testing.T, names []string) {
 	t.Helper()
 	var packets []wire.Packet
 	for _, name := range names {
 		packets = append(packets, &mqtt.Publish{Topic: []byte(name)})
 	}
 	a.MustSend(packets...)
-	a.got(t)
+	a.drain(t)
 }
 
-// got is what was delivered up to the next PINGRESP.
-func (a *asker) got(t *testing.T) map[string]bool {
+// drain sends a PINGREQ, and returns the topics that were delivered before the PINGRESP.
+func (a *testClient) drain(t *testing.T) map[string]bool {
 	t.Helper()
 	a.MustSend(wire.Ping{})
 	all := map[string]bool{}
@@ -169,11 +175,13 @@ func (a *asker) got(t *testing.T) map[string]bool {
 	}
 }
 
-// compare fails the test where the answers differ, but for those where mosquitto 2.0 lets a client have more since its name has certain letters. It returns how many these are.
-func compare(t *testing.T, rules *acl.Rules, askers []asker, names []string, what string, theirs []map[string]bool) (wide int) {
+// compare fails the test for each decision that differs. It tolerates the cases in which mosquitto
+// 2.0 grants more because a client ID or user name contains / or begins with $, and returns their
+// number.
+func compare(t *testing.T, rules *acl.Rules, clients []testClient, names []string, what string, theirs []map[string]bool) (tolerated int) {
 	t.Helper()
-	for i := range askers {
-		a := &askers[i]
+	for i := range clients {
+		a := &clients[i]
 		p := rules.For(a.id, a.user, nil)
 		for _, name := range names {
 			ours := p.MayPublish(name)
@@ -183,11 +191,11 @@ func compare(t *testing.T, rules *acl.Rules, askers []asker, names []string, wha
 			switch {
 			case ours.Allowed == theirs[i][name]:
 			case theirs[i][name] && (strings.ContainsAny(a.id+a.user, "/") || a.id[0] == '$' || strings.HasPrefix(a.user, "$")):
-				wide++
+				tolerated++
 			default:
-				t.Errorf("client %q of user %q, %s %q: mosquitto says %v, here it is %+v", a.id, a.user, what, name, theirs[i][name], ours)
+				t.Errorf("client %q of user %q, %s %q: mosquitto allows = %v, but package acl returned %+v", a.id, a.user, what, name, theirs[i][name], ours)
 			}
 		}
 	}
-	return wide
+	return tolerated
 }

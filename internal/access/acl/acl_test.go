@@ -50,14 +50,16 @@ func TestDecisions(t *testing.T) {
 	}
 	for _, tt := range []struct {
 		client, user, topic string
-		publish, read       string // line of the rule that allows it, or "no", with the line that denies it
+		// the line of the granting rule, or "no" followed by the line of the deny rule, if any
+		publish, read string
 	}{
 		{"c", "", "public/x", "4", "4"},
 		{"c", "", "$SYS/broker/version", "no", "3"},
 		{"c", "", "foo/bar", "no 22", "no 22"},
 		{"c", "", "users//x", "no", "no"},
-		{"c", "roger", "public/x", "no", "no"}, // these lines are for nobody who has a name
-		{"c", "roger", "foo/bar", "7", "7"},    // stronger than what patterns deny
+		// rules before the first "user" line are for anonymous clients only
+		{"c", "roger", "public/x", "no", "no"},
+		{"c", "roger", "foo/bar", "7", "7"}, // a user's grant overrides a deny pattern
 		{"c", "roger", "logs", "no", "8"},
 		{"c", "roger", "logs/secret", "no 9", "no 9"},
 		{"c", "roger", "a b", "10", "no"},
@@ -75,7 +77,7 @@ func TestDecisions(t *testing.T) {
 		{"c", "ann", "dev/c2", "no", "no"},
 		{"c", "ann", "$SYS/broker/connection/c/state", "16", "no"},
 
-		// Nobody wins anything by the letters of a name.
+		// Special characters in a client ID or user name never grant extra access.
 		{"+", "ann", "dev/other/x", "no", "no"},
 		{"+", "ann", "shared/x", "no", "no"},
 		{"#", "ann", "dev/other/x", "no", "no"},
@@ -106,37 +108,37 @@ func TestDecisions(t *testing.T) {
 	}
 }
 
-func TestMistakes(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	for text, want := range map[string]string{
-		"topic":                  "acl.conf:1: no topic filter: want topic [read|write|readwrite|deny] FILTER",
-		"\n\npattern read":       "acl.conf:3: no topic filter behind read; if that is the topic, write pattern readwrite read",
-		"topic reed a/b":         `acl.conf:1: "reed": want read, write, readwrite or deny; before a filter with spaces too`,
+		"topic":                  "acl.conf:1: missing topic filter: want topic [read|write|readwrite|deny] FILTER",
+		"\n\npattern read":       "acl.conf:3: missing topic filter after read; if that is the topic name, write pattern readwrite read",
+		"topic reed a/b":         `acl.conf:1: "reed": want read, write, readwrite or deny (required if the filter contains spaces)`,
 		"topic a/#/b":            `acl.conf:1: "a/#/b": not a topic filter`,
-		"topic read dev/%c":      `acl.conf:1: "dev/%c": %c and %u are names in lines that begin with pattern only`,
-		"pattern read dev/%u-%c": `acl.conf:1: "dev/%u-%c": %c and %u need a level each: whose topic it is could not be told otherwise`,
-		"user  ":                 "acl.conf:1: no user name: want user NAME",
-		"topic\tread a":          "acl.conf:1: a tab between words: want spaces",
-		"grant a\ntopic a\nfoo":  "acl.conf:1: \"grant\": a line begins with topic, pattern, user or #\nacl.conf:3: \"foo\": a line begins with topic, pattern, user or #",
+		"topic read dev/%c":      `acl.conf:1: "dev/%c": %c and %u are only allowed in pattern lines`,
+		"pattern read dev/%u-%c": `acl.conf:1: "dev/%u-%c": a level may contain only one %c or %u, or the topic's owner would be ambiguous`,
+		"user  ":                 "acl.conf:1: missing user name: want user NAME",
+		"topic\tread a":          "acl.conf:1: words must be separated by spaces, not tabs",
+		"grant a\ntopic a\nfoo":  "acl.conf:1: \"grant\": a line must begin with topic, pattern, user or #\nacl.conf:3: \"foo\": a line must begin with topic, pattern, user or #",
 	} {
 		if _, err := Parse("acl.conf", []byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q: %v\nwant %s", text, err, want)
 		}
 	}
-	if _, err := Parse("acl.conf", []byte(strings.Repeat("foo\n", 1000))); strings.Count(err.Error(), "\n") != mostMistakes-1 {
-		t.Errorf("of 1,000 mistakes it tells %v", err)
+	if _, err := Parse("acl.conf", []byte(strings.Repeat("foo\n", 1000))); strings.Count(err.Error(), "\n") != maxErrors-1 {
+		t.Errorf("wrong number of errors for 1,000 invalid lines: %v", err)
 	}
 	if p := parse(t, "").For("c", "u", nil); p.MayPublish("a").Allowed || p.MayRead("a").Allowed {
-		t.Error("an empty file allows something")
+		t.Error("an empty ACL file grants access")
 	}
 }
 
-// What a login says comes first; then the file, if there is one.
+// Rules from the authentication method take precedence over the ACL file.
 func TestEntries(t *testing.T) {
 	entries := []Entry{
 		{Actions: Read, Filter: "a/secret", Where: "1"},
 		{Allow: true, Actions: Read, Filter: "a/#", Where: "2"},
 		{Allow: true, Actions: Publish, Filter: "dev/%c", Where: "3"},
-		{Actions: Publish | Read, Filter: "b/#/c", Where: "4"}, // broken
+		{Actions: Publish | Read, Filter: "b/#/c", Where: "4"}, // invalid filter
 	}
 	var none *Rules
 	for _, rules := range []*Rules{none, parse(t, "user u\ntopic a/#\ntopic f")} {
@@ -156,17 +158,17 @@ func TestEntries(t *testing.T) {
 			}
 		}
 		if p := rules.For("c", "u", entries[:3]); p.MayPublish("f").Allowed != (rules != nil) {
-			t.Errorf("with file %v, what the login does not speak of: %+v", rules != nil, p.MayPublish("f"))
+			t.Errorf("ACL file present: %v; a topic that no entry matches got %+v", rules != nil, p.MayPublish("f"))
 		}
 	}
 	if p := none.For("c", "u", []Entry{}); p.MayPublish("a").Allowed {
-		t.Error("a login that allows nothing allows something")
+		t.Error("an empty list of entries grants access")
 	}
 	if p := none.For("c", "u", nil); p != nil || !p.MayPublish("a").Allowed || !p.MayRead("a").Allowed {
-		t.Error("without any rules something is denied")
+		t.Error("access is denied although there are no rules")
 	}
 	if p := none.For("c", "u", []Entry{{Allow: true, Actions: Publish | Read, All: true}}); !p.MayPublish("$x/a").Allowed || !p.MayRead("$SYS/a").Allowed {
-		t.Error("who may do everything is denied something")
+		t.Error("an entry with All set does not grant access to $ topics")
 	}
 }
 
@@ -181,7 +183,8 @@ pattern read +/open
 pattern deny closed/#
 pattern read $SYS/#
 `)
-	for filter, want := range map[string]string{ // all, some, none; the rule that decides
+	// how much is readable, and the line of the deciding rule
+	for filter, want := range map[string]string{
 		"a/b/c":      "all 2",
 		"a/b/#":      "all 2",
 		"a/#":        "some 2",
@@ -189,10 +192,10 @@ pattern read $SYS/#
 		"a/secret":   "all 2",
 		"a/secret/b": "none 4",
 		"a/secret/+": "none 4",
-		"a/secret/#": "some 2", // a/secret itself
+		"a/secret/#": "some 2", // the filter also matches a/secret, which is readable
 		"b/+":        "all 3",
 		"b/#":        "some 3",
-		"w/#":        "some 7", // w/open
+		"w/#":        "some 7", // w/open is readable
 		"w/x":        "none",
 		"dev/c/#":    "all 6",
 		"dev/d/#":    "none",
@@ -225,12 +228,13 @@ pattern read $SYS/#
 	p := (*Rules)(nil).For("c", "u", exact)
 	for filter, want := range map[string]bool{"#": false, "b/#": true, "b/+": false, "a/#": true, "a": true} {
 		if d, only := p.MaySubscribe(filter); d.Allowed != want || only != nil {
-			t.Errorf("%s: %+v, partly %v, want %v", filter, d, only != nil, want)
+			t.Errorf("%s: got %+v (checked per topic: %v), want %v", filter, d, only != nil, want)
 		}
 	}
 }
 
-// What is said of a whole filter holds for each topic that it matches, and an index finds what a walk through the rules does.
+// The decision for a filter must agree with the decision for each topic that it matches, and the
+// index must agree with a linear search of the rules.
 func TestSubscribeAgreesWithTopics(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 1))
 	word := func(words ...string) string { return words[r.IntN(len(words))] }
@@ -248,7 +252,7 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 		}
 		return f
 	}
-	whole := 0
+	allTopics := 0
 	for range 3000 {
 		var text strings.Builder
 		text.WriteString("user u\n")
@@ -263,28 +267,28 @@ func TestSubscribeAgreesWithTopics(t *testing.T) {
 		f := filter("c", "u")
 		d, only := p.MaySubscribe(f)
 		if d.Allowed && only == nil {
-			whole++
+			allTopics++
 		}
 		for range 30 {
 			n := name("a", "b", "c", "u")
-			may := p.MayRead(n)
-			if topic.Match(f, n) && (!d.Allowed && may.Allowed || d.Allowed && only == nil && !may.Allowed || only != nil && only(n) != may.Allowed) {
-				t.Fatalf("%s\nclient %q: %s is %+v, partly %v, but %s is %+v", &text, p.client, f, d, only != nil, n, may)
+			decision := p.MayRead(n)
+			if topic.Match(f, n) && (!d.Allowed && decision.Allowed || d.Allowed && only == nil && !decision.Allowed || only != nil && only(n) != decision.Allowed) {
+				t.Fatalf("%s\nclient %q: filter %s got %+v (checked per topic: %v), but topic %s got %+v", &text, p.client, f, d, only != nil, n, decision)
 			}
 			if s := p.section; s != nil && s.index != nil {
 				i := slices.IndexFunc(s.rules, func(r rule) bool { return r.Actions&Read != 0 && topic.Match(r.Filter, n) })
 				if found := s.find(Read, n); (found == nil) != (i < 0) || found != nil && found.Allow != s.rules[i].Allow {
-					t.Fatalf("%s\n%s: the index finds %+v, rule %d matches", &text, n, found, i)
+					t.Fatalf("%s\n%s: the index found %+v, but a linear search found rule %d", &text, n, found, i)
 				}
 			}
 		}
 	}
-	if whole < 100 {
-		t.Errorf("only %d of 3,000 filters may be read as a whole", whole)
+	if allTopics < 100 {
+		t.Errorf("only %d of 3,000 filters were fully readable", allTopics)
 	}
 }
 
-func TestAskingAllocatesNothing(t *testing.T) {
+func TestChecksDoNotAllocate(t *testing.T) {
 	for _, n := range []int{3, 1000} {
 		p := manyRules(t, 1, n).For("c", "user0", nil)
 		if allocs := testing.AllocsPerRun(100, func() { p.MayPublish("user0/1/x"); p.MayRead("dev/c/x"); p.MayRead("other") }); allocs != 0 {
@@ -293,7 +297,7 @@ func TestAskingAllocatesNothing(t *testing.T) {
 	}
 }
 
-// manyRules is a file with so many rules of each of some users, and three patterns.
+// manyRules returns an ACL file with three patterns and the given number of rules for each user.
 func manyRules(t testing.TB, users, each int) *Rules {
 	var text strings.Builder
 	text.WriteString("pattern read public/#\npattern dev/%c/#\npattern users/%u/#\n")
@@ -320,7 +324,7 @@ func BenchmarkFor(b *testing.B) {
 
 func BenchmarkMayPublish(b *testing.B) {
 	for _, each := range []int{2, 1000} {
-		b.Run(fmt.Sprint(each, " rules of the user"), func(b *testing.B) {
+		b.Run(fmt.Sprint(each, " rules per user"), func(b *testing.B) {
 			p := manyRules(b, 1, each).For("c", "user0", nil)
 			b.ReportAllocs()
 			for b.Loop() {

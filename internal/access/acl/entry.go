@@ -1,21 +1,28 @@
-// Package acl says what a client may publish and read: by the rules of a file in mosquitto's form, and by those that its login brings.
+// Package acl decides which topics a client may publish to and read. The rules come from an ACL
+// file in mosquitto's format, and from the authentication method that accepted the client.
 package acl
 
-// Entry is one rule about one client or many: whether they may do something with the topics of a filter.
+// Entry is one rule. It allows or denies some actions on the topics that match a filter.
 type Entry struct {
 	Allow   bool
 	Actions Action
-	Filter  string // a topic filter; %c and %u in it stand for the client id and the user name, one of them in a level. See CheckFilter
-	Exact   bool   // only a subscription with this very filter is meant; %c and %u stand for themselves
-	All     bool   // every topic, those that begin with $ too; Filter is not looked at
-	Where   string // names the rule for people: "acl.conf:12", "token of device-7"
+	// Filter is a topic filter in which %c is replaced by the client ID and %u by the user name. A
+	// level may contain at most one placeholder. See CheckFilter.
+	Filter string
+	// Exact restricts the rule to a subscription with exactly this filter, and disables
+	// placeholders.
+	Exact bool
+	// All makes the rule match every topic, including those that begin with $. Filter is ignored.
+	All bool
+	// Source identifies the rule in messages, for example "acl.conf:12" or "token of device-7".
+	Where string
 }
 
-// Action is a set of what can be done with a topic.
+// Action is a set of operations on a topic.
 type Action uint8
 
-// Actions.
+// The operations that a rule can allow or deny.
 const (
 	Publish Action = 1 << iota
-	Read           // subscribe, and receive
+	Read           // subscribe and receive
 )

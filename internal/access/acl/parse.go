@@ -9,25 +9,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// mostMistakes is how many of a file are told.
-const mostMistakes = 10
+// maxErrors is the maximum number of errors that Parse reports for one file.
+const maxErrors = 10
 
-// Parse reads a file in the form of mosquitto's acl_file. name is what people know it by. The error lists mistakes, one on a line.
+// Parse parses a file in the format of mosquitto's acl_file. name identifies the file in messages.
+// The error lists the invalid lines, one per line.
 func Parse(name string, text []byte) (*Rules, error) {
 	p := parser{rules: &Rules{users: map[string]*section{}}}
-	var mistakes []error
+	var errs []error
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++
 		if err := p.line(line, fmt.Sprintf("%s:%d", name, n)); err != nil {
-			if len(mistakes) == mostMistakes {
+			if len(errs) == maxErrors {
 				break
 			}
-			mistakes = append(mistakes, fmt.Errorf("%s:%d: %w", name, n, err))
+			errs = append(errs, fmt.Errorf("%s:%d: %w", name, n, err))
 		}
 	}
-	if len(mistakes) > 0 {
-		return nil, errors.Join(mistakes...)
+	if len(errs) > 0 {
+		return nil, errors.Join(errs...)
 	}
 	p.finish()
 	return p.rules, nil
@@ -35,10 +36,11 @@ func Parse(name string, text []byte) (*Rules, error) {
 
 type parser struct {
 	rules *Rules
-	user  string // whose section it is
+	user  string // from the most recent "user" line
 }
 
-// finish puts denies first: they are stronger than what is granted beside them, wherever they stand.
+// finish sorts deny rules first and builds the indexes. Within a user's section and within the
+// patterns, a deny overrides a grant regardless of their order in the file.
 func (p *parser) finish() {
 	deniesFirst := func(a, b rule) int {
 		switch {
@@ -70,7 +72,7 @@ func (p *parser) line(line, where string) error {
 		return nil
 	case "user":
 		if rest == "" {
-			return errors.New("no user name: want user NAME")
+			return errors.New("missing user name: want user NAME")
 		}
 		p.user = rest
 		return nil
@@ -78,33 +80,33 @@ func (p *parser) line(line, where string) error {
 		return p.rule(word, rest, where)
 	}
 	if strings.ContainsAny(word, "\t") {
-		return errors.New("a tab between words: want spaces")
+		return errors.New("words must be separated by spaces, not tabs")
 	}
-	return fmt.Errorf("%.80q: a line begins with topic, pattern, user or #", word)
+	return fmt.Errorf("%.80q: a line must begin with topic, pattern, user or #", word)
 }
 
-// rule takes what stands behind topic or pattern.
+// rule parses the rest of a line that begins with "topic" or "pattern".
 func (p *parser) rule(kind, rest, where string) error {
 	e := Entry{Allow: true, Actions: Publish | Read, Filter: rest, Where: where}
 	access, filter, two := strings.Cut(rest, " ")
-	known := e.access(access)
+	known := e.setAccess(access)
 	switch {
 	case rest == "":
-		return fmt.Errorf("no topic filter: want %s [read|write|readwrite|deny] FILTER", kind)
+		return fmt.Errorf("missing topic filter: want %s [read|write|readwrite|deny] FILTER", kind)
 	case two && !known:
-		return fmt.Errorf("%.80q: want read, write, readwrite or deny; before a filter with spaces too", access)
+		return fmt.Errorf("%.80q: want read, write, readwrite or deny (required if the filter contains spaces)", access)
 	case two:
 		e.Filter = strings.TrimLeft(filter, " ")
 	case known:
-		return fmt.Errorf("no topic filter behind %s; if that is the topic, write %s readwrite %s", access, kind, access)
+		return fmt.Errorf("missing topic filter after %s; if that is the topic name, write %s readwrite %s", access, kind, access)
 	}
 	if !topic.ValidFilter(e.Filter) {
-		return fmt.Errorf("%.80q: %w", e.Filter, errNoFilter)
+		return fmt.Errorf("%.80q: %w", e.Filter, errInvalidFilter)
 	}
 	p.rules.count++
 	if kind == "topic" {
-		if hasName(e.Filter) {
-			return fmt.Errorf("%.80q: %%c and %%u are names in lines that begin with pattern only", e.Filter)
+		if hasPlaceholder(e.Filter) {
+			return fmt.Errorf("%.80q: %%c and %%u are only allowed in pattern lines", e.Filter)
 		}
 		s := p.rules.users[p.user]
 		if s == nil {
@@ -122,8 +124,9 @@ func (p *parser) rule(kind, rest, where string) error {
 	return nil
 }
 
-// access sets what the word says that may stand before a filter; false: it is none.
-func (e *Entry) access(word string) bool {
+// setAccess applies the access keyword that may precede a filter. It reports whether word is such a
+// keyword.
+func (e *Entry) setAccess(word string) bool {
 	switch word {
 	case "read":
 		e.Actions = Read

@@ -8,61 +8,69 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// Permissions are the rules about one client. They do not change, and may be asked on any goroutine; nil: it may do everything. The first rule that matches decides:
-// those of the login in their order, then the file's: denies of the user, what is granted to him, denies of patterns, grants of patterns. None: denied.
+// Permissions holds the rules that apply to one client. It is immutable and safe for concurrent
+// use. A nil *Permissions allows everything.
+//
+// The first matching rule decides, and access is denied if none matches. Rules are checked in this
+// order:
+//   - the rules from the authentication method, in the order given
+//   - the deny rules, then the grants, in the user's section of the ACL file
+//   - the deny patterns, then the granting patterns, of the ACL file
 type Permissions struct {
-	client, user string
-	own          []rule // of the login
-	entries      []Entry
-	rules        *Rules // nil: there is no file
-	section      *section
-	refused      []string // see Refusing
-	by           string   // who refuses them
-	free         bool     // there are neither rules nor entries: the client may do everything else
+	client, user  string
+	authRules     []rule // compiled from entries
+	entries       []Entry
+	rules         *Rules // nil if there is no ACL file
+	section       *section
+	deniedFilters []string // see WithDeniedFilters
+	deniedBy      string   // the source to report for deniedFilters
+	unrestricted  bool     // there are no rules, so only deniedFilters restricts the client
 }
 
-// Decision is an answer.
+// Decision is the result of a permission check.
 type Decision struct {
 	Allowed bool
-	Where   string // names the rule that decided; empty: there is none that matches
-	Own     bool   // the rules of the login alone have decided
+	Where   string // the rule that decided, or empty if no rule matched
+	Own     bool   // the authentication method's rules decided without the ACL file
 }
 
-// MayPublish says whether the client may publish to a topic.
-func (p *Permissions) MayPublish(name string) Decision { return p.ask(Publish, name, name) }
+// MayPublish decides whether the client may publish to a topic.
+func (p *Permissions) MayPublish(name string) Decision { return p.decide(Publish, name, name) }
 
-// MayRead says whether the client may get the messages of a topic.
+// MayRead decides whether the client may receive messages on a topic.
 func (p *Permissions) MayRead(name string) Decision {
-	if p != nil && slices.ContainsFunc(p.refused, func(filter string) bool { return topic.Match(filter, name) }) {
-		return Decision{Where: p.by}
+	if p != nil && slices.ContainsFunc(p.deniedFilters, func(filter string) bool { return topic.Match(filter, name) }) {
+		return Decision{Where: p.deniedBy}
 	}
-	return p.ask(Read, name, "")
+	return p.decide(Read, name, "")
 }
 
-// Refusing returns the same permissions, but that subscriptions with these filters get nothing. by names who says so, for people. What p refused before does not count.
+// WithDeniedFilters returns permissions that equal p, except that subscriptions with the given
+// filters receive nothing. The list replaces any filters that p already denies. by is reported as
+// the source of these denials.
 func (p *Permissions) Refusing(filters []string, by string) *Permissions {
 	if slices.Equal(p.Refused(), filters) {
 		return p
 	}
-	next := &Permissions{free: true}
+	next := &Permissions{unrestricted: true}
 	if p != nil {
 		next = new(*p)
 	}
-	if next.refused, next.by = filters, by; next.free && len(filters) == 0 {
+	if next.deniedFilters, next.deniedBy = filters, by; next.unrestricted && len(filters) == 0 {
 		return nil
 	}
 	return next
 }
 
-// Refused are the filters that Refusing was given.
+// DeniedFilters returns the filters that were passed to WithDeniedFilters.
 func (p *Permissions) Refused() []string {
 	if p == nil {
 		return nil
 	}
-	return p.refused
+	return p.deniedFilters
 }
 
-// MadeOf reports whether p has the rules of r.
+// BuiltFrom reports whether p was built from the ACL file r.
 func (p *Permissions) MadeOf(r *Rules) bool {
 	if p == nil {
 		return r == nil
@@ -70,7 +78,7 @@ func (p *Permissions) MadeOf(r *Rules) bool {
 	return p.rules == r
 }
 
-// Entries are the rules of the login; nil: it has none.
+// Entries returns the rules from the authentication method, or nil if it supplied none.
 func (p *Permissions) Entries() []Entry {
 	if p == nil {
 		return nil
@@ -78,8 +86,8 @@ func (p *Permissions) Entries() []Entry {
 	return p.entries
 }
 
-// name is the client id or the user name, as level.name has it.
-func (p *Permissions) name(which byte) string {
+// placeholderValue returns the client ID for 'c' and the user name for 'u'.
+func (p *Permissions) placeholderValue(which byte) string {
 	switch which {
 	case 'c':
 		return p.client
@@ -89,13 +97,14 @@ func (p *Permissions) name(which byte) string {
 	return ""
 }
 
-// ask finds the rule that decides on a topic. filter is that of the subscription through which it comes.
-func (p *Permissions) ask(a Action, name, filter string) Decision {
-	if p == nil || p.free {
+// decide applies the first rule that matches an action on a topic. For Read, filter is the
+// subscription through which the message would be delivered.
+func (p *Permissions) decide(a Action, name, filter string) Decision {
+	if p == nil || p.unrestricted {
 		return Decision{Allowed: true}
 	}
-	for i := range p.own {
-		if r := &p.own[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
+	for i := range p.authRules {
+		if r := &p.authRules[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
 			return Decision{r.Allow, r.Where, true}
 		}
 	}
@@ -111,7 +120,8 @@ func (p *Permissions) ask(a Action, name, filter string) Decision {
 	return Decision{}
 }
 
-// patterns are those of the file. Like mosquitto, they give nothing to who has a wildcard in the name or client id.
+// patterns returns the pattern rules of the ACL file. As in mosquitto, patterns do not apply to a
+// client whose ID or user name contains a wildcard.
 func (p *Permissions) patterns() []rule {
 	if p.rules == nil || strings.ContainsAny(p.client, "+#") || strings.ContainsAny(p.user, "+#") {
 		return nil
@@ -119,10 +129,10 @@ func (p *Permissions) patterns() []rule {
 	return p.rules.patterns
 }
 
-// all lists the rules in the order in which they are asked.
+// all iterates over the rules in order of precedence.
 func (p *Permissions) all() iter.Seq[*rule] {
 	return func(yield func(*rule) bool) {
-		lists := [][]rule{p.own, nil, p.patterns()}
+		lists := [][]rule{p.authRules, nil, p.patterns()}
 		if p.section != nil {
 			lists[1] = p.section.rules
 		}

@@ -7,35 +7,37 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// rule is an Entry that is ready to be asked.
+// rule is an Entry that has been compiled for matching.
 type rule struct {
 	Entry
-	levels []level // of Filter; nil: there is no name in it
+	levels []level // the levels of Filter, or nil if it has no placeholder
 }
 
-// level is one level of a filter with names. With name 0 it is before, which may be a wildcard; else it is before, then the client id ('c') or
-// user name ('u'), then after.
+// level is one level of a filter that contains placeholders. If placeholder is 0, the level is just
+// before, which may be a wildcard. Otherwise it is before, then the client ID ('c') or the user
+// name ('u'), then after.
 type level struct {
 	before, after string
-	name          byte
+	placeholder   byte
 }
 
-// What is wrong with a filter.
+// Errors returned by CheckFilter.
 var (
-	errNoFilter = errors.New("not a topic filter")
-	errTwoNames = errors.New("%c and %u need a level each: whose topic it is could not be told otherwise")
+	errInvalidFilter   = errors.New("not a topic filter")
+	errTwoPlaceholders = errors.New("a level may contain only one %c or %u, or the topic's owner would be ambiguous")
 )
 
-// CheckFilter says what is wrong with the Filter of an Entry that is not Exact; nil: nothing.
+// CheckFilter returns an error if filter is not valid for an Entry that is not Exact.
 func CheckFilter(filter string) error {
 	if !topic.ValidFilter(filter) {
-		return errNoFilter
+		return errInvalidFilter
 	}
-	_, err := namesIn(filter)
+	_, err := parseLevels(filter)
 	return err
 }
 
-// newRule makes e ready. One that is broken allows nothing, or denies everything.
+// newRule compiles e. An invalid entry fails closed: a grant allows nothing, and a deny matches
+// every topic.
 func newRule(e Entry) rule {
 	r := rule{Entry: e}
 	var err error
@@ -43,9 +45,9 @@ func newRule(e Entry) rule {
 	case e.All:
 		return r
 	case !topic.ValidFilter(e.Filter):
-		err = errNoFilter
+		err = errInvalidFilter
 	case !e.Exact:
-		r.levels, err = namesIn(e.Filter)
+		r.levels, err = parseLevels(e.Filter)
 	}
 	if err != nil {
 		if r.All = !e.Allow; e.Allow {
@@ -55,17 +57,17 @@ func newRule(e Entry) rule {
 	return r
 }
 
-// namesIn splits filter into levels; nil: it has neither %c nor %u.
-func namesIn(filter string) (all []level, err error) {
-	if !hasName(filter) {
+// parseLevels splits filter into levels. It returns nil if the filter contains neither %c nor %u.
+func parseLevels(filter string) (all []level, err error) {
+	if !hasPlaceholder(filter) {
 		return nil, nil
 	}
 	for text := range topic.Levels(filter) {
 		l := level{before: text}
-		if i := nameAt(text); i >= 0 {
-			l = level{before: text[:i], name: text[i+1], after: text[i+2:]}
-			if hasName(l.after) {
-				return nil, errTwoNames
+		if i := placeholderIndex(text); i >= 0 {
+			l = level{before: text[:i], placeholder: text[i+1], after: text[i+2:]}
+			if hasPlaceholder(l.after) {
+				return nil, errTwoPlaceholders
 			}
 		}
 		all = append(all, l)
@@ -73,10 +75,10 @@ func namesIn(filter string) (all []level, err error) {
 	return all, nil
 }
 
-func hasName(s string) bool { return nameAt(s) >= 0 }
+func hasPlaceholder(s string) bool { return placeholderIndex(s) >= 0 }
 
-// nameAt is where the first %c or %u is; -1: there is none.
-func nameAt(s string) int {
+// placeholderIndex returns the index of the first %c or %u in s, or -1 if there is none.
+func placeholderIndex(s string) int {
 	for i := 0; i+1 < len(s); i++ {
 		if s[i] == '%' && (s[i+1] == 'c' || s[i+1] == 'u') {
 			return i
@@ -85,7 +87,8 @@ func nameAt(s string) int {
 	return -1
 }
 
-// matches reports whether r is about a topic, which is published, or comes through a subscription with filter.
+// matches reports whether r applies to a topic. For a delivery, filter is the subscription that
+// matched the topic.
 func (r *rule) matches(name, filter string, p *Permissions) bool {
 	switch {
 	case r.All:
@@ -95,16 +98,21 @@ func (r *rule) matches(name, filter string, p *Permissions) bool {
 	case r.levels == nil:
 		return topic.Match(r.Filter, name)
 	}
-	return r.fits(p) && r.matchesNames(name, p)
+	return r.canSubstitute(p) && r.matchesLevels(name, p)
 }
 
-// fits reports whether the client's names can stand in r. What they are compared with is whole levels, so no letter in them is a wildcard; a name with a slash would span
-// several, and one that begins with $ reach what is not for everybody. That must not win a client anything, but does not help it out of a deny either.
-func (r *rule) fits(p *Permissions) bool {
+// canSubstitute reports whether the client's ID and user name may be substituted for the
+// placeholders of r.
+//
+// Substituted values are compared literally, so they never act as wildcards. But a value with a
+// slash would span several levels, and a leading $ would reach reserved topics. A grant therefore
+// does not apply to such values. A deny still does, so that a client cannot evade it by its choice
+// of name.
+func (r *rule) canSubstitute(p *Permissions) bool {
 	for i, l := range r.levels {
-		name := p.name(l.name)
+		name := p.placeholderValue(l.placeholder)
 		switch {
-		case l.name == 0:
+		case l.placeholder == 0:
 		case name == "", r.Allow && strings.ContainsAny(name, "/+#"), r.Allow && i == 0 && l.before == "" && name[0] == '$':
 			return false
 		}
@@ -112,15 +120,15 @@ func (r *rule) fits(p *Permissions) bool {
 	return true
 }
 
-// matchesNames compares name with the levels of r, byte by byte.
-func (r *rule) matchesNames(name string, p *Permissions) bool {
-	rest, more := name, true // more: there is a level left, which may be empty
+// matchesLevels reports whether a topic matches r.levels once the placeholders are substituted.
+func (r *rule) matchesLevels(name string, p *Permissions) bool {
+	rest, more := name, true // more is true while a level remains, even an empty one
 	for i, l := range r.levels {
-		wild := l.name == 0 && (l.before == "+" || l.before == "#")
+		wild := l.placeholder == 0 && (l.before == "+" || l.before == "#")
 		switch {
 		case wild && i == 0 && strings.HasPrefix(name, "$"): // [MQTT-4.7.2-1]
 			return false
-		case wild && l.before == "#": // the parent level too
+		case wild && l.before == "#": // # also matches the parent level
 			return true
 		case !more:
 			return false
@@ -128,7 +136,7 @@ func (r *rule) matchesNames(name string, p *Permissions) bool {
 			_, rest, more = strings.Cut(rest, "/")
 			continue
 		}
-		for _, part := range [...]string{l.before, p.name(l.name), l.after} {
+		for _, part := range [...]string{l.before, p.placeholderValue(l.placeholder), l.after} {
 			var ok bool
 			if rest, ok = strings.CutPrefix(rest, part); !ok {
 				return false

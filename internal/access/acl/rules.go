@@ -2,26 +2,28 @@ package acl
 
 import "github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 
-// Rules are those of a file. They do not change; nil: there is no file.
+// Rules is a parsed ACL file. It is immutable. A nil *Rules means that there is no file.
 type Rules struct {
-	users    map[string]*section // by user name; empty: clients without one
-	patterns []rule              // for everybody, denies first
+	users    map[string]*section // by user name; "" is for anonymous clients
+	patterns []rule              // apply to all clients; denies come first
 	count    int
 }
 
-// Len is the number of rules.
+// Len returns the number of rules.
 func (r *Rules) Len() int { return r.count }
 
-// For puts together what concerns one client. user is who has logged in, empty: nobody; entries are what the login itself says, nil: nothing.
+// For returns the permissions of one client. user is the authenticated user name, or empty for an
+// anonymous client. entries are the rules from the authentication method, or nil if it supplied
+// none.
 func (r *Rules) For(client, user string, entries []Entry) *Permissions {
 	if r == nil && entries == nil {
 		return nil
 	}
 	p := &Permissions{client: client, user: user, entries: entries, rules: r}
 	if len(entries) > 0 {
-		p.own = make([]rule, len(entries))
+		p.authRules = make([]rule, len(entries))
 		for i, e := range entries {
-			p.own[i] = newRule(e)
+			p.authRules[i] = newRule(e)
 		}
 	}
 	if r != nil {
@@ -30,19 +32,19 @@ func (r *Rules) For(client, user string, entries []Entry) *Permissions {
 	return p
 }
 
-// section is what a file says of one user. There are no names in its filters.
+// section holds the rules of one user in the ACL file. Its filters contain no placeholders.
 type section struct {
-	rules []rule // denies first
-	index *topic.Trie[*verdicts]
+	rules []rule // denies come first
+	index *topic.Trie[*filterRules]
 }
 
-// verdicts are the first rules with one filter.
-type verdicts struct{ deny, publish, read *rule }
+// filterRules holds the first rule of each kind among the rules that have the same filter.
+type filterRules struct{ deny, publish, read *rule }
 
-// indexAbove is the number of rules that are compared one by one.
+// indexAbove is the largest section that is searched linearly. Larger sections get an index.
 const indexAbove = 8
 
-// find returns the rule that decides; nil: none matches.
+// find returns the rule that decides an action on a topic, or nil if none matches.
 func (s *section) find(a Action, name string) *rule {
 	switch {
 	case s == nil:
@@ -59,8 +61,8 @@ func (s *section) find(a Action, name string) *rule {
 }
 
 func (s *section) findIndexed(a Action, name string) (found *rule) {
-	var room [indexAbove]*verdicts
-	for _, v := range s.index.MatchAppend(room[:0], name) {
+	var buf [indexAbove]*filterRules
+	for _, v := range s.index.MatchAppend(buf[:0], name) {
 		switch {
 		case v.deny != nil:
 			return v.deny
@@ -73,17 +75,17 @@ func (s *section) findIndexed(a Action, name string) (found *rule) {
 	return found
 }
 
-// buildIndex is called when all rules are there.
+// buildIndex indexes a large section by filter. It must be called after all rules have been added.
 func (s *section) buildIndex() {
 	if len(s.rules) <= indexAbove {
 		return
 	}
-	s.index = topic.NewTrie[*verdicts]()
+	s.index = topic.NewTrie[*filterRules]()
 	for i := range s.rules {
 		r := &s.rules[i]
-		s.index.Update(r.Filter, func(v *verdicts, had bool) (*verdicts, bool) {
+		s.index.Update(r.Filter, func(v *filterRules, had bool) (*filterRules, bool) {
 			if !had {
-				v = new(verdicts)
+				v = new(filterRules)
 			}
 			v.add(r)
 			return v, true
@@ -91,9 +93,9 @@ func (s *section) buildIndex() {
 	}
 }
 
-func (v *verdicts) add(r *rule) {
-	first := func(at **rule, counts bool) {
-		if counts && *at == nil {
+func (v *filterRules) add(r *rule) {
+	first := func(at **rule, applies bool) {
+		if applies && *at == nil {
 			*at = r
 		}
 	}

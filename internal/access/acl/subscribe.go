@@ -7,28 +7,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// MaySubscribe says what of a topic filter, without $share, the client may read. Not allowed: no topic of it for certain. only is then nil, as it is
-// when the client may read all of it; else only says which topics it may.
+// MaySubscribe decides how much of a topic filter the client may read. The filter must not have a
+// $share prefix. There are three outcomes:
+//   - d.Allowed is false and only is nil: the client may read none of the matching topics.
+//   - d.Allowed is true and only is nil: it may read all of them.
+//   - d.Allowed is true and only is not nil: each topic must be checked with only.
 func (p *Permissions) MaySubscribe(filter string) (d Decision, only func(name string) bool) {
 	switch {
 	case p == nil:
 		return Decision{Allowed: true}, nil
-	case slices.Contains(p.refused, filter):
-		return Decision{Where: p.by}, nil
-	case p.free:
+	case slices.Contains(p.deniedFilters, filter):
+		return Decision{Where: p.deniedBy}, nil
+	case p.unrestricted:
 		return Decision{Allowed: true}, nil
 	}
-	d, whole := p.extent(filter)
-	if !d.Allowed || whole {
+	d, allTopics := p.coverage(filter)
+	if !d.Allowed || allTopics {
 		return d, nil
 	}
-	return d, func(name string) bool { return p.ask(Read, name, filter).Allowed }
+	return d, func(name string) bool { return p.decide(Read, name, filter).Allowed }
 }
 
-// extent compares filters with each other, in the order in which a topic is asked for. It errs to the side of a check for each topic: several rules that cover the
-// filter together are not seen to do so.
-func (p *Permissions) extent(filter string) (d Decision, whole bool) {
-	asked := slices.Collect(topic.Levels(filter))
+// coverage compares filter with the filter of each rule, in order of precedence. allTopics is true
+// if the client may read every topic that filter matches.
+//
+// The result is conservative. If several rules cover the filter only in combination, allTopics is
+// false, and each topic is checked on delivery.
+func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
+	filterLevels := slices.Collect(topic.Levels(filter))
 	var denied [][]string
 	n := 0
 	for r := range p.all() {
@@ -36,9 +42,9 @@ func (p *Permissions) extent(filter string) (d Decision, whole bool) {
 		if r.Actions&Read == 0 {
 			continue
 		}
-		about := p.spell(r, filter, asked)
-		common, some := overlap(about, asked)
-		all := covers(about, asked)
+		ruleLevels := p.expand(r, filter, filterLevels)
+		common, some := overlap(ruleLevels, filterLevels)
+		all := covers(ruleLevels, filterLevels)
 		decided := slices.ContainsFunc(denied, func(by []string) bool { return covers(by, common) })
 		switch {
 		case !some || decided:
@@ -47,38 +53,40 @@ func (p *Permissions) extent(filter string) (d Decision, whole bool) {
 				d = Decision{Allowed: true, Where: r.Where}
 			}
 			if all {
-				d.Own = n <= len(p.own)
+				d.Own = n <= len(p.authRules)
 				return d, len(denied) == 0
 			}
-		case all: // what comes after it does not count
+		case all: // this deny covers the filter, so later rules are irrelevant
 			if !d.Allowed {
 				d = Decision{Where: r.Where}
 			}
-			d.Own = n <= len(p.own)
+			d.Own = n <= len(p.authRules)
 			return d, false
 		default:
-			denied = append(denied, about)
+			denied = append(denied, ruleLevels)
 		}
 	}
 	return d, false
 }
 
-// spell returns the levels that r is about for this client; nil: none.
-func (p *Permissions) spell(r *rule, filter string, asked []string) []string {
+// expand returns the levels of r's filter with the client's values substituted, or nil if r cannot
+// match.
+func (p *Permissions) expand(r *rule, filter string, filterLevels []string) []string {
 	switch {
 	case r.All, r.Exact && r.Filter == filter:
-		return asked
+		return filterLevels
 	case r.Exact:
 		return nil
 	case r.levels == nil:
 		return slices.Collect(topic.Levels(r.Filter))
-	case !r.fits(p):
+	case !r.canSubstitute(p):
 		return nil
 	}
 	var all []string
 	for _, l := range r.levels {
-		name := p.name(l.name)
-		if strings.ContainsAny(name, "+#") { // no topic has that, so it denies nothing
+		name := p.placeholderValue(l.placeholder)
+		// topics never contain wildcards, so this deny matches nothing
+		if strings.ContainsAny(name, "+#") {
 			return nil
 		}
 		all = append(all, strings.Split(l.before+name+l.after, "/")...)
@@ -86,9 +94,10 @@ func (p *Permissions) spell(r *rule, filter string, asked []string) []string {
 	return all
 }
 
-// covers reports whether filter a matches every topic that b matches. It may be wrong about "+/#", which is as much as "#".
+// covers reports whether filter a matches every topic that b matches. It may wrongly return false
+// for "+/#", which is equivalent to "#".
 func covers(a, b []string) bool {
-	if len(a) == 0 || beyond(a, b) {
+	if len(a) == 0 || excludesDollar(a, b) {
 		return false
 	}
 	for i, want := range a {
@@ -102,9 +111,10 @@ func covers(a, b []string) bool {
 	return len(a) == len(b)
 }
 
-// overlap returns the filter of the topics that both filters match; not ok: there are none.
+// overlap returns a filter for the topics that match both a and b. ok is false if there are no such
+// topics.
 func overlap(a, b []string) (both []string, ok bool) {
-	if len(a) == 0 || beyond(a, b) || beyond(b, a) {
+	if len(a) == 0 || excludesDollar(a, b) || excludesDollar(b, a) {
 		return nil, false
 	}
 	for i := 0; ; i++ {
@@ -125,7 +135,8 @@ func overlap(a, b []string) (both []string, ok bool) {
 	}
 }
 
-// beyond reports whether b is about topics that begin with $, which a does not match since it begins with a wildcard [MQTT-4.7.2-1].
-func beyond(a, b []string) bool {
+// excludesDollar reports whether a begins with a wildcard and b begins with $. In that case a
+// matches none of the topics that b matches [MQTT-4.7.2-1].
+func excludesDollar(a, b []string) bool {
 	return len(a) > 0 && (a[0] == "+" || a[0] == "#") && len(b) > 0 && strings.HasPrefix(b[0], "$")
 }

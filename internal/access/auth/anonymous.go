@@ -1,16 +1,17 @@
 package auth
 
-// Anonymous lets everybody in. A user name or password that a client gives is neither checked nor believed: the principal
-// is always empty.
+// Anonymous accepts clients without checking credentials. It ignores any user name or password, so
+// the principal is always empty.
 type Anonymous struct {
-	// LoopbackOnly refuses clients whose connection does not come from this machine, should they get here at all.
+	// LoopbackOnly refuses clients that do not connect from a loopback address.
 	LoopbackOnly bool
-	// Nameless lets in only who gives neither user name nor password: another login may know the others.
+	// OnlyWithoutCredentials accepts only clients that send neither a user name nor a password, and
+	// leaves the others to the next authentication method.
 	Nameless bool
 }
 
-// AnonymousHint tells an operator how clients get in that were refused with NotAuthorized.
-const AnonymousHint = "without login only this machine may connect: set username and secretKey, or allowAnonymous=true"
+// AnonymousHint tells an operator how to admit clients that were refused with NotAuthorized.
+const AnonymousHint = "without authentication, only local clients may connect: set username and secretKey, or allowAnonymous=true"
 
 // Authenticate implements Authenticator.
 func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {

@@ -1,4 +1,5 @@
-// Package auth decides who may connect.
+// Package auth authenticates MQTT clients. It implements the authentication methods, and the chain
+// that tries them in order.
 package auth
 
 import (
@@ -11,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 )
 
-// Request is what a CONNECT brings. Its slices are valid during the call only.
+// Request holds the credentials from a CONNECT packet and details of its connection. Its slices are
+// only valid during the call.
 type Request struct {
 	ClientID    string
 	HasUsername bool
@@ -26,7 +28,7 @@ type Request struct {
 	// ProxyCommonName is the common name of a client certificate that a trusted load balancer has
 	// verified.
 	ProxyCommonName string
-	// Tags is Identity.Tags. It is only set in a Question.
+	// Tags is a copy of Identity.Tags. It is only set in an AuthzRequest.
 	Tags string
 
 	// Gone, if not nil, reports whether the client has stopped waiting for the answer. It may only
@@ -50,29 +52,34 @@ func (r *Request) CommonName() string {
 	return r.ProxyCommonName
 }
 
-// Identity is who a client is once it is logged in. The zero value is the anonymous one.
+// Identity describes an authenticated client. The zero value is an anonymous client.
 type Identity struct {
-	Principal string      // the user name that was proved: it owns the session, and permissions are asked for it; empty: anonymous
-	Expires   time.Time   // the login ends then, and with it the connection; zero: never
-	Rules     []acl.Entry // what the login itself says of what the client may do; nil: nothing
+	// Principal is the verified user name, or empty for an anonymous client. It owns the session
+	// and selects the client's permissions.
+	Principal string
+	// Expires is when the credentials expire and the client is disconnected. Zero means never.
+	Expires time.Time
+	// Rules are the permissions that came with the credentials, or nil if there are none.
+	Rules []acl.Entry
 
-	// Holds reports whether the login would still let the client in: its user may be gone from a file that was read again. nil: it would until
-	// Expires. It may be called on any goroutine and does not block.
+	// StillValid reports whether the credentials would still be accepted. For example, the user may
+	// have been removed from a reloaded password file. If it is nil, the credentials stay valid
+	// until Expires. It is safe for concurrent use and does not block.
 	Holds func() bool
-	// Recheck, if not nil, repeats the authentication from time to time.
+	// Recheck, if not nil, repeats the authentication periodically.
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.
 	OwnsClientID bool
 	// Tags is text from the authentication server that the authorization server expects back.
 	Tags string
 
-	// Fault is what was wrong when the client is refused, for the log. It has no secret in it.
+	// Err explains a refusal for the log. It never contains a secret.
 	Fault error
-	// Claimed is the user that a client wanted to be in an Exchange, for the log.
+	// ClaimedUser is the unverified user name that the client sent in an Exchange, for the log.
 	Claimed string
 }
 
-// Recheck asks a remote server again about a client that is connected.
+// Recheck periodically asks a remote server whether a connected client is still allowed.
 type Recheck struct {
 	Interval time.Duration
 	// Check may block until ctx ends. After an error the client stays connected, because an outage
@@ -80,19 +87,22 @@ type Recheck struct {
 	Check func(ctx context.Context) (valid bool, err error)
 }
 
-// Authenticator decides on one CONNECT. It may block and is called concurrently.
+// Authenticator decides whether to accept a CONNECT. It may block and is called concurrently.
 type Authenticator interface {
 	Authenticate(r *Request) (Identity, Result)
 }
 
-// Exchanger is an Authenticator that offers authentication methods of MQTT 5 [4.12].
+// Exchanger is an Authenticator that supports MQTT 5 enhanced authentication [4.12].
 type Exchanger interface {
-	// Begin returns nil when the method is not offered. r has no password, and may be kept.
+	// Begin starts an exchange, or returns nil if the method is not supported. r has no password,
+	// and the exchange may keep it.
 	Begin(method string, r *Request) Exchange
 }
 
-// Exchange is one login in several steps.
+// Exchange is one challenge-response authentication in progress.
 type Exchange interface {
-	// Step takes what the client sends. Continues: it is sent the answer and has to say more. Allowed: it gets the answer with CONNACK. Anything else ends the exchange.
+	// Step processes the client's next authentication data. If the result is Continues, answer is
+	// sent to the client, which must reply. If it is Allowed, answer is sent in the CONNACK. Any
+	// other result ends the exchange with a refusal.
 	Step(data []byte) (answer []byte, who Identity, result Result)
 }

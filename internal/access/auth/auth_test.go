@@ -6,15 +6,17 @@ import (
 	"testing"
 )
 
-// The passwords were made with: printf %s "$id" | openssl dgst -sha1 -hmac "$key" -binary | base64
-// and again with Python's hmac module.
+// The expected passwords were computed with Python's hmac module, and also with:
+//
+//	printf %s "$id" | openssl dgst -sha1 -hmac "$key" -binary | base64
 func TestPassword(t *testing.T) {
 	tests := []struct{ key, id, want string }{
 		{"s3cret", "c1", "IsTuWTi4EoSHSAGxAQJRX1PL43c="},
 		{"12345678", "GID@@@device-1", "Pi85sEN1IwqRWpjnlmzuQU/m10g="},
 		{"schlüssel", "gerät/%", "oyINpTJF6Bz8sDMXURyN0Ylc1c8="},
 		{"k", "", "OoSiGO5mZSCbtw6EUl3YN2RaGWU="},
-		{strings.Repeat("x", 100), strings.Repeat("y", 300), "vk3NKzJPTAjca9bIOllzHx8QcS0="}, // a key longer than the hash's block
+		// the key is longer than the hash's block size
+		{strings.Repeat("x", 100), strings.Repeat("y", 300), "vk3NKzJPTAjca9bIOllzHx8QcS0="},
 	}
 	for _, tt := range tests {
 		if got := Password(tt.key, tt.id); got != tt.want {
@@ -45,14 +47,14 @@ func TestSignature(t *testing.T) {
 	}{
 		{"right", "c1", "fleet:" + right, Allowed},
 		{"password of another client", "c2", "fleet:" + right, BadCredentials},
-		{"another name", "c1", "Fleet:" + right, BadCredentials},
-		{"longer name", "c1", "fleet2:" + right, BadCredentials},
+		{"different user name", "c1", "Fleet:" + right, BadCredentials},
+		{"longer user name", "c1", "fleet2:" + right, BadCredentials},
 		{"no padding", "c1", "fleet:" + strings.TrimSuffix(right, "="), BadCredentials},
 		{"prefix", "c1", "fleet:I", BadCredentials},
-		{"white space", "c1", "fleet:" + right + "\n", BadCredentials},
+		{"trailing newline", "c1", "fleet:" + right + "\n", BadCredentials},
 		{"empty password", "c1", "fleet:", BadCredentials},
-		{"name alone", "c1", "fleet", BadCredentials},
-		{"the key itself", "c1", "fleet:s3cret", BadCredentials},
+		{"user name only", "c1", "fleet", BadCredentials},
+		{"secret key as password", "c1", "fleet:s3cret", BadCredentials},
 		{"nothing", "c1", "", BadCredentials},
 	}
 	for _, tt := range tests {
@@ -65,21 +67,23 @@ func TestSignature(t *testing.T) {
 	}
 }
 
-// besideAnonymous lets in who gives neither user name nor password, and asks a about the others.
-func besideAnonymous(a Authenticator) Authenticator {
+// withAnonymous returns a chain that accepts clients without credentials and passes all others to
+// a.
+func withAnonymous(a Authenticator) Authenticator {
 	return NewChain(Login{LoginAnonymous, &Anonymous{Nameless: true}}, Login{LoginSignature, a})
 }
 
-// MQTT 5 allows a password without a user name; it is no login here, and not anonymous either.
+// MQTT 5 allows a password without a user name. Such a client is neither authenticated nor treated
+// as anonymous.
 func TestPasswordWithoutName(t *testing.T) {
-	s := besideAnonymous(&Signature{Username: "fleet", SecretKey: "s3cret"})
+	s := withAnonymous(&Signature{Username: "fleet", SecretKey: "s3cret"})
 	r := &Request{ClientID: "c1", HasPassword: true, Password: []byte(Password("s3cret", "c1"))}
 	if _, result := s.Authenticate(r); result != BadCredentials {
 		t.Errorf("got %v", result)
 	}
 }
 
-// A zero Signature lets nobody in, not even who signs with the empty key.
+// A zero Signature refuses every client, even one that signs with the empty key.
 func TestSignatureWithoutKey(t *testing.T) {
 	if _, result := new(Signature).Authenticate(request("c1", ":"+Password("", "c1"))); result != BadCredentials {
 		t.Errorf("got %v", result)
@@ -96,14 +100,14 @@ func TestAnonymous(t *testing.T) {
 		result Result
 	}{
 		{"open", open, "192.0.2.1:5000", "", Allowed},
-		{"open, a name", open, "192.0.2.1:5000", "somebody:x", Allowed},
+		{"open, with a user name", open, "192.0.2.1:5000", "somebody:x", Allowed},
 		{"local", local, "127.0.0.1:5000", "", Allowed},
 		{"local, IPv6", local, "[::1]:5000", "", Allowed},
-		{"local, mapped", local, "[::ffff:127.0.0.1]:5000", "", Allowed},
-		{"from elsewhere", local, "192.0.2.1:5000", "", NotAuthorized},
-		{"from elsewhere, IPv6", local, "[2001:db8::1]:5000", "", NotAuthorized},
-		{"beside a login", besideAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "", Allowed},
-		{"beside a login, wrong name", besideAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "v:x", BadCredentials},
+		{"local, IPv4-mapped", local, "[::ffff:127.0.0.1]:5000", "", Allowed},
+		{"remote", local, "192.0.2.1:5000", "", NotAuthorized},
+		{"remote, IPv6", local, "[2001:db8::1]:5000", "", NotAuthorized},
+		{"in a chain", withAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "", Allowed},
+		{"in a chain, wrong user name", withAnonymous(&Signature{Username: "u", SecretKey: "k"}), "192.0.2.1:5000", "v:x", BadCredentials},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 // it the topics that the ACL grants to that ID.
 type Binding string
 
-// The values of the key bindClientId. The zero value acts like BindOff.
+// The values of the bindClientId setting. The zero value acts like BindOff.
 const (
 	BindOff     Binding = "off"     // any client ID
 	BindEqual   Binding = "equal"   // the client ID must be the user name

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// Names in a certificate that can be the user's.
+// The certificate fields that can supply the user name.
 const (
 	CommonName = "commonName"
 	DNSName    = "dns"
@@ -13,9 +13,10 @@ const (
 	EmailName  = "email"
 )
 
-// Certificate is the login by a client certificate, which TLS has verified. The principal is a name in it; user name and password of CONNECT do not count.
+// Certificate authenticates a client by the certificate that TLS has verified. The principal is a
+// name from the certificate. The user name and password in the CONNECT are ignored.
 type Certificate struct {
-	Name string // which name: one of those above
+	Name string // CommonName, DNSName, URIName or EmailName
 }
 
 // Authenticate implements Authenticator.
@@ -35,7 +36,7 @@ func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
 	return Identity{Principal: name}, Allowed
 }
 
-// nameIn returns the first name of the kind that counts; empty: there is none.
+// nameIn returns the first name of the configured kind in cert, or "" if there is none.
 func (c *Certificate) nameIn(cert *x509.Certificate) string {
 	switch {
 	case c.Name == CommonName:

@@ -19,19 +19,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// authority signs certificates.
-type authority struct {
+// testCA is a certificate authority for tests.
+type testCA struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 }
 
-func newAuthority(t *testing.T, name string) *authority {
+func newTestCA(t *testing.T, name string) *testCA {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		t.Fatal(err)
 	}
-	a := &authority{key: key}
+	a := &testCA{key: key}
 	a.cert = &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, SerialNumber: big.NewInt(1), NotAfter: time.Now().Add(time.Hour),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCRLSign | x509.KeyUsageCertSign, SubjectKeyId: []byte(name),
@@ -40,7 +40,7 @@ func newAuthority(t *testing.T, name string) *authority {
 	return a
 }
 
-func (a *authority) sign(t *testing.T, c *x509.Certificate) *x509.Certificate {
+func (a *testCA) sign(t *testing.T, c *x509.Certificate) *x509.Certificate {
 	t.Helper()
 	der, err := x509.CreateCertificate(rand.Reader, c, a.cert, &a.key.PublicKey, a.key)
 	if err != nil {
@@ -53,8 +53,8 @@ func (a *authority) sign(t *testing.T, c *x509.Certificate) *x509.Certificate {
 	return c
 }
 
-// revoke returns a list with the serial numbers.
-func (a *authority) revoke(t *testing.T, until time.Time, serials ...int64) []byte {
+// revoke returns a CRL that lists the given serial numbers.
+func (a *testCA) revoke(t *testing.T, until time.Time, serials ...int64) []byte {
 	t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Hour), NextUpdate: until}
 	for _, s := range serials {
@@ -67,13 +67,13 @@ func (a *authority) revoke(t *testing.T, until time.Time, serials ...int64) []by
 	return der
 }
 
-// shows is the request of a client with that certificate, which TLS has verified.
-func (a *authority) shows(c *x509.Certificate) *Request {
+// request returns the request of a client whose certificate c has been verified by TLS.
+func (a *testCA) request(c *x509.Certificate) *Request {
 	return &Request{TLS: &tls.ConnectionState{PeerCertificates: []*x509.Certificate{c}, VerifiedChains: [][]*x509.Certificate{{c, a.cert}}}}
 }
 
 func TestCertificate(t *testing.T) {
-	a := newAuthority(t, "plant")
+	a := newTestCA(t, "plant")
 	full := a.sign(t, &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "pump 7", Organization: []string{"Acme"}},
 		DNSNames: []string{"pump7.example", "other.example"}, EmailAddresses: []string{"pump7@example.com"}, URIs: []*url.URL{{Scheme: "spiffe", Host: "plant", Path: "/pump/7"}},
@@ -82,105 +82,106 @@ func TestCertificate(t *testing.T) {
 	odd := a.sign(t, &x509.Certificate{SerialNumber: big.NewInt(4), Subject: pkix.Name{CommonName: "admin\x00.example"}})
 	for name, want := range map[string]string{CommonName: "pump 7", DNSName: "pump7.example", EmailName: "pump7@example.com", URIName: "spiffe://plant/pump/7"} {
 		login := &Certificate{Name: name}
-		if who, result := login.Authenticate(a.shows(full)); result != Allowed || who.Principal != want {
+		if who, result := login.Authenticate(a.request(full)); result != Allowed || who.Principal != want {
 			t.Errorf("%s: %v, %+v", name, result, who)
 		}
 		for _, c := range []*x509.Certificate{empty, odd} {
-			if who, result := login.Authenticate(a.shows(c)); result != NamelessCertificate || who.Principal != "" {
-				t.Errorf("%s of a certificate without: %v, %+v", name, result, who)
+			if who, result := login.Authenticate(a.request(c)); result != NamelessCertificate || who.Principal != "" {
+				t.Errorf("certificate without a valid %s: %v, %+v", name, result, who)
 			}
 		}
-		shown := a.shows(full)
+		shown := a.request(full)
 		shown.TLS.VerifiedChains = nil
 		for _, r := range []*Request{shown, {TLS: &tls.ConnectionState{}}, {HasUsername: true, Username: want}} {
 			if _, result := login.Authenticate(r); result != NotKnown {
-				t.Errorf("%s: without a certificate that was verified: %v", name, result)
+				t.Errorf("%s: without a verified certificate: %v", name, result)
 			}
 		}
 	}
 }
 
-// Whose certificate is on the list of its authority is kept away, also when it was let in before; nobody else is.
+// A certificate on its CA's revocation list is refused, even if its client is already connected.
+// Other certificates are unaffected.
 func TestRevocations(t *testing.T) {
-	a, b := newAuthority(t, "one"), newAuthority(t, "two")
-	authorities := []*x509.Certificate{b.cert, a.cert}
+	a, b := newTestCA(t, "one"), newTestCA(t, "two")
+	cas := []*x509.Certificate{b.cert, a.cert}
 	parse := func(file []byte) *Revoked {
-		r, err := ParseRevoked(file, authorities)
+		r, err := ParseRevoked(file, cas)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return r
 	}
 	soon := time.Now().Add(time.Hour)
-	device := func(of *authority, serial int64) *Request {
-		return of.shows(of.sign(t, &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}}))
+	device := func(of *testCA, serial int64) *Request {
+		return of.request(of.sign(t, &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}}))
 	}
 	r := NewTrust(&Certificate{Name: CommonName})
-	r.SetCAs(authorities)
+	r.SetCAs(cas)
 	r.SetRevoked(parse(a.revoke(t, soon)))
 	stays, goes, other := device(a, 5), device(a, 6), device(b, 6)
-	var holds []func() bool
+	var stillValid []func() bool
 	for _, q := range []*Request{stays, goes, other} {
 		who, result := r.Authenticate(q)
 		if result != Allowed || !who.Holds() || r.VerifyConnection(*q.TLS) != nil {
-			t.Fatalf("before: %v", result)
+			t.Fatalf("before the revocation: %v", result)
 		}
-		holds = append(holds, who.Holds)
+		stillValid = append(stillValid, who.Holds)
 	}
 	both := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(t, soon, 6, 7)})
 	both = append(both, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: b.revoke(t, soon, 8)})...)
 	r.SetRevoked(parse(both))
 	for i, want := range []bool{true, false, true} {
-		if got := holds[i](); got != want {
-			t.Errorf("login %d holds: %v", i, got)
+		if got := stillValid[i](); got != want {
+			t.Errorf("client %d: StillValid = %v", i, got)
 		}
 	}
 	if r.VerifyConnection(*goes.TLS) == nil || r.VerifyConnection(*other.TLS) != nil || r.VerifyConnection(tls.ConnectionState{}) != nil {
-		t.Error("a handshake is answered wrongly")
+		t.Error("VerifyConnection returned the wrong result")
 	}
 	if !parse(a.revoke(t, time.Now().Add(-time.Minute))).Expired(time.Now()) || parse(both).Expired(time.Now()) {
-		t.Error("it is not known which lists have expired")
+		t.Error("Expired returned the wrong result")
 	}
 
-	stranger := newAuthority(t, "one")
+	stranger := newTestCA(t, "one")
 	for want, file := range map[string][]byte{
-		"no such CA in sslCaCertFile": newAuthority(t, "three").revoke(t, soon),
+		"no such CA in sslCaCertFile": newTestCA(t, "three").revoke(t, soon),
 		"verification":                stranger.revoke(t, soon),
 		"BEGIN X509 CRL":              []byte("nothing"),
 		"x509":                        {0x30, 0x82, 0, 0},
 	} {
-		if _, err := ParseRevoked(file, authorities); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := ParseRevoked(file, cas); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
 	}
 }
 
 func TestRemovedCA(t *testing.T) {
-	kept, removed := newAuthority(t, "kept"), newAuthority(t, "removed")
+	kept, removed := newTestCA(t, "kept"), newTestCA(t, "removed")
 	trust := NewTrust(&Anonymous{})
 	trust.SetCAs([]*x509.Certificate{kept.cert, removed.cert})
 	end := time.Now().Add(time.Minute).Truncate(time.Second)
-	connect := func(ca *authority) (Identity, *Request) {
-		r := ca.shows(ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), NotAfter: end}))
+	connect := func(ca *testCA) (Identity, *Request) {
+		r := ca.request(ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2), NotAfter: end}))
 		who, _ := trust.Authenticate(r)
 		return who, r
 	}
 	stays, _ := connect(kept)
 	goes, resumed := connect(removed)
 	if !stays.Expires.Equal(end) {
-		t.Errorf("the connection ends at %v, and its certificate at %v", stays.Expires, end)
+		t.Errorf("the identity expires at %v, but its certificate expires at %v", stays.Expires, end)
 	}
 	renewed := *kept.cert
 	renewed.SerialNumber = big.NewInt(9)
 	trust.SetCAs([]*x509.Certificate{kept.sign(t, &renewed)})
 	if !stays.Holds() || goes.Holds() || trust.VerifyConnection(*resumed.TLS) == nil {
-		t.Errorf("the client of a renewed CA stays: %v; that of a removed CA: %v", stays.Holds(), goes.Holds())
+		t.Errorf("StillValid = %v with a renewed CA (want true), and %v with a removed CA (want false)", stays.Holds(), goes.Holds())
 	}
 }
 
 // `openssl ca -gencrl` writes version 1 unless it has a crlnumber file.
 func TestVersion1CRL(t *testing.T) {
-	ca := newAuthority(t, "plant")
+	ca := newTestCA(t, "plant")
 	ecdsaWithSHA256 := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
 	list := pkix.TBSCertificateList{ //nolint:staticcheck // the newer type cannot be version 1
 		Signature: ecdsaWithSHA256, Issuer: ca.cert.Subject.ToRDNSequence(), ThisUpdate: time.Now().UTC(),

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// The logins that there are, as the key login names them.
+// The names of the authentication methods, as used in the login setting.
 const (
 	LoginFile        = "file"
 	LoginToken       = "jwt"
@@ -16,57 +16,58 @@ const (
 	LoginAnonymous   = "anonymous"
 )
 
-// Login is one of a Chain.
+// Method is a named authentication method in a Chain.
 type Login struct {
-	Name string // one of those above
+	Name string // one of the Login constants
 	Authenticator
 }
 
-// Chain asks logins in their order. The first one that knows the client decides.
+// Chain tries authentication methods in order. The first method that recognizes the client decides.
 type Chain struct {
-	logins []Login
-	stats  *Stats
+	methods []Login
+	stats   *Stats
 }
 
-// Stats counts how clients logged in, and who could not though nothing is wrong with them.
+// Stats counts successful authentications by method, and clients that were refused because of a
+// server-side problem.
 type Stats struct {
 	File, Token, HTTP, Signature, Certificate, Anonymous atomic.Int64
 
-	Busy        atomic.Int64 // too many passwords were being checked
-	Unavailable atomic.Int64 // a login could not be asked
+	Busy        atomic.Int64 // too many password checks were in progress
+	Unavailable atomic.Int64 // an authentication server or its keys were unavailable
 }
 
-// NewChain returns a Chain of logins, which nobody may change afterwards.
-func NewChain(logins ...Login) *Chain { return &Chain{logins, new(Stats)} }
+// NewChain returns a Chain of the given methods. The caller must not modify them afterwards.
+func NewChain(methods ...Login) *Chain { return &Chain{methods, new(Stats)} }
 
-// Beside returns another Chain, which counts with c.
-func (c *Chain) Beside(logins ...Login) *Chain { return &Chain{logins, c.stats} }
+// WithMethods returns a new Chain of the given methods that shares c's counters.
+func (c *Chain) Beside(methods ...Login) *Chain { return &Chain{methods, c.stats} }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the live counters.
 func (c *Chain) Stats() *Stats { return c.stats }
 
 // Authenticate implements Authenticator.
 func (c *Chain) Authenticate(r *Request) (Identity, Result) {
-	var faults []string
-	for _, l := range c.logins {
+	var errs []string
+	for _, l := range c.methods {
 		who, result := l.Authenticate(r)
 		if result != NotKnown {
 			c.stats.count(l.Name, result)
 			return who, result
 		}
 		if who.Fault != nil {
-			faults = append(faults, l.Name+": "+who.Fault.Error())
+			errs = append(errs, l.Name+": "+who.Fault.Error())
 		}
 	}
-	if faults == nil {
+	if errs == nil {
 		return Identity{}, NotKnown
 	}
-	return Identity{Fault: errors.New(strings.Join(faults, "; "))}, NotKnown
+	return Identity{Fault: errors.New(strings.Join(errs, "; "))}, NotKnown
 }
 
 // Begin implements Exchanger.
 func (c *Chain) Begin(method string, r *Request) Exchange {
-	for _, l := range c.logins {
+	for _, l := range c.methods {
 		if x, ok := l.Authenticator.(Exchanger); ok {
 			if e := x.Begin(method, r); e != nil {
 				return countedExchange{e, c.stats, l.Name}
@@ -76,7 +77,7 @@ func (c *Chain) Begin(method string, r *Request) Exchange {
 	return nil
 }
 
-// countedExchange has the login counted.
+// countedExchange is an Exchange that records its result in Stats.
 type countedExchange struct {
 	Exchange
 	stats *Stats

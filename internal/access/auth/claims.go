@@ -47,8 +47,8 @@ func claimMatches(name string, claim any, want string) bool {
 	return false
 }
 
-// checkType rejects tokens that an identity provider signs with the same key for other purposes
-// than access [RFC 8725, 3.11].
+// checkType rejects tokens that are not access tokens, which an identity provider may sign with the
+// same key [RFC 8725, 3.11].
 func checkType(token *jwt.Token, claims jwt.MapClaims) error {
 	header, _ := token.Header["typ"].(string)
 	claim, _ := claims["typ"].(string) // Keycloak
@@ -74,8 +74,8 @@ func checkKeyIssuer(k *key, claims jwt.MapClaims) error {
 	return fmt.Errorf("the key %q only signs for the issuer %s", k.id, k.issuer)
 }
 
-// checkConfirmation enforces the cnf claim, which says that holding the token is not enough. MQTT
-// can prove possession of a client certificate [RFC 8705, 3.1], and of nothing else.
+// checkConfirmation enforces the cnf claim, which requires proof of possession in addition to the
+// token. The only proof available over MQTT is a client certificate [RFC 8705, 3.1].
 func checkConfirmation(r *Request, claims jwt.MapClaims) error {
 	if claims["cnf"] == nil {
 		return nil

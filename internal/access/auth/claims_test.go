@@ -42,7 +42,8 @@ func TestProviderClaims(t *testing.T) {
 		{google, "sub", "aud=2.apps.googleusercontent.com", ""},
 		{firebase, "sub", "firebase.sign_in_provider=password", ""},
 		{firebase, "firebase.sign_in_provider", "https://example.com/plant=7", "anonymous"},
-		{`"sub":9007199254740993`, "sub", "sub=9007199254740993", "9007199254740993"}, // above float64's integers
+		// too large for a float64 to represent exactly
+		{`"sub":9007199254740993`, "sub", "sub=9007199254740993", "9007199254740993"},
 		{`"sub":9007199254740993`, "sub", "sub=9007199254740992", ""},
 	} {
 		claims := jwt.MapClaims{"exp": in(time.Hour)}
@@ -79,19 +80,20 @@ func TestKeyIssuer(t *testing.T) {
 }
 
 func TestCertificateBoundToken(t *testing.T) {
-	ca := newAuthority(t, "plant")
+	ca := newTestCA(t, "plant")
 	own, other := ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(2)}), ca.sign(t, &x509.Certificate{SerialNumber: big.NewInt(3)})
 	sum := sha256.Sum256(own.Raw)
 	claims := jwt.MapClaims{"cnf": map[string]any{"x5t#S256": base64.RawURLEncoding.EncodeToString(sum[:])}}
-	if checkConfirmation(ca.shows(own), claims) != nil || checkConfirmation(ca.shows(other), claims) == nil {
+	if checkConfirmation(ca.request(own), claims) != nil || checkConfirmation(ca.request(other), claims) == nil {
 		t.Error("the token is not bound to its certificate")
 	}
 }
 
 func TestBinding(t *testing.T) {
 	for _, tt := range []struct {
-		binding        Binding
-		user, id, want string // an empty id is assigned; an empty want is refused
+		binding Binding
+		// an empty id is assigned by the server; an empty want means a refusal
+		user, id, want string
 	}{
 		{BindOff, "pump-7", "pump-8", "pump-8"},
 		{BindEqual, "pump-7", "pump-7", "pump-7"},
@@ -104,7 +106,7 @@ func TestBinding(t *testing.T) {
 		{BindPrefix, "pump-7", "", "pump-7:auto"},
 		{BindPrefix, "a", "a:b:1", ""},
 		{BindPrefix, "a:b", "a:b:1", "a:b:1"},
-		{BindPrefix, "a:b", "a:b", ""}, // it belongs to the user a
+		{BindPrefix, "a:b", "a:b", ""}, // this ID belongs to the user "a"
 		{BindReplace, "", "pump-7", ""},
 		{BindEqual, "", "", "auto"},
 	} {
@@ -118,7 +120,7 @@ func TestBinding(t *testing.T) {
 	}
 	who, _ := (&Signature{Username: "fleet", SecretKey: "k"}).Authenticate(request("pump-7", "fleet:"+Password("k", "pump-7")))
 	if got, err := BindEqual.ClientID(&who, "pump-7", false); got != "pump-7" {
-		t.Errorf("a signature is made for its client ID: %v", err)
+		t.Errorf("a signature is specific to its client ID, so the binding must accept it: %v", err)
 	}
 }
 
@@ -128,7 +130,7 @@ func TestBlankCredentialsAreAnonymous(t *testing.T) {
 	}
 }
 
-// Whatever parses contains only rules that package acl can enforce.
+// Any input that parses yields only rules that package acl can enforce.
 func FuzzParseRules(f *testing.F) {
 	f.Add(`{"acl":[{"permission":"deny","action":"all","topics":["${clientid}/#","eq a/#"],"qos":[0,1,2]}]}`, "pump")
 	f.Add(`{"is_superuser":"0","acl":{"pub":["${cert_common_name}/%u"],"all":null}}`, "a/#")
@@ -163,7 +165,7 @@ func FuzzParseKeys(f *testing.F) {
 			b64 := base64.RawURLEncoding.EncodeToString
 			token := b64([]byte(`{"alg":"`+k.methods[0]+`"}`)) + "." + b64([]byte(`{}`)) + "." + b64(make([]byte, 64))
 			if _, result := login.Authenticate(&Request{Password: []byte(token)}); result == Allowed {
-				t.Fatal("a token without claims is allowed")
+				t.Fatal("a token without claims was accepted")
 			}
 		}
 	})

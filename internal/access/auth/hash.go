@@ -14,21 +14,21 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// hash is what a password file has of a password, in one of the forms that mosquitto's tools write:
+// hash is a parsed password hash. It has one of the formats that mosquitto's tools write:
 //
 //	$6$salt$sum                           SHA-512 of the password and the salt, once
 //	$7$iterations$salt$sum                PBKDF2 with HMAC-SHA-512
 //	$argon2id$v=19$m=KiB,t=n,p=n$salt$sum argon2id, Base64 without padding
 //
-// or in the one of HashScram.
+// or the format that HashScram writes.
 type hash struct {
 	kind       hashKind
-	iterations int    // of pbkdf2Hash and scramHash
-	memory     uint32 // of argonHash, in KiB
-	time       uint32 // of argonHash
-	threads    uint8  // of argonHash
+	iterations int    // pbkdf2Hash and scramHash only
+	memory     uint32 // argonHash only, in KiB
+	time       uint32 // argonHash only
+	threads    uint8  // argonHash only
 	salt, sum  []byte
-	serverKey  []byte // of scramHash
+	serverKey  []byte // scramHash only
 }
 
 type hashKind byte
@@ -40,25 +40,26 @@ const (
 	scramHash // sum is the StoredKey
 )
 
-// Limits of what one check may cost, about a second of a processor and 256 MiB: whoever writes the file must not stop the broker by mistake.
+// These limits cap one password check at about a second of CPU time and 256 MiB, so that a mistake
+// in the password file cannot stall the broker.
 const (
-	mostIterations = 1_000_000
-	mostMemory     = 256 << 10 // KiB
-	mostTime       = 16
-	mostThreads    = 16
-	leastSalt      = 8
-	mostSalt       = 64
-	leastSum       = 16 // of argon2id; the others have 64 bytes
-	mostSum        = 64
+	maxIterations = 1_000_000
+	maxMemory     = 256 << 10 // KiB
+	maxTime       = 16
+	maxThreads    = 16
+	minSalt       = 8
+	maxSalt       = 64
+	minSum        = 16 // for argon2id; SHA-512 and PBKDF2 sums are always 64 bytes
+	maxSum        = 64
 )
 
-// HashPassword returns what a password file has behind the name and the colon: PBKDF2, which every mosquitto since 2.0 reads too. 10,000 iterations
-// take about 15 ms of a processor.
+// HashPassword returns the hash part of a name:hash line in a password file. It uses PBKDF2, which
+// mosquitto 2.0 and later can also read. 10,000 iterations take about 15 ms of CPU time.
 func HashPassword(password string, iterations int) (string, error) {
-	if iterations < 1 || iterations > mostIterations {
-		return "", fmt.Errorf("%d iterations: want 1 to %d", iterations, mostIterations)
+	if iterations < 1 || iterations > maxIterations {
+		return "", fmt.Errorf("%d iterations: want 1 to %d", iterations, maxIterations)
 	}
-	const saltSize = 12 // mosquitto 2.0 takes no other
+	const saltSize = 12 // the only size that mosquitto 2.0 accepts
 	h := hash{kind: pbkdf2Hash, iterations: iterations, salt: make([]byte, saltSize)}
 	_, _ = rand.Read(h.salt) // never fails
 	sum, err := h.compute([]byte(password), sha512.Size)
@@ -69,8 +70,8 @@ func HashPassword(password string, iterations int) (string, error) {
 	return fmt.Sprintf("$7$%d$%s$%s", h.iterations, b64(h.salt), b64(sum)), nil
 }
 
-// fits reports whether password is the one that h was made of.
-func (h *hash) fits(password []byte) bool {
+// matches reports whether h is the hash of password.
+func (h *hash) matches(password []byte) bool {
 	sum, err := h.compute(password, len(h.sum))
 	return err == nil && subtle.ConstantTimeCompare(sum, h.sum) == 1
 }
@@ -92,11 +93,11 @@ func (h *hash) compute(password []byte, length int) ([]byte, error) {
 }
 
 var (
-	errPlain   = errors.New("the password is not hashed: mosquitto_passwd -U FILE hashes those of a whole file, rocketmqtt passwd FILE USER sets a new one")
-	errDamaged = errors.New("the hash is damaged")
+	errNotHashed = errors.New("the password is not hashed: hash the whole file with mosquitto_passwd -U FILE, or set a new password with rocketmqtt passwd FILE USER")
+	errMalformed = errors.New("the hash is malformed")
 )
 
-// parseHash reads what stands behind the name and the colon.
+// parseHash parses the hash part of a name:hash line.
 func parseHash(s string) (*hash, error) {
 	parts := strings.Split(s, "$")
 	switch {
@@ -105,9 +106,9 @@ func parseHash(s string) (*hash, error) {
 	case strings.HasPrefix(s, "$7$") && len(parts) == 5:
 		n, err := strconv.Atoi(parts[2])
 		if err != nil || n < 1 {
-			return nil, errDamaged
+			return nil, errMalformed
 		}
-		if n > mostIterations {
+		if n > maxIterations {
 			return nil, tooManyIterations(n)
 		}
 		return withSum(&hash{kind: pbkdf2Hash, iterations: n}, base64.StdEncoding, parts[3:], sha512.Size)
@@ -116,51 +117,52 @@ func parseHash(s string) (*hash, error) {
 	case strings.HasPrefix(s, ScramSHA256+"$"):
 		return parseScram(s)
 	case strings.HasPrefix(s, "$6$"), strings.HasPrefix(s, "$7$"), strings.HasPrefix(s, "$argon2id$"):
-		return nil, errDamaged
+		return nil, errMalformed
 	case strings.HasPrefix(s, "$"), strings.HasPrefix(s, "PBKDF2$"):
-		return nil, errors.New("a hash of another program, which is not understood: rocketmqtt passwd FILE USER sets a new password")
+		return nil, errors.New("unsupported hash format: set a new password with rocketmqtt passwd FILE USER")
 	}
-	return nil, errPlain
+	return nil, errNotHashed
 }
 
 func tooManyIterations(n int) error {
-	return fmt.Errorf("checking the password takes %d iterations, %d are allowed", n, mostIterations)
+	return fmt.Errorf("the hash uses %d iterations, but the maximum is %d", n, maxIterations)
 }
 
 func parseArgon(parts []string) (*hash, error) {
 	h := &hash{kind: argonHash}
 	if parts[2] != "v=19" {
-		return nil, errors.New("a version of argon2id that is not understood: only v=19 is")
+		return nil, errors.New("unsupported argon2id version: only v=19 is supported")
 	}
 	cost := strings.Split(parts[3], ",")
 	if len(cost) != 3 {
-		return nil, errDamaged
+		return nil, errMalformed
 	}
 	var n [3]uint64
 	for i, name := range []string{"m=", "t=", "p="} {
 		digits, ok := strings.CutPrefix(cost[i], name)
 		v, err := strconv.ParseUint(digits, 10, 32)
 		if !ok || err != nil || v < 1 {
-			return nil, errDamaged
+			return nil, errMalformed
 		}
 		n[i] = v
 	}
-	if n[0] > mostMemory || n[1] > mostTime || n[2] > mostThreads {
-		return nil, fmt.Errorf("checking the password costs %s, allowed are m=%d,t=%d,p=%d", parts[3], mostMemory, mostTime, mostThreads)
+	if n[0] > maxMemory || n[1] > maxTime || n[2] > maxThreads {
+		return nil, fmt.Errorf("the hash uses %s, but the maximum is m=%d,t=%d,p=%d", parts[3], maxMemory, maxTime, maxThreads)
 	}
 	h.memory, h.time, h.threads = uint32(n[0]), uint32(n[1]), uint8(n[2])
 	return withSum(h, base64.RawStdEncoding, parts[4:], 0)
 }
 
-// withSum reads salt and sum. length is that of the sum in bytes; 0: it may vary.
+// withSum decodes the salt and the sum into h. length is the required size of the sum in bytes, or
+// 0 if it may vary.
 func withSum(h *hash, b64 *base64.Encoding, parts []string, length int) (*hash, error) {
 	salt, err := b64.Strict().DecodeString(parts[0])
-	if err != nil || len(salt) < leastSalt || len(salt) > mostSalt {
-		return nil, errDamaged
+	if err != nil || len(salt) < minSalt || len(salt) > maxSalt {
+		return nil, errMalformed
 	}
 	sum, err := b64.Strict().DecodeString(parts[1])
-	if err != nil || length != 0 && len(sum) != length || len(sum) < leastSum || len(sum) > mostSum {
-		return nil, errDamaged
+	if err != nil || length != 0 && len(sum) != length || len(sum) < minSum || len(sum) > maxSum {
+		return nil, errMalformed
 	}
 	h.salt, h.sum = salt, sum
 	return h, nil

@@ -17,32 +17,34 @@ import (
 	"github.com/MicahParks/jwkset"
 )
 
-// Keys verify tokens. They do not change.
+// Keys is an immutable set of keys that verify tokens.
 type Keys struct{ all []*key }
 
-// key is bound to the methods that it is for: a public key must never be taken for the secret of an HMAC.
+// key is a verification key with the algorithms that it may be used for. The restriction prevents a
+// public key from being accepted as an HMAC secret.
 type key struct {
-	id      string // "kid"; empty: it has none
+	id      string // the JWK's "kid", if any
 	methods []string
 	issuer  string      // the JWK's "issuer", with which Entra ID restricts a key to a tenant
-	value   any         // as package jwt wants it
-	gone    atomic.Bool // it does not count any more
+	value   any         // in the form that package jwt expects
+	removed atomic.Bool // set when a reload drops the key
 }
 
-// Len is how many there are.
+// Len returns the number of keys.
 func (k *Keys) Len() int { return len(k.all) }
 
-// Has reports whether there may be the key that a token names.
+// Has reports whether the set contains a key that could match a token's key ID. A missing ID on
+// either side matches anything.
 func (k *Keys) Has(id string) bool {
 	return id == "" || slices.ContainsFunc(k.all, func(k *key) bool { return k.id == "" || k.id == id })
 }
 
-// SecretKey returns the one key of tokens that are signed with HS256, HS384 or HS512.
+// SecretKey returns a set with one shared secret, for tokens signed with HS256, HS384 or HS512.
 func SecretKey(secret []byte) *Keys {
 	return &Keys{[]*key{{methods: []string{"HS256", "HS384", "HS512"}, value: secret}}}
 }
 
-// ParseKeys reads public keys: in PEM, certificates among them, or as a JSON Web Key Set.
+// ParseKeys parses public keys, either from PEM (keys or certificates) or from a JSON Web Key Set.
 func ParseKeys(b []byte) (*Keys, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(b), []byte("{")) {
 		keys, err := ParseKeySet(b)
@@ -64,7 +66,7 @@ func ParseKeys(b []byte) (*Keys, error) {
 		all.all = append(all.all, k)
 	}
 	if len(all.all) == 0 {
-		return nil, errors.New("it has no public key: want PEM (BEGIN PUBLIC KEY), or a JSON Web Key Set")
+		return nil, errors.New("no public key found: want PEM (BEGIN PUBLIC KEY) or a JSON Web Key Set")
 	}
 	return all, nil
 }
@@ -82,7 +84,7 @@ func publicKey(b *pem.Block) (any, error) {
 		}
 		return c.PublicKey, nil
 	}
-	return nil, fmt.Errorf("%q is no public key: openssl pkey -pubout makes one of a private key, which stays with who signs", b.Type)
+	return nil, fmt.Errorf("%q is not a public key: extract one with openssl pkey -pubout, and keep the private key with the token issuer", b.Type)
 }
 
 var errNoUsableKey = errors.New("no key in the JSON Web Key Set can verify a token")
@@ -92,10 +94,10 @@ var errNoUsableKey = errors.New("no key in the JSON Web Key Set can verify a tok
 func ParseKeySet(b []byte) (*Keys, error) {
 	var set struct{ Keys []json.RawMessage }
 	if err := json.Unmarshal(b, &set); err != nil {
-		return nil, fmt.Errorf("no JSON Web Key Set: %w", err)
+		return nil, fmt.Errorf("not a JSON Web Key Set: %w", err)
 	}
 	if set.Keys == nil {
-		return nil, errors.New(`no JSON Web Key Set: "keys" is missing`)
+		return nil, errors.New(`not a JSON Web Key Set: "keys" is missing`)
 	}
 	all := &Keys{}
 	for _, raw := range set.Keys {
@@ -116,7 +118,7 @@ func parseJWK(raw json.RawMessage) *key {
 		m.KEYOPS != nil && !slices.Contains(m.KEYOPS, jwkset.KeyOpsVerify) {
 		return nil
 	}
-	m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // they only repeat the key
+	m.X5U, m.X5C, m.X5T, m.X5TS256 = "", nil, "", "" // these fields only duplicate the key
 	parsed, err := jwkset.NewJWKFromMarshal(m.JWKMarshal, jwkset.JWKMarshalOptions{}, jwkset.JWKValidateOptions{SkipAll: true})
 	if err != nil {
 		return nil
@@ -142,13 +144,13 @@ func newKey(id string, public any) (*key, error) {
 	case *ecdsa.PublicKey:
 		method := map[int]string{256: "ES256", 384: "ES384", 521: "ES512"}[k.Curve.Params().BitSize]
 		if method == "" {
-			return nil, fmt.Errorf("the curve %s is not used for tokens", k.Curve.Params().Name)
+			return nil, fmt.Errorf("the curve %s is not supported for tokens", k.Curve.Params().Name)
 		}
 		return &key{id: id, methods: []string{method}, value: k}, nil
 	case ed25519.PublicKey:
 		return &key{id: id, methods: []string{"EdDSA"}, value: k}, nil
 	}
-	return nil, fmt.Errorf("a key of type %T verifies no tokens", public)
+	return nil, fmt.Errorf("a key of type %T cannot verify tokens", public)
 }
 
 func (k *key) same(other *key) bool {
@@ -161,32 +163,33 @@ func (k *key) same(other *key) bool {
 		public.Equal(other.value)
 }
 
-// KeySource has the keys that verify tokens. It may be called on any goroutine.
+// KeySource provides the keys that verify tokens. It must be safe for concurrent use.
 type KeySource interface {
-	// Keys returns the keys that hold now. One with that id was asked for; it may wait for it, a few seconds. An error: there are none, and nobody can
-	// say whether a token is valid.
+	// Keys returns the current keys. id is the key that the caller needs, and the source may block
+	// for a few seconds to fetch it. An error means that the keys are unavailable, so the token can
+	// be neither accepted nor rejected.
 	Keys(id string) (*Keys, error)
 }
 
-// KeyFile is a KeySource that is renewed when its file changes.
-type KeyFile struct{ now atomic.Pointer[Keys] }
+// KeyFile is a KeySource whose keys are replaced when their file changes.
+type KeyFile struct{ current atomic.Pointer[Keys] }
 
-// NewKeyFile begins with first.
+// NewKeyFile returns a KeyFile with the given initial keys.
 func NewKeyFile(first *Keys) *KeyFile {
 	f := &KeyFile{}
-	f.now.Store(first)
+	f.current.Store(first)
 	return f
 }
 
 // Keys implements KeySource.
-func (f *KeyFile) Keys(string) (*Keys, error) { return f.now.Load(), nil }
+func (f *KeyFile) Keys(string) (*Keys, error) { return f.current.Load(), nil }
 
-// Renew replaces the keys. Identities that a removed key has signed no longer hold.
+// Reload replaces the keys. Identities from tokens that a removed key signed become invalid.
 func (f *KeyFile) Renew(next *Keys) { f.Replace(next) }
 
-// Replace is Renew, and reports whether a key was removed.
+// Replace is like Reload, but also reports whether a key was removed.
 func (f *KeyFile) Replace(next *Keys) (removed bool) {
-	old := f.now.Load()
+	old := f.current.Load()
 	kept := map[*key]bool{}
 	for i, k := range next.all {
 		for _, before := range old.all {
@@ -196,10 +199,10 @@ func (f *KeyFile) Replace(next *Keys) (removed bool) {
 			}
 		}
 	}
-	f.now.Store(next)
+	f.current.Store(next)
 	for _, k := range old.all {
 		if !kept[k] {
-			k.gone.Store(true)
+			k.removed.Store(true)
 			removed = true
 		}
 	}

@@ -1,9 +1,9 @@
 package auth
 
-// ByListener asks the Authenticator of the listener that a client has come to.
+// ByListener selects an Authenticator by the listener that the client connected to.
 type ByListener struct {
-	Authenticator                          // of all listeners that have none of their own
-	Own           map[string]Authenticator // by Request.Listener
+	Authenticator                          // the default for listeners without an override
+	Own           map[string]Authenticator // keyed by Request.Listener
 }
 
 func (l *ByListener) at(listener string) Authenticator {

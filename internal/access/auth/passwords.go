@@ -18,23 +18,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
-// Passwords is a password file as it was read: lines of name:hash, with those of mosquitto's tools. A line that begins with # is a comment.
+// Passwords is a parsed password file. Each line has the form name:hash, and the hashes that
+// mosquitto's tools write are supported. A line that begins with # is a comment.
 type Passwords struct {
 	users map[string]*user
-	all   []*user // in the order of the file
-	scram []*user // those who can log in by SCRAM
+	all   []*user // in file order
+	scram []*user // the users that have a SCRAM hash
 }
 
 // user is one line of the file.
 type user struct {
-	name   string
-	text   string // of the hash
-	hash   *hash
-	gone   atomic.Bool                       // the file has it no more, or with another password
-	proved atomic.Pointer[[sha256.Size]byte] // digest of the password that was right last
+	name string
+	text string // the hash as written in the file
+	hash *hash
+	// set when a reload removes the user or changes the hash
+	removed      atomic.Bool
+	lastVerified atomic.Pointer[[sha256.Size]byte] // keyed digest of the last correct password
 }
 
-// ParsePasswords reads a password file. The error names the first line that is wrong.
+// ParsePasswords parses a password file. The error is a *LineError for the first invalid line.
 func ParsePasswords(b []byte) (*Passwords, error) {
 	p := &Passwords{users: map[string]*user{}}
 	number := 0
@@ -42,7 +44,7 @@ func ParsePasswords(b []byte) (*Passwords, error) {
 		number++
 		u, err := parseUser(string(line))
 		if err == nil && u != nil && p.users[u.name] != nil {
-			err = errors.New("the user stands in a line above too: delete one of them")
+			err = errors.New("the user already appears on an earlier line: delete one of the two")
 		}
 		if err != nil {
 			return nil, &LineError{number, err}
@@ -58,21 +60,21 @@ func ParsePasswords(b []byte) (*Passwords, error) {
 	return p, nil
 }
 
-// LineError says which line of a file is wrong.
+// LineError is an error on a specific line of a file.
 type LineError struct {
-	Line int // from 1
+	Line int // 1-based
 	Err  error
 }
 
 func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 
-// Unwrap returns what is wrong.
+// Unwrap returns the underlying error.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// Users is how many there are.
+// Users returns the number of users.
 func (p *Passwords) Users() int { return len(p.all) }
 
-// parseUser reads one line; nil: it has no user.
+// parseUser parses one line. It returns nil for a comment or a blank line.
 func parseUser(line string) (*user, error) {
 	if strings.HasPrefix(line, "#") || strings.TrimSpace(line) == "" {
 		return nil, nil
@@ -80,7 +82,7 @@ func parseUser(line string) (*user, error) {
 	name, text, ok := strings.Cut(line, ":")
 	name, text = strings.TrimSpace(name), strings.TrimSpace(text)
 	if !ok {
-		return nil, errors.New("no colon: want name:hash, or a # at the beginning of a comment")
+		return nil, errors.New("missing colon: want name:hash, or a comment that begins with #")
 	}
 	if err := CheckUserName(name); err != nil {
 		return nil, err
@@ -92,29 +94,31 @@ func parseUser(line string) (*user, error) {
 	return &user{name: name, text: text, hash: h}, nil
 }
 
-// CheckUserName says why a password file cannot have a user of that name; nil: it can.
+// CheckUserName returns an error if name cannot be stored in a password file.
 func CheckUserName(name string) error {
 	if strings.HasPrefix(name, "#") || strings.Contains(name, ":") || strings.TrimSpace(name) != name {
-		return errors.New("a user name has no colon, no space at its ends, and no # at the beginning")
+		return errors.New("a user name must not contain a colon, begin or end with a space, or begin with #")
 	}
 	return checkName(name)
 }
 
-// checkName says why nobody can be called so: an empty name would stand for who has not logged in.
+// checkName returns an error if name cannot be a principal. The empty name is reserved for
+// anonymous clients.
 func checkName(name string) error {
 	switch {
 	case name == "":
 		return errors.New("the user name is empty")
 	case !utf8.ValidString(name):
-		return errors.New("the user name is not UTF-8")
+		return errors.New("the user name is not valid UTF-8")
 	case strings.ContainsFunc(name, unicode.IsControl):
-		return errors.New("the user name has control characters")
+		return errors.New("the user name contains control characters")
 	}
 	return nil
 }
 
-// SetPassword returns the file b with that hash for the user, in the user's line or a new one at the end, and all other lines as they were. An empty hash
-// removes the user. found: the file had the user.
+// SetPassword returns a copy of the password file b in which the user has the given hash. It
+// replaces the user's line or appends a new one, and leaves all other lines unchanged. An empty
+// hash removes the user. found reports whether b contained the user.
 func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 	var out bytes.Buffer
 	for line := range bytes.Lines(b) {
@@ -137,28 +141,29 @@ func SetPassword(b []byte, name, hash string) (changed []byte, found bool) {
 	return out.Bytes(), found
 }
 
-// PasswordFile is the login by user names and passwords of a file. The principal is the user name.
+// PasswordFile authenticates clients against a password file. The principal is the user name.
 type PasswordFile struct {
-	now  atomic.Pointer[Passwords]
-	key  [sha256.Size]byte // of the digests in user.proved; it is made up anew at each start
-	gate *throttle.Gate
+	current atomic.Pointer[Passwords]
+	key     [sha256.Size]byte // HMAC key for user.lastVerified, random for each process
+	gate    *throttle.Gate
 
-	nonce func() string // of SCRAM, for tests; nil: random
+	nonce func() string // overrides the random SCRAM nonce in tests
 }
 
-// NewPasswordFile begins with p.
+// NewPasswordFile returns a PasswordFile with the given initial users.
 func NewPasswordFile(p *Passwords) *PasswordFile {
-	// Half of the CPUs hash passwords at most, so that connected clients are still served. The
-	// timeout is shorter than that of clients and than connectTimeout.
+	// At most half of the CPUs hash passwords, so that connected clients are still served. The
+	// timeout is shorter than both connectTimeout and the timeouts that clients use.
 	const maxWaiting, timeout = 5000, 5 * time.Second
 	f := &PasswordFile{key: randomKey(), gate: throttle.NewGate(max(1, cores.Count()/2), maxWaiting, timeout)}
-	f.now.Store(p)
+	f.current.Store(p)
 	return f
 }
 
-// Renew has next decide from now on. The logins of users who are not in it with the same password do not hold any more.
+// Reload replaces the users. The identities of users who were removed, or whose hash changed,
+// become invalid.
 func (f *PasswordFile) Renew(next *Passwords) {
-	old := f.now.Load()
+	old := f.current.Load()
 	kept := map[*user]bool{}
 	for i, u := range next.all {
 		if before := old.users[u.name]; before != nil && before.text == u.text {
@@ -166,27 +171,28 @@ func (f *PasswordFile) Renew(next *Passwords) {
 			kept[before] = true
 		}
 	}
-	f.now.Store(next)
+	f.current.Store(next)
 	for _, u := range old.all {
 		if !kept[u] {
-			u.gone.Store(true)
+			u.removed.Store(true)
 		}
 	}
 }
 
-// Authenticate implements Authenticator. A user that the file does not have takes as long as one with a wrong password.
+// Authenticate implements Authenticator. An unknown user takes as long as a wrong password, so
+// timing does not reveal which users exist.
 func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	if !r.HasUsername {
 		return Identity{Fault: errors.New("no user name")}, NotKnown
 	}
-	users := f.now.Load()
+	users := f.current.Load()
 	u := users.users[r.Username]
-	if u != nil && r.HasPassword && f.provedBefore(u, r.Password) {
+	if u != nil && r.HasPassword && f.isCached(u, r.Password) {
 		return u.identity(), Allowed
 	}
 	against := u
 	if u == nil {
-		against = f.anyUser(users, r.Username)
+		against = f.decoyUser(users, r.Username)
 	}
 	right := false
 	if against != nil {
@@ -197,7 +203,7 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 			f.gate.Leave()
 			return Identity{}, Busy
 		}
-		right = against.hash.fits(r.Password)
+		right = against.hash.matches(r.Password)
 		f.gate.Leave()
 	}
 	switch {
@@ -206,17 +212,18 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	case !right || !r.HasPassword:
 		return Identity{}, WrongPassword
 	}
-	u.proved.Store(f.digest(r.Password))
+	u.lastVerified.Store(f.digest(r.Password))
 	return u.identity(), Allowed
 }
 
-func (u *user) identity() Identity { return Identity{Principal: u.name, Holds: u.holds} }
+func (u *user) identity() Identity { return Identity{Principal: u.name, Holds: u.stillValid} }
 
-func (u *user) holds() bool { return !u.gone.Load() }
+func (u *user) stillValid() bool { return !u.removed.Load() }
 
-// provedBefore reports whether password was right the last time: a whole fleet that comes back at once would need minutes of a processor else.
-func (f *PasswordFile) provedBefore(u *user, password []byte) bool {
-	last := u.proved.Load()
+// isCached reports whether password is the one that was last verified for u. Without this cache, a
+// whole fleet that reconnects at once would cost minutes of CPU time.
+func (f *PasswordFile) isCached(u *user, password []byte) bool {
+	last := u.lastVerified.Load()
 	return last != nil && hmac.Equal(last[:], f.digest(password)[:])
 }
 
@@ -226,9 +233,10 @@ func (f *PasswordFile) digest(b []byte) *[sha256.Size]byte {
 	return (*[sha256.Size]byte)(mac.Sum(nil))
 }
 
-// anyUser returns the one whose hash an unknown name is checked against, always the same for a name: so unknown names take as long as known ones also when
-// the hashes of a file differ in cost. nil: there is no user.
-func (f *PasswordFile) anyUser(p *Passwords, name string) *user {
+// decoyUser returns the user whose hash is checked in place of an unknown user's, or nil if the
+// file is empty. A given name always maps to the same user, so unknown names take as long as known
+// ones even if the hashes in the file differ in cost.
+func (f *PasswordFile) decoyUser(p *Passwords, name string) *user {
 	if len(p.all) == 0 {
 		return nil
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Hashes of the password s3cret. The first two were computed with Python's hashlib, those of argon2id with argon2-cffi.
+// vectors returns hashes of the password "s3cret". The first two were computed with Python's
+// hashlib, and the argon2id hashes with argon2-cffi.
 func vectors() map[string]string {
 	return map[string]string{
 		"sha":      "$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==",
@@ -30,7 +31,8 @@ func mustParse(t testing.TB, text string) *Passwords {
 	return p
 }
 
-// Every hash that mosquitto's tools write lets in who has the password, and nobody else.
+// Every hash format that mosquitto's tools write accepts the correct password and rejects all
+// others.
 func TestPasswordFile(t *testing.T) {
 	var file strings.Builder
 	file.WriteString("# devices\n\n")
@@ -40,7 +42,7 @@ func TestPasswordFile(t *testing.T) {
 	f := NewPasswordFile(mustParse(t, file.String()))
 	for name := range vectors() {
 		wrong := []string{"s3cret2", "s3cre", "S3cret", "s3cret ", ""}
-		if name == "argon" { // its checks take a while
+		if name == "argon" { // each check is slow
 			wrong = wrong[:1]
 		}
 		for _, password := range wrong {
@@ -48,7 +50,7 @@ func TestPasswordFile(t *testing.T) {
 				t.Errorf("%s with %q: %+v, %v", name, password, who, result)
 			}
 		}
-		for range 2 { // the second time its digest is known
+		for range 2 { // the second attempt hits the cache
 			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name || !who.Holds() {
 				t.Errorf("%s: %+v, %v", name, who, result)
 			}
@@ -67,33 +69,33 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
-func TestPasswordFileRefused(t *testing.T) {
+func TestInvalidPasswordFile(t *testing.T) {
 	good := vectors()["pbkdf2"]
 	for _, tt := range []struct{ line, want string }{
 		{"alice:s3cret", "not hashed"},
 		{"alice:", "not hashed"},
-		{"alice", "no colon"},
+		{"alice", "missing colon"},
 		{":" + good, "the user name is empty"},
 		{"a\x01:" + good, "control characters"},
-		{"a\xff:" + good, "not UTF-8"},
-		{" #a:" + good, "no # at the beginning"},
-		{"first:" + good, "in a line above"},
-		{"a:PBKDF2$sha512$100000$c2FsdA==$aGFzaA==", "of another program"},
-		{"a:$2a$10$abcdefghijklmnopqrstuv", "of another program"},
-		{"a:$argon2i$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU", "of another program"},
-		{"a:" + good[:len(good)-4], "damaged"},
-		{"a:" + good + "$", "damaged"},
-		{"a:$7$$AAECAwQFBgcICQoL$", "damaged"},
-		{"a:" + strings.Replace(pencil, "4096", "4095", 1), "damaged"},
-		{"a:" + strings.Replace(pencil, "4096", "1000001", 1), "1000000 are allowed"},
-		{"a:" + pencil[:len(pencil)-4], "damaged"},
-		{"a:" + strings.Replace(good, "101", "-1", 1), "damaged"},
-		{"a:" + strings.Replace(good, "101", "1000001", 1), "1000000 are allowed"},
-		{"a:" + strings.Replace(good, "AAECAwQFBgcICQoL", "AAEC", 1), "damaged"},
-		{"a:" + strings.Replace(vectors()["argon"], "m=47104", "m=4194304", 1), "allowed are m=262144"},
-		{"a:" + strings.Replace(vectors()["argon"], "t=1", "t=0", 1), "damaged"},
-		{"a:" + strings.Replace(vectors()["argon"], "v=19", "v=16", 1), "only v=19 is"},
-		{"a:" + strings.Replace(vectors()["argon"], "m=47104,t=1,p=1", "t=1,m=47104,p=1", 1), "damaged"},
+		{"a\xff:" + good, "not valid UTF-8"},
+		{" #a:" + good, "or begin with #"},
+		{"first:" + good, "on an earlier line"},
+		{"a:PBKDF2$sha512$100000$c2FsdA==$aGFzaA==", "unsupported hash format"},
+		{"a:$2a$10$abcdefghijklmnopqrstuv", "unsupported hash format"},
+		{"a:$argon2i$v=19$m=64,t=2,p=2$AAECAwQFBgcICQoLDA0ODw$50nl4iZZrOITn2NVCDNP/WG5N716TsBnD5VsmqHwHnU", "unsupported hash format"},
+		{"a:" + good[:len(good)-4], "malformed"},
+		{"a:" + good + "$", "malformed"},
+		{"a:$7$$AAECAwQFBgcICQoL$", "malformed"},
+		{"a:" + strings.Replace(pencil, "4096", "4095", 1), "malformed"},
+		{"a:" + strings.Replace(pencil, "4096", "1000001", 1), "the maximum is 1000000"},
+		{"a:" + pencil[:len(pencil)-4], "malformed"},
+		{"a:" + strings.Replace(good, "101", "-1", 1), "malformed"},
+		{"a:" + strings.Replace(good, "101", "1000001", 1), "the maximum is 1000000"},
+		{"a:" + strings.Replace(good, "AAECAwQFBgcICQoL", "AAEC", 1), "malformed"},
+		{"a:" + strings.Replace(vectors()["argon"], "m=47104", "m=4194304", 1), "the maximum is m=262144"},
+		{"a:" + strings.Replace(vectors()["argon"], "t=1", "t=0", 1), "malformed"},
+		{"a:" + strings.Replace(vectors()["argon"], "v=19", "v=16", 1), "only v=19 is supported"},
+		{"a:" + strings.Replace(vectors()["argon"], "m=47104,t=1,p=1", "t=1,m=47104,p=1", 1), "malformed"},
 	} {
 		_, err := ParsePasswords([]byte("first:" + good + "\n" + tt.line + "\n"))
 		var at *LineError
@@ -101,28 +103,28 @@ func TestPasswordFileRefused(t *testing.T) {
 			t.Errorf("%q: %v, want %q", tt.line, err, tt.want)
 		}
 		if err != nil && (strings.Contains(err.Error(), "s3cret") || strings.Contains(err.Error(), good[10:30])) {
-			t.Errorf("%q: the error tells a secret: %v", tt.line, err)
+			t.Errorf("%q: the error leaks a secret: %v", tt.line, err)
 		}
 	}
 }
 
-// When the file is read again, the logins of those who are gone or have another password do not hold any more, and only theirs.
-func TestPasswordFileRenewed(t *testing.T) {
+// Reloading the file invalidates exactly the users who were removed or whose password changed.
+func TestPasswordFileReload(t *testing.T) {
 	one, other := vectors()["pbkdf2"], vectors()["sha"]
 	f := NewPasswordFile(mustParse(t, "stays:"+one+"\nchanges:"+one+"\ngoes:"+one+"\n"))
-	holds := map[string]func() bool{}
+	stillValid := map[string]func() bool{}
 	for _, name := range []string{"stays", "changes", "goes"} {
 		who, result := f.Authenticate(request("c", name+":s3cret"))
 		if result != Allowed {
 			t.Fatalf("%s: %v", name, result)
 		}
-		holds[name] = who.Holds
+		stillValid[name] = who.Holds
 	}
 	f.Renew(mustParse(t, "new:"+one+"\nchanges:"+other+"\nstays:"+one+"\n"))
 	f.Renew(mustParse(t, "stays:"+one+"\nnew:"+one+"\nchanges:"+other+"\n"))
 	for name, want := range map[string]bool{"stays": true, "changes": false, "goes": false} {
-		if got := holds[name](); got != want {
-			t.Errorf("the login of %s holds: %v", name, got)
+		if got := stillValid[name](); got != want {
+			t.Errorf("%s: StillValid = %v", name, got)
 		}
 	}
 	for login, want := range map[string]Result{"new:s3cret": Allowed, "changes:s3cret": Allowed, "stays:s3cret": Allowed, "goes:s3cret": NotKnown} {
@@ -132,7 +134,7 @@ func TestPasswordFileRenewed(t *testing.T) {
 	}
 }
 
-// The first login that knows the client decides, and is counted.
+// The first method that recognizes the client decides, and its counter is incremented.
 func TestChain(t *testing.T) {
 	c := NewChain(
 		Login{LoginFile, NewPasswordFile(mustParse(t, "alice:"+vectors()["sha"]))},
@@ -156,7 +158,7 @@ func TestChain(t *testing.T) {
 		if result != want.result || who.Principal != want.who {
 			t.Errorf("%q: %+v, %v", login, who, result)
 		}
-		if result == NotKnown && who.Fault.Error() != "file: no such user; signature: another user name" {
+		if result == NotKnown && who.Fault.Error() != "file: no such user; signature: different user name" {
 			t.Errorf("%q: %v", login, who.Fault)
 		}
 	}
@@ -165,12 +167,13 @@ func TestChain(t *testing.T) {
 	}
 }
 
-// Whatever users are set and removed, the file has the last password of each, and every comment. The seed is in the failure.
+// After any sequence of updates and removals, the file has each user's latest password and keeps
+// its comments. Failures print the seed.
 func TestSetPassword(t *testing.T) {
 	seed := testutil.Seed(t)
 	random := rand.New(rand.NewPCG(seed, 0))
 	hashes := []string{vectors()["sha"], vectors()["pbkdf2"], vectors()["argon"]}
-	file := []byte("# first\n\n#u1:not a user\nu1:" + hashes[0]) // without an end of its line
+	file := []byte("# first\n\n#u1:not a user\nu1:" + hashes[0]) // no trailing newline
 	want := map[string]string{"u1": hashes[0]}
 	for range 300 {
 		name, hash := fmt.Sprintf("u%d", random.IntN(9)), hashes[random.IntN(3)]
@@ -179,7 +182,7 @@ func TestSetPassword(t *testing.T) {
 		}
 		next, found := SetPassword(file, name, hash)
 		if _, had := want[name]; had != found {
-			t.Fatalf("seed %d: found %v in\n%s", seed, found, file)
+			t.Fatalf("seed %d: found = %v for this file:\n%s", seed, found, file)
 		}
 		if delete(want, name); hash != "" {
 			want[name] = hash
@@ -188,7 +191,7 @@ func TestSetPassword(t *testing.T) {
 		p := mustParse(t, string(file))
 		for name, hash := range want {
 			if u := p.users[name]; u == nil || u.text != hash {
-				t.Fatalf("seed %d: %s is not there:\n%s", seed, name, file)
+				t.Fatalf("seed %d: %s is missing or has the wrong hash:\n%s", seed, name, file)
 			}
 		}
 		if p.Users() != len(want) || !strings.HasPrefix(string(file), "# first\n\n#u1:not a user\n") {
@@ -197,7 +200,7 @@ func TestSetPassword(t *testing.T) {
 	}
 }
 
-// What HashPassword makes is read again, and is another text each time.
+// A hash from HashPassword can be parsed, and has a new salt each time.
 func TestHashPassword(t *testing.T) {
 	one, err := HashPassword("pässwörd: $7$", 1000)
 	if err != nil {
@@ -206,9 +209,9 @@ func TestHashPassword(t *testing.T) {
 	if two, _ := HashPassword("pässwörd: $7$", 1000); one == two {
 		t.Error("the salt is always the same")
 	}
-	for _, n := range []int{-1, 0, mostIterations + 1} {
+	for _, n := range []int{-1, 0, maxIterations + 1} {
 		if _, err := HashPassword("x", n); err == nil {
-			t.Errorf("%d iterations are taken", n)
+			t.Errorf("an iteration count of %d was accepted", n)
 		}
 	}
 	f := NewPasswordFile(mustParse(t, "a b:"+one))
@@ -217,7 +220,7 @@ func TestHashPassword(t *testing.T) {
 	}
 }
 
-// Whatever a file holds, reading it ends with users that can be written again, or with a line that there is.
+// Any input yields either users that SetPassword can update, or an error with a valid line number.
 func FuzzParsePasswords(f *testing.F) {
 	for name, hash := range vectors() {
 		f.Add([]byte(name + ":" + hash + "\n"))
@@ -228,16 +231,16 @@ func FuzzParsePasswords(f *testing.F) {
 		var at *LineError
 		switch {
 		case err != nil && (!errors.As(err, &at) || at.Line < 1 || at.Line > strings.Count(string(b), "\n")+1):
-			t.Fatalf("%v of %q", err, b)
+			t.Fatalf("unexpected error %v for %q", err, b)
 		case err != nil:
 			return
 		}
 		for _, u := range p.all {
 			if CheckUserName(u.name) != nil {
-				t.Fatalf("user %q of %q", u.name, b)
+				t.Fatalf("invalid user %q parsed from %q", u.name, b)
 			}
 			if _, found := SetPassword(b, u.name, ""); !found {
-				t.Fatalf("%q is not found in %q", u.name, b)
+				t.Fatalf("SetPassword did not find %q in %q", u.name, b)
 			}
 		}
 	})
@@ -251,7 +254,7 @@ func BenchmarkPassword(b *testing.B) {
 		}
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				h.fits([]byte("s3cret"))
+				h.matches([]byte("s3cret"))
 			}
 		})
 	}
@@ -263,9 +266,9 @@ func BenchmarkPassword(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	b.Run("made here", func(b *testing.B) {
+	b.Run("HashPassword", func(b *testing.B) {
 		for b.Loop() {
-			h.fits([]byte("s3cret"))
+			h.matches([]byte("s3cret"))
 		}
 	})
 }

@@ -1,52 +1,54 @@
 package auth
 
-// Result is the answer to a Request.
+// Result is the outcome of authenticating a Request.
 type Result int
 
-// Answers. The numbers are reason codes of MQTT 5, and return codes of MQTT 3.1.1.
+// The possible results. The numbers in the comments are the MQTT 5 reason code and the MQTT 3.1.1
+// return code that the client receives.
 const (
 	Allowed        Result = iota
-	BadCredentials        // wrong or missing user name or password of Signature: 0x86, or 4
-	NotAuthorized         // known but not allowed: 0x87, or 5
-	NotKnown              // the login has nothing to say about the client, and another one may: 0x86, or 4, when there is none
-	WrongPassword         // of a user in the password file: 0x86, or 4
-	Busy                  // too many passwords are being checked: 0x89, or 3
+	BadCredentials        // Signature rejected the user name or password (0x86, 4)
+	NotAuthorized         // the client is recognized but not allowed (0x87, 5)
+	NotKnown              // try the next method; if there is none, refuse (0x86, 4)
+	WrongPassword         // the user is in the password file (0x86, 4)
+	Busy                  // too many password checks are in progress (0x89, 3)
 
-	NamelessCertificate // 0x87, or 5
-	BadToken            // 0x86, or 4
-	TokenExpired        // 0x86, or 4
-	KeysAway            // nobody can say whether the token is valid: 0x88, or 3
-	HookDenied          // 0x87, or 5
-	HookAway            // the server that decides cannot be asked: 0x88, or 3
-	WrongProof          // of an Exchange: 0x87
-	NoScram             // the user's hash is none for SCRAM, which the client must not find out: 0x87
-	Continues           // no answer yet: an Exchange goes on
-	results
+	NamelessCertificate // the certificate has no usable name (0x87, 5)
+	BadToken            // the token is invalid (0x86, 4)
+	TokenExpired        // the token has expired (0x86, 4)
+	KeysAway            // the keys to verify the token are unavailable (0x88, 3)
+	HookDenied          // the authentication server refused (0x87, 5)
+	HookAway            // the authentication server is unavailable (0x88, 3)
+	WrongProof          // an Exchange failed (0x87)
+	NoScram             // the user has no SCRAM hash; the client must not learn this (0x87)
+	Continues           // an Exchange needs another step
+	numResults
 )
 
-// wrongLogin is what a client hears whether or not there is such a user.
-const wrongLogin = "wrong user name or password"
+// wrongCredentials is the reason that a client is given regardless of whether the user exists.
+const wrongCredentials = "wrong user name or password"
 
-// refusals say why a client is refused, to the client and the operator, and to the operator alone what to change.
-var refusals = [results]struct{ reason, hint string }{
-	BadCredentials: {reason: wrongLogin, hint: SignatureHint},
+// refusals holds the texts for each refusal. The client and the operator both see the reason. Only
+// the operator sees the hint.
+var refusals = [numResults]struct{ reason, hint string }{
+	BadCredentials: {reason: wrongCredentials, hint: SignatureHint},
 	NotAuthorized:  {reason: "not authorized", hint: AnonymousHint},
-	NotKnown:       {reason: wrongLogin, hint: "no login knows this client; the key login names them"},
-	WrongPassword:  {reason: wrongLogin, hint: "rocketmqtt passwd FILE USER sets a new password"},
-	Busy:           {reason: "too many clients log in at once", hint: "it may try again; passwords that are cheaper to check help, see docs/security.md"},
+	NotKnown:       {reason: wrongCredentials, hint: "no authentication method recognizes this client; check the login setting"},
+	WrongPassword:  {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd FILE USER"},
+	Busy:           {reason: "too many clients are authenticating at once", hint: "the client can retry; cheaper password hashes help, see docs/security.md"},
 
-	NamelessCertificate: {reason: "the certificate has no user name", hint: "certificateUser says which name in it counts"},
-	BadToken:            {reason: "the token is not valid", hint: "err says why; keys and claims are those of jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims"},
-	TokenExpired:        {reason: "the token has expired", hint: "the client needs a new one; look at the clocks too"},
-	KeysAway:            {reason: "tokens cannot be checked now", hint: "jwtKeysUrl has to answer with keys; the client may try again"},
-	HookDenied:          {reason: "the login server says no", hint: "it is the one of httpLoginUrl; err says more if the response was not a plain refusal"},
-	HookAway:            {reason: "the login server cannot be asked", hint: "bring it back, or correct httpLoginUrl; the client may try again"},
-	WrongProof:          {reason: wrongLogin, hint: "rocketmqtt passwd --scram FILE USER sets a new password"},
-	NoScram:             {reason: wrongLogin, hint: "the user cannot log in by SCRAM-SHA-256 yet: rocketmqtt passwd --scram FILE USER sets a password that can"},
+	NamelessCertificate: {reason: "the certificate has no user name", hint: "certificateUser selects the certificate field that holds the user name"},
+	BadToken:            {reason: "the token is not valid", hint: "see err for details; check jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims"},
+	TokenExpired:        {reason: "the token has expired", hint: "the client needs a new token; also check the clocks"},
+	KeysAway:            {reason: "tokens cannot be verified right now", hint: "check that jwtKeysUrl returns the keys; the client can retry"},
+	HookDenied:          {reason: "the authentication server denied access", hint: "the server is set by httpLoginUrl; see err if its response was not a plain refusal"},
+	HookAway:            {reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry"},
+	WrongProof:          {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
+	NoScram:             {reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER"},
 }
 
-// Reason says why a client is refused, in words that it may read.
+// Reason describes the refusal in terms that are safe to send to the client.
 func (r Result) Reason() string { return refusals[r].reason }
 
-// Hint tells the operator what to change when a client is refused that should not be.
+// Hint tells the operator what to change if the client should have been accepted.
 func (r Result) Hint() string { return refusals[r].hint }

@@ -11,17 +11,19 @@ import (
 	"time"
 )
 
-// Revoked is what lists of authorities say: the certificates that they have taken back.
+// Revoked is the set of certificates listed in one or more certificate revocation lists (CRLs).
 type Revoked struct {
-	serials map[string]map[string]bool // by issuer, as the certificate has it, then by serial number
-	next    time.Time                  // when the first of the lists should be replaced; zero: they do not say
+	serials map[string]map[string]bool // keyed by raw issuer name, then by serial number
+	// the earliest nextUpdate of the CRLs, or zero if none has one
+	nextUpdate time.Time
 }
 
-// ParseRevoked reads lists in PEM, several in a file, or one in DER. Each must be signed by one of authorities.
-func ParseRevoked(b []byte, authorities []*x509.Certificate) (*Revoked, error) {
+// ParseRevoked parses one or more CRLs in PEM, or a single CRL in DER. Each CRL must be signed by
+// one of the given CAs.
+func ParseRevoked(b []byte, cas []*x509.Certificate) (*Revoked, error) {
 	r := &Revoked{serials: map[string]map[string]bool{}}
 	if len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 { // an ASN.1 sequence
-		return r, r.add(b, authorities)
+		return r, r.add(b, cas)
 	}
 	found := false
 	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
@@ -29,17 +31,17 @@ func ParseRevoked(b []byte, authorities []*x509.Certificate) (*Revoked, error) {
 			continue
 		}
 		found = true
-		if err := r.add(block.Bytes, authorities); err != nil {
+		if err := r.add(block.Bytes, cas); err != nil {
 			return nil, err
 		}
 	}
 	if !found {
-		return nil, errors.New("it has no list of revoked certificates (BEGIN X509 CRL)")
+		return nil, errors.New("no certificate revocation list found (BEGIN X509 CRL)")
 	}
 	return r, nil
 }
 
-// Extensions that change the meaning of a list's entries [RFC 5280, 5.2.4 and 5.3.3].
+// Extensions that change the meaning of a CRL's entries [RFC 5280, 5.2.4 and 5.3.3].
 var (
 	oidDeltaCRL          = asn1.ObjectIdentifier{2, 5, 29, 27}
 	oidCertificateIssuer = asn1.ObjectIdentifier{2, 5, 29, 29}
@@ -86,8 +88,8 @@ func (r *Revoked) add(der []byte, cas []*x509.Certificate) error {
 		}
 		serials[string(e.SerialNumber.Bytes())] = true
 	}
-	if !list.NextUpdate.IsZero() && (r.next.IsZero() || list.NextUpdate.Before(r.next)) {
-		r.next = list.NextUpdate
+	if !list.NextUpdate.IsZero() && (r.nextUpdate.IsZero() || list.NextUpdate.Before(r.nextUpdate)) {
+		r.nextUpdate = list.NextUpdate
 	}
 	return nil
 }
@@ -96,8 +98,10 @@ func hasExtension(all []pkix.Extension, id asn1.ObjectIdentifier) bool {
 	return slices.ContainsFunc(all, func(e pkix.Extension) bool { return e.Id.Equal(id) })
 }
 
-// Expired reports whether a newer list should be there. The one that is there counts all the same.
-func (r *Revoked) Expired(now time.Time) bool { return !r.next.IsZero() && now.After(r.next) }
+// Expired reports whether a CRL is past its nextUpdate time. An expired CRL is still enforced.
+func (r *Revoked) Expired(now time.Time) bool {
+	return !r.nextUpdate.IsZero() && now.After(r.nextUpdate)
+}
 
 // contains reports whether a certificate of the chain is revoked.
 func (r *Revoked) contains(chain []*x509.Certificate) bool {

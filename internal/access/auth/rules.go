@@ -20,18 +20,18 @@ func SuperuserRules(where string) []acl.Entry {
 	return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Where: where}}
 }
 
-// ParseRules parses the permissions in a token or an HTTP response of EMQX's form: is_superuser and
-// acl. fields is the decoded JSON object. The acl is either a list, in which the first matching
-// rule decides:
+// ParseRules parses permissions in EMQX's format, the fields is_superuser and acl, from a token or
+// an HTTP response. fields is the decoded JSON object. The acl is either a list, in which the first
+// matching rule decides:
 //
 //	[{"permission": "allow", "action": "publish", "topic": "t/${clientid}"}]
 //
-// or an object that lists all that is allowed:
+// or an object that lists everything that is allowed:
 //
 //	{"pub": ["t/${username}"], "sub": ["eq t/#"], "all": []}
 //
-// The result is nil if fields says nothing about permissions. Anything that is not implemented is
-// an error, because skipping a condition would allow more, and skipping a deny rule would too.
+// The result is nil if fields contains no permissions. Any unsupported feature is an error, because
+// skipping a condition or a deny rule would grant more access than intended.
 func ParseRules(fields map[string]any, client *Request, where string) ([]acl.Entry, error) {
 	if isTrue(fields["is_superuser"]) {
 		return SuperuserRules(where), nil
@@ -122,11 +122,11 @@ func checkConditions(rule map[string]any) error {
 		case "permission", "action", "topic", "topics":
 		case "retain":
 			if value != nil && value != "all" {
-				return errors.New("rules by retain are not supported")
+				return errors.New("rules that depend on retain are not supported")
 			}
 		case "qos":
 			if value != nil && !isEveryQoS(value) {
-				return errors.New("rules by QoS are not supported")
+				return errors.New("rules that depend on QoS are not supported")
 			}
 		default:
 			return fmt.Errorf("the field %.40q of a rule is not supported", name)
@@ -170,7 +170,7 @@ func (p *ruleParser) parseGrants(grants map[string]any) error {
 
 func (p *ruleParser) add(allow bool, action acl.Action, filters []any) error {
 	if n := len(p.entries) + len(filters); n > maxRules {
-		return fmt.Errorf("%d rules, %d are allowed", n, maxRules)
+		return fmt.Errorf("%d rules, but the maximum is %d", n, maxRules)
 	}
 	for _, value := range filters {
 		text, _ := value.(string)

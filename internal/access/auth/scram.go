@@ -13,17 +13,19 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// ScramSHA256 is the authentication method of MQTT 5 by which users of a password file can log in without sending their password [RFC 7677].
+// ScramSHA256 is the MQTT 5 authentication method that lets users of a password file authenticate
+// without sending their password [RFC 7677].
 const ScramSHA256 = "SCRAM-SHA-256"
 
-// leastScram is what clients demand at least [RFC 7677, 4].
-const leastScram = 4096
+// minScramIterations is the minimum iteration count that clients require [RFC 7677, 4].
+const minScramIterations = 4096
 
-// HashScram returns what a password file has behind the name and the colon for a user who may log in by ScramSHA256, and with the password too. It is the form that PostgreSQL
-// keeps: SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey.
+// HashScram returns the hash part of a name:hash line for a user who can authenticate with either
+// ScramSHA256 or the plain password. It uses PostgreSQL's format,
+// SCRAM-SHA-256$iterations:salt$StoredKey:ServerKey.
 func HashScram(password string, iterations int) (string, error) {
-	if iterations < leastScram || iterations > mostIterations {
-		return "", fmt.Errorf("%d iterations: want %d to %d", iterations, leastScram, mostIterations)
+	if iterations < minScramIterations || iterations > maxIterations {
+		return "", fmt.Errorf("%d iterations: want %d to %d", iterations, minScramIterations, maxIterations)
 	}
 	salt := randomKey()
 	keys, err := scramKeys([]byte(password), salt[:16], iterations)
@@ -34,7 +36,8 @@ func HashScram(password string, iterations int) (string, error) {
 	return fmt.Sprintf("%s$%d:%s$%s:%s", ScramSHA256, iterations, b64(salt[:16]), b64(keys.StoredKey), b64(keys.ServerKey)), nil
 }
 
-// scramKeys are what a server keeps of a password. One that has no normal form counts as it is, as in PostgreSQL.
+// scramKeys derives the keys that a server stores for a password. As in PostgreSQL, a password that
+// SASLprep cannot normalize is used unchanged.
 func scramKeys(password, salt []byte, iterations int) (scram.StoredCredentials, error) {
 	client, err := scram.SHA256.NewClient("", string(password), "")
 	if err != nil {
@@ -45,16 +48,16 @@ func scramKeys(password, salt []byte, iterations int) (scram.StoredCredentials, 
 	return client.GetStoredCredentialsWithError(scram.KeyFactors{Salt: string(salt), Iters: iterations})
 }
 
-// parseScram reads what HashScram writes.
+// parseScram parses a hash that HashScram wrote.
 func parseScram(s string) (*hash, error) {
 	cost, keys, ok := strings.Cut(strings.TrimPrefix(s, ScramSHA256+"$"), "$")
 	count, salt, ok1 := strings.Cut(cost, ":")
 	stored, server, ok2 := strings.Cut(keys, ":")
 	n, err := strconv.Atoi(count)
-	if !ok || !ok1 || !ok2 || err != nil || n < leastScram {
-		return nil, errDamaged
+	if !ok || !ok1 || !ok2 || err != nil || n < minScramIterations {
+		return nil, errMalformed
 	}
-	if n > mostIterations {
+	if n > maxIterations {
 		return nil, tooManyIterations(n)
 	}
 	h, err := withSum(&hash{kind: scramHash, iterations: n}, base64.StdEncoding, []string{salt, stored}, sha256.Size)
@@ -62,7 +65,7 @@ func parseScram(s string) (*hash, error) {
 		return nil, err
 	}
 	if h.serverKey, err = base64.StdEncoding.Strict().DecodeString(server); err != nil || len(h.serverKey) != sha256.Size {
-		return nil, errDamaged
+		return nil, errMalformed
 	}
 	return h, nil
 }
@@ -76,11 +79,11 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 	if method != ScramSHA256 {
 		return nil
 	}
-	e := &scramExchange{named: r.Username, hasName: r.Username != ""}
+	e := &scramExchange{connectName: r.Username, hasConnectName: r.Username != ""}
 	server, err := scram.SHA256.NewServer(func(name string) (scram.StoredCredentials, error) {
 		e.name = name
-		users := f.now.Load()
-		made := f.madeUp(users, name)
+		users := f.current.Load()
+		made := f.decoyCredentials(users, name)
 		if e.user = users.users[name]; e.user == nil || e.user.hash.kind != scramHash {
 			return made, nil
 		}
@@ -96,10 +99,11 @@ func (f *PasswordFile) Begin(method string, r *Request) Exchange {
 	return e
 }
 
-// madeUp is what a user is asked for who is not there, or has no keys: the same each time, also after a restart, and with the cost that another user has. Nobody can prove that he
-// has the password.
-func (f *PasswordFile) madeUp(p *Passwords, name string) scram.StoredCredentials {
-	key, cost := f.key[:], leastScram
+// decoyCredentials returns fake credentials for a user who does not exist or has no SCRAM hash. No
+// password matches them. So that they look real, they are the same on every attempt, even after a
+// restart, and they use the iteration count of an existing user.
+func (f *PasswordFile) decoyCredentials(p *Passwords, name string) scram.StoredCredentials {
+	key, cost := f.key[:], minScramIterations
 	if len(p.scram) > 0 {
 		key = p.scram[0].hash.serverKey
 	}
@@ -115,32 +119,33 @@ func (f *PasswordFile) madeUp(p *Passwords, name string) scram.StoredCredentials
 	return scram.StoredCredentials{KeyFactors: scram.KeyFactors{Salt: string(salt[:16]), Iters: cost}, StoredKey: make32("stored"), ServerKey: make32("server")}
 }
 
-// scramExchange is one login by SCRAM: two messages of the client, and an answer to each.
+// scramExchange is one SCRAM authentication, which consists of two client messages and a reply to
+// each.
 type scramExchange struct {
-	conversation *scram.ServerConversation
-	named        string // by CONNECT
-	hasName      bool
-	name         string // by the client's first message
-	user         *user  // nil: there is none
+	conversation   *scram.ServerConversation
+	connectName    string // the user name in the CONNECT
+	hasConnectName bool
+	name           string // the user name in the client's first message
+	user           *user  // nil if the user does not exist
 }
 
 // Step implements Exchange.
 func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
-	said, err := e.conversation.Step(string(data))
+	reply, err := e.conversation.Step(string(data))
 	who.Claimed = e.name
 	switch {
 	case err == nil && !e.conversation.Done():
-		return []byte(said), who, Continues
+		return []byte(reply), who, Continues
 	case err == nil && e.conversation.Valid() && e.user != nil && e.user.hash.kind == scramHash:
-		if e.hasName && e.named != e.name || e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name {
-			who.Fault = errors.New("CONNECT, or the exchange itself, names another user")
+		if e.hasConnectName && e.connectName != e.name || e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name {
+			who.Fault = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
 			return nil, who, WrongProof
 		}
-		return []byte(said), e.user.identity(), Allowed
+		return []byte(reply), e.user.identity(), Allowed
 	case e.user != nil && e.user.hash.kind != scramHash:
 		return nil, who, NoScram
 	case e.name == "":
-		who.Fault = errors.New("its first message is none of SCRAM")
+		who.Fault = errors.New("the client's first message is not valid SCRAM")
 	}
 	return nil, who, WrongProof
 }

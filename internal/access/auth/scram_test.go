@@ -7,10 +7,11 @@ import (
 	"github.com/xdg-go/scram"
 )
 
-// The user of the example in RFC 7677, with the keys that Python's hashlib makes of his password.
+// pencil is the hash of the password in the RFC 7677 example. The keys were computed with Python's
+// hashlib.
 const pencil = "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
 
-// The example of RFC 7677, 3, word for word.
+// This test replays the example from RFC 7677, section 3.
 func TestScramExample(t *testing.T) {
 	f := NewPasswordFile(mustParse(t, "user:"+pencil))
 	f.nonce = func() string { return "%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0" }
@@ -25,34 +26,36 @@ func TestScramExample(t *testing.T) {
 	}
 }
 
-// scramLogin has a client log in; asked is what it was asked for: salt and iterations.
-func scramLogin(t *testing.T, x Exchanger, r *Request, name, password, as string) (asked string, who Identity, result Result) {
+// scramLogin runs a full exchange with a real SCRAM client. challenge is the salt and iteration
+// count that the server sent.
+func scramLogin(t *testing.T, x Exchanger, r *Request, name, password, as string) (challenge string, who Identity, result Result) {
 	t.Helper()
 	client, err := scram.SHA256.NewClient(name, password, as)
 	if err != nil {
 		t.Fatal(err)
 	}
-	talk, e := client.NewConversation(), x.Begin(ScramSHA256, r)
-	say := ""
+	conversation, e := client.NewConversation(), x.Begin(ScramSHA256, r)
+	next := ""
 	for result = Continues; result == Continues; {
-		if say, err = talk.Step(say); err != nil {
+		if next, err = conversation.Step(next); err != nil {
 			t.Fatal(err)
 		}
 		var answer []byte
-		answer, who, result = e.Step([]byte(say))
-		say = string(answer)
+		answer, who, result = e.Step([]byte(next))
+		next = string(answer)
 		if result == Continues {
-			_, asked, _ = strings.Cut(say, ",")
+			_, challenge, _ = strings.Cut(next, ",")
 		}
 	}
-	if _, err := talk.Step(say); result == Allowed && (err != nil || !talk.Valid()) {
-		t.Errorf("the client does not believe the server: %v", err)
+	if _, err := conversation.Step(next); result == Allowed && (err != nil || !conversation.Valid()) {
+		t.Errorf("the client rejected the server's signature: %v", err)
 	}
-	return asked, who, result
+	return challenge, who, result
 }
 
-// Who has the password gets in, by SCRAM and by the password itself. Nobody finds out who is there: an unknown user, and one whose hash is another one, is asked the same each
-// time, and hears the same as who has the wrong password.
+// The correct password works both through SCRAM and as a plain password. The exchange does not
+// reveal which users exist: an unknown user, or one without a SCRAM hash, gets the same challenge
+// on every attempt and the same reason as a wrong password.
 func TestScram(t *testing.T) {
 	made, err := HashScram("pässwörd", 5000)
 	if err != nil {
@@ -60,7 +63,7 @@ func TestScram(t *testing.T) {
 	}
 	file := "user:" + pencil + "\na,b=c:" + made + "\nold:" + vectors()["pbkdf2"] + "\n"
 	first := map[string]string{}
-	for range 2 { // as after a restart
+	for range 2 { // the second round simulates a restart
 		f := NewPasswordFile(mustParse(t, file))
 		chain := NewChain(Login{LoginAnonymous, &Anonymous{}}, Login{LoginFile, f})
 		for _, tt := range []struct {
@@ -76,23 +79,23 @@ func TestScram(t *testing.T) {
 			{"old", "s3cret", "", "", NoScram},
 			{"nobody", "pencil", "", "", WrongProof},
 		} {
-			asked, who, result := scramLogin(t, NewTrust(chain), request("c", tt.connect), tt.name, tt.password, tt.as)
+			challenge, who, result := scramLogin(t, NewTrust(chain), request("c", tt.connect), tt.name, tt.password, tt.as)
 			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.Claimed != tt.name {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}
 			if result.Reason() != BadCredentials.Reason() && result != Allowed {
-				t.Errorf("the client hears %s", result.Reason())
+				t.Errorf("the client was given the reason %s", result.Reason())
 			}
-			if before := first[tt.name]; before != "" && before != asked {
-				t.Errorf("%s is asked for %s, then %s", tt.name, before, asked)
+			if before := first[tt.name]; before != "" && before != challenge {
+				t.Errorf("%s got the challenge %s, then %s", tt.name, before, challenge)
 			}
-			first[tt.name] = asked
+			first[tt.name] = challenge
 		}
 		if n := chain.Stats().File.Load(); n != 3 {
-			t.Errorf("%d logins are counted", n)
+			t.Errorf("counted %d logins, want 3", n)
 		}
 		if _, result := f.Authenticate(request("c", "a,b=c:pässwörd")); result != Allowed {
-			t.Errorf("by the password itself: %v", result)
+			t.Errorf("with the plain password: %v", result)
 		}
 	}
 	for _, message := range []string{"", "n", "n,,n=user", "p=tls-unique,,n=user,r=x", "n,,m=x,n=user,r=x", "n,,n=us=er,r=x", "\xff"} {
@@ -102,11 +105,11 @@ func TestScram(t *testing.T) {
 		}
 	}
 	if NewPasswordFile(mustParse(t, file)).Begin("SCRAM-SHA-1", request("c", "")) != nil {
-		t.Error("SCRAM-SHA-1 is offered")
+		t.Error("SCRAM-SHA-1 was accepted")
 	}
-	for _, n := range []int{0, leastScram - 1, mostIterations + 1} {
+	for _, n := range []int{0, minScramIterations - 1, maxIterations + 1} {
 		if _, err := HashScram("x", n); err == nil {
-			t.Errorf("%d iterations are taken", n)
+			t.Errorf("an iteration count of %d was accepted", n)
 		}
 	}
 }

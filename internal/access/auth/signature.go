@@ -8,41 +8,44 @@ import (
 	"errors"
 )
 
-// Signature is the login of the Java proxy: one user name, and a password that each client makes of its client id and a
-// secret key: the standard Base64, padded, of HMAC-SHA1(key, client id), both as UTF-8. The principal is the user name.
+// Signature is the Java proxy's authentication method. All clients share one user name, and each
+// derives its password from its client ID and a secret key. The password is HMAC-SHA1(key, client
+// ID) in padded standard Base64, with both inputs in UTF-8. The principal is the user name.
 type Signature struct {
 	Username  string
 	SecretKey string
-	// Others says that another login may know the clients that have another user name, or none.
+	// SkipOtherUsers leaves clients with a different user name, or none, to the next authentication
+	// method instead of refusing them.
 	Others bool
 }
 
-// SignatureHint tells an operator what a client has to give that was refused with BadCredentials.
-const SignatureHint = "user name: the key username; password: Base64(HMAC-SHA1(secretKey, client id)), not secretKey"
+// SignatureHint tells an operator which credentials a client that was refused with BadCredentials
+// must send.
+const SignatureHint = "the user name must match the username setting, and the password must be Base64(HMAC-SHA1(secretKey, client ID)), not secretKey"
 
-// Authenticate implements Authenticator. A wrong name takes as long as a wrong password, and neither tells how
-// much of it was right.
+// Authenticate implements Authenticator. A wrong user name takes as long as a wrong password, and
+// timing does not reveal how much of either was correct.
 func (s *Signature) Authenticate(r *Request) (Identity, Result) {
 	name := equal(s.Username, r.Username)
 	if s.Others && (!name || !r.HasUsername) {
-		return Identity{Fault: errors.New("another user name")}, NotKnown
+		return Identity{Fault: errors.New("different user name")}, NotKnown
 	}
 	password := equal(Password(s.SecretKey, r.ClientID), string(r.Password))
-	// An empty key signs for everybody: a Signature without one must not let anybody in.
+	// Anyone can sign with an empty key, so a Signature without a key must refuse every client.
 	if !name || !password || !r.HasUsername || !r.HasPassword || s.SecretKey == "" {
 		return Identity{}, BadCredentials
 	}
 	return Identity{Principal: s.Username, OwnsClientID: true}, Allowed
 }
 
-// Password returns the password with which a client of that id logs in.
+// Password returns the password for the given client ID.
 func Password(secretKey, clientID string) string {
 	mac := hmac.New(sha1.New, []byte(secretKey))
 	mac.Write([]byte(clientID))
 	return base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// equal compares in a time that depends on the length of the given value only.
+// equal compares two strings in constant time. The time depends only on the length of given.
 func equal(want, given string) bool {
 	return subtle.ConstantTimeCompare([]byte(want), []byte(given)) == 1
 }

@@ -11,21 +11,24 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// Token is the login by a JSON Web Token. The principal is a claim of it; the token's end is the login's.
+// Token authenticates a client by a JSON Web Token. The principal is one of the token's claims, and
+// the identity expires with the token.
 type Token struct {
 	Sources    []KeySource
-	InUsername bool    // the token is the user name, not the password
-	UserClaim  string  // names the principal
-	Claims     []Claim // that have to be as they say
+	InUsername bool    // read the token from the user name instead of the password
+	UserClaim  string  // the claim that holds the principal
+	Claims     []Claim // claims that every token must have
 }
 
-// Claim is one that a token must have. ${clientid} and ${username} in Value stand for those of CONNECT.
+// Claim is a required claim. ${clientid} and ${username} in Value are replaced by the values from
+// the CONNECT.
 type Claim struct{ Name, Value string }
 
-// leeway is how far clocks may be apart.
+// leeway is the tolerated clock skew.
 const leeway = 30 * time.Second
 
-// Authenticate implements Authenticator. Who gives something else than a token is not known; a token decides.
+// Authenticate implements Authenticator. A client that does not send a token is left to the next
+// method. If it does send one, the result is final.
 func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	text := string(r.Password)
 	if t.InUsername {
@@ -39,8 +42,8 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 		return Identity{Fault: errors.New("no token")}, NotKnown
 	case err != nil:
 		return Identity{Fault: err}, BadToken
-	case token.Header["crit"] != nil: // an extension that must be understood
-		return Identity{Fault: errors.New("the token has the header crit, which is not understood")}, BadToken
+	case token.Header["crit"] != nil: // lists extensions that the recipient must support
+		return Identity{Fault: errors.New("the token has a crit header, which is not supported")}, BadToken
 	}
 	k, err := t.verify(token)
 	switch {
@@ -62,22 +65,22 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	if err != nil {
 		return Identity{Fault: err}, BadToken
 	}
-	who.Holds = func() bool { return !k.gone.Load() }
+	who.Holds = func() bool { return !k.removed.Load() }
 	return who, Allowed
 }
 
-var errNoKeys = errors.New("the keys of tokens are not there")
+var errNoKeys = errors.New("the token keys are unavailable")
 
-// verify returns the key that has signed the token.
+// verify checks the token's signature and returns the key that matches it.
 func (t *Token) verify(token *jwt.Token) (*key, error) {
 	signed := token.Raw[:strings.LastIndexByte(token.Raw, '.')]
 	id, _ := token.Header["kid"].(string)
 	method := token.Method.Alg()
-	var away error
+	var unavailable error
 	for _, s := range t.Sources {
 		keys, err := s.Keys(id)
 		if err != nil {
-			away = fmt.Errorf("%w: %w", errNoKeys, err)
+			unavailable = fmt.Errorf("%w: %w", errNoKeys, err)
 			continue
 		}
 		for _, k := range keys.all {
@@ -86,13 +89,13 @@ func (t *Token) verify(token *jwt.Token) (*key, error) {
 			}
 		}
 	}
-	if away != nil {
-		return nil, away
+	if unavailable != nil {
+		return nil, unavailable
 	}
-	return nil, fmt.Errorf("no key fits the signature (alg %s, kid %q)", method, id)
+	return nil, fmt.Errorf("no key matches the signature (alg %s, kid %q)", method, id)
 }
 
-// identify reads who the token is about, and sees that it is for this client.
+// identify checks the required claims and builds the client's identity from the token.
 func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err error) {
 	switch name := findClaim(claims, t.UserClaim).(type) {
 	case string:
@@ -104,9 +107,9 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 		return Identity{}, fmt.Errorf("claim %s: %w", t.UserClaim, err)
 	}
 	for _, c := range t.Claims {
-		want, ok := c.wanted(r)
+		want, ok := c.expand(r)
 		if !ok || !claimMatches(c.Name, findClaim(claims, c.Name), want) {
-			return Identity{}, fmt.Errorf("claim %s is not what jwtClaims wants", c.Name)
+			return Identity{}, fmt.Errorf("claim %s does not match jwtClaims", c.Name)
 		}
 	}
 	end, err := claims.GetExpirationTime()
@@ -118,8 +121,9 @@ func (t *Token) identify(r *Request, claims jwt.MapClaims) (who Identity, err er
 	return who, err
 }
 
-// wanted is the value for one client. false: what it is made of is empty.
-func (c Claim) wanted(r *Request) (value string, ok bool) {
+// expand returns Value with the client's values substituted. ok is false if a placeholder would be
+// empty.
+func (c Claim) expand(r *Request) (value string, ok bool) {
 	if strings.Contains(c.Value, "${username}") && r.Username == "" || strings.Contains(c.Value, "${clientid}") && r.ClientID == "" {
 		return "", false
 	}

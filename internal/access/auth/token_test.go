@@ -23,13 +23,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 )
 
-// signers are keys of each kind that tokens are signed with.
+// signers holds one signing key of each supported type.
 type signers struct {
 	rsa   *rsa.PrivateKey
 	ec    *ecdsa.PrivateKey
 	ed    ed25519.PrivateKey
 	hmac  []byte
-	files []byte // the public ones, as PEM
+	files []byte // the public keys in PEM
 }
 
 func newSigners(t *testing.T) *signers {
@@ -57,7 +57,7 @@ func publicPEM(t *testing.T, k crypto.PublicKey) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der})
 }
 
-// sign makes a token. header changes it before it is signed; nil: nothing.
+// sign returns a signed token. The entries of header, which may be nil, are added to its header.
 func sign(t *testing.T, m jwt.SigningMethod, key any, claims jwt.MapClaims, header map[string]any) string {
 	t.Helper()
 	token := jwt.NewWithClaims(m, claims)
@@ -82,7 +82,7 @@ func mustKeys(t *testing.T, b []byte) *Keys {
 
 func in(d time.Duration) int64 { return time.Now().Add(d).Unix() }
 
-// Tokens of every kind of key let in who has one that is valid and for him, and nobody else.
+// With every key type, a token is accepted only if it is valid and was issued for this client.
 func TestToken(t *testing.T) {
 	s := newSigners(t)
 	login := &Token{
@@ -103,68 +103,69 @@ func TestToken(t *testing.T) {
 		token  string
 		result Result
 	}{
-		"HS256":    {sign(t, hs, s.hmac, good(), nil), Allowed},
-		"HS512":    {sign(t, jwt.SigningMethodHS512, s.hmac, good(), nil), Allowed},
-		"RS256":    {sign(t, jwt.SigningMethodRS256, s.rsa, good(), nil), Allowed},
-		"PS384":    {sign(t, jwt.SigningMethodPS384, s.rsa, good(), nil), Allowed},
-		"ES256":    {sign(t, jwt.SigningMethodES256, s.ec, good(), map[string]any{"kid": "any"}), Allowed},
-		"EdDSA":    {sign(t, jwt.SigningMethodEdDSA, edKey, good("aud", "mqtt"), nil), Allowed},
-		"just now": {sign(t, hs, s.hmac, good("exp", in(-leeway/2)), nil), Allowed},
+		"HS256":                 {sign(t, hs, s.hmac, good(), nil), Allowed},
+		"HS512":                 {sign(t, jwt.SigningMethodHS512, s.hmac, good(), nil), Allowed},
+		"RS256":                 {sign(t, jwt.SigningMethodRS256, s.rsa, good(), nil), Allowed},
+		"PS384":                 {sign(t, jwt.SigningMethodPS384, s.rsa, good(), nil), Allowed},
+		"ES256":                 {sign(t, jwt.SigningMethodES256, s.ec, good(), map[string]any{"kid": "any"}), Allowed},
+		"EdDSA":                 {sign(t, jwt.SigningMethodEdDSA, edKey, good("aud", "mqtt"), nil), Allowed},
+		"expired within leeway": {sign(t, hs, s.hmac, good("exp", in(-leeway/2)), nil), Allowed},
 
-		"a public key as secret": {sign(t, hs, publicPEM(t, &s.rsa.PublicKey), good(), nil), BadToken},
-		"all of the key file":    {sign(t, hs, s.files, good(), nil), BadToken},
+		"public key as secret":   {sign(t, hs, publicPEM(t, &s.rsa.PublicKey), good(), nil), BadToken},
+		"key file as secret":     {sign(t, hs, s.files, good(), nil), BadToken},
 		"no signature":           {sign(t, jwt.SigningMethodNone, jwt.UnsafeAllowNoneSignatureType, good(), nil), BadToken},
-		"another secret":         {sign(t, hs, []byte("x"), good(), nil), BadToken},
+		"wrong secret":           {sign(t, hs, []byte("x"), good(), nil), BadToken},
 		"critical header":        {sign(t, hs, s.hmac, good(), map[string]any{"crit": []string{"b64"}}), BadToken},
-		"unknown method":         {base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"HS1"}`)) + ".e30.", BadToken},
+		"unknown algorithm":      {base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"HS1"}`)) + ".e30.", BadToken},
 		"expired":                {sign(t, hs, s.hmac, good("exp", in(-time.Hour)), nil), TokenExpired},
-		"no end":                 {sign(t, hs, s.hmac, good("exp", nil), nil), BadToken},
-		"end is text":            {sign(t, hs, s.hmac, good("exp", "never"), nil), BadToken},
-		"not yet":                {sign(t, hs, s.hmac, good("nbf", in(time.Hour)), nil), BadToken},
-		"nobody":                 {sign(t, hs, s.hmac, good("sub", nil), nil), BadToken},
-		"empty name":             {sign(t, hs, s.hmac, good("sub", ""), nil), BadToken},
-		"name is an object":      {sign(t, hs, s.hmac, good("sub", map[string]any{}), nil), BadToken},
-		"a final newline":        {sign(t, hs, s.hmac, good(), nil) + "\n", Allowed},
+		"no expiry":              {sign(t, hs, s.hmac, good("exp", nil), nil), BadToken},
+		"expiry is a string":     {sign(t, hs, s.hmac, good("exp", "never"), nil), BadToken},
+		"not valid yet":          {sign(t, hs, s.hmac, good("nbf", in(time.Hour)), nil), BadToken},
+		"no subject":             {sign(t, hs, s.hmac, good("sub", nil), nil), BadToken},
+		"empty subject":          {sign(t, hs, s.hmac, good("sub", ""), nil), BadToken},
+		"subject is an object":   {sign(t, hs, s.hmac, good("sub", map[string]any{}), nil), BadToken},
+		"trailing newline":       {sign(t, hs, s.hmac, good(), nil) + "\n", Allowed},
 		"a refresh token":        {sign(t, hs, s.hmac, good("typ", "Refresh"), nil), BadToken},
 		"a logout token":         {sign(t, hs, s.hmac, good(), map[string]any{"typ": "logout+jwt"}), BadToken},
 		"bound to a key":         {sign(t, hs, s.hmac, good("cnf", map[string]any{"jkt": "x"}), nil), BadToken},
 		"bound to a certificate": {sign(t, hs, s.hmac, good("cnf", map[string]any{"x5t#S256": "x"}), nil), BadToken},
-		"another client":         {sign(t, hs, s.hmac, good("device", "c2"), nil), BadToken},
-		"another audience":       {sign(t, hs, s.hmac, good("aud", "mqtts"), nil), BadToken},
+		"wrong client ID":        {sign(t, hs, s.hmac, good("device", "c2"), nil), BadToken},
+		"wrong audience":         {sign(t, hs, s.hmac, good("aud", "mqtts"), nil), BadToken},
 		"no audience":            {sign(t, hs, s.hmac, good("aud", nil), nil), BadToken},
-		"rules are broken":       {sign(t, hs, s.hmac, good("acl", "all"), nil), BadToken},
+		"invalid rules":          {sign(t, hs, s.hmac, good("acl", "all"), nil), BadToken},
 		"a password":             {"s3cret", NotKnown},
 		"a password with dots":   {"a.b.c", NotKnown},
 		"nothing":                {"", NotKnown},
 	} {
-		r := &Request{ClientID: "c1", HasUsername: true, Username: "whoever", HasPassword: true, Password: []byte(tt.token)}
+		r := &Request{ClientID: "c1", HasUsername: true, Username: "ignored", HasPassword: true, Password: []byte(tt.token)}
 		who, result := login.Authenticate(r)
 		if result != tt.result || (who.Principal == "alice") != (result == Allowed) {
 			t.Errorf("%s: %v, %+v", name, result, who)
 		}
 		if result != Allowed {
 			if who.Fault == nil || len(tt.token) > 20 && strings.Contains(who.Fault.Error(), tt.token[len(tt.token)-10:]) {
-				t.Errorf("%s: the log is told %v", name, who.Fault)
+				t.Errorf("%s: the error is missing or leaks the token: %v", name, who.Fault)
 			}
 			continue
 		}
 		if left := time.Until(who.Expires); left <= 0 || left > time.Hour+leeway || !who.Holds() {
-			t.Errorf("%s: it ends in %v", name, left)
+			t.Errorf("%s: the identity expires in %v", name, left)
 		}
 	}
 
 	login.InUsername, login.Claims = true, nil
 	if who, result := login.Authenticate(&Request{HasUsername: true, Username: sign(t, hs, s.hmac, good(), nil)}); result != Allowed || who.Principal != "alice" {
-		t.Errorf("in the user name: %v, %+v", result, who)
+		t.Errorf("token in the user name: %v, %+v", result, who)
 	}
 }
 
-// noKeys is a KeySource that cannot be reached.
+// noKeys is a KeySource that is always unavailable.
 type noKeys struct{}
 
 func (noKeys) Keys(string) (*Keys, error) { return nil, errors.New("connection refused") }
 
-// Without keys nobody can say whether a token is valid; that is told apart from a bad one. Those of another source count all the same.
+// Unavailable keys are reported differently from an invalid token, and the keys of other sources
+// still work.
 func TestTokenWithoutKeys(t *testing.T) {
 	s := newSigners(t)
 	login := &Token{Sources: []KeySource{noKeys{}, NewKeyFile(SecretKey(s.hmac))}, UserClaim: "sub"}
@@ -177,8 +178,9 @@ func TestTokenWithoutKeys(t *testing.T) {
 	}
 }
 
-// When a key leaves the file, tokens of it are refused, and logins by it do not hold any more; those of the others do.
-func TestKeyFileRenewed(t *testing.T) {
+// Removing a key from the file rejects the tokens that it signed and invalidates their identities.
+// Tokens of other keys are unaffected.
+func TestKeyFileReload(t *testing.T) {
 	s := newSigners(t)
 	file := NewKeyFile(mustKeys(t, s.files))
 	login := &Token{Sources: []KeySource{file}, UserClaim: "sub"}
@@ -190,14 +192,15 @@ func TestKeyFileRenewed(t *testing.T) {
 	byRSA, _ := ask(jwt.SigningMethodRS256, s.rsa)
 	file.Renew(mustKeys(t, append(publicPEM(t, s.ed.Public()), publicPEM(t, &s.ec.PublicKey)...)))
 	if !byEC.Holds() || byRSA.Holds() {
-		t.Errorf("the key that stays %v, the one that left %v", byEC.Holds(), byRSA.Holds())
+		t.Errorf("StillValid = %v for the kept key (want true), and %v for the removed key (want false)", byEC.Holds(), byRSA.Holds())
 	}
 	if _, result := ask(jwt.SigningMethodRS256, s.rsa); result != BadToken {
-		t.Errorf("a token of the key that left: %v", result)
+		t.Errorf("a token signed by the removed key: %v", result)
 	}
 }
 
-// A key set is taken as identity providers write it; secrets, keys for encryption and unknown ones in it are left out.
+// Key sets are accepted as identity providers publish them. Shared secrets, encryption keys and
+// unknown key types are skipped.
 func TestParseKeySet(t *testing.T) {
 	s := newSigners(t)
 	b64 := base64.RawURLEncoding.EncodeToString
@@ -206,7 +209,7 @@ func TestParseKeySet(t *testing.T) {
 		t.Fatal(err)
 	}
 	set, err := json.Marshal(map[string]any{"keys": []map[string]any{
-		{"kty": "RSA", "use": "sig", "kid": "r", "alg": "RS256", "n": b64(s.rsa.N.Bytes()), "e": "AQAB", "x5c": []string{"not looked at"}, "x5u": "https://not.asked.example"},
+		{"kty": "RSA", "use": "sig", "kid": "r", "alg": "RS256", "n": b64(s.rsa.N.Bytes()), "e": "AQAB", "x5c": []string{"ignored"}, "x5u": "https://not.asked.example"},
 		{"kty": "EC", "kid": "e", "crv": "P-256", "x": b64(point[1:33]), "y": b64(point[33:])},
 		{"kty": "OKP", "crv": "Ed25519", "x": b64(s.ed.Public().(ed25519.PublicKey))},
 		{"kty": "oct", "k": b64(s.hmac)},
@@ -244,16 +247,16 @@ func TestParseKeySet(t *testing.T) {
 	}
 }
 
-func TestKeysRefused(t *testing.T) {
+func TestInvalidKeys(t *testing.T) {
 	s := newSigners(t)
 	private, err := x509.MarshalPKCS8PrivateKey(s.ec)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for text, want := range map[string]string{
-		"":            "it has no public key",
-		"s3cret":      "it has no public key",
-		"{":           "no JSON Web Key Set",
+		"":            "no public key found",
+		"s3cret":      "no public key found",
+		"{":           "not a JSON Web Key Set",
 		`{"keys":[]}`: "no key in the JSON Web Key Set",
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})): "openssl pkey -pubout",
 	} {
@@ -263,7 +266,8 @@ func TestKeysRefused(t *testing.T) {
 	}
 }
 
-// Rules come in the forms of EMQX. What has no counterpart is refused: without it more would be allowed.
+// Rules use EMQX's formats. Unsupported features are rejected, because ignoring them would grant
+// too much.
 func TestParseRules(t *testing.T) {
 	all := acl.Publish | acl.Read
 	rest := acl.Entry{Actions: all, All: true, Where: "w"}
@@ -306,7 +310,7 @@ func TestParseRules(t *testing.T) {
 		`{"acl":[{"permission":"deny","action":"all","topic":"${client_attrs.group}/#"}]}`: "${client_attrs.group} is not supported",
 		`{"acl":{"pub":"a"}}`:             "not a list",
 		`{"acl":{"publish":[],"get":[]}}`: "want publish",
-		fmt.Sprintf(`{"acl":{"pub":["a"%s]}}`, strings.Repeat(`,"a"`, maxRules)): "1000 are allowed",
+		fmt.Sprintf(`{"acl":{"pub":["a"%s]}}`, strings.Repeat(`,"a"`, maxRules)): "the maximum is 1000",
 	} {
 		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err == nil || !strings.Contains(err.Error(), want) || got != nil {
 			t.Errorf("%.80s: %v, want %q", text, err, want)
@@ -314,10 +318,10 @@ func TestParseRules(t *testing.T) {
 	}
 }
 
-func decode(t *testing.T, text string) (said map[string]any) {
+func decode(t *testing.T, text string) (reply map[string]any) {
 	t.Helper()
-	if err := json.Unmarshal([]byte(text), &said); err != nil {
+	if err := json.Unmarshal([]byte(text), &reply); err != nil {
 		t.Fatal(err)
 	}
-	return said
+	return reply
 }

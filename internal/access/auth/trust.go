@@ -15,9 +15,9 @@ var (
 	ErrUntrusted = errors.New("client certificate signed by unknown authority")
 )
 
-// Trust ties a connection to the client certificate of its TLS handshake, whichever method
-// authenticates the client. The identity ends when the certificate expires or is revoked, or when
-// its CA is removed.
+// Trust ties a connection to the client certificate of its TLS handshake, regardless of which
+// method authenticates the client. The identity becomes invalid when the certificate expires or is
+// revoked, or when its CA is removed.
 type Trust struct {
 	Authenticator
 
@@ -26,7 +26,7 @@ type Trust struct {
 }
 
 // caKey identifies a CA by name and public key, so that renewing its certificate does not
-// disconnect anybody.
+// disconnect any client.
 type caKey struct{ subject, publicKey string }
 
 func keyOfCA(c *x509.Certificate) caKey {
@@ -53,7 +53,8 @@ func (t *Trust) SetCAs(cas []*x509.Certificate) {
 // SetRevoked replaces the revoked certificates.
 func (t *Trust) SetRevoked(r *Revoked) { t.revoked.Store(r) }
 
-// VerifyConnection is for tls.Config. It also runs for resumed TLS sessions.
+// VerifyConnection is the callback for tls.Config.VerifyConnection. It also runs for resumed TLS
+// sessions.
 func (t *Trust) VerifyConnection(s tls.ConnectionState) error {
 	if len(s.VerifiedChains) == 0 {
 		return nil
@@ -88,8 +89,8 @@ func (t *Trust) bind(who *Identity, state *tls.ConnectionState) {
 	if state == nil || len(state.VerifiedChains) == 0 {
 		return
 	}
-	chains, holds := state.VerifiedChains, who.Holds
-	who.Holds = func() bool { return t.verify(chains) == nil && (holds == nil || holds()) }
+	chains, stillValid := state.VerifiedChains, who.Holds
+	who.Holds = func() bool { return t.verify(chains) == nil && (stillValid == nil || stillValid()) }
 	if end := lastExpiry(chains); who.Expires.IsZero() || end.Before(who.Expires) {
 		who.Expires = end
 	}

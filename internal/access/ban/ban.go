@@ -2,8 +2,8 @@
 //
 // Every node has the whole list in memory and in a journal in its data directory. Nodes on RocketMQ
 // also exchange their changes (share.go). Each entry has a version, and the highest version wins,
-// so nodes agree whatever the order in which changes arrive. A ban that was lifted stays as a
-// tombstone for as long as an older copy could bring it back.
+// so nodes converge regardless of the order in which changes arrive. A lifted ban is kept as a
+// tombstone for as long as an older version of it could still arrive and restore it.
 package ban
 
 import (
@@ -26,7 +26,7 @@ const (
 )
 
 const (
-	// MaxEntries limits bans and tombstones together.
+	// MaxEntries is the maximum number of bans and tombstones combined.
 	MaxEntries = 100_000
 	// maxAutomatic is the size of the list above which no automatic ban is added, so that operators
 	// always have room.
@@ -35,14 +35,15 @@ const (
 	maxValue  = 1024 // bytes
 	maxReason = 256  // bytes
 
-	// tombstoneTime is how long a node may be down without bringing back a lifted ban.
+	// tombstoneTime is how long a tombstone is kept. A node that is down for longer may restore a
+	// lifted ban.
 	tombstoneTime = 30 * 24 * time.Hour
 )
 
-// Errors that callers distinguish.
+// Errors that callers can test for.
 var (
 	ErrInvalid  = errors.New("invalid ban")
-	ErrFull     = fmt.Errorf("the list has its maximum of %d entries", MaxEntries)
+	ErrFull     = fmt.Errorf("the list has reached its maximum of %d entries", MaxEntries)
 	ErrNotFound = errors.New("there is no such ban")
 )
 
@@ -89,23 +90,24 @@ func (k Key) Compare(other Key) int {
 	return cmp.Or(cmp.Compare(k.Kind, other.Kind), cmp.Compare(k.Value, other.Value))
 }
 
-// Ban is one entry of the list. Its JSON form is stored. Times are Unix
-// milliseconds. A Ban is not modified once it is in the list.
+// Ban is one entry of the list. Its JSON encoding is a stored format. Times are Unix milliseconds.
+// A Ban is not modified once it is in the list.
 type Ban struct {
 	Key
 	Reason  string `json:"reason,omitempty"`
 	By      string `json:"by,omitempty"`
-	Version int64  `json:"version"`           // when it was made, and above any earlier version
-	Expires int64  `json:"expires,omitempty"` // 0: never
+	Version int64  `json:"version"`           // the creation time, raised above any earlier version
+	Expires int64  `json:"expires,omitempty"` // 0 means never
 	Lifted  bool   `json:"lifted,omitempty"`
-	Keep    int64  `json:"keep,omitempty"` // the entry is deleted then; 0: never
+	Keep    int64  `json:"keep,omitempty"` // when to delete the entry; 0 means never
 }
 
 func (b *Ban) active(now int64) bool { return !b.Lifted && (b.Expires == 0 || now < b.Expires) }
 
 func (b *Ban) obsolete(now int64) bool { return b.Keep != 0 && now >= b.Keep }
 
-// compare orders the versions of one ban. Two nodes may have chosen the same version number.
+// compare orders the versions of one ban. It breaks ties by content, because two nodes may have
+// chosen the same version number.
 func (b *Ban) compare(other *Ban) int {
 	return cmp.Or(cmp.Compare(b.Version, other.Version), cmp.Compare(fmt.Sprint(*b), fmt.Sprint(*other)))
 }
@@ -117,7 +119,7 @@ func (b *Ban) supersede(old *Ban, now int64) {
 		return
 	}
 	b.Version = max(now, old.Version+1)
-	if b.Lifted || b.Expires != 0 { // b must outlive the copies of old
+	if b.Lifted || b.Expires != 0 { // b must outlive every replica of old
 		b.Keep = max(b.Expires, cmp.Or(old.Keep, now+tombstoneTime.Milliseconds()))
 	}
 }

@@ -79,7 +79,7 @@ func TestCheck(t *testing.T) {
 		}
 	}
 	if n.advance(time.Minute); n.Check("", "bob", netip.Addr{}) != nil || n.Count() != 5 {
-		t.Error("a ban outlives its expiry")
+		t.Error("a ban is still active after its expiry")
 	}
 	for _, bad := range []Key{{Address, "example.com"}, {Address, "10.0.0.0/33"}, {Client, ""}, {"topic", "a"}, {User, strings.Repeat("x", maxValue+1)}} {
 		if _, err := NewKey(bad.Kind, bad.Value); !errors.Is(err, ErrInvalid) {
@@ -88,7 +88,7 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-// This sample is the stored format; see "Stored formats" in docs/operations.md.
+// sample pins the stored format. See "Stored formats" in docs/operations.md.
 const sample = `{"kind":"client","value":"pump-7","reason":"stolen","by":"alice","version":1893456000000}
 {"kind":"address","value":"10.0.0.0/8","version":1893456000000,"expires":1893459600000,"keep":1893459600000}
 {"kind":"user","value":"bob","version":1893456000000}
@@ -155,16 +155,16 @@ func TestNodesConverge(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		if len(n.Unshared(1)) == 0 {
-			t.Error("entries that RocketMQ is about to delete are not written again")
+			t.Error("entries that RocketMQ is about to delete are not rewritten")
 		}
 		if n.Lost(); len(n.Unshared(0)) == 0 {
-			t.Error("lost entries are not written again")
+			t.Error("lost entries are not rewritten")
 		}
 	}
 }
 
-// A node that was down must not bring back a permanent ban that was lifted or shortened.
-func TestOldCopyDoesNotReturn(t *testing.T) {
+// A node that was down must not restore a permanent ban that was lifted or shortened.
+func TestStaleVersionDoesNotRestoreBan(t *testing.T) {
 	n := newNode(t)
 	lifted := n.ban(Client, "lifted", 0)
 	n.ban(Client, "shortened", 0)

@@ -8,8 +8,8 @@ import (
 
 const (
 	flappingWindow = time.Minute
-	// maxTracked bounds the client IDs that are counted in one window. Further ones are not counted
-	// until the next window.
+	// maxTracked limits the number of client IDs that are counted in one window. Any others are
+	// ignored until the next window.
 	maxTracked = 200_000
 )
 
@@ -33,8 +33,8 @@ func NewFlapping(list *List, limit int, duration time.Duration) *Flapping {
 	return &Flapping{list: list, limit: limit, duration: duration}
 }
 
-// Connected counts a connection, and reports whether the client was banned for it. Only accepted
-// connections may be counted, or a stranger could have any client banned.
+// Connected counts a connection, and reports whether the client was banned for it. The caller must
+// count only accepted connections, or an attacker could get any client banned.
 func (f *Flapping) Connected(clientID string) (banned bool, err error) {
 	if f == nil || len(clientID) > maxValue || !f.count(clientID) {
 		return false, nil

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 )
 
-// journal is a file with one Ban in JSON per line. It is created with the first ban.
+// journal is a file with one JSON-encoded Ban per line. It is created when the first ban is added.
 type journal struct {
 	path  string
 	file  *os.File // nil until something is appended
-	size  int64    // of the complete lines
+	size  int64    // the total size of the complete lines
 	lines int
 }
 
@@ -65,7 +65,7 @@ func (j *journal) append(bans []*Ban, sync bool) error {
 	for _, b := range bans {
 		data = appendLine(data, b)
 	}
-	err := j.file.Truncate(j.size) // removes what a failed write has left
+	err := j.file.Truncate(j.size) // discards the remains of a failed write
 	if err == nil {
 		_, err = j.file.WriteAt(data, j.size)
 	}
@@ -104,7 +104,7 @@ func (j *journal) close() error {
 	return j.file.Close()
 }
 
-// syncDir makes the name of a file durable, on systems that can sync a directory.
+// syncDir makes the directory entry of a file durable, on systems that can sync a directory.
 func syncDir(path string) {
 	if dir, err := os.Open(filepath.Dir(path)); err == nil {
 		_ = dir.Sync()

@@ -9,14 +9,14 @@ import (
 	"time"
 )
 
-// List is the bans that one node knows. It is safe for concurrent use.
+// List is one node's set of bans. It is safe for concurrent use.
 type List struct {
 	now     func() time.Time
 	changed chan struct{}
-	size    atomic.Int64 // len(entries), so that an empty list costs a CONNECT no lock
+	size    atomic.Int64 // len(entries), so that Check takes no lock if the list is empty
 
-	// write serializes changes and guards the journal. It is held over I/O, which Check never waits
-	// for.
+	// write serializes changes and guards the journal. It is held during I/O, so Check never takes
+	// it.
 	write   sync.Mutex
 	journal *journal
 
@@ -28,7 +28,7 @@ type List struct {
 
 type entry struct {
 	Ban
-	shared int64 // when RocketMQ last stored this version; 0: not known
+	shared int64 // when RocketMQ last stored this version, or 0 if unknown
 }
 
 // Open loads the journal at path, which need not exist. Close releases it.
@@ -53,7 +53,7 @@ func (l *List) Close() error {
 	return l.journal.close()
 }
 
-// Changed receives a value after bans were added, by this node or another.
+// Changed returns a channel that receives a value after any node has added bans.
 func (l *List) Changed() <-chan struct{} { return l.changed }
 
 // Check returns a ban that matches a client, or nil. Empty arguments match nothing.
@@ -82,8 +82,8 @@ func (l *List) Check(clientID, user string, addr netip.Addr) *Ban {
 	return nil
 }
 
-// Add bans key, replacing an earlier ban. A duration of 0 is forever. The ban is durable on this
-// node when Add returns.
+// Add bans key, replacing any earlier ban. A duration of 0 makes the ban permanent. The ban is
+// durable on this node when Add returns.
 func (l *List) Add(key Key, reason, by string, duration time.Duration) (Ban, error) {
 	if len(reason) > maxReason {
 		return Ban{}, fmt.Errorf("%w: the reason is longer than %d bytes", ErrInvalid, maxReason)
@@ -98,8 +98,8 @@ func (l *List) Add(key Key, reason, by string, duration time.Duration) (Ban, err
 	return b, err
 }
 
-// AddAutomatic is Add for a ban that the broker makes by itself. It never shortens an operator's
-// ban, and does not wait for the disk to sync.
+// AddAutomatic is like Add, for a ban that the broker imposes itself. It never shortens an
+// operator's ban, and does not wait for the disk to sync.
 func (l *List) AddAutomatic(key Key, reason string, duration time.Duration) error {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -201,7 +201,7 @@ func (l *List) Count() (n int) {
 	return n
 }
 
-// Page returns up to limit bans in effect whose keys come after the given one, in order.
+// Page returns, in key order, up to limit active bans whose keys sort after the given key.
 func (l *List) Page(after Key, limit int) (page []*Ban, more bool) {
 	now := l.now().UnixMilli()
 	l.mu.RLock()

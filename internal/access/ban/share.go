@@ -1,7 +1,8 @@
 package ban
 
-// Nodes exchange notes: lines as in the journal. A node writes the entries that RocketMQ is not
-// known to have, and merges every note that it reads, including its own.
+// Nodes exchange bans through RocketMQ in messages called notes, which contain lines in the
+// journal's format. A node writes the entries that RocketMQ is not known to have, and merges every
+// note that it reads, including its own.
 
 // maxNote is the size at which a note is split, in bytes.
 const maxNote = 64 << 10
@@ -45,20 +46,21 @@ func (l *List) Merge(note []byte, storedAt int64) bool {
 			e.shared = max(e.shared, storedAt)
 			l.mu.Unlock()
 		case e != nil && b.compare(&e.Ban) > 0,
-			// Nodes add bans concurrently, so the limit has room for those of the others.
+			// Nodes add bans concurrently, so the limit leaves room for the other nodes' bans.
 			e == nil && !b.obsolete(now) && len(l.entries) < 2*MaxEntries:
 			l.put(&entry{*b, storedAt})
 			added = append(added, b)
 		}
 	}
 	if added != nil {
-		_ = l.journal.append(added, false) // after a failure, the next start reads them from RocketMQ
+		// if this fails, the next startup reads them from RocketMQ
+		_ = l.journal.append(added, false)
 	}
 	return true
 }
 
-// Lost is called when RocketMQ may have lost notes. Entries count as unshared until they are read
-// or written again.
+// Lost is called when RocketMQ may have lost notes. It marks every entry as unshared until the
+// entry is next read from RocketMQ.
 func (l *List) Lost() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

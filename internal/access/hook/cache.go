@@ -11,10 +11,10 @@ import (
 
 const maxCached = 100_000
 
-// cache keeps answers by a keyed hash of the whole request, so that it holds no passwords. When it
-// is full, it evicts an expired entry or a random one.
+// cache stores answers under a keyed hash of the whole request, so that it holds no passwords. When
+// it is full, it evicts an expired entry or a random one.
 type cache struct {
-	ttl    time.Duration // 0 disables it
+	ttl    time.Duration // 0 disables the cache
 	limit  int
 	secret [sha256.Size]byte
 
@@ -35,7 +35,8 @@ func (c *cache) key(r request) (k cacheKey) {
 		return k
 	}
 	mac := hmac.New(sha256.New, c.secret[:])
-	mac.Write([]byte(r.url + "\n" + strings.Join(r.headers, "\n") + "\n\n" + r.body)) // only a body can contain a newline
+	// only a body can contain a newline
+	mac.Write([]byte(r.url + "\n" + strings.Join(r.headers, "\n") + "\n\n" + r.body))
 	mac.Sum(k[:0])
 	return k
 }
@@ -51,7 +52,7 @@ func (c *cache) get(k cacheKey) (Answer, bool) {
 	return a, ok
 }
 
-// put returns a with Until set.
+// put caches an answer and returns it with Until set.
 func (c *cache) put(k cacheKey, a Answer) Answer {
 	if c.ttl == 0 {
 		return a
@@ -75,13 +76,14 @@ func (c *cache) remove(k cacheKey) {
 	delete(c.answers, k)
 }
 
-func (c *cache) forget() {
+func (c *cache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.answers)
 }
 
-// evictLocked only samples a few entries, so that a full cache costs no more than an empty one.
+// evictLocked removes one entry. It samples only a few entries, so that its cost does not depend on
+// the size of the cache.
 func (c *cache) evictLocked(now time.Time) {
 	sampled := 0
 	for k, a := range c.answers {

@@ -18,7 +18,7 @@ const (
 	maxResponse = 256 << 10 // bytes
 	// maxCachedResponse bounds the memory of a cache entry, which keeps the rules of a response.
 	maxCachedResponse = 4 << 10
-	// retryDelay is the pause before the one retry of a request that failed in a way that may pass.
+	// retryDelay is the pause before a request is retried, once, after a transient failure.
 	retryDelay = 100 * time.Millisecond
 
 	defaultMaxConnections = 256
@@ -59,10 +59,10 @@ func (c *client) Close() { c.http.CloseIdleConnections() }
 // Stats returns the live counters.
 func (c *client) Stats() *Stats { return &c.stats }
 
-// Forget empties the cache.
-func (c *client) Forget() { c.cache.forget() }
+// ClearCache discards all cached answers.
+func (c *client) Forget() { c.cache.clear() }
 
-// call is one question to a server.
+// call is one request to a server.
 type call struct {
 	endpoint *endpoint
 	values   Values
@@ -70,7 +70,8 @@ type call struct {
 	fresh    bool   // bypasses the cache
 }
 
-// ask returns the server's answer. An error means that there is none, which never allows.
+// ask returns the server's answer, from the cache if possible. An error means that no answer is
+// available, and must never be treated as an allow.
 func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	req, err := q.endpoint.fill(q.values)
 	if err != nil {
@@ -86,7 +87,7 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 		a, err = q.endpoint.decode(resp)
 	}
 	if err != nil {
-		if ctx.Err() == nil { // otherwise the client has left
+		if ctx.Err() == nil { // a canceled context means that the client disconnected
 			c.stats.Failed.Add(1)
 		}
 		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, withoutURL(err))
@@ -102,7 +103,7 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 	return a, nil
 }
 
-// send sends a request, and repeats it once if the server seems to be restarting.
+// send sends a request, and retries once if the server seems to be restarting.
 func (c *client) send(ctx context.Context, q call, req request) (*response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
@@ -132,7 +133,8 @@ func (c *client) roundTrip(ctx context.Context, q call, req request) (*response,
 		r.Header.Set(h.name, req.headers[i])
 	}
 	r.Host = cmp.Or(r.Header.Get("Host"), r.Host)
-	// This lets net/http repeat a POST whose keep-alive connection was closed. It is not sent.
+	// A nil Idempotency-Key lets net/http retry a POST whose keep-alive connection was closed. The
+	// header is not sent.
 	if r.Header.Get("Idempotency-Key") == "" {
 		r.Header["Idempotency-Key"] = nil
 	}

@@ -23,7 +23,7 @@ import (
 
 var allow, deny = reply{status: 204}, reply{status: 403}
 
-// Whatever a client sends arrives as one value, and changes nothing else in the request.
+// Anything that a client sends arrives as one value, and cannot alter the rest of the request.
 func TestPlaceholders(t *testing.T) {
 	s := newServer(t, allow)
 	cert := &x509.Certificate{Raw: []byte("der"), Subject: pkix.Name{CommonName: "pump"}}
@@ -53,7 +53,7 @@ func TestPlaceholders(t *testing.T) {
 	}
 }
 
-func TestClientsThatCannotBeAskedAbout(t *testing.T) {
+func TestClientsRefusedWithoutRequest(t *testing.T) {
 	s := newServer(t, allow)
 	for name, tt := range map[string]struct {
 		options Options
@@ -73,7 +73,7 @@ func TestClientsThatCannotBeAskedAbout(t *testing.T) {
 	}
 }
 
-func TestOptionsRefused(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	for want, o := range map[string]Options{
 		"want http://host/path":                   {Login: Hook{URL: "ftp://h/"}},
 		"only supported in the query":             {Login: Hook{URL: "http://h/${clientid}"}},
@@ -85,7 +85,7 @@ func TestOptionsRefused(t *testing.T) {
 		"the body is not valid JSON":              {Login: Hook{URL: "http://h/", Body: new(`{"u":${username}}`)}},
 		"not valid JSON":                          {Login: Hook{URL: "http://h/", Body: new(`{"u":"${username_or_null}"}`)}},
 		"header 2 is malformed":                   {Login: Hook{URL: "http://h/", Headers: []string{"a: b", "s3cret"}}},
-		"emqx5 has no superuser request":          {Preset: EMQX5, Login: Hook{URL: "http://h/"}, SuperuserURL: "http://h/"},
+		"emqx5 protocol has no superuser request": {Preset: EMQX5, Login: Hook{URL: "http://h/"}, SuperuserURL: "http://h/"},
 		"httpMethod=GET needs":                    {Preset: VerneMQ, Method: "GET", Login: Hook{URL: "http://h/"}},
 	} {
 		if _, err := NewLogin(o); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
@@ -112,8 +112,8 @@ func TestUnavailableServer(t *testing.T) {
 	}
 }
 
-// A good client does not notice a closed keep-alive connection, or one 503.
-func TestPassingFailures(t *testing.T) {
+// A closed keep-alive connection or a single 503 does not fail a valid login.
+func TestTransientFailures(t *testing.T) {
 	var requests atomic.Int64
 	l := newLogin(t, Options{Login: Hook{URL: serve(t, func(w http.ResponseWriter, _ *http.Request) {
 		switch requests.Add(1) {
@@ -161,7 +161,7 @@ func TestCache(t *testing.T) {
 			p.Forget()
 		}
 		if got, _ := p.Judge(t.Context(), q); got.Allowed != tt.allowed || len(s.take()) != tt.requests {
-			t.Errorf("question %d: %+v", i, got)
+			t.Errorf("request %d: %+v", i, got)
 		}
 	}
 	if stats := p.Stats(); stats.Failed.Load() != 1 || stats.Denied.Load() != 1 || stats.Allowed.Load() != 1 {
@@ -208,7 +208,7 @@ func TestSuperuser(t *testing.T) {
 		}
 	}
 	if again, _ := l.Authenticate(connectAs("root", "p")); again.Rules != nil {
-		t.Error("a former superuser gets the rights back from the cache")
+		t.Error("a former superuser regained the rights from the cache")
 	}
 }
 
@@ -231,14 +231,14 @@ func TestEveryRabbitMQPathDenies(t *testing.T) {
 		s.set(path, reply{200, "", "deny"})
 		o := Options{Preset: RabbitMQ, Login: Hook{URL: s.url + "/user"}, VhostURL: s.url + "/vhost", ACL: Hook{URL: s.url + "/topic"}, ResourceURL: s.url + "/resource"}
 		_, result := newLogin(t, o).Authenticate(connectAs("u", "p"))
-		opinion, err := newPermissions(t, o).Judge(t.Context(), &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
-		if err != nil || (result == auth.Allowed) == opinion.Allowed {
-			t.Errorf("%s denies: %v, %+v, %v", path, result, opinion, err)
+		authz, err := newPermissions(t, o).Judge(t.Context(), &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
+		if err != nil || (result == auth.Allowed) == authz.Allowed {
+			t.Errorf("%s denies: %v, %+v, %v", path, result, authz, err)
 		}
 	}
 }
 
-// However many requests of one user hang, another user is answered.
+// Another user is served no matter how many of one user's requests hang.
 func TestSlowUserDoesNotDelayOthers(t *testing.T) {
 	var hanging atomic.Int64
 	release := make(chan struct{})
@@ -298,7 +298,7 @@ func TestFairLimiter(t *testing.T) {
 	})
 }
 
-func BenchmarkPermissionRemembered(b *testing.B) {
+func BenchmarkCachedPermission(b *testing.B) {
 	p := newPermissions(b, Options{ACL: Hook{URL: newServer(b, allow).url, Cache: time.Hour}})
 	q := &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "devices/pump-7/state"}
 	for b.Loop() {

@@ -133,8 +133,8 @@ func TestRequests(t *testing.T) {
 			ask := func(q auth.Question) {
 				t.Helper()
 				q.Client = client
-				if opinion, err := p.Judge(t.Context(), &q); err != nil || !opinion.Allowed {
-					t.Errorf("%s: %+v, %v", q.Topic, opinion, err)
+				if authz, err := p.Judge(t.Context(), &q); err != nil || !authz.Allowed {
+					t.Errorf("%s: %+v, %v", q.Topic, authz, err)
 				}
 			}
 			ask(auth.Question{Action: acl.Publish, Topic: "a/b", QoS: 1, Retain: true})
@@ -163,8 +163,8 @@ var protocols = []struct{ preset, answer string }{
 	{VerneMQ, ""},
 }
 
-// responses says what each response to a login means in each protocol: A allows, d denies, i passes
-// to the next method, and ? tells the client to try again.
+// responses lists what each response to a login request means in each protocol: A allows, d denies,
+// i passes to the next method, and ? tells the client to try again.
 //
 // Columns: json, status | emqx4, nanomq | emqx5 | go-auth, with status, text, json | rabbitmq |
 // vernemq.
@@ -204,7 +204,7 @@ var responses = []struct {
 	{reply{200, mediaJSON, `{"success":false}`}, "dd dd d dddd d d"},
 	{reply{200, mediaJSON, `{"error":"no such user"}`}, "dd dd d dddd d d"},
 
-	// Contradictory or damaged.
+	// Contradictory or malformed bodies.
 	{reply{200, mediaJSON, `{"result":"allow","ok":false}`}, "dd dd d dddd d d"},
 	{reply{200, mediaJSON, `{"ok":true,"OK":false}`}, "dd dd d dddd d d"},
 	{reply{200, mediaJSON, `{"result":"deny","result":"allow"}`}, "?? ?? ? d?dd ? ?"},
@@ -213,7 +213,7 @@ var responses = []struct {
 	{reply{200, mediaJSON, `{"result":"maybe"}`}, "?? ?? ? d?dd ? ?"},
 	{reply{200, mediaJSON, `{"ok":"false"}`}, "?? ?? ? d?dd ? ?"},
 
-	// Allows with something that we do not implement.
+	// Allows that require a feature we do not implement.
 	{reply{200, mediaJSON, `{"mountpoint":"tenant-a/"}`}, "?d dd ? dddd ? ?"},
 	{reply{200, mediaJSON, `{"result":"ok","modifiers":{"mountpoint":"a"}}`}, "dd dd ? dddd ? d"},
 	{reply{200, mediaJSON, `{"result":"allow","clientid_override":"x"}`}, "dd dd d dddd ? ?"},
@@ -253,7 +253,8 @@ func TestResponses(t *testing.T) {
 	}
 }
 
-// The responses to authorization requests differ from those to logins in these points.
+// These are the cases in which authorization responses are decoded differently from login
+// responses.
 func TestAuthorizationResponses(t *testing.T) {
 	s := newServer(t, reply{})
 	for _, tt := range []struct {
@@ -261,7 +262,8 @@ func TestAuthorizationResponses(t *testing.T) {
 		reply
 		allowed bool
 	}{
-		{EMQX5, reply{404, "", ""}, false}, // not an ignore, which would leave the decision to the file
+		// not an ignore, which would leave the decision to the file
+		{EMQX5, reply{404, "", ""}, false},
 		{RabbitMQ, reply{200, "", "allow nothing"}, false},
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":1}]}`}, true},
 		{VerneMQ, reply{200, "", `{"result":"ok","topics":[{"topic":"a/#","qos":128}]}`}, false},
@@ -295,8 +297,8 @@ func TestPermissionsInAResponse(t *testing.T) {
 	}
 }
 
-// isListedAllow is the list of allows of each protocol, as docs/hooks.md states it. It shares no
-// code with the decoders.
+// isListedAllow reports whether docs/hooks.md lists r as an allow in the given protocol. It shares
+// no code with the decoders.
 func isListedAllow(preset, answer string, r reply) bool {
 	text := strings.TrimSpace(strings.TrimPrefix(r.body, "\ufeff"))
 	lower := strings.ToLower(text)
@@ -339,11 +341,12 @@ func isListedAllow(preset, answer string, r reply) bool {
 	return r.status == 204 || bare == "ok" || saysAllow || formAllows || has("result", "allow") || has("result", "ok") || has("ok", true)
 }
 
-// checkOnlyListedAllows returns the number of protocols in which r allows.
+// checkOnlyListedAllows fails the test if a decoder treats r as an allow that isListedAllow does
+// not list. It returns the number of allows.
 func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
 	t.Helper()
 	if r.status == 204 {
-		r.body = "" // HTTP does not transfer one
+		r.body = "" // a 204 response never has a body
 	}
 	for _, p := range protocols {
 		for _, isLogin := range []bool{true, false} {
@@ -386,7 +389,7 @@ func TestOnlyListedResponsesAllow(t *testing.T) {
 		allows += checkOnlyListedAllows(t, r)
 	}
 	if allows == 0 {
-		t.Error("no response allowed, so the test proves nothing")
+		t.Error("no response was an allow, so the test proves nothing")
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 // endpoint is one kind of request to a server.
 type endpoint struct {
 	method  string
-	base    string // the URL without its query, which may contain a secret
+	base    string // the URL without the query, because the query may contain a secret
 	query   template
 	body    template
 	isJSON  bool
@@ -30,7 +30,7 @@ type header struct {
 	value template
 }
 
-// request is an endpoint with the values of one client.
+// request is an endpoint's template filled in with the values of one client.
 type request struct {
 	url, body string
 	headers   []string // values, in the order of endpoint.headers
@@ -40,7 +40,7 @@ type request struct {
 type endpointSpec struct {
 	url, body string
 	headers   []string
-	names     []string // of the placeholders that have a value
+	names     []string // the placeholders that are available
 }
 
 func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) {
@@ -50,7 +50,7 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 	}
 	query, body := expandShort(query, s.names), expandShort(s.body, s.names)
 	e := &endpoint{method: o.Method, base: base, decode: decode, isJSON: strings.HasPrefix(strings.TrimSpace(body), "{")}
-	// With GET the fields go into the query. Only mosquitto-go-auth sends JSON with it.
+	// With GET, the fields go into the query. Only mosquitto-go-auth sends a JSON body with GET.
 	if e.method == http.MethodGet && body != "" && (o.Preset != GoAuth || !e.isJSON) {
 		form, err := asForm(body, e.isJSON)
 		if err != nil {
@@ -71,7 +71,7 @@ func newEndpoint(o *Options, s endpointSpec, decode decoder) (*endpoint, error) 
 		return nil, err
 	}
 	if e.isJSON && !e.body.isValidJSON() {
-		return nil, errors.New("the body is not valid JSON: put placeholders for text between quotes")
+		return nil, errors.New("the body is not valid JSON: put quotes around string placeholders")
 	}
 	return e, e.parseHeaders(s)
 }
@@ -105,7 +105,8 @@ func (e *endpoint) parseHeaders(s endpointSpec) error {
 		name, text, ok := strings.Cut(h, ":")
 		name, text = strings.TrimSpace(name), strings.TrimSpace(text)
 		if !ok || name == "" || strings.ContainsAny(h, "\r\n") {
-			return fmt.Errorf("header %d is malformed: want name: value", i+1-len(all)) // it may be a secret
+			// the header may contain a secret, so the error does not quote it
+			return fmt.Errorf("header %d is malformed: want name: value", i+1-len(all))
 		}
 		value, err := parseTemplate(text, s.names)
 		if err != nil { // see HasUnknownPlaceholder
@@ -116,8 +117,8 @@ func (e *endpoint) parseHeaders(s endpointSpec) error {
 	return nil
 }
 
-// HasUnknownPlaceholder reports whether a header looks as if it had a placeholder that is not
-// supported. It is then sent literally, because a secret may contain "${".
+// HasUnknownPlaceholder reports whether a header appears to contain an unsupported placeholder.
+// Such a header is sent literally, because a secret may contain "${".
 func HasUnknownPlaceholder(header string, isLogin bool) bool {
 	names := aclNames()
 	if isLogin {
@@ -127,8 +128,8 @@ func HasUnknownPlaceholder(header string, isLogin bool) bool {
 	return err != nil
 }
 
-// fill returns an error if a value cannot be sent as it is. Sending a substitute could match the
-// credentials of somebody else.
+// fill builds the request for the given values. It returns an error if a value cannot be sent
+// unchanged, because an altered value could match another user's credentials.
 func (e *endpoint) fill(v Values) (request, error) {
 	r := request{url: e.base}
 	if e.query != nil {

@@ -6,18 +6,19 @@ import (
 	"sync"
 )
 
-// fairLimiter bounds the concurrent requests to a server, and keeps the slow requests of some
-// clients from delaying those of others.
+// fairLimiter bounds the concurrent requests to a server, and keeps one client's slow requests from
+// delaying other clients.
 //
 // Clients form groups, by user or by address. A group may start a request only while it has fewer
-// in flight than there are free slots. So one busy group takes half of the slots, two take a third
-// each, and room remains for a newcomer. Groups that wait take turns. A client waits for at most
-// one request per filter of its current packet, so the number of connections bounds the waiters.
+// requests in flight than there are free slots. So one busy group takes half of the slots, two take
+// a third each, and room remains for a newcomer. Waiting groups are served round-robin. A client
+// waits for at most one request per filter of its current packet, so the number of connections
+// bounds the number of waiters.
 type fairLimiter struct {
 	mu      sync.Mutex
 	free    int
 	groups  map[string]*group
-	waiting list.List // of *group, in turn
+	waiting list.List // of *group, in round-robin order
 }
 
 type group struct {
@@ -64,7 +65,7 @@ func (l *fairLimiter) acquire(ctx context.Context, name string) (*group, error) 
 		l.releaseLocked(g)
 	default:
 		g.waiters.Remove(waiter)
-		l.tidyLocked(g)
+		l.removeIdleLocked(g)
 	}
 	return nil, ctx.Err()
 }
@@ -78,7 +79,7 @@ func (l *fairLimiter) release(g *group) {
 func (l *fairLimiter) releaseLocked(g *group) {
 	g.inFlight--
 	l.free++
-	l.tidyLocked(g)
+	l.removeIdleLocked(g)
 	// Only groups with requests in flight are skipped, so the loop is bounded by the slots.
 	for turn := l.waiting.Front(); turn != nil && l.free > 0; {
 		next := turn.Value.(*group)
@@ -90,12 +91,12 @@ func (l *fairLimiter) releaseLocked(g *group) {
 		l.free--
 		close(next.waiters.Remove(next.waiters.Front()).(chan struct{}))
 		l.waiting.MoveToBack(turn)
-		l.tidyLocked(next)
+		l.removeIdleLocked(next)
 		turn = l.waiting.Front()
 	}
 }
 
-func (l *fairLimiter) tidyLocked(g *group) {
+func (l *fairLimiter) removeIdleLocked(g *group) {
 	if g.waiters.Len() > 0 {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// keysPause is the least time between fetches, however many tokens name unknown keys.
+	// keysPause is the minimum time between fetches, however many tokens name unknown keys.
 	keysPause   = 10 * time.Second
 	keysRetry   = time.Second // after the first failure; it doubles up to keysPause
 	keysTimeout = 5 * time.Second
@@ -25,12 +25,12 @@ type KeySetOptions struct {
 	URL     string
 	Refresh time.Duration
 	Log     *slog.Logger
-	// Removed is called when a key has left the set.
+	// Removed is called when a key has been removed from the set.
 	Removed func()
 }
 
-// KeySet is the JSON Web Key Set at a URL. It is fetched on a timer, and when a token names a key
-// that it does not have. While the server is unavailable, the last keys stay in use.
+// KeySet is the JSON Web Key Set at a URL. It is fetched periodically, and whenever a token names
+// an unknown key. While the server is unavailable, the last keys stay in use.
 type KeySet struct {
 	opts KeySetOptions
 	http *http.Client
@@ -42,12 +42,12 @@ type KeySet struct {
 	done chan struct{}
 
 	mu      sync.Mutex
-	err     error         // of the last fetch
+	err     error         // from the last fetch
 	fetched time.Time     // when the last fetch ended
-	pending chan struct{} // closed when the fetch that was asked for ends; nil if there is none
+	pending chan struct{} // closed when the requested fetch ends; nil if none is requested
 }
 
-// NewKeySet starts to fetch the keys. Close stops it.
+// NewKeySet starts fetching the keys in the background. Close stops it.
 func NewKeySet(o KeySetOptions) *KeySet {
 	k := &KeySet{
 		opts: o, http: newHTTP(1), log: throttle.New(o.Log, time.Minute, time.Now), keys: auth.NewKeyFile(&auth.Keys{}),

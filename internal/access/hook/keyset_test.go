@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-func keySetWith(id string) reply { // the key is that of RFC 8037
+func keySetWith(id string) reply { // the example key from RFC 8037
 	return reply{200, mediaJSON, `{"keys":[{"kty":"OKP","crv":"Ed25519","kid":"` + id + `","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}`}
 }
 
@@ -35,7 +35,7 @@ func TestKeySetFetchesUnknownKeys(t *testing.T) {
 		k.fetched = k.fetched.Add(-keysPause)
 	}
 	expect("a", true, 1)
-	expect("b", false, 0) // it was fetched a moment ago
+	expect("b", false, 0) // no new request, because the last fetch was a moment ago
 	s.set("", keySetWith("b"))
 	skipPause()
 	expect("b", true, 1)
@@ -50,12 +50,12 @@ func TestKeySetFetchesUnknownKeys(t *testing.T) {
 	}
 }
 
-// Nobody has to connect for a withdrawn key to be noticed, even if it was the last one.
+// A withdrawn key is noticed without any client connecting, even if it was the only key.
 func TestKeySetIsFetchedOnATimer(t *testing.T) {
 	s := newServer(t, reply{status: 503})
 	k, removed := openKeySet(t, s.url, 10*time.Millisecond)
 	if _, err := k.Keys("a"); err == nil {
-		t.Error("there are keys before the provider has answered")
+		t.Error("Keys succeeded before the provider had answered")
 	}
 	s.set("", keySetWith("a"))
 	testutil.Eventually(t, "the keys are fetched", func() bool { return k.Err() == nil })

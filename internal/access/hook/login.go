@@ -14,11 +14,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// superuserRecheck is how often the server is asked whether a connected superuser still is one,
-// unless Options.Recheck says otherwise.
+// superuserRecheck is how often a connected superuser's status is verified again, unless
+// Options.Recheck is set.
 const superuserRecheck = time.Minute
 
-// Login authenticates clients with a server. The principal is the user name that the client sent.
+// Login authenticates clients with an HTTP server. The principal is the user name that the client
+// sent.
 type Login struct {
 	*client
 	opts      Options
@@ -27,7 +28,7 @@ type Login struct {
 	superuser *endpoint // nil if there is none
 }
 
-// NewLogin validates the options. It sends no request.
+// NewLogin validates the options and returns a Login. It sends no request.
 func NewLogin(o Options) (*Login, error) {
 	l := &Login{client: newClient(&o, &o.Login), opts: o}
 	p := presetOf(o.Preset, o.Login.Answer)
@@ -48,7 +49,7 @@ func NewLogin(o Options) (*Login, error) {
 	}
 	if o.SuperuserURL != "" {
 		if p.superuser == "" {
-			return nil, fmt.Errorf("httpSuperuserUrl: the protocol of %s has no superuser request", o.Preset)
+			return nil, fmt.Errorf("httpSuperuserUrl: the %s protocol has no superuser request", o.Preset)
 		}
 		spec.url, spec.body = o.SuperuserURL, *cmp.Or(o.SuperuserBody, &p.superuser)
 		if l.superuser, err = newEndpoint(&o, spec, p.decode); err != nil {
@@ -62,8 +63,9 @@ func NewLogin(o Options) (*Login, error) {
 func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	if l.opts.Preset == RabbitMQ {
 		switch {
-		case r.Username == "" || len(r.Password) == 0: // RabbitMQ never asks its server about these
-			return auth.Identity{Fault: errors.New("no user name or no password")}, auth.NotKnown
+		// RabbitMQ never sends such clients to its server
+		case r.Username == "" || len(r.Password) == 0:
+			return auth.Identity{Fault: errors.New("missing user name or password")}, auth.NotKnown
 		case strings.Contains(r.Username, ":"):
 			return auth.Identity{Fault: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
 		}
@@ -126,7 +128,8 @@ func (l *Login) askSuperuser(ctx context.Context, q call) (bool, error) {
 	return a.Verdict == Allow, err
 }
 
-// recheckSuperuser keeps the password in memory only if the request needs it.
+// recheckSuperuser returns a Recheck that repeats only the superuser request. It keeps the password
+// in memory only if that request needs it.
 func (l *Login) recheckSuperuser(q call) *auth.Recheck {
 	if q.fresh = true; !l.superuser.uses("password") {
 		maps.DeleteFunc(q.values, func(name, _ string) bool { return strings.HasPrefix(name, "password") })
@@ -134,8 +137,8 @@ func (l *Login) recheckSuperuser(q call) *auth.Recheck {
 	return &auth.Recheck{Interval: superuserRecheck, Check: func(ctx context.Context) (bool, error) { return l.askSuperuser(ctx, q) }}
 }
 
-// recheckAll repeats the whole authentication. If the permissions have changed, the client is
-// disconnected and gets the new ones when it reconnects.
+// recheckAll returns a Recheck that repeats the whole authentication. If the permissions have
+// changed, the client is disconnected and gets the new ones when it reconnects.
 func (l *Login) recheckAll(q call, r *auth.Request, who *auth.Identity, wasSuperuser bool) *auth.Recheck {
 	q.fresh = true
 	client := &auth.Request{TLS: r.TLS, ProxyCommonName: r.ProxyCommonName}

@@ -24,13 +24,14 @@ func serve(t testing.TB, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// reply is a response of a server.
+// reply is a canned HTTP response.
 type reply struct {
 	status          int
 	mediaType, body string
 }
 
-// server records requests, and answers by path, or else with its default.
+// server is a fake hook server. It records requests, and sends the reply for their path or the
+// default reply.
 type server struct {
 	url string
 

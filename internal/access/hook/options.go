@@ -2,8 +2,8 @@
 // its tokens. It speaks the protocols of other brokers (see presets.go), so that servers written
 // for them work unchanged.
 //
-// It fails closed: a response only allows if the preset lists it as an allow, and if it asks for
-// nothing that this broker does not implement.
+// It fails closed: a response grants access only if the preset lists it as an allow, and only if it
+// requires no feature that this broker lacks.
 package hook
 
 import (
@@ -17,29 +17,31 @@ import (
 // Options describe the authentication and authorization servers.
 type Options struct {
 	Preset         string // one of Presets, or "" for none
-	Method         string // "" is POST for a request with a body, and GET otherwise
-	MaxConnections int    // concurrent requests of each of the two hooks
+	Method         string // "" means POST for a request with a body, and GET otherwise
+	MaxConnections int    // limits concurrent requests, separately for Login and ACL
 
 	Login, ACL Hook
 
 	SuperuserURL  string
-	SuperuserBody *string // nil: the preset's
+	SuperuserBody *string // nil selects the preset's body
 	VhostURL      string  // RabbitMQ's vhost_path
 	ResourceURL   string  // RabbitMQ's resource_path
 
-	// Recheck is how often the credentials of a connected client are verified again; 0: never.
+	// Recheck is how often the credentials of a connected client are verified again. 0 means never.
 	Recheck time.Duration
 
-	Ports map[string]int // by auth.Request.Listener, for ${sockport}
+	Ports map[string]int // keyed by auth.Request.Listener, for ${sockport}
 	Log   *slog.Logger
 }
 
 // Hook describes one server. ${name} in the query, the body and the headers is a placeholder.
 type Hook struct {
-	URL     string
-	Body    *string  // JSON if it is an object, otherwise a form. nil: the preset's. "": none
+	URL string
+	// Body is sent as JSON if it is an object, and as a form otherwise. nil selects the preset's
+	// body, and "" sends no body.
+	Body    *string
 	Headers []string // "name: value"
-	Answer  string   // AnswerJSON, AnswerStatus or AnswerText. "": the preset's
+	Answer  string   // AnswerJSON, AnswerStatus, AnswerText, or "" for the preset's
 	Timeout time.Duration
 	Cache   time.Duration
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
-// Permissions asks a server what clients may do with topics.
+// Permissions is an auth.Authorizer that asks an HTTP server what clients may do with topics.
 type Permissions struct {
 	*client
 	opts               Options
@@ -24,7 +24,7 @@ type Permissions struct {
 	resource           *endpoint // nil unless the preset is RabbitMQ's
 }
 
-// NewPermissions validates the options. It sends no request.
+// NewPermissions validates the options and returns a Permissions. It sends no request.
 func NewPermissions(o Options) (*Permissions, error) {
 	log := cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	p := &Permissions{client: newClient(&o, &o.ACL), opts: o, log: throttle.New(log, 10*time.Second, time.Now)}
@@ -53,17 +53,17 @@ func NewPermissions(o Options) (*Permissions, error) {
 	return p, nil
 }
 
-// Name implements auth.Judge.
+// Name implements auth.Authorizer.
 func (p *Permissions) Name() string { return p.publish.base }
 
-// ChecksDeliveries reports whether the server expects a question for each topic that a client
-// receives. In mosquitto, allowing a subscription does not allow what it matches.
+// ChecksDeliveries reports whether the server expects a request for each topic that a client
+// receives. In mosquitto, allowing a subscription does not allow the topics that it matches.
 func (p *Permissions) ChecksDeliveries() bool { return p.opts.Preset == GoAuth }
 
 // toRoutingKey converts a topic as RabbitMQ does.
 var toRoutingKey = strings.NewReplacer("/", ".", "+", "*")
 
-// Judge implements auth.Judge.
+// Authorize implements auth.Authorizer.
 func (p *Permissions) Judge(ctx context.Context, question *auth.Question) (auth.Opinion, error) {
 	v := clientValues(&p.opts, question.Client)
 	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username}
@@ -86,7 +86,7 @@ func (p *Permissions) Judge(ctx context.Context, question *auth.Question) (auth.
 		a, err = p.askResources(ctx, q, question, a)
 	}
 	if a.Reason != nil {
-		p.log.Warn("the response of the authorization server counts as a denial", "reason", a.Reason.Error(),
+		p.log.Warn("treating the authorization server's response as a denial", "reason", a.Reason.Error(),
 			"client", question.Client.ClientID, "topic", question.Topic)
 	}
 	return auth.Opinion{Allowed: a.Verdict == Allow, Silent: a.Verdict == Ignore, Until: a.Until}, err

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The presets, as the key httpPreset names them.
+// The values of the httpPreset setting.
 const (
 	EMQX4    = "emqx4"
 	EMQX5    = "emqx5"
@@ -16,7 +16,7 @@ const (
 	VerneMQ  = "vernemq"
 )
 
-// Presets lists the names of the presets.
+// Presets returns the names of the presets.
 func Presets() []string { return []string{EMQX4, EMQX5, GoAuth, RabbitMQ, VerneMQ, NanoMQ} }
 
 // preset is the protocol of one broker: the default bodies of its requests, and how it reads a
@@ -26,8 +26,8 @@ type preset struct {
 	decode                               decoder
 }
 
-// decoder returns an error if the server has failed or was not understood. Clients are then told
-// to try again, and nothing is cached.
+// decoder interprets a response. It returns an error if the server has failed or was not
+// understood. Clients are then told to try again, and nothing is cached.
 type decoder func(r *response) (Answer, error)
 
 const (
@@ -94,7 +94,8 @@ func decodeAny(r *response) (Answer, error) {
 		return Answer{}, r.statusError()
 	}
 	b := r.read()
-	if b.meaning == silent && b.isText() { // mosquitto-go-auth: any text but "ok" is an error message
+	// mosquitto-go-auth: any text but "ok" is an error message
+	if b.meaning == silent && b.isText() {
 		return Answer{}, nil
 	}
 	return b.answer()
@@ -112,7 +113,8 @@ func decodeStatus(r *response) (Answer, error) {
 	return b.answer()
 }
 
-// decodeEMQX4 is also NanoMQ's. Both only accept 200, and take no permissions from the body.
+// decodeEMQX4 decodes responses for EMQX 4 and NanoMQ. Both accept only status 200, and take no
+// permissions from the body.
 func decodeEMQX4(r *response) (Answer, error) {
 	if r.status != http.StatusOK {
 		return r.refusal()
@@ -122,8 +124,8 @@ func decodeEMQX4(r *response) (Answer, error) {
 	return a, err
 }
 
-// decodeEMQX5 differs from EMQX 5 in what it does with failures. EMQX passes them on to the next
-// source, which allows by default.
+// decodeEMQX5 decodes responses for EMQX 5, but fails closed. EMQX itself passes a failure on to
+// the next source, which allows by default.
 func decodeEMQX5(r *response) (Answer, error) {
 	switch {
 	case r.status == http.StatusNoContent:
@@ -165,8 +167,8 @@ func decodeRabbitMQ(r *response) (Answer, error) {
 }
 
 // goAuthDecoder returns the decoder for an http_response_mode of mosquitto-go-auth. If the mode is
-// not configured, it accepts only what is an allow beyond doubt. Assuming the plugin's default,
-// status, would turn the error messages of a server in text mode into allows.
+// not configured, it accepts only unambiguous allows. Assuming the plugin's default, status, would
+// turn the error messages of a server in text mode into allows.
 func goAuthDecoder(mode string) decoder {
 	return func(r *response) (Answer, error) {
 		if r.status/100 != 2 {

@@ -14,10 +14,10 @@ import (
 	"unicode"
 )
 
-// Verdict is a server's decision.
+// Decision is a server's decision about one request.
 type Verdict int
 
-// The zero value denies.
+// The possible decisions. The zero value denies.
 const (
 	Deny Verdict = iota
 	Allow
@@ -27,11 +27,11 @@ const (
 // Answer is a decoded response.
 type Answer struct {
 	Verdict Verdict
-	Reason  error          // why a response that was no plain refusal denies
+	Reason  error          // explains a denial that was not a plain refusal
 	Fields  map[string]any // may contain is_superuser and acl; nil if the protocol has none
 	Tags    string         // RabbitMQ's user tags
-	Expires time.Time      // from expire_at; zero: never
-	Until   time.Time      // the answer is cached until then; zero: it is not cached
+	Expires time.Time      // from expire_at; zero means never
+	Until   time.Time      // when the cache entry expires; zero if it is not cached
 }
 
 const (
@@ -39,7 +39,7 @@ const (
 	mediaForm = "application/x-www-form-urlencoded"
 )
 
-// response is what a server sent. Errors never quote its body, which may echo a password.
+// response is a server's HTTP response. Errors never quote its body, which may echo a password.
 type response struct {
 	status    int
 	mediaType string
@@ -50,11 +50,11 @@ type response struct {
 }
 
 func (r *response) statusError() error {
-	return fmt.Errorf("the status is %d %s", r.status, http.StatusText(r.status))
+	return fmt.Errorf("unexpected status %d %s", r.status, http.StatusText(r.status))
 }
 
-// refusal decodes a status that does not allow. It denies, unless the status says that the server
-// has a problem of its own, or redirects.
+// refusal decodes a status that is not an allow. The result is a denial, except that a server-side
+// problem or a redirect is an error.
 func (r *response) refusal() (Answer, error) {
 	switch {
 	case r.status/100 == 2:
@@ -65,7 +65,8 @@ func (r *response) refusal() (Answer, error) {
 	return Answer{}, r.statusError()
 }
 
-// meaning is what a body says in any protocol. Of several meanings the greatest wins.
+// meaning classifies a body independently of the protocol. If a body has several meanings, the
+// greatest value wins.
 type meaning int
 
 const (
@@ -73,7 +74,7 @@ const (
 	allows
 	ignores
 	denies
-	garbled // it tries to say something, but we do not understand it
+	garbled // it looks like a decision, but cannot be interpreted
 )
 
 // body is a parsed response body.
@@ -88,10 +89,11 @@ type body struct {
 
 func (b *body) isJSON() bool { return strings.HasPrefix(b.text, "{") }
 
-// isText excludes HTML, which is more likely a proxy's error page than an answer.
+// isText reports whether the body is plain text. It excludes HTML, which is more likely a proxy's
+// error page than an answer.
 func (b *body) isText() bool { return b.text != "" && b.fields == nil && b.text[0] != '<' }
 
-// field ignores case, as Go's JSON decoder in mosquitto-go-auth does.
+// field returns a top-level field. It ignores case, as Go's JSON decoder in mosquitto-go-auth does.
 func (b *body) field(name string) any {
 	for key, value := range b.fields {
 		if strings.EqualFold(key, name) {
@@ -119,7 +121,8 @@ func (r *response) read() *body {
 	return b
 }
 
-// parseObject rejects duplicate names, since parsers disagree on which one counts.
+// parseObject parses a JSON object. It rejects duplicate names, because parsers disagree on which
+// one wins.
 func parseObject(text string) (fields map[string]any, ok bool) {
 	d := json.NewDecoder(bytes.NewReader([]byte(text)))
 	d.UseNumber()
@@ -155,7 +158,7 @@ func parseForm(text string) (fields map[string]any, ok bool) {
 	return fields, err == nil
 }
 
-// refusalWords begin a body that says no, even if its status is 200.
+// refusalWords are the first words that mark a body as a denial, even if the status is 200.
 var refusalWords = []string{
 	"deny", "denied", "false", "no", "not", "forbidden", "unauthorized", "error", "fail", "failed", "failure",
 	"invalid", "wrong", "bad", "reject", "rejected", "refused",
@@ -237,7 +240,8 @@ func isEmpty(value any) bool {
 	return value == nil || value == ""
 }
 
-// answerIf is answer for a protocol that has one way to say allow.
+// answerIf is like answer, for a protocol that has exactly one way to allow. isAllow reports
+// whether the body uses it.
 func (b *body) answerIf(isAllow bool) (Answer, error) {
 	if b.meaning == allows && !isAllow {
 		b.meaning = garbled
@@ -252,7 +256,7 @@ func (b *body) answer() (Answer, error) {
 	case ignores:
 		return Answer{Verdict: Ignore}, nil
 	case silent, garbled:
-		return Answer{}, errors.New("the body is not an allow, deny or ignore of this protocol; see httpPreset")
+		return Answer{}, errors.New("the body is not an allow, deny or ignore in this protocol; see httpPreset")
 	case allows:
 	}
 	if err := b.checkSupported(); err != nil {
@@ -268,8 +272,8 @@ func (b *body) answer() (Answer, error) {
 	return Answer{Verdict: Allow, Fields: b.fields, Expires: expires}, nil
 }
 
-// checkSupported rejects an allow that comes with a change we do not make. Most of them separate
-// tenants, who would otherwise share all topics.
+// checkSupported rejects an allow that also requests a modification we do not implement. Most such
+// modifications isolate tenants, who would otherwise share all topics.
 func (b *body) checkSupported() error {
 	for _, name := range []string{"mountpoint", "modifiers", "clientid_override", "zone_override"} {
 		if !isEmpty(b.fields[name]) {
@@ -285,7 +289,8 @@ func (b *body) checkSupported() error {
 	return nil
 }
 
-// grantsAsAsked reports whether VerneMQ's list of rewritten subscriptions repeats the request.
+// grantsAsAsked reports whether VerneMQ's list of rewritten subscriptions is identical to the
+// request.
 func (b *body) grantsAsAsked(topics any) bool {
 	list, _ := topics.([]any)
 	if len(list) != 1 {
@@ -306,7 +311,7 @@ func parseExpiry(value any) (time.Time, error) {
 	case err != nil || seconds > float64(now.UnixMilli()/2):
 		return time.Time{}, errors.New("expire_at is not a Unix time in seconds")
 	case seconds <= float64(now.Unix()):
-		return time.Time{}, errors.New("expire_at has passed")
+		return time.Time{}, errors.New("expire_at is in the past")
 	}
 	return time.Unix(int64(seconds), 0), nil
 }

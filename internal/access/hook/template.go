@@ -12,8 +12,7 @@ import (
 // Values maps the names of placeholders to their values. A missing one is empty.
 type Values map[string]string
 
-// rawNames are the placeholders whose values are JSON already, so that they may stand without
-// quotes.
+// rawNames are the placeholders whose values are already JSON, so they may appear without quotes.
 var rawNames = []string{
 	"access", "acc", "qos", "retain", "peerport", "sockport", "clean_session", "username_or_null", "password_or_null",
 }
@@ -24,7 +23,7 @@ type template []part
 // part is literal text, followed by a placeholder unless name is empty.
 type part struct{ text, name string }
 
-// parseTemplate rejects placeholders that are not in names.
+// parseTemplate parses s, and rejects placeholders that are not in names.
 func parseTemplate(s string, names []string) (t template, err error) {
 	for s != "" {
 		text, rest, found := strings.Cut(s, "${")
@@ -36,7 +35,7 @@ func parseTemplate(s string, names []string) (t template, err error) {
 			return nil, errors.New("a placeholder is not closed: write ${name}")
 		}
 		if !slices.Contains(names, name) {
-			return nil, fmt.Errorf("the placeholder ${%.40s} is not supported here; these are: ${%s}", name, strings.Join(names, "}, ${"))
+			return nil, fmt.Errorf("the placeholder ${%.40s} is not supported here; use one of ${%s}", name, strings.Join(names, "}, ${"))
 		}
 		t = append(t, part{text, name})
 		s = after
@@ -44,8 +43,8 @@ func parseTemplate(s string, names []string) (t template, err error) {
 	return t, nil
 }
 
-// A placeholder of EMQX 4 or NanoMQ is a whole value, so it cannot be mistaken for
-// percent-encoding.
+// EMQX 4 and NanoMQ write placeholders such as %u. These are only recognized as a whole value, so
+// that they cannot be confused with percent-encoding.
 var (
 	shortPlaceholder = regexp.MustCompile(`[="]%[a-zA-Z]([&"]|$)`)
 	shortNames       = map[byte]string{
@@ -75,7 +74,7 @@ func (t template) fill(v Values, escape func(string) string) string {
 	return b.String()
 }
 
-// fillJSON is fill for a JSON body.
+// fillJSON is like fill, but escapes values for a JSON body.
 func (t template) fillJSON(v Values) string {
 	var b strings.Builder
 	for _, p := range t {
@@ -90,7 +89,8 @@ func (t template) fillJSON(v Values) string {
 	return b.String()
 }
 
-// isValidJSON reports whether every way to fill t gives JSON, in which no value can end a string.
+// isValidJSON reports whether t yields valid JSON for all values, so that no value can break out of
+// its string.
 func (t template) isValidJSON() bool {
 	sample := Values{}
 	for _, name := range rawNames {

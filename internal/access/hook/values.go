@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// clientNames are the placeholders that every request has.
+// clientNames returns the placeholders that are available in every request.
 func clientNames() []string {
 	return []string{
 		"clientid", "username", "username_or_null", "peerhost", "peerport", "sockport", "proto_name", "protocol",
@@ -23,7 +23,8 @@ func aclNames() []string {
 	return append(clientNames(), "action", "access", "acc", "permission", "topic", "routing_key", "qos", "retain")
 }
 
-// clientValues returns the values of clientNames. There are no mountpoints, so that one is empty.
+// clientValues returns the values for clientNames. ${mountpoint} is always empty, because this
+// broker has no mountpoints.
 func clientValues(o *Options, r *auth.Request) Values {
 	v := Values{
 		"clientid": r.ClientID, "username": r.Username, "username_or_null": quoteOrNull(r.Username, r.HasUsername),
@@ -45,8 +46,8 @@ func quoteOrNull(s string, present bool) string {
 	return quoteJSON(s)
 }
 
-// addressGroup is the fairLimiter group of a client whose user is not known. A host has a whole /64
-// of IPv6.
+// addressGroup returns the fairLimiter group of a client without a verified user name. IPv6
+// addresses are grouped by /64, because one host usually has a whole /64.
 func addressGroup(r *auth.Request) string {
 	addr := r.Remote.Addr().Unmap()
 	if network, err := addr.Prefix(64); err == nil {

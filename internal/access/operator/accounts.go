@@ -9,62 +9,64 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Who is somebody who asks.
+// Caller identifies the sender of a console or API request.
 type Who struct {
-	Name string // empty: nobody had to log in
+	Name string // empty if no login was required
 	Role Role
-	From string // address, or "this machine"
+	From string // the IP address, or "this machine" for the Unix socket
 }
 
-// Accounts are the users, as of the last time that their file was read. Its methods may be called on any goroutine.
+// Accounts authenticates console users against the most recently loaded users file, and rate limits
+// failed logins by address. It is safe for concurrent use.
 type Accounts struct {
 	file  *auth.PasswordFile
 	users atomic.Pointer[Users]
 
-	mu    sync.Mutex
-	tries map[netip.Addr]*tries
+	mu       sync.Mutex
+	failures map[netip.Addr]*failures
 }
 
-// tries are logins in a row that failed.
-type tries struct {
-	failed int
-	next   time.Time // when the next one is looked at
+// failures tracks the consecutive failed logins from one address.
+type failures struct {
+	count int
+	next  time.Time // when the next attempt is allowed
 }
 
 const (
-	freeTries = 10              // that are looked at at once
-	tryEvery  = time.Second     // after that
-	mostTries = 10_000          // addresses that are remembered
-	forgetTry = 5 * time.Minute // after which one may be forgotten
+	freeAttempts    = 10              // failures before an address is rate limited
+	attemptInterval = time.Second     // the interval between attempts once it is rate limited
+	maxAddresses    = 10_000          // the maximum number of addresses that are tracked
+	evictAfter      = 5 * time.Minute // idle time after which an address may be evicted
 )
 
-// NewAccounts begins with u.
+// NewAccounts returns Accounts with the given initial users.
 func NewAccounts(u *Users) *Accounts {
-	a := &Accounts{file: auth.NewPasswordFile(u.passwords), tries: map[netip.Addr]*tries{}}
+	a := &Accounts{file: auth.NewPasswordFile(u.passwords), failures: map[netip.Addr]*failures{}}
 	a.users.Store(u)
 	return a
 }
 
-// Renew has next decide from now on.
+// Reload replaces the users.
 func (a *Accounts) Renew(next *Users) {
 	a.users.Store(next)
 	a.file.Renew(next.passwords)
 }
 
-// Answer is what became of a login.
+// LoginResult is the outcome of a login attempt.
 type Answer int
 
-// Answers.
+// The outcomes of a login attempt.
 const (
 	Welcome Answer = iota
-	Wrong          // name or password
-	TooMany        // tries from this address, or of all: it is not looked at
+	Wrong          // wrong user name or password
+	TooMany        // not checked: too many attempts from this address, or in total
 )
 
-// LogIn looks at a name and a password. holds reports later whether they still would do.
-func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Who, holds func() bool, answer Answer) {
+// LogIn checks a user name and password. After a success, stillValid reports whether the user still
+// has the same password and role.
+func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Who, stillValid func() bool, outcome Answer) {
 	from = network(from)
-	if !a.mayTry(from, time.Now()) {
+	if !a.allowAttempt(from, time.Now()) {
 		return Who{}, nil, TooMany
 	}
 	id, result := a.file.Authenticate(&auth.Request{HasUsername: true, Username: name, HasPassword: true, Password: []byte(password)})
@@ -73,17 +75,18 @@ func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Who, holds
 	case auth.Busy:
 		return Who{}, nil, TooMany
 	default:
-		a.fail(from, time.Now())
+		a.recordFailure(from, time.Now())
 		return Who{}, nil, Wrong
 	}
 	a.mu.Lock()
-	delete(a.tries, from)
+	delete(a.failures, from)
 	a.mu.Unlock()
 	role := a.users.Load().roles[id.Principal]
 	return Who{Name: id.Principal, Role: role}, func() bool { return id.Holds() && a.users.Load().roles[id.Principal] == role }, Welcome
 }
 
-// network is what tries are counted by: a host has a whole network of IPv6.
+// network returns the address under which failures are counted. IPv6 addresses are grouped by /64,
+// because one host usually has a whole /64.
 func network(a netip.Addr) netip.Addr {
 	a = a.Unmap().WithZone("")
 	if a.Is6() {
@@ -94,46 +97,47 @@ func network(a netip.Addr) netip.Addr {
 	return a
 }
 
-func (a *Accounts) mayTry(from netip.Addr, now time.Time) bool {
+func (a *Accounts) allowAttempt(from netip.Addr, now time.Time) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t := a.tries[from]
-	if t == nil || t.failed < freeTries {
+	t := a.failures[from]
+	if t == nil || t.count < freeAttempts {
 		return true
 	}
 	if now.Before(t.next) {
 		return false
 	}
-	t.next = now.Add(tryEvery)
+	t.next = now.Add(attemptInterval)
 	return true
 }
 
-func (a *Accounts) fail(from netip.Addr, now time.Time) {
+func (a *Accounts) recordFailure(from netip.Addr, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	t := a.tries[from]
+	t := a.failures[from]
 	if t == nil {
-		if len(a.tries) >= mostTries {
-			a.forgetOldLocked(now)
+		if len(a.failures) >= maxAddresses {
+			a.evictLocked(now)
 		}
-		t = &tries{}
-		a.tries[from] = t
+		t = &failures{}
+		a.failures[from] = t
 	}
-	t.failed++
-	t.next = now.Add(tryEvery)
+	t.count++
+	t.next = now.Add(attemptInterval)
 }
 
-// forgetOldLocked makes room: it forgets addresses that have not tried for long, or else any.
-func (a *Accounts) forgetOldLocked(now time.Time) {
-	for from, t := range a.tries {
-		if now.Sub(t.next) > forgetTry {
-			delete(a.tries, from)
+// evictLocked makes room for a new address. It removes idle addresses, and then arbitrary ones if
+// the table is still full.
+func (a *Accounts) evictLocked(now time.Time) {
+	for from, t := range a.failures {
+		if now.Sub(t.next) > evictAfter {
+			delete(a.failures, from)
 		}
 	}
-	for from := range a.tries {
-		if len(a.tries) < mostTries {
+	for from := range a.failures {
+		if len(a.failures) < maxAddresses {
 			return
 		}
-		delete(a.tries, from)
+		delete(a.failures, from)
 	}
 }

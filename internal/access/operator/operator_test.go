@@ -27,7 +27,7 @@ func parse(t *testing.T, text string) *Users {
 	return u
 }
 
-// Each user has the role of his line; who has none there may only look.
+// Each user gets the role on their line, and a user without a role is a viewer.
 func TestUsers(t *testing.T) {
 	text := fmt.Sprintf("# people\nalice:%s:operator\nbob:%s\n\nshop:%s:publisher\n", hash(t, "a"), hash(t, "b"), hash(t, "c"))
 	a := NewAccounts(parse(t, text))
@@ -37,59 +37,59 @@ func TestUsers(t *testing.T) {
 		role           Role
 		answer         Answer
 	}{{"alice", "a", Operator, Welcome}, {"bob", "b", Viewer, Welcome}, {"shop", "c", Publisher, Welcome}, {"alice", "b", Nobody, Wrong}, {"", "", Nobody, Wrong}, {"eve", "a", Nobody, Wrong}} {
-		who, _, answer := a.LogIn(c.name, c.password, here)
-		if who.Role != c.role || answer != c.answer {
-			t.Errorf("%s: %+v, %v", c.name, who, answer)
+		who, _, outcome := a.LogIn(c.name, c.password, here)
+		if who.Role != c.role || outcome != c.answer {
+			t.Errorf("%s: %+v, %v", c.name, who, outcome)
 		}
 	}
 	if got := parse(t, text).Names(Viewer); !slices.Equal(got, []string{"bob"}) {
 		t.Errorf("viewers: %q", got)
 	}
 	if _, err := ParseUsers([]byte("alice:secret:operator")); err == nil {
-		t.Error("a password that is not hashed was taken")
+		t.Error("a plain-text password was accepted")
 	}
 }
 
-// A login does not hold any more when the user is gone, or has another password or role.
-func TestRenew(t *testing.T) {
+// A login becomes invalid when the user is removed, or when the password or role changes.
+func TestReload(t *testing.T) {
 	old, next := hash(t, "a"), hash(t, "b")
 	for text, still := range map[string]bool{"alice:" + old + ":operator": true, "alice:" + old: false, "alice:" + next + ":operator": false, "bob:" + old: false} {
 		a := NewAccounts(parse(t, "alice:"+old+":operator"))
-		_, holds, _ := a.LogIn("alice", "a", netip.Addr{})
+		_, stillValid, _ := a.LogIn("alice", "a", netip.Addr{})
 		a.Renew(parse(t, text))
-		if holds() != still {
-			t.Errorf("after %q it holds: %v", text, holds())
+		if stillValid() != still {
+			t.Errorf("after reloading %q, the login is valid: %v", text, stillValid())
 		}
 	}
 }
 
-// After some wrong tries an address has to wait; others need not.
-func TestTries(t *testing.T) {
+// Repeated failures rate limit one address without affecting others.
+func TestLoginRateLimit(t *testing.T) {
 	a := NewAccounts(parse(t, "alice:"+hash(t, "a")))
 	one, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
-	for range freeTries {
-		if _, _, answer := a.LogIn("alice", "x", one); answer != Wrong {
-			t.Fatal(answer)
+	for range freeAttempts {
+		if _, _, outcome := a.LogIn("alice", "x", one); outcome != Wrong {
+			t.Fatal(outcome)
 		}
 	}
-	if _, _, answer := a.LogIn("alice", "a", one); answer != TooMany {
-		t.Errorf("one more try: %v", answer)
+	if _, _, outcome := a.LogIn("alice", "a", one); outcome != TooMany {
+		t.Errorf("one attempt over the limit: %v", outcome)
 	}
-	if _, _, answer := a.LogIn("alice", "a", other); answer != Welcome {
-		t.Errorf("from another address: %v", answer)
+	if _, _, outcome := a.LogIn("alice", "a", other); outcome != Welcome {
+		t.Errorf("from another address: %v", outcome)
 	}
 }
 
-// A password alone makes an operator, unless the file has one of that name.
+// WithAdmin adds an operator, and fails if the file already has a user of that name.
 func TestWithAdmin(t *testing.T) {
 	b, err := WithAdmin([]byte("alice:"+hash(t, "a")), "secret")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if who, _, answer := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); answer != Welcome || who.Role != Operator {
-		t.Errorf("%+v, %v", who, answer)
+	if who, _, outcome := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); outcome != Welcome || who.Role != Operator {
+		t.Errorf("%+v, %v", who, outcome)
 	}
 	if _, err := WithAdmin([]byte("admin:x"), "secret"); err == nil {
-		t.Error("there are two of them")
+		t.Error("a duplicate admin user was accepted")
 	}
 }

@@ -1,4 +1,4 @@
-// Package operator says who may use the console and the API, and for what.
+// Package operator manages the users of the console and the API, with their passwords and roles.
 package operator
 
 import (
@@ -11,25 +11,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Role is what somebody may do.
+// Role determines what a user may do.
 type Role string
 
-// Roles.
+// The roles.
 const (
 	Nobody    Role = ""
-	Viewer    Role = "viewer"    // may see everything but payloads
-	Operator  Role = "operator"  // may see and do everything
-	Publisher Role = "publisher" // may publish, and nothing else: a back end
+	Viewer    Role = "viewer"    // may view everything except payloads
+	Operator  Role = "operator"  // may view and do everything
+	Publisher Role = "publisher" // may only publish; intended for backend services
 )
 
-// Right is one thing that a role may do.
+// Right is a class of operations that a role may be allowed to perform.
 type Right int
 
-// Rights.
+// The rights.
 const (
-	See     Right = iota // clients, topics, settings
-	Act                  // end connections and sessions, clear retained messages, read payloads
-	Publish              // messages to any topic
+	See     Right = iota // view clients, topics and settings
+	Act                  // disconnect, delete sessions, clear retained messages, read payloads
+	Publish              // publish to any topic
 )
 
 // May reports whether a role has a right.
@@ -45,16 +45,17 @@ func (r Role) May(do Right) bool {
 	return false
 }
 
-// Users is a file of users as it was read: lines of name:hash:role, with the hashes of clients' password files. A line without a role is a viewer's.
+// Users is a parsed users file. Each line has the form name:hash:role, with the same hash formats
+// as a client password file. The role defaults to Viewer.
 type Users struct {
 	passwords *auth.Passwords
 	roles     map[string]Role
 }
 
-// ParseUsers reads a file of users. An error is an *auth.LineError where a line is wrong.
+// ParseUsers parses a users file. An invalid line is reported as an *auth.LineError.
 func ParseUsers(b []byte) (*Users, error) {
 	u := &Users{roles: map[string]Role{}}
-	var plain bytes.Buffer // the same without roles
+	var plain bytes.Buffer // the file with the roles removed
 	for line := range bytes.Lines(b) {
 		name, text, role := splitRole(string(line))
 		if role == Nobody {
@@ -68,10 +69,10 @@ func ParseUsers(b []byte) (*Users, error) {
 	return u, err
 }
 
-// Admin is the user that a password alone makes.
+// Admin is the name of the user that WithAdmin adds.
 const Admin = "admin"
 
-// WithAdmin returns the users, and Admin as an operator with this password.
+// WithAdmin returns a copy of a users file with Admin added as an operator with the given password.
 func WithAdmin(users []byte, password string) ([]byte, error) {
 	const iterations = 10_000
 	hash, err := auth.HashPassword(password, iterations)
@@ -80,15 +81,15 @@ func WithAdmin(users []byte, password string) ([]byte, error) {
 	}
 	out, found := auth.SetPassword(bytes.Clone(users), Admin, hash+":"+string(Operator))
 	if found {
-		return nil, fmt.Errorf("there is a user %s in the file too: take one of them away", Admin)
+		return nil, fmt.Errorf("the users file already defines the user %s: remove one of the two definitions", Admin)
 	}
 	return out, nil
 }
 
-// Count is how many users there are.
+// Count returns the number of users.
 func (u *Users) Count() int { return u.passwords.Users() }
 
-// Names lists the users with a role, in order.
+// Names returns the sorted names of the users that have the given role.
 func (u *Users) Names(role Role) (all []string) {
 	for _, name := range slices.Sorted(maps.Keys(u.roles)) {
 		if u.roles[name] == role && name != "" && !strings.HasPrefix(name, "#") {
@@ -98,7 +99,8 @@ func (u *Users) Names(role Role) (all []string) {
 	return all
 }
 
-// RolesIn lists the roles that the lines of a file say, by user. A client's password file has none.
+// RolesIn returns the role of each user whose line states one. The result is empty for a client
+// password file.
 func RolesIn(file []byte) map[string]Role {
 	all := map[string]Role{}
 	for line := range bytes.Lines(file) {
@@ -109,7 +111,7 @@ func RolesIn(file []byte) map[string]Role {
 	return all
 }
 
-// splitRole takes the role off a line; Nobody: it has none.
+// splitRole separates the role from the rest of a line. It returns NoRole if the line has none.
 func splitRole(line string) (name, text string, role Role) {
 	text = strings.TrimSpace(line)
 	name, rest, _ := strings.Cut(text, ":")
