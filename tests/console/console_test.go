@@ -1,8 +1,9 @@
 //go:build long
 
-// Package console_test has people at a real browser, Chromium, use the console of a real broker. It is a module of its own: nothing else needs what drives the browser.
+// Package console_test drives the console of a real broker with Chromium. It is a separate module,
+// because nothing else needs the browser driver.
 //
-// With go test -artifacts, pictures of each page are kept.
+// Run go test -artifacts to keep a screenshot of each page.
 package console_test
 
 import (
@@ -32,27 +33,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// patience is how long a test waits for what must come.
-const patience = 50 * time.Second
+// timeout limits the browser session of each test.
+const timeout = 50 * time.Second
 
-// evil is what a client may be called.
+// evil is an HTML injection that tests use as a client ID, topic and payload.
 const evil = `<img src=x onerror=document.title='owned'>`
 
-// desk is a browser in front of the console of a broker.
-type desk struct {
-	t      *testing.T
-	url    string
-	mqtt   string
-	ctx    context.Context
-	mu     sync.Mutex
-	beyond []string // requests to other origins, and what the page's policy or script complains about
+// browser is a Chromium instance that is pointed at the console of a broker.
+type browser struct {
+	t          *testing.T
+	url        string
+	mqtt       string
+	ctx        context.Context
+	mu         sync.Mutex
+	violations []string // cross-origin requests, policy violations and script errors
 }
 
-func sit(t *testing.T, set map[string]string) *desk {
+func startBrowser(t *testing.T, set map[string]string) *browser {
 	t.Helper()
 	path, err := exec.LookPath("chromium")
 	if err != nil {
-		t.Fatalf("%v; get it with: make tools-long", err)
+		t.Fatalf("%v; install it with: make tools-long", err)
 	}
 	port := porttest.Port(t)
 	all := map[string]string{"consolePort": port}
@@ -73,11 +74,11 @@ func sit(t *testing.T, set map[string]string) *desk {
 	t.Cleanup(cancel)
 	ctx, cancel := chromedp.NewContext(allocated)
 	t.Cleanup(cancel)
-	ctx, cancel = context.WithTimeout(ctx, patience)
+	ctx, cancel = context.WithTimeout(ctx, timeout)
 	t.Cleanup(cancel)
-	d := &desk{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx}
-	d.do() // starts it
-	testutil.Must(t, chromedp.Listen(ctx, d.listen))
+	br := &browser{t: t, url: "http://127.0.0.1:" + port, mqtt: broker.Addr(), ctx: ctx}
+	br.do() // launches the browser
+	testutil.Must(t, chromedp.Listen(ctx, br.listen))
 	for _, f := range []func() error{
 		func() error { _, err := chromedp.Call(ctx, network.Enable, network.EnableParams{}); return err },
 		func() error { _, err := chromedp.Call(ctx, runtime.Enable, cdp.Empty{}); return err },
@@ -85,90 +86,90 @@ func sit(t *testing.T, set map[string]string) *desk {
 	} {
 		testutil.Must(t, f())
 	}
-	return d
+	return br
 }
 
-func (d *desk) listen(event any) {
-	complaint := ""
+func (br *browser) listen(event any) {
+	violation := ""
 	switch e := event.(type) {
 	case *network.EventRequestWillBeSent:
-		if !strings.HasPrefix(e.Request.URL, d.url) {
-			complaint = "a request to " + e.Request.URL
+		if !strings.HasPrefix(e.Request.URL, br.url) {
+			violation = "a request to " + e.Request.URL
 		}
 	case *runtime.EventExceptionThrown:
-		complaint = "the script failed: " + e.ExceptionDetails.Text
-	case *log.EventEntryAdded: // what the policy refuses is here
+		violation = "the script failed: " + e.ExceptionDetails.Text
+	case *log.EventEntryAdded: // content security policy violations arrive here
 		if e.Entry.Source == log.EntrySourceSecurity {
-			complaint = e.Entry.Text
+			violation = e.Entry.Text
 		}
 	}
-	if complaint != "" {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		d.beyond = append(d.beyond, complaint)
+	if violation != "" {
+		br.mu.Lock()
+		defer br.mu.Unlock()
+		br.violations = append(br.violations, violation)
 	}
 }
 
-func (d *desk) do(actions ...chromedp.Action[chromedp.Void]) {
-	d.t.Helper()
-	if err := chromedp.Do(d.ctx, actions...); err != nil {
-		d.picture("failed")
-		d.t.Fatal(err)
+func (br *browser) do(actions ...chromedp.Action[struct{}]) {
+	br.t.Helper()
+	if err := chromedp.Do(br.ctx, actions...); err != nil {
+		br.screenshot("failed")
+		br.t.Fatal(err)
 	}
 }
 
-// open goes to a page.
-func (d *desk) open(path string) {
-	d.t.Helper()
-	d.do(chromedp.Navigate(d.url+path), chromedp.WaitVisible(chromedp.CSS("main")))
+// open navigates to a page.
+func (br *browser) open(path string) {
+	br.t.Helper()
+	br.do(chromedp.Navigate(br.url+path), chromedp.WaitVisible(chromedp.CSS("main")))
 }
 
-// shows waits until the page has a text. Meanwhile the browser may go from one page to another.
-func (d *desk) shows(text string) {
-	d.t.Helper()
+// waitForText waits until the page contains text. The browser may navigate in the meantime.
+func (br *browser) waitForText(text string) {
+	br.t.Helper()
 	var err error
-	testutil.Eventually(d.t, fmt.Sprintf("the page shows %q", text), func() (has bool) {
-		has, err = chromedp.Run(d.ctx, chromedp.Evaluate[bool](fmt.Sprintf(`document.body.innerText.includes(%q)`, text)))
+	testutil.Eventually(br.t, fmt.Sprintf("the page shows %q", text), func() (has bool) {
+		has, err = chromedp.Run(br.ctx, chromedp.Evaluate[bool](fmt.Sprintf(`document.body.innerText.includes(%q)`, text)))
 		return err == nil && has
 	}, func() string { return fmt.Sprint(err) })
 }
 
-// get returns what an action finds.
-func get[T any](d *desk, a chromedp.Action[T]) T {
-	d.t.Helper()
-	v, err := chromedp.Run(d.ctx, a)
+// get runs an action and returns its result.
+func get[T any](br *browser, a chromedp.Action[T]) T {
+	br.t.Helper()
+	v, err := chromedp.Run(br.ctx, a)
 	if err != nil {
-		d.picture("failed")
-		d.t.Fatal(err)
+		br.screenshot("failed")
+		br.t.Fatal(err)
 	}
 	return v
 }
 
-// picture keeps one of the whole page.
-func (d *desk) picture(name string) {
-	d.t.Helper()
-	b, err := chromedp.Run(d.ctx, chromedp.FullScreenshot(100))
+// screenshot saves an image of the whole page.
+func (br *browser) screenshot(name string) {
+	br.t.Helper()
+	b, err := chromedp.Run(br.ctx, chromedp.FullScreenshot(100))
 	if err != nil {
-		d.t.Logf("no picture %s: %v", name, err)
+		br.t.Logf("failed to take the screenshot %s: %v", name, err)
 		return
 	}
-	if err := os.WriteFile(filepath.Join(d.t.ArtifactDir(), name+".png"), b, 0o644); err != nil {
-		d.t.Error(err)
+	if err := os.WriteFile(filepath.Join(br.t.ArtifactDir(), name+".png"), b, 0o644); err != nil {
+		br.t.Error(err)
 	}
 }
 
-// fits fails when the page is wider than its window.
-func (d *desk) fits(path string) {
-	d.t.Helper()
-	if beyond := get(d, chromedp.Evaluate[int](`document.documentElement.scrollWidth - document.documentElement.clientWidth`)); beyond > 0 {
-		d.t.Errorf("%s is %d pixels wider than its window", path, beyond)
+// checkWidth fails the test if the page is wider than its window.
+func (br *browser) checkWidth(path string) {
+	br.t.Helper()
+	if overflow := get(br, chromedp.Evaluate[int](`document.documentElement.scrollWidth - document.documentElement.clientWidth`)); overflow > 0 {
+		br.t.Errorf("%s is %d pixels wider than its window", path, overflow)
 	}
 }
 
-// client connects an MQTT 5 client that acknowledges nothing.
-func (d *desk) client(id string, filters ...string) *mqtttest.Client {
-	d.t.Helper()
-	c := mqtttest.Connect(d.t, d.mqtt, &mqtt.Connect{
+// client connects an MQTT 5 client that never acknowledges messages.
+func (br *browser) client(id string, filters ...string) *mqtttest.Client {
+	br.t.Helper()
+	c := mqtttest.Connect(br.t, br.mqtt, &mqtt.Connect{
 		Version: mqtt.V5, ClientID: []byte(id), HasUsername: true, Username: []byte(id), ReceiveMaximum: 20, SessionExpiry: 3600,
 	})
 	c.Lenient = true
@@ -178,76 +179,79 @@ func (d *desk) client(id string, filters ...string) *mqtttest.Client {
 	return c
 }
 
-// Somebody finds a client, sees what comes for it while he looks, and disconnects it; with the keyboard alone.
+// An operator finds a client with the keyboard, watches its messages arrive, publishes to it, and
+// disconnects it.
 func TestFlow(t *testing.T) {
-	d := sit(t, nil)
-	pump := d.client("pump-7", "fleet/7/#")
-	d.open("/")
-	d.shows("All is well")
-	_, err := chromedp.Call(d.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"}) // the page takes it: no character follows
+	br := startBrowser(t, nil)
+	pump := br.client("pump-7", "fleet/7/#")
+	br.open("/")
+	br.waitForText("This node is healthy")
+	// the page handles this key, so no character is typed
+	_, err := chromedp.Call(br.ctx, input.DispatchKeyEvent, input.DispatchKeyEventParams{Type: input.DispatchKeyEventTypeRawKeyDown, Key: "/", Code: "Slash"})
 	testutil.Must(t, err)
-	d.do(chromedp.KeyEvent("pump-7\r"))
-	d.shows("fleet/7/#")
+	br.do(chromedp.KeyEvent("pump-7\r"))
+	br.waitForText("fleet/7/#")
 
-	d.open("/topics?filter=" + url.QueryEscape("fleet/#"))
-	d.shows("Nothing was published there lately")
-	d.client("sensor").Publish("fleet/7/temp", "21.5", 1)
-	d.shows("21.5") // without a click
-	d.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
-	d.shows("The message is published.")
+	br.open("/topics?filter=" + url.QueryEscape("fleet/#"))
+	br.waitForText("No recent messages")
+	br.client("sensor").Publish("fleet/7/temp", "21.5", 1)
+	br.waitForText("21.5") // the page refreshes by itself
+	br.do(chromedp.Click(chromedp.CSS("details.publish summary")), chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`[name="payload"]`), "on\r"), chromedp.Click(chromedp.CSS("details.publish button")))
+	br.waitForText("The message was published.")
 	for string(mqtttest.Await[mqtt.Publish](pump).Topic) != "fleet/7/set" {
 	}
 
-	d.open("/client?id=pump-7")
-	d.do(chromedp.Click(chromedp.CSS(`form[action="/client/disconnect"] button`)))
-	d.shows("The connection has ended.")
+	br.open("/client?id=pump-7")
+	br.do(chromedp.Click(chromedp.CSS(`form[action="/client/disconnect"] button`)))
+	br.waitForText("The client was disconnected.")
 	if end := mqtttest.Await[mqtt.Disconnect](pump); end.Code != mqtt.AdministrativeAction {
-		t.Errorf("the client was told %v", end.Code)
+		t.Errorf("DISCONNECT reason code %v", end.Code)
 	}
-	d.shows("an operator has ended the connection")
-	d.clean()
+	br.waitForText("an operator has ended the connection")
+	br.checkNoViolations()
 }
 
-// A page is a client of its own: it connects, gets what others publish, and publishes.
-func TestPageIsAClient(t *testing.T) {
-	d := sit(t, nil)
-	d.open("/try")
+// The test client page connects, subscribes, receives messages and publishes.
+func TestTestClient(t *testing.T) {
+	br := startBrowser(t, nil)
+	br.open("/try")
 	press := func(form string) {
-		d.do(chromedp.Click(chromedp.CSS("#" + form + " button")))
+		br.do(chromedp.Click(chromedp.CSS("#" + form + " button")))
 	}
 	press("try-connect")
-	d.shows("connected")
+	br.waitForText("connected")
 	press("try-subscribe")
-	d.shows("subscribed")
-	pump := d.client("pump-7", "fleet/7/set")
+	br.waitForText("subscribed")
+	pump := br.client("pump-7", "fleet/7/set")
 	pump.Publish("fleet/7/temp", evil, 1)
-	d.shows(evil)
-	d.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
+	br.waitForText(evil)
+	br.do(chromedp.SendKeys(chromedp.CSS(`[name="topic"]`), "fleet/7/set"), chromedp.SendKeys(chromedp.CSS(`#try-publish [name="payload"]`), "on"))
 	press("try-publish")
 	if p := mqtttest.Await[mqtt.Publish](pump); string(p.Payload) != "on" || p.QoS != 1 {
-		t.Errorf("the page has published %+v", p)
+		t.Errorf("the page published %+v", p)
 	}
-	d.shows("published, and acknowledged")
-	d.picture("try-used")
+	br.waitForText("published and acknowledged")
+	br.screenshot("try-used")
 	press("try-connect")
-	d.shows("not connected")
-	d.clean()
+	br.waitForText("not connected")
+	br.checkNoViolations()
 }
 
-// clean fails when the browser asked another origin for something, or complained.
-func (d *desk) clean() {
-	d.t.Helper()
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, c := range d.beyond {
-		d.t.Error(c)
+// checkNoViolations fails the test if the browser made a cross-origin request or reported an error.
+func (br *browser) checkNoViolations() {
+	br.t.Helper()
+	br.mu.Lock()
+	defer br.mu.Unlock()
+	for _, c := range br.violations {
+		br.t.Error(c)
 	}
 }
 
-// On every page, on a desk and a phone, light and dark, names of clients are text, everything fits, and nothing comes from elsewhere.
+// Every page escapes client names, fits its window and loads nothing from other origins, in light,
+// dark and phone layouts.
 func TestPages(t *testing.T) {
-	d := sit(t, nil)
-	d.busy()
+	br := startBrowser(t, nil)
+	br.populate()
 	for _, path := range []string{
 		"/", "/clients", "/client?id=" + url.QueryEscape(evil), "/client?id=archive-1", "/topics", "/topics?filter=%23", "/topics?filter=" + url.QueryEscape(evil), "/activity", "/storage", "/settings", "/why?client=archive-1&topic=fleet/1/set", "/follow", "/try", "/nowhere",
 	} {
@@ -257,34 +261,34 @@ func TestPages(t *testing.T) {
 			}
 			return '-'
 		}, path), "-")
-		for _, look := range []struct {
+		for _, layout := range []struct {
 			name          string
 			width, height int64
 			scheme        string
 		}{{"light", 1280, 900, "light"}, {"dark", 1280, 900, "dark"}, {"phone", 390, 800, "light"}} {
-			d.do(chromedp.EmulateViewport(look.width, look.height))
-			_, err := chromedp.Call(d.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: look.scheme}}})
+			br.do(chromedp.EmulateViewport(layout.width, layout.height))
+			_, err := chromedp.Call(br.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: layout.scheme}}})
 			testutil.Must(t, err)
-			d.open(path)
-			d.fits(path + " " + look.name)
-			d.picture(name + "-" + look.name)
+			br.open(path)
+			br.checkWidth(path + " " + layout.name)
+			br.screenshot(name + "-" + layout.name)
 		}
-		if get(d, chromedp.Evaluate[int](`document.querySelectorAll('img[src="x"]').length`)) > 0 || get(d, chromedp.Title()) == "owned" {
-			t.Errorf("%s: the name of a client became a part of the page", path)
+		if get(br, chromedp.Evaluate[int](`document.querySelectorAll('img[src="x"]').length`)) > 0 || get(br, chromedp.Title()) == "owned" {
+			t.Errorf("%s: a client's name was interpreted as HTML", path)
 		}
 	}
-	d.clean()
+	br.checkNoViolations()
 }
 
-// busy has a broker with much to show.
-func (d *desk) busy() {
-	d.t.Helper()
-	c := d.client(evil, evil+"/#")
+// populate gives the broker clients, messages and events for the pages to show.
+func (br *browser) populate() {
+	br.t.Helper()
+	c := br.client(evil, evil+"/#")
 	c.PublishRetained(evil, evil, 1)
-	d.client(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
-	archive := d.client("archive-1", "fleet/#", "$share/archive/plant/+/state")
+	br.client(evil + "2").MustSend(&mqtt.Disconnect{Code: mqtt.UnspecifiedError, Reason: evil})
+	archive := br.client("archive-1", "fleet/#", "$share/archive/plant/+/state")
 	for i := range 12 {
-		one := d.client(fmt.Sprintf("pump-%d", i), fmt.Sprintf("fleet/%d/set", i))
+		one := br.client(fmt.Sprintf("pump-%d", i), fmt.Sprintf("fleet/%d/set", i))
 		for j := range 8 {
 			p := one.Message(fmt.Sprintf("fleet/%d/temp", i), fmt.Sprintf(`{"celsius": %d.%d}`, 20+i, j), 1)
 			p.Retain = j == 7
@@ -294,23 +298,24 @@ func (d *desk) busy() {
 			one.MustSend(&mqtt.Disconnect{})
 		}
 		if i%4 == 1 {
-			one.MustSend(&mqtt.Publish{Topic: []byte("a/+")}) // it is cut off
+			// a protocol violation, so the server disconnects the client
+			one.MustSend(&mqtt.Publish{Topic: []byte("a/+")})
 		}
 	}
-	_ = archive // it acknowledges nothing, and falls behind
+	_ = archive // never acknowledges, so it falls behind
 }
 
-// People log in, and are logged out when they say so.
+// A user can log in and log out.
 func TestLogin(t *testing.T) {
-	d := sit(t, map[string]string{"consolePassword": "correct horse", "consoleAddress": "127.0.0.1"})
-	d.open("/clients")
-	d.shows("Log in")
-	d.picture("login")
-	d.do(chromedp.SendKeys(chromedp.CSS(`[name="name"]`), "admin"), chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "wrong\r"))
-	d.shows("Wrong user name or password")
-	d.do(chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "correct horse\r"))
-	d.shows("No client is connected")
-	d.do(chromedp.Click(chromedp.CSS(".who button")))
-	d.shows("Log in")
-	d.clean()
+	br := startBrowser(t, map[string]string{"consolePassword": "correct horse", "consoleAddress": "127.0.0.1"})
+	br.open("/clients")
+	br.waitForText("Log in")
+	br.screenshot("login")
+	br.do(chromedp.SendKeys(chromedp.CSS(`[name="name"]`), "admin"), chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "wrong\r"))
+	br.waitForText("Wrong user name or password")
+	br.do(chromedp.SendKeys(chromedp.CSS(`[name="password"]`), "correct horse\r"))
+	br.waitForText("No clients are connected")
+	br.do(chromedp.Click(chromedp.CSS(".who button")))
+	br.waitForText("Log in")
+	br.checkNoViolations()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Disconnect ends the connection of a client to this node. Its session stays, if it outlives connections.
+// Disconnect closes a client's connection to this node. A persistent session is kept.
 func (a *Admin) Disconnect(id string) error {
 	if c := a.opts.Sessions.Client(id); c != nil {
 		c.Disconnect()
@@ -24,48 +24,49 @@ func (a *Admin) Disconnect(id string) error {
 		return err
 	}
 	if one.State == Elsewhere {
-		return elsewhere()
+		return errOnOtherNode()
 	}
-	return &Error{Kind: Conflict, Title: "the client is not connected", Detail: fmt.Sprintf("the session of %q waits for it", id), Hint: "to delete the session too: DELETE /client?id="}
+	return &Error{Kind: Conflict, Title: "the client is not connected", Detail: fmt.Sprintf("%q is offline and has a stored session", id), Hint: "to delete the session, use DELETE /client?id="}
 }
 
-func elsewhere() *Error {
-	return &Error{Kind: Conflict, Title: "the client is connected to another node", Hint: "ask that node: this one cannot end its connection"}
+func errOnOtherNode() *Error {
+	return &Error{Kind: Conflict, Title: "the client is connected to another node", Hint: "send the request to that node; this node cannot close the connection"}
 }
 
-// endTime is how long an action waits for the store and for connections to end.
-const endTime = 10 * time.Second
+// actionTimeout is how long an action waits for the store and for connections to close.
+const actionTimeout = 10 * time.Second
 
-// EndSession ends the connection of a client and deletes its session, with its subscriptions and all messages that wait for it.
+// EndSession disconnects a client and deletes its session, including its subscriptions and pending
+// messages.
 func (a *Admin) EndSession(ctx context.Context, id string) error {
-	ctx, cancel := context.WithTimeout(ctx, endTime)
+	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	switch found, err := a.opts.Sessions.EndSession(ctx, id); {
 	case errors.Is(err, store.ErrTaken):
-		return elsewhere()
+		return errOnOtherNode()
 	case err != nil:
 		return storeError(err)
 	case !found:
-		return noClient(id)
+		return errClientNotFound(id)
 	}
 	return nil
 }
 
-// Message is one that an operator publishes.
+// Message is a message that an operator publishes.
 type Message struct {
 	Topic          string
 	Payload        []byte
 	QoS            byte
-	Retain         bool   // with an empty payload: what is retained is cleared
-	Expiry         uint32 // seconds after which it is not delivered any more; 0: never
+	Retain         bool   // with an empty payload, clears the retained message
+	Expiry         uint32 // message expiry interval in seconds; 0 means never
 	ContentType    string
 	ResponseTopic  string
 	UserProperties map[string]string
 }
 
-// Published says what became of a message.
+// Published is the result of Publish.
 type Published struct {
-	Retained bool `json:"retained" doc:"The message is kept for later subscribers. false though it was asked for: there are too many retained messages."`
+	Retained bool `json:"retained" doc:"Whether the message was retained. False despite retain being set if there are too many retained messages."`
 }
 
 // Publish publishes a message and waits until it is durable.
@@ -89,7 +90,7 @@ func (a *Admin) Publish(m *Message) (Published, error) {
 	}
 	retained, fault := a.opts.Sessions.Publish(msg)
 	if fault != nil {
-		return Published{}, refusal(fault)
+		return Published{}, publishError(fault)
 	}
 	return Published{Retained: retained}, nil
 }
@@ -103,15 +104,15 @@ func (m *Message) checkProperties() error {
 	}
 	for _, text := range texts {
 		if len(text) > math.MaxUint16 || strings.ContainsRune(text, 0) || !utf8.ValidString(text) {
-			return &Error{Kind: Invalid, Title: "a property is not valid", Hint: "names and values are up to 65,535 bytes of UTF-8, without U+0000"}
+			return &Error{Kind: Invalid, Title: "invalid property", Hint: "names and values must be at most 65,535 bytes of UTF-8, without U+0000"}
 		}
 	}
 	return nil
 }
 
-// refusal is an error of a session, for people.
-func refusal(e *mqtt.Error) *Error {
-	out := &Error{Kind: Invalid, Title: "the message was not taken", Detail: e.Reason}
+// publishError converts the session manager's refusal of a publish to an Error.
+func publishError(e *mqtt.Error) *Error {
+	out := &Error{Kind: Invalid, Title: "the message was refused", Detail: e.Reason}
 	if e.Code == mqtt.UnspecifiedError || e.Code == mqtt.QuotaExceeded {
 		out.Kind = Unavailable
 	}
@@ -120,7 +121,7 @@ func refusal(e *mqtt.Error) *Error {
 		case "hint":
 			out.Hint = fmt.Sprint(e.Facts[i+1])
 		case "key":
-			out.Hint = fmt.Sprintf("see the key %v in docs/configuration.md", e.Facts[i+1])
+			out.Hint = fmt.Sprintf("see the %v setting in docs/configuration.md", e.Facts[i+1])
 		}
 	}
 	return out

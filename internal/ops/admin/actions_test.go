@@ -11,16 +11,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
-// mustFail asserts what kind of error it is, and that it says what to do.
+// mustFail asserts that err is an admin.Error of the given kind, with a title and a hint.
 func mustFail(t *testing.T, err error, kind admin.Kind) {
 	t.Helper()
-	var no *admin.Error
-	if !errors.As(err, &no) || no.Kind != kind || no.Title == "" || no.Hint == "" {
+	var adminErr *admin.Error
+	if !errors.As(err, &adminErr) || adminErr.Kind != kind || adminErr.Title == "" || adminErr.Hint == "" {
 		t.Errorf("%#v, want kind %d and a hint", err, kind)
 	}
 }
 
-// A client that is disconnected is told why, and comes back to its session.
+// A disconnected client receives the reason code and keeps its session.
 func TestDisconnect(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
@@ -29,29 +29,29 @@ func TestDisconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d := mqtttest.Await[mqtt.Disconnect](c); d.Code != mqtt.AdministrativeAction {
-		t.Errorf("it was told %v", d.Code)
+		t.Errorf("DISCONNECT reason code %v", d.Code)
 	}
 	one, err := n.Admin.Client("dev-1")
 	if err != nil || one.State != admin.Away || len(one.Filters) != 1 {
-		t.Errorf("afterwards: %+v, %v", one, err)
+		t.Errorf("after the disconnect: %+v, %v", one, err)
 	}
 	mustFail(t, n.Admin.Disconnect("dev-1"), admin.Conflict)
 	mustFail(t, n.Admin.Disconnect("dev-2"), admin.NotFound)
 }
 
-// A session that is ended is gone, whether its client is connected or not.
+// EndSession deletes the session whether or not the client is connected.
 func TestEndSession(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
-	for _, away := range []bool{false, true} {
+	for _, offline := range []bool{false, true} {
 		c := n.Connect("dev-1")
 		c.TrySubscribe(1, "a")
-		if away {
+		if offline {
 			c.MustSend(&mqtt.Disconnect{})
 			n.AwaitEnd("dev-1")
 		}
 		done := make(chan error, 1)
 		go func() { done <- n.Admin.EndSession(t.Context(), "dev-1") }()
-		if !away {
+		if !offline {
 			mqtttest.Await[mqtt.Disconnect](c)
 		}
 		if err := <-done; err != nil {
@@ -59,12 +59,12 @@ func TestEndSession(t *testing.T) {
 		}
 		mustFail(t, n.Admin.EndSession(t.Context(), "dev-1"), admin.NotFound)
 		if _, err := n.Admin.Client("dev-1"); err == nil {
-			t.Error("it is still there")
+			t.Error("the client still exists")
 		}
 	}
 }
 
-// A message of an operator reaches subscribers as one of a client does.
+// An operator's message reaches subscribers just like a client's.
 func TestPublish(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
@@ -81,16 +81,17 @@ func TestPublish(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(p.Payload) != "on" || string(of.ContentType) != "text/plain" || string(of.ResponseTopic) != "r" || len(of.User) != 1 || !p.HasMessageExpiry {
-		t.Errorf("it came as %+v %+v", p, of)
+		t.Errorf("the subscriber received %+v %+v", p, of)
 	}
 	for _, topic := range []string{"", "a/+", "$SYS/x", "a\x01b", "a\xff"} {
 		if _, err := n.Admin.Publish(&admin.Message{Topic: topic}); err == nil {
-			t.Errorf("%q was taken", topic)
+			t.Errorf("the topic %q was accepted", topic)
 		}
 	}
 }
 
-// Retained messages are listed by filter, and cleared when the caller knows how many there are.
+// Retained messages are listed by filter, and are only cleared if the caller gives the correct
+// count.
 func TestRetained(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
@@ -103,7 +104,7 @@ func TestRetained(t *testing.T) {
 		t.Fatalf("%+v, %v", all, err)
 	}
 	if b, err := n.Admin.Retained("b", "", 1); err != nil || *b.Messages[0].Payload != "ff00" || b.Messages[0].Encoding != "hex" {
-		t.Errorf("no text: %+v, %v", b, err)
+		t.Errorf("binary payload: %+v, %v", b, err)
 	}
 	_, err = n.Admin.ClearRetained("a/#", 4)
 	mustFail(t, err, admin.Conflict)
@@ -111,7 +112,7 @@ func TestRetained(t *testing.T) {
 		t.Errorf("%d cleared, %v", cleared, err)
 	}
 	if all, err := n.Admin.Retained("#", "", 100); err != nil || len(all.Messages) != 1 {
-		t.Errorf("left: %+v, %v", all, err)
+		t.Errorf("remaining messages: %+v, %v", all, err)
 	}
 	for _, filter := range []string{"", "a/#/b", "$p2p", "a\x00"} {
 		_, err := n.Admin.Retained(filter, "", 1)

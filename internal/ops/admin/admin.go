@@ -1,7 +1,11 @@
-// Package admin answers an operator's questions about a running node, and acts for him. It knows nothing of HTTP: packages api and console ask it, and commands by way of the first.
+// Package admin inspects and manages a running node. It is independent of HTTP: packages api and
+// console call it, and the command line reaches it through the API.
 //
-// Each answer is of one moment and bounded in size; lists go on behind the last name that the caller saw. Nothing is counted or kept while nobody asks, but for what History
-// has. Types have the names that they have in JSON.
+// Every result is a point-in-time copy of bounded size, and lists are paginated by the last key
+// that the caller saw. Apart from History, nothing is counted or stored until someone asks for it.
+//
+// The names of the result types are also the schema names in the OpenAPI document, so renaming one
+// changes the API.
 package admin
 
 import (
@@ -18,7 +22,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options configure an Admin. All are demanded but Brokers, Queues, Locate and Others. Functions may be called on any goroutine.
+// Options configure an Admin. All fields are required except ShareBans, Brokers, Queues, Locate and
+// Peers. The functions must be safe for concurrent use.
 type Options struct {
 	Node     string // name of this node
 	Started  time.Time
@@ -30,21 +35,31 @@ type Options struct {
 	Settings []Setting
 	Bans     *ban.List
 
-	// ShareBans sends changes of Bans to the other nodes; nil if there are none.
+	// ShareBans sends changes to Bans to the other nodes. It is nil on a standalone node.
 	ShareBans func(context.Context) error
 
-	Snapshot  func() *metrics.Snapshot // how the node is; nil while there is nothing to say
-	Ready     func() error             // why it serves no clients, or takes no messages; nil: it does
-	Accepting func() error             // why the store takes no messages; nil: it does
-	Warnings  func() []string          // what needs a look: the cause, and behind a semicolon what to do
-	Promise   func() (powerLoss bool, text string)
-	Brokers   func() []Broker                          // of RocketMQ; nil: messages are in the embedded log
-	Locate    func(store.Position) []mqtt.UserProperty // session.Options.Locate; nil: a message's offset is all
-	Queues    func() []Queue                           // of the RocketMQ topics that this node reads; nil as Brokers
-	Others    func() []Node                            // the other nodes that share the store; nil: there are none
+	// Snapshot returns the current metrics, or nil until they are available.
+	Snapshot func() *metrics.Snapshot
+	// Ready returns an error if the node cannot serve clients or accept messages.
+	Ready func() error
+	// Accepting returns an error if the store cannot accept messages.
+	Accepting func() error
+	// Warnings lists the problems that need attention, each in the form "problem; remedy".
+	Warnings func() []string
+	// Durability describes which failures an acknowledged message survives.
+	Promise func() (powerLoss bool, text string)
+	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
+	// log.
+	Brokers func() []Broker
+	// Locate is session.Options.Locate. If it is nil, a position is shown as just an offset.
+	Locate func(store.Position) []mqtt.UserProperty
+	// Queues lists the RocketMQ queues that this node reads. It is nil on a standalone node.
+	Queues func() []Queue
+	// Peers lists the other nodes that share the store. It is nil on a standalone node.
+	Others func() []Node
 }
 
-// Store is what is asked of the store.
+// Store is the part of the store that Admin uses.
 type Store interface {
 	store.Log
 	store.Retained
@@ -53,24 +68,24 @@ type Store interface {
 	Groups() ([]store.Group, error)
 }
 
-// Admin answers questions and acts. Its methods may be called on any goroutine.
+// Admin inspects and manages one node. It is safe for concurrent use.
 type Admin struct {
 	opts Options
 
-	walking sync.Mutex // held while all clients are looked at, by one at a time
-	walk    walk       // guarded by walking
+	scanMu sync.Mutex // serializes scans of all clients
+	scan   scan       // guarded by scanMu
 
-	looking sync.Mutex // held while the whole node is
-	looks   looks      // guarded by looking
+	snapshotMu sync.Mutex // held while a metrics snapshot is taken
+	snapshots  snapshots  // guarded by snapshotMu
 
 	watches watches
 }
 
-// New returns an Admin for a node that runs. Close ends what it does.
+// New returns an Admin for a running node. The caller must call Close.
 func New(o Options) *Admin { return &Admin{opts: o} }
 
-// Close ends the watches, before the router and the store are closed.
+// Close stops all topic watches. It must be called before the router and the store are closed.
 func (a *Admin) Close() {
 	a.watches.close()
-	a.forgetWalk()
+	a.discardScan()
 }

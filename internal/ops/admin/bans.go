@@ -14,15 +14,15 @@ type Ban struct {
 	Kind    string     `json:"kind" enum:"client,user,address"`
 	Value   string     `json:"value"`
 	Reason  string     `json:"reason,omitempty"`
-	By      string     `json:"by,omitempty" doc:"The operator, or automatic for a flapping client."`
+	By      string     `json:"by,omitempty" doc:"The operator who added the ban, or automatic for a flapping client."`
 	Since   time.Time  `json:"since"`
-	Expires *time.Time `json:"expires,omitempty" doc:"Missing if it lasts until it is lifted."`
+	Expires *time.Time `json:"expires,omitempty" doc:"Absent if the ban is permanent."`
 }
 
 // BanPage is one page of bans, ordered by kind and value.
 type BanPage struct {
 	Bans []Ban  `json:"bans"`
-	Next string `json:"next,omitempty" doc:"Pass it as after to get the next page. Missing on the last page."`
+	Next string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
 func banOf(b *ban.Ban) Ban {
@@ -46,7 +46,8 @@ func (a *Admin) Bans(after string, limit int) BanPage {
 	return page
 }
 
-// Ban adds a ban, or replaces the one with the same kind and value. A duration of 0 is forever.
+// Ban adds a ban, or replaces the one with the same kind and value. A duration of 0 makes it
+// permanent.
 func (a *Admin) Ban(ctx context.Context, kind, value, reason, by string, duration time.Duration) (Ban, error) {
 	key, err := ban.NewKey(ban.Kind(kind), value)
 	if err != nil {
@@ -77,8 +78,8 @@ func (a *Admin) shareBans(ctx context.Context) error {
 	}
 	if err := a.opts.ShareBans(ctx); err != nil {
 		return &Error{
-			Kind: Unavailable, Title: "the change only applies to this node so far", Detail: err.Error(),
-			Hint: "it is saved, and reaches the other nodes when RocketMQ is available again",
+			Kind: Unavailable, Title: "the change has only been applied on this node so far", Detail: err.Error(),
+			Hint: "the change is saved, and will reach the other nodes when RocketMQ is available again",
 		}
 	}
 	return nil
@@ -87,11 +88,11 @@ func (a *Admin) shareBans(ctx context.Context) error {
 func banError(err error) *Error {
 	switch {
 	case errors.Is(err, ban.ErrInvalid):
-		return &Error{Kind: Invalid, Title: "the ban is not valid", Detail: err.Error(), Hint: "correct the request"}
+		return &Error{Kind: Invalid, Title: "invalid ban", Detail: err.Error(), Hint: "correct the request"}
 	case errors.Is(err, ban.ErrNotFound):
-		return &Error{Kind: NotFound, Title: "there is no such ban", Hint: "GET /api/v1/bans lists them"}
+		return &Error{Kind: NotFound, Title: "ban not found", Hint: "GET /api/v1/bans lists all bans"}
 	case errors.Is(err, ban.ErrFull):
-		return &Error{Kind: Conflict, Title: "there are too many bans", Detail: err.Error(), Hint: "ban networks instead of single addresses"}
+		return &Error{Kind: Conflict, Title: "too many bans", Detail: err.Error(), Hint: "ban networks instead of single addresses"}
 	}
-	return &Error{Kind: Unavailable, Title: "the ban could not be saved", Detail: err.Error(), Hint: "check the disk of dataDir"}
+	return &Error{Kind: Unavailable, Title: "the ban could not be saved", Detail: err.Error(), Hint: "check the disk that holds dataDir"}
 }

@@ -11,68 +11,70 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// ClientState says where a client is.
+// ClientState tells whether a client is connected, and to which node.
 type ClientState string
 
-// States of clients.
+// The states of a client.
 const (
 	Online    ClientState = "online"    // connected to this node
 	Elsewhere ClientState = "elsewhere" // connected to another node
-	Away      ClientState = "away"      // not connected; its session is kept
+	Away      ClientState = "away"      // not connected, but has a persistent session
 )
 
-// Client is what is known of one client at one moment.
+// Client describes one client at a point in time.
 type Client struct {
 	ID    string      `json:"id"`
-	User  string      `json:"user,omitempty" doc:"Who logged in; the session is this user's."`
-	State ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another one. away: not connected, its session is kept."`
+	User  string      `json:"user,omitempty" doc:"The authenticated user, who owns the session."`
+	State ClientState `json:"state" enum:"online,elsewhere,away" doc:"online: connected to this node. elsewhere: connected to another node. away: offline, with a persistent session."`
 
-	Connection *Connection `json:"connection,omitempty" doc:"Only of a client that is online at this node."`
-	Session    *Session    `json:"session,omitempty" doc:"Only when the session outlives its connection."`
-	Filters    []Filter    `json:"filters" doc:"What the client has subscribed to. Of a client at another node, only when its session is kept."`
+	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
+	Session    *Session    `json:"session,omitempty" doc:"Present only if the session is persistent."`
+	Filters    []Filter    `json:"filters" doc:"The client's subscriptions. For a client on another node, they are only known if its session is persistent."`
 }
 
-// Connection is that of a client to this node.
+// Connection describes a client's connection to this node.
 type Connection struct {
 	Address   string    `json:"address"`
 	Listener  string    `json:"listener" enum:"tcp,tls,ws,wss"`
 	Protocol  string    `json:"protocol" enum:"MQTT 3.1,MQTT 3.1.1,MQTT 5"`
 	Since     time.Time `json:"since"`
-	KeepAlive int       `json:"keepAlive" doc:"Seconds; 0: none."`
+	KeepAlive int       `json:"keepAlive" doc:"The keep-alive interval in seconds, or 0 if it is disabled."`
 	WillTopic string    `json:"willTopic,omitempty"`
 
-	Received       int64 `json:"received" doc:"Messages that the client has published over this connection."`
-	Sent           int64 `json:"sent" doc:"Messages that it was sent."`
-	Unacknowledged int   `json:"unacknowledged" doc:"Messages of QoS 1 and 2 that it was sent and has not acknowledged."`
-	Window         int   `json:"window" doc:"Most unacknowledged messages. When it is reached, the client is sent no more until it acknowledges."`
-	Full           bool  `json:"full" doc:"The client reads more slowly than it is sent: QoS 0 messages for it are dropped, others wait."`
-	Behind         bool  `json:"behind" doc:"The client catches up from the log."`
-	Lag            int64 `json:"lag" doc:"Records of the log that it is behind the end, those of other topics included."`
+	Received       int64 `json:"received" doc:"Messages that the client has published on this connection."`
+	Sent           int64 `json:"sent" doc:"Messages sent to the client on this connection."`
+	Unacknowledged int   `json:"unacknowledged" doc:"QoS 1 and 2 messages that the client has not acknowledged yet."`
+	Window         int   `json:"window" doc:"The maximum number of unacknowledged messages. At this limit, delivery pauses until the client acknowledges one."`
+	Full           bool  `json:"full" doc:"The client is reading too slowly, so its QoS 0 messages are dropped and its other messages wait."`
+	Behind         bool  `json:"behind" doc:"The client is catching up from the log."`
+	Lag            int64 `json:"lag" doc:"How far the client is behind the end of the log, in records, including records of other topics."`
 }
 
-// Session is what outlives a client's connection.
+// Session describes a persistent session.
 type Session struct {
 	Created time.Time  `json:"created"`
-	Expires *time.Time `json:"expires,omitempty" doc:"Of a client that is away; without it the session is kept for ever."`
-	Expiry  uint32     `json:"expiry" doc:"Seconds that the session outlives its connection; 4294967295: for ever."`
+	Expires *time.Time `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
+	Expiry  uint32     `json:"expiry" doc:"The session expiry interval in seconds. 4294967295 means that the session never expires."`
 }
 
-// Filter is a subscription of a client.
+// Filter describes one subscription of a client.
 type Filter struct {
-	Filter            string    `json:"filter" doc:"As subscribed, with $share/name/ in front of a shared one."`
+	Filter            string    `json:"filter" doc:"The topic filter as subscribed, including the $share/name/ prefix of a shared subscription."`
 	QoS               byte      `json:"qos"`
 	Since             time.Time `json:"since"`
 	NoLocal           bool      `json:"noLocal,omitempty"`
 	RetainAsPublished bool      `json:"retainAsPublished,omitempty"`
 	Identifier        uint32    `json:"identifier,omitempty"`
-	Given             bool      `json:"given,omitempty" doc:"The client has it without SUBSCRIBE: messages that are addressed to it."`
-	Partly            bool      `json:"partly,omitempty" doc:"The client's permissions let it read some of these topics only, or none."`
+	Given             bool      `json:"given,omitempty" doc:"An implicit subscription, made without SUBSCRIBE, to the messages that are addressed to this client."`
+	Partly            bool      `json:"partly,omitempty" doc:"The client's permissions let it read only some of the matching topics, or none."`
 
-	// Only says which topics the client may read; nil: all, or not known.
+	// Only reports whether the client may read a topic that matches the filter. It is nil if the
+	// client may read all of them, or if its permissions are not known on this node.
 	Only func(topic string) bool `json:"-"`
 }
 
-// Client looks at one client, wherever it is connected.
+// Client returns the details of a client, whether it is connected to this node, connected to
+// another node, or offline.
 func (a *Admin) Client(id string) (*Client, error) {
 	stored, err := a.opts.Store.Load(id)
 	if err != nil {
@@ -84,24 +86,24 @@ func (a *Admin) Client(id string) (*Client, error) {
 	}
 	if c := a.opts.Sessions.Client(id); c != nil {
 		if s, is := c.State(); is {
-			one.connected(&s, c.Filters())
+			one.fillFromConnection(&s, c.Filters())
 			return one, nil
 		}
 	}
 	if stored == nil {
-		return nil, noClient(id)
+		return nil, errClientNotFound(id)
 	}
 	return one, nil
 }
 
-func noClient(id string) *Error {
+func errClientNotFound(id string) *Error {
 	return &Error{
-		Kind: NotFound, Title: "there is no such client", Detail: fmt.Sprintf("%.100q is not connected and has no session", id),
-		Hint: "client ids are case-sensitive; the events of a client tell why it left",
+		Kind: NotFound, Title: "client not found", Detail: fmt.Sprintf("%.100q is not connected and has no session", id),
+		Hint: "client IDs are case-sensitive; the client's events show why it disconnected",
 	}
 }
 
-// fillFromSession describes the client by its stored session.
+// fillFromSession fills in c from its stored session.
 func (c *Client) fillFromSession(s *store.Session) {
 	c.User = s.Principal
 	if s.Served {
@@ -117,8 +119,8 @@ func (c *Client) fillFromSession(s *store.Session) {
 	c.sortFilters()
 }
 
-// connected fills in what only the node knows that serves the client.
-func (c *Client) connected(s *session.State, filters []session.Filter) {
+// fillFromConnection fills in the details that only the client's own node knows.
+func (c *Client) fillFromConnection(s *session.State, filters []session.Filter) {
 	c.User, c.State, c.Connection = s.Principal, Online, connectionOf(s)
 	if s.Expiry == 0 {
 		c.Session = nil
@@ -154,7 +156,7 @@ func (c *Client) filterOf(s *store.Subscription, only func(string) bool) Filter 
 	return f
 }
 
-// protocolName is what people call a version of MQTT.
+// protocolName returns the display name of an MQTT version.
 func protocolName(v mqtt.Version) string {
 	switch v {
 	case mqtt.V31:
@@ -165,7 +167,7 @@ func protocolName(v mqtt.Version) string {
 	return "MQTT 5"
 }
 
-// storeError is what is said when the store gives no answer.
+// storeError wraps a failure of the store in an Error.
 func storeError(err error) error {
-	return &Error{Kind: Unavailable, Title: "the store does not answer", Detail: err.Error(), Hint: "try again; /readyz says what is wrong"}
+	return &Error{Kind: Unavailable, Title: "the store is unavailable", Detail: err.Error(), Hint: "try again; /readyz reports the cause"}
 }

@@ -15,13 +15,14 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// A client is shown while it is connected, while its session waits for it, and not when it has left for good.
+// A client is found while it is connected and while it has a stored session. An unknown client is
+// not found.
 func TestClient(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1", func(p *mqtt.Connect) { p.HasUsername, p.Username, p.KeepAlive = true, []byte("alice"), 60 })
 	c.TrySubscribe(1, "a/+", "$share/g/b/#")
 	c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/1"), Payload: []byte("x")})
-	mqtttest.Await[mqtt.Publish](c) // it comes back, and is not acknowledged
+	mqtttest.Await[mqtt.Publish](c) // receive the message without acknowledging it
 
 	one, err := n.Admin.Client("dev-1")
 	if err != nil {
@@ -39,16 +40,16 @@ func TestClient(t *testing.T) {
 	}
 
 	c.MustSend(&mqtt.Disconnect{})
-	testutil.Eventually(t, "its session is away", func() bool {
+	testutil.Eventually(t, "the client is offline", func() bool {
 		one, err = n.Admin.Client("dev-1")
 		return err == nil && one.State == admin.Away && one.Session.Expires != nil
 	})
 	if one.Connection != nil || one.User != "alice" || len(one.Filters) != 2 {
-		t.Errorf("away: %+v", one)
+		t.Errorf("offline: %+v", one)
 	}
 
-	var no *admin.Error
-	if _, err := n.Admin.Client("dev-2"); !errors.As(err, &no) || no.Kind != admin.NotFound || no.Hint == "" {
-		t.Errorf("a client that nobody knows: %v", err)
+	var adminErr *admin.Error
+	if _, err := n.Admin.Client("dev-2"); !errors.As(err, &adminErr) || adminErr.Kind != admin.NotFound || adminErr.Hint == "" {
+		t.Errorf("unknown client: %v", err)
 	}
 }

@@ -9,35 +9,37 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// ClientEntry is a client in a list.
+// ClientEntry is one client in a ClientPage.
 type ClientEntry struct {
 	ID         string      `json:"id"`
 	User       string      `json:"user,omitempty"`
 	State      ClientState `json:"state" enum:"online,elsewhere,away"`
-	Expires    *time.Time  `json:"expires,omitempty" doc:"Of a client that is away: when its session ends. Without it, never."`
-	Connection *Connection `json:"connection,omitempty" doc:"Only of a client that is online at this node."`
+	Expires    *time.Time  `json:"expires,omitempty" doc:"When the session of an offline client expires. Absent if it never does."`
+	Connection *Connection `json:"connection,omitempty" doc:"Present only if the client is connected to this node."`
 }
 
-// ClientPage is a part of the list of clients.
+// ClientPage is one page of the client list.
 type ClientPage struct {
 	Clients []ClientEntry `json:"clients"`
-	Next    string        `json:"next,omitempty" doc:"Behind which client id the list goes on; give it as after. There is none on the last page."`
+	Next    string        `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
 const (
-	// MostListed is how many entries a page has at most.
+	// MaxPageSize is the maximum number of entries on a page.
 	MostListed = 1000
-	// searchTime is how long a page looks for client ids that have a part in the middle. Then it has what was found, and says where to go on.
+	// searchTime limits a substring search. When it runs out, the page holds the matches so far and
+	// a cursor from which to continue.
 	searchTime = 100 * time.Millisecond
 )
 
-// Clients lists clients whose ids begin with search, or have *search* in them, from the first one behind after. Those of all nodes are in one
-// order.
+// Clients returns a page of the clients whose IDs begin with search, or contain it if it has the
+// form *text*. The page starts after the client ID after. It merges this node's connections with
+// the stored sessions of all nodes into one ordered list.
 func (a *Admin) Clients(search, after string, limit int) (*ClientPage, error) {
 	q := &store.ClientQuery{After: after, Limit: min(max(limit, 1), MostListed), Until: time.Now().Add(searchTime)}
 	q.Prefix, q.Part = splitSearch(search)
-	a.walking.Lock() // one at a time: who asks often waits, not the clients
-	defer a.walking.Unlock()
+	a.scanMu.Lock() // one scan at a time, so that frequent requests cannot slow down clients
+	defer a.scanMu.Unlock()
 	stored, next, err := a.opts.Store.Clients(q)
 	if err != nil {
 		return nil, storeError(err)
@@ -76,7 +78,8 @@ func (a *Admin) Clients(search, after string, limit int) (*ClientPage, error) {
 	return p, nil
 }
 
-// splitSearch turns what people type into a prefix, or *part* into a part.
+// splitSearch interprets a search term as a substring if it begins with *, and otherwise as a
+// prefix.
 func splitSearch(s string) (prefix, part string) {
 	if rest, found := strings.CutPrefix(s, "*"); found {
 		return "", strings.TrimSuffix(rest, "*")
@@ -84,7 +87,9 @@ func splitSearch(s string) (prefix, part string) {
 	return strings.TrimSuffix(s, "*"), ""
 }
 
-// onlineClients returns the first clients that are connected to this node and that q asks for, one more than a page has, in order; none behind last, unless that is empty.
+// onlineClients returns, in order, the first clients of this node that match q. It returns up to
+// q.Limit+1, so that the caller can tell whether another page follows. If last is not empty,
+// clients that sort after it are skipped.
 func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Client {
 	compare := a.opts.Store.CompareClients
 	var first []*session.Client
@@ -106,7 +111,7 @@ func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Clie
 	return first
 }
 
-// entryOf is the entry of a connected client; false: it has left.
+// entryOf returns the entry for a connected client, or false if the client has disconnected.
 func entryOf(c *session.Client) (ClientEntry, bool) {
 	s, is := c.State()
 	if !is {

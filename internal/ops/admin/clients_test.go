@@ -10,10 +10,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// noSession has a client leave nothing behind.
+// noSession makes a client's session end with its connection.
 func noSession(p *mqtt.Connect) { p.SessionExpiry = 0 }
 
-// The list has clients that are connected and those whose session waits, each once, in one order and on pages of any size.
+// The list contains every connected and every offline client exactly once, in the same order for
+// any page size.
 func TestClients(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	var want []string
@@ -60,7 +61,7 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// The first clients are those with the most of what is asked for.
+// Top ranks clients by the requested sort key.
 func TestTop(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	for i := range 5 {
@@ -74,7 +75,7 @@ func TestTop(t *testing.T) {
 		t.Errorf("by messages received: %+v", top)
 	}
 	if top := n.Admin.Top(admin.ByLag, 3); len(top) != 0 {
-		t.Errorf("nobody is behind: %+v", top)
+		t.Errorf("no client lags, but got %+v", top)
 	}
 }
 

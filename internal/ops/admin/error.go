@@ -1,22 +1,22 @@
 package admin
 
-// Kind says what an Error means for who has asked.
+// Kind classifies an Error by what the caller can do about it.
 type Kind int
 
-// Kinds of errors.
+// The kinds of errors.
 const (
-	Invalid     Kind = iota + 1 // the question is wrong: it fails again
-	NotFound                    // there is no such thing
-	Conflict                    // things are not as the caller believed
-	Unavailable                 // it may be tried again
+	Invalid     Kind = iota + 1 // the request is invalid, so retrying will not help
+	NotFound                    // the requested object does not exist
+	Conflict                    // the current state is not what the caller expected
+	Unavailable                 // the request can be retried
 )
 
-// Error is why a question is not answered, or nothing was done.
+// Error explains why a query or an action failed.
 type Error struct {
 	Kind   Kind
-	Title  string // always the same words for the same cause
-	Detail string // of this time; may be empty
-	Hint   string // what to do; may be empty
+	Title  string // a fixed text for each cause
+	Detail string // specific to this occurrence; may be empty
+	Hint   string // a suggested remedy; may be empty
 }
 
 func (e *Error) Error() string {

@@ -12,49 +12,53 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// Event is what happened to a client, or what an operator did.
+// Event records something that happened to a client, or an operator's action.
 type Event struct {
-	ID      int64     `json:"id" doc:"Grows by one with each event of this node."`
+	ID      int64     `json:"id" doc:"Increases by one with each event on this node."`
 	Time    time.Time `json:"time"`
-	What    string    `json:"what" doc:"disconnected, or what the log calls it: client refused, client cut off, publish refused, subscription refused, message not sent, message not retained, client held back. Of operators: what they did."`
+	What    string    `json:"what" doc:"The kind of event: disconnected, the name of an operator's action, or the log message for a client problem, such as client refused, publish refused, subscription refused, message not sent or message not retained."`
 	Client  string    `json:"client,omitempty"`
 	User    string    `json:"user,omitempty"`
 	Address string    `json:"address,omitempty"`
-	By      string    `json:"by,omitempty" enum:"client,server,network" doc:"Who ended the connection."`
-	Code    string    `json:"code,omitempty" doc:"Reason code of MQTT 5."`
+	By      string    `json:"by,omitempty" enum:"client,server,network" doc:"Who closed the connection."`
+	Code    string    `json:"code,omitempty" doc:"The MQTT 5 reason code."`
 	Reason  string    `json:"reason,omitempty"`
-	About   string    `json:"about,omitempty" doc:"Facts, such as the topic."`
+	About   string    `json:"about,omitempty" doc:"Further details, such as the topic."`
 	Hint    string    `json:"hint,omitempty"`
-	Count   int       `json:"count" doc:"How often it happened within 10 s of the first time."`
+	Count   int       `json:"count" doc:"The number of occurrences within 10 s of the first one."`
 
-	peer  netip.AddrPort  // Address, once somebody asks
-	code  mqtt.ReasonCode // Code, the same, if the connection ended with one
-	coded bool
-	key   repetition // of a refusal
+	peer    netip.AddrPort  // formatted into Address on demand
+	code    mqtt.ReasonCode // formatted into Code on demand, if hasCode is set
+	hasCode bool
+	key     repetition // refusals only
 }
 
 const (
-	mostEndings  = 5000
-	mostRefusals = 5000
-	mostActions  = 1000
-	sameWithin   = 10 * time.Second
-	mostText     = 256 // bytes of one that is kept; clients choose some of them
+	maxDisconnects = 5000
+	maxRefusals    = 5000
+	maxActions     = 1000
+	repeatWindow   = 10 * time.Second
+	maxText        = 256 // maximum bytes per stored string, because clients control some of them
 )
 
-// events are the last ones, in memory. Each kind has room of its own: who is refused again and again pushes no ending out.
+// events holds the most recent events in memory. Each kind has its own ring, so that a flood of
+// refusals cannot evict the disconnects.
 type events struct {
 	now func() time.Time
 
-	mu       sync.Mutex
-	last     int64 // id
-	endings  ring
-	refusals ring
-	actions  ring
-	repeated map[repetition]int64 // id of the refusal that counts the same; those that are in the ring
-	cutOffs  int                  // at most so many endings are of connections that the server has cut off, and have not ended
+	mu          sync.Mutex
+	last        int64 // the ID of the newest event
+	disconnects ring
+	refusals    ring
+	actions     ring
+	// repeated maps each refusal in the ring to its event ID, so that repeats increment its Count.
+	repeated map[repetition]int64
+	// pendingCloses is an upper bound on the events in disconnects for which the server has decided
+	// to close the connection, but the connection has not ended yet.
+	pendingCloses int
 }
 
-// repetition is what two refusals have in common that are counted as one.
+// repetition is the key under which identical refusals are merged into one event.
 type repetition struct {
 	what, client, reason string
 	address              netip.Addr
@@ -63,46 +67,46 @@ type repetition struct {
 func newEvents() *events {
 	return &events{
 		now: time.Now, repeated: map[repetition]int64{},
-		endings: ring{most: mostEndings}, refusals: ring{most: mostRefusals}, actions: ring{most: mostActions},
+		disconnects: ring{capacity: maxDisconnects}, refusals: ring{capacity: maxRefusals}, actions: ring{capacity: maxActions},
 	}
 }
 
-// ring has the newest events of a kind, and memory for no more than there were.
+// ring is a ring buffer of the newest events of one kind. It allocates in chunks as it fills.
 type ring struct {
-	most   int // a multiple of pieceEvents
-	pieces [][]Event
-	length int
-	next   int // the oldest one, once it is full
+	capacity int // a multiple of chunkSize
+	chunks   [][]Event
+	length   int
+	next     int // the index of the oldest event, once the ring is full
 }
 
-const pieceEvents = 250
+const chunkSize = 250
 
-// add returns a new event, which is empty. It takes the place of the oldest one when there is no room.
+// add returns a new, empty event. If the ring is full, it overwrites the oldest one.
 func (r *ring) add() *Event {
-	if r.length < r.most {
-		if r.length%pieceEvents == 0 {
-			r.pieces = append(r.pieces, make([]Event, pieceEvents))
+	if r.length < r.capacity {
+		if r.length%chunkSize == 0 {
+			r.chunks = append(r.chunks, make([]Event, chunkSize))
 		}
 		r.length++
 		return r.slot(r.length - 1)
 	}
 	e := r.slot(r.next)
 	*e = Event{}
-	r.next = (r.next + 1) % r.most
+	r.next = (r.next + 1) % r.capacity
 	return e
 }
 
-func (r *ring) slot(i int) *Event { return &r.pieces[i/pieceEvents][i%pieceEvents] }
+func (r *ring) slot(i int) *Event { return &r.chunks[i/chunkSize][i%chunkSize] }
 
-// replaced is the event whose place the next one takes; nil: there is room.
-func (r *ring) replaced() *Event {
-	if r.length < r.most {
+// nextEvicted returns the event that the next add will overwrite, or nil if the ring is not full.
+func (r *ring) nextEvicted() *Event {
+	if r.length < r.capacity {
 		return nil
 	}
 	return r.slot(r.next)
 }
 
-// at is the i-th newest event, from 0; nil: there are not so many.
+// at returns the i-th newest event, counting from 0, or nil if there are not that many.
 func (r *ring) at(i int) *Event {
 	if i >= r.length {
 		return nil
@@ -110,7 +114,7 @@ func (r *ring) at(i int) *Event {
 	return r.slot((r.next + 2*r.length - 1 - i) % r.length)
 }
 
-// addEventLocked returns a new event of r, with an id and a time.
+// addEventLocked adds an event to r, assigns its ID and time, and returns it.
 func (ev *events) addEventLocked(r *ring) *Event {
 	e := r.add()
 	ev.last++
@@ -118,17 +122,18 @@ func (ev *events) addEventLocked(r *ring) *Event {
 	return e
 }
 
-// putEventLocked adds a copy of e, with an id and a time.
+// putEventLocked adds a copy of e to r, and assigns its ID and time.
 func (ev *events) putEventLocked(r *ring, e *Event) {
 	to := ev.addEventLocked(r)
 	e.ID, e.Time, e.Count = to.ID, to.Time, max(e.Count, to.Count)
 	*to = *e
 }
 
-// endedBy says in an event who ended a connection.
+// endedBy maps the party that ended a connection to the value of Event.By.
 var endedBy = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}
 
-// connection is told of what happens to connections: session.Options.Event. Thousands may end at once, so it makes no text.
+// connection records a disconnect. Thousands of connections may end at once, so it defers
+// formatting until the event is read.
 func (ev *events) connection(e *session.Event) {
 	if e.Kind != session.Disconnected {
 		return
@@ -137,55 +142,57 @@ func (ev *events) connection(e *session.Event) {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	if e.Ending.By == session.ByServer {
-		if cut := ev.findCutOffLocked(e); cut != nil {
-			cut.What, cut.By = disconnected, by
+		if closed := ev.findPendingCloseLocked(e); closed != nil {
+			closed.What, closed.By = disconnected, by
 			return
 		}
 	}
-	to := ev.addEventLocked(&ev.endings)
-	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, shortOwn(e.Client), short(e.Principal), e.Peer.Addr, by, shortOwn(e.Ending.Reason)
+	to := ev.addEventLocked(&ev.disconnects)
+	to.What, to.Client, to.User, to.peer, to.By, to.Reason = disconnected, truncateOwned(e.Client), cloneTruncated(e.Principal), e.Peer.Addr, by, truncateOwned(e.Ending.Reason)
 	if e.Ending.By != session.Network {
-		to.code, to.coded = e.Ending.Code, true
+		to.code, to.hasCode = e.Ending.Code, true
 	}
 }
 
-// findCutOffLocked finds the event of the server's decision to end this connection, which has the hint; nil: there is none.
-func (ev *events) findCutOffLocked(end *session.Event) *Event {
-	const near = 64 // others may have ended meanwhile
-	if ev.cutOffs == 0 {
+// findPendingCloseLocked returns the event that report recorded when the server decided to close
+// this connection, or nil. That event is reused for the disconnect, because it carries the hint.
+func (ev *events) findPendingCloseLocked(end *session.Event) *Event {
+	const near = 64 // other connections may have ended in between
+	if ev.pendingCloses == 0 {
 		return nil
 	}
-	client := cut(end.Client)
+	client := truncate(end.Client)
 	for i := range near {
-		e := ev.endings.at(i)
+		e := ev.disconnects.at(i)
 		if e == nil {
 			return nil
 		}
 		if e.By == "" && e.Client == client && e.peer == end.Peer.Addr {
-			ev.cutOffs--
+			ev.pendingCloses--
 			return e
 		}
 	}
 	return nil
 }
 
-// report is told of clients that are not served: session.Options.Report. A client may cause it thousands of times a second, so what repeats costs one look.
+// report records that a client was refused, disconnected or not served. A client can trigger this
+// thousands of times per second, so a repeat costs only a lookup.
 func (ev *events) report(r *session.Report) {
-	key := repetition{r.What, cut(r.Client), cut(r.Error.Reason), r.Peer.Addr.Addr()}
-	if r.What != cutOff && ev.repeats(key) {
+	key := repetition{r.What, truncate(r.Client), truncate(r.Error.Reason), r.Peer.Addr.Addr()}
+	if r.What != closedByServer && ev.countRepeat(key) {
 		return
 	}
 	e := eventOf(r)
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	if r.What == cutOff {
-		ev.cutOffs++
-		ev.putEventLocked(&ev.endings, &e)
+	if r.What == closedByServer {
+		ev.pendingCloses++
+		ev.putEventLocked(&ev.disconnects, &e)
 		return
 	}
-	key.client, key.reason = e.Client, e.Reason // copies
+	key.client, key.reason = e.Client, e.Reason // keep the cloned strings, not the caller's
 	e.key = key
-	if out := ev.refusals.replaced(); out != nil && ev.repeated[out.key] == out.ID {
+	if out := ev.refusals.nextEvicted(); out != nil && ev.repeated[out.key] == out.ID {
 		delete(ev.repeated, out.key)
 	}
 	ev.putEventLocked(&ev.refusals, &e)
@@ -194,11 +201,13 @@ func (ev *events) report(r *session.Report) {
 
 const (
 	disconnected = "disconnected"
-	cutOff       = "client cut off" // what the log says when the server ends a connection
+	// the session.Report.What for a connection that the server closes
+	closedByServer = "client cut off"
 )
 
-// repeats counts what happened a moment ago too; false: it did not.
-func (ev *events) repeats(key repetition) bool {
+// countRepeat increments the count of a recent identical refusal, and reports whether there was
+// one.
+func (ev *events) countRepeat(key repetition) bool {
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
 	id, known := ev.repeated[key]
@@ -206,7 +215,7 @@ func (ev *events) repeats(key repetition) bool {
 		return false
 	}
 	before := ev.refusals.find(id)
-	if before == nil || ev.now().Sub(before.Time) >= sameWithin {
+	if before == nil || ev.now().Sub(before.Time) >= repeatWindow {
 		return false
 	}
 	before.Count++
@@ -214,13 +223,13 @@ func (ev *events) repeats(key repetition) bool {
 }
 
 func eventOf(r *session.Report) Event {
-	e := Event{What: r.What, Client: short(r.Client), User: short(r.Principal), peer: r.Peer.Addr, Reason: short(r.Error.Reason)}
+	e := Event{What: r.What, Client: cloneTruncated(r.Client), User: cloneTruncated(r.Principal), peer: r.Peer.Addr, Reason: cloneTruncated(r.Error.Reason)}
 	if r.Error.Code != 0 {
 		e.Code = r.Error.Code.String()
 	}
 	var about []string
 	for i := 0; i+1 < len(r.Error.Facts); i += 2 {
-		switch text := short(fmt.Sprint(r.Error.Facts[i+1])); r.Error.Facts[i] {
+		switch text := cloneTruncated(fmt.Sprint(r.Error.Facts[i+1])); r.Error.Facts[i] {
 		case "hint":
 			e.Hint = text
 		case "user":
@@ -233,7 +242,7 @@ func eventOf(r *session.Report) Event {
 	return e
 }
 
-// find returns the event with this id, by its place: ids grow.
+// find returns the event with the given ID, or nil. IDs increase, so it uses a binary search.
 func (r *ring) find(id int64) *Event {
 	low, high := 0, r.length
 	for low < high {
@@ -250,76 +259,80 @@ func (r *ring) find(id int64) *Event {
 	return nil
 }
 
-// short is cut as a copy: s may be a part of something large.
-func short(s string) string { return strings.Clone(cut(s)) }
+// cloneTruncated returns a truncated copy of s. The copy matters because s may be a substring of a
+// large buffer, which it would keep alive.
+func cloneTruncated(s string) string { return strings.Clone(truncate(s)) }
 
-// shortOwn is short for text that is no part of another: it is copied only when it is cut.
-func shortOwn(s string) string {
-	if len(s) <= mostText {
+// truncateOwned is like cloneTruncated, for a string that is not a substring of another. It copies
+// s only if it has to truncate it.
+func truncateOwned(s string) string {
+	if len(s) <= maxText {
 		return s
 	}
-	return short(s)
+	return cloneTruncated(s)
 }
 
-// cut is the beginning of s, at most mostText bytes.
-func cut(s string) string {
-	if len(s) <= mostText {
+// truncate returns at most the first maxText bytes of s, without splitting a character.
+func truncate(s string) string {
+	if len(s) <= maxText {
 		return s
 	}
-	end := mostText
-	for end > mostText-utf8.UTFMax && !utf8.RuneStart(s[end]) {
+	end := maxText
+	for end > maxText-utf8.UTFMax && !utf8.RuneStart(s[end]) {
 		end--
 	}
 	return s[:end]
 }
 
-// OnEvent is for session.Options.Event, and OnReport for session.Options.Report. They keep what operators look for, and do not block.
+// OnEvent is the callback for session.Options.Event. It records disconnects and does not block.
 func (h *History) OnEvent(e *session.Event) { h.events.connection(e) }
 
-// OnReport takes what the log says of a client.
+// OnReport is the callback for session.Options.Report. It records the client problems that are also
+// logged, and does not block.
 func (h *History) OnReport(r *session.Report) { h.events.report(r) }
 
-// Note keeps what an operator did.
+// RecordAction records an operator's action.
 func (h *History) Note(e Event) {
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
-	e.Client, e.User, e.About, e.Reason = short(e.Client), short(e.User), short(e.About), short(e.Reason)
+	e.Client, e.User, e.About, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.About), cloneTruncated(e.Reason)
 	h.events.putEventLocked(&h.events.actions, &e)
 }
 
-// spell makes the text that connection and report left out.
-func (e *Event) spell() {
+// format fills in the text fields that connection and report deferred.
+func (e *Event) format() {
 	if e.Address == "" && e.peer.IsValid() {
 		e.Address = e.peer.String()
 	}
-	if e.Code == "" && e.coded {
+	if e.Code == "" && e.hasCode {
 		e.Code = e.code.String()
 	}
 }
 
-// EventPage is a part of the events, the newest first.
+// EventPage is one page of events, newest first.
 type EventPage struct {
 	Events []Event `json:"events"`
-	Next   int64   `json:"next,omitempty" doc:"Where the list goes on to older events; give it as before. There is none on the last page."`
+	Next   int64   `json:"next,omitempty" doc:"Pass this as before to get older events. Absent on the last page."`
 }
 
-// EventQuery asks for events. Empty fields ask for nothing.
+// EventQuery selects events. An empty field matches every event.
 type EventQuery struct {
 	Client  string
-	Address string // its beginning
-	What    string // "refused" also finds "client refused"
-	Before  int64  // ids below; 0: from the newest on
+	Address string // a prefix
+	What    string // a substring, so "refused" also finds "client refused"
+	Before  int64  // only IDs below this one; 0 starts at the newest
 	Limit   int
 }
 
-// Events lists the endings and refusals of clients, and what operators did, the newest first. They are those since the start, or the last 11,000.
+// Events returns a page of disconnects, refusals and operator actions, newest first. The node keeps
+// up to 11,000 events, in memory only.
 func (a *Admin) Events(q EventQuery) EventPage {
 	ev := a.opts.History.events
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	q.Client, q.Limit = short(q.Client), min(max(q.Limit, 1), MostListed)
+	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MostListed)
 	p := EventPage{Events: []Event{}}
-	rings := []*ring{&ev.endings, &ev.refusals, &ev.actions}
+	rings := []*ring{&ev.disconnects, &ev.refusals, &ev.actions}
 	at := make([]int, len(rings))
 	for {
 		newest := -1
@@ -333,7 +346,7 @@ func (a *Admin) Events(q EventQuery) EventPage {
 			return p
 		}
 		at[newest]++
-		e.spell()
+		e.format()
 		if q.Before != 0 && e.ID >= q.Before || q.Client != "" && e.Client != q.Client ||
 			!strings.HasPrefix(e.Address, q.Address) || !strings.Contains(e.What, q.What) {
 			continue

@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Why a client has left, or is not served, is known afterwards, with what to do, and a cause that repeats is one entry.
+// Disconnects and refusals are recorded with their reasons, and repeats are merged into one event.
 func TestEvents(t *testing.T) {
 	rules, err := acl.Parse("acl", []byte("topic read #\n"))
 	if err != nil {
@@ -29,25 +29,26 @@ func TestEvents(t *testing.T) {
 		c.MustSend(&mqtt.Publish{PacketID: 7, QoS: 1, Topic: []byte("a/b"), Payload: []byte("x")})
 		mqtttest.Await[mqtt.Ack](c)
 	}
-	c.MustSend(&mqtt.Publish{Topic: []byte("a/+")}) // not allowed by MQTT: it is cut off
+	// a protocol violation, so the server disconnects the client
+	c.MustSend(&mqtt.Publish{Topic: []byte("a/+")})
 	mqtttest.Await[mqtt.Disconnect](c)
 	n.AwaitEnd("dev-1")
 	n.Connect("dev-2").MustSend(&mqtt.Disconnect{})
 
 	var p admin.EventPage
-	testutil.Eventually(t, "both have left", func() bool {
+	testutil.Eventually(t, "both clients have disconnected", func() bool {
 		p = n.Admin.Events(admin.EventQuery{Limit: 10})
 		return len(p.Events) == 3 && p.Events[1].By != ""
 	})
-	left, cut, refused := p.Events[0], p.Events[1], p.Events[2]
+	left, closed, refused := p.Events[0], p.Events[1], p.Events[2]
 	if left.Client != "dev-2" || left.What != "disconnected" || left.By != "client" {
-		t.Errorf("who left: %+v", left)
+		t.Errorf("disconnect by the client: %+v", left)
 	}
-	if cut.Client != "dev-1" || cut.What != "disconnected" || cut.By != "server" || cut.Reason == "" || cut.Code == "" {
-		t.Errorf("who was cut off: %+v", cut)
+	if closed.Client != "dev-1" || closed.What != "disconnected" || closed.By != "server" || closed.Reason == "" || closed.Code == "" {
+		t.Errorf("disconnect by the server: %+v", closed)
 	}
 	if refused.What != "publish refused" || refused.Count != 3 || !strings.Contains(refused.About, "topic=a/b") {
-		t.Errorf("who may not publish: %+v", refused)
+		t.Errorf("refused publish: %+v", refused)
 	}
 	for want, q := range map[int]admin.EventQuery{2: {Client: "dev-1", Limit: 9}, 1: {What: "refused", Limit: 9}, 0: {Client: "dev-3", Limit: 9}} {
 		if got := n.Admin.Events(q); len(got.Events) != want {
@@ -60,7 +61,7 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// However much happens, the number of events is bounded, and those who are refused push no ending out.
+// The number of events is bounded, and a flood of refusals does not evict a disconnect.
 func TestEventsAreBounded(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	n.History.OnEvent(&session.Event{Kind: session.Disconnected, Client: "important"})
@@ -73,7 +74,7 @@ func TestEventsAreBounded(t *testing.T) {
 		count += len(p.Events)
 		if before = p.Next; before == 0 {
 			if last := p.Events[len(p.Events)-1]; last.Client != "important" {
-				t.Errorf("the oldest one is %+v", last)
+				t.Errorf("the oldest event is %+v", last)
 			}
 			break
 		}
@@ -83,20 +84,21 @@ func TestEventsAreBounded(t *testing.T) {
 	}
 }
 
-// What is published while somebody looks is shown, QoS 0 included, and what was before is found in the log.
+// A watch shows new messages, including QoS 0 ones, and finds earlier messages in the log.
 func TestMessages(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
 	c.Publish("a/1", "old", 1)
 	c.Publish("b", "other", 1)
 	if w, err := n.Admin.Messages("a/#"); err != nil || len(w.Messages) != 1 || *w.Messages[0].Payload != "old" {
-		t.Fatalf("before: %+v, %v", w, err)
+		t.Fatalf("earlier messages: %+v, %v", w, err)
 	}
 	c.MustSend(&mqtt.Publish{Topic: []byte("a/2"), Payload: []byte("zero")})
 	c.Publish("a/3", strings.Repeat("x", 10_000), 1)
 	var w admin.Watched
 	var err error
-	testutil.Eventually(t, "the messages are there", func() bool { // PUBACK comes first
+	// PUBACK is sent before the delivery
+	testutil.Eventually(t, "the watch has all messages", func() bool {
 		w, err = n.Admin.Messages("a/#")
 		return err != nil || len(w.Messages) == 3
 	})
@@ -112,8 +114,9 @@ func TestMessages(t *testing.T) {
 	mustFail(t, err, admin.Unavailable)
 }
 
-// Somebody who begins to look while messages come sees each of them once: from the log, or as it is delivered.
-func TestMessagesWhileTheyCome(t *testing.T) {
+// A watch that starts while messages are arriving shows each of them once, either from the log or
+// from live delivery.
+func TestWatchStartsDuringTraffic(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	c := n.Connect("dev-1")
 	const messages = 50
@@ -131,7 +134,7 @@ func TestMessagesWhileTheyCome(t *testing.T) {
 		for range messages - 1 {
 			mqtttest.Await[mqtt.Ack](c)
 		}
-		c.Publish("other", "", 1) // the batches before this one are delivered
+		c.Publish("other", "", 1) // ensures that all earlier batches have been delivered
 		w, err := n.Admin.Messages(name)
 		var got []string
 		for _, m := range w.Messages {
@@ -143,7 +146,7 @@ func TestMessagesWhileTheyCome(t *testing.T) {
 	}
 }
 
-// The overview tells problems with what to do about them, and rates.
+// The overview reports rates, and problems with their remedies.
 func TestOverview(t *testing.T) {
 	s := &metrics.Snapshot{Store: &metrics.Store{}, Connections: metrics.Connections{Limit: 10, Open: 1}}
 	warnings := []string{}
@@ -156,20 +159,20 @@ func TestOverview(t *testing.T) {
 	if o := n.Admin.Overview(); o.Health != admin.Well || len(o.Problems) != 0 || o.Clients != 7 || o.Rates.Received < 50 || o.Rates.Received > 100 {
 		t.Errorf("%+v", o)
 	}
-	warnings = []string{"a broker is away; start it"}
+	warnings = []string{"a broker is unavailable; start it"}
 	if o := n.Admin.Overview(); o.Health != admin.Look || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
 		t.Errorf("%+v", o)
 	}
 	n.History.Record(s, time.Now())
 	if day := n.Admin.Series(true); len(day.Times) != 0 {
-		t.Errorf("a day: %+v", day)
+		t.Errorf("day series: %+v", day)
 	}
 	if hour := n.Admin.Series(false); len(hour.Times) != 1 || hour.Values["clients"][0] != 7 || hour.Values["received"][0] < 50 {
-		t.Errorf("an hour: %+v", hour)
+		t.Errorf("hour series: %+v", hour)
 	}
 }
 
-// Shared subscriptions have their members, connected or not.
+// Shared subscription groups list their members, with or without a persistent session.
 func TestGroups(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	n.Connect("dev-1").TrySubscribe(1, "$share/g/a")
@@ -180,16 +183,16 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// The topics with most messages are found among many.
-func TestLoudest(t *testing.T) {
+// The busiest topic is found among many quiet ones.
+func TestTopTopics(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	for i := range 20_000 {
 		n.History.OnPublish(fmt.Sprintf("quiet/%d", i), 10, 64)
 		if i%10 == 0 {
-			n.History.OnPublish("loud", 1, 64)
+			n.History.OnPublish("busy", 1, 64)
 		}
 	}
-	if loud := n.Admin.Loudest(false, 3); len(loud) != 3 || loud[0].Topic != "loud" {
-		t.Errorf("%+v", loud)
+	if busiest := n.Admin.Loudest(false, 3); len(busiest) != 3 || busiest[0].Topic != "busy" {
+		t.Errorf("%+v", busiest)
 	}
 }

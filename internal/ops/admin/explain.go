@@ -12,78 +12,84 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Explanation is the way of a message to a client, step by step, until something stops it.
+// Explanation follows a message's path to a client step by step, up to the first thing that blocks
+// it.
 type Explanation struct {
 	Steps  []Step `json:"steps"`
-	Cause  string `json:"cause,omitempty" doc:"What stops the message. Without it, nothing that this node can see."`
+	Cause  string `json:"cause,omitempty" doc:"Why the message does not arrive. Absent if this node found no problem."`
 	Remedy string `json:"remedy,omitempty"`
 }
 
-// Step is what one look has shown.
+// Step is the finding of one check.
 type Step struct {
 	About string `json:"about" enum:"topic,client,filter,delivery"`
 	Text  string `json:"text"`
 }
 
 const (
-	lookBackEvents = 50          // of a client, the newest
-	recently       = time.Hour   // how old an event may be that explains what is now
-	manyTakeovers  = 3           // of a client's connections, within the next time: two clients have its id
-	takeoverTime   = time.Minute // between the oldest and the newest of them
+	lookBackEvents = 50        // how many of a client's newest events are examined
+	recentWindow   = time.Hour // older events do not explain the current state
+
+	// This many session takeovers within takeoverWindow indicate a duplicate client ID.
+	takeoverThreshold = 3
+	takeoverWindow    = time.Minute
 )
 
-// explaining is one Explain under way. Each look adds steps, and reports whether the message comes so far.
-type explaining struct {
-	a      *Admin
-	topic  string
-	id     string
-	now    time.Time
-	out    *Explanation
-	client *Client // nil until it is found
-	events []Event // of the client, the newest first
-	silent string  // nothing was published, as far as the log tells
+// explainer holds the state of one Explain call. Each of its check methods may add steps, and
+// reports whether the message gets past that stage.
+type explainer struct {
+	a             *Admin
+	topic         string
+	id            string
+	now           time.Time
+	out           *Explanation
+	client        *Client // nil until checkClient has found it
+	events        []Event // the client's events, newest first
+	fallbackCause string  // the cause to report if no recent message was found and no check fails
 }
 
-// Explain says why messages of a topic do not reach a client, or whether they do. Either may be empty: then the other alone is looked at. It may wait for the store.
+// Explain diagnoses whether messages on a topic reach a client, and if not, why. If either name or
+// client is empty, only the other is checked. It may block on the store.
 func (a *Admin) Explain(name, client string) (*Explanation, error) {
 	if name == "" && client == "" {
-		return nil, &Error{Kind: Invalid, Title: "there is nothing to explain", Hint: "name a topic, a client, or both"}
+		return nil, &Error{Kind: Invalid, Title: "nothing to explain", Hint: "specify a topic, a client ID, or both"}
 	}
-	e := &explaining{a: a, topic: name, id: client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
-	var looks []func() bool
+	e := &explainer{a: a, topic: name, id: client, now: time.Now(), out: &Explanation{Steps: []Step{}}}
+	var checks []func() bool
 	if name != "" {
-		looks = append(looks, e.mayBePublished, e.isTaken, e.wasPublished)
+		checks = append(checks, e.checkTopic, e.checkStore, e.checkPublishes)
 	}
 	if client != "" {
-		looks = append(looks, e.keepsItsConnection, e.isKnown)
+		checks = append(checks, e.checkTakeovers, e.checkClient)
 		if name != "" {
-			looks = append(looks, e.hasFilter, e.isSent)
+			checks = append(checks, e.checkSubscription, e.checkDelivery)
 		}
-		looks = append(looks, e.keepsUp)
+		checks = append(checks, e.checkBacklog)
 	}
-	for _, look := range looks {
-		if !look() {
+	for _, check := range checks {
+		if !check() {
 			return e.out, nil
 		}
 	}
-	if e.silent != "" {
-		e.stop(e.silent, fmt.Sprintf("publish one: rocketmqtt pub -t '%s' -q 1 -m test", name))
+	if e.fallbackCause != "" {
+		e.stop(e.fallbackCause, fmt.Sprintf("publish a test message: rocketmqtt pub -t '%s' -q 1 -m test", name))
 	}
 	return e.out, nil
 }
 
-func (e *explaining) step(about, format string, args ...any) {
+func (e *explainer) step(about, format string, args ...any) {
 	e.out.Steps = append(e.out.Steps, Step{about, fmt.Sprintf(format, args...)})
 }
 
-// stop says what the cause is.
-func (e *explaining) stop(cause, remedy string) bool {
+// stop records the cause and its remedy. It returns false, so that a check can return its result
+// directly.
+func (e *explainer) stop(cause, remedy string) bool {
 	e.out.Cause, e.out.Remedy = cause, remedy
 	return false
 }
 
-// ago is how long ago t was, for people.
-func (e *explaining) ago(t time.Time) string {
+// ago formats the time since t.
+func (e *explainer) ago(t time.Time) string {
 	d := max(e.now.Sub(t), 0)
 	switch {
 	case d < 2*time.Minute:
@@ -94,79 +100,82 @@ func (e *explaining) ago(t time.Time) string {
 	return fmt.Sprintf("%d h ago", int(d.Hours()))
 }
 
-func (e *explaining) mayBePublished() bool {
+func (e *explainer) checkTopic() bool {
 	switch {
 	case strings.ContainsAny(e.topic, "+#"):
-		return e.stop(fmt.Sprintf("%q is a filter, no topic", e.topic), "name the topic as it is published, without + and #")
+		return e.stop(fmt.Sprintf("%q is a topic filter, not a topic name", e.topic), "give the topic exactly as it is published, without + or #")
 	case !topic.ValidName(e.topic):
-		return e.stop(fmt.Sprintf("%q is no topic that MQTT allows", e.topic), "it needs 1 to 65535 bytes of UTF-8, without U+0000")
+		return e.stop(fmt.Sprintf("%q is not a valid MQTT topic", e.topic), "a topic must be 1 to 65535 bytes of UTF-8, without U+0000")
 	case !router.MayPublish(topic.First(e.topic)):
-		return e.stop("clients may not publish to this topic: its first level is reserved", "use another first level")
+		return e.stop("clients may not publish to this topic because its first level is reserved", "use a different first level")
 	}
 	return true
 }
 
-// isTaken finds out whether the store takes messages, whatever their topic.
-func (e *explaining) isTaken() bool {
+// checkStore checks that the store accepts messages at all.
+func (e *explainer) checkStore() bool {
 	err := e.a.opts.Accepting()
 	if err == nil {
 		return true
 	}
 	p := ProblemOf(err.Error())
-	return e.stop("this node takes no messages: "+p.Text, cmp.Or(p.Hint, "rocketmqtt doctor looks for the reason"))
+	return e.stop("this node is not accepting messages: "+p.Text, cmp.Or(p.Hint, "run rocketmqtt doctor to find the cause"))
 }
 
-// wasPublished looks for messages of the topic, and for those that were refused.
-func (e *explaining) wasPublished() bool {
+// checkPublishes looks for recent messages on the topic, and for recent publishes that were
+// refused.
+func (e *explainer) checkPublishes() bool {
 	seen, err := e.a.Messages(e.topic)
 	refused := e.refusedPublish()
 	switch {
 	case err != nil:
-		e.step("topic", "the log could not be looked at: %v", err)
+		e.step("topic", "failed to read the log: %v", err)
 	case len(seen.Messages) > 0:
 		last := &seen.Messages[0]
-		when := "lately"
+		when := "recently"
 		if last.Time != nil {
 			when = e.ago(*last.Time)
 		}
-		e.step("topic", "the last message came %s, with QoS %d", when, last.QoS)
+		e.step("topic", "the last message arrived %s with QoS %d", when, last.QoS)
 		if refused != nil && (last.Time == nil || refused.Time.Before(*last.Time)) {
-			refused = nil // it works now
+			refused = nil // a later publish succeeded
 		}
 	default:
-		e.silent = "nothing was published to this topic lately"
-		if near := e.nearTopic(); near != "" {
-			e.silent += fmt.Sprintf(", but to %s", near)
+		e.fallbackCause = "nothing was published to this topic recently"
+		if near := e.similarTopic(); near != "" {
+			e.fallbackCause += fmt.Sprintf(", but clients do publish to the similar topic %s", near)
 		}
-		e.step("topic", "no message of QoS 1 or 2 is at the end of the log")
+		e.step("topic", "found no QoS 1 or 2 message on this topic in the recent part of the log")
 	}
-	if refused != nil && hasNoPlace(refused, e.topic) {
-		return e.stop(fmt.Sprintf("first level %q gets no topic in RocketMQ: it is beyond the limit, maxFirstTopics=%s, or RocketMQ refuses the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
-			"raise maxFirstTopics, set defaultTopic, or use a first level that has a topic")
+	if refused != nil && lacksRocketMQTopic(refused, e.topic) {
+		return e.stop(fmt.Sprintf("no RocketMQ topic can be created for the first-level topic %q: either the limit maxFirstTopics=%s has been reached, or RocketMQ rejects the name", firstLevel(e.topic), e.a.setting("maxFirstTopics")),
+			"raise maxFirstTopics, set defaultTopic, or use a first-level topic that already exists in RocketMQ")
 	}
 	if refused != nil {
-		return e.stop(fmt.Sprintf("a message of client %q to it was refused %s: %s", refused.Client, e.ago(refused.Time), refused.Reason), cmp.Or(refused.Hint, fmt.Sprintf("rocketmqtt check --client '%s' --user '%s' --topic '%s' says which rule decides", refused.Client, refused.User, e.topic)))
+		return e.stop(fmt.Sprintf("a publish to this topic by client %q was refused %s: %s", refused.Client, e.ago(refused.Time), refused.Reason), cmp.Or(refused.Hint, fmt.Sprintf("run rocketmqtt check --client '%s' --user '%s' --topic '%s' to see which rule applies", refused.Client, refused.User, e.topic)))
 	}
 	return true
 }
 
-// refusedPublish finds the last message to the topic that was not taken; nil: there is none.
-func (e *explaining) refusedPublish() *Event {
+// refusedPublish returns the most recent refused publish to the topic, or nil.
+func (e *explainer) refusedPublish() *Event {
 	return find(e.a.Events(EventQuery{What: "publish refused", Limit: MostListed}).Events, func(ev *Event) bool {
-		return e.now.Sub(ev.Time) < recently && (hasFact(ev, "topic", e.topic) || hasNoPlace(ev, e.topic))
+		return e.now.Sub(ev.Time) < recentWindow && (hasFact(ev, "topic", e.topic) || lacksRocketMQTopic(ev, e.topic))
 	})
 }
 
-// hasNoPlace reports whether a message was refused since the store has no place for the first level of this topic.
-func hasNoPlace(ev *Event, name string) bool {
+// lacksRocketMQTopic reports whether ev is a refusal because the first-level topic of name has no
+// RocketMQ topic. It matches the text of the store's error.
+func lacksRocketMQTopic(ev *Event, name string) bool {
 	return strings.Contains(ev.About, fmt.Sprintf("%v: first level %q ", store.ErrTopic, firstLevel(name)))
 }
 
-// firstLevel is what a RocketMQ topic is named after: a slash at the beginning does not count.
+// firstLevel returns the first-level topic, after which the RocketMQ topic is named. A leading
+// slash is ignored.
 func firstLevel(name string) string { return topic.First(strings.TrimPrefix(name, "/")) }
 
 func hasFact(ev *Event, name, value string) bool {
-	return slices.Contains(strings.Split(ev.About, " "), name+"="+short(value)) || strings.HasSuffix(ev.About, name+"="+short(value))
+	return slices.Contains(strings.Split(ev.About, " "), name+"="+cloneTruncated(value)) || strings.HasSuffix(ev.About, name+"="+cloneTruncated(value))
 }
 
 func find(events []Event, is func(*Event) bool) *Event {
@@ -178,10 +187,11 @@ func find(events []Event, is func(*Event) bool) *Event {
 	return nil
 }
 
-// nearTopic is a topic that clients do publish to and that is nearly this one; empty: none.
-func (e *explaining) nearTopic() string {
+// similarTopic returns a topic that clients do publish to and that differs from e.topic only in
+// case, spaces or slashes. It returns "" if there is none.
+func (e *explainer) similarTopic() string {
 	for _, l := range e.a.Loudest(false, MostListed) {
-		if l.Topic != e.topic && plain(l.Topic) == plain(e.topic) {
+		if l.Topic != e.topic && normalize(l.Topic) == normalize(e.topic) {
 			return l.Topic
 		}
 	}

@@ -7,12 +7,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// plain is what a topic and its usual misspellings have in common.
-func plain(name string) string {
+// normalize removes the differences that commonly come from typos in a topic: case, spaces and
+// extra slashes.
+func normalize(name string) string {
 	return strings.ToLower(strings.Trim(strings.ReplaceAll(strings.ReplaceAll(name, " ", ""), "//", "/"), "/"))
 }
 
-// nearestMiss finds the filter that comes nearest to a topic which none matches, and says what is between them.
+// nearestMiss returns the filter that comes closest to matching a topic that none of them matches,
+// and a suffix that describes the difference.
 func nearestMiss(filters []string, name string) (filter, why string) {
 	best := -1
 	for _, f := range filters {
@@ -33,29 +35,29 @@ func nearestMiss(filters []string, name string) (filter, why string) {
 	return filter, why
 }
 
-// compare says how near filter comes to name, and why it does not match.
+// compare scores how close filter comes to matching name, and explains why it does not match.
 func compare(filter, name string) (near int, why string) {
-	const nearly = 1000 // above any number of levels
+	const nearMatch = 1000 // higher than any number of matching levels
 	switch {
 	case name != "" && name[0] == '$' && topic.Match(filter, name[1:]), strings.HasPrefix(name, "$") && (filter == "#" || strings.HasPrefix(filter, "+/")):
-		return nearly, "a wildcard at the beginning does not match topics with $"
+		return nearMatch, "a leading wildcard does not match topics that begin with $"
 	case topic.Match(strings.TrimPrefix(filter, "/"), strings.TrimPrefix(name, "/")):
-		return nearly, "a slash at the beginning makes another topic"
+		return nearMatch, "only one of them has a leading slash"
 	case topic.Match(strings.TrimSuffix(filter, "/"), strings.TrimSuffix(name, "/")):
-		return nearly, "a slash at the end makes another topic"
+		return nearMatch, "only one of them has a trailing slash"
 	case topic.Match(strings.ToLower(filter), strings.ToLower(name)):
-		return nearly, "upper and lower case differ"
-	case topic.Match(plain(filter), plain(name)):
-		return nearly, "spaces or slashes differ"
+		return nearMatch, "topics are case-sensitive"
+	case topic.Match(normalize(filter), normalize(name)):
+		return nearMatch, "spaces or slashes differ"
 	}
 	levels, has := strings.Split(filter, "/"), strings.Split(name, "/")
 	for i, l := range levels {
 		switch {
 		case i >= len(has):
-			return i, fmt.Sprintf("it has %d levels, the topic has %d", len(levels), len(has))
+			return i, fmt.Sprintf("the filter has %d levels, but the topic has %d", len(levels), len(has))
 		case l != "+" && l != has[i]:
-			return i, fmt.Sprintf("level %d is %q, not %q", i+1, has[i], l)
+			return i, fmt.Sprintf("level %d of the topic is %q, not %q", i+1, has[i], l)
 		}
 	}
-	return len(levels), fmt.Sprintf("it ends after %d levels, the topic has %d: + stands for one level, # for all that follow", len(levels), len(has))
+	return len(levels), fmt.Sprintf("the filter ends after %d levels, but the topic has %d: + matches one level, # matches all remaining levels", len(levels), len(has))
 }

@@ -7,48 +7,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 )
 
-// History is what a node keeps for questions about the past, in memory: a bounded number of events, and series of figures for a day. It is there before the Admin, since sessions
-// tell it what happens. Its methods may be called on any goroutine.
+// History is a node's in-memory record of the recent past: a bounded number of events, and one day
+// of time series. It is created before the Admin, because the session manager needs its callbacks.
+// It is safe for concurrent use.
 type History struct {
 	events *events
 	topics *topics
 
 	mu     sync.Mutex
-	last   sample // of the last Record
-	fine   points // one for each Record, for an hour
-	coarse points // for a day
+	last   sample // from the last call of Record
+	fine   points // one point per Record, for an hour
+	coarse points // one point per minute, for a day
 	sums   []float64
 	summed int
-	old    []sample // one in 5 minutes, for an hour
+	old    []sample // one sample every 5 minutes, for an hour
 }
 
-// sample is a snapshot with its time.
+// sample is a metrics snapshot and the time at which it was taken.
 type sample struct {
 	at time.Time
 	s  *metrics.Snapshot
 }
 
 const (
-	// RecordEvery is how often Record is to be called.
+	// RecordInterval is how often Record must be called.
 	RecordEvery = 10 * time.Second
 
-	finePoints   = 360
-	together     = 6 // fine points that are one coarse point
-	coarsePoints = 1440
-	oldEvery     = 5 * time.Minute
-	oldSamples   = 12
+	finePoints    = 360
+	finePerCoarse = 6 // fine points that are averaged into one coarse point
+	coarsePoints  = 1440
+	oldEvery      = 5 * time.Minute
+	oldSamples    = 12
 )
 
-// NewHistory returns a History that has nothing to tell yet.
+// NewHistory returns an empty History.
 func NewHistory() *History {
-	return &History{events: newEvents(), topics: newTopics(), fine: points{most: finePoints}, coarse: points{most: coarsePoints}, sums: make([]float64, len(allSeries))}
+	return &History{events: newEvents(), topics: newTopics(), fine: points{capacity: finePoints}, coarse: points{capacity: coarsePoints}, sums: make([]float64, len(allSeries))}
 }
 
-// series is one line of a plot.
+// series defines one time series. Exactly one of total and gauge is set.
 type series struct {
-	name  string
-	total func(*metrics.Snapshot) int64             // a counter: it is shown as its growth a second
-	now   func(s, before *metrics.Snapshot) float64 // or a value
+	name string
+	// a counter, which is shown as a rate per second
+	total func(*metrics.Snapshot) int64
+	gauge func(s, before *metrics.Snapshot) float64 // a value that is shown as is
 }
 
 var allSeries = []series{
@@ -60,10 +62,10 @@ var allSeries = []series{
 	{name: "refused", total: refused},
 	{name: "publishesRefused", total: publishesRefused},
 	{name: "dropped", total: dropped},
-	{name: "clients", now: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Connected) }},
-	{name: "unacknowledged", now: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Sending) }},
-	{name: "lag", now: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.FurthestBehind) }},
-	{name: "syncSeconds", now: syncSeconds},
+	{name: "clients", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Connected) }},
+	{name: "unacknowledged", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.Sending) }},
+	{name: "lag", gauge: func(s, _ *metrics.Snapshot) float64 { return float64(s.Sessions.FurthestBehind) }},
+	{name: "syncSeconds", gauge: syncSeconds},
 }
 
 func sum(byQoS [3]int64) int64 { return byQoS[0] + byQoS[1] + byQoS[2] }
@@ -82,7 +84,8 @@ func dropped(s *metrics.Snapshot) int64 {
 	return s.Dropped.Full + s.Dropped.Expired + s.Dropped.TooLarge + s.Dropped.SharedGone
 }
 
-// syncSeconds is how long a publisher waited for the embedded log since before, on average.
+// syncSeconds returns the average time that a publisher waited for the embedded log between the two
+// snapshots.
 func syncSeconds(s, before *metrics.Snapshot) float64 {
 	if s.Store == nil {
 		return 0
@@ -94,10 +97,10 @@ func syncSeconds(s, before *metrics.Snapshot) float64 {
 	return s.Store.Append.Average(old)
 }
 
-// value is that of a series between two samples.
+// value returns the value of the series for the interval between two samples.
 func (se *series) value(now, before *sample) float64 {
-	if se.now != nil {
-		return se.now(now.s, before.s)
+	if se.gauge != nil {
+		return se.gauge(now.s, before.s)
 	}
 	if before.s == nil {
 		return 0
@@ -105,15 +108,16 @@ func (se *series) value(now, before *sample) float64 {
 	return float64(se.total(now.s)-se.total(before.s)) / max(now.at.Sub(before.at).Seconds(), 1e-3)
 }
 
-// points are values of all series at some times, the oldest first; when there are most, the oldest go.
+// points holds the values of all series over time, oldest first. When it is full, the oldest point
+// is dropped.
 type points struct {
-	most   int
-	times  []int64 // Unix seconds
-	values []float32
+	capacity int
+	times    []int64 // Unix seconds
+	values   []float32
 }
 
 func (p *points) put(at time.Time, values []float64) {
-	if len(p.times) == p.most { // it is short, and this is rare
+	if len(p.times) == p.capacity { // shifting is cheap: the slices are short, and puts are rare
 		p.times = append(p.times[:0], p.times[1:]...)
 		p.values = append(p.values[:0], p.values[len(values):]...)
 	}
@@ -123,7 +127,7 @@ func (p *points) put(at time.Time, values []float64) {
 	}
 }
 
-// Record keeps what s says. It is to be called every 10 s.
+// Record adds a snapshot to the time series. It must be called every RecordInterval.
 func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -135,9 +139,9 @@ func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 			h.sums[i] += values[i]
 		}
 		h.fine.put(at, values)
-		if h.summed++; h.summed == together {
+		if h.summed++; h.summed == finePerCoarse {
 			for i := range h.sums {
-				values[i], h.sums[i] = h.sums[i]/together, 0
+				values[i], h.sums[i] = h.sums[i]/finePerCoarse, 0
 			}
 			h.summed = 0
 			h.coarse.put(at, values)
@@ -149,7 +153,7 @@ func (h *History) Record(s *metrics.Snapshot, at time.Time) {
 	h.last = now
 }
 
-// hourAgo is the oldest snapshot, an hour old at most; nil: there is none.
+// hourAgo returns the oldest snapshot of the last hour, or nil if there is none.
 func (h *History) hourAgo() *metrics.Snapshot {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -165,10 +169,10 @@ func (h *History) lastSample() sample {
 	return h.last
 }
 
-// Series are figures over time.
+// Series holds the values of all time series.
 type Series struct {
-	Times  []int64              `json:"times" doc:"Unix seconds."`
-	Values map[string][]float32 `json:"values" doc:"By the name of the series, one value for each time. received, sent, connects, refused, publishesRefused, dropped: a second. receivedBytes, sentBytes: bytes a second. clients, unacknowledged, lag: at that time. syncSeconds: what a publisher waited for the embedded log."`
+	Times  []int64              `json:"times" doc:"Unix times in seconds."`
+	Values map[string][]float32 `json:"values" doc:"Maps the name of each series to one value per entry in times. received, sent, connects, refused, publishesRefused and dropped are rates per second. receivedBytes and sentBytes are bytes per second. clients, unacknowledged and lag are the values at that time. syncSeconds is the average time that a publisher waited for the embedded log."`
 }
 
 // Series returns the last hour in steps of 10 s, or the last day in steps of a minute.

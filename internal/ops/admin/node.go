@@ -8,14 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 )
 
-// Node is one that shares the store.
+// Node is one of the nodes that share the store.
 type Node struct {
-	Name string     `json:"name" doc:"Of this node its name, of another one the number by which the others know it."`
-	Self bool       `json:"self" doc:"The node that answers."`
-	Seen *time.Time `json:"seen,omitempty" doc:"When this node heard of another one last."`
+	Name string     `json:"name" doc:"The name of this node, or the numeric ID of another node."`
+	Self bool       `json:"self" doc:"True for the node that answered the request."`
+	Seen *time.Time `json:"seen,omitempty" doc:"When this node last heard from the other node."`
 }
 
-// Nodes lists this node and the others that live, as far as it knows.
+// Nodes returns this node and the other nodes that it believes to be alive.
 func (a *Admin) Nodes() []Node {
 	all := []Node{{Name: a.opts.Node, Self: true}}
 	if a.opts.Others != nil {
@@ -24,17 +24,17 @@ func (a *Admin) Nodes() []Node {
 	return all
 }
 
-// Setting is a key of the configuration with what is in effect.
+// Setting is a configuration key and its effective value.
 type Setting struct {
 	Key    string `json:"key"`
 	Value  string `json:"value" doc:"Secrets are masked."`
-	Source string `json:"source" doc:"Where it was set, or why it is so."`
+	Source string `json:"source" doc:"Where the value was set, or why it was chosen."`
 }
 
-// Settings lists the configuration that is in effect.
+// Settings returns the effective configuration.
 func (a *Admin) Settings() []Setting { return a.opts.Settings }
 
-// setting is the value of a key; empty: there is no such key.
+// setting returns the value of a configuration key, or "" if there is no such key.
 func (a *Admin) setting(key string) string {
 	for _, s := range a.opts.Settings {
 		if s.Key == key {
@@ -44,18 +44,18 @@ func (a *Admin) setting(key string) string {
 	return ""
 }
 
-// Group is a shared subscription.
+// Group is a shared subscription group.
 type Group struct {
 	Name    string   `json:"name" doc:"$share/name/filter"`
-	Members []string `json:"members" doc:"Client ids: those that are connected to this node, and those whose session is kept. At most 100."`
-	Count   int      `json:"count" doc:"How many members there are."`
-	Pending int      `json:"pending" doc:"Messages that members of this node have not acknowledged."`
-	Lag     int64    `json:"lag" doc:"Records of the log that the group is behind the end, as far as this node deals with it."`
+	Members []string `json:"members" doc:"The client IDs of up to 100 members that are connected to this node or have a persistent session."`
+	Count   int      `json:"count" doc:"The total number of members."`
+	Pending int      `json:"pending" doc:"Messages that members on this node have not acknowledged yet."`
+	Lag     int64    `json:"lag" doc:"How far this node's part of the group is behind the end of the log, in records."`
 }
 
-const mostMembers = 100
+const maxMembers = 100
 
-// Groups lists the shared subscriptions, at most MostListed of them.
+// Groups returns up to MaxPageSize shared subscription groups, sorted by name.
 func (a *Admin) Groups() ([]Group, error) {
 	stored, err := a.opts.Store.Groups()
 	if err != nil {
@@ -79,44 +79,44 @@ func (a *Admin) Groups() ([]Group, error) {
 		slices.Sort(g.Members)
 		g.Members = slices.Compact(g.Members)
 		g.Count = len(g.Members)
-		g.Members = append([]string{}, g.Members[:min(g.Count, mostMembers)]...)
+		g.Members = append([]string{}, g.Members[:min(g.Count, maxMembers)]...)
 		all = append(all, *g)
 	}
 	slices.SortFunc(all, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
 	return all[:min(len(all), MostListed)], nil
 }
 
-// Storage is where the messages are.
+// Storage describes the message store.
 type Storage struct {
 	Kind       string   `json:"kind" enum:"embedded,rocketmq"`
-	Durability string   `json:"durability" doc:"What acknowledged messages survive."`
+	Durability string   `json:"durability" doc:"Describes which failures an acknowledged message survives."`
 	PowerLoss  bool     `json:"survivesPowerLoss"`
 	Log        *Log     `json:"log,omitempty" doc:"The embedded log."`
-	Brokers    []Broker `json:"brokers,omitempty" doc:"The brokers of RocketMQ."`
-	Refused    int64    `json:"refused" doc:"Messages that the store did not take since the start."`
-	Resent     int64    `json:"resent" doc:"Requests to RocketMQ that had to be sent again since the start."`
+	Brokers    []Broker `json:"brokers,omitempty" doc:"The RocketMQ brokers."`
+	Refused    int64    `json:"refused" doc:"Messages that the store has refused since startup."`
+	Resent     int64    `json:"resent" doc:"Requests to RocketMQ that were resent since startup."`
 }
 
-// Log is the embedded one.
+// Log describes the embedded log.
 type Log struct {
-	Messages    int64     `json:"records" doc:"Records in the log: messages, and changes of sessions."`
+	Messages    int64     `json:"records" doc:"Records in the log, both messages and session changes."`
 	Bytes       int64     `json:"bytes"`
-	Oldest      time.Time `json:"oldest" doc:"What is older is deleted."`
-	DiskFree    int64     `json:"diskFree" doc:"Bytes that are free on the disk."`
-	DiskReserve int64     `json:"diskReserve" doc:"With less free space publishes are refused."`
+	Oldest      time.Time `json:"oldest" doc:"Records from before this time have been deleted."`
+	DiskFree    int64     `json:"diskFree" doc:"Free disk space in bytes."`
+	DiskReserve int64     `json:"diskReserve" doc:"Publishes are refused if fewer bytes than this are free."`
 	Full        bool      `json:"full"`
-	Wait        float64   `json:"wait" doc:"Seconds that a publisher waits until its message is durable, lately."`
+	Wait        float64   `json:"wait" doc:"The recent average time until a published message is durable, in seconds."`
 	Retained    int64     `json:"retained"`
 }
 
-// Broker is one of RocketMQ.
+// Broker describes a RocketMQ broker.
 type Broker struct {
 	Name    string `json:"name"`
 	Address string `json:"address"`
 	State   string `json:"state" enum:"takes messages,away,disk full"`
 }
 
-// Storage says how the store is.
+// Storage returns the state of the message store.
 func (a *Admin) Storage() Storage {
 	now, before := a.takeSnapshots()
 	st := Storage{Kind: "embedded"}
@@ -147,15 +147,15 @@ func logOf(s *metrics.Store) *Log {
 	}
 }
 
-// Queue is one of RocketMQ that this node reads.
+// Queue describes a RocketMQ queue that this node reads.
 type Queue struct {
-	Topic  string `json:"topic" doc:"Of RocketMQ: the first level of the messages in it."`
+	Topic  string `json:"topic" doc:"The RocketMQ topic, which is named after the first-level topic of its messages."`
 	Broker string `json:"broker"`
 	Queue  int    `json:"queue"`
-	Offset int64  `json:"offset" doc:"Where this node has read to."`
+	Offset int64  `json:"offset" doc:"The offset up to which this node has read."`
 }
 
-// Queues lists those of a RocketMQ topic, or of all topics, limit at most.
+// Queues returns up to limit queues of a RocketMQ topic, or of all topics if topic is empty.
 func (a *Admin) Queues(topic string, limit int) []Queue {
 	out := []Queue{}
 	if a.opts.Queues == nil {

@@ -8,46 +8,46 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Overview is how the node is.
+// Overview summarizes the health and load of the node.
 type Overview struct {
 	Node       string    `json:"node"`
 	Version    string    `json:"version"`
 	Started    time.Time `json:"started"`
-	Health     string    `json:"health" enum:"well,look,ill" doc:"well: all is as it should be. look: clients are served, and something needs a look. ill: clients are not served, or messages not taken."`
+	Health     string    `json:"health" enum:"well,look,ill" doc:"well: healthy. look: serving clients, but a problem needs attention. ill: not serving clients, or not accepting messages."`
 	Problems   []Problem `json:"problems"`
 	Store      string    `json:"store" enum:"embedded,rocketmq"`
-	Durability string    `json:"durability" doc:"What acknowledged messages survive."`
+	Durability string    `json:"durability" doc:"Describes which failures an acknowledged message survives."`
 
-	Clients        int64 `json:"clients" doc:"Connected to this node."`
-	Sessions       int64 `json:"sessions" doc:"Kept for clients that may come back, of all nodes."`
-	Subscriptions  int64 `json:"subscriptions" doc:"Of the clients that are connected."`
+	Clients        int64 `json:"clients" doc:"Clients connected to this node."`
+	Sessions       int64 `json:"sessions" doc:"Persistent sessions across all nodes."`
+	Subscriptions  int64 `json:"subscriptions" doc:"Subscriptions of connected clients."`
 	Retained       int64 `json:"retained" doc:"Retained messages."`
-	Behind         int64 `json:"behind" doc:"Clients and shared subscriptions that catch up from the log."`
-	Lag            int64 `json:"lag" doc:"How far the last of these is behind the end, in records."`
-	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged."`
+	Behind         int64 `json:"behind" doc:"Clients and shared subscription groups that are catching up from the log."`
+	Lag            int64 `json:"lag" doc:"The largest lag among the clients and groups that are catching up, in log records."`
+	Unacknowledged int64 `json:"unacknowledged" doc:"Messages that clients have not acknowledged yet."`
 
 	Rates Rates `json:"rates"`
 }
 
-// Rates are a second, over the last seconds.
+// Rates are per-second averages over the last few seconds.
 type Rates struct {
-	Received         float64 `json:"received" doc:"Messages that clients publish."`
-	Sent             float64 `json:"sent" doc:"Messages that clients are sent."`
+	Received         float64 `json:"received" doc:"Messages received from clients per second."`
+	Sent             float64 `json:"sent" doc:"Messages sent to clients per second."`
 	ReceivedBytes    float64 `json:"receivedBytes"`
 	SentBytes        float64 `json:"sentBytes"`
 	Connects         float64 `json:"connects"`
-	Refused          float64 `json:"refused" doc:"Connections that were not let in."`
+	Refused          float64 `json:"refused" doc:"Connections refused per second."`
 	PublishesRefused float64 `json:"publishesRefused"`
-	Dropped          float64 `json:"dropped" doc:"Messages that did not reach one receiver."`
+	Dropped          float64 `json:"dropped" doc:"Messages dropped per second, counted once per receiver."`
 }
 
-// Problem is what an operator should look at.
+// Problem is a condition that needs an operator's attention.
 type Problem struct {
 	Text string `json:"text"`
-	Hint string `json:"hint,omitempty" doc:"What to do."`
+	Hint string `json:"hint,omitempty" doc:"A suggested remedy."`
 }
 
-// States of Overview.Health.
+// The values of Overview.Health.
 const (
 	Well = "well"
 	Look = "look"
@@ -55,32 +55,34 @@ const (
 )
 
 const (
-	lookAgain    = time.Second     // how old an answer about the whole node may be
-	leastForRate = 2 * time.Second // over which a rate is told
+	snapshotMaxAge  = time.Second     // how long a metrics snapshot is reused
+	minRateInterval = 2 * time.Second // the shortest interval over which a rate is computed
 )
 
-// looks are the last snapshots that were taken for somebody who looks.
-type looks struct{ now, before, base sample }
+// snapshots caches the metrics snapshots that were taken on demand. now is the latest, before is
+// the one that preceded it, and base is the one against which rates are computed.
+type snapshots struct{ now, before, base sample }
 
-// takeSnapshots returns how the node is now, and at least two seconds ago.
+// takeSnapshots returns a current snapshot, and an earlier one for computing rates. Where possible,
+// the earlier one is at least minRateInterval old.
 func (a *Admin) takeSnapshots() (now, before sample) {
-	a.looking.Lock()
-	defer a.looking.Unlock()
-	l, at := &a.looks, time.Now()
-	if l.now.s != nil && at.Sub(l.now.at) < lookAgain {
+	a.snapshotMu.Lock()
+	defer a.snapshotMu.Unlock()
+	l, at := &a.snapshots, time.Now()
+	if l.now.s != nil && at.Sub(l.now.at) < snapshotMaxAge {
 		return l.now, l.base
 	}
 	l.before, l.now = l.now, sample{at, a.opts.Snapshot()}
-	if at.Sub(l.before.at) >= leastForRate || l.base.s == nil {
+	if at.Sub(l.before.at) >= minRateInterval || l.base.s == nil {
 		l.base = l.before
 	}
-	if recorded := a.opts.History.lastSample(); l.base.s == nil || recorded.at.After(l.base.at) && at.Sub(recorded.at) >= leastForRate {
+	if recorded := a.opts.History.lastSample(); l.base.s == nil || recorded.at.After(l.base.at) && at.Sub(recorded.at) >= minRateInterval {
 		l.base = recorded
 	}
 	return l.now, l.base
 }
 
-// Overview says how the node is.
+// Overview returns the health and load of the node.
 func (a *Admin) Overview() Overview {
 	now, before := a.takeSnapshots()
 	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: Well, Problems: []Problem{}}
@@ -120,10 +122,11 @@ func (a *Admin) Overview() Overview {
 	return o
 }
 
-// ProblemOf takes a line apart that says what is wrong, and behind a semicolon what to do.
+// ProblemOf parses a line of the form "problem; remedy".
 func ProblemOf(line string) Problem {
 	line, full := strings.CutSuffix(line, ": "+store.ErrFull.Error())
-	line = strings.Replace(line, "no broker of RocketMQ takes messages; ", "", 1) // what follows says why
+	// the rest of the line is more specific
+	line = strings.Replace(line, "no broker of RocketMQ takes messages; ", "", 1)
 	text, hint, _ := strings.Cut(line, "; ")
 	if full {
 		text = "the disk is full: " + text

@@ -8,14 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// Receivers are who would get a message of one topic from this node now.
+// Receivers lists the subscribers on this node that would currently receive a message on a topic.
 type Receivers struct {
-	Clients []string // at most 100 of them
-	Groups  []string // shared subscriptions: one member of each gets it
+	Clients []string // at most 100
+	Groups  []string // shared subscription groups; one member of each receives it
 	Count   int
 }
 
-// Receivers finds who has subscribed to a topic, of those that are connected to this node.
+// Receivers returns the subscribers of a topic that are connected to this node.
 func (a *Admin) Receivers(name string) (r Receivers) {
 	if !topic.ValidName(name) {
 		return r
@@ -23,10 +23,10 @@ func (a *Admin) Receivers(name string) (r Receivers) {
 	a.opts.Router.Match(name, func(s *router.Subscription) {
 		c, is := s.Target.(*session.Client)
 		if !is {
-			return // a group, or somebody who watches
+			return // a shared subscription group or a watch
 		}
 		r.Count++
-		if len(r.Clients) < mostMembers && !slices.Contains(r.Clients, c.ID()) {
+		if len(r.Clients) < maxMembers && !slices.Contains(r.Clients, c.ID()) {
 			r.Clients = append(r.Clients, c.ID())
 		}
 	})
@@ -41,7 +41,7 @@ func (a *Admin) Receivers(name string) (r Receivers) {
 	return r
 }
 
-// IsClient reports whether there is a client with exactly this id.
+// IsClient reports whether a client with exactly this ID is connected or has a session.
 func (a *Admin) IsClient(id string) bool {
 	if a.opts.Sessions.Client(id) != nil {
 		return true

@@ -12,33 +12,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// RetainedPage is a part of the retained messages.
+// RetainedPage is one page of retained messages.
 type RetainedPage struct {
 	Messages []Seen `json:"messages"`
-	Next     string `json:"next,omitempty" doc:"Where the list goes on; give it as after. There is none on the last page."`
+	Next     string `json:"next,omitempty" doc:"Pass this as after to get the next page. Absent on the last page."`
 }
 
-// retainedBytes is how much is read for a page at a time.
+// retainedBytes is the size of each read from the store while a page is filled.
 const retainedBytes = 256 << 10
 
-// Retained lists retained messages whose topics filter matches.
+// Retained returns a page of the retained messages whose topics match filter.
 func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error) {
 	if err := checkFilter(filter); err != nil {
 		return nil, err
 	}
-	place, err := base64.RawURLEncoding.DecodeString(after)
+	cursor, err := base64.RawURLEncoding.DecodeString(after)
 	if err != nil {
-		return nil, &Error{Kind: Invalid, Title: "there is no such page", Detail: "after is not what next of the page before said", Hint: "begin again without after"}
+		return nil, &Error{Kind: Invalid, Title: "invalid page cursor", Detail: "after must be the value of next from the previous page", Hint: "start again without after"}
 	}
 	p := &RetainedPage{Messages: []Seen{}}
 	limit = min(max(limit, 1), MostListed)
-	err = a.eachRetained(filter, string(place), limit, func(rec *store.Record) { p.Messages = append(p.Messages, seenOf(rec, time.Time{})) }, func(next string) {
+	err = a.eachRetained(filter, string(cursor), limit, func(rec *store.Record) { p.Messages = append(p.Messages, seenOf(rec, time.Time{})) }, func(next string) {
 		p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
 	})
 	return p, err
 }
 
-// eachRetained calls f with retained messages from behind the place after, at least limit if there are so many, and more with the place to go on from, if there is one.
+// eachRetained calls f for the retained messages that follow the cursor after. It reads in batches,
+// so it may exceed limit. If messages remain, it calls more with the cursor from which to continue.
 func (a *Admin) eachRetained(filter, after string, limit int, f func(*store.Record), more func(next string)) error {
 	var end []store.Position
 	for _, q := range a.opts.Store.Queues(filter) {
@@ -63,25 +64,26 @@ func (a *Admin) eachRetained(filter, after string, limit int, f func(*store.Reco
 	}
 }
 
-// mostCleared is how many retained messages are cleared at once.
-const mostCleared = 100_000
+// maxCleared is the maximum number of retained messages that one request can clear.
+const maxCleared = 100_000
 
-// ClearRetained clears the retained messages whose topics filter matches, if there are as many as the caller expects. Subscribers get an empty message for each, as MQTT has it.
+// ClearRetained deletes the retained messages whose topics match filter, provided that there are
+// exactly expect of them. As MQTT specifies, current subscribers receive an empty message for each.
 func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error) {
 	if err := checkFilter(filter); err != nil {
 		return 0, err
 	}
 	var topics []string
-	err = a.eachRetained(filter, "", mostCleared+1, func(rec *store.Record) { topics = append(topics, strings.Clone(rec.Topic)) }, func(string) {})
+	err = a.eachRetained(filter, "", maxCleared+1, func(rec *store.Record) { topics = append(topics, strings.Clone(rec.Topic)) }, func(string) {})
 	switch {
 	case err != nil:
 		return 0, err
-	case len(topics) > mostCleared:
-		return 0, &Error{Kind: Invalid, Title: "too many retained messages match", Detail: fmt.Sprintf("more than %d do", mostCleared), Hint: "clear them with several narrower filters"}
+	case len(topics) > maxCleared:
+		return 0, &Error{Kind: Invalid, Title: "too many retained messages match", Detail: fmt.Sprintf("more than %d match", maxCleared), Hint: "clear them with several narrower filters"}
 	case len(topics) != expect:
 		return 0, &Error{
-			Kind: Conflict, Title: "another number of retained messages matches", Detail: fmt.Sprintf("%d match, %d were expected", len(topics), expect),
-			Hint: "look at them again; nothing was cleared",
+			Kind: Conflict, Title: "unexpected number of retained messages", Detail: fmt.Sprintf("found %d, expected %d", len(topics), expect),
+			Hint: "nothing was cleared; list the messages again and retry",
 		}
 	}
 	var done clearing
@@ -96,12 +98,12 @@ func (a *Admin) ClearRetained(filter string, expect int) (cleared int, err error
 	return done.cleared, nil
 }
 
-// clearing counts what was cleared.
+// clearing collects the results of the appends that ClearRetained starts.
 type clearing struct {
 	left    sync.WaitGroup
 	mu      sync.Mutex
 	cleared int
-	err     error // the first one
+	err     error // the first error
 }
 
 // Appended implements store.Completion.
@@ -121,5 +123,5 @@ func checkFilter(filter string) error {
 	if topic.ValidFilter(filter) && router.MaySubscribe(topic.First(filter)) && filter != store.P2P {
 		return nil
 	}
-	return &Error{Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "+ stands for one whole level, # for all that follow, as in fleet/+/temp or fleet/#"}
+	return &Error{Kind: Invalid, Title: "not a topic filter", Detail: fmt.Sprintf("%.100q", filter), Hint: "+ matches one whole level and # matches all remaining levels, as in fleet/+/temp or fleet/#"}
 }

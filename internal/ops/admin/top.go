@@ -8,19 +8,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// Busy is a connected client with what it does now.
+// Busy describes the current load of a connected client.
 type Busy struct {
 	ID             string  `json:"id"`
 	User           string  `json:"user,omitempty"`
-	Received       float64 `json:"received" doc:"Messages a second that the client publishes."`
-	Sent           float64 `json:"sent" doc:"Messages a second that it is sent."`
-	Lag            int64   `json:"lag" doc:"Records of the log that it is behind the end."`
+	Received       float64 `json:"received" doc:"Messages per second that the client publishes."`
+	Sent           float64 `json:"sent" doc:"Messages per second that are sent to the client."`
+	Lag            int64   `json:"lag" doc:"How far the client is behind the end of the log, in records."`
 	Unacknowledged int     `json:"unacknowledged"`
 	Window         int     `json:"window"`
 	Full           bool    `json:"full"`
 }
 
-// Values of by, in Top.
+// The sort keys that Top accepts.
 const (
 	ByLag            = "lag"
 	ByReceived       = "received"
@@ -29,22 +29,25 @@ const (
 )
 
 const (
-	walkAgain  = time.Second      // how old an answer to Top may be
-	forgetWalk = 30 * time.Second // without a question, after which counts are not kept any more
+	scanInterval = time.Second      // how long the result of a scan is reused
+	scanIdleTime = 30 * time.Second // idle time after which the last scan is discarded
 )
 
-// walk is what the last look at all clients has shown.
-type walk struct {
-	at     time.Time
-	all    []Busy
-	counts map[*session.Client]counts
-	forget *time.Timer
+// scan is the result of the last scan of all connected clients.
+type scan struct {
+	at      time.Time
+	all     []Busy
+	counts  map[*session.Client]counts
+	discard *time.Timer
 }
 
 type counts struct{ received, sent int64 }
 
-// Top lists the clients of this node that are first by one of the constants above, at most MostListed. Those where it is 0 are left out. Rates are those since the last
-// question but one second ago, and the average of the connection when nobody has asked lately.
+// Top returns up to limit clients of this node with the highest values of the sort key by. It omits
+// clients whose value is 0, and caps limit at MaxPageSize.
+//
+// Rates cover the time since the previous scan, which is at least a second. If there was no recent
+// scan, they are averages over the whole connection.
 func (a *Admin) Top(by string, limit int) []Busy {
 	value := func(b *Busy) float64 { return float64(b.Lag) }
 	switch by {
@@ -57,7 +60,7 @@ func (a *Admin) Top(by string, limit int) []Busy {
 	}
 	limit = min(max(limit, 0), MostListed)
 	first := make([]Busy, 0, limit+1)
-	for _, b := range a.lookAtAll() {
+	for _, b := range a.scanClients() {
 		v := value(&b)
 		if v <= 0 || len(first) == limit && (limit == 0 || v <= value(&first[limit-1])) {
 			continue
@@ -69,17 +72,18 @@ func (a *Admin) Top(by string, limit int) []Busy {
 	return first
 }
 
-// lookAtAll looks at every connected client, at most once a second. The result is shared: it must not be changed.
-func (a *Admin) lookAtAll() []Busy {
-	a.walking.Lock()
-	defer a.walking.Unlock()
+// scanClients returns the load of every connected client. It scans at most once per second. The
+// result is shared, so the caller must not modify it.
+func (a *Admin) scanClients() []Busy {
+	a.scanMu.Lock()
+	defer a.scanMu.Unlock()
 	now := time.Now()
-	w := &a.walk
-	if w.forget != nil {
-		w.forget.Stop()
+	w := &a.scan
+	if w.discard != nil {
+		w.discard.Stop()
 	}
-	w.forget = time.AfterFunc(forgetWalk, a.forgetWalk)
-	if now.Sub(w.at) < walkAgain {
+	w.discard = time.AfterFunc(scanIdleTime, a.discardScan)
+	if now.Sub(w.at) < scanInterval {
 		return w.all
 	}
 	clients := a.opts.Sessions.Clients()
@@ -105,8 +109,8 @@ func (a *Admin) lookAtAll() []Busy {
 	return all
 }
 
-func (a *Admin) forgetWalk() {
-	a.walking.Lock()
-	defer a.walking.Unlock()
-	a.walk = walk{}
+func (a *Admin) discardScan() {
+	a.scanMu.Lock()
+	defer a.scanMu.Unlock()
+	a.scan = scan{}
 }

@@ -10,35 +10,37 @@ import (
 )
 
 const (
-	mostLoud   = 1000        // topics that are counted
-	loudWindow = time.Minute // for which they are, before counting begins anew
+	maxCountedTopics = 1000        // the maximum number of topics that are counted
+	topicWindow      = time.Minute // the length of one counting window
 )
 
-// topics counts some of the messages that clients publish, to find the loudest topics. One that comes when the table is full takes the place of a quiet one.
+// topics counts a sample of the published messages to find the busiest topics. When the table is
+// full, a new topic replaces a quiet one.
 type topics struct {
-	mu     sync.Mutex
-	begun  time.Time
-	counts map[string]*loudness
-	before map[string]*loudness // those of the window before, which lasted as long as it says
-	lasted time.Duration
+	mu          sync.Mutex
+	windowStart time.Time
+	counts      map[string]*traffic
+	before      map[string]*traffic // the counts of the previous window, whose length is in lasted
+	lasted      time.Duration
 }
 
-type loudness struct{ messages, bytes int64 }
+type traffic struct{ messages, bytes int64 }
 
-func newTopics() *topics { return &topics{counts: map[string]*loudness{}} }
+func newTopics() *topics { return &topics{counts: map[string]*traffic{}} }
 
-// OnPublish is for session.Options.Sample: it counts a message that stands for several.
+// OnPublish is the callback for session.Options.Sample. It counts one sampled message, which
+// represents times messages.
 func (h *History) OnPublish(topic string, bytes, times int) {
 	t := h.topics
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.turnWindowLocked(now)
+	t.rotateLocked(now)
 	one := t.counts[topic]
 	if one == nil {
-		one = &loudness{}
-		if len(t.counts) >= mostLoud {
-			t.forgetQuietLocked()
+		one = &traffic{}
+		if len(t.counts) >= maxCountedTopics {
+			t.evictQuietLocked()
 		}
 		t.counts[strings.Clone(topic)] = one
 	}
@@ -46,57 +48,60 @@ func (h *History) OnPublish(topic string, bytes, times int) {
 	one.bytes += int64(times * bytes)
 }
 
-// forgetQuietLocked makes room: it forgets the quietest of a few topics. A loud one that is forgotten is soon there again.
-func (t *topics) forgetQuietLocked() {
-	const few = 8
-	quietest, looked := "", 0
+// evictQuietLocked makes room by removing the quietest of a few arbitrary topics. If it removes a
+// busy topic, that topic soon reappears.
+func (t *topics) evictQuietLocked() {
+	const sampleSize = 8
+	quietest, sampled := "", 0
 	for name, l := range t.counts {
 		if quietest == "" || l.messages < t.counts[quietest].messages {
 			quietest = name
 		}
-		if looked++; looked == few {
+		if sampled++; sampled == sampleSize {
 			break
 		}
 	}
 	delete(t.counts, quietest)
 }
 
-// turnWindowLocked begins a new window when the time for it has come.
-func (t *topics) turnWindowLocked(now time.Time) {
-	lasted := now.Sub(t.begun)
-	if lasted < loudWindow {
+// rotateLocked starts a new window if the current one has ended.
+func (t *topics) rotateLocked(now time.Time) {
+	lasted := now.Sub(t.windowStart)
+	if lasted < topicWindow {
 		return
 	}
 	t.before, t.lasted = t.counts, lasted
-	if lasted > 2*loudWindow { // nothing was published for long
+	// the counts are stale, because nothing was published for a long time
+	if lasted > 2*topicWindow {
 		t.before = nil
 	}
-	t.begun, t.counts = now, map[string]*loudness{}
+	t.windowStart, t.counts = now, map[string]*traffic{}
 }
 
-// Loud is a topic with much traffic.
+// Loud is the estimated traffic on one of the busiest topics.
 type Loud struct {
 	Topic    string  `json:"topic"`
-	Messages float64 `json:"messages" doc:"Messages a second that clients of this node publish there, about."`
-	Bytes    float64 `json:"bytes" doc:"Bytes of payload a second, about."`
+	Messages float64 `json:"messages" doc:"Estimated messages per second that this node's clients publish to the topic."`
+	Bytes    float64 `json:"bytes" doc:"Estimated payload bytes per second."`
 }
 
-// Loudest lists the topics that the clients of this node publish most to, by messages or bytes, within the last minute or two.
+// TopTopics returns the topics to which this node's clients have published the most in the last one
+// to two minutes, ranked by messages or by bytes.
 func (a *Admin) Loudest(byBytes bool, limit int) []Loud {
 	t := a.opts.History.topics
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.turnWindowLocked(now)
-	seconds := now.Sub(t.begun).Seconds()
-	total := map[string]loudness{}
+	t.rotateLocked(now)
+	seconds := now.Sub(t.windowStart).Seconds()
+	total := map[string]traffic{}
 	for name, l := range t.counts {
 		total[name] = *l
 	}
 	if t.before != nil {
 		seconds += t.lasted.Seconds()
 		for name, l := range t.before {
-			total[name] = loudness{total[name].messages + l.messages, total[name].bytes + l.bytes}
+			total[name] = traffic{total[name].messages + l.messages, total[name].bytes + l.bytes}
 		}
 	}
 	value := func(name string) int64 {
@@ -106,10 +111,10 @@ func (a *Admin) Loudest(byBytes bool, limit int) []Loud {
 		return total[name].messages
 	}
 	names := slices.SortedFunc(maps.Keys(total), func(a, b string) int { return cmp.Or(cmp.Compare(value(b), value(a)), cmp.Compare(a, b)) })
-	loud := []Loud{}
+	busiest := []Loud{}
 	for _, name := range names[:min(len(names), max(limit, 0), MostListed)] {
 		l := total[name]
-		loud = append(loud, Loud{Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1)})
+		busiest = append(busiest, Loud{Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1)})
 	}
-	return loud
+	return busiest
 }

@@ -11,41 +11,44 @@ import (
 )
 
 const (
-	mostWatches   = 8
-	mostWatched   = 100              // messages that a watch shows
-	watchedASec   = 200              // that it takes in a second; the rest is counted
-	watchIdle     = 30 * time.Second // after the last question, when it ends
-	mostReadBack  = 100_000          // offsets of a queue that are looked through for older messages
-	firstReadBack = 1000
-	readBackTime  = 200 * time.Millisecond
-	readBackBytes = 1 << 20
+	maxWatches         = 8
+	maxWatchedMessages = 100              // messages that a watch keeps
+	watchedPerSecond   = 200              // messages kept per second; the rest are only counted
+	watchIdle          = 30 * time.Second // a watch ends this long after its last request
+	maxReadBack        = 100_000          // offsets per queue that are searched for older messages
+	firstReadBack      = 1000
+	readBackTime       = 200 * time.Millisecond
+	readBackBytes      = 1 << 20
 )
 
-// Watched is what was published to topics of a filter lately.
+// Watched holds the recent messages whose topics match a filter.
 type Watched struct {
-	Messages []Seen `json:"messages" doc:"The newest first, at most 100."`
-	Count    int64  `json:"count" doc:"Messages since this filter was first asked for."`
+	Messages []Seen `json:"messages" doc:"Up to 100 messages, newest first."`
+	Count    int64  `json:"count" doc:"The number of messages since the first request for this filter."`
 }
 
-// watches are filters that somebody looks at.
+// watches holds the active watches, keyed by filter.
 type watches struct {
 	mu     sync.Mutex
 	all    map[string]*watch
 	closed bool
 }
 
-// watch is a subscription of nobody's: it keeps the last messages, and delays none.
+// watch is a subscription without a client. It keeps the most recent messages, and never slows down
+// delivery.
 type watch struct {
-	sub   router.Subscription
-	timer *time.Timer   // ends it; nil until it has begun. watches.mu guards it
-	begun chan struct{} // closed when it has, or when fault says why not
-	fault error
+	sub router.Subscription
+	// timer ends the watch when it is idle. It is nil until the watch has started, and is guarded
+	// by watches.mu.
+	timer   *time.Timer
+	started chan struct{} // closed once the watch has started, or has failed with err
+	err     error
 
 	mu       sync.Mutex
-	messages []Seen // the oldest first
+	messages []Seen // oldest first
 	count    int64
-	second   int64 // Unix
-	taken    int   // in that second
+	second   int64 // the current second, in Unix time
+	inSecond int   // messages received in that second
 }
 
 // Deliver implements router.Target.
@@ -53,24 +56,25 @@ func (w *watch) Deliver(rec *store.Record, _ []*router.Subscription) {
 	now := time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.sub.Wants(rec.Position) { // it is read from the log
+	if !w.sub.Wants(rec.Position) { // readBack gets this message from the log
 		return
 	}
 	w.count++
 	if now.Unix() != w.second {
-		w.second, w.taken = now.Unix(), 0
+		w.second, w.inSecond = now.Unix(), 0
 	}
-	if w.taken++; w.taken > watchedASec {
+	if w.inSecond++; w.inSecond > watchedPerSecond {
 		return
 	}
-	if len(w.messages) == mostWatched {
+	if len(w.messages) == maxWatchedMessages {
 		w.messages = append(w.messages[:0], w.messages[1:]...)
 	}
 	w.messages = append(w.messages, seenOf(rec, now))
 }
 
-// Messages returns what was published lately to topics that filter matches. The first question looks for messages in the log, and has those that come from then on kept, until nobody
-// has asked for 30 s. It may wait for the store.
+// Messages returns the recent messages whose topics match filter. The first call for a filter
+// searches the log and starts a watch, which collects new messages until there has been no call for
+// 30 s. Messages may block on the store.
 func (a *Admin) Messages(filter string) (Watched, error) {
 	if err := checkFilter(filter); err != nil {
 		return Watched{}, err
@@ -86,7 +90,8 @@ func (a *Admin) Messages(filter string) (Watched, error) {
 	return out, nil
 }
 
-// watch returns the watch of a filter, which it begins when there is none. Nothing is locked while the store is asked.
+// watch returns the watch for a filter, and starts one if necessary. It holds no lock while it
+// calls the store.
 func (a *Admin) watch(filter string) (*watch, error) {
 	ws := &a.watches
 	ws.mu.Lock()
@@ -97,29 +102,29 @@ func (a *Admin) watch(filter string) (*watch, error) {
 			w.timer.Reset(watchIdle)
 		}
 		ws.mu.Unlock()
-		<-w.begun
-		return w, w.fault
-	case ws.closed || len(ws.all) >= mostWatches:
+		<-w.started
+		return w, w.err
+	case ws.closed || len(ws.all) >= maxWatches:
 		ws.mu.Unlock()
-		return nil, &Error{Kind: Unavailable, Title: "too many filters are watched", Detail: "there may be 8 at a time", Hint: "one that nobody looks at ends after 30 s"}
+		return nil, &Error{Kind: Unavailable, Title: "too many filters are being watched", Detail: "at most 8 can be watched at a time", Hint: "a watch ends 30 s after it was last viewed"}
 	case ws.all == nil:
 		ws.all = map[string]*watch{}
 	}
-	w = &watch{begun: make(chan struct{})}
+	w = &watch{started: make(chan struct{})}
 	w.sub.Target, w.sub.Filter = w, filter
 	ws.all[filter] = w
 	ws.mu.Unlock()
-	defer close(w.begun)
-	w.fault = a.beginWatch(w)
-	return w, w.fault
+	defer close(w.started)
+	w.err = a.startWatch(w)
+	return w, w.err
 }
 
-// beginWatch has messages come to w, and looks for older ones.
-func (a *Admin) beginWatch(w *watch) error {
+// startWatch subscribes w to new messages, and loads older ones from the log.
+func (a *Admin) startWatch(w *watch) error {
 	ws := &a.watches
 	_, err := a.opts.Store.Watch(w.sub.Filter)
 	if err == nil {
-		w.putFirst(a.readBack(w.sub.Filter, a.route(w)))
+		w.prepend(a.readBack(w.sub.Filter, a.route(w)))
 	}
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -134,7 +139,8 @@ func (a *Admin) beginWatch(w *watch) error {
 	return nil
 }
 
-// route has the router hand messages to w, and returns from where on. Older messages are in the log: so none is shown twice, and none is left out.
+// route adds w to the router, and returns the positions at which live delivery starts. Earlier
+// messages are read from the log, so no message is duplicated or missed.
 func (a *Admin) route(w *watch) []store.Position {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -145,12 +151,12 @@ func (a *Admin) route(w *watch) []store.Position {
 	return w.sub.Start
 }
 
-// putFirst puts messages from the log before those that came meanwhile.
-func (w *watch) putFirst(older []Seen) {
+// prepend inserts messages from the log before those that were delivered in the meantime.
+func (w *watch) prepend(older []Seen) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	all := slices.Concat(older, w.messages)
-	w.messages = slices.Clone(all[max(0, len(all)-mostWatched):])
+	w.messages = slices.Clone(all[max(0, len(all)-maxWatchedMessages):])
 }
 
 func (a *Admin) unwatch(w *watch) {
@@ -177,12 +183,13 @@ func (ws *watches) close() {
 	ws.all = nil
 }
 
-// readBack looks for the last messages below ends: in a few records first, then more, for as long as somebody waits gladly.
+// readBack searches the log for the last matching messages before ends. It starts with a short
+// range, and widens it until it has enough messages or readBackTime has passed.
 func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
 	until := time.Now().Add(readBackTime)
 	q := &store.Query{Filters: []string{filter}, Match: func(name string) bool { return topic.Match(filter, name) }}
 	var found []Seen
-	for back := int64(firstReadBack); back <= mostReadBack && len(found) < mostWatched/2 && time.Now().Before(until); back *= 10 {
+	for back := int64(firstReadBack); back <= maxReadBack && len(found) < maxWatchedMessages/2 && time.Now().Before(until); back *= 10 {
 		found = found[:0]
 		for _, end := range ends {
 			found = append(found, a.readEnd(end, back, q, until)...)
@@ -197,7 +204,7 @@ func (a *Admin) readBack(filter string, ends []store.Position) []Seen {
 	return found
 }
 
-// readEnd reads the last offsets below end.
+// readEnd returns the matching messages among the last back offsets before end.
 func (a *Admin) readEnd(end store.Position, back int64, q *store.Query, until time.Time) (found []Seen) {
 	for at := max(0, end.Offset-back); at < end.Offset && time.Now().Before(until); {
 		recs, next, _, err := a.opts.Store.Read(store.Position{Queue: end.Queue, Offset: at}, q, readBackBytes)
@@ -209,7 +216,7 @@ func (a *Admin) readEnd(end store.Position, back int64, q *store.Query, until ti
 				found = append(found, seenOf(&recs[i], time.Time{}))
 			}
 		}
-		found = found[max(0, len(found)-mostWatched):]
+		found = found[max(0, len(found)-maxWatchedMessages):]
 		at = next
 	}
 	return found

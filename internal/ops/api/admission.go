@@ -13,14 +13,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
-// Decoding and validating JSON takes many times the memory of the text, so the role is checked
-// before a body is read, and bodies are bounded in size, in number of values, and in total.
+// Decoding and validating JSON takes many times the memory of the text. So the role is checked
+// before a body is read, and there are limits on the size of a body, on its number of values, and
+// on the total size of all bodies in flight.
 const (
 	maxBody       = 4 << 20 // bytes
 	maxBodyValues = 4096
 
-	smallBody  = 64 << 10 // bytes; the limit on connections bounds these
-	bodyBudget = 8 << 20  // bytes of larger bodies that are handled at a time
+	smallBody  = 64 << 10 // bytes; the connection limit bounds the total of these
+	bodyBudget = 8 << 20  // total bytes of larger bodies in flight
 	bodyWait   = 700 * time.Millisecond
 )
 
@@ -29,8 +30,8 @@ func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
 		if role := WhoOf(r.Context()).Role; !role.May(right) {
 			(&Fault{
-				Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "you are a " + string(role),
-				Hint: "write another role at the end of your line in consoleUsers: :operator",
+				Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "your role is " + string(role),
+				Hint: "to get full access, end your line in the consoleUsers file with :operator",
 			}).write(w)
 			return
 		}
@@ -58,9 +59,9 @@ func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
 			return
 		}
 		defer api.bodies.Release(size)
-		whole := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
-		_, err = whole.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody))
-		body = whole.Bytes()
+		buf := bytes.NewBuffer(append(make([]byte, 0, size+bytes.MinRead+1), body...))
+		_, err = buf.ReadFrom(io.LimitReader(r.Body, maxBody-smallBody))
+		body = buf.Bytes()
 	}
 	switch {
 	case err != nil:
@@ -68,7 +69,7 @@ func (api *API) limitBody(ctx huma.Context, next func(huma.Context)) {
 	case r.ContentLength > maxBody || len(body) > maxBody || countValues(body) > maxBodyValues:
 		(&Fault{
 			Title: http.StatusText(http.StatusRequestEntityTooLarge), Status: http.StatusRequestEntityTooLarge,
-			Hint: "a body may have 4 MiB and 4,096 JSON values",
+			Hint: "a body is limited to 4 MiB and 4,096 JSON values",
 		}).write(w)
 	default:
 		r.Body = io.NopCloser(bytes.NewReader(body))

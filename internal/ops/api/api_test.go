@@ -34,7 +34,7 @@ var update = flag.Bool("update", false, "rewrite docs/openapi.json")
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// service is an API on a port of this machine.
+// service is an API server on a loopback port.
 type service struct {
 	t    *testing.T
 	node *admintest.Node
@@ -43,7 +43,8 @@ type service struct {
 	*api.Server
 }
 
-// users are alice, an operator, bob, a viewer, and shop, a publisher; each has his name as password.
+// users returns three accounts: the operator alice, the viewer bob and the publisher shop. Each
+// password equals the user name.
 func users(t *testing.T) *operator.Accounts {
 	t.Helper()
 	text := ""
@@ -81,8 +82,9 @@ func serve(t *testing.T, accounts *operator.Accounts) *service {
 	return s
 }
 
-// ask sends a request, with a user's name as password; it returns the status and the body.
-func (s *service) ask(method, path, user, body string, change ...func(*http.Request)) (int, []byte) {
+// request sends a request as the given user, and returns the status and the body. It checks that
+// any error response is a Fault with a hint.
+func (s *service) request(method, path, user, body string, change ...func(*http.Request)) (int, []byte) {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, s.url+path, strings.NewReader(body))
 	if err != nil {
@@ -106,16 +108,16 @@ func (s *service) ask(method, path, user, body string, change ...func(*http.Requ
 	if resp.StatusCode >= 400 {
 		var p api.Fault
 		if err := json.Unmarshal(b, &p); err != nil || p.Title == "" || p.Hint == "" || p.Status != resp.StatusCode || resp.Header.Get("Content-Type") != "application/problem+json" {
-			s.t.Errorf("%s %s: %d %s is no problem with a hint", method, path, resp.StatusCode, b)
+			s.t.Errorf("%s %s: %d %s is not a problem details object with a hint", method, path, resp.StatusCode, b)
 		}
 	}
 	return resp.StatusCode, b
 }
 
-// document is the OpenAPI document as the server has it.
+// document returns the OpenAPI document that the server serves.
 func (s *service) document() []byte {
 	s.t.Helper()
-	status, b := s.ask(http.MethodGet, "/openapi.json", "", "")
+	status, b := s.request(http.MethodGet, "/openapi.json", "", "")
 	if status != http.StatusOK {
 		s.t.Fatalf("%d %s", status, b)
 	}
@@ -126,7 +128,7 @@ func (s *service) document() []byte {
 	return append(out.Bytes(), '\n')
 }
 
-// docs/openapi.json is what the server says of itself.
+// docs/openapi.json matches the document that the server serves.
 func TestDocument(t *testing.T) {
 	const path = "../../../docs/openapi.json"
 	want := serve(t, nil).document()
@@ -135,15 +137,15 @@ func TestDocument(t *testing.T) {
 		return
 	}
 	if !*update {
-		t.Fatalf("docs/openapi.json is not what internal/ops/api declares (%v); run: go test ./internal/ops/api -update", err)
+		t.Fatalf("docs/openapi.json is out of date (%v); run: go test ./internal/ops/api -update", err)
 	}
 	if err := os.WriteFile(path, want, 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// Every route answers as the document says.
-func TestAnswersMatchTheDocument(t *testing.T) {
+// The response of every route conforms to the OpenAPI document.
+func TestResponsesMatchTheDocument(t *testing.T) {
 	s := serve(t, nil)
 	c := s.node.Connect("dev-1")
 	c.TrySubscribe(1, "a/#", "$share/g/b")
@@ -156,7 +158,7 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 	if err := json.Unmarshal(s.document(), &doc); err != nil {
 		t.Fatal(err)
 	}
-	if status, b := s.ask(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
+	if status, b := s.request(http.MethodPost, "/bans", "", `{"kind":"user","value":"eve"}`); status != http.StatusOK {
 		t.Fatalf("%d %s", status, b)
 	}
 	query := map[string]string{"DELETE /bans": "?kind=user&value=eve", "GET /client": "?id=dev-1", "DELETE /client": "?id=dev-2", "DELETE /retained": "?filter=a/b&expect=1", "GET /messages": "?filter=a/%23", "GET /explain": "?topic=a/b&client=dev-1"}
@@ -168,7 +170,7 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 				continue
 			}
 			key := method + " " + path
-			status, b := s.ask(method, path+query[key], "", body[key])
+			status, b := s.request(method, path+query[key], "", body[key])
 			if status != http.StatusOK {
 				t.Errorf("%s: %d %s", key, status, b)
 				continue
@@ -185,13 +187,13 @@ func TestAnswersMatchTheDocument(t *testing.T) {
 			result.Reset()
 			huma.Validate(registry, op.Responses["200"].Content["application/json"].Schema, huma.NewPathBuffer(nil, 0), huma.ModeReadFromServer, map[string]any{"no": "answer"}, &result)
 			if len(result.Errors) == 0 {
-				t.Errorf("%s: the document takes any answer", key)
+				t.Errorf("%s: the schema accepts any response", key)
 			}
 		}
 	}
 }
 
-// schemas has those of the document.
+// schemas returns a registry of the schemas in an OpenAPI document.
 func schemas(t *testing.T, document []byte) huma.Registry {
 	t.Helper()
 	var doc struct {
@@ -215,7 +217,7 @@ func (f fixed) SchemaFromRef(ref string) *huma.Schema {
 	return s
 }
 
-// A role may do what is its own, and nobody anything.
+// Each role can do exactly what it is allowed to, and a caller without a login can do nothing.
 func TestRoles(t *testing.T) {
 	s := serve(t, users(t))
 	s.node.Connect("dev-1").PublishRetained("a", "secret", 1)
@@ -240,23 +242,24 @@ func TestRoles(t *testing.T) {
 		{"alice", http.MethodPost, "/publish", publish, http.StatusOK},
 		{"alice", http.MethodDelete, "/client?id=dev-1", "", http.StatusOK},
 	} {
-		if status, b := s.ask(c.method, c.path, c.user, c.body); status != c.want {
+		if status, b := s.request(c.method, c.path, c.user, c.body); status != c.want {
 			t.Errorf("%s: %s %s: %d %s, want %d", c.user, c.method, c.path, status, b, c.want)
 		}
 	}
 	for user, sees := range map[string]bool{"bob": false, "alice": true} {
-		if _, b := s.ask(http.MethodGet, "/retained", user, ""); bytes.Contains(b, []byte("secret")) != sees {
-			t.Errorf("%s gets %s", user, b)
+		if _, b := s.request(http.MethodGet, "/retained", user, ""); bytes.Contains(b, []byte("secret")) != sees {
+			t.Errorf("%s received %s", user, b)
 		}
 	}
 	for _, want := range []string{`action=publish`, `action="delete session" about=dev-1 who=alice from=127.0.0.1 result=done`} {
 		if !strings.Contains(s.log.String(), want) {
-			t.Errorf("the log has no %s:\n%s", want, s.log.String())
+			t.Errorf("the log does not contain %s:\n%s", want, s.log.String())
 		}
 	}
 }
 
-// A page of another site can neither read nor change anything, whatever name it gives itself, and a proxy brings nobody in without a login.
+// Another site can neither read nor change anything, even through DNS rebinding. Without a login,
+// requests through a proxy are refused.
 func TestOtherSites(t *testing.T) {
 	s := serve(t, nil)
 	head := func(name, value string) func(*http.Request) {
@@ -266,16 +269,16 @@ func TestOtherSites(t *testing.T) {
 		change func(*http.Request)
 		want   int
 	}{
-		"this site":        {head("Sec-Fetch-Site", "same-origin"), http.StatusOK},
-		"a program":        {func(*http.Request) {}, http.StatusOK},
-		"another site":     {head("Sec-Fetch-Site", "cross-site"), http.StatusForbidden},
-		"an old browser":   {head("Origin", "https://example.com"), http.StatusForbidden},
-		"a rebound name":   {func(r *http.Request) { r.Host = "example.com" }, http.StatusMisdirectedRequest},
-		"a proxy":          {head("X-Forwarded-For", "10.0.0.1"), http.StatusForbidden},
-		"localhost":        {func(r *http.Request) { r.Host = "localhost:9091" }, http.StatusOK},
-		"the IPv6 address": {func(r *http.Request) { r.Host = "[::1]:9091" }, http.StatusOK},
+		"same origin":        {head("Sec-Fetch-Site", "same-origin"), http.StatusOK},
+		"a program":          {func(*http.Request) {}, http.StatusOK},
+		"cross site":         {head("Sec-Fetch-Site", "cross-site"), http.StatusForbidden},
+		"Origin header only": {head("Origin", "https://example.com"), http.StatusForbidden},
+		"DNS rebinding":      {func(r *http.Request) { r.Host = "example.com" }, http.StatusMisdirectedRequest},
+		"a proxy":            {head("X-Forwarded-For", "10.0.0.1"), http.StatusForbidden},
+		"localhost":          {func(r *http.Request) { r.Host = "localhost:9091" }, http.StatusOK},
+		"IPv6 loopback":      {func(r *http.Request) { r.Host = "[::1]:9091" }, http.StatusOK},
 	} {
-		if status, b := s.ask(http.MethodPost, "/publish", "", `{"topic":"a"}`, c.change); status != c.want {
+		if status, b := s.request(http.MethodPost, "/publish", "", `{"topic":"a"}`, c.change); status != c.want {
 			t.Errorf("%s: %d %s, want %d", name, status, b, c.want)
 		}
 	}
@@ -291,20 +294,20 @@ func TestOtherSites(t *testing.T) {
 	}
 }
 
-// What is wrong with a request is said, and nothing that a device is called breaks one.
+// Invalid requests get the right status, and unusual client IDs do not break a request.
 func TestRequests(t *testing.T) {
 	s := serve(t, nil)
 	for path, want := range map[string]int{
 		"/client": http.StatusUnprocessableEntity, "/client?id=nobody": http.StatusNotFound, "/clients?limit=0": http.StatusUnprocessableEntity, "/clients?find=x": http.StatusUnprocessableEntity,
 		"/nothing": http.StatusNotFound, "/retained?filter=a/%23/b": http.StatusBadRequest, "/retained?after=%C3%A9": http.StatusBadRequest,
 	} {
-		if status, b := s.ask(http.MethodGet, path, "", ""); status != want {
+		if status, b := s.request(http.MethodGet, path, "", ""); status != want {
 			t.Errorf("%s: %d %s, want %d", path, status, b, want)
 		}
 	}
 	for _, id := range []string{"../../x", "a/b?c=d&e#f", "<img src=x>", "%2F", "a b", "é\u202e"} {
 		s.node.Connect(id)
-		status, b := s.ask(http.MethodGet, "/client?id="+url.QueryEscape(id), "", "")
+		status, b := s.request(http.MethodGet, "/client?id="+url.QueryEscape(id), "", "")
 		var c struct{ ID string }
 		if err := json.Unmarshal(b, &c); status != http.StatusOK || err != nil || c.ID != id {
 			t.Errorf("%q: %d %s", id, status, b)
@@ -312,11 +315,11 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// The socket is for its owner, who needs no password.
+// Only the owner can use the Unix socket, and needs no password there.
 func TestSocket(t *testing.T) {
 	s := serve(t, users(t))
 	path := filepath.Join(t.TempDir(), "api.sock")
-	if err := os.WriteFile(path, nil, 0o644); err != nil { // as after a crash
+	if err := os.WriteFile(path, nil, 0o644); err != nil { // a stale file, as a crash would leave
 		t.Fatal(err)
 	}
 	if err := s.ListenOnSocket(t.Context(), path); err != nil {
@@ -360,7 +363,7 @@ func TestBodiesAreBounded(t *testing.T) {
 		"not JSON":        {`{"topic":"s3cret`, http.StatusBadRequest},
 		"a long property": {`{"topic":"a","userProperties":{"k":"` + strings.Repeat("v", 1<<16) + `"}}`, http.StatusBadRequest},
 	} {
-		status, answer := s.ask(http.MethodPost, "/publish", "", tt.body)
+		status, answer := s.request(http.MethodPost, "/publish", "", tt.body)
 		if status != tt.want || len(answer) > 4096 || bytes.Contains(answer, []byte("s3cret")) {
 			t.Errorf("%s: %d %.500s", name, status, answer)
 		}
@@ -370,12 +373,12 @@ func TestBodiesAreBounded(t *testing.T) {
 func TestBanPages(t *testing.T) {
 	s := serve(t, nil)
 	for _, id := range []string{"c:3", "c:1", "c:2"} {
-		s.ask(http.MethodPost, "/bans", "", `{"kind":"client","value":"`+id+`"}`)
+		s.request(http.MethodPost, "/bans", "", `{"kind":"client","value":"`+id+`"}`)
 	}
 	var got []string
 	for after, more := "", true; more; more = after != "" {
 		var page admin.BanPage
-		_, b := s.ask(http.MethodGet, "/bans?limit=2&after="+url.QueryEscape(after), "", "")
+		_, b := s.request(http.MethodGet, "/bans?limit=2&after="+url.QueryEscape(after), "", "")
 		testutil.Must(t, json.Unmarshal(b, &page))
 		for _, ban := range page.Bans {
 			got = append(got, ban.Value)
@@ -385,10 +388,10 @@ func TestBanPages(t *testing.T) {
 	if strings.Join(got, " ") != "c:1 c:2 c:3" {
 		t.Error(got)
 	}
-	if status, _ := s.ask(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`); status != http.StatusBadRequest {
+	if status, _ := s.request(http.MethodPost, "/bans", "", `{"kind":"address","value":"example.com"}`); status != http.StatusBadRequest {
 		t.Error(status)
 	}
-	if status, _ := s.ask(http.MethodDelete, "/bans?kind=user&value=nobody", "", ""); status != http.StatusNotFound {
+	if status, _ := s.request(http.MethodDelete, "/bans?kind=user&value=nobody", "", ""); status != http.StatusNotFound {
 		t.Error(status)
 	}
 }

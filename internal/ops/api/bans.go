@@ -13,17 +13,17 @@ type newBan struct {
 	Body struct {
 		Kind    string `json:"kind" enum:"client,user,address"`
 		Value   string `json:"value" minLength:"1" doc:"A client ID, a user name, or an IP address or network such as 10.0.0.0/8."`
-		Reason  string `json:"reason,omitempty" doc:"For operators, up to 256 bytes. The client is not told."`
-		Seconds uint32 `json:"seconds,omitempty" doc:"How long the ban lasts; 0: until it is lifted."`
+		Reason  string `json:"reason,omitempty" doc:"A note for operators, up to 256 bytes. It is not sent to the client."`
+		Seconds uint32 `json:"seconds,omitempty" doc:"The duration of the ban. With 0, it lasts until it is lifted."`
 	}
 }
 
-func (api *API) bans() {
+func (api *API) banRoutes() {
 	type list struct {
-		After string `query:"after" doc:"The value of next on the previous page."`
+		After string `query:"after" doc:"The value of next from the previous page."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 	}
-	route(api, operator.See, http.MethodGet, "/bans", "Bans in effect", func(_ context.Context, in *list) (admin.BanPage, error) {
+	route(api, operator.See, http.MethodGet, "/bans", "List the active bans", func(_ context.Context, in *list) (admin.BanPage, error) {
 		return api.admin.Bans(in.After, in.Limit), nil
 	})
 	route(api, operator.Act, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",

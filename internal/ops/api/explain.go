@@ -8,13 +8,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// explanations are those of why a message does not arrive.
-func (api *API) explanations() {
-	type way struct {
-		Topic  string `query:"topic" doc:"Topic of the messages, without wildcards. Without it only the client is looked at."`
-		Client string `query:"client" doc:"Client id of the receiver. Without it only the topic is looked at."`
+// explainRoutes registers the route that diagnoses why a message does not arrive.
+func (api *API) explainRoutes() {
+	type query struct {
+		Topic  string `query:"topic" doc:"The topic, without wildcards. If omitted, only the client is checked."`
+		Client string `query:"client" doc:"The subscriber's client ID. If omitted, only the topic is checked."`
 	}
-	route(api, operator.See, http.MethodGet, "/explain", "Why messages of a topic do not reach a client: each step, and the first that stops them", func(_ context.Context, in *way) (*admin.Explanation, error) {
+	route(api, operator.See, http.MethodGet, "/explain", "Explain step by step why messages on a topic do not reach a client", func(_ context.Context, in *query) (*admin.Explanation, error) {
 		return api.admin.Explain(in.Topic, in.Client)
 	})
 }

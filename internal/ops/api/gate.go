@@ -10,36 +10,40 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
-// Gate finds out who asks, and refuses what no role may do. Nothing but what it lets through reaches the API and the pages.
+// Gate identifies the caller of each request, and rejects requests that no role may make, such as
+// cross-site ones. Every request on the console port passes through it before it reaches the API or
+// the pages.
 type Gate struct {
-	accounts *operator.Accounts // nil: nobody has to log in, and only this machine may ask
+	accounts *operator.Accounts // nil if there is no login and only local requests are served
 	logins   logins
 	origins  *http.CrossOriginProtection
 
 	// Forwarders are the proxies whose X-Forwarded-For header is trusted, so that one client's
-	// failed attempts do not lock out all others behind the same proxy. It is set before use.
+	// failed attempts do not lock out all others behind the same proxy. It must be set before the
+	// Gate is used.
 	Forwarders listen.Networks
 }
 
-// NewGate makes a gate. Without accounts everybody on this machine is an operator.
+// NewGate returns a Gate. If accounts is nil, every local caller is an operator.
 func NewGate(accounts *operator.Accounts) *Gate {
 	return &Gate{accounts: accounts, origins: http.NewCrossOriginProtection()}
 }
 
-// NeedsLogin reports whether people have to log in.
+// NeedsLogin reports whether users have to log in.
 func (g *Gate) NeedsLogin() bool { return g.accounts != nil }
 
-type whoKey struct{}
+type callerKey struct{}
 
-// WhoOf is who sent the request. Its role is operator.Nobody when he has not logged in.
+// CallerOf returns the sender of a request. The role is operator.NoRole if the sender has not
+// logged in.
 func WhoOf(ctx context.Context) operator.Who {
-	who, _ := ctx.Value(whoKey{}).(operator.Who)
+	who, _ := ctx.Value(callerKey{}).(operator.Who)
 	return who
 }
 
-// As is ctx with who.
+// WithCaller returns a copy of ctx that carries the given caller.
 func As(ctx context.Context, who operator.Who) context.Context {
-	return context.WithValue(ctx, whoKey{}, who)
+	return context.WithValue(ctx, callerKey{}, who)
 }
 
 type validKey struct{}
@@ -51,12 +55,12 @@ func StillValid(ctx context.Context) bool {
 	return valid == nil || valid()
 }
 
-// wrap has requests that pass reach next.
+// wrap returns a handler that passes accepted requests to next, with the caller in their context.
 func (g *Gate) wrap(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		setHeaders(w.Header())
-		if err := g.origins.Check(r); err != nil { // a page of somebody else's can change nothing
-			(&Fault{Title: "the request comes from another site", Status: http.StatusForbidden, Detail: err.Error(), Hint: "open the console itself, at the address that its page has"}).write(w)
+		if err := g.origins.Check(r); err != nil { // prevents cross-site request forgery
+			(&Fault{Title: "cross-site requests are not allowed", Status: http.StatusForbidden, Detail: err.Error(), Hint: "open the console directly at its own address"}).write(w)
 			return
 		}
 		who, valid, problem := g.identify(r)
@@ -74,7 +78,8 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 	})
 }
 
-// setHeaders: no page has anything of another origin, nor is in a frame of one.
+// setHeaders sets the security headers. Among other things, they forbid resources from other
+// origins and framing.
 func setHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'")
 	h.Set("X-Content-Type-Options", "nosniff")
@@ -85,7 +90,8 @@ func setHeaders(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// identify also returns the function for StillValid, which may be nil.
+// identify authenticates a request by its cookie or by HTTP Basic authentication. It also returns
+// the function behind StillValid, which may be nil.
 func (g *Gate) identify(r *http.Request) (who operator.Who, valid func() bool, problem *Fault) {
 	from := g.addressOf(r)
 	if g.accounts == nil {
@@ -105,25 +111,29 @@ func (g *Gate) identify(r *http.Request) (who operator.Who, valid func() bool, p
 }
 
 func (g *Gate) addressOf(r *http.Request) netip.Addr {
-	peer, _ := netip.ParseAddrPort(r.RemoteAddr)     // the zero value is trusted nowhere
-	client, _ := g.Forwarders.Client(peer, r.Header) // the proxy's own address is good enough
+	// on error, the zero value matches no trusted network
+	peer, _ := netip.ParseAddrPort(r.RemoteAddr)
+	// on error, this falls back to the proxy's address
+	client, _ := g.Forwarders.Client(peer, r.Header)
 	return client.Addr().Unmap()
 }
 
 func refusedLogin(answer operator.Answer) *Fault {
 	switch answer {
 	case operator.Wrong:
-		return &Fault{Title: "wrong user name or password", Status: http.StatusUnauthorized, Hint: "rocketmqtt passwd FILE USER sets a new password in the file of consoleUsers"}
+		return &Fault{Title: "wrong user name or password", Status: http.StatusUnauthorized, Hint: "set a new password with rocketmqtt passwd FILE USER, where FILE is the consoleUsers file"}
 	case operator.TooMany:
-		return &Fault{Title: "too many logins have failed", Status: http.StatusTooManyRequests, Hint: "wait a second, and try again"}
+		return &Fault{Title: "too many failed logins", Status: http.StatusTooManyRequests, Hint: "wait a second and try again"}
 	}
 	return nil
 }
 
-// checkLocal: without a login only this machine is served, under a name of its own: a page elsewhere may give its own name this address (DNS rebinding), and a proxy may bring
-// somebody else's request.
+// checkLocal restricts a console without a login to local requests. A loopback address is not
+// enough. The Host header must be local too, because another site can point its own name at this
+// address (DNS rebinding). There must also be no proxy headers, because a local proxy may forward
+// remote requests.
 func checkLocal(r *http.Request, from netip.Addr) *Fault {
-	const hint = "set consoleUsers or consolePassword, so that people log in"
+	const hint = "set consoleUsers or consolePassword to enable logins"
 	host := r.Host
 	if h, _, ok := strings.Cut(host, "]"); ok {
 		host = strings.TrimPrefix(h, "[")
@@ -134,13 +144,13 @@ func checkLocal(r *http.Request, from netip.Addr) *Fault {
 	local := strings.EqualFold(host, "localhost") || err == nil && addr.IsLoopback()
 	switch {
 	case !from.IsLoopback():
-		return &Fault{Title: "only this machine may ask without a login", Status: http.StatusForbidden, Hint: hint}
+		return &Fault{Title: "without a login, only local requests are allowed", Status: http.StatusForbidden, Hint: hint}
 	case !local:
-		return &Fault{Title: "without a login the console is at localhost only", Status: http.StatusMisdirectedRequest, Detail: "the request is for another host", Hint: "open http://localhost, or " + hint}
+		return &Fault{Title: "without a login, the console is only available at localhost", Status: http.StatusMisdirectedRequest, Detail: "the request is for a different host", Hint: "open http://localhost, or " + hint}
 	}
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Forwarded-Host", "X-Real-Ip", "Via"} {
 		if r.Header.Get(name) != "" {
-			return &Fault{Title: "a proxy has forwarded the request", Status: http.StatusForbidden, Detail: "it has the header " + name, Hint: hint}
+			return &Fault{Title: "the request was forwarded by a proxy", Status: http.StatusForbidden, Detail: "it has the header " + name, Hint: hint}
 		}
 	}
 	return nil

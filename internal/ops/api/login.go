@@ -10,22 +10,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
-// logins are those of browsers: a cookie has a random name for each, and nothing else. So a login ends when somebody logs out, and with the process.
+// logins holds the active browser logins. A cookie contains only a random token, so logging out or
+// restarting the process invalidates it.
 type logins struct {
 	mu  sync.Mutex
-	all map[string]*login // by the cookie's value
+	all map[string]*login // keyed by the token in the cookie
 }
 
 type login struct {
-	who     operator.Who
-	holds   func() bool // the password and the role are as they were
-	expires time.Time
+	who        operator.Who
+	stillValid func() bool // reports whether the password and role are unchanged
+	expires    time.Time
 }
 
 const (
-	cookieName = "rocketmqtt"
-	loginTime  = 8 * time.Hour
-	mostLogins = 1000 // beyond, the oldest one ends
+	cookieName    = "rocketmqtt"
+	loginLifetime = 8 * time.Hour
+	maxLogins     = 1000 // at the limit, a new login evicts the oldest
 )
 
 func (l *logins) find(r *http.Request) (operator.Who, bool) {
@@ -39,20 +40,20 @@ func (l *logins) find(r *http.Request) (operator.Who, bool) {
 	if one == nil {
 		return operator.Who{}, false
 	}
-	if time.Now().After(one.expires) || !one.holds() {
+	if time.Now().After(one.expires) || !one.stillValid() {
 		delete(l.all, c.Value)
 		return operator.Who{}, false
 	}
 	return one.who, true
 }
 
-func (l *logins) add(who operator.Who, holds func() bool) (token string) {
+func (l *logins) add(who operator.Who, stillValid func() bool) (token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.all == nil {
 		l.all = map[string]*login{}
 	}
-	if len(l.all) >= mostLogins {
+	if len(l.all) >= maxLogins {
 		oldest := ""
 		for token, one := range l.all {
 			if oldest == "" || one.expires.Before(l.all[oldest].expires) {
@@ -62,24 +63,25 @@ func (l *logins) add(who operator.Who, holds func() bool) (token string) {
 		delete(l.all, oldest)
 	}
 	token = rand.Text()
-	l.all[token] = &login{who, holds, time.Now().Add(loginTime)}
+	l.all[token] = &login{who, stillValid, time.Now().Add(loginLifetime)}
 	return token
 }
 
-// LogIn looks at a name and a password, and has the browser stay logged in. A Fault says why not.
+// LogIn checks a user name and password, and sets the login cookie. It returns a Fault if the login
+// is refused.
 func (g *Gate) LogIn(w http.ResponseWriter, r *http.Request, name, password string) *Fault {
 	if g.accounts == nil {
 		return nil
 	}
-	who, holds, answer := g.accounts.LogIn(name, password, g.addressOf(r))
+	who, stillValid, answer := g.accounts.LogIn(name, password, g.addressOf(r))
 	if p := refusedLogin(answer); p != nil {
 		return p
 	}
-	http.SetCookie(w, cookie(r, g.logins.add(who, holds), int(loginTime/time.Second)))
+	http.SetCookie(w, cookie(r, g.logins.add(who, stillValid), int(loginLifetime/time.Second)))
 	return nil
 }
 
-// LogOut ends the login of the browser.
+// LogOut invalidates the browser's login and deletes its cookie.
 func (g *Gate) LogOut(w http.ResponseWriter, r *http.Request) {
 	if c, err := r.Cookie(cookieName); err == nil {
 		g.logins.mu.Lock()

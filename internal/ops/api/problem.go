@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// Fault is an error as RFC 9457 has it, with what to do about it.
+// Fault is an RFC 9457 problem details object, extended with a hint.
 type Fault struct {
-	Title  string   `json:"title" doc:"The same words for the same cause."`
+	Title  string   `json:"title" doc:"A short summary, which is always the same for the same cause."`
 	Status int      `json:"status"`
 	Detail string   `json:"detail,omitempty"`
-	Hint   string   `json:"hint,omitempty" doc:"What to do."`
-	Errors []string `json:"errors,omitempty" doc:"What is wrong with the request, one entry for each of the first 10 mistakes."`
+	Hint   string   `json:"hint,omitempty" doc:"A suggested remedy."`
+	Errors []string `json:"errors,omitempty" doc:"The first 10 validation errors in the request."`
 }
 
 // Error implements error.
@@ -30,10 +30,11 @@ func (p *Fault) GetStatus() int { return p.Status }
 // ContentType implements huma.ContentTypeFilter.
 func (p *Fault) ContentType(string) string { return "application/problem+json" }
 
-// useProblems has huma answer with a Fault when it refuses a request by itself. It has one setting for the whole process.
+// useProblems makes huma respond with a Fault when it rejects a request itself. huma's setting is
+// global, so it is changed only once.
 var useProblems = sync.OnceFunc(func() {
 	huma.NewError = func(status int, message string, errs ...error) huma.StatusError {
-		p := &Fault{Title: http.StatusText(status), Status: status, Detail: message, Hint: "GET /api/v1/openapi.json describes each request"}
+		p := &Fault{Title: http.StatusText(status), Status: status, Detail: message, Hint: "see GET /api/v1/openapi.json for the format of each request"}
 		for _, err := range errs[:min(len(errs), maxErrors)] {
 			if err != nil {
 				p.Errors = append(p.Errors, describe(err))
@@ -45,7 +46,8 @@ var useProblems = sync.OnceFunc(func() {
 
 const maxErrors = 10
 
-// describe leaves out the offending value, which may be the whole body or contain a secret.
+// describe formats a validation error. It omits the offending value, which may be the whole body or
+// contain a secret.
 func describe(err error) string {
 	var detail *huma.ErrorDetail
 	if errors.As(err, &detail) {
@@ -54,7 +56,7 @@ func describe(err error) string {
 	return fmt.Sprintf("%.200s", err)
 }
 
-// problemOf turns an error of package admin into an answer.
+// problemOf converts an admin.Error to a Fault. It returns other errors unchanged.
 func problemOf(err error) error {
 	var e *admin.Error
 	if !errors.As(err, &e) {
@@ -66,17 +68,18 @@ func problemOf(err error) error {
 	return &Fault{Title: e.Title, Status: status, Detail: e.Detail, Hint: e.Hint}
 }
 
-// write answers with the problem, without huma.
+// write sends the Fault as the response, bypassing huma.
 func (p *Fault) write(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", p.ContentType(""))
 	w.WriteHeader(p.Status)
-	_ = json.NewEncoder(w).Encode(p) // the client's matter
+	_ = json.NewEncoder(w).Encode(p) // nothing can be done if the client has gone
 }
 
-// Waiting answers while the node starts or stops. ready says what it waits for.
+// Waiting returns the handler that is used during startup and shutdown. It responds with 503 and
+// the error from ready.
 func Waiting(ready func() error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		p := &Fault{Title: "the node is starting, or stopping", Status: http.StatusServiceUnavailable, Hint: "try again in a moment"}
+		p := &Fault{Title: "the node is starting or stopping", Status: http.StatusServiceUnavailable, Hint: "try again in a moment"}
 		if err := ready(); err != nil {
 			p.Detail = err.Error()
 		}

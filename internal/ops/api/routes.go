@@ -18,10 +18,10 @@ import (
 	"golang.org/x/sync/semaphore"
 )
 
-// Prefix is where the API is.
+// Prefix is the path prefix of all API routes.
 const Prefix = "/api/v1"
 
-// API answers the routes of /api/v1.
+// API serves the routes under /api/v1.
 type API struct {
 	admin   *admin.Admin
 	history *admin.History
@@ -29,31 +29,32 @@ type API struct {
 	mux     *http.ServeMux
 	log     *slog.Logger
 	bodies  *semaphore.Weighted // see limitBody
-	looks   *throttle.Logger    // at payloads: a page looks every few seconds
+	// rate limited, because pages poll for payloads every few seconds
+	throttledLog *throttle.Logger
 }
 
-// New returns the API of a node that runs. log gets a line for each change.
+// New returns the API for a running node. Every action is recorded in log.
 func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 	useProblems()
 	config := huma.DefaultConfig("rocketmqtt", "1")
-	config.Info.Description = "Questions about a running node, and actions on it. Roles: a viewer sees everything but payloads, an operator may do everything, a publisher may publish."
+	config.Info.Description = "Inspect and manage a running node. There are three roles: a viewer can see everything except payloads, an operator can do everything, and a publisher can only publish."
 	config.Servers = []*huma.Server{{URL: Prefix}}
 	config.OpenAPIPath = "/openapi"
-	config.DocsPath, config.SchemasPath = "", "" // its page would load scripts from elsewhere
-	config.CreateHooks = nil                     // no $schema in answers
+	config.DocsPath, config.SchemasPath = "", "" // huma's docs page would load third-party scripts
+	config.CreateHooks = nil                     // omit $schema from responses
 	config.RejectUnknownQueryParameters = true
 	config.Components.SecuritySchemes = map[string]*huma.SecurityScheme{"basic": {Type: "http", Scheme: "basic"}}
 	mux := http.NewServeMux()
-	api := &API{admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget), looks: throttle.New(log, time.Minute, time.Now)}
+	api := &API{admin: a, history: history, mux: mux, log: log, bodies: semaphore.NewWeighted(bodyBudget), throttledLog: throttle.New(log, time.Minute, time.Now)}
 	api.huma = humago.NewWithPrefix(mux, Prefix, config)
-	api.questions()
-	api.clients()
-	api.messages()
-	api.following()
-	api.bans()
-	api.explanations()
+	api.nodeRoutes()
+	api.clientRoutes()
+	api.messageRoutes()
+	api.traceRoutes()
+	api.banRoutes()
+	api.explainRoutes()
 	mux.HandleFunc(Prefix+"/", func(w http.ResponseWriter, r *http.Request) {
-		(&Fault{Title: "there is no such route", Status: http.StatusNotFound, Detail: r.Method + " " + r.URL.Path, Hint: "GET /api/v1/openapi.json lists them"}).write(w)
+		(&Fault{Title: "route not found", Status: http.StatusNotFound, Detail: r.Method + " " + r.URL.Path, Hint: "GET /api/v1/openapi.json lists all routes"}).write(w)
 	})
 	return api
 }
@@ -62,28 +63,29 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 func (api *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if WhoOf(r.Context()).Role == operator.Nobody {
 		w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
-		(&Fault{Title: "log in first", Status: http.StatusUnauthorized, Hint: "send the name and password of a user in consoleUsers: curl -u name:password"}).write(w)
+		(&Fault{Title: "authentication is required", Status: http.StatusUnauthorized, Hint: "send the name and password of a user from consoleUsers: curl -u name:password"}).write(w)
 		return
 	}
 	api.mux.ServeHTTP(w, r)
 }
 
-// answer is a body in the form that huma wants it.
-type answer[T any] struct{ Body T }
+// response wraps a response body in the form that huma requires.
+type response[T any] struct{ Body T }
 
-// route declares one: who needs which right, and what answers.
+// route registers f as the handler of an operation that requires the given right.
 func route[I, O any](api *API, right operator.Right, method, path, summary string, f func(ctx context.Context, in *I) (O, error)) {
 	op := huma.Operation{
 		OperationID: operationID(method, path), Method: method, Path: path, Summary: summary,
-		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1, // huma rejects a body of exactly its limit
+		// huma rejects a body of exactly its limit
+		Security: []map[string][]string{{"basic": {}}}, MaxBodyBytes: maxBody + 1,
 		Middlewares: huma.Middlewares{requireRight(right), api.limitBody},
 	}
-	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*answer[O], error) {
+	huma.Register(api.huma, op, func(ctx context.Context, in *I) (*response[O], error) {
 		out, err := f(ctx, in)
 		if err != nil {
 			return nil, problemOf(err)
 		}
-		return &answer[O]{out}, nil
+		return &response[O]{out}, nil
 	})
 }
 
@@ -99,10 +101,12 @@ func operationID(method, path string) string {
 	return id
 }
 
-// Audit notes what an operator did, or tried: in the log, and for the page of activity. err is why it failed; nil: it did not.
+// Audit records an operator's action in the log and on the Activity page. err is nil if the action
+// succeeded.
 func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action, about string, err error) {
 	who := WhoOf(ctx)
-	about = fmt.Sprintf("%.1024s", about) // a request may name megabytes
+	// the value comes from the request and may be megabytes long
+	about = fmt.Sprintf("%.1024s", about)
 	result := "done"
 	if err != nil {
 		result = fmt.Sprintf("%.1024s", err)
@@ -115,16 +119,18 @@ func (api *API) audit(ctx context.Context, action, about string, err error) {
 	Audit(ctx, api.log, api.history, action, about, err)
 }
 
-// LookedAt notes that somebody reads payloads. A page does that every few seconds, so log leaves most of it out.
+// LogPayloadAccess logs that a user has read payloads. The logger is rate limited, because an open
+// page reads them every few seconds.
 func LookedAt(log *throttle.Logger, who operator.Who, about string) {
 	log.Info("payloads read", "about", about, "user", who.Name, "from", who.From)
 }
 
-// hidePayloads takes payloads out of messages for who may not read them.
+// hidePayloads removes the payloads from messages unless the caller may read them, in which case it
+// logs the access.
 func (api *API) hidePayloads(ctx context.Context, about string, messages []admin.Seen) {
 	who := WhoOf(ctx)
 	if who.Role.May(operator.Act) {
-		LookedAt(api.looks, who, about)
+		LookedAt(api.throttledLog, who, about)
 		return
 	}
 	for i := range messages {
@@ -139,7 +145,7 @@ func decodePayload(payload, encoding string) ([]byte, error) {
 	}
 	b, err := base64.StdEncoding.DecodeString(payload)
 	if err != nil {
-		return nil, &admin.Error{Kind: admin.Invalid, Title: "the payload is not Base64", Detail: err.Error(), Hint: "send it as text, without encoding, or as standard Base64"}
+		return nil, &admin.Error{Kind: admin.Invalid, Title: "the payload is not valid Base64", Detail: err.Error(), Hint: "use standard Base64, or omit encoding to send the payload as text"}
 	}
 	return b, nil
 }

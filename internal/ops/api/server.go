@@ -1,6 +1,11 @@
-// Package api serves /api/v1 over HTTP: what package admin answers and does, for programs. Who may ask for what is decided here, for the pages of the console too.
+// Package api exposes package admin over HTTP, under /api/v1. It also handles authentication for
+// both the API and the console pages.
 //
-// Names that devices choose stand in the query or the body of a request, never in its path. Errors are those of RFC 9457, with a hint.
+// Names that devices choose, such as client IDs and topics, go in the query or the body of a
+// request, never in its path. Errors are RFC 9457 problem details with an added hint.
+//
+// huma derives the schema names in the OpenAPI document from the names of the request and response
+// types, so renaming such a type changes the API.
 package api
 
 import (
@@ -20,51 +25,55 @@ import (
 )
 
 const (
-	mostConns   = 64
-	headerBytes = 16 << 10
-	headerTime  = 5 * time.Second
-	readTime    = 30 * time.Second
-	writeTime   = time.Minute
-	idleTime    = 2 * time.Minute
-	stopTime    = time.Second // for answers under way
+	maxConns        = 64
+	maxHeaderBytes  = 16 << 10
+	headerTimeout   = 5 * time.Second
+	readTimeout     = 30 * time.Second
+	writeTimeout    = time.Minute
+	idleTimeout     = 2 * time.Minute
+	shutdownTimeout = time.Second // grace period for requests in flight
 )
 
-// Server answers on a port, for people and programs, and on a socket, for commands of whoever owns the process.
+// Server serves HTTP on a TCP port for browsers and programs, and on a Unix socket for commands run
+// by the owner of the process.
 type Server struct {
 	gate                   *Gate
 	next                   atomic.Pointer[http.Handler]
 	port                   *http.Server
 	socket                 *http.Server
 	portLimit, socketLimit *listen.HTTPLimit
-	path                   string // of the socket; empty: there is none
+	path                   string // the path of the Unix socket, if any
 	served                 sync.WaitGroup
 }
 
-// NewServer makes a server that does not listen yet. Requests go to first until Use is called. log takes what is said of single connections.
+// NewServer returns a Server that is not listening yet. It sends requests to first until Use is
+// called. log receives errors about individual connections.
 func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 	s := &Server{gate: gate}
 	s.next.Store(&first)
 	serving := func(h http.Handler) *http.Server {
 		return &http.Server{
-			Handler: h, ReadHeaderTimeout: headerTime, ReadTimeout: readTime, WriteTimeout: writeTime, IdleTimeout: idleTime,
-			MaxHeaderBytes: headerBytes, ErrorLog: slog.NewLogLogger(log, slog.LevelDebug),
+			Handler: h, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
+			MaxHeaderBytes: maxHeaderBytes, ErrorLog: slog.NewLogLogger(log, slog.LevelDebug),
 		}
 	}
 	current := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*s.next.Load()).ServeHTTP(w, r) })
 	s.port = serving(gate.wrap(current))
 	s.socket = serving(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who := operator.Who{Name: "command", Role: operator.Operator, From: "this machine"} // the mode of the socket's file says who may
+		// the socket's file mode controls access
+		who := operator.Who{Name: "command", Role: operator.Operator, From: "this machine"}
 		listen.Authenticated(r.Context())
 		current.ServeHTTP(w, r.WithContext(As(r.Context(), who)))
 	}))
-	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, mostConns), listen.LimitHTTP(s.socket, mostConns)
+	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, maxConns), listen.LimitHTTP(s.socket, maxConns)
 	return s
 }
 
-// Use has requests go to next from now on.
+// Use sends all further requests to next.
 func (s *Server) Use(next http.Handler) { s.next.Store(&next) }
 
-// Listen binds addr, host:port, answers on it from now on, and returns it with the port that was chosen.
+// Listen starts serving on addr, which has the form host:port. It returns the bound address,
+// including the port that was chosen.
 func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	var config net.ListenConfig
 	l, err := listen.TCP(ctx, &config, addr)
@@ -75,7 +84,8 @@ func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	return l.Addr(), nil
 }
 
-// ListenOnSocket makes a socket that only the user of this process may use. One that an earlier process has left at path is removed.
+// ListenOnSocket starts serving on a Unix socket that only the owner of this process can use. It
+// removes a stale socket at path first.
 func (s *Server) ListenOnSocket(ctx context.Context, path string) error {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
@@ -85,8 +95,8 @@ func (s *Server) ListenOnSocket(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	const mine = 0o600
-	if err := os.Chmod(path, mine); err != nil {
+	const ownerOnly = 0o600
+	if err := os.Chmod(path, ownerOnly); err != nil {
 		return errors.Join(err, l.Close())
 	}
 	s.path = path
@@ -96,14 +106,15 @@ func (s *Server) ListenOnSocket(ctx context.Context, path string) error {
 
 func (s *Server) serve(by *http.Server, l net.Listener) {
 	s.served.Go(func() {
-		_ = by.Serve(l) // ends with Shutdown, and says so
+		_ = by.Serve(l) // always returns an error after Shutdown
 	})
 }
 
-// Shutdown stops listening and waits for the answers under way, at most for a second and until ctx ends; then it cuts them off.
+// Shutdown stops listening and waits for requests in flight. After one second, or when ctx is done,
+// it closes the remaining connections.
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.served.Wait()
-	ctx, cancel := context.WithTimeout(ctx, stopTime)
+	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 	defer cancel()
 	var errs []error
 	for _, one := range []*http.Server{s.port, s.socket} {

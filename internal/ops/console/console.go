@@ -1,7 +1,12 @@
-// Package console shows people what package admin knows, and lets operators act: pages that work without script, in any browser, by keyboard and on a phone.
+// Package console is the web UI for package admin. Its pages work without JavaScript, in any
+// browser, with only a keyboard, and on a phone.
 //
-// Every view is a link and every action a form. A small script fetches the page again every two seconds and replaces what is live. All files are in the binary, and no page asks
-// another origin for anything. What clients choose (ids, names, topics, payloads) is text: html/template escapes it, and the function text shows what cannot be seen.
+// Every view is a link and every action is a form. A small script refetches the page every two
+// seconds and replaces its live sections. All files are embedded in the binary, and no page loads
+// anything from another origin.
+//
+// Strings that clients control (IDs, user names, topics and payloads) are always rendered as text.
+// html/template escapes them, and the template function "text" makes invisible characters visible.
 package console
 
 import (
@@ -27,51 +32,51 @@ import (
 //go:embed pages static
 var files embed.FS
 
-// Options of a Console; all are demanded.
+// Options configure a Console. All fields are required.
 type Options struct {
 	Admin   *admin.Admin
 	History *admin.History
 	Gate    *api.Gate
 	Node    string
-	Dial    func() (net.Conn, error) // connects a client to the broker
+	Dial    func() (net.Conn, error) // connects the test client to the broker
 	Log     *slog.Logger
 }
 
-// Console answers with pages.
+// Console serves the console pages.
 type Console struct {
 	Options
-	mux   *http.ServeMux
-	pages pages
-	looks *throttle.Logger // at payloads
+	mux        *http.ServeMux
+	pages      pages
+	payloadLog *throttle.Logger // rate limits the log of payload reads
 }
 
-// New returns the pages of a node that runs.
+// New returns the console for a running node.
 func New(o Options) *Console {
-	c := &Console{Options: o, mux: http.NewServeMux(), pages: parsePages(), looks: throttle.New(o.Log, time.Minute, time.Now)}
+	c := &Console{Options: o, mux: http.NewServeMux(), pages: parsePages(), payloadLog: throttle.New(o.Log, time.Minute, time.Now)}
 	c.mux.Handle("GET /static/", static())
-	c.see("/{$}", c.overview)
-	c.see("/clients", c.clients)
-	c.see("/client", c.client)
-	c.see("/topics", c.topics)
-	c.see("/activity", c.activity)
-	c.see("/storage", c.storage)
-	c.see("/settings", c.settings)
-	c.see("/search", c.search)
-	c.see("/why", c.why)
-	c.see("/follow", c.follow)
-	c.see("/try", c.try)
-	c.mux.HandleFunc("GET /mqtt", c.connectPage)
-	c.act("/client/disconnect", c.disconnect)
-	c.act("/client/delete", c.deleteSession)
-	c.act("/publish", c.publish)
-	c.act("/follow", c.beginFollowing)
-	c.act("/follow/end", c.endFollowing)
-	c.act("/retained/clear", c.clearRetained)
-	c.mux.HandleFunc("GET /login", c.askLogin)
+	c.handleView("/{$}", c.overview)
+	c.handleView("/clients", c.clients)
+	c.handleView("/client", c.client)
+	c.handleView("/topics", c.topics)
+	c.handleView("/activity", c.activity)
+	c.handleView("/storage", c.storage)
+	c.handleView("/settings", c.settings)
+	c.handleView("/search", c.search)
+	c.handleView("/why", c.why)
+	c.handleView("/follow", c.traces)
+	c.handleView("/try", c.try)
+	c.mux.HandleFunc("GET /mqtt", c.connectTestClient)
+	c.handleAction("/client/disconnect", c.disconnect)
+	c.handleAction("/client/delete", c.deleteSession)
+	c.handleAction("/publish", c.publish)
+	c.handleAction("/follow", c.startTrace)
+	c.handleAction("/follow/end", c.stopTrace)
+	c.handleAction("/retained/clear", c.clearRetained)
+	c.mux.HandleFunc("GET /login", c.showLogin)
 	c.mux.HandleFunc("POST /login", c.logIn)
 	c.mux.HandleFunc("POST /logout", c.logOut)
 	c.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		c.fail(w, r, &admin.Error{Kind: admin.NotFound, Title: "There is no such page", Detail: r.URL.Path})
+		c.fail(w, r, &admin.Error{Kind: admin.NotFound, Title: "Page not found", Detail: r.URL.Path})
 	})
 	return c
 }
@@ -79,26 +84,26 @@ func New(o Options) *Console {
 // ServeHTTP implements http.Handler.
 func (c *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) { c.mux.ServeHTTP(w, r) }
 
-// static serves style, script and icon.
+// static serves the stylesheet, the scripts and the icon.
 func static() http.Handler {
 	below, err := fs.Sub(files, "static")
 	if err != nil {
-		panic(err) // it is embedded
+		panic(err) // unreachable, because the directory is embedded
 	}
 	return http.StripPrefix("/static/", http.FileServerFS(below))
 }
 
-// view answers with a page: its name and what stands on it.
+// view handles a GET request. It returns the name of the template to render, and its data.
 type view func(r *http.Request) (page string, data any, err error)
 
-// see declares a page for who may see.
-func (c *Console) see(path string, f view) {
+// handleView registers a page that requires the View right.
+func (c *Console) handleView(path string, f view) {
 	c.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
 		if !c.allow(w, r, operator.See) {
 			return
 		}
 		page, data, err := f(r)
-		var to *elsewhere
+		var to *redirect
 		switch {
 		case errors.As(err, &to):
 			http.Redirect(w, r, to.path, http.StatusSeeOther)
@@ -110,19 +115,20 @@ func (c *Console) see(path string, f view) {
 	})
 }
 
-// elsewhere is not an error: the answer is on another page.
-type elsewhere struct{ path string }
+// redirect is returned as the error of a view to send the browser to another page.
+type redirect struct{ path string }
 
-func (e *elsewhere) Error() string { return "see " + e.path }
+func (e *redirect) Error() string { return "see " + e.path }
 
-// act declares what a form does; then the browser goes to the page that f returns.
-func (c *Console) act(path string, f func(r *http.Request) (then string, err error)) {
+// handleAction registers a form handler that requires the Manage right. On success, the browser is
+// redirected to the path that f returns.
+func (c *Console) handleAction(path string, f func(r *http.Request) (then string, err error)) {
 	c.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		if !c.allow(w, r, operator.Act) {
 			return
 		}
-		const mostForm = 4 << 20
-		r.Body = http.MaxBytesReader(w, r.Body, mostForm)
+		const maxFormBytes = 4 << 20
+		r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 		if err := r.ParseForm(); err != nil {
 			c.fail(w, r, &admin.Error{Kind: admin.Invalid, Title: "The form could not be read", Detail: err.Error()})
 			return
@@ -136,7 +142,8 @@ func (c *Console) act(path string, f func(r *http.Request) (then string, err err
 	})
 }
 
-// allow sends who has not logged in to do so, and says no to whose role has not the right.
+// allow reports whether the caller has the given right. If not, it redirects to the login page or
+// responds with 403.
 func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.Right) bool {
 	who := api.WhoOf(r.Context())
 	switch {
@@ -145,32 +152,32 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 		return false
 	case !who.Role.May(right):
 		c.show(w, r, http.StatusForbidden, "error", &admin.Error{
-			Title: "Your role does not allow this", Detail: who.Name + " is a " + string(who.Role), Hint: "An operator can, or whoever writes :operator at the end of your line in consoleUsers.",
+			Title: "Your role does not allow this", Detail: who.Name + " is a " + string(who.Role), Hint: "Ask an operator, or have :operator added to the end of your line in the consoleUsers file.",
 		})
 		return false
 	}
 	return true
 }
 
-// frame is what all pages have around their content.
+// frame is the data for the layout that surrounds every page.
 type frame struct {
 	Page     string
 	Node     string
 	Who      operator.Who
 	Operator bool
-	Login    bool // people log in
+	Login    bool // the console requires a login
 	Note     string
 	Search   string
 	Data     any
 }
 
-// notes are what is said after an action, by the word in the address.
+// notes are the confirmations shown after an action, keyed by the note query parameter.
 var notes = map[string]string{
-	"disconnected": "The connection has ended.",
-	"deleted":      "The session is deleted.",
-	"published":    "The message is published.",
-	"unretained":   "The message is published, but not retained: there are too many retained messages.",
-	"cleared":      "The retained messages are cleared.",
+	"disconnected": "The client was disconnected.",
+	"deleted":      "The session was deleted.",
+	"published":    "The message was published.",
+	"unretained":   "The message was published but not retained, because there are too many retained messages.",
+	"cleared":      "The retained messages were cleared.",
 }
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
@@ -181,18 +188,18 @@ func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, page 
 		Note: notes[r.URL.Query().Get("note")], Search: r.URL.Query().Get("search"), Data: data,
 	})
 	if err != nil {
-		c.Log.Error("a page of the console failed", "page", page, "err", err)
-		http.Error(w, "This page failed; the log says why.", http.StatusInternalServerError)
+		c.Log.Error("failed to render a console page", "page", page, "err", err)
+		http.Error(w, "This page could not be rendered. See the log for details.", http.StatusInternalServerError)
 		return
 	}
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(status)
-	_, _ = w.Write(out.Bytes()) // the browser's matter
+	_, _ = w.Write(out.Bytes()) // nothing can be done if the browser has gone
 }
 
 func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 	status := http.StatusInternalServerError
-	e := &admin.Error{Title: "That did not work", Detail: err.Error()}
+	e := &admin.Error{Title: "Something went wrong", Detail: err.Error()}
 	if errors.As(err, &e) {
 		status = map[admin.Kind]int{
 			admin.Invalid: http.StatusBadRequest, admin.NotFound: http.StatusNotFound, admin.Conflict: http.StatusConflict, admin.Unavailable: http.StatusServiceUnavailable,
@@ -205,10 +212,10 @@ func (c *Console) audit(r *http.Request, action, about string, err error) {
 	api.Audit(r.Context(), c.Log, c.History, action, about, err)
 }
 
-// askLogin shows the form to log in.
-func (c *Console) askLogin(w http.ResponseWriter, r *http.Request) {
+// showLogin shows the login form, or redirects a user who is already logged in.
+func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
 	if api.WhoOf(r.Context()).Role != operator.Nobody {
-		http.Redirect(w, r, ownPath(r.URL.Query().Get("to")), http.StatusSeeOther)
+		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
 		return
 	}
 	c.show(w, r, http.StatusOK, "login", &loginForm{To: r.URL.Query().Get("to")})
@@ -217,15 +224,15 @@ func (c *Console) askLogin(w http.ResponseWriter, r *http.Request) {
 type loginForm struct{ To, Name, Fault string }
 
 func (c *Console) logIn(w http.ResponseWriter, r *http.Request) {
-	const mostForm = 128 << 10
-	r.Body = http.MaxBytesReader(w, r.Body, mostForm)
+	const maxFormBytes = 128 << 10
+	r.Body = http.MaxBytesReader(w, r.Body, maxFormBytes)
 	form := &loginForm{To: r.PostFormValue("to"), Name: r.PostFormValue("name")}
 	if fault := c.Gate.LogIn(w, r, form.Name, r.PostFormValue("password")); fault != nil {
 		form.Fault = fault.Title
 		c.show(w, r, fault.Status, "login", form)
 		return
 	}
-	http.Redirect(w, r, ownPath(form.To), http.StatusSeeOther)
+	http.Redirect(w, r, localPath(form.To), http.StatusSeeOther)
 }
 
 func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
@@ -233,8 +240,9 @@ func (c *Console) logOut(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, "/login", http.StatusSeeOther)
 }
 
-// ownPath is to when that is a page of this console, else the first one: a link from elsewhere must not lead away through the login.
-func ownPath(to string) string {
+// localPath returns to if it is a path on this console, and "/" otherwise. This prevents an open
+// redirect through the login page.
+func localPath(to string) string {
 	u, err := url.Parse(to)
 	if err != nil || u.Scheme != "" || u.Host != "" || !strings.HasPrefix(to, "/") || strings.HasPrefix(to, "//") || strings.ContainsAny(to, "\\\r\n") {
 		return "/"
@@ -242,7 +250,8 @@ func ownPath(to string) string {
 	return to
 }
 
-// Waiting answers while the node starts or stops. ready says what it waits for.
+// Waiting returns the handler that is used during startup and shutdown. It responds with 503 and
+// the error from ready.
 func Waiting(ready func() error) http.Handler {
 	mux, all, program := http.NewServeMux(), sync.OnceValue(parsePages), api.Waiting(ready)
 	mux.Handle("GET /static/", static())
@@ -254,12 +263,13 @@ func Waiting(ready func() error) http.Handler {
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(http.StatusServiceUnavailable)
-		_ = all()["waiting"].ExecuteTemplate(w, "waiting", reason) // the browser's matter
+		// nothing can be done if the browser has gone
+		_ = all()["waiting"].ExecuteTemplate(w, "waiting", reason)
 	})
 	return mux
 }
 
-// pages are the templates, by name.
+// pages maps page names to their templates.
 type pages map[string]*template.Template
 
 func parsePages() pages {

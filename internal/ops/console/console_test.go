@@ -28,7 +28,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// browser keeps cookies and follows links; it has no script.
+// browser is an HTTP client that keeps cookies and follows redirects. It does not run scripts.
 type browser struct {
 	t    *testing.T
 	node *admintest.Node
@@ -36,7 +36,7 @@ type browser struct {
 	http.Client
 }
 
-// open serves a console, for alice, an operator, and bob, a viewer, if people log in.
+// open starts a console. If login is set, it has two users: the operator alice and the viewer bob.
 func open(t *testing.T, login bool) *browser {
 	t.Helper()
 	b := &browser{t: t, node: admintest.Start(t, admintest.Options{})}
@@ -79,7 +79,7 @@ func open(t *testing.T, login bool) *browser {
 	return b
 }
 
-// read returns the status, the path that the browser is at, and the page.
+// read returns the status, the final path after redirects, and the page.
 func (b *browser) read(resp *http.Response, err error) (status int, at, page string) {
 	b.t.Helper()
 	if err != nil {
@@ -93,20 +93,20 @@ func (b *browser) read(resp *http.Response, err error) (status int, at, page str
 	return resp.StatusCode, resp.Request.URL.RequestURI(), string(body)
 }
 
-func (b *browser) see(path string) (status int, at, page string) {
+func (b *browser) get(path string) (status int, at, page string) {
 	b.t.Helper()
 	return b.read(b.Get(b.url + path))
 }
 
-func (b *browser) send(path string, form url.Values) (status int, at, page string) {
+func (b *browser) post(path string, form url.Values) (status int, at, page string) {
 	b.t.Helper()
 	return b.read(b.PostForm(b.url+path, form))
 }
 
 var values = regexp.MustCompile(`value="[^"]*"`)
 
-// Whatever clients choose is text on every page.
-func TestNamesAreText(t *testing.T) {
+// Strings that clients control are escaped on every page.
+func TestNamesAreEscaped(t *testing.T) {
 	b := open(t, false)
 	const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
 	if _, err := b.node.Admin.Follow("", "#", 0); err != nil {
@@ -125,97 +125,101 @@ func TestNamesAreText(t *testing.T) {
 		"/": true, "/clients": true, "/clients?search=" + q: true, "/client?id=" + q: true, "/client?id=" + q + "2": true, "/topics": true, "/topics?filter=" + q: true, "/topics?filter=%23": true,
 		"/activity": true, "/activity?client=" + q: true, "/storage": true, "/settings": false, "/why": false, "/follow": true, "/why?client=" + q + "&topic=" + q: true, "/search?search=" + q: true, "/client?id=" + q + "3": true, "/no" + url.PathEscape(evil): true, "/login?to=" + q: false,
 	} {
-		_, _, page := b.see(path)
-		shown := values.ReplaceAllString(page, "") // forms have to send the very same name
+		_, _, page := b.get(path)
+		shown := values.ReplaceAllString(page, "") // form values must carry the exact name
 		if strings.Contains(page, "<img src=x") || strings.Contains(shown, "\u202e") {
-			t.Errorf("%s has it as it is", path)
+			t.Errorf("%s contains the name unescaped", path)
 		}
 		if shows && !strings.Contains(page, "&lt;img src=x onerror=alert(1)&gt;&#39;&amp;") {
-			t.Errorf("%s does not show it:\n%s", path, page)
+			t.Errorf("%s does not show the escaped name:\n%s", path, page)
 		}
 	}
 }
 
-// What the pages offer works: find a client, look at it, disconnect it, publish, clear.
+// The console's main actions work: search, publish, clear retained messages, trace, disconnect and
+// delete.
 func TestActions(t *testing.T) {
 	b := open(t, false)
 	c := b.node.Connect("pump-7")
 	c.TrySubscribe(1, "fleet/7/#")
-	if _, at, page := b.see("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
+	if _, at, page := b.get("/search?search=pump-7"); at != "/client?id=pump-7" || !strings.Contains(page, "fleet/7/#") {
 		t.Errorf("the search for a client leads to %s", at)
 	}
-	if _, at, _ := b.see("/search?search=fleet/7/set"); at != "/topics?filter=fleet%2F7%2Fset" {
+	if _, at, _ := b.get("/search?search=fleet/7/set"); at != "/topics?filter=fleet%2F7%2Fset" {
 		t.Errorf("the search for a topic leads to %s", at)
 	}
-	_, _, page := b.send("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
-	if !strings.Contains(page, "The message is published.") || !strings.Contains(page, "pump-7") {
+	_, _, page := b.post("/publish", url.Values{"topic": {"fleet/7/set"}, "payload": {"on"}, "qos": {"1"}, "retain": {"1"}})
+	if !strings.Contains(page, "The message was published.") || !strings.Contains(page, "pump-7") {
 		t.Errorf("after publishing:\n%s", page)
 	}
 	if p := mqtttest.Await[mqtt.Publish](c); string(p.Payload) != "on" {
-		t.Errorf("it came as %+v", p)
+		t.Errorf("the subscriber received %+v", p)
 	}
-	if status, _, page := b.send("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict || !strings.Contains(page, "1 match, 2 were expected") {
-		t.Errorf("another number: %d\n%s", status, page)
+	if status, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"2"}}); status != http.StatusConflict || !strings.Contains(page, "Found 1, expected 2") {
+		t.Errorf("wrong count: %d\n%s", status, page)
 	}
-	if _, _, page := b.send("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page, "Nothing is retained there") {
+	if _, _, page := b.post("/retained/clear", url.Values{"filter": {"fleet/#"}, "expect": {"1"}}); !strings.Contains(page, "No retained messages") {
 		t.Errorf("after clearing:\n%s", page)
 	}
-	follow := url.Values{"filter": {"fleet/7/light"}, "client": {"pump-7"}} // what was published before may still be on its way, but not there
-	if _, at, page := b.send("/follow", follow); at != "/follow" || !strings.Contains(page, "No such message has come yet.") {
-		t.Errorf("after following, at %s:\n%s", at, page)
+	// a new topic, because the earlier messages may still be in flight
+	follow := url.Values{"filter": {"fleet/7/light"}, "client": {"pump-7"}}
+	if _, at, page := b.post("/follow", follow); at != "/follow" || !strings.Contains(page, "No matching message has arrived yet.") {
+		t.Errorf("after starting the trace, at %s:\n%s", at, page)
 	}
-	b.send("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
-	testutil.Eventually(t, "the page shows the message on its way to the client", func() bool {
-		_, _, page := b.see("/follow")
+	b.post("/publish", url.Values{"topic": {"fleet/7/light"}, "payload": {"off"}, "qos": {"1"}})
+	testutil.Eventually(t, "the page shows that the message was sent", func() bool {
+		_, _, page := b.get("/follow")
 		return strings.Contains(page, ">fleet/7/light</a>") && strings.Contains(page, ">sent</td>")
 	})
-	if _, _, page := b.send("/follow/end", follow); strings.Contains(page, "Until") {
-		t.Errorf("it is followed still:\n%s", page)
+	if _, _, page := b.post("/follow/end", follow); strings.Contains(page, "Until") {
+		t.Errorf("the trace is still active:\n%s", page)
 	}
-	if _, _, page := b.send("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The connection has ended.") {
+	if _, _, page := b.post("/client/disconnect", url.Values{"id": {"pump-7"}}); !strings.Contains(page, "The client was disconnected.") {
 		t.Errorf("after disconnecting:\n%s", page)
 	}
 	b.node.AwaitEnd("pump-7")
-	if _, at, _ := b.send("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
+	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
 	}
-	if _, _, page := b.see("/client?id=pump-7"); !strings.Contains(page, "no session waits for it") || !strings.Contains(page, "an operator has ended the connection") {
-		t.Errorf("why it is gone:\n%s", page)
+	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") || !strings.Contains(page, "an operator has ended the connection") {
+		t.Errorf("the page does not explain why the client is gone:\n%s", page)
 	}
 }
 
-// People log in first, and come to the page that they wanted. A viewer sees no payload, and can do nothing.
+// After logging in, users reach the page that they asked for. A viewer cannot see payloads or
+// perform actions.
 func TestLogin(t *testing.T) {
 	b := open(t, true)
 	b.node.Connect("pump-7").PublishRetained("a", "secret payload", 1)
-	if _, at, page := b.see("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page, "node-1 ·") && strings.Contains(page, "secret") {
+	if _, at, page := b.get("/topics?filter=a"); at != "/login?to=%2Ftopics%3Ffilter%3Da" || strings.Contains(page, "node-1 ·") && strings.Contains(page, "secret") {
 		t.Fatalf("without a login: %s", at)
 	}
-	if status, _, page := b.send("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized || !strings.Contains(page, "Wrong user name or password") {
+	if status, _, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"x"}}); status != http.StatusUnauthorized || !strings.Contains(page, "Wrong user name or password") {
 		t.Errorf("a wrong password: %d\n%s", status, page)
 	}
-	_, at, page := b.send("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
+	_, at, page := b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}, "to": {"/topics?filter=a"}})
 	if at != "/topics?filter=a" || strings.Contains(page, "secret payload") || strings.Contains(page, `action="/publish"`) {
-		t.Errorf("a viewer is at %s:\n%s", at, page)
+		t.Errorf("the viewer's page at %s:\n%s", at, page)
 	}
-	if status, _, _ := b.send("/publish", url.Values{"topic": {"a"}}); status != http.StatusForbidden {
-		t.Errorf("a viewer publishes: %d", status)
+	if status, _, _ := b.post("/publish", url.Values{"topic": {"a"}}); status != http.StatusForbidden {
+		t.Errorf("publish by a viewer: %d", status)
 	}
-	if _, at, _ := b.send("/logout", nil); at != "/login" {
-		t.Errorf("after the logout: %s", at)
+	if _, at, _ := b.post("/logout", nil); at != "/login" {
+		t.Errorf("after logging out: %s", at)
 	}
-	if _, at, _ := b.see("/"); !strings.HasPrefix(at, "/login") {
-		t.Errorf("and then: %s", at)
+	if _, at, _ := b.get("/"); !strings.HasPrefix(at, "/login") {
+		t.Errorf("the overview after logging out: %s", at)
 	}
 	for _, to := range []string{"https://example.com/", "//example.com", `/\example.com`, "javascript:alert(1)"} {
-		if _, at, _ := b.send("/login", url.Values{"name": {"alice"}, "password": {"alice"}, "to": {to}}); at != "/" {
-			t.Errorf("%s leads to %s", to, at)
+		if _, at, _ := b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}, "to": {to}}); at != "/" {
+			t.Errorf("to=%s redirects to %s", to, at)
 		}
-		b.send("/logout", nil)
+		b.post("/logout", nil)
 	}
 }
 
-// Templates have no style or script of their own, which the policy would refuse, and ask nobody else.
+// Templates have no inline styles or scripts, which the content security policy would block, and do
+// not refer to other origins.
 func TestTemplates(t *testing.T) {
 	wrong := regexp.MustCompile(`(?i)\son\w+=|\sstyle=|<style|<script>|https?://|javascript:`)
 	for _, dir := range []string{"pages", "static"} {
@@ -230,14 +234,15 @@ func TestTemplates(t *testing.T) {
 			}
 			text := strings.ReplaceAll(string(b), `xmlns="http://www.w3.org/2000/svg"`, "")
 			if m := wrong.FindString(text); m != "" {
-				t.Errorf("%s has %q", f.Name(), m)
+				t.Errorf("%s contains %q", f.Name(), m)
 			}
 		}
 	}
 }
 
-// The test client of a page is a client as every other. Only operators have it, and no page of another site.
-func TestPageIsAClient(t *testing.T) {
+// The test client is an ordinary MQTT client. Only operators can use it, and only from the
+// console's own origin.
+func TestTestClient(t *testing.T) {
 	b := open(t, true)
 	socket := func(origin string) (*websocket.Conn, error) {
 		ws, resp, err := websocket.Dial(t.Context(), b.url+"/mqtt", &websocket.DialOptions{HTTPClient: &b.Client, Subprotocols: []string{"mqtt"}, HTTPHeader: http.Header{"Origin": {origin}}})
@@ -246,14 +251,14 @@ func TestPageIsAClient(t *testing.T) {
 		}
 		return ws, err
 	}
-	b.send("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
+	b.post("/login", url.Values{"name": {"bob"}, "password": {"bob"}})
 	if _, err := socket(b.url); err == nil {
-		t.Error("a viewer has a client")
+		t.Error("a viewer can open the WebSocket")
 	}
-	b.send("/logout", nil)
-	b.send("/login", url.Values{"name": {"alice"}, "password": {"alice"}})
+	b.post("/logout", nil)
+	b.post("/login", url.Values{"name": {"alice"}, "password": {"alice"}})
 	if _, err := socket("https://example.com"); err == nil {
-		t.Error("a page of another site has a client")
+		t.Error("another origin can open the WebSocket")
 	}
 	ws, err := socket(b.url)
 	if err != nil {
@@ -262,17 +267,17 @@ func TestPageIsAClient(t *testing.T) {
 	c := mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
 	c.Handshake(mqtttest.Hello("page"))
 	if b.node.Sessions.Client("page") == nil {
-		t.Error("the node does not know the page's client")
+		t.Error("the test client is not connected to the node")
 	}
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
-	testutil.Eventually(t, "the client has left", func() bool { return b.node.Sessions.Client("page") == nil })
+	testutil.Eventually(t, "the client has disconnected", func() bool { return b.node.Sessions.Client("page") == nil })
 
 	ws, err = socket(b.url)
 	testutil.Must(t, err)
 	c = mqtttest.New(t, websocket.NetConn(t.Context(), ws, websocket.MessageBinary), mqtt.V5)
 	c.Handshake(mqtttest.Hello("page"))
-	b.send("/logout", nil)
-	testutil.Eventually(t, "the client has ended with the login", func() bool { return b.node.Sessions.Client("page") == nil })
+	b.post("/logout", nil)
+	testutil.Eventually(t, "logging out has disconnected the client", func() bool { return b.node.Sessions.Client("page") == nil })
 }

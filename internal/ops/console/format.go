@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// functions are what templates may call.
+// functions returns the functions that templates can call.
 func functions() template.FuncMap {
 	return template.FuncMap{
 		"text": showText, "count": count, "rate": rate, "size": size, "ago": ago, "moment": moment, "span": span, "payload": payload,
@@ -22,7 +22,8 @@ func functions() template.FuncMap {
 	}
 }
 
-// showText shows characters that cannot be seen, or that change how others are read, as codes. What clients choose goes through it, so that a name looks like no other one.
+// showText replaces invisible and bidirectional control characters with escape codes. Every string
+// that a client controls goes through it, so that one name cannot pass for another.
 func showText(s string) string {
 	hidden := func(r rune) bool {
 		return r == utf8.RuneError || !unicode.IsPrint(r) && r != ' ' || unicode.Is(unicode.Bidi_Control, r) || unicode.Is(unicode.Variation_Selector, r)
@@ -44,7 +45,7 @@ func showText(s string) string {
 	return b.String()
 }
 
-// payload is showText of what may have several lines.
+// payload applies showText to each line of a payload.
 func payload(s *string) string {
 	if s == nil {
 		return ""
@@ -56,7 +57,7 @@ func payload(s *string) string {
 	return strings.Join(lines, "\n")
 }
 
-// count writes a whole number with commas.
+// count formats an integer with thousands separators.
 func count(v any) string {
 	var n int64
 	switch v := v.(type) {
@@ -79,7 +80,7 @@ func count(v any) string {
 	return s[:len(s)-len(digits)] + b.String()
 }
 
-// rate writes a number a second: small ones with a decimal.
+// rate formats a per-second rate. Values below 10 get one decimal place.
 func rate(v float64) string {
 	if v > 0 && v < 10 {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", v), ".0")
@@ -87,7 +88,7 @@ func rate(v float64) string {
 	return count(int64(math.Round(v)))
 }
 
-// size writes bytes as people do.
+// size formats a number of bytes with a decimal unit, such as kB.
 func size(v any) string {
 	var n float64
 	switch v := v.(type) {
@@ -109,18 +110,18 @@ func size(v any) string {
 	return fmt.Sprintf("%.0f %s", n, units[i])
 }
 
-// ago says how long something is past.
+// ago formats the time since t.
 func ago(t time.Time) string { return span(time.Since(t)) }
 
-// span writes a duration in its largest unit.
+// span formats a duration in a single unit. Plain numbers are seconds.
 func span(v any) string {
 	var d time.Duration
 	switch v := v.(type) {
 	case time.Duration:
 		d = v
-	case uint32: // seconds, of a session
+	case uint32: // a session expiry interval
 		if v == math.MaxUint32 {
-			return "for ever"
+			return "indefinitely"
 		}
 		d = time.Duration(v) * time.Second
 	case int:
@@ -144,7 +145,7 @@ func span(v any) string {
 	return fmt.Sprintf("%d days", int(d/day))
 }
 
-// moment is a time as the log has it: today's without the date.
+// moment formats a timestamp, and omits the date if it is today.
 func moment(t time.Time) string {
 	now := time.Now()
 	if t.YearDay() == now.YearDay() && t.Year() == now.Year() {
@@ -153,7 +154,7 @@ func moment(t time.Time) string {
 	return t.Format("Jan 2 15:04")
 }
 
-// unshared is the topic filter of a subscription that may be shared.
+// unshared strips the $share/name/ prefix from a filter, if it has one.
 func unshared(filter string) string {
 	if rest, shared := strings.CutPrefix(filter, "$share/"); shared {
 		_, filter, _ = strings.Cut(rest, "/")

@@ -8,29 +8,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
 )
 
-// plot is a drawing of one or two series over time, for an inline SVG.
+// plot is a chart of one or two time series, which is rendered as inline SVG.
 type plot struct {
 	Title string
 	Lines []line
-	Most  string // the highest value, at the top
-	From  string // how long ago it begins
+	Max   string // the highest value, at the top of the chart
+	From  string // the age of the first point
 }
 
 type line struct {
 	Name   string
 	Class  string
-	Points string // of a polyline
-	Area   string // of a polygon below it; of the first line only
+	Points string // the points of an SVG polyline
+	Area   string // the points of the polygon below the line; first line only
 	Now    string
 }
 
-// Width and height of a drawing, in its own units; it is as wide as its place.
+// The size of a chart in SVG units. The chart is stretched to the width of its container.
 const (
 	plotWidth  = 300
 	plotHeight = 60
 )
 
-type plotted struct {
+type plotSpec struct {
 	title  string
 	series []string
 	names  []string
@@ -41,27 +41,27 @@ func plotsOf(s admin.Series) []plot {
 	seconds := func(v float64) string { return span(v) }
 	number := func(v float64) string { return count(int64(v)) }
 	var all []plot
-	for _, p := range []plotted{
-		{"Messages a second", []string{"received", "sent"}, []string{"in", "out"}, rate},
+	for _, p := range []plotSpec{
+		{"Messages per second", []string{"received", "sent"}, []string{"in", "out"}, rate},
 		{"Clients online", []string{"clients"}, []string{"now"}, number},
-		{"Refused and dropped a second", []string{"refused", "dropped"}, []string{"clients refused", "messages dropped"}, rate},
-		{"Waiting for the disk", []string{"syncSeconds"}, []string{"now"}, seconds},
+		{"Refused and dropped per second", []string{"refused", "dropped"}, []string{"clients refused", "messages dropped"}, rate},
+		{"Disk wait time", []string{"syncSeconds"}, []string{"now"}, seconds},
 	} {
 		all = append(all, drawPlot(&p, s))
 	}
 	return all
 }
 
-func drawPlot(p *plotted, s admin.Series) plot {
+func drawPlot(p *plotSpec, s admin.Series) plot {
 	out := plot{Title: p.title}
 	if len(s.Times) < 2 {
 		return out
 	}
-	most := float32(0)
+	highest := float32(0)
 	for _, name := range p.series {
-		most = max(most, slices.Max(s.Values[name]))
+		highest = max(highest, slices.Max(s.Values[name]))
 	}
-	out.Most = p.format(float64(most))
+	out.Max = p.format(float64(highest))
 	first, last := s.Times[0], s.Times[len(s.Times)-1]
 	out.From = span(int(last - first))
 	for i, name := range p.series {
@@ -70,8 +70,8 @@ func drawPlot(p *plotted, s admin.Series) plot {
 		for j, v := range values {
 			x := float64(s.Times[j]-first) / float64(max(last-first, 1)) * plotWidth
 			y := float64(plotHeight)
-			if most > 0 {
-				y -= float64(v/most) * (plotHeight - 2)
+			if highest > 0 {
+				y -= float64(v/highest) * (plotHeight - 2)
 			}
 			fmt.Fprintf(&b, "%.1f,%.1f ", x, y)
 		}

@@ -12,22 +12,24 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/api"
 )
 
-// connectPage connects the test client of a page to the broker: over its WebSocket it speaks MQTT, as every client does, and logs in as one.
-func (c *Console) connectPage(w http.ResponseWriter, r *http.Request) {
+// connectTestClient bridges the test client's WebSocket to the broker. The test client speaks MQTT
+// and authenticates like any other client.
+func (c *Console) connectTestClient(w http.ResponseWriter, r *http.Request) {
 	if !c.allow(w, r, operator.Act) {
 		return
 	}
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mqtt"}}) // it refuses pages of other origins
+	// Accept rejects other origins
+	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mqtt"}})
 	if err != nil {
-		return // it has answered
+		return // Accept has already sent the response
 	}
-	defer func() { _ = ws.CloseNow() }() // the page may have closed it
+	defer func() { _ = ws.CloseNow() }() // the page may have closed it already
 	conn, err := c.Dial()
 	if err != nil {
-		_ = ws.Close(websocket.StatusTryAgainLater, "the broker takes no more clients")
+		_ = ws.Close(websocket.StatusTryAgainLater, "the broker is not accepting clients")
 		return
 	}
-	ws.SetReadLimit(-1) // the broker has one
+	ws.SetReadLimit(-1) // the broker enforces its own packet size limit
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go endWithLogin(ctx, r.Context(), cancel)
@@ -35,7 +37,7 @@ func (c *Console) connectPage(w http.ResponseWriter, r *http.Request) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		_, _ = io.Copy(conn, page) // it ends when either side does
+		_, _ = io.Copy(conn, page) // ends when either side closes
 		_ = conn.Close()
 	}()
 	_, _ = io.Copy(page, conn)
@@ -44,8 +46,8 @@ func (c *Console) connectPage(w http.ResponseWriter, r *http.Request) {
 	<-ended
 }
 
-// endWithLogin calls end when the operator who sent the request is removed, gets another password
-// or role, or logs out.
+// endWithLogin calls end when the operator who sent the request is removed, logs out, or has a
+// change of password or role.
 func endWithLogin(ctx, request context.Context, end func()) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()

@@ -19,18 +19,18 @@ const (
 
 type overviewPage struct {
 	admin.Overview
-	Nodes   []admin.Node
-	Slowest []admin.Busy
-	Busiest []admin.Busy
-	Loudest []admin.Loud
-	Day     bool
-	Plots   []plot
+	Nodes     []admin.Node
+	Slowest   []admin.Busy
+	Busiest   []admin.Busy
+	TopTopics []admin.Loud
+	Day       bool
+	Plots     []plot
 }
 
 func (c *Console) overview(r *http.Request) (string, any, error) {
 	p := &overviewPage{
 		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
-		Slowest: c.Admin.Top(admin.ByLag, fewRows), Loudest: c.Admin.Loudest(false, fewRows),
+		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.Loudest(false, fewRows),
 	}
 	if len(p.Slowest) == 0 {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
@@ -56,20 +56,20 @@ func (c *Console) clients(r *http.Request) (string, any, error) {
 
 type clientPage struct {
 	*admin.Client
-	Events []admin.Event
-	Gone   string // why there is no client; empty: there is
-	Asked  string
+	Events      []admin.Event
+	Gone        string // shown if the client no longer exists
+	RequestedID string
 }
 
 func (c *Console) client(r *http.Request) (string, any, error) {
 	id := r.URL.Query().Get("id")
-	p := &clientPage{Asked: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows}).Events}
+	p := &clientPage{RequestedID: id, Events: c.Admin.Events(admin.EventQuery{Client: id, Limit: pageRows}).Events}
 	var err error
 	if p.Client, err = c.Admin.Client(id); err != nil {
 		if len(p.Events) == 0 {
 			return "", nil, err
 		}
-		p.Gone = "It is not connected, and no session waits for it."
+		p.Gone = "This client is not connected and has no session."
 	}
 	return "client", p, nil
 }
@@ -79,16 +79,16 @@ type topicsPage struct {
 	Watched   admin.Watched
 	Retained  admin.RetainedPage
 	Receivers admin.Receivers
-	Loudest   []admin.Loud
+	TopTopics []admin.Loud
 }
 
-// Single reports whether the page is about one topic.
+// Single reports whether the filter is a single topic, without wildcards.
 func (p *topicsPage) Single() bool { return !strings.ContainsAny(p.Filter, "+#") }
 
 func (c *Console) topics(r *http.Request) (string, any, error) {
 	p := &topicsPage{Filter: r.URL.Query().Get("filter")}
 	if p.Filter == "" {
-		p.Loudest = c.Admin.Loudest(false, pageRows)
+		p.TopTopics = c.Admin.Loudest(false, pageRows)
 		return "topics", p, nil
 	}
 	var err error
@@ -105,7 +105,7 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 		p.Receivers = c.Admin.Receivers(p.Filter)
 	}
 	if who := api.WhoOf(r.Context()); who.Role.May(operator.Act) {
-		api.LookedAt(c.looks, who, p.Filter)
+		api.LookedAt(c.payloadLog, who, p.Filter)
 	} else {
 		for _, list := range [][]admin.Seen{p.Watched.Messages, p.Retained.Messages} {
 			for i := range list {
@@ -121,7 +121,7 @@ type whyPage struct {
 	*admin.Explanation
 }
 
-// why says what keeps messages of a topic from a client.
+// why explains why messages on a topic do not reach a client.
 func (c *Console) why(r *http.Request) (string, any, error) {
 	q := r.URL.Query()
 	p := &whyPage{Topic: q.Get("topic"), Client: q.Get("client")}
@@ -140,7 +140,8 @@ type activityPage struct {
 
 func (c *Console) activity(r *http.Request) (string, any, error) {
 	q := r.URL.Query()
-	before, _ := strconv.ParseInt(q.Get("before"), 10, 64) // what is no number is the first page
+	// an invalid number selects the first page
+	before, _ := strconv.ParseInt(q.Get("before"), 10, 64)
 	p := &activityPage{Client: q.Get("client"), What: q.Get("what")}
 	p.EventPage = c.Admin.Events(admin.EventQuery{Client: p.Client, What: p.What, Before: before, Limit: pageRows})
 	return "activity", p, nil
@@ -157,7 +158,7 @@ func (c *Console) storage(*http.Request) (string, any, error) {
 	return "storage", &storagePage{c.Admin.Storage(), c.Admin.Nodes(), groups}, err
 }
 
-// settingsPage has what somebody has set apart from the rest.
+// settingsPage separates the settings that were set explicitly from the defaults.
 type settingsPage struct{ Set, Default []admin.Setting }
 
 func (c *Console) settings(*http.Request) (string, any, error) {
@@ -172,16 +173,17 @@ func (c *Console) settings(*http.Request) (string, any, error) {
 	return "settings", p, nil
 }
 
-// search leads to a topic when the words look like one, else to clients.
+// search redirects to the client with exactly that ID, or to the topics page if the term looks like
+// a topic, or else to the client list.
 func (c *Console) search(r *http.Request) (string, any, error) {
 	words := strings.TrimSpace(r.URL.Query().Get("search"))
 	if words != "" && c.Admin.IsClient(words) {
-		return "", nil, &elsewhere{"/client?id=" + url.QueryEscape(words)}
+		return "", nil, &redirect{"/client?id=" + url.QueryEscape(words)}
 	}
 	if strings.ContainsAny(words, "/#+") {
-		return "", nil, &elsewhere{"/topics?filter=" + url.QueryEscape(words)}
+		return "", nil, &redirect{"/topics?filter=" + url.QueryEscape(words)}
 	}
-	return "", nil, &elsewhere{"/clients?search=" + url.QueryEscape(words)}
+	return "", nil, &redirect{"/clients?search=" + url.QueryEscape(words)}
 }
 
 func (c *Console) disconnect(r *http.Request) (string, error) {
@@ -216,7 +218,7 @@ func (c *Console) publish(r *http.Request) (string, error) {
 
 func (c *Console) clearRetained(r *http.Request) (string, error) {
 	filter := r.PostFormValue("filter")
-	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // another number is refused
+	expect, _ := strconv.Atoi(r.PostFormValue("expect")) // ClearRetained rejects a wrong count
 	_, err := c.Admin.ClearRetained(filter, expect)
 	c.audit(r, "clear retained messages", filter+" ("+strconv.Itoa(expect)+")", err)
 	return "/topics?note=cleared&filter=" + url.QueryEscape(filter), err

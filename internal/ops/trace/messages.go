@@ -7,21 +7,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Message is one message and its steps, in the order of their times.
+// Message is one traced message with its steps in chronological order.
 type Message struct {
 	Topic string
-	From  string         // its publisher; empty: another node has it, or an application
-	At    store.Position // Offset -1: it has no place, or did not get one yet
+	From  string         // the publisher; empty for another node's client or an application
+	At    store.Position // Offset is -1 if the message has no position, or none yet
 	Steps []Step
 }
 
-// Messages puts together what was noted, the newest message first, most at most. What happened to a client without a message is one of its own.
-func (f *Follower) Messages(most int) []Message {
+// Messages groups the recorded steps by message, and returns up to limit messages, newest first. A
+// step that concerns a client rather than a message forms its own entry.
+func (f *Follower) Messages(limit int) []Message {
 	steps := f.Steps()
-	places := map[uint64]store.Position{} // of publishes
+	positions := map[uint64]store.Position{} // keyed by Step.Publish
 	for i := range steps {
 		if s := &steps[i]; s.Publish != 0 && s.At.Offset >= 0 {
-			places[s.Publish] = s.At
+			positions[s.Publish] = s.At
 		}
 	}
 	type key struct {
@@ -33,7 +34,7 @@ func (f *Follower) Messages(most int) []Message {
 	var all []Message
 	for i := range steps {
 		s := &steps[i]
-		at, ok := places[s.Publish]
+		at, ok := positions[s.Publish]
 		if !ok {
 			at = s.At
 		}
@@ -52,7 +53,7 @@ func (f *Follower) Messages(most int) []Message {
 		all[n].add(s)
 	}
 	slices.Reverse(all)
-	return all[:min(len(all), most)]
+	return all[:min(len(all), limit)]
 }
 
 func (m *Message) add(s *Step) {
@@ -63,7 +64,7 @@ func (m *Message) add(s *Step) {
 	}
 }
 
-// Steps is what was noted, in order of time.
+// Steps returns the recorded steps in chronological order.
 func (f *Follower) Steps() []Step {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -20,47 +20,51 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Spans sends steps to a collector of OpenTelemetry, in OTLP over HTTP as JSON. A message is one trace: a span for its way into the log, and one for each subscriber, until that has acknowledged it. The
-// trace's id comes from the message's place in the log, so what several nodes tell of a message comes together.
+// Exporter sends steps to an OpenTelemetry collector, using OTLP/HTTP with JSON. Each message is
+// one trace. It has one span for the path from the publisher into the log, and one span per
+// subscriber that lasts until the acknowledgment. The trace ID is derived from the message's
+// position, so spans from different nodes join the same trace.
 //
-// The protocol is five types of JSON; OpenTelemetry's own library for it would be a third of the broker's dependencies.
+// The protocol needs only five JSON types, so it is implemented here. The OpenTelemetry library
+// would make up a third of the broker's dependencies.
 type Spans struct {
 	url     string
-	query   string // of the URL; it may have a secret, so no error has it
+	query   string // the URL's query, which may contain a secret and is kept out of errors
 	node    string
 	client  *http.Client
 	failed  func(error)
 	steps   chan Step
 	dropped atomic.Int64
 
-	received map[uint64]Step    // of publishes that are not stored yet
-	sent     map[delivered]Step // and of deliveries that are not acknowledged yet
+	received map[uint64]Step   // open spans of publishes that are not stored yet
+	sent     map[delivery]Step // open spans of unacknowledged deliveries
 }
 
-type delivered struct {
+type delivery struct {
 	at     store.Position
 	client string
 }
 
 const (
-	queuedSteps = 10_000 // beyond that they are dropped, and counted
-	openSpans   = 10_000 // beyond that the ones that are open are forgotten
-	spanBatch   = 500
-	spanPause   = time.Second
-	spanTimeout = 5 * time.Second
+	maxQueuedSteps = 10_000 // further steps are dropped and counted
+	maxOpenSpans   = 10_000 // above this, all open spans are discarded
+	spanBatch      = 500
+	flushInterval  = time.Second
+	spanTimeout    = 5 * time.Second
 )
 
-// NewSpans returns one that sends to the collector at endpoint ("http://localhost:4318"). failed is told of each batch that was not taken.
+// NewExporter returns an Exporter for the collector at endpoint, for example
+// "http://localhost:4318". failed is called for each batch that could not be sent.
 func NewSpans(endpoint, node string, failed func(error)) *Spans {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
 	return &Spans{
-		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout}, failed: failed, steps: make(chan Step, queuedSteps),
-		received: map[uint64]Step{}, sent: map[delivered]Step{},
+		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout}, failed: failed, steps: make(chan Step, maxQueuedSteps),
+		received: map[uint64]Step{}, sent: map[delivery]Step{},
 	}
 }
 
-// Tell takes a step. It does not block.
+// Add queues a step for export. It does not block.
 func (s *Spans) Tell(step *Step) {
 	select {
 	case s.steps <- *step:
@@ -69,9 +73,9 @@ func (s *Spans) Tell(step *Step) {
 	}
 }
 
-// Run sends spans until ctx ends.
+// Run sends spans until ctx is done.
 func (s *Spans) Run(ctx context.Context) {
-	tick := time.NewTicker(spanPause)
+	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
 	var batch []span
 	for {
@@ -89,16 +93,16 @@ func (s *Spans) Run(ctx context.Context) {
 		}
 		if full {
 			if err := s.send(ctx, batch); err != nil && ctx.Err() == nil {
-				s.failed(fmt.Errorf("%d spans were not sent, %d steps dropped so far: %w", len(batch), s.dropped.Load(), err))
+				s.failed(fmt.Errorf("failed to send %d spans (%d steps dropped so far): %w", len(batch), s.dropped.Load(), err))
 			}
 			batch = nil
 		}
 	}
 }
 
-// spanOf returns the span that ends with a step, if one does.
+// spanOf returns the span that step completes. If step opens a span instead, it returns false.
 func (s *Spans) spanOf(step *Step) (span, bool) {
-	if len(s.received)+len(s.sent) > openSpans {
+	if len(s.received)+len(s.sent) > maxOpenSpans {
 		clear(s.received)
 		clear(s.sent)
 	}
@@ -115,12 +119,12 @@ func (s *Spans) spanOf(step *Step) (span, bool) {
 		return s.newSpan("publish", &began, step), true
 	case Sent:
 		if step.QoS > 0 && step.At.Offset >= 0 {
-			s.sent[delivered{step.At, step.Client}] = *step
+			s.sent[delivery{step.At, step.Client}] = *step
 			return span{}, false
 		}
 	case Acknowledged:
-		began, ok := s.sent[delivered{step.At, step.Client}]
-		delete(s.sent, delivered{step.At, step.Client})
+		began, ok := s.sent[delivery{step.At, step.Client}]
+		delete(s.sent, delivery{step.At, step.Client})
 		if ok {
 			return s.newSpan("deliver", &began, step), true
 		}
@@ -128,7 +132,7 @@ func (s *Spans) spanOf(step *Step) (span, bool) {
 	return s.newSpan(string(step.Station), step, step), true
 }
 
-// The part of OTLP that is used.
+// The subset of OTLP that Exporter uses.
 type (
 	span struct {
 		TraceID    string      `json:"traceId"`
@@ -153,7 +157,7 @@ type (
 	}
 )
 
-// Values of OTLP.
+// OTLP enum values.
 const (
 	kindProducer = 4
 	kindConsumer = 5
@@ -181,7 +185,8 @@ func (s *Spans) newSpan(what string, began, ended *Step) span {
 	return one
 }
 
-// ids are those of a message's trace and of its first span: by its place, or else by the publish.
+// ids returns the trace ID of a message and the ID of its publish span. They are derived from the
+// message's position, or from the time of the step if it has no position.
 func ids(s *Step) (trace, publish string) {
 	var b [24]byte
 	binary.BigEndian.PutUint64(b[:], uint64(s.At.Queue))
@@ -214,7 +219,7 @@ func attributes(pairs ...string) []attribute {
 	return all
 }
 
-// send posts spans.
+// send posts a batch of spans to the collector.
 func (s *Spans) send(ctx context.Context, batch []span) error {
 	type scope struct {
 		Spans []span `json:"spans"`
@@ -240,14 +245,14 @@ func (s *Spans) send(ctx context.Context, batch []span) error {
 	req.URL.RawQuery = s.query
 	res, err := s.client.Do(req)
 	if err != nil {
-		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err)) // err itself quotes the query
+		return fmt.Errorf("%s: %w", s.url, errors.Unwrap(err)) // err itself would reveal the query
 	}
 	defer func() { _ = res.Body.Close() }()
 	if _, err := io.Copy(io.Discard, io.LimitReader(res.Body, 1<<16)); err != nil {
 		return err
 	}
 	if res.StatusCode/100 != 2 {
-		return fmt.Errorf("%s answers %s", s.url, res.Status)
+		return fmt.Errorf("%s responded with %s", s.url, res.Status)
 	}
 	return nil
 }

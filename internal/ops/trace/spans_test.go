@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// What a collector gets of one message is one trace: a span for the publish, and below it one for each subscriber.
+// The collector receives one trace per message, with a publish span and a child span for each
+// subscriber.
 func TestSpans(t *testing.T) {
 	got := make(chan []span, 10)
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
@@ -65,22 +66,22 @@ func TestSpans(t *testing.T) {
 	}
 	for _, one := range all[1:] {
 		if one.TraceID != publish.TraceID || one.Parent != publish.SpanID || one.SpanID == publish.SpanID {
-			t.Errorf("it does not belong to the publish: %+v", one)
+			t.Errorf("the span is not a child of the publish span: %+v", one)
 		}
 	}
 }
 
-// The query of an endpoint reaches the collector, and no error.
-func TestQueryOfTheEndpoint(t *testing.T) {
+// The endpoint's query is sent to the collector, but does not appear in errors.
+func TestEndpointQuery(t *testing.T) {
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.RequestURI != "/v1/traces?key=s3cret" {
-			t.Errorf("asked for %s", r.RequestURI)
+			t.Errorf("unexpected request for %s", r.RequestURI)
 		}
 		panic(http.ErrAbortHandler)
 	}))
 	defer collector.Close()
 	err := NewSpans(collector.URL+"/?key=s3cret", "node", nil).send(t.Context(), nil)
 	if err == nil || strings.Contains(err.Error(), "s3cret") {
-		t.Errorf("the error is %v", err)
+		t.Errorf("the error is missing or leaks the query: %v", err)
 	}
 }

@@ -1,4 +1,5 @@
-// Package admintest runs a node in the process of a test: an embedded store in memory, sessions, and clients that send single packets. No socket is opened.
+// Package admintest runs a node inside a test process, with an in-memory embedded store, a session
+// manager, and clients that send individual packets. It opens no listening socket.
 package admintest
 
 import (
@@ -35,16 +36,16 @@ type Node struct {
 	server   *server.Server
 }
 
-// Options of a node; the zero value will do.
+// Options configure a Node. The zero value is valid.
 type Options struct {
-	Session func(*session.Options) // changes those of the sessions
-	Admin   func(*admin.Options)   // and those of the Admin
+	Session func(*session.Options) // modifies the session manager's options
+	Admin   func(*admin.Options)   // modifies the Admin's options
 }
 
-type everybody struct{}
+type acceptAll struct{}
 
-// Authenticate implements auth.Authenticator: who gives a name is called so.
-func (everybody) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
+// Authenticate implements auth.Authenticator. It accepts any user name as the principal.
+func (acceptAll) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	return auth.Identity{Principal: r.Username}, auth.Allowed
 }
 
@@ -62,7 +63,7 @@ func Start(t testing.TB, o Options) *Node {
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
-		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Follow: trace.New(time.Now, func(*trace.Step) {}), Auth: everybody{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
+		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Follow: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
 	if o.Session != nil {
@@ -96,7 +97,7 @@ func Start(t testing.TB, o Options) *Node {
 	return n
 }
 
-// snapshot has the figures that tests look at.
+// snapshot returns the subset of the metrics that tests use.
 func (n *Node) snapshot() *metrics.Snapshot {
 	s, stats := n.Sessions.Snapshot(), n.Sessions.Stats()
 	out := &metrics.Snapshot{Store: &metrics.Store{}}
@@ -129,10 +130,10 @@ func (h handler) Accept(conn session.Conn, peer session.Peer) server.Client {
 	return h.m.Accept(conn, peer)
 }
 
-// Pipe is a connection to the broker, for a client of the test's own.
+// Pipe returns a raw connection to the node, for tests that bring their own client.
 func (n *Node) Pipe() (net.Conn, error) { return n.server.Dial() }
 
-// Dial opens a connection on which nothing was sent.
+// Dial returns a client that has not sent CONNECT yet.
 func (n *Node) Dial() *mqtttest.Client {
 	n.t.Helper()
 	nc, err := n.server.Dial()
@@ -144,7 +145,8 @@ func (n *Node) Dial() *mqtttest.Client {
 	return c
 }
 
-// Connect connects a client whose session outlives its connection by an hour, unless change says otherwise.
+// Connect connects a client with a session expiry of one hour. The change functions can modify its
+// CONNECT.
 func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Client {
 	n.t.Helper()
 	c := n.Dial()
@@ -156,10 +158,11 @@ func (n *Node) Connect(id string, change ...func(*mqtt.Connect)) *mqtttest.Clien
 	return c
 }
 
-// AwaitEnd waits until the end of a client's connection is among the events. Nothing answers a DISCONNECT, so the client cannot know when that is.
+// AwaitEnd waits until a client's disconnect has been recorded as an event. DISCONNECT has no
+// response, so the client itself cannot tell when the node has processed it.
 func (n *Node) AwaitEnd(id string) {
 	n.t.Helper()
-	testutil.Eventually(n.t, id+" has left", func() bool {
+	testutil.Eventually(n.t, id+" has disconnected", func() bool {
 		return n.Sessions.Client(id) == nil && len(n.Admin.Events(admin.EventQuery{Client: id, What: "disconnected", Limit: 1}).Events) > 0
 	})
 }

@@ -1,26 +1,27 @@
-// The pages work without this. It fetches the page again every two seconds and replaces what is live on it, and it has / go to the search.
+// Refetches the page every two seconds and replaces its live sections, and makes the / key focus
+// the search box. The pages also work without this script.
 "use strict";
 
-const every = 2000;
+const refreshInterval = 2000;
 const stale = document.getElementById("stale");
 
-// isBusy: somebody has marked text there, or is about to use a link or a button by keyboard.
+// isBusy reports whether the user has selected text in part, or has the keyboard focus there.
 function isBusy(part) {
-  const marked = document.getSelection();
-  return part.contains(document.activeElement) || (!marked.isCollapsed && part.contains(marked.anchorNode));
+  const selection = document.getSelection();
+  return part.contains(document.activeElement) || (!selection.isCollapsed && part.contains(selection.anchorNode));
 }
 
 async function refresh() {
   const parts = document.querySelectorAll("[data-live]");
   if (document.hidden || parts.length === 0) return;
   try {
-    const answer = await fetch(location.href.replace(/#.*/, ""), { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(10000) });
-    if (answer.redirected) return location.reload(); // the login has ended
-    if (!answer.ok && answer.status !== 404) throw new Error(answer.statusText);
-    const next = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const response = await fetch(location.href.replace(/#.*/, ""), { headers: { Accept: "text/html" }, signal: AbortSignal.timeout(10000) });
+    if (response.redirected) return location.reload(); // the login has expired
+    if (!response.ok && response.status !== 404) throw new Error(response.statusText);
+    const next = new DOMParser().parseFromString(await response.text(), "text/html");
     for (const part of parts) {
-      const now = next.getElementById(part.id);
-      if (now && !isBusy(part) && now.innerHTML !== part.innerHTML) part.replaceChildren(...now.childNodes);
+      const fresh = next.getElementById(part.id);
+      if (fresh && !isBusy(part) && fresh.innerHTML !== part.innerHTML) part.replaceChildren(...fresh.childNodes);
     }
     stale.hidden = true;
   } catch {
@@ -30,14 +31,14 @@ async function refresh() {
 
 async function keepFresh() {
   await refresh();
-  setTimeout(keepFresh, every);
+  setTimeout(keepFresh, refreshInterval);
 }
-setTimeout(keepFresh, every);
+setTimeout(keepFresh, refreshInterval);
 document.addEventListener("visibilitychange", refresh);
 
 document.addEventListener("keydown", (event) => {
-  const writing = event.target.closest("input, textarea, select");
-  if (event.key === "/" && !writing && !event.ctrlKey && !event.metaKey && !event.altKey) {
+  const typing = event.target.closest("input, textarea, select");
+  if (event.key === "/" && !typing && !event.ctrlKey && !event.metaKey && !event.altKey) {
     event.preventDefault();
     document.getElementById("find")?.focus();
   }

@@ -1,7 +1,8 @@
-// A client of MQTT 3.1.1: it connects to this node by the WebSocket at /mqtt, and speaks as a device does.
+// A minimal MQTT 3.1.1 client. It connects to this node through the WebSocket at /mqtt, and
+// behaves like any device.
 "use strict";
 
-const kept = 200; // messages that the page shows
+const maxRows = 200; // messages shown on the page
 const keepAlive = 30; // seconds
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -11,7 +12,7 @@ const [login, subscribing, publishing] = ["try-connect", "try-subscribe", "try-p
 
 // Packet types.
 const CONNECT = 1, CONNACK = 2, PUBLISH = 3, PUBACK = 4, PUBREC = 5, PUBREL = 6, PUBCOMP = 7, SUBSCRIBE = 8, SUBACK = 9, PINGREQ = 12;
-const refusals = { 1: "the version is not supported", 2: "the client id is not accepted", 3: "the server is not available", 4: "wrong user name or password", 5: "not authorized" };
+const refusals = { 1: "unsupported protocol version", 2: "client ID rejected", 3: "server unavailable", 4: "wrong user name or password", 5: "not authorized" };
 
 let socket = null;
 let received = new Uint8Array(0);
@@ -39,18 +40,18 @@ function send(type, flags, body) {
   socket.send(new Uint8Array([...head, ...body]));
 }
 
-function say(words) { state.textContent = words; }
+function setStatus(text) { state.textContent = text; }
 
 function show(...cells) {
   const row = document.createElement("tr");
   for (const text of cells) {
     const cell = document.createElement("td");
-    cell.textContent = text; // what clients publish is text
+    cell.textContent = text; // never interpret client data as HTML
     row.append(cell);
   }
   row.lastChild.className = "n";
   rows.prepend(row);
-  while (rows.children.length > kept) rows.lastChild.remove();
+  while (rows.children.length > maxRows) rows.lastChild.remove();
 }
 
 function enable(connected) {
@@ -59,19 +60,19 @@ function enable(connected) {
   for (const form of [subscribing, publishing]) form.firstElementChild.disabled = !connected;
 }
 
-// take handles one packet.
-function take(type, flags, body) {
+// handlePacket processes one incoming packet.
+function handlePacket(type, flags, body) {
   const id = body.subarray(0, 2);
   switch (type) {
     case CONNACK:
-      if (body[1] !== 0) return say(`refused: ${refusals[body[1]] ?? body[1]}`);
+      if (body[1] !== 0) return setStatus(`refused: ${refusals[body[1]] ?? body[1]}`);
       enable(true);
-      return say("connected");
+      return setStatus("connected");
     case SUBACK:
-      return say(body[2] === 0x80 ? "the subscription is refused" : "subscribed");
+      return setStatus(body[2] === 0x80 ? "subscription refused" : "subscribed");
     case PUBACK:
     case PUBCOMP:
-      return say("published, and acknowledged");
+      return setStatus("published and acknowledged");
     case PUBREC:
       return send(PUBREL, 2, id);
     case PUBREL:
@@ -86,7 +87,7 @@ function take(type, flags, body) {
   }
 }
 
-// read takes the packets that are whole.
+// read buffers incoming data, and handles each complete packet.
 function read(data) {
   const all = new Uint8Array(received.length + data.byteLength);
   all.set(received);
@@ -95,12 +96,18 @@ function read(data) {
   for (;;) {
     let length = 0, digits = 0;
     do {
-      if (at + 1 + digits >= all.length) return void (received = all.slice(at));
+      if (at + 1 + digits >= all.length) {
+        received = all.slice(at);
+        return;
+      }
       length += (all[at + 1 + digits] & 127) * 128 ** digits;
     } while (all[at + 1 + digits++] > 127);
     const body = at + 1 + digits;
-    if (body + length > all.length) return void (received = all.slice(at));
-    take(all[at] >> 4, all[at] & 15, all.subarray(body, body + length));
+    if (body + length > all.length) {
+      received = all.slice(at);
+      return;
+    }
+    handlePacket(all[at] >> 4, all[at] & 15, all.subarray(body, body + length));
     at = body + length;
   }
 }
@@ -109,8 +116,8 @@ function connect(data) {
   received = new Uint8Array(0);
   socket = new WebSocket(`${location.protocol === "https:" ? "wss" : "ws"}://${location.host}/mqtt`, "mqtt");
   socket.binaryType = "arraybuffer";
-  const mine = socket;
-  const beat = setInterval(() => mine.readyState === WebSocket.OPEN && send(PINGREQ, 0, []), (keepAlive * 1000) / 2);
+  const thisSocket = socket;
+  const pingTimer = setInterval(() => thisSocket.readyState === WebSocket.OPEN && send(PINGREQ, 0, []), (keepAlive * 1000) / 2);
   socket.onopen = () => {
     const [user, password] = [data.get("user"), data.get("password")];
     const flags = 2 | (user ? 128 : 0) | (user && password ? 64 : 0);
@@ -118,12 +125,12 @@ function connect(data) {
   };
   socket.onmessage = (event) => read(event.data);
   socket.onclose = () => {
-    clearInterval(beat);
+    clearInterval(pingTimer);
     socket = null;
     enable(false);
-    if (!state.textContent.startsWith("refused")) say("not connected");
+    if (!state.textContent.startsWith("refused")) setStatus("not connected");
   };
-  say("connecting");
+  setStatus("connecting");
 }
 
 function onSubmit(form, act) {
@@ -138,7 +145,7 @@ onSubmit(subscribing, (data) => send(SUBSCRIBE, 2, [...nextID(), ...string(data.
 onSubmit(publishing, (data) => {
   const qos = Number(data.get("qos"));
   send(PUBLISH, (qos << 1) | (data.get("retain") ? 1 : 0), [...string(data.get("topic")), ...(qos > 0 ? nextID() : []), ...encoder.encode(data.get("payload"))]);
-  if (qos === 0) say("published");
+  if (qos === 0) setStatus("published");
 });
 login.elements.id.value = `page-${crypto.getRandomValues(new Uint32Array(1))[0].toString(36)}`;
 enable(false);

@@ -12,22 +12,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Seen is a message as it is shown.
+// Seen is a message prepared for display.
 type Seen struct {
 	Topic    string     `json:"topic"`
-	Time     *time.Time `json:"time,omitempty" doc:"When the message came, where that is known."`
+	Time     *time.Time `json:"time,omitempty" doc:"When the message arrived, if known."`
 	QoS      byte       `json:"qos"`
 	Retained bool       `json:"retained"`
-	Size     int        `json:"size" doc:"Bytes of the payload."`
-	Payload  *string    `json:"payload,omitempty" doc:"The first 4096 bytes. Only operators get it."`
-	Encoding string     `json:"encoding,omitempty" enum:"text,hex" doc:"What payload is written in: hex when it is no text."`
+	Size     int        `json:"size" doc:"The size of the payload in bytes."`
+	Payload  *string    `json:"payload,omitempty" doc:"The first 4096 bytes of the payload. Only returned to operators."`
+	Encoding string     `json:"encoding,omitempty" enum:"text,hex" doc:"The encoding of payload, which is hex for binary data."`
 	Expires  *time.Time `json:"expires,omitempty"`
 }
 
-// mostShown is how many bytes of a payload are shown.
-const mostShown = 4096
+// maxShownPayload is the number of payload bytes that are shown.
+const maxShownPayload = 4096
 
-// seenOf copies what is shown of a message. at is when it came; zero: that is not known.
+// seenOf copies a record for display. at is when the message arrived, or zero if that is unknown.
 func seenOf(rec *store.Record, at time.Time) Seen {
 	s := Seen{Topic: strings.Clone(rec.Topic), QoS: rec.QoS, Retained: rec.Retain, Size: len(rec.Payload)}
 	if at.IsZero() && rec.Order.Time != 0 {
@@ -44,12 +44,12 @@ func seenOf(rec *store.Record, at time.Time) Seen {
 	return s
 }
 
-// showPayload returns the beginning of a payload as text, or in hexadecimal when it is none.
+// showPayload returns the beginning of a payload as text, or in hexadecimal if it is binary.
 func showPayload(b []byte) (text, encoding string) {
-	whole := len(b) <= mostShown
-	b = b[:min(len(b), mostShown)]
+	complete := len(b) <= maxShownPayload
+	b = b[:min(len(b), maxShownPayload)]
 	shown := string(b)
-	if !whole { // the last character may be cut
+	if !complete { // truncation may have split the last character
 		for i := 0; i < utf8.UTFMax && shown != "" && !utf8.ValidString(shown[max(0, len(shown)-utf8.UTFMax):]); i++ {
 			shown = shown[:len(shown)-1]
 		}

@@ -9,34 +9,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-func newFollower(t *testing.T) (f *Follower, now *time.Time) {
+func newTracer(t *testing.T) (f *Follower, now *time.Time) {
 	t.Helper()
 	at := time.UnixMilli(1_700_000_000_000)
 	return New(func() time.Time { return at }, func(*Step) {}), &at
 }
 
-// A rule ends by itself, and then nothing is noted.
-func TestRuleEnds(t *testing.T) {
-	f, now := newFollower(t)
+// A rule expires by itself, and nothing is traced afterwards.
+func TestRuleExpires(t *testing.T) {
+	f, now := newTracer(t)
 	r, err := f.Follow(Rule{Client: "c"})
 	if err != nil || !r.Until.Equal(now.Add(UsualTime)) {
 		t.Fatalf("%+v, %v", r, err)
 	}
 	if !f.Wants("t", "c", 0) || f.Wants("t", "other", 0) {
-		t.Error("it is not the client's messages that are followed")
+		t.Error("the rule does not select exactly its client's messages")
 	}
 	*now = r.Until
 	if f.Wants("t", "c", 0) || f.On() || len(f.Rules()) != 0 {
-		t.Error("it is followed after its time")
+		t.Error("the rule is still active after it expired")
 	}
 }
 
-func TestRefusedRules(t *testing.T) {
-	f, now := newFollower(t)
+func TestInvalidRules(t *testing.T) {
+	f, now := newTracer(t)
 	for want, r := range map[string]Rule{
-		"name a client":      {},
-		"no topic filter":    {Filter: "a/#/b"},
-		"for 1h0m0s at most": {Client: "c", Until: now.Add(2 * time.Hour)},
+		"specify a client":         {},
+		"not a valid topic filter": {Filter: "a/#/b"},
+		"at most 1h0m0s":           {Client: "c", Until: now.Add(2 * time.Hour)},
 	} {
 		if _, err := f.Follow(r); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: %v, want %q", r, err, want)
@@ -48,16 +48,17 @@ func TestRefusedRules(t *testing.T) {
 		}
 	}
 	if _, err := f.Follow(Rule{Client: "3"}); err != nil {
-		t.Errorf("the time of a rule cannot be changed: %v", err)
+		t.Errorf("failed to replace an existing rule at the limit: %v", err)
 	}
 	if _, err := f.Follow(Rule{Client: "more"}); err == nil {
-		t.Error("there is no limit")
+		t.Error("MaxRules is not enforced")
 	}
 }
 
-// What is noted is bounded: the oldest steps make room, and a rule that chooses too much ends.
+// Recording is bounded: the oldest steps are overwritten, and a rule that matches too many steps
+// ends.
 func TestStepsAreBounded(t *testing.T) {
-	f, _ := newFollower(t)
+	f, _ := newTracer(t)
 	if _, err := f.Follow(Rule{Filter: "#"}); err != nil {
 		t.Fatal(err)
 	}
@@ -67,19 +68,19 @@ func TestStepsAreBounded(t *testing.T) {
 		n++
 	}
 	steps := f.Steps()
-	if n != ruledSteps || len(steps) != keptSteps || steps[0].At.Offset != int64(n-keptSteps) {
-		t.Errorf("%d steps, %d kept from %d on", n, len(steps), steps[0].At.Offset)
+	if n != maxStepsPerRule || len(steps) != maxSteps || steps[0].At.Offset != int64(n-maxSteps) {
+		t.Errorf("recorded %d steps and kept %d, starting at offset %d", n, len(steps), steps[0].At.Offset)
 	}
-	if len(f.known) != keptSteps || f.Knows(store.Position{}) || !f.Knows(steps[0].At) {
-		t.Errorf("%d places are known", len(f.known))
+	if len(f.known) != maxSteps || f.Knows(store.Position{}) || !f.Knows(steps[0].At) {
+		t.Errorf("%d positions are tracked", len(f.known))
 	}
 }
 
-func BenchmarkNobodyFollows(b *testing.B) {
+func BenchmarkDisabled(b *testing.B) {
 	f := New(time.Now, func(*Step) {})
 	for b.Loop() {
 		if f.On() {
-			b.Fatal("somebody does")
+			b.Fatal("tracing is enabled")
 		}
 	}
 }

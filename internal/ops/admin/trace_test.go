@@ -8,11 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin/admintest"
 )
 
-// An operator follows a topic and sees the way of each message.
-func TestFollow(t *testing.T) {
+// Tracing a topic records the steps of each message until the trace is stopped.
+func TestTrace(t *testing.T) {
 	n := admintest.Start(t, admintest.Options{})
 	sub, pub := n.Connect("sub"), n.Connect("pub")
-	pub.Publish("a/b", "nobody follows yet", 1)
+	pub.Publish("a/b", "before the trace", 1)
 	sub.TrySubscribe(1, "a/#")
 	if _, err := n.Admin.Follow("", "a/#", 0); err != nil {
 		t.Fatal(err)
@@ -23,16 +23,16 @@ func TestFollow(t *testing.T) {
 		t.Fatalf("%+v", got)
 	}
 	m := got.Messages[0]
-	if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Station != "received" || m.Steps[0].Client != "pub" {
+	if m.Topic != "a/b" || m.From != "pub" || m.Place == "" || m.Steps[0].Kind != "received" || m.Steps[0].Client != "pub" {
 		t.Errorf("%+v", m)
 	}
 	n.Admin.Unfollow("", "a/#")
-	pub.Publish("a/b", "nobody follows any more", 1)
+	pub.Publish("a/b", "after the trace", 1)
 	if got := n.Admin.Following(10); len(got.Rules) != 0 || len(got.Messages) != 1 {
 		t.Errorf("%+v", got)
 	}
 	var e *admin.Error
 	if _, err := n.Admin.Follow("", "a/#/b", 0); !errors.As(err, &e) || e.Kind != admin.Invalid {
-		t.Errorf("a filter that is none: %v", err)
+		t.Errorf("invalid filter: %v", err)
 	}
 }

@@ -1,0 +1,89 @@
+package admin
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// Following holds the active trace rules and the messages that have been traced.
+type Following struct {
+	Rules    []FollowRule      `json:"rules" doc:"The active trace rules. Traced messages are kept after their rule ends."`
+	Messages []FollowedMessage `json:"messages" doc:"The traced messages, newest first."`
+}
+
+// FollowRule selects the messages to trace by client, by topic, or by both.
+type FollowRule struct {
+	Client string    `json:"client,omitempty" doc:"The client ID of a publisher or a subscriber."`
+	Filter string    `json:"filter,omitempty" doc:"A topic filter."`
+	Until  time.Time `json:"until"`
+}
+
+// FollowedMessage is the trace of one message on this node.
+type FollowedMessage struct {
+	Topic string         `json:"topic,omitempty"`
+	From  string         `json:"from,omitempty" doc:"The publisher's client ID. Absent if the message was published on another node or by an application."`
+	Place string         `json:"place,omitempty" doc:"The message's position in the store, which is the same on every node."`
+	Steps []FollowedStep `json:"steps"`
+}
+
+// FollowedStep is one step in the trace of a message.
+type FollowedStep struct {
+	Time   time.Time `json:"time"`
+	Kind   string    `json:"station" enum:"received,refused,stored,waits,excluded,dropped,sent,acknowledged"`
+	Client string    `json:"client,omitempty"`
+	QoS    byte      `json:"qos"`
+	Detail string    `json:"detail,omitempty"`
+}
+
+// StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
+// default duration.
+func (a *Admin) Follow(client, filter string, minutes int) (FollowRule, error) {
+	r := trace.Rule{Client: client, Filter: filter}
+	if minutes > 0 {
+		r.Until = time.Now().Add(time.Duration(minutes) * time.Minute)
+	}
+	r, err := a.opts.Follow.Follow(r)
+	if err != nil {
+		return FollowRule{}, &Error{Kind: Invalid, Title: "cannot start the trace", Detail: err.Error()}
+	}
+	return FollowRule(r), nil
+}
+
+// StopTrace removes the trace rule with the given client and filter.
+func (a *Admin) Unfollow(client, filter string) { a.opts.Follow.End(client, filter) }
+
+// Traces returns the active trace rules and up to limit of the most recently traced messages.
+func (a *Admin) Following(limit int) Following {
+	out := Following{Rules: []FollowRule{}, Messages: []FollowedMessage{}}
+	for _, r := range a.opts.Follow.Rules() {
+		out.Rules = append(out.Rules, FollowRule(r))
+	}
+	for _, m := range a.opts.Follow.Messages(limit) {
+		one := FollowedMessage{Topic: m.Topic, From: m.From, Place: a.formatPosition(m.At)}
+		for _, s := range m.Steps {
+			one.Steps = append(one.Steps, FollowedStep{s.Time, string(s.Station), s.Client, s.QoS, s.Detail})
+		}
+		out.Messages = append(out.Messages, one)
+	}
+	return out
+}
+
+// formatPosition formats a message's position, for example "offset 12" or "topic fleet, broker
+// broker-a, queue 3, offset 12".
+func (a *Admin) formatPosition(at store.Position) string {
+	if at.Offset < 0 {
+		return ""
+	}
+	if a.opts.Locate != nil {
+		var parts []string
+		for _, u := range a.opts.Locate(at) {
+			parts = append(parts, string(u.Key)+" "+string(u.Value))
+		}
+		return strings.Join(parts, ", ")
+	}
+	return "offset " + strconv.FormatInt(at.Offset, 10)
+}

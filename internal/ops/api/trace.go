@@ -1,0 +1,46 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/admin"
+)
+
+// followed is the request to start a trace.
+type followed struct {
+	Body struct {
+		Client  string `json:"client,omitempty" maxLength:"65535" doc:"The client ID of a publisher or a subscriber."`
+		Filter  string `json:"filter,omitempty" maxLength:"65535" doc:"A topic filter."`
+		Minutes int    `json:"minutes,omitempty" minimum:"1" maximum:"60" default:"10"`
+	}
+}
+
+// traceRoutes registers the routes for message tracing.
+func (api *API) traceRoutes() {
+	type list struct {
+		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
+	}
+	route(api, operator.See, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step", func(_ context.Context, in *list) (admin.Following, error) {
+		return api.admin.Following(in.Limit), nil
+	})
+	route(api, operator.Act, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes", func(ctx context.Context, in *followed) (admin.FollowRule, error) {
+		r, err := api.admin.Follow(in.Body.Client, in.Body.Filter, in.Body.Minutes)
+		api.audit(ctx, "follow", strings.TrimSpace(in.Body.Client+" "+in.Body.Filter), err)
+		return r, err
+	})
+	type end struct {
+		Client string `query:"client"`
+		Filter string `query:"filter"`
+	}
+	type ended struct {
+		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
+	}
+	route(api, operator.Act, http.MethodDelete, "/follow", "Stop a trace", func(ctx context.Context, in *end) (ended, error) {
+		api.admin.Unfollow(in.Client, in.Filter)
+		api.audit(ctx, "follow no longer", strings.TrimSpace(in.Client+" "+in.Filter), nil)
+		return ended{api.admin.Following(1).Rules}, nil
+	})
+}
