@@ -14,7 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// While the disk is full the broker lives but is not ready; when there is room again it is, and nothing had to be restarted.
+// While the disk is full, the broker is alive but not ready. It becomes ready again without a
+// restart once space is freed.
 func TestReadyAndFullDisk(t *testing.T) {
 	dir := t.TempDir()
 	var disk syscall.Statfs_t
@@ -22,7 +23,7 @@ func TestReadyAndFullDisk(t *testing.T) {
 		t.Fatal(err)
 	}
 	free := int64(disk.Bavail) * disk.Bsize
-	margin := free / 4 // others write to this disk too
+	margin := free / 4 // other programs write to this disk too
 	b := broker.Start(t, broker.Options{Dir: dir, Exporter: true, Set: []string{"diskReserve=" + strconv.FormatInt(free-margin, 10)}})
 	pub := connect(t, b, "pub")
 	answers := func(code int, reason string) bool {
@@ -31,7 +32,7 @@ func TestReadyAndFullDisk(t *testing.T) {
 		return err == nil && c == code && strings.Contains(body, reason)
 	}
 	if !answers(http.StatusOK, "ok") {
-		t.Fatal("not ready at first")
+		t.Fatal("the broker is not ready at startup")
 	}
 	pub.Publish("t", "", 1)
 
@@ -64,19 +65,20 @@ func TestReadyAndFullDisk(t *testing.T) {
 	}
 	testutil.Eventually(t, "ready again", func() bool { return answers(http.StatusOK, "ok") })
 	pub.Publish("t", "", 1)
-	expect(t, b, "there is room", values{"store_full": 0, `publishes_refused_total{reason="full"}`: 1})
+	expect(t, b, "space has been freed", values{"store_full": 0, `publishes_refused_total{reason="full"}`: 1})
 }
 
-// A broker that stops says so until the end: who sends it clients hears it before they are refused.
+// /readyz reports a shutdown while it is in progress, so that load balancers find out before
+// clients are refused.
 func TestNotReadyWhileStopping(t *testing.T) {
 	b := start(t)
-	slow := connect(t, b, "slow") // has not read what waits for it: the stop takes a while
+	slow := connect(t, b, "slow") // never reads, which makes the shutdown slow
 	slow.Subscribe("t", 0)
 	pub := connect(t, b, "pub")
 	for range 200 {
 		pub.Publish("t", strings.Repeat("x", 64<<10), 0)
 	}
-	testutil.Eventually(t, "something waits to be written", func() bool { return scrape(t, b)["output_queue_bytes"] > 0 })
+	testutil.Eventually(t, "output is queued", func() bool { return scrape(t, b)["output_queue_bytes"] > 0 })
 
 	seen := make(chan string, 1)
 	go func() {
@@ -94,6 +96,6 @@ func TestNotReadyWhileStopping(t *testing.T) {
 	}()
 	b.Stop()
 	if got := <-seen; got != "the server is stopping\n" {
-		t.Errorf("/readyz while it stops: %q", got)
+		t.Errorf("/readyz during shutdown: %q", got)
 	}
 }

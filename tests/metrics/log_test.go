@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
-// What clients do wrong, and the names they choose, do not fill the log: ten lines for each cause and one a second, and no long one.
+// Misbehaving clients cannot flood the log. Each cause gets a burst of ten lines and then one per
+// second, and long client-supplied names are truncated.
 func TestLogIsBounded(t *testing.T) {
 	b := start(t, "username=u", "secretKey=k", "bindAddress=127.0.0.1", "allowAnonymous=true")
 	long := bytes.Repeat([]byte("x"), 5_000)
@@ -32,10 +33,10 @@ func TestLogIsBounded(t *testing.T) {
 		_ = c.Close()
 	}
 	pub.Publish("t", "", 1)
-	most := int(time.Since(began)/time.Second) + 11
+	limit := int(time.Since(began)/time.Second) + 11
 	for _, cause := range []string{"client refused", "publish refused", "client cut off"} {
-		if lines := strings.Count(b.Log(), cause); lines < 1 || lines > most || most > n/2 {
-			t.Errorf("%d lines of %q, want 1 to %d of %d", lines, cause, most, n)
+		if lines := strings.Count(b.Log(), cause); lines < 1 || lines > limit || limit > n/2 {
+			t.Errorf("%d lines of %q, want 1 to %d of %d", lines, cause, limit, n)
 		}
 	}
 	for line := range strings.Lines(b.Log()) {

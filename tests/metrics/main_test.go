@@ -1,4 +1,5 @@
-// Package metrics scrapes a broker process while clients talk to it, and compares each number with what they did.
+// Package metrics scrapes a broker process while clients use it, and checks each metric against
+// what the clients did.
 package metrics
 
 import (
@@ -29,7 +30,7 @@ func start(t *testing.T, set ...string) *broker.Broker {
 	return broker.Start(t, broker.Options{Set: set, Exporter: true})
 }
 
-// get asks the broker's metrics port.
+// get sends a request to the broker's metrics port.
 func get(b *broker.Broker, path string) (code int, body string, err error) {
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	r, err := client.Get("http://" + b.Exporter + path)
@@ -41,10 +42,11 @@ func get(b *broker.Broker, path string) (code int, body string, err error) {
 	return r.StatusCode, string(all), err
 }
 
-// values are a scrape: `name{label="value"}` without the prefix. A histogram has name_count and name_sum.
+// values holds a scrape, keyed by `name{label="value"}` without the rocketmqtt_ prefix. A histogram
+// appears as name_count and name_sum.
 type values map[string]float64
 
-// scrape reads /metrics, which must be what Prometheus and its linter accept.
+// scrape reads /metrics, and checks that it passes Prometheus's parser and linter.
 func scrape(t *testing.T, b *broker.Broker) values {
 	t.Helper()
 	code, body, err := get(b, "/metrics")
@@ -92,8 +94,8 @@ func (v values) add(name string, m *dto.Metric) {
 	}
 }
 
-// wrong lists what of want v has another value for.
-func (v values) wrong(want values) (list []string) {
+// mismatches describes each entry of want that has a different value in v.
+func (v values) mismatches(want values) (list []string) {
 	for _, key := range slices.Sorted(maps.Keys(want)) {
 		if got, ok := v[key]; !ok || got != want[key] {
 			list = append(list, fmt.Sprintf("%s: got %v, want %v", key, got, want[key]))
@@ -102,12 +104,12 @@ func (v values) wrong(want values) (list []string) {
 	return list
 }
 
-// expect polls until the broker shows want.
+// expect polls until the broker reports the values in want.
 func expect(t *testing.T, b *broker.Broker, what string, want values) {
 	t.Helper()
 	var wrong []string
 	testutil.Eventually(t, what, func() bool {
-		wrong = scrape(t, b).wrong(want)
+		wrong = scrape(t, b).mismatches(want)
 		return wrong == nil
 	}, func() string { return strings.Join(wrong, "\n") })
 }
@@ -135,7 +137,7 @@ func (c *counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// dial connects and sends nothing.
+// dial opens a connection without sending anything.
 func dial(t *testing.T, b *broker.Broker) *client {
 	t.Helper()
 	nc, err := net.DialTimeout("tcp", b.TCP, testutil.Timeout)
@@ -146,7 +148,7 @@ func dial(t *testing.T, b *broker.Broker) *client {
 	return &client{mqtttest.New(t, c, mqtt.V5), c}
 }
 
-// connect is dial with a CONNECT that must be accepted.
+// connect is like dial, but also sends a CONNECT that must be accepted.
 func connect(t *testing.T, b *broker.Broker, id string, change ...func(*mqtt.Connect)) *client {
 	t.Helper()
 	c := dial(t, b)

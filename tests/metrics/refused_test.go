@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Each connection that is not let in, each that is ended, and each publish that is not taken counts under its reason.
+// Every refused connection, closed connection and refused publish is counted under its reason.
 func TestRefused(t *testing.T) {
 	b := start(t, "maxConn=2", "username=u", "secretKey=k", "bindAddress=127.0.0.1", "allowAnonymous=true", "maxSessions=1")
 	refused := func(change func(*mqtt.Connect), want mqtt.ReasonCode) {
@@ -37,7 +37,7 @@ func TestRefused(t *testing.T) {
 	if _, err := fmt.Fprint(nc, "GET / HTTP/1.1\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, b, "it is no MQTT", values{`connections_refused_total{reason="protocol"}`: 1})
+	expect(t, b, "the non-MQTT connection is counted", values{`connections_refused_total{reason="protocol"}`: 1})
 	_ = nc.Close()
 	ws, err := net.Dial("tcp", b.WS)
 	if err != nil {
@@ -47,7 +47,7 @@ func TestRefused(t *testing.T) {
 	if _, err := fmt.Fprint(ws, "GET /mqtt HTTP/1.1\r\nHost: x\r\n\r\n"); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, b, "it is no WebSocket", values{`connections_refused_total{reason="handshake"}`: 1, "connections_open": 0})
+	expect(t, b, "the failed WebSocket handshake is counted", values{`connections_refused_total{reason="handshake"}`: 1, "connections_open": 0})
 
 	connect(t, b, "first")
 	first := connect(t, b, "first", mqtttest.Persistent)
@@ -76,7 +76,7 @@ func TestRefused(t *testing.T) {
 	if d := mqtttest.Expect[mqtt.Disconnect](first); d.Code != mqtt.ProtocolError {
 		t.Fatalf("DISCONNECT %v", d.Code)
 	}
-	expect(t, b, "all was counted", values{
+	expect(t, b, "everything is counted", values{
 		`connections_refused_total{reason="login"}`: 3, `connections_refused_total{reason="unsupported"}`: 1, `connections_refused_total{reason="protocol"}`: 1,
 		`connections_refused_total{reason="handshake"}`: 1, `connections_refused_total{reason="quota"}`: 1, `connections_refused_total{reason="limit"}`: 1,
 		`connections_refused_total{reason="unavailable"}`: 0, `connections_closed_total{reason="protocol"}`: 1,
@@ -84,7 +84,7 @@ func TestRefused(t *testing.T) {
 	})
 }
 
-// What is dropped is counted with its reason, and what is not dropped was sent.
+// Every message is either sent, or counted as dropped under its reason.
 func TestDropped(t *testing.T) {
 	b := start(t, "highWater=65536")
 	small := connect(t, b, "small", func(p *mqtt.Connect) { p.MaximumPacketSize = 100 })
@@ -94,7 +94,7 @@ func TestDropped(t *testing.T) {
 	_ = late.Close()
 	deaf := connect(t, b, "deaf")
 	deaf.Subscribe("deaf", 0)
-	expect(t, b, "it is away", values{"sessions_connected": 2})
+	expect(t, b, "the late client is offline", values{"sessions_connected": 2})
 
 	pub := connect(t, b, "pub")
 	for range 3 {
@@ -104,13 +104,13 @@ func TestDropped(t *testing.T) {
 		pub.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("late"), HasMessageExpiry: true, MessageExpiry: 1})
 		pub.ExpectCode(mqtt.PUBACK, mqtt.Success)
 	}
-	const n, size = 1000, 64 << 10 // far more than sockets hold
+	const n, size = 1000, 64 << 10 // far more than the socket buffers hold
 	payload := make([]byte, size)
 	for range n {
 		pub.Publish("deaf", string(payload), 0)
 	}
 	var dropped float64
-	testutil.Eventually(t, "each of its messages was sent or dropped", func() bool {
+	testutil.Eventually(t, "every message for the deaf client was sent or dropped", func() bool {
 		v := scrape(t, b)
 		dropped = v[`messages_dropped_total{reason="full"}`]
 		return dropped > 0 && dropped+v[`messages_sent_total{qos="0"}`] == n && v[`messages_received_total{qos="0"}`] == n
@@ -130,10 +130,11 @@ func TestDropped(t *testing.T) {
 		}
 		return scrape(t, b)[`messages_dropped_total{reason="expired"}`] == 4
 	})
-	expect(t, b, "the rest", values{`messages_dropped_total{reason="too_large"}`: 3, `messages_dropped_total{reason="full"}`: dropped})
+	expect(t, b, "the final drop counts are correct", values{`messages_dropped_total{reason="too_large"}`: 3, `messages_dropped_total{reason="full"}`: dropped})
 }
 
-// A subscriber that does not acknowledge is behind by what it has not got; when it does, it is not.
+// A subscriber that does not acknowledge lags by the messages that it has not received. The lag
+// disappears once it acknowledges.
 func TestCatchUp(t *testing.T) {
 	b := start(t)
 	sub := connect(t, b, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
@@ -143,14 +144,15 @@ func TestCatchUp(t *testing.T) {
 	for range 10 {
 		pub.Publish("t", "", 1)
 	}
-	testutil.Eventually(t, "it is behind", func() bool {
+	testutil.Eventually(t, "the subscriber lags", func() bool {
 		v := scrape(t, b)
 		lag := v["catch_up_lag_offsets"]
 		return v["catching_up_sessions"] == 1 && v["catch_ups_total"] == 1 && v[`inflight_messages{direction="out"}`] == 2 &&
-			lag >= 8 && lag <= v["store_next_offset"]-before-2 // of the first two it is not; checkpoints come between
+			// the first two were delivered; checkpoints add extra records
+			lag >= 8 && lag <= v["store_next_offset"]-before-2
 	})
 	for range 10 {
 		sub.Receive()
 	}
-	expect(t, b, "it has all", values{"catching_up_sessions": 0, "catch_up_lag_offsets": 0, `inflight_messages{direction="out"}`: 0})
+	expect(t, b, "the subscriber has caught up", values{"catching_up_sessions": 0, "catch_up_lag_offsets": 0, `inflight_messages{direction="out"}`: 0})
 }

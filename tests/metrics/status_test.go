@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// Whoever may connect reads what the broker says of itself, in the names and forms of mosquitto.
+// Any connected client can read the broker's $SYS topics, which use mosquitto's names and formats.
 func TestStatusTopics(t *testing.T) {
 	b := start(t)
 	for topic, form := range map[string]string{

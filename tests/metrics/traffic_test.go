@@ -9,10 +9,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Connections, sessions, subscriptions, messages, bytes and acknowledgements are shown as they were.
+// The metrics for connections, sessions, subscriptions, messages, bytes and acknowledgments match
+// the actual traffic.
 func TestTraffic(t *testing.T) {
 	b := start(t, "maxConn=1000")
-	expect(t, b, "nobody was there", values{
+	expect(t, b, "no client has connected", values{
 		"connections_open": 0, "connections_limit": 1000, "connections_accepted_total": 0, "sessions_connected": 0, "sessions_stored": 0,
 		"subscriptions": 0, "filters": 0, "store_full": 0, "store_failed": 0, "store_survives_power_loss": 1,
 	})
@@ -45,14 +46,14 @@ func TestTraffic(t *testing.T) {
 	pub.MustSend(&mqtt.Publish{QoS: 2, PacketID: 9, Topic: []byte("a/b")})
 	pub.ExpectCode(mqtt.PUBREC, mqtt.Success)
 	sub.MustSend(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: mqtttest.Expect[mqtt.Publish](sub).PacketID})
-	expect(t, b, "an exchange is not over", values{`inflight_messages{direction="in"}`: 1, `inflight_messages{direction="out"}`: 1})
+	expect(t, b, "a QoS 2 exchange is in flight", values{`inflight_messages{direction="in"}`: 1, `inflight_messages{direction="out"}`: 1})
 	_, _ = sub.Close(), pub.Close()
-	expect(t, b, "they have gone", values{
+	expect(t, b, "the clients have disconnected", values{
 		"connections_open": 1, "sessions_connected": 0, "sessions_stored": 1, "subscriptions": 0, "shared_subscriptions": 1, "filters": 1, `inflight_messages{direction="in"}`: 0,
 	})
 }
 
-// The log's numbers follow from what was appended.
+// The log's metrics are consistent with what was appended.
 func TestStore(t *testing.T) {
 	b := start(t, "segmentSize=1MB", "maxPacketSizeInByte=262144", "retentionBytes=2MB")
 	pub := connect(t, b, "pub")
@@ -61,9 +62,9 @@ func TestStore(t *testing.T) {
 	for range n {
 		pub.Publish("t", strings.Repeat("x", size), 1)
 	}
-	testutil.Eventually(t, "the log was written and shortened", func() bool {
+	testutil.Eventually(t, "the log was written and old segments were deleted", func() bool {
 		v := scrape(t, b)
-		records := v["store_next_offset"] - before["store_next_offset"] // checkpoints too
+		records := v["store_next_offset"] - before["store_next_offset"] // includes checkpoints
 		written := v["store_written_bytes_total"] - before["store_written_bytes_total"]
 		return records >= n && written >= n*size && written <= records*(size+200) &&
 			v["store_batch_records_sum"]-before["store_batch_records_sum"] == records &&

@@ -1,22 +1,25 @@
 package metrics
 
-// Alert is a state that an operator should look at, as it is now. packaging/monitoring/alerts.yaml has the same ones for Prometheus, which sees more of the past.
+// Alert is a condition that needs an operator's attention, evaluated in the process.
+// packaging/monitoring/alerts.yaml has the same alerts for Prometheus, which has a longer history
+// to work with.
 type Alert struct {
 	Name string
-	Text string // what is wrong
-	Hint string // what to do
-	// Is reports whether it is so now. before is what was an hour ago, or when the process was younger.
+	Text string // the problem
+	Hint string // the remedy
+	// Firing reports whether the condition holds. before is the snapshot from an hour ago, or the
+	// oldest one if the process started more recently.
 	Is func(now, before *Snapshot) bool
 }
 
-// grows is an alert on any increase within an hour.
-func grows(name string, count func(*Snapshot) int64, text, hint string) Alert {
+// onIncrease returns an alert that fires if a counter has increased within the last hour.
+func onIncrease(name string, count func(*Snapshot) int64, text, hint string) Alert {
 	return Alert{Name: name, Text: text, Hint: hint, Is: func(now, before *Snapshot) bool { return count(now) > count(before) }}
 }
 
-// growsThere is grows in front of RocketMQ.
-func growsThere(name string, count func(*RocketMQ) int64, text, hint string) Alert {
-	return grows(name, func(s *Snapshot) int64 {
+// onRocketMQIncrease is like onIncrease, for a counter that only exists on RocketMQ.
+func onRocketMQIncrease(name string, count func(*RocketMQ) int64, text, hint string) Alert {
+	return onIncrease(name, func(s *Snapshot) int64 {
 		if s.RocketMQ == nil {
 			return 0
 		}
@@ -24,65 +27,65 @@ func growsThere(name string, count func(*RocketMQ) int64, text, hint string) Ale
 	}, text, hint)
 }
 
-// Alerts lists them, the worst first.
+// Alerts returns all alerts, most severe first.
 func Alerts() []Alert {
 	const (
-		nearly = 0.9    // of a limit
-		many   = 10_000 // records that a subscriber is behind
+		nearLimit = 0.9    // fraction of a limit
+		highLag   = 10_000 // subscriber lag, in records
 	)
 	return []Alert{
 		{
-			Name: "StoreFailed", Text: "A node can store nothing more.",
-			Hint: "Its log says why. After the cause is gone, restart it.",
+			Name: "StoreFailed", Text: "A node's store has failed.",
+			Hint: "Check the node's log for the cause, fix it, and restart the node.",
 			Is:   func(now, _ *Snapshot) bool { return now.Failed },
 		},
 		{
-			Name: "StoreFull", Text: "A node refuses messages, since its disk is full.",
-			Hint: "Free space, or lower retentionTime.",
+			Name: "StoreFull", Text: "A node is refusing messages because its disk is full.",
+			Hint: "Free up disk space, or lower retentionTime.",
 			Is:   func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.Full },
 		},
 		{
-			Name: "RocketMQUnavailable", Text: "RocketMQ takes no messages.",
-			Hint: "rocketmqtt doctor says why.",
+			Name: "RocketMQUnavailable", Text: "RocketMQ is not accepting messages.",
+			Hint: "Run rocketmqtt doctor to find the cause.",
 			Is:   func(now, _ *Snapshot) bool { return now.RocketMQ != nil && now.RocketMQ.Unavailable },
 		},
 		{
-			Name: "DiskNearlyFull", Text: "The disk of a node is nearly full. At diskReserve messages are refused.",
-			Hint: "Free space, or lower retentionTime.",
+			Name: "DiskNearlyFull", Text: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
+			Hint: "Free up disk space, or lower retentionTime.",
 			Is: func(now, _ *Snapshot) bool {
 				return now.Store != nil && !now.Store.Full && now.Store.DiskFree < 2*now.Store.DiskReserve
 			},
 		},
 		{
-			Name: "ConnectionsNearLimit", Text: "Soon clients are refused.",
-			Hint: "Raise maxConn, and the limit on open files of the process.",
+			Name: "ConnectionsNearLimit", Text: "A node is close to its connection limit and will soon refuse clients.",
+			Hint: "Raise maxConn and the process's open file limit.",
 			Is: func(now, _ *Snapshot) bool {
-				return float64(now.Connections.Open) > nearly*float64(now.Connections.Limit)
+				return float64(now.Connections.Open) > nearLimit*float64(now.Connections.Limit)
 			},
 		},
 		{
-			Name: "SubscribersFallBehind", Text: "A subscriber has been behind for hours, and falls back further.",
-			Hint: "rocketmqtt top names it. It acknowledges too slowly: give it a larger Receive Maximum, or share its subscription among several.",
+			Name: "SubscribersFallBehind", Text: "A subscriber has been lagging for hours and is falling further behind.",
+			Hint: "Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription.",
 			Is: func(now, before *Snapshot) bool {
-				return before.Sessions.FurthestBehind > many && now.Sessions.FurthestBehind > before.Sessions.FurthestBehind
+				return before.Sessions.FurthestBehind > highLag && now.Sessions.FurthestBehind > before.Sessions.FurthestBehind
 			},
 		},
-		grows("AcceptErrors", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
-			"The system refused to accept a connection.", "Raise the limit on open files of the process (LimitNOFILE)."),
-		grows("MessagesMissed", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
-			"Clients were away for longer than messages are kept.", "Raise retentionTime; in front of RocketMQ the brokers' fileReservedTime."),
-		growsThere("RocketMQBrokerFailed", func(r *RocketMQ) int64 { return r.BrokersFailed },
-			"A broker of RocketMQ did not answer; its topics moved to another.", "rocketmqtt doctor says which, and why."),
-		growsThere("RocketMQLogWentBack", func(r *RocketMQ) int64 { return r.WentBack },
-			"A broker of RocketMQ has lost messages that it had acknowledged.", "Look at its disk, and whether it has flushDiskType=SYNC_FLUSH and a slave."),
-		growsThere("RocketMQMessagesExpired", func(r *RocketMQ) int64 { return r.Expired },
-			"RocketMQ has deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk."),
-		growsThere("RocketMQMessagesUnreadable", func(r *RocketMQ) int64 { return r.Unreadable },
-			"There are messages in RocketMQ that cannot be read.", "The log names the queue and the offset."),
+		onIncrease("AcceptErrors", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
+			"The operating system failed to accept a connection.", "Raise the process's open file limit (LimitNOFILE)."),
+		onIncrease("MessagesMissed", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
+			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."),
+		onRocketMQIncrease("RocketMQBrokerFailed", func(r *RocketMQ) int64 { return r.BrokersFailed },
+			"A RocketMQ broker stopped responding, and its topics moved to another broker.", "Run rocketmqtt doctor to find the broker and the cause."),
+		onRocketMQIncrease("RocketMQLogWentBack", func(r *RocketMQ) int64 { return r.WentBack },
+			"A RocketMQ broker has lost messages that it had acknowledged.", "Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."),
+		onRocketMQIncrease("RocketMQMessagesExpired", func(r *RocketMQ) int64 { return r.Expired },
+			"RocketMQ deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk space."),
+		onRocketMQIncrease("RocketMQMessagesUnreadable", func(r *RocketMQ) int64 { return r.Unreadable },
+			"RocketMQ contains messages that cannot be read.", "Check the node's log for the queue and the offset."),
 	}
 }
 
-// Active lists the alerts that hold now.
+// Active returns the alerts that are firing.
 func Active(now, before *Snapshot) (all []Alert) {
 	if now == nil {
 		return nil
@@ -98,7 +101,7 @@ func Active(now, before *Snapshot) (all []Alert) {
 	return all
 }
 
-// Average is the mean of the values that came since before; 0: none did.
+// Average returns the mean of the observations made since before, or 0 if there were none.
 func (h *Histogram) Average(before *Histogram) float64 {
 	count := h.count()
 	sum := h.Sum

@@ -2,21 +2,22 @@ package metrics
 
 import "testing"
 
-// A node that is well has no alert. Each alert is one of those for Prometheus, in the same words.
+// A healthy node has no alerts, and each alert has the same text as its Prometheus rule.
 func TestAlerts(t *testing.T) {
-	well := Snapshot{Store: &Store{DiskFree: 100 << 30, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Connections: Connections{Limit: 100, Open: 1}}
-	if active := Active(&well, &well); len(active) != 0 {
-		t.Errorf("a node that is well: %+v", active)
+	healthy := Snapshot{Store: &Store{DiskFree: 100 << 30, DiskReserve: 1 << 30}, RocketMQ: &RocketMQ{}, Connections: Connections{Limit: 100, Open: 1}}
+	if active := Active(&healthy, &healthy); len(active) != 0 {
+		t.Errorf("a healthy node has alerts: %+v", active)
 	}
 	if Active(nil, nil) != nil {
-		t.Error("there is an alert before there is anything to say")
+		t.Error("alerts are active without a snapshot")
 	}
-	ill := *numbered()
-	ill.Connections.Limit, ill.Store.DiskReserve = ill.Connections.Open, ill.Store.DiskFree
-	ill.Sessions.FurthestBehind = 1 << 30
+	failing := *numbered()
+	failing.Connections.Limit, failing.Store.DiskReserve = failing.Connections.Open, failing.Store.DiskFree
+	failing.Sessions.FurthestBehind = 1 << 30
 	before := Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Sessions: Sessions{FurthestBehind: 1 << 20}}
-	if active, all := len(Active(&ill, &before)), len(Alerts()); active != all-1 { // a disk is full, or nearly
-		t.Errorf("%d alerts of %d when all is ill", active, all)
+	// StoreFull and DiskNearlyFull exclude each other
+	if active, all := len(Active(&failing, &before)), len(Alerts()); active != all-1 {
+		t.Errorf("%d of %d alerts are active when everything has failed", active, all)
 	}
 	words := map[string]rule{}
 	for _, r := range rules() {

@@ -11,8 +11,9 @@ import (
 
 const namespace = "rocketmqtt"
 
-// newRegistry returns a registry of what read says, what the Go runtime and the process say of themselves, the build and, unless it is empty, the
-// node's address. While read returns nil, the broker's own metrics are missing.
+// newRegistry returns a registry with the broker's metrics from read, the Go runtime and process
+// metrics, the build information and, if it is not empty, the node's address. The broker's metrics
+// are omitted while read returns nil.
 func newRegistry(read func() *Snapshot, address string) *prometheus.Registry {
 	r := prometheus.NewPedanticRegistry()
 	r.MustRegister(
@@ -27,12 +28,12 @@ func newRegistry(read func() *Snapshot, address string) *prometheus.Registry {
 	return r
 }
 
-// collector makes metrics of one snapshot each time it is asked, so that the figures of a scrape belong together and nothing is
-// written to a metric while the broker works.
+// collector converts one snapshot to metrics on each scrape. This keeps the values of a scrape
+// consistent with each other, and keeps Prometheus off the broker's hot paths.
 type collector struct {
 	read     func() *Snapshot
 	families []family
-	descs    []*prometheus.Desc // of families
+	descs    []*prometheus.Desc // parallel to families
 }
 
 func newCollector(read func() *Snapshot) *collector {
@@ -83,7 +84,7 @@ func constHistogram(desc *prometheus.Desc, h Histogram) prometheus.Metric {
 	return prometheus.MustNewConstHistogram(desc, total, h.Sum, counts)
 }
 
-// Version is that of the build, as the Go tool stamped it.
+// Version returns the module version that the Go toolchain recorded in the binary.
 func Version() string {
 	if b, ok := debug.ReadBuildInfo(); ok && b.Main.Version != "" {
 		return b.Main.Version
@@ -91,17 +92,17 @@ func Version() string {
 	return "unknown"
 }
 
-// buildInfo says which build runs.
+// buildInfo returns the build_info metric.
 func buildInfo() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Namespace: namespace, Name: "build_info", Help: "1, with the version of the broker and of Go as labels.",
+		Namespace: namespace, Name: "build_info", Help: "Always 1. The labels give the versions of the broker and of Go.",
 		ConstLabels: prometheus.Labels{"version": Version(), "go_version": runtime.Version()},
 	}, func() float64 { return 1 })
 }
 
-const nodeHelp = "1, with the key localAddress as label; not there without it."
+const nodeHelp = "Always 1. The label is the localAddress setting. Absent if localAddress is not set."
 
-// nodeInfo says which node this is.
+// nodeInfo returns the node_info metric.
 func nodeInfo(address string) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: namespace, Name: "node_info", Help: nodeHelp,

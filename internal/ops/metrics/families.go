@@ -2,16 +2,16 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// put adds a value of a family, with a value for each of its labels.
+// put emits one series of a family, with one label value for each of the family's labels.
 type put func(value int64, labels ...string)
 
-// family declares one metric. Its help says what to do about it where there is something to do.
+// family declares one metric. Where a value calls for action, the help text says what to do.
 type family struct {
 	name, help string
 	kind       prometheus.ValueType
 	labels     []string
 	values     func(*Snapshot, put)
-	histogram  func(*Store) Histogram // instead of values
+	histogram  func(*Store) Histogram // set instead of values for a histogram
 }
 
 const (
@@ -19,17 +19,18 @@ const (
 	gauge   = prometheus.GaugeValue
 )
 
-// one is a family with one value.
-func one(kind prometheus.ValueType, name string, value func(*Snapshot) int64, help string) family {
+// single returns a family with one series and no labels.
+func single(kind prometheus.ValueType, name string, value func(*Snapshot) int64, help string) family {
 	return family{name: name, help: help, kind: kind, values: func(s *Snapshot, p put) { p(value(s)) }}
 }
 
-func by(kind prometheus.ValueType, name, label string, values func(*Snapshot, put), help string) family {
+// labeled returns a family with one label.
+func labeled(kind prometheus.ValueType, name, label string, values func(*Snapshot, put), help string) family {
 	return family{name: name, help: help, kind: kind, labels: []string{label}, values: values}
 }
 
-// stored is a family of the embedded log, and there with that only.
-func stored(kind prometheus.ValueType, name string, value func(*Store) int64, help string) family {
+// embedded returns a family that only exists with the embedded log.
+func embedded(kind prometheus.ValueType, name string, value func(*Store) int64, help string) family {
 	return family{name: name, help: help, kind: kind, values: func(s *Snapshot, p put) {
 		if s.Store != nil {
 			p(value(s.Store))
@@ -37,12 +38,12 @@ func stored(kind prometheus.ValueType, name string, value func(*Store) int64, he
 	}}
 }
 
-// buckets is stored with a histogram.
-func buckets(name string, h func(*Store) Histogram, help string) family {
+// embeddedHistogram is like embedded, for a histogram.
+func embeddedHistogram(name string, h func(*Store) Histogram, help string) family {
 	return family{name: name, help: help, histogram: h}
 }
 
-// byQoS is a value for each QoS.
+// byQoS emits one series for each QoS level.
 func byQoS(of func(*Snapshot) *[3]int64) func(*Snapshot, put) {
 	return func(s *Snapshot, p put) {
 		n := of(s)
@@ -62,14 +63,14 @@ func byPacket(of func(*Snapshot) *Acks) func(*Snapshot, put) {
 	}
 }
 
-func truth(b bool) int64 {
+func boolValue(b bool) int64 {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-// families are all metrics of the broker's own, in the order of docs/metrics.md.
+// families returns all of the broker's own metrics, in the order of docs/metrics.md.
 func families() []family {
 	var all []family
 	for _, group := range [][]family{connections(), sessions(), messages(), clientEvents(), logging(), catchUp(), storeLog(), storeDisk(), rocketmqSending(), rocketmqReading(), rocketmqSessions(), rocketmqRetained(), rocketmqCluster()} {
@@ -80,15 +81,15 @@ func families() []family {
 
 func connections() []family {
 	return []family{
-		one(gauge, "connections_open", func(s *Snapshot) int64 { return int64(s.Connections.Open) },
-			"Network connections, those included that have not sent CONNECT."),
-		one(gauge, "connections_limit", func(s *Snapshot) int64 { return int64(s.Connections.Limit) },
-			"The key maxConn, or what the limit on open files of the process leaves of it. When connections_open comes near it, raise it, and the limit on open files of the process with it."),
-		one(counter, "connections_accepted_total", func(s *Snapshot) int64 { return s.Connections.Accepted },
-			"Network connections that were accepted, those that are only told that there are too many included."),
-		one(counter, "connects_total", func(s *Snapshot) int64 { return s.Connections.Connects },
-			"CONNECT packets that were accepted. A rate far above what clients are expected to do means that they lose their connections: see connections_closed_total and the log."),
-		by(counter, "connections_refused_total", "reason", func(s *Snapshot, p put) {
+		single(gauge, "connections_open", func(s *Snapshot) int64 { return int64(s.Connections.Open) },
+			"Open network connections, including those that have not sent CONNECT yet."),
+		single(gauge, "connections_limit", func(s *Snapshot) int64 { return int64(s.Connections.Limit) },
+			"The connection limit: maxConn, or less if the process's open file limit is too low. If connections_open approaches it, raise both maxConn and the open file limit."),
+		single(counter, "connections_accepted_total", func(s *Snapshot) int64 { return s.Connections.Accepted },
+			"Network connections accepted, including those that were then refused because of the connection limit."),
+		single(counter, "connects_total", func(s *Snapshot) int64 { return s.Connections.Connects },
+			"CONNECT packets accepted. An unexpectedly high rate means that clients are losing their connections: see connections_closed_total and the log."),
+		labeled(counter, "connections_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Connections.Refused
 			p(r.Limit, "limit")
 			p(r.Handshake, "handshake")
@@ -97,8 +98,8 @@ func connections() []family {
 			p(r.Quota, "quota")
 			p(r.Unsupported, "unsupported")
 			p(r.Unavailable, "unavailable")
-		}, "Connections that were not let in. limit: beyond maxConn. handshake: TLS or WebSocket. login: name, password or right. protocol: no valid CONNECT. quota: maxSessions, or the disk is full. unsupported: asks for what this broker does not have. unavailable: it is stopping or its store does not answer."),
-		by(counter, "logins_total", "login", func(s *Snapshot, p put) {
+		}, "Connections refused. limit: maxConn was reached. handshake: the TLS or WebSocket handshake failed. login: wrong credentials, or not authorized. protocol: no valid CONNECT. quota: maxSessions was reached, or the disk is full. unsupported: the client requires a feature that this broker lacks. unavailable: the node is shutting down, or its store is not responding."),
+		labeled(counter, "logins_total", "login", func(s *Snapshot, p put) {
 			l := &s.Logins
 			p(l.File, "file")
 			p(l.Token, "jwt")
@@ -106,80 +107,80 @@ func connections() []family {
 			p(l.Certificate, "certificate")
 			p(l.Signature, "signature")
 			p(l.Anonymous, "anonymous")
-		}, "Clients that logged in, by the login that let them in; see the key login. Refused ones are in connections_refused_total."),
-		one(counter, "logins_unavailable_total", func(s *Snapshot) int64 { return s.Logins.Unavailable },
-			"Clients that were told to try again, since the server of httpLoginUrl or the keys of jwtKeysUrl could not be reached. The log says why."),
-		one(counter, "logins_busy_total", func(s *Snapshot) int64 { return s.Logins.Busy },
-			"Clients that were told to try again, since too many passwords were being checked. When it keeps growing, choose hashes that are cheaper to check: see docs/security.md."),
-		one(gauge, "bans", func(s *Snapshot) int64 { return s.Bans },
-			"Bans in effect, automatic ones included. The limit is 100,000. The CONNECTs that they refuse count under the reason login."),
-		by(counter, "permissions_asked_total", "answer", func(s *Snapshot, p put) {
+		}, "Successful authentications by method; see the login setting. Failures are counted in connections_refused_total."),
+		single(counter, "logins_unavailable_total", func(s *Snapshot) int64 { return s.Logins.Unavailable },
+			"Clients told to retry because the httpLoginUrl server or the jwtKeysUrl keys were unavailable. The log has the cause."),
+		single(counter, "logins_busy_total", func(s *Snapshot) int64 { return s.Logins.Busy },
+			"Clients told to retry because too many password checks were in progress. If this keeps growing, use cheaper password hashes: see docs/security.md."),
+		single(gauge, "bans", func(s *Snapshot) int64 { return s.Bans },
+			"Active bans, including automatic ones. The limit is 100,000. Connections refused by a ban are counted in connections_refused_total with the reason login."),
+		labeled(counter, "permissions_asked_total", "answer", func(s *Snapshot, p put) {
 			a := &s.Permissions
 			p(a.Allowed, "allow")
 			p(a.Denied, "deny")
 			p(a.Ignored, "ignore")
 			p(a.Unavailable, "unavailable")
-		}, "Questions to the server of httpAclUrl, without those that httpAclCache has answered. unavailable: it did not answer in time, or with nonsense, and the publish or subscription was refused. The log says why."),
-		by(counter, "connections_closed_total", "reason", func(s *Snapshot, p put) {
+		}, "Requests to the httpAclUrl server, excluding those answered from httpAclCache. unavailable: the server timed out or sent an invalid response, so the publish or subscription was refused. The log has the cause."),
+		labeled(counter, "connections_closed_total", "reason", func(s *Snapshot, p put) {
 			c := &s.Connections.Closed
 			p(c.Slow, "slow")
 			p(c.Timeout, "timeout")
 			p(c.Protocol, "protocol")
 			p(c.TakenOver, "taken_over")
-		}, "Connections that the broker ended. slow: the client did not read what was sent. timeout: no CONNECT, no whole packet, or no packet within the keep-alive. protocol: it broke the protocol; the log says how. taken_over: its client id connected again; when that goes on, two clients share an id."),
-		one(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
-			"Times the system refused to accept a connection. Raise the limit on open files of the process (ulimit -n, LimitNOFILE)."),
-		one(counter, "network_received_bytes_total", func(s *Snapshot) int64 { return s.In.Bytes },
-			"Bytes of MQTT packets received, without TLS and WebSocket framing."),
-		one(counter, "network_sent_bytes_total", func(s *Snapshot) int64 { return s.Out.Bytes },
-			"Bytes of MQTT packets sent, without TLS and WebSocket framing."),
-		one(counter, "network_received_packets_total", func(s *Snapshot) int64 { return s.In.Packets },
+		}, "Connections closed by the broker. slow: the client did not read the data sent to it. timeout: the client sent no CONNECT, left a packet incomplete, or exceeded its keep-alive. protocol: a protocol violation; see the log. taken_over: another connection used the same client ID; if this keeps growing, two clients share an ID."),
+		single(counter, "accept_errors_total", func(s *Snapshot) int64 { return s.Connections.AcceptErrors },
+			"Times the operating system failed to accept a connection. Raise the process's open file limit (ulimit -n, LimitNOFILE)."),
+		single(counter, "network_received_bytes_total", func(s *Snapshot) int64 { return s.In.Bytes },
+			"Bytes of MQTT packets received, excluding TLS and WebSocket framing."),
+		single(counter, "network_sent_bytes_total", func(s *Snapshot) int64 { return s.Out.Bytes },
+			"Bytes of MQTT packets sent, excluding TLS and WebSocket framing."),
+		single(counter, "network_received_packets_total", func(s *Snapshot) int64 { return s.In.Packets },
 			"MQTT packets received, of all types."),
-		one(counter, "network_sent_packets_total", func(s *Snapshot) int64 { return s.Out.Packets },
+		single(counter, "network_sent_packets_total", func(s *Snapshot) int64 { return s.Out.Packets },
 			"MQTT packets sent, of all types."),
-		one(gauge, "output_queue_bytes", func(s *Snapshot) int64 { return s.Connections.QueuedBytes },
-			"Memory that holds what waits to be written to clients. When it stays high, clients or their network are slower than what they subscribed to."),
-		one(gauge, "input_buffer_bytes", func(s *Snapshot) int64 { return s.Connections.PartialBytes },
-			"Memory that holds what was read from clients and is not yet handled."),
-		one(counter, "packets_discarded_total", func(s *Snapshot) int64 { return s.Connections.Discarded },
-			"Packets for connections that were ending. Messages of QoS 1 and 2 among them are sent again when the client is back."),
+		single(gauge, "output_queue_bytes", func(s *Snapshot) int64 { return s.Connections.QueuedBytes },
+			"Memory used by data waiting to be written to clients. If it stays high, clients or their networks are too slow for their subscriptions."),
+		single(gauge, "input_buffer_bytes", func(s *Snapshot) int64 { return s.Connections.PartialBytes },
+			"Memory used by data that was read from clients but not yet processed."),
+		single(counter, "packets_discarded_total", func(s *Snapshot) int64 { return s.Connections.Discarded },
+			"Packets discarded because their connection was closing. Any QoS 1 and 2 messages among them are resent when the client reconnects."),
 	}
 }
 
 func sessions() []family {
 	return []family{
-		one(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
-			"Sessions whose client is connected."),
-		one(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
-			"Sessions that outlive their connection, connected or not. At maxSessions new ones are refused: raise that, or lower maxSessionExpiry."),
-		one(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
-			"Subscriptions of the connected sessions."),
-		one(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },
-			"Groups of shared subscriptions, those whose members are all away included."),
-		one(gauge, "filters", func(s *Snapshot) int64 { return s.Sessions.Filters },
-			"Different topic filters among the subscriptions and groups."),
+		single(gauge, "sessions_connected", func(s *Snapshot) int64 { return s.Sessions.Connected },
+			"Sessions with a connected client."),
+		single(gauge, "sessions_stored", func(s *Snapshot) int64 { return s.Sessions.Stored },
+			"Persistent sessions, whether connected or not. New ones are refused at maxSessions: raise it, or lower maxSessionExpiry."),
+		single(gauge, "subscriptions", func(s *Snapshot) int64 { return s.Sessions.Subscriptions },
+			"Subscriptions of connected sessions."),
+		single(gauge, "shared_subscriptions", func(s *Snapshot) int64 { return s.Sessions.Shared },
+			"Shared subscription groups, including those whose members are all offline."),
+		single(gauge, "filters", func(s *Snapshot) int64 { return s.Sessions.Filters },
+			"Distinct topic filters among all subscriptions and groups."),
 	}
 }
 
 func messages() []family {
 	return []family{
-		by(counter, "messages_received_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Messages }),
-			"PUBLISH packets received, those sent again and those refused included."),
-		by(counter, "messages_sent_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Messages }),
-			"PUBLISH packets sent, those sent again included."),
-		by(counter, "payload_received_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Payload }),
-			"Bytes of the payloads of messages_received_total."),
-		by(counter, "payload_sent_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Payload }),
-			"Bytes of the payloads of messages_sent_total."),
-		by(counter, "acks_received_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.In.Acks }),
-			"Acknowledgements received: puback, pubrec and pubcomp of subscribers, pubrel of publishers."),
-		by(counter, "acks_sent_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.Out.Acks }),
-			"Acknowledgements sent: puback, pubrec and pubcomp to publishers, pubrel to subscribers."),
-		by(gauge, "inflight_messages", "direction", func(s *Snapshot, p put) {
+		labeled(counter, "messages_received_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Messages }),
+			"PUBLISH packets received, including duplicates and refused ones."),
+		labeled(counter, "messages_sent_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Messages }),
+			"PUBLISH packets sent, including redeliveries."),
+		labeled(counter, "payload_received_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.In.Payload }),
+			"Payload bytes of the messages in messages_received_total."),
+		labeled(counter, "payload_sent_bytes_total", "qos", byQoS(func(s *Snapshot) *[3]int64 { return &s.Out.Payload }),
+			"Payload bytes of the messages in messages_sent_total."),
+		labeled(counter, "acks_received_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.In.Acks }),
+			"Acknowledgments received: puback, pubrec and pubcomp from subscribers, and pubrel from publishers."),
+		labeled(counter, "acks_sent_total", "packet", byPacket(func(s *Snapshot) *Acks { return &s.Out.Acks }),
+			"Acknowledgments sent: puback, pubrec and pubcomp to publishers, and pubrel to subscribers."),
+		labeled(gauge, "inflight_messages", "direction", func(s *Snapshot, p put) {
 			p(s.Sessions.Receiving, "in")
 			p(s.Sessions.Sending, "out")
-		}, "Messages of QoS 1 and 2 whose exchange is not over, of connected sessions. in: the broker owes an acknowledgement; many mean a slow disk, see store_append_seconds, or slow brokers of RocketMQ. out: a client owes one."),
-		by(counter, "messages_dropped_total", "reason", func(s *Snapshot, p put) {
+		}, "QoS 1 and 2 messages in flight on connected sessions. in: waiting for the broker's acknowledgment; a high value means a slow disk (see store_append_seconds) or slow RocketMQ brokers. out: waiting for a client's acknowledgment."),
+		labeled(counter, "messages_dropped_total", "reason", func(s *Snapshot, p put) {
 			d := &s.Dropped
 			p(d.Full, "full")
 			p(d.Expired, "expired")
@@ -187,10 +188,10 @@ func messages() []family {
 			p(d.SharedGone, "shared_gone")
 			p(d.NotRetained, "not_retained")
 			p(d.QueueLimit, "queue_limit")
-		}, "Messages that did not reach one receiver. full: QoS 0 for a client that reads too slowly; highWater is how much may wait. expired: their expiry passed. too_large: above the client's Maximum Packet Size. shared_gone: QoS 2 of a shared subscription whose session ended. not_retained: delivered, but not retained; see quota of publishes_refused_total. queue_limit: beyond maxQueuedMessages."),
-		one(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.HeldBack },
-			"Publishes that had to wait, since their client sends more than maxPublishRate or maxPublishBytes."),
-		by(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
+		}, "Messages dropped, counted once per receiver. full: a QoS 0 message for a slow client whose backlog reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. shared_gone: a QoS 2 message of a shared subscription whose member's session ended. not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
+		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.HeldBack },
+			"Publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
+		labeled(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Rejected
 			p(r.Topic, "topic")
 			p(r.Denied, "denied")
@@ -200,104 +201,104 @@ func messages() []family {
 			p(r.Quota, "quota")
 			p(r.Failed, "failed")
 			p(r.Throttled, "throttled")
-		}, "Publishes that were not taken; publishers were told. topic: clients must not publish there. denied: this client must not, see docs/permissions.md; MQTT 3 clients are not told. retain: no retained messages are kept (enableMetaModule=false). full: free disk space or lower the retention. too_large: above what the store takes, properties included. quota: delivered, but not retained, see maxRetainedTopicNum and maxRetainedBytes. failed: the store failed or is closed, or RocketMQ did not take it within queueFailover. throttled: the connection ended while they waited for maxPublishRate or maxPublishBytes; the publisher was not told."),
+		}, "Publishes refused. The publisher is notified unless noted otherwise. topic: no client may publish to the topic. denied: this client lacks permission (see docs/permissions.md); MQTT 3 clients are not notified. retain: retained messages are disabled (enableMetaModule=false). full: free up disk space or lower the retention. too_large: above the store's size limit, including properties. quota: delivered but not retained; see maxRetainedTopicNum and maxRetainedBytes. failed: the store failed or is closed, or RocketMQ did not accept the message within queueFailover. throttled: the connection closed while throttled by maxPublishRate or maxPublishBytes; the publisher is not notified."),
 	}
 }
 
 func clientEvents() []family {
 	return []family{
-		by(counter, "client_events_total", "result", func(s *Snapshot, p put) {
+		labeled(counter, "client_events_total", "result", func(s *Snapshot, p put) {
 			if e := s.Events; e != nil {
 				p(e.Stored, "stored")
 				p(e.Full, "dropped_full")
 				p(e.Refused, "dropped_refused")
 			}
-		}, "Messages about clients, with the key clientEventTopic only. stored: those that the store has. dropped_full: more happened than the store took. dropped_refused: the store did not take them; the log says why."),
+		}, "Client event messages; only present if clientEventTopic is set. stored: written to the store. dropped_full: events occurred faster than the store accepted them. dropped_refused: the store refused them; see the log."),
 	}
 }
 
 func logging() []family {
 	return []family{
-		one(counter, "log_lines_dropped_total", func(s *Snapshot) int64 { return s.LogDropped },
-			"Lines of the log that were dropped, since whoever reads it has stopped reading, or is gone. Look at what standard error of the process goes to."),
+		single(counter, "log_lines_dropped_total", func(s *Snapshot) int64 { return s.LogDropped },
+			"Log lines dropped because the reader of the log has stalled or exited. Check where the process's standard error goes."),
 	}
 }
 
 func catchUp() []family {
 	return []family{
-		one(gauge, "catching_up_sessions", func(s *Snapshot) int64 { return s.Sessions.Behind },
-			"Connected sessions and shared subscriptions that read messages from the log because they are not at its end: they came back, or receive more slowly than is published."),
-		one(gauge, "catch_up_lag_offsets", func(s *Snapshot) int64 { return s.Sessions.FurthestBehind },
-			"How far the last of these is behind the end, in records of the log, those of other topics included. When it grows without end, that client loses messages once the retention overtakes it: add receivers in a shared subscription, or lengthen retentionTime (fileReservedTime of RocketMQ's brokers)."),
-		one(counter, "catch_ups_total", func(s *Snapshot) int64 { return s.Sessions.CatchUps },
-			"Times a session or a shared subscription could take no more and left the end of the log."),
-		one(gauge, "catch_up_bytes", func(s *Snapshot) int64 { return s.Sessions.CatchUpBytes },
-			"Large payloads that were read from the log and wait for slow clients. maxCatchUpBytes limits them."),
-		one(counter, "catch_up_waits_total", func(s *Snapshot) int64 { return s.Sessions.BudgetWaits },
-			"Times that a session had to wait with a large message because maxCatchUpBytes was reached."),
-		one(counter, "missed_offsets_total", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
-			"Records of the log that had been deleted before a session read them, those of other topics included. When it grows, sessions are away for longer than retentionTime (fileReservedTime of RocketMQ's brokers), or retentionBytes is small."),
+		single(gauge, "catching_up_sessions", func(s *Snapshot) int64 { return s.Sessions.Behind },
+			"Connected sessions and shared subscription groups that are catching up from the log, because they reconnected or receive more slowly than messages are published."),
+		single(gauge, "catch_up_lag_offsets", func(s *Snapshot) int64 { return s.Sessions.FurthestBehind },
+			"The largest lag among the sessions and groups that are catching up, in log records, including records of other topics. If it keeps growing, that client will lose messages to retention: spread the load with a shared subscription, or raise retentionTime (on RocketMQ, the brokers' fileReservedTime)."),
+		single(counter, "catch_ups_total", func(s *Snapshot) int64 { return s.Sessions.CatchUps },
+			"Times a session or shared subscription group could not keep up and switched from live delivery to catch-up."),
+		single(gauge, "catch_up_bytes", func(s *Snapshot) int64 { return s.Sessions.CatchUpBytes },
+			"Bytes of large payloads that were read from the log and are waiting for slow clients. Limited by maxCatchUpBytes."),
+		single(counter, "catch_up_waits_total", func(s *Snapshot) int64 { return s.Sessions.BudgetWaits },
+			"Times a session had to delay a large message because maxCatchUpBytes was reached."),
+		single(counter, "missed_offsets_total", func(s *Snapshot) int64 { return s.Sessions.MissedOffsets },
+			"Log records that were deleted before a session read them, including records of other topics. If this grows, sessions stay offline for longer than retentionTime (on RocketMQ, the brokers' fileReservedTime), or retentionBytes is too small."),
 	}
 }
 
 func storeLog() []family {
 	return []family{
-		buckets("store_append_seconds", func(s *Store) Histogram { return s.Append },
-			"Time from the first append of a batch until those who appended were told: what a publisher waits for PUBACK. One observation for each batch."),
-		buckets("store_sync_seconds", func(s *Store) Histogram { return s.Sync },
-			"Time of one sync of the log (fdatasync). When it is long the disk is slow or shared: a publisher waits for one or two of them."),
-		buckets("store_batch_records", func(s *Store) Histogram { return s.Batch },
-			"Records that one write and one sync made durable together."),
-		stored(counter, "store_written_bytes_total", func(s *Store) int64 { return s.WrittenBytes },
-			"Bytes of records written to the log: messages and changes of sessions."),
-		stored(counter, "store_append_waits_total", func(s *Store) int64 { return s.Waits },
-			"Times an append waited because the batch that is being collected was full: publishers are faster than the disk."),
-		stored(gauge, "store_first_offset", func(s *Store) int64 { return s.FirstOffset },
-			"Offset of the oldest record in the files of the log."),
-		stored(gauge, "store_next_offset", func(s *Store) int64 { return s.NextOffset },
-			"Offset that the next record gets. Its increase is the number of records written."),
-		stored(gauge, "store_segments", func(s *Store) int64 { return s.Segments },
-			"Files of the log."),
-		stored(gauge, "store_log_bytes", func(s *Store) int64 { return s.Bytes },
-			"Size of the log. retentionBytes and retentionTime bound it."),
-		stored(gauge, "store_oldest_segment_timestamp_seconds", func(s *Store) int64 { return s.Oldest.Unix() },
-			"When the oldest file of the log was begun: older messages are gone."),
-		stored(counter, "store_retention_segments_total", func(s *Store) int64 { return s.DroppedSegments },
-			"Files of the log that retention deleted."),
-		stored(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },
-			"Bytes of these files."),
-		stored(counter, "store_early_segments_total", func(s *Store) int64 { return s.FreedSegments },
-			"Files among them that were deleted before retentionTime, to make room: the disk was nearly full, or the log larger than retentionBytes. Messages that sessions wait for were kept."),
-		stored(gauge, "store_kept_messages", func(s *Store) int64 { return s.Kept },
-			"Messages from deleted files that are still pending for a session."),
-		stored(gauge, "store_kept_bytes", func(s *Store) int64 { return s.KeptBytes },
-			"Size of these messages."),
-		stored(counter, "store_pending_deleted_total", func(s *Store) int64 { return s.LostMessages },
+		embeddedHistogram("store_append_seconds", func(s *Store) Histogram { return s.Append },
+			"Time from the first append of a batch until its publishers are notified, which is how long a publisher waits for PUBACK. One observation per batch."),
+		embeddedHistogram("store_sync_seconds", func(s *Store) Histogram { return s.Sync },
+			"Duration of one log sync (fdatasync). A high value means a slow or shared disk. A publisher waits for one or two syncs."),
+		embeddedHistogram("store_batch_records", func(s *Store) Histogram { return s.Batch },
+			"Records made durable by one write and sync."),
+		embedded(counter, "store_written_bytes_total", func(s *Store) int64 { return s.WrittenBytes },
+			"Bytes of records written to the log, both messages and session changes."),
+		embedded(counter, "store_append_waits_total", func(s *Store) int64 { return s.Waits },
+			"Times an append waited because the current batch was full, which means that publishers are faster than the disk."),
+		embedded(gauge, "store_first_offset", func(s *Store) int64 { return s.FirstOffset },
+			"Offset of the oldest record in the log's segment files."),
+		embedded(gauge, "store_next_offset", func(s *Store) int64 { return s.NextOffset },
+			"Offset of the next record. Its increase is the number of records written."),
+		embedded(gauge, "store_segments", func(s *Store) int64 { return s.Segments },
+			"Segment files in the log."),
+		embedded(gauge, "store_log_bytes", func(s *Store) int64 { return s.Bytes },
+			"Size of the log. Limited by retentionBytes and retentionTime."),
+		embedded(gauge, "store_oldest_segment_timestamp_seconds", func(s *Store) int64 { return s.Oldest.Unix() },
+			"Creation time of the oldest segment. Older messages have been deleted."),
+		embedded(counter, "store_retention_segments_total", func(s *Store) int64 { return s.DroppedSegments },
+			"Segments deleted by retention."),
+		embedded(counter, "store_retention_bytes_total", func(s *Store) int64 { return s.DroppedBytes },
+			"Bytes of the segments deleted by retention."),
+		embedded(counter, "store_early_segments_total", func(s *Store) int64 { return s.FreedSegments },
+			"Segments deleted before retentionTime, because the disk was nearly full or the log exceeded retentionBytes. Messages that were pending for a session were kept."),
+		embedded(gauge, "store_kept_messages", func(s *Store) int64 { return s.Kept },
+			"Messages from deleted segments that are kept because they are still pending for a session."),
+		embedded(gauge, "store_kept_bytes", func(s *Store) int64 { return s.KeptBytes },
+			"Size of the messages in store_kept_messages."),
+		embedded(counter, "store_pending_deleted_total", func(s *Store) int64 { return s.LostMessages },
 			"Messages that were deleted while pending for a session: the log exceeded retentionBytes, or the disk was nearly full and they were older than retentionTime."),
-		stored(gauge, "store_index_bytes", func(s *Store) int64 { return s.IndexBytes },
+		embedded(gauge, "store_index_bytes", func(s *Store) int64 { return s.IndexBytes },
 			"Size of the topic index on disk."),
-		stored(counter, "store_index_backfilled_offsets_total", func(s *Store) int64 { return s.IndexBackfilled },
+		embedded(counter, "store_index_backfilled_offsets_total", func(s *Store) int64 { return s.IndexBackfilled },
 			"Offsets that had to be indexed while returning sessions waited. This is normal after an upgrade or a crash."),
-		stored(counter, "store_index_evictions_total", func(s *Store) int64 { return s.IndexEvictions },
-			"Times that the topic index reached maxIndexBytes and its oldest part was dropped. Sessions scan that part of the log."),
-		stored(gauge, "retained_messages", func(s *Store) int64 { return s.Retained },
-			"Retained messages. maxRetainedTopicNum bounds them for each first topic level."),
-		stored(gauge, "retained_bytes", func(s *Store) int64 { return s.RetainedBytes },
-			"Size of all retained messages. maxRetainedBytes bounds it."),
-		one(gauge, "store_survives_power_loss", func(s *Snapshot) int64 { return truth(s.SurvivesPowerLoss) },
-			"1: an acknowledged message survives a power loss (flushDiskType=SYNC_FLUSH; with store=rocketmq, of all brokers). 0: it need not; the ready line of the log says what it survives."),
+		embedded(counter, "store_index_evictions_total", func(s *Store) int64 { return s.IndexEvictions },
+			"Times the topic index reached maxIndexBytes and its oldest part was dropped. Sessions have to scan that part of the log."),
+		embedded(gauge, "retained_messages", func(s *Store) int64 { return s.Retained },
+			"Retained messages. Limited per first-level topic by maxRetainedTopicNum."),
+		embedded(gauge, "retained_bytes", func(s *Store) int64 { return s.RetainedBytes },
+			"Size of all retained messages. Limited by maxRetainedBytes."),
+		single(gauge, "store_survives_power_loss", func(s *Snapshot) int64 { return boolValue(s.SurvivesPowerLoss) },
+			"1 if acknowledged messages survive a power loss (flushDiskType=SYNC_FLUSH; with store=rocketmq, on every broker). If 0, the ready line in the log states what they do survive."),
 	}
 }
 
 func storeDisk() []family {
 	return []family{
-		stored(gauge, "store_disk_free_bytes", func(s *Store) int64 { return s.DiskFree },
-			"Free space on the disk of dataDir. Alert before it falls to store_disk_reserve_bytes."),
-		stored(gauge, "store_disk_reserve_bytes", func(s *Store) int64 { return s.DiskReserve },
-			"The key diskReserve: with less free space publishes are refused, unless deleting old messages makes room."),
-		stored(gauge, "store_full", func(s *Store) int64 { return truth(s.Full) },
-			"1: publishes are refused for lack of space, since sessions wait for almost all that is stored, or other programs fill the disk. Free space, or end sessions that nobody comes back to; then publishes are taken again without a restart."),
-		one(gauge, "store_failed", func(s *Snapshot) int64 { return truth(s.Failed) },
-			"1: a write or sync to dataDir failed and the process is about to end. Check the disk and the kernel's log; what was acknowledged is kept."),
+		embedded(gauge, "store_disk_free_bytes", func(s *Store) int64 { return s.DiskFree },
+			"Free space on the disk that holds dataDir. Alert before it falls to store_disk_reserve_bytes."),
+		embedded(gauge, "store_disk_reserve_bytes", func(s *Store) int64 { return s.DiskReserve },
+			"The diskReserve setting. With less free space, publishes are refused unless deleting old messages makes room."),
+		embedded(gauge, "store_full", func(s *Store) int64 { return boolValue(s.Full) },
+			"1 if publishes are refused for lack of space, because almost all stored messages are pending for sessions or other programs have filled the disk. Free up space or delete abandoned sessions. Publishing then resumes without a restart."),
+		single(gauge, "store_failed", func(s *Snapshot) int64 { return boolValue(s.Failed) },
+			"1 if a write or sync to dataDir has failed and the process is about to exit. Check the disk and the kernel log. Acknowledged messages are preserved."),
 	}
 }

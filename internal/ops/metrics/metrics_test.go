@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "rewrite docs/metrics.md and packaging/m
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// numbered is a snapshot in which every number is another one.
+// numbered returns a snapshot in which every number is distinct.
 func numbered() *Snapshot {
 	var s Snapshot
 	n := int64(0)
@@ -75,7 +75,7 @@ func ours(all []*dto.MetricFamily) []*dto.MetricFamily {
 	return slices.DeleteFunc(slices.Clone(all), func(f *dto.MetricFamily) bool { return !strings.HasPrefix(f.GetName(), namespace) })
 }
 
-// value is what a metric shows; of a histogram, its sum.
+// value returns the value of a metric, or the sum of a histogram.
 func value(m *dto.Metric) float64 {
 	switch {
 	case m.Counter != nil:
@@ -86,10 +86,10 @@ func value(m *dto.Metric) float64 {
 	return m.Histogram.GetSampleSum()
 }
 
-// Every number of a snapshot is shown, once.
-func TestEveryNumberIsShown(t *testing.T) {
+// Every number in a snapshot is exported exactly once.
+func TestEveryNumberIsExported(t *testing.T) {
 	s := numbered()
-	numbers, truths := map[float64]int{}, 0
+	numbers, booleans := map[float64]int{}, 0
 	var walk func(v reflect.Value)
 	walk = func(v reflect.Value) {
 		switch x := v.Interface().(type) {
@@ -100,7 +100,7 @@ func TestEveryNumberIsShown(t *testing.T) {
 			numbers[x.Sum] = 0
 			return
 		case bool:
-			truths++
+			booleans++
 			return
 		}
 		switch v.Kind() {
@@ -119,14 +119,14 @@ func TestEveryNumberIsShown(t *testing.T) {
 		}
 	}
 	walk(reflect.ValueOf(*s))
-	delete(numbers, 1) // that is what true is shown as
+	delete(numbers, 1) // 1 is also the value of true
 	s.Connections.Open = 0
 	for _, f := range ours(gather(t, s)) {
 		for _, m := range f.Metric {
 			switch v := value(m); {
 			case f.GetName() == namespace+"_build_info":
 			case v == 1:
-				truths--
+				booleans--
 			case v != 0:
 				numbers[v]++
 			}
@@ -134,15 +134,15 @@ func TestEveryNumberIsShown(t *testing.T) {
 	}
 	for n, times := range numbers {
 		if times != 1 {
-			t.Errorf("number %v of the snapshot %+v is shown %d times", n, *s, times)
+			t.Errorf("number %v of the snapshot %+v is exported %d times", n, *s, times)
 		}
 	}
-	if truths != 0 {
-		t.Errorf("%d of the truths are not shown, or others are", truths)
+	if booleans != 0 {
+		t.Errorf("the number of exported booleans is off by %d", booleans)
 	}
 }
 
-// The Prometheus project's own rules for names and texts.
+// Names and help texts pass the Prometheus linter.
 func TestLint(t *testing.T) {
 	problems, err := promlint.NewWithMetricFamilies(ours(gather(t, numbered()))).Lint()
 	if err != nil {
@@ -153,22 +153,23 @@ func TestLint(t *testing.T) {
 	}
 }
 
-// In OpenMetrics a counter's family has its name without _total: no other family may have that.
-func TestNamesDoNotMeet(t *testing.T) {
+// OpenMetrics names a counter's family without the _total suffix, so no other family may use that
+// name.
+func TestNamesDoNotCollide(t *testing.T) {
 	seen := map[string]bool{}
 	for _, f := range families() {
 		name := strings.TrimSuffix(f.name, "_total")
 		if seen[name] {
-			t.Errorf("two families are called %s", name)
+			t.Errorf("two families are named %s", name)
 		}
 		seen[name] = true
 		if !strings.HasSuffix(f.help, ".") || strings.ContainsAny(f.help, "|\n") {
-			t.Errorf("%s: help %q is no sentence", f.name, f.help)
+			t.Errorf("%s: help %q must end with a period and contain no | or newline", f.name, f.help)
 		}
 	}
 }
 
-// What a label may be is part of the code, so there is a series for each from the start and never another one.
+// Label values are fixed in the code, so every series exists from startup and no new ones appear.
 func TestSeriesAreFixed(t *testing.T) {
 	count := func(s *Snapshot) (n int) {
 		for _, f := range ours(gather(t, s)) {
@@ -177,11 +178,11 @@ func TestSeriesAreFixed(t *testing.T) {
 		return n
 	}
 	if empty, full := count(&Snapshot{Store: &Store{}, RocketMQ: &RocketMQ{}, Events: &Events{}}), count(numbered()); empty != full || empty > 172 {
-		t.Errorf("%d series of an empty snapshot, %d of a full one", empty, full)
+		t.Errorf("%d series for an empty snapshot, %d for a full one", empty, full)
 	}
 }
 
-// What is RocketMQ's is there only when messages are there.
+// The RocketMQ metrics only exist on RocketMQ.
 func TestRocketMQ(t *testing.T) {
 	of := func(s *Snapshot) (n int) {
 		for _, f := range ours(gather(t, s)) {
@@ -195,11 +196,11 @@ func TestRocketMQ(t *testing.T) {
 		t.Errorf("%d families without RocketMQ", n)
 	}
 	if n, want := of(&Snapshot{RocketMQ: &RocketMQ{}}), len(rocketmqSending())+len(rocketmqReading())+len(rocketmqSessions())+len(rocketmqRetained())+len(rocketmqCluster()); n != want {
-		t.Errorf("%d families with it, want %d", n, want)
+		t.Errorf("%d families with RocketMQ, want %d", n, want)
 	}
 }
 
-// The node's label is whatever the operator says.
+// The node_info label accepts any address that the operator configures.
 func TestNodeInfo(t *testing.T) {
 	for address, want := range map[string]string{"10.0.0.1": "10.0.0.1", "node \"a\"\n": "node \"a\"\n", "a\xffb": "a\uFFFDb", "": ""} {
 		all, err := newRegistry(func() *Snapshot { return nil }, address).Gather()
@@ -213,31 +214,32 @@ func TestNodeInfo(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("%q is shown as %q, want %q", address, got, want)
+			t.Errorf("%q is exported as %q, want %q", address, got, want)
 		}
 	}
 }
 
-// Before there is anything to say, Go's and the process's metrics are there.
-func TestNothingToSay(t *testing.T) {
+// The Go and process metrics are available before the first snapshot is.
+func TestNoSnapshotYet(t *testing.T) {
 	var names []string
 	for _, f := range gather(t, nil) {
 		names = append(names, f.GetName())
 	}
 	for _, want := range []string{"go_goroutines", "rocketmqtt_build_info", "process_open_fds"} {
 		if !slices.Contains(names, want) {
-			t.Errorf("no %s in %v", want, names)
+			t.Errorf("%s is missing from %v", want, names)
 		}
 	}
 	if n := len(ours(gather(t, nil))); n != 1 {
-		t.Errorf("%d families of ours", n)
+		t.Errorf("%d rocketmqtt families, want 1", n)
 	}
 }
 
-// docs/metrics.md is what the families declare.
+// docs/metrics.md matches the declared families.
 func TestDocs(t *testing.T) { checkFile(t, "docs/metrics.md", docs()) }
 
-// checkFile compares a file of the repository with what it should be, or writes it.
+// checkFile compares a generated file in the repository with want. With -update, it rewrites the
+// file.
 func checkFile(t *testing.T, name, want string) {
 	t.Helper()
 	path := filepath.Join("../../..", name)
@@ -246,7 +248,7 @@ func checkFile(t *testing.T, name, want string) {
 		return
 	}
 	if !*update {
-		t.Fatalf("%s is not what internal/ops/metrics declares (%v); run: go test ./internal/ops/metrics -update", name, err)
+		t.Fatalf("%s is out of date (%v); run: go test ./internal/ops/metrics -update", name, err)
 	}
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		t.Fatal(err)
@@ -258,18 +260,20 @@ func checkFile(t *testing.T, name, want string) {
 
 const docsHead = `# Metrics and health
 
-<!-- Written by: go test ./internal/ops/metrics -update -->
+<!-- Generated by: go test ./internal/ops/metrics -update -->
 
-The broker answers HTTP on ` + "`exporterAddress`:`exporterPort`" + `, by default ` + "`127.0.0.1:9090`" + `. Whoever reaches that port may read all of it, so it is not open to
-other machines unless ` + "`exporterAddress`" + ` says so; no names of clients, users or topics are in it. ` + "`exporterPort=off`, or `enablePrometheus=false`" + `, closes it.
+The broker serves metrics and health checks over HTTP on ` + "`exporterAddress`" + `:` + "`exporterPort`" + `, by
+default ` + "`127.0.0.1:9090`" + `. The port has no authentication, so other machines can only reach it if you
+set ` + "`exporterAddress`" + `. It exposes no client IDs, user names or topics. To close it, set
+` + "`exporterPort=off`" + ` or ` + "`enablePrometheus=false`" + `.
 
-| Path | Answer |
-| --- | --- |
-| ` + "`/metrics`" + ` | the metrics below, in Prometheus text format |
-| ` + "`/healthz`, `/-/healthy`" + ` | 200 while the process is worth keeping; 503 with the reason when the store has failed. For liveness probes |
-| ` + "`/readyz`" + ` | 200 while every listener accepts clients and messages are taken; 503 with the reason while it starts or waits for RocketMQ, while it stops, when there are ` + "`maxConn`" + ` connections, and while the disk is full or RocketMQ takes no messages. Lines below ` + "`ok`" + ` say what is wrong with RocketMQ though clients are served. For readiness probes and load balancers |
+| Path | Use | Response |
+| --- | --- | --- |
+| ` + "`/metrics`" + ` | Prometheus | The metrics below, in the Prometheus text format. |
+| ` + "`/healthz`" + `, ` + "`/-/healthy`" + ` | liveness probes | 200, or 503 with the reason if the store has failed and the process should be restarted. |
+| ` + "`/readyz`" + ` | readiness probes, load balancers | 200 if every listener accepts clients and the store accepts messages. Any lines after ` + "`ok`" + ` are warnings about RocketMQ that do not stop the node from serving clients. 503 with the reason during startup and shutdown, while the node waits for RocketMQ, at ` + "`maxConn`" + ` connections, while the disk is full, and while RocketMQ is not accepting messages. |
 
-A Prometheus on the same machine reads it with:
+To scrape it from a Prometheus on the same machine:
 
 ` + "```yaml" + `
 scrape_configs:
@@ -278,10 +282,27 @@ scrape_configs:
       - targets: ["127.0.0.1:9090"]
 ` + "```" + `
 
-[Below](#board-and-alerts) are a board for Grafana and what is worth an alert.
+A Grafana dashboard and alerting rules are [included](#dashboard-and-alerts).
 
-Counters begin with the process. The number of series is fixed: each value of each label is listed here.
-` + "`rocketmqtt_rocketmq_*`" + ` are there with ` + "`store=rocketmq`" + ` only; of ` + "`rocketmqtt_store_*`" + ` it has only whether the store has failed, and what an acknowledged message survives.
+## Metrics
+
+Counters start at zero when the process starts. The number of series is fixed, and the table lists
+every value of every label.
+
+The ` + "`rocketmqtt_rocketmq_*`" + ` metrics only exist with ` + "`store=rocketmq`" + `. In that mode, the only
+` + "`rocketmqtt_store_*`" + ` metrics are ` + "`store_failed`" + ` and ` + "`store_survives_power_loss`" + `.
+
+`
+
+const docsTail = `
+The Prometheus client library also exports ` + "`go_*`" + ` and ` + "`process_*`" + ` metrics for memory, garbage
+collection, goroutines, CPU time and open files.
+
+## Dashboard and alerts
+
+[packaging/monitoring](../packaging/monitoring) contains a Grafana dashboard with all of these
+metrics, and alerting rules for Prometheus. Import the dashboard into Grafana, and list the rules
+file under ` + "`rule_files`" + `. The Helm chart includes the same rules (` + "`prometheusRule.enabled`" + `).
 
 `
 
@@ -292,10 +313,9 @@ func docs() string {
 	for _, f := range families() {
 		fmt.Fprintf(&b, "| `%s_%s` | %s | %s | %s |\n", namespace, f.name, kindName(&f), labelsOf(&f), f.help)
 	}
-	fmt.Fprintf(&b, "| `%s_build_info` | gauge | `version`, `go_version` | 1, with the version of the broker and of Go as labels. |\n", namespace)
+	fmt.Fprintf(&b, "| `%s_build_info` | gauge | `version`, `go_version` | Always 1. The labels give the versions of the broker and of Go. |\n", namespace)
 	fmt.Fprintf(&b, "| `%s_node_info` | gauge | `address` | %s |\n", namespace, nodeHelp)
-	b.WriteString("\nBeside them are `go_*` and `process_*`, of the Prometheus client library: memory, garbage collection, goroutines, CPU time, open files.\n")
-	b.WriteString("\n## Board and alerts\n\n[packaging/monitoring](../packaging/monitoring) has a board for Grafana with all of these, and rules for Prometheus. Import the one, name the other in `rule_files`; the Helm chart has the rules too (`prometheusRule.enabled`).\n\n" + ruleTable())
+	b.WriteString(docsTail + ruleTable())
 	return b.String()
 }
 

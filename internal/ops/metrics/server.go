@@ -1,12 +1,14 @@
-// Package metrics shows how the broker is: to Prometheus, and to whatever starts it and sends it clients.
+// Package metrics exposes the broker's metrics to Prometheus, and its health to supervisors and
+// load balancers.
 //
-//	GET /metrics    Prometheus text format; docs/metrics.md lists what there is
-//	GET /healthz    200 while the process is worth keeping, else 503 and why: restart it
-//	GET /readyz     200 while clients are accepted and messages taken, else 503 and why: send it none now. Below ok stands what needs a look all the same
-//	GET /-/healthy  as /healthz, under the Java proxy's name
+//	GET /metrics    Prometheus text format; see docs/metrics.md
+//	GET /healthz    200, or 503 with a reason if the process should be restarted
+//	GET /readyz     200 with any warnings, or 503 with a reason if it should get no clients
+//	GET /-/healthy  the Java proxy's name for /healthz
 //
-// It knows nothing of the broker: it is given functions that it calls when it is asked. Whoever reaches the port may read all of
-// it, so it holds no names of clients, users or topics. What it costs is bounded: connections, time, and one collection at a time.
+// The package does not depend on the broker. It calls the functions in Options on each request. The
+// port has no authentication, so responses contain no client IDs, user names or topics. Resource
+// use is bounded by a connection limit and timeouts, and only one collection runs at a time.
 package metrics
 
 import (
@@ -27,28 +29,29 @@ import (
 )
 
 const (
-	mostConns   = 64
-	mostScrapes = 8 // at a time; they share one collection
-	headerBytes = 8 << 10
-	headerTime  = 5 * time.Second
-	readTime    = 10 * time.Second
-	writeTime   = 30 * time.Second
-	idleTime    = 2 * time.Minute
-	stopTime    = time.Second // for answers under way
+	maxConns        = 64
+	maxScrapes      = 8 // concurrent scrapes, which share one collection
+	maxHeaderBytes  = 8 << 10
+	headerTimeout   = 5 * time.Second
+	readTimeout     = 10 * time.Second
+	writeTimeout    = 30 * time.Second
+	idleTimeout     = 2 * time.Minute
+	shutdownTimeout = time.Second // grace period for requests in flight
 )
 
-// Options of a Server; all but Address are demanded. The functions may be called on any goroutine, several times at once.
+// Options configure a Server. Warnings, Address and Balancers are optional. The functions must be
+// safe for concurrent use.
 type Options struct {
-	Snapshot  func() *Snapshot // nil while there is nothing to say
-	Alive     func() error     // nil, or why the process should be replaced
-	Ready     func() error     // nil, or why it should get no clients now
-	Warnings  func() []string  // what needs a look though it is ready; nil: there is never anything
-	Address   string           // label of this node; empty: none
-	Balancers listen.Networks  // their connections may begin with a PROXY header
-	Log       slog.Handler     // for what the HTTP server says of single connections
+	Snapshot  func() *Snapshot // returns nil until metrics are available
+	Alive     func() error     // returns an error if the process should be restarted
+	Ready     func() error     // returns an error if the node should get no new clients
+	Warnings  func() []string  // problems that do not affect readiness
+	Address   string           // the label of the node_info metric
+	Balancers listen.Networks  // load balancers, which may send a PROXY header
+	Log       slog.Handler     // receives errors about individual connections
 }
 
-// Server answers HTTP requests.
+// Server serves the metrics and health endpoints.
 type Server struct {
 	http      *http.Server
 	limit     *listen.HTTPLimit
@@ -56,72 +59,76 @@ type Server struct {
 	served    sync.WaitGroup
 }
 
-// New makes a server that does not listen yet.
+// New returns a Server that is not listening yet.
 func New(o Options) *Server {
 	errs := slog.NewLogLogger(o.Log, slog.LevelDebug)
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(newRegistry(o.Snapshot, o.Address), promhttp.HandlerOpts{
-		ErrorLog: errs, MaxRequestsInFlight: mostScrapes, CoalesceGather: true,
+		ErrorLog: errs, MaxRequestsInFlight: maxScrapes, CoalesceGather: true,
 	}))
-	mux.Handle("GET /healthz", state(o.Alive, "ok", nil))
-	mux.Handle("GET /-/healthy", state(o.Alive, "Exporter is Healthy.", nil))
-	mux.Handle("GET /readyz", state(o.Ready, "ok", o.Warnings))
+	mux.Handle("GET /healthz", healthHandler(o.Alive, "ok", nil))
+	mux.Handle("GET /-/healthy", healthHandler(o.Alive, "Exporter is Healthy.", nil))
+	mux.Handle("GET /readyz", healthHandler(o.Ready, "ok", o.Warnings))
 	s := &Server{balancers: o.Balancers, http: &http.Server{
 		Handler:           mux,
-		ReadHeaderTimeout: headerTime,
-		ReadTimeout:       readTime,
-		WriteTimeout:      writeTime,
-		IdleTimeout:       idleTime,
-		MaxHeaderBytes:    headerBytes,
+		ReadHeaderTimeout: headerTimeout,
+		ReadTimeout:       readTimeout,
+		WriteTimeout:      writeTimeout,
+		IdleTimeout:       idleTimeout,
+		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          errs,
 	}}
-	s.limit = listen.LimitHTTP(s.http, mostConns)
+	s.limit = listen.LimitHTTP(s.http, maxConns)
 	return s
 }
 
-// Listen binds addr, host:port, answers on it from now on, and returns it with the port that was chosen.
+// Listen starts serving on addr, which has the form host:port. It returns the bound address,
+// including the port that was chosen.
 func (s *Server) Listen(ctx context.Context, addr string) (net.Addr, error) {
 	var config net.ListenConfig
 	l, err := listen.TCP(ctx, &config, addr)
 	if errors.Is(err, syscall.EADDRINUSE) {
-		return nil, fmt.Errorf("listen for metrics on %s: %w: another process has this port (9090 is Prometheus's own); set exporterPort to a free one, or to off", addr, err)
+		return nil, fmt.Errorf("listen for metrics on %s: %w: another process is using this port (Prometheus itself uses 9090); set exporterPort to a free port, or to off", addr, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("listen for metrics on %s: %w; see exporterAddress and exporterPort", addr, err)
 	}
 	s.served.Go(func() {
-		_ = s.http.Serve(s.limit.Listener(listen.SkipProxyHeader(l, s.balancers))) // ends with Shutdown, and says so
+		// always returns an error after Shutdown
+		_ = s.http.Serve(s.limit.Listener(listen.SkipProxyHeader(l, s.balancers)))
 	})
 	return l.Addr(), nil
 }
 
-// Shutdown stops listening and waits for the answers under way, at most for a second and until ctx ends; then it cuts them off. A stop is not to
-// wait, nor to fail, because of somebody who asks how it goes.
+// Shutdown stops listening and waits for requests in flight. After one second, or when ctx is done,
+// it closes the remaining connections, so that a scrape or a health check can neither stall nor
+// fail the broker's shutdown.
 func (s *Server) Shutdown(ctx context.Context) error {
 	defer s.served.Wait()
-	ctx, cancel := context.WithTimeout(ctx, stopTime)
+	ctx, cancel := context.WithTimeout(ctx, shutdownTimeout)
 	defer cancel()
 	if s.http.Shutdown(ctx) == nil {
 		return nil
 	}
 	if err := s.http.Close(); err != nil {
-		return fmt.Errorf("stop the metrics: %w", err)
+		return fmt.Errorf("stop the metrics server: %w", err)
 	}
 	return nil
 }
 
-// state answers with 200 and fine, or with 503 and the reason.
-func state(check func() error, fine string, warnings func() []string) http.Handler {
+// healthHandler responds with 200, okText and any warnings if check succeeds, and otherwise with
+// 503 and the error.
+func healthHandler(check func() error, okText string, warnings func() []string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		code, text := http.StatusOK, fine
+		code, text := http.StatusOK, okText
 		if err := check(); err != nil {
 			code, text = http.StatusServiceUnavailable, err.Error()
 		} else if warnings != nil {
-			text = strings.Join(append([]string{fine}, warnings()...), "\n")
+			text = strings.Join(append([]string{okText}, warnings()...), "\n")
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		w.Header().Set("Cache-Control", "no-store")
 		w.WriteHeader(code)
-		_, _ = fmt.Fprintln(w, text) // the client's matter
+		_, _ = fmt.Fprintln(w, text) // nothing can be done if the client has gone
 	})
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// server is a Server on a port of its own; alive and ready are what it is told.
+// server is a Server on a free port. alive and ready set the results of its health checks.
 type server struct {
 	*Server
 	t            *testing.T
@@ -104,7 +104,7 @@ func TestHealth(t *testing.T) {
 	}
 }
 
-// What is sent is what Prometheus reads, and the library's linter finds nothing in it, Go's own metrics included.
+// A scrape is valid Prometheus text that passes the linter, including the Go runtime's metrics.
 func TestScrape(t *testing.T) {
 	s := start(t, numbered)
 	code, body := s.get("/metrics")
@@ -120,12 +120,12 @@ func TestScrape(t *testing.T) {
 	}
 }
 
-// A port that is taken is said with what to change.
-func TestPortIsTaken(t *testing.T) {
+// If the port is in use, the error names the setting to change.
+func TestPortInUse(t *testing.T) {
 	s := start(t, numbered)
 	other := New(Options{Snapshot: numbered, Alive: func() error { return nil }, Ready: func() error { return nil }, Log: slog.DiscardHandler})
 	_, err := other.Listen(t.Context(), s.addr)
-	if err == nil || !strings.Contains(err.Error(), "another process has this port") || !strings.Contains(err.Error(), "set exporterPort to a free one") {
+	if err == nil || !strings.Contains(err.Error(), "another process is using this port") || !strings.Contains(err.Error(), "set exporterPort to a free port") {
 		t.Errorf("%v", err)
 	}
 	if _, err := other.Listen(t.Context(), "192.0.2.1:0"); err == nil || !strings.Contains(err.Error(), "see exporterAddress") {
@@ -136,14 +136,14 @@ func TestPortIsTaken(t *testing.T) {
 	}
 }
 
-// Headers without end are not read, and more connections than there is room for wait until one has ended.
+// Oversized headers are rejected, and at the connection limit a new connection evicts an idle one.
 func TestBounds(t *testing.T) {
 	s := start(t, numbered)
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+s.addr+"/healthz", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("X", strings.Repeat("x", 4*headerBytes))
+	r.Header.Set("X", strings.Repeat("x", 4*maxHeaderBytes))
 	answer, err := s.client.Do(r)
 	if err != nil {
 		t.Fatal(err)
@@ -155,7 +155,7 @@ func TestBounds(t *testing.T) {
 	s.client.CloseIdleConnections()
 
 	var open []net.Conn
-	for range mostConns {
+	for range maxConns {
 		c, err := net.Dial("tcp", s.addr)
 		if err != nil {
 			t.Fatal(err)
@@ -173,7 +173,7 @@ func TestBounds(t *testing.T) {
 	}
 }
 
-// Shutdown waits for an answer under way, but not longer than it is told.
+// Shutdown waits for a request in flight.
 func TestShutdown(t *testing.T) {
 	asked, release := make(chan struct{}), make(chan struct{})
 	s := start(t, func() *Snapshot {
@@ -196,24 +196,26 @@ func TestShutdown(t *testing.T) {
 	go func() { stopped <- s.Shutdown(context.Background()) }()
 	select {
 	case err := <-stopped:
-		t.Fatalf("did not wait: %v", err)
+		t.Fatalf("Shutdown did not wait: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	close(release)
-	if err := errors.Join(<-stopped, <-got); err != nil && time.Since(began) < stopTime { // later it is cut off: the machine is busy
+	// on a slow machine, the grace period may run out
+	if err := errors.Join(<-stopped, <-got); err != nil && time.Since(began) < shutdownTimeout {
 		t.Error(err)
 	}
 }
 
-// A connection that says nothing holds up nobody's stop.
-func TestShutdownWithSilentConnection(t *testing.T) {
+// An idle connection does not block Shutdown.
+func TestShutdownWithIdleConnection(t *testing.T) {
 	s := start(t, numbered)
 	c, err := net.Dial("tcp", s.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer func() { _ = c.Close() }()
-	if code, _ := s.get("/healthz"); code != 200 { // so the one before was accepted
+	// ensures that the idle connection has been accepted
+	if code, _ := s.get("/healthz"); code != 200 {
 		t.Fatal(code)
 	}
 	if err := s.Shutdown(context.Background()); err != nil {
@@ -221,6 +223,6 @@ func TestShutdownWithSilentConnection(t *testing.T) {
 	}
 	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the connection is open: %d %v", n, err)
+		t.Errorf("the connection is still open: %d %v", n, err)
 	}
 }

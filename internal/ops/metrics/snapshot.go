@@ -2,28 +2,28 @@ package metrics
 
 import "time"
 
-// Snapshot is where the broker stands at one moment. Counts begin with the process. There is a field for each value of each label: no client and
-// no topic can add one.
+// Snapshot holds the values of all metrics at one moment. Counters start at zero with the process.
+// Every label value has its own field, so no client or topic can add a series.
 type Snapshot struct {
 	Connections Connections
 	Sessions    Sessions
 	Logins      Logins
-	Permissions Answers // of the server that decides what clients may do
-	Bans        int64   // in effect
+	Permissions Answers // responses of the authorization server
+	Bans        int64   // active bans
 	In, Out     Traffic
 	Dropped     Drops
 	Rejected    Rejections
-	Store       *Store    // nil: store=rocketmq
-	RocketMQ    *RocketMQ // nil: store=embedded
-	Events      *Events   // about clients; nil: there are none
+	Store       *Store    // nil with store=rocketmq
+	RocketMQ    *RocketMQ // nil with store=embedded
+	Events      *Events   // nil if client events are disabled
 
-	SurvivesPowerLoss bool // what is acknowledged
-	Failed            bool // the store: nothing more is taken
+	SurvivesPowerLoss bool // acknowledged messages survive a power loss
+	Failed            bool // the store has failed and accepts no more writes
 
-	LogDropped int64 // lines of the log that its reader did not take
+	LogDropped int64 // log lines dropped because their reader stalled
 }
 
-// Connections are those of the network.
+// Connections holds the metrics of network connections.
 type Connections struct {
 	Open, Limit        int
 	Accepted, Connects int64
@@ -31,41 +31,41 @@ type Connections struct {
 	Closed             Closings
 	AcceptErrors       int64
 	QueuedBytes        int64 // waiting to be written
-	PartialBytes       int64 // read and not handled
-	Discarded          int64 // packets for connections that were ending
-	HeldBack           int64 // publishes of clients that publish more than they may
+	PartialBytes       int64 // read but not yet processed
+	Discarded          int64 // packets for connections that were closing
+	HeldBack           int64 // publishes delayed by a rate limit
 }
 
-// Logins are clients that were let in, by how they logged in, and those that were told to try again.
+// Logins counts successful authentications by method, and clients that were told to retry.
 type Logins struct {
 	File, Token, HTTP, Signature, Certificate, Anonymous int64
 
 	Busy, Unavailable int64
 }
 
-// Answers are those of a server that is asked about clients.
+// HookResponses counts the responses of an HTTP hook server.
 type Answers struct{ Allowed, Denied, Ignored, Unavailable int64 }
 
-// Refusals are connections that were not let in.
+// Refusals counts refused connections by reason.
 type Refusals struct{ Limit, Handshake, Login, Protocol, Quota, Unsupported, Unavailable int64 }
 
-// Closings are connections that the broker ended.
+// Closings counts the connections that the broker closed, by reason.
 type Closings struct{ Slow, Timeout, Protocol, TakenOver int64 }
 
-// Sessions are the clients'.
+// Sessions holds the metrics of client sessions.
 type Sessions struct {
 	Connected, Stored         int64
 	Subscriptions, Filters    int64
-	Shared                    int64 // subscriptions
-	Sending, Receiving        int64 // messages under way
-	Behind                    int64 // that catch up
-	FurthestBehind            int64 // offsets
-	CatchUps                  int64 // times one began to
+	Shared                    int64 // shared subscription groups
+	Sending, Receiving        int64 // messages in flight
+	Behind                    int64 // sessions and groups that are catching up
+	FurthestBehind            int64 // the largest lag, in offsets
+	CatchUps                  int64 // switches from live delivery to catch-up
 	MissedOffsets             int64
-	CatchUpBytes, BudgetWaits int64 // of maxCatchUpBytes
+	CatchUpBytes, BudgetWaits int64 // use of maxCatchUpBytes, and waits for it
 }
 
-// Traffic is in one direction.
+// Traffic counts the MQTT traffic in one direction.
 type Traffic struct {
 	Bytes    int64 // of all packets
 	Packets  int64
@@ -74,19 +74,19 @@ type Traffic struct {
 	Acks     Acks
 }
 
-// Acks are packets.
+// Acks counts acknowledgment packets by type.
 type Acks struct{ Puback, Pubrec, Pubrel, Pubcomp int64 }
 
-// Drops are messages that did not reach one receiver.
+// Drops counts dropped messages by reason, once per receiver.
 type Drops struct{ Full, Expired, TooLarge, SharedGone, NotRetained, QueueLimit int64 }
 
-// Rejections are publishes that were not taken.
+// Rejections counts refused publishes by reason.
 type Rejections struct{ Topic, Denied, Retain, Full, TooLarge, Quota, Failed, Throttled int64 }
 
-// Events are messages about clients.
+// Events counts client event messages by outcome.
 type Events struct{ Stored, Full, Refused int64 }
 
-// Store is the embedded log.
+// Store holds the metrics of the embedded log.
 type Store struct {
 	Append, Sync                                Histogram // seconds
 	Batch                                       Histogram // records
@@ -100,64 +100,66 @@ type Store struct {
 	FreedSegments                               int64
 	LostMessages                                int64
 	IndexBytes, IndexBackfilled, IndexEvictions int64
-	Kept, KeptBytes                             int64 // messages
+	Kept, KeptBytes                             int64 // pending messages kept from deleted segments
 	DiskFree, DiskReserve                       int64
 	Full                                        bool
 	Retained, RetainedBytes                     int64
 }
 
-// RocketMQ is what is sent to it and read from it.
+// RocketMQ holds the metrics of the RocketMQ store. The comments give the unit of each counter, and
+// the help texts in rocketmq.go give its meaning.
 type RocketMQ struct {
-	Unavailable bool // publishes are not taken
+	Unavailable bool // RocketMQ is not accepting publishes
 
 	Appended, Sends, Resent int64 // messages, requests, requests
 	Refused, DroppedQoS0    int64 // messages
 	NotOK, Moved            int64 // messages
-	LMQLeftOut              int64 // light queues of messages
+	LMQLeftOut              int64 // LMQs that a message was not added to
 	DispatchWaits           int64
-	LMQNotMoved             int64 // light queues of sessions
+	LMQNotMoved             int64 // LMQ offsets that were not advanced
 
 	Read, Duplicates, Foreign, Unreadable int64 // messages
 	Discarded                             int64 // messages
 	IndexBytes, IndexBackfilled           int64
-	WentBack                              int64 // logs
+	WentBack                              int64 // truncated queues
 	Expired, Skipped                      int64 // offsets
-	Shared, IndexHalved                   int64 // pulls, times
-	Paused                                int64 // times that the process was stopped
+	Shared, IndexHalved                   int64 // pulls, evictions
+	Paused                                int64 // process pauses
 
 	RouteErrors, BrokersFailed  int64
 	TopicsCreated, TopicsDenied int64
-	NotRegistered               int64 // messages in the registry of topics that are no entries
-	Forgotten                   int64 // topics that are not looked for any more
+	NotRegistered               int64 // invalid messages in the topic registry
+	Forgotten                   int64 // topics that are no longer looked up
 
 	Sessions Changelog
 	Retained Retained
 
-	NotRetained, RetainedUnread int64 // messages; queues
+	NotRetained, RetainedUnread int64 // messages, queues
 
 	Lost             int64 // connections
 	NoRoom, TimedOut int64 // requests
-	Stray, Requested int64 // answers to no request; requests of theirs
+	Stray, Requested int64 // unmatched responses, requests from brokers
 }
 
-// Changelog is what the sessions of all nodes are read from and written to.
+// SessionLog holds the metrics of the session log, which all nodes share.
 type Changelog struct {
 	Forks                            int64 // sessions
-	Resets, SnapshotsLoaded          int64 // of single queues
+	Resets, SnapshotsLoaded          int64 // counted per queue
 	Read, Void, Unreadable, Appended int64 // records
-	Taken, Waited                    int64 // client ids
-	Fences, Fenced                   int64 // nodes; of this one
-	Refused                          int64 // changes
+	Taken, Waited                    int64 // sessions lost to other nodes, forced takeovers
+	Fences, Fenced                   int64 // times this node fenced another, and was fenced
+	Refused                          int64 // session changes
 	WillsDropped                     int64
 }
 
-// Retained is the retained messages that all nodes have, and the log that they are read from.
+// Retained holds the metrics of the retained messages that all nodes share, and of their log.
 type Retained struct {
-	Messages, Bytes                        int64 // there are
+	Messages, Bytes                        int64 // current totals
 	Read, Older, Unreadable, Late, Renewed int64 // records
 }
 
-// Histogram is how often values up to each bound were seen. Counts is one longer than Bounds and cumulative; its last entry counts all.
+// Histogram counts the observations up to each bound. Counts is cumulative and has one more entry
+// than Bounds. Its last entry is the total.
 type Histogram struct {
 	Bounds []float64
 	Counts []uint64

@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The board for Grafana begins with what one wants to see each day. Below, folded, is every metric, with its help.
+// The Grafana dashboard starts with the panels for everyday use. Below them, collapsed rows show
+// every metric with its help text.
 
 type (
 	object = map[string]any
@@ -22,29 +23,29 @@ type graph struct {
 
 type query struct{ expr, legend string }
 
-const chosen = `{job=~"$job", instance=~"$instance"}`
+const selector = `{job=~"$job", instance=~"$instance"}`
 
-// overview are the panels on top.
+// overview returns the panels at the top of the dashboard.
 func overview() []graph {
 	rate := func(name, by string) string {
-		return fmt.Sprintf("sum by (%s) (rate(%s_%s%s[$__rate_interval]))", by, namespace, name, chosen)
+		return fmt.Sprintf("sum by (%s) (rate(%s_%s%s[$__rate_interval]))", by, namespace, name, selector)
 	}
 	slowest := func(name string) query {
-		return query{fmt.Sprintf("histogram_quantile(0.99, sum by (le, instance) (rate(%s_%s_bucket%s[$__rate_interval])))", namespace, name, chosen), "{{instance}}"}
+		return query{fmt.Sprintf("histogram_quantile(0.99, sum by (le, instance) (rate(%s_%s_bucket%s[$__rate_interval])))", namespace, name, selector), "{{instance}}"}
 	}
 	return []graph{
-		{"Connected clients", "", "short", []query{{namespace + "_sessions_connected" + chosen, "{{instance}}"}}},
-		{"Messages", "PUBLISH packets a second, of all nodes chosen.", "short", []query{{rate("messages_received_total", "job"), "in"}, {rate("messages_sent_total", "job"), "out"}}},
+		{"Connected clients", "", "short", []query{{namespace + "_sessions_connected" + selector, "{{instance}}"}}},
+		{"Messages", "PUBLISH packets per second, summed over the selected nodes.", "short", []query{{rate("messages_received_total", "job"), "in"}, {rate("messages_sent_total", "job"), "out"}}},
 		{"Payload", "", "Bps", []query{{rate("payload_received_bytes_total", "job"), "in"}, {rate("payload_sent_bytes_total", "job"), "out"}}},
-		{"Not delivered, refused", "Messages a second, with the reason.", "short", []query{{rate("messages_dropped_total", "reason"), "dropped: {{reason}}"}, {rate("publishes_refused_total", "reason"), "refused: {{reason}}"}}},
-		{"Clients refused, cut off", "A second, with the reason.", "short", []query{{rate("connections_refused_total", "reason"), "refused: {{reason}}"}, {rate("connections_closed_total", "reason"), "cut off: {{reason}}"}}},
-		{"Subscribers behind", "Messages between the slowest subscriber and the end of the log.", "short", []query{{namespace + "_catch_up_lag_offsets" + chosen, "{{instance}}"}}},
-		{"Time to acknowledge, 99 %", "Of the embedded log.", "s", []query{slowest("store_append_seconds")}},
-		{"Free disk", "Above what is kept free: diskReserve.", "bytes", []query{{namespace + "_store_disk_free_bytes" + chosen + " - " + namespace + "_store_disk_reserve_bytes" + chosen, "{{instance}}"}}},
+		{"Messages dropped or refused", "Messages per second, by reason.", "short", []query{{rate("messages_dropped_total", "reason"), "dropped: {{reason}}"}, {rate("publishes_refused_total", "reason"), "refused: {{reason}}"}}},
+		{"Clients refused or disconnected", "Connections per second, by reason.", "short", []query{{rate("connections_refused_total", "reason"), "refused: {{reason}}"}, {rate("connections_closed_total", "reason"), "disconnected: {{reason}}"}}},
+		{"Subscriber lag", "Log records between the slowest subscriber and the end of the log.", "short", []query{{namespace + "_catch_up_lag_offsets" + selector, "{{instance}}"}}},
+		{"Acknowledgment latency, p99", "Embedded log only.", "s", []query{slowest("store_append_seconds")}},
+		{"Free disk space", "Free space in excess of diskReserve.", "bytes", []query{{namespace + "_store_disk_free_bytes" + selector + " - " + namespace + "_store_disk_reserve_bytes" + selector, "{{instance}}"}}},
 	}
 }
 
-// rows are all metrics, by subject.
+// rows returns all metrics, grouped by subject.
 func rows() []struct {
 	title string
 	all   []family
@@ -58,7 +59,7 @@ func rows() []struct {
 		{"Messages", messages()},
 		{"Client events", clientEvents()},
 		{"Log lines", logging()},
-		{"Catching up", catchUp()},
+		{"Catch-up", catchUp()},
 		{"Embedded log", storeLog()},
 		{"Disk", storeDisk()},
 		{"RocketMQ: sending", rocketmqSending()},
@@ -69,7 +70,7 @@ func rows() []struct {
 	}
 }
 
-// graphOf is the panel of one metric.
+// graphOf returns the panel for one metric.
 func graphOf(f *family) graph {
 	name := namespace + "_" + f.name
 	g := graph{title: strings.ReplaceAll(strings.TrimSuffix(f.name, "_total"), "_", " "), help: f.help, unit: "short"}
@@ -88,15 +89,15 @@ func graphOf(f *family) graph {
 	switch kindName(f) {
 	case "histogram":
 		for _, part := range []string{"0.5", "0.99"} {
-			g.queries = append(g.queries, query{fmt.Sprintf("histogram_quantile(%s, rate(%s_bucket%s[$__rate_interval]))", part, name, chosen), legend + " " + part})
+			g.queries = append(g.queries, query{fmt.Sprintf("histogram_quantile(%s, rate(%s_bucket%s[$__rate_interval]))", part, name, selector), legend + " " + part})
 		}
 	case "counter":
-		g.queries = []query{{fmt.Sprintf("rate(%s%s[$__rate_interval])", name, chosen), legend}}
+		g.queries = []query{{fmt.Sprintf("rate(%s%s[$__rate_interval])", name, selector), legend}}
 		if g.unit == "bytes" {
 			g.unit = "Bps"
 		}
 	default:
-		g.queries = []query{{name + chosen, legend}}
+		g.queries = []query{{name + selector, legend}}
 		if f.name == "store_oldest_segment_timestamp_seconds" {
 			g.queries[0].expr = "1000 * " + g.queries[0].expr
 		}
@@ -106,19 +107,19 @@ func graphOf(f *family) graph {
 
 var prometheusSource = object{"type": "prometheus", "uid": "${source}"}
 
-// board lays panels out.
-type board struct {
+// layout assigns IDs and positions to panels.
+type layout struct {
 	id, y int
 }
 
-// place lays graphs out in rows of wide/24 of the page.
-func (b *board) place(graphs []graph, wide, high int) list {
+// place arranges graphs in rows. The width is in Grafana's grid columns, of which the page has 24.
+func (b *layout) place(graphs []graph, width, height int) list {
 	panels := list{}
 	for i, g := range graphs {
 		b.id++
-		x := i * wide % 24
+		x := i * width % 24
 		if i > 0 && x == 0 {
-			b.y += high
+			b.y += height
 		}
 		targets := list{}
 		for j, q := range g.queries {
@@ -126,17 +127,17 @@ func (b *board) place(graphs []graph, wide, high int) list {
 		}
 		panels = append(panels, object{
 			"id": b.id, "type": "timeseries", "title": g.title, "description": g.help, "datasource": prometheusSource, "targets": targets,
-			"gridPos":     object{"x": x, "y": b.y, "w": wide, "h": high},
+			"gridPos":     object{"x": x, "y": b.y, "w": width, "h": height},
 			"fieldConfig": object{"defaults": object{"unit": g.unit, "min": 0, "custom": object{"fillOpacity": 10, "showPoints": "never"}}, "overrides": list{}},
 			"options":     object{"tooltip": object{"mode": "multi", "sort": "desc"}, "legend": object{"displayMode": "list", "placement": "bottom"}},
 		})
 	}
-	b.y += high
+	b.y += height
 	return panels
 }
 
-func renderBoard(t *testing.T) string {
-	b := &board{}
+func renderDashboard(t *testing.T) string {
+	b := &layout{}
 	panels := b.place(overview(), 6, 8)
 	for _, r := range rows() {
 		var graphs []graph
@@ -156,7 +157,7 @@ func renderBoard(t *testing.T) string {
 	}
 	out, err := json.Marshal(object{
 		"title": "rocketmqtt", "uid": "rocketmqtt", "tags": list{"mqtt", "rocketmq"}, "schemaVersion": 39, "editable": true, "refresh": "10s", "time": object{"from": "now-1h", "to": "now"}, "panels": panels,
-		"description": "Written by: go test ./internal/ops/metrics -update",
+		"description": "Generated by: go test ./internal/ops/metrics -update",
 		"templating": object{"list": list{
 			object{"name": "source", "label": "Prometheus", "type": "datasource", "query": "prometheus", "current": object{}},
 			variable("job", "Job", "label_values("+namespace+"_node_info, job)"),
@@ -166,24 +167,25 @@ func renderBoard(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const panel = `{"datasource":{"type":"prometheus","uid":"${source}"},"description"` // one on a line
+	// one panel per line
+	const panel = `{"datasource":{"type":"prometheus","uid":"${source}"},"description"`
 	return strings.ReplaceAll(string(out), panel, "\n"+panel) + "\n"
 }
 
-// The board has every metric, and none that there is not.
-func TestBoard(t *testing.T) {
-	text := renderBoard(t)
+// The dashboard shows every metric, and refers to no metric that does not exist.
+func TestDashboard(t *testing.T) {
+	text := renderDashboard(t)
 	var names []string
 	for _, f := range families() {
 		names = append(names, namespace+"_"+f.name)
 		if !strings.Contains(text, names[len(names)-1]) {
-			t.Errorf("%s is on no panel: is its group missing in rows?", f.name)
+			t.Errorf("%s has no panel: is its group missing from rows?", f.name)
 		}
 	}
 	for _, name := range metricName.FindAllString(text, -1) {
 		name = strings.TrimSuffix(name, "_bucket")
 		if name != namespace+"_node_info" && !strings.Contains(strings.Join(names, " ")+" ", name+" ") {
-			t.Errorf("there is no metric %s", name)
+			t.Errorf("unknown metric %s", name)
 		}
 	}
 	checkFile(t, "packaging/monitoring/grafana.json", text)
