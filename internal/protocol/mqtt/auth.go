@@ -1,13 +1,13 @@
 package mqtt
 
-// Decode reads an AUTH. An error is an *Error, and a is then undefined.
+// Decode decodes an AUTH packet. Any error is an *Error, and leaves a undefined.
 func (a *Auth) Decode(v Version, flags byte, body []byte) error {
 	*a = Auth{User: reuse(a.User)}
 	if err := (Header{Type: AUTH, Flags: flags}).Check(v); err != nil {
 		return err
 	}
 	if len(body) == 0 {
-		return nil // Success without properties [MQTT 5.0, 3.15.2.1]
+		return nil // An empty body means Success without properties [MQTT 5.0, 3.15.2.1].
 	}
 	r := newReader(body)
 	a.Code = r.code(AUTH) // [MQTT-3.15.2-1]
@@ -19,7 +19,7 @@ func (a *Auth) Decode(v Version, flags byte, body []byte) error {
 		case propAuthData:
 			a.Data = r.val
 		case propReason:
-			a.Reason = r.copied(r.val)
+			a.Reason = r.copyString(r.val)
 		case propUser:
 			a.User = r.user(a.User)
 		}
@@ -30,8 +30,8 @@ func (a *Auth) Decode(v Version, flags byte, body []byte) error {
 	return r.end()
 }
 
-// Append appends the whole packet; there is none below MQTT 5, and then it appends nothing. Without Method only
-// Success can be said, and nothing beside it.
+// Append appends the encoded packet. It appends nothing for versions before MQTT 5, which have no
+// AUTH packet. Without a Method, the only valid packet is Success with no properties.
 func (a *Auth) Append(dst []byte, v Version) []byte {
 	if v < V5 {
 		return dst

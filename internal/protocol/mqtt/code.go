@@ -2,7 +2,8 @@ package mqtt
 
 import "fmt"
 
-// ReasonCode is a reason code of MQTT 5 [2.4]; it stands for return codes of 3.1.1 too.
+// ReasonCode is an MQTT 5 reason code [MQTT 5.0, 2.4]. It also represents the return codes of MQTT
+// 3.1.1.
 type ReasonCode byte
 
 // Reason codes.
@@ -52,18 +53,20 @@ const (
 	WildcardNotSupported        ReasonCode = 0xA2
 )
 
-// Error is a packet that breaks the rules. Code is what the peer is told: MalformedPacket,
-// ProtocolError or the more exact code that the specification names.
+// Error describes a packet that violates the protocol. Code is the reason code to send to the peer:
+// MalformedPacket, ProtocolError, or a more specific code if the specification names one.
 type Error struct {
 	Code   ReasonCode
-	Reason string // for the peer and the log; never holds the peer's bytes
-	Facts  []any  // for the log alone, as slog takes them: topic, size, limit, hint
+	Reason string // Reason is sent to the peer and logged. It never contains bytes from the peer.
+	// LogFields are slog key-value pairs, such as topic, size, limit and hint. They are not sent to
+	// the peer.
+	Facts []any
 }
 
-// Error is the reason.
+// Error returns e.Reason.
 func (e *Error) Error() string { return e.Reason }
 
-// codes says which packets may carry each reason code [MQTT 5.0, table 2-6], and names it.
+// codes lists the name of each reason code and the packets that may carry it [MQTT 5.0, table 2-6].
 var codes = [...]struct {
 	in   packets
 	name string
@@ -115,12 +118,13 @@ var codes = [...]struct {
 
 const inPubResult = 1<<PUBACK | 1<<PUBREC
 
-// in reports whether a packet of type t may carry c.
-func (c ReasonCode) in(t Type) bool {
+// allowedIn reports whether a packet of type t may carry c.
+func (c ReasonCode) allowedIn(t Type) bool {
 	return int(c) < len(codes) && codes[c].in&(1<<t) != 0
 }
 
-// String is the code in hexadecimal with its name in the specification, such as "0x8E Session taken over".
+// String returns the code in hexadecimal followed by its name in the specification, such as "0x8E
+// Session taken over".
 func (c ReasonCode) String() string {
 	s := fmt.Sprintf("0x%02X", byte(c))
 	if int(c) < len(codes) && codes[c].name != "" {
@@ -129,7 +133,7 @@ func (c ReasonCode) String() string {
 	return s
 }
 
-// The return codes of CONNACK below MQTT 5 [MQTT 3.1.1, table 3.1].
+// CONNACK return codes of MQTT 3.1 and 3.1.1 [MQTT 3.1.1, table 3.1].
 const (
 	returnAccepted = iota
 	returnUnacceptableVersion
@@ -139,9 +143,9 @@ const (
 	returnNotAuthorized
 )
 
-// ReturnCode is what CONNACK says for c below MQTT 5. Failures that pass by themselves become 3 (server
-// unavailable), so that clients try again; all that have no code of their own become 5 (not authorized), since clients that
-// were told 3 for them would come back for ever.
+// ReturnCode maps c to a CONNACK return code for MQTT 3.1 and 3.1.1. Transient failures map to 3
+// (server unavailable), so that clients retry. Other failures without a return code of their own
+// map to 5 (not authorized), because a client that received 3 would retry forever.
 func (c ReasonCode) ReturnCode() byte {
 	switch c {
 	case UnsupportedProtocolVersion:
@@ -159,7 +163,7 @@ func (c ReasonCode) ReturnCode() byte {
 	return returnNotAuthorized
 }
 
-// returnCode reads a return code of CONNACK.
+// returnCode reads a CONNACK return code and returns the equivalent reason code.
 func (r *reader) returnCode() ReasonCode {
 	reasons := [...]ReasonCode{
 		returnAccepted:              Success,
@@ -171,7 +175,7 @@ func (r *reader) returnCode() ReasonCode {
 	}
 	n := r.uint8()
 	if int(n) >= len(reasons) {
-		r.fail(malformed("a return code that is reserved"))
+		r.fail(malformed("reserved return code in CONNACK"))
 		return UnspecifiedError
 	}
 	return reasons[n]

@@ -1,7 +1,7 @@
 package mqtt
 
-// Decode reads a CONNACK. Below MQTT 5 the return code becomes the reason code that means the same. An error is an
-// *Error, and c is then undefined.
+// Decode decodes a CONNACK packet. For versions before MQTT 5, it converts the return code to the
+// equivalent reason code. Any error is an *Error, and leaves c undefined.
 func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 	*c = Connack{User: reuse(c.User)}
 	if err := checkVersionFlags(CONNACK, v, flags); err != nil {
@@ -9,8 +9,8 @@ func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 	}
 	r := newReader(body)
 	ack := r.uint8()
-	if ack > 1 && v > V31 { // 3.1 leaves the byte open, and has no session present
-		r.fail(malformed("reserved connect acknowledge flags")) // [MQTT-3.2.2-1]
+	if ack > 1 && v > V31 { // MQTT 3.1 does not define this byte, and has no Session Present flag.
+		r.fail(malformed("reserved connect acknowledge flags are set")) // [MQTT-3.2.2-1]
 	}
 	c.SessionPresent = ack == 1 && v > V31
 	if v >= V5 {
@@ -20,7 +20,8 @@ func (c *Connack) Decode(v Version, flags byte, body []byte) error {
 		c.Code = r.returnCode()
 	}
 	if c.SessionPresent && c.Code != Success && r.err == nil {
-		r.fail(protocolError("session present in a refusal")) // [MQTT-3.2.2-6]; 3.1.1: [MQTT-3.2.2-4]
+		// [MQTT-3.2.2-6]; 3.1.1: [MQTT-3.2.2-4]
+		r.fail(protocolError("session present is set although the connection is refused"))
 	}
 	return r.end()
 }
@@ -36,21 +37,21 @@ func (c *Connack) properties(r *reader) {
 		case propAuthData:
 			c.AuthData = r.val
 		case propAssignedClientID:
-			c.AssignedClientID = r.copied(r.val)
+			c.AssignedClientID = r.copyString(r.val)
 		case propReason:
-			c.Reason = r.copied(r.val)
+			c.Reason = r.copyString(r.val)
 		case propResponseInfo:
-			c.ResponseInformation = r.copied(r.val)
+			c.ResponseInformation = r.copyString(r.val)
 		case propServerReference:
-			c.ServerReference = r.copied(r.val)
+			c.ServerReference = r.copyString(r.val)
 		default:
-			c.number(r.id, r.num)
+			c.setNumber(r.id, r.num)
 		}
 	}
 }
 
-// number takes over a property that is a number.
-func (c *Connack) number(id property, n uint32) {
+// setNumber stores the value of a numeric or boolean property.
+func (c *Connack) setNumber(id property, n uint32) {
 	switch id {
 	case propSessionExpiry:
 		c.SessionExpiry = &n
@@ -75,7 +76,7 @@ func (c *Connack) number(id property, n uint32) {
 	}
 }
 
-// Append appends the whole packet. It does not allocate when dst has room.
+// Append appends the encoded packet. It does not allocate if dst has enough capacity.
 func (c *Connack) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, byte(CONNACK)<<4)

@@ -7,8 +7,8 @@ import (
 
 var connackGolden = []golden{
 	{name: "3.1", v: V31, bytes: "20 02 00 00", want: &Connack{}},
-	{name: "3.1 has no session present", v: V31, bytes: "20 02 01 00", want: &Connack{}, again: "20 02 00 00"},
-	{name: "3.1 leaves the first byte open", v: V31, bytes: "20 02 FE 05", want: &Connack{Code: NotAuthorized}, again: "20 02 00 05"},
+	{name: "3.1 has no session present", v: V31, bytes: "20 02 01 00", want: &Connack{}, reencoded: "20 02 00 00"},
+	{name: "3.1 ignores the first byte", v: V31, bytes: "20 02 FE 05", want: &Connack{Code: NotAuthorized}, reencoded: "20 02 00 05"},
 	{name: "3.1.1, session present", v: V311, bytes: "20 02 01 00", want: &Connack{SessionPresent: true}},
 	{name: "3.1.1, return code 1", v: V311, bytes: "20 02 00 01", want: &Connack{Code: UnsupportedProtocolVersion}},
 	{name: "3.1.1, return code 2", v: V311, bytes: "20 02 00 02", want: &Connack{Code: ClientIDNotValid}},
@@ -29,52 +29,55 @@ var connackGolden = []golden{
 			AuthMethod: []byte("m"), AuthData: []byte{0xFF}, User: users("k", "v"),
 		},
 	},
-	{name: "5, session expiry 0 is not absent", v: V5, bytes: "20 08 00 00 05 11 00000000", want: &Connack{SessionExpiry: new(uint32(0))}},
+	{name: "5, session expiry 0 differs from an absent one", v: V5, bytes: "20 08 00 00 05 11 00000000", want: &Connack{SessionExpiry: new(uint32(0))}},
 }
 
-var connackRefused = []refused{
-	{"empty", V5, "20 00", MalformedPacket, "runs past"},
-	{"no reason code", V5, "20 01 00", MalformedPacket, "runs past"},
-	{"no property length [MQTT-2.2.2-1]", V5, "20 02 00 00", MalformedPacket, "runs past"},
+var connackInvalid = []invalidPacket{
+	{"empty", V5, "20 00", MalformedPacket, "is truncated"},
+	{"no reason code", V5, "20 01 00", MalformedPacket, "is truncated"},
+	{"no property length [MQTT-2.2.2-1]", V5, "20 02 00 00", MalformedPacket, "is truncated"},
 	{"reserved flags [MQTT-3.2.2-1]", V5, "20 03 02 00 00", MalformedPacket, "reserved"},
 	{"reserved flags, 3.1.1", V311, "20 02 81 00", MalformedPacket, "reserved"},
 	{"reserved return code", V311, "20 02 00 06", MalformedPacket, "reserved"},
-	{"reason code of another packet [MQTT-3.2.2-8]", V5, "20 03 00 8E 00", ProtocolError, "reason code"},
-	{"session present in a refusal [MQTT-3.2.2-6]", V5, "20 03 01 87 00", ProtocolError, "session present"},
-	{"session present in a refusal, 3.1.1 [MQTT-3.2.2-4]", V311, "20 02 01 05", ProtocolError, "session present"},
+	{"reason code of another packet type [MQTT-3.2.2-8]", V5, "20 03 00 8E 00", ProtocolError, "reason code"},
+	{"session present with a failure code [MQTT-3.2.2-6]", V5, "20 03 01 87 00", ProtocolError, "session present"},
+	{"session present with a failure code, 3.1.1 [MQTT-3.2.2-4]", V311, "20 02 01 05", ProtocolError, "session present"},
 	{"bytes after the end", V311, "20 03 00 00 00", MalformedPacket, "after the end"},
 	{"maximum QoS 2", V5, "20 05 00 00 02 24 02", ProtocolError, "maximum QoS is neither 0 nor 1"},
 	{"retain available 2", V5, "20 05 00 00 02 25 02", ProtocolError, "retain available is neither 0 nor 1"},
-	{"shared available twice", V5, "20 07 00 00 04 2A 01 2A 01", ProtocolError, "shared subscription available stands twice"},
+	{"shared available twice", V5, "20 07 00 00 04 2A 01 2A 01", ProtocolError, "shared subscription available appears more than once"},
 	{"receive maximum 0", V5, "20 06 00 00 03 21 0000", ProtocolError, "receive maximum is 0"},
 	{"maximum packet size 0", V5, "20 08 00 00 05 27 00000000", ProtocolError, "maximum packet size is 0"},
-	{"topic alias", V5, "20 06 00 00 03 23 0001", MalformedPacket, "cannot have it"},
+	{"topic alias", V5, "20 06 00 00 03 23 0001", MalformedPacket, "is not allowed in this packet"},
 }
 
-// TestConnack shows CONNACK of all versions, both ways.
+// TestConnack decodes and encodes CONNACK in all versions.
 func TestConnack(t *testing.T) { testGolden(t, connackGolden) }
 
-// TestConnackRefuses shows which CONNACK a client refuses.
-func TestConnackRefuses(t *testing.T) { testRefused(t, connackRefused) }
+// TestConnackRejects checks that a client rejects invalid CONNACK packets.
+func TestConnackRejects(t *testing.T) { testRejected(t, connackInvalid) }
 
-// TestConnackNeverPromisesInARefusal shows that session present is 0 in a refusal, whatever is asked [MQTT-3.2.2-6].
-func TestConnackNeverPromisesInARefusal(t *testing.T) {
+// TestConnackFailureClearsSessionPresent checks that Session Present is 0 whenever the connection
+// is refused, even if the caller has set it [MQTT-3.2.2-6].
+func TestConnackFailureClearsSessionPresent(t *testing.T) {
 	for _, v := range []Version{V31, V311, V5} {
 		b := (&Connack{SessionPresent: true, Code: NotAuthorized}).Append(nil, v)
 		if b[2] != 0 {
-			t.Errorf("%v: flags %x", v, b[2])
+			t.Errorf("%v: got flags %x, want 0", v, b[2])
 		}
 	}
 }
 
-// TestConnackOf31 shows that MQTT 3.1, which has no session present, is not sent it.
-func TestConnackOf31(t *testing.T) {
+// TestConnackV31OmitsSessionPresent checks that Session Present is not sent in MQTT 3.1, which does
+// not define it.
+func TestConnackV31OmitsSessionPresent(t *testing.T) {
 	if b := (&Connack{SessionPresent: true}).Append(nil, V31); !bytes.Equal(b, wire("20 02 00 00")) {
-		t.Errorf("CONNACK %x", b)
+		t.Errorf("encoded CONNACK as %x", b)
 	}
 }
 
-// TestReturnCode shows how each reason code is told below MQTT 5: none that is a failure becomes a success.
+// TestReturnCode checks how reason codes map to the return codes of MQTT 3. No failure may map to
+// success.
 func TestReturnCode(t *testing.T) {
 	want := map[ReasonCode]byte{
 		Success: 0, UnsupportedProtocolVersion: 1, ClientIDNotValid: 2, BadUserNameOrPassword: 4, NotAuthorized: 5,
@@ -83,13 +86,13 @@ func TestReturnCode(t *testing.T) {
 	}
 	for c, n := range want {
 		if got := c.ReturnCode(); got != n {
-			t.Errorf("%v became %d, want %d", c, got, n)
+			t.Errorf("%v maps to %d, want %d", c, got, n)
 		}
 	}
 	for c := range 256 {
 		n := ReasonCode(c).ReturnCode()
 		if n > 5 || (n == 0) != (c < 0x80) {
-			t.Errorf("%#x became %d", c, n)
+			t.Errorf("%#x maps to %d", c, n)
 		}
 	}
 }

@@ -2,13 +2,17 @@ package mqtt
 
 import "math"
 
-// Decode reads a CONNECT of any version, and sets Version; the version given is not looked at. An error is an *Error,
-// and c is then undefined but for Version and RequestProblem, by which it can be answered: with UnsupportedProtocolVersion, Version
-// is the one that the answer should be in, and 0 when the peer may not speak MQTT at all. What is a matter of policy is left
-// to the server: length, characters and absence of the client identifier.
+// Decode decodes a CONNECT packet of any version and sets c.Version. The version argument is
+// ignored. Policy checks, such as the length, characters or absence of the client identifier, are
+// left to the server.
 //
-// Bridges of mosquitto, and of others that do as it does, set bit 7 of the protocol level of MQTT 3: levels 0x83 and 0x84 are 3.1 and 3.1.1
-// of a Bridge, whose subscriptions have No Local and Retain As Published, which MQTT 3 has no other way to ask for.
+// Any error is an *Error, and leaves c undefined except for Version and RequestProblem, which the
+// server needs for its response. With UnsupportedProtocolVersion, c.Version is the version to
+// respond in, or 0 if the peer may not be speaking MQTT at all.
+//
+// Bridges of mosquitto and of compatible brokers set bit 7 of the protocol level, so levels 0x83
+// and 0x84 mean MQTT 3.1 and 3.1.1 with Bridge set. The subscriptions of a bridge use No Local and
+// Retain As Published, which an MQTT 3 client has no other way to request.
 func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	*c = Connect{ReceiveMaximum: math.MaxUint16, RequestProblem: true, User: reuse(c.User)}
 	if err := checkFlags(CONNECT, flags); err != nil {
@@ -30,7 +34,7 @@ func (c *Connect) Decode(_ Version, flags byte, body []byte) error {
 	return r.end()
 }
 
-// protocol reads protocol name and level.
+// protocol reads the protocol name and level, and sets c.Version.
 func (c *Connect) protocol(r *reader) {
 	name, level := r.binary(), r.uint8()
 	if r.err != nil {
@@ -52,7 +56,7 @@ func (c *Connect) protocol(r *reader) {
 	r.fail(&Error{Code: UnsupportedProtocolVersion, Reason: "unsupported protocol name or level"}) // [MQTT-3.1.2-1] [MQTT-3.1.2-2]
 }
 
-const bridgeBit = 0x80 // of the protocol level
+const bridgeBit = 0x80 // bridgeBit is set in the protocol level by bridges
 
 // The connect flags [MQTT 5.0, 3.1.2.3].
 const (
@@ -79,11 +83,12 @@ func (c *Connect) flags(r *reader, flags byte) {
 		c.Will.Retain = flags&connectWillRetain != 0
 	}
 	switch {
-	case c.Version > V31 && flags&connectReserved != 0: // 3.1 leaves the bit open
+	case c.Version > V31 && flags&connectReserved != 0: // MQTT 3.1 does not define this bit.
 		r.fail(malformed("reserved connect flag is set")) // [MQTT-3.1.2-3]
 	case c.Will.QoS == 3:
 		r.fail(malformed("will with QoS 3")) // [MQTT-3.1.2-12]
-	case c.Version > V31 && !c.HasWill && flags&(connectWillRetain|3<<connectWillQoSShift) != 0: // 3.1 disregards the bits
+	// MQTT 3.1 ignores these bits.
+	case c.Version > V31 && !c.HasWill && flags&(connectWillRetain|3<<connectWillQoSShift) != 0:
 		r.fail(malformed("will QoS or will retain without a will")) // [MQTT-3.1.2-11] [MQTT-3.1.2-13]
 	case c.Version < V5 && c.HasPassword && !c.HasUsername:
 		r.fail(malformed("password without a user name")) // 3.1.1: [MQTT-3.1.2-22]
@@ -119,14 +124,15 @@ func (c *Connect) properties(r *reader) {
 	}
 }
 
-// decode reads will properties, topic and payload. Forward is a part of the body, or a copy.
+// decode reads the will properties, topic and payload. w.Forward either aliases the packet body or
+// is a copy.
 func (w *Will) decode(r *reader, v Version) {
 	if v >= V5 {
 		w.properties(r)
 	}
 	w.Topic = r.string() // [MQTT-3.1.3-11]
 	if r.err == nil && (len(w.Topic) == 0 || hasWildcard(w.Topic)) {
-		r.fail(&Error{Code: TopicNameInvalid, Reason: "will topic is not a topic name"}) // [MQTT-4.7.0-1] [MQTT-4.7.3-1]
+		r.fail(&Error{Code: TopicNameInvalid, Reason: "will topic is not a valid topic name"}) // [MQTT-4.7.0-1] [MQTT-4.7.3-1]
 	}
 	w.Payload = r.binary()
 }
@@ -147,8 +153,9 @@ func (w *Will) properties(r *reader) {
 	w.Forward = fw.out
 }
 
-// credentials reads user name and password. In 3.1 the remaining length takes precedence over their flags, for
-// clients of MQTT 3: a packet that ends before them has none, and is valid.
+// credentials reads the user name and password. In MQTT 3.1, the remaining length takes precedence
+// over their flags, for compatibility with MQTT 3 clients. A packet that ends before these fields
+// is therefore valid and has no credentials.
 func (c *Connect) credentials(r *reader) {
 	missing := func() bool { return c.Version == V31 && r.err == nil && len(r.b) == 0 }
 	if c.HasUsername = c.HasUsername && !missing(); c.HasUsername {
@@ -159,8 +166,9 @@ func (c *Connect) credentials(r *reader) {
 	}
 }
 
-// Append appends the whole packet in version c.Version, or v where that is 0. It is for clients and tests. The zero
-// value asks for no problem information: set RequestProblem.
+// Append appends the encoded packet in version c.Version, or in v if c.Version is 0. It is used by
+// clients and tests. The zero value of Connect sends Request Problem Information as 0, so set
+// RequestProblem to get the protocol's default.
 func (c *Connect) Append(dst []byte, v Version) []byte {
 	if c.Version != 0 {
 		v = c.Version

@@ -1,7 +1,8 @@
 package mqtt
 
-// Decode reads a DISCONNECT. Rules that depend on CONNECT or on the direction, such as those on the session
-// expiry [MQTT-3.14.2-2], are left to the caller. An error is an *Error, and d is then undefined.
+// Decode decodes a DISCONNECT packet. Rules that depend on the CONNECT packet or on the direction,
+// such as those for the Session Expiry Interval [MQTT-3.14.2-2], are left to the caller. Any error
+// is an *Error, and leaves d undefined.
 func (d *Disconnect) Decode(v Version, flags byte, body []byte) error {
 	*d = Disconnect{User: reuse(d.User)}
 	if err := checkVersionFlags(DISCONNECT, v, flags); err != nil {
@@ -25,16 +26,16 @@ func (d *Disconnect) properties(r *reader) {
 		case propSessionExpiry:
 			d.HasSessionExpiry, d.SessionExpiry = true, r.num
 		case propReason:
-			d.Reason = r.copied(r.val)
+			d.Reason = r.copyString(r.val)
 		case propServerReference:
-			d.ServerReference = r.copied(r.val)
+			d.ServerReference = r.copyString(r.val)
 		case propUser:
 			d.User = r.user(d.User)
 		}
 	}
 }
 
-// Append appends the whole packet, in its shortest form.
+// Append appends the encoded packet in its shortest form.
 func (d *Disconnect) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, byte(DISCONNECT)<<4)

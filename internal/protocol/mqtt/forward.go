@@ -2,19 +2,20 @@ package mqtt
 
 import "slices"
 
-// Properties are the properties of a message that a server passes on unaltered; Publish.Forward and Will.Forward
-// hold them as on the wire.
+// Properties are the message properties that a server forwards unaltered. Publish.Forward and
+// Will.Forward hold them in wire format.
 type Properties struct {
 	HasPayloadFormat bool
-	PayloadFormat    byte   // 1: the payload is UTF-8 text
+	PayloadFormat    byte   // 1 if the payload is UTF-8 text
 	ContentType      []byte // nil when absent
 	ResponseTopic    []byte // nil when absent
 	CorrelationData  []byte // nil when absent
 	User             []UserProperty
 }
 
-// Decode reads them back from forward, which its slices alias. p.User's capacity is used again. An error is an
-// *Error: forward is then not what Publish.Decode or Append made.
+// Decode decodes properties from their wire format. The slices in p alias forward, and the capacity
+// of p.User is reused. Any error is an *Error, and means that forward was not produced by
+// Publish.Decode or Append.
 func (p *Properties) Decode(forward []byte) error {
 	*p = Properties{User: reuse(p.User)}
 	r := newReader(forward)
@@ -25,7 +26,7 @@ func (p *Properties) Decode(forward []byte) error {
 	return r.end()
 }
 
-// set takes over the property last read.
+// set stores the property that r has just read.
 func (p *Properties) set(r *reader) {
 	switch r.id {
 	case propPayloadFormat:
@@ -41,7 +42,7 @@ func (p *Properties) set(r *reader) {
 	}
 }
 
-// Append appends them in wire form, as Forward has them.
+// Append appends the properties in wire format, as they are stored in Publish.Forward.
 func (p *Properties) Append(dst []byte) []byte {
 	if p.HasPayloadFormat {
 		dst = propBool(dst, propPayloadFormat, p.PayloadFormat != 0)
@@ -52,16 +53,16 @@ func (p *Properties) Append(dst []byte) []byte {
 	return appendUsers(dst, p.User)
 }
 
-// forwarder gathers the properties of a block that are passed on: a part of the block while they stand together,
-// a copy in buf from where they do not.
+// forwarder collects the properties of a block that the server forwards. As long as they are
+// contiguous, out is a subslice of the block. After the first gap, they are copied into buf.
 type forwarder struct {
 	out      []byte
-	from, to int // of out, in the block
+	from, to int // bounds of out within the block
 	buf      []byte
 	copied   bool
 }
 
-// add takes up the property last read.
+// add collects the property that r has just read.
 func (f *forwarder) add(r *reader) {
 	from, to := r.lastPropertySpan()
 	switch {
@@ -71,14 +72,15 @@ func (f *forwarder) add(r *reader) {
 	case !f.copied && from == f.to:
 		f.out = r.block[f.from:to:to]
 	default:
-		f.split(r)
+		f.startCopy(r)
 		f.buf = append(f.buf, r.block[from:to]...)
 		f.out = slices.Clip(f.buf)
 	}
 	f.to = to
 }
 
-func (f *forwarder) split(r *reader) {
+// startCopy copies the properties collected so far into buf, unless that has already happened.
+func (f *forwarder) startCopy(r *reader) {
 	if f.copied || !r.charge(len(r.block)) {
 		return
 	}

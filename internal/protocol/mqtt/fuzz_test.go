@@ -7,10 +7,12 @@ import (
 	"testing"
 )
 
-// Every decoder is fuzzed by the same rules, see checkDecode. The corpus in testdata/fuzz holds what fuzzing found worth
-// keeping; the seeds below are the tables of the other tests.
+// Every decoder is fuzzed against the same properties, which checkDecode lists. The corpus in
+// testdata/fuzz holds interesting inputs that fuzzing has found. The seeds come from the tables of
+// the other tests.
 
-// seed adds all packets of type t from the tables.
+// seed adds all packets of the given types from the test tables to the corpus, plus a random valid
+// packet for each type and version.
 func seed(f *testing.F, types ...Type) {
 	add := func(v Version, b []byte) {
 		h, n, err := ParseHeader(b)
@@ -30,8 +32,8 @@ func seed(f *testing.F, types ...Type) {
 			add(row.v, wire(row.bytes))
 		}
 	}
-	for _, rows := range [][]refused{
-		connectRefused, connackRefused, publishRefused, ackRefused, subscribeRefused, unsubscribeRefused, subackRefused, disconnectRefused, authRefused,
+	for _, rows := range [][]invalidPacket{
+		connectInvalid, connackInvalid, publishInvalid, ackInvalid, subscribeInvalid, unsubscribeInvalid, subackInvalid, disconnectInvalid, authInvalid,
 	} {
 		for _, row := range rows {
 			add(row.v, wire(row.bytes))
@@ -45,7 +47,7 @@ func seed(f *testing.F, types ...Type) {
 	}
 }
 
-// fuzz fuzzes the decoder of the types given, which share one.
+// fuzz fuzzes the decoder that the given packet types share.
 func fuzz(f *testing.F, types ...Type) {
 	seed(f, types...)
 	f.Fuzz(func(t *testing.T, v, which, flags byte, body []byte) {
@@ -53,24 +55,29 @@ func fuzz(f *testing.F, types ...Type) {
 	})
 }
 
-// checkDecode holds for any input: no panic, the input is left as it was, an error is one that a peer can be told, memory is
-// bounded; and what was accepted can be encoded, is decoded to the same again, and encoded to the same bytes.
+// checkDecode checks the properties that must hold for any input:
+//
+//   - Decode neither panics nor modifies its input.
+//   - Any error has a reason code that can be sent to the peer.
+//   - Memory use is bounded.
+//   - An accepted packet can be encoded, and the result decodes to an equal packet, which encodes
+//     to the same bytes.
 func checkDecode(t *testing.T, typ Type, v Version, flags byte, body []byte) {
 	before := bytes.Clone(body)
 	p := packetOf(typ)
 	err := p.Decode(v, flags, body)
 	if !bytes.Equal(body, before) {
-		t.Fatalf("the body was changed from %x to %x", before, body)
+		t.Fatalf("Decode changed the body from %x to %x", before, body)
 	}
-	if len(body) > 1<<10 { // below, no packet can cost 64 KiB
-		if cost, _ := decodeCost(typ, v, flags, body); cost > limit(body) {
-			t.Fatalf("%d bytes cost %d", len(body), cost)
+	if len(body) > 1<<10 { // A smaller packet cannot allocate 64 KiB.
+		if cost, _ := decodeCost(typ, v, flags, body); cost > allocLimit(body) {
+			t.Fatalf("decoding %d bytes allocated %d", len(body), cost)
 		}
 	}
 	if err != nil {
 		var e *Error
-		if !errors.As(err, &e) || e.Code < UnspecifiedError || !e.Code.in(DISCONNECT) && !e.Code.in(CONNACK) || e.Reason == "" {
-			t.Fatalf("error %#v", err)
+		if !errors.As(err, &e) || e.Code < UnspecifiedError || !e.Code.allowedIn(DISCONNECT) && !e.Code.allowedIn(CONNACK) || e.Reason == "" {
+			t.Fatalf("error cannot be sent to a peer: %#v", err)
 		}
 		return
 	}
@@ -80,26 +87,27 @@ func checkDecode(t *testing.T, typ Type, v Version, flags byte, body []byte) {
 	encoded := p.Append(nil, v)
 	again := packetOf(typ)
 	if err := decodeInto(again, v, encoded); err != nil {
-		t.Fatalf("%x was accepted, and encoded to %x, which is not: %v", body, encoded, err)
+		t.Fatalf("%x was accepted, but its encoding %x is rejected: %v", body, encoded, err)
 	}
-	forwardIs(t, p)
-	forwardIs(t, again)
+	checkForward(t, p)
+	checkForward(t, again)
 	if d := diff(withoutForward(again), withoutForward(p)); d != "" {
-		t.Fatalf("%x was encoded to %x, which says something else: %s", body, encoded, d)
+		t.Fatalf("%x was encoded as %x, which decodes differently: %s", body, encoded, d)
 	}
 	if twice := again.Append(nil, v); !bytes.Equal(twice, encoded) {
-		t.Fatalf("encoded to\n%x, then to\n%x", encoded, twice)
+		t.Fatalf("first encoded as\n%x, then as\n%x", encoded, twice)
 	}
 	if err := again.Decode(v, flags, body); err != nil {
-		t.Fatalf("accepted by a new receiver, refused by a used one: %v", err)
+		t.Fatalf("accepted by a new packet struct, but rejected by a reused one: %v", err)
 	}
 	if d := diff(again, p); d != "" {
-		t.Fatalf("a used receiver decodes %s", d)
+		t.Fatalf("a reused packet struct decodes differently: %s", d)
 	}
 }
 
-// forwardIs checks that the Forward of a PUBLISH says what its fields say.
-func forwardIs(t *testing.T, packet codec) {
+// checkForward checks that the Forward field of a PUBLISH agrees with its individual property
+// fields.
+func checkForward(t *testing.T, packet codec) {
 	p, ok := packet.(*Publish)
 	if !ok {
 		return
@@ -114,7 +122,8 @@ func forwardIs(t *testing.T, packet codec) {
 	}
 }
 
-// withoutForward is the packet without the order of its properties, which Append does not keep; forwardIs sees to the rest.
+// withoutForward returns the packet without its Forward field, because Append does not preserve the
+// order of properties. checkForward verifies the content of that field.
 func withoutForward(packet codec) codec {
 	if p, ok := packet.(*Publish); ok {
 		other := *p
@@ -134,7 +143,8 @@ func FuzzUnsubscribe(f *testing.F) { fuzz(f, UNSUBSCRIBE) }
 func FuzzDisconnect(f *testing.F)  { fuzz(f, DISCONNECT) }
 func FuzzAuth(f *testing.F)        { fuzz(f, AUTH) }
 
-// FuzzProperties reads Forward from any bytes, as from a store that was tampered with.
+// FuzzProperties decodes arbitrary bytes as Forward, as if they came from a store that was tampered
+// with.
 func FuzzProperties(f *testing.F) {
 	for _, row := range publishGolden {
 		if p, ok := row.want.(*Publish); ok {
@@ -146,31 +156,31 @@ func FuzzProperties(f *testing.F) {
 		if err := p.Decode(forward); err != nil {
 			var e *Error
 			if !errors.As(err, &e) {
-				t.Fatalf("error %#v", err)
+				t.Fatalf("error is not an *Error: %#v", err)
 			}
 			return
 		}
 		encoded := p.Append(nil)
 		if len(encoded) != len(forward) {
-			t.Fatalf("%x was encoded to %x", forward, encoded)
+			t.Fatalf("%x was encoded as %x", forward, encoded)
 		}
 		if err := again.Decode(encoded); err != nil {
 			t.Fatalf("%x: %v", encoded, err)
 		}
 		if d := diff(again, p); d != "" {
-			t.Fatalf("%x became %x: %s", forward, encoded, d)
+			t.Fatalf("%x was encoded as %x, which decodes differently: %s", forward, encoded, d)
 		}
 	})
 }
 
-// packetAt is a packet of a stream.
+// packetAt is the header and position of a packet in a stream.
 type packetAt struct {
 	h    Header
-	from int // where the body begins
+	from int // offset of the body in the stream
 }
 
-// whole reads all packets of a stream that is there at once.
-func whole(stream []byte) (packets []packetAt, err error) {
+// parseAtOnce splits a complete stream into packets.
+func parseAtOnce(stream []byte) (packets []packetAt, err error) {
 	for at := 0; ; {
 		h, n, err := ParseHeader(stream[at:])
 		if err != nil || n == 0 || at+n+h.Length > len(stream) {
@@ -181,11 +191,11 @@ func whole(stream []byte) (packets []packetAt, err error) {
 	}
 }
 
-// pieces reads the same stream as it arrives in pieces, the lengths of which cuts gives, and keeps no more than the packet
-// under way.
-func pieces(stream, cuts []byte) (packets []packetAt, err error) {
+// parseInPieces splits a stream into packets while it arrives in pieces, whose lengths are taken
+// from cuts. It buffers only the current incomplete packet.
+func parseInPieces(stream, cuts []byte) (packets []packetAt, err error) {
 	var buf []byte
-	at := 0 // of buf, in the stream
+	at := 0 // offset of buf in the stream
 	for i := 0; len(stream) > 0; i++ {
 		n := 1
 		if len(cuts) > 0 {
@@ -208,7 +218,8 @@ func pieces(stream, cuts []byte) (packets []packetAt, err error) {
 	return packets, nil
 }
 
-// FuzzFraming shows that a stream is cut into the same packets, and refused for the same reason, however it arrives.
+// FuzzFraming checks that a stream yields the same packets and the same error, regardless of how it
+// is split into reads.
 func FuzzFraming(f *testing.F) {
 	f.Add(wire("C0 00 30 03 0001't' E0 00"), []byte{0})
 	f.Add(wire("30 80 01 00"), []byte{1, 2})
@@ -217,8 +228,8 @@ func FuzzFraming(f *testing.F) {
 	f.Add(wire("40 82 00 0001 C0 00 C1"), []byte{5, 1})
 	f.Add(wire("10 0C 0004'MQTT' 04 02 0000 0000 6A 02 0001"), []byte{200})
 	f.Fuzz(func(t *testing.T, stream, cuts []byte) {
-		want, wantErr := whole(stream)
-		got, gotErr := pieces(stream, cuts)
+		want, wantErr := parseAtOnce(stream)
+		got, gotErr := parseInPieces(stream, cuts)
 		if (gotErr == nil) != (wantErr == nil) || gotErr != nil && gotErr.Error() != wantErr.Error() {
 			t.Fatalf("in pieces: %v, at once: %v", gotErr, wantErr)
 		}
@@ -230,7 +241,7 @@ func FuzzFraming(f *testing.F) {
 				t.Fatalf("packet %d in pieces: %+v, at once: %+v", i, p, want[i])
 			}
 			if p.h.Length > MaxLength || p.h.Type == 0 || p.h.Flags > 0x0F {
-				t.Fatalf("header %+v", p.h)
+				t.Fatalf("invalid header %+v", p.h)
 			}
 			for _, v := range []Version{V31, V311, V5} {
 				if q := packetOf(p.h.Type); q != nil {

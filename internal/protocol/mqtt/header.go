@@ -3,17 +3,20 @@ package mqtt
 import "strconv"
 
 const (
-	// MaxLength is the largest remaining length that a fixed header can express, in bytes [MQTT 5.0, 1.5.5].
+	// MaxLength is the largest remaining length that a fixed header can express, in bytes [MQTT
+	// 5.0, 1.5.5].
 	MaxLength = 1<<28 - 1
-	// MaxHeader is the longest fixed header, in bytes.
+	// MaxHeader is the maximum size of a fixed header, in bytes.
 	MaxHeader = 5
 )
 
-// ParseHeader reads the fixed header at the start of b. n is the header's size in bytes, and 0 when b ends before
-// it does; then more bytes are needed, and the header is zero. An error is an *Error and is told as soon as
-// the bytes that show it are there: a wrong type or flags from the first byte on.
+// ParseHeader parses the fixed header at the start of b, and returns it with its size n in bytes.
+// If b ends before the header does, it returns a zero header and n = 0, and the caller must read
+// more.
 //
-// What depends on the version of the connection is left to Header.Check.
+// Any error is an *Error, and is returned as early as possible. For example, the first byte is
+// enough to detect an invalid type or invalid flags. Checks that depend on the protocol version are
+// left to Header.Check.
 func ParseHeader(b []byte) (h Header, n int, err error) {
 	if len(b) == 0 {
 		return Header{}, 0, nil
@@ -33,23 +36,26 @@ func ParseHeader(b []byte) (h Header, n int, err error) {
 		}
 	}
 	if len(b) >= MaxHeader {
-		return Header{}, 0, malformed("remaining length of more than four bytes")
+		return Header{}, 0, malformed("remaining length has more than four bytes")
 	}
 	return Header{}, 0, nil
 }
 
-// Check tells whether h may stand in a connection of version v; ParseHeader cannot know. An error is an *Error.
+// Check returns an *Error if h is not valid on a connection of version v. ParseHeader cannot check
+// this, because it does not know the version.
 func (h Header) Check(v Version) error {
 	if h.Type == AUTH && v < V5 {
-		return malformed("AUTH packet below MQTT 5") // 3.1.1: [MQTT-2.2.2-2], type 15 is reserved
+		// 3.1.1: [MQTT-2.2.2-2], type 15 is reserved
+		return malformed("AUTH packet requires MQTT 5")
 	}
 	if h.Overlong && v >= V5 {
-		return malformed("remaining length is not in its shortest form") // [MQTT-1.5.5-1]; 3.1.1 has no such rule
+		// [MQTT-1.5.5-1]; 3.1.1 has no such rule
+		return malformed("remaining length is not in its shortest form")
 	}
 	return checkVersionFlags(h.Type, v, h.Flags)
 }
 
-// checkFlags refuses what no version allows.
+// checkFlags rejects packet types and flags that are invalid in every version.
 func checkFlags(t Type, flags byte) error {
 	switch t {
 	case 0:
@@ -57,26 +63,28 @@ func checkFlags(t Type, flags byte) error {
 	case PUBLISH:
 		return checkPublishFlags(flags)
 	case PUBREL, SUBSCRIBE, UNSUBSCRIBE:
-		flags &^= flagDup // MQTT 3.1 sets DUP when it sends one of these again; see checkVersionFlags
+		// MQTT 3.1 sets DUP when it retransmits these packets. See checkVersionFlags.
+		flags &^= flagDup
 	}
 	if flags != wantFlags(t) {
-		return malformed("reserved flags in the fixed header") // [MQTT-2.1.3-1]
+		return malformed("invalid flags in the fixed header") // [MQTT-2.1.3-1]
 	}
 	return nil
 }
 
-// checkVersionFlags refuses what version v does not allow.
+// checkVersionFlags rejects packet types and flags that are invalid in version v.
 func checkVersionFlags(t Type, v Version, flags byte) error {
 	if v <= V31 || t == PUBLISH {
 		return checkFlags(t, flags)
 	}
 	if t == 0 || flags != wantFlags(t) { // [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1] [MQTT-3.14.1-1] [MQTT-3.15.1-1]
-		return malformed("reserved flags in the fixed header")
+		return malformed("invalid flags in the fixed header")
 	}
 	return nil
 }
 
-// The flags of PUBLISH, and those that some packets must have [MQTT 5.0, table 2-2].
+// The flags of PUBLISH, and the reserved flag that some other packets must set [MQTT 5.0, table
+// 2-2].
 const (
 	flagRetain   = 0x01
 	flagDup      = 0x08
@@ -100,7 +108,7 @@ func checkPublishFlags(flags byte) error {
 	return nil
 }
 
-// String is the packet's name in the specification.
+// String returns the name of the packet type in the specification.
 func (t Type) String() string {
 	if t >= CONNECT && t <= AUTH {
 		return [...]string{
@@ -112,7 +120,7 @@ func (t Type) String() string {
 	return "packet type " + strconv.Itoa(int(t))
 }
 
-// String is the version as users write it, such as 3.1.1.
+// String returns the version in its usual notation, such as 3.1.1.
 func (v Version) String() string {
 	switch v {
 	case V31:

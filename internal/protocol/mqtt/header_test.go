@@ -4,28 +4,28 @@ import (
 	"testing"
 )
 
-// TestParseHeader shows what a fixed header is read as, and when more bytes are needed.
+// TestParseHeader checks how fixed headers are parsed, including incomplete ones.
 func TestParseHeader(t *testing.T) {
 	for _, row := range []struct {
 		name, bytes string
 		h           Header
 		n           int
 	}{
-		{"nothing yet", "", Header{}, 0},
+		{"empty input", "", Header{}, 0},
 		{"type only", "10", Header{}, 0},
-		{"length not complete after 1", "30 80", Header{}, 0},
-		{"length not complete after 3", "30 FF FF FF", Header{}, 0},
+		{"incomplete length of 1 byte", "30 80", Header{}, 0},
+		{"incomplete length of 3 bytes", "30 FF FF FF", Header{}, 0},
 		{"ping", "C0 00", Header{Type: PINGREQ}, 2},
-		{"more follows", "C0 00 C0 00", Header{Type: PINGREQ}, 2},
-		{"flags of PUBLISH", "3D 7F", Header{Type: PUBLISH, Flags: 0xD, Length: 127}, 2},
-		{"128, the least of two bytes", "30 80 01", Header{Type: PUBLISH, Length: 128}, 3},
-		{"16,383, the most of two bytes", "30 FF 7F", Header{Type: PUBLISH, Length: 16383}, 3},
+		{"followed by another packet", "C0 00 C0 00", Header{Type: PINGREQ}, 2},
+		{"PUBLISH flags", "3D 7F", Header{Type: PUBLISH, Flags: 0xD, Length: 127}, 2},
+		{"128, the smallest two-byte length", "30 80 01", Header{Type: PUBLISH, Length: 128}, 3},
+		{"16,383, the largest two-byte length", "30 FF 7F", Header{Type: PUBLISH, Length: 16383}, 3},
 		{"16,384", "30 80 80 01", Header{Type: PUBLISH, Length: 16384}, 4},
 		{"2,097,152", "30 80 80 80 01", Header{Type: PUBLISH, Length: 2097152}, 5},
-		{"268,435,455, the most there is", "30 FF FF FF 7F", Header{Type: PUBLISH, Length: MaxLength}, 5},
-		{"MQTT 3.1 PUBREL sent again", "6A 02", Header{Type: PUBREL, Flags: 0xA, Length: 2}, 2},
-		{"padded length [MQTT-1.5.5-1]", "40 82 00", Header{Type: PUBACK, Length: 2, Overlong: true}, 3},
-		{"padded zero", "E0 80 80 80 00", Header{Type: DISCONNECT, Overlong: true}, 5},
+		{"268,435,455, the maximum", "30 FF FF FF 7F", Header{Type: PUBLISH, Length: MaxLength}, 5},
+		{"retransmitted PUBREL in MQTT 3.1", "6A 02", Header{Type: PUBREL, Flags: 0xA, Length: 2}, 2},
+		{"overlong length [MQTT-1.5.5-1]", "40 82 00", Header{Type: PUBACK, Length: 2, Overlong: true}, 3},
+		{"overlong zero", "E0 80 80 80 00", Header{Type: DISCONNECT, Overlong: true}, 5},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			h, n, err := ParseHeader(wire(row.bytes))
@@ -36,8 +36,9 @@ func TestParseHeader(t *testing.T) {
 	}
 }
 
-// TestParseHeaderRefuses shows that what cannot be a packet is told from the first byte that shows it.
-func TestParseHeaderRefuses(t *testing.T) {
+// TestParseHeaderRejects checks that an invalid header is rejected as soon as the offending byte
+// has arrived.
+func TestParseHeaderRejects(t *testing.T) {
 	for _, row := range []struct{ name, bytes string }{
 		{"type 0 [MQTT-2.1.3-1]", "00"},
 		{"CONNECT flags [MQTT-2.1.3-1]", "11"},
@@ -59,8 +60,8 @@ func TestParseHeaderRefuses(t *testing.T) {
 		{"TLS client hello", "16 03 01"},
 		{"QoS 3 [MQTT-3.3.1-4]", "36"},
 		{"DUP at QoS 0 [MQTT-3.3.1-2]", "38"},
-		{"length of five bytes", "30 FF FF FF FF"},
-		{"length of five bytes, all seen", "30 80 80 80 80 01"},
+		{"five-byte length, incomplete", "30 FF FF FF FF"},
+		{"five-byte length, complete", "30 80 80 80 80 01"},
 		{"PINGREQ with a body", "C0 01"},
 		{"PINGRESP with a body", "D0 80 01"},
 	} {
@@ -68,13 +69,13 @@ func TestParseHeaderRefuses(t *testing.T) {
 			h, n, err := ParseHeader(wire(row.bytes))
 			wantCode(t, err, MalformedPacket)
 			if h != (Header{}) || n != 0 {
-				t.Errorf("header %+v of %d bytes beside an error", h, n)
+				t.Errorf("got header %+v of %d bytes together with an error", h, n)
 			}
 		})
 	}
 }
 
-// TestHeaderCheck shows what depends on the version.
+// TestHeaderCheck covers the header checks that depend on the protocol version.
 func TestHeaderCheck(t *testing.T) {
 	for _, row := range []struct {
 		name, bytes string
@@ -84,8 +85,8 @@ func TestHeaderCheck(t *testing.T) {
 		{"AUTH in 5", "F0 00", V5, true},
 		{"AUTH in 3.1.1, where type 15 is reserved", "F0 00", V311, false},
 		{"AUTH in 3.1", "F0 00", V31, false},
-		{"padded length in 3.1.1", "40 82 00", V311, true},
-		{"padded length in 5 [MQTT-1.5.5-1]", "40 82 00", V5, false},
+		{"overlong length in 3.1.1", "40 82 00", V311, true},
+		{"overlong length in 5 [MQTT-1.5.5-1]", "40 82 00", V5, false},
 		{"DUP on PUBREL in 3.1", "6A 02", V31, true},
 		{"DUP on PUBREL in 3.1.1 [MQTT-3.6.1-1]", "6A 02", V311, false},
 		{"DUP on SUBSCRIBE in 3.1", "8A 02", V31, true},
@@ -102,7 +103,7 @@ func TestHeaderCheck(t *testing.T) {
 			}
 			err = h.Check(row.v)
 			if row.ok && err != nil {
-				t.Errorf("refused: %v", err)
+				t.Errorf("unexpected error: %v", err)
 			}
 			if !row.ok {
 				wantCode(t, err, MalformedPacket)
@@ -111,16 +112,17 @@ func TestHeaderCheck(t *testing.T) {
 	}
 }
 
-// TestVarint shows the borders of the variable byte integer, both ways [MQTT 5.0, table 1-1].
+// TestVarint encodes and decodes the boundary values of a variable byte integer [MQTT 5.0, table
+// 1-1].
 func TestVarint(t *testing.T) {
 	for _, n := range []int{0, 1, 127, 128, 16383, 16384, 2097151, 2097152, MaxLength} {
 		b := appendVarint(nil, n)
 		if len(b) != varintSize(n) {
-			t.Errorf("%d takes %d bytes, varintSize says %d", n, len(b), varintSize(n))
+			t.Errorf("%d takes %d bytes, but varintSize returns %d", n, len(b), varintSize(n))
 		}
 		r := newReader(b)
 		if got := r.varint(); int(got) != n || r.end() != nil {
-			t.Errorf("%d became %x became %d, %v", n, b, got, r.err)
+			t.Errorf("%d was encoded as %x and decoded as %d, %v", n, b, got, r.err)
 		}
 		for i := range b {
 			r := newReader(b[:i])
@@ -130,7 +132,7 @@ func TestVarint(t *testing.T) {
 	}
 }
 
-// TestNames shows how types, versions and codes appear in logs.
+// TestNames checks how packet types, versions and reason codes appear in logs.
 func TestNames(t *testing.T) {
 	for _, row := range []struct{ got, want string }{
 		{CONNECT.String(), "CONNECT"},
@@ -153,7 +155,8 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestPropertyNames shows that every property there is, and no other, has a name for reasons and logs.
+// TestPropertyNames checks that exactly the defined properties have a name for use in errors and
+// logs.
 func TestPropertyNames(t *testing.T) {
 	for id, rule := range rules {
 		if (rule.kind == 0) != (rule.in == 0) || (rule.kind == 0) != (rule.name == "") {

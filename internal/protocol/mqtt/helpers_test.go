@@ -10,13 +10,14 @@ import (
 	"testing"
 )
 
-// codec is what all packet types do.
+// codec is implemented by all packet types.
 type codec interface {
 	Decode(v Version, flags byte, body []byte) error
 	Append(dst []byte, v Version) []byte
 }
 
-// packetOf is an empty packet of type t; nil for pings, which have no body.
+// packetOf returns an empty packet of type t. It returns nil for PINGREQ and PINGRESP, which have
+// no body.
 func packetOf(t Type) codec {
 	switch t {
 	case CONNECT:
@@ -41,7 +42,8 @@ func packetOf(t Type) codec {
 	return nil
 }
 
-// wire reads bytes written as hexadecimal digits and 'text'; white space separates.
+// wire parses bytes that are written as hexadecimal digits and 'quoted text'. White space is
+// ignored outside of quotes.
 func wire(s string) []byte {
 	var b []byte
 	for s = strings.TrimSpace(s); s != ""; s = strings.TrimSpace(s) {
@@ -58,7 +60,7 @@ func wire(s string) []byte {
 	return b
 }
 
-// decodeInto decodes one whole packet, fixed header included, into p.
+// decodeInto decodes one complete packet, including its fixed header, into p.
 func decodeInto(p codec, v Version, b []byte) error {
 	h, n, err := ParseHeader(b)
 	if err != nil {
@@ -73,13 +75,13 @@ func decodeInto(p codec, v Version, b []byte) error {
 	return p.Decode(v, h.Flags, b[n:])
 }
 
-// golden is a packet and its bytes, both ways.
+// golden is a packet and its encoding. Tests check both directions.
 type golden struct {
-	name  string
-	v     Version
-	bytes string
-	want  codec
-	again string // what Append makes of want, where it is not bytes
+	name      string
+	v         Version
+	bytes     string
+	want      codec
+	reencoded string // the expected encoding of want, if it differs from bytes
 }
 
 func testGolden(t *testing.T, rows []golden) {
@@ -87,17 +89,17 @@ func testGolden(t *testing.T, rows []golden) {
 		t.Run(row.name, func(t *testing.T) {
 			b := wire(row.bytes)
 			got := packetOf(Type(b[0] >> 4))
-			for range 2 { // the second time into a receiver that was used
+			for range 2 { // The second iteration decodes into a reused packet struct.
 				if err := decodeInto(got, row.v, b); err != nil {
 					t.Fatalf("decode: %v", err)
 				}
 				if d := diff(got, row.want); d != "" {
-					t.Fatalf("decoded %s", d)
+					t.Fatalf("decoded packet differs: %s", d)
 				}
 			}
 			again := b
-			if row.again != "" {
-				again = wire(row.again)
+			if row.reencoded != "" {
+				again = wire(row.reencoded)
 			}
 			if out := row.want.Append([]byte("before"), row.v); !bytes.Equal(out, append([]byte("before"), again...)) {
 				t.Errorf("encoded\n  %x, want\n  %x", out[len("before"):], again)
@@ -106,23 +108,23 @@ func testGolden(t *testing.T, rows []golden) {
 	}
 }
 
-// refused is a packet that must not be accepted.
-type refused struct {
-	name  string // with the id of the statement that it breaks
-	v     Version
-	bytes string
-	code  ReasonCode
-	why   string // a part of the reason: it is refused for this and nothing else
+// invalidPacket is a packet that the decoder must reject.
+type invalidPacket struct {
+	name   string // includes the ID of the violated statement
+	v      Version
+	bytes  string
+	code   ReasonCode
+	reason string // a substring of the expected reason, which rules out other causes
 }
 
-func testRefused(t *testing.T, rows []refused) {
+func testRejected(t *testing.T, rows []invalidPacket) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			b := wire(row.bytes)
 			err := decodeInto(packetOf(Type(b[0]>>4)), row.v, b)
 			wantCode(t, err, row.code)
-			if row.why == "" || !strings.Contains(err.Error(), row.why) {
-				t.Errorf("refused because %q, want %q", err, row.why)
+			if row.reason == "" || !strings.Contains(err.Error(), row.reason) {
+				t.Errorf("got reason %q, want one that contains %q", err, row.reason)
 			}
 		})
 	}
@@ -138,12 +140,13 @@ func wantCode(t *testing.T, err error, code ReasonCode) {
 		t.Fatalf("got %v (%s), want %v", e.Code, e.Reason, code)
 	}
 	if e.Reason == "" || len(e.Reason) > 100 {
-		t.Fatalf("reason %q does not suit a reason string", e.Reason)
+		t.Fatalf("reason %q is empty or too long for a Reason String", e.Reason)
 	}
 }
 
-// diff says where two packets differ, and nothing when they say the same. A nil []byte is not an empty one: it means
-// that something is absent. Of other slices, and of what is not exported, that is the receiver's business.
+// diff describes the first difference between two packets, or returns "" if they are equal. A nil
+// []byte differs from an empty one, because nil means that the field is absent. For other slices,
+// nil and empty are equal. Unexported fields are ignored.
 func diff(got, want any) string {
 	return diffValue("", reflect.ValueOf(got), reflect.ValueOf(want))
 }
@@ -199,7 +202,7 @@ func diffSlice(path string, a, b reflect.Value) string {
 	return ""
 }
 
-// users makes user properties of keys and values in turn.
+// users builds user properties from alternating keys and values.
 func users(s ...string) (u []UserProperty) {
 	for i := 0; i < len(s); i += 2 {
 		u = append(u, UserProperty{Key: []byte(s[i]), Value: []byte(s[i+1])})

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// decodeCost is the number of bytes that decoding body allocates, at the least of a few tries: other goroutines
-// allocate too.
+// decodeCost returns the number of bytes that decoding body allocates. It takes the minimum of a
+// few attempts, because other goroutines allocate too.
 func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err error) {
 	cost = 1 << 62
 	for range 3 {
@@ -19,17 +19,18 @@ func decodeCost(t Type, v Version, flags byte, body []byte) (cost uint64, err er
 		runtime.ReadMemStats(&before)
 		err = p.Decode(v, flags, body)
 		runtime.ReadMemStats(&after)
-		if cost = min(cost, after.TotalAlloc-before.TotalAlloc); cost <= limit(body) {
+		if cost = min(cost, after.TotalAlloc-before.TotalAlloc); cost <= allocLimit(body) {
 			break
 		}
 	}
 	return cost, err
 }
 
-// limit is what decoding body may allocate.
-func limit(body []byte) uint64 { return uint64(2*len(body) + 64<<10) }
+// allocLimit returns the number of bytes that decoding body may allocate.
+func allocLimit(body []byte) uint64 { return uint64(2*len(body) + 64<<10) }
 
-// withProperties puts a property block of n copies of prop between before and after.
+// withProperties returns before, followed by a property block with n copies of prop, followed by
+// after.
 func withProperties(before, prop string, n int, after string) []byte {
 	b := wire(before)
 	at := len(b)
@@ -37,16 +38,16 @@ func withProperties(before, prop string, n int, after string) []byte {
 	return append(insertLength(b, at), wire(after)...)
 }
 
-// TestDecodeAllocatesInProportion shows that no packet makes its receiver allocate more than twice its size and 64 KiB,
-// however it is made of the entries that are larger in memory than on the wire, and that packets of many entries
-// that are not absurdly short are accepted.
+// TestDecodeAllocatesInProportion checks that decoding a packet never allocates more than twice its
+// size plus 64 KiB, even if it consists of entries that are larger in memory than on the wire. It
+// also checks that packets with many entries are accepted unless the entries are absurdly short.
 func TestDecodeAllocatesInProportion(t *testing.T) {
 	for _, row := range []struct {
 		name string
 		t    Type
 		v    Version
 		body func(n int) []byte
-		size int // of one entry on the wire
+		size int // size of one entry on the wire
 	}{
 		{"empty user properties", PUBLISH, V5, func(n int) []byte { return withProperties("0001't'", "26 0000 0000", n, "") }, 5},
 		{"user properties of 24 bytes", PUBLISH, V5, func(n int) []byte {
@@ -78,22 +79,23 @@ func TestDecodeAllocatesInProportion(t *testing.T) {
 			for _, n := range []int{1, 100, 1000, 2000, 5000, 40000} {
 				body := row.body(n)
 				cost, err := decodeCost(row.t, row.v, wantFlags(row.t), body)
-				if cost > limit(body) {
-					t.Errorf("%d entries in %d bytes cost %d, more than %d", n, len(body), cost, limit(body))
+				if cost > allocLimit(body) {
+					t.Errorf("%d entries in %d bytes allocated %d bytes, want at most %d", n, len(body), cost, allocLimit(body))
 				}
 				var e *Error
 				if err != nil && (!errors.As(err, &e) || e.Code != QuotaExceeded) {
 					t.Errorf("%d entries: %v", n, err)
 				}
 				if err != nil && (n <= 1000 || row.size >= 16) {
-					t.Errorf("%d entries of %d bytes are refused", n, row.size)
+					t.Errorf("%d entries of %d bytes each were rejected", n, row.size)
 				}
 			}
 		})
 	}
 }
 
-// TestClaimedLengths shows that lengths which are only claimed cost nothing.
+// TestClaimedLengths checks that a length field alone, without the data, causes no large
+// allocation.
 func TestClaimedLengths(t *testing.T) {
 	for _, row := range []struct {
 		t    Type
@@ -112,17 +114,18 @@ func TestClaimedLengths(t *testing.T) {
 		cost, err := decodeCost(row.t, row.v, wantFlags(row.t), wire(row.body))
 		wantCode(t, err, MalformedPacket)
 		if cost > 8<<10 {
-			t.Errorf("%v %s cost %d bytes", row.t, row.body, cost)
+			t.Errorf("%v %s allocated %d bytes", row.t, row.body, cost)
 		}
 	}
 	if n := testing.AllocsPerRun(100, func() { _, _, _ = ParseHeader([]byte{0x30, 0xFF, 0xFF, 0xFF, 0x7F}) }); n != 0 {
-		t.Errorf("a header that claims 256 MiB costs %v allocations", n)
+		t.Errorf("a header that claims 256 MiB causes %v allocations", n)
 	}
 }
 
-// TestReceiverForgets shows that a receiver keeps neither the capacity that a huge packet needed nor, once it has
-// decoded another one, any part of its body.
-func TestReceiverForgets(t *testing.T) {
+// TestReusedPacketReleasesMemory checks that, after it has decoded another packet, a reused packet
+// struct retains neither the capacity that a huge packet needed nor any reference to an earlier
+// body.
+func TestReusedPacketReleasesMemory(t *testing.T) {
 	small := wire("0001't' 00")
 	var p Publish
 	if err := p.Decode(V5, 0, withProperties("0001't'", "26 0008'12345678' 0009'123456789'", 1000, "")); err != nil {
@@ -131,8 +134,8 @@ func TestReceiverForgets(t *testing.T) {
 	if err := p.Decode(V5, 0, small); err != nil {
 		t.Fatal(err)
 	}
-	if cap(p.User) > keep {
-		t.Errorf("room for %d user properties is kept", cap(p.User))
+	if cap(p.User) > maxRetainedEntries {
+		t.Errorf("capacity for %d user properties was retained", cap(p.User))
 	}
 	if err := p.Decode(V5, 0, withProperties("0001't'", "26 0001'k' 0001'v'", 10, "")); err != nil {
 		t.Fatal(err)
@@ -141,16 +144,16 @@ func TestReceiverForgets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if cap(p.User) < 10 {
-		t.Error("room for ten user properties is not kept")
+		t.Error("capacity for ten user properties was not retained")
 	}
 	for _, u := range p.User[:cap(p.User)] {
 		if u.Key != nil || u.Value != nil {
-			t.Fatal("a user property of an earlier packet is still referred to")
+			t.Fatal("a user property of an earlier packet is still referenced")
 		}
 	}
 }
 
-// TestSizes holds the sizes of entries, by which packets are charged, to what they are.
+// TestSizes checks that the size charged for each kind of entry covers its actual size.
 func TestSizes(t *testing.T) {
 	for _, row := range []struct {
 		v    any
@@ -159,13 +162,13 @@ func TestSizes(t *testing.T) {
 		{UserProperty{}, userSize}, {SubscribeFilter{}, filterSize}, {[]byte{}, sliceSize}, {uint32(0), uint32Size},
 	} {
 		if got := int(reflect.TypeOf(row.v).Size()); got > row.size {
-			t.Errorf("%T has %d bytes, %d are charged", row.v, got, row.size)
+			t.Errorf("%T takes %d bytes, but only %d are charged", row.v, got, row.size)
 		}
 	}
 }
 
-// busy are packets of the hot path.
-func busy() []golden {
+// hotPathPackets returns examples of the most frequent packets.
+func hotPathPackets() []golden {
 	return []golden{
 		{name: "PUBLISH 3.1.1 QoS 1", v: V311, want: &Publish{QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64)}},
 		{name: "PUBLISH 5 QoS 1", v: V5, want: &Publish{QoS: 1, PacketID: 9, Topic: []byte("devices/4711/temperature"), Payload: make([]byte, 64)}},
@@ -183,20 +186,21 @@ func busy() []golden {
 	}
 }
 
-// scattered is a PUBLISH whose Forward must be copied.
+// scattered returns the body of a PUBLISH whose forwarded properties are not contiguous, so that
+// Forward must be copied.
 func scattered() []byte {
 	return wire("0001't' 17 03 0004'json' 02 0000003C 26 0003'key' 0003'val' 'payload'")
 }
 
-// TestHotPathDoesNotAllocate shows that packets of the hot path are decoded, into a receiver that was used before, and
-// encoded, into a buffer with room, without an allocation.
+// TestHotPathDoesNotAllocate checks that frequent packets cause no allocation when they are decoded
+// into a reused struct or encoded into a large enough buffer.
 func TestHotPathDoesNotAllocate(t *testing.T) {
 	dst := make([]byte, 0, 4096)
-	for _, row := range busy() {
+	for _, row := range hotPathPackets() {
 		b := row.want.Append(nil, row.v)
 		h, n, _ := ParseHeader(b)
 		p := packetOf(h.Type)
-		if h.Type != CONNACK { // decoded by clients only
+		if h.Type != CONNACK { // Only clients decode CONNACK.
 			if n := testing.AllocsPerRun(100, func() { _ = p.Decode(row.v, h.Flags, b[n:]) }); n != 0 {
 				t.Errorf("%s: decoding allocates %v times", row.name, n)
 			}
@@ -224,7 +228,7 @@ func outgoing() Outgoing {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	for _, row := range busy() {
+	for _, row := range hotPathPackets() {
 		b.Run(row.name, func(b *testing.B) {
 			bytes := row.want.Append(nil, row.v)
 			h, n, _ := ParseHeader(bytes)
@@ -249,7 +253,7 @@ func BenchmarkDecode(b *testing.B) {
 
 func BenchmarkAppend(b *testing.B) {
 	dst := make([]byte, 0, 4096)
-	for _, row := range busy() {
+	for _, row := range hotPathPackets() {
 		b.Run(row.name, func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

@@ -1,26 +1,32 @@
 // Package mqtt encodes and decodes the control packets of MQTT 3.1, 3.1.1 and 5.
 //
-// To receive, read a fixed header with ParseHeader, wait for the Length bytes after it, the body, and hand them to Decode
-// of the type that the header names. Header.Check looks at what depends on the version: call it before Decode, for CONNECT
-// after it, with the version that was decoded. To send, call Append; for PUBLISH, whose payload need not be copied,
-// Outgoing.AppendHeader. Ids such as [MQTT-3.3.1-4] are those of MQTT 5.0, unless 3.1.1 is said.
+// To receive a packet, parse the fixed header with ParseHeader, read the Length bytes that follow
+// it (the body), and pass them to the Decode method of the header's packet type. Header.Check
+// performs the checks that depend on the version. Call it before Decode, except for CONNECT, where
+// the version is only known afterward. To send a packet, call Append. For PUBLISH,
+// Outgoing.AppendHeader avoids copying the payload. Statement IDs such as [MQTT-3.3.1-4] refer to
+// MQTT 5.0 unless they are marked 3.1.1.
 //
-// Decode checks all that concerns the packet alone, and tells what is wrong as an *Error with the code that the specification
-// names. Where 3.1 is more liberal than 3.1.1, so is Decode. What depends on the session, on configuration or on who sends is
-// left to the caller, and so is the form of topic filters, which is answered for each of them.
+// Decode checks every rule that concerns only the packet itself, and returns a violation as an
+// *Error with the reason code that the specification prescribes. Where MQTT 3.1 is more lenient
+// than 3.1.1, so is Decode. Rules that depend on the session, the configuration or the sender are
+// left to the caller. So is the syntax of topic filters, because each filter gets its own reason
+// code.
 //
-// Decoding aliases its input: every []byte in a decoded packet is a part of the
-// body it was decoded from and lives exactly as long as that body, unless its field says otherwise. A receiver may be used
-// again and again, and then allocates nothing for packets like those before. Encoding
-// appends to dst and returns it. Values longer than their length field can say are cut. Nothing here does IO, keeps time, or
-// allocates by a length that a peer only claims: decoding allocates at most twice the body's length and 64 KiB.
-// All of it may be used by several goroutines at once, but no receiver by two.
+// Decoding aliases its input. Unless a field documents otherwise, every []byte in a decoded packet
+// is a subslice of the body, and is valid only as long as the body is. A packet struct can be
+// reused, and then allocates nothing for packets that resemble earlier ones. Encoding appends to
+// dst and returns the extended slice. A value that is too long for its length field is truncated.
+//
+// The package does no I/O, does not read the clock, and never sizes an allocation by a length that
+// the peer merely claims. Decoding allocates at most twice the length of the body plus 64 KiB. The
+// package is safe for concurrent use, but an individual packet struct is not.
 package mqtt
 
-// Version is the protocol level of CONNECT.
+// Version is the protocol level in a CONNECT packet.
 type Version byte
 
-// The protocol levels that a client can ask for.
+// The protocol levels that a client can request.
 const (
 	V31  Version = 3 // MQTT 3.1 (MQIsdp)
 	V311 Version = 4 // MQTT 3.1.1
@@ -49,23 +55,25 @@ const (
 	AUTH
 )
 
-// Header is a fixed header: what stands before a packet's body.
+// Header is the fixed header that precedes the body of a packet.
 type Header struct {
 	Type   Type
 	Flags  byte // low nibble of the first byte
-	Length int  // remaining length: bytes of the body
+	Length int  // remaining length, which is the size of the body in bytes
 
-	// Overlong: the remaining length is not in its shortest form, which MQTT 5 forbids; see Check.
+	// Overlong is set if the remaining length is not encoded in its shortest form, which MQTT 5
+	// forbids. See Check.
 	Overlong bool
 }
 
-// UserProperty is one name and value pair; their order is kept.
+// UserProperty is a name-value pair. The order of user properties is preserved.
 type UserProperty struct{ Key, Value []byte }
 
-// Connect is CONNECT. Properties are those of MQTT 5 and have their defaults in other versions.
+// Connect is a CONNECT packet. For versions before MQTT 5, the property fields have their default
+// values.
 type Connect struct {
 	Version     Version
-	Bridge      bool // MQTT 3: the client is a broker, see Decode
+	Bridge      bool // Bridge is set if an MQTT 3 client is itself a broker. See Decode.
 	CleanStart  bool // Clean Session in 3.1 and 3.1.1
 	KeepAlive   uint16
 	ClientID    []byte
@@ -76,9 +84,9 @@ type Connect struct {
 	HasWill     bool
 	Will        Will
 
-	SessionExpiry     uint32 // seconds; 0xFFFFFFFF never
+	SessionExpiry     uint32 // seconds; 0xFFFFFFFF means that the session never expires
 	ReceiveMaximum    uint16 // 65535 when absent
-	MaximumPacketSize uint32 // 0 when absent: no limit
+	MaximumPacketSize uint32 // 0 when absent, which means no limit
 	TopicAliasMaximum uint16
 	RequestResponse   bool // Request Response Information
 	RequestProblem    bool // Request Problem Information; true when absent
@@ -88,7 +96,7 @@ type Connect struct {
 	User              []UserProperty
 }
 
-// Will is the will message of a CONNECT.
+// Will is the will message of a CONNECT packet.
 type Will struct {
 	QoS     byte
 	Retain  bool
@@ -98,15 +106,15 @@ type Will struct {
 	Delay            uint32 // seconds
 	HasMessageExpiry bool
 	MessageExpiry    uint32 // seconds
-	Forward          []byte // properties that travel with the message, as Publish.Forward
+	Forward          []byte // properties to forward with the message; see Publish.Forward
 }
 
-// Connack is CONNACK.
+// Connack is a CONNACK packet.
 type Connack struct {
 	SessionPresent bool
-	Code           ReasonCode // in 3.1 and 3.1.1 encoded as the return code nearest to it
+	Code           ReasonCode // encoded as the closest return code in 3.1 and 3.1.1
 
-	// MQTT 5 only. A nil pointer, or an empty string, is not sent.
+	// The remaining fields are for MQTT 5 only. Nil pointers and empty strings are not sent.
 	SessionExpiry        *uint32
 	ReceiveMaximum       *uint16
 	MaximumQoS           *byte
@@ -125,7 +133,7 @@ type Connack struct {
 	User                 []UserProperty
 }
 
-// Publish is PUBLISH as received.
+// Publish is a received PUBLISH packet.
 type Publish struct {
 	Dup      bool
 	QoS      byte
@@ -145,24 +153,26 @@ type Publish struct {
 	CorrelationData  []byte // nil when absent
 	User             []UserProperty
 
-	// Forward holds, encoded as on the wire and in their order, the properties that a server
-	// passes on unaltered: all but message expiry, topic alias and subscription identifier
-	// [MQTT-3.3.2-4 -15 -16 -17 -18 -20]. It aliases the body when they stand together there.
-	// Properties reads it back.
+	// Forward holds the properties that a server forwards unaltered, in wire format and in their
+	// original order [MQTT-3.3.2-4 -15 -16 -17 -18 -20]. These are all properties except Message
+	// Expiry Interval, Topic Alias and Subscription Identifier. Forward aliases the body if they
+	// are contiguous there. Properties.Decode parses it.
 	Forward []byte
 
-	copied []byte // what Forward is a part of when they do not
+	forwardBuf []byte // forwardBuf backs Forward when the forwarded properties are not contiguous.
 }
 
-// Outgoing is a PUBLISH to be sent: all of it but the payload's bytes.
+// Outgoing is a PUBLISH packet to be sent, without the bytes of its payload.
 type Outgoing struct {
-	Version          Version
-	Dup              bool
-	QoS              byte
-	Retain           bool
-	Topic            string // empty when TopicAlias stands for it
-	PacketID         uint16
-	Forward          []byte // see Publish.Forward; ignored below MQTT 5, as is all that follows but PayloadLen
+	Version  Version
+	Dup      bool
+	QoS      byte
+	Retain   bool
+	Topic    string // empty if TopicAlias replaces it
+	PacketID uint16
+	// Forward is described at Publish.Forward. Before MQTT 5, it is ignored, and so are all
+	// following fields except PayloadLen.
+	Forward          []byte
 	HasMessageExpiry bool
 	MessageExpiry    uint32
 	TopicAlias       uint16
@@ -170,16 +180,16 @@ type Outgoing struct {
 	PayloadLen       int
 }
 
-// Ack is PUBACK, PUBREC, PUBREL or PUBCOMP.
+// Ack is a PUBACK, PUBREC, PUBREL or PUBCOMP packet.
 type Ack struct {
 	Type     Type
 	PacketID uint16
 	Code     ReasonCode // MQTT 5 only
-	Reason   string     // MQTT 5 only; when decoded a copy
+	Reason   string     // MQTT 5 only; Decode makes a copy
 	User     []UserProperty
 }
 
-// Subscribe is SUBSCRIBE.
+// Subscribe is a SUBSCRIBE packet.
 type Subscribe struct {
 	PacketID       uint16
 	SubscriptionID uint32 // 0 when absent
@@ -187,7 +197,7 @@ type Subscribe struct {
 	User           []UserProperty
 }
 
-// SubscribeFilter is one topic filter of a SUBSCRIBE with its options.
+// SubscribeFilter is one topic filter of a SUBSCRIBE packet, with its subscription options.
 type SubscribeFilter struct {
 	Filter            []byte
 	QoS               byte
@@ -196,23 +206,23 @@ type SubscribeFilter struct {
 	RetainHandling    byte // 0, 1, 2
 }
 
-// Suback is SUBACK or UNSUBACK. UNSUBACK carries no codes below MQTT 5.
+// Suback is a SUBACK or UNSUBACK packet. Before MQTT 5, UNSUBACK carries no reason codes.
 type Suback struct {
 	Type     Type
 	PacketID uint16
-	Codes    []ReasonCode // failures become 0x80 below MQTT 5
+	Codes    []ReasonCode // before MQTT 5, every failure is encoded as 0x80
 	Reason   string
 	User     []UserProperty
 }
 
-// Unsubscribe is UNSUBSCRIBE.
+// Unsubscribe is an UNSUBSCRIBE packet.
 type Unsubscribe struct {
 	PacketID uint16
 	Filters  [][]byte
 	User     []UserProperty
 }
 
-// Disconnect is DISCONNECT.
+// Disconnect is a DISCONNECT packet.
 type Disconnect struct {
 	Code             ReasonCode
 	HasSessionExpiry bool
@@ -222,7 +232,7 @@ type Disconnect struct {
 	User             []UserProperty
 }
 
-// Auth is AUTH.
+// Auth is an AUTH packet.
 type Auth struct {
 	Code   ReasonCode
 	Method []byte

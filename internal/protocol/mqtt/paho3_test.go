@@ -11,10 +11,11 @@ import (
 	paho "github.com/eclipse/paho.mqtt.golang/packets"
 )
 
-// kinds3 are the packets that have a body below MQTT 5.
+// kinds3 lists the packet types that have a body in MQTT 3.1 and 3.1.1.
 var kinds3 = slices.DeleteFunc(slices.Clone(kinds), func(t Type) bool { return t == AUTH || t == DISCONNECT })
 
-// paho3 decodes a body of MQTT 3.1 or 3.1.1 with Paho's decoder, which shares no code with ours, nor with the one for MQTT 5.
+// paho3 decodes an MQTT 3.1 or 3.1.1 body with Paho's decoder, which shares no code with ours or
+// with Paho's MQTT 5 decoder.
 func paho3(t Type, flags byte, body []byte) (paho.ControlPacket, error) {
 	p, err := paho.NewControlPacketWithHeader(paho.FixedHeader{
 		MessageType: byte(t), Dup: flags&flagDup != 0, Qos: flags >> 1 & 3, Retain: flags&flagRetain != 0, RemainingLength: len(body),
@@ -25,7 +26,7 @@ func paho3(t Type, flags byte, body []byte) (paho.ControlPacket, error) {
 	return p, p.Unpack(bytes.NewBuffer(bytes.Clone(body)))
 }
 
-// viewPaho3 is the view of one of its packets.
+// viewPaho3 returns the view of a packet that Paho's MQTT 3 decoder produced.
 func viewPaho3(p paho.ControlPacket) view {
 	v := view{}
 	switch p := p.(type) {
@@ -36,7 +37,7 @@ func viewPaho3(p paho.ControlPacket) view {
 		v.add("client", p.ClientIdentifier)
 		present(&v, "user name", has(p.UsernameFlag, p.Username))
 		present(&v, "password", has(p.PasswordFlag, string(p.Password)))
-		v.add("receive maximum", math.MaxUint16) // what is not in these versions has its default
+		v.add("receive maximum", math.MaxUint16) // MQTT 5 properties have their default values.
 		v.add("problem", true)
 		if p.WillFlag {
 			v = append(v, fmt.Sprintf("will %d %v %x %x", p.WillQos, p.WillRetain, p.WillTopic, p.WillMessage))
@@ -65,9 +66,9 @@ func viewPaho3(p paho.ControlPacket) view {
 	return v
 }
 
-// TestPahoAndWeAgreeBelow5 shows that an independent decoder reads, of random valid packets of MQTT 3.1 and 3.1.1 that we
-// encoded, what we meant, and that it encodes them to the same bytes.
-func TestPahoAndWeAgreeBelow5(t *testing.T) {
+// TestPaho3Agrees encodes random valid MQTT 3.1 and 3.1.1 packets. It checks that an independent
+// decoder reads the intended values and encodes them to the same bytes.
+func TestPaho3Agrees(t *testing.T) {
 	for _, typ := range kinds3 {
 		for _, v := range []Version{V31, V311} {
 			t.Run(fmt.Sprintf("%v/%v", typ, v), func(t *testing.T) {
@@ -82,14 +83,14 @@ func TestPahoAndWeAgreeBelow5(t *testing.T) {
 					}
 					theirs, err := paho3(typ, h.Flags, b[n:])
 					if err != nil {
-						t.Fatalf("seed %d: Paho refuses %x: %v", seed, b, err)
+						t.Fatalf("seed %d: Paho rejects %x: %v", seed, b, err)
 					}
 					if got, want := viewPaho3(theirs).String(), viewOf(ours, v).String(); got != want {
 						t.Fatalf("seed %d: Paho decodes %x to\n%s\nwant\n%s", seed, b, got, want)
 					}
 					var again bytes.Buffer
 					if err := theirs.Write(&again); err != nil || !bytes.Equal(again.Bytes(), b) {
-						t.Fatalf("seed %d: Paho encodes\n%x, we\n%x (%v)", seed, again.Bytes(), b, err)
+						t.Fatalf("seed %d: Paho encodes\n%x, we encode\n%x (%v)", seed, again.Bytes(), b, err)
 					}
 				}
 			})
@@ -97,56 +98,61 @@ func TestPahoAndWeAgreeBelow5(t *testing.T) {
 	}
 }
 
-// lenient3 lists the leniencies of Paho's decoder for MQTT 3.1.1; it does not know 3.1 apart from it.
+// lenient3 lists the violations that Paho's MQTT 3.1.1 decoder accepts. That decoder does not
+// distinguish 3.1 from 3.1.1.
 var lenient3 = []leniency{
-	{"reserved flags in the fixed header", nil, "flags are not checked [MQTT-2.2.2-2]"},
+	{"invalid flags in the fixed header", nil, "flags are not checked [MQTT-2.2.2-2]"},
 	{"PUBLISH with QoS 3", nil, "flags are not checked [MQTT-3.3.1-4]"},
 	{"PUBLISH with DUP at QoS 0", nil, "flags are not checked [MQTT-3.3.1-2]"},
-	{"bytes after the end of the packet", nil, "what follows is not looked at"},
-	{"a field runs past the end", nil, "what is missing of a field is filled with zeros"},
-	{"a string is not well-formed UTF-8, or has U+0000", nil, "strings are not checked [MQTT-1.5.3-1 -2]"},
+	{"unexpected bytes after the end of the packet", nil, "trailing bytes are ignored"},
+	{"a field is truncated", nil, "a truncated field is padded with zeros"},
+	{"a string is not well-formed UTF-8 or contains U+0000", nil, "strings are not checked [MQTT-1.5.3-1 -2]"},
 	{"packet identifier 0", nil, "not checked [MQTT-2.3.1-1]"},
 	{"unsupported protocol name or level", []Type{CONNECT}, "checked by another function"},
 	{"reserved connect flag is set", []Type{CONNECT}, "checked by another function"},
 	{"password without a user name", []Type{CONNECT}, "checked by another function"},
 	{"will with QoS 3", []Type{CONNECT}, "not checked [MQTT-3.1.2-14]"},
 	{"will QoS or will retain without a will", []Type{CONNECT}, "not checked [MQTT-3.1.2-13 -15]"},
-	{"will topic is not a topic name", []Type{CONNECT}, "not checked"},
-	{"reserved connect acknowledge flags", []Type{CONNACK}, "not checked"},
-	{"session present in a refusal", []Type{CONNACK}, "not checked [MQTT-3.2.2-4]"},
-	{"a return code that is reserved", []Type{CONNACK}, "not checked"},
-	{"the topic has a wildcard", []Type{PUBLISH}, "not checked [MQTT-3.3.2-2]"},
+	{"will topic is not a valid topic name", []Type{CONNECT}, "not checked"},
+	{"reserved connect acknowledge flags are set", []Type{CONNACK}, "not checked"},
+	{"session present is set although the connection is refused", []Type{CONNACK}, "not checked [MQTT-3.2.2-4]"},
+	{"reserved return code in CONNACK", []Type{CONNACK}, "not checked"},
+	{"topic name contains a wildcard", []Type{PUBLISH}, "not checked [MQTT-3.3.2-2]"},
 	{"empty topic name without a topic alias", []Type{PUBLISH}, "not checked [MQTT-4.7.3-1]"},
 	{"SUBSCRIBE without a topic filter", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-3]"},
 	{"empty topic filter", []Type{SUBSCRIBE, UNSUBSCRIBE}, "not checked [MQTT-4.7.3-1]"},
 	{"requested QoS is not 0, 1 or 2", []Type{SUBSCRIBE}, "not checked [MQTT-3-8.3-4]"},
 	{"UNSUBSCRIBE without a topic filter", []Type{UNSUBSCRIBE}, "not checked [MQTT-3.10.3-2]"},
 	{"no reason codes", []Type{SUBACK}, "not checked"},
-	{"a reason code that this packet cannot have", []Type{SUBACK}, "not checked [MQTT-3.9.3-2]"},
-	{"a return code that SUBACK cannot have", []Type{SUBACK}, "not checked [MQTT-3.9.3-2]"},
-	{"too many entries for the size of the packet", nil, "no bound"},
+	{"invalid reason code for this packet type", []Type{SUBACK}, "not checked [MQTT-3.9.3-2]"},
+	{"invalid return code in SUBACK", []Type{SUBACK}, "not checked [MQTT-3.9.3-2]"},
+	{"too many properties or topic filters for the size of the packet", nil, "there is no limit"},
 }
 
-// strict3 lists what Paho refuses, or reads otherwise, though the specification allows it.
+// strict3 reports whether p is a packet that the specification allows, but that Paho rejects or
+// decodes differently.
 func strict3(p codec, body []byte) bool {
 	c, ok := p.(*Connect)
 	if !ok || c.Version != V31 {
 		return false
 	}
 	flags := body[9]
-	return !c.HasUsername && flags&connectUsername != 0 || // MQTT 3.1: the remaining length takes precedence over the flags
+	// In MQTT 3.1, the remaining length takes precedence over the flags.
+	return !c.HasUsername && flags&connectUsername != 0 ||
 		!c.HasPassword && flags&connectPassword != 0
 }
 
-// FuzzPaho3 compares the two decoders on any body: what we accept Paho accepts and reads as the same, what we refuse it
-// refuses too, but for what the tables list.
+// FuzzPaho3 compares our decoder with Paho's on arbitrary bodies. Both must accept the same packets
+// and decode them to the same values, apart from the exceptions in lenient3 and strict3.
 func FuzzPaho3(f *testing.F) {
 	seed(f, kinds3...)
 	f.Fuzz(func(t *testing.T, v, which, flags byte, body []byte) {
 		typ := kinds3[int(which)%len(kinds3)]
 		version := V31 + Version(v)%2
 		if typ == CONNECT && bytes.HasPrefix(body, wire("0004'MQTT' 05")) || typ == CONNACK && version == V31 {
-			return // MQTT 5; and 3.1, which has no session present, is read as 3.1.1
+			// This decoder does not support MQTT 5, and it reads a 3.1 CONNACK, which has no
+			// Session Present flag, as 3.1.1.
+			return
 		}
 		ours := packetOf(typ)
 		ourErr := ours.Decode(version, flags&0x0F, body)
@@ -154,7 +160,7 @@ func FuzzPaho3(f *testing.F) {
 		switch {
 		case ourErr == nil && theirErr != nil:
 			if !strict3(ours, body) {
-				t.Fatalf("%v %x: Paho refuses it: %v", typ, body, theirErr)
+				t.Fatalf("%v %x: Paho rejects it: %v", typ, body, theirErr)
 			}
 		case ourErr != nil && theirErr == nil:
 			if !listed(lenient3, typ, ourErr) {
@@ -162,7 +168,7 @@ func FuzzPaho3(f *testing.F) {
 			}
 		case ourErr == nil:
 			if c, ok := ours.(*Connect); ok && c.Bridge {
-				return // Paho takes the bridge's bit for a part of the version
+				return // Paho treats the bridge bit as part of the version.
 			}
 			if got, want := viewOf(ours, version).String(), viewPaho3(theirs).String(); got != want {
 				t.Fatalf("%v %x: we decode\n%s\nPaho\n%s", typ, body, got, want)

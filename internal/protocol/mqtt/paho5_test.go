@@ -12,7 +12,7 @@ import (
 	paho "github.com/eclipse/paho.golang/packets"
 )
 
-// paho5 decodes a body of MQTT 5 with Paho's decoder, which shares no code with ours.
+// paho5 decodes an MQTT 5 body with Paho's decoder, which shares no code with ours.
 func paho5(t Type, flags byte, body []byte) (paho.Packet, error) {
 	p := paho.NewControlPacket(byte(t)).Content
 	if p, ok := p.(*paho.Publish); ok {
@@ -21,7 +21,7 @@ func paho5(t Type, flags byte, body []byte) (paho.Packet, error) {
 	return p, p.Unpack(bytes.NewBuffer(bytes.Clone(body)))
 }
 
-// viewPaho5 is the view of one of its paho.
+// viewPaho5 returns the view of a packet that Paho's MQTT 5 decoder produced.
 func viewPaho5(p paho.Packet) view {
 	v := view{}
 	switch p := p.(type) {
@@ -154,8 +154,9 @@ func (v *view) pahoConnack(c *paho.Connack) {
 	v.pahoUsers(p)
 }
 
-// TestPahoDecodesOurs shows that an independent decoder reads, of random valid packets of MQTT 5 that we encoded, what we meant.
-func TestPahoDecodesOurs(t *testing.T) {
+// TestPaho5DecodesOurPackets encodes random valid MQTT 5 packets, and checks that an independent
+// decoder reads the intended values.
+func TestPaho5DecodesOurPackets(t *testing.T) {
 	for _, typ := range kinds {
 		t.Run(typ.String(), func(t *testing.T) {
 			t.Parallel()
@@ -172,7 +173,7 @@ func TestPahoDecodesOurs(t *testing.T) {
 				}
 				theirs, err := paho5(typ, h.Flags, b[n:])
 				if err != nil {
-					t.Fatalf("seed %d: Paho refuses %x: %v", seed, b, err)
+					t.Fatalf("seed %d: Paho rejects %x: %v", seed, b, err)
 				}
 				if got, want := viewPaho5(theirs).String(), viewOf(ours, V5).String(); got != want {
 					t.Fatalf("seed %d: Paho decodes %x to\n%s\nwant\n%s", seed, b, got, want)
@@ -182,15 +183,17 @@ func TestPahoDecodesOurs(t *testing.T) {
 	}
 }
 
-// TestWeDecodePahos shows that we read, of random valid packets of MQTT 5 that Paho encoded, what it meant.
-func TestWeDecodePahos(t *testing.T) {
+// TestDecodePaho5Packets has Paho encode random valid MQTT 5 packets, and checks that our decoder
+// reads the intended values.
+func TestDecodePaho5Packets(t *testing.T) {
 	for _, typ := range kinds {
 		t.Run(typ.String(), func(t *testing.T) {
 			t.Parallel()
 			for seed := range uint64(400) {
 				g := gen{rand.New(rand.NewPCG(seed, uint64(typ)))}
 				packet := g.packet(typ, V5)
-				switch p := packet.(type) { // what Paho does not encode: the properties of a will, and an empty method
+				// Paho encodes neither will properties nor an empty authentication method.
+				switch p := packet.(type) {
 				case *Connect:
 					p.HasWill, p.Will = false, Will{}
 					p.AuthMethod = append(p.AuthMethod, 'm')
@@ -207,12 +210,12 @@ func TestWeDecodePahos(t *testing.T) {
 				}
 				theirs, err := paho5(typ, h.Flags, b[n:])
 				if err != nil {
-					t.Fatalf("seed %d: Paho refuses %x: %v", seed, b, err)
+					t.Fatalf("seed %d: Paho rejects %x: %v", seed, b, err)
 				}
 				body := bytes.Join(theirs.Buffers(), nil)
 				ours := packetOf(typ)
 				if err := ours.Decode(V5, h.Flags, body); err != nil {
-					t.Fatalf("seed %d: we refuse %x: %v", seed, body, err)
+					t.Fatalf("seed %d: we reject %x: %v", seed, body, err)
 				}
 				if got, want := viewOf(ours, V5).String(), viewPaho5(theirs).String(); got != want {
 					t.Fatalf("seed %d: we decode %x to\n%s\nwant\n%s", seed, body, got, want)
@@ -222,11 +225,12 @@ func TestWeDecodePahos(t *testing.T) {
 	}
 }
 
-// leniency is a reason for which we refuse a packet that Paho accepts. Any other such refusal is a fault of ours.
-// Paho is a client's library, and leaves it to the server to keep the rules.
+// leniency is a known reason for which we reject a packet that Paho accepts. Any other such
+// disagreement is a bug in our decoder. Paho is a client library, so it trusts the server to follow
+// the rules.
 type leniency struct {
-	reason string // or its end, where the name of a property stands before it
-	only   []Type // nil: any packet
+	reason string // our reason, or its suffix if it starts with a property name
+	only   []Type // the affected packet types; nil means all
 	why    string
 }
 
@@ -236,61 +240,61 @@ func listed(list []leniency, t Type, err error) bool {
 	})
 }
 
-// lenient5 lists those of Paho's decoder for MQTT 5.
+// lenient5 lists the violations that Paho's MQTT 5 decoder accepts.
 var lenient5 = []leniency{
-	{"reserved flags in the fixed header", nil, "flags are not checked [MQTT-2.1.3-1]"},
+	{"invalid flags in the fixed header", nil, "flags are not checked [MQTT-2.1.3-1]"},
 	{"PUBLISH with QoS 3", nil, "flags are not checked [MQTT-3.3.1-4]"},
 	{"PUBLISH with DUP at QoS 0", nil, "flags are not checked [MQTT-3.3.1-2]"},
-	{"bytes after the end of the packet", nil, "what follows is not looked at"},
-	{"a string is not well-formed UTF-8, or has U+0000", nil, "strings are not checked [MQTT-1.5.4-1 -2]"},
+	{"unexpected bytes after the end of the packet", nil, "trailing bytes are ignored"},
+	{"a string is not well-formed UTF-8 or contains U+0000", nil, "strings are not checked [MQTT-1.5.4-1 -2]"},
 	{"packet identifier 0", nil, "not checked [MQTT-2.2.1-3]"},
-	{" stands twice", nil, "the last one counts"},
+	{" appears more than once", nil, "the last value wins"},
 	{" is neither 0 nor 1", nil, "values are not checked"},
 	{" is 0", nil, "values are not checked"},
-	{" in a packet that cannot have it", []Type{CONNECT}, "one list for CONNECT and for wills"},
+	{" is not allowed in this packet", []Type{CONNECT}, "CONNECT and will properties are checked against the same list"},
 	{"a variable byte integer is not in its shortest form", nil, "not checked [MQTT-1.5.5-1]"},
 	{"a variable byte integer has more than four bytes", nil, "any number of bytes is read"},
-	{"property length runs past the end", nil, "the block is cut at the end of the packet"},
-	{"a field runs past the end", []Type{PUBLISH, SUBSCRIBE}, "a subscription identifier that is cut off ends there"},
-	{"a field runs past the end", []Type{UNSUBSCRIBE}, "the last filter may be cut off"},
-	{"a field runs past the end", []Type{AUTH}, "a property length is not asked for after the code"},
-	{"a reason code that this packet cannot have", nil, "codes are not checked [MQTT-3.4.2-1]"},
-	{"response topic is not a topic name", []Type{CONNECT, PUBLISH}, "names are not checked [MQTT-3.3.2-14]"},
+	{"property length exceeds the size of the packet", nil, "the block is truncated at the end of the packet"},
+	{"a field is truncated", []Type{PUBLISH, SUBSCRIBE}, "a truncated subscription identifier is accepted"},
+	{"a field is truncated", []Type{UNSUBSCRIBE}, "a truncated last filter is accepted"},
+	{"a field is truncated", []Type{AUTH}, "no property length is required after the reason code"},
+	{"invalid reason code for this packet type", nil, "codes are not checked [MQTT-3.4.2-1]"},
+	{"response topic is not a valid topic name", []Type{CONNECT, PUBLISH}, "names are not checked [MQTT-3.3.2-14]"},
 	{"reserved connect flag is set", []Type{CONNECT}, "not checked [MQTT-3.1.2-3]"},
 	{"will with QoS 3", []Type{CONNECT}, "not checked [MQTT-3.1.2-12]"},
 	{"will QoS or will retain without a will", []Type{CONNECT}, "not checked [MQTT-3.1.2-11 -13]"},
-	{"will topic is not a topic name", []Type{CONNECT}, "not checked"},
+	{"will topic is not a valid topic name", []Type{CONNECT}, "not checked"},
 	{"authentication data without a method", []Type{CONNECT}, "not checked"},
-	{"reserved connect acknowledge flags", []Type{CONNACK}, "not checked [MQTT-3.2.2-1]"},
-	{"session present in a refusal", []Type{CONNACK}, "not checked [MQTT-3.2.2-6]"},
-	{"the topic has a wildcard", []Type{PUBLISH}, "not checked [MQTT-3.3.2-2]"},
+	{"reserved connect acknowledge flags are set", []Type{CONNACK}, "not checked [MQTT-3.2.2-1]"},
+	{"session present is set although the connection is refused", []Type{CONNACK}, "not checked [MQTT-3.2.2-6]"},
+	{"topic name contains a wildcard", []Type{PUBLISH}, "not checked [MQTT-3.3.2-2]"},
 	{"topic alias 0", []Type{PUBLISH}, "not checked [MQTT-3.3.2-8]"},
 	{"empty topic name without a topic alias", []Type{PUBLISH}, "not checked"},
 	{"SUBSCRIBE without a topic filter", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-2]"},
 	{"empty topic filter", []Type{SUBSCRIBE, UNSUBSCRIBE}, "not checked [MQTT-4.7.3-1]"},
-	{"reserved bits in subscription options", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-5]"},
+	{"reserved bits are set in the subscription options", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-5]"},
 	{"subscription with QoS 3", []Type{SUBSCRIBE}, "not checked"},
 	{"subscription with retain handling 3", []Type{SUBSCRIBE}, "not checked"},
-	{"no local on a shared subscription", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-4]"},
+	{"No Local is set on a shared subscription", []Type{SUBSCRIBE}, "not checked [MQTT-3.8.3-4]"},
 	{"UNSUBSCRIBE without a topic filter", []Type{UNSUBSCRIBE}, "not checked [MQTT-3.10.3-2]"},
 	{"no reason codes", []Type{SUBACK, UNSUBACK}, "not checked [MQTT-3.8.4-6]"},
 	{"AUTH without an authentication method", []Type{AUTH}, "not checked"},
-	{"too many entries for the size of the packet", nil, "no bound"},
+	{"too many properties or topic filters for the size of the packet", nil, "there is no limit"},
 }
 
-// strict5 lists what Paho refuses though the specification allows it.
+// strict5 reports whether a packet is one that the specification allows, but that Paho rejects.
 func strict5(t Type, body []byte) bool {
 	return t == DISCONNECT && len(body) == 0 // [MQTT 5.0, 3.14.2.1]
 }
 
-// FuzzPaho5 compares the two decoders on any body: what we accept Paho accepts and reads as the same, what we refuse it
-// refuses too, but for what the tables list.
+// FuzzPaho5 compares our decoder with Paho's on arbitrary bodies. Both must accept the same packets
+// and decode them to the same values, apart from the exceptions in lenient5 and strict5.
 func FuzzPaho5(f *testing.F) {
 	seed(f, kinds...)
 	f.Fuzz(func(t *testing.T, _, which, flags byte, body []byte) {
 		typ := kinds[int(which)%len(kinds)]
 		if typ == CONNECT && !bytes.HasPrefix(body, wire("0004'MQTT' 05")) {
-			return // Paho takes it for MQTT 5, whatever it is
+			return // Paho decodes every CONNECT as MQTT 5, regardless of its version.
 		}
 		ours := packetOf(typ)
 		ourErr := ours.Decode(V5, flags&0x0F, body)
@@ -298,7 +302,7 @@ func FuzzPaho5(f *testing.F) {
 		switch {
 		case ourErr == nil && theirErr != nil:
 			if !strict5(typ, body) {
-				t.Fatalf("%v %x: Paho refuses it: %v", typ, body, theirErr)
+				t.Fatalf("%v %x: Paho rejects it: %v", typ, body, theirErr)
 			}
 		case ourErr != nil && theirErr == nil:
 			if !listed(lenient5, typ, ourErr) {

@@ -1,6 +1,7 @@
 package mqtt
 
-// property is the identifier of a property. On the wire it is a variable byte integer, but all are below 128.
+// property is a property identifier. On the wire it is a variable byte integer, but all defined
+// identifiers are below 128.
 type property byte
 
 const (
@@ -35,7 +36,8 @@ const (
 
 func (id property) String() string { return rules[id].name }
 
-// packets is a set of packet types, and of two more places where properties stand.
+// packets is a bit set of packet types. It has two extra bits for property blocks that do not
+// correspond to a packet type.
 type packets uint32
 
 const (
@@ -49,30 +51,31 @@ const (
 	inWill        packets = 1 << 0  // the will properties of CONNECT
 	inForward     packets = 1 << 16 // Publish.Forward, Will.Forward
 
-	inAck     = 1<<PUBACK | 1<<PUBREC | 1<<PUBREL | 1<<PUBCOMP
-	inSuback  = 1<<SUBACK | 1<<UNSUBACK
-	inMessage = inPublish | inWill | inForward
-	inAnswer  = inConnack | inAck | inSuback | inDisconnect | inAuth
-	inAny     = inConnect | inMessage | inSubscribe | inUnsubscribe | inAnswer
+	inAck      = 1<<PUBACK | 1<<PUBREC | 1<<PUBREL | 1<<PUBCOMP
+	inSuback   = 1<<SUBACK | 1<<UNSUBACK
+	inMessage  = inPublish | inWill | inForward
+	inResponse = inConnack | inAck | inSuback | inDisconnect | inAuth
+	inAny      = inConnect | inMessage | inSubscribe | inUnsubscribe | inResponse
 )
 
-// kind is the data type of a property, and what values it may have.
+// kind is the data type of a property, including any restriction on its values.
 type kind byte
 
 const (
-	kindBool    kind = iota + 1 // a byte that is 0 or 1: true of all properties of one byte
-	kindUint16                  //
-	kindCount16                 // not 0
-	kindUint32                  //
-	kindCount32                 // not 0
-	kindVarint                  // not 0
-	kindString                  //
-	kindTopic                   // a topic name
-	kindBinary                  //
-	kindPair                    // two strings
+	kindBool    kind = iota + 1 // a byte that is 0 or 1, like every one-byte property
+	kindUint16                  // two-byte integer
+	kindCount16                 // nonzero two-byte integer
+	kindUint32                  // four-byte integer
+	kindCount32                 // nonzero four-byte integer
+	kindVarint                  // nonzero variable byte integer
+	kindString                  // UTF-8 string
+	kindTopic                   // UTF-8 string that is a valid topic name
+	kindBinary                  // binary data
+	kindPair                    // UTF-8 string pair
 )
 
-// rules says where each property may stand [MQTT 5.0, table 2-4].
+// rules lists the data type and name of each property, and the packets that may contain it [MQTT
+// 5.0, table 2-4].
 var rules = [...]struct {
 	kind kind
 	in   packets
@@ -94,7 +97,7 @@ var rules = [...]struct {
 	propRequestResponse:   {kindBool, inConnect, "request response information"},
 	propResponseInfo:      {kindString, inConnack, "response information"},
 	propServerReference:   {kindString, inConnack | inDisconnect, "server reference"},
-	propReason:            {kindString, inAnswer, "reason string"},
+	propReason:            {kindString, inResponse, "reason string"},
 	propReceiveMaximum:    {kindCount16, inConnect | inConnack, "receive maximum"},
 	propTopicAliasMaximum: {kindUint16, inConnect | inConnack, "topic alias maximum"},
 	propTopicAlias:        {kindUint16, inPublish, "topic alias"},
@@ -107,12 +110,12 @@ var rules = [...]struct {
 	propSharedAvailable:   {kindBool, inConnack, "shared subscription available"},
 }
 
-// properties begins a property block. Then nextProperty is to be called until it returns false, and the reader stands
-// behind the block.
+// properties starts reading a property block. The caller must then call nextProperty until it
+// returns false, which leaves the reader positioned after the block.
 func (r *reader) properties(in packets) {
 	n := int(r.varint())
 	if n > len(r.b) {
-		r.fail(malformed("property length runs past the end"))
+		r.fail(malformed("property length exceeds the size of the packet"))
 		return
 	}
 	r.beginBlock(r.b[:n:n], r.b[n:], in)
@@ -123,8 +126,9 @@ func (r *reader) beginBlock(block, after []byte, in packets) {
 	r.in, r.seen = in, 0
 }
 
-// nextProperty reads one property into id and num, or key and val; what its value must be it checks, as far as
-// that does not depend on anything else.
+// nextProperty reads the next property into r.id and either r.num or r.key and r.val. It validates
+// the value as far as that is possible without further context. It returns false at the end of the
+// block or after an error.
 func (r *reader) nextProperty() bool {
 	if len(r.b) == 0 {
 		if r.err == nil {
@@ -138,16 +142,16 @@ func (r *reader) nextProperty() bool {
 		return false
 	}
 	if id >= uint32(len(rules)) || rules[id].kind == 0 {
-		r.fail(malformed("a property that does not exist")) // [MQTT 5.0, 2.2.2.2]
+		r.fail(malformed("unknown property identifier")) // [MQTT 5.0, 2.2.2.2]
 		return false
 	}
 	r.id = property(id)
 	if rules[id].in&r.in == 0 {
-		r.fail(malformed(r.id.String() + " in a packet that cannot have it")) // [MQTT 5.0, 2.2.2.2]
+		r.fail(malformed(r.id.String() + " is not allowed in this packet")) // [MQTT 5.0, 2.2.2.2]
 		return false
 	}
 	if r.seen&(1<<id) != 0 && r.id != propUser && (r.id != propSubscriptionID || r.in != inPublish) {
-		r.fail(protocolError(r.id.String() + " stands twice"))
+		r.fail(protocolError(r.id.String() + " appears more than once"))
 		return false
 	}
 	r.seen |= 1 << id
@@ -177,7 +181,7 @@ func (r *reader) value(k kind) {
 		r.val = r.string()
 	case kindTopic:
 		r.val = r.string()
-		r.checkValue(len(r.val) != 0 && !hasWildcard(r.val), " is not a topic name") // [MQTT-3.3.2-14] [MQTT-4.7.3-1]
+		r.checkValue(len(r.val) != 0 && !hasWildcard(r.val), " is not a valid topic name") // [MQTT-3.3.2-14] [MQTT-4.7.3-1]
 	case kindBinary:
 		r.val = r.binary()
 	case kindPair:
@@ -186,24 +190,25 @@ func (r *reader) value(k kind) {
 	}
 }
 
-// checkValue refuses the property last read unless ok. The reason is put together only then.
+// checkValue rejects the current property unless ok is true. The error text is only built on
+// failure, so that valid packets allocate nothing.
 func (r *reader) checkValue(ok bool, reason string) {
 	if !ok && r.err == nil {
 		r.fail(protocolError(r.id.String() + reason))
 	}
 }
 
-// lastPropertySpan is where in the block the property last read stands.
+// lastPropertySpan returns the bounds of the current property within the block.
 func (r *reader) lastPropertySpan() (from, to int) { return r.from, len(r.block) - len(r.b) }
 
-// user appends the user property last read to dst.
+// user appends the current property, which must be a user property, to dst.
 func (r *reader) user(dst []UserProperty) []UserProperty {
 	return add(r, dst, UserProperty{Key: r.key, Value: r.val}, userSize, nextUser)
 }
 
 func nextUser(ahead *reader) bool { return ahead.nextOf(propUser) }
 
-// nextOf goes on to the next property with that identifier.
+// nextOf advances to the next property with the given identifier, and reports whether there is one.
 func (r *reader) nextOf(id property) bool {
 	for r.nextProperty() {
 		if r.id == id {

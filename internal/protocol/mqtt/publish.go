@@ -2,12 +2,15 @@ package mqtt
 
 import "math"
 
-// keepForward is the capacity up to which the buffer for a copied Forward is kept for the next packet, in bytes.
-const keepForward = 4 << 10
+// maxRetainedForward is the largest capacity, in bytes, of a Forward buffer that is reused for the
+// next packet.
+const maxRetainedForward = 4 << 10
 
-// Decode reads a PUBLISH. All slices alias body, but for Forward where the properties that are passed on do not
-// stand together: then it is a copy, valid until the next Decode. Subscription identifiers are read too; that a client
-// must not send them [MQTT-3.3.4-6] is for the server to check, as is the topic alias's range. An error is an *Error, and p is then
+// Decode decodes a PUBLISH packet. All slices alias body, with one exception: if the forwarded
+// properties are not contiguous, Forward is a copy that is valid until the next call of Decode.
+//
+// Subscription identifiers are decoded too. The server must check that a client does not send them
+// [MQTT-3.3.4-6], and that the topic alias is in range. Any error is an *Error, and leaves p
 // undefined.
 func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	p.reset()
@@ -18,7 +21,8 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	r := newReader(body)
 	p.Topic = r.string() // [MQTT-3.3.2-1]
 	if hasWildcard(p.Topic) {
-		return &Error{Code: TopicNameInvalid, Reason: "the topic has a wildcard", Facts: []any{"topic", string(p.Topic)}} // [MQTT-3.3.2-2]
+		// [MQTT-3.3.2-2]
+		return &Error{Code: TopicNameInvalid, Reason: "topic name contains a wildcard", Facts: []any{"topic", string(p.Topic)}}
 	}
 	if p.QoS > 0 { // [MQTT-2.2.1-2]
 		p.PacketID = r.packetID()
@@ -37,16 +41,16 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 }
 
 func (p *Publish) reset() {
-	users, ids, buf := reuse(p.User), reuse(p.SubscriptionIDs), p.copied
-	if cap(buf) > keepForward {
+	users, ids, buf := reuse(p.User), reuse(p.SubscriptionIDs), p.forwardBuf
+	if cap(buf) > maxRetainedForward {
 		buf = nil
 	}
-	*p = Publish{User: users, SubscriptionIDs: ids, copied: buf[:0]}
+	*p = Publish{User: users, SubscriptionIDs: ids, forwardBuf: buf[:0]}
 }
 
 func (p *Publish) properties(r *reader) {
-	fw := forwarder{buf: p.copied}
-	same := Properties{User: p.User}
+	fw := forwarder{buf: p.forwardBuf}
+	forwarded := Properties{User: p.User}
 	r.properties(inPublish)
 	for r.nextProperty() {
 		switch r.id {
@@ -60,20 +64,20 @@ func (p *Publish) properties(r *reader) {
 		case propSubscriptionID:
 			p.SubscriptionIDs = add(r, p.SubscriptionIDs, r.num, uint32Size, nextSubscriptionID)
 		default:
-			same.set(r)
+			forwarded.set(r)
 			fw.add(r)
 		}
 	}
-	p.HasPayloadFormat, p.PayloadFormat = same.HasPayloadFormat, same.PayloadFormat
-	p.ContentType, p.ResponseTopic, p.CorrelationData = same.ContentType, same.ResponseTopic, same.CorrelationData
-	p.User = same.User
-	p.Forward, p.copied = fw.out, fw.buf
+	p.HasPayloadFormat, p.PayloadFormat = forwarded.HasPayloadFormat, forwarded.PayloadFormat
+	p.ContentType, p.ResponseTopic, p.CorrelationData = forwarded.ContentType, forwarded.ResponseTopic, forwarded.CorrelationData
+	p.User = forwarded.User
+	p.Forward, p.forwardBuf = fw.out, fw.buf
 }
 
 func nextSubscriptionID(ahead *reader) bool { return ahead.nextOf(propSubscriptionID) }
 
-// Append appends the whole packet. It is for clients and tests; a server sends Outgoing. Forward is not looked at:
-// the fields that say the same are.
+// Append appends the encoded packet. It is used by clients and tests, whereas a server sends an
+// Outgoing. It encodes the individual property fields and ignores Forward.
 func (p *Publish) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, publishByte(p.Dup, p.QoS, p.Retain))
@@ -100,11 +104,11 @@ func (p *Publish) appendProperties(dst []byte) []byte {
 	for _, id := range p.SubscriptionIDs {
 		dst = propVarint(dst, propSubscriptionID, id)
 	}
-	same := Properties{
+	forwarded := Properties{
 		HasPayloadFormat: p.HasPayloadFormat, PayloadFormat: p.PayloadFormat, ContentType: p.ContentType,
 		ResponseTopic: p.ResponseTopic, CorrelationData: p.CorrelationData, User: p.User,
 	}
-	return same.Append(dst)
+	return forwarded.Append(dst)
 }
 
 func publishByte(dup bool, qos byte, retain bool) byte {
@@ -118,7 +122,7 @@ func publishByte(dup bool, qos byte, retain bool) byte {
 	return b
 }
 
-// lengths works out the remaining length, payload included, and the property length.
+// lengths returns the remaining length, including the payload, and the property length.
 func (o *Outgoing) lengths() (rest, props int) {
 	rest = 2 + len(o.Topic) + o.PayloadLen
 	if o.QoS > 0 {
@@ -140,9 +144,9 @@ func (o *Outgoing) lengths() (rest, props int) {
 	return rest + varintSize(props) + props, props
 }
 
-// Size is the size of the whole packet in bytes, payload included, to compare with the receiver's Maximum Packet Size
-// [MQTT-3.1.2-24]. It is math.MaxInt for a packet that cannot be expressed: longer than MaxLength, or with a topic longer than
-// 65,535 bytes.
+// Size returns the size of the packet in bytes, including the payload, for comparison with the
+// receiver's Maximum Packet Size [MQTT-3.1.2-24]. It returns math.MaxInt if the packet cannot be
+// encoded, because it is longer than MaxLength or its topic is longer than 65,535 bytes.
 func (o *Outgoing) Size() int {
 	rest, _ := o.lengths()
 	if rest > MaxLength || len(o.Topic) > maxString {
@@ -151,8 +155,8 @@ func (o *Outgoing) Size() int {
 	return 1 + varintSize(rest) + rest
 }
 
-// AppendHeader appends all of the packet that stands before the payload, and nothing when Size is math.MaxInt. It does not
-// allocate when dst has room.
+// AppendHeader appends everything that precedes the payload. It appends nothing if Size is
+// math.MaxInt. It does not allocate if dst has enough capacity.
 func (o *Outgoing) AppendHeader(dst []byte) []byte {
 	rest, props := o.lengths()
 	if rest > MaxLength || len(o.Topic) > maxString {

@@ -22,7 +22,7 @@ var publishGolden = []golden{
 		want: &Publish{QoS: 1, Topic: []byte("a/b"), PacketID: 10, Payload: []byte{}},
 	},
 	{
-		name: "5, what is passed on stands together", v: V5,
+		name: "5, forwarded properties are contiguous", v: V5,
 		bytes: "30 2C 0001't' 27 02 0000003C 23 0005" +
 			"01 01 03 0002'ct' 08 0002'rt' 09 0002 0000 26 0001'k' 0001'1' 26 0001'k' 0001'2' 'p'",
 		want: &Publish{
@@ -33,106 +33,108 @@ var publishGolden = []golden{
 		},
 	},
 	{
-		name: "5, what is passed on is scattered, and its order kept [MQTT-3.3.2-18]", v: V5,
+		name: "5, forwarded properties are scattered and keep their order [MQTT-3.3.2-18]", v: V5,
 		bytes: "30 23 0001't' 1F 26 0001'b' 0001'1' 02 00000001 26 0001'a' 0001'2' 23 0001 01 00 26 0000 0000 0B 01",
 		want: &Publish{
 			Topic: []byte("t"), Payload: []byte{}, HasMessageExpiry: true, MessageExpiry: 1, TopicAlias: 1,
 			SubscriptionIDs: []uint32{1}, HasPayloadFormat: true, User: users("b", "1", "a", "2", "", ""),
 			Forward: wire("26 0001'b' 0001'1' 26 0001'a' 0001'2' 01 00 26 0000 0000"),
 		},
-		again: "30 23 0001't' 1F 02 00000001 23 0001 0B 01 01 00 26 0001'b' 0001'1' 26 0001'a' 0001'2' 26 0000 0000",
+		reencoded: "30 23 0001't' 1F 02 00000001 23 0001 0B 01 01 00 26 0001'b' 0001'1' 26 0001'a' 0001'2' 26 0000 0000",
 	},
 	{
-		name: "5, empty is not absent", v: V5, bytes: "30 0C 0001't' 08 03 0000 09 0000 01 00",
+		name: "5, an empty value differs from an absent one", v: V5, bytes: "30 0C 0001't' 08 03 0000 09 0000 01 00",
 		want: &Publish{
 			Topic: []byte("t"), Payload: []byte{}, HasPayloadFormat: true, ContentType: []byte{}, CorrelationData: []byte{},
 			Forward: wire("03 0000 09 0000 01 00"),
 		},
-		again: "30 0C 0001't' 08 01 00 03 0000 09 0000",
+		reencoded: "30 0C 0001't' 08 01 00 03 0000 09 0000",
 	},
 	{
-		name: "5, alias for the topic", v: V5, bytes: "30 07 0000 03 23 0001 'p'",
+		name: "5, topic alias instead of a topic", v: V5, bytes: "30 07 0000 03 23 0001 'p'",
 		want: &Publish{Topic: []byte{}, TopicAlias: 1, Payload: []byte("p")},
 	},
 	{
-		name: "5, several subscription identifiers, the largest among them", v: V5, bytes: "30 0B 0001't' 07 0B 01 0B FF FF FF 7F",
+		name: "5, several subscription identifiers, including the maximum", v: V5, bytes: "30 0B 0001't' 07 0B 01 0B FF FF FF 7F",
 		want: &Publish{Topic: []byte("t"), SubscriptionIDs: []uint32{1, MaxLength}, Payload: []byte{}},
 	},
 }
 
-var publishRefused = []refused{
-	{"empty", V311, "30 00", MalformedPacket, "runs past"},
-	{"topic past the end", V311, "30 03 0002'a'", MalformedPacket, "runs past"},
-	{"remaining length ends before the packet id", V311, "32 04 0001'a' 00", MalformedPacket, "runs past"},
-	{"packet id 0 [MQTT-2.2.1-3]", V5, "32 06 0001'a' 0000 00", ProtocolError, "identifier 0"},
-	{"packet id 0, 3.1.1 [MQTT-2.3.1-1]", V311, "34 05 0001'a' 0000", ProtocolError, "identifier 0"},
+var publishInvalid = []invalidPacket{
+	{"empty", V311, "30 00", MalformedPacket, "is truncated"},
+	{"topic past the end", V311, "30 03 0002'a'", MalformedPacket, "is truncated"},
+	{"remaining length ends before the packet ID", V311, "32 04 0001'a' 00", MalformedPacket, "is truncated"},
+	{"packet ID 0 [MQTT-2.2.1-3]", V5, "32 06 0001'a' 0000 00", ProtocolError, "identifier 0"},
+	{"packet ID 0, 3.1.1 [MQTT-2.3.1-1]", V311, "34 05 0001'a' 0000", ProtocolError, "identifier 0"},
 	{"# in the topic [MQTT-3.3.2-2]", V5, "30 06 0003'a/#' 00", TopicNameInvalid, "wildcard"},
 	{"+ in the topic, 3.1.1 [MQTT-3.3.2-2]", V311, "30 03 0001'+'", TopicNameInvalid, "wildcard"},
 	{"wildcard with an alias", V5, "30 07 0001'#' 03 23 0001", TopicNameInvalid, "wildcard"},
 	{"empty topic without an alias", V5, "30 03 0000 00", ProtocolError, "empty topic"},
 	{"empty topic, 3.1.1 [MQTT-4.7.3-1]", V311, "30 02 0000", ProtocolError, "empty topic"},
 	{"topic alias 0 [MQTT-3.3.2-8]", V5, "30 07 0001'a' 03 23 0000", TopicAliasInvalid, "alias 0"},
-	{"topic alias twice", V5, "30 0A 0001'a' 06 23 0001 23 0001", ProtocolError, "topic alias stands twice"},
+	{"topic alias twice", V5, "30 0A 0001'a' 06 23 0001 23 0001", ProtocolError, "topic alias appears more than once"},
 	{"payload format 2", V5, "30 06 0001'a' 02 01 02", ProtocolError, "payload format indicator is neither 0 nor 1"},
-	{"message expiry twice", V5, "30 0E 0001'a' 0A 02 00000001 02 00000001", ProtocolError, "message expiry interval stands twice"},
-	{"content type twice", V5, "30 0A 0001'a' 06 03 0000 03 0000", ProtocolError, "content type stands twice"},
+	{"message expiry twice", V5, "30 0E 0001'a' 0A 02 00000001 02 00000001", ProtocolError, "message expiry interval appears more than once"},
+	{"content type twice", V5, "30 0A 0001'a' 06 03 0000 03 0000", ProtocolError, "content type appears more than once"},
 	{"response topic with a wildcard [MQTT-3.3.2-14]", V5, "30 0A 0001'a' 06 08 0003'r/+'", ProtocolError, "response topic"},
 	{"response topic empty [MQTT-4.7.3-1]", V5, "30 07 0001'a' 03 08 0000", ProtocolError, "response topic"},
-	{"correlation data past the property length", V5, "30 08 0001'a' 03 09 0001 FF", MalformedPacket, "runs past"},
+	{"correlation data past the property length", V5, "30 08 0001'a' 03 09 0001 FF", MalformedPacket, "is truncated"},
 	{"subscription identifier 0", V5, "30 06 0001'a' 02 0B 00", ProtocolError, "subscription identifier is 0"},
 	{"subscription identifier of five bytes", V5, "30 0A 0001'a' 06 0B FFFFFFFF01", MalformedPacket, "more than four"},
-	{"property of CONNECT", V5, "30 09 0001'a' 05 11 00000001", MalformedPacket, "cannot have it"},
+	{"property of CONNECT", V5, "30 09 0001'a' 05 11 00000001", MalformedPacket, "is not allowed in this packet"},
 	{"property length past the end", V5, "30 05 0001'a' 02 01", MalformedPacket, "property length"},
-	{"no property length [MQTT-2.2.2-1]", V5, "30 03 0001'a'", MalformedPacket, "runs past"},
-	{"property identifier cut off", V5, "30 05 0001'a' 01 80", MalformedPacket, "runs past"},
+	{"no property length [MQTT-2.2.2-1]", V5, "30 03 0001'a'", MalformedPacket, "is truncated"},
+	{"truncated property identifier", V5, "30 05 0001'a' 01 80", MalformedPacket, "is truncated"},
 }
 
-// TestPublish shows PUBLISH of all versions, both ways.
+// TestPublish decodes and encodes PUBLISH in all versions.
 func TestPublish(t *testing.T) { testGolden(t, publishGolden) }
 
-// TestPublishRefuses shows which PUBLISH is refused, and with which code.
-func TestPublishRefuses(t *testing.T) { testRefused(t, publishRefused) }
+// TestPublishRejects checks the reason codes with which invalid PUBLISH packets are rejected.
+func TestPublishRejects(t *testing.T) { testRejected(t, publishInvalid) }
 
-// TestPublishAliases shows that decoding copies nothing, but for Forward where it must, and that slices are capped.
+// TestPublishAliases checks that decoding copies nothing except a noncontiguous Forward, and that
+// the slices have no spare capacity.
 func TestPublishAliases(t *testing.T) {
-	together := wire("0001't' 10 02 00000001 03 0001'c' 26 0001'k' 0001'v' 'pay'")
+	contiguous := wire("0001't' 10 02 00000001 03 0001'c' 26 0001'k' 0001'v' 'pay'")
 	var p Publish
-	if err := p.Decode(V5, 0, together); err != nil {
+	if err := p.Decode(V5, 0, contiguous); err != nil {
 		t.Fatal(err)
 	}
 	for name, b := range map[string][]byte{
 		"topic": p.Topic, "payload": p.Payload, "content type": p.ContentType, "key": p.User[0].Key, "forward": p.Forward,
 	} {
-		if !within(together, b) {
+		if !isSubslice(contiguous, b) {
 			t.Errorf("%s is a copy", name)
 		}
 		if name != "payload" && cap(b) != len(b) {
-			t.Errorf("%s has capacity %d for %d bytes: to append to it would write into the body", name, cap(b), len(b))
+			t.Errorf("%s has capacity %d for %d bytes, so appending to it would overwrite the body", name, cap(b), len(b))
 		}
 	}
-	apart := wire("0001't' 10 03 0001'c' 02 00000001 26 0001'k' 0001'v' 'pay'")
-	if err := p.Decode(V5, 0, apart); err != nil {
+	interleaved := wire("0001't' 10 03 0001'c' 02 00000001 26 0001'k' 0001'v' 'pay'")
+	if err := p.Decode(V5, 0, interleaved); err != nil {
 		t.Fatal(err)
 	}
-	if within(apart, p.Forward) {
-		t.Error("forward cannot be a part of the body here")
+	if isSubslice(interleaved, p.Forward) {
+		t.Error("Forward aliases the body although its properties are not contiguous")
 	}
 	if want := wire("03 0001'c' 26 0001'k' 0001'v'"); !bytes.Equal(p.Forward, want) || cap(p.Forward) != len(want) {
 		t.Errorf("forward %x, capacity %d, want %x", p.Forward, cap(p.Forward), want)
 	}
 }
 
-// within reports whether part lies in whole's memory.
-func within(whole, part []byte) bool {
-	for i := range whole {
-		if &whole[i] == &part[0] {
+// isSubslice reports whether part points into the memory of buf.
+func isSubslice(buf, part []byte) bool {
+	for i := range buf {
+		if &buf[i] == &part[0] {
 			return true
 		}
 	}
 	return false
 }
 
-// TestProperties shows that Forward can be read back, and what is not one of its properties is refused.
+// TestProperties checks that Forward can be decoded again, and that properties which are not
+// forwarded are rejected.
 func TestProperties(t *testing.T) {
 	want := Properties{
 		HasPayloadFormat: true, PayloadFormat: 1, ContentType: []byte("c"), ResponseTopic: []byte("r/t"),
@@ -145,20 +147,21 @@ func TestProperties(t *testing.T) {
 	var got Properties
 	for range 2 {
 		if err := got.Decode(forward); err != nil || diff(got, want) != "" {
-			t.Errorf("decoded %s, %v", diff(got, want), err)
+			t.Errorf("decoded properties differ: %s, %v", diff(got, want), err)
 		}
 	}
 	if err := got.Decode(nil); err != nil || diff(got, Properties{}) != "" {
-		t.Errorf("nothing became %s, %v", diff(got, Properties{}), err)
+		t.Errorf("decoding empty input: %s, %v", diff(got, Properties{}), err)
 	}
 	wantCode(t, got.Decode(wire("02 00000001")), MalformedPacket) // message expiry
 	wantCode(t, got.Decode(wire("23 0001")), MalformedPacket)     // topic alias
 	wantCode(t, got.Decode(wire("0B 01")), MalformedPacket)       // subscription identifier
-	wantCode(t, got.Decode(wire("03 0001")), MalformedPacket)     // cut off
-	wantCode(t, got.Decode(wire("01 01 01 01")), ProtocolError)   // twice
+	wantCode(t, got.Decode(wire("03 0001")), MalformedPacket)     // truncated
+	wantCode(t, got.Decode(wire("01 01 01 01")), ProtocolError)   // duplicate property
 }
 
-// TestOutgoing shows the header of a PUBLISH to be sent: a client decodes what was meant, and Size is right.
+// TestOutgoing checks that an outgoing PUBLISH decodes to the intended values, and that Size is
+// correct.
 func TestOutgoing(t *testing.T) {
 	payload := bytes.Repeat([]byte("p"), 200)
 	forward := wire("26 0001'k' 0001'v' 01 01")
@@ -176,9 +179,9 @@ func TestOutgoing(t *testing.T) {
 			},
 			Publish{QoS: 1, PacketID: 7, Dup: true, Topic: []byte("a")},
 		},
-		{"5, none", Outgoing{Version: V5, QoS: 2, PacketID: 1, Retain: true, Topic: "a"}, Publish{QoS: 2, PacketID: 1, Retain: true, Topic: []byte("a")}},
+		{"5, no properties", Outgoing{Version: V5, QoS: 2, PacketID: 1, Retain: true, Topic: "a"}, Publish{QoS: 2, PacketID: 1, Retain: true, Topic: []byte("a")}},
 		{
-			"5, all",
+			"5, all fields",
 			Outgoing{
 				Version: V5, Topic: "a", Forward: forward, TopicAlias: 3, HasMessageExpiry: true, MessageExpiry: 9,
 				SubscriptionIDs: []uint32{1, 128, 16384, 2097152, MaxLength},
@@ -200,27 +203,27 @@ func TestOutgoing(t *testing.T) {
 			row.o.PayloadLen, row.want.Payload = len(payload), payload
 			b := append(row.o.AppendHeader([]byte("x")), payload...)[1:]
 			if len(b) != row.o.Size() {
-				t.Errorf("%d bytes, Size says %d", len(b), row.o.Size())
+				t.Errorf("encoded %d bytes, but Size returns %d", len(b), row.o.Size())
 			}
 			var got Publish
 			if err := decodeInto(&got, row.o.Version, b); err != nil {
 				t.Fatal(err)
 			}
 			if d := diff(got, row.want); d != "" {
-				t.Errorf("decoded %s", d)
+				t.Errorf("decoded packet differs: %s", d)
 			}
 		})
 	}
 }
 
-// TestOutgoingTooLarge shows that what MQTT cannot express is not sent, up to the byte.
+// TestOutgoingTooLarge checks the exact sizes at which a packet can no longer be encoded.
 func TestOutgoingTooLarge(t *testing.T) {
 	fits := Outgoing{Version: V5, Topic: "t", PayloadLen: MaxLength - 4}
 	if n := fits.Size(); n != MaxLength+MaxHeader {
 		t.Errorf("the largest packet has %d bytes, want %d", n, MaxLength+MaxHeader)
 	}
 	if b := fits.AppendHeader(nil); !bytes.Equal(b, wire("30 FFFFFF7F 0001't' 00")) {
-		t.Errorf("its header is %x", b)
+		t.Errorf("the header of the largest packet is %x", b)
 	}
 	for name, o := range map[string]Outgoing{
 		"payload": {Version: V5, Topic: "t", PayloadLen: MaxLength - 3},

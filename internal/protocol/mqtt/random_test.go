@@ -8,10 +8,10 @@ import (
 	"testing"
 )
 
-// gen makes valid packets at random.
+// gen generates random valid packets.
 type gen struct{ *rand.Rand }
 
-// versions of a packet of type t.
+// versions returns the protocol versions that have packets of type t.
 func versions(t Type) []Version {
 	if t == AUTH {
 		return []Version{V5}
@@ -21,11 +21,12 @@ func versions(t Type) []Version {
 
 func (g gen) chance(n int) bool { return g.IntN(n) == 0 }
 
-// text is a UTF-8 string of at least least characters, of up to four bytes each.
-func (g gen) text(least int) []byte {
+// text returns a UTF-8 string of at least minChars characters, each of which takes up to four
+// bytes.
+func (g gen) text(minChars int) []byte {
 	alphabet := []rune("abcXYZ019/ $_-é€\uFFFF\U0001F600\x7f")
 	b := []byte{}
-	for range least + g.IntN(6) {
+	for range minChars + g.IntN(6) {
 		b = append(b, string(alphabet[g.IntN(len(alphabet))])...)
 	}
 	if g.chance(50) {
@@ -53,7 +54,7 @@ func (g gen) user() (u []UserProperty) {
 	return u
 }
 
-// maybe is f's value or, as often, nothing.
+// maybe returns the result of f or the zero value, with equal probability.
 func maybe[T any](g gen, f func() T) (v T) {
 	if g.chance(2) {
 		return f()
@@ -61,7 +62,7 @@ func maybe[T any](g gen, f func() T) (v T) {
 	return v
 }
 
-// pointer is a pointer to f's value or, as often, nil.
+// pointer returns a pointer to the result of f or nil, with equal probability.
 func pointer[T any](g gen, f func() T) *T {
 	return maybe(g, func() *T { return new(f()) })
 }
@@ -70,10 +71,10 @@ func (g gen) bool() bool    { return g.chance(2) }
 func (g gen) topic() []byte { return g.text(1) }
 func (g gen) str() string   { return string(g.text(0)) }
 
-// code is a code that a packet of type t can have.
+// code returns a random reason code that is valid in a packet of type t.
 func (g gen) code(t Type) ReasonCode {
 	for {
-		if c := ReasonCode(g.IntN(len(codes))); c.in(t) {
+		if c := ReasonCode(g.IntN(len(codes))); c.allowedIn(t) {
 			return c
 		}
 	}
@@ -89,7 +90,8 @@ func (g gen) properties() Properties {
 	return p
 }
 
-// packet is a valid packet of type t and version v, whose encoding is that of Append.
+// packet returns a random valid packet of type t and version v. Its properties are in the order in
+// which Append encodes them.
 func (g gen) packet(t Type, v Version) codec {
 	switch t {
 	case CONNECT:
@@ -131,7 +133,7 @@ func (g gen) packet(t Type, v Version) codec {
 }
 
 func (g gen) connect(v Version) *Connect {
-	c := plain(Connect{Version: v, CleanStart: g.bool(), KeepAlive: uint16(g.Uint32()), ClientID: g.text(0)})
+	c := withDefaults(Connect{Version: v, CleanStart: g.bool(), KeepAlive: uint16(g.Uint32()), ClientID: g.text(0)})
 	if g.chance(2) {
 		c.HasWill = true
 		c.Will = Will{QoS: byte(g.IntN(3)), Retain: g.bool(), Topic: g.topic(), Payload: g.data()}
@@ -146,8 +148,8 @@ func (g gen) connect(v Version) *Connect {
 		return c
 	}
 	if c.HasWill {
-		same := g.properties()
-		c.Will.Forward = same.Append(nil)
+		forwarded := g.properties()
+		c.Will.Forward = forwarded.Append(nil)
 		c.Will.Delay = g.uint32()
 		if g.chance(2) {
 			c.Will.HasMessageExpiry, c.Will.MessageExpiry = true, g.uint32()
@@ -197,10 +199,10 @@ func (g gen) publish(v Version) *Publish {
 	for range max(0, g.IntN(6)-3) {
 		p.SubscriptionIDs = append(p.SubscriptionIDs, g.varint())
 	}
-	same := g.properties()
-	p.HasPayloadFormat, p.PayloadFormat = same.HasPayloadFormat, same.PayloadFormat
-	p.ContentType, p.ResponseTopic, p.CorrelationData = same.ContentType, same.ResponseTopic, same.CorrelationData
-	p.User, p.Forward = same.User, same.Append(nil)
+	forwarded := g.properties()
+	p.HasPayloadFormat, p.PayloadFormat = forwarded.HasPayloadFormat, forwarded.PayloadFormat
+	p.ContentType, p.ResponseTopic, p.CorrelationData = forwarded.ContentType, forwarded.ResponseTopic, forwarded.CorrelationData
+	p.User, p.Forward = forwarded.User, forwarded.Append(nil)
 	return p
 }
 
@@ -237,13 +239,13 @@ func (g gen) suback(t Type, v Version) *Suback {
 	return s
 }
 
-// kinds are the packets that have a body.
+// kinds lists the packet types that have a body.
 var kinds = []Type{
 	CONNECT, CONNACK, PUBLISH, PUBACK, PUBREC, PUBREL, PUBCOMP, SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK, DISCONNECT, AUTH,
 }
 
-// TestRoundTrip shows that what was encoded is decoded again, for random packets of every type and version, into one
-// receiver for each type.
+// TestRoundTrip encodes and decodes random packets of every type and version. It reuses one packet
+// struct for all packets of a type.
 func TestRoundTrip(t *testing.T) {
 	for _, typ := range kinds {
 		for _, v := range versions(typ) {
@@ -255,13 +257,13 @@ func TestRoundTrip(t *testing.T) {
 					want := g.packet(typ, v)
 					b := want.Append(nil, v)
 					if err := decodeInto(got, v, b); err != nil {
-						t.Fatalf("seed %d: %+v became %x: %v", seed, want, b, err)
+						t.Fatalf("seed %d: %+v was encoded as %x: %v", seed, want, b, err)
 					}
 					if d := diff(got, want); d != "" {
-						t.Fatalf("seed %d: %x decoded %s", seed, b, d)
+						t.Fatalf("seed %d: %x decodes differently: %s", seed, b, d)
 					}
 					if again := got.Append(nil, v); !slices.Equal(again, b) {
-						t.Fatalf("seed %d: encoded again\n%x, was\n%x", seed, again, b)
+						t.Fatalf("seed %d: re-encoded as\n%x, want\n%x", seed, again, b)
 					}
 				}
 			})
@@ -269,8 +271,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestTruncated shows that no packet can be decoded once its end is missing, but for those whose rest means something
-// else, and that none of them makes the decoder panic.
+// TestTruncated checks that a truncated packet never makes the decoder panic, and that it is
+// rejected unless the prefix is itself a valid packet.
 func TestTruncated(t *testing.T) {
 	for _, typ := range kinds {
 		for _, v := range versions(typ) {
@@ -284,7 +286,7 @@ func TestTruncated(t *testing.T) {
 				body := b[n:]
 				for i := range min(len(body), 2000) {
 					if err := packetOf(typ).Decode(v, h.Flags, body[:i]); err == nil && !canEnd(typ, v, body, i) {
-						t.Fatalf("%v %v: %x accepted, cut off from %x", typ, v, body[:i], body)
+						t.Fatalf("%v %v: accepted %x, which is a truncated prefix of %x", typ, v, body[:i], body)
 					}
 				}
 			}
@@ -292,18 +294,18 @@ func TestTruncated(t *testing.T) {
 	}
 }
 
-// canEnd lists the places where a packet may end early and be another valid packet.
+// canEnd reports whether the first i bytes of body may be a valid packet of their own.
 func canEnd(t Type, v Version, body []byte, i int) bool {
 	switch t {
 	case PUBLISH, SUBSCRIBE, UNSUBSCRIBE, SUBACK, UNSUBACK:
-		return true // they end with payload, or with one of several entries
+		return true // These packets end with a payload or with a list of any length.
 	case PUBACK, PUBREC, PUBREL, PUBCOMP:
 		return v >= V5 && (i == 2 || i == 3)
 	case DISCONNECT:
 		return v >= V5 && i <= 1
 	case AUTH:
 		return i == 0
-	case CONNECT: // of 3.1, before user name or password
+	case CONNECT: // An MQTT 3.1 CONNECT may end before the user name or the password.
 		return v == V31 && body[9]&(connectUsername|connectPassword) != 0
 	}
 	return false

@@ -1,11 +1,11 @@
 package mqtt
 
-// Decode reads the SUBACK or UNSUBACK that s.Type says; the caller sets it first. An error is an *Error, and s is
-// then undefined.
+// Decode decodes a SUBACK or UNSUBACK packet, whose type the caller has set in s.Type. Any error is
+// an *Error, and leaves s undefined.
 func (s *Suback) Decode(v Version, flags byte, body []byte) error {
 	*s = Suback{Type: s.Type, Codes: reuse(s.Codes), User: reuse(s.User)}
 	if s.Type != SUBACK && s.Type != UNSUBACK {
-		return protocolError("neither SUBACK nor UNSUBACK")
+		return protocolError("packet is neither SUBACK nor UNSUBACK")
 	}
 	if err := checkVersionFlags(s.Type, v, flags); err != nil {
 		return err
@@ -27,7 +27,7 @@ func (s *Suback) properties(r *reader) {
 	for r.nextProperty() {
 		switch r.id {
 		case propReason:
-			s.Reason = r.copied(r.val)
+			s.Reason = r.copyString(r.val)
 		case propUser:
 			s.User = r.user(s.User)
 		}
@@ -36,7 +36,8 @@ func (s *Suback) properties(r *reader) {
 
 func (s *Suback) codes(r *reader, v Version) {
 	if r.err == nil && len(r.b) == 0 {
-		r.fail(protocolError("no reason codes")) // [MQTT-3.8.4-6]: one for each filter, of which there is at least one
+		// There is one reason code per filter, and at least one filter [MQTT-3.8.4-6].
+		r.fail(protocolError("no reason codes"))
 	}
 	if !r.charge(len(r.b)) {
 		return
@@ -47,13 +48,13 @@ func (s *Suback) codes(r *reader, v Version) {
 	for len(r.b) > 0 {
 		c := r.code(s.Type) // [MQTT-3.9.3-2] [MQTT-3.11.3-2]
 		if v < V5 && c > UnspecifiedError && r.err == nil {
-			r.fail(malformed("a return code that SUBACK cannot have")) // 3.1.1: [MQTT-3.9.3-2]
+			r.fail(malformed("invalid return code in SUBACK")) // 3.1.1: [MQTT-3.9.3-2]
 		}
 		s.Codes = append(s.Codes, c)
 	}
 }
 
-// Append appends the whole packet. It does not allocate when dst has room.
+// Append appends the encoded packet. It does not allocate if dst has enough capacity.
 func (s *Suback) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, byte(s.Type)<<4)
@@ -66,7 +67,9 @@ func (s *Suback) Append(dst []byte, v Version) []byte {
 	}
 	for _, c := range s.Codes {
 		if v < V5 && c >= UnspecifiedError {
-			c = UnspecifiedError // 3.1.1: [MQTT-3.9.3-2]; 3.1 has no failure code, its clients see this one
+			// 3.1.1: [MQTT-3.9.3-2]. MQTT 3.1 defines no failure code, so its clients get the same
+			// one.
+			c = UnspecifiedError
 		}
 		dst = append(dst, byte(c))
 	}

@@ -2,8 +2,9 @@ package mqtt
 
 import "bytes"
 
-// Decode reads a SUBSCRIBE. Whether the filters are well formed, and allowed, is answered for each of them in
-// SUBACK and not looked at here. An error is an *Error, and s is then undefined.
+// Decode decodes a SUBSCRIBE packet. It does not check whether the filters are well formed or
+// permitted, because SUBACK reports that separately for each filter. Any error is an *Error, and
+// leaves s undefined.
 func (s *Subscribe) Decode(v Version, flags byte, body []byte) error {
 	*s = Subscribe{Filters: reuse(s.Filters), User: reuse(s.User)}
 	if err := checkVersionFlags(SUBSCRIBE, v, flags); err != nil {
@@ -49,7 +50,7 @@ const (
 	optionReserved = 0xC0
 )
 
-// subscription reads a filter and its options.
+// subscription reads a topic filter and its subscription options.
 func (r *reader) subscription(v Version) SubscribeFilter {
 	f := SubscribeFilter{Filter: r.filter()}
 	options := r.uint8()
@@ -69,13 +70,13 @@ func (r *reader) subscription(v Version) SubscribeFilter {
 	f.RetainHandling = options >> 4 & 3
 	switch {
 	case options&optionReserved != 0:
-		r.fail(malformed("reserved bits in subscription options")) // [MQTT-3.8.3-5]
+		r.fail(malformed("reserved bits are set in the subscription options")) // [MQTT-3.8.3-5]
 	case f.QoS == 3:
 		r.fail(protocolError("subscription with QoS 3"))
 	case f.RetainHandling == 3:
 		r.fail(protocolError("subscription with retain handling 3"))
 	case f.NoLocal && bytes.HasPrefix(f.Filter, []byte("$share/")):
-		r.fail(protocolError("no local on a shared subscription")) // [MQTT-3.8.3-4]
+		r.fail(protocolError("No Local is set on a shared subscription")) // [MQTT-3.8.3-4]
 	}
 	return f
 }
@@ -89,7 +90,7 @@ func (r *reader) filter() []byte {
 	return b
 }
 
-// Append appends the whole packet.
+// Append appends the encoded packet.
 func (s *Subscribe) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, byte(SUBSCRIBE)<<4|flagReserved)

@@ -1,6 +1,6 @@
 package mqtt
 
-// Decode reads an UNSUBSCRIBE. An error is an *Error, and u is then undefined.
+// Decode decodes an UNSUBSCRIBE packet. Any error is an *Error, and leaves u undefined.
 func (u *Unsubscribe) Decode(v Version, flags byte, body []byte) error {
 	*u = Unsubscribe{Filters: reuse(u.Filters), User: reuse(u.User)}
 	if err := checkVersionFlags(UNSUBSCRIBE, v, flags); err != nil {
@@ -31,7 +31,7 @@ func nextFilter(ahead *reader) bool {
 	return ahead.err == nil
 }
 
-// Append appends the whole packet.
+// Append appends the encoded packet.
 func (u *Unsubscribe) Append(dst []byte, v Version) []byte {
 	start := len(dst)
 	dst = append(dst, byte(UNSUBSCRIBE)<<4|flagReserved)

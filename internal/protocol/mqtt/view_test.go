@@ -5,8 +5,9 @@ import (
 	"strings"
 )
 
-// view is what a packet says, written so that packets of different libraries can be compared: a line for each thing that is
-// there. What is empty is not listed, since the others do not tell it from what is absent.
+// view is a library-independent representation of a packet, with one line per field, so that
+// packets from different libraries can be compared. Empty fields are omitted, because the other
+// libraries do not distinguish them from absent ones.
 type view []string
 
 func (v *view) add(name string, value any) {
@@ -25,21 +26,21 @@ func (v *view) add(name string, value any) {
 	}
 }
 
-// present lists a value that may be zero.
+// present adds *p to the view unless p is nil. Unlike add, it also lists a zero value.
 func present[T any](v *view, name string, p *T) {
 	if p != nil {
 		*v = append(*v, fmt.Sprintf("%s %v", name, *p))
 	}
 }
 
-func has[T any](there bool, value T) *T {
-	if there {
+func has[T any](isPresent bool, value T) *T {
+	if isPresent {
 		return &value
 	}
 	return nil
 }
 
-// flag is a boolean property as the byte that it is on the wire.
+// flag converts a boolean property to its byte on the wire.
 func flag(b *bool) *byte {
 	switch {
 	case b == nil:
@@ -58,7 +59,7 @@ func (v *view) users(u []UserProperty) {
 
 func (v view) String() string { return strings.Join(v, "\n") }
 
-// viewOf is the view of one of our packets.
+// viewOf returns the view of a packet from this package.
 func viewOf(p codec, version Version) view {
 	v := view{}
 	switch p := p.(type) {
@@ -71,7 +72,7 @@ func viewOf(p codec, version Version) view {
 	case *Ack:
 		v.add("id", p.PacketID)
 		v.add("code", byte(p.Code))
-		v.answer(p.Reason, p.User)
+		v.reasonAndUsers(p.Reason, p.User)
 	case *Subscribe:
 		v.add("id", p.PacketID)
 		v.add("subscription id", p.SubscriptionID)
@@ -81,7 +82,7 @@ func viewOf(p codec, version Version) view {
 		}
 	case *Suback:
 		v.add("id", p.PacketID)
-		v.answer(p.Reason, p.User)
+		v.reasonAndUsers(p.Reason, p.User)
 		v.codes(p.Codes)
 	case *Unsubscribe:
 		v.add("id", p.PacketID)
@@ -93,12 +94,12 @@ func viewOf(p codec, version Version) view {
 		v.add("code", byte(p.Code))
 		present(&v, "session expiry", has(p.HasSessionExpiry, p.SessionExpiry))
 		v.add("server", p.ServerReference)
-		v.answer(p.Reason, p.User)
+		v.reasonAndUsers(p.Reason, p.User)
 	case *Auth:
 		v.add("code", byte(p.Code))
 		v.add("method", p.Method)
 		v.add("data", p.Data)
-		v.answer(p.Reason, p.User)
+		v.reasonAndUsers(p.Reason, p.User)
 	}
 	return v
 }
@@ -111,7 +112,7 @@ func (v *view) codes(codes []ReasonCode) {
 	v.add("codes", b)
 }
 
-func (v *view) answer(reason string, users []UserProperty) {
+func (v *view) reasonAndUsers(reason string, users []UserProperty) {
 	v.add("reason", reason)
 	v.users(users)
 }
@@ -138,14 +139,14 @@ func (v *view) connect(c *Connect) {
 	w := c.Will
 	*v = append(*v, fmt.Sprintf("will %d %v %x %x", w.QoS, w.Retain, w.Topic, w.Payload))
 	v.add("will delay", w.Delay)
-	var same Properties
-	if err := same.Decode(w.Forward); err != nil {
+	var forwarded Properties
+	if err := forwarded.Decode(w.Forward); err != nil {
 		v.add("will properties", err.Error())
 	}
-	v.message(has(w.HasMessageExpiry, w.MessageExpiry), &same)
+	v.message(has(w.HasMessageExpiry, w.MessageExpiry), &forwarded)
 }
 
-// message lists the properties of a PUBLISH or a will.
+// message adds the properties of a PUBLISH or a will message.
 func (v *view) message(expiry *uint32, p *Properties) {
 	present(v, "expiry", expiry)
 	present(v, "payload format", has(p.HasPayloadFormat, p.PayloadFormat))
@@ -158,14 +159,15 @@ func (v *view) message(expiry *uint32, p *Properties) {
 func (v *view) publish(p *Publish) {
 	*v = append(*v, fmt.Sprintf("publish %v %d %v %d %x %x", p.Dup, p.QoS, p.Retain, p.PacketID, p.Topic, p.Payload))
 	v.add("alias", p.TopicAlias)
-	for _, id := range p.SubscriptionIDs[max(0, len(p.SubscriptionIDs)-1):] { // Paho keeps the last
+	// Paho keeps only the last subscription identifier.
+	for _, id := range p.SubscriptionIDs[max(0, len(p.SubscriptionIDs)-1):] {
 		v.add("subscription id", id)
 	}
-	var same Properties
-	if err := same.Decode(p.Forward); err != nil {
+	var forwarded Properties
+	if err := forwarded.Decode(p.Forward); err != nil {
 		v.add("forward", err.Error())
 	}
-	v.message(has(p.HasMessageExpiry, p.MessageExpiry), &same)
+	v.message(has(p.HasMessageExpiry, p.MessageExpiry), &forwarded)
 }
 
 func (v *view) connack(c *Connack, version Version) {
@@ -190,5 +192,5 @@ func (v *view) connack(c *Connack, version Version) {
 	v.add("server", c.ServerReference)
 	v.add("method", c.AuthMethod)
 	v.add("data", c.AuthData)
-	v.answer(c.Reason, c.User)
+	v.reasonAndUsers(c.Reason, c.User)
 }

@@ -8,36 +8,41 @@ import (
 func malformed(reason string) *Error     { return &Error{Code: MalformedPacket, Reason: reason} }
 func protocolError(reason string) *Error { return &Error{Code: ProtocolError, Reason: reason} }
 
-// allowance is what a decoded packet may take beyond twice its own size, in bytes. A user property costs 48 bytes
-// and may stand in 5, a filter 32 and may stand in 4: without a bound a packet would cost its receiver ten times its
-// size. The bound lets every packet with up to 1,000 such entries pass, however short they are, and any number of
-// them where a user property takes 24 bytes of the packet (48 where Forward must be copied) and a filter 16. Nothing is
-// allocated before it is charged.
+// allowance is the number of bytes that decoding a packet may allocate in addition to twice the
+// packet's size.
+//
+// A user property takes 48 bytes in memory but as few as 5 on the wire, and a filter takes 32 bytes
+// but as few as 4. Without a limit, a packet could make the receiver allocate ten times its size.
+// This limit admits every packet with up to 1,000 such entries, however short they are. It admits
+// any number of entries if a user property takes at least 24 bytes on the wire (48 if Forward must
+// be copied) and a filter at least 16. Every allocation is charged against the limit before it is
+// made.
 const allowance = 48 << 10
 
-// keep is the number of entries up to which a slice is kept for the next packet.
-const keep = 256
+// maxRetainedEntries is the largest capacity of a slice that is reused for the next packet.
+const maxRetainedEntries = 256
 
-// reader takes fields off the front of a packet's body. The first error sticks, and what is read after it is
-// zero, so that callers need look at err only where they decide by a value, and at the end.
+// reader consumes fields from the front of a packet body. The first error is sticky, and every
+// later read returns a zero value. Callers therefore only need to check err before they branch on a
+// value, and at the end.
 type reader struct {
-	b    []byte // what is left; of the property block while inside one
-	err  error
-	room int // bytes that the decoded packet may still allocate
-	paid int // bytes charged for entries yet to come
+	b       []byte // the unread bytes of the body, or of the property block while in one
+	err     error
+	budget  int // bytes that decoding this packet may still allocate
+	prepaid int // bytes already charged for entries that have not been read yet
 
-	// Of properties: see nextProperty.
-	block    []byte // the whole property block
-	after    []byte // what follows it
+	// The remaining fields are used while reading properties. See nextProperty.
+	block    []byte // the entire property block
+	after    []byte // the bytes that follow the block
 	in       packets
-	seen     uint64   // bit per property read
-	id       property // the property last read, from block[from:]
+	seen     uint64   // one bit for each property identifier seen so far
+	id       property // the current property, which starts at block[from]
 	from     int
-	num      uint32 // its value, when it is an integer
-	key, val []byte // its value, when it is a string, binary, or a pair
+	num      uint32 // the current value, if it is an integer
+	key, val []byte // the current value, if it is a string, binary data or a pair
 }
 
-func newReader(body []byte) reader { return reader{b: body, room: 2*len(body) + allowance} }
+func newReader(body []byte) reader { return reader{b: body, budget: 2*len(body) + allowance} }
 
 func (r *reader) fail(err *Error) {
 	if r.err == nil {
@@ -46,21 +51,22 @@ func (r *reader) fail(err *Error) {
 	r.b, r.after = nil, nil
 }
 
-func (r *reader) short() { r.fail(malformed("a field runs past the end")) }
+func (r *reader) failTruncated() { r.fail(malformed("a field is truncated")) }
 
-// end is to be called when all of a packet was read.
+// end finishes decoding a packet. It returns the first error, or an error if unread bytes remain.
 func (r *reader) end() error {
 	if r.err == nil && len(r.b) != 0 {
-		r.fail(malformed("bytes after the end of the packet"))
+		r.fail(malformed("unexpected bytes after the end of the packet"))
 	}
 	return r.err
 }
 
-// charge takes n bytes from what the packet may allocate. Whether a packet is refused must depend on the packet
-// alone, so it is charged also when the receiver has capacity to spare.
+// charge deducts n bytes from the packet's allocation budget, and reports whether the budget
+// sufficed. Callers charge even when a reused slice has spare capacity, because whether a packet is
+// rejected must depend only on that packet.
 func (r *reader) charge(n int) bool {
-	if r.room -= n; r.room < 0 {
-		r.fail(&Error{Code: QuotaExceeded, Reason: "too many entries for the size of the packet"})
+	if r.budget -= n; r.budget < 0 {
+		r.fail(&Error{Code: QuotaExceeded, Reason: "too many properties or topic filters for the size of the packet"})
 		return false
 	}
 	return true
@@ -68,7 +74,7 @@ func (r *reader) charge(n int) bool {
 
 func (r *reader) uint8() byte {
 	if len(r.b) < 1 {
-		r.short()
+		r.failTruncated()
 		return 0
 	}
 	c := r.b[0]
@@ -78,7 +84,7 @@ func (r *reader) uint8() byte {
 
 func (r *reader) uint16() uint16 {
 	if len(r.b) < 2 {
-		r.short()
+		r.failTruncated()
 		return 0
 	}
 	n := binary.BigEndian.Uint16(r.b)
@@ -88,7 +94,7 @@ func (r *reader) uint16() uint16 {
 
 func (r *reader) uint32() uint32 {
 	if len(r.b) < 4 {
-		r.short()
+		r.failTruncated()
 		return 0
 	}
 	n := binary.BigEndian.Uint32(r.b)
@@ -101,7 +107,7 @@ func (r *reader) varint() uint32 {
 	var n uint32
 	for i := range 4 {
 		if i >= len(r.b) {
-			r.short()
+			r.failTruncated()
 			return 0
 		}
 		c := r.b[i]
@@ -119,11 +125,12 @@ func (r *reader) varint() uint32 {
 	return 0
 }
 
-// binary reads binary data. The result is a part of the body, capped; it is nil only after an error.
+// binary reads binary data. The result is a subslice of the body with no spare capacity. It is nil
+// only after an error.
 func (r *reader) binary() []byte {
 	n := int(r.uint16())
 	if n > len(r.b) {
-		r.short()
+		r.failTruncated()
 	}
 	if r.err != nil {
 		return nil
@@ -137,7 +144,7 @@ func (r *reader) binary() []byte {
 func (r *reader) string() []byte {
 	b := r.binary()
 	if !validString(b) {
-		r.fail(malformed("a string is not well-formed UTF-8, or has U+0000")) // [MQTT-1.5.4-1 -2]
+		r.fail(malformed("a string is not well-formed UTF-8 or contains U+0000")) // [MQTT-1.5.4-1 -2]
 		return nil
 	}
 	return b
@@ -152,15 +159,15 @@ func (r *reader) packetID() uint16 {
 	return id
 }
 
-// copied is b as a string of its own.
-func (r *reader) copied(b []byte) string {
+// copyString returns a copy of b as a string, and charges for the allocation.
+func (r *reader) copyString(b []byte) string {
 	if !r.charge(len(b)) {
 		return ""
 	}
 	return string(b)
 }
 
-// What an entry of a slice takes in memory, in bytes, on a machine of 64 bits.
+// The in-memory sizes of slice entries, in bytes, on a 64-bit machine.
 const (
 	uint32Size = 4
 	sliceSize  = 24 // []byte
@@ -168,11 +175,12 @@ const (
 	userSize   = 48 // UserProperty
 )
 
-// add appends e, which takes size bytes, to dst. When dst has no room it makes room for e and for all that are yet to
-// come, which next steps through up to the first error: to grow by doubling would cost up to three times what is needed.
+// add appends e, which takes size bytes in memory, to dst. If dst is full, add uses next to count
+// the remaining entries, up to the first error, and allocates space for all of them at once.
+// Growing by doubling would allocate up to three times as much as needed.
 func add[T any](r *reader, dst []T, e T, size int, next func(ahead *reader) bool) []T {
-	if r.paid >= size {
-		r.paid -= size
+	if r.prepaid >= size {
+		r.prepaid -= size
 	} else if !r.charge(size) {
 		return dst
 	}
@@ -182,15 +190,17 @@ func add[T any](r *reader, dst []T, e T, size int, next func(ahead *reader) bool
 			n++
 		}
 		r.charge(n * size)
-		r.paid += n * size
-		dst = append(make([]T, 0, len(dst)+1+n), dst...) // slices.Grow may take more, and does with the race detector
+		r.prepaid += n * size
+		// slices.Grow may allocate more than requested, and does so under the race detector.
+		dst = append(make([]T, 0, len(dst)+1+n), dst...)
 	}
 	return append(dst, e)
 }
 
-// reuse empties s for the next packet. Entries are cleared: they would keep the last body alive.
+// reuse empties s for the next packet. It clears the entries because they would keep the previous
+// body from being garbage collected.
 func reuse[T any](s []T) []T {
-	if cap(s) > keep {
+	if cap(s) > maxRetainedEntries {
 		return nil
 	}
 	clear(s)
@@ -200,7 +210,7 @@ func reuse[T any](s []T) []T {
 func appendUint16(dst []byte, n uint16) []byte { return binary.BigEndian.AppendUint16(dst, n) }
 func appendUint32(dst []byte, n uint32) []byte { return binary.BigEndian.AppendUint32(dst, n) }
 
-// appendVarint appends a variable byte integer; n must be at most MaxLength.
+// appendVarint appends a variable byte integer. n must be at most MaxLength.
 func appendVarint(dst []byte, n int) []byte {
 	for ; n >= 0x80; n >>= 7 {
 		dst = append(dst, byte(n)|0x80)
@@ -208,7 +218,7 @@ func appendVarint(dst []byte, n int) []byte {
 	return append(dst, byte(n))
 }
 
-// varintSize is the number of bytes that appendVarint appends.
+// varintSize returns the number of bytes that appendVarint appends for n.
 func varintSize(n int) int {
 	switch {
 	case n < 1<<7:
@@ -222,7 +232,7 @@ func varintSize(n int) int {
 }
 
 func appendString(dst []byte, s string) []byte {
-	s = cut(s)
+	s = truncateString(s)
 	return append(appendUint16(dst, uint16(len(s))), s...)
 }
 
@@ -231,19 +241,20 @@ func appendBytes(dst, b []byte) []byte {
 	return append(appendUint16(dst, uint16(len(b))), b...)
 }
 
-// insertLength puts the length of dst[at:] before it, as a variable byte integer. Moving the few bytes of a packet
-// is cheaper to read, and hardly slower, than to work out every length first; PUBLISH, which is large, does that.
+// insertLength inserts the length of dst[at:] at index at, as a variable byte integer. For small
+// packets, moving a few bytes is simpler than computing every length in advance, and hardly slower.
+// Outgoing does compute its lengths in advance, because PUBLISH packets can be large.
 func insertLength(dst []byte, at int) []byte {
 	n := len(dst) - at
-	var room [MaxHeader]byte
-	size := len(appendVarint(room[:0], n))
-	dst = slices.Insert(dst, at, room[:size]...)
+	var scratch [MaxHeader]byte
+	size := len(appendVarint(scratch[:0], n))
+	dst = slices.Insert(dst, at, scratch[:size]...)
 	appendVarint(dst[at:at], n)
 	return dst
 }
 
-// frame completes the packet that begins at dst[start:] with its first byte, by inserting the remaining length. A
-// packet too long for that cannot be sent, and is taken off again.
+// frame completes the packet whose first byte is dst[start] by inserting the remaining length. A
+// packet that is too long to encode is removed from dst.
 func frame(dst []byte, start int) []byte {
 	if len(dst)-start-1 > MaxLength {
 		return dst[:start]

@@ -7,13 +7,14 @@ import (
 	"testing"
 )
 
-// fleet is a set of filters as devices and back ends subscribe to them, a tenth with wildcards, made one by one so
-// that nothing but the trie keeps them.
+// fleet is a number of filters that resemble the subscriptions of devices and back ends. One in ten
+// has a wildcard. Filters are generated on demand, so that only the trie retains them.
 type fleet int
 
-const perDevice = 10 // filters
+const perDevice = 10 // filters per device
 
-// filter returns the i-th filter: of each device nine sensors by name, and one filter with a wildcard.
+// filter returns the i-th filter. Each device has nine exact filters for its sensors and one filter
+// with a wildcard.
 func (fleet) filter(i int) string {
 	device, k := i/perDevice, i%perDevice
 	switch {
@@ -30,7 +31,7 @@ func (fleet) filter(i int) string {
 	}
 }
 
-// name returns the name of a sensor of a random device.
+// name returns the topic of a random sensor of a random device.
 func (n fleet) name(r *rand.Rand) string {
 	kind := []string{"temperature", "humidity"}[r.IntN(2)]
 	return fmt.Sprintf("devices/%08d/sensors/%d/%s", r.IntN(int(n)/perDevice), 1+r.IntN(perDevice-1), kind)
@@ -46,21 +47,23 @@ func (n fleet) trie() *Trie[*int] {
 
 func heap() uint64 {
 	runtime.GC()
-	runtime.GC() // what finalizers and sync.Pool held through the first
+	// The second collection frees what finalizers and sync.Pool kept alive during the first.
+	runtime.GC()
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
 
-// perFilter returns a trie of n filters and how much of the heap it takes for each, their strings included.
+// perFilter returns a trie with n filters, and its heap usage per filter, including the strings.
 func (n fleet) perFilter() (*Trie[*int], float64) {
 	before := heap()
 	t := n.trie()
 	return t, float64(heap()-before) / float64(n)
 }
 
-// BenchmarkTrieMatch matches names with 1,000 to 1,000,000 filters: ns/op is one name, B/filter the trie's memory.
-// "miss" are names which begin as those of the devices do, and match nothing.
+// BenchmarkTrieMatch matches names against 1,000 to 1,000,000 filters. ns/op is the time per name,
+// and B/filter is the memory of the trie. The "miss" names start like device topics, but match no
+// filter.
 func BenchmarkTrieMatch(b *testing.B) {
 	for _, n := range []fleet{1e3, 1e5, 1e6} {
 		t, size := n.perFilter()
@@ -89,8 +92,9 @@ func BenchmarkTrieMatch(b *testing.B) {
 	}
 }
 
-// BenchmarkTrieMatchBesideWriter is a match while another goroutine subscribes and unsubscribes all the time.
-func BenchmarkTrieMatchBesideWriter(b *testing.B) {
+// BenchmarkTrieMatchWithConcurrentWriter measures matching while another goroutine continuously
+// subscribes and unsubscribes.
+func BenchmarkTrieMatchWithConcurrentWriter(b *testing.B) {
 	const n = fleet(1e5)
 	t := n.trie()
 	stop, stopped := make(chan struct{}), make(chan struct{})
@@ -122,7 +126,7 @@ func BenchmarkTrieMatchBesideWriter(b *testing.B) {
 	<-stopped
 }
 
-// BenchmarkTrieUpdate takes the million children of a node away, and adds them again.
+// BenchmarkTrieUpdate removes a million children of one node, and adds them again.
 func BenchmarkTrieUpdate(b *testing.B) {
 	for _, format := range []string{"devices/%d/state", "devices/%d/#"} {
 		b.Run(fmt.Sprintf(format, 0), func(b *testing.B) {
@@ -146,7 +150,7 @@ func BenchmarkTrieUpdate(b *testing.B) {
 	}
 }
 
-// BenchmarkMatch is one filter without the trie.
+// BenchmarkMatch matches a single filter, without a trie.
 func BenchmarkMatch(b *testing.B) {
 	for _, f := range []string{"devices/00000001/sensors/1/temperature", "devices/+/sensors/+/temperature", "devices/#"} {
 		b.Run(f, func(b *testing.B) {
@@ -159,20 +163,20 @@ func BenchmarkMatch(b *testing.B) {
 	}
 }
 
-// A filter costs less than 250 bytes, a tenth of them with wildcards.
+// A filter takes at most 250 bytes on average, if one in ten has a wildcard.
 func TestMemoryPerFilter(t *testing.T) {
 	const n = fleet(1e5)
 	tr, size := n.perFilter()
 	if size > 250 {
-		t.Errorf("%.0f bytes a filter, want at most 250", size)
+		t.Errorf("%.0f bytes per filter, want at most 250", size)
 	}
 	if tr.Len() != int(n) {
 		t.Errorf("%d filters, want %d", tr.Len(), n)
 	}
 }
 
-// 400,000 subscriptions that ended, one by one and all at once, leave nothing behind.
-func TestNothingIsLeftOfRemovedFilters(t *testing.T) {
+// Adding and removing 400,000 filters, both in bulk and one at a time, leaks no memory.
+func TestRemovedFiltersLeakNoMemory(t *testing.T) {
 	const n, rounds = 1e5, 2
 	filters := make([]string, n)
 	for i := range filters {
@@ -200,7 +204,7 @@ func TestNothingIsLeftOfRemovedFilters(t *testing.T) {
 	runtime.KeepAlive(filters)
 }
 
-// Matching allocates nothing when dst has room.
+// Matching does not allocate if dst has enough capacity.
 func TestMatchDoesNotAllocate(t *testing.T) {
 	const n = fleet(1e3)
 	tr := n.trie()

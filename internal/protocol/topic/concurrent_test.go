@@ -10,19 +10,19 @@ import (
 	"testing"
 )
 
-// stamp is a value in several words, of which a torn copy shows.
+// stamp is a multiword value with redundant fields, so that a torn read can be detected.
 type stamp struct {
-	filter  string
-	version uint64
-	again   string
-	copied  uint64
+	filter      string
+	version     uint64
+	filterCopy  string
+	versionCopy uint64
 }
 
 func newStamp(filter string, version uint64) stamp { return stamp{filter, version, filter, version} }
 
-func (s stamp) torn() bool { return s.filter != s.again || s.version != s.copied }
+func (s stamp) torn() bool { return s.filter != s.filterCopy || s.version != s.versionCopy }
 
-// near returns a filter that ends on the way of f, leaves it, or is f.
+// near returns f itself, or a filter that shares a prefix with f and then ends or diverges.
 func (r vocabulary) near(f string) string {
 	ls := strings.Split(strings.TrimSuffix(f, "/#"), "/")
 	ls = ls[:1+r.IntN(len(ls))]
@@ -37,33 +37,35 @@ func (r vocabulary) near(f string) string {
 	return strings.Join(ls, "/")
 }
 
-// crowd is a trie whose steady filters are never removed, while others come and go around them.
-type crowd struct {
+// churnTest is a trie with stable filters, which are never removed, while other filters are added
+// and removed around them.
+type churnTest struct {
 	*testing.T
 	trie   *Trie[stamp]
-	steady []string
-	floor  []atomic.Uint64 // the version of each steady filter that an update which has returned has set
-	index  map[string]int
-	names  []string
-	expect [][]int // of each name, the steady filters that match it
+	stable []string
+	// for each stable filter, the version that its last completed update stored
+	minVersion []atomic.Uint64
+	index      map[string]int
+	names      []string
+	expect     [][]int // for each name, the indexes of the stable filters that match it
 }
 
-func newCrowd(t *testing.T, r vocabulary, steady, names int) *crowd {
-	c := &crowd{T: t, trie: NewTrie[stamp](), index: map[string]int{}}
-	for len(c.steady) < steady {
+func newChurnTest(t *testing.T, r vocabulary, stable, names int) *churnTest {
+	c := &churnTest{T: t, trie: NewTrie[stamp](), index: map[string]int{}}
+	for len(c.stable) < stable {
 		f := r.filter()
 		if _, ok := c.index[f]; ok {
 			continue
 		}
-		c.index[f] = len(c.steady)
-		c.steady = append(c.steady, f)
+		c.index[f] = len(c.stable)
+		c.stable = append(c.stable, f)
 		c.trie.set(f, newStamp(f, 0))
 	}
-	c.floor = make([]atomic.Uint64, steady)
+	c.minVersion = make([]atomic.Uint64, stable)
 	for range names {
 		name := r.name()
 		var expect []int
-		for i, f := range c.steady {
+		for i, f := range c.stable {
 			if Match(f, name) {
 				expect = append(expect, i)
 			}
@@ -74,13 +76,14 @@ func newCrowd(t *testing.T, r vocabulary, steady, names int) *crowd {
 	return c
 }
 
-// read checks what a reader sees of one name: every steady filter that matches, once, at least as new as what was
-// stored before, and nothing that does not match.
-func (c *crowd) read(r *rand.Rand, dst []stamp, floors []uint64, counts map[string]int) []stamp {
+// read matches one random name. The result must contain each matching stable filter exactly once,
+// in a version at least as new as the one stored before the read, and no filter that does not
+// match.
+func (c *churnTest) read(r *rand.Rand, dst []stamp, minVersions []uint64, counts map[string]int) []stamp {
 	k := r.IntN(len(c.names))
-	floors = floors[:0]
+	minVersions = minVersions[:0]
 	for _, i := range c.expect[k] {
-		floors = append(floors, c.floor[i].Load())
+		minVersions = append(minVersions, c.minVersion[i].Load())
 	}
 	dst = c.trie.MatchAppend(dst[:0], c.names[k])
 	clear(counts)
@@ -91,54 +94,54 @@ func (c *crowd) read(r *rand.Rand, dst []stamp, floors []uint64, counts map[stri
 		}
 		if i, ok := c.index[s.filter]; ok {
 			for j, e := range c.expect[k] {
-				if e == i && s.version < floors[j] {
-					c.Errorf("%q has version %d, after version %d was stored", s.filter, s.version, floors[j])
+				if e == i && s.version < minVersions[j] {
+					c.Errorf("%q has version %d, although version %d was stored earlier", s.filter, s.version, minVersions[j])
 				}
 			}
 		}
 	}
 	for _, i := range c.expect[k] {
-		if counts[c.steady[i]] != 1 {
-			c.Errorf("steady %q is seen %d times for %q", c.steady[i], counts[c.steady[i]], c.names[k])
+		if counts[c.stable[i]] != 1 {
+			c.Errorf("stable filter %q was returned %d times for %q", c.stable[i], counts[c.stable[i]], c.names[k])
 		}
 	}
-	f := c.steady[r.IntN(len(c.steady))]
+	f := c.stable[r.IntN(len(c.stable))]
 	if s, ok := c.trie.Get(f); !ok || s.torn() || s.filter != f {
-		c.Errorf("Get of steady %q gives %v, %v", f, s, ok)
+		c.Errorf("Get of stable filter %q returned %v, %v", f, s, ok)
 	}
 	return dst
 }
 
-// all checks what Range sees: every steady filter once.
-func (c *crowd) all(counts map[string]int) {
+// checkRange checks that Range visits every stable filter exactly once.
+func (c *churnTest) checkRange(counts map[string]int) {
 	clear(counts)
 	for f, s := range c.trie.Range {
 		if s.torn() || s.filter != f {
-			c.Errorf("Range shows %q with %v", f, s)
+			c.Errorf("Range yields %q with %v", f, s)
 		}
 		counts[f]++
 	}
-	for _, f := range c.steady {
+	for _, f := range c.stable {
 		if counts[f] != 1 {
-			c.Errorf("Range shows steady %q %d times", f, counts[f])
+			c.Errorf("Range yields stable filter %q %d times", f, counts[f])
 		}
 	}
 }
 
-// readers starts n readers, which run until the function that is returned is called.
-func (c *crowd) readers(n int) (stop func()) {
+// readers starts n reader goroutines, which run until stop is called.
+func (c *churnTest) readers(n int) (stop func()) {
 	var wg sync.WaitGroup
 	var done atomic.Bool
 	for i := range n {
 		wg.Go(func() {
 			r := rand.New(rand.NewPCG(uint64(i), 9))
 			var dst []stamp
-			var floors [64]uint64
+			var minVersions [64]uint64
 			counts := map[string]int{}
 			for k := 0; !done.Load() && !c.Failed(); k++ {
-				dst = c.read(r, dst, floors[:], counts)
+				dst = c.read(r, dst, minVersions[:], counts)
 				if k%1000 == 0 {
-					c.all(counts)
+					c.checkRange(counts)
 				}
 			}
 		})
@@ -146,85 +149,89 @@ func (c *crowd) readers(n int) (stop func()) {
 	return func() { done.Store(true); wg.Wait() }
 }
 
-// come and go: a writer sees at once what it did itself.
-func (c *crowd) come(f string, version uint64) {
+// add stores a filter, and checks that the writer immediately sees its own write.
+func (c *churnTest) add(f string, version uint64) {
 	c.trie.set(f, newStamp(f, version))
 	if s, ok := c.trie.Get(f); !ok || s != newStamp(f, version) {
 		c.Errorf("%q is %v, %v after it was stored with version %d", f, s, ok, version)
 	}
 }
 
-func (c *crowd) goes(f string) {
+func (c *churnTest) remove(f string) {
 	c.trie.unset(f)
 	if s, ok := c.trie.Get(f); ok {
-		c.Errorf("%q is %v after it was removed", f, s)
+		c.Errorf("%q still has the value %v after it was removed", f, s)
 	}
 }
 
-// Filters that come and go cut and join the nodes of those that stay, which readers nevertheless always find.
-func TestSteadyFiltersAreAlwaysFound(t *testing.T) {
-	c := newCrowd(t, newVocabulary(1), 200, 300)
+// Adding and removing filters splits and merges the nodes of the stable filters. Concurrent readers
+// must still always find the stable filters.
+func TestStableFiltersAreAlwaysFound(t *testing.T) {
+	c := newChurnTest(t, newVocabulary(1), 200, 300)
 	stop := c.readers(3)
 	var wg sync.WaitGroup
-	for w := range uint64(2) { // each with filters of its own: it knows their state
+	// Each writer owns a disjoint set of filters, so it knows their state.
+	for w := range uint64(2) {
 		wg.Go(func() {
 			r := newVocabulary(w + 10)
 			mine := map[string]bool{}
 			for v := uint64(1); v < 30000 && !t.Failed(); v++ {
-				f := r.near(c.steady[r.IntN(len(c.steady))])
-				i, steady := c.index[f]
+				f := r.near(c.stable[r.IntN(len(c.stable))])
+				i, stable := c.index[f]
 				switch {
 				case maphash.String(c.trie.seed, f)%2 != w:
-				case steady:
-					c.come(f, v)
-					c.floor[i].Store(v)
-				case mine[f] || len(mine) > 30: // few, so that they often are alone on a way
+				case stable:
+					c.add(f, v)
+					c.minVersion[i].Store(v)
+				// Keep few filters, so that one is often the only filter on its edge.
+				case mine[f] || len(mine) > 30:
 					for f := range mine {
-						c.goes(f)
+						c.remove(f)
 						delete(mine, f)
 						break
 					}
 				default:
-					c.come(f, v)
+					c.add(f, v)
 					mine[f] = true
 				}
 			}
 			for f := range mine {
-				c.goes(f)
+				c.remove(f)
 			}
 		})
 	}
 	wg.Wait()
 	stop()
 	left := map[string]stamp{}
-	for i, f := range c.steady {
-		left[f] = newStamp(f, c.floor[i].Load())
+	for i, f := range c.stable {
+		left[f] = newStamp(f, c.minVersion[i].Load())
 	}
 	c.trie.check(t, left, equal)
 }
 
-// The sets grow into shards and back, and slots are used again and again, around items that readers always find.
-func TestSteadyFiltersAreFoundWhileSetsGrowAndShrink(t *testing.T) {
+// Readers always find the stable filters while the sets are split into shards and merged again, and
+// while slots are reused.
+func TestStableFiltersAreFoundWhileSetsGrowAndShrink(t *testing.T) {
 	r := newVocabulary(2)
 	r.levels = nil
 	for i := range 40 {
 		r.levels = append(r.levels, fmt.Sprint(i))
 	}
 	r.depth = 3
-	c := newCrowd(t, r, 300, 300)
+	c := newChurnTest(t, r, 300, 300)
 	stop := c.readers(3)
 	for round := range 2 {
 		for i := range shardAbove + 1000 {
-			c.come(fmt.Sprintf("0/x%d", i), uint64(round))
-			c.come(fmt.Sprintf("0/x%d/+", i), uint64(round))
+			c.add(fmt.Sprintf("0/x%d", i), uint64(round))
+			c.add(fmt.Sprintf("0/x%d/+", i), uint64(round))
 		}
 		for i := range shardAbove + 1000 {
-			c.goes(fmt.Sprintf("0/x%d", i))
-			c.goes(fmt.Sprintf("0/x%d/+", i))
-			for k := range 3 { // short lives, in few slots
+			c.remove(fmt.Sprintf("0/x%d", i))
+			c.remove(fmt.Sprintf("0/x%d/+", i))
+			for k := range 3 { // Short-lived filters reuse the same few slots.
 				f := fmt.Sprintf("%d/y%d/#", k, i%50)
-				c.come(f, uint64(i))
-				c.goes(f)
+				c.add(f, uint64(i))
+				c.remove(f)
 			}
 		}
 		if t.Failed() {
@@ -233,7 +240,7 @@ func TestSteadyFiltersAreFoundWhileSetsGrowAndShrink(t *testing.T) {
 	}
 	stop()
 	left := map[string]stamp{}
-	for _, f := range c.steady {
+	for _, f := range c.stable {
 		left[f] = newStamp(f, 0)
 	}
 	c.trie.check(t, left, equal)

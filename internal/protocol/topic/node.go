@@ -5,20 +5,24 @@ import (
 	"sync/atomic"
 )
 
-// node is a node of the radix tree. The way to it from its parent is one level or more, in which "+" may occur: the
-// first is the key of the item that holds the node, the others are rest. Both never change; a way is made longer or
-// shorter by putting another node, with the same children, in the place of this one.
+// node is a node of the radix tree. The edge from its parent spans one or more levels, which may
+// include "+". The first level is the key of the item that holds the node, and the others are in
+// rest. Both are immutable. To lengthen or shorten an edge, the writer replaces the node with a new
+// one that has the same children.
 //
-// Every node but the root has a value or at least two children.
+// Every node except the root has a value or at least two children.
 type node[V any] struct {
-	rest  string                        // "" or "/level/level..."
-	here  atomic.Pointer[V]             // value of the filter that ends here
-	multi atomic.Pointer[V]             // value of the filter that goes on with "/#"; in the root, of "#"
-	plus  atomic.Pointer[item[node[V]]] // the child whose way begins with "+"
-	kids  set[node[V]]                  // the other children, by the first level of their way
+	rest string            // "" or "/level/level..."
+	here atomic.Pointer[V] // value of the filter that ends at this node
+	// multi is the value of the filter that continues with "/#". In the root, it is the value of
+	// "#".
+	multi    atomic.Pointer[V]
+	plus     atomic.Pointer[item[node[V]]] // the child whose edge starts with "+"
+	children set[node[V]]                  // all other children, by the first level of their edge
 }
 
-// value returns where the value of the filter that ends here, or goes on with "/#", is.
+// value returns the slot for the filter that ends at n or, if multi is set, for the filter that
+// continues with "/#".
 func (n *node[V]) value(multi bool) *atomic.Pointer[V] {
 	if multi {
 		return &n.multi
@@ -28,16 +32,17 @@ func (n *node[V]) value(multi bool) *atomic.Pointer[V] {
 
 func (n *node[V]) hasValue() bool { return n.here.Load() != nil || n.multi.Load() != nil }
 
-// degree returns the number of children. Writer only.
+// degree returns the number of children. Only the writer may call it.
 func (n *node[V]) degree() int {
 	if n.plus.Load() != nil {
-		return n.kids.size() + 1
+		return n.children.size() + 1
 	}
-	return n.kids.size()
+	return n.children.size()
 }
 
-// match appends the values of the filters at and below n that match, where name has matched up to pos. It goes on to
-// the literal child itself and calls itself for the "+" child, so it is never deeper than a filter has "+".
+// match appends the values of all matching filters in the subtree of n, given that name has matched
+// up to pos. It follows the literal child in a loop and recurses only into the "+" child, so the
+// recursion depth is bounded by the number of "+" levels in a filter.
 func (t *Trie[V]) match(dst []V, n *node[V], name string, pos int) []V {
 	for n != nil {
 		if v := n.multi.Load(); v != nil {
@@ -51,7 +56,7 @@ func (t *Trie[V]) match(dst []V, n *node[V], name string, pos int) []V {
 		}
 		if it := n.plus.Load(); it != nil {
 			_, next := level(name, pos)
-			if next, ok := follow(it.val.rest, name, next); ok {
+			if next, ok := matchRest(it.val.rest, name, next); ok {
 				dst = t.match(dst, &it.val, name, next)
 			}
 		}
@@ -60,27 +65,28 @@ func (t *Trie[V]) match(dst []V, n *node[V], name string, pos int) []V {
 	return dst
 }
 
-// literal goes from n to the child for the level of name at pos, and returns it and how far name has matched then, or
-// nil.
+// literal descends from n to the child for the level of name at pos. It returns that child and the
+// position up to which name has then matched, or nil if no such child matches.
 func (t *Trie[V]) literal(n *node[V], name string, pos int) (*node[V], int) {
-	if n.kids.root.Load() == nil {
+	if n.children.root.Load() == nil {
 		return nil, 0
 	}
 	l, next := level(name, pos)
-	it := n.kids.find(t.hash(l), l)
+	it := n.children.find(t.hash(l), l)
 	if it == nil {
 		return nil, 0
 	}
-	next, ok := follow(it.val.rest, name, next)
+	next, ok := matchRest(it.val.rest, name, next)
 	if !ok {
 		return nil, 0
 	}
 	return &it.val, next
 }
 
-// follow matches the levels of rest with those of name from pos on, and returns where they end in name.
-func follow(rest, name string, pos int) (int, bool) {
-	for at := 1; at <= len(rest); { // rest begins with '/'
+// matchRest matches the levels of rest against the levels of name that start at pos. On success, it
+// returns the position of the next level in name.
+func matchRest(rest, name string, pos int) (int, bool) {
+	for at := 1; at <= len(rest); { // rest starts with '/'
 		if pos > len(name) {
 			return 0, false
 		}
@@ -94,7 +100,8 @@ func follow(rest, name string, pos int) (int, bool) {
 	return pos, true
 }
 
-// lookup returns the node to which the levels of path from pos on lead, or nil. Unlike match it takes "+" for itself.
+// lookup returns the node for the levels of path that start at pos, or nil. Unlike match, it treats
+// "+" as a literal.
 func (t *Trie[V]) lookup(path string, pos int) *node[V] {
 	n := &t.root
 	for pos <= len(path) {
@@ -105,7 +112,7 @@ func (t *Trie[V]) lookup(path string, pos int) *node[V] {
 		}
 		n = &it.val
 		pos += len(l)
-		if common(n.rest, path[pos:]) < len(n.rest) {
+		if commonPrefix(n.rest, path[pos:]) < len(n.rest) {
 			return nil
 		}
 		pos += len(n.rest) + 1
@@ -113,45 +120,47 @@ func (t *Trie[V]) lookup(path string, pos int) *node[V] {
 	return n
 }
 
-// child returns the child of n whose way begins with l.
+// child returns the child of n whose edge starts with level l, or nil.
 func (t *Trie[V]) child(n *node[V], l string) *item[node[V]] {
 	if l == "+" {
 		return n.plus.Load()
 	}
-	return n.kids.find(t.hash(l), l)
+	return n.children.find(t.hash(l), l)
 }
 
-// attach makes it a child of n, in the place of the one whose way begins with the same level.
+// attach adds the item as a child of n, replacing any child whose edge starts with the same level.
 func (t *Trie[V]) attach(n *node[V], it *item[node[V]]) {
 	if it.key == "+" {
 		n.plus.Store(it)
 	} else {
-		n.kids.put(t.hash(it.key), it)
+		n.children.put(t.hash(it.key), it)
 	}
 }
 
-// newNode returns a node with this way to it.
-func newNode[V any](way string) *item[node[V]] {
-	way = strings.Clone(way) // a piece would keep a filter of 64 KiB alive after it was removed
-	key, _ := level(way, 0)
+// newNode returns an empty node with the given edge.
+func newNode[V any](edge string) *item[node[V]] {
+	// A substring would keep a 64 KiB filter in memory after its removal.
+	edge = strings.Clone(edge)
+	key, _ := level(edge, 0)
 	it := &item[node[V]]{key: key}
-	it.val.rest = way[len(key):]
+	it.val.rest = edge[len(key):]
 	return it
 }
 
-// moved returns a node with the values and children of n and another way to it. n stays as it is, for the readers
-// that are on it; the sets of children are the same.
-func moved[V any](n *node[V], way string) *item[node[V]] {
-	it := newNode[V](way)
+// withEdge returns a new node that has the values and children of n, but a different edge. n is
+// left unchanged, because readers may still be using it. The two nodes share their set of children.
+func withEdge[V any](n *node[V], edge string) *item[node[V]] {
+	it := newNode[V](edge)
 	it.val.here.Store(n.here.Load())
 	it.val.multi.Store(n.multi.Load())
 	it.val.plus.Store(n.plus.Load())
-	it.val.kids.root.Store(n.kids.root.Load())
+	it.val.children.root.Store(n.children.root.Load())
 	return it
 }
 
-// insert sets a value of the node to which the levels of path from pos on lead, and makes the node if need be.
-// Writer only. What it builds is complete before readers can get to it.
+// insert sets a value in the node for the levels of path that start at pos, and creates the node if
+// necessary. New nodes are fully built before they become visible to readers. Only the writer may
+// call it.
 func (t *Trie[V]) insert(path string, pos int, multi bool, v *V) {
 	n := &t.root
 	for pos <= len(path) {
@@ -164,7 +173,7 @@ func (t *Trie[V]) insert(path string, pos int, multi bool, v *V) {
 			return
 		}
 		pos += len(l)
-		c := common(it.val.rest, path[pos:])
+		c := commonPrefix(it.val.rest, path[pos:])
 		if c < len(it.val.rest) {
 			t.fork(n, it, c, path[pos+c:], multi, v)
 			return
@@ -175,11 +184,12 @@ func (t *Trie[V]) insert(path string, pos int, multi bool, v *V) {
 	n.value(multi).Store(v)
 }
 
-// fork cuts the way to it, a child of n, behind the first c bytes of its rest, and puts a node there which leads to
-// it and has v itself, when tail is empty, or leads to a new node with v by tail, "/level...".
+// fork splits the edge from n to its child it, after the first c bytes of the child's rest, and
+// inserts a new node at the split. If tail is empty, the new node holds v. Otherwise tail has the
+// form "/level...", and becomes the edge from the new node to a new leaf that holds v.
 func (t *Trie[V]) fork(n *node[V], it *item[node[V]], c int, tail string, multi bool, v *V) {
 	mid := newNode[V](it.key + it.val.rest[:c])
-	t.attach(&mid.val, moved(&it.val, it.val.rest[c+1:]))
+	t.attach(&mid.val, withEdge(&it.val, it.val.rest[c+1:]))
 	if tail == "" {
 		mid.val.value(multi).Store(v)
 	} else {
@@ -190,15 +200,15 @@ func (t *Trie[V]) fork(n *node[V], it *item[node[V]], c int, tail string, multi 
 	t.attach(n, mid)
 }
 
-// remove takes away a value of the node to which the levels of path from pos on lead, and the node with it when it is
-// no longer needed. Writer only. The value must be there.
+// remove deletes a value from the node for the levels of path that start at pos, and removes or
+// merges nodes that are no longer needed. The value must exist. Only the writer may call it.
 func (t *Trie[V]) remove(path string, pos int, multi bool) {
-	var above, parent *node[V] // of it
-	var upper, it *item[node[V]]
+	var grandparent, parent *node[V] // ancestors of the target node
+	var parentItem, it *item[node[V]]
 	n := &t.root
 	for pos <= len(path) {
 		l, _ := level(path, pos)
-		above, parent, upper = parent, n, it
+		grandparent, parent, parentItem = parent, n, it
 		it = t.child(n, l)
 		n = &it.val
 		pos += len(l) + len(n.rest) + 1
@@ -210,67 +220,43 @@ func (t *Trie[V]) remove(path string, pos int, multi bool) {
 	switch n.degree() {
 	case 0:
 		t.detach(parent, it.key)
-		if upper != nil && !parent.hasValue() && parent.degree() == 1 {
-			t.attach(above, joined(upper))
+		if parentItem != nil && !parent.hasValue() && parent.degree() == 1 {
+			t.attach(grandparent, mergeWithChild(parentItem))
 		}
 	case 1:
-		t.attach(parent, joined(it))
+		t.attach(parent, mergeWithChild(it))
 	}
 }
 
-// detach takes the child of n away whose way begins with l.
+// detach removes the child of n whose edge starts with level l.
 func (t *Trie[V]) detach(n *node[V], l string) {
 	if l == "+" {
 		n.plus.Store(nil)
 	} else {
-		n.kids.remove(t.hash(l), l)
+		n.children.remove(t.hash(l), l)
 	}
 }
 
-// joined returns the only child of it, with the way that leads from the parent of it.
-func joined[V any](it *item[node[V]]) *item[node[V]] {
+// mergeWithChild returns a replacement for a node that has only one child. The replacement has the
+// child's contents, and the two edges concatenated.
+func mergeWithChild[V any](it *item[node[V]]) *item[node[V]] {
 	child := it.val.plus.Load()
 	if child == nil {
-		it.val.kids.each(func(c *item[node[V]]) bool { child = c; return false })
+		it.val.children.each(func(c *item[node[V]]) bool { child = c; return false })
 	}
-	return moved(&child.val, it.key+it.val.rest+"/"+child.key+child.val.rest)
+	return withEdge(&child.val, it.key+it.val.rest+"/"+child.key+child.val.rest)
 }
 
-// common returns the length of the longest beginning of a and b, each "" or "/level...", that is whole levels in both.
-func common(a, b string) int {
-	whole := 0
+// commonPrefix returns the length of the longest common prefix of a and b that ends at a level
+// boundary in both. Each argument is "" or "/level...".
+func commonPrefix(a, b string) int {
+	boundary := 0
 	for i := 0; ; i++ {
 		if (i == len(a) || a[i] == '/') && (i == len(b) || b[i] == '/') {
-			whole = i
+			boundary = i
 		}
 		if i == len(a) || i == len(b) || a[i] != b[i] {
-			return whole
+			return boundary
 		}
 	}
-}
-
-// each calls yield for the filters at and below n until it returns false, which it passes on. way is the way to n
-// from the root, "" for the root itself and for a first level that is empty, hence nil for the one.
-func (n *node[V]) each(way []byte, yield func(string, V) bool) bool {
-	if v := n.here.Load(); v != nil && !yield(string(way), *v) {
-		return false
-	}
-	if v := n.multi.Load(); v != nil && !yield(string(extend(way, "#")), *v) {
-		return false
-	}
-	down := func(it *item[node[V]]) bool {
-		return it.val.each(append(extend(way, it.key), it.val.rest...), yield)
-	}
-	if it := n.plus.Load(); it != nil && !down(it) {
-		return false
-	}
-	return n.kids.each(down)
-}
-
-// extend returns way with one more level. A result is never nil, and only valid until way is extended again.
-func extend(way []byte, l string) []byte {
-	if way == nil {
-		return append(make([]byte, 0, 64), l...)
-	}
-	return append(append(way, '/'), l...)
 }

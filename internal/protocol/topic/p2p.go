@@ -2,9 +2,11 @@ package topic
 
 import "strings"
 
-// P2P finds the client that a publish to name is for: name is first/p2p/client, or below that. A slash before the first level is left out, as in the Java
-// proxy (org.apache.rocketmq.mqtt.common.util.TopicUtils.isP2P). is: the second level is p2p; client is empty when none is named. client is a part of name.
-func P2P(name string) (client string, is bool) {
+// P2P parses a point-to-point topic name of the form first/p2p/client, which may have further
+// levels. A leading slash is ignored, as in the Java proxy
+// (org.apache.rocketmq.mqtt.common.util.TopicUtils.isP2P). ok reports whether the second level is
+// "p2p". client is a substring of name, and is empty if the name has no third level.
+func P2P(name string) (client string, ok bool) {
 	_, second, _ := strings.Cut(strings.TrimPrefix(name, "/"), "/")
 	level, rest, _ := strings.Cut(second, "/")
 	if level != "p2p" {
@@ -14,8 +16,10 @@ func P2P(name string) (client string, is bool) {
 	return client, true
 }
 
-// Addressee is the client that gets messages of the topic name without a subscription: that of P2P, or of /p2p/client/, which is what a RocketMQ
-// application's message for the client's light queue has for a topic. Empty: there is none. It is a part of name, and nothing is allocated.
+// Addressee returns the ID of the client that receives messages on this topic without subscribing,
+// or "" if there is none. It recognizes the names that P2P does, and also /p2p/client/, which is
+// the topic of a message that a RocketMQ application sends to the client's LMQ. The result is a
+// substring of name, so nothing is allocated.
 func Addressee(name string) string {
 	if private, ok := strings.CutPrefix(name, "/p2p/"); ok {
 		client, _, _ := strings.Cut(private, "/")
@@ -28,5 +32,6 @@ func Addressee(name string) string {
 // AddressedTo returns a filter that matches every topic that is addressed to client.
 func AddressedTo(client string) string { return "+/p2p/" + client + "/#" }
 
-// Addressable reports whether a client with this id can be an addressee: the id is one level of a topic's name.
+// Addressable reports whether a client ID can be used in a point-to-point topic, which requires it
+// to be a valid single level of a topic name.
 func Addressable(client string) bool { return client != "" && !strings.ContainsAny(client, "/+#") }

@@ -22,7 +22,7 @@ func TestP2P(t *testing.T) {
 		"p2p/c":        {"", false, ""},
 		"p2p/c/x":      {"", false, ""},
 		"//p2p/c":      {"c", true, "c"},
-		"/p2p/c":       {"", false, "c"}, // what brokers' light queues tell
+		"/p2p/c":       {"", false, "c"}, // the topic of a message sent to a client's LMQ
 		"/p2p/c/":      {"", false, "c"},
 		"/p2p//":       {"", false, ""},
 		"/p2p":         {"", false, ""},
@@ -30,11 +30,11 @@ func TestP2P(t *testing.T) {
 		"/":            {"", false, ""},
 		"":             {"", false, ""},
 	} {
-		if client, is := P2P(name); client != want.client || is != want.is {
-			t.Errorf("P2P(%q) is %q, %v", name, client, is)
+		if client, ok := P2P(name); client != want.client || ok != want.is {
+			t.Errorf("P2P(%q) = %q, %v", name, client, ok)
 		}
 		if got := Addressee(name); got != want.addressee {
-			t.Errorf("Addressee(%q) is %q, not %q", name, got, want.addressee)
+			t.Errorf("Addressee(%q) = %q, want %q", name, got, want.addressee)
 		}
 	}
 	if n := testing.AllocsPerRun(100, func() { Addressee("t1/p2p/client/x") }); n != 0 {

@@ -2,8 +2,10 @@ package topic
 
 import "unicode/utf8"
 
-// Printable tells whether name, which is UTF-8, has neither control characters nor code points that are no characters. MQTT only advises
-// against them, but there are clients that do not survive one: Paho's for Java ends its connection on each, and again when it is back.
+// Printable reports whether the UTF-8 string name is free of control characters and Unicode
+// noncharacters. MQTT only discourages them, but some clients cannot handle them. Paho for Java,
+// for example, closes its connection when it receives one, and does so again after it has
+// reconnected.
 func Printable(name string) bool {
 	for i := 0; i < len(name); {
 		if c := name[i]; c < utf8.RuneSelf {

@@ -2,11 +2,13 @@ package topic
 
 import "strings"
 
-// Reserved tells whether a topic of RocketMQ with this name is not for messages of clients: RocketMQ, or this project, has it for itself. MQTT topics with such
-// a first level are ordinary ones, but their messages are in another topic of RocketMQ (defaultTopic). Every broker and cluster has a topic of its name
-// as well; which these are, only the name servers can tell.
+// Reserved reports whether RocketMQ or this project uses the RocketMQ topic with this name
+// internally, so that it must not hold client messages. Clients can still use such a name as a
+// first-level topic, but their messages are stored in another RocketMQ topic (defaultTopic). Every
+// broker and cluster also has a topic named after it, but only the name servers know those names.
 //
-// The names are those of TopicValidator, TopicConfigManager and MixAll in 4.9.7 to 5.5.0, and of ProxyConfig.
+// The names come from TopicValidator, TopicConfigManager and MixAll in RocketMQ 4.9.7 to 5.5.0, and
+// from ProxyConfig.
 func Reserved(name string) bool {
 	switch name {
 	case "TBW102", "SCHEDULE_TOPIC_XXXX", "SCHEDULE_TOPIC_XXXX_V2", "BenchmarkTest", "SELF_TEST_TOPIC", "OFFSET_MOVED_EVENT",
@@ -15,11 +17,11 @@ func Reserved(name string) bool {
 	}
 	return strings.HasPrefix(name, "%") || // %RETRY%group, %DLQ%group, %LMQ%queue
 		hasPrefixFold(name, "rmq_sys_") || // RMQ_SYS_TRACE_TOPIC, rmq_sys_wheel_timer
-		hasPrefixFold(name, "mqtt_sys_") || // this project's
-		strings.HasSuffix(name, "_REPLY_TOPIC") // of a cluster
+		hasPrefixFold(name, "mqtt_sys_") || // this project's internal topics
+		strings.HasSuffix(name, "_REPLY_TOPIC") // the reply topic of a cluster
 }
 
-// hasPrefixFold is strings.HasPrefix without regard to case; both are ASCII.
+// hasPrefixFold is a case-insensitive strings.HasPrefix for ASCII strings.
 func hasPrefixFold(s, prefix string) bool {
 	return len(s) >= len(prefix) && strings.EqualFold(s[:len(prefix)], prefix)
 }

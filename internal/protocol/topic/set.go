@@ -2,49 +2,55 @@ package topic
 
 import "sync/atomic"
 
-// item is a member of a set: a value under a key, which never changes.
+// item is an element of a set. Its key is immutable.
 type item[T any] struct {
 	key string
 	val T
 }
 
-// set is a hash table from keys to items with one writer at a time and any number of readers, which take no lock
-// and wait for nobody. A reader sees an item that is in the set throughout its call; of an item that is put,
-// replaced or removed meanwhile it sees the old state or the new.
+// set is a hash table from keys to items. It supports one writer at a time and any number of
+// wait-free readers. A reader always finds an item that is in the set for the duration of its call.
+// If an item is added, replaced or removed concurrently, the reader sees either the old or the new
+// state.
 //
-// A set is empty (nil), one table, or, above shardAbove items, a table of 256 tables chosen by the hash's top bits.
-// The shards bound what one put may cost: growing copies a 256th of the items. The hash must be keyed with a secret,
-// or clients choose names that collide.
+// A set is empty (nil), a single table, or, above shardAbove items, 256 tables selected by the top
+// bits of the hash. Sharding bounds the cost of one put, because growing a shard copies only 1/256
+// of the items. The hash function must use a secret seed, or clients could choose names that
+// collide.
 type set[T any] struct {
 	root atomic.Pointer[table[T]]
 }
 
 const (
-	shards      = 256
-	shardShift  = 24   // a hash has 32 bits
-	shardAbove  = 4096 // items above which one table becomes shards
-	joinBelow   = 1024 // items below which shards become one table; far apart, so that no put-remove pair does both
-	minTable    = 4    // slots
-	tagEmpty    = 0    // nothing here and nothing further along the probe
-	tagRemoved  = 1    // nothing here, go on
-	tagReserved = 2    // added to a hash that would be one of the above
+	shards     = 256
+	shardShift = 24   // selects the top 8 bits of a 32-bit hash
+	shardAbove = 4096 // a table with more items is split into shards
+	// Shards with fewer items in total are merged into one table. The wide gap to shardAbove keeps
+	// alternating puts and removes from splitting and merging each time.
+	joinBelow   = 1024
+	minTable    = 4 // minimum number of slots
+	tagEmpty    = 0 // tag of an empty slot, which ends a probe
+	tagRemoved  = 1 // tag of a tombstone, past which a probe continues
+	tagReserved = 2 // added to a hash that equals one of the two special tags
 )
 
-// table is open addressing with linear probing, or, when shard is set, the tables of a large set. Slots hold a
-// tag, which is the item's hash, and the item's address, in two arrays: a probe reads tags only, 16 to a cache line,
-// and follows an address when the hash is the one looked for.
+// table is an open-addressing hash table with linear probing or, if shard is set, the collection of
+// shards of a large set. Each slot consists of a tag, which is the item's hash, and a pointer to
+// the item. The two are kept in separate arrays, so that a probe reads only tags, 16 per cache
+// line, and dereferences a pointer only when the tag matches.
 //
-// What readers rely on: between an item's first slot and its slot there is never an empty one, and an item does not
-// move within a table. To move items a writer builds another table.
+// Readers rely on two invariants. There is never an empty slot between an item's home slot and its
+// actual slot, and an item never moves within a table. To move items, the writer builds a new
+// table.
 type table[T any] struct {
-	tags  []atomic.Uint32 // a power of two
+	tags  []atomic.Uint32 // the length is a power of two
 	items []atomic.Pointer[item[T]]
 	shard *[shards]atomic.Pointer[table[T]]
-	live  int // writer only: items, those of shards included
-	dead  int // writer only: removed slots that still hold a probe together
+	live  int // number of items, including those in shards; writer only
+	dead  int // number of tombstones; writer only
 }
 
-// find returns the item under key, whose hash is h, or nil.
+// find returns the item with the given key, whose hash is h, or nil.
 func (s *set[T]) find(h uint32, key string) *item[T] {
 	t := s.root.Load()
 	if t != nil && t.shard != nil {
@@ -55,11 +61,13 @@ func (s *set[T]) find(h uint32, key string) *item[T] {
 	}
 	tag := tagOf(h)
 	mask := uint32(len(t.tags) - 1)
-	// One round at most: writers may keep a slot from ever being seen empty, but never hide a present item for a round.
+	// Probe each slot at most once. Concurrent writes can keep the reader from ever seeing an empty
+	// slot, but they cannot hide an existing item for a full pass.
 	for n, i := 0, tag&mask; n < len(t.tags); n, i = n+1, (i+1)&mask {
 		switch t.tags[i].Load() {
 		case tag:
-			if it := t.items[i].Load(); it != nil && it.key == key { // nil: removed since
+			// The item is nil if it was removed after the tag was read.
+			if it := t.items[i].Load(); it != nil && it.key == key {
 				return it
 			}
 		case tagEmpty:
@@ -69,7 +77,8 @@ func (s *set[T]) find(h uint32, key string) *item[T] {
 	return nil
 }
 
-// put adds it, or replaces the item under the same key. One writer at a time.
+// put adds an item, or replaces the item with the same key. Calls of put and remove must be
+// serialized.
 func (s *set[T]) put(h uint32, it *item[T]) {
 	t := s.root.Load()
 	if t != nil && t.shard != nil {
@@ -83,7 +92,8 @@ func (s *set[T]) put(h uint32, it *item[T]) {
 	}
 }
 
-// remove takes the item under key out, if there is one. One writer at a time.
+// remove deletes the item with the given key, if there is one. Calls of put and remove must be
+// serialized.
 func (s *set[T]) remove(h uint32, key string) {
 	t := s.root.Load()
 	switch {
@@ -98,7 +108,7 @@ func (s *set[T]) remove(h uint32, key string) {
 	}
 }
 
-// size returns the number of items. Writer only.
+// size returns the number of items. Only the writer may call it.
 func (s *set[T]) size() int {
 	if t := s.root.Load(); t != nil {
 		return t.live
@@ -106,8 +116,8 @@ func (s *set[T]) size() int {
 	return 0
 }
 
-// each calls f for the items until it returns false, which it passes on. Of items that come or go meanwhile it may
-// show any state; every other item it shows once.
+// each calls f for each item, and stops and returns false as soon as f does. Items that are added
+// or removed concurrently may or may not be visited. Every other item is visited exactly once.
 func (s *set[T]) each(f func(*item[T]) bool) bool {
 	t := s.root.Load()
 	switch {
@@ -140,8 +150,8 @@ func tagOf(h uint32) uint32 {
 	return h
 }
 
-// newTable returns a table with room for n items and then some: after it, at least an eighth of the slots can be
-// used up before the next one has to be built.
+// newTable returns a table for n items with some headroom. At least another eighth of its slots can
+// be filled before it has to be rebuilt.
 func newTable[T any](n int) *table[T] {
 	slots := minTable
 	for n*8 > slots*5 {
@@ -150,7 +160,8 @@ func newTable[T any](n int) *table[T] {
 	return &table[T]{tags: make([]atomic.Uint32, slots), items: make([]atomic.Pointer[item[T]], slots)}
 }
 
-// putIn puts it into the table in at, which may be nil and may be exchanged, and tells whether the key is new.
+// putIn stores an item in the table that at points to, and reports whether the key is new. It
+// creates or replaces the table if necessary.
 func putIn[T any](at *atomic.Pointer[table[T]], tag uint32, it *item[T]) bool {
 	t := at.Load()
 	if t == nil {
@@ -167,7 +178,8 @@ func putIn[T any](at *atomic.Pointer[table[T]], tag uint32, it *item[T]) bool {
 	return true
 }
 
-// removeIn takes the item under key out of the table in at, which it may exchange, and tells whether it was there.
+// removeIn deletes the item with the given key from the table that at points to, and reports
+// whether it existed. It may replace the table with a smaller one.
 func removeIn[T any](at *atomic.Pointer[table[T]], tag uint32, key string) bool {
 	t := at.Load()
 	if t == nil {
@@ -187,12 +199,12 @@ func removeIn[T any](at *atomic.Pointer[table[T]], tag uint32, key string) bool 
 	case len(t.tags) > minTable && t.live*8 < len(t.tags):
 		at.Store(t.rebuilt(t.live))
 	default:
-		t.tidy(i)
+		t.clearTombstones(i)
 	}
 	return true
 }
 
-// slot returns the slot of the item under key.
+// slot returns the index of the slot that holds the given key, if there is one.
 func (t *table[T]) slot(tag uint32, key string) (int, bool) {
 	mask := len(t.tags) - 1
 	for i := int(tag) & mask; ; i = (i + 1) & mask {
@@ -207,7 +219,8 @@ func (t *table[T]) slot(tag uint32, key string) (int, bool) {
 	}
 }
 
-// insert adds it, whose key must not be in t, to t, which must have an empty slot left besides.
+// insert adds an item to t. Its key must not be in t yet, and t must still have an empty slot
+// afterward.
 func (t *table[T]) insert(tag uint32, it *item[T]) {
 	mask := len(t.tags) - 1
 	i := int(tag) & mask
@@ -222,33 +235,35 @@ func (t *table[T]) insert(tag uint32, it *item[T]) {
 	t.tags[i].Store(tag)
 }
 
-// tidy makes removed slots up to i empty when an empty one follows: then no item lies beyond them.
-func (t *table[T]) tidy(i int) {
+// clearTombstones empties the run of tombstones that ends at slot i, if an empty slot follows it.
+// In that case, no probe needs to get past them.
+func (t *table[T]) clearTombstones(i int) {
 	mask := len(t.tags) - 1
 	if t.tags[(i+1)&mask].Load() != tagEmpty {
 		return
 	}
 	for ; t.tags[i].Load() == tagRemoved; i = (i - 1) & mask {
-		t.tags[i].Store(tagEmpty) // from the end, so that no item is ever behind an empty slot
+		// Go backward, so that no item is ever separated from its home slot by an empty slot.
+		t.tags[i].Store(tagEmpty)
 		t.dead--
 	}
 }
 
-// rebuilt returns a table with the items of t and room for n.
+// rebuilt returns a new table that contains the items of t and has capacity for n items.
 func (t *table[T]) rebuilt(n int) *table[T] {
 	to := newTable[T](n)
 	t.moveTo(func(tag uint32, it *item[T]) { to.insert(tag, it) })
 	return to
 }
 
-// split returns a table of shards with the items of t.
+// split returns a sharded table that contains the items of t.
 func (t *table[T]) split() *table[T] {
 	to := &table[T]{shard: new([shards]atomic.Pointer[table[T]]), live: t.live}
 	t.moveTo(func(tag uint32, it *item[T]) { putIn(&to.shard[tag>>shardShift], tag, it) })
 	return to
 }
 
-// join returns one table with the items of the shards of t.
+// join returns a single table that contains the items of all shards of t.
 func (t *table[T]) join() *table[T] {
 	to := newTable[T](t.live)
 	for i := range t.shard {

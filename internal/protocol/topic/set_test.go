@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// check holds s against want and against what readers rely on.
+// check verifies that s contains exactly the items in want, and that its tables are consistent.
 func (s *set[T]) check(t *testing.T, hash func(string) uint32, want map[string]T, same func(a, b T) bool) {
 	t.Helper()
 	if s.size() != len(want) {
@@ -20,18 +20,18 @@ func (s *set[T]) check(t *testing.T, hash func(string) uint32, want map[string]T
 	n := 0
 	s.each(func(it *item[T]) bool {
 		if _, ok := want[it.key]; !ok {
-			t.Fatalf("each shows %q, which is not in the set", it.key)
+			t.Fatalf("each yields %q, which is not in the set", it.key)
 		}
 		n++
 		return true
 	})
 	if n != len(want) {
-		t.Fatalf("each shows %d items, want %d", n, len(want))
+		t.Fatalf("each yields %d items, want %d", n, len(want))
 	}
 	s.tables(func(tb *table[T]) { tb.check(t) })
 }
 
-// tables calls f for the tables with slots.
+// tables calls f for the set's only table, or for each of its shards.
 func (s *set[T]) tables(f func(*table[T])) {
 	switch t := s.root.Load(); {
 	case t == nil:
@@ -46,7 +46,8 @@ func (s *set[T]) tables(f func(*table[T])) {
 	}
 }
 
-// check holds the counts of a table against its slots, and its size against its items.
+// check verifies that the counters of a table agree with its slots, and that its load factor is
+// within bounds.
 func (t *table[T]) check(tt *testing.T) {
 	tt.Helper()
 	live, dead := 0, 0
@@ -61,18 +62,18 @@ func (t *table[T]) check(tt *testing.T) {
 		}
 	}
 	if live != t.live || dead != t.dead {
-		tt.Fatalf("%d live, %d dead slots, counted as %d and %d", live, dead, t.live, t.dead)
+		tt.Fatalf("found %d live and %d dead slots, but the counters are %d and %d", live, dead, t.live, t.dead)
 	}
 	if (live+dead)*4 > len(t.tags)*3 {
-		tt.Fatalf("%d live, %d dead of %d slots: too full", live, dead, len(t.tags))
+		tt.Fatalf("table is too full: %d live and %d dead of %d slots", live, dead, len(t.tags))
 	}
 	if live == 0 || len(t.tags) > minTable && live*8 < len(t.tags) {
-		tt.Fatalf("%d live of %d slots: should have shrunk", live, len(t.tags))
+		tt.Fatalf("table should have shrunk: %d live of %d slots", live, len(t.tags))
 	}
 }
 
-// A set behaves as a map does while it grows, shards, shrinks and joins again, for good hashes and for hashes that
-// collide in full, in the slot or in the shard.
+// A set behaves like a map while it grows, splits into shards, shrinks and merges again. This holds
+// for a good hash function, and for ones that collide completely, on the slot or on the shard.
 func TestSetIsAMap(t *testing.T) {
 	good := NewTrie[int]().hash
 	hashes := map[string]func(string) uint32{
@@ -92,7 +93,7 @@ func TestSetIsAMap(t *testing.T) {
 			var s set[int]
 			want := map[string]int{}
 			same := func(a, b int) bool { return a == b }
-			for _, growth := range []int{9, 5, 1, 8, 0} { // puts in ten steps
+			for _, growth := range []int{9, 5, 1, 8, 0} { // number of puts per ten operations
 				for i := range steps {
 					k := fmt.Sprint("k", rng.IntN(size))
 					if rng.IntN(10) < growth {
@@ -115,13 +116,14 @@ func TestSetIsAMap(t *testing.T) {
 				s.remove(hash(k), k)
 			}
 			if s.root.Load() != nil {
-				t.Fatal("an empty set has a table")
+				t.Fatal("an empty set still has a table")
 			}
 		})
 	}
 }
 
-// Putting and removing at a constant size must not build tables all the time, nor one table ever larger.
+// Putting and removing items at a constant set size must neither rebuild the table frequently nor
+// grow it without bound.
 func TestSetChurnKeepsItsTable(t *testing.T) {
 	hash := NewTrie[int]().hash
 	var s set[int]
@@ -150,8 +152,8 @@ func TestSetChurnKeepsItsTable(t *testing.T) {
 	}
 }
 
-// However large a set is, one put copies only a small part of it.
-func TestSetGrowsInParts(t *testing.T) {
+// A large set is sharded, so that a single put copies only a small part of it.
+func TestLargeSetIsSharded(t *testing.T) {
 	hash := NewTrie[int]().hash
 	var s set[int]
 	const n = 100_000
@@ -162,6 +164,6 @@ func TestSetGrowsInParts(t *testing.T) {
 	largest := 0
 	s.tables(func(tb *table[int]) { largest = max(largest, tb.live) })
 	if largest > n/64 {
-		t.Errorf("a table holds %d of %v items, want about a 256th", largest, n)
+		t.Errorf("a table holds %d of %v items, want about 1/256", largest, n)
 	}
 }

@@ -7,20 +7,24 @@ import (
 
 const sharePrefix = "$share"
 
-// What is wrong with a filter that begins with "$share"; the answer to the client is 0x8F, Topic Filter invalid.
+// Errors for a malformed filter that starts with "$share". The client receives reason code 0x8F,
+// Topic Filter invalid.
 var (
-	ErrShareName   = errors.New("share name is empty or has a wildcard: want $share/name/filter")
+	ErrShareName   = errors.New("share name is empty or contains a wildcard: want $share/name/filter")
 	ErrShareFilter = errors.New("shared subscription has no topic filter: want $share/name/filter")
-	ErrShareNested = errors.New("topic filter of a shared subscription is one itself: want $share/name/filter")
+	ErrShareNested = errors.New("shared subscriptions cannot be nested: want $share/name/filter")
 )
 
-// ParseShare splits the topic filter of a SUBSCRIBE or UNSUBSCRIBE. For "$share/name/filter" it returns the name, the
-// filter and true; any other filter comes back as inner, not shared. It judges the form of the share only: inner has
-// still to pass [ValidFilter]. The strings returned are parts of filter. The errors are the ErrShare... above.
+// ParseShare splits the topic filter of a SUBSCRIBE or UNSUBSCRIBE packet. For
+// "$share/name/filter", it returns the share name, the inner filter and true. Any other filter is
+// returned unchanged as inner, with shared set to false. Only the "$share/name/" prefix is
+// validated, so inner must still pass [ValidFilter]. The results are substrings of filter, and any
+// error is one of the ErrShare variables.
 //
-// "$share" and "$share/x" are errors: the specification asks for a name and a filter behind the first level
-// "$share" [MQTT-4.8.2-1, -2], and as ordinary filters they could match nothing that may be published. A share
-// within a share is refused because inner would read as another share wherever it is kept alone.
+// "$share" and "$share/x" are errors. The specification requires a share name and a filter after
+// "$share" [MQTT-4.8.2-1, -2], and as ordinary filters they could not match any topic that clients
+// may publish to. Nested shares are rejected because inner would be mistaken for another shared
+// subscription wherever it is stored on its own.
 func ParseShare(filter string) (group, inner string, shared bool, err error) {
 	first, next := level(filter, 0)
 	if first != sharePrefix {

@@ -13,18 +13,19 @@ func TestParseShare(t *testing.T) {
 			t.Errorf("ParseShare(%q) = %q, %q, %v, %v; want %q, %q, %v, %v", filter, g, i, s, err, group, inner, shared, want)
 		}
 	}
-	// 4.8.2: the examples
+	// The examples from section 4.8.2.
 	f("$share/consumer1/sport/tennis/+", "consumer1", "sport/tennis/+", true, nil)
 	f("$share/consumer2/sport/tennis/+", "consumer2", "sport/tennis/+", true, nil)
 	f("$share/consumer1//finance", "consumer1", "/finance", true, nil)
 	f("$share/g/#", "g", "#", true, nil)
 	f("$share/g//", "g", "/", true, nil)
 	f("$share/$g/$SYS/#", "$g", "$SYS/#", true, nil)
-	// [MQTT-4.8.2-1]: a name of at least one character
+	// The share name must have at least one character [MQTT-4.8.2-1].
 	f("$share", "", "", false, ErrShareName)
 	f("$share/", "", "", false, ErrShareName)
 	f("$share//a", "", "", false, ErrShareName)
-	// [MQTT-4.8.2-2]: no '/', '+' or '#' in the name, a '/' and a filter behind it
+	// The share name must not contain '/', '+' or '#', and must be followed by a '/' and a filter
+	// [MQTT-4.8.2-2].
 	f("$share/+/a", "", "", false, ErrShareName)
 	f("$share/#", "", "", false, ErrShareName)
 	f("$share/g+/a", "", "", false, ErrShareName)
@@ -33,12 +34,12 @@ func TestParseShare(t *testing.T) {
 	f("$share/x/", "", "", false, ErrShareFilter)
 	f("$share/g/$share/h/a", "", "", false, ErrShareNested)
 	f("$share/g/$share", "", "", false, ErrShareNested)
-	// not shared: "$share" is a whole level and the first
+	// A subscription is only shared if "$share" is the entire first level.
 	f("$shared/g/a", "", "$shared/g/a", false, nil)
 	f("$Share/g/a", "", "$Share/g/a", false, nil)
 	f("a/$share/g/b", "", "a/$share/g/b", false, nil)
 	f("/$share/g/b", "", "/$share/g/b", false, nil)
 	f("+/g/a", "", "+/g/a", false, nil)
 	f("a", "", "a", false, nil)
-	f("", "", "", false, nil) // ValidFilter refuses it
+	f("", "", "", false, nil) // left for ValidFilter to reject
 }

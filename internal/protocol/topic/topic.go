@@ -1,16 +1,17 @@
-// Package topic holds the rules of MQTT topic names and filters [4.7, 4.8.2] and a trie that finds the filters
-// matching a name.
+// Package topic implements the rules for MQTT topic names and topic filters [4.7, 4.8.2], and a
+// trie that finds the filters that match a name.
 //
-// A topic name is what a PUBLISH carries; a topic filter is what a SUBSCRIBE carries. Both are levels separated by
-// '/', and a level may be empty: "a" has one level, "a/" and "/a" have two, and all three differ [MQTT-4.7.3-1].
-// In a filter a level "+" stands for any one level and a last level "#" for any number of them, none included.
+// A PUBLISH packet carries a topic name, and a SUBSCRIBE packet carries topic filters. Both consist
+// of levels separated by '/', and a level may be empty: "a" has one level, "a/" and "/a" have two,
+// and all three are different [MQTT-4.7.3-1]. In a filter, the level "+" matches any single level,
+// and a final "#" matches zero or more levels.
 //
-// The functions do not allocate, keep no state and hold nothing they are given. They look at bytes: that a name
-// is well-formed UTF-8 is checked where packets are decoded.
+// The functions do not allocate, keep no state, and do not retain their arguments. They operate on
+// bytes, because the packet decoder has already checked that a name is well-formed UTF-8.
 //
-// Names and filters of more than [MaxLevels] levels are refused. The specification sets no such limit; ours keeps
-// the cost of a single name small and the depth of everything that walks levels known, where a 64 KiB name of
-// nothing but slashes would otherwise be 65,536 levels deep.
+// Names and filters with more than [MaxLevels] levels are rejected. The specification has no such
+// limit. Ours bounds the cost of a single name and the depth of any code that walks its levels.
+// Without it, a 64 KiB name that consists only of slashes would be 65,536 levels deep.
 package topic
 
 import (
@@ -19,17 +20,20 @@ import (
 )
 
 const (
-	// MaxLength is the longest name or filter in bytes: the length is two bytes on the wire [MQTT-4.7.3-3].
+	// MaxLength is the maximum length of a name or filter in bytes, because the length is a
+	// two-byte integer on the wire [MQTT-4.7.3-3].
 	MaxLength = 65535
-	// MaxLevels is the largest number of levels in a name or filter. It is a limit of ours, see the package comment.
+	// MaxLevels is the maximum number of levels in a name or filter. The package comment explains
+	// this limit, which is not part of MQTT.
 	MaxLevels = 128
 )
 
-// text is a name or filter as it comes from a packet or as it is stored.
+// text is a name or filter, either as bytes from a packet or as a stored string.
 type text interface{ ~string | ~[]byte }
 
-// ValidName tells whether b may be the topic name of a PUBLISH or a will: 1 to MaxLength bytes, at most MaxLevels
-// levels, no wildcard and no U+0000. Names that begin with '$' are valid; who may use them is not decided here.
+// ValidName reports whether b is a valid topic name for a PUBLISH or a will message. It must have 1
+// to MaxLength bytes and at most MaxLevels levels, and contain neither wildcards nor U+0000. Names
+// that start with '$' are valid, and the caller decides who may use them.
 func ValidName[T text](b T) bool {
 	if len(b) == 0 || len(b) > MaxLength { // [MQTT-4.7.3-1] [MQTT-4.7.3-3]
 		return false
@@ -46,9 +50,10 @@ func ValidName[T text](b T) bool {
 	return levels <= MaxLevels
 }
 
-// ValidFilter tells whether f may be a topic filter: 1 to MaxLength bytes, at most MaxLevels levels, no U+0000, '+'
-// only as a whole level and '#' only as the whole last level. Of a shared subscription it judges the filter that
-// [ParseShare] returns, not the whole.
+// ValidFilter reports whether f is a valid topic filter. It must have 1 to MaxLength bytes and at
+// most MaxLevels levels, and must not contain U+0000. A '+' must occupy an entire level, and a '#'
+// the entire last level. For a shared subscription, pass the inner filter that [ParseShare]
+// returns.
 func ValidFilter[T text](f T) bool {
 	if len(f) == 0 || len(f) > MaxLength { // [MQTT-4.7.3-1] [MQTT-4.7.3-3]
 		return false
@@ -75,7 +80,8 @@ func ValidFilter[T text](f T) bool {
 	return levels <= MaxLevels
 }
 
-// HasWildcard tells whether filter can match more than the one name it spells.
+// HasWildcard reports whether filter contains a wildcard level, so that it can match names other
+// than itself.
 func HasWildcard(filter string) bool {
 	if strings.IndexByte(filter, '+') < 0 && (filter == "" || filter[len(filter)-1] != '#') {
 		return false
@@ -90,13 +96,14 @@ func HasWildcard(filter string) bool {
 	return false
 }
 
-// First returns the first level of a name or filter; the empty string for one that begins with '/'.
+// First returns the first level of a name or filter, which is empty if the name starts with '/'.
 func First(name string) string {
 	l, _ := level(name, 0)
 	return l
 }
 
-// Levels iterates over the levels of a name or filter, at least one, from the first to the last.
+// Levels returns an iterator over the levels of a name or filter, in order. There is always at
+// least one level.
 func Levels(name string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for pos := 0; pos <= len(name); {
@@ -109,9 +116,9 @@ func Levels(name string) iter.Seq[string] {
 	}
 }
 
-// Match tells whether filter matches name. Both should be valid; of others it holds that a '+' or '#' which is not a
-// whole level, and a '#' which is not the last, stand for themselves. Of a shared subscription it takes the filter
-// that [ParseShare] returns.
+// Match reports whether filter matches name. Both should be valid. In an invalid filter, a '+' or
+// '#' that does not occupy an entire level, and a '#' that is not the last level, are matched
+// literally. For a shared subscription, pass the inner filter that [ParseShare] returns.
 func Match(filter, name string) bool {
 	if isSystem(name) && filter != "" && (filter[0] == '+' || filter[0] == '#') { // [MQTT-4.7.2-1]
 		return false
@@ -119,7 +126,8 @@ func Match(filter, name string) bool {
 	for f, n := 0, 0; ; {
 		want, fnext := level(filter, f)
 		last := fnext > len(filter)
-		if last && want == "#" { // the parent level too: "a/#" matches "a" [4.7.1.2]
+		// "#" also matches the parent level, so "a/#" matches "a" [4.7.1.2].
+		if last && want == "#" {
 			return true
 		}
 		if n > len(name) {
@@ -136,11 +144,13 @@ func Match(filter, name string) bool {
 	}
 }
 
-// isSystem tells whether a wildcard in the first level must not match name [MQTT-4.7.2-1].
+// isSystem reports whether name starts with '$', so that a wildcard in the first level must not
+// match it [MQTT-4.7.2-1].
 func isSystem(name string) bool { return name != "" && name[0] == '$' }
 
-// level returns the level of s that starts at pos, and where the next one starts, which is past len(s) after the
-// last. So pos > len(s) says "no level left", which an empty remainder could not: "a/" has an empty level at 2.
+// level returns the level of s that starts at pos, and the start of the next level. After the last
+// level, next is greater than len(s). Callers detect the end with pos > len(s), because an empty
+// remainder would be ambiguous: "a/" has an empty level at position 2.
 func level(s string, pos int) (l string, next int) {
 	if i := strings.IndexByte(s[pos:], '/'); i >= 0 {
 		return s[pos : pos+i], pos + i + 1

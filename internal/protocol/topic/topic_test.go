@@ -25,7 +25,7 @@ func TestValidName(t *testing.T) {
 	f("Accounts payable", true) // spaces are allowed [4.7.3]
 	f("sport/tennis/player1", true)
 	f("$SYS/monitor/Clients", true)
-	f("sport/+", false) // [MQTT-4.7.1-1], and the next four
+	f("sport/+", false) // [MQTT-4.7.1-1], for this case and the next four
 	f("sport+", false)
 	f("#", false)
 	f("sport/tennis#", false)
@@ -52,7 +52,7 @@ func TestValidFilter(t *testing.T) {
 		}
 	}
 	f("", false) // [MQTT-4.7.3-1]
-	// [MQTT-4.7.1-1]: the examples of 4.7.1.2
+	// The examples from section 4.7.1.2 [MQTT-4.7.1-1].
 	f("sport/tennis/player1/#", true)
 	f("sport/#", true)
 	f("#", true)
@@ -62,7 +62,7 @@ func TestValidFilter(t *testing.T) {
 	f("##", false)
 	f("#/", false)
 	f("/#", true)
-	// [MQTT-4.7.1-2]: the examples of 4.7.1.3
+	// The examples from section 4.7.1.3 [MQTT-4.7.1-2].
 	f("+", true)
 	f("+/tennis/#", true)
 	f("sport+", false)
@@ -92,10 +92,10 @@ func TestMatch(t *testing.T) {
 			t.Errorf("Match(%q, %q) = %v, want %v", filter, name, got, want)
 		}
 		if got := len(trieOf(filter).MatchAppend(nil, name)) == 1; got != want {
-			t.Errorf("Trie of %q finds it for %q: %v, want %v", filter, name, got, want)
+			t.Errorf("trie with filter %q matches %q: %v, want %v", filter, name, got, want)
 		}
 	}
-	// 4.7.1.2: "#" with any number of levels, the parent too
+	// Section 4.7.1.2: "#" matches any number of levels, and also the parent level.
 	f("sport/tennis/player1/#", "sport/tennis/player1", true)
 	f("sport/tennis/player1/#", "sport/tennis/player1/ranking", true)
 	f("sport/tennis/player1/#", "sport/tennis/player1/score/wimbledon", true)
@@ -110,7 +110,7 @@ func TestMatch(t *testing.T) {
 	f("/#", "/", true)
 	f("/#", "/a", true)
 	f("/#", "a", false)
-	// 4.7.1.3: "+" with exactly one level, which may be empty
+	// Section 4.7.1.3: "+" matches exactly one level, which may be empty.
 	f("sport/tennis/+", "sport/tennis/player1", true)
 	f("sport/tennis/+", "sport/tennis/player2", true)
 	f("sport/tennis/+", "sport/tennis/player1/ranking", false)
@@ -131,7 +131,8 @@ func TestMatch(t *testing.T) {
 	f("+/+/#", "a", false)
 	f("a/+/+/d", "a/b/c/d", true)
 	f("a/+/+/d", "a/b//d", true)
-	// 4.7.2: a wildcard first level does not match '$'; a wildcard after it does [MQTT-4.7.2-1]
+	// Section 4.7.2: a wildcard does not match a leading '$' in the first level, but does in later
+	// levels [MQTT-4.7.2-1].
 	f("#", "$SYS/monitor/Clients", false)
 	f("+/monitor/Clients", "$SYS/monitor/Clients", false)
 	f("$SYS/#", "$SYS/monitor/Clients", true)
@@ -144,7 +145,8 @@ func TestMatch(t *testing.T) {
 	f("#", "a/$SYS", true)
 	f("a/+", "a/$SYS", true)
 	f("+/$SYS", "a/$SYS", true)
-	// 4.7.3: case, a leading or trailing '/', and nothing folded or normalised [MQTT-4.7.3-4]
+	// Section 4.7.3: case and a leading or trailing '/' are significant, and nothing is normalized
+	// [MQTT-4.7.3-4].
 	f("ACCOUNTS", "Accounts", false)
 	f("/finance", "finance", false)
 	f("a/b", "a/b", true)
@@ -173,7 +175,7 @@ func TestHasWildcard(t *testing.T) {
 	f("a/b/+/c", true)
 	f("a/b/#", true)
 	f("a/#", true)
-	f("/#", true) // the empty first level
+	f("/#", true) // the first level is empty
 	f("//+", true)
 	f("#", true)
 	f("+", true)
@@ -199,7 +201,7 @@ func TestLevels(t *testing.T) {
 
 	for l := range Levels("a/b/c") {
 		if l == "b" {
-			break // an early end must not run on
+			break // The iterator must stop when the loop exits early.
 		}
 	}
 }
@@ -217,6 +219,6 @@ func TestFunctionsDoNotAllocate(t *testing.T) {
 		}
 	})
 	if allocs != 0 {
-		t.Errorf("%v allocations a run, want none (%d)", allocs, n)
+		t.Errorf("%v allocations per run, want none (%d)", allocs, n)
 	}
 }

@@ -7,41 +7,47 @@ import (
 	"sync/atomic"
 )
 
-// Trie maps topic filters to values and finds the values of all filters that match a name. Make one with [NewTrie].
+// Trie maps topic filters to values, and finds the values of all filters that match a name. Use
+// [NewTrie] to create one.
 //
-// Readers (MatchAppend, Get, Range, Len) run beside each other and beside a writer without locks: a reader sees of
-// each filter the value before or after an update that runs meanwhile, never another, and a filter that is there
-// throughout is always seen. What an update that has returned did, every later reader sees. Writers (Update) wait for
-// each other.
+// The read methods (MatchAppend, Get and Len) take no locks, and may run concurrently with each
+// other and with a writer. If a filter is updated concurrently, a reader sees either its old or its
+// new value. A filter that exists for the duration of the call is always found. Once Update has
+// returned, its effect is visible to every later reader. Calls of Update are serialized.
 //
-// V is copied around: make it a pointer or something as small. A value is what the trie exchanges, so what it points
-// at should not change while it is in the trie.
+// Values are copied, so V should be a pointer or similarly small. The trie only synchronizes the
+// replacement of a value, so any data that the value points to should not change while it is in the
+// trie.
 //
 // # Structure
 //
-// Filters without wildcards, which are most, are not in a trie at all: a name matches at most one of them, itself, so
-// they are in one hash set and cost one probe. Filters with wildcards are in a radix tree of levels: each node has
-// a set of children by their first literal level, one child for "+", a value for the filter that ends in it and one
-// for that with "/#" behind it. A chain of levels in which nothing branches or ends is one node, so there are fewer
-// nodes than twice the filters, however deep those are, and unsubscribing takes nodes away again.
+// Most filters have no wildcards, and a name can match only one of those: the name itself. They are
+// therefore kept in a single hash set, and cost one lookup. Filters with wildcards are kept in a
+// radix tree of levels. Each node has a set of children keyed by their first literal level, one
+// child for "+", a value for the filter that ends at the node, and a value for the same filter
+// followed by "/#". A chain of levels in which no filter branches or ends is compressed into one
+// node. So there are fewer than two nodes per filter, however deep the filters are, and
+// unsubscribing removes nodes again.
 //
-// A match probes once for the name, and once per node whose filters match the name so far. It never goes through the
-// children of a node. So its cost grows with the levels of the name and with the filters that match a beginning of
-// it, not with the filters there are; many nodes are visited only where "+" and literal levels were subscribed
-// side by side, and at most as many as those filters have.
+// A match does one hash lookup for the name, and one for each node whose path matches a prefix of
+// the name. It never iterates over the children of a node. Its cost therefore depends on the number
+// of levels in the name and on the filters that match a prefix of it, but not on the total number
+// of filters. It visits many nodes only if there are subscriptions to both "+" and a literal at the
+// same levels, and never more nodes than those filters have.
 //
-// # Why not copy paths, or one big table of (node, level)
+// # Alternatives
 //
-// Copying the path to the root, as persistent tries do, copies a node with a million children for each of them. One
-// table for the whole tree can not take a node away by joining it with its only child: a reader that stands on the
-// node would miss the child. Here a node that was taken away still leads where it led.
+// Copying the path to the root, as persistent tries do, would copy a node with a million children
+// each time one of those children is added. With a single table keyed by (node, level), a node
+// could not be merged with its only child, because a reader that is currently at that node would
+// miss the child. In this design, a removed node still points to its former children.
 type Trie[V any] struct {
-	seed  maphash.Seed // levels come from clients, who must not be able to choose colliding ones
-	exact set[V]       // filters without wildcards, by the whole filter
+	seed  maphash.Seed // random, so that clients cannot choose levels that collide
+	exact set[V]       // filters without wildcards, keyed by the entire filter
 	root  node[V]      // filters with wildcards
-	count atomic.Int64 // filters
+	count atomic.Int64 // number of filters
 
-	mu sync.Mutex // held by a writer
+	mu sync.Mutex // serializes writers
 }
 
 // NewTrie returns an empty trie.
@@ -49,14 +55,14 @@ func NewTrie[V any]() *Trie[V] {
 	return &Trie[V]{seed: maphash.MakeSeed()}
 }
 
-// MatchAppend appends the values of all filters that match name to dst, each filter's once, in no order, and returns
-// the extended slice. It allocates only to extend dst. name should be a [ValidName]; it is not kept. Filters and names
-// match as [Match] says.
+// MatchAppend appends the value of each filter that matches name to dst, once per filter and in no
+// particular order, and returns the extended slice. It allocates only to grow dst. name should
+// satisfy [ValidName], and is not retained. The matching rules are those of [Match].
 func (t *Trie[V]) MatchAppend(dst []V, name string) []V {
 	if it := t.exact.find(t.hash(name), name); it != nil {
 		dst = append(dst, it.val)
 	}
-	if isSystem(name) { // no wildcard in the first level [MQTT-4.7.2-1]
+	if isSystem(name) { // A wildcard in the first level must not match [MQTT-4.7.2-1].
 		n, pos := t.literal(&t.root, name, 0)
 		if n == nil {
 			return dst
@@ -66,7 +72,7 @@ func (t *Trie[V]) MatchAppend(dst []V, name string) []V {
 	return t.match(dst, &t.root, name, 0)
 }
 
-// Get returns the value of filter and whether there is one.
+// Get returns the value of filter, and reports whether the filter exists.
 func (t *Trie[V]) Get(filter string) (v V, ok bool) {
 	if !HasWildcard(filter) {
 		if it := t.exact.find(t.hash(filter), filter); it != nil {
@@ -83,12 +89,13 @@ func (t *Trie[V]) Get(filter string) (v V, ok bool) {
 	return v, false
 }
 
-// Update calls f with the value of filter and whether there is one, and then stores the value that f returns, or,
-// if keep is false, removes the filter. filter should be a [ValidFilter] (which bounds its levels); the trie keeps a
-// filter without wildcards as it is, so it should not be a piece of something larger.
+// Update calls f with the current value of filter and whether it exists. It then stores the value
+// that f returns or, if keep is false, removes the filter. filter should satisfy [ValidFilter],
+// which bounds its depth. The trie retains a filter without wildcards without copying it, so it
+// should not be a substring of a larger string.
 //
-// f is called once, with the trie's writer lock held: it must be quick, and must not update this trie. Reading it is
-// fine.
+// f is called exactly once, with the writer lock held. It must be quick and must not update this
+// trie, but it may read it.
 func (t *Trie[V]) Update(filter string, f func(old V, ok bool) (v V, keep bool)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -117,11 +124,12 @@ func (t *Trie[V]) Update(filter string, f func(old V, ok bool) (v V, keep bool))
 // Len returns the number of filters.
 func (t *Trie[V]) Len() int { return int(t.count.Load()) }
 
-// hash is what find, put and remove of a set want with key.
+// hash returns the hash of key for the find, put and remove methods of a set.
 func (t *Trie[V]) hash(key string) uint32 { return uint32(maphash.String(t.seed, key)) }
 
-// splitFilter takes the "#" off a filter with a wildcard: the levels of path from pos on lead to the filter's node,
-// of which multi tells which value is meant. For "#" alone it leads to the root: no level is left at pos.
+// splitFilter removes a trailing "#" from a filter that has a wildcard. The levels of path that
+// start at pos identify the filter's node, and multi selects one of the node's two values. The
+// filter "#" belongs to the root, so for it pos is past the end of path.
 func splitFilter(filter string) (path string, pos int, multi bool) {
 	if filter == "#" {
 		return "", 1, true

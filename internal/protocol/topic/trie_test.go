@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// trieOf returns a trie in which the value of each filter is the filter.
+// trieOf returns a trie that maps each filter to itself.
 func trieOf(filters ...string) *Trie[string] {
 	t := NewTrie[string]()
 	for _, f := range filters {
@@ -26,7 +26,7 @@ func (t *Trie[V]) unset(filter string) {
 	t.Update(filter, func(old V, _ bool) (V, bool) { return old, false })
 }
 
-// nodes counts the nodes below n and checks that each of them is needed.
+// nodes counts the descendants of n, and checks that none of them is redundant.
 func (n *node[V]) nodes(t *testing.T) int {
 	t.Helper()
 	sum := 0
@@ -36,7 +36,7 @@ func (n *node[V]) nodes(t *testing.T) int {
 			t.Errorf("node %q%q has no value and %d children", it.key, c.rest, c.degree())
 		}
 		if c.rest != "" && c.rest[0] != '/' {
-			t.Errorf("node %q has the rest %q", it.key, c.rest)
+			t.Errorf("node %q has the malformed rest %q", it.key, c.rest)
 		}
 		sum += 1 + c.nodes(t)
 		return true
@@ -47,12 +47,12 @@ func (n *node[V]) nodes(t *testing.T) int {
 		}
 		down(it)
 	}
-	n.kids.each(down)
-	n.kids.tables(func(tb *table[node[V]]) { tb.check(t) })
+	n.children.each(down)
+	n.children.tables(func(tb *table[node[V]]) { tb.check(t) })
 	return sum
 }
 
-// check holds the trie against want: Len, Get, Range, and the shape of the tree.
+// check verifies that Len, Get and Range agree with want, and that the tree has no redundant nodes.
 func (t *Trie[V]) check(tt *testing.T, want map[string]V, same func(a, b V) bool) {
 	tt.Helper()
 	if t.Len() != len(want) {
@@ -70,12 +70,12 @@ func (t *Trie[V]) check(tt *testing.T, want map[string]V, same func(a, b V) bool
 	seen := map[string]bool{}
 	for f, v := range t.Range {
 		if w, ok := want[f]; !ok || !same(v, w) || seen[f] {
-			tt.Errorf("Range shows %q = %v (before: %v), want %v, %v", f, v, seen[f], w, ok)
+			tt.Errorf("Range yields %q = %v (duplicate: %v), want %v, %v", f, v, seen[f], w, ok)
 		}
 		seen[f] = true
 	}
 	if len(seen) != len(want) {
-		tt.Errorf("Range shows %d filters, want %d", len(seen), len(want))
+		tt.Errorf("Range yields %d filters, want %d", len(seen), len(want))
 	}
 	if n := t.root.nodes(tt); n > 2*wild {
 		tt.Errorf("%d nodes for %d filters with wildcards", n, wild)
@@ -95,13 +95,13 @@ func TestUpdateSeesOldAndKeepsNew(t *testing.T) {
 			calls := 0
 			tr.Update(filter, func(old string, ok bool) (string, bool) {
 				if calls++; old != wantOld || ok != wantOK {
-					t.Errorf("Update(%q) shows %q, %v, want %q, %v", filter, old, ok, wantOld, wantOK)
+					t.Errorf("Update(%q) passed %q, %v, want %q, %v", filter, old, ok, wantOld, wantOK)
 				}
 				return v, keep
 			})
 			got, ok := tr.Get(filter)
 			if calls != 1 || ok != keep || keep && got != v || tr.Len() != wantLen {
-				t.Errorf("after Update(%q) of %d calls: %q, %v, Len %d; want %q, %v, %d", filter, calls, got, ok, tr.Len(), v, keep, wantLen)
+				t.Errorf("after Update(%q) with %d callback calls: %q, %v, Len %d; want %q, %v, %d", filter, calls, got, ok, tr.Len(), v, keep, wantLen)
 			}
 		}
 		f("", false, "no", false, 5)
@@ -112,8 +112,9 @@ func TestUpdateSeesOldAndKeepsNew(t *testing.T) {
 	}
 }
 
-// Nodes are cut and joined where filters branch and end, for every order of subscribing and unsubscribing.
-func TestNodesAreCutAndJoined(t *testing.T) {
+// Nodes are split and merged where filters branch and end, whatever the order of subscribing and
+// unsubscribing.
+func TestNodesAreSplitAndMerged(t *testing.T) {
 	filters := []string{"a/b/c/+", "a/b/#", "a/b/+/d", "a/+/+/d", "+/b/c/+", "#", "a/b/c/+/e"}
 	rng := rand.New(rand.NewPCG(3, 4))
 	for range 500 {
@@ -136,7 +137,8 @@ func TestNodesAreCutAndJoined(t *testing.T) {
 	}
 }
 
-// vocabulary makes filters and names that often share levels, and often differ in little.
+// vocabulary generates filters and names from a small set of levels, so that they often overlap or
+// differ only slightly.
 type vocabulary struct {
 	*rand.Rand
 	levels []string
@@ -171,8 +173,8 @@ func (r vocabulary) filter() string {
 	return strings.Join(ls, "/")
 }
 
-// sameMatches compares what the trie finds for name with what Match says of each filter.
-func sameMatches(t *testing.T, tr *Trie[string], filters map[string]string, name string) {
+// checkMatches checks that the trie finds exactly those filters for name that Match accepts.
+func checkMatches(t *testing.T, tr *Trie[string], filters map[string]string, name string) {
 	t.Helper()
 	got := tr.MatchAppend(nil, name)
 	want := slices.DeleteFunc(slices.Collect(maps.Keys(filters)), func(f string) bool { return !Match(f, name) })
@@ -183,8 +185,8 @@ func sameMatches(t *testing.T, tr *Trie[string], filters map[string]string, name
 	}
 }
 
-// A trie that lives through random updates finds for every name the filters that Match says match it.
-func TestTrieFindsWhatMatchSays(t *testing.T) {
+// After random updates, the trie agrees with Match for every name.
+func TestTrieAgreesWithMatch(t *testing.T) {
 	for seed := range uint64(12) {
 		r := newVocabulary(seed)
 		tr, want := NewTrie[string](), map[string]string{}
@@ -192,9 +194,9 @@ func TestTrieFindsWhatMatchSays(t *testing.T) {
 			for range 20 {
 				f := r.filter()
 				if !ValidFilter(f) {
-					t.Fatalf("made an invalid filter %q", f)
+					t.Fatalf("generated an invalid filter %q", f)
 				}
-				if r.IntN(60) < round { // first it grows, then it shrinks
+				if r.IntN(60) < round { // The trie grows in early rounds and shrinks in later ones.
 					tr.unset(f)
 					delete(want, f)
 				} else {
@@ -203,7 +205,7 @@ func TestTrieFindsWhatMatchSays(t *testing.T) {
 				}
 			}
 			for range 20 {
-				sameMatches(t, tr, want, r.name())
+				checkMatches(t, tr, want, r.name())
 			}
 		}
 		tr.check(t, want, equal)
@@ -217,8 +219,8 @@ func TestTrieFindsWhatMatchSays(t *testing.T) {
 	}
 }
 
-// FuzzTrie takes any bytes for filters, one a line, and a name: the trie and Match agree on valid and on invalid ones,
-// and after all filters are removed nothing is left.
+// FuzzTrie uses arbitrary bytes as filters, one per line, and as a name. The trie must agree with
+// Match on both valid and invalid input, and must be empty once all filters are removed.
 func FuzzTrie(f *testing.F) {
 	f.Add("a/b\na/+\na/#\n#\n+/b", "a/b")
 	f.Add("/\n/+\n/#\n+/+\n//", "/")
@@ -236,7 +238,7 @@ func FuzzTrie(f *testing.F) {
 				tr.set(f, f)
 				want[f] = f
 			}
-			sameMatches(t, tr, want, name)
+			checkMatches(t, tr, want, name)
 		}
 		tr.check(t, want, equal)
 		for f := range want {
@@ -246,7 +248,7 @@ func FuzzTrie(f *testing.F) {
 	})
 }
 
-// FuzzText holds the functions of names and filters to what they promise of each other.
+// FuzzText checks that the functions for names and filters are consistent with each other.
 func FuzzText(f *testing.F) {
 	f.Add("a/+/#", "a/b")
 	f.Add("$share/g/a/#", "$SYS/a")
@@ -259,19 +261,20 @@ func FuzzText(f *testing.F) {
 			t.Errorf("%q is a filter without wildcards, but not a name", filter)
 		}
 		if strings.Join(slices.Collect(Levels(filter)), "/") != filter {
-			t.Errorf("the levels of %q do not make it up", filter)
+			t.Errorf("joining the levels of %q does not reproduce it", filter)
 		}
 		if group, inner, shared, err := ParseShare(filter); err == nil && shared {
 			if filter != "$share/"+group+"/"+inner || !ValidName(group+"x") && ValidFilter(filter) || strings.Contains(group, "/") {
-				t.Errorf("%q is parsed as the share %q of %q", filter, group, inner)
+				t.Errorf("%q was parsed as share name %q and filter %q", filter, group, inner)
 			}
 		} else if err == nil && inner != filter {
-			t.Errorf("%q, not shared, becomes %q", filter, inner)
+			t.Errorf("%q is not shared, but was changed to %q", filter, inner)
 		}
 	})
 }
 
-// Names and filters with as many levels as may be, which all match, and the 2^n filters that one name can match.
+// The trie handles matching filters with the maximum number of levels, and all 2^n filters that can
+// match a single name of n levels.
 func TestDeepAndManyMatches(t *testing.T) {
 	deep := strings.Repeat("a/", MaxLevels-1) + "a"
 	plus := strings.Repeat("+/", MaxLevels-1) + "+"
@@ -283,7 +286,7 @@ func TestDeepAndManyMatches(t *testing.T) {
 	if got, want := len(tr.MatchAppend(nil, deep)), 2+2*MaxLevels-1; got != want {
 		t.Errorf("%d filters match, want %d", got, want)
 	}
-	tr.MatchAppend(nil, strings.Repeat("/", MaxLength)) // not a valid name, but no harm either
+	tr.MatchAppend(nil, strings.Repeat("/", MaxLength)) // An invalid name must not cause a panic.
 
 	tr = NewTrie[string]()
 	const levels = 10
@@ -299,7 +302,7 @@ func TestDeepAndManyMatches(t *testing.T) {
 	}
 }
 
-// Range may be left early and may update the trie while it runs.
+// The caller may stop Range early, and may update the trie during the iteration.
 func TestRangeEndsEarlyAndMayUpdate(t *testing.T) {
 	tr := NewTrie[string]()
 	for i := range 100 {
@@ -314,7 +317,7 @@ func TestRangeEndsEarlyAndMayUpdate(t *testing.T) {
 			}
 		}
 		if n != stop {
-			t.Errorf("%d filters before the end, want %d", n, stop)
+			t.Errorf("visited %d filters before stopping, want %d", n, stop)
 		}
 	}
 	for f := range tr.Range {
@@ -323,11 +326,39 @@ func TestRangeEndsEarlyAndMayUpdate(t *testing.T) {
 	tr.check(t, nil, equal)
 }
 
-// Range calls yield for the filters and their values, in no order, until it returns false; it is an iter.Seq2. Of
-// filters that are updated meanwhile it may show any state, even two; every other filter it shows once. yield may
-// update the trie.
+// Range is an iter.Seq2 over the filters and their values, in no particular order. A filter that is
+// updated concurrently may be visited in any of its states, or even twice. Every other filter is
+// visited exactly once. yield may update the trie.
 func (t *Trie[V]) Range(yield func(filter string, v V) bool) {
 	if t.exact.each(func(it *item[V]) bool { return yield(it.key, it.val) }) {
 		t.root.each(nil, yield)
 	}
+}
+
+// each calls yield for each filter in the subtree of n, and stops and returns false as soon as
+// yield does. path is the path from the root to n. It is nil for the root, which distinguishes the
+// root from an empty first level.
+func (n *node[V]) each(path []byte, yield func(string, V) bool) bool {
+	if v := n.here.Load(); v != nil && !yield(string(path), *v) {
+		return false
+	}
+	if v := n.multi.Load(); v != nil && !yield(string(appendLevel(path, "#")), *v) {
+		return false
+	}
+	down := func(it *item[node[V]]) bool {
+		return it.val.each(append(appendLevel(path, it.key), it.val.rest...), yield)
+	}
+	if it := n.plus.Load(); it != nil && !down(it) {
+		return false
+	}
+	return n.children.each(down)
+}
+
+// appendLevel returns path with one more level. The result is never nil, and is only valid until
+// the next append to path.
+func appendLevel(path []byte, l string) []byte {
+	if path == nil {
+		return append(make([]byte, 0, 64), l...)
+	}
+	return append(append(path, '/'), l...)
 }
