@@ -16,9 +16,10 @@ func (n Networks) Contains(addr netip.Addr) bool {
 	return slices.ContainsFunc(n, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// Client returns the address of the client behind trusted HTTP proxies. Each proxy appends its peer
-// to X-Forwarded-For, so the header is read from the right, up to the first untrusted address. The
-// client may have written anything left of that. ok is false if a trusted proxy wrote no address.
+// Client returns the address of the client behind trusted HTTP proxies. Each proxy appends the
+// address of its peer to X-Forwarded-For, so the header is read from right to left, up to the first
+// untrusted address. Anything further left may have been forged by the client. ok is false if a
+// trusted proxy has written something that is not an address.
 func (n Networks) Client(peer netip.AddrPort, h http.Header) (client netip.AddrPort, ok bool) {
 	lines := h.Values("X-Forwarded-For")
 	if len(lines) == 0 {

@@ -19,7 +19,7 @@ func TestForwardedClient(t *testing.T) {
 	for _, tt := range []struct {
 		peer   string
 		header []string
-		want   string // empty: malformed
+		want   string // empty if the header is malformed
 	}{
 		{"10.0.0.1", nil, "10.0.0.1"},
 		{"192.0.2.7", []string{"127.0.0.1"}, "192.0.2.7"},
@@ -94,5 +94,5 @@ func TestProxyHeaderIsOptional(t *testing.T) {
 	for _, header := range []string{"", string(healthCheck), "PROXY TCP4 192.0.2.7 192.0.2.8 1 2\r\n"} {
 		expectOK(t, dial(header+get))
 	}
-	expectOK(t, dial("POST"+get[3:])) // it begins like a header of version 1
+	expectOK(t, dial("POST"+get[3:])) // POST starts with the same letter as a version 1 header.
 }

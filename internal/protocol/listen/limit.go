@@ -8,16 +8,16 @@ import (
 	"sync"
 )
 
-// HTTPLimit bounds the connections of an HTTP server. At the limit, a new connection evicts one
-// that is doing nothing useful, so that idle connections cannot lock anybody out. It only waits if
-// all connections are serving authenticated requests.
+// HTTPLimit limits the number of connections to an HTTP server. At the limit, a new connection
+// evicts an idle or unauthenticated one, so that such connections cannot lock out other clients. A
+// new connection only has to wait if all connections are serving authenticated requests.
 type HTTPLimit struct {
 	limit int
 
 	mu    sync.Mutex
 	freed sync.Cond
 	conns map[*limitedConn]struct{}
-	clock uint64 // orders the changes of state
+	clock uint64 // logical clock that orders state changes
 }
 
 type connKey struct{}
@@ -90,8 +90,9 @@ func (ll *limitedListener) Accept() (net.Conn, error) {
 	return c, nil
 }
 
-// victimLocked picks the connection to evict, or nil. It prefers the address with the most
-// candidates, so that a flood evicts itself. Then it prefers idle connections, and then old ones.
+// victimLocked returns the connection to evict, or nil. It prefers the address with the most
+// unauthenticated connections, so that a flood evicts its own connections. After that, it prefers
+// idle connections, and then older ones.
 func (l *HTTPLimit) victimLocked() (victim *limitedConn) {
 	perAddress := map[netip.Addr]int{}
 	for c := range l.conns {

@@ -1,4 +1,5 @@
-// Package listen opens ports on hosts as people write them in a configuration.
+// Package listen opens listeners on the hosts that are given in the configuration. It also limits
+// the connections of HTTP servers and handles the headers that proxies add.
 package listen
 
 import (
@@ -12,12 +13,15 @@ import (
 )
 
 const (
-	every     = "*"         // all interfaces
-	localhost = "localhost" // both loopback addresses, whatever the machine's files say of the name [RFC 6761, 6.3]
+	allInterfaces = "*" // all interfaces
+	// both loopback addresses, regardless of the hosts file [RFC 6761, 6.3]
+	localhost = "localhost"
 )
 
-// Hosts has open listen on one port of each host: an IP address, a name, which stands for those of its addresses that this machine has, or "*" for all
-// interfaces. Port "0" is any free one, the same on all. It returns the first address that open returned; after an error, what was opened stays open.
+// Hosts calls open for the given port on each host. A host is an IP address, "*" for all
+// interfaces, or a name, which stands for those of its addresses that belong to this machine. Port
+// "0" selects a free port, which is then used for all hosts. Hosts returns the first address that
+// open returned. After an error, the listeners that were already opened stay open.
 func Hosts(ctx context.Context, hosts []string, port string, open func(addr string) (net.Addr, error), log *slog.Logger) (net.Addr, error) {
 	o := opening{open: open, log: log, port: port, done: map[string]bool{}}
 	for _, host := range hosts {
@@ -32,15 +36,15 @@ func Hosts(ctx context.Context, hosts []string, port string, open func(addr stri
 	return o.first, nil
 }
 
-// addresses are those that host stands for.
+// addresses returns the IP addresses of host.
 func addresses(ctx context.Context, host string) ([]string, error) {
 	switch {
-	case host == every:
+	case host == allInterfaces:
 		return []string{""}, nil
 	case strings.EqualFold(host, localhost):
 		return []string{"127.0.0.1", "::1"}, nil
 	}
-	addrs, err := net.DefaultResolver.LookupHost(ctx, host) // an address is itself
+	addrs, err := net.DefaultResolver.LookupHost(ctx, host) // An IP address resolves to itself.
 	if err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", host, err)
 	}
@@ -51,7 +55,7 @@ type opening struct {
 	open  func(addr string) (net.Addr, error)
 	log   *slog.Logger
 	port  string
-	done  map[string]bool // addresses
+	done  map[string]bool // addresses that have been opened
 	first net.Addr
 }
 
@@ -70,9 +74,10 @@ func (o *opening) host(name string, addrs []string) error {
 			o.opened(got)
 		case len(addrs) > 1 && isAbsent(err):
 			absent = err
-		case found && strings.EqualFold(name, localhost) && errors.Is(err, syscall.EADDRINUSE): // by default nobody asked for this address
-			o.log.Warn("another program has this port on an address of localhost", "address", net.JoinHostPort(a, o.port),
-				"hint", "clients that connect to localhost may reach that program: choose another port")
+		// This is not fatal, because the operator did not explicitly ask for this address.
+		case found && strings.EqualFold(name, localhost) && errors.Is(err, syscall.EADDRINUSE):
+			o.log.Warn("port is in use by another program on one of the localhost addresses", "address", net.JoinHostPort(a, o.port),
+				"hint", "clients that connect to localhost may reach that program; choose another port")
 		default:
 			return err
 		}
@@ -92,12 +97,14 @@ func (o *opening) opened(addr net.Addr) {
 	}
 }
 
-// isAbsent says that this machine does not have the address, or nothing of its kind.
+// isAbsent reports whether err means that this machine does not have the address, or does not
+// support its address family.
 func isAbsent(err error) bool {
 	return errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EAFNOSUPPORT)
 }
 
-// TCP listens on addr, host:port. The net package takes 0.0.0.0 for all interfaces with IPv6 too; here it means IPv4 alone.
+// TCP listens on addr, which has the form host:port. Package net treats 0.0.0.0 as all IPv4 and
+// IPv6 interfaces, but here it means only IPv4.
 func TCP(ctx context.Context, config *net.ListenConfig, addr string) (net.Listener, error) {
 	network := "tcp"
 	if strings.HasPrefix(addr, "0.0.0.0:") {

@@ -13,13 +13,13 @@ import (
 	"testing"
 )
 
-// asked notes what it is asked to open, and cannot open what fails says.
-type asked struct {
+// fakeOpener records the addresses that it is asked to open, and fails for those in fails.
+type fakeOpener struct {
 	addrs []string
 	fails map[string]error
 }
 
-func (a *asked) open(addr string) (net.Addr, error) {
+func (a *fakeOpener) open(addr string) (net.Addr, error) {
 	a.addrs = append(a.addrs, addr)
 	if err := a.fails[addr]; err != nil {
 		return nil, fmt.Errorf("listen: %w", os.NewSyscallError("bind", err))
@@ -31,7 +31,8 @@ func (a *asked) open(addr string) (net.Addr, error) {
 	return tcp, err
 }
 
-// What a host stands for is opened, each address once, with one port; what this machine does not have is left out while something is left.
+// Each address of a host is opened once, and all use the same port. Addresses that this machine
+// does not have are skipped, as long as the host has another one.
 func TestHosts(t *testing.T) {
 	none, taken := syscall.EADDRNOTAVAIL, syscall.EADDRINUSE
 	for _, tt := range []struct {
@@ -51,24 +52,24 @@ func TestHosts(t *testing.T) {
 		{"neither", "localhost", "1", map[string]error{"127.0.0.1:1": none, "[::1]:1": none}, "127.0.0.1:1 [::1]:1", none, false},
 		{"absent address", "127.0.0.1,10.9.9.9", "1", map[string]error{"10.9.9.9:1": none}, "127.0.0.1:1 10.9.9.9:1", none, false},
 		{"taken", "localhost", "1", map[string]error{"127.0.0.1:1": taken}, "127.0.0.1:1", taken, false},
-		{"half taken", "localhost", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", nil, true},
-		{"half taken, as asked for", "127.0.0.1,::1", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", taken, false},
+		{"one address in use", "localhost", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", nil, true},
+		{"one explicit address in use", "127.0.0.1,::1", "1", map[string]error{"[::1]:1": taken}, "127.0.0.1:1 [::1]:1", taken, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			var log strings.Builder
-			a := asked{fails: tt.fails}
+			a := fakeOpener{fails: tt.fails}
 			_, err := Hosts(t.Context(), strings.Split(tt.hosts, ","), tt.port, a.open, slog.New(slog.NewTextHandler(&log, nil)))
 			if got := strings.Join(a.addrs, " "); got != tt.want || !errors.Is(err, tt.err) || (err == nil) != (tt.err == nil) {
 				t.Errorf("opened %s, error %v; want %s, %v", got, err, tt.want, tt.err)
 			}
-			if strings.Contains(log.String(), "another program has this port") != tt.logged {
+			if strings.Contains(log.String(), "port is in use by another program") != tt.logged {
 				t.Errorf("logged %q", log.String())
 			}
 		})
 	}
 }
 
-// 0.0.0.0 is IPv4 alone, so :: may have the same port.
+// 0.0.0.0 means only IPv4, so that :: can use the same port.
 func TestIPv4Only(t *testing.T) {
 	four, err := TCP(t.Context(), &net.ListenConfig{}, "0.0.0.0:0")
 	if err != nil {
@@ -80,11 +81,11 @@ func TestIPv4Only(t *testing.T) {
 	}
 }
 
-// An address that nobody can resolve is named.
+// The error for a host that cannot be resolved includes its name.
 func TestUnknownHost(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // no name server is asked
-	if _, err := Hosts(ctx, []string{"broker.invalid"}, "1", (&asked{}).open, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "broker.invalid") {
+	cancel() // Canceling avoids a real DNS query.
+	if _, err := Hosts(ctx, []string{"broker.invalid"}, "1", (&fakeOpener{}).open, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "broker.invalid") {
 		t.Errorf("%v", err)
 	}
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // SkipProxyHeader returns a listener that discards a PROXY header from the given load balancers.
-// The header is optional, because AWS NLB sends one in its health checks, while a Prometheus in the
-// same network does not. Nothing in it is used.
+// The header is optional, because AWS NLB sends one in its health checks, while a Prometheus server
+// in the same network does not. The content of the header is not used.
 func SkipProxyHeader(inner net.Listener, balancers Networks) net.Listener {
 	return proxyListener{inner, balancers}
 }
@@ -40,7 +40,8 @@ type proxyConn struct {
 func (c *proxyConn) Read(b []byte) (int, error) {
 	if c.r == nil {
 		c.r = bufio.NewReader(c.Conn)
-		_, _ = proxyproto.Read(c.r) // consumes nothing if there is no header; HTTP rejects a broken one
+		// This consumes nothing if there is no header. net/http rejects a malformed one.
+		_, _ = proxyproto.Read(c.r)
 	}
 	return c.r.Read(b)
 }

@@ -8,29 +8,31 @@ import (
 	"sync/atomic"
 )
 
-// readiness is the state of an attached socket.
+// readiness is a bit set that describes the state of an attached socket.
 type readiness = uint32
 
 const (
-	readable readiness = 1 << iota // a read may find something
-	hungUp                         // the peer has closed, so a short read does not mean that nothing follows
-	writable                       // only in events
-	claimed                        // a loop or a goroutine is responsible for reading
-	awaited                        // a goroutine may be in awaitInput
+	readable readiness = 1 << iota // a read may return data
+	// the peer has closed, so even a short read must be followed by another
+	hungUp
+	writable // used only in poller events
+	claimed  // a loop or a goroutine is responsible for reading
+	awaited  // a goroutine may be blocked in awaitInput
 )
 
-// errWouldBlock says that nothing can be read now. A tls.Conn takes it for a temporary error, and keeps
-// its state.
+// errWouldBlock means that no input is available right now. A tls.Conn treats it as a temporary
+// error and preserves its state.
 var errWouldBlock net.Error = wouldBlock{}
 
 type wouldBlock struct{}
 
-func (wouldBlock) Error() string   { return "nothing to read now" }
+func (wouldBlock) Error() string   { return "read would block" }
 func (wouldBlock) Timeout() bool   { return true }
 func (wouldBlock) Temporary() bool { return true }
 
-// attach moves a TCP socket to its event loop. If that is not possible, for lack of a descriptor for
-// example, the connection keeps its goroutine. An error means that the socket is unusable.
+// attach moves a TCP socket to its event loop. If that is not possible, for example because no file
+// descriptor is available, the connection keeps its goroutine. An error means that the socket is
+// unusable.
 func (s *sock) attach(ls *loops) error {
 	tcp, ok := s.unattached().(*net.TCPConn)
 	if !ok || ls == nil {
@@ -58,7 +60,8 @@ func (s *sock) attach(ls *loops) error {
 	return errors.Join(tcp.Close(), l.poller.add(fd, s.c))
 }
 
-// use keeps the descriptor from being closed, and thus reused, until release. It fails after Close.
+// use prevents the descriptor from being closed, and thus reused, until release is called. It
+// returns false after Close.
 func (s *sock) use() bool {
 	for {
 		users := s.users.Load()
@@ -79,7 +82,7 @@ func (s *sock) release() {
 
 func (s *sock) closeFD() { s.loop.Load().poller.closeSocket(int(s.fd)) }
 
-// control calls f with the descriptor of an attached socket that is open.
+// control calls f with the descriptor if the socket is attached and still open.
 func (s *sock) control(f func(fd int)) {
 	if s.isAttached() && s.use() {
 		f(int(s.fd))
@@ -87,7 +90,8 @@ func (s *sock) control(f func(fd int)) {
 	}
 }
 
-// readAttached makes no system call if the socket was drained and no event has arrived since.
+// readAttached reads without blocking. It skips the system call if the socket was drained and no
+// event has arrived since then.
 func (s *sock) readAttached(b []byte) (int, error) {
 	state := &s.c.readiness
 	if state.Load()&readable == 0 {
@@ -105,7 +109,7 @@ func (s *sock) readAttached(b []byte) (int, error) {
 	return n, err
 }
 
-// writeAttached writes as much of bufs as the socket takes.
+// writeAttached writes as much of bufs as the socket accepts without blocking.
 func (s *sock) writeAttached(bufs [][]byte) (int, error) {
 	if !s.use() {
 		return 0, net.ErrClosed
@@ -118,23 +122,26 @@ func (s *sock) writeAttached(bufs [][]byte) (int, error) {
 	return n, err
 }
 
-// backlog holds TLS records and WebSocket frames that the socket did not take, because their encoders
-// cannot resume a write. The writer encodes nothing more until it is empty.
+// backlog holds TLS records and WebSocket frames that did not fit into the socket buffer. It is
+// needed because their encoders cannot resume a partial write. The writer encodes no more output
+// until the backlog is empty.
 type backlog struct {
-	mu    sync.Mutex // comes before conn.mu
+	mu    sync.Mutex // acquired before conn.mu
 	queue queue
-	size  atomic.Int64 // of queue
+	size  atomic.Int64 // copy of queue.size that can be read without mu
 }
 
-// maxBacklog is reached only by a peer that provokes responses, such as pongs, and does not read them.
+// maxBacklog can only be reached by a peer that provokes responses, such as WebSocket pongs,
+// without reading them.
 const maxBacklog = 4 * maxEncoded
 
-var errBacklog = errors.New("the client does not read")
+var errBacklog = errors.New("the client is not reading")
 
 func (b *backlog) isEmpty() bool { return b == nil || b.size.Load() == 0 }
 
-// writeOrKeep writes b, and keeps what does not fit for the connection's writer.
-func (s *sock) writeOrKeep(b []byte) error {
+// writeOrBuffer writes b. Any part that does not fit into the socket buffer is added to the
+// backlog, for the connection's writer to send later.
+func (s *sock) writeOrBuffer(b []byte) error {
 	l := s.backlog
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +160,7 @@ func (s *sock) writeOrKeep(b []byte) error {
 	return nil
 }
 
-// writeBacklog writes as much of the backlog as the socket takes.
+// writeBacklog writes as much of the backlog as the socket accepts.
 func (s *sock) writeBacklog() error {
 	l := s.backlog
 	l.mu.Lock()
@@ -161,14 +168,14 @@ func (s *sock) writeBacklog() error {
 	if l.queue.size == 0 {
 		return nil
 	}
-	var bufs [pieces][]byte
+	var bufs [maxWriteBufs][]byte
 	n, err := s.writeAttached(l.queue.gather(bufs[:0], math.MaxInt))
 	l.queue.advance(&s.c.s.outPool, n)
 	l.size.Store(int64(l.queue.size))
 	return err
 }
 
-// dropBacklog is called when the socket is closed, and nobody writes any more.
+// dropBacklog frees the backlog. It is called after the socket is closed and all writes have ended.
 func (s *sock) dropBacklog() {
 	if l := s.backlog; l != nil {
 		l.mu.Lock()
@@ -177,8 +184,8 @@ func (s *sock) dropBacklog() {
 	}
 }
 
-// claim notes that an attached connection has something to look at. It reports whether the caller has
-// become responsible for reading it.
+// claim records new readiness for an attached connection. It reports whether the caller has become
+// responsible for reading it.
 func (c *conn) claim(r readiness) bool {
 	was := c.readiness.Or(r | claimed)
 	if was&awaited != 0 {
@@ -189,13 +196,14 @@ func (c *conn) claim(r readiness) bool {
 	return was&claimed == 0
 }
 
-// unclaim leaves the connection to its loop. It fails if more input may have arrived.
+// unclaim returns the connection to its loop. It returns false if more input may have arrived in
+// the meantime.
 func (c *conn) unclaim() bool {
 	state := c.readiness.Load()
 	return state&readable == 0 && c.readiness.CompareAndSwap(state, state&^(claimed|awaited))
 }
 
-// awaitInput blocks until an attached connection may have input, or is poked.
+// awaitInput blocks until an attached connection may have input, or until wakeReader is called.
 func (c *conn) awaitInput() {
 	c.readiness.Or(awaited)
 	c.await(func() bool { return c.readiness.Load()&readable != 0 })

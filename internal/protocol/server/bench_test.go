@@ -1,3 +1,5 @@
+//go:build unix
+
 package server
 
 import (
@@ -10,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// drain reads and forgets what comes.
+// drain reads and discards everything from c.
 func drain(c net.Conn) {
 	b := make([]byte, 256<<10)
 	for {
@@ -20,7 +22,7 @@ func drain(c net.Conn) {
 	}
 }
 
-// waitRoom is what a publisher does for a client that is full, in a benchmark.
+// waitRoom blocks until the client's queue has drained, if it is full.
 func waitRoom(r *recorder) {
 	if r.conn.Full() {
 		<-r.room
@@ -29,8 +31,8 @@ func waitRoom(r *recorder) {
 
 func waitable(r *recorder) { r.room = make(chan struct{}, 1) }
 
-// reportCPU adds the processor time of the whole process, the client's ends included, which other load on the machine changes less than the
-// time that passes.
+// reportCPU returns a function that reports the CPU time of the whole process, including the
+// clients. CPU time is less sensitive to other load on the machine than wall-clock time.
 func reportCPU(b *testing.B) func() {
 	used := func() int64 {
 		var u syscall.Rusage
@@ -41,7 +43,8 @@ func reportCPU(b *testing.B) func() {
 	return func() { b.ReportMetric(float64(used()-before)/float64(b.N), "cpu-ns/op") }
 }
 
-// One client, messages as fast as it takes them: the cost of Full and SendPublish on the sender's goroutine, with writing on others.
+// BenchmarkSendPublish sends messages to one client as fast as it reads them. It measures Full and
+// SendPublish on the sender's goroutine, while other goroutines do the writing.
 func BenchmarkSendPublish(b *testing.B) {
 	for _, size := range []int{16, 128, 1 << 10, 2 << 10, 4 << 10, 8 << 10, 64 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -61,7 +64,8 @@ func BenchmarkSendPublish(b *testing.B) {
 	}
 }
 
-// One message to many clients, again and again: per delivery, on the sender's goroutine, until all is written.
+// BenchmarkFanOut repeatedly sends one message to many clients. One operation is one delivery,
+// timed on the sender's goroutine.
 func BenchmarkFanOut(b *testing.B) {
 	const size = 100
 	for _, clients := range []int{10, 100, 1000} {
@@ -86,9 +90,9 @@ func BenchmarkFanOut(b *testing.B) {
 	}
 }
 
-// A request and its answer, on as many connections as there are processors.
+// BenchmarkPing measures the round trip of a PINGREQ, with one connection per processor.
 func BenchmarkPing(b *testing.B) {
-	h := start(b, Options{}, func(r *recorder) { r.only.Store(true) })
+	h := start(b, Options{}, func(r *recorder) { r.noRecord.Store(true) })
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		c, err := net.Dial("tcp", h.addr[TCP])
@@ -110,7 +114,8 @@ func BenchmarkPing(b *testing.B) {
 	})
 }
 
-// A publisher that sends as fast as it can: small packets, read in bursts.
+// BenchmarkReceive measures a publisher that sends as fast as it can, so that packets are read in
+// bursts.
 func BenchmarkReceive(b *testing.B) {
 	for _, size := range []int{16, 128, 1 << 10, 64 << 10} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
@@ -122,7 +127,7 @@ func BenchmarkReceive(b *testing.B) {
 				burst = append(burst, p...)
 			}
 			per := len(burst) / len(p)
-			r.only.Store(true)
+			r.noRecord.Store(true)
 			b.SetBytes(int64(size))
 			b.ReportAllocs()
 			b.ResetTimer()

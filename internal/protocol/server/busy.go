@@ -7,7 +7,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// busyClient answers the CONNECT of a connection beyond Options.MaxConn, and nothing else.
+// busyClient handles a connection that exceeds Options.MaxConn. It refuses the CONNECT and does
+// nothing else.
 type busyClient struct{ conn session.Conn }
 
 const busyMaxPacket = 16 << 10
@@ -15,13 +16,14 @@ const busyMaxPacket = 16 << 10
 // Packet implements Client.
 func (b *busyClient) Packet(h mqtt.Header, body []byte) bool {
 	if h.Type == mqtt.CONNECT {
-		b.conn.Send(busyAnswer(body))
+		b.conn.Send(busyConnack(body))
 	}
 	return false
 }
 
-// busyAnswer is the CONNACK that refuses a CONNECT with body.
-func busyAnswer(body []byte) []byte {
+// busyConnack returns a CONNACK that refuses the CONNECT with the given body, in the client's
+// protocol version.
+func busyConnack(body []byte) []byte {
 	level := mqtt.Version(0)
 	if name := 2; len(body) > name {
 		name += int(body[0])<<8 | int(body[1])
@@ -38,7 +40,7 @@ func busyAnswer(body []byte) []byte {
 // Bad implements Client.
 func (b *busyClient) Bad(error) {}
 
-// CutOff implements Client.
+// Disconnecting implements Client.
 func (b *busyClient) CutOff(*mqtt.Error) {}
 
 // MaxPacket implements Client.

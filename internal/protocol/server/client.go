@@ -7,43 +7,52 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// Handler makes the Client of every new connection.
+// Handler creates the Client for each new connection.
 type Handler interface {
-	// Accept is called once for each connection whose TLS and WebSocket handshakes are done, on a goroutine of that
-	// connection's, and never returns nil. conn may be used at once; Client.Closed tells when it is of no use any more.
+	// Accept is called once per connection, on that connection's goroutine, after the TLS and
+	// WebSocket handshakes. It must not return nil. conn is usable from this call until
+	// Client.Closed.
 	Accept(conn session.Conn, peer session.Peer) Client
 }
 
-// Client is what the server drives for one connection. Packet, Bad and MaxPacket are called one at a time, by
-// the connection's reader; the others on any goroutine, also while Packet runs. After Closed
-// nothing is called.
+// Client receives the events of one connection. Packet, Bad and MaxPacket are called sequentially
+// by the connection's reader. The other methods may be called on any goroutine, even while Packet
+// is running. No method is called after Closed.
 type Client interface {
-	// Packet handles one packet; false: stop reading and close. body is a part of a buffer that is used again
-	// when Packet returns. While Packet blocks nothing more is read, and the keep-alive does not run. See
+	// Packet handles one packet. If it returns false, the server stops reading and closes the
+	// connection. body points into a buffer that is reused after Packet returns. While Packet
+	// blocks, no more input is read and the keep-alive timeout is suspended. See
 	// session.Conn.Waits.
 	Packet(h mqtt.Header, body []byte) bool
-	// Bad is called instead of Packet, at most once, when what came is no packet or too large a one (*mqtt.Error). It
-	// answers as the version of the connection has it; the server closes afterwards.
+	// Bad is called instead of Packet, at most once, with an *mqtt.Error if the input is not a
+	// valid packet or is too large. It sends the response that the protocol version requires, and
+	// the server then closes the connection.
 	Bad(err error)
-	// MaxPacket is the largest packet allowed now, fixed header included, in bytes. It is asked for each packet until
-	// Connected, and then once more.
+	// MaxPacket returns the current maximum packet size in bytes, including the fixed header. The
+	// server calls it for each packet until Connected returns true, and once more after that.
 	MaxPacket() int
-	// Connected reports that a CONNECT was accepted; until then Options.ConnectTimeout runs.
+	// Connected reports whether a CONNECT has been accepted. Options.ConnectTimeout applies until
+	// then.
 	Connected() bool
-	// CutOff is called before the server ends the connection of itself, to say why in the log; Closed follows.
+	// Disconnecting is called before the server closes the connection on its own initiative, so
+	// that the reason can be logged. Closed follows.
 	CutOff(e *mqtt.Error)
-	// KeepAlive is asked when Connected has said yes, and holds from then on. 0: none.
+	// KeepAlive returns the keep-alive interval, or 0 if there is none. It is called once Connected
+	// returns true, and the result applies for the rest of the connection.
 	KeepAlive() time.Duration
-	// KeepAliveExpired is called when one and a half times KeepAlive passed without a packet [MQTT-3.1.2-22]; the server
-	// closes the connection after it has returned.
+	// KeepAliveExpired is called when no packet has arrived for one and a half times the keep-alive
+	// interval [MQTT-3.1.2-22]. The server closes the connection after it returns.
 	KeepAliveExpired()
-	// Drained is called once for each time that session.Conn.Full reported true, when there is room again.
+	// Drained is called once when the output queue has room again after session.Conn.Full has
+	// returned true.
 	Drained()
-	// Quiet is called once when no packet has arrived for some seconds. It must not block.
+	// Quiet is called once each time that no packet has arrived for a few seconds. It must not
+	// block.
 	Quiet()
-	// Discarded is called before Closed if PUBLISH packets that were read ahead were not handled.
-	// If truncated is set, the socket may have held more.
+	// Discarded is called before Closed if PUBLISH packets were read ahead but not handled. If
+	// truncated is set, the socket may have held more of them.
 	Discarded(publishes int, truncated bool)
-	// Closed is called once and last: reading and writing have ended. It may block.
+	// Closed is the last call, and is made exactly once, after reading and writing have ended. It
+	// may block.
 	Closed(reason string)
 }

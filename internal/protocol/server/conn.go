@@ -12,65 +12,72 @@ import (
 	"time"
 )
 
-// conn is one connection. The session sees it as session.Conn.
+// conn is one client connection. It implements session.Conn.
 //
-// It has one reader at a time: its event loop, or a goroutine of its own. It also has one writer at a
-// time, while there is output. Times are ticks of the scanner.
+// It has one reader at a time, which is either its event loop or a dedicated goroutine. While it
+// has output, it also has one writer at a time. All times are measured in scanner ticks.
 type conn struct {
 	sock   sock
 	l      *listener
 	s      *Server
-	stream io.ReadWriter // the MQTT bytes: &sock, a *tls.Conn or a *wsStream
-	client Client        // set before opened
-	index  int           // in Server.conns; Server.mu guards it
+	stream io.ReadWriter // the MQTT byte stream: &sock, a *tls.Conn or a *wsStream
+	client Client        // set before opened becomes true
+	index  int           // position in Server.conns; guarded by Server.mu
 
-	// Only the reader uses these.
-	in         *chunk     // input that was not handled yet; nil while idle
-	ahead      *readAhead // input that follows in; nil unless the client is throttled
-	step       uint64     // of the loop that the reader may hold, or 0
-	last       int        // bytes of the last read
-	need       int        // size of the packet that begins in in; 0 if unknown
-	maxPacket  int        // 0 until connected
-	connected  bool
-	hot        bool // a read has filled its buffer, so larger ones are used
-	unanswered bool // the last packet of a small read gets no response; see quickAckFD
-	courtesy   bool // the connection exceeds Options.MaxConn, and is only told so
+	// Only the reader uses these fields.
+	in            *chunk     // unhandled input; nil while idle
+	ahead         *readAhead // input that follows c.in; nil unless the client is throttled
+	step          uint64     // the loop step that the reader is executing, or 0
+	lastRead      int        // size of the last read in bytes
+	packetSize    int        // size of the packet at the start of c.in; 0 if unknown
+	maxPacket     int        // 0 until connected
+	connected     bool
+	hot           bool // a read has filled its buffer, so larger buffers are used
+	needsQuickAck bool // The last packet of a small read gets no response. See quickAckFD.
+	// The connection exceeds Options.MaxConn, and is only kept open to refuse its CONNECT.
+	overLimit bool
 
 	readiness atomic.Uint32
 	opened    atomic.Bool
-	stop      atomic.Bool   // no more packets are handled
-	closeNext atomic.Bool   // StopReading was called
-	throttled atomic.Bool   // ReadAhead has been called
-	full      atomic.Bool   // the queue exceeded its high-water mark, and has not fallen to the low one
-	connectBy atomic.Uint32 // when CONNECT must have been accepted; 0 once it was
-	keepAlive atomic.Uint32 // ticks allowed without a packet; 0 for no limit
-	active    atomic.Uint32 // when the last packet arrived; 0 while packets are handled
-	partial   atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
-	pending   atomic.Uint32 // since when there is output, or 0
-	closeAt   atomic.Uint32 // when Close was called
+	stop      atomic.Bool // no more packets will be handled
+	closeNext atomic.Bool // StopReading was called
+	throttled atomic.Bool // ReadAhead has been called
+	// The queue has exceeded its high-water mark, and has not yet fallen to the low-water mark.
+	full         atomic.Bool
+	connectBy    atomic.Uint32 // deadline for accepting a CONNECT; 0 once it is accepted
+	keepAlive    atomic.Uint32 // ticks allowed without a packet; 0 for no limit
+	lastPacketAt atomic.Uint32 // when the last packet arrived; 0 while packets are being handled
+	partialAt    atomic.Uint32 // when the last byte of an incomplete packet arrived, or 0
+	outputSince  atomic.Uint32 // when output became pending, or 0 if there is none
+	closeAt      atomic.Uint32 // when Close was called
 
-	mu        sync.Mutex // guards the rest; comes after the session's lock, and is never held during I/O or a callback
-	out       queue
-	uncounted uint64 // packets queued since the last write
-	writing   int    // bytes of out that a loop is writing
-	over      int    // bytes queued since full
-	writer    writerState
-	writable  bool           // the socket has reported room since the last write began
-	asked     bool           // Full has returned true, so Drained is due
-	closing   bool           // nothing more is queued; the connection ends when the queue is empty
-	flushed   bool           // closing, and the queue was written
-	muted     bool           // a write failed, but the input of a throttled client is still being handled
-	dead      bool           // the socket is closed or broken
-	ended     bool           // Closed is being called or was, so no other calls follow
-	lingers   bool           // nothing is left to write, and end closes the socket
-	wake      chan struct{}  // closed when any of these changes; see await
-	reason    string         // why the connection ended
-	calls     sync.WaitGroup // running calls of Drained and KeepAliveExpired
+	// mu guards the following fields. It is acquired after the session's lock, and is never held
+	// during I/O or a callback.
+	mu           sync.Mutex
+	out          queue
+	uncounted    uint64 // packets queued since the last write
+	writing      int    // bytes of out that a loop is currently writing
+	overflow     int    // bytes queued since the queue became full
+	writer       writerState
+	writable     bool // the socket has become writable since the last write began
+	wantsDrained bool // Full has returned true, so Drained must be called
+	// Nothing more is queued, and the connection ends when the queue is empty.
+	closing bool
+	flushed bool // closing is set and the queue has been written
+	// A write has failed, but the remaining input of a throttled client is still being handled.
+	writeFailed bool
+	dead        bool           // the socket is closed or broken
+	ended       bool           // Closed has been called, so no other callbacks may follow
+	lingering   bool           // writing has finished, and end will close the socket
+	wake        chan struct{}  // closed when any of these fields changes; see await
+	reason      string         // why the connection ended
+	calls       sync.WaitGroup // running callbacks, such as Drained and KeepAliveExpired
 
-	next *conn // in the outputList
+	next *conn // link in the outputList
 }
 
-// open does what is to be done before packets can be read, and then reads; on a goroutine of its own.
+// open completes the handshakes, creates the Client and starts reading. It runs on a goroutine of
+// its own.
 func (c *conn) open() {
 	state, err := c.l.handshake(c)
 	if err == nil {
@@ -80,39 +87,42 @@ func (c *conn) open() {
 	}
 	if err != nil {
 		c.s.stats.handshakes.Add(1)
-		if errors.Is(err, errNoHeader) || c.sock.early.bytes == 0 { // the log has it; and who closes at once looks whether the port is open
+		// Log nothing here. A missing PROXY header has already been logged, and a peer that closes
+		// without sending anything is only probing the port.
+		if errors.Is(err, errNoHeader) || c.sock.handshake.bytes == 0 {
 			c.kill("handshake failed", false)
 		} else {
-			c.cutOff(c.l.tlsFault(err.Error(), &c.sock.early), false)
+			c.disconnect(c.l.explainTLSError(err.Error(), &c.sock.handshake), false)
 		}
 		c.end()
 		return
 	}
-	if c.courtesy {
+	if c.overLimit {
 		c.client = &busyClient{conn: c}
 	} else {
 		c.client = c.s.opts.Handler.Accept(c, c.describePeer(state))
 	}
-	c.active.Store(c.s.now())
+	c.lastPacketAt.Store(c.s.now())
 	c.opened.Store(true)
-	c.serveAlone()
+	c.serveOffLoop()
 }
 
 // tls returns the TLS layer of the connection, or nil.
 func (c *conn) tls() *tls.Conn {
 	stream := c.stream
 	if w, ok := stream.(*wsStream); ok {
-		stream = w.under
+		stream = w.inner
 	}
 	t, _ := stream.(*tls.Conn)
 	return t
 }
 
-// serveAlone is serve on a goroutine that holds no loop.
-func (c *conn) serveAlone() { c.serve(0, math.MaxInt) }
+// serveOffLoop calls serve on a goroutine that holds no event loop.
+func (c *conn) serveOffLoop() { c.serve(0, math.MaxInt) }
 
-// serve reads and handles packets until the connection ends, or an attached one has no more input. It
-// stops early after limit bytes, and the caller then remains the reader.
+// serve reads and handles packets until the connection ends or, if it is attached, has no more
+// input. After limit bytes it returns early with more set, and the caller remains the connection's
+// reader.
 func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 	c.step = step
 	for !c.stop.Load() {
@@ -121,14 +131,15 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 		}
 		switch err := c.receive(); {
 		case err == nil:
-			if n += c.last; !c.packets() {
+			if n += c.lastRead; !c.handleInput() {
 				c.stop.Store(true)
 			}
 		case errors.Is(err, errWouldBlock):
-			if c.rest(); !c.stop.Load() && c.unclaim() {
+			if c.prepareIdle(); !c.stop.Load() && c.unclaim() {
 				return n, false
 			}
-		case !errors.Is(err, os.ErrDeadlineExceeded): // else it was poked
+		// A deadline error only means that wakeReader was called.
+		case !errors.Is(err, os.ErrDeadlineExceeded):
 			c.kill(readReason(err), false)
 		}
 	}
@@ -137,7 +148,7 @@ func (c *conn) serve(step uint64, limit int) (n int, more bool) {
 	return n, false
 }
 
-// Waits implements session.Conn: the loop goes on without this goroutine.
+// Waits implements session.Conn. It hands the event loop over to another goroutine.
 func (c *conn) Waits() {
 	if c.step != 0 {
 		c.sock.loop.Load().handOver(c.step)
@@ -145,16 +156,18 @@ func (c *conn) Waits() {
 	}
 }
 
-// poke interrupts the reader's wait for input, or starts a reader if there is none.
-func (c *conn) poke() {
+// wakeReader interrupts the reader's wait for input, or starts a reader if there is none.
+func (c *conn) wakeReader() {
 	_ = c.sock.SetReadDeadline(time.Unix(1, 0))
 	if c.claim(readable) {
-		go c.serveAlone()
+		go c.serveOffLoop()
 	}
 }
 
-// end finishes the connection: what is queued is written, the session is told, the client is given time to read it. In this order:
-// who takes over the session does not wait for a client that is gone. After StopReading the session is told first, and has something left to say.
+// end finishes the connection. It writes the queued output, notifies the session, and then gives
+// the client time to read the output. The session is notified before that wait, so that a new
+// connection that takes over the session is not delayed by a client that has gone away. After
+// StopReading, the session is notified first, because it still has something to send.
 func (c *conn) end() {
 	var unhandled []byte
 	if c.in != nil {
@@ -169,11 +182,11 @@ func (c *conn) end() {
 		c.notifySession()
 		c.await(func() bool { return c.closing || c.dead })
 	}
-	c.shut("closed by the server")
+	c.closeAfterFlush("closed by the server")
 	c.await(func() bool { return c.writer == writerIdle && (c.flushed || c.dead) })
 	c.endReadAhead(unhandled)
 	c.mu.Lock()
-	c.lingers = true
+	c.lingering = true
 	dead := c.dead
 	c.mu.Unlock()
 	c.notifySession()
@@ -187,13 +200,13 @@ func (c *conn) end() {
 	c.s.goroutines.Done()
 }
 
-// notifySession calls Closed, once.
+// notifySession calls Client.Closed, unless it has already been called.
 func (c *conn) notifySession() {
 	c.mu.Lock()
-	told, reason := c.ended, c.reason
+	notified, reason := c.ended, c.reason
 	c.ended = true
 	c.mu.Unlock()
-	if told {
+	if notified {
 		return
 	}
 	c.calls.Wait()
@@ -202,8 +215,9 @@ func (c *conn) notifySession() {
 	}
 }
 
-// shut lets the queue be written and then ends the connection; reason is kept when it is the first.
-func (c *conn) shut(reason string) {
+// closeAfterFlush ends the connection once the queued output has been written. Only the first
+// reason is recorded.
+func (c *conn) closeAfterFlush(reason string) {
 	c.mu.Lock()
 	if c.closing || c.dead {
 		c.mu.Unlock()
@@ -223,14 +237,15 @@ func (c *conn) shut(reason string) {
 	}
 }
 
-// kill ends the connection at once; what is queued is dropped. abort: the kernel too shall forget what it has.
+// kill ends the connection immediately and drops the queued output. If abort is set, the kernel
+// also discards its unsent data.
 func (c *conn) kill(reason string, abort bool) {
 	c.mu.Lock()
-	if c.dead || c.lingers {
+	if c.dead || c.lingering {
 		c.mu.Unlock()
 		return
 	}
-	c.dieLocked(reason)
+	c.markDeadLocked(reason)
 	c.mu.Unlock()
 	if abort {
 		c.sock.abort()
@@ -239,8 +254,8 @@ func (c *conn) kill(reason string, abort bool) {
 	}
 }
 
-// dieLocked marks c dead.
-func (c *conn) dieLocked(reason string) {
+// markDeadLocked marks the connection as dead and wakes all waiters.
+func (c *conn) markDeadLocked(reason string) {
 	c.dead = true
 	if c.reason == "" {
 		c.reason = reason
@@ -252,7 +267,7 @@ func (c *conn) dieLocked(reason string) {
 	c.wakeWaitersLocked()
 }
 
-// await waits until ok, which is called with mu held, says yes.
+// await blocks until ok returns true. ok is called with c.mu held.
 func (c *conn) await(ok func() bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -267,7 +282,7 @@ func (c *conn) await(ok func() bool) {
 	}
 }
 
-// wakeWaitersLocked wakes who waits in await.
+// wakeWaitersLocked wakes the goroutines that are blocked in await.
 func (c *conn) wakeWaitersLocked() {
 	if c.wake != nil {
 		close(c.wake)
@@ -275,22 +290,24 @@ func (c *conn) wakeWaitersLocked() {
 	}
 }
 
-// call runs f, which calls the client, on a goroutine that end waits for.
-func (c *conn) call(f func()) {
+// goCallback runs f, which calls the Client, on a new goroutine. Client.Closed is not called until
+// f has returned. If the connection has already ended, f is not run.
+func (c *conn) goCallback(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.callLocked(f)
+	c.goCallbackLocked(f)
 }
 
-// callLocked is call with mu held.
-func (c *conn) callLocked(f func()) {
+// goCallbackLocked is like goCallback, but requires c.mu to be held.
+func (c *conn) goCallbackLocked(f func()) {
 	if !c.ended {
 		c.calls.Go(f)
 	}
 }
 
-// adopt takes over what was agreed on in CONNECT.
-func (c *conn) adopt() {
+// startKeepAlive replaces the connect timeout with the keep-alive timeout that was negotiated in
+// CONNECT.
+func (c *conn) startKeepAlive() {
 	ticks := uint32(0)
 	if d := c.client.KeepAlive(); d > 0 {
 		ticks = c.s.ticks(d + d/2) // [MQTT-3.1.2-22]
@@ -299,7 +316,7 @@ func (c *conn) adopt() {
 	c.connectBy.Store(0)
 }
 
-// readReason says why reading ended, for the log.
+// readReason describes a read error for the log.
 func readReason(err error) string {
 	_, closeFrame := errors.AsType[closeFrameError](err)
 	switch {

@@ -2,36 +2,41 @@ package server
 
 import "fmt"
 
-// reserved descriptors are left to the rest of the process. Without one for its next file the store fails and the broker with it, so
-// connections must never take the last: Pebble has up to 200 tables open, the log some files, and each listener one.
-const reserved = 300
+// reservedFDs is the number of file descriptors that are kept free for the rest of the process. If
+// the store cannot open a file, it fails and takes the broker down with it, so connections must
+// never use the last descriptors. Pebble keeps up to 200 tables open, the log needs a few files,
+// and each listener needs one.
+const reservedFDs = 300
 
-// fewConnections is what the limit of open files leaves room for when it is worth a line at the start.
+// fewConnections is the threshold for a warning at startup: the open file limit is considered low
+// if it allows fewer connections.
 const fewConnections = 1000
 
-// fit lowers Options.MaxConn to what the limit of open files leaves.
-func (s *Server) fit(openFiles uint64) error {
+// fitFileLimit lowers Options.MaxConn to the number of connections that the open file limit allows.
+func (s *Server) fitFileLimit(openFiles uint64) error {
 	o := &s.opts
-	if openFiles >= uint64(o.MaxConn+o.Courtesy+reserved) {
+	if openFiles >= uint64(o.MaxConn+o.Courtesy+reservedFDs) {
 		return nil
 	}
-	room := int(openFiles) - o.Courtesy - reserved
+	room := int(openFiles) - o.Courtesy - reservedFDs
 	if room < 1 {
-		return fmt.Errorf("server: %d files may be open, and at least %d are needed: raise the limit (ulimit -n, LimitNOFILE of systemd)",
-			openFiles, o.Courtesy+reserved+1)
+		return fmt.Errorf("server: the open file limit is %d, but at least %d is required: raise it (ulimit -n, or LimitNOFILE in systemd)",
+			openFiles, o.Courtesy+reservedFDs+1)
 	}
-	s.fewFiles = true // said to whom it keeps out, and here when that is soon
+	// The limit is logged with each refused connection, and also now if it is very low.
+	s.fdLimited = true
 	if room < fewConnections {
-		s.log.Warn("few connections are possible: the limit of open files is low", "openFiles", openFiles, "connections", room, "hint", raiseOpenFiles)
+		s.log.Warn("low open file limit restricts the number of connections", "openFiles", openFiles, "connections", room, "hint", hintRaiseOpenFiles)
 	}
 	o.MaxConn = room
 	return nil
 }
 
-// Warnings says what about the server needs a look: the cause, and behind a semicolon what to do.
+// Warnings returns the problems of the server that need an operator's attention. Each has the form
+// "cause; remedy".
 func (s *Server) Warnings() []string {
-	if !s.fewFiles || s.opts.MaxConn >= fewConnections {
+	if !s.fdLimited || s.opts.MaxConn >= fewConnections {
 		return nil
 	}
-	return []string{fmt.Sprintf("no more than %d clients can connect: the limit of open files is low; %s", s.opts.MaxConn, raiseOpenFiles)}
+	return []string{fmt.Sprintf("only %d clients can connect because the open file limit is low; %s", s.opts.MaxConn, hintRaiseOpenFiles)}
 }

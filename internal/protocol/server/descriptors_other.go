@@ -4,5 +4,5 @@ package server
 
 import "math"
 
-// openFiles is how many descriptors this process may have: there is no limit to ask for.
+// openFiles returns the open file limit of this process. This system has no such limit to query.
 func openFiles() uint64 { return math.MaxUint64 }

@@ -7,21 +7,21 @@ import (
 	"testing"
 )
 
-// Connections leave descriptors to the rest of the process.
-func TestFit(t *testing.T) {
+// The connection limit leaves enough file descriptors for the rest of the process.
+func TestFitFileLimit(t *testing.T) {
 	for _, c := range []struct {
 		openFiles uint64
-		want      int // 0: refused
+		want      int // 0 means that an error is expected
 	}{
 		{math.MaxUint64, 1000},
-		{1000 + 10 + reserved, 1000},
-		{999 + 10 + reserved, 999},
-		{11 + reserved, 1},
-		{10 + reserved, 0},
+		{1000 + 10 + reservedFDs, 1000},
+		{999 + 10 + reservedFDs, 999},
+		{11 + reservedFDs, 1},
+		{10 + reservedFDs, 0},
 		{0, 0},
 	} {
 		s := &Server{opts: Options{MaxConn: 1000, Courtesy: 10}, log: slog.New(slog.DiscardHandler)}
-		err := s.fit(c.openFiles)
+		err := s.fitFileLimit(c.openFiles)
 		switch {
 		case c.want == 0 && (err == nil || !strings.Contains(err.Error(), "ulimit -n")):
 			t.Errorf("%d open files: %v", c.openFiles, err)

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// openFiles is how many descriptors this process may have.
+// openFiles returns the open file limit of this process.
 func openFiles() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {

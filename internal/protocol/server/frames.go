@@ -14,31 +14,31 @@ import (
 	"github.com/gobwas/ws"
 )
 
-var errTextFrame = errors.New("a WebSocket frame that is not binary")
+var errTextFrame = errors.New("received a WebSocket frame that is not binary")
 
-// closeFrameError reports that the client has sent a close frame with this status.
+// closeFrameError means that the client has sent a close frame with this status code.
 type closeFrameError ws.StatusCode
 
 func (e closeFrameError) Error() string {
 	return fmt.Sprint("closed by the client, WebSocket status ", uint16(e))
 }
 
-// wsStream is the payload of a WebSocket's binary frames, as if there were no frames [MQTT-6.0.0-2].
-// Reading can stop at any byte and resume later, which an event loop needs and the readers of WebSocket
-// libraries do not offer.
+// wsStream presents the payloads of a WebSocket's binary frames as a continuous byte stream
+// [MQTT-6.0.0-2]. Reading can stop at any byte and resume later. An event loop needs that, but the
+// readers of WebSocket libraries do not support it.
 type wsStream struct {
 	c      *conn
-	under  io.ReadWriter  // the socket, or TLS on it
-	client netip.AddrPort // from X-Forwarded-For, or the peer of the socket
+	inner  io.ReadWriter  // the socket, or the TLS connection on top of it
+	client netip.AddrPort // from X-Forwarded-For, or else the socket's peer address
 
-	// Only the reader uses these.
+	// Only the reader uses these fields.
 	early      []byte // input that arrived together with the HTTP request
 	err        error
 	frame      ws.Header
-	done       int64  // bytes of the frame's payload that were read
-	control    []byte // the payload of a control frame so far
+	done       int64  // payload bytes of the current frame read so far
+	control    []byte // payload of the current control frame read so far
 	header     [ws.MaxHeaderSize]byte
-	headerSize uint8 // bytes in header
+	headerSize uint8 // number of valid bytes in header
 	inPayload  bool
 	fragmented bool
 
@@ -53,17 +53,18 @@ func (w *wsStream) Read(b []byte) (n int, err error) {
 			w.early = w.early[n:]
 		} else {
 			w.early = nil
-			n, err = w.under.Read(b)
+			n, err = w.inner.Read(b)
 		}
 		n = w.decode(b[:n])
 	}
 	if n > 0 {
-		return n, nil // an error of under comes again
+		return n, nil // The next read of w.inner will return any error again.
 	}
 	return 0, cmp.Or(w.err, err)
 }
 
-// decode moves the MQTT bytes in b to its start, and returns their number. It stops at an error.
+// decode strips the framing from b in place, and returns the number of MQTT bytes that are now at
+// its start. It stops at the first error.
 func (w *wsStream) decode(b []byte) (n int) {
 	for rest := b; len(rest) > 0 && w.err == nil; {
 		if !w.inPayload {
@@ -85,7 +86,8 @@ func (w *wsStream) decode(b []byte) (n int) {
 	return n
 }
 
-// takeHeader consumes bytes of a frame header, and begins the frame once it has all.
+// takeHeader consumes the bytes of a frame header from b, and starts the frame once the header is
+// complete.
 func (w *wsStream) takeHeader(b []byte) (rest []byte) {
 	h := w.header[:]
 	for int(w.headerSize) < frameHeaderSize(h[:w.headerSize]) {
@@ -111,7 +113,8 @@ func (w *wsStream) takeHeader(b []byte) (rest []byte) {
 	return b
 }
 
-// frameHeaderSize returns the size of the header that begins with h, as far as h tells.
+// frameHeaderSize returns the size of the frame header that starts with h. If h is too short to
+// determine that, it returns the minimum size.
 func frameHeaderSize(h []byte) int {
 	if len(h) < 2 {
 		return 2
@@ -170,7 +173,7 @@ func (w *wsStream) handleControl() error {
 	return nil
 }
 
-// sendClose sends a close frame, unless one was sent.
+// sendClose sends a close frame, unless one has already been sent.
 func (w *wsStream) sendClose(status ws.StatusCode) {
 	_ = w.writeFrame(ws.OpClose, ws.NewCloseFrameBody(status, ""))
 }
@@ -202,6 +205,6 @@ func (w *wsStream) writeFrame(op ws.OpCode, payload []byte) error {
 	default:
 		b = binary.BigEndian.AppendUint64(append(b, 127), uint64(n))
 	}
-	_, err := w.under.Write(append(b, payload...))
+	_, err := w.inner.Write(append(b, payload...))
 	return err
 }

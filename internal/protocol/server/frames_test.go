@@ -35,10 +35,11 @@ func (t *trickle) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// readFrames returns the MQTT bytes in frames, the server's response, and the error that ends them.
+// readFrames decodes WebSocket frames. It returns the MQTT bytes, the server's response, and the
+// error that ended the stream.
 func readFrames(frames []byte, pieceSize int) (payload, response []byte, err error) {
 	under := &trickle{in: frames, size: pieceSize}
-	w, buf := &wsStream{c: &conn{s: new(Server)}, under: under}, make([]byte, 300)
+	w, buf := &wsStream{c: &conn{s: new(Server)}, inner: under}, make([]byte, 300)
 	for err == nil || errors.Is(err, errWouldBlock) {
 		var n int
 		n, err = w.Read(buf)
@@ -51,7 +52,8 @@ func clientFrame(op ws.OpCode, fin bool, payload []byte) []byte {
 	return ws.MustCompileFrame(ws.MaskFrameWith(ws.NewFrame(op, fin, payload), [4]byte{1, 2, 3, 4}))
 }
 
-// Messages of any size and fragmentation, with pings in between, are read in pieces of any size.
+// Messages of any size and fragmentation, with pings between them, can be read in pieces of any
+// size.
 func TestFramesResumeAtEveryByte(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	var frames, want, pongs []byte
@@ -69,7 +71,7 @@ func TestFramesResumeAtEveryByte(t *testing.T) {
 	}
 	for _, size := range []int{1, 2, 7, 300} {
 		if got, response, err := readFrames(frames, size); !bytes.Equal(got, want) || !bytes.Equal(response, pongs) || !errors.Is(err, io.EOF) {
-			t.Errorf("in pieces of %d: %d of %d bytes, %d of %d in response, %v", size, len(got), len(want), len(response), len(pongs), err)
+			t.Errorf("in pieces of %d: got %d of %d payload bytes and %d of %d response bytes, %v", size, len(got), len(want), len(response), len(pongs), err)
 		}
 	}
 }
@@ -79,16 +81,16 @@ func TestFramesThatEndTheConnection(t *testing.T) {
 		frames []byte
 		status ws.StatusCode
 	}{
-		"unmasked":            {ws.MustCompileFrame(ws.NewBinaryFrame([]byte("x"))), ws.StatusProtocolError},
-		"stray continuation":  {clientFrame(ws.OpContinuation, true, nil), ws.StatusProtocolError},
-		"unfinished message":  {slices.Concat(clientFrame(ws.OpBinary, false, nil), clientFrame(ws.OpBinary, true, nil)), ws.StatusProtocolError},
-		"long ping":           {clientFrame(ws.OpPing, true, make([]byte, 126)), ws.StatusProtocolError},
-		"reserved opcode":     {clientFrame(3, true, nil), ws.StatusProtocolError},
-		"compressed":          {[]byte{0xC2, 0x80, 0, 0, 0, 0}, ws.StatusProtocolError},
-		"negative length":     {[]byte{0x82, 0xFF, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, ws.StatusProtocolError},
-		"half a close status": {clientFrame(ws.OpClose, true, []byte{3}), ws.StatusProtocolError},
-		"text":                {clientFrame(ws.OpText, true, []byte("x")), ws.StatusUnsupportedData},
-		"close with a status": {clientFrame(ws.OpClose, true, ws.NewCloseFrameBody(ws.StatusGoingAway, "bye")), ws.StatusGoingAway},
+		"unmasked":               {ws.MustCompileFrame(ws.NewBinaryFrame([]byte("x"))), ws.StatusProtocolError},
+		"stray continuation":     {clientFrame(ws.OpContinuation, true, nil), ws.StatusProtocolError},
+		"unfinished message":     {slices.Concat(clientFrame(ws.OpBinary, false, nil), clientFrame(ws.OpBinary, true, nil)), ws.StatusProtocolError},
+		"long ping":              {clientFrame(ws.OpPing, true, make([]byte, 126)), ws.StatusProtocolError},
+		"reserved opcode":        {clientFrame(3, true, nil), ws.StatusProtocolError},
+		"compressed":             {[]byte{0xC2, 0x80, 0, 0, 0, 0}, ws.StatusProtocolError},
+		"negative length":        {[]byte{0x82, 0xFF, 0x80, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0}, ws.StatusProtocolError},
+		"truncated close status": {clientFrame(ws.OpClose, true, []byte{3}), ws.StatusProtocolError},
+		"text":                   {clientFrame(ws.OpText, true, []byte("x")), ws.StatusUnsupportedData},
+		"close with a status":    {clientFrame(ws.OpClose, true, ws.NewCloseFrameBody(ws.StatusGoingAway, "bye")), ws.StatusGoingAway},
 	} {
 		before, after := clientFrame(ws.OpBinary, true, []byte("before")), clientFrame(ws.OpBinary, true, []byte("after"))
 		got, response, err := readFrames(slices.Concat(before, c.frames, after), 300)

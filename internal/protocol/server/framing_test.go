@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// stream is several packets of many sizes in a row, and what they are.
+// stream returns a sequence of packets of various sizes, and their expected descriptions.
 func stream() (b []byte, want []string) {
 	add := func(t mqtt.Type, flags byte, body []byte) {
 		b = append(b, frame(t, flags, body)...)
@@ -29,16 +29,16 @@ func stream() (b []byte, want []string) {
 	return b, want
 }
 
-// Both ways of reading: the one that waits without a buffer, and the portable one.
-func bothWays(t *testing.T, f func(t *testing.T, o Options)) {
+// bothModes runs f once with event loops, and once with the portable blocking I/O.
+func bothModes(t *testing.T, f func(t *testing.T, o Options)) {
 	for _, blocking := range []bool{false, true} {
 		t.Run(fmt.Sprintf("blocking=%v", blocking), func(t *testing.T) { f(t, Options{blocking: blocking}) })
 	}
 }
 
-// Wherever the bytes are cut, the packets are the same.
+// The same packets are handled regardless of where the stream is split.
 func TestPacketsSplitAtEveryByte(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		b, want := stream()
 		for cut := range len(b) {
@@ -46,13 +46,13 @@ func TestPacketsSplitAtEveryByte(t *testing.T) {
 			send(t, c, b[:cut])
 			r := h.next()
 			if cut > 0 {
-				whole := len(wholePackets(b[:cut]))
-				testutil.Eventually(t, "the packets before the cut", func() bool { return len(r.got()) == whole })
+				complete := len(completePackets(b[:cut]))
+				testutil.Eventually(t, "the packets before the split", func() bool { return len(r.got()) == complete })
 			}
 			send(t, c, b[cut:])
 			testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == len(want) })
 			if got := r.got(); !slices.Equal(got, want) {
-				t.Fatalf("cut at %d: got %q, want %q", cut, got, want)
+				t.Fatalf("split at %d: got %q, want %q", cut, got, want)
 			}
 			_ = c.Close()
 			r.waitClosed()
@@ -60,8 +60,8 @@ func TestPacketsSplitAtEveryByte(t *testing.T) {
 	})
 }
 
-// wholePackets counts the packets that b holds from its start, each below 16 KiB.
-func wholePackets(b []byte) (sizes []int) {
+// completePackets returns the sizes of the complete packets at the start of b.
+func completePackets(b []byte) (sizes []int) {
 	for len(b) > 0 {
 		h, n, err := mqtt.ParseHeader(b)
 		if err != nil || n == 0 || len(b) < n+h.Length {
@@ -73,9 +73,9 @@ func wholePackets(b []byte) (sizes []int) {
 	return sizes
 }
 
-// One byte at a time, and everything at once.
-func TestPacketsInOtherPieces(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+// Packets are handled correctly if they arrive one byte at a time, and if they all arrive at once.
+func TestPacketsByteByByteAndInBulk(t *testing.T) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		b, want := stream()
 		t.Run("bytes", func(t *testing.T) {
@@ -90,7 +90,7 @@ func TestPacketsInOtherPieces(t *testing.T) {
 			const times = 2000
 			c := h.dial()
 			go func() { _, _ = c.Write(bytes.Repeat(b, times)) }()
-			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(c) }() // the answers
+			go func() { _, _ = bytes.NewBuffer(nil).ReadFrom(c) }() // discard the responses
 			r := h.next()
 			testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == times*len(want) })
 			for i, got := range r.got() {
@@ -102,9 +102,9 @@ func TestPacketsInOtherPieces(t *testing.T) {
 	})
 }
 
-// Packets larger than every pooled buffer arrive whole, and the packets behind them too.
+// Packets that are larger than every pooled buffer arrive intact, and so do the packets after them.
 func TestLargePackets(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		c, r := h.connect()
 		var want []string
@@ -121,20 +121,21 @@ func TestLargePackets(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("got %d PUBLISH packets, or other ones than were sent", len(got))
+			t.Errorf("the %d PUBLISH packets that were handled differ from those that were sent", len(got))
 		}
 	})
 }
 
-// What is no packet goes to Bad, whose answer arrives although the client had sent more than was read.
-func TestNoPacket(t *testing.T) {
+// Invalid input is passed to Bad. The client receives the response even though the server did not
+// read all of its input.
+func TestInvalidInput(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		sent []byte
 		code mqtt.ReasonCode
 	}{
 		{"reserved type", []byte{0x00, 0x00}, mqtt.MalformedPacket},
-		{"five bytes of length", []byte{0x30, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F}, mqtt.MalformedPacket},
+		{"five-byte length", []byte{0x30, 0xFF, 0xFF, 0xFF, 0xFF, 0x7F}, mqtt.MalformedPacket},
 		{"too large by a byte", frame(mqtt.PUBLISH, 0, make([]byte, 1<<20-3)), mqtt.PacketTooLarge},
 		{"256 MB", []byte{0x30, 0xFF, 0xFF, 0xFF, 0x7F}, mqtt.PacketTooLarge},
 	} {
@@ -154,17 +155,17 @@ func TestNoPacket(t *testing.T) {
 	}
 }
 
-// Before CONNECT was accepted 16 KiB are the limit, whatever holds later.
+// Until a CONNECT is accepted, packets are limited to 16 KiB regardless of the later limit.
 func TestFirstPacketLimit(t *testing.T) {
 	h := start(t, Options{}, func(r *recorder) { r.maxPacket = 300 << 20 })
-	for _, body := range []int{16<<10 - 3, 16<<10 - 2} { // and three bytes of header
+	for _, body := range []int{16<<10 - 3, 16<<10 - 2} { // plus a three-byte header
 		c := h.dial()
 		send(t, c, frame(mqtt.CONNECT, 0, make([]byte, body)))
 		r := h.next()
 		if body+3 > 16<<10 {
 			r.waitClosed()
 			if len(r.failures()) != 1 {
-				t.Errorf("a first packet of %d bytes was not refused", body+3)
+				t.Errorf("a first packet of %d bytes was not rejected", body+3)
 			}
 		} else {
 			expect(t, c, connack)
@@ -172,7 +173,7 @@ func TestFirstPacketLimit(t *testing.T) {
 	}
 }
 
-// After Packet returned false nothing more is handled, and what was sent before arrives.
+// After Packet returns false, no more packets are handled, but earlier output is still delivered.
 func TestStopReading(t *testing.T) {
 	h := start(t, Options{}, nil)
 	c, r := h.connect()
@@ -182,12 +183,12 @@ func TestStopReading(t *testing.T) {
 	}
 	r.waitClosed()
 	if got := r.got(); len(got) != 3 {
-		t.Errorf("handled %q", got)
+		t.Errorf("handled %q, want 3 packets", got)
 	}
 }
 
 func TestClosedByClient(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		c, r := h.connect()
 		send(t, c, pingreq)
@@ -196,7 +197,7 @@ func TestClosedByClient(t *testing.T) {
 			t.Errorf("reason is %q", reason)
 		}
 		if got := r.got(); len(got) != 2 {
-			t.Errorf("handled %q", got)
+			t.Errorf("handled %q, want 2 packets", got)
 		}
 	})
 }

@@ -9,14 +9,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// What a loop is writing at the moment does not wait for the client: a client that reads all it is sent is not full, however long the
-// loop is kept from noting that the kernel took it.
-func TestFullCountsWhatWaits(t *testing.T) {
+// Bytes that a loop is currently writing do not count toward the high-water mark. A client that
+// reads everything is therefore never full, however long the loop takes to account for the
+// completed write.
+func TestFullIgnoresWriteInProgress(t *testing.T) {
 	const size, high = 1000, 64 << 10
 	h := start(t, Options{HighWater: high, LowWater: 1 << 10}, nil)
 	client, r := h.connect()
 	c := r.conn.(*conn)
-	testutil.Eventually(t, "the loop that wrote CONNACK is done, and this test is the next one", func() bool {
+	testutil.Eventually(t, "CONNACK has been written, and the test has become the writer", func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return c.wantWriterLocked()
@@ -24,7 +25,7 @@ func TestFullCountsWhatWaits(t *testing.T) {
 
 	packet := frame(mqtt.PUBLISH, 0, make([]byte, size))
 	sent := 0
-	queue := func() { // almost as much as may wait
+	queue := func() { // queues just under the high-water mark
 		for n := 0; n+len(packet) < high; n += len(packet) {
 			r.conn.SendPublish(packet, nil)
 			sent += len(packet)
@@ -33,7 +34,7 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	queue()
 	op := newWriteOp()
 	if !c.gatherOutput(&op) {
-		t.Fatal("dead")
+		t.Fatal("the connection is dead")
 	}
 	n, _, err := c.writeAttached(&op)
 	testutil.Must(t, err)
@@ -43,15 +44,15 @@ func TestFullCountsWhatWaits(t *testing.T) {
 	}
 	queue()
 	if r.conn.Full() {
-		t.Error("full, with less than HighWater that waits")
+		t.Error("Full is true with less than HighWater bytes waiting")
 	}
 	r.conn.SendPublish(packet, nil)
 	r.conn.SendPublish(packet, nil)
 	sent += 2 * len(packet)
 	if !r.conn.Full() {
-		t.Error("not full, with more than HighWater that waits")
+		t.Error("Full is false with more than HighWater bytes waiting")
 	}
-	if c.settle(n, nil) {
+	if c.completeWrite(n, nil) {
 		c.startWriter()
 	}
 	rest := make([]byte, sent-len(got))
@@ -59,6 +60,6 @@ func TestFullCountsWhatWaits(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(append(got, rest...), bytes.Repeat(packet, sent/len(packet))) {
-		t.Error("damaged")
+		t.Error("the received bytes differ from those that were sent")
 	}
 }

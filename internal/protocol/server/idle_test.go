@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	idleAddr  = "ROCKETMQTT_TEST_IDLE_ADDR" // set in the process that has the client's ends
+	idleAddr  = "ROCKETMQTT_TEST_IDLE_ADDR" // set in the child process that runs the clients
 	idleCount = "ROCKETMQTT_TEST_IDLE_COUNT"
 )
 
-// idleClients connects, says so, and holds the connections until its input ends.
+// idleClients opens connections, prints "connected", and keeps them open until standard input is
+// closed.
 func idleClients(addr, count string) error {
 	n, err := strconv.Atoi(count)
 	if err != nil {
@@ -46,7 +47,7 @@ func idleClients(addr, count string) error {
 	return err
 }
 
-// resident is this process's resident memory in bytes.
+// resident returns the resident memory of this process in bytes.
 func resident(t testing.TB) int {
 	b, err := os.ReadFile("/proc/self/status")
 	if err != nil {
@@ -60,24 +61,24 @@ func resident(t testing.TB) int {
 	return kb << 10
 }
 
-// deep needs a stack of more than kib KiB.
-func deep(kib int) byte {
+// useStack uses more than kib KiB of stack.
+func useStack(kib int) byte {
 	var frame [1 << 10]byte
 	if kib > 0 {
-		frame[kib%len(frame)] = deep(kib - 1)
+		frame[kib%len(frame)] = useStack(kib - 1)
 	}
 	return frame[0]
 }
 
-// The stack that CONNECT was handled on is not kept.
-func TestStackOfConnect(t *testing.T) {
+// A connection does not retain the large stack that handling its CONNECT needed.
+func TestConnectStackIsReleased(t *testing.T) {
 	const (
 		count = 200
 		stack = 100 // KiB
 	)
 	h := start(t, Options{}, func(r *recorder) {
 		r.packet = func(r *recorder, hd mqtt.Header, _ []byte) bool {
-			deep(stack)
+			useStack(stack)
 			return r.answer(hd)
 		}
 	})
@@ -93,7 +94,8 @@ func TestStackOfConnect(t *testing.T) {
 	}
 }
 
-// What an idle connection costs in resident memory: the server's part, and a recorder of about 500 bytes. The client's ends are in another process.
+// BenchmarkIdleConnections measures the resident memory per idle connection. That includes a
+// recorder of about 500 bytes, but not the clients, which run in another process.
 func BenchmarkIdleConnections(b *testing.B) {
 	const count = 15_000
 	h := start(b, Options{MaxConn: count}, nil)

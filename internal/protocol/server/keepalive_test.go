@@ -8,9 +8,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A silent client's KeepAliveExpired is called, what it sends arrives, and the connection ends.
+// If a client is silent, KeepAliveExpired is called, its output is delivered, and the connection is
+// closed.
 func TestKeepAliveExpires(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, func(r *recorder) { r.keepAlive = 100 * time.Millisecond })
 		c, r := h.connect()
 		if got := expectEnd(t, c); string(got) != "late" {
@@ -25,8 +26,8 @@ func TestKeepAliveExpires(t *testing.T) {
 	})
 }
 
-// While packets come, or large pieces of one, it does not.
-func TestKeepAliveIsKept(t *testing.T) {
+// The keep-alive does not expire while packets, or large parts of a packet, keep arriving.
+func TestKeepAliveIsRefreshed(t *testing.T) {
 	const keepAlive = time.Second
 	for _, c := range []struct {
 		name        string
@@ -52,7 +53,7 @@ func TestKeepAliveIsKept(t *testing.T) {
 	}
 }
 
-// Bytes that are too few to be a packet do not keep a connection.
+// Trickling in a few bytes of an incomplete packet does not keep a connection alive.
 func TestKeepAliveNeedsPackets(t *testing.T) {
 	h := start(t, Options{}, func(r *recorder) { r.keepAlive = 100 * time.Millisecond })
 	c, r := h.connect()
@@ -64,7 +65,8 @@ func TestKeepAliveNeedsPackets(t *testing.T) {
 	r.waitClosed()
 }
 
-// While Packet blocks, the client may have sent what was not read yet: the keep-alive does not run.
+// The keep-alive timeout is suspended while Packet blocks, because the client may have sent packets
+// that have not been read yet.
 func TestKeepAliveWaitsForPacket(t *testing.T) {
 	const keepAlive = 50 * time.Millisecond
 	release := make(chan struct{})
@@ -87,5 +89,5 @@ func TestKeepAliveWaitsForPacket(t *testing.T) {
 	}
 	close(release)
 	expect(t, c, pingresp)
-	r.waitClosed() // and now it is silent
+	r.waitClosed() // The client is silent from here on, so the keep-alive expires.
 }

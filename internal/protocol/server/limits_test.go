@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// heap is the memory in use after a collection, in bytes.
+// heap returns the memory in use after garbage collection, in bytes.
 func heap() int64 {
 	runtime.GC()
 	runtime.GC()
@@ -22,8 +22,9 @@ func heap() int64 {
 	return int64(m.HeapInuse + m.StackInuse)
 }
 
-// 500 sockets that dribble a CONNECT claiming 256 MB: the claim is refused when the header is there, and a CONNECT of an
-// allowed size that never ends costs what was sent of it and is closed in time.
+// 500 sockets each send a CONNECT one byte at a time. One that claims 256 MB is rejected as soon as
+// its header is complete. One of an allowed size that never completes only uses memory for the
+// bytes received, and is closed by the connect timeout.
 func TestDribblingConnect(t *testing.T) {
 	const sockets = 500
 	for _, c := range []struct {
@@ -32,7 +33,7 @@ func TestDribblingConnect(t *testing.T) {
 	}{
 		{"claims 256 MB", []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F}},
 		{"claims 16 KiB", []byte{0x10, 0xF0, 0x7F}},
-		{"never says", []byte{0x10}},
+		{"never sends a length", []byte{0x10}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := start(t, Options{ConnectTimeout: 2 * time.Second}, nil)
@@ -67,8 +68,8 @@ func TestDribblingConnect(t *testing.T) {
 	}
 }
 
-// The memory for a body grows with what came of it.
-func TestBodyGrowsAsItComes(t *testing.T) {
+// The buffer for a packet grows with the bytes received, not with the claimed length.
+func TestBufferGrowsWithReceivedBytes(t *testing.T) {
 	h := start(t, Options{}, func(r *recorder) { r.maxPacket = 300 << 20 })
 	c, r := h.connect()
 	_ = r
@@ -78,11 +79,12 @@ func TestBodyGrowsAsItComes(t *testing.T) {
 		send(t, c, make([]byte, size))
 		sent += size
 		testutil.Eventually(t, "the bytes were read", func() bool { return int(h.Stats().BytesIn) >= sent+len(connect)+5 })
-		testutil.Eventually(t, "the memory is bounded by what came", func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
+		testutil.Eventually(t, "the buffer is bounded by the bytes received", func() bool { return h.Stats().Partial <= int64(2*sent+64<<10) })
 	}
 }
 
-// With Options.MaxPartial used up a packet may not grow beyond 64 KiB; smaller ones may come.
+// Once Options.MaxPartial is exhausted, a packet cannot grow beyond 64 KiB, but smaller packets are
+// still accepted.
 func TestMaxPartial(t *testing.T) {
 	h := start(t, Options{MaxPartial: 100 << 10}, func(r *recorder) { r.maxPacket = 10 << 20 })
 	c, r := h.connect()
@@ -97,20 +99,20 @@ func TestMaxPartial(t *testing.T) {
 	}
 }
 
-// A packet that stays incomplete is closed, with a keep-alive or without.
+// A connection whose packet stays incomplete is closed, even without a keep-alive.
 func TestPacketTimeout(t *testing.T) {
 	h := start(t, Options{PacketTimeout: 100 * time.Millisecond}, nil)
 	c, r := h.connect()
 	send(t, c, []byte{0x30, 5, 'x'})
-	if reason := r.waitClosed(); !strings.Contains(reason, "whole") {
+	if reason := r.waitClosed(); !strings.Contains(reason, "the rest of a packet") {
 		t.Errorf("reason is %q", reason)
 	}
 	expectEnd(t, c)
 }
 
-// A connection on which nothing comes, or no CONNECT that is accepted, is closed.
+// A connection is closed if it sends nothing, or if no CONNECT is accepted in time.
 func TestConnectTimeout(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		o.ConnectTimeout = 100 * time.Millisecond
 		h := start(t, o, func(r *recorder) {
 			r.packet = func(*recorder, mqtt.Header, []byte) bool { return true } // never accepts
@@ -129,8 +131,9 @@ func TestConnectTimeout(t *testing.T) {
 	})
 }
 
-// Once connected a client without keep-alive stays, and one whose CONNECT is accepted after Packet returned too.
-func TestConnectedStays(t *testing.T) {
+// A connected client without a keep-alive is not disconnected, even if its CONNECT was only
+// accepted after Packet had returned.
+func TestConnectTimeoutEndsWithConnect(t *testing.T) {
 	const timeout = 100 * time.Millisecond
 	later := make(chan *recorder, 1)
 	h := start(t, Options{ConnectTimeout: timeout}, func(r *recorder) {
@@ -151,8 +154,8 @@ func TestConnectedStays(t *testing.T) {
 	expect(t, c, pingresp)
 }
 
-// Beyond MaxConn a CONNECT is answered as its version has it, and beyond Courtesy the socket is closed. Room that
-// becomes free is used.
+// Above MaxConn, a CONNECT is refused in the client's protocol version. Above MaxRefusing, the
+// socket is closed immediately. Freed slots are reused.
 func TestMaxConn(t *testing.T) {
 	h := start(t, Options{MaxConn: 2, Courtesy: 1}, nil)
 	first, r := h.connect()
@@ -167,29 +170,29 @@ func TestMaxConn(t *testing.T) {
 		{"5", connectV5, []byte{0x20, 3, 0, 0x89, 0}},
 		{"no CONNECT", pingreq, nil},
 		{"too large", frame(mqtt.CONNECT, 0, make([]byte, 20_000)), nil},
-		{"cut short", frame(mqtt.CONNECT, 0, []byte{0, 4}), []byte{0x20, 2, 0, 3}},
+		{"truncated", frame(mqtt.CONNECT, 0, []byte{0, 4}), []byte{0x20, 2, 0, 3}},
 	} {
 		nc := h.dial()
 		send(t, nc, c.sent)
 		if got := expectEnd(t, nc); !bytes.Equal(got, c.want) {
-			t.Errorf("%s: answered %x, want %x", c.name, got, c.want)
+			t.Errorf("%s: got response %x, want %x", c.name, got, c.want)
 		}
 		_ = nc.Close()
 		testutil.Eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
 	}
-	polite := h.dial()
-	testutil.Eventually(t, "a connection is waited for", func() bool { return h.Stats().Open == 3 })
-	if got := expectEnd(t, h.dial()); len(got) != 0 { // closed without a CONNECT
+	excess := h.dial()
+	testutil.Eventually(t, "the server is waiting for the excess connection's CONNECT", func() bool { return h.Stats().Open == 3 })
+	if got := expectEnd(t, h.dial()); len(got) != 0 { // closed without waiting for a CONNECT
 		t.Errorf("read %x", got)
 	}
-	_ = polite.Close()
+	_ = excess.Close()
 	testutil.Eventually(t, "the refused connection is gone", func() bool { return h.Stats().Open == 2 })
 	if n := h.Stats().Refused; n != 8 {
 		t.Errorf("%d connections were counted as refused", n)
 	}
 	_ = first.Close()
 	r.waitClosed()
-	testutil.Eventually(t, "there is room", func() bool { return h.Stats().Open == 1 })
+	testutil.Eventually(t, "a slot is free", func() bool { return h.Stats().Open == 1 })
 	h.connect()
 }
 
@@ -202,7 +205,7 @@ func TestIdleHoldsNothing(t *testing.T) {
 		conns = append(conns, c)
 	}
 	for range 3 {
-		testutil.Eventually(t, "the buffers are given back", func() bool { s := h.Stats(); return s.Partial == 0 && s.Queued == 0 })
+		testutil.Eventually(t, "the buffers are released", func() bool { s := h.Stats(); return s.Partial == 0 && s.Queued == 0 })
 		testutil.Eventually(t, "every connection is idle", func() bool { return countIdle(h) == len(conns) })
 		for _, c := range conns {
 			send(t, c, pingreq)
@@ -211,7 +214,7 @@ func TestIdleHoldsNothing(t *testing.T) {
 	}
 }
 
-// isIdle reports whether the connection has no reader but its loop.
+// isIdle reports whether the connection is waiting in its loop, with no active reader.
 func (c *conn) isIdle() bool { return c.readiness.Load()&claimed == 0 }
 
 func countIdle(h *harness) (n int) {
@@ -225,7 +228,7 @@ func countIdle(h *harness) (n int) {
 	return n
 }
 
-// flaky is a listener whose Accept fails at first.
+// flaky is a listener whose first few Accept calls fail.
 type flaky struct {
 	net.Listener
 	failures int
@@ -239,7 +242,7 @@ func (f *flaky) Accept() (net.Conn, error) {
 	return f.Listener.Accept()
 }
 
-// Errors of accept pass: the listener waits and goes on.
+// Accept errors are treated as temporary, so the listener backs off and retries.
 func TestAcceptErrors(t *testing.T) {
 	h := start(t, Options{}, nil)
 	nl, err := net.Listen("tcp", "127.0.0.1:0")

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
 )
 
-// Kind says what is spoken on a listener.
+// Kind is the transport protocol of a listener.
 type Kind string
 
 // The kinds of listeners.
@@ -28,28 +28,40 @@ const (
 // Listener describes one address to listen on.
 type Listener struct {
 	Kind Kind
-	Addr string      // host:port; port 0: any
-	TLS  *tls.Config // for TLS and WSS, not looked at for others; see Identity. Not changed, and must not be afterwards.
+	Addr string // host:port; port 0 selects a free port
+	// TLS is required for the kinds TLS and WSS, and ignored otherwise. See Identity. The server
+	// does not modify it, and the caller must not modify it after Listen.
+	TLS *tls.Config
 
-	// Origins are the web pages that may connect to WS and WSS: "https://example.com" that very origin, "example.com:3000" with any scheme, "example.com" with any port
-	// too, all of them patterns of path.Match; "null" pages without an origin, such as files, and
-	// "*" all. Pages of the host and port that is connected to may too, but see GuardRebinding.
-	// Otherwise any page that a user visits could use a broker that has no login, and that only his
-	// machine can reach.
+	// Origins lists the web pages that may connect to a WS or WSS listener. Without this check, any
+	// page that a user visits could use a broker that requires no authentication and is only
+	// reachable from that user's machine. Each entry is a path.Match pattern:
+	//
+	//   - "https://example.com" matches exactly that origin.
+	//   - "example.com:3000" matches any scheme.
+	//   - "example.com" matches any scheme and any port.
+	//   - "null" matches pages without an origin, such as local files.
+	//   - "*" matches everything.
+	//
+	// Pages from the same host and port as the listener are also allowed, subject to
+	// GuardRebinding.
 	Origins []string
-	// Balancers are the addresses of load balancers, whose connections all begin with a PROXY header, version 1 or 2; nobody else's may.
+	// Balancers are the addresses of load balancers. Their connections must start with a PROXY
+	// header of version 1 or 2, and connections from other addresses must not.
 	Balancers listen.Networks
-	// ProxyCertificates accepts the client certificate that a balancer reports in its header.
+	// ProxyCertificates enables trusting the client certificate that a load balancer reports in its
+	// PROXY header.
 	ProxyCertificates bool
 	// Forwarders are the HTTP proxies whose X-Forwarded-For header is trusted.
 	Forwarders listen.Networks
-	// GuardRebinding is for a listener that admits clients without a password; see mayBeRebound.
+	// GuardRebinding enables protection against DNS rebinding, which a listener needs if it admits
+	// clients without a password. See mayBeRebound.
 	GuardRebinding bool
-	// Hosts are names of this machine, which DNS rebinding cannot produce.
+	// Hosts are the names of this machine, which a DNS rebinding attack cannot use.
 	Hosts []string
 }
 
-// Validate reports the first setting that makes no sense.
+// Validate returns an error for the first invalid setting.
 func (l *Listener) Validate() error {
 	switch l.Kind {
 	case TCP, WS:
@@ -63,25 +75,28 @@ func (l *Listener) Validate() error {
 	return nil
 }
 
-// listener accepts connections for one Listener. For HTTP it is the net.Listener.
+// listener accepts connections for one Listener. For WebSocket, it also serves as the net.Listener
+// of the HTTP server.
 type listener struct {
 	net.Listener
 	s    *Server
 	kind Kind
 	tls  *tls.Config
-	web  *http.Server  // WS and WSS
-	stop chan struct{} // closed by close
+	web  *http.Server  // only for WS and WSS
+	stop chan struct{} // closed by the close method
 
 	balancers         listen.Networks
 	proxyCertificates bool
-	failed            atomic.Pointer[acceptFailure] // nil: accepting did not fail since it last succeeded
+	failed            atomic.Pointer[acceptFailure] // nil unless the last accept failed
 }
 
-// keepAlive finds peers that vanished, also those that asked for no MQTT keep-alive: after about four minutes. More often would cost
-// devices on metered links.
+// keepAlive is the TCP keep-alive configuration. It detects a vanished peer after about four
+// minutes, even if the client has disabled the MQTT keep-alive. More frequent probes would be
+// costly for devices on metered links.
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 30 * time.Second, Count: 4}
 
-// Listen binds an address and returns it, with the port that was chosen. Connections are accepted after Start.
+// Listen binds to an address and returns it, including the port that was chosen. Connections are
+// not accepted until Start is called.
 func (s *Server) Listen(ctx context.Context, o Listener) (net.Addr, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -109,10 +124,10 @@ func (s *Server) listener(nl net.Listener, o Listener) *listener {
 	return l
 }
 
-// serve accepts until the listener is closed.
+// serve accepts connections until the listener is closed.
 func (l *listener) serve() {
 	if l.web != nil {
-		_ = l.web.Serve(l) // ends when the listener is closed, with an error that says so
+		_ = l.web.Serve(l) // Serve returns an error when the listener is closed, which is expected.
 		return
 	}
 	for {
@@ -133,18 +148,20 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	if l.tls != nil {
-		return tls.Server(&c.sock, l.tls), nil // HTTP does the handshake, on a goroutine of its own
+		// net/http performs the handshake on the connection's goroutine.
+		return tls.Server(&c.sock, l.tls), nil
 	}
 	return &c.sock, nil
 }
 
-// When accepting failed it is tried again after firstWait; each time it fails again, after twice as long.
-const firstWait, longestWait = 5 * time.Millisecond, time.Second
+// After a failed accept, the listener retries with exponential backoff between these bounds.
+const minAcceptBackoff, maxAcceptBackoff = 5 * time.Millisecond, time.Second
 
-// next returns the next connection that there is room for; an error when the listener is closed. Any other error passes: with no
-// descriptors left, accepting succeeds again when a connection has ended.
+// next returns the next connection that fits within the connection limit. It returns an error only
+// when the listener is closed. All other errors are treated as temporary. For example, if the
+// process has run out of file descriptors, accept succeeds again once a connection has ended.
 func (l *listener) next() (*conn, error) {
-	wait := firstWait
+	wait := minAcceptBackoff
 	for {
 		nc, err := l.Listener.Accept()
 		if errors.Is(err, net.ErrClosed) {
@@ -153,16 +170,16 @@ func (l *listener) next() (*conn, error) {
 		if err != nil {
 			l.s.stats.acceptErrs.Add(1)
 			l.failed.Store(&acceptFailure{time.Now(), err})
-			l.s.seldom.Warn("connections cannot be accepted; trying again", "listener", l.kind, "port", l.Addr().String(), "err", err, "hint", acceptHint(err))
+			l.s.throttledLog.Warn("failed to accept a connection; retrying", "listener", l.kind, "port", l.Addr().String(), "err", err, "hint", acceptHint(err))
 			select {
 			case <-l.stop:
 				return nil, net.ErrClosed
 			case <-time.After(wait):
 			}
-			wait = min(2*wait, longestWait)
+			wait = min(2*wait, maxAcceptBackoff)
 			continue
 		}
-		wait = firstWait
+		wait = minAcceptBackoff
 		if l.failed.Load() != nil {
 			l.failed.Store(nil)
 		}
@@ -172,12 +189,13 @@ func (l *listener) next() (*conn, error) {
 	}
 }
 
-// admit makes the connection of an accepted socket, if there is room for it; else it closes the socket and returns nil.
+// admit returns a connection for an accepted socket. If the server has no capacity for it, admit
+// closes the socket and returns nil.
 func (l *listener) admit(nc net.Conn) *conn {
 	c := l.newConn(nc)
 	admitted := l.s.admit(c)
-	if !admitted || c.courtesy {
-		l.tooMany(c.sock.peer())
+	if !admitted || c.overLimit {
+		l.logTooManyConns(c.sock.peer())
 	}
 	if !admitted {
 		_ = nc.Close()
@@ -186,19 +204,19 @@ func (l *listener) admit(nc net.Conn) *conn {
 	return c
 }
 
-// acceptHint says what to change where that is known.
+// acceptHint returns advice for the operator about an accept error.
 func acceptHint(err error) string {
 	if errors.Is(err, syscall.EMFILE) {
-		return raiseOpenFiles + ", or lower maxConn"
+		return hintRaiseOpenFiles + ", or lower maxConn"
 	}
-	return "look at the machine: the system refuses"
+	return "the operating system refused the connection; check the state of the machine"
 }
 
-// newConn makes the connection of an accepted socket; the time for its CONNECT begins.
+// newConn creates the connection for an accepted socket, and starts its connect timeout.
 func (l *listener) newConn(nc net.Conn) *conn {
 	c := &conn{l: l, s: l.s}
 	c.sock.nc, c.sock.c, c.sock.addr = nc, c, addrOf(nc)
-	c.readiness.Store(claimed | readable) // by open
+	c.readiness.Store(claimed | readable) // claimed by the goroutine that will run open
 	c.stream = &c.sock
 	if len(l.balancers) > 0 && l.balancers.Contains(c.sock.peer().Addr()) {
 		c.sock.proxied = &proxied{}
@@ -207,9 +225,10 @@ func (l *listener) newConn(nc net.Conn) *conn {
 	return c
 }
 
-// handshake reads the PROXY header and does the TLS handshake, on the connection's own goroutine.
+// handshake reads the PROXY header and performs the TLS handshake, on the connection's own
+// goroutine.
 func (l *listener) handshake(c *conn) (*tls.ConnectionState, error) {
-	if l.web == nil { // otherwise package http has done both
+	if l.web == nil { // For WebSocket, net/http has already done both.
 		if err := c.sock.readHeader(); err != nil {
 			return nil, err
 		}
@@ -221,18 +240,18 @@ func (l *listener) handshake(c *conn) (*tls.ConnectionState, error) {
 	if t == nil {
 		return nil, nil
 	}
-	if err := t.Handshake(); err != nil { // the scanner bounds it
+	if err := t.Handshake(); err != nil { // The scanner enforces the timeout.
 		return nil, fmt.Errorf("TLS handshake: %w", err)
 	}
 	state := t.ConnectionState()
 	return &state, nil
 }
 
-// close stops accepting.
+// close stops accepting connections.
 func (l *listener) close() {
 	close(l.stop)
 	_ = l.Close()
 	if l.web != nil {
-		_ = l.web.Close() // connections that are no WebSockets yet
+		_ = l.web.Close() // closes the connections that have not been upgraded yet
 	}
 }

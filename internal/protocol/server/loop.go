@@ -5,20 +5,21 @@ import (
 	"sync/atomic"
 )
 
-// On Linux, each socket belongs to one of several event loops, and a connection has no goroutine. One
-// turn of a loop reads every ready connection and handles its packets, has the store commit what they
-// appended, and writes each connection that has output once.
+// On Linux, each socket belongs to one of several event loops, and a connection has no goroutine of
+// its own. In one turn, a loop reads every ready connection and handles its packets, lets the store
+// commit the records that they appended, and writes once to each connection that has output.
 //
-// A loop is a role that one goroutine holds at a time. Handlers are ordinary code that may block. Before
-// one does, the loop is handed over to a new goroutine, and the old one keeps only the connection that it
-// was serving. A handover is safe at any time and from any goroutine, so the scanner also forces one when
-// a handler blocks without notice. docs/design/event-loop.md has the reasons.
+// A loop is a role that one goroutine holds at a time. Handlers are ordinary code that may block.
+// Before one does, the loop is handed over to a new goroutine, and the old goroutine keeps only the
+// connection that it was serving. A handover is safe at any time and from any goroutine, so the
+// scanner also forces one when a handler blocks without notice. See docs/design/event-loop.md for
+// the rationale.
 
 const (
 	maxLoops   = 32
-	readShare  = 32 << 10  // bytes of one connection's input in one turn
-	turnInput  = 256 << 10 // bytes of input after which a turn goes on to commit and write
-	turnWrites = 256       // connections that one turn writes to
+	readShare  = 32 << 10  // bytes read from one connection per turn
+	turnInput  = 256 << 10 // bytes of input after which a turn proceeds to commit and write
+	turnWrites = 256       // connections written to per turn
 )
 
 // loops are the event loops of a server.
@@ -34,21 +35,22 @@ type loop struct {
 	batcher Batcher
 	done    chan struct{} // closed when the loop has ended
 
-	// step identifies the step that the holder is executing, or is 0. Whoever changes it to 0 holds the
-	// loop.
+	// step identifies the step that the holder is executing, or is 0 between steps. The goroutine
+	// that changes it to 0 holds the loop.
 	step    atomic.Uint64
-	watched uint64 // step at the scanner's last tick; only the scanner uses it
+	watched uint64 // value of step at the scanner's last tick; only the scanner uses it
 
-	// The holder owns the rest.
+	// Only the holder of the loop uses the following fields.
 	steps    uint64
-	ready    []*conn // have input, and are claimed by this loop
-	served   int     // how many of ready are done
+	ready    []*conn // connections that have input and are claimed by this loop
+	served   int     // number of entries in ready that have been served
 	input    int     // bytes read in this turn
-	batching bool    // Batcher.BeginBatch was called, and EndBatch not yet
+	batching bool    // Batcher.BeginBatch has been called, but EndBatch has not
 	op       writeOp
 }
 
-// startLoops returns errors.ErrUnsupported where there are none.
+// startLoops starts n event loops. It returns errors.ErrUnsupported on systems that do not support
+// them.
 func startLoops(n int, batcher Batcher) (*loops, error) {
 	ls := new(loops)
 	ls.output.init(n)
@@ -66,7 +68,7 @@ func startLoops(n int, batcher Batcher) (*loops, error) {
 	return ls, nil
 }
 
-// stop ends the loops. They have no connections any more.
+// stop ends the loops. All of their connections must have ended.
 func (ls *loops) stop() {
 	ls.stopped.Store(true)
 	for _, l := range ls.all {
@@ -88,7 +90,8 @@ func (l *loop) run() {
 	}
 }
 
-// read serves the ready connections. Like commit, it reports whether the caller still holds the loop.
+// read serves the ready connections. Like commit, it reports whether the caller still holds the
+// loop.
 func (l *loop) read() (held bool) {
 	for l.served < len(l.ready) && l.input < turnInput {
 		if !l.batching {
@@ -102,7 +105,7 @@ func (l *loop) read() (held bool) {
 		n, more := c.serve(step, readShare)
 		if !l.endStep(step) {
 			if more {
-				c.serveAlone()
+				c.serveOffLoop()
 			}
 			return false
 		}
@@ -138,16 +141,16 @@ func (l *loop) write() {
 
 // poll collects the connections of the next turn. It sleeps if there is nothing to do.
 func (l *loop) poll() {
-	if l.poller.poll(false, l.notice) > 0 || len(l.ready) > 0 || !l.loops.output.leave() {
-		runtime.Gosched() // a busy loop would otherwise keep other goroutines waiting for 10 ms
+	if l.poller.poll(false, l.handleEvent) > 0 || len(l.ready) > 0 || !l.loops.output.leave() {
+		runtime.Gosched() // A busy loop would otherwise keep other goroutines waiting for 10 ms.
 		return
 	}
-	l.poller.poll(true, l.notice)
+	l.poller.poll(true, l.handleEvent)
 	l.loops.output.join()
 }
 
-// notice handles an event of the poller.
-func (l *loop) notice(c *conn, e readiness) {
+// handleEvent handles a readiness event from the poller.
+func (l *loop) handleEvent(c *conn, e readiness) {
 	if e&writable != 0 {
 		c.noteWritable()
 	}
@@ -165,21 +168,24 @@ func (l *loop) beginStep() uint64 {
 
 func (l *loop) endStep(step uint64) (held bool) { return l.step.CompareAndSwap(step, 0) }
 
-// handOver continues the loop on a new goroutine, if it is still executing that step.
+// handOver continues the loop on a new goroutine, provided that it is still executing the given
+// step.
 func (l *loop) handOver(step uint64) {
 	if step != 0 && l.endStep(step) {
 		go l.run()
 	}
 }
 
-// handOverAll is for a goroutine that is about to block and cannot tell whether it holds a loop.
+// handOverAll hands over every loop that is executing a step. It is for a goroutine that is about
+// to block and does not know whether it holds a loop.
 func (ls *loops) handOverAll() {
 	for _, l := range ls.all {
 		l.handOver(l.step.Load())
 	}
 }
 
-// handOverStuck hands over the loops that are still at the same step as at the last call.
+// handOverStuck hands over the loops that have been executing the same step since the previous
+// call.
 func (ls *loops) handOverStuck() {
 	for _, l := range ls.all {
 		step := l.step.Load()

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// No wake-up is lost, although the loops are handed over all the time.
+// No wake-up is lost, even when the loops are constantly handed over.
 func TestNoWakeUpIsLost(t *testing.T) {
 	const clients, rounds = 50, 40
 	h := start(t, Options{tick: 2 * time.Millisecond}, nil)
@@ -56,7 +56,8 @@ func TestNoWakeUpIsLost(t *testing.T) {
 	}
 }
 
-// An idle connection ends when the session closes it, when it is killed, and when its client goes.
+// An idle connection ends when the session closes it, when it is killed, and when its client
+// disconnects.
 func TestIdleConnectionEnds(t *testing.T) {
 	for name, end := range map[string]func(net.Conn, *recorder){
 		"Close":         func(_ net.Conn, r *recorder) { r.conn.Close() },
@@ -75,7 +76,7 @@ func TestIdleConnectionEnds(t *testing.T) {
 	}
 }
 
-// A handler that blocks delays nobody else on its loop, neither input nor output.
+// A blocked handler delays neither the input nor the output of other connections on its loop.
 func TestBlockedHandlerDelaysNobody(t *testing.T) {
 	for name, c := range map[string]struct {
 		tick     time.Duration
@@ -124,7 +125,7 @@ func TestBlockedHandlerDelaysNobody(t *testing.T) {
 	}
 }
 
-// countingBatcher blocks in EndBatch while hold is locked.
+// countingBatcher counts batches. Its first EndBatch call blocks while hold is locked.
 type countingBatcher struct {
 	begun, ended atomic.Int64
 	hold         sync.RWMutex
@@ -153,9 +154,9 @@ func TestEachBatchEndsOnce(t *testing.T) {
 	testutil.Eventually(t, "every batch has ended", func() bool { return b.begun.Load() >= 20 && b.begun.Load() == b.ended.Load() })
 }
 
-// A client that sends without a pause gets only its share of each turn.
+// A client that sends continuously gets only its share of each turn.
 func TestFloodStarvesNobody(t *testing.T) {
-	h := start(t, Options{loops: 1, tick: time.Hour}, func(r *recorder) { r.only.Store(true) })
+	h := start(t, Options{loops: 1, tick: time.Hour}, func(r *recorder) { r.noRecord.Store(true) })
 	flood, r := h.connect()
 	other, _ := h.connect()
 	testutil.Eventually(t, "the connection is idle", r.conn.(*conn).isIdle)
@@ -174,7 +175,7 @@ func TestFloodStarvesNobody(t *testing.T) {
 	flooding.Wait()
 }
 
-// Output that is queued on many goroutines is all written, whichever loops are asleep.
+// All output that is queued concurrently gets written, regardless of which loops are asleep.
 func TestConcurrentSenders(t *testing.T) {
 	const senders, each, clients = 8, 100, 2 * connsPerWriter
 	h := start(t, Options{loops: 3}, nil)

@@ -31,12 +31,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// recorder is a Client that keeps what the server does with it, and checks the order in which it may.
+// recorder is a Client that records the server's calls, and checks that they come in a valid order.
 type recorder struct {
 	t      testing.TB
 	conn   session.Conn
 	peer   session.Peer
-	packet func(r *recorder, h mqtt.Header, body []byte) bool // instead of answer
+	packet func(r *recorder, h mqtt.Header, body []byte) bool // if set, replaces answer
 
 	maxPacket int
 	keepAlive time.Duration
@@ -47,18 +47,18 @@ type recorder struct {
 	quiet     atomic.Int64
 	discarded atomic.Int64
 	truncated atomic.Bool
-	over      atomic.Bool
-	only      atomic.Bool // answer, keep nothing
+	ended     atomic.Bool
+	noRecord  atomic.Bool // respond to packets without recording them
 	closed    chan string
-	room      chan struct{} // if set, gets a value for each Drained
+	room      chan struct{} // if set, receives a value for each call of Drained
 
-	mu      sync.Mutex
-	packets []string
-	bad     []error
-	cutOff  []string
+	mu          sync.Mutex
+	packets     []string
+	bad         []error
+	disconnects []string
 }
 
-// answer is what a recorder does with a packet by default.
+// answer is the default packet handler of a recorder.
 func (r *recorder) answer(h mqtt.Header) bool {
 	switch h.Type {
 	case mqtt.CONNECT:
@@ -74,11 +74,11 @@ func (r *recorder) answer(h mqtt.Header) bool {
 
 func (r *recorder) Packet(h mqtt.Header, body []byte) bool {
 	if r.inPacket.Swap(true) {
-		r.t.Error("Packet called while Packet runs")
+		r.t.Error("Packet was called while another Packet call was running")
 	}
 	defer r.inPacket.Store(false)
-	r.alive("Packet")
-	if r.only.Load() {
+	r.checkNotClosed("Packet")
+	if r.noRecord.Load() {
 		return r.answer(h)
 	}
 	r.mu.Lock()
@@ -91,7 +91,7 @@ func (r *recorder) Packet(h mqtt.Header, body []byte) bool {
 }
 
 func (r *recorder) Bad(err error) {
-	r.alive("Bad")
+	r.checkNotClosed("Bad")
 	r.mu.Lock()
 	r.bad = append(r.bad, err)
 	r.mu.Unlock()
@@ -108,7 +108,7 @@ func (r *recorder) Connected() bool          { return r.connected.Load() }
 func (r *recorder) KeepAlive() time.Duration { return r.keepAlive }
 
 func (r *recorder) Drained() {
-	r.alive("Drained")
+	r.checkNotClosed("Drained")
 	r.drained.Add(1)
 	if r.room != nil {
 		r.room <- struct{}{}
@@ -116,46 +116,46 @@ func (r *recorder) Drained() {
 }
 
 func (r *recorder) Quiet() {
-	r.alive("Quiet")
+	r.checkNotClosed("Quiet")
 	r.quiet.Add(1)
 }
 
 func (r *recorder) CutOff(e *mqtt.Error) {
-	r.alive("CutOff")
+	r.checkNotClosed("Disconnecting")
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.cutOff = append(r.cutOff, e.Reason)
+	r.disconnects = append(r.disconnects, e.Reason)
 }
 
 func (r *recorder) Discarded(publishes int, truncated bool) {
-	r.alive("Discarded")
+	r.checkNotClosed("Discarded")
 	r.discarded.Add(int64(publishes))
 	r.truncated.Store(truncated)
 }
 
 func (r *recorder) KeepAliveExpired() {
-	r.alive("KeepAliveExpired")
+	r.checkNotClosed("KeepAliveExpired")
 	r.expired.Add(1)
 	r.conn.Send([]byte("late"))
 }
 
 func (r *recorder) Closed(reason string) {
-	if r.over.Swap(true) {
+	if r.ended.Swap(true) {
 		r.t.Error("Closed called twice")
 	}
 	if r.inPacket.Load() {
-		r.t.Error("Closed called while Packet runs")
+		r.t.Error("Closed was called while Packet was running")
 	}
 	r.closed <- reason
 }
 
-func (r *recorder) alive(method string) {
-	if r.over.Load() {
+func (r *recorder) checkNotClosed(method string) {
+	if r.ended.Load() {
 		r.t.Errorf("%s called after Closed", method)
 	}
 }
 
-// got returns the packets so far.
+// got returns the packets received so far.
 func (r *recorder) got() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -168,7 +168,7 @@ func (r *recorder) failures() []error {
 	return append([]error(nil), r.bad...)
 }
 
-// waitClosed returns the reason of Closed.
+// waitClosed waits for Closed to be called, and returns its reason.
 func (r *recorder) waitClosed() string {
 	r.t.Helper()
 	select {
@@ -204,20 +204,22 @@ func (h *harness) Accept(conn session.Conn, peer session.Peer) Client {
 	return r
 }
 
-// next is the recorder of the next connection.
+// next waits for the next connection, and returns its recorder.
 func (h *harness) next() *recorder {
 	h.t.Helper()
 	select {
 	case r := <-h.accepted:
-		testutil.Eventually(h.t, "the connection is open", r.conn.(*conn).opened.Load) // until Accept has returned, the server takes it for a handshake
+		// Until Accept has returned, the server considers the handshake unfinished.
+		testutil.Eventually(h.t, "the connection is open", r.conn.(*conn).opened.Load)
 		return r
 	case <-time.After(testutil.Timeout):
-		h.t.Fatal("no connection was handed over")
+		h.t.Fatal("no connection was accepted")
 		return nil
 	}
 }
 
-// start makes a running server that listens for kinds, plain TCP if none is given, and is shut down when the test ends.
+// start starts a server with the given listeners, or with one TCP listener if there are none. The
+// server is shut down when the test ends.
 func start(t testing.TB, o Options, prepare func(*recorder), listeners ...Listener) *harness {
 	t.Helper()
 	h := &harness{t: t, accepted: make(chan *recorder, 20_000), prepare: prepare, addr: map[Kind]string{}}
@@ -253,7 +255,7 @@ func start(t testing.TB, o Options, prepare func(*recorder), listeners ...Listen
 	return h
 }
 
-// stop shuts the server down and checks that nothing is left of its connections.
+// stop shuts the server down, and checks that its connections have released all resources.
 func (h *harness) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -261,18 +263,18 @@ func (h *harness) stop() {
 		h.t.Error(err)
 	}
 	if s := h.Stats(); s.Open != 0 || s.Queued != 0 || s.Partial != 0 {
-		h.t.Errorf("left after Shutdown: %+v", s)
+		h.t.Errorf("resources still in use after Shutdown: %+v", s)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, r := range h.made {
-		if !r.over.Load() {
+		if !r.ended.Load() {
 			h.t.Error("a client's Closed was not called")
 		}
 	}
 }
 
-// dial connects by plain TCP; the connection is closed when the test ends.
+// dial opens a plain TCP connection, which is closed when the test ends.
 func (h *harness) dial() net.Conn {
 	h.t.Helper()
 	c, err := net.Dial("tcp", h.addr[TCP])
@@ -283,7 +285,7 @@ func (h *harness) dial() net.Conn {
 	return c
 }
 
-// connect dials and sends a CONNECT that is answered.
+// connect dials, sends a CONNECT and waits for the CONNACK.
 func (h *harness) connect() (net.Conn, *recorder) {
 	h.t.Helper()
 	c := h.dial()
@@ -301,7 +303,7 @@ var (
 	disconnect = []byte{0xE0, 0}
 )
 
-// frame is a packet.
+// frame returns a packet with the given type, flags and body.
 func frame(t mqtt.Type, flags byte, body []byte) []byte {
 	b := []byte{byte(t)<<4 | flags}
 	n := len(body)
@@ -323,7 +325,7 @@ func send(t testing.TB, c io.Writer, b []byte) {
 	}
 }
 
-// expect reads want.
+// expect fails the test unless the next bytes from c equal want.
 func expect(t testing.TB, c net.Conn, want []byte) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
@@ -336,13 +338,13 @@ func expect(t testing.TB, c net.Conn, want []byte) {
 	}
 }
 
-// expectEnd reads until the server has closed and returns what came.
+// expectEnd reads until the server closes the connection, and returns the bytes received.
 func expectEnd(t testing.TB, c net.Conn) []byte {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	b, err := io.ReadAll(c)
 	if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
-		t.Fatal("the server did not close")
+		t.Fatal("the server did not close the connection")
 	}
 	return b
 }

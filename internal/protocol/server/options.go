@@ -10,58 +10,75 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 )
 
-// Options configure a Server. Handler is demanded; a zero value of anything else stands for the default in brackets.
+// Options configures a Server. Handler is required. For every other field, the zero value selects
+// the default shown in brackets.
 type Options struct {
 	Handler Handler
 	Log     *slog.Logger // [slog.Default()]
 
-	// MaxConn bounds the connections that are served at once [100,000, or what the limit of open files leaves]. Of those beyond it, Courtesy [64] at a time have their
-	// CONNECT read and answered with "server busy" (3.1.1: "server unavailable"); the others are closed at once.
+	// MaxConn limits the number of concurrent connections [100,000, or fewer if the open file limit
+	// is too low]. Up to MaxRefusing [64] additional connections at a time are kept open to refuse
+	// their CONNECT with "server busy" ("server unavailable" in 3.1.1). Any others are closed
+	// immediately.
 	MaxConn  int
 	Courtesy int
 
-	ConnectTimeout time.Duration // from accept until CONNECT was accepted, handshakes included [10 s]
-	PacketTimeout  time.Duration // without a byte while a packet is incomplete; then the connection is closed [1 min]
-	WriteTimeout   time.Duration // without any progress in writing what is queued; then it is closed [30 s]
-	CloseTimeout   time.Duration // for writing what is queued once Close was called [2 s]
-	Linger         time.Duration // for the client to read the last packets and close, after that [1 s]
-	FlushTimeout   time.Duration // for all connections together, in Shutdown [5 s]
+	// ConnectTimeout limits the time from accepting a socket to accepting its CONNECT, including
+	// handshakes [10 s].
+	ConnectTimeout time.Duration
+	// PacketTimeout closes a connection that sends nothing for this long in the middle of a packet
+	// [1 min].
+	PacketTimeout time.Duration
+	// WriteTimeout closes a connection whose queued output makes no progress for this long [30 s].
+	WriteTimeout time.Duration
+	// CloseTimeout limits the time for writing the queued output after Close [2 s].
+	CloseTimeout time.Duration
+	// Linger is how long a client then has to read the last packets and close its socket [1 s].
+	Linger time.Duration
+	// FlushTimeout limits the time that Shutdown spends flushing all connections [5 s].
+	FlushTimeout time.Duration
 
-	// HighWater is how many bytes may wait for a client before Conn.Full reports true [256 KiB], LowWater where
-	// Client.Drained is called [64 KiB]. HardCap bounds what is queued beyond HighWater all the same, since
-	// acknowledgements are [1 MiB]: at a sixteenth of it nothing more is read from the client, above it the connection
-	// is closed.
+	// HighWater is the number of queued bytes above which Conn.Full returns true [256 KiB], and
+	// LowWater is the number at which Client.Drained is called [64 KiB]. Some packets, such as
+	// acknowledgements, are queued even when the connection is full, and HardCap limits their total
+	// size [1 MiB]. At 1/16 of HardCap the server stops reading from the client, and above HardCap
+	// it closes the connection.
 	HighWater int
 	LowWater  int
 	HardCap   int
-	// MaxQueued is how many bytes may be queued for all clients together [256 MiB]. Above it Full reports true for every
-	// connection that has more than 4 KiB queued.
+	// MaxQueued limits the bytes queued for all clients combined [256 MiB]. Above it, Full returns
+	// true for every connection that has more than 4 KiB queued.
 	MaxQueued int64
-	// MaxPartial is how many bytes of packets may be held that have not arrived whole, or are being handled [256 MiB].
-	// A packet beyond 64 KiB that would have to grow above it is refused with code 0x97.
+	// MaxPartial limits the total memory for packets that are incomplete or are being handled [256
+	// MiB]. Above it, a packet whose buffer would have to grow beyond 64 KiB is rejected with
+	// reason code 0x97.
 	MaxPartial int64
 
-	// Pulse is waited for before what was read is handled, and before what is queued is written [it is always open].
+	// Pulse suspends packet handling and writing after the process has been paused [never
+	// suspends].
 	Pulse *pulse.Pulse
 
-	// Batcher is notified of the turns of the event loops [nobody].
+	// Batcher is notified when a turn of an event loop begins and ends [none].
 	Batcher Batcher
 
-	// Stopping is the second step of Shutdown: tell the clients and close their connections [nothing]. ctx is Shutdown's.
+	// Stopping is the second step of Shutdown, and receives its context. It should notify the
+	// clients and close their connections [does nothing].
 	Stopping func(ctx context.Context)
 
-	tick     time.Duration // how often connections are looked at [a tenth of the shortest timeout, 10 ms to 500 ms]
-	quiet    time.Duration // without a packet, until Client.Quiet [5 s]
-	blocking bool          // use no event loops, as on other systems than Linux
-	loops    int           // [one per core, at most maxLoops]
+	// tick is the scanner's interval [a tenth of the shortest timeout, between 10 ms and 500 ms].
+	tick     time.Duration
+	quiet    time.Duration // idle time before Client.Quiet is called [5 s]
+	blocking bool          // disables the event loops, as on systems other than Linux
+	loops    int           // number of event loops [one per core, at most maxLoops]
 }
 
 // Batcher is a store that commits everything that one turn of an event loop appends as one batch.
 type Batcher interface {
-	// BeginBatch promises that EndBatch follows soon. Calls of different loops overlap.
+	// BeginBatch announces that EndBatch will be called soon. Calls from different loops may
+	// overlap.
 	BeginBatch()
-	// EndBatch may commit and deliver the batch itself. It calls Server.BeforeWait before it waits for the
-	// disk.
+	// EndBatch may commit and deliver the batch itself. It calls Server.BeforeWait before it waits
+	// for the disk.
 	EndBatch()
 }
 
@@ -70,7 +87,7 @@ type noBatcher struct{}
 func (noBatcher) BeginBatch() {}
 func (noBatcher) EndBatch()   {}
 
-// Validate reports the first value that makes no sense, by its name.
+// Validate returns an error that names the first invalid option.
 func (o *Options) Validate() error {
 	if o.Handler == nil {
 		return fmt.Errorf("server: Handler is not set")

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// allows reports whether the page that sent a request may connect. That is a client without an
-// origin, a page of the same host and port, or one that o.Origins lists.
+// allows reports whether the origin of a request may connect. It allows requests without an Origin
+// header, pages from the same host and port, and the pages listed in o.Origins.
 func (o *Listener) allows(r *http.Request, peer netip.Addr) bool {
 	origin := r.Header.Get("Origin")
 	if origin == "" {
@@ -27,7 +27,8 @@ func (o *Listener) allows(r *http.Request, peer netip.Addr) bool {
 		pattern = strings.ToLower(strings.TrimSuffix(pattern, "/"))
 		return pattern == "*" || slices.ContainsFunc([]string{origin, pageHost, pageName}, func(page string) bool {
 			page = strings.ToLower(page)
-			like, _ := path.Match(pattern, page) // a bad pattern, such as [::1], can still be equal
+			// An invalid pattern, such as [::1], can still match literally.
+			like, _ := path.Match(pattern, page)
 			return page != "" && (like || page == pattern)
 		})
 	})
@@ -51,5 +52,6 @@ func (o *Listener) mayBeRebound(r *http.Request, name string, peer netip.Addr) b
 	return strings.HasPrefix(r.UserAgent(), "Mozilla/") || peer.IsLoopback() && !isForwarded
 }
 
-// wantsWebSocket tells a client of MQTT from somebody who looks what is on this port.
+// wantsWebSocket reports whether a request asks for a WebSocket. That distinguishes MQTT clients
+// from other HTTP requests to this port.
 func wantsWebSocket(h http.Header) bool { return strings.EqualFold(h.Get("Upgrade"), "websocket") }

@@ -37,7 +37,7 @@ func TestDNSRebinding(t *testing.T) {
 			t.Errorf("%+v: %v", tt, got)
 		}
 		if !(&Listener{}).allows(r, netip.MustParseAddr(tt.peer)) {
-			t.Errorf("%+v is refused although it needs a password", tt)
+			t.Errorf("%+v was refused by a listener without rebinding protection", tt)
 		}
 	}
 }

@@ -2,35 +2,37 @@ package server
 
 import "sync"
 
-// connsPerWriter is how many connections may wait for each writer before another one starts.
+// connsPerWriter is the number of waiting connections per writer above which another writer is
+// started.
 const connsPerWriter = 64
 
-// outputList holds the attached connections that have output, oldest first. The longer it is, the more
-// each write gathers.
+// outputList holds the attached connections that have output, oldest first. The longer the list,
+// the more output accumulates for each write.
 //
-// All loops share it, because most output is caused by a connection of another loop, and waking a thread
-// costs more than a write. A loop that is awake writes at the end of its turn. If none is, or the list
-// is long, a goroutine writes until the list is empty.
+// All loops share the list, because most output is caused by a connection on another loop, and
+// waking a thread costs more than a write. A loop that is awake writes at the end of its turn. If
+// no loop is awake, or the list is long, an extra goroutine writes until the list is empty.
 type outputList struct {
 	maxWriters int
-	help       func()    // drain, bound once so that starting it allocates nothing
+	drainFunc  func()    // the method value o.drain, stored so that starting it does not allocate
 	ops        sync.Pool // of *writeOp
 
-	mu         sync.Mutex // guards the rest, and conn.next
+	mu         sync.Mutex // guards the following fields and conn.next
 	head, tail *conn
 	length     int
 	writers    int // loops that are awake, and goroutines in drain
 }
 
 func (o *outputList) init(maxWriters int) {
-	o.maxWriters, o.help = maxWriters, o.drain
+	o.maxWriters, o.drainFunc = maxWriters, o.drain
 	o.ops.New = func() any {
 		op := newWriteOp()
 		return &op
 	}
 }
 
-// push adds a connection whose writer state is busy, so it is in the list at most once.
+// push adds a connection. Its writer state must just have become writerBusy, which ensures that it
+// is in the list at most once.
 func (o *outputList) push(c *conn) {
 	o.mu.Lock()
 	if o.tail == nil {
@@ -46,11 +48,11 @@ func (o *outputList) push(c *conn) {
 	}
 	o.mu.Unlock()
 	if start {
-		go o.help()
+		go o.drainFunc()
 	}
 }
 
-// pop returns nil if the list is empty.
+// pop removes and returns the oldest connection, or nil if the list is empty.
 func (o *outputList) pop() *conn {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -65,14 +67,15 @@ func (o *outputList) pop() *conn {
 	return c
 }
 
-// join makes the caller a writer until leave.
+// join registers the caller as a writer until leave succeeds.
 func (o *outputList) join() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.writers++
 }
 
-// leave fails while connections are waiting.
+// leave unregisters a writer. If connections are still waiting, it returns false and the caller
+// remains a writer.
 func (o *outputList) leave() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -5,23 +5,25 @@ import (
 	"net"
 )
 
-// Dial connects a client of this process without a socket, as if it came over TCP from this machine. The connection has no buffer: a
-// Write returns when the server has read it.
+// Dial connects an in-process client without a socket. The server treats it like a TCP connection
+// from localhost. The connection is unbuffered, so a Write returns only after the server has read
+// the data.
 func (s *Server) Dial() (net.Conn, error) {
 	ours, theirs := net.Pipe()
 	l := &listener{s: s, kind: TCP}
 	c := l.admit(pipe{ours})
 	if c == nil {
-		return nil, fmt.Errorf("connect to the broker: it stops, or serves as many clients as it may: %w", net.ErrClosed)
+		return nil, fmt.Errorf("connect to the broker: it is shutting down or has reached its connection limit: %w", net.ErrClosed)
 	}
 	if !s.startConn(c) {
 		_ = c.sock.Close()
-		return nil, fmt.Errorf("connect to the broker: it stops: %w", net.ErrClosed)
+		return nil, fmt.Errorf("connect to the broker: it is shutting down: %w", net.ErrClosed)
 	}
 	return theirs, nil
 }
 
-// pipe is the server's end of a connection without a socket. Its client is on this machine.
+// pipe is the server's end of an in-process connection. It reports a loopback address for the
+// client.
 type pipe struct{ net.Conn }
 
 // RemoteAddr implements net.Conn.

@@ -12,14 +12,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// poller is the epoll instance of a loop. Sockets are registered once, edge-triggered.
+// poller is the epoll instance of a loop. Each socket is registered once, in edge-triggered mode.
 type poller struct {
-	epoll, wakeup int // descriptors
-	stride        int // the poller has every stride-th descriptor
+	epoll, wakeup int // file descriptors
+	stride        int // this poller serves every stride-th descriptor
 	events        [256]unix.EpollEvent
 
 	mu    sync.Mutex
-	conns []*conn // by descriptor / stride
+	conns []*conn // indexed by descriptor / stride
 }
 
 func newPoller(stride int) (p *poller, err error) {
@@ -28,7 +28,7 @@ func newPoller(stride int) (p *poller, err error) {
 		return nil, fmt.Errorf("create an epoll instance: %w", err)
 	}
 	if p.wakeup, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err == nil {
-		// Each write is an edge, so the counter is never read.
+		// Each write triggers a new event, so the counter never needs to be read.
 		err = unix.EpollCtl(p.epoll, unix.EPOLL_CTL_ADD, p.wakeup, &unix.EpollEvent{Events: unix.EPOLLIN | unix.EPOLLET, Fd: -1})
 	}
 	if err != nil {
@@ -43,7 +43,7 @@ func (p *poller) close() {
 	_ = unix.Close(p.epoll)
 }
 
-// wake ends the current or the next poll.
+// wake interrupts the current poll, or else the next one.
 func (p *poller) wake() {
 	var one [8]byte
 	binary.NativeEndian.PutUint64(one[:], 1)
@@ -78,15 +78,16 @@ func (p *poller) get(fd int) *conn {
 	return p.conns[fd/p.stride]
 }
 
-// poll calls notice for each socket that has become ready, and returns the number of events. A late
-// event may reach the next connection with the same descriptor, which then finds nothing to do.
-func (p *poller) poll(block bool, notice func(*conn, readiness)) int {
+// poll calls handle for each socket that has become ready, and returns the number of events. A
+// stale event may reach a new connection that reuses the descriptor. That is harmless, because the
+// connection then finds nothing to do.
+func (p *poller) poll(block bool, handle func(*conn, readiness)) int {
 	timeout := 0
 	if block {
 		timeout = -1
 	}
 	n, err := unix.EpollWait(p.epoll, p.events[:], timeout)
-	if err != nil { // a signal has interrupted it
+	if err != nil { // interrupted by a signal
 		return 0
 	}
 	for _, e := range p.events[:n] {
@@ -104,14 +105,14 @@ func (p *poller) poll(block bool, notice func(*conn, readiness)) int {
 			r |= writable
 		}
 		if c := p.get(int(e.Fd)); c != nil {
-			notice(c, r)
+			handle(c, r)
 		}
 	}
 	return n
 }
 
-// listenConfig sets the TCP keep-alive on the listener. Accepted sockets inherit it, which saves four
-// system calls each.
+// listenConfig sets the TCP keep-alive options on the listening socket. Accepted sockets inherit
+// them, which saves four system calls per connection.
 func listenConfig() *net.ListenConfig {
 	return &net.ListenConfig{KeepAlive: -1, Control: func(_, _ string, raw syscall.RawConn) (err error) {
 		failed := raw.Control(func(fd uintptr) {
@@ -126,8 +127,8 @@ func listenConfig() *net.ListenConfig {
 	}}
 }
 
-// duplicate returns a second descriptor of a TCP socket. The original must then be closed: while Go's
-// own poller has the socket too, every packet wakes a second thread.
+// duplicate returns a second descriptor for a TCP socket. The caller must then close the original,
+// because as long as Go's own poller also watches the socket, every packet wakes a second thread.
 func duplicate(nc *net.TCPConn) (fd int, err error) {
 	raw, err := nc.SyscallConn()
 	if err != nil {
@@ -137,7 +138,7 @@ func duplicate(nc *net.TCPConn) (fd int, err error) {
 	return fd, errors.Join(failed, err)
 }
 
-// readFD reads without waiting, so no signal can interrupt it.
+// readFD reads without blocking, so a signal cannot interrupt it.
 func readFD(fd int, b []byte) (int, error) {
 	switch n, err := unix.Read(fd, b); {
 	case errors.Is(err, unix.EAGAIN):
@@ -151,7 +152,7 @@ func readFD(fd int, b []byte) (int, error) {
 	}
 }
 
-// writeFD writes as much of bufs as fits without waiting, which may be nothing.
+// writeFD writes as much of bufs as fits without blocking, which may be nothing.
 func writeFD(fd int, bufs [][]byte) (n int, err error) {
 	if len(bufs) == 1 {
 		n, err = unix.Write(fd, bufs[0])
@@ -164,15 +165,16 @@ func writeFD(fd int, bufs [][]byte) (n int, err error) {
 	return max(n, 0), err
 }
 
-// quickAckFD has the kernel acknowledge at once what was read. Otherwise it waits up to 40 ms for a
-// response to carry the acknowledgement, and a client with Nagle's algorithm, such as Paho for Python,
-// holds back its next packet until then. It is called only where no response is due, because it would
-// otherwise cost a fifth more CPU time. QoS 0 is left out: such clients just send it in larger pieces.
+// quickAckFD makes the kernel send a TCP ACK for the received data immediately. Otherwise the
+// kernel waits up to 40 ms for a response to carry the ACK, and a client that uses Nagle's
+// algorithm, such as Paho for Python, delays its next packet until then. It is only called after
+// packets that get no response, because calling it after every read would cost 20% more CPU time.
+// QoS 0 messages are excluded, because such clients simply send them in larger batches.
 func quickAckFD(fd int) { _ = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) }
 
 func closeWriteFD(fd int) { _ = unix.Shutdown(fd, unix.SHUT_WR) }
 
-// discardUnsentFD makes the close of a socket reset the connection.
+// discardUnsentFD configures a socket so that closing it resets the connection.
 func discardUnsentFD(fd int) {
 	_ = unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1})
 }

@@ -7,7 +7,8 @@ import (
 	"net"
 )
 
-// poller is never created here. Other systems have no event loops, so newPoller fails and the rest is not called.
+// poller is a stub for systems without event loops. newPoller always fails, so the other functions
+// are never called.
 type poller struct{}
 
 func listenConfig() *net.ListenConfig { return &net.ListenConfig{KeepAliveConfig: keepAlive} }

@@ -7,23 +7,23 @@ import (
 )
 
 const (
-	minChunk = 512       // bytes of the smallest class of pooled memory
-	maxChunk = 256 << 10 // bytes of the largest; what is larger is left to the garbage collector
-	classes  = 10        // minChunk<<i, up to maxChunk
+	minChunk = 512       // size of the smallest pooled chunk in bytes
+	maxChunk = 256 << 10 // size of the largest; bigger chunks are left to the garbage collector
+	classes  = 10        // number of size classes, minChunk<<i up to maxChunk
 
 	notPooled = -1 // class of a chunk that is larger than maxChunk
-	reference = -2 // class of a chunk whose memory belongs to somebody else
+	reference = -2 // class of a chunk that refers to memory it does not own
 )
 
-// chunk is a piece of memory, or a reference to a payload. mem[r:w] is what it holds.
+// chunk is a buffer, or a reference to a payload. Its content is mem[r:w].
 type chunk struct {
-	next  *chunk // in a queue
+	next  *chunk // link in a queue
 	mem   []byte
 	r, w  int
 	class int
 }
 
-// free is the room behind what c holds.
+// free returns the unused space after the content of c.
 func (c *chunk) free() []byte {
 	if c.class == reference {
 		return nil
@@ -31,15 +31,15 @@ func (c *chunk) free() []byte {
 	return c.mem[c.w:]
 }
 
-// pool lends chunks and knows how many bytes it has lent. It keeps returned ones until the garbage collector has
-// run twice, as sync.Pool does.
+// pool hands out chunks and tracks how many bytes are in use. Like sync.Pool, it keeps returned
+// chunks for up to two garbage collections.
 type pool struct {
-	held    atomic.Int64 // bytes lent or referenced
+	held    atomic.Int64 // bytes in use, including references
 	classes [classes]sync.Pool
-	refs    sync.Pool // chunks without memory
+	refs    sync.Pool // chunks for references, which have no memory of their own
 }
 
-// get lends an empty chunk of at least n bytes, and less than twice n, or minChunk.
+// get returns an empty chunk of at least n bytes. Its size is minChunk or less than twice n.
 func (p *pool) get(n int) *chunk {
 	class := max(0, bits.Len(uint(n-1))-bits.Len(minChunk-1))
 	if class >= classes {
@@ -53,7 +53,7 @@ func (p *pool) get(n int) *chunk {
 	return &chunk{mem: make([]byte, minChunk<<class), class: class}
 }
 
-// ref returns a chunk that holds b itself.
+// ref returns a chunk that refers to b without copying it.
 func (p *pool) ref(b []byte) *chunk {
 	p.held.Add(int64(len(b)))
 	c, ok := p.refs.Get().(*chunk)
@@ -64,7 +64,7 @@ func (p *pool) ref(b []byte) *chunk {
 	return c
 }
 
-// put takes c back. Nobody may use it or its memory afterwards.
+// put returns c to the pool. Neither c nor its memory may be used afterward.
 func (p *pool) put(c *chunk) {
 	p.held.Add(-int64(len(c.mem)))
 	c.next, c.r, c.w = nil, 0, 0

@@ -17,21 +17,26 @@ import (
 	"github.com/pires/go-proxyproto/tlvparse"
 )
 
-// proxied is what a load balancer says, with a PROXY header, of the client that it has connected. Of the library this uses the parser alone, which bounds what it reads:
-// its net.Conn would hide the socket, and so keep a buffer and a goroutine for each idle connection. The header is read on the connection's own goroutine, and
-// Options.ConnectTimeout bounds that.
+// proxied holds the information that a load balancer has sent about its client in a PROXY header.
+// We use only the parser of the proxyproto library, which limits how much it reads. The library's
+// net.Conn wrapper would hide the socket, so each idle connection would need a buffer and a
+// goroutine. The header is read on the connection's own goroutine, within Options.ConnectTimeout.
 type proxied struct {
-	once       sync.Once
-	err        error
-	client     atomic.Pointer[netip.AddrPort] // nil: not known, or the load balancer itself, which looks whether this port answers
-	commonName string                         // of the client certificate that the load balancer has verified
-	rest       []byte                         // came behind the header in the same read
+	once sync.Once
+	err  error
+	// client is nil if the address is unknown, or if the connection is the load balancer's own
+	// health check.
+	client atomic.Pointer[netip.AddrPort]
+	// commonName is from the client certificate that the load balancer has verified.
+	commonName string
+	rest       []byte // bytes that were read past the end of the header
 }
 
 var errNoHeader = errors.New("no PROXY header")
 
-// readHeader reads the PROXY header, if one is due, the first time that it is called. A header is never guessed: whoever may begin with one has to, since
-// otherwise a client behind a load balancer that sends none could send its own [PROXY protocol, 2].
+// readHeader reads the PROXY header on its first call, if the peer is a load balancer. The header
+// is mandatory for load balancers and is never auto-detected. Otherwise, a client behind a load
+// balancer that sends no header could forge its own [PROXY protocol, 2].
 func (s *sock) readHeader() error {
 	p := s.proxied
 	if p == nil {
@@ -43,10 +48,10 @@ func (s *sock) readHeader() error {
 		if err != nil {
 			p.err = errNoHeader
 			if errors.Is(err, proxyproto.ErrNoProxyProtocol) && r.Buffered() == 0 {
-				return // it only looks whether the port is open
+				return // The peer is only probing the port.
 			}
-			s.c.l.refuse(s.peer(), &mqtt.Error{Reason: "a load balancer sent no valid PROXY header", Facts: []any{
-				"err", err, "key", "proxyProtocolTrustedIPs", "hint", "turn the PROXY protocol on at this address, or take it out of the key",
+			s.c.l.logRefusal(s.peer(), &mqtt.Error{Reason: "a load balancer sent no valid PROXY header", Facts: []any{
+				"err", err, "key", "proxyProtocolTrustedIPs", "hint", "enable the PROXY protocol on this load balancer, or remove its address from this setting",
 			}})
 			return
 		}
@@ -79,7 +84,7 @@ func verifiedCommonName(h *proxyproto.Header) string {
 	return name
 }
 
-// describePeer is called after the handshakes.
+// describePeer returns the session's view of the peer. It must be called after the handshakes.
 func (c *conn) describePeer(state *tls.ConnectionState) session.Peer {
 	peer := session.Peer{Addr: c.sock.peer(), Listener: string(c.l.kind), TLS: state}
 	if c.sock.proxied != nil {
@@ -91,7 +96,7 @@ func (c *conn) describePeer(state *tls.ConnectionState) session.Peer {
 	return peer
 }
 
-// takeRest reads what came behind the header.
+// takeRest copies the bytes that were read past the end of the header into b.
 func (p *proxied) takeRest(b []byte) (n int) {
 	if p != nil && len(p.rest) > 0 {
 		n = copy(b, p.rest)
@@ -102,8 +107,9 @@ func (p *proxied) takeRest(b []byte) (n int) {
 	return n
 }
 
-// RemoteAddr implements net.Conn: the client's address. Package http asks for it first, on the connection's goroutine.
+// RemoteAddr implements net.Conn, and returns the address of the client. It may block to read the
+// PROXY header, because net/http calls it before the first Read, on the connection's goroutine.
 func (s *sock) RemoteAddr() net.Addr {
-	_ = s.readHeader() // Read returns it
+	_ = s.readHeader() // Read will return any error.
 	return net.TCPAddrFromAddrPort(s.peer())
 }

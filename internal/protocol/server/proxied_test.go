@@ -21,7 +21,7 @@ import (
 
 var thisMachine = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
 
-// headerOf is the PROXY header for a client.
+// headerOf returns the PROXY header for a client address.
 func headerOf(t *testing.T, version byte, client string) []byte {
 	t.Helper()
 	h := proxyproto.HeaderProxyFromAddrs(version, net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)), net.TCPAddrFromAddrPort(netip.MustParseAddrPort(client)))
@@ -32,7 +32,8 @@ func headerOf(t *testing.T, version byte, client string) []byte {
 	return b
 }
 
-// A client behind a load balancer has its own address, in the session and in the log, on every kind of port, whether the header comes alone or with what follows it.
+// A client behind a load balancer is identified by its own address on every kind of listener, even
+// if the header arrives together with the data that follows it.
 func TestProxyHeader(t *testing.T) {
 	ours := newAuthority(t)
 	for _, kind := range []Kind{TCP, TLS, WS, WSS} {
@@ -45,7 +46,7 @@ func TestProxyHeader(t *testing.T) {
 						t.Fatal(err)
 					}
 					_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
-					return &begins{Conn: nc, first: headerOf(t, version, client)}
+					return &prefixConn{Conn: nc, first: headerOf(t, version, client)}
 				}
 				switch kind {
 				case TCP:
@@ -72,14 +73,14 @@ func TestProxyHeader(t *testing.T) {
 	}
 }
 
-// begins is a connection whose first bytes go with the first write.
-type begins struct {
+// prefixConn is a connection that prepends some bytes to its first write.
+type prefixConn struct {
 	net.Conn
-	mu    sync.Mutex // package http writes the upgrade on a goroutine of its own
+	mu    sync.Mutex // net/http writes the upgrade request on another goroutine
 	first []byte
 }
 
-func (b *begins) Write(p []byte) (int, error) {
+func (b *prefixConn) Write(p []byte) (int, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.first == nil {
@@ -91,8 +92,9 @@ func (b *begins) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// The load balancer's own looks at the port are served as itself, or leave no trace. Who has to send a header and does not is refused, as is who
-// sends one and may not; the log names the key.
+// A load balancer's health check is either served under the load balancer's own address or ignored
+// silently. A connection is refused if it lacks a required header or sends one that is not allowed,
+// and the log names the configuration key.
 func TestProxyHeaderRefused(t *testing.T) {
 	local := []byte("\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00")
 	for _, c := range []struct {
@@ -104,20 +106,20 @@ func TestProxyHeaderRefused(t *testing.T) {
 	}{
 		{"health check", thisMachine, slices.Concat(local, connect), true, ""},
 		{"UNKNOWN", thisMachine, slices.Concat([]byte("PROXY UNKNOWN\r\n"), connect), true, ""},
-		{"a look at the port", thisMachine, nil, false, ""},
+		{"port probe", thisMachine, nil, false, ""},
 		{"no header", thisMachine, connect, false, "key=proxyProtocolTrustedIPs"},
 		{"a bad header", thisMachine, []byte("PROXY TCP4 300.0.0.1 1.1.1.1 1 2\r\n"), false, "key=proxyProtocolTrustedIPs"},
-		{"no end", thisMachine, []byte("PROXY " + strings.Repeat("x", 200)), false, "key=proxyProtocolTrustedIPs"},
-		{"not from here", []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, headerOf(t, 1, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
-		{"version 2, not from here", nil, headerOf(t, 2, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
+		{"unterminated header", thisMachine, []byte("PROXY " + strings.Repeat("x", 200)), false, "key=proxyProtocolTrustedIPs"},
+		{"untrusted sender", []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}, headerOf(t, 1, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
+		{"version 2, untrusted sender", nil, headerOf(t, 2, "192.0.2.7:1"), false, "add the load balancer to proxyProtocolTrustedIPs"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			log := &lines{}
+			log := &logBuffer{}
 			h := start(t, Options{Log: log.logger()}, nil, Listener{Kind: TCP, Balancers: c.balancers})
 			nc := h.dial()
 			if c.sent == nil {
 				_ = nc.Close()
-				testutil.Eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
+				testutil.Eventually(t, "the connection has ended", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
 			} else {
 				send(t, nc, c.sent)
 				if c.answered {
@@ -129,15 +131,16 @@ func TestProxyHeaderRefused(t *testing.T) {
 					expectEnd(t, nc)
 				}
 			}
-			if h.Stats().Handshakes == 0 && c.log != "" { // the session has the line
+			// In this case, logging is the session's job.
+			if h.Stats().Handshakes == 0 && c.log != "" {
 				for _, err := range h.next().failures() {
-					if fault := (*mqtt.Error)(nil); errors.As(err, &fault) {
-						log.logger().Warn("refused", fault.Facts...)
+					if rejection := (*mqtt.Error)(nil); errors.As(err, &rejection) {
+						log.logger().Warn("refused", rejection.Facts...)
 					}
 				}
 			}
 			if got := log.String(); !strings.Contains(got, c.log) || c.log == "" && strings.Contains(got, "WARN") {
-				t.Errorf("the log has no %q:\n%s", c.log, got)
+				t.Errorf("the log does not contain %q:\n%s", c.log, got)
 			}
 		})
 	}

@@ -1,20 +1,22 @@
 package server
 
-// queue is what is to be written to one connection, in order: pooled chunks that small packets are copied into one behind the
-// other, and references to large payloads. The zero value is empty and holds no memory. Its owner locks.
+// queue holds the pending output of one connection, in order. Small packets are copied into pooled
+// chunks, and large payloads are held by reference. The zero value is an empty queue that holds no
+// memory. The owner is responsible for locking.
 type queue struct {
 	head, tail *chunk
 	size       int // bytes
 }
 
 const (
-	// CopiedPayload is up to how many bytes SendPublish copies a payload: cheaper than one more piece to write.
+	// CopiedPayload is the size in bytes up to which SendPublish copies a payload. For small
+	// payloads, a copy is cheaper than an additional buffer in the write.
 	CopiedPayload = 4 << 10
 
-	largeChunk = 32 << 10 // what a long queue grows by
+	largeChunk = 32 << 10 // the largest chunk size that a queue allocates
 )
 
-// copyIn appends a copy of b, which may be spread over several chunks. Chunks become larger as the queue does.
+// copyIn appends a copy of b, which may span several chunks. The chunk size grows with the queue.
 func (q *queue) copyIn(p *pool, b []byte) {
 	for len(b) > 0 {
 		if q.tail == nil || len(q.tail.free()) == 0 {
@@ -27,7 +29,7 @@ func (q *queue) copyIn(p *pool, b []byte) {
 	}
 }
 
-// reference appends b itself; nobody may change it until it was written.
+// reference appends b without copying it. b must not be modified until it has been written.
 func (q *queue) reference(p *pool, b []byte) {
 	q.link(p.ref(b))
 	q.size += len(b)
@@ -42,17 +44,17 @@ func (q *queue) link(c *chunk) {
 	q.tail = c
 }
 
-// gather appends to bufs, up to its capacity and about most bytes, the pieces at the front of q. They stay valid while others append to q,
-// until advance.
-func (q *queue) gather(bufs [][]byte, most int) [][]byte {
-	for c := q.head; c != nil && len(bufs) < cap(bufs) && most > 0; c = c.next {
+// gather appends the buffers at the front of q to bufs, until bufs is at capacity or holds about
+// maxBytes. The buffers stay valid until advance is called, even if more data is appended to q.
+func (q *queue) gather(bufs [][]byte, maxBytes int) [][]byte {
+	for c := q.head; c != nil && len(bufs) < cap(bufs) && maxBytes > 0; c = c.next {
 		bufs = append(bufs, c.mem[c.r:c.w])
-		most -= c.w - c.r
+		maxBytes -= c.w - c.r
 	}
 	return bufs
 }
 
-// advance forgets the first n bytes, which were written, and gives chunks that are empty now back to p.
+// advance removes the first n bytes, which have been written, and returns the emptied chunks to p.
 func (q *queue) advance(p *pool, n int) {
 	q.size -= n
 	for q.head != nil {
@@ -69,5 +71,5 @@ func (q *queue) advance(p *pool, n int) {
 	q.tail = nil
 }
 
-// drop forgets everything.
+// drop discards the entire queue.
 func (q *queue) drop(p *pool) { q.advance(p, q.size) }

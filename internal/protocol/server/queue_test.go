@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// A queue gives what was put in, in order, whatever the sizes and however much is taken at a time, and all memory back.
+// A queue returns its input in order, for any mix of write and read sizes, and releases all of its
+// memory.
 func TestQueue(t *testing.T) {
 	for seed := range uint64(20) {
 		rnd := rand.New(rand.NewPCG(seed, 0))
@@ -23,7 +24,7 @@ func TestQueue(t *testing.T) {
 			}
 			if rnd.IntN(2) == 0 {
 				bufs := q.gather(make([][]byte, 0, 1+rnd.IntN(8)), 1+rnd.IntN(100_000))
-				q.copyIn(&p, nil) // appending does not disturb what was gathered
+				q.copyIn(&p, nil) // Appending must not affect the gathered buffers.
 				taken := bytes.Join(bufs, nil)
 				taken = taken[:rnd.IntN(len(taken)+1)]
 				got = append(got, taken...)
@@ -35,7 +36,7 @@ func TestQueue(t *testing.T) {
 		}
 		rest := q.gather(make([][]byte, 0, 1000), q.size)
 		if got = append(got, bytes.Join(rest, nil)...); !bytes.Equal(got, want) {
-			t.Fatalf("seed %d: other bytes came out", seed)
+			t.Fatalf("seed %d: the output differs from the input", seed)
 		}
 		q.drop(&p)
 		if held := p.held.Load(); held != 0 || q != (queue{}) {
@@ -44,14 +45,14 @@ func TestQueue(t *testing.T) {
 	}
 }
 
-// A chunk is at least as large as asked for, and less than twice that.
+// A chunk is at least as large as requested, and at most twice as large.
 func TestPoolSizes(t *testing.T) {
 	var p pool
 	for _, n := range []int{1, 511, 512, 513, 1024, 1025, 2048, maxChunk - 1, maxChunk, maxChunk + 1, 1 << 20} {
-		for range 2 { // new, and returned
+		for range 2 { // first a new chunk, then a reused one
 			c := p.get(n)
 			if got := len(c.mem); got < n || got > max(2*n, minChunk) || len(c.free()) != got {
-				t.Errorf("get(%d) gave %d bytes, %d of them free", n, got, len(c.free()))
+				t.Errorf("get(%d) returned %d bytes, of which %d are free", n, got, len(c.free()))
 			}
 			c.r, c.w = 1, len(c.mem)
 			p.put(c)

@@ -8,30 +8,31 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// While the session throttles a client, the reader goroutine is blocked in Client.Packet. If nobody
-// read the socket meanwhile, the client's PINGREQ would wait behind its messages until the client
-// gave up the connection. So a second goroutine reads ahead into a bounded buffer and answers
-// PINGREQ, and the reader takes its input from that buffer until it is empty.
+// While the session throttles a client, the reader goroutine is blocked in Client.Packet. If the
+// socket were not read in the meantime, the client's PINGREQ would be stuck behind its messages
+// until the client gave up on the connection. So a second goroutine reads ahead into a bounded
+// buffer and answers PINGREQ. The reader then takes its input from that buffer until it is empty.
 
 const (
-	maxReadAhead    = 1 << 20  // bytes for one connection
-	minReadAhead    = 16 << 10 // bytes that a connection may buffer even if maxAllReadAhead is reached
-	maxAllReadAhead = 64 << 20 // bytes for all connections
-	readAheadChunk  = 4 << 10  // bytes of one read
+	maxReadAhead = 1 << 20 // bytes per connection
+	// bytes that a connection may buffer even if maxAllReadAhead is reached
+	minReadAhead    = 16 << 10
+	maxAllReadAhead = 64 << 20 // bytes for all connections combined
+	readAheadChunk  = 4 << 10  // bytes per read
 )
 
 var pingresp = []byte{byte(mqtt.PINGRESP) << 4, 0}
 
-// readAhead is the buffer between the goroutine that reads ahead and the reader goroutine.
+// readAhead is the buffer between the read-ahead goroutine and the reader goroutine.
 type readAhead struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	buf     []byte
-	scanned int   // bytes of buf that were searched for PINGREQ; the reader may take these
+	scanned int   // bytes of buf that have been searched for PINGREQ and are ready for the reader
 	skip    int   // bytes of the last scanned packet that have not arrived yet
-	running bool  // the goroutine has not ended
-	wanted  bool  // it should continue after its current read
-	full    bool  // it is waiting for room
+	running bool  // the read-ahead goroutine is running
+	wanted  bool  // the goroutine should continue after its current read
+	full    bool  // the goroutine is waiting for buffer space
 	err     error // why reading ended
 }
 
@@ -51,8 +52,8 @@ func (c *conn) ReadAhead() {
 	if a.running || a.err != nil {
 		return
 	}
-	// The search for PINGREQ has to start at a packet boundary, so it takes over the unhandled
-	// input.
+	// The search for PINGREQ has to start at a packet boundary, so move the unhandled input into
+	// the buffer.
 	rest := c.in.mem[c.in.r:c.in.w]
 	c.in.w = c.in.r
 	c.s.readAhead.Add(int64(len(rest)))
@@ -77,13 +78,15 @@ func (c *conn) runReadAhead(a *readAhead) {
 	}
 }
 
-// bufferReadAhead adds the result of a read to the buffer and waits for room. It reports whether
-// to read again.
+// bufferReadAhead adds the result of a read to the buffer, and waits until there is space for more.
+// It reports whether to read again.
 func (c *conn) bufferReadAhead(a *readAhead, b []byte, err error) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.buf = append(a.buf, b...)
-	if a.wanted { // otherwise the reader is waiting, and must see a PINGREQ to reset the keep-alive
+	// Otherwise the reader is waiting for input, and must see the PINGREQ itself to reset the
+	// keep-alive timeout.
+	if a.wanted {
 		c.answerPingsLocked(a)
 	}
 	a.changed.Broadcast()
@@ -105,7 +108,7 @@ func (c *conn) isReadAheadFull(n int) bool {
 }
 
 // answerPingsLocked removes each PINGREQ from the unscanned part of the buffer, and answers it
-// [MQTT-3.12.4-1]. It stops at a malformed header, which the reader reports in its turn.
+// [MQTT-3.12.4-1]. It stops at a malformed header, which the reader reports when it gets there.
 func (c *conn) answerPingsLocked(a *readAhead) {
 	from := a.scanned
 	for {
@@ -129,8 +132,8 @@ func (c *conn) answerPingsLocked(a *readAhead) {
 	a.buf = append(a.buf[:a.scanned], a.buf[from:]...)
 }
 
-// receiveAhead is receive for a connection that has read ahead. Once the buffer is empty, the
-// connection goes back to reading its socket directly.
+// receiveAhead replaces receive for a connection that has read ahead. Once the buffer is empty, the
+// connection resumes reading directly from its socket.
 func (c *conn) receiveAhead() error {
 	a := c.ahead
 	a.mu.Lock()
@@ -146,24 +149,26 @@ func (c *conn) receiveAhead() error {
 		return c.receive()
 	}
 	defer a.mu.Unlock()
-	n := copy(c.space(), a.buf[:a.scanned])
+	n := copy(c.readSpace(), a.buf[:a.scanned])
 	a.buf, a.scanned = a.buf[n:], a.scanned-n
 	c.s.readAhead.Add(int64(-n))
-	c.last = n
+	c.lastRead = n
 	c.in.w += n
 	a.changed.Broadcast()
 	return nil
 }
 
-// stopReadAheadLocked ends the goroutine after its current read, which on an attached socket is at once.
+// stopReadAheadLocked makes the read-ahead goroutine exit after its current read. On an attached
+// socket, that is immediate.
 func (c *conn) stopReadAheadLocked(a *readAhead) {
 	a.wanted = false
 	a.changed.Broadcast()
 	c.claim(readable)
 }
 
-// endReadAhead waits for the goroutine that reads ahead, and reports the messages that will not be
-// handled. The socket is closed or its reads are interrupted. unhandled is what is left of c.in.
+// endReadAhead waits for the read-ahead goroutine to exit, and reports the messages that will not
+// be handled. The socket must be closed, or its reads interrupted. unhandled is the input that
+// remained in c.in.
 func (c *conn) endReadAhead(unhandled []byte) {
 	a := c.ahead
 	if a == nil {
@@ -182,7 +187,7 @@ func (c *conn) endReadAhead(unhandled []byte) {
 	}
 }
 
-// countPublishes counts the PUBLISH packets that begin in b.
+// countPublishes counts the PUBLISH packets that start in b.
 func countPublishes(b []byte) (n int) {
 	for {
 		h, size, err := mqtt.ParseHeader(b)
@@ -206,7 +211,7 @@ func (c *conn) Gone() bool {
 		return false
 	}
 	n, err := c.stream.Read(in.free())
-	in.w += n // handled after the current packet
+	in.w += n // These bytes are handled after the current packet.
 	c.s.stats.bytesIn.Add(uint64(n))
 	return n == 0 && err != nil && !errors.Is(err, errWouldBlock)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// throttling returns a server whose clients read ahead at each PUBLISH, and wait there until
-// release is closed.
+// throttling returns a server whose Clients start reading ahead at each PUBLISH, and then block
+// until release is closed.
 func throttling(t *testing.T) (h *harness, release chan struct{}) {
 	release = make(chan struct{})
 	return start(t, Options{}, func(r *recorder) {
@@ -39,7 +39,7 @@ func mustWrite(t *testing.T, c net.Conn, packets ...[]byte) {
 	testutil.Must(t, err)
 }
 
-// ping sends packets and a PINGREQ, which must be answered next.
+// ping sends the packets followed by a PINGREQ, and expects a PINGRESP as the next response.
 func ping(t *testing.T, c net.Conn, packets ...[]byte) {
 	t.Helper()
 	mustWrite(t, c, append(packets, frame(mqtt.PINGREQ, 0, nil))...)
@@ -49,8 +49,8 @@ func ping(t *testing.T, c net.Conn, packets ...[]byte) {
 	}
 }
 
-// A throttled client gets its PINGRESP. Its other packets are handled in order, up to DISCONNECT,
-// although it has closed its socket and the answers cannot be written.
+// A throttled client still gets its PINGRESP. Its other packets are handled in order, up to
+// DISCONNECT, even though it has closed its socket and the responses cannot be written.
 func TestReadAhead(t *testing.T) {
 	h, release := throttling(t)
 	c, r := h.connect()
@@ -95,8 +95,8 @@ func TestReadAheadIsBounded(t *testing.T) {
 	}
 }
 
-// However a stream is cut into writes, and whenever reading ahead starts and stops, every PUBLISH
-// is handled once and in order, and every PINGREQ is answered once.
+// Every PUBLISH is handled once and in order, and every PINGREQ is answered once, regardless of how
+// the stream is split into writes and when reading ahead starts and stops.
 func TestReadAheadKeepsTheStream(t *testing.T) {
 	for _, seed := range testutil.Seeds(t, 10, 100) {
 		rng := rand.New(rand.NewPCG(seed, 0))
@@ -133,12 +133,13 @@ func TestReadAheadKeepsTheStream(t *testing.T) {
 	}
 }
 
-// Gone is true only if the client has closed its socket with nothing behind the current packet.
+// Gone returns true only if the client has closed its socket and sent nothing after the current
+// packet.
 func TestGone(t *testing.T) {
-	for _, behind := range [][]byte{nil, frame(mqtt.PUBLISH, 0, []byte("last"))} {
+	for _, following := range [][]byte{nil, frame(mqtt.PUBLISH, 0, []byte("last"))} {
 		wait := testutil.Timeout
-		if behind != nil {
-			wait = 100 * time.Millisecond // for what must not happen
+		if following != nil {
+			wait = 100 * time.Millisecond // Gone must stay false, so a short wait is enough.
 		}
 		handling, closed, gone := make(chan struct{}), make(chan struct{}), make(chan bool, 2)
 		h := start(t, Options{}, func(r *recorder) {
@@ -155,13 +156,13 @@ func TestGone(t *testing.T) {
 		c := h.dial()
 		mustWrite(t, c, frame(mqtt.CONNECT, 0, nil))
 		<-handling
-		mustWrite(t, c, behind)
+		mustWrite(t, c, following)
 		testutil.Must(t, c.Close())
 		close(closed)
 		r := h.next()
 		r.waitClosed()
-		if open, after := <-gone, <-gone; open || after != (behind == nil) || behind != nil && len(r.got()) != 2 {
-			t.Errorf("with %q behind CONNECT: gone while open %v, after the close %v; handled %q", behind, open, after, r.got())
+		if open, after := <-gone, <-gone; open || after != (following == nil) || following != nil && len(r.got()) != 2 {
+			t.Errorf("with %q after CONNECT: Gone is %v while open and %v after closing; handled %q", following, open, after, r.got())
 		}
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// Ready is nil when a client that connects now is accepted, on every listener; else it says why not.
+// Ready returns nil if every listener would accept a new client right now. Otherwise, the error
+// gives the reason.
 func (s *Server) Ready() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -15,29 +16,30 @@ func (s *Server) Ready() error {
 		return errors.New("the server is stopping")
 	case !s.started:
 		return errors.New("the server has not started")
-	case len(s.conns)-s.courtesy >= s.opts.MaxConn:
-		return fmt.Errorf("there are %d connections, as many as maxConn allows", s.opts.MaxConn)
+	case len(s.conns)-s.overLimit >= s.opts.MaxConn:
+		return fmt.Errorf("the maxConn limit of %d connections has been reached", s.opts.MaxConn)
 	}
 	for _, l := range s.listeners {
-		if err := l.trouble(); err != nil {
+		if err := l.acceptError(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// acceptFailure is the last error of accept.
+// acceptFailure is the most recent accept error of a listener.
 type acceptFailure struct {
 	at  time.Time
 	err error
 }
 
-// trouble is the error because of which l does not accept, if it has one. While accepting fails it is tried again at least once in longestWait;
-// that it succeeds again is not heard of before a client comes.
-func (l *listener) trouble() error {
+// acceptError returns the error that currently prevents l from accepting connections, or nil. A
+// failing accept is retried at least once per maxAcceptBackoff, but a successful one blocks until
+// the next client connects. An older error therefore means that the listener has recovered.
+func (l *listener) acceptError() error {
 	f := l.failed.Load()
-	if f == nil || time.Since(f.at) > 2*longestWait {
+	if f == nil || time.Since(f.at) > 2*maxAcceptBackoff {
 		return nil
 	}
-	return fmt.Errorf("connections to %s listener %s cannot be accepted: %w", l.kind, l.Addr(), f.err)
+	return fmt.Errorf("%s listener %s cannot accept connections: %w", l.kind, l.Addr(), f.err)
 }

@@ -16,10 +16,10 @@ func wantReady(t *testing.T, s *Server, reason string) {
 	if err == nil && reason == "" || err != nil && reason != "" && strings.Contains(err.Error(), reason) {
 		return
 	}
-	t.Errorf("ready: %v, want %q", err, reason)
+	t.Errorf("Ready() = %v, want %q", err, reason)
 }
 
-// Ready from Start to Shutdown, but for when there are as many connections as are allowed.
+// The server is ready from Start until Shutdown, except while it is at its connection limit.
 func TestReady(t *testing.T) {
 	s, err := New(Options{Handler: &harness{}, Log: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -34,14 +34,15 @@ func TestReady(t *testing.T) {
 	h := start(t, Options{MaxConn: 1}, nil, Listener{Kind: TCP}, Listener{Kind: WS})
 	wantReady(t, h.Server, "")
 	c, _ := h.connect()
-	wantReady(t, h.Server, "as many as maxConn allows")
+	wantReady(t, h.Server, "maxConn limit of 1 connections has been reached")
 	_ = c.Close()
-	testutil.Eventually(t, "there is room again", func() bool { return h.Ready() == nil })
+	testutil.Eventually(t, "a slot is free again", func() bool { return h.Ready() == nil })
 	stopNow(t, h)
 	wantReady(t, h.Server, "stopping")
 }
 
-// While a listener cannot accept the server is not ready, and says which and why.
+// While a listener cannot accept connections, the server is not ready, and the error names the
+// listener and the cause.
 func TestReadyWhenAcceptFails(t *testing.T) {
 	h := start(t, Options{}, nil)
 	nl, err := net.Listen("tcp", "127.0.0.1:0")
@@ -53,12 +54,12 @@ func TestReadyWhenAcceptFails(t *testing.T) {
 	}
 	testutil.Eventually(t, "the server is not ready", func() bool {
 		err := h.Ready()
-		return err != nil && strings.Contains(err.Error(), "connections to ws listener "+nl.Addr().String()) && strings.Contains(err.Error(), "too many open files")
+		return err != nil && strings.Contains(err.Error(), "ws listener "+nl.Addr().String()+" cannot accept") && strings.Contains(err.Error(), "too many open files")
 	})
 	nc, err := net.Dial("tcp", nl.Addr().String())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer nc.Close()
-	testutil.Eventually(t, "it accepts again", func() bool { return h.Ready() == nil })
+	testutil.Eventually(t, "the listener accepts connections again", func() bool { return h.Ready() == nil })
 }

@@ -7,16 +7,18 @@ import (
 )
 
 const (
-	smallRead = 2 << 10  // bytes of the buffer that reading begins with
-	largeRead = 32 << 10 // and of the one that a busy connection gets
-	// aliveBytes of an incomplete packet count as a sign of life: a client that sends a large packet over a slow link cannot send
-	// PINGREQ meanwhile.
+	smallRead = 2 << 10  // initial size of the read buffer in bytes
+	largeRead = 32 << 10 // size of the read buffer for a busy connection
+	// aliveBytes is the size of a read that resets the keep-alive timeout even if it completes no
+	// packet. A client cannot send PINGREQ while it is sending a large packet over a slow link.
 	aliveBytes = 1000
-	alone      = 512      // bytes of a read up to which its packets count as come alone
-	freeGrowth = 64 << 10 // a packet's buffer may grow to this whatever Options.MaxPartial says
+	// maxQuickAckRead is the size of the largest read that can trigger a quick TCP ACK.
+	maxQuickAckRead = 512
+	// A packet's buffer may grow to this size regardless of Options.MaxPartial.
+	freeGrowth = 64 << 10
 )
 
-// receive reads into c.in. An attached connection gets errWouldBlock instead of waiting.
+// receive reads into c.in. On an attached connection, it returns errWouldBlock instead of blocking.
 func (c *conn) receive() error {
 	if c.ahead != nil {
 		return c.receiveAhead()
@@ -25,9 +27,9 @@ func (c *conn) receive() error {
 		c.shrink()
 	}
 	for {
-		n, err := c.stream.Read(c.space())
+		n, err := c.stream.Read(c.readSpace())
 		if n > 0 {
-			c.got(n)
+			c.noteRead(n)
 			return nil
 		}
 		if err != nil {
@@ -36,18 +38,20 @@ func (c *conn) receive() error {
 	}
 }
 
-// rest prepares an attached connection to be idle.
-func (c *conn) rest() {
-	if c.unanswered {
-		c.unanswered = false
+// prepareIdle is called when an attached connection has run out of input. It sends any pending TCP
+// ACK and releases unused memory.
+func (c *conn) prepareIdle() {
+	if c.needsQuickAck {
+		c.needsQuickAck = false
 		c.sock.control(quickAckFD)
 	}
 	c.shrink()
 }
 
-// space is where to read to; it is never empty. A full buffer holds the beginning of a packet, and grows to at most twice what came
-// of it, never by what it claims.
-func (c *conn) space() []byte {
+// readSpace returns the buffer to read into, which is never empty. If c.in is full, it holds the
+// start of a packet. It then grows to at most twice the bytes received so far, regardless of the
+// length that the packet claims.
+func (c *conn) readSpace() []byte {
 	in, p := c.in, &c.s.inPool
 	switch {
 	case in == nil && c.hot:
@@ -55,92 +59,96 @@ func (c *conn) space() []byte {
 	case in == nil:
 		c.in = p.get(smallRead)
 	case c.hot && len(in.mem) < largeRead:
-		c.move(largeRead)
+		c.resizeInput(largeRead)
 	case in.w == len(in.mem):
-		c.move(min(2*in.w, c.need))
+		c.resizeInput(min(2*in.w, c.packetSize))
 	}
 	return c.in.free()
 }
 
-// move replaces c.in by a chunk of at least n bytes.
-func (c *conn) move(n int) {
+// resizeInput moves the content of c.in to a new chunk of at least n bytes.
+func (c *conn) resizeInput(n int) {
 	to := c.s.inPool.get(n)
 	to.w = copy(to.mem, c.in.mem[c.in.r:c.in.w])
 	c.s.inPool.put(c.in)
 	c.in = to
 }
 
-func (c *conn) got(n int) {
-	c.last = n
+func (c *conn) noteRead(n int) {
+	c.lastRead = n
 	c.hot = c.hot || n == len(c.in.free())
 	c.in.w += n
 	c.s.stats.bytesIn.Add(uint64(n))
 }
 
-// shrink gives back the memory that is not needed to wait for more.
+// shrink releases buffer memory that is not needed while waiting for more input.
 func (c *conn) shrink() {
-	c.hot = c.hot && c.last >= smallRead
+	c.hot = c.hot && c.lastRead >= smallRead
 	switch {
 	case c.in == nil:
 	case c.in.w == 0:
 		c.s.inPool.put(c.in)
 		c.in = nil
 	case len(c.in.mem) > minChunk && len(c.in.mem) > 4*c.in.w:
-		c.move(2 * c.in.w)
+		c.resizeInput(2 * c.in.w)
 	}
 }
 
-// packets hands the client every whole packet in c.in [MQTT-6.0.0-2]; false: the connection is to be ended. What came while this process was
-// stopped waits until it is known whose client it is now; it is not waited for before it was read, where the process may be stopped as well.
-func (c *conn) packets() bool {
-	before := c.active.Load()
-	c.active.Store(0)
+// handleInput passes every complete packet in c.in to the Client [MQTT-6.0.0-2]. It returns false
+// if the connection must be closed.
+//
+// Input that arrived while this process was paused is not handled until the node knows whether it
+// still owns the session. The check comes after the read, because the process may also be paused
+// during the read.
+func (c *conn) handleInput() bool {
+	before := c.lastPacketAt.Load()
+	c.lastPacketAt.Store(0)
 	c.s.opts.Pulse.Wait()
-	handled, ok := c.handle()
+	handled, ok := c.handlePackets()
 	c.s.stats.packetsIn.Add(uint64(handled))
-	if handled > 0 || c.last >= aliveBytes {
+	if handled > 0 || c.lastRead >= aliveBytes {
 		before = c.s.now()
 	}
-	c.active.Store(before)
+	c.lastPacketAt.Store(before)
 	return ok
 }
 
-func (c *conn) handle() (handled int, ok bool) {
+func (c *conn) handlePackets() (handled int, ok bool) {
 	in := c.in
-	c.need = 0
+	c.packetSize = 0
 	for in.r < in.w {
 		b := in.mem[in.r:in.w]
 		if !c.connected {
-			if fault := c.l.kind.wrongPort(spoken(b)); fault != nil && c.stream == &c.sock {
-				return handled, c.bad(fault)
+			if rejection := c.l.kind.wrongPort(detectProtocol(b)); rejection != nil && c.stream == &c.sock {
+				return handled, c.rejectInput(rejection)
 			}
 		}
 		h, n, err := mqtt.ParseHeader(b)
 		if err != nil {
-			return handled, c.bad(err)
+			return handled, c.rejectInput(err)
 		}
 		if n == 0 {
 			break
 		}
-		if c.need = n + h.Length; c.need > c.limit() {
-			return handled, c.bad(c.tooLarge())
+		if c.packetSize = n + h.Length; c.packetSize > c.maxPacketSize() {
+			return handled, c.rejectInput(c.tooLarge())
 		}
-		if len(b) < c.need {
+		if len(b) < c.packetSize {
 			break
 		}
-		if !c.packet(h, b[n:c.need:c.need]) {
+		if !c.handlePacket(h, b[n:c.packetSize:c.packetSize]) {
 			return handled, false
 		}
 		handled++
-		c.unanswered = c.last <= alone && (h.Type == mqtt.PUBACK || h.Type == mqtt.PUBCOMP)
-		c.need = 0
+		c.needsQuickAck = c.lastRead <= maxQuickAckRead && (h.Type == mqtt.PUBACK || h.Type == mqtt.PUBCOMP)
+		c.packetSize = 0
 	}
-	return handled, c.keep()
+	return handled, c.compactInput()
 }
 
-// packet hands one packet to the client. As long as too much is queued for a client it is not listened to: its packets would
-// only be answered with more.
-func (c *conn) packet(h mqtt.Header, body []byte) bool {
+// handlePacket passes one packet to the Client. While too much output is queued for the client, it
+// waits first, because handling more packets would only queue more responses.
+func (c *conn) handlePacket(h mqtt.Header, body []byte) bool {
 	if c.full.Load() {
 		c.awaitOutputRoom()
 	}
@@ -153,22 +161,24 @@ func (c *conn) packet(h mqtt.Header, body []byte) bool {
 	if c.stop.Load() {
 		return false
 	}
-	c.in.r += c.need // ReadAhead and Gone look at what follows this packet
+	c.in.r += c.packetSize // ReadAhead and Gone inspect the input after this packet.
 	if !c.client.Packet(h, body) {
 		return false
 	}
 	if !c.connected && c.client.Connected() {
 		c.connected, c.maxPacket = true, c.client.MaxPacket()
-		c.adopt()
+		c.startKeepAlive()
 	}
 	return true
 }
 
-// isQuick reports whether the session handles such a packet without blocking, or calls Waits first.
+// isQuick reports whether the session either handles packets of type t without blocking, or calls
+// Waits before it blocks.
 func isQuick(t mqtt.Type) bool { return t >= mqtt.PUBLISH && t <= mqtt.PUBCOMP || t == mqtt.PINGREQ }
 
-// growStack makes room for CONNECT while the stack is still shallow. Growing it step by step, and copying
-// it each time, would be an eighth of the cost of a CONNECT.
+// growStack grows the stack to the size that CONNECT needs, while the stack is still shallow.
+// Letting it grow in several steps, with a copy each time, would account for an eighth of the cost
+// of a CONNECT.
 //
 //go:noinline
 func growStack() {
@@ -177,7 +187,7 @@ func growStack() {
 }
 
 func (c *conn) awaitOutputRoom() {
-	hasRoom := func() bool { return c.over <= c.s.opts.HardCap/16 || c.dead || c.stop.Load() }
+	hasRoom := func() bool { return c.overflow <= c.s.opts.HardCap/16 || c.dead || c.stop.Load() }
 	c.mu.Lock()
 	ok := hasRoom()
 	c.mu.Unlock()
@@ -187,47 +197,49 @@ func (c *conn) awaitOutputRoom() {
 	}
 }
 
-// tooLarge is the answer to a packet of c.need bytes.
+// tooLarge returns the error for an oversized packet of c.packetSize bytes.
 func (c *conn) tooLarge() *mqtt.Error {
 	e := &mqtt.Error{
 		Code: mqtt.PacketTooLarge, Reason: "packet is larger than the maximum packet size",
-		Facts: []any{"size", c.need, "limit", c.limit()},
+		Facts: []any{"size", c.packetSize, "limit", c.maxPacketSize()},
 	}
-	if c.connected { // before CONNECT the limit is not the operator's
+	if c.connected { // The limit before CONNECT is not configurable.
 		e.Facts = append(e.Facts, "key", "maxPacketSizeInByte")
 	}
 	return e
 }
 
-// limit is the largest packet that may come now, in bytes.
-func (c *conn) limit() int {
+// maxPacketSize returns the current maximum packet size in bytes.
+func (c *conn) maxPacketSize() int {
 	if c.connected {
 		return c.maxPacket
 	}
 	return c.client.MaxPacket()
 }
 
-// keep readies c.in for the next read: an incomplete packet moves to its beginning.
-func (c *conn) keep() bool {
+// compactInput prepares c.in for the next read by moving any incomplete packet to its start. It
+// returns false if that packet has been rejected for lack of memory.
+func (c *conn) compactInput() bool {
 	in := c.in
 	in.w = copy(in.mem, in.mem[in.r:in.w])
 	in.r = 0
 	if in.w == 0 {
-		c.partial.Store(0)
+		c.partialAt.Store(0)
 		return true
 	}
-	c.partial.Store(c.s.now())
+	c.partialAt.Store(c.s.now())
 	if in.w == len(in.mem) && 2*in.w > freeGrowth && c.s.inPool.held.Load() > c.s.opts.MaxPartial {
-		return c.bad(&mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets"})
+		return c.rejectInput(&mqtt.Error{Code: mqtt.QuotaExceeded, Reason: "too much memory is in use for incomplete packets"})
 	}
 	return true
 }
 
-// bad lets the client answer what is no packet, and ends.
-func (c *conn) bad(err error) bool {
+// rejectInput lets the Client respond to invalid input, and closes the connection. It always
+// returns false.
+func (c *conn) rejectInput(err error) bool {
 	if !c.stop.Load() {
 		c.client.Bad(err)
-		c.shut(err.Error())
+		c.closeAfterFlush(err.Error())
 	}
 	return false
 }

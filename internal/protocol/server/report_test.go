@@ -17,34 +17,35 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// lines is a log that a test reads.
-type lines struct {
+// logBuffer collects log output for a test. It is safe for concurrent use.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *lines) Write(b []byte) (int, error) {
+func (l *logBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
-func (l *lines) String() string {
+func (l *logBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
 
-func (l *lines) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+func (l *logBuffer) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
 
-// honest is a connection whose alerts go out as OpenSSL sends them in TLS 1.3 when it rejects the server's certificate: without encryption.
-type honest struct {
+// plainAlertConn sends an unencrypted TLS alert after the ClientHello, as OpenSSL does in TLS 1.3
+// when it rejects the server's certificate.
+type plainAlertConn struct {
 	net.Conn
 	alert byte
 	sent  int
 }
 
-func (h *honest) Write(b []byte) (int, error) {
+func (h *plainAlertConn) Write(b []byte) (int, error) {
 	if h.sent++; h.sent == 1 { // ClientHello
 		return h.Conn.Write(b)
 	}
@@ -52,8 +53,9 @@ func (h *honest) Write(b []byte) (int, error) {
 	return len(b), err
 }
 
-// Why a TLS handshake failed is said in words, with the address; who only looks whether the port is open is no failure.
-func TestHandshakeFaults(t *testing.T) {
+// A failed TLS handshake is logged with an explanation and the client's address. A port probe is
+// not logged as a failure.
+func TestHandshakeFailuresAreExplained(t *testing.T) {
 	ours, others := newAuthority(t), newAuthority(t)
 	old := ours.template("old")
 	old.NotBefore, old.NotAfter = time.Now().Add(-2*time.Hour), time.Now().Add(-time.Hour)
@@ -67,11 +69,11 @@ func TestHandshakeFaults(t *testing.T) {
 		return func(nc net.Conn) {
 			t := tls.Client(nc, c)
 			_ = t.Handshake()
-			_, _ = io.ReadAll(t) // the answer to its certificate
+			_, _ = io.ReadAll(t) // Read the server's response to the client certificate.
 		}
 	}
 	alert := func(code byte) func(net.Conn) {
-		return func(nc net.Conn) { handshake(others.client(nil, 0))(&honest{Conn: nc, alert: code}) }
+		return func(nc net.Conn) { handshake(others.client(nil, 0))(&plainAlertConn{Conn: nc, alert: code}) }
 	}
 	say := func(s string) func(net.Conn) {
 		return func(nc net.Conn) { _, _ = io.WriteString(nc, s); _, _ = io.ReadAll(nc) }
@@ -82,28 +84,28 @@ func TestHandshakeFaults(t *testing.T) {
 		client func(net.Conn)
 		want   string
 	}{
-		{"untrusted", TLS, handshake(others.client(nil, 0)), distrusts},
-		{"untrusted, 1.2", TLS, handshake(others.client(nil, tls.VersionTLS12)), distrusts},
-		{"untrusted, OpenSSL", TLS, alert(48), distrusts},
-		{"expired, OpenSSL", TLS, alert(45), "it says that the certificate of this server has expired"},
-		{"untrusted, WSS", WSS, handshake(others.client(nil, 0)), distrusts},
-		{"too old", TLS, handshake(ours.client(nil, tls.VersionTLS11)), "its version of TLS is too old"},
-		{"no certificate", TLS, handshake(ours.client(nil, 0)), "it shows no certificate"},
-		{"a stranger's certificate", TLS, handshake(ours.client(others, 0)), "its certificate is of no authority in sslCaCertFile"},
-		{"an expired certificate", TLS, handshake(expired), "its certificate has expired, or is not valid yet"},
-		{"MQTT at TLS", TLS, say(string(connect)), "it speaks MQTT without TLS on a port with TLS"},
-		{"MQTT at WSS", WSS, say(string(connect)), "it does not speak TLS on a port with TLS"},
-		{"HTTP at WSS", WSS, say("GET /mqtt HTTP/1.1\r\n\r\n"), "it speaks HTTP without TLS on a port with TLS"},
-		{"TLS at TCP", TCP, handshake(ours.client(nil, 0)), "it speaks TLS on a port without TLS"},
-		{"TLS at WS", WS, handshake(ours.client(nil, 0)), "it speaks TLS on a port without TLS"},
-		{"MQTT at WS", WS, say(string(connect)), "it speaks MQTT without WebSocket on a port of WebSocket"},
-		{"HTTP at TCP", TCP, say("GET / HTTP/1.1\r\n\r\n"), "it speaks HTTP on a port of MQTT"},
-		{"PROXY", TCP, say("PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n"), "it begins with a PROXY header"},
-		{"a look at the port", TLS, func(net.Conn) {}, ""},
-		{"a look at the port, WSS", WSS, func(net.Conn) {}, ""},
+		{"untrusted", TLS, handshake(others.client(nil, 0)), reasonUntrustedServer},
+		{"untrusted, 1.2", TLS, handshake(others.client(nil, tls.VersionTLS12)), reasonUntrustedServer},
+		{"untrusted, OpenSSL", TLS, alert(48), reasonUntrustedServer},
+		{"expired, OpenSSL", TLS, alert(45), "the client reports that the server certificate has expired"},
+		{"untrusted, WSS", WSS, handshake(others.client(nil, 0)), reasonUntrustedServer},
+		{"too old", TLS, handshake(ours.client(nil, tls.VersionTLS11)), "the client's TLS version is too old"},
+		{"no certificate", TLS, handshake(ours.client(nil, 0)), "the client presented no certificate"},
+		{"certificate from another CA", TLS, handshake(ours.client(others, 0)), "the client certificate is not signed by a CA in sslCaCertFile"},
+		{"an expired certificate", TLS, handshake(expired), "the client certificate has expired or is not yet valid"},
+		{"MQTT on a TLS port", TLS, say(string(connect)), "the client sent plain MQTT to a TLS port"},
+		{"MQTT on a WSS port", WSS, say(string(connect)), "the client did not use TLS on a TLS port"},
+		{"HTTP on a WSS port", WSS, say("GET /mqtt HTTP/1.1\r\n\r\n"), "the client sent plain HTTP to a TLS port"},
+		{"TLS on a TCP port", TCP, handshake(ours.client(nil, 0)), "the client used TLS on a port without TLS"},
+		{"TLS on a WS port", WS, handshake(ours.client(nil, 0)), "the client used TLS on a port without TLS"},
+		{"MQTT on a WS port", WS, say(string(connect)), "the client sent plain MQTT to a WebSocket port"},
+		{"HTTP on a TCP port", TCP, say("GET / HTTP/1.1\r\n\r\n"), "the client sent HTTP to an MQTT port"},
+		{"PROXY", TCP, say("PROXY TCP4 192.0.2.1 192.0.2.2 1 2\r\n"), "the connection starts with an unexpected PROXY header"},
+		{"port probe", TLS, func(net.Conn) {}, ""},
+		{"port probe, WSS", WSS, func(net.Conn) {}, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			log := &lines{}
+			log := &logBuffer{}
 			h := start(t, Options{Log: log.logger()}, nil, Listener{Kind: c.kind, TLS: ours.files(TLSFiles{ClientAuth: "require", CA: ours.file})})
 			nc, err := net.Dial("tcp", h.addr[c.kind])
 			if err != nil {
@@ -113,14 +115,15 @@ func TestHandshakeFaults(t *testing.T) {
 			c.client(nc)
 			_ = nc.Close()
 			if c.want == "" {
-				testutil.Eventually(t, "its end", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
+				testutil.Eventually(t, "the connection has ended", func() bool { return h.Stats().Accepted == 1 && h.Stats().Open == 0 })
 				h.stop()
 				if strings.Contains(log.String(), "WARN") {
-					t.Errorf("the log has\n%s", log)
+					t.Errorf("unexpected warning in the log:\n%s", log)
 				}
 				return
 			}
-			if c.kind == TCP { // the session says it, as all that Client.Bad is told
+			// The session logs this, like every error that is passed to Client.Bad.
+			if c.kind == TCP {
 				r := h.next()
 				r.waitClosed()
 				if bad := r.failures(); len(bad) != 1 || bad[0].Error() != c.want {
@@ -128,33 +131,34 @@ func TestHandshakeFaults(t *testing.T) {
 				}
 				return
 			}
-			testutil.Eventually(t, "a line", func() bool { return strings.Contains(log.String(), "level=WARN") })
+			testutil.Eventually(t, "a log line", func() bool { return strings.Contains(log.String(), "level=WARN") })
 			if got := log.String(); strings.Count(got, "level=WARN") != 1 ||
 				!strings.Contains(got, fmt.Sprintf("msg=\"client refused\" reason=%q address=%s listener=%s", c.want, nc.LocalAddr(), c.kind)) {
-				t.Errorf("the log has\n%swant %s", got, c.want)
+				t.Errorf("got log:\n%swant %s", got, c.want)
 			}
 		})
 	}
 }
 
-// What the server ends of itself, the client's session is told, which knows whose it is.
-func TestCutOff(t *testing.T) {
-	log := &lines{}
+// When the server disconnects a client on its own initiative, it passes the reason to the session,
+// which knows the client's identity.
+func TestDisconnectReasonIsReported(t *testing.T) {
+	log := &logBuffer{}
 	h := start(t, Options{Log: log.logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, Courtesy: 1}, nil)
 	c, r := h.connect()
 	h.dial()
-	testutil.Eventually(t, "a line", func() bool { return strings.Contains(log.String(), `reason="there are too many connections"`) })
+	testutil.Eventually(t, "a log line", func() bool { return strings.Contains(log.String(), `reason="too many connections"`) })
 	if !strings.Contains(log.String(), "limit=1 key=maxConn") {
-		t.Errorf("the log has\n%s", log)
+		t.Errorf("the log does not name the limit and the key:\n%s", log)
 	}
 	send(t, c, []byte{0x30, 5, 'x'})
 	r.waitClosed()
-	if len(r.cutOff) != 1 || r.cutOff[0] != "a packet did not arrive whole" {
-		t.Errorf("told %q", r.cutOff)
+	if len(r.disconnects) != 1 || r.disconnects[0] != "timed out waiting for the rest of a packet" {
+		t.Errorf("Disconnecting was called with %q", r.disconnects)
 	}
 }
 
-// A packet that is too large is named with its size, the limit and the key.
+// The error for an oversized packet includes its size, the limit and the configuration key.
 func TestTooLargeIsExplained(t *testing.T) {
 	h := start(t, Options{}, func(r *recorder) { r.maxPacket = 100 })
 	c, r := h.connect()
@@ -166,7 +170,8 @@ func TestTooLargeIsExplained(t *testing.T) {
 	}
 }
 
-// A renewed certificate is what the next client sees, at each kind of listener, and so are the authorities of clients' certificates. Open connections go on.
+// After a renewal, new connections on every kind of listener use the new certificate and the new
+// client CAs. Open connections are not affected.
 func TestRenewedCertificate(t *testing.T) {
 	ours, next := newAuthority(t), newAuthority(t)
 	id := NewIdentity(ours.files(TLSFiles{}))
@@ -177,17 +182,17 @@ func TestRenewedCertificate(t *testing.T) {
 	}
 	defer open.Close()
 	if cert, cas := id.Renew(next.files(TLSFiles{ClientAuth: "require", CA: next.file})); !cert || !cas {
-		t.Errorf("changed: certificate %v, authorities %v", cert, cas)
+		t.Errorf("Renew reported changes: certificate %v, client CAs %v, want both", cert, cas)
 	}
-	if cert, cas := id.Renew(id.now.Load()); cert || cas {
-		t.Error("the same is something new")
+	if cert, cas := id.Renew(id.current.Load()); cert || cas {
+		t.Error("Renew reported a change for the same configuration")
 	}
 	send(t, open, connect)
 	expect(t, open, connack)
 	for _, kind := range []Kind{TLS, WSS} {
 		if c, err := tls.Dial("tcp", h.addr[kind], ours.client(nil, 0)); err == nil {
 			_ = c.Close()
-			t.Errorf("%s: the old certificate is still there", kind)
+			t.Errorf("%s: the old certificate is still served", kind)
 		}
 		c, err := tls.Dial("tcp", h.addr[kind], next.client(next, 0))
 		if err != nil {

@@ -7,30 +7,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-const tooSlow = "its program or its network is slower than what it subscribed to"
+const hintSlowClient = "the client application or its network cannot keep up with its subscriptions"
 
-// The scanner looks at every connection once a tick and enforces all timeouts; there is no timer for a connection. Time is counted in
-// ticks that were really made: when the process or the machine was stopped for an hour, no client is told to have been silent.
+// The scanner checks every connection once per tick and enforces all timeouts, so connections need
+// no timers. Time is measured by counting the ticks that actually ran. If the process or the
+// machine is paused for an hour, no client is therefore disconnected for being silent.
 
-// now is the current tick. Never 0 while the server runs, until it wraps around.
+// now returns the current tick. It is never 0, which timestamps use to mean "not set".
 func (s *Server) now() uint32 { return max(s.clock.Load(), 1) }
 
-// ticks is d in whole ticks, rounded up, at least one.
+// ticks converts d to ticks, rounding up. The result is at least 1.
 func (s *Server) ticks(d time.Duration) uint32 {
 	return uint32(min(max((d+s.opts.tick-1)/s.opts.tick, 1), math.MaxInt32))
 }
 
-// since is the number of ticks from then to now; then may be a little ahead.
+// since returns the number of ticks from then to now. It is negative if then is slightly in the
+// future.
 func since(now, then uint32) int32 { return int32(now - then) }
 
-// limits are the timeouts of Options in ticks.
+// limits holds the timeouts of Options, converted to ticks.
 type limits struct{ connect, packet, write, close, quiet int32 }
 
-// scanBatch is how many connections are taken from the list at a time.
+// scanBatch is the number of connections that the scanner copies each time it takes the lock.
 const scanBatch = 512
 
 func (s *Server) scan() {
-	defer close(s.scanned)
+	defer close(s.scanDone)
 	t := time.NewTicker(s.opts.tick)
 	defer t.Stop()
 	for {
@@ -56,7 +58,8 @@ func (s *Server) scan() {
 	}
 }
 
-// batch copies connections from index i on to b. Removal moves the last one to the gap: it may be missed, until the next tick.
+// batch copies connections into b, starting at index i. Removing a connection moves the last one
+// into its slot, so the scanner may miss that connection until the next tick.
 func (s *Server) batch(b []*conn, i int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -66,27 +69,27 @@ func (s *Server) batch(b []*conn, i int) int {
 // checkDeadlines closes c if a timeout has expired.
 func (c *conn) checkDeadlines(now uint32) {
 	t := &c.s.limits
-	if by := c.connectBy.Load(); by != 0 && since(now, by) >= 0 {
+	if issuer := c.connectBy.Load(); issuer != 0 && since(now, issuer) >= 0 {
 		c.connectBy.Store(0)
 		c.connectExpired()
 	}
 	if at := c.closeAt.Load(); at != 0 && since(now, at) > t.close {
-		c.kill("closed before everything was written", true)
+		c.kill("closed before all output was written", true)
 		return
 	}
-	if p := c.pending.Load(); p != 0 && since(now, p) > t.write && since(now, c.sock.wrote.Load()) > t.write {
+	if p := c.outputSince.Load(); p != 0 && since(now, p) > t.write && since(now, c.sock.wrote.Load()) > t.write {
 		c.s.stats.slow.Add(1)
-		c.cutOff(&mqtt.Error{Reason: "the client does not read", Facts: []any{"waited", c.s.opts.WriteTimeout, "hint", tooSlow}}, true)
+		c.disconnect(&mqtt.Error{Reason: "the client is not reading", Facts: []any{"waited", c.s.opts.WriteTimeout, "hint", hintSlowClient}}, true)
 		return
 	}
-	active := c.active.Load()
+	active := c.lastPacketAt.Load()
 	if active == 0 || !c.opened.Load() || c.stop.Load() {
 		return
 	}
 	idle := since(now, active)
-	if p := c.partial.Load(); p != 0 && since(now, p) > t.packet {
+	if p := c.partialAt.Load(); p != 0 && since(now, p) > t.packet {
 		c.s.stats.timeouts.Add(1)
-		c.cutOff(&mqtt.Error{Reason: "a packet did not arrive whole", Facts: []any{"waited", c.s.opts.PacketTimeout}}, false)
+		c.disconnect(&mqtt.Error{Reason: "timed out waiting for the rest of a packet", Facts: []any{"waited", c.s.opts.PacketTimeout}}, false)
 		return
 	}
 	if k := c.keepAlive.Load(); k != 0 && idle > int32(k) {
@@ -97,7 +100,8 @@ func (c *conn) checkDeadlines(now uint32) {
 	}
 }
 
-// notifyQuiet starts no goroutine, because a whole fleet may fall quiet in one tick.
+// notifyQuiet calls Client.Quiet. It does not start a goroutine, because an entire fleet may go
+// quiet in the same tick.
 func (c *conn) notifyQuiet() {
 	c.mu.Lock()
 	ended := c.ended
@@ -111,27 +115,28 @@ func (c *conn) notifyQuiet() {
 	}
 }
 
-// connectExpired closes unless CONNECT was accepted in the meantime, which the reading goroutine may not have seen.
+// connectExpired handles the connect timeout. It closes the connection unless a CONNECT has been
+// accepted in the meantime, which the reader may not have noticed yet.
 func (c *conn) connectExpired() {
 	if !c.opened.Load() {
 		c.s.stats.timeouts.Add(1)
-		c.cutOff(&mqtt.Error{Reason: "handshake took too long", Facts: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
+		c.disconnect(&mqtt.Error{Reason: "handshake timed out", Facts: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
 		return
 	}
-	c.call(func() {
+	c.goCallback(func() {
 		if c.client.Connected() {
-			c.adopt()
+			c.startKeepAlive()
 			return
 		}
 		c.s.stats.timeouts.Add(1)
-		c.cutOff(&mqtt.Error{Reason: "no CONNECT was accepted in time", Facts: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
+		c.disconnect(&mqtt.Error{Reason: "no CONNECT was accepted in time", Facts: []any{"waited", c.s.opts.ConnectTimeout, "key", "connectTimeout"}}, false)
 	})
 }
 
 func (c *conn) keepAliveExpired() {
 	c.s.stats.timeouts.Add(1)
-	c.call(func() {
+	c.goCallback(func() {
 		c.client.KeepAliveExpired()
-		c.shut("keep-alive expired")
+		c.closeAfterFlush("keep-alive expired")
 	})
 }

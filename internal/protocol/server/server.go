@@ -1,15 +1,17 @@
-// Package server listens for MQTT over TCP, TLS, WebSocket and secure WebSocket. It splits the input into
-// packets and writes the output of the sessions.
+// Package server listens for MQTT over TCP, TLS, WebSocket and secure WebSocket. It splits the
+// input into packets and writes the output of the sessions.
 //
-// Call New, Listen for each address, and Start; later Shutdown. Each connection drives one Client, which
-// Options.Handler creates, and is its session.Conn. The package guarantees:
+// Call New, then Listen for each address, then Start, and finally Shutdown. Each connection drives
+// one Client, which Options.Handler creates, and serves as that Client's session.Conn. The package
+// makes these guarantees:
 //
-//   - On Linux an idle connection has no buffer and no goroutine (loop.go). Elsewhere, and for in-process
-//     connections, it has one of each. Memory grows with the bytes that arrive, not with the length that
-//     a packet claims.
-//   - Send never blocks. The output queued for each client is bounded, and so is the total. A client that
-//     stops reading, or does not finish a packet, is disconnected after a timeout.
-//   - A packet creates no timer and sets no deadline. A scanner enforces all timeouts.
+//   - On Linux, an idle connection has no buffer and no goroutine (see loop.go). On other systems,
+//     and for in-process connections, it has one of each. Memory grows with the bytes that arrive,
+//     not with the length that a packet claims.
+//   - Send never blocks. The output queued for each client is bounded, and so is the total. A
+//     client that stops reading, or does not finish a packet, is disconnected after a timeout.
+//   - Handling a packet creates no timer and sets no deadline. A single scanner goroutine enforces
+//     all timeouts.
 package server
 
 import (
@@ -24,42 +26,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/throttle"
 )
 
-// Server owns listeners and connections. All methods may be called on any goroutine.
+// Server owns listeners and connections. It is safe for concurrent use.
 type Server struct {
-	opts      Options
-	fewFiles  bool // Options.MaxConn is what the limit of open files leaves
-	log       *slog.Logger
-	seldom    *throttle.Logger // for what clients cause
-	limits    limits
-	inPool    pool                  // what is read
-	outPool   pool                  // what is queued
-	loops     atomic.Pointer[loops] // nil if there are none
-	stats     counters
-	readAhead atomic.Int64  // bytes in the read-ahead buffers of all connections
-	clock     atomic.Uint32 // ticks
+	opts         Options
+	fdLimited    bool // Options.MaxConn was lowered to fit the open file limit
+	log          *slog.Logger
+	throttledLog *throttle.Logger // rate-limited log for events that clients cause
+	limits       limits
+	inPool       pool                  // input buffers
+	outPool      pool                  // queued output
+	loops        atomic.Pointer[loops] // nil if there are no event loops
+	stats        counters
+	readAhead    atomic.Int64  // bytes in the read-ahead buffers of all connections
+	clock        atomic.Uint32 // current scanner tick
 
-	mu        sync.Mutex // guards what follows; taken with no other lock held
+	mu        sync.Mutex // guards the following fields; acquired with no other lock held
 	listeners []*listener
 	conns     []*conn
-	courtesy  int // of conns
+	overLimit int // number of conns that exceed Options.MaxConn
 	started   bool
-	stopping  bool          // no more goroutines of connections are started
-	empty     chan struct{} // not nil: closed when conns becomes empty
+	stopping  bool          // no more connection goroutines may be started
+	empty     chan struct{} // if not nil, it is closed when conns becomes empty
 
-	goroutines sync.WaitGroup // of listeners and connections
+	goroutines sync.WaitGroup // counts running listeners and connections
 	stopScan   chan struct{}
-	stopRest   sync.Once     // stops what serves the connections
-	scanned    chan struct{} // closed when the scanner has ended
+	stopOnce   sync.Once     // stops the scanner and the event loops
+	scanDone   chan struct{} // closed when the scanner has ended
 }
 
-// New makes a server. It does nothing until Start.
+// New creates a server. It does nothing until Start is called.
 func New(o Options) (*Server, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{opts: o.withDefaults(), stopScan: make(chan struct{}), scanned: make(chan struct{})}
+	s := &Server{opts: o.withDefaults(), stopScan: make(chan struct{}), scanDone: make(chan struct{})}
 	s.log = s.opts.Log
-	s.seldom = throttle.New(s.log, 10*time.Second, time.Now)
+	s.throttledLog = throttle.New(s.log, 10*time.Second, time.Now)
 	s.limits = limits{
 		connect: int32(s.ticks(s.opts.ConnectTimeout)),
 		packet:  int32(s.ticks(s.opts.PacketTimeout)),
@@ -67,13 +69,13 @@ func New(o Options) (*Server, error) {
 		quiet:   int32(s.ticks(s.opts.quiet)),
 		close:   int32(s.ticks(s.opts.CloseTimeout)),
 	}
-	if err := s.fit(openFiles()); err != nil {
+	if err := s.fitFileLimit(openFiles()); err != nil {
 		return nil, err
 	}
 	return s, nil
 }
 
-// Start accepts connections on every listener, those made later included.
+// Start begins accepting connections on all listeners, including those that are added later.
 func (s *Server) Start() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -88,26 +90,27 @@ func (s *Server) Start() error {
 	return nil
 }
 
-// serveLocked starts to accept on l. The event loops start with the first listener.
+// serveLocked starts accepting connections on l. The event loops are started with the first
+// listener.
 func (s *Server) serveLocked(l *listener) {
 	if s.loops.Load() == nil && !s.opts.blocking {
 		ls, err := startLoops(s.opts.loops, s.opts.Batcher)
 		if s.loops.Store(ls); err != nil {
-			s.log.Debug("there are no event loops; each connection has a goroutine", "err", err)
+			s.log.Debug("event loops are unavailable; using one goroutine per connection", "err", err)
 		}
 	}
 	s.goroutines.Go(l.serve)
 }
 
-// BeforeWait is to be called by a goroutine that is about to block inside Client.Packet and cannot call
-// session.Conn.Waits. It is harmless on any other goroutine.
+// BeforeWait must be called by a goroutine that is about to block inside Client.Packet and cannot
+// call session.Conn.Waits. Calling it from any other goroutine is harmless.
 func (s *Server) BeforeWait() {
 	if ls := s.loops.Load(); ls != nil {
 		ls.handOverAll()
 	}
 }
 
-// add takes l, and starts it if the others are.
+// add registers l, and starts it if the server is already running.
 func (s *Server) add(l *listener) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -121,20 +124,21 @@ func (s *Server) add(l *listener) error {
 	return nil
 }
 
-// admit registers c; false: there is no room even for an answer.
+// admit registers c. It returns false if the server is stopping, or has no capacity even to refuse
+// the CONNECT.
 func (s *Server) admit(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping {
 		return false
 	}
-	if len(s.conns)-s.courtesy >= s.opts.MaxConn {
+	if len(s.conns)-s.overLimit >= s.opts.MaxConn {
 		s.stats.refused.Add(1)
-		if s.courtesy >= s.opts.Courtesy {
+		if s.overLimit >= s.opts.Courtesy {
 			return false
 		}
-		s.courtesy++
-		c.courtesy = true
+		s.overLimit++
+		c.overLimit = true
 	}
 	s.stats.accepted.Add(1)
 	c.index = len(s.conns)
@@ -142,7 +146,7 @@ func (s *Server) admit(c *conn) bool {
 	return true
 }
 
-// remove forgets c, whose socket is closed.
+// remove unregisters c after its socket has been closed.
 func (s *Server) remove(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,8 +159,8 @@ func (s *Server) remove(c *conn) {
 	s.conns[last] = nil
 	s.conns = s.conns[:last]
 	c.index = -1
-	if c.courtesy {
-		s.courtesy--
+	if c.overLimit {
+		s.overLimit--
 	}
 	if last == 0 && s.empty != nil {
 		close(s.empty)
@@ -164,14 +168,14 @@ func (s *Server) remove(c *conn) {
 	}
 }
 
-// startConn starts c's goroutine; false: the server stops.
+// startConn starts the goroutine of c. It returns false if the server is stopping.
 func (s *Server) startConn(c *conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.stopping {
 		return false
 	}
-	s.goroutines.Add(1) // end calls Done, on whichever goroutine the connection ends
+	s.goroutines.Add(1) // conn.end calls Done, on whichever goroutine ends the connection.
 	go c.open()
 	return true
 }

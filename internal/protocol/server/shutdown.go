@@ -5,16 +5,16 @@ import (
 	"fmt"
 )
 
-// Shutdown ends the server:
+// Shutdown stops the server in five steps:
 //
-//  1. Nothing is accepted any more; WebSocket handshakes under way are dropped.
-//  2. Options.Stopping tells the clients and closes their connections.
-//  3. What is queued is written, within Options.FlushTimeout for all.
-//  4. What is still open is closed.
-//  5. All goroutines have ended: every Client.Closed has returned.
+//  1. It stops accepting connections, and drops unfinished WebSocket handshakes.
+//  2. It calls Options.Stopping, which notifies the clients and closes their connections.
+//  3. It writes the queued output, for at most Options.FlushTimeout in total.
+//  4. It closes the connections that are still open.
+//  5. It waits for all goroutines, so that every Client.Closed has returned.
 //
-// When ctx ends first it goes on with 4 at once, and returns an error if goroutines are left, such as one in Client.Packet. A second
-// call only waits.
+// If ctx is done first, Shutdown skips to step 4, and returns an error if goroutines are still
+// running, such as one that is blocked in Client.Packet. A second call only waits.
 func (s *Server) Shutdown(ctx context.Context) error {
 	if s.stopAccepting() { // 1
 		s.opts.Stopping(ctx) // 2
@@ -24,7 +24,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return s.wait(ctx) // 5
 }
 
-// stopAccepting reports whether this call did it.
+// stopAccepting closes the listeners. It returns false if an earlier call has already done so.
 func (s *Server) stopAccepting() bool {
 	s.mu.Lock()
 	if s.stopping {
@@ -38,12 +38,12 @@ func (s *Server) stopAccepting() bool {
 		l.close()
 	}
 	if !started {
-		close(s.scanned) // there is no scanner
+		close(s.scanDone) // The scanner was never started.
 	}
 	return true
 }
 
-// flush closes every connection and waits until they have ended, within bounds.
+// flush closes every connection and waits until all have ended, for at most Options.FlushTimeout.
 func (s *Server) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.opts.FlushTimeout)
 	defer cancel()
@@ -58,7 +58,7 @@ func (s *Server) flush(ctx context.Context) {
 	s.mu.Unlock()
 	for _, c := range conns {
 		if c.opened.Load() {
-			c.shut(stoppingReason)
+			c.closeAfterFlush(stoppingReason)
 		} else {
 			c.kill(stoppingReason, false)
 		}
@@ -69,7 +69,7 @@ func (s *Server) flush(ctx context.Context) {
 	}
 }
 
-const stoppingReason = "the server stops"
+const stoppingReason = "the server is shutting down"
 
 func (s *Server) killAll() {
 	s.mu.Lock()
@@ -77,7 +77,7 @@ func (s *Server) killAll() {
 	s.mu.Unlock()
 	for _, c := range conns {
 		c.kill(stoppingReason, true)
-		c.sock.abort() // also where only the client's closing is waited for
+		c.sock.abort() // kill skips connections that are only waiting for the client to close.
 	}
 }
 
@@ -92,12 +92,12 @@ func (s *Server) wait(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("stop the server: connections are still being handled: %w", ctx.Err())
 	}
-	s.stopRest.Do(func() {
+	s.stopOnce.Do(func() {
 		close(s.stopScan)
 		if ls := s.loops.Load(); ls != nil {
 			ls.stop()
 		}
 	})
-	<-s.scanned
+	<-s.scanDone
 	return nil
 }

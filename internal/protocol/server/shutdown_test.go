@@ -13,7 +13,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// stopNow shuts h down within the timeout, and checks that it succeeds.
+// stopNow shuts h down, and fails the test unless that succeeds within the timeout.
 func stopNow(t *testing.T, h *harness) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -23,10 +23,11 @@ func stopNow(t *testing.T, h *harness) {
 	}
 }
 
-// The steps of Shutdown: nothing is accepted when the clients are told, what they are told arrives, and they are closed.
+// Shutdown stops accepting connections before it notifies the clients, delivers the notifications,
+// and then closes the connections.
 func TestShutdown(t *testing.T) {
 	var h *harness
-	told := false
+	notified := false
 	o := Options{Stopping: func(context.Context) {
 		for _, addr := range h.addr {
 			if c, err := net.Dial("tcp", addr); err == nil {
@@ -42,7 +43,7 @@ func TestShutdown(t *testing.T) {
 		for _, r := range h.made {
 			r.conn.Send([]byte("bye"))
 		}
-		told = true
+		notified = true
 	}}
 	h = start(t, o, nil, Listener{Kind: TCP}, Listener{Kind: WS})
 	c, r := h.connect()
@@ -71,7 +72,7 @@ func TestShutdown(t *testing.T) {
 	_ = silent.Close()
 	expectEnd(t, half)
 	<-done
-	if !told {
+	if !notified {
 		t.Error("Stopping was not called")
 	}
 	for _, r := range []*recorder{r, other} {
@@ -79,19 +80,20 @@ func TestShutdown(t *testing.T) {
 			t.Errorf("reason is %q", reason)
 		}
 	}
-	stopNow(t, h) // a second time, harmless
+	stopNow(t, h) // A second Shutdown is harmless.
 }
 
-// Clients that read nothing do not put off the end.
+// Clients that do not read cannot delay the shutdown indefinitely.
 func TestShutdownIsBounded(t *testing.T) {
 	h := start(t, Options{FlushTimeout: 100 * time.Millisecond, CloseTimeout: testutil.Timeout, WriteTimeout: testutil.Timeout}, nil)
 	_, r := h.connect()
-	stuff(t, h, r)
+	saturate(t, h, r)
 	stopNow(t, h)
 	r.waitClosed()
 }
 
-// A handler that hangs is told of; when it goes on, the second call succeeds.
+// Shutdown returns an error while a handler is blocked. Once the handler returns, a second Shutdown
+// succeeds.
 func TestShutdownWithHungHandler(t *testing.T) {
 	release := make(chan struct{})
 	h := start(t, Options{FlushTimeout: 50 * time.Millisecond}, func(r *recorder) {
@@ -111,7 +113,7 @@ func TestShutdownWithHungHandler(t *testing.T) {
 	r.waitClosed()
 }
 
-// Before Start, and twice: errors, not hanging.
+// Lifecycle calls that are repeated or out of order return instead of hanging.
 func TestLifecycle(t *testing.T) {
 	h := &harness{t: t, accepted: make(chan *recorder, 1), addr: map[Kind]string{}}
 	s, err := New(Options{Handler: h, Log: slog.New(slog.DiscardHandler)})
@@ -128,7 +130,7 @@ func TestLifecycle(t *testing.T) {
 	h.Server = s
 	stopNow(t, h)
 	if err := s.Start(); err == nil {
-		t.Error("started after it was shut down")
+		t.Error("Start succeeded after Shutdown")
 	}
 	if _, err := s.Listen(context.Background(), Listener{Kind: TCP, Addr: "127.0.0.1:0"}); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("listening after shutdown: %v", err)
@@ -147,7 +149,7 @@ func TestValidate(t *testing.T) {
 		{Options{Handler: h, LowWater: 10, HighWater: 10}, "LowWater is 10"},
 	} {
 		if _, err := New(c.o); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("error is %v, want one with %q", err, c.want)
+			t.Errorf("got error %v, want one that contains %q", err, c.want)
 		}
 	}
 	for _, c := range []struct {
@@ -159,7 +161,7 @@ func TestValidate(t *testing.T) {
 		{Listener{Kind: WSS}, "no TLS configuration"},
 	} {
 		if err := c.l.Validate(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("error is %v, want one with %q", err, c.want)
+			t.Errorf("got error %v, want one that contains %q", err, c.want)
 		}
 	}
 }

@@ -8,22 +8,24 @@ import (
 	"time"
 )
 
-// sock is the socket of a connection. As a net.Conn, it is what TLS and HTTP are built on.
+// sock is the socket of a connection. It implements net.Conn, so that TLS and HTTP can be layered
+// on top of it.
 //
-// It begins as a socket of package net, whose reads and writes block. That is how handshakes run, and how
-// a connection stays if there is no event loop for it. Once it is attached to a loop (attached.go), it
-// never blocks.
+// It starts out as a blocking socket from package net. Handshakes run in that mode, and a
+// connection stays in it if no event loop is available. Once the socket is attached to a loop (see
+// attached.go), it never blocks.
 type sock struct {
 	c       *conn
 	nc      net.Conn             // nil once attached; conn.mu guards that change
 	loop    atomic.Pointer[loop] // nil unless attached
-	backlog *backlog             // of an attached socket below TLS or WebSocket
-	proxied *proxied             // nil unless the peer is a load balancer that sends PROXY headers
-	addr    netip.AddrPort       // of the peer
-	early   early
-	fd      int32         // of an attached socket
-	users   atomic.Int32  // system calls that are using fd, plus closedFlag
-	wrote   atomic.Uint32 // tick of the last progress in writing
+	backlog *backlog             // only for an attached socket that carries TLS or WebSocket
+	// nil unless the peer is a load balancer that sends PROXY headers
+	proxied   *proxied
+	addr      netip.AddrPort // address of the socket's peer
+	handshake handshakeInput
+	fd        int32         // descriptor of an attached socket
+	users     atomic.Int32  // number of system calls that are using fd, plus closedFlag
+	wrote     atomic.Uint32 // tick at which a write last made progress
 }
 
 const closedFlag = 1 << 30
@@ -46,26 +48,27 @@ func (s *sock) Read(b []byte) (int, error) {
 	if n == 0 || s.c.opened.Load() {
 		return n, err
 	}
-	s.early.note(b[:n])
-	if l := s.c.l; l.kind == WS { // package http would respond without logging anything
-		if fault := l.kind.wrongPort(s.early.spoken); fault != nil {
-			l.refuse(s.peer(), fault)
-			return 0, fault
+	s.handshake.record(b[:n])
+	if l := s.c.l; l.kind == WS { // net/http would respond without logging anything.
+		if rejection := l.kind.wrongPort(s.handshake.protocol); rejection != nil {
+			l.logRefusal(s.peer(), rejection)
+			return 0, rejection
 		}
 	}
 	return n, err
 }
 
-// writePiece is the size of a blocking write, so that the scanner sees progress.
-const writePiece = 16 << 10
+// maxBlockingWrite limits the size of each blocking write, so that the scanner can observe
+// progress.
+const maxBlockingWrite = 16 << 10
 
 // Write implements net.Conn.
 func (s *sock) Write(b []byte) (written int, err error) {
 	if s.isAttached() {
-		return len(b), s.writeOrKeep(b)
+		return len(b), s.writeOrBuffer(b)
 	}
 	for {
-		n, err := s.nc.Write(b[:min(len(b), writePiece)])
+		n, err := s.nc.Write(b[:min(len(b), maxBlockingWrite)])
 		written += n
 		if n > 0 {
 			s.wrote.Store(s.c.s.now())
@@ -76,7 +79,7 @@ func (s *sock) Write(b []byte) (written int, err error) {
 	}
 }
 
-// unattached returns the socket of package net, or nil.
+// unattached returns the underlying net.Conn, or nil if the socket is attached.
 func (s *sock) unattached() net.Conn {
 	s.c.mu.Lock()
 	defer s.c.mu.Unlock()
@@ -97,11 +100,12 @@ func (s *sock) Close() (err error) {
 		s.closeFD()
 	}
 	s.c.s.remove(s.c)
-	s.c.poke()
+	s.c.wakeReader()
 	return err
 }
 
-// abort closes the socket so that the kernel discards unsent data, instead of retrying for minutes.
+// abort closes the socket and makes the kernel discard unsent data, instead of retransmitting it
+// for minutes.
 func (s *sock) abort() {
 	if tcp, ok := s.unattached().(*net.TCPConn); ok {
 		_ = tcp.SetLinger(0)
@@ -118,12 +122,12 @@ func (s *sock) closeWrite() {
 	s.control(closeWriteFD)
 }
 
-// maxLinger is how many bytes linger discards at most.
+// maxLinger is the maximum number of bytes that linger discards.
 const maxLinger = 4 << 20
 
-// linger waits for at most d until the peer has closed. Closing a socket with unread input resets the
-// connection, and the peer might then miss the last packets, which give the reason. A pipe has no
-// buffer, so its peer has read everything.
+// linger discards input until the peer closes the connection, for at most d. Closing a socket with
+// unread input resets the connection, and the peer might then miss the last packets, which explain
+// why it was disconnected. A pipe is unbuffered, so its peer has already read everything.
 func (s *sock) linger(d time.Duration, b []byte) {
 	if _, ok := s.unattached().(pipe); ok {
 		return

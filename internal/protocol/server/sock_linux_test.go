@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Accepted sockets send small packets at once, and find out when the peer has vanished.
+// Accepted sockets have Nagle's algorithm disabled and TCP keep-alive enabled.
 func TestSocketOptions(t *testing.T) {
 	h := start(t, Options{}, nil)
 	_, r := h.connect()
@@ -39,8 +39,9 @@ func TestSocketOptions(t *testing.T) {
 	})
 }
 
-// A client with Nagle's algorithm sends a packet that gets no answer, and then one that does: it holds that back until the first was acknowledged. Were it to wait for the kernel's
-// 40 ms each time, the rounds would take longer than the test has the timeout.
+// A client that uses Nagle's algorithm sends a packet that gets no response, followed by one that
+// does. It delays the second packet until TCP has acknowledged the first. If each round had to wait
+// for the kernel's 40 ms delayed ACK, the test would time out.
 func TestSmallPacketsAreAcknowledgedAtOnce(t *testing.T) {
 	const delayed = 40 * time.Millisecond
 	for _, kind := range []Kind{TCP, WS} {

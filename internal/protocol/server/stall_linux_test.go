@@ -26,14 +26,14 @@ type sessions struct{ *session.Manager }
 
 func (s sessions) Accept(c session.Conn, p session.Peer) Client { return s.Manager.Accept(c, p) }
 
-type everybody struct{}
+type allowAll struct{}
 
-func (everybody) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
+func (allowAll) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
 	return auth.Identity{}, auth.Allowed
 }
 
-// startOnDisk runs real sessions and the embedded store on a single loop, without the scanner's help.
-// Syncs of the log block while stall is locked.
+// startOnDisk runs real sessions and the embedded store on a single loop, with the scanner
+// effectively disabled. Syncs of the log block while stall is locked.
 func startOnDisk(t *testing.T, noSync bool, stall *sync.RWMutex) (dial func() net.Conn, st *local.Store) {
 	t.Helper()
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -47,7 +47,7 @@ func startOnDisk(t *testing.T, noSync bool, stall *sync.RWMutex) (dial func() ne
 	log := slog.New(slog.DiscardHandler)
 	st, err := local.Open(local.Options{Dir: "data", FS: fs, DiskReserve: -1, NoSync: noSync, FlushInterval: time.Millisecond, BeforeWait: func() { s.BeforeWait() }})
 	testutil.Must(t, err)
-	m, err := session.New(session.Options{Store: st, Router: router.New(), Log: log, Auth: everybody{}})
+	m, err := session.New(session.Options{Store: st, Router: router.New(), Log: log, Auth: allowAll{}})
 	testutil.Must(t, err)
 	s, err = New(Options{Handler: sessions{m}, Log: log, Batcher: st, loops: 1, tick: time.Hour})
 	testutil.Must(t, err)
@@ -74,7 +74,8 @@ func publishQoS1(id, size int) []byte {
 
 func puback(id int) []byte { return []byte{0x40, 2, byte(id >> 8), byte(id)} }
 
-// Publishers wait in the sync, for room in the next batch, and for their own quota.
+// Pings and QoS 0 messages are still served while other publishers are blocked on a sync, on a full
+// batch, or on their own in-flight limit.
 func TestStalledSyncDelaysNeitherPingsNorQoS0(t *testing.T) {
 	var stall sync.RWMutex
 	dial, st := startOnDisk(t, false, &stall)

@@ -2,32 +2,34 @@ package server
 
 import "sync/atomic"
 
-// Stats are counters since New, but for the gauges.
+// Stats is a snapshot of the server's statistics. Counters start at zero in New.
 type Stats struct {
-	Open     int // gauge: connections, those that are being refused included
-	Limit    int // Options.MaxConn, or what the limit of open files leaves of it
+	Open     int // gauge: open connections, including those that are being refused
+	Limit    int // Options.MaxConn, or less if the open file limit is too low
 	Accepted uint64
-	Refused  uint64 // beyond MaxConn, whether answered or not
+	Refused  uint64 // connections over the limit, whether or not they got a CONNACK
 
-	BytesIn    uint64 // of MQTT, without TLS and WebSocket framing
+	BytesIn    uint64 // MQTT bytes, excluding TLS and WebSocket framing
 	BytesOut   uint64
 	PacketsIn  uint64
 	PacketsOut uint64
-	Queued     int64 // gauge: bytes of memory that wait to be written, payloads counted once for each connection
-	Partial    int64 // gauge: bytes of memory that hold what was read
+	// Queued is a gauge of the memory for queued output, in bytes. A shared payload is counted once
+	// per connection.
+	Queued  int64
+	Partial int64 // gauge: bytes of memory in input buffers
 
-	Dropped    uint64 // packets given to a connection that was closing
-	Slow       uint64 // connections closed because the client did not read
-	Timeouts   uint64 // connections closed because of connect timeout, packet timeout or keep-alive
-	Handshakes uint64 // TLS and WebSocket handshakes that failed
-	AcceptErrs uint64 // errors of accept, such as no free descriptors
+	Dropped    uint64 // packets dropped because their connection was closing
+	Slow       uint64 // connections closed because the client was not reading
+	Timeouts   uint64 // connections closed by the connect, packet or keep-alive timeout
+	Handshakes uint64 // failed TLS and WebSocket handshakes
+	AcceptErrs uint64 // accept errors, such as running out of file descriptors
 }
 
 type counters struct {
 	accepted, refused, bytesIn, bytesOut, packetsIn, packetsOut, dropped, slow, timeouts, handshakes, acceptErrs atomic.Uint64
 }
 
-// Stats returns the counters.
+// Stats returns the current statistics.
 func (s *Server) Stats() Stats {
 	s.mu.Lock()
 	open := len(s.conns)

@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// After StopReading the session is told of its end first, and can be sent something still: while it is read from, while it is idle, and whatever carries it.
-func TestSessionIsToldFirst(t *testing.T) {
+// After StopReading, the session is notified first and can still send packets. This holds for
+// active and idle connections, and for every transport.
+func TestStopReadingNotifiesSessionFirst(t *testing.T) {
 	ours := newAuthority(t)
 	h := start(t, Options{}, nil, Listener{Kind: TCP}, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})}, Listener{Kind: WS})
 
@@ -47,11 +48,12 @@ func TestSessionIsToldFirst(t *testing.T) {
 	}
 }
 
-// A client that does not read what it is told last holds nobody up, nor one that is gone by then.
-func TestSessionIsToldFirstIsBounded(t *testing.T) {
+// After StopReading, the connection still ends if the client does not read its last packets, or has
+// already disconnected.
+func TestStopReadingIsBounded(t *testing.T) {
 	h := start(t, Options{CloseTimeout: 200 * time.Millisecond, WriteTimeout: testutil.Timeout}, nil)
 	_, full := h.connect()
-	stuff(t, h, full)
+	saturate(t, h, full)
 	c, gone := h.connect()
 	for _, r := range []*recorder{full, gone} {
 		r.conn.StopReading()

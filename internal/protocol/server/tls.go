@@ -6,34 +6,36 @@ import (
 	"sync/atomic"
 )
 
-// Identity is the certificate that TLS listeners present, and whom they let in. It can be renewed while clients connect: connections
-// that are open stay as they are.
-type Identity struct{ now atomic.Pointer[tls.Config] }
+// Identity holds the certificate that TLS listeners present, and their settings for client
+// authentication. It can be renewed while the server is running, without affecting open
+// connections.
+type Identity struct{ current atomic.Pointer[tls.Config] }
 
-// NewIdentity begins with c, which nobody may change afterwards.
+// NewIdentity returns an Identity that uses c. The caller must not modify c afterward.
 func NewIdentity(c *tls.Config) *Identity {
 	i := &Identity{}
-	i.now.Store(c)
+	i.current.Store(c)
 	return i
 }
 
-// Config is for Listener.TLS; it has what was said last.
+// Config returns a value for Listener.TLS that always uses the latest configuration.
 func (i *Identity) Config() *tls.Config {
 	return &tls.Config{
-		MinVersion:         i.now.Load().MinVersion,
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return i.now.Load(), nil },
+		MinVersion:         i.current.Load().MinVersion,
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return i.current.Load(), nil },
 	}
 }
 
-// Renew has new connections use next, and reports what differs from before: the certificate, or the authorities of clients' certificates.
-func (i *Identity) Renew(next *tls.Config) (certificate, authorities bool) {
-	old := i.now.Load()
+// Renew makes new connections use next. It reports whether the server certificate has changed, and
+// whether the client authentication mode or the client CAs have changed.
+func (i *Identity) Renew(next *tls.Config) (certificate, clientCAs bool) {
+	old := i.current.Load()
 	certificate = !slices.EqualFunc(old.Certificates, next.Certificates, func(a, b tls.Certificate) bool {
 		return slices.EqualFunc(a.Certificate, b.Certificate, slices.Equal)
 	})
-	authorities = old.ClientAuth != next.ClientAuth || !old.ClientCAs.Equal(next.ClientCAs)
-	if certificate || authorities {
-		i.now.Store(next)
+	clientCAs = old.ClientAuth != next.ClientAuth || !old.ClientCAs.Equal(next.ClientCAs)
+	if certificate || clientCAs {
+		i.current.Store(next)
 	}
-	return certificate, authorities
+	return certificate, clientCAs
 }

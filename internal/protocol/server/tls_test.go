@@ -21,7 +21,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// authority signs certificates for one test.
+// authority is a CA that signs certificates for one test.
 type authority struct {
 	t      *testing.T
 	cert   *x509.Certificate
@@ -58,23 +58,23 @@ func (a *authority) template(name string) *x509.Certificate {
 	}
 }
 
-func (a *authority) sign(template, parent *x509.Certificate, by *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte) {
+func (a *authority) sign(template, parent *x509.Certificate, issuer *ecdsa.PrivateKey) (*ecdsa.PrivateKey, []byte) {
 	a.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		a.t.Fatal(err)
 	}
-	if by == nil {
-		by = key
+	if issuer == nil {
+		issuer = key
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, by)
+	der, err := x509.CreateCertificate(rand.Reader, template, parent, &key.PublicKey, issuer)
 	if err != nil {
 		a.t.Fatal(err)
 	}
 	return key, der
 }
 
-// issue returns the files of a new certificate and its key.
+// issue creates a certificate and its key, and returns the paths of their files.
 func (a *authority) issue(name string) (cert, key string) {
 	a.t.Helper()
 	k, der := a.sign(a.template(name), a.cert, a.key)
@@ -85,17 +85,18 @@ func (a *authority) issue(name string) (cert, key string) {
 	return writePEM(a.t, "CERTIFICATE", der), writePEM(a.t, "PRIVATE KEY", b)
 }
 
-// client is a client's configuration that trusts a, with a certificate of by, or none.
-func (a *authority) client(by *authority, version uint16) *tls.Config {
+// client returns a client configuration that trusts a. It presents a certificate issued by issuer,
+// or none if issuer is nil.
+func (a *authority) client(issuer *authority, version uint16) *tls.Config {
 	a.t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS10, MaxVersion: version}
 	c.RootCAs.AddCert(a.cert)
-	if by != nil {
-		cert, err := tls.LoadX509KeyPair(by.issue("device"))
+	if issuer != nil {
+		cert, err := tls.LoadX509KeyPair(issuer.issue("device"))
 		if err != nil {
 			a.t.Fatal(err)
 		}
-		// Not Certificates: those are left out when the server does not name their authority.
+		// Config.Certificates would not be sent if the server does not list their CA.
 		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &cert, nil }
 	}
 	return c
@@ -116,7 +117,7 @@ func writePEM(t *testing.T, kind string, der []byte) string {
 	return f.Name()
 }
 
-// files is what a server of a's presents.
+// files returns a server configuration with a certificate issued by a.
 func (a *authority) files(f TLSFiles) *tls.Config {
 	a.t.Helper()
 	f.Cert, f.Key = a.issue("server")
@@ -127,7 +128,7 @@ func (a *authority) files(f TLSFiles) *tls.Config {
 	return c
 }
 
-// Which clients get in, by version of TLS and by their certificate.
+// TestTLS checks which clients are admitted, depending on their TLS version and certificate.
 func TestTLS(t *testing.T) {
 	ours, others := newAuthority(t), newAuthority(t)
 	for _, c := range []struct {
@@ -135,21 +136,21 @@ func TestTLS(t *testing.T) {
 		server TLSFiles
 		client *tls.Config
 		ok     bool
-		certs  int // that the session sees
+		certs  int // number of peer certificates that the session sees
 	}{
 		{"1.3", TLSFiles{}, ours.client(nil, tls.VersionTLS13), true, 0},
 		{"1.2", TLSFiles{}, ours.client(nil, tls.VersionTLS12), true, 0},
 		{"1.1 is too old", TLSFiles{}, ours.client(nil, tls.VersionTLS11), false, 0},
 		{"1.2 is too old", TLSFiles{MinVersion: "1.3"}, ours.client(nil, tls.VersionTLS12), false, 0},
-		{"none: a certificate is not asked for", TLSFiles{ClientAuth: "none"}, ours.client(ours, 0), true, 0},
+		{"none: no certificate is requested", TLSFiles{ClientAuth: "none"}, ours.client(ours, 0), true, 0},
 		{"request: none given", TLSFiles{ClientAuth: "request", CA: ours.file}, ours.client(nil, 0), true, 0},
 		{"request: ours", TLSFiles{ClientAuth: "request", CA: ours.file}, ours.client(ours, 0), true, 1},
-		{"request: another authority's", TLSFiles{ClientAuth: "request", CA: ours.file}, ours.client(others, 0), false, 0},
+		{"request: issued by another CA", TLSFiles{ClientAuth: "request", CA: ours.file}, ours.client(others, 0), false, 0},
 		{"require: none given", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(nil, 0), false, 0},
 		{"require: none given, 1.2", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(nil, tls.VersionTLS12), false, 0},
 		{"require: ours", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(ours, 0), true, 1},
 		{"require: ours, 1.2", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(ours, tls.VersionTLS12), true, 1},
-		{"require: another authority's", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(others, 0), false, 0},
+		{"require: issued by another CA", TLSFiles{ClientAuth: "require", CA: ours.file}, ours.client(others, 0), false, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			h := start(t, Options{}, nil, Listener{Kind: TLS, TLS: ours.files(c.server)})
@@ -157,7 +158,9 @@ func TestTLS(t *testing.T) {
 			if err == nil {
 				defer nc.Close()
 				_, err = nc.Write(connect)
-				if err == nil { // in 1.3 the client learns what the server thinks of its certificate only now
+				// In TLS 1.3, the client only learns at the first read that its certificate was
+				// rejected.
+				if err == nil {
 					_ = nc.SetReadDeadline(time.Now().Add(testutil.Timeout))
 					_, err = io.ReadFull(nc, make([]byte, len(connack)))
 				}
@@ -166,7 +169,7 @@ func TestTLS(t *testing.T) {
 				t.Fatalf("connecting: %v", err)
 			}
 			if !c.ok {
-				testutil.Eventually(t, "it is counted", func() bool { return h.Stats().Handshakes == 1 })
+				testutil.Eventually(t, "the failed handshake is counted", func() bool { return h.Stats().Handshakes == 1 })
 				return
 			}
 			if r := h.next(); r.peer.TLS == nil || len(r.peer.TLS.PeerCertificates) != c.certs || r.peer.Listener != "tls" {
@@ -176,18 +179,20 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// A TLS configuration means nothing to the listeners that do without: there may be one for all.
-func TestTLSOfOtherListeners(t *testing.T) {
+// Listeners without TLS ignore the TLS configuration, so one configuration can be passed to all
+// listeners.
+func TestPlainListenersIgnoreTLSConfig(t *testing.T) {
 	config := newAuthority(t).files(TLSFiles{})
 	h := start(t, Options{}, nil, Listener{Kind: TCP, TLS: config}, Listener{Kind: WS, TLS: config})
 	h.connect()
 	h.mustDialWS()
 }
 
-// Packets over TLS, cut anywhere, many at once, with the connection idle in between.
+// Packets over TLS are handled correctly whether they are split at every byte or arrive in bulk,
+// and an idle connection releases its buffer.
 func TestTLSFraming(t *testing.T) {
 	ours := newAuthority(t)
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 			t.Run(tls.VersionName(version), func(t *testing.T) {
 				h := start(t, o, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
@@ -210,7 +215,7 @@ func TestTLSFraming(t *testing.T) {
 				go func() { _, _ = io.Copy(io.Discard, c) }()
 				testutil.Eventually(t, "all packets", func() bool { return len(r.got()) == len(wanted) })
 				if !slices.Equal(r.got(), wanted) {
-					t.Error("other packets than were sent")
+					t.Error("the handled packets differ from those that were sent")
 				}
 				if !o.blocking {
 					testutil.Eventually(t, "the connection holds no buffer", func() bool { return h.Stats().Partial == 0 && countIdle(h) == 1 })
@@ -224,7 +229,8 @@ func TestTLSFraming(t *testing.T) {
 	})
 }
 
-// One byte of a TLS record at a time: what is incomplete is kept inside TLS while nothing waits for it.
+// TLS records that arrive one byte at a time are reassembled. crypto/tls retains an incomplete
+// record while the connection is idle.
 func TestTLSRecordsInPieces(t *testing.T) {
 	ours := newAuthority(t)
 	h := start(t, Options{}, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
@@ -235,7 +241,7 @@ func TestTLSRecordsInPieces(t *testing.T) {
 	defer raw.Close()
 	config := ours.client(nil, 0)
 	config.ServerName = "127.0.0.1"
-	c := tls.Client(&crumbs{Conn: raw}, config)
+	c := tls.Client(&byteWriter{Conn: raw}, config)
 	for range 20 {
 		send(t, c, connect)
 		expect(t, c, connack)
@@ -251,10 +257,10 @@ func TestTLSRecordsInPieces(t *testing.T) {
 	}
 }
 
-// crumbs writes byte by byte.
-type crumbs struct{ net.Conn }
+// byteWriter writes one byte at a time.
+type byteWriter struct{ net.Conn }
 
-func (c *crumbs) Write(b []byte) (int, error) {
+func (c *byteWriter) Write(b []byte) (int, error) {
 	for i := range b {
 		if _, err := c.Conn.Write(b[i : i+1]); err != nil {
 			return i, err
@@ -263,7 +269,8 @@ func (c *crumbs) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Over TLS too a slow client is told to be full, closed if it reads nothing, and Close writes everything first.
+// Over TLS too, a slow client is reported as full, a client that reads nothing is disconnected, and
+// Close writes all queued output first.
 func TestTLSWriting(t *testing.T) {
 	ours := newAuthority(t)
 	h := start(t, Options{WriteTimeout: 500 * time.Millisecond, CloseTimeout: testutil.Timeout}, nil, Listener{Kind: TLS, TLS: ours.files(TLSFiles{})})
@@ -285,19 +292,20 @@ func TestTLSWriting(t *testing.T) {
 	}
 	r.waitClosed()
 	_, r = dial()
-	stuff(t, h, r)
-	if reason := r.waitClosed(); !strings.Contains(reason, "does not read") {
+	saturate(t, h, r)
+	if reason := r.waitClosed(); !strings.Contains(reason, "is not reading") {
 		t.Errorf("reason is %q", reason)
 	}
 }
 
-// A client that never finishes its handshake is closed, and does not keep others from connecting.
+// A client that never finishes its handshake is disconnected, and does not prevent others from
+// connecting.
 func TestHandshakeTimeout(t *testing.T) {
 	ours := newAuthority(t)
 	h := start(t, Options{ConnectTimeout: time.Second}, nil,
 		Listener{Kind: TLS, TLS: ours.files(TLSFiles{})}, Listener{Kind: WS}, Listener{Kind: WSS, TLS: ours.files(TLSFiles{})})
 	for kind, begins := range map[Kind]string{
-		TLS: "\x16\x03\x01\x01\x00\x01", // a ClientHello
+		TLS: "\x16\x03\x01\x01\x00\x01", // the start of a ClientHello
 		WS:  "GET /mqtt HTTP/1.1\r\nHost: x\r\n",
 		WSS: "\x16\x03\x01\x01\x00\x01",
 	} {
@@ -332,12 +340,12 @@ func TestTLSFilesErrors(t *testing.T) {
 		{TLSFiles{Cert: cert, Key: otherKey}, "does not match"},
 		{TLSFiles{Cert: cert, Key: key, MinVersion: "1.1"}, `"1.1"`},
 		{TLSFiles{Cert: cert, Key: key, ClientAuth: "maybe"}, `"maybe"`},
-		{TLSFiles{Cert: cert, Key: key, ClientAuth: "require"}, "no file of authorities"},
+		{TLSFiles{Cert: cert, Key: key, ClientAuth: "require"}, "no CA file"},
 		{TLSFiles{Cert: cert, Key: key, ClientAuth: "request", CA: missing}, missing},
 		{TLSFiles{Cert: cert, Key: key, ClientAuth: "request", CA: key}, "no certificate"},
 	} {
 		if _, err := c.files.Config(); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%+v: error is %v, want one with %s", c.files, err, c.want)
+			t.Errorf("%+v: got error %v, want one that contains %s", c.files, err, c.want)
 		}
 	}
 }

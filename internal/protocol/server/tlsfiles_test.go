@@ -8,18 +8,19 @@ import (
 	"os"
 )
 
-// TLSFiles says what a TLS listener presents and whom it lets in.
+// TLSFiles describes the certificate and the client authentication settings of a TLS listener.
 type TLSFiles struct {
 	Cert, Key string // PEM files: the certificate with its intermediates, and its private key
-	CA        string // PEM file of the authorities that sign clients' certificates; demanded unless ClientAuth is none
+	// PEM file of the CAs for client certificates; required unless ClientAuth is "none"
+	CA string
 
-	// ClientAuth is "none" (or empty): no certificate is asked for; "request": one is asked for, and must be valid if it is
-	// given; "require": a valid one must be given.
+	// ClientAuth selects whether client certificates are not requested ("none" or empty), are
+	// verified if they are presented ("request"), or are mandatory ("require").
 	ClientAuth string
-	MinVersion string // "1.2" (or empty), "1.3"
+	MinVersion string // "1.2" (or empty) or "1.3"
 }
 
-// Config reads the files. Errors name the file.
+// Config reads the files and returns the TLS configuration. Errors include the file name.
 func (f TLSFiles) Config() (*tls.Config, error) {
 	cert, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
@@ -42,7 +43,7 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 	case "require":
 		c.ClientAuth = tls.RequireAndVerifyClientCert
 	default:
-		return nil, fmt.Errorf("client certificates %q is not one of none, request, require", f.ClientAuth)
+		return nil, fmt.Errorf("client authentication mode %q is not one of none, request, require", f.ClientAuth)
 	}
 	if c.ClientCAs, err = readCAs(f.CA); err != nil {
 		return nil, err
@@ -52,15 +53,15 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 
 func readCAs(file string) (*x509.CertPool, error) {
 	if file == "" {
-		return nil, errors.New("client certificates are asked for, but no file of authorities is set to check them with")
+		return nil, errors.New("client certificates are requested, but no CA file is set to verify them")
 	}
 	pem, err := os.ReadFile(file)
 	if err != nil {
-		return nil, fmt.Errorf("read the authorities of client certificates: %w", err)
+		return nil, fmt.Errorf("read the client CAs: %w", err)
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("read the authorities of client certificates: %s has no certificate in PEM form", file)
+		return nil, fmt.Errorf("read the client CAs: %s contains no certificate in PEM format", file)
 	}
 	return pool, nil
 }

@@ -18,19 +18,23 @@ import (
 
 const headerBytes = 8 << 10
 
-// subprotocols are what clients may ask for [MQTT-6.0.0-3]; those of MQTT 3.1 have a name of their own.
+// subprotocols lists the WebSocket subprotocols that clients may request [MQTT-6.0.0-3]. MQTT 3.1
+// has a name of its own.
 var subprotocols = []string{"mqtt", "mqttv3.1"}
 
 type connKey struct{}
 
-// httpServer serves nothing but the WebSocket, on any path: clients have /mqtt, /ws or / as their default.
+// httpServer returns an HTTP server that only serves WebSocket upgrades. It accepts any path,
+// because clients variously default to /mqtt, /ws or /.
 func (l *listener) httpServer(o Listener) *http.Server {
 	web := &http.Server{
-		Handler:           http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.upgrade(w, r, &o) }),
-		ReadHeaderTimeout: l.s.opts.ConnectTimeout, // TLS handshake and header; the scanner bounds the whole
+		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { l.upgrade(w, r, &o) }),
+		// This covers the TLS handshake and the request header. The scanner limits the total time.
+		ReadHeaderTimeout: l.s.opts.ConnectTimeout,
 		MaxHeaderBytes:    headerBytes,
-		ErrorLog:          slog.NewLogLogger(webLog{l.s.seldom.Handler("HTTP"), l}, slog.LevelDebug),
-		TLSNextProto:      map[string]func(*http.Server, *tls.Conn, http.Handler){}, // no HTTP/2: it cannot be taken over
+		ErrorLog:          slog.NewLogLogger(httpLogHandler{l.s.throttledLog.Handler("HTTP"), l}, slog.LevelDebug),
+		// Disable HTTP/2, whose connections cannot be hijacked.
+		TLSNextProto: map[string]func(*http.Server, *tls.Conn, http.Handler){},
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context {
 			if t, ok := nc.(*tls.Conn); ok {
 				nc = t.NetConn()
@@ -42,30 +46,31 @@ func (l *listener) httpServer(o Listener) *http.Server {
 	return web
 }
 
-// upgrade makes an MQTT connection of an HTTP request.
+// upgrade turns an HTTP request into an MQTT connection.
 func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) {
 	c := r.Context().Value(connKey{}).(*conn)
-	client, code, fault := o.checkRequest(r, c.sock.peer())
-	if fault != nil {
+	client, code, rejection := o.checkRequest(r, c.sock.peer())
+	if rejection != nil {
 		l.s.stats.handshakes.Add(1)
 		if wantsWebSocket(r.Header) {
-			l.refuse(client, fault)
+			l.logRefusal(client, rejection)
 		}
-		http.Error(w, fault.Reason, code)
+		http.Error(w, rejection.Reason, code)
 		return
 	}
-	// The response names the sub-protocol [MQTT-6.0.0-4]. It offers no compression, and thus no bombs.
+	// The response names the subprotocol [MQTT-6.0.0-4]. It offers no compression, which rules out
+	// decompression bombs.
 	nc, buffered, _, err := ws.HTTPUpgrader{Protocol: isSubprotocol}.Upgrade(r, w)
 	if err != nil {
 		l.s.stats.handshakes.Add(1)
-		l.refuse(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", Facts: []any{"err", err}})
-		if nc != nil { // otherwise package http still owns it
+		l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", Facts: []any{"err", err}})
+		if nc != nil { // Otherwise net/http still owns the connection.
 			_ = nc.Close()
 		}
 		return
 	}
 	early, _ := buffered.Peek(buffered.Reader.Buffered())
-	c.stream = &wsStream{c: c, under: nc, client: client, early: bytes.Clone(early)}
+	c.stream = &wsStream{c: c, inner: nc, client: client, early: bytes.Clone(early)}
 	if !l.s.startConn(c) {
 		_ = nc.Close()
 	}
@@ -75,9 +80,9 @@ func isSubprotocol(name string) bool {
 	return slices.Contains(subprotocols, strings.ToLower(strings.TrimSpace(name)))
 }
 
-// checkRequest returns the client's address. If the request gets no WebSocket, it also returns the
+// checkRequest returns the client's address. If the upgrade must be refused, it also returns the
 // HTTP status and the reason.
-func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client netip.AddrPort, code int, fault *mqtt.Error) {
+func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client netip.AddrPort, code int, rejection *mqtt.Error) {
 	client, ok := o.Forwarders.Client(peer, r.Header)
 	switch {
 	case !ok:
@@ -86,18 +91,18 @@ func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client ne
 		}
 	case !o.allows(r, peer.Addr()):
 		return client, http.StatusForbidden, &mqtt.Error{
-			Reason: "its web page is of an origin that is not allowed",
+			Reason: "the origin of the web page is not allowed",
 			Facts: []any{
-				"origin", r.Header.Get("Origin"), "key", "allowedOrigins", "hint", "add the origin to allowedOrigins, or have all clients log in",
+				"origin", r.Header.Get("Origin"), "key", "allowedOrigins", "hint", "add the origin to allowedOrigins, or require all clients to authenticate",
 			},
 		}
 	case !offersMQTT(r.Header):
-		return client, http.StatusBadRequest, &mqtt.Error{Reason: "the WebSocket sub-protocol mqtt must be asked for"}
+		return client, http.StatusBadRequest, &mqtt.Error{Reason: "the client must request the WebSocket subprotocol mqtt"}
 	}
 	return client, 0, nil
 }
 
-// offersMQTT reports whether the client named a sub-protocol that is spoken [MQTT-6.0.0-3].
+// offersMQTT reports whether the client has requested a supported subprotocol [MQTT-6.0.0-3].
 func offersMQTT(h http.Header) bool {
 	for _, line := range h.Values("Sec-WebSocket-Protocol") {
 		for name := range strings.SplitSeq(line, ",") {

@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// dialWS connects a WebSocket; o may be nil. The connection is closed when the test ends.
+// dialWS opens a WebSocket, which is closed when the test ends. o may be nil.
 func (h *harness) dialWS(url string, o *websocket.DialOptions) (*websocket.Conn, *http.Response, error) {
 	h.t.Helper()
 	if o == nil {
@@ -53,7 +53,8 @@ func sendWS(t *testing.T, ws *websocket.Conn, kind websocket.MessageType, b []by
 	}
 }
 
-// endWS reads to the end and returns the status that the server closed with.
+// endWS reads until the connection is closed, and returns the server's close status and the bytes
+// received.
 func endWS(t *testing.T, ws *websocket.Conn) (status websocket.StatusCode, got []byte) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -61,19 +62,19 @@ func endWS(t *testing.T, ws *websocket.Conn) (status websocket.StatusCode, got [
 	for {
 		kind, b, err := ws.Read(ctx)
 		if errors.Is(err, context.DeadlineExceeded) {
-			t.Fatal("the server did not close")
+			t.Fatal("the server did not close the connection")
 		}
 		if err != nil {
 			return websocket.CloseStatus(err), got
 		}
 		if kind != websocket.MessageBinary {
-			t.Errorf("a frame of kind %v", kind)
+			t.Errorf("got a message of type %v, want binary", kind)
 		}
 		got = append(got, b...)
 	}
 }
 
-// Which requests become connections, and how the others are answered.
+// TestWebSocketHandshake checks which requests are upgraded, and how the others are refused.
 func TestWebSocketHandshake(t *testing.T) {
 	mqttOnly := []string{"mqtt"}
 	for _, c := range []struct {
@@ -86,29 +87,29 @@ func TestWebSocketHandshake(t *testing.T) {
 	}{
 		{"mqtt", "/mqtt", Listener{}, mqttOnly, "", 101},
 		{"mqtt among others", "/mqtt", Listener{}, []string{"x", "mqtt"}, "", 101},
-		{"no sub-protocol", "/mqtt", Listener{}, nil, "", 400},
+		{"no subprotocol", "/mqtt", Listener{}, nil, "", 400},
 		{"MQTT 3.1", "/mqtt", Listener{}, []string{"mqttv3.1"}, "", 101},
-		{"another sub-protocol", "/mqtt", Listener{}, []string{"chat"}, "", 400},
+		{"unsupported subprotocol", "/mqtt", Listener{}, []string{"chat"}, "", 400},
 		{"no path", "", Listener{}, mqttOnly, "", 101},
 		{"another path", "/ws", Listener{}, mqttOnly, "", 101},
-		{"path below", "/mqtt/x?y=z", Listener{}, mqttOnly, "", 101},
-		{"page of this host", "/mqtt", Listener{}, mqttOnly, "same", 101},
-		{"page of another host", "/mqtt", Listener{}, mqttOnly, "https://evil.example", 403},
-		{"page of another port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3001", 403},
-		{"page of an allowed port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3000", 101},
-		{"page of any port", "/mqtt", Listener{Origins: []string{"localhost", "::1"}}, mqttOnly, "http://[::1]:3000", 101},
-		{"page of an allowed host", "/mqtt", Listener{Origins: []string{"x", "*.example.com"}}, mqttOnly, "https://App.example.com:8443", 101},
-		{"page of a host that ends alike", "/mqtt", Listener{Origins: []string{"example.com"}}, mqttOnly, "https://evilexample.com", 403},
+		{"subpath with a query", "/mqtt/x?y=z", Listener{}, mqttOnly, "", 101},
+		{"origin is this host", "/mqtt", Listener{}, mqttOnly, "same", 101},
+		{"origin is another host", "/mqtt", Listener{}, mqttOnly, "https://evil.example", 403},
+		{"origin has another port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3001", 403},
+		{"origin has an allowed port", "/mqtt", Listener{Origins: []string{"127.0.0.1:3000"}}, mqttOnly, "http://127.0.0.1:3000", 101},
+		{"any port is allowed", "/mqtt", Listener{Origins: []string{"localhost", "::1"}}, mqttOnly, "http://[::1]:3000", 101},
+		{"origin matches a wildcard", "/mqtt", Listener{Origins: []string{"x", "*.example.com"}}, mqttOnly, "https://App.example.com:8443", 101},
+		{"origin only shares a suffix", "/mqtt", Listener{Origins: []string{"example.com"}}, mqttOnly, "https://evilexample.com", 403},
 		{"allowed origin", "/mqtt", Listener{Origins: []string{"https://example.com/"}}, mqttOnly, "https://example.com", 101},
-		{"allowed with another scheme", "/mqtt", Listener{Origins: []string{"https://example.com"}}, mqttOnly, "http://example.com", 403},
-		{"page of any host", "/mqtt", Listener{Origins: []string{"*"}}, mqttOnly, "https://evil.example", 101},
-		{"a file, any host", "/mqtt", Listener{Origins: []string{"*"}}, mqttOnly, "null", 101},
-		{"a file, allowed", "/mqtt", Listener{Origins: []string{"null"}}, mqttOnly, "null", 101},
-		{"a file", "/mqtt", Listener{Origins: []string{"localhost"}}, mqttOnly, "null", 403},
+		{"origin has another scheme", "/mqtt", Listener{Origins: []string{"https://example.com"}}, mqttOnly, "http://example.com", 403},
+		{"any origin is allowed", "/mqtt", Listener{Origins: []string{"*"}}, mqttOnly, "https://evil.example", 101},
+		{"local file, any origin is allowed", "/mqtt", Listener{Origins: []string{"*"}}, mqttOnly, "null", 101},
+		{"local file, explicitly allowed", "/mqtt", Listener{Origins: []string{"null"}}, mqttOnly, "null", 101},
+		{"local file, not allowed", "/mqtt", Listener{Origins: []string{"localhost"}}, mqttOnly, "null", 403},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			c.server.Kind = WS
-			log := &lines{}
+			log := &logBuffer{}
 			h := start(t, Options{Log: log.logger()}, nil, c.server)
 			o := &websocket.DialOptions{Subprotocols: c.offered, HTTPHeader: http.Header{}}
 			if c.origin == "same" {
@@ -122,19 +123,20 @@ func TestWebSocketHandshake(t *testing.T) {
 				t.Fatalf("response %v, error %v, want status %d", resp, err, c.status)
 			}
 			if c.status == http.StatusSwitchingProtocols && (ws.Subprotocol() == "" || !slices.Contains(c.offered, ws.Subprotocol())) {
-				t.Errorf("the sub-protocol is %q", ws.Subprotocol())
+				t.Errorf("the subprotocol is %q", ws.Subprotocol())
 			}
 			if c.status != http.StatusSwitchingProtocols {
 				testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
-				if why := map[int]string{400: "sub-protocol mqtt must be asked for", 403: "origin=" + c.origin + " key=allowedOrigins"}[c.status]; !strings.Contains(log.String(), why) {
-					t.Errorf("the log has no %q:\n%s", why, log)
+				if why := map[int]string{400: "must request the WebSocket subprotocol mqtt", 403: "origin=" + c.origin + " key=allowedOrigins"}[c.status]; !strings.Contains(log.String(), why) {
+					t.Errorf("the log does not contain %q:\n%s", why, log)
 				}
 			}
 		})
 	}
 }
 
-// Packets across frames, several in a frame, in fragments of a message, in empty frames, between pings.
+// Packets may span frames, share a frame, be split over the fragments of a message, and be
+// interleaved with empty frames.
 func TestWebSocketFraming(t *testing.T) {
 	h := start(t, Options{}, nil, Listener{Kind: WS})
 	b, want := stream()
@@ -154,7 +156,7 @@ func TestWebSocketFraming(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for piece := range slices.Chunk(b, 5) { // each a frame of one message
+	for piece := range slices.Chunk(b, 5) { // Each piece is a fragment of the same message.
 		send(t, w, piece)
 	}
 	if err := w.Close(); err != nil {
@@ -164,7 +166,8 @@ func TestWebSocketFraming(t *testing.T) {
 	testutil.Eventually(t, "all packets", func() bool { return slices.Equal(r.got(), want) })
 }
 
-// A message larger than any buffer, and one that is longer than the WebSocket library's usual limit.
+// Messages that are larger than any buffer, and than the usual limit of WebSocket libraries, work
+// in both directions.
 func TestWebSocketLarge(t *testing.T) {
 	h := start(t, Options{}, nil, Listener{Kind: WS})
 	ws := h.mustDialWS()
@@ -204,7 +207,8 @@ func TestWebSocketText(t *testing.T) {
 	}
 }
 
-// Both ends of a WebSocket's life: the client closes, the client is silent, the client does not read, there is no room.
+// TestWebSocketEnds covers the ways in which a WebSocket connection can end: the client closes it,
+// stays silent or stops reading, or the server is full.
 func TestWebSocketEnds(t *testing.T) {
 	t.Run("client closes", func(t *testing.T) {
 		h := start(t, Options{}, nil, Listener{Kind: WS})
@@ -231,8 +235,8 @@ func TestWebSocketEnds(t *testing.T) {
 		sendWS(t, ws, websocket.MessageBinary, connect)
 		r := h.next()
 		testutil.Eventually(t, "the connection is accepted", r.connected.Load)
-		stuff(t, h, r)
-		if reason := r.waitClosed(); !strings.Contains(reason, "does not read") {
+		saturate(t, h, r)
+		if reason := r.waitClosed(); !strings.Contains(reason, "is not reading") {
 			t.Errorf("reason is %q", reason)
 		}
 	})
@@ -244,7 +248,8 @@ func TestWebSocketEnds(t *testing.T) {
 		r.waitClosed()
 		testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 	})
-	// The session is told before: who takes its place does not wait for a client that is gone.
+	// The session is notified first, so that a takeover does not have to wait for a client that has
+	// gone away.
 	t.Run("client answers the close late", func(t *testing.T) {
 		h := start(t, Options{Linger: time.Hour}, nil, Listener{Kind: WS})
 		ws := h.mustDialWS()
@@ -254,26 +259,27 @@ func TestWebSocketEnds(t *testing.T) {
 		began := time.Now()
 		r.conn.Close()
 		r.waitClosed()
-		if d := time.Since(began); d > time.Second { // a close handshake without an answer takes more than 2 s
-			t.Errorf("the session was told after %s", d)
+		// An unanswered close handshake takes more than 2 s.
+		if d := time.Since(began); d > time.Second {
+			t.Errorf("the session was notified only after %s", d)
 		}
 		if status, got := endWS(t, ws); status != websocket.StatusNormalClosure || !bytes.Equal(got, connack) {
 			t.Errorf("closed with %v after %x", status, got)
 		}
 		testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 	})
-	t.Run("no room", func(t *testing.T) {
+	t.Run("connection limit", func(t *testing.T) {
 		h := start(t, Options{MaxConn: 1}, nil, Listener{Kind: WS})
 		h.mustDialWS()
 		ws := h.mustDialWS()
 		sendWS(t, ws, websocket.MessageBinary, connectV5)
 		if _, got := endWS(t, ws); !bytes.Equal(got, []byte{0x20, 3, 0, 0x89, 0}) {
-			t.Errorf("answered %x", got)
+			t.Errorf("got response %x", got)
 		}
 	})
 }
 
-// WebSocket over TLS, with a client certificate.
+// TestWSS covers WebSocket over TLS with a client certificate.
 func TestWSS(t *testing.T) {
 	ours := newAuthority(t)
 	h := start(t, Options{}, nil, Listener{Kind: WSS, TLS: ours.files(TLSFiles{ClientAuth: "require", CA: ours.file})})
@@ -303,7 +309,7 @@ func TestWSS(t *testing.T) {
 	}
 }
 
-// What is no HTTP, or too much of it, gets no connection.
+// A connection is closed if its input is not HTTP, or if its request header is too large.
 func TestWebSocketGarbage(t *testing.T) {
 	h := start(t, Options{}, nil, Listener{Kind: WS})
 	h.addr[TCP] = h.addr[WS]
@@ -312,10 +318,10 @@ func TestWebSocketGarbage(t *testing.T) {
 		go func() { _, _ = c.Write(append(sent, "\r\n\r\n"...)) }()
 		_, _ = io.Copy(io.Discard, c)
 	}
-	testutil.Eventually(t, "both are gone", func() bool { return h.Stats().Open == 0 })
+	testutil.Eventually(t, "both connections are closed", func() bool { return h.Stats().Open == 0 })
 }
 
-// dialThrough connects over connections that dial makes.
+// dialThrough opens a WebSocket over the connection that dial returns.
 func dialThrough(t *testing.T, url string, dial func() net.Conn, c *tls.Config) *websocket.Conn {
 	t.Helper()
 	transport := &http.Transport{TLSClientConfig: c, DialContext: func(context.Context, string, string) (net.Conn, error) { return dial(), nil }}

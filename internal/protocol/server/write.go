@@ -9,20 +9,25 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// writerState says who writes what is queued.
+// writerState describes whether the queued output of a connection is being written.
 type writerState uint8
 
 const (
-	writerIdle    writerState = iota // nobody; nothing is queued
-	writerBusy                       // it is in the outputList or being written, or a goroutine is in writeAll
-	writerBlocked                    // an attached socket is full, and its loop waits for room
+	writerIdle writerState = iota // nothing is queued, so there is no writer
+	// The connection is in the outputList, or is being written to by flush or writeAll.
+	writerBusy
+	// the attached socket is full, and its loop is waiting for it to drain
+	writerBlocked
 )
 
 const (
-	pieces     = 32        // most pieces in one write
-	turnBytes  = 256 << 10 // about what one connection may write before another has its turn
-	maxEncoded = 64 << 10  // the same for TLS and WebSocket, whose output may have to be copied
-	pressed    = 4 << 10   // what a connection may queue when all together are above Options.MaxQueued
+	maxWriteBufs = 32 // maximum number of buffers in one write
+	// approximate bytes written to one connection before moving to the next
+	turnBytes = 256 << 10
+	// the same limit for TLS and WebSocket, whose output may have to be copied
+	maxEncoded = 64 << 10
+	// lowMemoryHighWater replaces Options.HighWater while the total exceeds Options.MaxQueued.
+	lowMemoryHighWater = 4 << 10
 )
 
 // Send implements session.Conn.
@@ -34,7 +39,7 @@ func (c *conn) SendPublish(header, payload []byte) { c.send(header, payload) }
 func (c *conn) send(b, payload []byte) {
 	pool := &c.s.outPool
 	c.mu.Lock()
-	if c.closing || c.dead || c.muted {
+	if c.closing || c.dead || c.writeFailed {
 		c.mu.Unlock()
 		c.s.stats.dropped.Add(1)
 		return
@@ -49,9 +54,10 @@ func (c *conn) send(b, payload []byte) {
 	start := c.wantWriterLocked()
 	if !c.noteQueuedLocked(len(b) + len(payload)) {
 		c.s.stats.slow.Add(1)
-		e := &mqtt.Error{Reason: "too much was queued that the client did not read", Facts: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", tooSlow}}
-		c.dieLocked(e.Reason)
-		c.callLocked(func() { c.sock.abort(); c.client.CutOff(e) }) // closing a socket may wait; a sender must not
+		e := &mqtt.Error{Reason: "the client's output queue overflowed", Facts: []any{"limit", c.s.opts.HighWater + c.s.opts.HardCap, "hint", hintSlowClient}}
+		c.markDeadLocked(e.Reason)
+		// Closing a socket may block, and a sender must not.
+		c.goCallbackLocked(func() { c.sock.abort(); c.client.CutOff(e) })
 	}
 	c.mu.Unlock()
 	if start {
@@ -59,14 +65,15 @@ func (c *conn) send(b, payload []byte) {
 	}
 }
 
-// noteQueuedLocked notes that n bytes were queued; false: more than may ever be.
+// noteQueuedLocked accounts for n newly queued bytes. It returns false if the queue has exceeded
+// its hard cap.
 func (c *conn) noteQueuedLocked(n int) bool {
 	o := &c.s.opts
 	if c.full.Load() {
-		c.over += n
-		return c.over <= o.HardCap
+		c.overflow += n
+		return c.overflow <= o.HardCap
 	}
-	if waits := c.out.size - c.writing; waits > pressed && (waits > o.HighWater || c.s.outPool.held.Load() > o.MaxQueued) {
+	if waits := c.out.size - c.writing; waits > lowMemoryHighWater && (waits > o.HighWater || c.s.outPool.held.Load() > o.MaxQueued) {
 		c.full.Store(true)
 	}
 	return true
@@ -80,7 +87,7 @@ func (c *conn) Full() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.full.Load() {
-		c.asked = true
+		c.wantsDrained = true
 		return true
 	}
 	return false
@@ -96,21 +103,22 @@ func (c *conn) StopReading() {
 	c.stop.Store(true)
 	c.wakeWaitersLocked()
 	c.mu.Unlock()
-	c.poke()
+	c.wakeReader()
 }
 
 const closedBySession = "closed by the session"
 
 // Close implements session.Conn.
-func (c *conn) Close() { c.shut(closedBySession) }
+func (c *conn) Close() { c.closeAfterFlush(closedBySession) }
 
-// wantWriterLocked reports that startWriter is to be called once mu is released.
+// wantWriterLocked marks the writer as busy if it is idle. It reports whether the caller must call
+// startWriter after releasing c.mu.
 func (c *conn) wantWriterLocked() bool {
 	if c.writer != writerIdle {
 		return false
 	}
 	c.writer = writerBusy
-	c.pending.Store(c.s.now())
+	c.outputSince.Store(c.s.now())
 	return true
 }
 
@@ -131,24 +139,25 @@ func (c *conn) startWriter() {
 	}
 }
 
-// writeAll is the writer of a connection that is not attached. The scanner bounds how long it blocks.
+// writeAll is the writer goroutine of a connection that is not attached. The scanner limits how
+// long it can block.
 func (c *conn) writeAll() {
 	op := newWriteOp()
 	for c.gatherOutput(&op) {
-		if !c.settle(c.writeStream(op.bufs, turnBytes)) {
+		if !c.completeWrite(c.writeStream(op.bufs, turnBytes)) {
 			return
 		}
 	}
 }
 
-// flush writes once to an attached connection. It does not block.
+// flush performs one write to an attached connection. It does not block.
 func (c *conn) flush(op *writeOp) {
 	if !c.gatherOutput(op) {
 		return
 	}
 	n, socketFull, err := c.writeAttached(op)
 	clear(op.bufs)
-	if !c.settle(n, err) {
+	if !c.completeWrite(n, err) {
 		return
 	}
 	c.mu.Lock()
@@ -162,7 +171,7 @@ func (c *conn) flush(op *writeOp) {
 	}
 }
 
-// noteWritable is called by the loop when the socket has room.
+// noteWritable is called by the loop when the socket becomes writable.
 func (c *conn) noteWritable() {
 	c.mu.Lock()
 	resume := c.writer == writerBlocked
@@ -175,8 +184,8 @@ func (c *conn) noteWritable() {
 	}
 }
 
-// gatherOutput collects the packets for the next write. If the connection is dead, it ends the writer
-// and returns false.
+// gatherOutput collects the buffers for the next write. If the connection is dead, it ends the
+// writer and returns false.
 func (c *conn) gatherOutput(op *writeOp) bool {
 	c.s.opts.Pulse.Wait()
 	c.mu.Lock()
@@ -186,7 +195,8 @@ func (c *conn) gatherOutput(op *writeOp) bool {
 		return false
 	}
 	op.bufs = c.out.gather(op.bufs[:0], turnBytes)
-	if c.sock.isAttached() { // a blocking write may never end
+	// A blocking write may never finish, so its bytes still count as queued.
+	if c.sock.isAttached() {
 		c.writing, c.writable = op.size(), false
 	}
 	return true
@@ -216,8 +226,9 @@ func (c *conn) writeStream(bufs [][]byte, limit int) (written int, err error) {
 	return written, nil
 }
 
-// settle notes that n bytes were written; false: the writer has ended.
-func (c *conn) settle(n int, err error) bool {
+// completeWrite accounts for a write of n bytes that returned err. It returns false if the writer
+// has ended.
+func (c *conn) completeWrite(n int, err error) bool {
 	c.s.stats.bytesOut.Add(uint64(n))
 	c.mu.Lock()
 	c.s.stats.packetsOut.Add(c.uncounted)
@@ -225,9 +236,9 @@ func (c *conn) settle(n int, err error) bool {
 	c.writing = 0
 	c.out.advance(&c.s.outPool, n)
 	if err != nil && c.throttled.Load() && !c.stop.Load() {
-		// The client has closed its socket. Its last packets, DISCONNECT among them, are still to
-		// be handled, and the reader ends the connection after them.
-		c.muted, c.over = true, 0
+		// The client has closed its socket. Its last packets, which may include DISCONNECT, must
+		// still be handled. The reader ends the connection after that.
+		c.writeFailed, c.overflow = true, 0
 		c.full.Store(true)
 		c.out.drop(&c.s.outPool)
 		c.endWriterLocked()
@@ -250,27 +261,28 @@ func (c *conn) settle(n int, err error) bool {
 		c.endWriterLocked()
 	}
 	c.mu.Unlock()
-	return more || finish && !c.finish()
+	return more || finish && !c.closeOutput()
 }
 
-// noteRoomLocked lets the session and the reader go on when there is room again.
+// noteRoomLocked resumes the session and the reader once the queue has drained to its low-water
+// mark.
 func (c *conn) noteRoomLocked() {
-	if !c.full.Load() || c.muted || c.out.size > c.s.opts.LowWater {
+	if !c.full.Load() || c.writeFailed || c.out.size > c.s.opts.LowWater {
 		return
 	}
 	c.full.Store(false)
-	c.over = 0
-	if c.asked {
-		c.asked = false
-		c.callLocked(c.client.Drained)
+	c.overflow = 0
+	if c.wantsDrained {
+		c.wantsDrained = false
+		c.goCallbackLocked(c.client.Drained)
 	}
 	c.wakeWaitersLocked()
 }
 
-// endWriterLocked ends the writer.
+// endWriterLocked marks the writer as idle, and drops the queued output if the connection is dead.
 func (c *conn) endWriterLocked() {
 	c.writer = writerIdle
-	c.pending.Store(0)
+	c.outputSince.Store(0)
 	if c.dead {
 		c.out.drop(&c.s.outPool)
 	}
@@ -279,9 +291,10 @@ func (c *conn) endWriterLocked() {
 	}
 }
 
-// finish ends the output after everything was written, and has the reader end the connection. It
-// returns false if it has to be called again, because the socket did not take the last frames.
-func (c *conn) finish() bool {
+// closeOutput shuts down the write side after all output has been written, and makes the reader end
+// the connection. It returns false if it must be called again, because the final frames did not fit
+// into the socket buffer.
+func (c *conn) closeOutput() bool {
 	if w, ok := c.stream.(*wsStream); ok {
 		w.sendClose(ws.StatusNormalClosure)
 	}
@@ -292,7 +305,7 @@ func (c *conn) finish() bool {
 		return false
 	}
 	c.sock.closeWrite()
-	c.poke() // before flushed is set, or it would interrupt linger
+	c.wakeReader() // This must happen before flushed is set, or it would interrupt linger.
 	c.mu.Lock()
 	c.flushed = true
 	c.endWriterLocked()
@@ -307,12 +320,12 @@ func writeReason(err error) string {
 	return "write failed: " + err.Error()
 }
 
-// writeOp is the reusable memory of a write.
+// writeOp holds the list of buffers for a write, so that it can be reused.
 type writeOp struct{ bufs [][]byte }
 
-func newWriteOp() writeOp { return writeOp{make([][]byte, 0, pieces)} }
+func newWriteOp() writeOp { return writeOp{make([][]byte, 0, maxWriteBufs)} }
 
-// size is how many bytes are to be written.
+// size returns the number of bytes to write.
 func (op *writeOp) size() (n int) {
 	for _, b := range op.bufs {
 		n += len(b)

@@ -14,12 +14,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// numbered is a packet that says who sent it as which, and whose body can be checked.
+// numbered returns a packet that contains its sender and sequence number, and a verifiable payload.
 func numbered(sender, seq, size int) (header, payload []byte) {
 	payload = bytes.Repeat([]byte{byte(sender)}, size)
 	header = frame(mqtt.PUBLISH, 0, make([]byte, 12+size))[:0]
-	whole := frame(mqtt.PUBLISH, 0, append(numbers(sender, seq, size), payload...))
-	header = append(header, whole[:len(whole)-size]...)
+	complete := frame(mqtt.PUBLISH, 0, append(numbers(sender, seq, size), payload...))
+	header = append(header, complete[:len(complete)-size]...)
 	return header, payload
 }
 
@@ -29,7 +29,7 @@ func numbers(sender, seq, size int) []byte {
 	return binary.BigEndian.AppendUint32(b, uint32(size))
 }
 
-// readNumbered reads one such packet.
+// readNumbered reads and verifies one packet that numbered has built.
 func readNumbered(t *testing.T, r io.Reader) (sender, seq int) {
 	t.Helper()
 	var one [1]byte
@@ -54,16 +54,17 @@ func readNumbered(t *testing.T, r io.Reader) (sender, seq int) {
 	sender, seq = int(binary.BigEndian.Uint32(head)), int(binary.BigEndian.Uint32(head[4:]))
 	size := int(binary.BigEndian.Uint32(head[8:]))
 	if !bytes.Equal(head[12:], bytes.Repeat([]byte{byte(sender)}, size)) {
-		t.Fatalf("packet %d of sender %d is damaged", seq, sender)
+		t.Fatalf("packet %d of sender %d is corrupt", seq, sender)
 	}
 	return sender, seq
 }
 
-// Packets of several senders, copied and referenced ones, arrive whole, and those of one sender in order.
+// Packets from concurrent senders arrive intact, whether they are copied or referenced. Each
+// sender's packets arrive in order.
 func TestOrderUnderConcurrency(t *testing.T) {
 	const senders, each = 8, 400
 	sizes := []int{0, 1, 100, CopiedPayload - 1, CopiedPayload, CopiedPayload + 1, 10_000, 70_000}
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		o.HardCap = 1 << 30
 		h := start(t, o, nil)
 		c, r := h.connect()
@@ -77,7 +78,7 @@ func TestOrderUnderConcurrency(t *testing.T) {
 						continue
 					}
 					r.conn.SendPublish(header, payload)
-					clear(header) // it was copied
+					clear(header) // SendPublish must have copied it.
 				}
 			})
 		}
@@ -86,7 +87,7 @@ func TestOrderUnderConcurrency(t *testing.T) {
 		for range senders * each {
 			s, seq := readNumbered(t, c)
 			if seq != next[s] {
-				t.Fatalf("packet %d of sender %d came when %d was due", seq, s, next[s])
+				t.Fatalf("got packet %d of sender %d, want packet %d", seq, s, next[s])
 			}
 			next[s]++
 		}
@@ -95,7 +96,7 @@ func TestOrderUnderConcurrency(t *testing.T) {
 	})
 }
 
-// fill sends to r until it reports to be full, and returns how many bytes that took.
+// fill sends to r until Full returns true, and returns the number of bytes sent.
 func fill(r *recorder) (sent int) {
 	b := frame(mqtt.PUBLISH, 0, make([]byte, 1000))
 	for !r.conn.Full() {
@@ -105,21 +106,21 @@ func fill(r *recorder) (sent int) {
 	return sent
 }
 
-// stuff fills r's queue until the kernel takes no more either, whose buffers grow as they are used.
-func stuff(t *testing.T, h *harness, r *recorder) (sent int) {
+// saturate fills both the queue of r and the kernel's socket buffers, which grow as they are used.
+func saturate(t *testing.T, h *harness, r *recorder) (sent int) {
 	t.Helper()
 	c := r.conn.(*conn)
-	testutil.Eventually(t, "nothing more is taken", func() bool {
+	testutil.Eventually(t, "writes make no more progress", func() bool {
 		sent += fill(r)
 		return since(h.clock.Load(), c.sock.wrote.Load()) > 5
 	})
 	return sent
 }
 
-// A client that does not read: the queue ends at the high-water mark; when it reads again, Drained is called once for
-// each time that Full said yes, and nothing is lost.
+// If a client stops reading, its queue stops growing at the high-water mark. When it resumes,
+// Drained is called once for each time that the queue was full, and no data is lost.
 func TestSlowReaderDrains(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		c, r := h.connect()
 		for round := range int64(3) {
@@ -142,28 +143,29 @@ func TestSlowReaderDrains(t *testing.T) {
 	})
 }
 
-// A client that never reads is closed when writing makes no progress, its memory given back.
+// A client that never reads is disconnected when writes make no progress, and its memory is
+// released.
 func TestSlowReaderIsClosed(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		o.WriteTimeout = 200 * time.Millisecond
 		h := start(t, o, nil)
 		_, r := h.connect()
-		stuff(t, h, r)
-		if reason := r.waitClosed(); !strings.Contains(reason, "does not read") {
+		saturate(t, h, r)
+		if reason := r.waitClosed(); !strings.Contains(reason, "is not reading") {
 			t.Errorf("reason is %q", reason)
 		}
 		if s := h.Stats(); s.Queued != 0 || s.Slow != 1 {
 			t.Errorf("after it was closed: %+v", s)
 		}
-		r.conn.Send(pingresp) // of no use, and does no harm
+		r.conn.Send(pingresp) // Sending to a closed connection is harmless.
 		if h.Stats().Dropped == 0 {
-			t.Error("what was sent to a closed connection was not counted")
+			t.Error("a packet sent to a closed connection was not counted as dropped")
 		}
 	})
 }
 
-// A client that reads slowly, but does read, is not closed.
-func TestSlowProgressIsProgress(t *testing.T) {
+// A client that reads slowly but steadily is not disconnected.
+func TestSlowReaderStaysConnected(t *testing.T) {
 	h := start(t, Options{WriteTimeout: time.Second}, nil)
 	c, r := h.connect()
 	sent := fill(r)
@@ -173,7 +175,7 @@ func TestSlowProgressIsProgress(t *testing.T) {
 		n, err := io.CopyN(io.Discard, c, 8<<10)
 		sent -= int(n)
 		if err != nil {
-			t.Fatalf("closed although it was read from: %v", err)
+			t.Fatalf("the connection was closed although the client was reading: %v", err)
 		}
 		r.conn.Send(make([]byte, 8<<10))
 		sent += 8 << 10
@@ -185,11 +187,11 @@ func TestSlowProgressIsProgress(t *testing.T) {
 	}
 }
 
-// What is sent although Full says yes has a bound too.
+// Output that is sent even though Full returns true is also limited.
 func TestHardCap(t *testing.T) {
 	h := start(t, Options{HighWater: 64 << 10, HardCap: 256 << 10}, nil)
 	_, r := h.connect()
-	stuff(t, h, r)
+	saturate(t, h, r)
 	b := make([]byte, 1000)
 	for range 300 {
 		r.conn.Send(b)
@@ -197,13 +199,14 @@ func TestHardCap(t *testing.T) {
 			t.Fatalf("%d bytes are queued", q)
 		}
 	}
-	if reason := r.waitClosed(); !strings.Contains(reason, "too much") {
+	if reason := r.waitClosed(); !strings.Contains(reason, "queue overflowed") {
 		t.Errorf("reason is %q", reason)
 	}
 }
 
-// A client that asks and asks and does not read the answers is not listened to any more: it cannot fill the queue.
-func TestAnswersThatAreNotRead(t *testing.T) {
+// If a client keeps sending requests without reading the responses, the server stops reading from
+// it, so the queue cannot overflow.
+func TestUnreadResponsesStopReading(t *testing.T) {
 	h := start(t, Options{WriteTimeout: 500 * time.Millisecond}, func(r *recorder) {
 		r.packet = func(r *recorder, hd mqtt.Header, _ []byte) bool {
 			if hd.Type == mqtt.PINGREQ {
@@ -221,18 +224,18 @@ func TestAnswersThatAreNotRead(t *testing.T) {
 			}
 		}
 	}()
-	testutil.Eventually(t, "the client is closed", func() bool {
+	testutil.Eventually(t, "the client is disconnected", func() bool {
 		if q := h.Stats().Queued; q > int64(h.opts.HighWater+h.opts.HardCap) {
 			t.Fatalf("%d bytes are queued", q)
 		}
-		return r.over.Load()
+		return r.ended.Load()
 	})
-	if reason := r.waitClosed(); !strings.Contains(reason, "does not read") {
+	if reason := r.waitClosed(); !strings.Contains(reason, "is not reading") {
 		t.Errorf("reason is %q", reason)
 	}
 }
 
-// Above MaxQueued for all together, little may be queued for each.
+// Once the total exceeds MaxQueued, each connection may queue only a little.
 func TestMaxQueued(t *testing.T) {
 	h := start(t, Options{MaxQueued: 300 << 10}, nil)
 	const clients = 5
@@ -241,7 +244,7 @@ func TestMaxQueued(t *testing.T) {
 		c, r := h.connect()
 		readers[c] = fill(r)
 	}
-	if q := h.Stats().Queued; q > int64(300<<10+h.opts.HighWater+clients*2*pressed) {
+	if q := h.Stats().Queued; q > int64(300<<10+h.opts.HighWater+clients*2*lowMemoryHighWater) {
 		t.Errorf("%d bytes are queued", q)
 	}
 	for c, sent := range readers {
@@ -252,13 +255,13 @@ func TestMaxQueued(t *testing.T) {
 	}
 }
 
-// Close writes what is queued, however much, and then ends.
+// Close writes all queued output, however large, before it ends the connection.
 func TestCloseFlushes(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+	bothModes(t, func(t *testing.T, o Options) {
 		o.CloseTimeout = testutil.Timeout
 		h := start(t, o, nil)
 		c, r := h.connect()
-		sent := stuff(t, h, r)
+		sent := saturate(t, h, r)
 		r.conn.Close()
 		r.conn.Close()
 		r.conn.Send([]byte("after Close"))
@@ -271,19 +274,19 @@ func TestCloseFlushes(t *testing.T) {
 	})
 }
 
-// A client that reads nothing cannot put off the end.
+// A client that does not read cannot delay Close indefinitely.
 func TestCloseIsBounded(t *testing.T) {
 	h := start(t, Options{CloseTimeout: 100 * time.Millisecond}, nil)
 	_, r := h.connect()
-	stuff(t, h, r)
+	saturate(t, h, r)
 	r.conn.Close()
 	r.waitClosed()
 	testutil.Eventually(t, "the connection is gone", func() bool { return h.Stats().Open == 0 })
 }
 
-// Close ends a connection whose client is silent.
-func TestCloseOfIdle(t *testing.T) {
-	bothWays(t, func(t *testing.T, o Options) {
+// Close ends an idle connection.
+func TestCloseIdleConnection(t *testing.T) {
+	bothModes(t, func(t *testing.T, o Options) {
 		h := start(t, o, nil)
 		c, r := h.connect()
 		r.conn.Close()
