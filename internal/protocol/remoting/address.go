@@ -9,11 +9,13 @@ import (
 	"strings"
 )
 
-// errAddress says what an address looks like.
+// errAddress describes the expected format of an address.
 var errAddress = errors.New("want host:port")
 
-// HostPort returns an address of RocketMQ's as net.Dial takes it. Brokers register an IPv6 address without brackets (brokerIP1=::1 becomes ::1:10911), and
-// Java splits such a text at its last colon (NetworkUtil.string2SocketAddress). Name servers that people write down may have either form.
+// HostPort converts a RocketMQ address to the form that net.Dial accepts. Brokers register IPv6
+// addresses without brackets, so brokerIP1=::1 becomes ::1:10911, and Java splits such a string at
+// its last colon (NetworkUtil.string2SocketAddress). Name server addresses in a configuration may
+// have either form.
 func HostPort(addr string) (string, error) {
 	colon := strings.LastIndexByte(addr, ':')
 	if colon <= 0 {
@@ -27,13 +29,13 @@ func HostPort(addr string) (string, error) {
 	inner, closed := strings.CutSuffix(inner, "]")
 	if opened || closed || strings.Contains(host, ":") {
 		if ip, err := netip.ParseAddr(inner); err != nil || !ip.Is6() || opened != closed {
-			return "", fmt.Errorf("address %q: %w: %q is no IPv6 address", addr, errAddress, host)
+			return "", fmt.Errorf("address %q: %w: %q is not an IPv6 address", addr, errAddress, host)
 		}
 	}
 	return net.JoinHostPort(inner, port), nil
 }
 
-// dialable is addrs as HostPort returns them; they were checked.
+// dialable applies HostPort to each address. The addresses must already have been validated.
 func dialable(addrs []string) []string {
 	out := make([]string, len(addrs))
 	for i, a := range addrs {

@@ -6,7 +6,7 @@ func TestHostPort(t *testing.T) {
 	for addr, want := range map[string]string{
 		"10.0.0.1:10911":          "10.0.0.1:10911",
 		"broker-a.svc:10911":      "broker-a.svc:10911",
-		"::1:10911":               "[::1]:10911", // as brokers register it
+		"::1:10911":               "[::1]:10911", // the form that brokers register
 		"[::1]:10911":             "[::1]:10911",
 		"2001:db8::1:2:9876":      "[2001:db8::1:2]:9876",
 		"fe80::1%eth0:10911":      "[fe80::1%eth0]:10911",

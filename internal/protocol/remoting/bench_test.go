@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 )
 
-// echo answers sends as fast as a peer in Go can: it reads frames, and answers those of one read in one write.
+// echo starts a minimal peer that acknowledges sends as fast as possible. It responds to all frames
+// of one read with a single write.
 func echo(b *testing.B) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -51,7 +52,8 @@ func echo(b *testing.B) string {
 	return l.Addr().String()
 }
 
-// BenchmarkSend sends with so many in flight. The peer, which decodes and answers, is in the same process and counted.
+// BenchmarkSend sends with various numbers of requests in flight. The peer runs in the same
+// process, so its cost is included.
 func BenchmarkSend(b *testing.B) {
 	for _, bench := range []struct {
 		name     string

@@ -14,7 +14,7 @@ import (
 func TestTooManyPending(t *testing.T) {
 	s := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{MaxPending: 4})
-	ch := sends(c, s.Addr(), 5, testutil.Timeout, nil)
+	ch := sendMany(c, s.Addr(), 5, testutil.Timeout, nil)
 	if got := receive(t, ch); got.n != 4 || !errors.Is(got.err, ErrFull) || !errors.Is(got.err, ErrNotSent) || errors.Is(got.err, ErrUnknown) {
 		t.Errorf("%+v", got)
 	}
@@ -27,10 +27,10 @@ func TestTooManyPending(t *testing.T) {
 			t.Errorf("%+v", got)
 		}
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 }
 
-// sink takes connections and reads nothing, so that a client's writes stop.
+// sink accepts connections but never reads from them, so that a client's writes block.
 func sink(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -82,7 +82,8 @@ func TestTooManyBytes(t *testing.T) {
 	if queued > limit {
 		t.Errorf("%d bytes are queued, the limit is %d", queued, limit)
 	}
-	// Close: what was handed to the socket is unknown, what was not is certain, and that is what came last.
+	// After Close, the requests that were handed to the socket fail with ErrUnknown, and all later
+	// ones with ErrNotSent.
 	c.Close()
 	states := make([]error, n-1)
 	for range states {
@@ -96,19 +97,20 @@ func TestTooManyBytes(t *testing.T) {
 		}
 		certain = errors.Is(err, ErrNotSent)
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 }
 
 func TestWriteTimeout(t *testing.T) {
 	addr := sink(t)
 	c := client(t, Options{WriteTimeout: 50 * time.Millisecond, MaxQueued: 1 << 30, BackoffMin: time.Hour, BackoffMax: time.Hour})
-	ch := sends(c, addr, 64, time.Hour, make([]byte, 1<<20))
+	ch := sendMany(c, addr, 64, time.Hour, make([]byte, 1<<20))
 	var states [64]error
 	for range states {
 		got := receive(t, ch)
 		states[got.n] = got.err
 	}
-	// Those that the socket took and the one in the middle of which it stopped are unknown; none behind it is.
+	// The requests that the socket accepted, including the partially written one, fail with
+	// ErrUnknown. All later ones fail with ErrNotSent.
 	unknowns := 0
 	for unknowns < 64 && errors.Is(states[unknowns], ErrUnknown) {
 		unknowns++
@@ -119,15 +121,15 @@ func TestWriteTimeout(t *testing.T) {
 		}
 	}
 	if unknowns == 0 || unknowns == 64 {
-		t.Errorf("%d unknown of 64", unknowns)
+		t.Errorf("%d of 64 sends failed with ErrUnknown, want some but not all", unknowns)
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 }
 
 func TestTooLarge(t *testing.T) {
 	s := remotingtest.Start(t, okSend)
 	c := client(t, Options{MaxFrame: 1000, MaxQueued: 2000})
-	ch := sends(c, s.Addr(), 1, testutil.Timeout, make([]byte, 1000))
+	ch := sendMany(c, s.Addr(), 1, testutil.Timeout, make([]byte, 1000))
 	if got := receive(t, ch); !errors.Is(got.err, ErrNotSent) || !errors.Is(got.err, errTooLarge) {
 		t.Errorf("%v", got.err)
 	}

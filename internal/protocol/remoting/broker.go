@@ -9,9 +9,10 @@ import (
 	"time"
 )
 
-// BrokerConfig is the broker's configuration, and that of its store. With access control it needs rights of an administrator.
+// BrokerConfig returns the configuration of a broker and of its message store. With access control
+// enabled, it requires administrator permissions.
 func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]string, error) {
-	r, err := c.ask(ctx, addr, &command{code: codeBrokerConfig})
+	r, err := c.invoke(ctx, addr, &command{code: codeBrokerConfig})
 	if err != nil {
 		return nil, fmt.Errorf("broker config: %w", err)
 	}
@@ -22,7 +23,8 @@ func (c *Client) BrokerConfig(ctx context.Context, addr string) (map[string]stri
 	return conf, nil
 }
 
-// decodeProperties reads what MixAll.properties2String writes: a line per property, and no escapes.
+// decodeProperties parses the output of MixAll.properties2String, which has one property per line
+// and no escaping.
 func decodeProperties(text []byte) (map[string]string, error) {
 	out := make(map[string]string)
 	lines := bufio.NewScanner(bytes.NewReader(text))
@@ -35,10 +37,11 @@ func decodeProperties(text []byte) (map[string]string, error) {
 	return out, lines.Err()
 }
 
-// BrokerVersion is the version of a broker, as in brokerVersionDesc (V5_4_0); "": it does not say. A broker has its version in each answer, also when it refuses. So it is asked
-// something that costs it nothing: where a queue of topic ends.
+// BrokerVersion returns the version of a broker in the format of brokerVersionDesc, such as V5_4_0,
+// or "" if the broker does not report one. Every response contains the version, even an error
+// response, so BrokerVersion sends a cheap request: it asks for the max offset of a queue of topic.
 func (c *Client) BrokerVersion(ctx context.Context, addr, topic string) (string, error) {
-	cmd := aboutQueue(codeMaxOffset, topic, 0)
+	cmd := queueCommand(codeMaxOffset, topic, 0)
 	r, err := c.call(ctx, addr, &cmd)
 	if err != nil {
 		return "", fmt.Errorf("broker version: %w", err)
@@ -46,8 +49,9 @@ func (c *Client) BrokerVersion(ctx context.Context, addr, topic string) (string,
 	return describeVersion(r.version), nil
 }
 
-// describeVersion returns the name of a constant of enum MQVersion.Version. From V4_0_0 on there are ten minor versions of each major one, and ten patches of each of these; each
-// has a snapshot before it.
+// describeVersion returns the name of a constant of the enum MQVersion.Version. Starting at V4_0_0,
+// the enum has ten minor versions per major version and ten patch versions per minor version, and
+// each version is preceded by its snapshot.
 func describeVersion(ordinal int32) string {
 	const first, perMajor, perMinor, perPatch = 212, 200, 20, 2
 	if ordinal < first {
@@ -57,13 +61,15 @@ func describeVersion(ordinal int32) string {
 	return fmt.Sprintf("V%d_%d_%d", 4+n/perMajor, n%perMajor/perMinor, n%perMinor/perPatch)
 }
 
-// runtimePatience is how much longer than for another answer a caller waits for BrokerRuntime.
-const runtimePatience = 30 * time.Second
+// runtimeExtraTimeout is added to the request timeout for BrokerRuntime.
+const runtimeExtraTimeout = 30 * time.Second
 
-// BrokerRuntime is what the broker says of its state: brokerVersionDesc, bootTimestamp and much more. Do not ask often: from 5.0 on a broker goes through the 1.2 million slots of
-// its timers for it (TimerWheel.getAllNum), on one of the few threads that also answer for offsets. On a busy machine that takes seconds.
+// BrokerRuntime returns the runtime information of a broker, such as brokerVersionDesc and
+// bootTimestamp. Do not call it often. Since 5.0, a broker scans the 1.2 million slots of its timer
+// wheel for this request (TimerWheel.getAllNum), on one of the few threads that also serve offset
+// requests. On a busy machine, that takes seconds.
 func (c *Client) BrokerRuntime(ctx context.Context, addr string) (map[string]string, error) {
-	r, err := c.callPatiently(ctx, addr, &command{code: codeBrokerRuntime}, runtimePatience)
+	r, err := c.callWithExtraTimeout(ctx, addr, &command{code: codeBrokerRuntime}, runtimeExtraTimeout)
 	if err == nil {
 		err = r.err()
 	}

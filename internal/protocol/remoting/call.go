@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// await submits a request, whose callback is done, and waits for it; when ctx ends before, the request is dropped.
+// await submits a request with done as its callback, and waits for the result. If ctx is done
+// first, the request is dropped.
 func await[T any](ctx context.Context, addr string, submit func(done func(T, error)) (*conn, int32)) (T, error) {
 	type outcome struct {
 		value T
@@ -16,7 +17,7 @@ func await[T any](ctx context.Context, addr string, submit func(done func(T, err
 		var none T
 		return none, notSent(addr, err)
 	}
-	ch := make(chan outcome, 1) // the callback is called once, and must not wait
+	ch := make(chan outcome, 1) // buffered, because the callback is called once and must not block
 	cn, opaque := submit(func(v T, err error) { ch <- outcome{v, err} })
 	select {
 	case o := <-ch:
@@ -30,19 +31,19 @@ func await[T any](ctx context.Context, addr string, submit func(done func(T, err
 	return o.value, o.err
 }
 
-// call sends a request over LinkSend and waits for its answer.
+// call sends a request over LinkSend and waits for the response.
 func (c *Client) call(ctx context.Context, addr string, cmd *command) (reply, error) {
-	return c.callPatiently(ctx, addr, cmd, 0)
+	return c.callWithExtraTimeout(ctx, addr, cmd, 0)
 }
 
-// callPatiently is call for an answer that takes up to extra longer than others.
-func (c *Client) callPatiently(ctx context.Context, addr string, cmd *command, extra time.Duration) (reply, error) {
+// callWithExtraTimeout is like call, but extends the request timeout by extra.
+func (c *Client) callWithExtraTimeout(ctx context.Context, addr string, cmd *command, extra time.Duration) (reply, error) {
 	return await(ctx, addr, func(done func(reply, error)) (*conn, int32) {
 		return c.submit(addr, LinkSend, cmd, &pending{deadline: c.deadline(ctx, extra), call: done})
 	})
 }
 
-// deadline is ctx's, at most RequestTimeout and extra from now.
+// deadline returns the earlier of the deadline of ctx and RequestTimeout plus extra from now.
 func (c *Client) deadline(ctx context.Context, extra time.Duration) time.Time {
 	own := time.Now().Add(c.opts.RequestTimeout + extra)
 	if d, ok := ctx.Deadline(); ok && d.Before(own) {
@@ -51,8 +52,8 @@ func (c *Client) deadline(ctx context.Context, extra time.Duration) time.Time {
 	return own
 }
 
-// ask is call to a broker, for an answer that is a success.
-func (c *Client) ask(ctx context.Context, addr string, cmd *command) (reply, error) {
+// invoke is like call, but also returns an error if the response does not indicate success.
+func (c *Client) invoke(ctx context.Context, addr string, cmd *command) (reply, error) {
 	r, err := c.call(ctx, addr, cmd)
 	if err != nil {
 		return reply{}, err
@@ -60,15 +61,15 @@ func (c *Client) ask(ctx context.Context, addr string, cmd *command) (reply, err
 	return r, r.err()
 }
 
-// askInt is ask for one number.
-func (c *Client) askInt(ctx context.Context, addr string, cmd *command, name string) (int64, error) {
-	r, err := c.ask(ctx, addr, cmd)
+// invokeInt is like invoke, but returns the named numeric field of the response.
+func (c *Client) invokeInt(ctx context.Context, addr string, cmd *command, name string) (int64, error) {
+	r, err := c.invoke(ctx, addr, cmd)
 	if err != nil {
 		return 0, err
 	}
 	n, err := r.ext.int(name)
 	if err != nil {
-		return 0, fmt.Errorf("answer of %s: %w", addr, err)
+		return 0, fmt.Errorf("response from %s: %w", addr, err)
 	}
 	return n, nil
 }

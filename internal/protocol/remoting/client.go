@@ -9,32 +9,32 @@ import (
 	"time"
 )
 
-// Link is one of the two connections to an address.
+// Link identifies one of the two connections to an address.
 type Link uint8
 
-// The links. Everything but pulls goes over LinkSend.
+// Pulls use LinkPull, and all other requests use LinkSend.
 const (
 	LinkSend Link = iota
 	LinkPull
 )
 
-// maxPeers is how many addresses, twice for their links, a client remembers. They come from routes and name servers, so the limit is there for
-// what goes wrong.
+// maxPeers limits the number of address and link pairs that a client tracks. Addresses come only
+// from routes and from the list of name servers, so the limit is just a safety net.
 const maxPeers = 8192
 
-// Client talks to name servers and brokers. All methods may be called by any goroutine.
+// Client sends requests to name servers and brokers. It is safe for concurrent use.
 type Client struct {
 	opts    Options
-	signer  *signer // nil: requests are not signed
+	signer  *signer // nil if requests are not signed
 	stats   stats
-	namesrv atomic.Uint32 // index of the name server that answered last
+	namesrv atomic.Uint32 // index of the name server that responded last
 
-	wg sync.WaitGroup // of all connections' goroutines
+	wg sync.WaitGroup // counts the goroutines of all connections
 
-	mu     sync.Mutex
-	closed bool
-	begun  uint64 // connections that were begun
-	peers  map[peerKey]*peer
+	mu             sync.Mutex
+	closed         bool
+	lastGeneration uint64 // number of connections created so far
+	peers          map[peerKey]*peer
 }
 
 type peerKey struct {
@@ -42,15 +42,15 @@ type peerKey struct {
 	link Link
 }
 
-// peer is what is remembered of an address and link between connections.
+// peer is the state of an address and link that persists across connections.
 type peer struct {
-	conn     *conn     // nil: none
-	failures int       // connections in a row that never brought a frame
-	retryAt  time.Time // no dial before
+	conn     *conn     // nil if there is no connection
+	failures int       // consecutive connections that never received a frame
+	retryAt  time.Time // earliest time for the next dial
 	cause    error     // why the last connection was lost
 }
 
-// New makes a client. It dials nothing.
+// New creates a client. It does not connect until the first request.
 func New(o Options) (*Client, error) {
 	o = o.withDefaults()
 	if err := o.Validate(); err != nil {
@@ -64,8 +64,9 @@ func New(o Options) (*Client, error) {
 	return c, nil
 }
 
-// Close ends all connections and waits for their goroutines. What is pending fails with ErrClosed beside ErrNotSent or ErrUnknown. It
-// must not be called from a callback. Closing again waits too.
+// Close closes all connections and waits for their goroutines. Pending requests fail with an error
+// that matches both ErrClosed and either ErrNotSent or ErrUnknown. Close must not be called from a
+// callback. Repeated calls also wait.
 func (c *Client) Close() {
 	c.mu.Lock()
 	c.closed = true
@@ -82,9 +83,12 @@ func (c *Client) Close() {
 	c.wg.Wait()
 }
 
-// Generation is the number of the connection to an address over a link; 0: there is none. No two connections of a client have the same number, and a later
-// one has a higher one. Whoever keeps a position in a broker's log compares it with the log when an answer comes by another connection: a broker that starts
-// again may have lost the end of its log, and a broker's name may get another address, with another copy of the log.
+// Generation returns the sequence number of the current connection to an address over a link, or 0
+// if there is none. The numbers are unique within a client, and increase with each new connection.
+//
+// A caller that tracks an offset in a broker's log should validate it whenever a response arrives
+// over a new connection. A restarted broker may have lost the end of its log, and a broker name may
+// have moved to another address with a different replica of the log.
 func (c *Client) Generation(addr string, link Link) uint64 {
 	if cn := c.connected(addr, link); cn != nil {
 		return cn.gen
@@ -92,14 +96,15 @@ func (c *Client) Generation(addr string, link Link) uint64 {
 	return 0
 }
 
-// EndPulls ends the connection for pulls to an address that a broker has left. Its long polls fail now, instead of waiting there for what comes elsewhere.
+// EndPulls closes the pull connection to an address that a broker no longer uses. Its long polls
+// fail immediately, instead of waiting there for messages that now arrive elsewhere.
 func (c *Client) EndPulls(addr string) {
 	if cn := c.connected(addr, LinkPull); cn != nil {
-		cn.fail(errLeft)
+		cn.fail(errBrokerMoved)
 	}
 }
 
-// connected is the connection to an address, if there is one.
+// connected returns the current connection to an address, or nil.
 func (c *Client) connected(addr string, link Link) *conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,10 +114,12 @@ func (c *Client) connected(addr string, link Link) *conn {
 	return nil
 }
 
-// submit queues a request, or fails p on this goroutine. What it returns is for conn.drop; nil, when p has failed.
+// submit queues a request, and returns the connection and opaque that conn.drop needs to cancel it.
+// If the request cannot be queued, submit fails p on the calling goroutine and returns a nil
+// connection.
 func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn, int32) {
-	p.asked, p.code = time.Now(), cmd.code
-	if !p.deadline.After(p.asked) {
+	p.queuedAt, p.code = time.Now(), cmd.code
+	if !p.deadline.After(p.queuedAt) {
 		p.fail(notSent(addr, context.DeadlineExceeded))
 		return nil, 0
 	}
@@ -123,11 +130,12 @@ func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn
 		cn, err := c.conn(addr, link)
 		if err == nil {
 			var opaque int32
-			if opaque, err = cn.do(cmd, p); err == nil {
+			if opaque, err = cn.enqueue(cmd, p); err == nil {
 				return cn, opaque
 			}
 			if err == errDead { //nolint:errorlint // do returns it as it is
-				c.forget(cn, cn.cause()) // whoever failed it is about to
+				// The goroutine that failed the connection may not have removed it yet.
+				c.forget(cn, cn.cause())
 				continue
 			}
 			c.stats.refused.Add(1)
@@ -137,7 +145,7 @@ func (c *Client) submit(addr string, link Link, cmd *command, p *pending) (*conn
 	}
 }
 
-// conn is the connection to an address; it is begun, when there is none.
+// conn returns the connection to an address, and starts one if there is none.
 func (c *Client) conn(addr string, link Link) (*conn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,14 +163,14 @@ func (c *Client) conn(addr string, link Link) (*conn, error) {
 	case p.conn != nil:
 		return p.conn, nil
 	case time.Now().Before(p.retryAt):
-		return nil, fmt.Errorf("no new attempt yet, the last failed: %w", p.cause)
+		return nil, fmt.Errorf("backing off after a failed connection attempt: %w", p.cause)
 	}
-	c.begun++
-	p.conn = c.newConnLocked(key, c.begun)
+	c.lastGeneration++
+	p.conn = c.newConnLocked(key, c.lastGeneration)
 	return p.conn, nil
 }
 
-// newConnLocked makes a connection and its goroutines.
+// newConnLocked creates a connection and starts its goroutines.
 func (c *Client) newConnLocked(key peerKey, gen uint64) *conn {
 	ctx, cancel := context.WithCancel(context.Background())
 	cn := &conn{
@@ -172,11 +180,12 @@ func (c *Client) newConnLocked(key peerKey, gen uint64) *conn {
 		pending: make(map[int32]pending),
 	}
 	c.wg.Go(func() { cn.run(&c.wg) })
-	c.wg.Go(cn.keepTime)
+	c.wg.Go(cn.watchDeadlines)
 	return cn
 }
 
-// forget takes a lost connection out of the table, once. The next may be dialled at once, if this one had been of use.
+// forget removes a lost connection from the table. It is idempotent. If the connection had received
+// a frame, the address can be redialed immediately. Otherwise, the client backs off exponentially.
 func (c *Client) forget(cn *conn, cause error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -186,12 +195,13 @@ func (c *Client) forget(cn *conn, cause error) {
 	}
 	p.conn, p.cause = nil, cause
 	c.stats.lost.Add(1)
-	if cn.heard.Load() != 0 {
+	if cn.lastFrameAt.Load() != 0 {
 		p.failures, p.retryAt = 0, time.Time{}
 		return
 	}
 	wait := min(c.opts.BackoffMin<<min(p.failures, 16), c.opts.BackoffMax)
 	p.failures++
-	// From half of it to all of it, so that many clients do not come back together.
+	// Wait between half and all of the backoff, so that many clients do not reconnect at the same
+	// time.
 	p.retryAt = time.Now().Add(wait/2 + rand.N(wait/2+1))
 }

@@ -1,6 +1,6 @@
 package remoting
 
-// Codes of requests (class RequestCode).
+// Request codes (class RequestCode).
 const (
 	codePullMessage        int32 = 11
 	codeQueryOffset        int32 = 14
@@ -26,36 +26,39 @@ const (
 	codeListKV             int32 = 219
 	codeSendMessageV2      int32 = 310
 	codeSendBatch          int32 = 320
-	codeTopicConfig        int32 = 351 // from 5.0 on
+	codeTopicConfig        int32 = 351 // since 5.0
 )
 
-// Codes of answers (classes RemotingSysResponseCode and ResponseCode).
+// Response codes (classes RemotingSysResponseCode and ResponseCode).
 const (
 	CodeSuccess             int32 = 0
 	CodeSystemError         int32 = 1
 	CodeSystemBusy          int32 = 2
-	CodeNotSupported        int32 = 3 // the peer does not know the request's code
+	CodeNotSupported        int32 = 3 // the peer does not support the request code
 	CodeMessageIllegal      int32 = 13
 	CodeServiceNotAvailable int32 = 14
-	CodeNoPermission        int32 = 16 // the broker's or topic's perm, or access control
-	CodeTopicNotExist       int32 = 17
-	CodeQueryNotFound       int32 = 22
-	CodeGroupNotExist       int32 = 26
-	CodeInvalidParameter    int32 = 29 // a queue id beyond the topic's queues
-	CodeFlowControl         int32 = 215
-	CodeNotLeaderForQueue   int32 = 501  // of a static topic
-	CodeGoAway              int32 = 1500 // the peer is shutting down
-	CodeLMQQuotaExceeded    int32 = 2017 // from 5.5 on
+	// denied by the perm of the broker or topic, or by access control
+	CodeNoPermission      int32 = 16
+	CodeTopicNotExist     int32 = 17
+	CodeQueryNotFound     int32 = 22
+	CodeGroupNotExist     int32 = 26
+	CodeInvalidParameter  int32 = 29 // the queue ID is out of range for the topic
+	CodeFlowControl       int32 = 215
+	CodeNotLeaderForQueue int32 = 501  // only for static topics
+	CodeGoAway            int32 = 1500 // the peer is shutting down
+	CodeLMQQuotaExceeded  int32 = 2017 // since 5.5
 )
 
-// Bits of a header's flag (class RemotingCommand).
+// Bits of the flag field in a header (class RemotingCommand).
 const (
 	flagResponse int32 = 1 << 0
 	flagOneway   int32 = 1 << 1
 )
 
-// What we say of ourselves. The version decides what peers send (class MQVersion, ordinal 212+20*minor+2*patch+1 in 4.x): from
-// V4_9_4 on name servers answer in standard JSON, and after V5_3_1 brokers answer GO_AWAY when they stop instead of nothing.
+// The language and version that this client reports. The version is an ordinal of class MQVersion
+// (212+20*minor+2*patch+1 in 4.x), and affects how peers respond. From V4_9_4 on, name servers
+// respond in standard JSON. After V5_3_1, a broker that is shutting down responds with GO_AWAY
+// instead of not responding at all.
 const (
 	languageGo     = 9   // class LanguageCode
 	versionOrdinal = 493 // V5_4_0

@@ -1,9 +1,10 @@
 package remoting
 
-// maxFields is how many fields a request may have, those of a signature included.
+// maxFields is the maximum number of fields in a request, including those of the signature.
 const maxFields = 24
 
-// field is a field of a request's header (extFields). Numbers stay numbers until they are written.
+// field is a field of a request header (extFields). Numbers are not formatted until the request is
+// encoded.
 type field struct {
 	name  string
 	text  string
@@ -11,17 +12,17 @@ type field struct {
 	isNum bool
 }
 
-// command is a request before it is encoded. It lives on its maker's stack.
+// command is a request that has not been encoded yet. It is designed to stay on the caller's stack.
 type command struct {
 	code   int32
 	flag   int32
 	fields [maxFields]field
-	n      int // how many fields there are
+	n      int // number of fields in use
 	body   []byte
 }
 
-// str adds a text. An empty one is left out: brokers from 4.9.4 on decode it as null, and then check the signature of a content that has
-// the word "null" in its place.
+// str adds a string field. An empty string is omitted, because brokers since 4.9.4 decode it as
+// null, and then verify the signature against content that has the word "null" in its place.
 func (c *command) str(name, v string) {
 	if v == "" {
 		return
@@ -35,7 +36,7 @@ func (c *command) num(name string, v int64) {
 	c.n++
 }
 
-func (c *command) flagged(name string, v bool) {
+func (c *command) boolean(name string, v bool) {
 	if v {
 		c.str(name, "true")
 	} else {
@@ -43,10 +44,11 @@ func (c *command) flagged(name string, v bool) {
 	}
 }
 
-// maxDigits is the length of the longest int64.
+// maxDigits is the maximum length of an int64 in decimal.
 const maxDigits = 20
 
-// size is an upper bound of the binary frame's length. JSON may be longer.
+// size returns an upper bound for the length of the frame with a binary header. A JSON header may
+// be longer.
 func (c *command) size() int {
 	n := frameHead + binaryHead + len(c.body)
 	for _, f := range c.fields[:c.n] {

@@ -12,48 +12,54 @@ import (
 	"time"
 )
 
-// errDead says that a connection was lost before a request was queued: the next connection is to be asked.
+// errDead means that the connection was lost before the request was queued. The caller should retry
+// on a new connection.
 var errDead = errors.New("connection was lost")
 
-// errLeft says that a connection was ended by Client.EndPulls.
-var errLeft = errors.New("the broker has another address")
+// errBrokerMoved means that Client.EndPulls has closed the connection.
+var errBrokerMoved = errors.New("the broker has moved to another address")
 
-// errTooLarge says that a request is larger than Options.MaxFrame.
+// errTooLarge means that a request is larger than Options.MaxFrame.
 var errTooLarge = errors.New("request is too large")
 
-// conn is one connection, from before it is dialled until it is lost; it is never made again. Three goroutines serve it, which end with it:
-// run dials and writes, read reads, keepTime looks after deadlines. The client waits for them.
+// conn is one connection, from before it is dialed until it is lost. It never reconnects. It has
+// three goroutines, which exit when it is lost and which Client.Close waits for: run dials and
+// writes, read reads, and watchDeadlines expires requests.
 //
-// Bytes have positions in the stream of all that was queued: base is that of out[0], so what is below base was handed to the socket.
+// Each queued byte has a position in the connection's outgoing stream. base is the position of
+// out[0], so all bytes below base have been handed to the socket.
 type conn struct {
 	addr  string
 	link  Link
 	gen   uint64
 	opts  *Options
 	stats *stats
-	lost  func(c *conn, cause error) // tells the client, before the requests fail
+	lost  func(c *conn, cause error) // notifies the client before the requests are failed
 
-	ctx    context.Context // ends when the connection is lost
+	ctx    context.Context // canceled when the connection is lost
 	cancel context.CancelFunc
-	wake   chan struct{} // capacity 1: out has something to write
-	tick   chan struct{} // capacity 1: next has become earlier
+	wake   chan struct{} // capacity 1; signals that out has data to write
+	tick   chan struct{} // capacity 1; signals that next has moved earlier
 
-	heard atomic.Int64 // when a frame came last, in nanoseconds of Unix time; 0: never
+	lastFrameAt atomic.Int64 // when the last frame arrived, in Unix nanoseconds; 0 if none has
 
 	mu      sync.Mutex
-	nc      net.Conn          // nil while it is dialled
-	out     []byte            // frames not handed to the socket
-	spare   []byte            // becomes the next out
-	base    uint64            // position of out[0]
-	writing int               // bytes handed to the socket that it has not taken
-	pending map[int32]pending // by opaque
-	opaque  int32             // of the last request
-	next    time.Time         // when keepTime looks again; zero: not
-	dead    error             // the cause; set once, and then nothing is queued or pending
+	nc      net.Conn          // nil while dialing
+	out     []byte            // frames that have not been handed to the socket yet
+	spare   []byte            // buffer to reuse as the next out
+	base    uint64            // stream position of out[0]
+	writing int               // size of the write in progress, in bytes
+	pending map[int32]pending // keyed by opaque, which is the request ID
+	opaque  int32             // opaque of the most recent request
+	next    time.Time         // when watchDeadlines checks next; zero if no check is scheduled
+	// dead is the reason why the connection was lost. It is set once, and nothing is queued or
+	// pending after that.
+	dead error
 }
 
-// do queues a request. An error means that p was not taken, and its callback was not and will not be called.
-func (c *conn) do(req *command, p *pending) (opaque int32, err error) {
+// enqueue queues a request. If it returns an error, the request was not accepted, and its callback
+// has not been and will not be called.
+func (c *conn) enqueue(req *command, p *pending) (opaque int32, err error) {
 	size := req.size()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,9 +69,9 @@ func (c *conn) do(req *command, p *pending) (opaque int32, err error) {
 	case size-4 > c.opts.MaxFrame:
 		return 0, fmt.Errorf("%w: about %d bytes, the limit is %d", errTooLarge, size, c.opts.MaxFrame)
 	case len(c.pending) >= c.opts.MaxPending:
-		return 0, fmt.Errorf("%w: %d requests without an answer", ErrFull, len(c.pending))
+		return 0, fmt.Errorf("%w: %d requests are awaiting a response", ErrFull, len(c.pending))
 	case len(c.out)+c.writing+size > c.opts.MaxQueued && len(c.out)+c.writing > 0:
-		return 0, fmt.Errorf("%w: %d bytes are not written", ErrFull, len(c.out)+c.writing)
+		return 0, fmt.Errorf("%w: %d bytes are waiting to be written", ErrFull, len(c.out)+c.writing)
 	}
 	opaque = c.newOpaqueLocked()
 	before := len(c.out)
@@ -74,15 +80,15 @@ func (c *conn) do(req *command, p *pending) (opaque int32, err error) {
 	c.pending[opaque] = *p
 	if c.next.IsZero() || p.deadline.Before(c.next) {
 		c.next = p.deadline
-		poke(c.tick)
+		notify(c.tick)
 	}
 	if before == 0 {
-		poke(c.wake)
+		notify(c.wake)
 	}
 	return opaque, nil
 }
 
-// newOpaqueLocked is a number that no pending request has.
+// newOpaqueLocked returns a request ID that no pending request uses.
 func (c *conn) newOpaqueLocked() int32 {
 	for {
 		c.opaque = (c.opaque + 1) & (1<<31 - 1)
@@ -92,15 +98,16 @@ func (c *conn) newOpaqueLocked() int32 {
 	}
 }
 
-// poke wakes whoever waits for ch.
-func poke(ch chan struct{}) {
+// notify signals ch without blocking.
+func notify(ch chan struct{}) {
 	select {
 	case ch <- struct{}{}:
 	default:
 	}
 }
 
-// takePending takes a request out of the map: its callback is the caller's to call.
+// takePending removes a request from the pending map. The caller becomes responsible for calling
+// its callback.
 func (c *conn) takePending(opaque int32) (pending, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -109,7 +116,8 @@ func (c *conn) takePending(opaque int32) (pending, bool) {
 	return p, ok
 }
 
-// drop ends a request before its answer. What is still queued is never written.
+// drop fails a request without waiting for its response. If the request is still queued, it is
+// never written.
 func (c *conn) drop(opaque int32, cause error) {
 	c.mu.Lock()
 	p, ok := c.pending[opaque]
@@ -127,7 +135,8 @@ func (c *conn) drop(opaque int32, cause error) {
 	}
 }
 
-// unqueueFramesLocked cuts the frames of ps out of the bytes that wait to be written. The frames behind them move up in the stream.
+// unqueueFramesLocked removes the frames of ps from the write buffer, and adjusts the stream
+// positions of the frames that follow them.
 func (c *conn) unqueueFramesLocked(ps []pending) {
 	slices.SortFunc(ps, func(a, b pending) int { return cmp.Compare(a.start, b.start) })
 	first := int(ps[0].start - c.base)
@@ -141,7 +150,7 @@ func (c *conn) unqueueFramesLocked(ps []pending) {
 	}
 	c.out = kept
 	for i := range ps[1:] {
-		ps[i+1].size += ps[i].size // from here on: how much was cut up to it
+		ps[i+1].size += ps[i].size // From here on, size is the cumulative number of bytes removed.
 	}
 	for opaque, p := range c.pending {
 		i, _ := slices.BinarySearchFunc(ps, p.start, func(a pending, start uint64) int { return cmp.Compare(a.start, start) })
@@ -152,17 +161,19 @@ func (c *conn) unqueueFramesLocked(ps []pending) {
 	}
 }
 
-// cause is why the connection was lost; nil, while it lives.
+// cause returns the reason why the connection was lost, or nil if it is alive.
 func (c *conn) cause() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.dead
 }
 
-// fail ends the connection, once: all its requests fail, in the order in which they were made.
+// fail closes the connection and fails all of its requests in the order in which they were made.
+// Only the first call has an effect.
 func (c *conn) fail(cause error) { c.failAt(cause, nil) }
 
-// failAt is fail where the writer knows that the socket took no more than *sent bytes of the stream.
+// failAt is like fail. If sent is not nil, the writer knows that the socket accepted no more than
+// the first *sent bytes of the stream.
 func (c *conn) failAt(cause error, sent *uint64) {
 	c.mu.Lock()
 	if c.dead != nil {
@@ -183,7 +194,7 @@ func (c *conn) failAt(cause error, sent *uint64) {
 
 	c.cancel()
 	if nc != nil {
-		_ = nc.Close() // its end is what is wanted; there is nobody to tell
+		_ = nc.Close() // The connection has already failed, so a close error is irrelevant.
 	}
 	c.lost(c, cause)
 	slices.SortFunc(ps, func(a, b pending) int { return cmp.Compare(a.start, b.start) })

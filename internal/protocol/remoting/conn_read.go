@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// read reads answers until the connection is lost, and calls the callbacks.
+// read reads responses and calls their callbacks until the connection is lost.
 func (c *conn) read(nc net.Conn) {
 	r := newFrameReader(nc, c.opts.MaxFrame, readBuffer)
 	for {
@@ -15,24 +15,26 @@ func (c *conn) read(nc net.Conn) {
 			c.fail(fmt.Errorf("read: %w", err))
 			return
 		}
-		c.heard.Store(time.Now().UnixNano())
+		c.lastFrameAt.Store(time.Now().UnixNano())
 		if h.flag&flagResponse == 0 {
-			c.refuse(&h)
+			c.rejectRequest(&h)
 			continue
 		}
 		p, ok := c.takePending(h.opaque)
 		if !ok {
-			c.stats.stray.Add(1) // late, twice, or never asked for
+			c.stats.stray.Add(1) // a late, duplicate or unsolicited response
 			continue
 		}
-		p.answer(c, &h, body)
+		p.complete(c, &h, body)
 	}
 }
 
-// refuse answers a request of the peer's that wants an answer: code 3. Those that brokers send to consumers and producers (consumer ids
-// changed, check a transaction) want none. An answer that finds no room is left out: the peer's deadline ends its wait.
-func (c *conn) refuse(h *header) {
-	c.stats.foreign.Add(1)
+// rejectRequest responds to a request from the peer with CodeNotSupported, unless it is a one-way
+// request. The requests that brokers send to consumers and producers, such as "consumer IDs
+// changed" and "check transaction state", are one-way. If the write buffer is full, the response is
+// dropped and the peer's request times out.
+func (c *conn) rejectRequest(h *header) {
+	c.stats.peerRequests.Add(1)
 	if h.flag&flagOneway != 0 {
 		return
 	}
@@ -43,5 +45,5 @@ func (c *conn) refuse(h *header) {
 		return
 	}
 	c.out = appendFrame(c.out, &cmd, h.opaque)
-	poke(c.wake)
+	notify(c.wake)
 }

@@ -14,9 +14,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// sends sends n messages whose queue ids are their numbers, and gives what their callbacks were called with, in that order.
-func sends(c *Client, addr string, n int, timeout time.Duration, body []byte) <-chan sent {
-	ch := make(chan sent, 2*n) // room for a callback that is called twice
+// sendMany sends n messages, each with its index as the queue ID. The channel delivers the results
+// in the order in which the callbacks are called.
+func sendMany(c *Client, addr string, n int, timeout time.Duration, body []byte) <-chan sent {
+	ch := make(chan sent, 2*n) // extra capacity, in case a callback is called twice
 	deadline := time.Now().Add(timeout)
 	for i := range n {
 		c.Send(addr, &SendRequest{Topic: "T", QueueID: int32(i), Body: body}, deadline, func(r SendResult, err error) { ch <- sent{i, r, err} })
@@ -24,8 +25,9 @@ func sends(c *Client, addr string, n int, timeout time.Duration, body []byte) <-
 	return ch
 }
 
-// onlyThese fails if a callback was called once more. All of the client's goroutines have ended by then.
-func onlyThese(t *testing.T, c *Client, ch <-chan sent) {
+// expectNoMoreCallbacks closes the client, which waits for all of its goroutines, and fails the
+// test if another callback was called.
+func expectNoMoreCallbacks(t *testing.T, c *Client, ch <-chan sent) {
 	t.Helper()
 	c.Close()
 	if len(ch) > 0 {
@@ -38,19 +40,19 @@ func TestPipelinedSendsAreInOrder(t *testing.T) {
 	var arrived atomic.Int64
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
 		if want := fmt.Sprint(arrived.Add(1) - 1); r.Fields["e"] != want {
-			t.Errorf("send %s came as number %s", r.Fields["e"], want)
+			t.Errorf("send %s arrived at position %s", r.Fields["e"], want)
 		}
 		okSend(r)
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), n, testutil.Timeout, []byte("body"))
+	ch := sendMany(c, s.Addr(), n, testutil.Timeout, []byte("body"))
 	for i := range n {
 		got := receive(t, ch)
 		if got.n != i || got.err != nil || got.result.QueueID != int32(i) || got.result.QueueOffset != 7 {
 			t.Fatalf("callback %d: %+v", i, got)
 		}
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 	if s.Accepted() != 1 {
 		t.Errorf("%d connections", s.Accepted())
 	}
@@ -66,7 +68,7 @@ func TestRepliesInAnyOrder(t *testing.T) {
 		}
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), 3, testutil.Timeout, nil)
+	ch := sendMany(c, s.Addr(), 3, testutil.Timeout, nil)
 	for _, want := range []int{2, 0, 1} {
 		if got := receive(t, ch); got.n != want || got.err != nil {
 			t.Errorf("%+v, want %d", got, want)
@@ -83,12 +85,12 @@ func TestDeadlineOfOneRequest(t *testing.T) {
 		okSend(r)
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), 1, 30*time.Millisecond, nil)
+	ch := sendMany(c, s.Addr(), 1, 30*time.Millisecond, nil)
 	got := receive(t, ch)
 	if !errors.Is(got.err, ErrUnknown) || !errors.Is(got.err, context.DeadlineExceeded) || errors.Is(got.err, ErrNotSent) {
 		t.Errorf("%v", got.err)
 	}
-	// The connection lives on, and the late answer harms nobody.
+	// The connection survives, and the late response is ignored.
 	okSend(first.Load())
 	if _, err := c.SendSync(context.Background(), s.Addr(), &SendRequest{Topic: "T"}); err != nil {
 		t.Fatal(err)
@@ -96,18 +98,18 @@ func TestDeadlineOfOneRequest(t *testing.T) {
 	if st := c.Stats(); st.Expired != 1 || st.Stray != 1 || st.Lost != 0 || s.Accepted() != 1 {
 		t.Errorf("%+v, %d connections", st, s.Accepted())
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 }
 
-func TestDeadlineThatHasPassed(t *testing.T) {
+func TestExpiredDeadline(t *testing.T) {
 	c := client(t, Options{})
-	ch := sends(c, "127.0.0.1:1", 1, -time.Second, nil)
+	ch := sendMany(c, "127.0.0.1:1", 1, -time.Second, nil)
 	if got := receive(t, ch); !errors.Is(got.err, ErrNotSent) || c.Generation("127.0.0.1:1", LinkSend) != 0 {
 		t.Errorf("%v", got.err)
 	}
 }
 
-// A peer that vanished without a word is found out by the first deadline.
+// A peer that has silently vanished is detected when the first request times out.
 func TestSilentPeerIsDropped(t *testing.T) {
 	var quiet atomic.Bool
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
@@ -120,12 +122,13 @@ func TestSilentPeerIsDropped(t *testing.T) {
 		t.Fatal(err)
 	}
 	quiet.Store(true)
-	other := sends(c, s.Addr(), 1, time.Hour, nil)
-	for k := range 10 { // one that is noticed late, on a busy machine, does not count
-		sends(c, s.Addr(), 1, time.Duration(k+1)*(silence+100*time.Millisecond), nil)
+	other := sendMany(c, s.Addr(), 1, time.Hour, nil)
+	// An expiry that is noticed late on a busy machine is ignored, so send several requests.
+	for k := range 10 {
+		sendMany(c, s.Addr(), 1, time.Duration(k+1)*(minSilence+100*time.Millisecond), nil)
 	}
 	if got := receive(t, other); !errors.Is(got.err, ErrUnknown) || !errors.Is(got.err, errSilent) {
-		t.Errorf("the request beside it: %v", got.err)
+		t.Errorf("the concurrent request: %v", got.err)
 	}
 	quiet.Store(false)
 	if _, err := c.SendSync(context.Background(), s.Addr(), &SendRequest{Topic: "T"}); err != nil || c.Generation(s.Addr(), LinkSend) != 2 {
@@ -149,19 +152,19 @@ func TestContextEnds(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if _, err := c.MaxOffset(ctx, s.Addr(), "T", 0); !errors.Is(err, ErrNotSent) || !errors.Is(err, context.Canceled) {
-		t.Errorf("ended before: %v", err)
+		t.Errorf("with a canceled context: %v", err)
 	}
 }
 
 func TestLostConnection(t *testing.T) {
 	for name, lose := range map[string]func(r *remotingtest.Request){
-		"closed":      func(r *remotingtest.Request) { r.Conn.Close() },
-		"in a frame":  func(r *remotingtest.Request) { r.Conn.Write(r.Encode(0, "", nil, []byte("body"))[:20]); r.Conn.Close() },
-		"garbage":     func(r *remotingtest.Request) { r.Conn.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) },
-		"oversized":   func(r *remotingtest.Request) { r.Conn.Write([]byte{0x7f, 0xff, 0xff, 0xff, 1, 0, 0, 21}) },
-		"bad header":  func(r *remotingtest.Request) { r.Conn.Write([]byte{0, 0, 0, 8, 1, 0, 0, 4, 1, 2, 3, 4}) },
-		"bad answer":  func(r *remotingtest.Request) { r.Conn.Write(make([]byte, 64)) },
-		"after a lot": func(r *remotingtest.Request) { r.Conn.Write(make([]byte, 1<<20)); r.Conn.Close() },
+		"closed":           func(r *remotingtest.Request) { r.Conn.Close() },
+		"closed mid-frame": func(r *remotingtest.Request) { r.Conn.Write(r.Encode(0, "", nil, []byte("body"))[:20]); r.Conn.Close() },
+		"garbage":          func(r *remotingtest.Request) { r.Conn.Write([]byte("HTTP/1.1 400 Bad Request\r\n\r\n")) },
+		"oversized":        func(r *remotingtest.Request) { r.Conn.Write([]byte{0x7f, 0xff, 0xff, 0xff, 1, 0, 0, 21}) },
+		"bad header":       func(r *remotingtest.Request) { r.Conn.Write([]byte{0, 0, 0, 8, 1, 0, 0, 4, 1, 2, 3, 4}) },
+		"bad response":     func(r *remotingtest.Request) { r.Conn.Write(make([]byte, 64)) },
+		"lots of garbage":  func(r *remotingtest.Request) { r.Conn.Write(make([]byte, 1<<20)); r.Conn.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			var healthy atomic.Bool
@@ -176,7 +179,7 @@ func TestLostConnection(t *testing.T) {
 				}
 			})
 			c := client(t, Options{})
-			ch := sends(c, s.Addr(), 10, testutil.Timeout, []byte("body"))
+			ch := sendMany(c, s.Addr(), 10, testutil.Timeout, []byte("body"))
 			if got := receive(t, ch); got.n != 0 || got.err != nil {
 				t.Fatalf("%+v", got)
 			}
@@ -187,17 +190,17 @@ func TestLostConnection(t *testing.T) {
 			}
 			healthy.Store(true)
 			if _, err := c.SendSync(context.Background(), s.Addr(), &SendRequest{Topic: "T"}); err != nil {
-				t.Errorf("afterwards: %v", err)
+				t.Errorf("after reconnecting: %v", err)
 			}
 			if g := c.Generation(s.Addr(), LinkSend); g != 2 {
 				t.Errorf("generation %d", g)
 			}
-			onlyThese(t, c, ch)
+			expectNoMoreCallbacks(t, c, ch)
 		})
 	}
 }
 
-func TestWrongAndDoubleAnswers(t *testing.T) {
+func TestStrayAndDuplicateResponses(t *testing.T) {
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
 		wrong := *r
 		wrong.Opaque += 1000
@@ -206,29 +209,31 @@ func TestWrongAndDoubleAnswers(t *testing.T) {
 		okSend(r)
 	})
 	c := client(t, Options{})
-	ch := sends(c, s.Addr(), 5, testutil.Timeout, nil)
+	ch := sendMany(c, s.Addr(), 5, testutil.Timeout, nil)
 	for i := range 5 {
 		if got := receive(t, ch); got.n != i || got.err != nil {
 			t.Errorf("%+v", got)
 		}
 	}
-	testutil.Eventually(t, "ten stray answers", func() bool { return c.Stats().Stray == 10 })
-	onlyThese(t, c, ch)
+	testutil.Eventually(t, "ten stray responses", func() bool { return c.Stats().Stray == 10 })
+	expectNoMoreCallbacks(t, c, ch)
 }
 
-func TestRequestsOfThePeer(t *testing.T) {
+func TestRequestsFromPeer(t *testing.T) {
 	answer := make(chan *remotingtest.Request, 1)
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
 		if r.Flag&1 != 0 {
 			answer <- r
 			return
 		}
-		r.Conn.Write(remotingtest.Encode(&remotingtest.Request{Code: 40, Opaque: 1, Flag: 2}))            // consumer ids changed, one way
-		r.Conn.Write(remotingtest.Encode(&remotingtest.Request{JSON: true, Code: 307, Opaque: r.Opaque})) // consumer running info
+		// consumer IDs changed, one-way
+		r.Conn.Write(remotingtest.Encode(&remotingtest.Request{Code: 40, Opaque: 1, Flag: 2}))
+		// consumer running info
+		r.Conn.Write(remotingtest.Encode(&remotingtest.Request{JSON: true, Code: 307, Opaque: r.Opaque}))
 		okSend(r)
 	})
 	c := client(t, Options{})
-	got := receive(t, sends(c, s.Addr(), 1, testutil.Timeout, nil))
+	got := receive(t, sendMany(c, s.Addr(), 1, testutil.Timeout, nil))
 	if got.err != nil {
 		t.Error(got.err)
 	}
@@ -244,19 +249,19 @@ func TestDialFails(t *testing.T) {
 	s := remotingtest.Start(t, okSend)
 	s.Stop()
 	c := client(t, Options{BackoffMin: time.Hour, BackoffMax: time.Hour})
-	ch := sends(c, s.Addr(), 3, testutil.Timeout, nil)
+	ch := sendMany(c, s.Addr(), 3, testutil.Timeout, nil)
 	for range 3 {
 		if got := receive(t, ch); !errors.Is(got.err, ErrNotSent) || errors.Is(got.err, ErrUnknown) {
 			t.Errorf("%v", got.err)
 		}
 	}
-	// In the backoff calls fail at once, with what the dial said.
+	// During the backoff, calls fail immediately with the dial error.
 	var op *net.OpError
 	if _, err := c.MaxOffset(context.Background(), s.Addr(), "T", 0); !errors.Is(err, ErrNotSent) || !errors.As(err, &op) {
 		t.Errorf("%v", err)
 	}
-	if c.begun != 1 {
-		t.Errorf("%d connections: it was dialled in the backoff", c.begun)
+	if c.lastGeneration != 1 {
+		t.Errorf("%d connections, want 1: the client dialed during the backoff", c.lastGeneration)
 	}
 }
 
@@ -277,7 +282,7 @@ func TestReconnectAfterBackoff(t *testing.T) {
 	testutil.Eventually(t, "a send after the connection was lost", func() bool { return try() == nil })
 }
 
-func TestLinksAreApart(t *testing.T) {
+func TestLinksUseSeparateConnections(t *testing.T) {
 	b := &remotingtest.Broker{}
 	b.AddTopic("T", 1)
 	s := remotingtest.Start(t, b.Handle)
@@ -288,7 +293,7 @@ func TestLinksAreApart(t *testing.T) {
 	}
 	testutil.Eventually(t, "two connections", func() bool { return s.Accepted() == 2 })
 	if pull, send := c.Generation(s.Addr(), LinkPull), c.Generation(s.Addr(), LinkSend); pull != 1 || send != 2 {
-		t.Errorf("connections %d and %d, want 1 and 2", pull, send)
+		t.Errorf("generations %d and %d, want 1 and 2", pull, send)
 	}
 }
 
@@ -311,7 +316,7 @@ func TestCallbackMaySendAgain(t *testing.T) {
 	}
 }
 
-// The caller's memory is its own again when Send returns.
+// The caller may reuse its buffers as soon as Send returns.
 func TestRequestIsCopied(t *testing.T) {
 	got := make(chan string, 1)
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {
@@ -336,13 +341,14 @@ func TestClosedClient(t *testing.T) {
 	c := client(t, Options{})
 	c.Close()
 	c.Close()
-	got := receive(t, sends(c, s.Addr(), 1, testutil.Timeout, nil))
+	got := receive(t, sendMany(c, s.Addr(), 1, testutil.Timeout, nil))
 	if !errors.Is(got.err, ErrClosed) || !errors.Is(got.err, ErrNotSent) {
 		t.Errorf("%v", got.err)
 	}
 }
 
-// Many goroutines send while connections are lost and the client is closed: each callback is called once.
+// Each callback is called exactly once, even if many goroutines send while connections are lost and
+// the client is closed.
 func TestCallbacksOnceUnderRaces(t *testing.T) {
 	var n atomic.Int64
 	s := remotingtest.Start(t, func(r *remotingtest.Request) {

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// writeChunk is how many bytes one Write may have: WriteTimeout is for so many.
+	// writeChunk is the maximum size of one Write. WriteTimeout applies to each chunk.
 	writeChunk = 1 << 20
-	// keepBuffer is the largest outgoing buffer that is kept when it is empty.
-	keepBuffer = 4 << 20
+	// maxRetainedBuffer is the capacity of the largest write buffer that is reused.
+	maxRetainedBuffer = 4 << 20
 )
 
-// run dials, then writes what is queued until the connection is lost. readers gets the goroutine that reads.
+// run dials, and then writes the queued frames until the connection is lost. It adds the reader
+// goroutine to readers.
 func (c *conn) run(readers *sync.WaitGroup) {
 	nc, err := c.dial()
 	if err != nil {
@@ -26,7 +27,7 @@ func (c *conn) run(readers *sync.WaitGroup) {
 	c.mu.Lock()
 	if c.dead != nil {
 		c.mu.Unlock()
-		_ = nc.Close() // lost while it was dialled
+		_ = nc.Close() // The connection failed during the dial.
 		return
 	}
 	c.nc = nc
@@ -46,7 +47,7 @@ func (c *conn) run(readers *sync.WaitGroup) {
 	}
 }
 
-// dial makes the TCP or TLS connection. The host's name is resolved each time.
+// dial opens the TCP or TLS connection. It resolves the host name on every call.
 func (c *conn) dial() (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.opts.DialTimeout)
 	defer cancel()
@@ -73,7 +74,8 @@ func (c *conn) dial() (net.Conn, error) {
 	return tc, nil
 }
 
-// takeQueuedFrames hands over all that is queued, in one piece; nil, when there is nothing or the connection is lost.
+// takeQueuedFrames returns all queued frames as one buffer. It returns nil if nothing is queued or
+// the connection is lost.
 func (c *conn) takeQueuedFrames() []byte {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -83,7 +85,7 @@ func (c *conn) takeQueuedFrames() []byte {
 	}
 	buf := c.out
 	c.out, c.spare = c.spare[:0], buf
-	if cap(buf) > keepBuffer {
+	if cap(buf) > maxRetainedBuffer {
 		c.spare = nil
 	}
 	c.base += uint64(len(buf))
@@ -91,7 +93,8 @@ func (c *conn) takeQueuedFrames() []byte {
 	return buf
 }
 
-// write writes buf, which ends at c.base as of when it was taken, and says whether the connection lives.
+// write writes buf, which was returned by takeQueuedFrames, and reports whether the connection is
+// still alive.
 func (c *conn) write(nc net.Conn, buf []byte) bool {
 	for rest := buf; len(rest) > 0; {
 		if err := nc.SetWriteDeadline(time.Now().Add(c.opts.WriteTimeout)); err != nil {
@@ -108,11 +111,12 @@ func (c *conn) write(nc net.Conn, buf []byte) bool {
 	return true
 }
 
-// writeFailed ends the connection after a Write that left the last left bytes of what was taken.
+// writeFailed fails the connection after a write error. left is the number of bytes at the end of
+// the buffer that were not written.
 func (c *conn) writeFailed(nc net.Conn, err error, left int) {
 	err = fmt.Errorf("write: %w", err)
 	if _, ok := nc.(*net.TCPConn); !ok {
-		// TLS may have sent records beyond what Write says.
+		// TLS may have sent more data than Write reports.
 		c.fail(err)
 		return
 	}

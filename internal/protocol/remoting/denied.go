@@ -2,14 +2,18 @@ package remoting
 
 import "strings"
 
-// Denied is what access control refused.
+// Denied describes a request that access control has denied.
 type Denied struct {
-	Resource string // Topic:fleet or Group:g as ACL 2.0 writes it, topic:fleet or group:g as ACL 1.0; "": none in particular
-	Right    string // that the account lacks there, as the ACL writes it: see right; "": the account itself was not accepted
-	Plain    bool   // ACL 1.0 (plain_acl.yml), of 4.x and 5.0 to 5.2
+	// Resource is "Topic:fleet" or "Group:g" in ACL 2.0, and "topic:fleet" or "group:g" in ACL 1.0.
+	// It is empty if no particular resource was named.
+	Resource string
+	// Right is the missing permission, as the ACL spells it (see requiredPermission). It is empty
+	// if authentication failed.
+	Right string
+	Plain bool // set for ACL 1.0 (plain_acl.yml), used by 4.x and 5.0 to 5.2
 }
 
-// Denied says what access control refused; false: e is another refusal.
+// Denied returns the details of an access control error. It returns false if e has another cause.
 func (e *ResponseError) Denied() (Denied, bool) {
 	if e.Code == CodeSystemError {
 		return e.deniedPlain()
@@ -17,19 +21,22 @@ func (e *ResponseError) Denied() (Denied, bool) {
 	if e.Code != CodeNoPermission {
 		return Denied{}, false
 	}
-	if _, rest, ok := strings.Cut(e.Remark, " has no permission to access "); ok { // AclAuthorizationHandler
+	// AclAuthorizationHandler
+	if _, rest, ok := strings.Cut(e.Remark, " has no permission to access "); ok {
 		resource, _, _ := strings.Cut(rest, " from ")
-		return Denied{Resource: resource, Right: right(e.Request)}, true
+		return Denied{Resource: resource, Right: requiredPermission(e.Request)}, true
 	}
-	for _, login := range []string{"username cannot be null", "check signature failed", " is not found", " not found.", " is disabled"} { // DefaultAuthenticationHandler, UserAuthorizationHandler
-		if strings.Contains(e.Remark, login) {
+	// DefaultAuthenticationHandler, UserAuthorizationHandler
+	for _, authFailure := range []string{"username cannot be null", "check signature failed", " is not found", " not found.", " is disabled"} {
+		if strings.Contains(e.Remark, authFailure) {
 			return Denied{}, true
 		}
 	}
-	return Denied{}, false // the perm of a broker or topic
+	return Denied{}, false // caused by the perm of a broker or topic
 }
 
-// deniedPlain is Denied for ACL 1.0, whose refusals are exceptions like any other (PlainPermissionManager).
+// deniedPlain implements Denied for ACL 1.0, which reports denials as generic exceptions
+// (PlainPermissionManager).
 func (e *ResponseError) deniedPlain() (Denied, bool) {
 	_, why, ok := strings.Cut(e.Remark, "AclException: ")
 	if !ok {
@@ -39,15 +46,19 @@ func (e *ResponseError) deniedPlain() (Denied, bool) {
 	if strings.HasPrefix(why, "Need admin permission") {
 		d.Right = "admin"
 	} else if resource, ok := strings.CutPrefix(why, "No default permission for "); ok {
-		d.Resource, _, _ = strings.Cut(resource, ",") // behind it is where the exception was thrown
-		d.Right = strings.ToUpper(right(e.Request))
+		// The location of the exception follows the comma.
+		d.Resource, _, _ = strings.Cut(resource, ",")
+		d.Right = strings.ToUpper(requiredPermission(e.Request))
 	}
 	return d, true
 }
 
-// right is what ACL 2.0 asks for a kind of request, of topic and group alike (DefaultAuthorizationContextBuilder, and RocketMQAction of the requests' headers). Where one of
-// several is enough, it is the one that is needed for others as well. ACL 1.0 knows Pub and Sub, and asks nothing where this is Get (PlainAccessValidator).
-func right(request int32) string {
+// requiredPermission returns the permission that ACL 2.0 requires for a request code, on both the
+// topic and the group (see DefaultAuthorizationContextBuilder, and RocketMQAction on the request
+// headers). If any of several permissions would do, it returns the one that other requests need
+// too. ACL 1.0 only has Pub and Sub, and requires nothing where this function returns Get
+// (PlainAccessValidator).
+func requiredPermission(request int32) string {
 	switch request {
 	case codeSendMessageV2, codeSendBatch:
 		return "Pub"
@@ -58,5 +69,5 @@ func right(request int32) string {
 	case codeDeleteTopic:
 		return "Delete"
 	}
-	return "Get" // offsets, messages by offset, configs of topics
+	return "Get" // offsets, messages by offset, and topic configurations
 }

@@ -8,14 +8,16 @@ import (
 )
 
 const (
-	frameHead  = 8                         // length, header length with the type in its top byte
+	// the frame length, then the header length with the header type in its top byte
+	frameHead  = 8
 	binaryHead = 2 + 1 + 2 + 4 + 4 + 4 + 4 // code, language, version, opaque, flag, and two lengths
 
 	typeJSON   = 0
 	typeBinary = 1
 )
 
-// appendFrame appends c as a frame: with a binary header, when its code fits one.
+// appendFrame appends c as a frame. It uses a binary header if the code fits into 16 bits, and a
+// JSON header otherwise.
 func appendFrame(dst []byte, c *command, opaque int32) []byte {
 	start := len(dst)
 	dst = append(dst, 0, 0, 0, 0, 0, 0, 0, 0)
@@ -33,7 +35,7 @@ func appendFrame(dst []byte, c *command, opaque int32) []byte {
 	return dst
 }
 
-// appendBinary appends a header as class RocketMQSerializable reads it.
+// appendBinary appends a header in the format of class RocketMQSerializable:
 //
 //	code(2) language(1) version(2) opaque(4) flag(4) remark(4+n) fields(4 + { name(2+n) value(4+n) })
 func appendBinary(dst []byte, c *command, opaque int32) []byte {
@@ -65,7 +67,7 @@ func appendField(dst []byte, f *field) []byte {
 	return dst
 }
 
-// jsonHeader is a header as class RemotingSerializable writes it.
+// jsonHeader is a header in the format of class RemotingSerializable.
 type jsonHeader struct {
 	Code      int32   `json:"code"`
 	Language  string  `json:"language"`
@@ -83,7 +85,7 @@ func appendJSON(dst []byte, c *command, opaque int32) []byte {
 	}
 	b, err := json.Marshal(h)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // Marshaling strings and numbers cannot fail.
 	}
 	return append(dst, b...)
 }

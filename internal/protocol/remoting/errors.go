@@ -5,29 +5,35 @@ import (
 	"fmt"
 )
 
-// What became of a request. Every error of a request to one address is an [*Error] that is one of the first two, or a
-// [*ResponseError]; ErrFull and ErrClosed come beside them, as the cause.
+// The errors that a request can fail with. An error from a request to a single address is either a
+// [*ResponseError], or an [*Error] that matches ErrNotSent or ErrUnknown. In the latter case it may
+// also match ErrFull or ErrClosed, as its cause.
 var (
-	// ErrNotSent says that the peer got nothing of the request, for certain: it may be sent again anywhere.
+	// ErrNotSent means that the peer has definitely not received the request, so it is safe to
+	// resend it to any peer.
 	ErrNotSent = errors.New("not sent")
-	// ErrUnknown says that the request was written, or a part of it, and no answer came: the connection was lost or the
-	// deadline passed. The peer may have acted, or may act yet.
+	// ErrUnknown means that all or part of the request was written, but the connection was lost or
+	// the deadline passed before a response arrived. The peer may have executed the request, or may
+	// still do so.
 	ErrUnknown = errors.New("outcome unknown")
-	// ErrFull says that the connection has too many requests without an answer or too many bytes not written. It is ErrNotSent too.
-	ErrFull = errors.New("too much is waiting on the connection")
-	// ErrClosed says that the client is closed.
+	// ErrFull means that the connection has too many pending requests or too many unwritten bytes.
+	// Such an error also matches ErrNotSent.
+	ErrFull = errors.New("the connection's queue is full")
+	// ErrClosed means that the client is closed.
 	ErrClosed = errors.New("client is closed")
-	// ErrTopicNotExist says that the name servers know no route of a topic (code 17). They know none for a while after the topic was created.
+	// ErrTopicNotExist means that the name servers have no route for a topic (code 17). That is
+	// also the case for a short time after the topic is created.
 	ErrTopicNotExist = errors.New("topic has no route")
-	// ErrNoOffset says that a consumer group has no offset of a queue (code 22).
+	// ErrNoOffset means that a consumer group has no offset for a queue (code 22).
 	ErrNoOffset = errors.New("no offset is stored")
-	// ErrNotFound says that what was asked for is not there: a key of a name server, a topic's config, a message.
+	// ErrNotFound means that the requested name server key, topic configuration or message does not
+	// exist.
 	ErrNotFound = errors.New("not found")
 )
 
-// Error is a request that got no answer.
+// Error is the error of a request that got no response.
 type Error struct {
-	Addr string // of the peer
+	Addr string // address of the peer
 	Kind error  // ErrNotSent or ErrUnknown
 	Err  error  // the cause
 }
@@ -35,7 +41,7 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("request to %s: %v: %v", e.Addr, e.Kind, e.Err) }
 
-// Unwrap gives the kind and the cause.
+// Unwrap returns the kind and the cause.
 func (e *Error) Unwrap() []error { return []error{e.Kind, e.Err} }
 
 func notSent(addr string, err error) error { return &Error{Addr: addr, Kind: ErrNotSent, Err: err} }

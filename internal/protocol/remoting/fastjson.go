@@ -5,7 +5,8 @@ import (
 	"fmt"
 )
 
-// unmarshal decodes a body that a peer wrote with fastjson, whose keys that are numbers have no quotes: {"brokerAddrs":{0:"10.0.0.1:10911"}}.
+// unmarshal decodes a body that a peer has encoded with fastjson, which does not quote numeric
+// keys: {"brokerAddrs":{0:"10.0.0.1:10911"}}.
 func unmarshal(body []byte, v any) error {
 	if err := json.Unmarshal(quoteKeys(body), v); err != nil {
 		return fmt.Errorf("body of %d bytes: %w", len(body), err)
@@ -13,11 +14,12 @@ func unmarshal(body []byte, v any) error {
 	return nil
 }
 
-// quoteKeys puts quotes around the keys of objects that have none. Anything else, errors included, is left to the JSON decoder.
+// quoteKeys adds quotes around unquoted object keys. It leaves everything else, including syntax
+// errors, to the JSON decoder.
 func quoteKeys(b []byte) []byte {
 	out := make([]byte, 0, len(b)+len(b)/8)
-	var open []byte // the objects and arrays that enclose b[i], as their first bytes
-	key := false    // a key may begin here
+	var open []byte // opening brackets of the objects and arrays that enclose b[i]
+	key := false    // whether a key may start here
 	for i := 0; i < len(b); {
 		n := 1
 		switch ch := b[i]; ch {
@@ -45,7 +47,7 @@ func quoteKeys(b []byte) []byte {
 	return out
 }
 
-// stringLen is the length of the string that b begins with, quotes included.
+// stringLen returns the length of the string at the start of b, including its quotes.
 func stringLen(b []byte) int {
 	for i := 1; i < len(b); i++ {
 		switch b[i] {
@@ -58,7 +60,7 @@ func stringLen(b []byte) int {
 	return len(b)
 }
 
-// bareLen is the length of the key without quotes that b begins with; at least 1.
+// bareLen returns the length of the unquoted key at the start of b, which is at least 1.
 func bareLen(b []byte) int {
 	for i, ch := range b {
 		switch ch {

@@ -8,28 +8,30 @@ import (
 	"io"
 )
 
-// errFrame is the root of what is wrong with a frame.
+// errFrame is wrapped by all errors about a malformed frame.
 var errFrame = errors.New("malformed frame")
 
-// readBuffer is the size of a connection's read buffer: half of what brokers answer a pull with by default, so that one allocation
-// is enough for that (see frameReader.body).
+// readBuffer is the size of a connection's read buffer. It is half the default size limit of a pull
+// response, so that frameReader.bytes needs only one allocation for such a response.
 const readBuffer = 128 << 10
 
-// maxHeader limits a header: a remark and a dozen fields. A message's properties (32 KiB) are in answers' bodies.
+// maxHeader limits the size of a header, which holds only a remark and about a dozen fields.
+// Message properties, which can take 32 KiB, are in the body of a response.
 const maxHeader = 1 << 20
 
-// frameReader cuts frames out of a stream.
+// frameReader reads frames from a stream.
 type frameReader struct {
 	r    *bufio.Reader
-	max  int    // of a frame's length
-	head []byte // of the last frame; reused
+	max  int    // maximum frame length
+	head []byte // header of the last frame; the buffer is reused
 }
 
 func newFrameReader(r io.Reader, limit, buffer int) *frameReader {
 	return &frameReader{r: bufio.NewReaderSize(r, buffer), max: limit}
 }
 
-// next reads a frame. The header's fields live until the next call; the body is the caller's for ever, nil when it is empty.
+// next reads a frame. The header's fields are valid until the next call. The body belongs to the
+// caller, and is nil if it is empty.
 func (f *frameReader) next() (header, []byte, error) {
 	b, err := f.r.Peek(frameHead)
 	if err != nil {
@@ -60,8 +62,8 @@ func (f *frameReader) next() (header, []byte, error) {
 	return h, body, nil
 }
 
-// bytes reads n bytes into dst, or into a new slice when dst is too small. A length is a claim, so what is allocated is never more than
-// twice what has come.
+// bytes reads n bytes into dst, or into a new slice if dst is too small. The length comes from the
+// peer and is not trusted, so the slice is never larger than twice the bytes that have arrived.
 func (f *frameReader) bytes(dst []byte, n int) ([]byte, error) {
 	if n == 0 {
 		return dst[:0], nil
@@ -85,7 +87,8 @@ func (f *frameReader) bytes(dst []byte, n int) ([]byte, error) {
 	}
 }
 
-// unexpected tells the end inside a frame from the end between two.
+// unexpected converts io.EOF to io.ErrUnexpectedEOF, for a stream that ends in the middle of a
+// frame.
 func unexpected(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF

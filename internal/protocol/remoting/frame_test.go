@@ -52,13 +52,13 @@ func TestFrameRoundTrip(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			c := command{code: test.code, body: []byte(test.body)}
 			c.str("text", "a\"b\\c,{}:\u2028é\x01")
-			c.str("empty", "") // is left out
+			c.str("empty", "") // omitted from the frame
 			c.num("number", -1<<63)
-			c.flagged("yes", true)
-			c.flagged("no", false)
+			c.boolean("yes", true)
+			c.boolean("no", false)
 			frame := appendFrame(nil, &c, 77)
 			if !test.json && len(frame) > c.size() {
-				t.Errorf("size %d is no bound of %d", c.size(), len(frame))
+				t.Errorf("size() = %d, but the frame has %d bytes", c.size(), len(frame))
 			}
 			if isJSON := frame[4] == 0; isJSON != test.json {
 				t.Errorf("header is JSON: %v", isJSON)
@@ -80,7 +80,7 @@ func TestFrameRoundTrip(t *testing.T) {
 				}
 			}
 			if h.ext.get("absent") != nil || h.ext.get("empty") != nil {
-				t.Error("a field that is not there")
+				t.Error("got a value for an absent field")
 			}
 		})
 	}
@@ -101,7 +101,7 @@ func TestReplyOfEitherType(t *testing.T) {
 	}
 }
 
-func TestJSONHeaderOfFastjson(t *testing.T) {
+func TestFastjsonHeader(t *testing.T) {
 	h, err := decodeHeader(typeJSON, []byte(`{"code":0,"extFields":{"a":"1","b":2,"c":true,"d":null},"flag":1,"language":"JAVA","opaque":4,"remark":null,`+
 		`"serializeTypeCurrentRPC":"JSON","version":407}`))
 	if err != nil {
@@ -118,9 +118,9 @@ func TestJSONHeaderOfFastjson(t *testing.T) {
 }
 
 func TestMalformedFrames(t *testing.T) {
-	whole := remotingtest.Encode(&remotingtest.Request{Fields: map[string]string{"key": "value"}, Remark: "r"})
+	valid := remotingtest.Encode(&remotingtest.Request{Fields: map[string]string{"key": "value"}, Remark: "r"})
 	change := func(at int, b ...byte) []byte {
-		out := bytes.Clone(whole)
+		out := bytes.Clone(valid)
 		copy(out[at:], b)
 		return out
 	}
@@ -128,22 +128,22 @@ func TestMalformedFrames(t *testing.T) {
 		frame []byte
 		want  error
 	}{
-		"length beyond the limit":        {change(0, 0x7f), errFrame},
-		"length with the top bit":        {change(0, 0xff), errFrame},
-		"length below the header":        {change(0, 0, 0, 0, 3), errFrame},
-		"header beyond the frame":        {change(5, 0xff), errFrame},
-		"unknown serialization":          {change(4, 2), errHeader},
-		"binary is not JSON":             {change(4, 0), errHeader},
-		"remark beyond the header":       {change(8+13, 0, 0, 0xff), errHeader},
-		"remark of -1 bytes":             {change(8+13, 0xff, 0xff, 0xff, 0xff), errHeader},
-		"fields beyond the header":       {change(8+13+5, 0, 0, 0, 0xff), errHeader},
-		"fields end before the header":   {change(8+13+5, 0, 0, 0, 1), errHeader},
-		"field's name beyond the fields": {change(8+13+9, 0xff, 0xff), errHeader},
-		"field's value beyond them":      {change(8+13+9+5, 0, 0, 0, 9), errHeader},
-		"end in the header":              {whole[:12], io.ErrUnexpectedEOF},
-		"end in the length":              {whole[:3], io.EOF},
-		"JSON that is an array":          {[]byte("\x00\x00\x00\x06\x00\x00\x00\x02[]"), errHeader},
-		"nested fields":                  {[]byte("\x00\x00\x00\x1c\x00\x00\x00\x18" + `{"extFields":{"a":{"":1}}`), errHeader},
+		"length above the limit":          {change(0, 0x7f), errFrame},
+		"length with the top bit set":     {change(0, 0xff), errFrame},
+		"length too small for the header": {change(0, 0, 0, 0, 3), errFrame},
+		"header longer than the frame":    {change(5, 0xff), errFrame},
+		"unknown serialization":           {change(4, 2), errHeader},
+		"binary header marked as JSON":    {change(4, 0), errHeader},
+		"remark longer than the header":   {change(8+13, 0, 0, 0xff), errHeader},
+		"remark of -1 bytes":              {change(8+13, 0xff, 0xff, 0xff, 0xff), errHeader},
+		"fields longer than the header":   {change(8+13+5, 0, 0, 0, 0xff), errHeader},
+		"bytes after the fields":          {change(8+13+5, 0, 0, 0, 1), errHeader},
+		"truncated field name":            {change(8+13+9, 0xff, 0xff), errHeader},
+		"truncated field value":           {change(8+13+9+5, 0, 0, 0, 9), errHeader},
+		"EOF in the header":               {valid[:12], io.ErrUnexpectedEOF},
+		"EOF in the length":               {valid[:3], io.EOF},
+		"JSON array":                      {[]byte("\x00\x00\x00\x06\x00\x00\x00\x02[]"), errHeader},
+		"nested fields":                   {[]byte("\x00\x00\x00\x1c\x00\x00\x00\x18" + `{"extFields":{"a":{"":1}}`), errHeader},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, _, err := newFrameReader(bytes.NewReader(test.frame), 1<<20, 64).next()
@@ -154,7 +154,7 @@ func TestMalformedFrames(t *testing.T) {
 	}
 }
 
-// What a length claims must not be allocated before it comes.
+// Memory for a claimed length must not be allocated before the data arrives.
 func TestClaimedLengthAllocatesLittle(t *testing.T) {
 	frame := []byte{0, 0xff, 0xff, 0xff, 1, 0, 0, binaryHead}
 	frame = append(frame, make([]byte, binaryHead+100)...)
@@ -169,7 +169,7 @@ func TestClaimedLengthAllocatesLittle(t *testing.T) {
 		}
 	})
 	if n := got.AllocedBytesPerOp(); n > 4096 {
-		t.Errorf("%d bytes for a claim of 16 MiB", n)
+		t.Errorf("allocated %d bytes for a claimed length of 16 MiB", n)
 	}
 }
 
@@ -187,8 +187,10 @@ func TestLargeBodies(t *testing.T) {
 func FuzzFrame(f *testing.F) {
 	f.Add(remotingtest.Encode(&remotingtest.Request{Fields: map[string]string{"a": "b"}, Remark: "r", Body: []byte("body")}))
 	f.Add(remotingtest.Encode(&remotingtest.Request{JSON: true, Code: 200050, Fields: map[string]string{"a": "b"}}))
-	f.Add([]byte{0, 0xff, 0xff, 0xff, 1, 0, 0, 21})                                          // claims 16 MiB
-	f.Add([]byte{0, 0, 0, 25, 1, 0, 0, 21, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255}) // remark beyond the header
+	// claims 16 MiB
+	f.Add([]byte{0, 0xff, 0xff, 0xff, 1, 0, 0, 21})
+	// remark longer than the header
+	f.Add([]byte{0, 0, 0, 25, 1, 0, 0, 21, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 255})
 	f.Add([]byte("\x00\x00\x00\x1c\x00\x00\x00\x18" + `{"extFields":{"a":{"":1}}`))
 	f.Fuzz(func(t *testing.T, in []byte) {
 		r := newFrameReader(bytes.NewReader(in), 1<<24, 1<<14)
@@ -201,7 +203,7 @@ func FuzzFrame(f *testing.F) {
 				return
 			}
 			if h.ext.check() != nil {
-				t.Fatal("fields that are not whole")
+				t.Fatal("the decoder accepted truncated fields")
 			}
 			h.ext.get("a")
 		}
@@ -217,7 +219,7 @@ func FuzzHeader(f *testing.F) {
 			t.Fatalf("%d bytes of memory for %d of input", n, len(in))
 		}
 		if err == nil && h.ext.check() != nil {
-			t.Fatal("fields that are not whole")
+			t.Fatal("the decoder accepted truncated fields")
 		}
 	})
 }

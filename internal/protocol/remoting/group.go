@@ -11,16 +11,16 @@ import (
 	"time"
 )
 
-// ConsumerIDs is the client ids of a consumer group's members, as far as this broker knows: none after its restart until the members' next
-// heartbeats.
+// ConsumerIDs returns the client IDs of the members of a consumer group that this broker knows.
+// After a restart, the broker knows none until the members send their next heartbeats.
 func (c *Client) ConsumerIDs(ctx context.Context, addr, group string) ([]string, error) {
 	cmd := command{code: codeConsumerList}
 	cmd.str("consumerGroup", group)
-	r, err := c.ask(ctx, addr, &cmd)
+	r, err := c.invoke(ctx, addr, &cmd)
 	var refused *ResponseError
 	switch {
 	case errors.As(err, &refused) && refused.Code == CodeSystemError && strings.HasPrefix(refused.Remark, "no consumer for this group"):
-		return nil, nil // ConsumerManageProcessor has no other way to say that there are none
+		return nil, nil // ConsumerManageProcessor reports an empty group as an error.
 	case err != nil:
 		return nil, fmt.Errorf("members of group %q: %w", group, err)
 	}
@@ -28,28 +28,30 @@ func (c *Client) ConsumerIDs(ctx context.Context, addr, group string) ([]string,
 		IDs []string `json:"consumerIdList"`
 	}
 	if err := unmarshal(r.body, &j); err != nil {
-		return nil, fmt.Errorf("members of group %q of %s: %w", group, addr, err)
+		return nil, fmt.Errorf("members of group %q from %s: %w", group, addr, err)
 	}
 	return j.IDs, nil
 }
 
-// LastConsumed is when the last message was stored, by the broker's clock, of those on it that a consumer group has consumed. Zero: the broker has no offset of the
-// group, or has these messages no more.
+// LastConsumed returns the store timestamp, by the broker's clock, of the newest message on that
+// broker that a consumer group has consumed. It returns the zero time if the broker has no offset
+// for the group, or no longer has those messages.
 func (c *Client) LastConsumed(ctx context.Context, addr, group string) (time.Time, error) {
 	cmd := command{code: codeConsumeStats}
 	cmd.str("consumerGroup", group)
-	r, err := c.ask(ctx, addr, &cmd)
+	r, err := c.invoke(ctx, addr, &cmd)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("what group %q has consumed: %w", group, err)
+		return time.Time{}, fmt.Errorf("consume stats of group %q: %w", group, err)
 	}
-	// The keys of class ConsumeStats are objects, {"offsetTable":{{"topic":"t"}:{"lastTimestamp":7}}}, which no JSON decoder takes.
+	// ConsumeStats uses objects as keys, as in {"offsetTable":{{"topic":"t"}:{"lastTimestamp":7}}}.
+	// No JSON decoder accepts that, so search the text instead.
 	const field = `"lastTimestamp":`
 	var last int64
 	for _, rest, ok := bytes.Cut(r.body, []byte(field)); ok; _, rest, ok = bytes.Cut(rest, []byte(field)) {
 		digits := rest[:len(rest)-len(bytes.TrimLeft(rest, "0123456789"))]
 		ms, err := strconv.ParseInt(string(digits), 10, 64)
 		if err != nil {
-			return time.Time{}, fmt.Errorf("what group %q has consumed, of %s: %w", group, addr, err)
+			return time.Time{}, fmt.Errorf("consume stats of group %q from %s: %w", group, addr, err)
 		}
 		last = max(last, ms)
 	}
@@ -59,16 +61,18 @@ func (c *Client) LastConsumed(ctx context.Context, addr, group string) (time.Tim
 	return time.UnixMilli(last), nil
 }
 
-// GroupsWithOffsets lists the consumer groups of which a broker has offsets and whose names begin with prefix. The broker answers with all offsets that it has.
+// GroupsWithOffsets lists the consumer groups that have offsets on a broker and whose names start
+// with prefix. The broker's response contains all of its offsets, regardless of the prefix.
 func (c *Client) GroupsWithOffsets(ctx context.Context, addr, prefix string) ([]string, error) {
-	r, err := c.ask(ctx, addr, &command{code: codeAllOffsets})
+	r, err := c.invoke(ctx, addr, &command{code: codeAllOffsets})
 	if err != nil {
 		return nil, fmt.Errorf("groups with offsets: %w", err)
 	}
 	return groupsOf(r.body, prefix), nil
 }
 
-// groupsOf finds the groups in {"offsetTable":{"topic@group":{0:12}}} and the like: no JSON, since keys are numbers.
+// groupsOf extracts the group names from a body such as {"offsetTable":{"topic@group":{0:12}}}.
+// That is not valid JSON, because it has numeric keys.
 func groupsOf(body []byte, prefix string) (groups []string) {
 	seen := map[string]bool{}
 	for len(body) > 0 {
@@ -95,40 +99,41 @@ func groupsOf(body []byte, prefix string) (groups []string) {
 	return groups
 }
 
-// Heartbeat is a client with its groups (class HeartbeatData).
+// Heartbeat describes a client and its groups (class HeartbeatData).
 type Heartbeat struct {
 	ClientID      string
-	ProducerGroup string   // "": none
-	ConsumerGroup string   // "": none. Brokers with autoCreateSubscriptionGroup create it
-	Topics        []string // that the consumer group subscribes to
+	ProducerGroup string   // optional
+	ConsumerGroup string   // optional; brokers with autoCreateSubscriptionGroup create it
+	Topics        []string // topics that the consumer group subscribes to
 }
 
-// Heartbeat tells a broker that this client is there, with its groups. The client is bound to the connection of LinkSend: the broker
-// forgets it when that is lost, or 120 s after the last heartbeat.
+// Heartbeat registers this client and its groups with a broker. The registration is tied to the
+// LinkSend connection. The broker removes it when that connection is lost, or 120 s after the last
+// heartbeat.
 func (c *Client) Heartbeat(ctx context.Context, addr string, h Heartbeat) error {
 	body, err := json.Marshal(h.data())
 	if err != nil {
 		return fmt.Errorf("heartbeat of client %q: %w", h.ClientID, err)
 	}
-	if _, err := c.ask(ctx, addr, &command{code: codeHeartbeat, body: body}); err != nil {
+	if _, err := c.invoke(ctx, addr, &command{code: codeHeartbeat, body: body}); err != nil {
 		return fmt.Errorf("heartbeat of client %q: %w", h.ClientID, err)
 	}
 	return nil
 }
 
-// heartbeatJSON is class HeartbeatData.
+// heartbeatJSON corresponds to class HeartbeatData.
 type heartbeatJSON struct {
 	ClientID  string         `json:"clientID"`
 	Producers []producerJSON `json:"producerDataSet"`
 	Consumers []consumerJSON `json:"consumerDataSet"`
 }
 
-// producerJSON is class ProducerData.
+// producerJSON corresponds to class ProducerData.
 type producerJSON struct {
 	Group string `json:"groupName"`
 }
 
-// consumerJSON is class ConsumerData.
+// consumerJSON corresponds to class ConsumerData.
 type consumerJSON struct {
 	Group         string             `json:"groupName"`
 	Type          string             `json:"consumeType"`
@@ -138,7 +143,7 @@ type consumerJSON struct {
 	UnitMode      bool               `json:"unitMode"`
 }
 
-// subscriptionJSON is class SubscriptionData.
+// subscriptionJSON corresponds to class SubscriptionData.
 type subscriptionJSON struct {
 	Topic          string   `json:"topic"`
 	Expression     string   `json:"subString"`

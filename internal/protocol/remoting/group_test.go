@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Brokers print their offsets with numbers as keys, which is no JSON, and names are clients' choice.
+// Brokers encode their offsets with numeric keys, which is not valid JSON, and the names are chosen
+// by clients.
 func TestGroupsOfOffsets(t *testing.T) {
 	const body = `{"dataVersion":{"counter":2},"lmqOffsetTable":{"%LMQ%t1%a%@%LMQ%c1":3,"%LMQ%t1%b%@%LMQ%c1":1,"%LMQ%a@%LMQ%b@%LMQ%c\"2":0},` +
 		`"offsetTable":{"t1@orders":{0:12,1:7},"t1@%LMQ%c3":{0:1}}}`

@@ -9,10 +9,10 @@ import (
 	"strconv"
 )
 
-// errHeader is the root of what is wrong with a header.
+// errHeader is wrapped by all errors about a malformed header.
 var errHeader = errors.New("malformed header")
 
-// header is a decoded header. ext aliases what it was decoded from, when that was binary.
+// header is a decoded header. If the header was binary, ext aliases the input.
 type header struct {
 	code    int32
 	version int32
@@ -22,10 +22,11 @@ type header struct {
 	ext     pairs
 }
 
-// pairs are a header's fields in binary: { name(2+n) value(4+n) }, checked to be whole.
+// pairs holds the fields of a header in their binary encoding, { name(2+n) value(4+n) }. The
+// decoder has verified that none is truncated.
 type pairs []byte
 
-// decodeHeader decodes a header of either type.
+// decodeHeader decodes a binary or JSON header.
 func decodeHeader(kind byte, b []byte) (header, error) {
 	switch kind {
 	case typeBinary:
@@ -52,13 +53,13 @@ func decodeBinary(b []byte) (header, error) {
 	}
 	ext, b, ok := cutLong(b)
 	if !ok || len(b) != 0 {
-		return header{}, fmt.Errorf("%w: length of the fields", errHeader)
+		return header{}, fmt.Errorf("%w: invalid length of the fields", errHeader)
 	}
 	h.remark, h.ext = string(remark), pairs(ext)
 	return h, h.ext.check()
 }
 
-// cutLong cuts what a length of 4 bytes stands before.
+// cutLong splits a value with a four-byte length prefix off the front of b.
 func cutLong(b []byte) (value, rest []byte, ok bool) {
 	if len(b) < 4 {
 		return nil, nil, false
@@ -70,7 +71,7 @@ func cutLong(b []byte) (value, rest []byte, ok bool) {
 	return b[4 : 4+n : 4+n], b[4+n:], true
 }
 
-// cut cuts the first field.
+// cut splits the first field off p.
 func (p pairs) cut() (name, value []byte, rest pairs, ok bool) {
 	if len(p) < 2 {
 		return nil, nil, nil, false
@@ -88,13 +89,13 @@ func (p pairs) check() error {
 	for len(p) > 0 {
 		var ok bool
 		if _, _, p, ok = p.cut(); !ok {
-			return fmt.Errorf("%w: a field goes beyond the header", errHeader)
+			return fmt.Errorf("%w: a field extends past the end of the header", errHeader)
 		}
 	}
 	return nil
 }
 
-// get is the value of a field, aliasing p; nil, when it is not there.
+// get returns the value of a field, which aliases p, or nil if the field is absent.
 func (p pairs) get(name string) []byte {
 	for len(p) > 0 {
 		n, v, rest, _ := p.cut()
@@ -106,7 +107,7 @@ func (p pairs) get(name string) []byte {
 	return nil
 }
 
-// int is a field that must be a number.
+// int returns the value of a required numeric field.
 func (p pairs) int(name string) (int64, error) {
 	v := p.get(name)
 	n, err := strconv.ParseInt(string(v), 10, 64)
@@ -123,7 +124,7 @@ func decodeJSON(b []byte) (header, error) {
 	return unmarshalHeader(b)
 }
 
-// unmarshalHeader decodes a header in any form that JSON has.
+// unmarshalHeader decodes any valid JSON header, using encoding/json.
 func unmarshalHeader(b []byte) (header, error) {
 	var j jsonHeader
 	if err := json.Unmarshal(b, &j); err != nil {
@@ -136,7 +137,8 @@ func unmarshalHeader(b []byte) (header, error) {
 	return h, nil
 }
 
-// jsonExt is fields that are a JSON object on the wire and pairs in memory: no larger than their JSON, and one form for all readers.
+// jsonExt holds fields that are a JSON object on the wire, but pairs in memory. That form is no
+// larger than the JSON, and lets the same code read the fields of both header types.
 type jsonExt []byte
 
 // MarshalJSON implements json.Marshaler.
@@ -161,7 +163,8 @@ func (e jsonExt) MarshalJSON() ([]byte, error) {
 	return append(out, '}'), nil
 }
 
-// UnmarshalJSON implements json.Unmarshaler. Values may be strings, numbers, booleans or null, which is absent.
+// UnmarshalJSON implements json.Unmarshaler. Values may be strings, numbers, booleans or null. A
+// null value is treated as absent.
 func (e *jsonExt) UnmarshalJSON(b []byte) error {
 	*e = nil
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -169,7 +172,7 @@ func (e *jsonExt) UnmarshalJSON(b []byte) error {
 	if t, err := d.Token(); err != nil || t == nil {
 		return err
 	} else if t != json.Delim('{') {
-		return fmt.Errorf("extFields begin with %v", t)
+		return fmt.Errorf("extFields starts with %v, want an object", t)
 	}
 	for d.More() {
 		name, err := d.Token()
@@ -188,9 +191,9 @@ func (e *jsonExt) UnmarshalJSON(b []byte) error {
 }
 
 func (e *jsonExt) add(name, value json.Token) error {
-	f := field{name: name.(string)} // a key of an object is a string
+	f := field{name: name.(string)} // Object keys are always strings.
 	if len(f.name) > 1<<16-1 {
-		return fmt.Errorf("a field's name has %d bytes", len(f.name))
+		return fmt.Errorf("field name of %d bytes is too long", len(f.name))
 	}
 	switch v := value.(type) {
 	case string:
@@ -202,7 +205,7 @@ func (e *jsonExt) add(name, value json.Token) error {
 	case nil:
 		return nil
 	default:
-		return fmt.Errorf("field %.40q is %v", f.name, v)
+		return fmt.Errorf("field %.40q has the unsupported value %v", f.name, v)
 	}
 	*e = appendField(*e, &f)
 	return nil

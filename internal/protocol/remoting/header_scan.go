@@ -5,19 +5,22 @@ import (
 	"math"
 )
 
-// Brokers answer with a JSON header whatever the request's was: it is what serializeTypeConfigInThisServer (class RemotingCommand) is out of
-// the box. So each acknowledgement and each pull has one. The form in which they write it is read here: no white space, texts of ASCII without
-// escapes, whole numbers. Anything else is left to encoding/json, which takes the same and makes the same of it, at many times the cost.
+// Brokers respond with a JSON header regardless of the request's header type, because JSON is the
+// default of serializeTypeConfigInThisServer (class RemotingCommand). Every send and pull response
+// therefore has one. This file is a fast path for the form that brokers actually write: no white
+// space, ASCII strings without escapes, and integers. Anything else falls back to encoding/json,
+// which gives the same result for this form but is many times slower.
 
-// scanHeader reads a header in that form. ok is false when it is in another; h is nothing then.
+// scanHeader decodes a header on the fast path. If the header needs the general decoder, ok is
+// false and h is undefined.
 func scanHeader(b []byte) (h header, ok bool) {
 	s := scanner(b)
 	ok = s.object(func(name []byte) bool { return s.member(string(name), &h) })
 	return h, ok && len(s) == 0
 }
 
-// member reads the value of a member of a header. Names that are not known here are left to encoding/json, which looks at upper and lower case
-// alike.
+// member reads the value of a top-level member of a header. Unknown names are left to
+// encoding/json, because it matches names case-insensitively.
 func (s *scanner) member(name string, h *header) bool {
 	switch name {
 	case "code":
@@ -36,16 +39,16 @@ func (s *scanner) member(name string, h *header) bool {
 		h.remark = string(text)
 		return ok
 	case "extFields":
-		h.ext = make(pairs, 0, len(*s)) // a pair is no longer than its JSON
+		h.ext = make(pairs, 0, len(*s)) // A pair is never longer than its JSON form.
 		return s.object(func(name []byte) bool { return s.pair(name, &h.ext) })
 	}
 	return false
 }
 
-// scanner is what is left of the JSON.
+// scanner is the unread part of the JSON input.
 type scanner []byte
 
-// byte takes one byte, if it is this one.
+// byte consumes the next byte if it is c, and reports whether it did.
 func (s *scanner) byte(c byte) bool {
 	if len(*s) == 0 || (*s)[0] != c {
 		return false
@@ -54,7 +57,7 @@ func (s *scanner) byte(c byte) bool {
 	return true
 }
 
-// object takes an object; value takes the value of each member.
+// object consumes an object. It calls value to consume the value of each member.
 func (s *scanner) object(value func(name []byte) bool) bool {
 	if !s.byte('{') {
 		return false
@@ -76,7 +79,7 @@ func (s *scanner) object(value func(name []byte) bool) bool {
 	}
 }
 
-// text takes a string, which aliases s.
+// text consumes a string. The result aliases s.
 func (s *scanner) text() (text []byte, ok bool) {
 	if !s.byte('"') {
 		return nil, false
@@ -93,7 +96,7 @@ func (s *scanner) text() (text []byte, ok bool) {
 	return nil, false
 }
 
-// number takes a whole number of 32 bits.
+// number consumes a 32-bit integer.
 func (s *scanner) number(to *int32) bool {
 	minus := s.byte('-')
 	n, digits := int64(0), 0
@@ -111,7 +114,7 @@ func (s *scanner) number(to *int32) bool {
 	return true
 }
 
-// pair takes the value of a field and appends both to p.
+// pair consumes the value of a field, and appends the name and the value to p.
 func (s *scanner) pair(name []byte, p *pairs) bool {
 	text, ok := s.text()
 	if !ok || len(name) > math.MaxUint16 {

@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// What brokers of 5.4.0 answer to a send and to a pull.
+// Response headers of a 5.4.0 broker for a send and for a pull.
 const (
-	sendAnswer = `{"code":0,"extFields":{"queueId":"3","TRACE_ON":"true","MSG_REGION":"DefaultRegion","msgId":"7F00000100002A9F0000000000000000",` +
+	sendResponseHeader = `{"code":0,"extFields":{"queueId":"3","TRACE_ON":"true","MSG_REGION":"DefaultRegion","msgId":"7F00000100002A9F0000000000000000",` +
 		`"queueOffset":"123456"},"flag":1,"language":"JAVA","opaque":77,"serializeTypeCurrentRPC":"JSON","version":475}`
-	pullAnswer = `{"code":0,"extFields":{"suggestWhichBrokerId":"0","forbiddenType":"0","maxOffset":"9","nextBeginOffset":"9","minOffset":"0"},"flag":1,` +
+	pullResponseHeader = `{"code":0,"extFields":{"suggestWhichBrokerId":"0","forbiddenType":"0","maxOffset":"9","nextBeginOffset":"9","minOffset":"0"},"flag":1,` +
 		`"language":"JAVA","opaque":78,"remark":"FOUND","serializeTypeCurrentRPC":"JSON","version":475}`
 )
 
@@ -21,15 +21,15 @@ func TestScanHeader(t *testing.T) {
 		}
 		compareHeaders(t, []byte(text))
 	}
-	f(sendAnswer, true)
-	f(pullAnswer, true)
+	f(sendResponseHeader, true)
+	f(pullResponseHeader, true)
 	f(`{}`, true)
 	f(`{"extFields":{}}`, true)
 	f(`{"code":-2147483647,"code":2147483647}`, true)
 	f(`{"code":1,"remark":"a","remark":""}`, true)
 	f(`{"extFields":{"a":"b"},"extFields":{"c":""}}`, true)
 
-	// Left to encoding/json, which takes some of these and refuses others.
+	// These fall back to encoding/json, which accepts some and rejects others.
 	f(``, false)
 	f(`{"code":0`, false)
 	f(`{"code":0}x`, false)
@@ -55,7 +55,8 @@ func TestScanHeader(t *testing.T) {
 	f(`{"other":1}`, false)
 }
 
-// compareHeaders asks that what is scanned is what encoding/json makes of it.
+// compareHeaders checks that, if the fast path accepts b, encoding/json decodes it to the same
+// header.
 func compareHeaders(t *testing.T, b []byte) {
 	t.Helper()
 	h, ok := scanHeader(b)
@@ -64,7 +65,7 @@ func compareHeaders(t *testing.T, b []byte) {
 	}
 	want, err := unmarshalHeader(b)
 	if err != nil {
-		t.Fatalf("%q: encoding/json refuses it: %v", b, err)
+		t.Fatalf("%q: encoding/json rejects it: %v", b, err)
 	}
 	if h.code != want.code || h.opaque != want.opaque || h.flag != want.flag || h.remark != want.remark || !bytes.Equal(h.ext, want.ext) {
 		t.Errorf("%q: %+v, want %+v", b, h, want)
@@ -72,22 +73,22 @@ func compareHeaders(t *testing.T, b []byte) {
 }
 
 func FuzzScanHeader(f *testing.F) {
-	for _, s := range []string{sendAnswer, pullAnswer, `{}`, `{"code":-0,"remark":"a","extFields":{"":""}}`} {
+	for _, s := range []string{sendResponseHeader, pullResponseHeader, `{}`, `{"code":-0,"remark":"a","extFields":{"":""}}`} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(compareHeaders)
 }
 
-// A broker's answer is scanned with one allocation, its fields.
+// Scanning a broker's response takes a single allocation, for its fields.
 func TestScanHeaderAllocates(t *testing.T) {
-	b := []byte(sendAnswer)
+	b := []byte(sendResponseHeader)
 	if n := testing.AllocsPerRun(100, func() { scanHeader(b) }); n > 1 {
 		t.Errorf("%v allocations, want 1", n)
 	}
 }
 
 func BenchmarkDecodeHeader(b *testing.B) {
-	in := []byte(sendAnswer)
+	in := []byte(sendResponseHeader)
 	for _, bench := range []struct {
 		name   string
 		decode func([]byte) (header, error)

@@ -6,9 +6,10 @@ import (
 	"fmt"
 )
 
-// KV reads a key of the name servers (class KVConfigManager): ErrNotFound, when it is not there.
+// KV reads a key from the name servers (class KVConfigManager). It returns ErrNotFound if the key
+// does not exist.
 func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) {
-	r, err := c.askNamesrv(ctx, func(cmd *command) {
+	r, err := c.invokeNamesrv(ctx, func(cmd *command) {
 		cmd.code = codeGetKV
 		cmd.str("namespace", namespace)
 		cmd.str("key", key)
@@ -19,9 +20,10 @@ func (c *Client) KV(ctx context.Context, namespace, key string) (string, error) 
 	return string(r.ext.get("value")), nil
 }
 
-// PutKV writes a key to every name server. They do not tell each other: after an error some may have it.
+// PutKV writes a key to every name server. Name servers do not replicate to each other, so after an
+// error some of them may have the new value.
 func (c *Client) PutKV(ctx context.Context, namespace, key, value string) error {
-	return wrapKV("put", namespace, key, c.askAllNamesrv(ctx, func(cmd *command) {
+	return wrapKV("put", namespace, key, c.invokeAllNamesrv(ctx, func(cmd *command) {
 		cmd.code = codePutKV
 		cmd.str("namespace", namespace)
 		cmd.str("key", key)
@@ -29,18 +31,20 @@ func (c *Client) PutKV(ctx context.Context, namespace, key, value string) error 
 	}))
 }
 
-// DeleteKV deletes a key from every name server. To delete what is not there is no error.
+// DeleteKV deletes a key from every name server. Deleting a key that does not exist is not an
+// error.
 func (c *Client) DeleteKV(ctx context.Context, namespace, key string) error {
-	return wrapKV("delete", namespace, key, c.askAllNamesrv(ctx, func(cmd *command) {
+	return wrapKV("delete", namespace, key, c.invokeAllNamesrv(ctx, func(cmd *command) {
 		cmd.code = codeDeleteKV
 		cmd.str("namespace", namespace)
 		cmd.str("key", key)
 	}))
 }
 
-// ListKV is all keys of a namespace: ErrNotFound, when there is no such namespace.
+// ListKV returns all keys and values of a namespace. It returns ErrNotFound if the namespace does
+// not exist.
 func (c *Client) ListKV(ctx context.Context, namespace string) (map[string]string, error) {
-	r, err := c.askNamesrv(ctx, func(cmd *command) {
+	r, err := c.invokeNamesrv(ctx, func(cmd *command) {
 		cmd.code = codeListKV
 		cmd.str("namespace", namespace)
 	})
@@ -60,7 +64,7 @@ func decodeTable(body []byte) (map[string]string, error) {
 	return j.Table, err
 }
 
-// asNotFound adds what code 22 means to err.
+// asNotFound wraps err with the sentinel error meaning if it is a response with CodeQueryNotFound.
 func asNotFound(err, meaning error) error {
 	var r *ResponseError
 	if errors.As(err, &r) && r.Code == CodeQueryNotFound {

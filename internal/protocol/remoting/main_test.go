@@ -12,7 +12,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// client makes a client that ends with the test. Deadlines are long, unless a test is about them.
+// client creates a client that is closed when the test ends. The request timeout is long unless the
+// test sets it.
 func client(t testing.TB, o Options) *Client {
 	t.Helper()
 	if o.RequestTimeout == 0 {
@@ -26,7 +27,8 @@ func client(t testing.TB, o Options) *Client {
 	return c
 }
 
-// fake starts a broker that is its own name server, and a client of it.
+// fake starts a broker that is also its own name server, and returns a client for it and its
+// address.
 func fake(t testing.TB, b *remotingtest.Broker) (*Client, string) {
 	t.Helper()
 	s := remotingtest.Start(t, b.Handle)
@@ -43,19 +45,19 @@ func receive[T any](t testing.TB, ch <-chan T) T {
 	case v := <-ch:
 		return v
 	case <-ctx.Done():
-		t.Fatal("nothing came")
+		t.Fatal("timed out waiting for a value")
 		panic("unreachable")
 	}
 }
 
-// sent is what a callback of Send was called with.
+// sent holds the arguments of a Send callback.
 type sent struct {
-	n      int // of the send
+	n      int // index of the send
 	result SendResult
 	err    error
 }
 
-// okSend answers a send.
+// okSend responds to a send with success.
 func okSend(r *remotingtest.Request) {
 	r.Reply(0, "", map[string]string{"msgId": "M", "queueId": r.Fields["e"], "queueOffset": "7"}, nil)
 }

@@ -7,12 +7,13 @@ import (
 	"time"
 )
 
-// errNoNamesrv says that Options.Namesrv is empty.
+// errNoNamesrv means that Options.Namesrv is empty.
 var errNoNamesrv = errors.New("no name server is configured")
 
-// askNamesrv asks the name server that answered last, and then the others in turn until one answers. Name servers hold the same routes, as
-// brokers tell all of them.
-func (c *Client) askNamesrv(ctx context.Context, build func(*command)) (reply, error) {
+// invokeNamesrv sends a request to the name server that responded last, and then to the others in
+// turn until one responds. All name servers have the same routes, because brokers register with
+// each of them.
+func (c *Client) invokeNamesrv(ctx context.Context, build func(*command)) (reply, error) {
 	all := c.opts.Namesrv
 	if len(all) == 0 {
 		return reply{}, notSent("name server", errNoNamesrv)
@@ -21,8 +22,8 @@ func (c *Client) askNamesrv(ctx context.Context, build func(*command)) (reply, e
 	var errs []error
 	for i := range all {
 		at := (first + i) % len(all)
-		r, err := c.askOneNamesrv(ctx, all[at], len(all)-i, build)
-		if err == nil || answered(err) {
+		r, err := c.invokeOneNamesrv(ctx, all[at], len(all)-i, build)
+		if err == nil || isDefinitive(err) {
 			c.namesrv.Store(uint32(at))
 			return r, err
 		}
@@ -31,11 +32,12 @@ func (c *Client) askNamesrv(ctx context.Context, build func(*command)) (reply, e
 			break
 		}
 	}
-	return reply{}, fmt.Errorf("no name server answered: %w", errors.Join(errs...))
+	return reply{}, fmt.Errorf("no name server responded: %w", errors.Join(errs...))
 }
 
-// askOneNamesrv asks one of the left that have not been asked, with its share of the time.
-func (c *Client) askOneNamesrv(ctx context.Context, addr string, left int, build func(*command)) (reply, error) {
+// invokeOneNamesrv sends a request to one name server. left is the number of name servers that have
+// not been tried yet, including this one, and each gets an equal share of the remaining time.
+func (c *Client) invokeOneNamesrv(ctx context.Context, addr string, left int, build func(*command)) (reply, error) {
 	if d, ok := ctx.Deadline(); ok {
 		share := time.Until(d) / time.Duration(left)
 		var cancel context.CancelFunc
@@ -44,12 +46,13 @@ func (c *Client) askOneNamesrv(ctx context.Context, addr string, left int, build
 	}
 	var cmd command
 	build(&cmd)
-	return c.ask(ctx, addr, &cmd)
+	return c.invoke(ctx, addr, &cmd)
 }
 
-// answered says whether a name server's refusal is an answer, which all would give. One that is starting (code 1, "name server not
-// ready"), busy or stopping is not the one to ask.
-func answered(err error) bool {
+// isDefinitive reports whether err is an error response that every name server would give. That is
+// not the case if the name server is starting (code 1, "name server not ready"), busy or shutting
+// down.
+func isDefinitive(err error) bool {
 	var r *ResponseError
 	if !errors.As(err, &r) {
 		return false
@@ -61,14 +64,15 @@ func answered(err error) bool {
 	return true
 }
 
-// askAllNamesrv asks every name server: they do not tell each other. All are tried; what failed is joined.
-func (c *Client) askAllNamesrv(ctx context.Context, build func(*command)) error {
+// invokeAllNamesrv sends a request to every name server, because they do not replicate to each
+// other. It tries all of them, and joins the errors.
+func (c *Client) invokeAllNamesrv(ctx context.Context, build func(*command)) error {
 	if len(c.opts.Namesrv) == 0 {
 		return notSent("name server", errNoNamesrv)
 	}
 	var errs []error
 	for i, addr := range c.opts.Namesrv {
-		if _, err := c.askOneNamesrv(ctx, addr, len(c.opts.Namesrv)-i, build); err != nil {
+		if _, err := c.invokeOneNamesrv(ctx, addr, len(c.opts.Namesrv)-i, build); err != nil {
 			errs = append(errs, err)
 		}
 	}

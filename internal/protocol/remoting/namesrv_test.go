@@ -29,7 +29,7 @@ func TestNamesrvFailover(t *testing.T) {
 		RequestTimeout: 300 * time.Millisecond, BackoffMin: time.Millisecond,
 	})
 	testutil.Eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
-	// It stays with the one that answered, refusals included.
+	// The client keeps using the name server that responded, even after an error response.
 	before, requests := silent.Accepted(), asked.Load()
 	if _, err := c.Route(ctx, "unknown"); !errors.Is(err, ErrTopicNotExist) {
 		t.Errorf("%v", err)
@@ -38,7 +38,7 @@ func TestNamesrvFailover(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	if silent.Accepted() != before || asked.Load() != requests+2 {
-		t.Errorf("the others were asked again; %d requests", asked.Load()-requests)
+		t.Errorf("the other name servers were tried again; %d requests", asked.Load()-requests)
 	}
 	up.Stop()
 	_, err := c.Route(ctx, "T")
@@ -49,14 +49,16 @@ func TestNamesrvFailover(t *testing.T) {
 	testutil.Eventually(t, "a route", func() bool { _, err := c.Route(ctx, "T"); return err == nil })
 }
 
-// The time of one context is shared out, so that a silent name server does not use it up.
+// The deadline of a context is divided among the name servers, so that an unresponsive one cannot
+// use it up.
 func TestNamesrvFailoverInOneContext(t *testing.T) {
 	b := &remotingtest.Broker{}
 	b.AddTopic("T", 1)
 	up := remotingtest.Start(t, b.Handle)
 	silent := remotingtest.Start(t, func(*remotingtest.Request) {})
 	c := client(t, Options{Namesrv: []string{silent.Addr(), up.Addr()}})
-	testutil.Eventually(t, "a route", func() bool { // half of a second each is little on a busy machine
+	// Retry, because half a second each may not be enough on a busy machine.
+	testutil.Eventually(t, "a route", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		_, err := c.Route(ctx, "T")

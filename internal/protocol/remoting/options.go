@@ -6,28 +6,46 @@ import (
 	"time"
 )
 
-// Options says how a [Client] works. The zero value of each field but Namesrv is a good one.
+// Options configures a [Client]. Every field except Namesrv has a usable zero value.
 type Options struct {
-	Namesrv []string // host:port of every name server, see HostPort; names are resolved anew by each dial; none: only requests to brokers work
+	// Namesrv lists the host:port of every name server (see HostPort). Host names are resolved on
+	// every dial. If it is empty, only requests to brokers work.
+	Namesrv []string
 
-	TLS         *tls.Config // nil: plain TCP. RocketMQ takes both on the same port. Without ServerName the host of the address is verified
-	Credentials Credentials // zero: requests are not signed
+	// TLS enables TLS if it is not nil. RocketMQ accepts TLS and plain TCP on the same port. If
+	// ServerName is empty, the certificate is verified against the host of the address.
+	TLS         *tls.Config
+	Credentials Credentials // if zero, requests are not signed
 
-	// Refused is told of each answer that refuses a request, before who made that. It must not block [nobody is].
+	// Refused, if set, is called for each error response, before the request's own callback. It
+	// must not block.
 	Refused func(*ResponseError)
 
-	MaxFrame   int // bytes of an answer, and of a request, without the 4 of the length; default 16 MiB + 64 KiB
-	MaxPending int // requests without an answer, per connection; default 4096. Long polls count on LinkPull
-	MaxQueued  int // bytes not written yet, per connection; default 32 MiB
+	// MaxFrame is the maximum size of a request or response in bytes, excluding the 4-byte length.
+	// The default is 16 MiB + 64 KiB.
+	MaxFrame int
+	// MaxPending is the maximum number of requests awaiting a response, per connection. Long polls
+	// count toward the limit of LinkPull. The default is 4096.
+	MaxPending int
+	// MaxQueued is the maximum number of unwritten bytes per connection. The default is 32 MiB.
+	MaxQueued int
 
-	DialTimeout    time.Duration // of TCP and TLS together; default 3 s
-	RequestTimeout time.Duration // of blocking calls whose context has no earlier deadline, and of one try at a name server; default 3 s
-	WriteTimeout   time.Duration // a connection that takes nothing for so long is lost; default 10 s
-	BackoffMin     time.Duration // wait after the first failed dial, doubled by each further one; calls in that time fail at once; default 100 ms
-	BackoffMax     time.Duration // default 5 s
+	// DialTimeout limits the TCP and TLS handshakes combined. The default is 3 s.
+	DialTimeout time.Duration
+	// RequestTimeout limits each blocking call whose context has no earlier deadline, and each
+	// attempt at a name server. The default is 3 s.
+	RequestTimeout time.Duration
+	// WriteTimeout is how long a write may block before the connection is considered lost. The
+	// default is 10 s.
+	WriteTimeout time.Duration
+	// BackoffMin is the delay after the first failed dial, which doubles with each further failure.
+	// Calls during the delay fail immediately. The default is 100 ms.
+	BackoffMin time.Duration
+	// BackoffMax is the longest delay between dials. The default is 5 s.
+	BackoffMax time.Duration
 }
 
-// Credentials are what requests are signed with. They are sent to name servers too.
+// Credentials are used to sign requests, including those to name servers.
 type Credentials struct {
 	AccessKey     string
 	SecretKey     string
@@ -36,10 +54,11 @@ type Credentials struct {
 
 const (
 	defaultMaxFrame = 16<<20 + 64<<10
-	maxMaxFrame     = 1 << 30 // far below what an int32 holds
+	maxMaxFrame     = 1 << 30 // well within the range of an int32
 )
 
-// Validate says what is wrong, naming key and value. New calls it with the defaults filled in.
+// Validate returns an error that names the first invalid option and its value. New calls it after
+// filling in the defaults.
 func (o Options) Validate() error {
 	for _, a := range o.Namesrv {
 		if _, err := HostPort(a); err != nil {
@@ -72,7 +91,7 @@ func (o Options) Validate() error {
 		return fmt.Errorf("remoting: MaxQueued %d: want at least MaxFrame, which is %d", o.MaxQueued, o.MaxFrame)
 	}
 	if o.BackoffMin > o.BackoffMax || o.BackoffMax > time.Hour {
-		return fmt.Errorf("remoting: BackoffMin %s, BackoffMax %s: want the first below the second, and that at most an hour", o.BackoffMin, o.BackoffMax)
+		return fmt.Errorf("remoting: BackoffMin %s, BackoffMax %s: want BackoffMin <= BackoffMax <= 1h", o.BackoffMin, o.BackoffMax)
 	}
 	if (o.Credentials.AccessKey == "") != (o.Credentials.SecretKey == "") {
 		return fmt.Errorf("remoting: Credentials of access key %q: want both an access key and a secret key", o.Credentials.AccessKey)
@@ -80,7 +99,7 @@ func (o Options) Validate() error {
 	return nil
 }
 
-// withDefaults fills what is zero.
+// withDefaults replaces zero values with their defaults.
 func (o Options) withDefaults() Options {
 	set(&o.MaxFrame, defaultMaxFrame)
 	set(&o.MaxPending, 4096)

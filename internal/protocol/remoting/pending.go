@@ -5,24 +5,25 @@ import (
 	"time"
 )
 
-// pending is a request without an answer. Exactly one of the callbacks is set, and it is called exactly once: by whoever has taken the
-// pending out of its connection's map, or by the call that could not put it in.
+// pending is a request that is awaiting its response. Exactly one of the callbacks is set, and it
+// is called exactly once, either by the goroutine that removes the request from its connection's
+// map, or by the call that failed to add it.
 type pending struct {
 	send func(SendResult, error)
 	pull func(PullResult, error)
 	call func(reply, error)
 
-	code     int32 // of the request
+	code     int32 // request code
 	deadline time.Time
-	asked    time.Time // when it was queued
-	start    uint64    // where its frame begins in the stream of its connection
-	size     int       // of its frame
+	queuedAt time.Time // when the request was queued
+	start    uint64    // position of the request's frame in the connection's outgoing stream
+	size     int       // size of the frame in bytes
 }
 
-// reply is an answer to a call; its fields are its own.
+// reply is the response to a call. It does not alias the connection's buffers.
 type reply struct {
 	addr    string
-	request int32 // the code of what it answers
+	request int32 // code of the corresponding request
 	code    int32
 	version int32
 	remark  string
@@ -30,7 +31,7 @@ type reply struct {
 	body    []byte
 }
 
-// err is what the answer says when it is not a success.
+// err returns a *ResponseError unless the response indicates success.
 func (r *reply) err() error {
 	if r.code == CodeSuccess {
 		return nil
@@ -38,7 +39,7 @@ func (r *reply) err() error {
 	return &ResponseError{Code: r.code, Remark: r.remark, Addr: r.addr, Request: r.request}
 }
 
-// fail tells the caller that there is no answer.
+// fail calls the callback with an error, for a request that got no response.
 func (p *pending) fail(err error) {
 	switch {
 	case p.send != nil:
@@ -50,26 +51,27 @@ func (p *pending) fail(err error) {
 	}
 }
 
-// answer hands the caller an answer that came over c.
-func (p *pending) answer(c *conn, h *header, body []byte) {
+// complete calls the callback with a response that arrived over c.
+func (p *pending) complete(c *conn, h *header, body []byte) {
 	switch {
 	case p.send != nil:
 		res, err := sendResult(c.addr, h)
-		p.send(res, p.refused(c, err))
+		p.send(res, p.reportRefusal(c, err))
 	case p.pull != nil:
 		res, err := pullResult(c, h, body)
-		p.pull(res, p.refused(c, err))
+		p.pull(res, p.reportRefusal(c, err))
 	default:
-		// The header's memory is reused by the next frame, and the caller is another goroutine.
+		// Copy the fields, because the next frame reuses the header's buffer and the caller reads
+		// them on another goroutine.
 		ext := append(pairs(nil), h.ext...)
 		r := reply{addr: c.addr, request: p.code, code: h.code, version: h.version, remark: h.remark, ext: ext, body: body}
-		_ = p.refused(c, r.err()) // the caller asks for it
+		_ = p.reportRefusal(c, r.err()) // The caller gets the error from reply.err.
 		p.call(r, nil)
 	}
 }
 
-// refused tells Options.Refused of err, if that is a refusal, and returns it.
-func (p *pending) refused(c *conn, err error) error {
+// reportRefusal passes err to Options.Refused if it is an error response, and returns err.
+func (p *pending) reportRefusal(c *conn, err error) error {
 	var e *ResponseError
 	if errors.As(err, &e) {
 		e.Request = p.code

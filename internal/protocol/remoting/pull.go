@@ -5,58 +5,76 @@ import (
 	"time"
 )
 
-// PullRequest asks for messages of one queue (class PullMessageRequestHeader).
+// PullRequest requests messages from one queue (class PullMessageRequestHeader).
 type PullRequest struct {
-	Group            string // "": DefaultGroup. Brokers without autoCreateSubscriptionGroup must know it (code 26)
-	Topic            string
-	QueueID          int32
-	Offset           int64
-	MaxMsgs          int32         // the broker has a limit of its own: 32 from memory, 8 from disk by default
-	MaxBytes         int32         // 0: not sent. Only brokers from 5 on read it
-	Suspend          time.Duration // above 0: the broker holds the request until a message comes or this time is over
-	SubscriptionExpr string        // tags; "": "*"
+	// Group defaults to DefaultGroup. Brokers without autoCreateSubscriptionGroup reject a group
+	// that they do not know (code 26).
+	Group   string
+	Topic   string
+	QueueID int32
+	Offset  int64
+	// The broker also has its own limit, by default 32 messages from memory or 8 from disk.
+	MaxMsgs  int32
+	MaxBytes int32 // not sent if 0; ignored by brokers before 5.0
+	// If Suspend is positive, the broker holds the request for up to this long, until a message
+	// arrives.
+	Suspend          time.Duration
+	SubscriptionExpr string // tag expression; defaults to "*"
 }
 
-// PullStatus says what a pull found.
+// PullStatus is the status of a pull response.
 type PullStatus int32
 
-// The values are the broker's codes.
+// The values are the broker's response codes.
 const (
-	Found         PullStatus = 0
-	NoNewMessage  PullStatus = 19 // Offset is the end of the queue, or the topic's queue does not exist
-	NoMatched     PullStatus = 20 // the broker cannot read at Offset, or its filter matched nothing: go on at NextOffset
+	Found        PullStatus = 0
+	NoNewMessage PullStatus = 19 // Offset is the end of the queue, or the queue does not exist
+	// The broker cannot read at Offset, or its filter matched nothing. Continue at NextOffset.
+	NoMatched     PullStatus = 20
 	OffsetIllegal PullStatus = 21 // Offset is below MinOffset or above MaxOffset
 )
 
-// PullResult is the answer to a pull.
+// PullResult is the response to a pull.
 type PullResult struct {
-	Status        PullStatus
-	NextOffset    int64 // where the broker would go on; after OffsetIllegal a guess of its own, not a safe place to go on
+	Status PullStatus
+	// NextOffset is where the broker suggests continuing. After OffsetIllegal it is only a guess,
+	// and is not safe to use.
+	NextOffset    int64
 	MinOffset     int64
-	MaxOffset     int64  // one above the last message
-	Body          []byte // stored messages one after the other; made for this result, the caller's for ever
-	SuggestBroker int64  // id of the broker that is better asked next; 0 is the master
-	Generation    uint64 // of the connection that it came by, see Client.Generation
+	MaxOffset     int64  // the offset after the last message
+	Body          []byte // concatenated stored messages; owned by the caller
+	SuggestBroker int64  // ID of the broker that should serve the next pull; 0 is the master
+	Generation    uint64 // of the connection that delivered the response; see Client.Generation
 }
 
-// Outcome is what the answer to a pull means to whoever asked.
+// Outcome is the meaning of a pull response for the consumer.
 type Outcome uint8
 
 // Outcomes of a pull.
 const (
-	Messages  Outcome = iota // Body has some
-	Caught                   // the queue ends at the offset that was asked for
-	Missing                  // the broker has nothing more of what lies between that offset and the next one
-	Truncated                // the queue ends below that offset: messages were lost, or it is another copy of the log
-	Unclear                  // the broker could not read, and answered at once: ask again a little later
+	Messages Outcome = iota // Body contains messages
+	Caught                  // the queue ends at the requested offset
+	// the broker no longer has the messages between the requested and the next offset
+	Missing
+	// The queue ends before the requested offset, because messages were lost or this is a different
+	// replica of the log.
+	Truncated
+	// the broker could not read and responded immediately; retry after a short delay
+	Unclear
 )
 
-// Outcome says what the answer means to whoever asked for offset, and where to go on. It looks at the offsets more than at the status, since brokers answer one
-// thing in several ways:
-//   - A queue whose file is missing is NoNewMessage with a higher NextOffset (GetMessageStatus.OFFSET_FOUND_NULL), which can lie beyond the end.
-//   - A queue without any message is OffsetIllegal, unless offset is 0 (NO_MESSAGE_IN_QUEUE, NO_MATCHED_LOGIC_QUEUE).
-//   - A slave says NoMatched instead of OffsetIllegal and, from 5.0 on, of NoNewMessage; NextOffset is then what was asked for.
-//   - OffsetIllegal with an offset that the queue has is somebody's reset of the group's offset (OFFSET_RESET, from 5.0 on), which is not for us.
+// Outcome interprets the response to a pull at offset, and returns the offset to continue at. It
+// relies on the offsets more than on the status, because brokers report the same situation in
+// several ways:
+//
+//   - If a file of the queue is missing, the status is NoNewMessage with a higher NextOffset, which
+//     can be past the end of the queue (GetMessageStatus.OFFSET_FOUND_NULL).
+//   - For an empty queue, the status is OffsetIllegal unless offset is 0 (NO_MESSAGE_IN_QUEUE,
+//     NO_MATCHED_LOGIC_QUEUE).
+//   - A slave returns NoMatched instead of OffsetIllegal and, since 5.0, also instead of
+//     NoNewMessage. NextOffset then equals the requested offset.
+//   - OffsetIllegal for an offset within the queue means that the group's offset was reset
+//     (OFFSET_RESET, since 5.0). Such resets do not apply to this client.
 func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 	next = min(r.NextOffset, r.MaxOffset)
 	switch {
@@ -74,15 +92,17 @@ func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 	return Unclear, offset
 }
 
-// Pull asks a broker for messages and calls done with them; it never blocks. The deadline must be later than r.Suspend from now. r may
-// be reused when Pull returns. See the package's promises for where done runs; it may run before Pull returns.
+// Pull requests messages from a broker and calls done with the result. It never blocks. The
+// deadline must be more than r.Suspend in the future. r may be reused as soon as Pull returns. done
+// may run before Pull returns, and the package documentation describes on which goroutines it runs.
 func (c *Client) Pull(addr string, r *PullRequest, deadline time.Time, done func(PullResult, error)) {
 	var cmd command
 	r.fill(&cmd)
 	c.submit(addr, LinkPull, &cmd, &pending{deadline: deadline, pull: done})
 }
 
-// PullSync is Pull that waits. The deadline is ctx's, at most Options.RequestTimeout after r.Suspend from now.
+// PullSync is the blocking form of Pull. It uses the deadline of ctx, but waits no longer than
+// r.Suspend plus Options.RequestTimeout.
 func (c *Client) PullSync(ctx context.Context, addr string, r *PullRequest) (PullResult, error) {
 	return await(ctx, addr, func(done func(PullResult, error)) (*conn, int32) {
 		var cmd command
@@ -91,13 +111,15 @@ func (c *Client) PullSync(ctx context.Context, addr string, r *PullRequest) (Pul
 	})
 }
 
-// Bits of a pull's sysFlag (class PullSysFlag).
+// Bits of the sysFlag field of a pull (class PullSysFlag).
 const (
-	pullSuspend      = 1 << 1
-	pullSubscription = 1 << 2 // the request has its subscription, so the broker need not know the group's
+	pullSuspend = 1 << 1
+	// The request includes its subscription, so the broker does not need to know the group's
+	// subscription.
+	pullSubscription = 1 << 2
 )
 
-// fill makes the request.
+// fill writes the request into cmd.
 func (r *PullRequest) fill(cmd *command) {
 	cmd.code = codePullMessage
 	flag := int64(pullSubscription)
@@ -124,7 +146,7 @@ func (r *PullRequest) fill(cmd *command) {
 	}
 }
 
-// pullResult reads the answer to a pull (class PullMessageResponseHeader).
+// pullResult decodes a pull response (class PullMessageResponseHeader).
 func pullResult(c *conn, h *header, body []byte) (PullResult, error) {
 	switch PullStatus(h.code) {
 	case Found, NoNewMessage, NoMatched, OffsetIllegal:

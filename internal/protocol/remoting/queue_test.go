@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
-// queueing makes a connection that nobody dials or writes, and how to queue a request on it.
-func queueing(t *testing.T) (*conn, func(body string, deadline time.Duration, got *error) int32) {
+// newQueueOnlyConn returns a connection that is never dialed or written to, and a function that
+// queues a request on it.
+func newQueueOnlyConn(t *testing.T) (*conn, func(body string, deadline time.Duration, got *error) int32) {
 	o := Options{}.withDefaults()
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &conn{
@@ -20,7 +21,7 @@ func queueing(t *testing.T) (*conn, func(body string, deadline time.Duration, go
 	return c, func(body string, deadline time.Duration, got *error) int32 {
 		cmd := command{code: 11, body: []byte(body)}
 		p := pending{deadline: time.Unix(0, 0).Add(deadline), call: func(_ reply, err error) { *got = err }}
-		opaque, err := c.do(&cmd, &p)
+		opaque, err := c.enqueue(&cmd, &p)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -28,7 +29,7 @@ func queueing(t *testing.T) (*conn, func(body string, deadline time.Duration, go
 	}
 }
 
-// frames are the bodies of what is queued.
+// frames returns the bodies of the frames in b.
 func frames(t *testing.T, b []byte) (out []string) {
 	t.Helper()
 	for len(b) > 0 {
@@ -39,9 +40,10 @@ func frames(t *testing.T, b []byte) (out []string) {
 	return out
 }
 
-// A request whose deadline passes in the queue is cut out of it and never written; all others keep their places.
+// A request that expires in the queue is removed from it and never written. All other requests keep
+// their order.
 func TestExpiredInTheQueue(t *testing.T) {
-	c, queue := queueing(t)
+	c, queue := newQueueOnlyConn(t)
 	var errs [8]error
 	queue("written", 1, &errs[0])
 	if got := frames(t, c.takeQueuedFrames()); fmt.Sprint(got) != "[written]" {
@@ -63,7 +65,8 @@ func TestExpiredInTheQueue(t *testing.T) {
 			t.Errorf("request %d: %v, want %v", i, errs[i], want)
 		}
 	}
-	// Positions are right: after the first two frames were taken by the socket, only the third is known to be not sent.
+	// Check that the stream positions were adjusted. If the socket accepted the first two frames,
+	// only the third is known not to have been sent.
 	c.takeQueuedFrames()
 	sent := c.base - uint64(len("ccc")+frameHead+binaryHead)
 	c.failAt(errSilent, &sent)
@@ -75,13 +78,13 @@ func TestExpiredInTheQueue(t *testing.T) {
 }
 
 func TestDropInTheQueue(t *testing.T) {
-	c, queue := queueing(t)
+	c, queue := newQueueOnlyConn(t)
 	var errs [3]error
 	queue("a", time.Hour, &errs[0])
 	b := queue("b", time.Hour, &errs[1])
 	queue("c", time.Hour, &errs[2])
 	c.drop(b, context.Canceled)
-	c.drop(b, context.Canceled) // is no longer there
+	c.drop(b, context.Canceled) // Dropping it again has no effect.
 	if got := fmt.Sprint(frames(t, c.out)); got != "[a c]" || !errors.Is(errs[1], ErrNotSent) {
 		t.Errorf("queued %s, %v", got, errs[1])
 	}
@@ -93,7 +96,7 @@ func TestDropInTheQueue(t *testing.T) {
 }
 
 func TestOpaqueIsNotReused(t *testing.T) {
-	c, queue := queueing(t)
+	c, queue := newQueueOnlyConn(t)
 	var err error
 	first := queue("", time.Hour, &err)
 	c.opaque = 1<<31 - 2

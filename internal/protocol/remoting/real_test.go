@@ -19,7 +19,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// TestReal asks RocketMQ itself everything that this package can ask.
+// TestReal sends every kind of request that this package supports to a real RocketMQ cluster.
 func TestReal(t *testing.T) {
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for name, o := range map[string]rocketmqtest.Options{
@@ -49,17 +49,18 @@ func TestReal(t *testing.T) {
 	}
 }
 
-// realBroker is a broker that runs.
+// realBroker is a running RocketMQ broker and a client for it.
 type realBroker struct {
 	t       *testing.T
 	cluster *rocketmqtest.Cluster
 	options Options
 	c       *Client
 	addr    string
-	old     bool // 4.9
+	old     bool // whether the version is 4.9
 }
 
-// idLength is how many digits a message id has: address, port and offset of the commit log in hexadecimal.
+// idLength returns the length of a message ID, which is the address, port and commit log offset in
+// hexadecimal.
 func (r *realBroker) idLength() int {
 	if r.cluster.IPv6() {
 		return 2 * (16 + 4 + 8)
@@ -67,21 +68,21 @@ func (r *realBroker) idLength() int {
 	return 2 * (4 + 4 + 8)
 }
 
-// topic makes a topic, and waits for its route.
+// topic creates a topic, and waits for its route.
 func (r *realBroker) topic(t *testing.T, name string, queues int32) {
 	t.Helper()
 	ctx := context.Background()
 	if err := r.c.CreateTopic(ctx, r.addr, TopicConfig{Topic: name, ReadQueues: queues, WriteQueues: queues}); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "a route of "+name, func() bool { _, err := r.c.Route(ctx, name); return err == nil })
+	testutil.Eventually(t, "a route for "+name, func() bool { _, err := r.c.Route(ctx, name); return err == nil })
 }
 
-// send sends, again while the broker is busy, which it is on a machine with more to do.
+// send sends a message, and retries while the broker is busy, which happens on a loaded machine.
 func (r *realBroker) send(t *testing.T, m *SendRequest) (res SendResult, err error) {
 	t.Helper()
 	m.Born = time.Now()
-	testutil.Eventually(t, "a send that finds the broker ready", func() bool {
+	testutil.Eventually(t, "a send that is not rejected as busy", func() bool {
 		res, err = r.c.SendSync(context.Background(), r.addr, m)
 		var refused *ResponseError
 		return !errors.As(err, &refused) || !refused.Retriable()
@@ -92,10 +93,10 @@ func (r *realBroker) send(t *testing.T, m *SendRequest) (res SendResult, err err
 func (r *realBroker) topics(t *testing.T) {
 	ctx := context.Background()
 	if _, err := r.c.Route(ctx, "absent"); !errors.Is(err, ErrTopicNotExist) {
-		t.Errorf("route of no topic: %v", err)
+		t.Errorf("route of a missing topic: %v", err)
 	}
 	if _, err := r.c.TopicConfig(ctx, r.addr, "absent"); !errors.Is(err, ErrNotFound) {
-		t.Errorf("config of no topic: %v", err)
+		t.Errorf("config of a missing topic: %v", err)
 	}
 	r.topic(t, "topics", 3)
 	route, err := r.c.Route(ctx, "topics")
@@ -173,8 +174,9 @@ func (r *realBroker) longPoll(t *testing.T) {
 	}
 }
 
-// batch sends two messages in one, as MessageDecoder.encodeMessages writes them: size, magic, CRC and flag, of which the first is read, the
-// lengths of body and properties before them.
+// batch sends two messages in one batch, in the format of MessageDecoder.encodeMessages. Each entry
+// has a size, magic, CRC and flag, of which only the size is set, followed by the length-prefixed
+// body and properties.
 func (r *realBroker) batch(t *testing.T) {
 	var body []byte
 	for _, text := range []string{"one of two", "two of two"} {
@@ -196,22 +198,22 @@ func (r *realBroker) refusedSends(t *testing.T) {
 	ctx := context.Background()
 	var refused *ResponseError
 	if _, err := r.send(t, &SendRequest{Topic: "absent", Body: []byte("x")}); !errors.As(err, &refused) || refused.Code != CodeTopicNotExist {
-		t.Errorf("send to no topic: %v", err)
+		t.Errorf("send to a missing topic: %v", err)
 	}
 	if _, err := r.c.TopicConfig(ctx, r.addr, "absent"); !errors.Is(err, ErrNotFound) {
-		t.Errorf("the send made the topic: %v", err)
+		t.Errorf("the send created the topic: %v", err)
 	}
 	if _, err := r.send(t, &SendRequest{Topic: "messages", QueueID: 7, Body: []byte("x")}); !errors.As(err, &refused) || refused.Retriable() {
-		t.Errorf("send to no queue: %v", err)
+		t.Errorf("send to a missing queue: %v", err)
 	} else {
-		t.Logf("send to no queue: %v", err)
+		t.Logf("send to a missing queue: %v", err)
 	}
 	if _, err := r.c.call(ctx, r.addr, &command{code: 200049}); err != nil {
 		t.Errorf("a request with a JSON header: %v", err)
 	}
 }
 
-// pipeline sends many at once: their offsets come in the order of the calls, one queue after one.
+// pipeline sends many messages to one queue at once, and checks that they get consecutive offsets.
 func (r *realBroker) pipeline(t *testing.T) {
 	const n = 500
 	r.topic(t, "pipeline", 1)
@@ -227,7 +229,7 @@ func (r *realBroker) pipeline(t *testing.T) {
 		var refused *ResponseError
 		switch {
 		case errors.As(got.err, &refused) && refused.Retriable():
-			busy++ // a machine with more to do
+			busy++ // This happens on a loaded machine.
 		case got.err != nil:
 			t.Errorf("send %d: %v", got.n, got.err)
 		default:
@@ -237,10 +239,10 @@ func (r *realBroker) pipeline(t *testing.T) {
 	slices.Sort(offsets)
 	for i, o := range offsets {
 		if o != int64(i) {
-			t.Fatalf("offset %d at place %d", o, i)
+			t.Fatalf("offset %d at index %d", o, i)
 		}
 	}
-	t.Logf("%d of %d were refused as busy", busy, n)
+	t.Logf("%d of %d were rejected as busy", busy, n)
 }
 
 func (r *realBroker) offsets(t *testing.T) {
@@ -260,10 +262,12 @@ func (r *realBroker) offsets(t *testing.T) {
 		t.Errorf("by time %d, %v", n, err)
 	}
 	n, err := r.c.SearchOffset(ctx, r.addr, "offsets", 0, time.Now().Add(time.Hour))
-	t.Logf("offset of an hour from now, of 3 messages: %d, %v", n, err)
+	t.Logf("offset for an hour from now, with 3 messages: %d, %v", n, err)
 	n, err = r.c.MaxOffset(ctx, r.addr, "absent", 0)
-	t.Logf("max offset of no topic: %d, %v", n, err)
-	const group = "members" // 5.x refuses offsets of groups that it does not know, code 26: Heartbeat makes this one
+	t.Logf("max offset of a missing topic: %d, %v", n, err)
+	// 5.x rejects offsets for unknown groups (code 26), so use the group that the heartbeat test
+	// has created.
+	const group = "members"
 	n, err = r.c.ConsumerOffset(ctx, r.addr, group, "offsets", 0)
 	if (!r.old && !errors.Is(err, ErrNoOffset)) || (r.old && err == nil && n != 0) {
 		t.Errorf("no offset: %d, %v", n, err)
@@ -283,10 +287,10 @@ func (r *realBroker) offsets(t *testing.T) {
 		t.Fatal(err)
 	}
 	if last, err := r.c.LastConsumed(ctx, r.addr, group); err != nil || last.UnixMilli() != m.StoreTimestamp {
-		t.Errorf("the last consumed message is of %v, not %v; %v", last, time.UnixMilli(m.StoreTimestamp), err)
+		t.Errorf("the last consumed message has timestamp %v, want %v; %v", last, time.UnixMilli(m.StoreTimestamp), err)
 	}
 	if last, err := r.c.LastConsumed(ctx, r.addr, "nobody"); err != nil || !last.IsZero() {
-		t.Errorf("an unknown group has consumed until %v, %v", last, err)
+		t.Errorf("last consumed time of an unknown group: %v, %v", last, err)
 	}
 }
 
@@ -325,7 +329,8 @@ func (r *realBroker) info(t *testing.T) {
 	}
 	version := "V" + strings.ReplaceAll(r.cluster.Version(), ".", "_")
 	var info map[string]string
-	testutil.Eventually(t, "the broker's runtime info", func() bool { // 4.9.7 fails before its first sample of itself (StoreStatsService)
+	// 4.9.7 fails this request until it has taken its first sample (StoreStatsService).
+	testutil.Eventually(t, "the broker's runtime info", func() bool {
 		var err error
 		info, err = r.c.BrokerRuntime(ctx, r.addr)
 		return err == nil
@@ -352,7 +357,7 @@ func (r *realBroker) groups(t *testing.T) {
 	}
 }
 
-// access: unsigned requests, and those signed with another secret, are refused.
+// access checks that unsigned requests, and requests with wrong credentials, are rejected.
 func (r *realBroker) access(t *testing.T) {
 	for name, cred := range map[string]Credentials{
 		"unsigned":     {},
@@ -371,7 +376,8 @@ func (r *realBroker) access(t *testing.T) {
 	}
 }
 
-// restart: what is pending when the broker is killed fails, and the client finds it again.
+// restart checks that pending requests fail when the broker is killed, and that the client
+// reconnects after the restart.
 func (r *realBroker) restart(t *testing.T) {
 	ctx := context.Background()
 	r.topic(t, "restart", 1)
@@ -384,7 +390,7 @@ func (r *realBroker) restart(t *testing.T) {
 		polled <- err
 	})
 	if _, err := r.c.PullSync(ctx, r.addr, &PullRequest{Topic: "restart", MaxMsgs: 1}); err != nil {
-		t.Fatal(err) // over the same link: the long poll is on its way
+		t.Fatal(err) // This uses the same link, so the long poll has been sent by now.
 	}
 	before := r.c.Generation(r.addr, LinkPull)
 	if err := r.cluster.Broker(0).Kill(); err != nil {
@@ -394,7 +400,7 @@ func (r *realBroker) restart(t *testing.T) {
 		t.Errorf("the long poll: %v", err)
 	}
 	if _, err := r.c.MaxOffset(ctx, r.addr, "restart", 0); err == nil {
-		t.Error("a dead broker answered")
+		t.Error("a killed broker responded")
 	}
 	if err := r.cluster.Broker(0).Start(); err != nil {
 		t.Fatal(err)

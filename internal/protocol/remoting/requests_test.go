@@ -19,10 +19,10 @@ func TestTopics(t *testing.T) {
 			ctx := context.Background()
 			c, addr := fake(t, &remotingtest.Broker{Old: old})
 			if _, err := c.Route(ctx, "T"); !errors.Is(err, ErrTopicNotExist) {
-				t.Errorf("route of no topic: %v", err)
+				t.Errorf("route of a missing topic: %v", err)
 			}
 			if _, err := c.TopicConfig(ctx, addr, "T"); !errors.Is(err, ErrNotFound) {
-				t.Errorf("config of no topic: %v", err)
+				t.Errorf("config of a missing topic: %v", err)
 			}
 			if err := c.CreateTopic(ctx, addr, TopicConfig{Topic: "T", ReadQueues: 8, WriteQueues: 8}); err != nil {
 				t.Fatal(err)
@@ -39,7 +39,7 @@ func TestTopics(t *testing.T) {
 				t.Errorf("master %q of %+v", got, r)
 			}
 			if _, ok := r.Master("broker-b"); ok {
-				t.Error("a broker that is not in the route")
+				t.Error("found a master for a broker that is not in the route")
 			}
 			if !slices.Equal(r.Queues, []QueueData{{Broker: "broker-a", ReadQueues: 8, WriteQueues: 8, Perm: PermRead | PermWrite}}) {
 				t.Errorf("queues %+v", r.Queues)
@@ -94,7 +94,7 @@ func TestSendAndPull(t *testing.T) {
 	}
 	var refused *ResponseError
 	if _, err := c.SendSync(ctx, addr, &SendRequest{Topic: "unknown"}); !errors.As(err, &refused) || refused.Code != CodeTopicNotExist || refused.Addr != addr {
-		t.Errorf("send to no topic: %v", err)
+		t.Errorf("send to a missing topic: %v", err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestKV(t *testing.T) {
 	}
 	sb.Stop()
 	if err := both.PutKV(ctx, "N", "k", "v"); err == nil {
-		t.Error("a name server that is down did not count")
+		t.Error("PutKV succeeded although a name server is down")
 	}
 }
 
@@ -201,7 +201,7 @@ func TestBrokerInfo(t *testing.T) {
 	}
 }
 
-// Each answer has the version of its broker, also one that refuses, whatever the type of its header is.
+// Every response contains the broker's version, including error responses, with either header type.
 func TestBrokerVersion(t *testing.T) {
 	for ordinal, want := range map[int32]string{0: "", 211: "", 213: "V4_0_0", 407: "V4_9_7", 413: "V5_0_0", 441: "V5_1_4", 493: "V5_4_0", 513: "V5_5_0"} {
 		for _, json := range []bool{false, true} {
@@ -231,8 +231,8 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-// The fields that go out, by the names of the classes that read them.
-func TestFieldsOfTheHotRequests(t *testing.T) {
+// Send and pull requests use the field names that the corresponding Java classes expect.
+func TestSendAndPullFields(t *testing.T) {
 	var send, pull command
 	(&SendRequest{
 		Group: "G", Topic: "T", QueueID: 3, SysFlag: 1, Born: time.UnixMilli(5), Flag: 9, Properties: "P", Batch: true, BrokerName: "B",

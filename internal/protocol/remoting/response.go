@@ -2,25 +2,26 @@ package remoting
 
 import "fmt"
 
-// ResponseError is an answer that refuses a request.
+// ResponseError is an error response from a peer.
 type ResponseError struct {
 	Code    int32
 	Remark  string
 	Addr    string
-	Request int32 // the code of the request
+	Request int32 // the request code
 }
 
 // Error implements error.
 func (e *ResponseError) Error() string {
-	text := fmt.Sprintf("%s answered code %d: %s", e.Addr, e.Code, e.Remark)
+	text := fmt.Sprintf("%s responded with code %d: %s", e.Addr, e.Code, e.Remark)
 	if d, ok := e.Denied(); ok && d.Right != "" {
-		text += fmt.Sprintf(" (the account lacks the right %s)", d.Right)
+		text += fmt.Sprintf(" (the account lacks the %s permission)", d.Right)
 	}
 	return text
 }
 
-// Retriable says that the peer has done nothing of the request, for certain, and may do it when it is asked again a little later. What is not
-// retriable is refused for a reason that lasts, or may have been done.
+// Retriable reports whether the peer has definitely not executed the request, and may accept it
+// after a short delay. Any other error either is permanent or leaves open whether the request was
+// executed.
 func (e *ResponseError) Retriable() bool {
 	o := e.Outcome()
 	return o == Busy || o == Unavailable

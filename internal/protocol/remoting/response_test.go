@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The remarks are those of RocketMQ's sources, from 4.9.7 to 5.5.0.
+// The remarks are taken from the source code of RocketMQ 4.9.7 to 5.5.0.
 func TestOutcomes(t *testing.T) {
 	for _, test := range []struct {
 		code   int32
@@ -44,7 +44,7 @@ func TestOutcomes(t *testing.T) {
 		{3, " request type 320 not supported", MessageRefused},
 		{2017, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded.", LightQueuesFull},
 		{1, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]broker config enableLmq and enableMultiDispatch, lmq consumeQueue num exceed maxLmqConsumeQueueNum", LightQueuesFull},
-		{9999, "of a later version", Unexplained},
+		{9999, "from a future version", Unexplained},
 	} {
 		err := &ResponseError{Code: test.code, Remark: test.remark}
 		if got := err.Outcome(); got != test.want {
@@ -56,8 +56,8 @@ func TestOutcomes(t *testing.T) {
 	}
 }
 
-func TestErrorsAreToldApart(t *testing.T) {
-	err := fmt.Errorf("around it: %w", notSent("a:1", fmt.Errorf("%w: 4096", ErrFull)))
+func TestErrorsAreDistinguishable(t *testing.T) {
+	err := fmt.Errorf("wrapped: %w", notSent("a:1", fmt.Errorf("%w: 4096", ErrFull)))
 	var e *Error
 	if !errors.Is(err, ErrNotSent) || !errors.Is(err, ErrFull) || errors.Is(err, ErrUnknown) || !errors.As(err, &e) || e.Addr != "a:1" {
 		t.Errorf("%v", err)

@@ -7,21 +7,24 @@ import (
 	"fmt"
 )
 
-// Route says where a topic is (class TopicRouteData).
+// Route lists the brokers and queues of a topic (class TopicRouteData).
 type Route struct {
 	Brokers []Broker
 	Queues  []QueueData // one entry per broker name
-	Static  bool        // queue ids are logical ones (static topics, from 5.0 on); Queues has the brokers' own
+	// Static is set for static topics (since 5.0), whose queue IDs are logical. Queues still
+	// describes the brokers' physical queues.
+	Static bool
 }
 
-// Broker is one broker name: a master and its slaves.
+// Broker is a master and its slaves, which share one broker name.
 type Broker struct {
 	Cluster string
 	Name    string
-	Addrs   map[int64]string // by broker id; 0 is the master, absent while there is none
+	// by broker ID; 0 is the master, and is absent while there is no master
+	Addrs map[int64]string
 }
 
-// QueueData says what a broker has of a topic.
+// QueueData describes the queues of a topic on one broker.
 type QueueData struct {
 	Broker      string
 	ReadQueues  int32
@@ -35,7 +38,7 @@ const (
 	PermRead  int32 = 1 << 2
 )
 
-// Master is the address of a broker's master.
+// Master returns the address of the master with the given broker name.
 func (r Route) Master(broker string) (addr string, ok bool) {
 	for _, b := range r.Brokers {
 		if b.Name == broker {
@@ -46,14 +49,15 @@ func (r Route) Master(broker string) (addr string, ok bool) {
 	return "", false
 }
 
-// brokerJSON is class BrokerData.
+// brokerJSON corresponds to class BrokerData.
 type brokerJSON struct {
 	Cluster string           `json:"cluster"`
 	Name    string           `json:"brokerName"`
 	Addrs   map[int64]string `json:"brokerAddrs"`
 }
 
-// broker has the addresses as they can be dialled. One that cannot stays as it is: who dials it is told what is wrong with it.
+// broker converts b, and normalizes its addresses for dialing. An invalid address is left
+// unchanged, so that the error is reported when it is dialed.
 func (b brokerJSON) broker() Broker {
 	for id, addr := range b.Addrs {
 		if usable, err := HostPort(addr); err == nil {
@@ -63,12 +67,13 @@ func (b brokerJSON) broker() Broker {
 	return Broker(b)
 }
 
-// Route asks the name servers where a topic is: ErrTopicNotExist, when it has no route.
+// Route fetches the route of a topic from the name servers. It returns ErrTopicNotExist if the
+// topic has no route.
 func (c *Client) Route(ctx context.Context, topic string) (Route, error) {
-	r, err := c.askNamesrv(ctx, func(cmd *command) {
+	r, err := c.invokeNamesrv(ctx, func(cmd *command) {
 		cmd.code = codeRoute
 		cmd.str("topic", topic)
-		cmd.flagged("acceptStandardJsonOnly", true)
+		cmd.boolean("acceptStandardJsonOnly", true)
 	})
 	var refused *ResponseError
 	if errors.As(err, &refused) && refused.Code == CodeTopicNotExist {
@@ -108,15 +113,15 @@ func decodeRoute(body []byte) (Route, error) {
 	return r, nil
 }
 
-// ClusterInfo is all brokers that a name server knows (class ClusterInfo).
+// ClusterInfo lists all brokers that a name server knows (class ClusterInfo).
 type ClusterInfo struct {
 	Brokers  map[string]Broker   // by broker name
 	Clusters map[string][]string // broker names by cluster name
 }
 
-// ClusterInfo asks the name servers for all brokers.
+// ClusterInfo fetches the list of all brokers from the name servers.
 func (c *Client) ClusterInfo(ctx context.Context) (ClusterInfo, error) {
-	r, err := c.askNamesrv(ctx, func(cmd *command) { cmd.code = codeClusterInfo })
+	r, err := c.invokeNamesrv(ctx, func(cmd *command) { cmd.code = codeClusterInfo })
 	if err != nil {
 		return ClusterInfo{}, fmt.Errorf("cluster info: %w", err)
 	}

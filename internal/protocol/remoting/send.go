@@ -6,27 +6,33 @@ import (
 	"time"
 )
 
-// SendRequest is a message, or a batch of them (class SendMessageRequestHeaderV2). Strings must be valid UTF-8: the broker decodes them.
+// SendRequest is a message or a batch of messages to send (class SendMessageRequestHeaderV2).
+// Strings must be valid UTF-8, because the broker decodes them.
 type SendRequest struct {
-	Group      string // of the producer; "" is sent as DefaultGroup
-	Topic      string
-	QueueID    int32
-	SysFlag    int32
-	Born       time.Time
-	Flag       int32
-	Properties string // encoded, at most 32,000 bytes (see the brokers' limits before going beyond); of a batch empty, since brokers before 5.4 put them over each message's own
-	Body       []byte // of a batch its encoded messages
-	Batch      bool   // SEND_BATCH_MESSAGE instead of SEND_MESSAGE_V2
-	BrokerName string // "": not sent. Brokers before 5 do not read it
+	Group   string // producer group; defaults to DefaultGroup
+	Topic   string
+	QueueID int32
+	SysFlag int32
+	Born    time.Time
+	Flag    int32
+	// Properties holds the encoded properties, at most 32,000 bytes. Check the brokers' limits
+	// before raising that. It must be empty for a batch, because brokers before 5.4 apply it on top
+	// of each message's own properties.
+	Properties string
+	Body       []byte // for a batch, the encoded messages
+	Batch      bool   // use SEND_BATCH_MESSAGE instead of SEND_MESSAGE_V2
+	BrokerName string // not sent if empty; ignored by brokers before 5.0
 }
 
-// DefaultGroup is the group of requests that name none. It is in no broker's table of groups, which brokers do not mind.
+// DefaultGroup is the group for requests that do not specify one. It is not registered on any
+// broker, which brokers tolerate.
 const DefaultGroup = "rocketmqtt"
 
-// SendStatus says how safe an appended message is. Whatever it is, the message is in the log and must not be sent again.
+// SendStatus describes how durable an appended message is. With every status, the message is in the
+// log and must not be resent.
 type SendStatus int32
 
-// The values are the broker's codes.
+// The values are the broker's response codes.
 const (
 	SendOK            SendStatus = 0
 	FlushDiskTimeout  SendStatus = 10
@@ -34,24 +40,28 @@ const (
 	FlushSlaveTimeout SendStatus = 12
 )
 
-// SendResult is what the broker says of a message that it has appended.
+// SendResult is the broker's response for a message that it has appended.
 type SendResult struct {
 	Status      SendStatus
-	MsgID       string // address and commit log offset; of a batch those of its first message
+	MsgID       string // broker address and commit log offset; for a batch, of its first message
 	QueueID     int32
-	QueueOffset int64 // of the first message of a batch
+	QueueOffset int64 // for a batch, the offset of its first message
 }
 
-// Send sends r to a broker and calls done with what became of it; it never blocks. r and what it points to are copied before Send
-// returns. See the package's promises for where done runs; it may run before Send returns. When the deadline passes, done is called
-// with ErrNotSent if r was still waiting to be written (then it never will be), else with ErrUnknown.
+// Send sends r to a broker and calls done with the result. It never blocks. r and the data that it
+// points to are copied before Send returns. done may run before Send returns, and the package
+// documentation describes on which goroutines it runs.
+//
+// If the deadline passes while r is still queued, r is never written and done receives ErrNotSent.
+// If it passes later, done receives ErrUnknown.
 func (c *Client) Send(addr string, r *SendRequest, deadline time.Time, done func(SendResult, error)) {
 	var cmd command
 	r.fill(&cmd)
 	c.submit(addr, LinkSend, &cmd, &pending{deadline: deadline, send: done})
 }
 
-// SendSync is Send that waits. The deadline is ctx's, at most Options.RequestTimeout from now.
+// SendSync is the blocking form of Send. It uses the deadline of ctx, but waits no longer than
+// Options.RequestTimeout.
 func (c *Client) SendSync(ctx context.Context, addr string, r *SendRequest) (SendResult, error) {
 	return await(ctx, addr, func(done func(SendResult, error)) (*conn, int32) {
 		var cmd command
@@ -60,11 +70,12 @@ func (c *Client) SendSync(ctx context.Context, addr string, r *SendRequest) (Sen
 	})
 }
 
-// noDefaultTopic stands where Java's producers name the topic whose settings an unknown topic is created with (TBW102). It is no legal name
-// of a topic, so brokers find none and answer CodeTopicNotExist: a topic is created by CreateTopic or not at all.
+// noDefaultTopic is sent in the field where Java producers name the template for automatically
+// created topics (TBW102). It is not a valid topic name, so brokers find no template and respond
+// with CodeTopicNotExist. This ensures that only CreateTopic creates topics.
 const noDefaultTopic = "$"
 
-// fill makes the request, with the short names of SendMessageRequestHeaderV2.
+// fill writes the request into cmd, using the short field names of SendMessageRequestHeaderV2.
 func (r *SendRequest) fill(cmd *command) {
 	cmd.code = codeSendMessageV2
 	if r.Batch {
@@ -73,15 +84,15 @@ func (r *SendRequest) fill(cmd *command) {
 	cmd.str("a", group(r.Group))
 	cmd.str("b", r.Topic)
 	cmd.str("c", noDefaultTopic)
-	cmd.num("d", 1) // queues of a topic that would be created
+	cmd.num("d", 1) // number of queues for an automatically created topic
 	cmd.num("e", int64(r.QueueID))
 	cmd.num("f", int64(r.SysFlag))
 	cmd.num("g", r.Born.UnixMilli())
 	cmd.num("h", int64(r.Flag))
 	cmd.str("i", r.Properties)
-	cmd.num("j", 0)         // times it was consumed
-	cmd.flagged("k", false) // unit mode
-	cmd.flagged("m", r.Batch)
+	cmd.num("j", 0)         // reconsume times
+	cmd.boolean("k", false) // unit mode
+	cmd.boolean("m", r.Batch)
 	if r.BrokerName != "" {
 		cmd.str("n", r.BrokerName)
 	}
@@ -95,7 +106,7 @@ func group(name string) string {
 	return name
 }
 
-// sendResult reads the answer to a send (class SendMessageResponseHeader).
+// sendResult decodes a send response (class SendMessageResponseHeader).
 func sendResult(addr string, h *header) (SendResult, error) {
 	switch SendStatus(h.code) {
 	case SendOK, FlushDiskTimeout, SlaveNotAvailable, FlushSlaveTimeout:
@@ -115,7 +126,8 @@ func sendResult(addr string, h *header) (SendResult, error) {
 	}, nil
 }
 
-// firstID is the first of the ids that a broker has joined by commas: nobody reads the others, of which a batch has many.
+// firstID returns the first of a comma-separated list of message IDs. A batch has many IDs, and no
+// caller needs the others.
 func firstID(ids []byte) string {
 	first, _, _ := bytes.Cut(ids, []byte{','})
 	return string(first)

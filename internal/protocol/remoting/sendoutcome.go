@@ -2,88 +2,111 @@ package remoting
 
 import "strings"
 
-// SendOutcome is what a refusal says of the messages of a send.
+// SendOutcome classifies an error response to a send by what happened to the messages.
 type SendOutcome uint8
 
-// Outcomes of a send. After the first two the messages may be in the log: a sender that repeats them says so. After all others the log has none of them.
+// The outcomes of a failed send. After Unexplained and MaybeAppended, the messages may be in the
+// log, so a sender that retries must mark them as possible duplicates. After any other outcome,
+// none of the messages are in the log.
 const (
-	Unexplained     SendOutcome = iota // the reason is not known: it may last, and one message of several may be the cause
-	MaybeAppended                      // all, some or none are in the log; the broker may take them when they are sent again
-	Busy                               // the broker has too much to do now
-	Unavailable                        // the broker takes no messages now
-	Forbidden                          // access control or the permission of the topic is in the way
-	NoQueue                            // the broker has no such topic or queue
-	TooLarge                           // a message, or the request as a whole
-	MessageRefused                     // a message of the request is not one that the topic takes
-	LightQueuesFull                    // only a light queue: the broker takes the message without it
+	// The cause is unknown. It may be permanent, and may be a single message in a batch.
+	Unexplained SendOutcome = iota
+	// All, some or none of the messages are in the log. A retry may succeed.
+	MaybeAppended
+	Busy           // the broker is overloaded
+	Unavailable    // the broker is not accepting messages right now
+	Forbidden      // denied by access control or by the topic's permissions
+	NoQueue        // the broker has no such topic or queue
+	TooLarge       // a message or the entire request is too large
+	MessageRefused // the topic does not accept one of the messages
+	// The LMQ quota is exhausted. The broker would accept the message without its LMQ.
+	LightQueuesFull
 )
 
-// answers is every answer of a broker that refuses a send, from 4.9.7 to 5.5.0. The first row that fits counts. The other answers are a SendStatus: the
-// messages are in the log.
+// sendErrors lists every error response to a send in RocketMQ 4.9.7 to 5.5.0. The first matching
+// row applies. All other responses are a SendStatus, which means that the messages are in the log.
 //
-// Remarks are matched at their beginning, since further on they have names that clients chose.
-var answers = [...]struct {
+// Remarks are matched by prefix, because the rest of a remark can contain names that clients have
+// chosen.
+var sendErrors = [...]struct {
 	code    int32
-	remark  string // how it begins; "": as it likes
+	remark  string // prefix of the remark; "" matches any
 	outcome SendOutcome
 }{
-	// NettyRemotingAbstract.processRequestCommand, before the request has a thread: [REJECTREQUEST], [OVERLOAD]. BrokerFastFailure, which takes it
-	// out of the queue: [TIMEOUT_CLEAN_QUEUE], [PCBUSY_CLEAN_QUEUE].
+	// NettyRemotingAbstract.processRequestCommand returns [REJECTREQUEST] and [OVERLOAD] before the
+	// request is assigned to a thread. BrokerFastFailure returns [TIMEOUT_CLEAN_QUEUE] and
+	// [PCBUSY_CLEAN_QUEUE] when it removes the request from the queue.
 	//
-	// OS_PAGE_CACHE_BUSY has code 1 up to 5.1, later 2. Most brokers answer it before the append (4.9 DefaultMessageStore.checkStoreStatus, 5.x
-	// HookUtils.checkBeforePutMessage). DLedgerCommitLog also answers it when a part of a batch was appended, and in 4.9 when the leader has
-	// appended all and no quorum has acknowledged it.
+	// OS_PAGE_CACHE_BUSY has code 1 up to 5.1, and code 2 in later versions. Most brokers return it
+	// before appending (DefaultMessageStore.checkStoreStatus in 4.9,
+	// HookUtils.checkBeforePutMessage in 5.x). DLedgerCommitLog also returns it after appending
+	// part of a batch and, in 4.9, when the leader has appended everything but no quorum has
+	// acknowledged it.
 	{CodeSystemBusy, "[PC_SYNCHRONIZED]", MaybeAppended},
 	{CodeSystemError, "[PC_SYNCHRONIZED]", MaybeAppended},
 	{CodeSystemBusy, "", Busy},
-	{CodeFlowControl, "", Busy}, // proxies
+	{CodeFlowControl, "", Busy}, // returned by RocketMQ proxies
 
-	// SERVICE_NOT_AVAILABLE: disk full, store shut down, a slave. Brokers check it before the append; DLedger answers NOT_LEADER and DISK_FULL only
-	// before it, too.
+	// SERVICE_NOT_AVAILABLE means that the disk is full, the store is shut down, or the broker is a
+	// slave. Brokers check this before appending, and DLedger also returns NOT_LEADER and DISK_FULL
+	// only before appending.
 	{CodeServiceNotAvailable, "", Unavailable},
-	{CodeGoAway, "", Unavailable},                                      // NettyRemotingAbstract from 5.3.2 on: the broker is stopping
-	{CodeSystemError, "broker unable to service, until ", Unavailable}, // SendMessageProcessor.preSend: startAcceptSendRequestTimeStamp
-	{CodeSystemError, "create mapped file failed", Unavailable},        // CommitLog: no file to append to
+	// NettyRemotingAbstract, since 5.3.2: the broker is shutting down
+	{CodeGoAway, "", Unavailable},
+	// SendMessageProcessor.preSend: startAcceptSendRequestTimeStamp
+	{CodeSystemError, "broker unable to service, until ", Unavailable},
+	// CommitLog: no file to append to
+	{CodeSystemError, "create mapped file failed", Unavailable},
 
-	// IN_SYNC_REPLICAS_NOT_ENOUGH, from 5.0 on. CommitLog answers it before the append, DLedgerCommitLog after it (WAIT_QUORUM_ACK_TIMEOUT).
+	// IN_SYNC_REPLICAS_NOT_ENOUGH exists since 5.0. CommitLog returns it before appending, but
+	// DLedgerCommitLog returns it afterward (WAIT_QUORUM_ACK_TIMEOUT).
 	{CodeSystemError, "in-sync replicas not enough", MaybeAppended},
-	// UNKNOWN_ERROR: writing to a file failed, the store took longer than it may (DefaultMessageStore.waitForPutResult), or a DLedger leader lost its
-	// term after the append (TERM_CHANGED).
+	// UNKNOWN_ERROR means that a file write failed, the store timed out
+	// (DefaultMessageStore.waitForPutResult), or a DLedger leader lost its term after appending
+	// (TERM_CHANGED).
 	{CodeSystemError, "UNKNOWN_ERROR", MaybeAppended},
 	{CodeSystemError, "store putMessage return null", MaybeAppended},
 
-	// Access control of 5.x answers with a code, that of 4.9 to 5.2 (PlainPermissionManager) with an exception; both before anything else. The code is
-	// also that of brokerPermission and of topics nobody may send to (AbstractSendMessageProcessor.msgCheck).
+	// Access control in 5.x responds with a code, whereas PlainPermissionManager in 4.9 to 5.2
+	// throws an exception. Both run before any other processing. The same code is used for
+	// brokerPermission and for topics that must not be sent to
+	// (AbstractSendMessageProcessor.msgCheck).
 	{CodeNoPermission, "", Forbidden},
 	{CodeSystemError, "org.apache.rocketmq.acl.common.AclException", Forbidden},
 
-	// AbstractSendMessageProcessor.msgCheck: with code 1 up to 5.1, later 29.
+	// AbstractSendMessageProcessor.msgCheck uses code 1 up to 5.1, and code 29 in later versions.
 	{CodeTopicNotExist, "", NoQueue},
 	{CodeInvalidParameter, "", NoQueue},
 	{CodeSystemError, "request queueId[", NoQueue},
 	{CodeSystemError, "The specified topic", NoQueue}, // TopicValidator
-	{CodeNotLeaderForQueue, "", NoQueue},              // TopicQueueMappingManager: a static topic's queue is at another broker
+	// TopicQueueMappingManager: the queue of a static topic is on another broker
+	{CodeNotLeaderForQueue, "", NoQueue},
 
-	// MESSAGE_ILLEGAL and PROPERTIES_SIZE_EXCEEDED have one remark, whose beginning is the same for all versions; others have the code with another one,
-	// as for a message without KEYS to a topic with cleanup.policy=COMPACTION. A batch above maxMessageSize has code 13 in 4.9
-	// (DefaultMessageStore.checkMessages), later it is an exception of the encoder's (MessageExtEncoder, DLedgerCommitLog.MessageSerializer).
+	// MESSAGE_ILLEGAL and PROPERTIES_SIZE_EXCEEDED share a remark, whose prefix is the same in all
+	// versions. Other errors use the same code with a different remark, for example for a message
+	// without KEYS on a topic with cleanup.policy=COMPACTION. A batch larger than maxMessageSize
+	// gets code 13 in 4.9 (DefaultMessageStore.checkMessages). In later versions, the encoder
+	// throws an exception (MessageExtEncoder, DLedgerCommitLog.MessageSerializer).
 	{CodeMessageIllegal, "the message is illegal, maybe msg body or properties length", TooLarge},
 	{CodeMessageIllegal, "", MessageRefused},
 	{CodeSystemError, "java.lang.RuntimeException: message body size exceeded", TooLarge},
 	{CodeSystemError, "java.lang.RuntimeException: message size exceeded", TooLarge},
 	{CodeNotSupported, "", MessageRefused},
 
-	// HookUtils.handleLmqQuota, 5.5 with enableLmqQuota=true. Before that brokers have the answer, with code 1, and never give it.
+	// HookUtils.handleLmqQuota returns this in 5.5 with enableLmqQuota=true. Earlier brokers define
+	// the response with code 1, but never send it.
 	{CodeLMQQuotaExceeded, "", LightQueuesFull},
 	{CodeSystemError, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]", LightQueuesFull},
 }
 
-// Outcome is what the answer to a send says of its messages. Busy, Unavailable and Forbidden mean the same in the answer to any request.
+// Outcome classifies an error response to a send. Busy, Unavailable and Forbidden have the same
+// meaning for all other requests.
 func (e *ResponseError) Outcome() SendOutcome {
-	for i := range answers {
-		if a := &answers[i]; a.code == e.Code && strings.HasPrefix(e.Remark, a.remark) {
+	for i := range sendErrors {
+		if a := &sendErrors[i]; a.code == e.Code && strings.HasPrefix(e.Remark, a.remark) {
 			return a.outcome
 		}
 	}
-	return Unexplained // most of all exceptions of the broker's, which have code 1 and may come after the append
+	// These are mostly broker exceptions, which have code 1 and may occur after the append.
+	return Unexplained
 }

@@ -9,15 +9,16 @@ import (
 	"sync"
 )
 
-// signer signs requests as class AclClientRPCHook does: AccessKey and SecurityToken become fields; the values of all fields in the order of
-// their names, and the body after them, go through HMAC-SHA1; its base64 is the field Signature. Brokers of 4.x and 5.x check the
-// same. It may be used by any goroutine.
+// signer signs requests in the same way as class AclClientRPCHook. It adds AccessKey and
+// SecurityToken as fields, and computes an HMAC-SHA1 over the values of all fields, sorted by name,
+// followed by the body. The result is added in base64 as the field Signature. 4.x and 5.x brokers
+// verify the same signature. A signer is safe for concurrent use.
 type signer struct {
 	cred Credentials
 	pool sync.Pool // of *signing
 }
 
-// signing is what one signature needs.
+// signing is the scratch state for computing one signature.
 type signing struct {
 	mac    hash.Hash
 	values []byte
@@ -30,7 +31,7 @@ func newSigner(c Credentials) *signer {
 	return s
 }
 
-// sign adds the fields of a signature. Nothing may be changed in c after it.
+// sign adds the signature fields. c must not be modified afterward.
 func (s *signer) sign(c *command) {
 	c.str("AccessKey", s.cred.AccessKey)
 	if s.cred.SecurityToken != "" {
@@ -46,7 +47,7 @@ func (s *signer) sign(c *command) {
 	s.pool.Put(w)
 }
 
-// appendValues appends the fields' values in the order of their names.
+// appendValues appends the values of the fields, sorted by field name.
 func appendValues(dst []byte, c *command) []byte {
 	var order [maxFields]uint8
 	for i := range c.n {

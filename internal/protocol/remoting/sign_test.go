@@ -14,8 +14,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 )
 
-// The content, by the rule of AclUtils.combineRequestContent, is the values of AccessKey, SecurityToken, a, b and z in this order and then the
-// body: "ak"+"tok"+"7"+"T"+"last"+"body". Its HMAC-SHA1 was computed apart:
+// According to AclUtils.combineRequestContent, the signed content is the values of AccessKey,
+// SecurityToken, a, b and z in this order, followed by the body: "ak"+"tok"+"7"+"T"+"last"+"body".
+// The expected HMAC-SHA1 was computed independently:
 //
 //	printf 'aktok7Tlastbody' | openssl dgst -sha1 -hmac sk -binary | base64
 func TestSignatureGolden(t *testing.T) {
@@ -29,7 +30,7 @@ func TestSignatureGolden(t *testing.T) {
 	}
 }
 
-// Requests of all kinds come signed, with either header.
+// All kinds of requests are signed, with either header type.
 func TestRequestsAreSigned(t *testing.T) {
 	bad := make(chan string, 16)
 	b := &remotingtest.Broker{Hook: func(r *remotingtest.Request) bool {

@@ -2,22 +2,22 @@ package remoting
 
 import "sync/atomic"
 
-// Stats counts what went wrong since the client was made.
+// Stats counts the failures since the client was created.
 type Stats struct {
-	Refused uint64 // requests that found no room (ErrFull) or were too large
+	Refused uint64 // requests rejected locally because of ErrFull or their size
 	Expired uint64 // requests whose deadline passed
-	Stray   uint64 // answers to no pending request: late, twice, or never asked for
-	Foreign uint64 // requests of a peer to us
-	Lost    uint64 // connections lost, dials that failed included
+	Stray   uint64 // late, duplicate or unsolicited responses
+	Foreign uint64 // requests that a peer has sent to this client
+	Lost    uint64 // lost connections, including failed dials
 }
 
-type stats struct{ refused, expired, stray, foreign, lost atomic.Uint64 }
+type stats struct{ refused, expired, stray, peerRequests, lost atomic.Uint64 }
 
-// Stats reads the counters.
+// Stats returns the current counters.
 func (c *Client) Stats() Stats {
 	s := &c.stats
 	return Stats{
 		Refused: s.refused.Load(), Expired: s.expired.Load(), Stray: s.stray.Load(),
-		Foreign: s.foreign.Load(), Lost: s.lost.Load(),
+		Foreign: s.peerRequests.Load(), Lost: s.lost.Load(),
 	}
 }

@@ -17,7 +17,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// selfSigned makes a certificate of 127.0.0.1 and the pool that trusts it.
+// selfSigned returns a server configuration with a self-signed certificate for 127.0.0.1, and a
+// pool that trusts it.
 func selfSigned(t *testing.T) (*tls.Config, *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -45,13 +46,13 @@ func TestTLS(t *testing.T) {
 	conf, pool := selfSigned(t)
 	s := remotingtest.StartTLS(t, okSend, conf)
 	c := client(t, Options{TLS: &tls.Config{RootCAs: pool}})
-	ch := sends(c, s.Addr(), 100, testutil.Timeout, make([]byte, 1000))
+	ch := sendMany(c, s.Addr(), 100, testutil.Timeout, make([]byte, 1000))
 	for i := range 100 {
 		if got := receive(t, ch); got.n != i || got.err != nil {
 			t.Fatalf("%+v", got)
 		}
 	}
-	onlyThese(t, c, ch)
+	expectNoMoreCallbacks(t, c, ch)
 }
 
 func TestTLSRefused(t *testing.T) {
@@ -65,8 +66,8 @@ func TestTLSRefused(t *testing.T) {
 	}
 }
 
-// A peer that accepts and says nothing: the handshake ends with DialTimeout, plain or not.
-func TestTLSToSilence(t *testing.T) {
+// If a peer accepts the connection but never responds, DialTimeout ends the TLS handshake.
+func TestTLSHandshakeTimeout(t *testing.T) {
 	addr := sink(t)
 	c := client(t, Options{TLS: &tls.Config{}, DialTimeout: 50 * time.Millisecond})
 	if _, err := c.SendSync(context.Background(), addr, &SendRequest{Topic: "T"}); !errors.Is(err, ErrNotSent) {
@@ -75,10 +76,10 @@ func TestTLSToSilence(t *testing.T) {
 }
 
 // Close does not wait for a dial.
-func TestCloseWhileDialling(t *testing.T) {
+func TestCloseWhileDialing(t *testing.T) {
 	addr := sink(t)
 	c := client(t, Options{TLS: &tls.Config{}, DialTimeout: time.Hour})
-	ch := sends(c, addr, 1, time.Hour, nil)
+	ch := sendMany(c, addr, 1, time.Hour, nil)
 	c.Close()
 	if got := receive(t, ch); !errors.Is(got.err, ErrClosed) || !errors.Is(got.err, ErrNotSent) {
 		t.Errorf("%v", got.err)

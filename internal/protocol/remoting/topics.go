@@ -6,54 +6,58 @@ import (
 	"fmt"
 )
 
-// TopicConfig is a broker's config of a topic (class TopicConfig).
+// TopicConfig is the configuration of a topic on a broker (class TopicConfig).
 type TopicConfig struct {
 	Topic       string
 	ReadQueues  int32
 	WriteQueues int32
-	Perm        int32  // PermRead | PermWrite
-	MessageType string // NORMAL, FIFO, DELAY, TRANSACTION and so on, as the attribute message.type; "": it is not set, which is NORMAL. CreateTopic does not read it
+	Perm        int32 // PermRead | PermWrite
+	// MessageType is the attribute message.type, such as NORMAL, FIFO, DELAY or TRANSACTION. It is
+	// empty if the attribute is not set, which means NORMAL. CreateTopic ignores it.
+	MessageType string
 }
 
-// topicConfigJSON is class TopicConfig as it is written.
+// topicConfigJSON is the wire format of class TopicConfig.
 type topicConfigJSON struct {
 	Topic string `json:"topicName"`
 	Read  int32  `json:"readQueueNums"`
 	Write int32  `json:"writeQueueNums"`
 	Perm  int32  `json:"perm"`
 
-	Attributes map[string]string `json:"attributes"` // from 5.0 on
+	Attributes map[string]string `json:"attributes"` // since 5.0
 }
 
 func (j topicConfigJSON) config() TopicConfig {
 	return TopicConfig{j.Topic, j.Read, j.Write, j.Perm, j.Attributes["message.type"]}
 }
 
-// CreateTopic creates a topic on a broker, or CHANGES it when it is there: fewer queues make messages unreadable. Ask TopicConfig first. A
-// Perm of 0 is read and write.
+// CreateTopic creates a topic on a broker. If the topic exists, CreateTopic CHANGES it, and
+// reducing the number of queues makes messages unreadable, so check with TopicConfig first. A Perm
+// of 0 means read and write.
 func (c *Client) CreateTopic(ctx context.Context, addr string, t TopicConfig) error {
 	if t.Perm == 0 {
 		t.Perm = PermRead | PermWrite
 	}
 	cmd := command{code: codeCreateTopic}
 	cmd.str("topic", t.Topic)
-	cmd.str("defaultTopic", "TBW102") // must be there, and is not read
+	cmd.str("defaultTopic", "TBW102") // required, but ignored by the broker
 	cmd.num("readQueueNums", int64(t.ReadQueues))
 	cmd.num("writeQueueNums", int64(t.WriteQueues))
 	cmd.num("perm", int64(t.Perm))
 	cmd.str("topicFilterType", "SINGLE_TAG")
 	cmd.num("topicSysFlag", 0)
-	cmd.flagged("order", false)
-	_, err := c.ask(ctx, addr, &cmd)
+	cmd.boolean("order", false)
+	_, err := c.invoke(ctx, addr, &cmd)
 	return wrapTopic("create", t.Topic, err)
 }
 
-// TopicConfig is the broker's config of a topic: ErrNotFound, when it has none. Brokers before 5 have no such request: they are asked for
-// all topics.
+// TopicConfig returns the configuration of a topic on a broker, or ErrNotFound if the broker does
+// not have the topic. Brokers before 5.0 do not support this request, so for them it fetches all
+// topics.
 func (c *Client) TopicConfig(ctx context.Context, addr, topic string) (TopicConfig, error) {
 	cmd := command{code: codeTopicConfig}
 	cmd.str("topic", topic)
-	r, err := c.ask(ctx, addr, &cmd)
+	r, err := c.invoke(ctx, addr, &cmd)
 	var refused *ResponseError
 	switch {
 	case err == nil:
@@ -80,9 +84,10 @@ func (c *Client) topicConfigOfAll(ctx context.Context, addr, topic string) (Topi
 	return t, nil
 }
 
-// TopicConfigs is the broker's configs of all topics, system topics included, by name. Its answer may be large: a broker's topics in JSON.
+// TopicConfigs returns the configurations of all topics on a broker by name, including system
+// topics. The JSON response may be large.
 func (c *Client) TopicConfigs(ctx context.Context, addr string) (map[string]TopicConfig, error) {
-	r, err := c.ask(ctx, addr, &command{code: codeAllTopicConfig})
+	r, err := c.invoke(ctx, addr, &command{code: codeAllTopicConfig})
 	if err != nil {
 		return nil, fmt.Errorf("configs of all topics: %w", err)
 	}
@@ -90,7 +95,7 @@ func (c *Client) TopicConfigs(ctx context.Context, addr string) (map[string]Topi
 		Table map[string]topicConfigJSON `json:"topicConfigTable"`
 	}
 	if err := unmarshal(r.body, &j); err != nil {
-		return nil, fmt.Errorf("configs of all topics of %s: %w", addr, err)
+		return nil, fmt.Errorf("configs of all topics from %s: %w", addr, err)
 	}
 	out := make(map[string]TopicConfig, len(j.Table))
 	for name, t := range j.Table {
@@ -99,17 +104,17 @@ func (c *Client) TopicConfigs(ctx context.Context, addr string) (map[string]Topi
 	return out, nil
 }
 
-// DeleteTopic deletes a topic from a broker. Its route stays until DeleteTopicRoute.
+// DeleteTopic deletes a topic from a broker. Its route remains until DeleteTopicRoute is called.
 func (c *Client) DeleteTopic(ctx context.Context, addr, topic string) error {
 	cmd := command{code: codeDeleteTopic}
 	cmd.str("topic", topic)
-	_, err := c.ask(ctx, addr, &cmd)
+	_, err := c.invoke(ctx, addr, &cmd)
 	return wrapTopic("delete", topic, err)
 }
 
 // DeleteTopicRoute deletes a topic from every name server.
 func (c *Client) DeleteTopicRoute(ctx context.Context, topic string) error {
-	return wrapTopic("delete route", topic, c.askAllNamesrv(ctx, func(cmd *command) {
+	return wrapTopic("delete route", topic, c.invokeAllNamesrv(ctx, func(cmd *command) {
 		cmd.code = codeDeleteTopicNamesrv
 		cmd.str("topic", topic)
 	}))

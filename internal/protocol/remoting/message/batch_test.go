@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// As MessageDecoder.encodeMessage of 5.4.0 writes it, by running it.
+// goldenEntry was produced by running MessageDecoder.encodeMessage of RocketMQ 5.4.0.
 const goldenEntry = `
 	0000001f            # size: 31
 	00000000 00000000   # no magic, no CRC
@@ -17,7 +17,7 @@ const goldenEntry = `
 	0004 61016202       # properties a=b
 `
 
-func TestAppendBatchEntryAsJava(t *testing.T) {
+func TestAppendBatchEntryMatchesJava(t *testing.T) {
 	got, err := AppendBatchEntry(nil, 7, []byte("hello"), []byte("a\x01b\x02"))
 	if err != nil {
 		t.Fatal(err)
@@ -26,20 +26,20 @@ func TestAppendBatchEntryAsJava(t *testing.T) {
 		t.Errorf("got  %x\nwant %x", got, want)
 	}
 	if want := BatchEntrySize(5, 4); len(got) != want {
-		t.Errorf("%d bytes, %d foretold", len(got), want)
+		t.Errorf("encoded %d bytes, but BatchEntrySize returns %d", len(got), want)
 	}
 }
 
-func TestAppendBatchEntryRefuses(t *testing.T) {
+func TestAppendBatchEntryRejects(t *testing.T) {
 	dst := []byte("before")
 	got, err := AppendBatchEntry(dst, 0, nil, make([]byte, MaxProperties+1))
 	if !errors.Is(err, ErrTooLarge) || string(got) != "before" {
-		t.Errorf("properties above the limit: %v, left %q", err, got)
+		t.Errorf("properties above the limit: %v, returned %q", err, got)
 	}
 	if _, err := AppendBatchEntry(dst, 0, nil, make([]byte, MaxProperties)); err != nil {
 		t.Errorf("properties at the limit: %v", err)
 	}
-	// Bodies that no test should allocate.
+	// These bodies are too large to allocate in a test, so check only their sizes.
 	if _, err := batchEntrySize(math.MaxInt32-batchFixed-10, 10); err != nil {
 		t.Errorf("an entry of 2 GiB - 1: %v", err)
 	}
@@ -48,7 +48,7 @@ func TestAppendBatchEntryRefuses(t *testing.T) {
 	}
 }
 
-func TestDecodeBatchEntryRefuses(t *testing.T) {
+func TestDecodeBatchEntryRejects(t *testing.T) {
 	good := fromHex(t, goldenEntry)
 	edit := func(at int, value ...byte) []byte {
 		b := bytes.Clone(good)
@@ -62,23 +62,23 @@ func TestDecodeBatchEntryRefuses(t *testing.T) {
 	}{
 		{"nothing", nil, ErrTruncated},
 		{"last byte missing", good[:len(good)-1], ErrTruncated},
-		{"size negative", edit(0, 0xff), ErrCorrupt},
-		{"size below the smallest", edit(3, batchFixed-1), ErrCorrupt},
-		{"size below the sum", edit(3, 30), ErrCorrupt},
-		{"body negative", edit(16, 0xff), ErrCorrupt},
-		{"body beyond", edit(19, 12), ErrCorrupt},
+		{"negative size", edit(0, 0xff), ErrCorrupt},
+		{"size below the minimum", edit(3, batchFixed-1), ErrCorrupt},
+		{"size below the sum of the parts", edit(3, 30), ErrCorrupt},
+		{"negative body length", edit(16, 0xff), ErrCorrupt},
+		{"body too long", edit(19, 12), ErrCorrupt},
 		{"body too short", edit(19, 4), ErrCorrupt},
-		{"properties negative", edit(25, 0xff), ErrCorrupt},
+		{"negative properties length", edit(25, 0xff), ErrCorrupt},
 		{"properties too short", edit(26, 3), ErrCorrupt},
 	}
 	for _, c := range cases {
 		if e, rest, err := DecodeBatchEntry(c.in); !errors.Is(err, c.want) || rest != nil || e.Body != nil {
-			t.Errorf("%s: %v, want %v; left %+v and %d bytes", c.name, err, c.want, e, len(rest))
+			t.Errorf("%s: %v, want %v; returned %+v and %d remaining bytes", c.name, err, c.want, e, len(rest))
 		}
 	}
 }
 
-// A message of a BatchCQ topic, taken apart as MessageDecoder.decodeMessage does it.
+// A message from a BatchCQ topic is split in the same way as by MessageDecoder.decodeMessage.
 func TestUnwrap(t *testing.T) {
 	var batch []byte
 	entries := []BatchEntry{

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// pulled is the body of an answer to PULL_MESSAGE with 32 messages of 256 bytes.
+// pulled returns the body of a PULL_MESSAGE response with 32 messages of 256 bytes each.
 func pulled() []byte {
 	var b []byte
 	for i := range int64(32) {
@@ -35,7 +35,7 @@ func nextAll(tb testing.TB, props []byte) {
 	}
 }
 
-// What the benchmarks show must stay: nothing is allocated per message.
+// None of the per-message functions allocate.
 func TestAllocations(t *testing.T) {
 	b, props := pulled(), stored(1, nil).Properties
 	ids, err := NewIDs(netip.MustParseAddr("10.0.0.7"), 1)
@@ -56,7 +56,7 @@ func TestAllocations(t *testing.T) {
 			_, err := AppendProperty(buf, "originMqttTopic", "sensors/a")
 			return err
 		},
-		"AppendProperty of bytes": func() error {
+		"AppendProperty with []byte": func() error {
 			_, err := AppendProperty(buf, "originMqttTopic", text)
 			return err
 		},

@@ -15,21 +15,23 @@ const (
 )
 
 const (
-	prefix  = 4 + 4                                       // size and magic
-	minSize = prefix + 40 + 8 + 8 + 8 + 4 + 8 + 4 + 1 + 2 // V1 and IPv4, and whatever has a length is empty
+	prefix = 4 + 4 // size and magic
+	// V1 with IPv4 hosts and empty variable-length fields
+	minSize = prefix + 40 + 8 + 8 + 8 + 4 + 8 + 4 + 1 + 2
 )
 
-// Decode takes the first message off b, the body of an answer to PULL_MESSAGE, and returns what follows it. m
-// aliases b. Call it until rest is empty.
+// Decode decodes the first message in b, which is the body of a PULL_MESSAGE response, and returns
+// the remaining bytes. m aliases b. Call Decode repeatedly until rest is empty.
 //
-// Every length is checked against b, and the lengths of the parts must add up to the message's size, as the broker
-// demands of its own commit log (CommitLog.checkMessageAndReturnSize). Errors wrap ErrTruncated, ErrBlank, ErrMagic
-// or ErrCorrupt. After ErrCorrupt rest is what follows the message by its own size, so that a reader can step over
-// it, and m has what was read, for the log: QueueID, QueueOffset and PhysicalOffset; rest and m are empty when the size
-// itself cannot be right. After the other errors both are empty.
+// Every length is checked against b, and the lengths of the parts must add up to the size of the
+// message, as the broker also requires of its commit log (CommitLog.checkMessageAndReturnSize).
+// Errors wrap ErrTruncated, ErrBlank, ErrMagic or ErrCorrupt. After ErrCorrupt, rest starts after
+// the declared size of the message, so that a reader can skip it, and m has the QueueID,
+// QueueOffset and PhysicalOffset for logging. If the declared size is itself invalid, and after all
+// other errors, m and rest are empty.
 //
-// The body may be compressed (Decompressor) and may be a batch (Unwrap): Decode does neither, since both
-// cost memory that not every reader wants to spend.
+// The body may be compressed (see Decompressor) and may be a batch (see Unwrap). Decode neither
+// decompresses nor unwraps it, because both take memory that not every reader wants to spend.
 func Decode(b []byte) (m Message, rest []byte, err error) {
 	version, size, err := decodePrefix(b)
 	if err != nil {
@@ -44,10 +46,10 @@ func Decode(b []byte) (m Message, rest []byte, err error) {
 	return m, b[size:], nil
 }
 
-// decodePrefix reads magic and size, and finds that the whole message is in b.
+// decodePrefix reads the size and the magic code, and checks that b contains the entire message.
 func decodePrefix(b []byte) (Version, int, error) {
 	if len(b) < prefix {
-		return 0, 0, fmt.Errorf("%d bytes where a message should begin: %w", len(b), ErrTruncated)
+		return 0, 0, fmt.Errorf("%d bytes are too few for a message: %w", len(b), ErrTruncated)
 	}
 	var version Version
 	switch magic := binary.BigEndian.Uint32(b[4:]); magic {
@@ -63,14 +65,15 @@ func decodePrefix(b []byte) (Version, int, error) {
 	size := int(int32(binary.BigEndian.Uint32(b))) // signed, as in Java
 	switch {
 	case size < minSize:
-		return 0, 0, fmt.Errorf("message says that it has %d bytes, of at least %d: %w", size, minSize, ErrCorrupt)
+		return 0, 0, fmt.Errorf("message claims %d bytes, the minimum is %d: %w", size, minSize, ErrCorrupt)
 	case size > len(b):
-		return 0, 0, fmt.Errorf("message of %d bytes, of which %d are there: %w", size, len(b), ErrTruncated)
+		return 0, 0, fmt.Errorf("message claims %d bytes, but only %d remain: %w", size, len(b), ErrTruncated)
 	}
 	return version, size, nil
 }
 
-// decodeHead reads what stands at the same place in every message. f has room for it: minSize.
+// decodeHead reads the fields that are at fixed offsets in every message. The check against minSize
+// guarantees that f contains them.
 func (m *Message) decodeHead(f *fields) {
 	m.BodyCRC = f.uint32()
 	m.QueueID = f.int32()
@@ -81,7 +84,7 @@ func (m *Message) decodeHead(f *fields) {
 	m.BornTimestamp = f.int64()
 }
 
-// decodeTail reads what follows the head, to the last byte.
+// decodeTail reads the remaining fields, which must end exactly at the end of the message.
 func (m *Message) decodeTail(f *fields) error {
 	m.BornHost = f.host(m.SysFlag&BornHostV6 != 0)
 	m.StoreTimestamp = f.int64()
@@ -90,13 +93,14 @@ func (m *Message) decodeTail(f *fields) error {
 	m.PreparedTransactionOffset = f.int64()
 	m.Body = f.bytes(int(f.int32()))
 	if m.Version == V1 {
-		m.Topic = f.bytes(int(int8(f.uint8()))) // signed, as in Java: above 127 the broker writes V2
+		// The length is signed, as in Java. For topics longer than 127 bytes, the broker writes V2.
+		m.Topic = f.bytes(int(int8(f.uint8())))
 	} else {
 		m.Topic = f.bytes(int(f.int16()))
 	}
 	m.Properties = f.bytes(int(f.int16()))
 	if f.bad == "" && len(f.b) > 0 {
-		f.bad = "bytes that belong to nothing"
+		f.bad = "unexpected trailing bytes"
 	}
 	if f.bad != "" {
 		return fmt.Errorf("message of %d bytes at queue offset %d, physical offset %d: %s: %w",
@@ -105,13 +109,14 @@ func (m *Message) decodeTail(f *fields) error {
 	return nil
 }
 
-// fields takes fields off the front of b. After the first that does not fit, bad says why and all are zero.
+// fields consumes fields from the front of b. After the first invalid field, bad holds the reason
+// and all reads return zero values.
 type fields struct {
 	b   []byte
 	bad string
 }
 
-// bytes takes n bytes, which alias b; its capacity ends with them.
+// bytes consumes n bytes. The result aliases f.b and has no spare capacity.
 func (f *fields) bytes(n int) []byte {
 	switch {
 	case f.bad != "":
@@ -120,7 +125,7 @@ func (f *fields) bytes(n int) []byte {
 		f.bad = "negative length"
 		return nil
 	case n > len(f.b):
-		f.bad = "a part is longer than what is left"
+		f.bad = "a field is longer than the remaining bytes"
 		return nil
 	}
 	v := f.b[:n:n]
@@ -158,16 +163,16 @@ func (f *fields) int64() int64 {
 	return 0
 }
 
-// host takes an address and its port, which has four bytes.
+// host consumes an IP address and a four-byte port.
 func (f *fields) host(v6 bool) netip.AddrPort {
 	n := 4
 	if v6 {
 		n = 16
 	}
-	addr, _ := netip.AddrFromSlice(f.bytes(n)) // fails for nil only
+	addr, _ := netip.AddrFromSlice(f.bytes(n)) // fails only for a nil slice
 	port := f.uint32()
 	if f.bad == "" && port > math.MaxUint16 {
-		f.bad = "a port above 65535"
+		f.bad = "port is above 65535"
 	}
 	if f.bad != "" {
 		return netip.AddrPort{}

@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// What Java's decoder of 5.4.0 makes of these bytes was compared field by field.
+// The expected values were compared field by field with the output of Java's decoder in RocketMQ
+// 5.4.0.
 const goldenV1 = `
 	00000069                 # size: 105
 	daa320a7                 # magic: V1
@@ -24,11 +25,11 @@ const goldenV1 = `
 	0a000007 00009c40        # born on 10.0.0.7:40000
 	000001a0c4506c01         # stored 1 ms later
 	0a000001 00002a9f        # stored on 10.0.0.1:10911
-	00000002                 # consumed again twice
-	0000000000000009         # of a half message at 9
+	00000002                 # reconsumed twice
+	0000000000000009         # half message at offset 9
 	00000005 68656c6c6f      # body "hello"
 	02 7431                  # topic "t1"
-	0007 610162026301 64     # properties a=b and c=d, the last without its end
+	0007 610162026301 64     # properties a=b and c=d, without the final separator
 `
 
 func messageV1() Message {
@@ -44,16 +45,16 @@ func messageV1() Message {
 const goldenV2 = `
 	000000f4                 # size: 244
 	daa320ab                 # magic: V2
-	00000000                 # CRC of nothing
+	00000000                 # CRC of an empty body
 	ffffffff                 # queue -1
 	00000000
-	7fffffffffffffff         # the last queue offset there can be
+	7fffffffffffffff         # the maximum queue offset
 	0000000000000000
 	00000030                 # born and stored on IPv6
 	0000000000000000
 	20010db8000000000000000000000001 0000ffff # [2001:db8::1]:65535
 	0000000000000000
-	00000000000000000000ffff0a000001 00002a9f # an IPv4 address in IPv6
+	00000000000000000000ffff0a000001 00002a9f # an IPv4-mapped IPv6 address
 	00000000
 	0000000000000000
 	00000000                 # no body
@@ -106,72 +107,73 @@ func TestDecodeAliasesAndCaps(t *testing.T) {
 	}
 	for _, s := range [][]byte{m.Body, m.Topic, m.Properties} {
 		if cap(s) != len(s) {
-			t.Errorf("%q can be appended to, over what follows it", s)
+			t.Errorf("%q has spare capacity, so appending to it would overwrite the next field", s)
 		}
 	}
 }
 
-// A message with one thing wrong. The errors are told apart, since a caller steps over one, and not over another.
-func TestDecodeRefuses(t *testing.T) {
+// Each case has one defect. The errors must be distinguishable, because a caller can skip some
+// invalid messages but not others.
+func TestDecodeRejects(t *testing.T) {
 	good := fromHex(t, goldenV1)
 	edit := func(at int, value ...byte) []byte {
 		b := bytes.Clone(good)
 		copy(b[at:], value)
 		return b
 	}
-	const body, topic, props = 84, 93, 96 // where their lengths are
+	const body, topic, props = 84, 93, 96 // offsets of the length fields
 	cases := []struct {
-		name string
-		in   []byte
-		want error
-		over bool // can be stepped over
+		name      string
+		in        []byte
+		want      error
+		skippable bool // whether the message can be skipped
 	}{
 		{"nothing", nil, ErrTruncated, false},
 		{"7 bytes", good[:7], ErrTruncated, false},
 		{"size and magic only", good[:8], ErrTruncated, false},
 		{"last byte missing", good[:len(good)-1], ErrTruncated, false},
-		{"size beyond the input", edit(0, 0x7f, 0xff, 0xff, 0xff), ErrTruncated, false},
+		{"size larger than the input", edit(0, 0x7f, 0xff, 0xff, 0xff), ErrTruncated, false},
 		{"size 0", edit(0, 0, 0, 0, 0), ErrCorrupt, false},
-		{"size negative", edit(0, 0xff, 0xff, 0xff, 0xff), ErrCorrupt, false},
-		{"size below the smallest", edit(0, 0, 0, 0, minSize-1), ErrCorrupt, false},
+		{"negative size", edit(0, 0xff, 0xff, 0xff, 0xff), ErrCorrupt, false},
+		{"size below the minimum", edit(0, 0, 0, 0, minSize-1), ErrCorrupt, false},
 		{"blank", edit(4, 0xcb, 0xd4, 0x31, 0x94), ErrBlank, false},
 		{"blank, larger than the input", edit(0, 0, 0xff, 0, 0, 0xcb, 0xd4, 0x31, 0x94), ErrBlank, false},
-		{"magic of a version to come", edit(4, 0xda, 0xa3, 0x20, 0xaf), ErrMagic, false},
-		{"magic of a batch's entry", edit(4, 0, 0, 0, 0), ErrMagic, false},
-		{"size one below the sum", edit(0, 0, 0, 0, 104), ErrCorrupt, true},
-		{"body one too short", edit(body, 0, 0, 0, 4), ErrCorrupt, true},
-		{"body beyond the message", edit(body, 0, 0, 0, 0xff), ErrCorrupt, true},
-		{"body largest", edit(body, 0x7f, 0xff, 0xff, 0xff), ErrCorrupt, true},
-		{"body negative", edit(body, 0xff, 0xff, 0xff, 0xff), ErrCorrupt, true},
-		{"topic beyond the message", edit(topic, 0x7f), ErrCorrupt, true},
-		{"topic negative", edit(topic, 0x80), ErrCorrupt, true},
-		{"properties beyond the message", edit(props, 0, 8), ErrCorrupt, true},
-		{"properties one too short", edit(props, 0, 6), ErrCorrupt, true},
-		{"properties negative", edit(props, 0xff, 0xff), ErrCorrupt, true},
+		{"magic of a future version", edit(4, 0xda, 0xa3, 0x20, 0xaf), ErrMagic, false},
+		{"magic of a batch entry", edit(4, 0, 0, 0, 0), ErrMagic, false},
+		{"size one below the sum of the parts", edit(0, 0, 0, 0, 104), ErrCorrupt, true},
+		{"body one byte too short", edit(body, 0, 0, 0, 4), ErrCorrupt, true},
+		{"body longer than the message", edit(body, 0, 0, 0, 0xff), ErrCorrupt, true},
+		{"maximum body length", edit(body, 0x7f, 0xff, 0xff, 0xff), ErrCorrupt, true},
+		{"negative body length", edit(body, 0xff, 0xff, 0xff, 0xff), ErrCorrupt, true},
+		{"topic longer than the message", edit(topic, 0x7f), ErrCorrupt, true},
+		{"negative topic length", edit(topic, 0x80), ErrCorrupt, true},
+		{"properties longer than the message", edit(props, 0, 8), ErrCorrupt, true},
+		{"properties one byte too short", edit(props, 0, 6), ErrCorrupt, true},
+		{"negative properties length", edit(props, 0xff, 0xff), ErrCorrupt, true},
 		{"port above 65535", edit(52, 0, 1, 0, 0), ErrCorrupt, true},
 		{"IPv6 flag on IPv4", edit(39, byte(BornHostV6)), ErrCorrupt, true},
 		{"V2 magic on V1", edit(4, 0xda, 0xa3, 0x20, 0xab), ErrCorrupt, true},
 	}
 	for _, c := range cases {
 		in := c.in
-		if c.over {
+		if c.skippable {
 			in = append(bytes.Clone(in), good...)
 		}
 		m, rest, err := Decode(in)
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", c.name, err, c.want)
 		}
-		if !c.over {
+		if !c.skippable {
 			if rest != nil || m.Size != 0 {
-				t.Errorf("%s: a message of %d bytes and a rest of %d, want none", c.name, m.Size, len(rest))
+				t.Errorf("%s: got a message of %d bytes and %d remaining bytes, want neither", c.name, m.Size, len(rest))
 			}
 			continue
 		}
 		if size := int(binary.BigEndian.Uint32(in)); len(rest) != len(in)-size {
-			t.Errorf("%s: %d bytes left, want what follows the %d of the message", c.name, len(rest), size)
+			t.Errorf("%s: %d bytes remain, want all bytes after the first %d", c.name, len(rest), size)
 		}
 		if m.QueueOffset != 258 || m.PhysicalOffset != 66051 {
-			t.Errorf("%s: offsets %d and %d are not known", c.name, m.QueueOffset, m.PhysicalOffset)
+			t.Errorf("%s: got offsets %d and %d, want those of the corrupt message", c.name, m.QueueOffset, m.PhysicalOffset)
 		}
 	}
 }
@@ -193,7 +195,7 @@ func TestDecodeRoundTrip(t *testing.T) {
 		again, rest = appendStored(again, &m), more
 	}
 	if !bytes.Equal(again, b) {
-		t.Error("what was decoded does not encode to the same bytes")
+		t.Error("the decoded messages do not encode to the same bytes")
 	}
 }
 
@@ -201,11 +203,11 @@ func TestCheckCRC(t *testing.T) {
 	m := messageV1()
 	m.Body = []byte("jello")
 	if err := m.CheckCRC(); !errors.Is(err, ErrCRC) {
-		t.Errorf("another body: %v, want ErrCRC", err)
+		t.Errorf("modified body: %v, want ErrCRC", err)
 	}
 	m = messageV1()
 	m.Body = nil
-	m.BodyCRC = 0 // UtilAll.crc32 of nothing
+	m.BodyCRC = 0 // UtilAll.crc32 of empty input
 	if err := m.CheckCRC(); err != nil {
 		t.Errorf("no body: %v", err)
 	}
@@ -223,7 +225,7 @@ func TestSysFlag(t *testing.T) {
 		0: false, NeedUnwrap: false, InnerBatch: false, InnerBatch | NeedUnwrap | Compressed: true,
 	} {
 		if got := f.Wrapped(); got != want {
-			t.Errorf("wrapped of %#x: %t, want %t", int32(f), got, want)
+			t.Errorf("Wrapped of %#x: %t, want %t", int32(f), got, want)
 		}
 	}
 }

@@ -13,40 +13,45 @@ import (
 )
 
 const (
-	// keep is the scratch memory up to which it is kept for the next body, bytes.
-	keep = 1 << 20
-	// window is the zstd window that is always allowed, bytes. RFC 8878 asks for no less of a decoder; it serves the
-	// levels up to 19. RocketMQ's producers stream at level 5, and so announce 2 MiB for every body, however small.
+	// maxPooledScratch is the capacity, in bytes, of the largest scratch buffer that is reused.
+	maxPooledScratch = 1 << 20
+	// window is the zstd window size, in bytes, that is always allowed. RFC 8878 asks decoders to
+	// support at least this much, which covers compression levels up to 19. RocketMQ producers
+	// stream at level 5, so they declare a 2 MiB window for every body, however small.
 	window = 8 << 20
 )
 
-// ErrCompression says that a body is not what its flags say, or is compressed in a way that is not known.
+// ErrCompression means that a body does not match its compression flags, or uses an unknown
+// compression type.
 var ErrCompression = errors.New("body cannot be decompressed")
 
-// Decompressor undoes the compression of bodies. It may be used by any number of goroutines at once, and needs no
-// closing. Each body under way takes up to 3 times the limit, twice while it grows and once for the result; zstd in
-// addition a window of up to 8 MiB, or the limit if that is more. How many are under way is the caller's to limit. The
-// decoders are kept, and freed by the garbage collector.
+// Decompressor decompresses message bodies. It is safe for concurrent use and does not need to be
+// closed. Its decoders are pooled, and are freed by the garbage collector.
+//
+// Each concurrent call uses up to three times the limit in memory: twice the limit while the buffer
+// grows, and once more for the result. zstd also needs a window of up to 8 MiB or the limit,
+// whichever is larger. The caller is responsible for limiting the number of concurrent calls.
 type Decompressor struct {
 	limit   int
 	zlib    sync.Pool // of *inflater
 	zstd    sync.Pool // of *unzstd
-	scratch sync.Pool // of *[]byte, up to keep
+	scratch sync.Pool // of *[]byte, each at most maxPooledScratch
 }
 
-// inflater is a zlib reader with what it reads from.
+// inflater is a zlib reader together with its source.
 type inflater struct {
 	src bytes.Reader
 	io.ReadCloser
 }
 
-// unzstd is a zstd reader with what it reads from.
+// unzstd is a zstd reader together with its source.
 type unzstd struct {
 	src bytes.Reader
 	*zstd.Decoder
 }
 
-// NewDecompressor makes a Decompressor for bodies of up to limit bytes, decompressed: 1 byte to 1 GiB.
+// NewDecompressor returns a Decompressor for bodies of up to limit bytes after decompression. The
+// limit must be between 1 byte and 1 GiB.
 func NewDecompressor(limit int) (*Decompressor, error) {
 	if limit < 1 || limit > 1<<30 {
 		return nil, fmt.Errorf("limit of %d bytes for a decompressed body: want 1 byte to 1 GiB", limit)
@@ -54,9 +59,9 @@ func NewDecompressor(limit int) (*Decompressor, error) {
 	return &Decompressor{limit: limit}, nil
 }
 
-// Body returns the body as the producer gave it: m.Body itself when it is not compressed, else new memory of
-// that size. A body above the limit is an error that wraps ErrTooLarge, found before more than the limit was written.
-// Other errors wrap ErrCompression.
+// Body returns the uncompressed body of m. That is m.Body itself if it is not compressed, and
+// otherwise a new slice of the exact size. If the body exceeds the limit, decompression stops there
+// and the error wraps ErrTooLarge. All other errors wrap ErrCompression.
 func (d *Decompressor) Body(m *Message) ([]byte, error) {
 	if m.SysFlag&Compressed == 0 || len(m.Body) == 0 {
 		if len(m.Body) > d.limit {
@@ -66,7 +71,7 @@ func (d *Decompressor) Body(m *Message) ([]byte, error) {
 	}
 	scratch := d.takeScratch()
 	out, name, err := d.decompress((*scratch)[:0], m)
-	if cap(out) <= keep {
+	if cap(out) <= maxPooledScratch {
 		*scratch = out
 		defer d.scratch.Put(scratch)
 	}
@@ -83,8 +88,8 @@ func (d *Decompressor) takeScratch() *[]byte {
 	return new([]byte)
 }
 
-// decompress appends the decompressed body to dst, which is empty, and names the way. It returns dst's memory, or what
-// it grew to, after an error too.
+// decompress appends the decompressed body to the empty slice dst, and also returns the name of the
+// compression type. It returns the buffer even after an error, so that it can be reused.
 func (d *Decompressor) decompress(dst []byte, m *Message) (out []byte, name string, err error) {
 	switch c := m.SysFlag.Compression(); c {
 	case Zlib:
@@ -97,11 +102,11 @@ func (d *Decompressor) decompress(dst []byte, m *Message) (out []byte, name stri
 		out, err = d.unzstd(dst, m.Body)
 		return out, "zstd", err
 	default:
-		return dst, fmt.Sprintf("compression %d", c), errors.New("not known")
+		return dst, fmt.Sprintf("compression %d", c), errors.New("unknown type")
 	}
 }
 
-// fail wraps err with what it is about.
+// fail wraps err with details about the message.
 func (d *Decompressor) fail(m *Message, name string, err error) error {
 	if errors.Is(err, ErrTooLarge) {
 		return fmt.Errorf("message at physical offset %d: body of %d bytes, %s, is above the limit of %d: %w",
@@ -111,7 +116,8 @@ func (d *Decompressor) fail(m *Message, name string, err error) error {
 		m.PhysicalOffset, len(m.Body), name, ErrCompression, err)
 }
 
-// inflate appends what zlib makes of src. What follows the end of the stream is not looked at, as in Java.
+// inflate appends the zlib-decompressed content of src to dst. As in Java, any bytes after the end
+// of the stream are ignored.
 func (d *Decompressor) inflate(dst, src []byte) ([]byte, error) {
 	z, ok := d.zlib.Get().(*inflater)
 	if !ok {
@@ -123,7 +129,7 @@ func (d *Decompressor) inflate(dst, src []byte) ([]byte, error) {
 	}
 	dst, err := appendAll(dst, z, d.limit)
 	if err == nil {
-		z.src.Reset(nil) // the pool keeps nobody's body
+		z.src.Reset(nil) // Do not let the pool retain the body.
 		d.zlib.Put(z)
 	}
 	return dst, err
@@ -138,11 +144,11 @@ func (z *inflater) readStreamHeader() (err error) {
 	return err
 }
 
-// unzstd appends what zstd makes of src.
+// unzstd appends the zstd-decompressed content of src to dst.
 //
-// It reads a stream, though all of src is there, because that is what a limit can be put on: WithDecoderMaxMemory
-// refuses a small body with a large window, as RocketMQ's are, and WithDecodeAllCapLimit does not tell a large body from a
-// bad one.
+// It uses the streaming API although all of src is available, because only a stream can be limited
+// properly. WithDecoderMaxMemory rejects a small body with a large window, which is what RocketMQ
+// produces, and WithDecodeAllCapLimit does not distinguish a large body from a corrupt one.
 func (d *Decompressor) unzstd(dst, src []byte) ([]byte, error) {
 	z, err := d.takeZstd()
 	if err != nil {
@@ -155,9 +161,10 @@ func (d *Decompressor) unzstd(dst, src []byte) ([]byte, error) {
 	dst, err = appendAll(dst, z, d.limit)
 	switch {
 	case err == nil:
-		z.src.Reset(nil) // the pool keeps nobody's body
+		z.src.Reset(nil) // Do not let the pool retain the body.
 		d.zstd.Put(z)
-	case errors.Is(err, zstd.ErrDecoderSizeExceeded): // the header says so, in place of a window
+	// The frame header declares an excessive content size instead of a window size.
+	case errors.Is(err, zstd.ErrDecoderSizeExceeded):
 		err = ErrTooLarge
 	}
 	return dst, err
@@ -167,7 +174,7 @@ func (d *Decompressor) takeZstd() (*unzstd, error) {
 	if z, ok := d.zstd.Get().(*unzstd); ok {
 		return z, nil
 	}
-	// With a concurrency of 1 there are no goroutines, and so nothing to close.
+	// With a concurrency of 1, the decoder starts no goroutines, so it does not need to be closed.
 	r, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true),
 		zstd.WithDecodeBuffersBelow(0), zstd.WithDecoderMaxWindow(uint64(max(window, d.limit))))
 	if err != nil {
@@ -176,7 +183,8 @@ func (d *Decompressor) takeZstd() (*unzstd, error) {
 	return &unzstd{Decoder: r}, nil
 }
 
-// appendAll appends what r has to dst. It asks for no more than limit+1 bytes.
+// appendAll reads r to its end and appends the data to dst. It reads at most limit+1 bytes, and
+// returns ErrTooLarge if there are more than limit.
 func appendAll(dst []byte, r io.Reader, limit int) ([]byte, error) {
 	for {
 		if len(dst) == cap(dst) {

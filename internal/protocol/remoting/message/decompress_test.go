@@ -17,12 +17,12 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// kinds are the compressions with the flags that their bodies come with; zlib also as before 5.0.
+// kinds returns the system flags for each compression type.
 func kinds() map[string]SysFlag {
 	return map[string]SysFlag{"lz4": 0x101, "zstd": 0x201, "zlib": 0x301}
 }
 
-// readings, zeros and noise are the texts of testdata/java/Golden.java.
+// readings, zeros and noise generate the same inputs as testdata/java/Golden.java.
 func readings() []byte {
 	var b []byte
 	for x := uint32(1); len(b) < 20_000; {
@@ -62,8 +62,8 @@ func golden(t testing.TB, name, kind string) *Message {
 	return &Message{SysFlag: kinds()[kind], Body: b}
 }
 
-// What Java's compressors wrote is read, exactly up to the limit.
-func TestBodyOfJava(t *testing.T) {
+// The output of Java's compressors can be decompressed, up to exactly the limit.
+func TestBodyFromJava(t *testing.T) {
 	for name, text := range map[string][]byte{"readings": readings(), "zeros": zeros(), "noise": noise()} {
 		at, below, above := newDecompressor(t, len(text)), newDecompressor(t, len(text)-1), newDecompressor(t, 64<<20)
 		for kind := range kinds() {
@@ -74,7 +74,7 @@ func TestBodyOfJava(t *testing.T) {
 					t.Fatalf("%s.%s, limit %d: %v", name, kind, d.limit, err)
 				}
 				if !bytes.Equal(got, text) {
-					t.Errorf("%s.%s: %d other bytes than the %d that were compressed", name, kind, len(got), len(text))
+					t.Errorf("%s.%s: the %d decompressed bytes differ from the original %d", name, kind, len(got), len(text))
 				}
 			}
 			if _, err := below.Body(m); !errors.Is(err, ErrTooLarge) {
@@ -95,21 +95,21 @@ func TestBodyNotCompressed(t *testing.T) {
 	if _, err := d.Body(m); !errors.Is(err, ErrTooLarge) {
 		t.Errorf("above the limit: %v, want ErrTooLarge", err)
 	}
-	// MessageDecoder.decode does not look into a body of no bytes.
+	// MessageDecoder.decode does not decompress an empty body.
 	if got, err := d.Body(&Message{SysFlag: Compressed}); err != nil || len(got) != 0 {
 		t.Errorf("no body, compressed: %q, %v", got, err)
 	}
 }
 
-func TestBodyOfOldProducers(t *testing.T) {
+func TestBodyFromOldProducers(t *testing.T) {
 	m := golden(t, "readings", "zlib")
-	m.SysFlag = Compressed // 4.9.7: no type
+	m.SysFlag = Compressed // 4.9.7 sets no compression type
 	if got, err := newDecompressor(t, 1<<20).Body(m); err != nil || !bytes.Equal(got, readings()) {
 		t.Errorf("%d bytes, %v", len(got), err)
 	}
 }
 
-func TestNewDecompressorRefuses(t *testing.T) {
+func TestNewDecompressorRejects(t *testing.T) {
 	for _, limit := range []int{0, -1, 1<<30 + 1} {
 		if _, err := NewDecompressor(limit); err == nil {
 			t.Errorf("limit %d: no error", limit)
@@ -117,48 +117,48 @@ func TestNewDecompressorRefuses(t *testing.T) {
 	}
 }
 
-// Every body cut short at every byte, and every one with flags that are not its own.
-func TestBodyRefuses(t *testing.T) {
+// A body is rejected if it is truncated at any byte, or has the flags of another compression type.
+func TestBodyRejects(t *testing.T) {
 	d := newDecompressor(t, 1<<20)
 	for kind := range kinds() {
-		whole := golden(t, "noise", kind)
-		for n := 1; n < len(whole.Body); n++ {
-			m := &Message{SysFlag: whole.SysFlag, Body: whole.Body[:n]}
+		intact := golden(t, "noise", kind)
+		for n := 1; n < len(intact.Body); n++ {
+			m := &Message{SysFlag: intact.SysFlag, Body: intact.Body[:n]}
 			if _, err := d.Body(m); !errors.Is(err, ErrCompression) {
-				t.Fatalf("%s, %d of %d bytes: %v, want ErrCompression", kind, n, len(whole.Body), err)
+				t.Fatalf("%s, %d of %d bytes: %v, want ErrCompression", kind, n, len(intact.Body), err)
 			}
 		}
 		for _, f := range []SysFlag{0x001, 0x101, 0x201, 0x301, 0x401, 0x501, 0x601, 0x701} {
-			if f.Compression() == whole.SysFlag.Compression() {
+			if f.Compression() == intact.SysFlag.Compression() {
 				continue
 			}
-			if _, err := d.Body(&Message{SysFlag: f, Body: whole.Body}); !errors.Is(err, ErrCompression) {
+			if _, err := d.Body(&Message{SysFlag: f, Body: intact.Body}); !errors.Is(err, ErrCompression) {
 				t.Errorf("%s as %#x: %v, want ErrCompression", kind, int32(f), err)
 			}
 		}
 	}
 }
 
-// Frames that break one rule each.
-func TestLZ4Refuses(t *testing.T) {
+// Each frame violates one rule of the format.
+func TestLZ4Rejects(t *testing.T) {
 	const head, end = "04224d18 60 70 73", "00000000"
 	cases := map[string]string{
-		"no magic":                  "04224d19 60 70 73" + end,
-		"legacy frame":              "02214c18 60 70 73" + end,
-		"version 2":                 "04224d18 a0 70 73" + end,
-		"dependent blocks":          "04224d18 40 70 73" + end,
-		"dictionary":                "04224d18 61 70 73" + end,
-		"reserved flag":             "04224d18 62 70 73" + end,
-		"no end":                    head,
-		"block beyond the frame":    head + "05000000 40 61626364",
-		"no token":                  head + "01000000 f0" + end,
-		"ends with a copy":          head + "04000000 10 61 0100" + end,
-		"copy from before the text": head + "06000000 10 61 0200 10 61" + end,
-		"copy from nowhere":         head + "06000000 10 61 0000 10 61" + end,
-		"copy from another block":   head + "02000000 10 61" + "05000000 00 0100 10 61" + end,
-		"literals beyond the block": head + "02000000 20 61" + end,
-		"half an offset":            head + "03000000 10 61 01" + end,
-		"length without end":        head + "06000000 1f 61 0100 ffff" + end,
+		"no magic":                    "04224d19 60 70 73" + end,
+		"legacy frame":                "02214c18 60 70 73" + end,
+		"version 2":                   "04224d18 a0 70 73" + end,
+		"dependent blocks":            "04224d18 40 70 73" + end,
+		"dictionary":                  "04224d18 61 70 73" + end,
+		"reserved flag":               "04224d18 62 70 73" + end,
+		"no end mark":                 head,
+		"block longer than the frame": head + "05000000 40 61626364",
+		"no token":                    head + "01000000 f0" + end,
+		"ends with a match":           head + "04000000 10 61 0100" + end,
+		"match before the start":      head + "06000000 10 61 0200 10 61" + end,
+		"match with offset 0":         head + "06000000 10 61 0000 10 61" + end,
+		"match in another block":      head + "02000000 10 61" + "05000000 00 0100 10 61" + end,
+		"truncated literals":          head + "02000000 20 61" + end,
+		"truncated offset":            head + "03000000 10 61 01" + end,
+		"unterminated length":         head + "06000000 1f 61 0100 ffff" + end,
 	}
 	for name, annotated := range cases {
 		if got, err := appendLZ4(nil, fromHex(t, annotated), 1<<20); !errors.Is(err, errLZ4) {
@@ -169,13 +169,13 @@ func TestLZ4Refuses(t *testing.T) {
 
 func TestLZ4Reads(t *testing.T) {
 	cases := map[string]struct{ in, want string }{
-		"nothing":                   {"04224d18 60 70 73 00000000", ""},
-		"stored":                    {"04224d18 60 70 73 02000080 6162 00000000", "ab"},
-		"copy of what it writes":    {"04224d18 60 70 73 08000000 25 6162 0200 20 7879 00000000", "ab" + "ababababa" + "xy"},
-		"two blocks":                {"04224d18 60 70 73 02000000 10 61 02000000 10 62 00000000", "ab"},
-		"hashes":                    {"04224d18 74 70 73 02000000 10 61 deadbeef 00000000 deadbeef", "a"},
-		"content size":              {"04224d18 68 70 0100000000000000 73 02000000 10 61 00000000", "a"},
-		"bytes that follow the end": {"04224d18 60 70 73 02000000 10 61 00000000 ff", "a"},
+		"nothing":                  {"04224d18 60 70 73 00000000", ""},
+		"stored":                   {"04224d18 60 70 73 02000080 6162 00000000", "ab"},
+		"overlapping match":        {"04224d18 60 70 73 08000000 25 6162 0200 20 7879 00000000", "ab" + "ababababa" + "xy"},
+		"two blocks":               {"04224d18 60 70 73 02000000 10 61 02000000 10 62 00000000", "ab"},
+		"hashes":                   {"04224d18 74 70 73 02000000 10 61 deadbeef 00000000 deadbeef", "a"},
+		"content size":             {"04224d18 68 70 0100000000000000 73 02000000 10 61 00000000", "a"},
+		"bytes after the end mark": {"04224d18 60 70 73 02000000 10 61 00000000 ff", "a"},
 	}
 	for name, c := range cases {
 		got, err := appendLZ4(nil, fromHex(t, c.in), 100)
@@ -185,7 +185,7 @@ func TestLZ4Reads(t *testing.T) {
 	}
 }
 
-// bombs are small bodies that become 32 MiB, or say so.
+// bombs returns small bodies that expand to 32 MiB, or that declare a huge size.
 func bombs(t testing.TB) map[string]*Message {
 	t.Helper()
 	const size, chunk = 32 << 20, 1 << 20
@@ -212,22 +212,24 @@ func bombs(t testing.TB) map[string]*Message {
 	lz4 = append(lz4, byte(n), byte(n>>8), byte(n>>16), byte(n>>24))
 	lz4 = append(append(lz4, block...), 0, 0, 0, 0)
 	return map[string]*Message{
-		"zlib":                         {SysFlag: 0x301, Body: z.Bytes()},
-		"zstd":                         {SysFlag: 0x201, Body: zs.Bytes()},
-		"lz4":                          {SysFlag: 0x101, Body: lz4},
-		"zstd, 256 MiB in its header":  {SysFlag: 0x201, Body: fromHex(t, "28b52ffd a0 00000010 4b ffff 00")},
-		"zstd, 64 GiB in its header":   {SysFlag: 0x201, Body: fromHex(t, "28b52ffd e0 0000000010000000 4b ffff 00")},
-		"zstd, a window of 512 MiB":    {SysFlag: 0x201, Body: fromHex(t, "28b52ffd 00 98 0300b0 00")},
-		"lz4, 4 GiB of content stated": {SysFlag: 0x101, Body: fromHex(t, "04224d18 68 70 0000000001000000 73 ffffff7f")},
+		"zlib":                        {SysFlag: 0x301, Body: z.Bytes()},
+		"zstd":                        {SysFlag: 0x201, Body: zs.Bytes()},
+		"lz4":                         {SysFlag: 0x101, Body: lz4},
+		"zstd, 256 MiB in its header": {SysFlag: 0x201, Body: fromHex(t, "28b52ffd a0 00000010 4b ffff 00")},
+		"zstd, 64 GiB in its header":  {SysFlag: 0x201, Body: fromHex(t, "28b52ffd e0 0000000010000000 4b ffff 00")},
+		"zstd, a window of 512 MiB":   {SysFlag: 0x201, Body: fromHex(t, "28b52ffd 00 98 0300b0 00")},
+		"lz4, 4 GiB in its header":    {SysFlag: 0x101, Body: fromHex(t, "04224d18 68 70 0000000001000000 73 ffffff7f")},
 	}
 }
 
-// A bomb is an error, and costs no more than a few times the limit; zstd its window as well.
+// A decompression bomb causes an error, and allocates at most a few times the limit, plus the
+// window for zstd.
 func TestBombs(t *testing.T) {
 	const limit = 1 << 20
 	for name, m := range bombs(t) {
 		d := newDecompressor(t, limit)
-		for kind := range kinds() { // what the decoders cost once is not the bomb's
+		// Warm up the decoders, so that their one-time cost is not counted.
+		for kind := range kinds() {
 			if _, err := d.Body(golden(t, "noise", kind)); err != nil {
 				t.Fatal(err)
 			}
@@ -239,18 +241,18 @@ func TestBombs(t *testing.T) {
 		if err == nil || got != nil {
 			t.Errorf("%s: %d bytes, %v; want an error", name, len(got), err)
 		}
-		taken, most := after.TotalAlloc-before.TotalAlloc, uint64(4*limit)
+		allocated, maxAlloc := after.TotalAlloc-before.TotalAlloc, uint64(4*limit)
 		if m.SysFlag.Compression() == Zstd {
-			most += window + limit
+			maxAlloc += window + limit
 		}
-		if taken > most {
-			t.Errorf("%s: took %d bytes, want at most %d", name, taken, most)
+		if allocated > maxAlloc {
+			t.Errorf("%s: allocated %d bytes, want at most %d", name, allocated, maxAlloc)
 		}
-		t.Logf("%s: %d bytes of body took %d: %v", name, len(m.Body), taken, err)
+		t.Logf("%s: a body of %d bytes allocated %d: %v", name, len(m.Body), allocated, err)
 	}
 }
 
-// One Decompressor, many goroutines, good bodies and bad ones.
+// Many goroutines can share one Decompressor, with both valid and invalid bodies.
 func TestBodyFromManyGoroutines(t *testing.T) {
 	d := newDecompressor(t, 1<<20)
 	text := readings()
@@ -268,7 +270,7 @@ func TestBodyFromManyGoroutines(t *testing.T) {
 					t.Errorf("%d bytes, %v", len(got), err)
 				}
 				if _, err := d.Body(bad[(w+i)%len(bad)]); err == nil {
-					t.Error("a bad body without an error")
+					t.Error("an invalid body caused no error")
 				}
 			}
 		})
@@ -276,8 +278,9 @@ func TestBodyFromManyGoroutines(t *testing.T) {
 	wg.Wait()
 }
 
-// What is returned is nobody else's: not the pool's, and no larger than it must be.
-func TestBodyIsTheCallers(t *testing.T) {
+// The returned slice belongs to the caller. It is not reused by the pool, and has little spare
+// capacity.
+func TestBodyIsOwnedByCaller(t *testing.T) {
 	d := newDecompressor(t, 1<<20)
 	for kind := range kinds() {
 		first, err := d.Body(golden(t, "readings", kind))
@@ -285,13 +288,13 @@ func TestBodyIsTheCallers(t *testing.T) {
 			t.Fatal(err)
 		}
 		if cap(first) > len(first)+len(first)/8 {
-			t.Errorf("%s: %d bytes hold on to %d", kind, len(first), cap(first))
+			t.Errorf("%s: a body of %d bytes has capacity %d", kind, len(first), cap(first))
 		}
 		if _, err := d.Body(golden(t, "noise", kind)); err != nil {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(first, readings()) {
-			t.Errorf("%s: the next body was written over the first", kind)
+			t.Errorf("%s: the second body overwrote the first", kind)
 		}
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// Whatever the bytes: no panic, one of the errors, and what is decoded lies within them and encodes to them again.
+// For any input, Decode does not panic and returns only the documented errors. A decoded message
+// encodes to the original bytes.
 func FuzzDecode(f *testing.F) {
 	f.Add(fromHex(f, goldenV1))
 	f.Add(v2Bytes(f))
@@ -26,10 +27,10 @@ func FuzzDecode(f *testing.F) {
 			case errors.Is(err, ErrCorrupt):
 			case errors.Is(err, ErrTruncated), errors.Is(err, ErrBlank), errors.Is(err, ErrMagic):
 				if rest != nil {
-					t.Fatalf("%v, and yet something follows", err)
+					t.Fatalf("%v, but rest is not nil", err)
 				}
 			default:
-				t.Fatalf("an error of no kind: %v", err)
+				t.Fatalf("undocumented error: %v", err)
 			}
 			b = rest
 		}
@@ -44,7 +45,7 @@ func FuzzDecodeBatchEntry(f *testing.F) {
 			e, rest, err := DecodeBatchEntry(b)
 			if err != nil {
 				if !errors.Is(err, ErrTruncated) && !errors.Is(err, ErrCorrupt) {
-					t.Fatalf("an error of no kind: %v", err)
+					t.Fatalf("undocumented error: %v", err)
 				}
 				return
 			}
@@ -53,7 +54,7 @@ func FuzzDecodeBatchEntry(f *testing.F) {
 				t.Fatal(err)
 			}
 			one := bytes.Clone(b[:len(b)-len(rest)])
-			clear(one[4:12]) // magic and CRC are nobody's
+			clear(one[4:12]) // The decoder ignores the magic and the CRC.
 			if !bytes.Equal(again, one) {
 				t.Fatalf("%x encodes to %x", one, again)
 			}
@@ -62,7 +63,7 @@ func FuzzDecodeBatchEntry(f *testing.F) {
 	})
 }
 
-// What Next finds are properties, and written again they read the same.
+// Next returns only valid properties, and they read the same after being encoded again.
 func FuzzProperties(f *testing.F) {
 	f.Add([]byte("a\x01b\x02c\x01d"))
 	f.Add([]byte("\x01\x01\x02\x02a\x01\x01\x02"))
@@ -74,7 +75,7 @@ func FuzzProperties(f *testing.F) {
 		for name, value, rest, ok := Next(props); ok; name, value, rest, ok = Next(rest) {
 			if len(name) == 0 || len(value) == 0 || bytes.IndexByte(name, nameEnd) >= 0 ||
 				bytes.IndexByte(name, valueEnd) >= 0 || bytes.IndexByte(value, valueEnd) >= 0 {
-				t.Fatalf("%q=%q is no property", name, value)
+				t.Fatalf("%q=%q is not a valid property", name, value)
 			}
 			out, err := AppendProperty(again, string(name), value)
 			if err != nil {
@@ -88,13 +89,13 @@ func FuzzProperties(f *testing.F) {
 				t.Fatalf("%q is %q, want %q", name, got, value)
 			}
 			if got, ok := Property(props, name); complete && (!ok || string(got) != value) {
-				t.Fatalf("%q is %q in what came, want %q", name, got, value)
+				t.Fatalf("%q is %q in the original input, want %q", name, got, value)
 			}
 		}
 	})
 }
 
-// No property that AppendProperty takes changes, or adds, another one.
+// A property that AppendProperty accepts never changes another property or injects a new one.
 func FuzzAppendProperty(f *testing.F) {
 	f.Add("TAGS", "a", "clientId", "b")
 	f.Add("a\x01", "b", "", "\x02DELAY\x014\x02")
@@ -106,7 +107,7 @@ func FuzzAppendProperty(f *testing.F) {
 			out, err := AppendProperty(props, p[0], p[1])
 			if err != nil {
 				if len(out) != before {
-					t.Fatalf("refused, and yet %q", out)
+					t.Fatalf("the property was rejected, but the output grew to %q", out)
 				}
 				continue
 			}
@@ -127,7 +128,7 @@ func FuzzAppendProperty(f *testing.F) {
 	})
 }
 
-// Whatever the body and its flags: no panic, and never more than the limit.
+// For any body and flags, Body does not panic and never returns more than the limit.
 func FuzzBody(f *testing.F) {
 	const limit = 64 << 10
 	for kind, flags := range kinds() {
@@ -147,12 +148,12 @@ func FuzzBody(f *testing.F) {
 		switch {
 		case err != nil:
 			if !errors.Is(err, ErrTooLarge) && !errors.Is(err, ErrCompression) {
-				t.Fatalf("an error of no kind: %v", err)
+				t.Fatalf("undocumented error: %v", err)
 			}
 		case len(got) > limit:
 			t.Fatalf("%d bytes, limit %d", len(got), limit)
 		case m.SysFlag&Compressed == 0 && !bytes.Equal(got, body):
-			t.Fatal("a body that is not compressed changed")
+			t.Fatal("an uncompressed body was changed")
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// fromHex reads bytes written as hex, a field to a line, with a comment behind #.
+// fromHex parses hexadecimal bytes. It ignores white space, and comments that start with #.
 func fromHex(t testing.TB, annotated string) []byte {
 	t.Helper()
 	var digits strings.Builder
@@ -24,7 +24,8 @@ func fromHex(t testing.TB, annotated string) []byte {
 	return b
 }
 
-// appendStored writes m as a broker stores it. Size is worked out; Version and the flags of SysFlag must fit the rest.
+// appendStored encodes m as a broker stores it. It computes the size, but Version and SysFlag must
+// be consistent with the other fields.
 func appendStored(dst []byte, m *Message) []byte {
 	begin := len(dst)
 	dst = binary.BigEndian.AppendUint32(dst, 0)
@@ -60,7 +61,7 @@ func appendHost(dst []byte, h netip.AddrPort) []byte {
 	return binary.BigEndian.AppendUint32(dst, uint32(h.Port()))
 }
 
-// stored is a message of ours as a broker keeps it.
+// stored returns a typical MQTT message as a broker stores it.
 func stored(queueOffset int64, body []byte) *Message {
 	return &Message{
 		Version: V1, QueueID: 3, QueueOffset: queueOffset, PhysicalOffset: 1000 * queueOffset,

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// clock is a time that a test sets.
+// clock is a manually controlled clock.
 type clock struct {
 	mu sync.Mutex
 	t  time.Time
@@ -38,7 +38,7 @@ func newTestIDs(t testing.TB, addr string, now time.Time) (*IDs, *clock) {
 }
 
 func TestIDLayout(t *testing.T) {
-	zone := time.FixedZone("UTC+8", 8*3600) // the month begins at local midnight
+	zone := time.FixedZone("UTC+8", 8*3600) // The month starts at local midnight.
 	now := time.Date(2026, 3, 1, 0, 0, 1, 0, zone)
 	cases := map[string]string{
 		"10.0.0.7":        "0A000007" + "5678" + "CAFEBABE" + "000003E8" + "0001",
@@ -52,19 +52,20 @@ func TestIDLayout(t *testing.T) {
 			t.Errorf("%s: %q, want %q", addr, got, want)
 		}
 		if len(want) != g.Len() {
-			t.Errorf("%s: Len %d, has %d", addr, g.Len(), len(want))
+			t.Errorf("%s: Len() = %d, want %d", addr, g.Len(), len(want))
 		}
 	}
 }
 
 func TestIDsNeedAnAddress(t *testing.T) {
 	if _, err := NewIDs(netip.Addr{}, 1); err == nil {
-		t.Error("no address, no error")
+		t.Error("NewIDs accepted an invalid address")
 	}
 }
 
-// Two starts with one address and one process id, as containers have them.
-func TestIDsOfTwoStartsDiffer(t *testing.T) {
+// Two runs with the same address and process ID, as is common in containers, generate different
+// IDs.
+func TestIDsOfTwoRunsDiffer(t *testing.T) {
 	addr := netip.MustParseAddr("172.17.0.2")
 	a, err := NewIDs(addr, 1)
 	if err != nil {
@@ -76,11 +77,11 @@ func TestIDsOfTwoStartsDiffer(t *testing.T) {
 	}
 	x, y := string(a.AppendNext(nil)), string(b.AppendNext(nil))
 	if x[:12] != y[:12] || x[12:20] == y[12:20] {
-		t.Errorf("%s and %s: want the same address and process id, and another random part", x, y)
+		t.Errorf("%s and %s: want the same address and process ID, but different random parts", x, y)
 	}
 }
 
-// nearlyTime is MessageClientIDSetter.getNearlyTimeFromID.
+// nearlyTime is a port of MessageClientIDSetter.getNearlyTimeFromID.
 func nearlyTime(t testing.TB, id string, now time.Time) time.Time {
 	t.Helper()
 	b, err := hex.DecodeString(id)
@@ -101,13 +102,14 @@ func nearlyTime(t testing.TB, id string, now time.Time) time.Time {
 
 func TestJavaFindsTheTimeOfAnID(t *testing.T) {
 	for _, when := range []time.Time{
-		time.Date(2026, 1, 31, 23, 59, 59, 999e6, time.UTC), // the longest since the beginning of a month
+		// the largest possible offset into a month
+		time.Date(2026, 1, 31, 23, 59, 59, 999e6, time.UTC),
 		time.Date(2026, 2, 1, 0, 0, 0, 0, time.UTC),
 		time.Date(2024, 2, 29, 12, 0, 0, 0, time.UTC),
 	} {
 		g, _ := newTestIDs(t, "10.0.0.7", when)
 		if got := nearlyTime(t, string(g.AppendNext(nil)), when.Add(time.Second)); !got.Equal(when) {
-			t.Errorf("read as %v, made at %v", got, when)
+			t.Errorf("decoded time %v, want %v", got, when)
 		}
 	}
 }
@@ -123,7 +125,8 @@ func TestIDsCrossTheMonth(t *testing.T) {
 	}
 }
 
-// The clock goes back by a minute, and 200,000 ids are wanted in one millisecond.
+// IDs stay unique when 200,000 are requested in one millisecond and the clock jumps back by a
+// minute.
 func TestIDsAreUniqueWhateverTheClockDoes(t *testing.T) {
 	start := time.Date(2026, 3, 5, 1, 2, 3, 0, time.UTC)
 	g, c := newTestIDs(t, "10.0.0.7", start)
@@ -135,12 +138,12 @@ func TestIDsAreUniqueWhateverTheClockDoes(t *testing.T) {
 		}
 		id := string(g.AppendNext(nil))
 		if seen[id] || id[20:28] < last {
-			t.Fatalf("id %d: %s came twice, or its time is before %s", i, id, last)
+			t.Fatalf("ID %d: %s is a duplicate, or its time is before %s", i, id, last)
 		}
 		seen[id], last = true, id[20:28]
 	}
 	if got := nearlyTime(t, string(g.AppendNext(nil)), start.Add(time.Hour)); got.Sub(start) > 4*time.Millisecond {
-		t.Errorf("200,000 ids moved time on by %v, want 3 ms", got.Sub(start))
+		t.Errorf("200,000 IDs advanced the time by %v, want 3 ms", got.Sub(start))
 	}
 }
 
@@ -167,11 +170,11 @@ func TestIDsFromManyGoroutines(t *testing.T) {
 		}
 	}
 	if len(seen) != workers*each {
-		t.Errorf("%d different ids, want %d", len(seen), workers*each)
+		t.Errorf("%d distinct IDs, want %d", len(seen), workers*each)
 	}
 	for id := range seen {
 		if strings.ToUpper(id) != id || len(id) != 32 {
-			t.Fatalf("%q: want 32 characters of upper case hex", id)
+			t.Fatalf("%q: want 32 uppercase hexadecimal digits", id)
 		}
 	}
 }

@@ -6,35 +6,38 @@ import (
 	"slices"
 )
 
-// An LZ4 frame, little endian, as Java's LZ4FrameOutputStream writes it for RocketMQ:
+// The layout of an LZ4 frame, in little-endian order, as Java's LZ4FrameOutputStream writes it for
+// RocketMQ:
 //
-//	magic          4  0x184D2204
-//	FLG            1  version 01, blocks independent, and what is optional
-//	BD             1  largest block
-//	content size   8  if FLG says so
-//	header's hash  1
-//	blocks            4 of length, the highest bit set when it is stored as it is; the data; 4 of hash if FLG says so
-//	end            4  0
-//	content's hash 4  if FLG says so
+//	magic             4  0x184D2204
+//	FLG               1  version 01, independent blocks, and flags for the optional fields
+//	BD                1  maximum block size
+//	content size      8  if enabled in FLG
+//	header checksum   1
+//	blocks               4-byte length (top bit: uncompressed), data, optional 4-byte checksum
+//	end mark          4  0
+//	content checksum  4  if enabled in FLG
 //
-// This is ours, and not a library's, because all that is needed is what Java reads (LZ4FrameInputStream: independent
-// blocks, no dictionary), and because a limit on what comes out is part of it, where a library first takes, twice, the
-// 4 MiB that Java announces for every body. Hashes are not compared: the CRC of the message covers these very bytes.
+// We implement the decoder ourselves for two reasons. It only needs to support what Java reads
+// (LZ4FrameInputStream: independent blocks and no dictionary). And it must limit the output size,
+// whereas a library first allocates twice the 4 MiB block size that Java declares for every body.
+// Checksums are not verified, because the CRC of the message already covers these bytes.
 const (
 	lz4Magic       = 0x184D2204
-	lz4Version     = 0xC0 // of FLG; 01 is the only one
+	lz4Version     = 0xC0 // mask for the version in FLG, which must be 01
 	lz4Independent = 1 << 5
 	lz4BlockHash   = 1 << 4
 	lz4ContentSize = 1 << 3
-	lz4Reserved    = 1<<1 | 1<<0 // the second is for a dictionary
-	lz4Stored      = 1 << 31     // of a block's length
+	lz4Reserved    = 1<<1 | 1<<0 // a reserved bit, and the dictionary flag
+	lz4Stored      = 1 << 31     // set in a block's length if the block is uncompressed
 	lz4MinMatch    = 4
 )
 
-var errLZ4 = errors.New("no valid LZ4 frame")
+var errLZ4 = errors.New("invalid LZ4 frame")
 
-// appendLZ4 appends what the frame src holds to dst, which is empty, and no more than limit bytes. What follows the
-// frame is not looked at. It returns dst's memory, or what it grew to, after an error too.
+// appendLZ4 decompresses the frame in src, and appends at most limit bytes to the empty slice dst.
+// Any bytes after the frame are ignored. It returns the buffer even after an error, so that it can
+// be reused.
 func appendLZ4(dst, src []byte, limit int) ([]byte, error) {
 	flags, src, ok := lz4Header(src)
 	if !ok {
@@ -73,7 +76,7 @@ func appendLZ4(dst, src []byte, limit int) ([]byte, error) {
 	}
 }
 
-// lz4Header takes the header off src.
+// lz4Header parses the frame header, and returns the flags and the remaining bytes.
 func lz4Header(src []byte) (flags byte, rest []byte, ok bool) {
 	if len(src) < 7 || binary.LittleEndian.Uint32(src) != lz4Magic {
 		return 0, nil, false
@@ -92,10 +95,10 @@ func lz4Header(src []byte) (flags byte, rest []byte, ok bool) {
 	return flags, src[n:], true
 }
 
-// appendLZ4Block appends what a compressed block holds: sequences of literals and a copy of what came before, the
-// last of literals only.
+// appendLZ4Block decompresses one block. A block is a series of sequences, each of which consists
+// of literals and a match that copies earlier output. The last sequence has only literals.
 func appendLZ4Block(dst, src []byte, limit int) ([]byte, error) {
-	start := len(dst) // blocks are independent: copies reach no further back
+	start := len(dst) // Blocks are independent, so a match cannot reach before this point.
 	for len(src) > 0 {
 		token := src[0]
 		literals, rest, ok := lz4Length(int(token>>4), src[1:])
@@ -123,10 +126,11 @@ func appendLZ4Block(dst, src []byte, limit int) ([]byte, error) {
 			return dst, err
 		}
 	}
-	return dst, errLZ4 // it must end with literals, if none
+	return dst, errLZ4 // A block must end with literals, even if there are zero of them.
 }
 
-// lz4Length reads what follows a length of 15: bytes to be added, up to one that is not 255.
+// lz4Length decodes an extended length. If n is 15, the following bytes are added to it, up to and
+// including the first byte that is not 255.
 func lz4Length(n int, src []byte) (length int, rest []byte, ok bool) {
 	if n < 15 {
 		return n, src, true
@@ -140,7 +144,7 @@ func lz4Length(n int, src []byte) (length int, rest []byte, ok bool) {
 	return 0, nil, false
 }
 
-// appendLimited appends b to dst, unless that is more than limit.
+// appendLimited appends b to dst, unless the result would exceed limit.
 func appendLimited(dst, b []byte, limit int) ([]byte, error) {
 	if len(b) > limit-len(dst) {
 		return dst, ErrTooLarge
@@ -148,15 +152,15 @@ func appendLimited(dst, b []byte, limit int) ([]byte, error) {
 	return append(dst, b...), nil
 }
 
-// appendMatch appends n bytes which begin back bytes before dst's end, and may be what this appends, unless
-// that is more than limit.
+// appendMatch appends n bytes that are copied from a distance of back bytes before the end of dst,
+// unless the result would exceed limit. The source may overlap the bytes being appended.
 func appendMatch(dst []byte, back, n, limit int) ([]byte, error) {
 	if n > limit-len(dst) {
 		return dst, ErrTooLarge
 	}
 	from := len(dst) - back
 	dst = slices.Grow(dst, n)
-	for n > 0 { // each round copies what is there and so doubles it
+	for n > 0 { // Each iteration doubles the number of bytes that are available to copy.
 		k := min(n, len(dst)-from)
 		dst = append(dst, dst[from:from+k]...)
 		n -= k

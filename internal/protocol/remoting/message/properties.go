@@ -8,27 +8,32 @@ import (
 	"unicode/utf8"
 )
 
-// Properties are text: name \x01 value \x02, any number of times; the last \x02 may be missing (MessageDecoder.
-// string2messageProperties and messageProperties2String).
+// Properties are encoded as text, with "name \x01 value \x02" for each property. The last \x02 may
+// be missing. See string2messageProperties and messageProperties2String in MessageDecoder.
 const (
 	nameEnd  = 1 // MessageDecoder.NAME_VALUE_SEPARATOR
 	valueEnd = 2 // MessageDecoder.PROPERTY_SEPARATOR
 )
 
-// MaxProperties is the most that the properties of one message may have, in bytes: their length is a signed 16-bit
-// number. It is the format's limit, not the broker's, which adds properties of its own: above 32,764 bytes in a batch
-// 4.9.7 and 5.1.4 answer SEND_OK and destroy what follows in their commit log. Callers stay well below.
+// MaxProperties is the maximum total size of a message's properties in bytes, because their length
+// is a signed 16-bit integer. Callers must stay well below this limit of the format, because the
+// broker adds properties of its own. Above 32,764 bytes in a batch, 4.9.7 and 5.1.4 respond with
+// SEND_OK but corrupt the following data in their commit log.
 const MaxProperties = 1<<15 - 1
 
-// ErrProperty says that a property cannot be written so that every reader finds it as it was.
+// ErrProperty means that a property cannot be encoded so that every reader gets it back unchanged.
 var ErrProperty = errors.New("property cannot be stored")
 
-// AppendProperty appends one property to dst. It refuses, with an error that wraps ErrProperty and dst unchanged, what
-// would come out of RocketMQ as something else: an empty name or value (Java drops the property), \x01 or \x02 in either
-// (it becomes two properties, and the second might be an order to the broker: DELAY, INNER_MULTI_DISPATCH), and what is
-// not UTF-8 (Java replaces it, which makes it longer). Java takes \x01 within a value, but once dropped such a property.
+// AppendProperty appends one property to dst. If RocketMQ would alter the property, it returns dst
+// unchanged and an error that wraps ErrProperty. That applies in these cases:
 //
-// The caller must keep the total within MaxProperties.
+//   - The name or the value is empty. Java would drop the property.
+//   - Either contains \x01 or \x02. It would be split into two properties, and the second could be
+//     an instruction to the broker, such as DELAY or INNER_MULTI_DISPATCH. Java accepts \x01 within
+//     a value, but older versions dropped such a property.
+//   - Either is not valid UTF-8. Java would replace the invalid bytes, which makes it longer.
+//
+// The caller must keep the total size within MaxProperties.
 func AppendProperty[V string | []byte](dst []byte, name string, value V) ([]byte, error) {
 	out := dst
 	out = append(out, name...)
@@ -36,29 +41,29 @@ func AppendProperty[V string | []byte](dst []byte, name string, value V) ([]byte
 	out = append(out, value...)
 	end := len(out)
 	out = append(out, valueEnd)
-	if why := refused(name, out[end-len(value):end]); why != "" {
+	if why := invalidReason(name, out[end-len(value):end]); why != "" {
 		return dst, fmt.Errorf("property %q with %d bytes of value: %s: %w", name, len(value), why, ErrProperty)
 	}
 	return out, nil
 }
 
-// refused says why a property cannot be stored, or "".
-func refused(name string, value []byte) string {
+// invalidReason returns the reason why a property cannot be stored, or "" if it can.
+func invalidReason(name string, value []byte) string {
 	switch {
 	case name == "" || len(value) == 0:
 		return "empty"
 	case strings.IndexByte(name, nameEnd) >= 0 || bytes.IndexByte(value, nameEnd) >= 0,
 		strings.IndexByte(name, valueEnd) >= 0 || bytes.IndexByte(value, valueEnd) >= 0:
-		return `\x01 or \x02 in it, which separate properties`
+		return `contains the separator \x01 or \x02`
 	case !utf8.ValidString(name) || !utf8.Valid(value):
 		return "not UTF-8"
 	}
 	return ""
 }
 
-// Next takes the first property off props and returns what follows it. All three alias props. ok is false when there
-// is none left. As Java 5 does, it passes over what is no property: without a separator, with an empty name, with an
-// empty value. A name may come twice; the last one counts.
+// Next returns the first property in props and the remaining bytes, all of which alias props. ok is
+// false if there are no more properties. Like RocketMQ 5, it skips entries that have no separator,
+// an empty name or an empty value. If a name occurs more than once, the last value applies.
 //
 //	for name, value, rest, ok := Next(m.Properties); ok; name, value, rest, ok = Next(rest) {
 func Next(props []byte) (name, value, rest []byte, ok bool) {
@@ -77,8 +82,8 @@ func Next(props []byte) (name, value, rest []byte, ok bool) {
 	return nil, nil, nil, false
 }
 
-// Property finds the value of a property, which aliases props; of several of one name the last. It reads all of props
-// each time: whoever wants more than a few walks with Next.
+// Property returns the last value of the named property, which aliases props. Each call scans all
+// of props, so use Next to read more than a few properties.
 func Property(props []byte, name string) (value []byte, ok bool) {
 	for n, v, rest, more := Next(props); more; n, v, rest, more = Next(rest) {
 		if string(n) == name {

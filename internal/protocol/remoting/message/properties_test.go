@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// javaMap reads properties the way Java's callers see them: the last of a name counts.
+// javaMap parses properties into a map as Java does, so the last value of a name wins.
 func javaMap(props []byte) map[string]string {
 	m := map[string]string{}
 	for name, value, rest, ok := Next(props); ok; name, value, rest, ok = Next(rest) {
@@ -16,8 +16,8 @@ func javaMap(props []byte) map[string]string {
 	return m
 }
 
-// What string2messageProperties of 5.4.0 answers, by running it.
-func TestNextReadsAsJava(t *testing.T) {
+// The expected values were produced by running string2messageProperties of RocketMQ 5.4.0.
+func TestNextMatchesJava(t *testing.T) {
 	cases := map[string]map[string]string{
 		"":                                {},
 		"a\x01b\x02":                      {"a": "b"},
@@ -42,7 +42,7 @@ func TestNextReadsAsJava(t *testing.T) {
 func TestProperty(t *testing.T) {
 	props := []byte("a\x011\x02b\x012\x02a\x013\x02")
 	if v, ok := Property(props, "a"); string(v) != "3" || !ok {
-		t.Errorf("a is %q, %t; want the last, as a Java map has it", v, ok)
+		t.Errorf("a is %q, %t; want the last value, as in Java", v, ok)
 	}
 	if v, ok := Property(props, "c"); v != nil || ok {
 		t.Errorf("c is %q, %t; want none", v, ok)
@@ -62,7 +62,7 @@ func TestAppendProperty(t *testing.T) {
 	}
 }
 
-func TestAppendPropertyRefuses(t *testing.T) {
+func TestAppendPropertyRejects(t *testing.T) {
 	for _, c := range [][2]string{
 		{"", "v"},
 		{"n", ""},
@@ -79,7 +79,7 @@ func TestAppendPropertyRefuses(t *testing.T) {
 			t.Errorf("%q=%q: %v, want ErrProperty", c[0], c[1], err)
 		}
 		if string(got) != "a\x01b\x02" {
-			t.Errorf("%q=%q: left %q", c[0], c[1], got)
+			t.Errorf("%q=%q: dst was changed to %q", c[0], c[1], got)
 		}
 	}
 }

@@ -9,48 +9,52 @@ import (
 	"time"
 )
 
-// Broker is a name server and a broker in one, in memory; its zero value is ready. Handle is its Handler. Exported fields are set before it
-// has the first request.
+// Broker is a combined in-memory name server and broker. The zero value is ready to use, with
+// Handle as its Handler. Exported fields must be set before the first request.
 type Broker struct {
-	Name string // of the broker; "": broker-a
-	Old  bool   // answers as 4.9 does: unquoted keys in routes, no GET_TOPIC_CONFIG, offset 0 where none is stored
-	// Hook sees each request first, and says whether that was all.
+	Name string // broker name; defaults to broker-a
+	// Old imitates 4.9, which has unquoted keys in routes, has no GET_TOPIC_CONFIG, and returns
+	// offset 0 if none is stored.
+	Old bool
+	// Hook is called first for each request. If it returns true, the request is not handled any
+	// further.
 	Hook func(*Request) bool
-	// Stored makes the stored form of a message, which pulls answer; nil: the body as it was sent.
+	// Stored builds the stored form of a message, which pulls return. If it is nil, pulls return
+	// the body as it was sent.
 	Stored func(r *Request, offset int64) []byte
 
-	mu      sync.Mutex
-	due     []func()                      // replies to write when the lock is free
-	addr    string                        // of the broker, for routes
-	topics  map[string]int                // queues
-	queues  map[string][][]byte           // by topic and queue
-	offsets map[string]int64              // by group, topic and queue
-	kv      map[string]map[string]string  // by namespace
-	held    map[string]map[*held]struct{} // suspended pulls by topic and queue
-	groups  map[string]map[string]bool    // client ids by consumer group
+	mu        sync.Mutex
+	replies   []func()                               // replies to write after releasing mu
+	addr      string                                 // the broker's address in routes
+	topics    map[string]int                         // number of queues by topic
+	queues    map[string][][]byte                    // messages by topic and queue
+	offsets   map[string]int64                       // by group, topic and queue
+	kv        map[string]map[string]string           // by namespace
+	suspended map[string]map[*suspendedPull]struct{} // suspended pulls by topic and queue
+	groups    map[string]map[string]bool             // client IDs by consumer group
 }
 
-// held is a pull that waits for a message.
-type held struct {
+// suspendedPull is a long poll that is waiting for a message.
+type suspendedPull struct {
 	r     *Request
 	timer *time.Timer
 }
 
-// At says which address routes name as this broker's.
+// At sets the address that routes report for this broker.
 func (b *Broker) At(addr string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.addr = addr
 }
 
-// AddTopic makes a topic.
+// AddTopic creates a topic.
 func (b *Broker) AddTopic(topic string, queues int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	put(&b.topics, topic, queues)
 }
 
-// Queue is what was sent to a queue.
+// Queue returns the messages that were sent to a queue.
 func (b *Broker) Queue(topic string, id int) [][]byte {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -66,7 +70,7 @@ func put[K comparable, V any](m *map[K]V, k K, v V) {
 	(*m)[k] = v
 }
 
-// Handle answers a request.
+// Handle responds to a request.
 func (b *Broker) Handle(r *Request) {
 	if b.Hook != nil && b.Hook(r) {
 		return
@@ -74,22 +78,22 @@ func (b *Broker) Handle(r *Request) {
 	b.locked(func() { b.dispatch(r) })
 }
 
-// locked runs f, and then writes the replies that it has made.
+// locked runs f with b.mu held, and then writes the replies that f has queued.
 func (b *Broker) locked(f func()) {
 	b.mu.Lock()
 	f()
-	due := b.due
-	b.due = nil
+	replies := b.replies
+	b.replies = nil
 	b.mu.Unlock()
-	for _, write := range due {
+	for _, write := range replies {
 		write()
 	}
 }
 
-// reply answers r when the lock is free.
+// reply queues a reply to r, which is written after b.mu is released.
 func (b *Broker) reply(r *Request, code int32, remark string, fields map[string]string, body []byte) {
 	frame := r.Encode(code, remark, fields, body)
-	b.due = append(b.due, func() { r.Conn.Write(frame) })
+	b.replies = append(b.replies, func() { r.Conn.Write(frame) })
 }
 
 func (b *Broker) dispatch(r *Request) {
@@ -158,8 +162,8 @@ func (b *Broker) send(r *Request) {
 	}
 	put(&b.queues, key, append(b.queues[key], stored))
 	b.reply(r, 0, "", map[string]string{"msgId": "7F000001" + fmt.Sprintf("%024X", offset), "queueId": id, "queueOffset": strconv.FormatInt(offset, 10)}, nil)
-	for h := range b.held[key] {
-		delete(b.held[key], h)
+	for h := range b.suspended[key] {
+		delete(b.suspended[key], h)
 		h.timer.Stop()
 		b.answerPull(h.r)
 	}
@@ -174,19 +178,19 @@ func (b *Broker) pull(r *Request) {
 		return
 	}
 	ms, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
-	h := &held{r: r}
+	h := &suspendedPull{r: r}
 	h.timer = time.AfterFunc(time.Duration(ms)*time.Millisecond, func() {
 		b.locked(func() {
-			if _, ok := b.held[key][h]; ok {
-				delete(b.held[key], h)
+			if _, ok := b.suspended[key][h]; ok {
+				delete(b.suspended[key], h)
 				b.answerPull(r)
 			}
 		})
 	})
-	if b.held[key] == nil {
-		put(&b.held, key, make(map[*held]struct{}))
+	if b.suspended[key] == nil {
+		put(&b.suspended, key, make(map[*suspendedPull]struct{}))
 	}
-	b.held[key][h] = struct{}{}
+	b.suspended[key][h] = struct{}{}
 }
 
 func (b *Broker) answerPull(r *Request) {

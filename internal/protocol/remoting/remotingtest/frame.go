@@ -9,31 +9,31 @@ import (
 	"slices"
 )
 
-// Request is a request, or a reply to a request of the server's own.
+// Request is a frame from a client: a request, or a reply to a request that the server has sent.
 type Request struct {
-	JSON     bool // type of the header
+	JSON     bool // whether the header is JSON instead of binary
 	Code     int32
 	Language string
 	Version  int32
 	Opaque   int32
-	Flag     int32 // 1: reply, 2: one way
+	Flag     int32 // 1 for a reply, 2 for a one-way request
 	Remark   string
 	Fields   map[string]string
 	Body     []byte
 	Conn     *Conn `json:"-"`
 }
 
-// Reply answers the request in the type of header that it came with.
+// Reply responds to the request, using the same header type.
 func (r *Request) Reply(code int32, remark string, fields map[string]string, body []byte) {
 	r.Conn.Write(r.Encode(code, remark, fields, body))
 }
 
-// Encode is the frame of a reply, from a peer of the version in r.
+// Encode returns the frame of a reply to r. The reply reports r.Version as the peer's version.
 func (r *Request) Encode(code int32, remark string, fields map[string]string, body []byte) []byte {
 	return Encode(&Request{JSON: r.JSON, Code: code, Version: r.Version, Opaque: r.Opaque, Flag: 1, Remark: remark, Fields: fields, Body: body})
 }
 
-// wireJSON is a header in JSON.
+// wireJSON is a JSON header.
 type wireJSON struct {
 	Code     int32             `json:"code"`
 	Language string            `json:"language"`
@@ -44,13 +44,14 @@ type wireJSON struct {
 	Fields   map[string]string `json:"extFields,omitempty"`
 }
 
-// Encode makes a frame of r.
+// Encode encodes r as a frame.
 func Encode(r *Request) []byte {
 	var header []byte
 	kind := uint32(1)
 	if r.JSON {
 		kind = 0
-		header, _ = json.Marshal(wireJSON{r.Code, "JAVA", r.Version, r.Opaque, r.Flag, r.Remark, r.Fields}) // strings and numbers
+		// Marshaling strings and numbers cannot fail.
+		header, _ = json.Marshal(wireJSON{r.Code, "JAVA", r.Version, r.Opaque, r.Flag, r.Remark, r.Fields})
 	} else {
 		header = encodeBinary(r)
 	}
@@ -120,12 +121,12 @@ func decodeHeader(kind uint32, b []byte) (*Request, error) {
 		r.Fields[k] = ext.text(4)
 	}
 	if d.bad || ext.bad || len(d.b) > 0 {
-		return nil, fmt.Errorf("header %x", b)
+		return nil, fmt.Errorf("malformed header %x", b)
 	}
 	return r, nil
 }
 
-// reader reads numbers and texts until something is missing.
+// reader reads numbers and strings. It sets bad if the input is too short.
 type reader struct {
 	b   []byte
 	bad bool

@@ -1,7 +1,9 @@
-// Package remotingtest is a peer of RocketMQ's remoting protocol for tests: a server on real TCP whose handler has every request and
-// may do with it what it likes, and [Broker], a handler that is a small name server and broker in memory.
+// Package remotingtest provides a peer that speaks RocketMQ's remoting protocol, for tests.
+// [Server] listens on a real TCP socket and passes every request to a handler, which may respond in
+// any way. [Broker] is a handler that implements a small in-memory name server and broker.
 //
-// Its codec is its own and as plain as can be, so that it does not share its mistakes with the client that it tests.
+// The package has its own, deliberately simple codec, so that it does not share bugs with the
+// client under test.
 package remotingtest
 
 import (
@@ -11,8 +13,9 @@ import (
 	"testing"
 )
 
-// Handler gets the requests of a connection in their order, on the goroutine that reads it. It may answer at once, later, twice, on any
-// goroutine, or never; it may write what it likes and close the connection.
+// Handler receives the requests of a connection in order, on the goroutine that reads the
+// connection. It may respond immediately, later, twice or never, and from any goroutine. It may
+// also write arbitrary bytes or close the connection.
 type Handler func(*Request)
 
 // Server listens on 127.0.0.1.
@@ -25,15 +28,15 @@ type Server struct {
 	wg sync.WaitGroup
 
 	mu       sync.Mutex
-	listener net.Listener // nil: stopped
+	listener net.Listener // nil while stopped
 	conns    map[*Conn]struct{}
 	accepted int
 }
 
-// Start starts a server that ends with the test.
+// Start starts a server that is stopped when the test ends.
 func Start(tb testing.TB, h Handler) *Server { return StartTLS(tb, h, nil) }
 
-// StartTLS is Start with TLS, if conf is not nil.
+// StartTLS is like Start, but uses TLS if conf is not nil.
 func StartTLS(tb testing.TB, h Handler, conf *tls.Config) *Server {
 	tb.Helper()
 	s := &Server{tb: tb, addr: "127.0.0.1:0", conf: conf, handler: h, conns: make(map[*Conn]struct{})}
@@ -43,10 +46,10 @@ func StartTLS(tb testing.TB, h Handler, conf *tls.Config) *Server {
 	return s
 }
 
-// Addr is where it listens, also after Stop and Restart.
+// Addr returns the server's address, which stays the same across Stop and Restart.
 func (s *Server) Addr() string { return s.addr }
 
-// Accepted counts the connections that were made.
+// Accepted returns the number of connections accepted so far.
 func (s *Server) Accepted() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +81,7 @@ func (s *Server) Stop() {
 	s.wg.Wait()
 }
 
-// CloseConns closes all connections; the server goes on.
+// CloseConns closes all connections, but keeps listening.
 func (s *Server) CloseConns() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +94,7 @@ func (s *Server) accept(l net.Listener) {
 	for {
 		nc, err := l.Accept()
 		if err != nil {
-			return // closed
+			return // the listener was closed
 		}
 		s.mu.Lock()
 		if s.listener != l {
@@ -127,13 +130,13 @@ func (s *Server) serve(c *Conn) {
 	}
 }
 
-// Conn is a connection of a client's.
+// Conn is the server's end of a client connection.
 type Conn struct {
 	nc net.Conn
-	mu sync.Mutex // one Write at a time
+	mu sync.Mutex // serializes writes
 }
 
-// Write writes bytes as they are. A client that has gone is no error: its test knows.
+// Write writes raw bytes. It ignores errors, because tests may disconnect the client on purpose.
 func (c *Conn) Write(b []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
