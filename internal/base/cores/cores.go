@@ -1,5 +1,5 @@
-// Package cores tells how many CPU cores the process may use. That differs from GOMAXPROCS once
-// AddSpareProcs has run.
+// Package cores reports how many CPU cores the process may use. That number differs from GOMAXPROCS
+// once AddSpareProcs has been called.
 package cores
 
 import (
@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 )
 
-// spareProcs covers the goroutine that syncs the log, and leaves one processor idle.
+// spareProcs provides one processor for the goroutine that syncs the log, and one that stays idle.
 const spareProcs = 2
 
 var count atomic.Int32 // 0 until AddSpareProcs has changed GOMAXPROCS
@@ -21,13 +21,13 @@ func Count() int {
 	return runtime.GOMAXPROCS(0)
 }
 
-// AddSpareProcs raises GOMAXPROCS above Count, unless the environment has set it. It is for the main
-// program only.
+// AddSpareProcs raises GOMAXPROCS above Count, unless it is set in the environment. Only the main
+// program should call it.
 //
-// A goroutine that blocks in a system call keeps its processor until the runtime's monitor takes it
-// away. With an event loop per core in epoll_wait and a sync in progress, no processor is left. Other
-// goroutines then wait for the monitor, for up to 10 ms, and the monitor polls every 20 µs, which costs
-// a quarter of the CPU time at low load.
+// A goroutine that blocks in a system call keeps its processor until the runtime's monitor thread
+// takes it away. With one event loop per core in epoll_wait and a sync in progress, no processor is
+// left. Other goroutines then wait up to 10 ms for the monitor, and the monitor polls every 20 µs,
+// which accounts for a quarter of the CPU time at low load.
 func AddSpareProcs() {
 	if n := runtime.GOMAXPROCS(0); os.Getenv("GOMAXPROCS") == "" && count.CompareAndSwap(0, int32(n)) {
 		runtime.GOMAXPROCS(n + spareProcs)

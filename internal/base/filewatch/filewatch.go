@@ -1,11 +1,11 @@
 // Package filewatch reloads files that change, but never while they are being written. Applying a
 // half-written ACL or password file would drop messages and disconnect clients.
 //
-// A changed file is loaded once it has stayed the same for one Poll, and
+// A changed file must first stay the same for one Poll. It is then loaded:
 //
-//   - at once, if it was renamed into place or its writer has closed it;
-//   - after QuietTime, if it is empty, or if it changed in place and the writer cannot be observed
-//     (on systems other than Linux, or on a network file system);
+//   - immediately, if it was renamed into place or its writer has closed it;
+//   - after QuietTime, if it is empty, or if it was changed in place and the writer cannot be
+//     observed (on systems other than Linux, or on a network file system);
 //   - after OpenTime, if a writer still has it open.
 package filewatch
 
@@ -20,11 +20,12 @@ const (
 	Interval = 300 * time.Millisecond
 	// QuietTime is how long a file must be unchanged if it is not known to be complete.
 	QuietTime = 3 * time.Second
-	// OpenTime keeps a writer that never closes the file from delaying a revocation forever.
+	// OpenTime is how long a file must be unchanged if a writer still has it open. It keeps a
+	// writer that never closes the file from delaying a revocation forever.
 	OpenTime = time.Minute
 )
 
-// writerState is what the operating system has reported about a file.
+// writerState is the state of a file's writer, as reported by the operating system.
 type writerState int
 
 const (
@@ -49,7 +50,7 @@ type Watcher struct {
 	events *notifier
 }
 
-// set is files that are loaded together, such as a certificate and its key.
+// set is a group of files that are loaded together, such as a certificate and its key.
 type set struct {
 	paths func() []string
 	load  Load
@@ -58,16 +59,16 @@ type set struct {
 
 type file struct {
 	path    string
-	loaded  os.FileInfo // when the set was last loaded; nil if the file was missing
-	seen    os.FileInfo // at the last Poll
+	loaded  os.FileInfo // state when the set was last loaded; nil if the file was missing
+	seen    os.FileInfo // state at the last Poll
 	changed time.Time   // when seen last changed
 	writer  writerState
 }
 
-// New returns a Watcher without files. Close releases it.
+// New returns a Watcher with no files. The caller must call Close.
 func New() *Watcher { return &Watcher{events: &notifier{}} }
 
-// Close releases the resources of the operating system.
+// Close releases the Watcher's operating system resources.
 func (w *Watcher) Close() { w.events.close() }
 
 // Add loads a set of files now, and again whenever one of them changes. paths is called again by
@@ -78,7 +79,8 @@ func (w *Watcher) Add(load Load, paths func() []string) error {
 	return w.loadNow(s)
 }
 
-// ReloadAll loads every set at once, because the operator has said that the files are complete.
+// ReloadAll loads every set immediately. It is for reloads that an operator has requested, which
+// implies that the files are complete.
 func (w *Watcher) ReloadAll() (results []Result) {
 	for _, s := range w.sets {
 		if err := w.loadNow(s); len(s.files) > 0 {
@@ -158,8 +160,8 @@ func (f *file) isComplete(now time.Time) bool {
 	return quiet >= QuietTime
 }
 
-// stat returns nil if the file is missing. It follows links, since Kubernetes updates a file by
-// replacing a link.
+// stat returns the file's metadata, or nil if the file is missing. It follows symbolic links,
+// because Kubernetes updates a file by replacing a link.
 func stat(path string) os.FileInfo {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -176,7 +178,8 @@ func sameInode(a, b os.FileInfo) bool {
 	return os.SameFile(a, b)
 }
 
-// same includes the mode, so that a file is loaded after chmod has made it readable.
+// same reports whether a file is unchanged. It also compares the mode, so that a file is loaded
+// after chmod has made it readable.
 func same(a, b os.FileInfo) bool {
 	return sameInode(a, b) && (a == nil || a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode())
 }

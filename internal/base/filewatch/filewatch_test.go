@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// watched is one file under a Watcher with a clock of its own.
+// watched is a Watcher for a single file, with a simulated clock.
 type watched struct {
 	*Watcher
 	t          *testing.T
@@ -61,7 +61,7 @@ func (w *watched) expect(d time.Duration, want ...string) (failures int) {
 	return failures
 }
 
-// whenClosed is how long a file takes to apply after its writer has closed it.
+// whenClosed returns how long it takes for a file to be applied after its writer has closed it.
 func whenClosed() time.Duration {
 	if runtime.GOOS == "linux" {
 		return time.Second

@@ -9,7 +9,7 @@ import (
 )
 
 // notifier sets file.writer from inotify events. If inotify is not available, for example because
-// the user has too many instances, writers stay unknown.
+// the user has too many inotify instances, the writer state stays unknown.
 type notifier struct {
 	fd      int
 	open    bool
@@ -24,8 +24,9 @@ type target struct {
 
 const eventMask = unix.IN_MODIFY | unix.IN_CLOSE_WRITE | unix.IN_CREATE | unix.IN_MOVED_TO
 
-// watch replaces the watches. It watches the directory to see a new file from its creation on, and
-// the file itself because the directory sees nothing of a file that is mounted into a container.
+// watch replaces the set of watched files. It watches each file's directory, to observe a new file
+// from the moment it is created. It also watches the file itself, because the directory gets no
+// events for a file that is mounted into a container.
 func (n *notifier) watch(files []*file) {
 	if !n.open {
 		fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
@@ -60,7 +61,8 @@ func (n *notifier) watch(files []*file) {
 // drain applies the queued events without waiting.
 func (n *notifier) drain() {
 	var buf [4096]byte
-	const maxReads = 1000 // a busy file in the same directory must not keep us here
+	// A busy file in the same directory must not keep this loop running forever.
+	const maxReads = 1000
 	for i := 0; n.open && i < maxReads; i++ {
 		size, err := unix.Read(n.fd, buf[:])
 		if err != nil {
@@ -90,7 +92,7 @@ func (n *notifier) apply(t target, mask uint32) {
 		case mask&unix.IN_MODIFY != 0:
 			f.writer = writing
 		case mask&unix.IN_CREATE != 0:
-			// A link is created complete, and nobody will close it.
+			// A link is complete when it is created, and no close event will follow.
 			if info := stat(f.path); info != nil && info.Size() == 0 {
 				f.writer = writing
 			}

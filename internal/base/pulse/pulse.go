@@ -1,16 +1,19 @@
-// Package pulse finds out that this process was stopped (SIGSTOP, a halted machine, swapping), and holds back what it does for others until it knows
-// what happened meanwhile.
+// Package pulse detects that this process was paused, for example by SIGSTOP, a suspended machine
+// or swapping. It provides a gate that blocks externally visible work until the process has caught
+// up with what happened in the meantime.
 //
-// Who was stopped does not notice: its connections are there, and what it takes for its own may have been somebody else's for long. A timer does not
-// help, since after the stop any goroutine may be the first to run. So whoever is about to act asks Alive, or calls Wait, which compare the
-// clock with the last Tick:
+// A paused process does not notice the pause. Its connections are still open, but another node may
+// long since have taken over the state that it believes it owns. A timer cannot solve this, because
+// any goroutine may be the first to run after the pause. Instead, each goroutine calls Alive or
+// Wait before it acts, and these compare the clock with the time of the last Tick:
 //
-//	every tenth of a second:  if p.Tick() > 0 { the process was stopped }
-//	                          if woke := p.Woke(); !woke.IsZero() && everything from before woke is known { p.Open() }
-//	before each batch:        p.Wait()
+//	every 100 ms:       if p.Tick() > 0 { the process was paused }
+//	                    if woke := p.Woke(); !woke.IsZero() && caught up to woke { p.Open() }
+//	before each batch:  p.Wait()
 //
-// What was between the question and the act when the process was stopped goes on: ask for each batch, as late as can be. Whoever reads asks after the read, since
-// what it finds may have come during the stop.
+// If the pause falls between the check and the action, the action still happens. So check before
+// each batch, and as late as possible. A reader should check after the read, because the data may
+// have arrived during the pause.
 package pulse
 
 import (
@@ -20,23 +23,26 @@ import (
 	"time"
 )
 
-// Pulse is one gate for the whole process. Tick, Woke, Open and Close are for one goroutine, Alive, Wait and Stopped for any. A nil Pulse is always open.
+// Pulse is a single gate for the entire process. Tick, Woke, Open and Close must be called from one
+// goroutine, whereas Alive, Wait and Stopped may be called from any. A nil Pulse is always open.
 type Pulse struct {
 	limit time.Duration
 	now   func() time.Time
 	began time.Time
-	until atomic.Int64 // nanoseconds after began: up to then it is open without another tick
+	// The gate stays open until this many nanoseconds after began, even without another tick.
+	until atomic.Int64
 
-	mu   sync.Mutex    // guards what follows, and that until is raised
-	open sync.Cond     // until was raised
-	last time.Time     // tick, or when it was noticed that the process had been stopped
-	woke time.Time     // when that was noticed; zero: it is open
-	gap  time.Duration // of stops that Tick has not told of
+	mu   sync.Mutex    // guards the following fields, and increases of until
+	open sync.Cond     // signaled when until increases
+	last time.Time     // time of the last tick, or of the last detected pause
+	woke time.Time     // when the last pause was detected; zero while the gate is open
+	gap  time.Duration // total duration of the pauses that Tick has not reported yet
 
-	stopped atomic.Int64 // nanoseconds of all stops that were noticed
+	stopped atomic.Int64 // total duration of all detected pauses, in nanoseconds
 }
 
-// New makes a Pulse that takes more than limit between two ticks for a stop. It is open. now is a clock with a monotonic part, such as time.Now.
+// New returns an open Pulse that treats a gap of more than limit between two ticks as a pause. now
+// must return times with a monotonic clock reading, as time.Now does.
 func New(limit time.Duration, now func() time.Time) *Pulse {
 	p := &Pulse{limit: limit, now: now, began: now()}
 	p.open.L = &p.mu
@@ -45,16 +51,17 @@ func New(limit time.Duration, now func() time.Time) *Pulse {
 	return p
 }
 
-// Alive says whether the gate is open. It costs a look at the clock, and allocates nothing.
+// Alive reports whether the gate is open. It reads the clock once and does not allocate.
 func (p *Pulse) Alive() bool {
 	if p == nil {
 		return true
 	}
-	until := p.until.Load() // before the clock: the process may be stopped between the two
+	// Load this before reading the clock, because the process may be paused between the two.
+	until := p.until.Load()
 	return int64(p.now().Sub(p.began)) <= until
 }
 
-// Wait returns when the gate is open.
+// Wait blocks until the gate is open.
 func (p *Pulse) Wait() {
 	if p.Alive() {
 		return
@@ -66,27 +73,29 @@ func (p *Pulse) Wait() {
 	}
 }
 
-// Stopped is for how long this process was stopped since New: deadlines that this is taken off are not over because of a stop. It also counts a stop that no Tick has
-// noticed yet, so after it whoever asks first gets the same answer as those that follow.
+// Stopped returns the total time for which this process has been paused since New. Subtracting it
+// from an elapsed time keeps a pause from expiring deadlines. It includes a pause that Tick has not
+// detected yet, so the first caller after a pause gets the same result as later ones.
 func (p *Pulse) Stopped() time.Duration {
 	if p == nil {
 		return 0
 	}
 	if !p.Alive() {
 		p.mu.Lock()
-		p.noticeStopLocked(p.now())
+		p.detectPauseLocked(p.now())
 		p.mu.Unlock()
 	}
 	return time.Duration(p.stopped.Load())
 }
 
-// Tick says that the process runs. It returns for how long it was stopped; 0: it was not. Then the gate is shut, as it has been for everybody who asked since the
-// stop.
+// Tick records that the process is running. It returns how long the process was paused since the
+// previous Tick, or 0 if it was not. After a pause the gate stays closed until Open, and it has
+// already been closed for every caller since the pause.
 func (p *Pulse) Tick() time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.now()
-	p.noticeStopLocked(now)
+	p.detectPauseLocked(now)
 	p.last = now
 	if p.woke.IsZero() {
 		p.keepOpenLocked()
@@ -96,8 +105,8 @@ func (p *Pulse) Tick() time.Duration {
 	return gap
 }
 
-// noticeStopLocked shuts the gate when the process was stopped until now.
-func (p *Pulse) noticeStopLocked(now time.Time) {
+// detectPauseLocked closes the gate if more than the limit has passed since the last tick.
+func (p *Pulse) detectPauseLocked(now time.Time) {
 	gap := now.Sub(p.last)
 	if gap <= p.limit {
 		return
@@ -108,14 +117,16 @@ func (p *Pulse) noticeStopLocked(now time.Time) {
 	p.until.Store(math.MinInt64)
 }
 
-// Woke is when it was noticed that the process had been stopped, the last time: it ran again before that. Zero: the gate is open.
+// Woke returns the time at which the most recent pause was detected, which is no earlier than when
+// the process resumed. It returns the zero time while the gate is open.
 func (p *Pulse) Woke() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.woke
 }
 
-// Open opens the gate as of the last Tick: when the process was stopped since, it stays shut.
+// Open reopens the gate as of the last Tick. If the process has been paused again since then, the
+// gate stays closed.
 func (p *Pulse) Open() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -126,7 +137,8 @@ func (p *Pulse) Open() {
 	p.keepOpenLocked()
 }
 
-// Close opens the gate for ever: there is nothing left to act on.
+// Close opens the gate permanently. It is called at shutdown, when there is nothing left to
+// protect.
 func (p *Pulse) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -134,7 +146,7 @@ func (p *Pulse) Close() {
 	p.open.Broadcast()
 }
 
-// keepOpenLocked keeps the gate open for limit after the last tick.
+// keepOpenLocked keeps the gate open until limit after the last tick.
 func (p *Pulse) keepOpenLocked() {
 	p.until.Store(int64(p.last.Add(p.limit).Sub(p.began)))
 	p.open.Broadcast()

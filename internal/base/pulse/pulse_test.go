@@ -11,19 +11,19 @@ const (
 	step  = 100 * time.Millisecond
 )
 
-// beat ticks for d, and fails when a stop is seen.
-func beat(t *testing.T, p *Pulse, d time.Duration) {
+// tickFor calls Tick regularly for d, and fails the test if it detects a pause.
+func tickFor(t *testing.T, p *Pulse, d time.Duration) {
 	t.Helper()
 	for range d / step {
-		time.Sleep(step) // of the bubble's time
+		time.Sleep(step) // uses the fake clock of synctest
 		if gap := p.Tick(); gap != 0 {
-			t.Fatalf("a stop of %v was seen", gap)
+			t.Fatalf("Tick reported a pause of %v", gap)
 		}
 	}
 }
 
-// waiter is a goroutine in Wait; it reports whether that has returned.
-func waiter(p *Pulse) (through func() bool) {
+// waiter calls Wait on a new goroutine. The returned function reports whether Wait has returned.
+func waiter(p *Pulse) (returned func() bool) {
 	done := make(chan struct{})
 	go func() { p.Wait(); close(done) }()
 	return func() bool {
@@ -41,104 +41,106 @@ func TestOpenAsLongAsItTicks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		for range 100 {
-			beat(t, p, step)
+			tickFor(t, p, step)
 			if !p.Alive() || !p.Woke().IsZero() {
-				t.Fatal("it is shut")
+				t.Fatal("the gate is closed")
 			}
 		}
 		time.Sleep(limit)
 		if !p.Alive() {
-			t.Error("it is shut after the limit")
+			t.Error("the gate is closed after exactly the limit")
 		}
 		if gap := p.Tick(); gap != 0 || !p.Alive() {
-			t.Errorf("a stop of %v was seen", gap)
+			t.Errorf("Tick reported a pause of %v", gap)
 		}
 		p.Wait()
 	})
 }
 
-// Who runs first after a stop is held back, whether it is the ticker or another.
-func TestStop(t *testing.T) {
+// After a pause the gate is closed, regardless of whether the ticker or another goroutine runs
+// first.
+func TestPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
-		beat(t, p, time.Second)
-		time.Sleep(limit + 1) // nobody ticks
+		tickFor(t, p, time.Second)
+		time.Sleep(limit + 1) // no ticks during this time
 		if p.Alive() {
-			t.Fatal("it is open before the first tick")
+			t.Fatal("the gate is open before the first tick")
 		}
 		early := waiter(p)
 		if early() {
-			t.Fatal("somebody passed before the first tick")
+			t.Fatal("Wait returned before the first tick")
 		}
 		if gap := p.Tick(); gap != limit+1 || !p.Woke().Equal(time.Now()) {
-			t.Errorf("a stop of %v until %v was seen", gap, p.Woke())
+			t.Errorf("Tick reported a pause of %v that ended at %v", gap, p.Woke())
 		}
 		late := waiter(p)
-		beat(t, p, 10*limit)
+		tickFor(t, p, 10*limit)
 		if p.Alive() || early() || late() {
-			t.Fatal("it opened by itself")
+			t.Fatal("the gate opened without a call of Open")
 		}
 		p.Open()
 		if !p.Alive() || !early() || !late() || !p.Woke().IsZero() {
-			t.Fatal("it does not open")
+			t.Fatal("Open did not open the gate")
 		}
-		beat(t, p, limit)
+		tickFor(t, p, limit)
 	})
 }
 
-// A stop while the gate is shut counts anew: what is known then was read before.
-func TestStoppedAgain(t *testing.T) {
+// A second pause while the gate is closed advances Woke, because anything read before that pause is
+// stale.
+func TestPausedAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		time.Sleep(2 * limit)
 		p.Tick()
 		first := p.Woke()
-		beat(t, p, limit)
+		tickFor(t, p, limit)
 		if p.Woke() != first {
-			t.Error("it woke at another time")
+			t.Error("Woke changed without another pause")
 		}
 		time.Sleep(2 * limit)
 		if gap := p.Tick(); gap != 2*limit || !p.Woke().After(first) {
-			t.Errorf("a stop of %v until %v was seen, the first one was until %v", gap, p.Woke(), first)
+			t.Errorf("Tick reported a pause of %v that ended at %v; the first one ended at %v", gap, p.Woke(), first)
 		}
 	})
 }
 
-// A stop between a tick and Open is not opened over.
-func TestStoppedBeforeOpen(t *testing.T) {
+// Open has no effect if the process was paused between the last Tick and Open.
+func TestPausedBeforeOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		time.Sleep(2 * limit)
 		p.Tick()
-		through := waiter(p)
+		returned := waiter(p)
 		time.Sleep(2 * limit)
 		p.Open()
-		if p.Alive() || through() {
-			t.Fatal("it is open")
+		if p.Alive() || returned() {
+			t.Fatal("the gate is open")
 		}
 		if gap := p.Tick(); gap != 2*limit || p.Woke().IsZero() {
-			t.Errorf("a stop of %v was seen", gap)
+			t.Errorf("Tick reported a pause of %v", gap)
 		}
 		p.Open()
-		if !through() {
-			t.Error("it does not open")
+		if !returned() {
+			t.Error("Open did not open the gate")
 		}
 	})
 }
 
-// Who was only late to look, while the ticker ran, goes on with its next look.
-func TestLate(t *testing.T) {
+// A goroutine that is blocked in Wait continues once the gate has been reopened.
+func TestWaitReturnsAfterOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		time.Sleep(limit + 1)
-		through := waiter(p)
-		if through() {
-			t.Fatal("it is open")
+		returned := waiter(p)
+		if returned() {
+			t.Fatal("the gate is open")
 		}
 		p.Tick()
 		p.Open()
-		if !through() {
-			t.Error("it waits though the gate is open")
+		if !returned() {
+			t.Error("Wait blocks although the gate is open")
 		}
 	})
 }
@@ -147,19 +149,19 @@ func TestClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		time.Sleep(2 * limit)
-		through := waiter(p)
+		returned := waiter(p)
 		p.Close()
 		time.Sleep(time.Hour)
-		if !p.Alive() || !through() {
-			t.Error("somebody waits for ever")
+		if !p.Alive() || !returned() {
+			t.Error("the gate is closed after Close")
 		}
 	})
 }
 
-func TestNone(t *testing.T) {
+func TestNilPulse(t *testing.T) {
 	var p *Pulse
 	if !p.Alive() {
-		t.Error("it is shut")
+		t.Error("a nil Pulse is closed")
 	}
 	p.Wait()
 }
@@ -172,47 +174,49 @@ func BenchmarkWait(b *testing.B) {
 	}
 }
 
-// The time of stops is the same for whoever asks first, before the tick or after it.
+// Stopped returns the same duration whether it is called before or after the Tick that follows a
+// pause.
 func TestStopped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
-		beat(t, p, time.Second)
+		tickFor(t, p, time.Second)
 		time.Sleep(limit)
 		if d := p.Stopped(); d != 0 {
-			t.Errorf("stopped for %v within the limit", d)
+			t.Errorf("Stopped() = %v for a gap within the limit", d)
 		}
 		p.Tick()
 		const stop = time.Hour
 		time.Sleep(stop)
 		if d := p.Stopped(); d != stop {
-			t.Errorf("stopped for %v before the tick", d)
+			t.Errorf("Stopped() = %v before the tick", d)
 		}
 		woke := time.Now()
 		time.Sleep(step)
 		if d := p.Stopped(); d != stop {
-			t.Errorf("stopped for %v a little later", d)
+			t.Errorf("Stopped() = %v shortly afterward", d)
 		}
 		if gap := p.Tick(); gap != stop || !p.Woke().Equal(woke) || p.Alive() {
-			t.Errorf("the tick tells of %v until %v", gap, p.Woke())
+			t.Errorf("Tick reported a pause of %v that ended at %v", gap, p.Woke())
 		}
-		beat(t, p, time.Second)
+		tickFor(t, p, time.Second)
 		if d := p.Stopped(); d != stop {
-			t.Errorf("stopped for %v while the gate is shut", d)
+			t.Errorf("Stopped() = %v while the gate is closed", d)
 		}
 		p.Open()
 		time.Sleep(stop)
 		if gap := p.Tick(); gap != stop || p.Stopped() != 2*stop {
-			t.Errorf("the tick tells of %v, %v in all", gap, p.Stopped())
+			t.Errorf("Tick reported a pause of %v, and the total is %v", gap, p.Stopped())
 		}
 		var none *Pulse
 		if none.Stopped() != 0 {
-			t.Error("none was stopped")
+			t.Error("a nil Pulse reports a pause")
 		}
 	})
 }
 
-// Open is about the stop that Tick told of: not about one that came since, whoever has noticed that.
-func TestOpenAfterAnotherStop(t *testing.T) {
+// Open only applies to the pause that Tick has reported. It does not apply to a later pause, even
+// one that Stopped has already detected.
+func TestOpenAfterAnotherPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := New(limit, time.Now)
 		time.Sleep(2 * limit)
@@ -221,12 +225,12 @@ func TestOpenAfterAnotherStop(t *testing.T) {
 		p.Stopped()
 		p.Open()
 		if p.Alive() {
-			t.Error("it is open after a stop that Tick has not told of")
+			t.Error("the gate is open after a pause that Tick has not reported")
 		}
 		p.Tick()
 		p.Open()
 		if !p.Alive() {
-			t.Error("it is shut")
+			t.Error("the gate is closed")
 		}
 	})
 }

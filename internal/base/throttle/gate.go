@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Gate limits how many callers do something at a time. A bounded number of further callers wait in
-// order of arrival, for a bounded time.
+// Gate is a semaphore with a bounded queue. It limits how many callers run concurrently. A limited
+// number of additional callers wait in order of arrival, up to a timeout.
 type Gate struct {
 	slots      chan struct{}
 	maxWaiting int64
@@ -14,15 +14,16 @@ type Gate struct {
 	waiting    atomic.Int64
 }
 
-// NewGate returns a Gate with that many slots.
+// NewGate returns a Gate that admits slots callers at a time, and lets up to maxWaiting more wait
+// for at most timeout.
 func NewGate(slots, maxWaiting int, timeout time.Duration) *Gate {
 	return &Gate{slots: make(chan struct{}, slots), maxWaiting: int64(maxWaiting), timeout: timeout}
 }
 
-// Waiting returns the number of callers that wait for a slot.
+// Waiting returns the number of callers that are waiting for a slot.
 func (g *Gate) Waiting() int { return int(g.waiting.Load()) }
 
-// Full reports whether no more callers may wait.
+// Full reports whether the queue of waiting callers is full.
 func (g *Gate) Full() bool { return g.waiting.Load() >= g.maxWaiting }
 
 // Enter waits for a slot. If it returns true, the caller must call Leave.

@@ -12,7 +12,7 @@ func TestGate(t *testing.T) {
 		g := NewGate(slots, maxWaiting, timeout)
 		for range slots {
 			if !g.Enter() {
-				t.Fatal("an empty gate is closed")
+				t.Fatal("Enter failed although a slot is free")
 			}
 		}
 		answers := make(chan bool, maxWaiting)
@@ -21,20 +21,20 @@ func TestGate(t *testing.T) {
 		}
 		synctest.Wait()
 		if g.Enter() {
-			t.Error("one more than may wait came in")
+			t.Error("Enter succeeded although the queue is full")
 		}
 		g.Leave()
 		if !<-answers {
-			t.Error("nobody came in when somebody left")
+			t.Error("no waiter entered after Leave")
 		}
 		<-time.After(timeout)
 		for range maxWaiting - 1 {
 			if <-answers {
-				t.Error("somebody came in though nobody left")
+				t.Error("a waiter entered although no slot was freed")
 			}
 		}
 		if n := g.Waiting(); n != 0 {
-			t.Errorf("%d still wait", n)
+			t.Errorf("%d callers are still waiting", n)
 		}
 	})
 }

@@ -1,11 +1,16 @@
-// Package throttle logs what others choose how often it happens. They must not choose how much is written, nor fill the disk with it;
-// and one of them must not hide the others.
+// Package throttle rate-limits log lines and expensive work that clients can trigger at will.
+// Clients must not be able to control how much is logged or fill the disk, and one noisy client
+// must not hide the others.
 //
-// The cause of a line is its message and the value of its field "reason". Of each cause ten lines pass at once, then one in a period; the next
-// one says how many were kept back ("similar"). Who was not named for this cause lately gets a line all the same, up to 100 of them
-// in 10 minutes: the value of the field "client", or else the host of "address". A debug line is there to be read with its neighbours, so of those 100
-// pass in a period. What a client chose, such as a topic, is cut to 256 bytes. So a cause writes a few KiB in a period at most, and a few hundred
-// for those who ask for debug lines.
+// Lines are grouped by cause, which is the message together with the value of the "reason" field.
+// Each cause may log a burst of ten lines, and then one line per period. The next line reports the
+// number of suppressed lines in the field "similar". A client that has not been logged for this
+// cause recently gets a line regardless, for up to 100 clients in 10 minutes. Clients are
+// identified by the "client" field, or else by the host in the "address" field.
+//
+// Debug lines are only useful in context, so 100 of them are allowed per period. Values that a
+// client can choose, such as topics, are truncated to 256 bytes. As a result, a cause logs at most
+// a few KiB per period, or a few hundred KiB at debug level.
 package throttle
 
 import (
@@ -19,93 +24,101 @@ import (
 )
 
 const (
-	burst      = 10               // lines of one cause that pass at once
-	debugLines = 100              // the same for debug lines, each period
-	names      = 100              // clients that are named for one cause beyond that, while it is remembered
-	memory     = 10 * time.Minute // how long it is remembered who was named
-	reasons    = 1000             // causes that are told apart; reasons beyond share their message's
-	longest    = 256              // bytes of one value
+	burst      = 10  // lines that one cause may log in a burst
+	debugLines = 100 // debug lines that one cause may log per period
+	// distinct clients per cause that may bypass the rate limit within subjectWindow
+	maxSubjects   = 100
+	subjectWindow = 10 * time.Minute // how long logged clients are remembered
+	// Once this many causes are tracked, new reasons are grouped by their message only.
+	maxCauses   = 1000
+	maxValueLen = 256 // maximum length of a value in bytes
 )
 
-// Logger is a slog.Logger for lines that clients cause. Its methods may be called on any goroutine.
+// Logger is a rate-limited wrapper around slog.Logger, for lines that clients cause. It is safe for
+// concurrent use.
 type Logger struct {
 	log    *slog.Logger
 	period time.Duration
 	now    func() time.Time
 
 	mu     sync.Mutex
-	causes map[about]*cause
+	causes map[causeKey]*cause
 }
 
-// about tells causes apart.
-type about struct{ msg, reason string }
+// causeKey identifies a cause.
+type causeKey struct{ msg, reason string }
 
-// cause is what happened to the lines of one.
+// cause is the rate-limiting state of one cause.
 type cause struct {
-	next  time.Time       // when the next line would be due if they came evenly; ahead of now by what was written of the burst
-	kept  int             // kept back since the last line
-	named map[string]bool // who had a line since
-	since time.Time
+	// next is when the next line would be allowed at a steady rate. It is ahead of the current time
+	// by the part of the burst that has been used.
+	next        time.Time
+	suppressed  int             // lines suppressed since the last logged line
+	subjects    map[string]bool // clients that have been logged since windowStart
+	windowStart time.Time
 }
 
 // New returns a Logger that writes to log, with now as its clock.
 func New(log *slog.Logger, period time.Duration, now func() time.Time) *Logger {
-	return &Logger{log: log, period: period, now: now, causes: map[about]*cause{}}
+	return &Logger{log: log, period: period, now: now, causes: map[causeKey]*cause{}}
 }
 
-// Debug logs at this level; see Log.
+// Debug calls Log at the debug level.
 func (l *Logger) Debug(msg string, args ...any) { l.Log(slog.LevelDebug, msg, args...) }
 
-// Info logs at this level; see Log.
+// Info calls Log at the info level.
 func (l *Logger) Info(msg string, args ...any) { l.Log(slog.LevelInfo, msg, args...) }
 
-// Warn logs at this level; see Log.
+// Warn calls Log at the warning level.
 func (l *Logger) Warn(msg string, args ...any) { l.Log(slog.LevelWarn, msg, args...) }
 
-// Error logs at this level; see Log.
+// Error calls Log at the error level.
 func (l *Logger) Error(msg string, args ...any) { l.Log(slog.LevelError, msg, args...) }
 
-// Log logs msg, a constant, with args as slog takes them, unless there was enough of their cause.
+// Log logs msg with the slog key-value pairs in args, unless the cause has exceeded its rate limit.
+// msg must be a constant.
 func (l *Logger) Log(level slog.Level, msg string, args ...any) {
 	if !l.log.Enabled(context.Background(), level) {
 		return
 	}
-	reason, who := findReasonAndSubject(args)
-	kept, ok := l.pass(level, about{msg, reason}, who)
+	reason, subject := findReasonAndSubject(args)
+	suppressed, ok := l.allow(level, causeKey{msg, reason}, subject)
 	if !ok {
 		return
 	}
 	short := make([]any, 0, len(args)+2)
 	for _, a := range args {
-		short = append(short, cut(a))
+		short = append(short, truncate(a))
 	}
-	if kept > 0 {
-		short = append(short, "similar", kept)
+	if suppressed > 0 {
+		short = append(short, "similar", suppressed)
 	}
 	l.log.Log(context.Background(), level, msg, short...)
 }
 
-// findReasonAndSubject finds the reason in args, and who the line is about; empty: it does not say.
-func findReasonAndSubject(args []any) (reason, who string) {
+// findReasonAndSubject extracts the reason and the identity of the client from args. Each is empty
+// if args does not contain it.
+func findReasonAndSubject(args []any) (reason, subject string) {
 	for i := 0; i+1 < len(args); i += 2 {
 		switch v := args[i+1].(type) {
 		case string:
 			switch args[i] {
 			case "reason":
-				reason = cutText(v)
+				reason = truncateString(v)
 			case "client":
-				who = cutText(v)
+				subject = truncateString(v)
 			}
 		case netip.AddrPort:
-			if who == "" && args[i] == "address" {
-				who = v.Addr().String()
+			if subject == "" && args[i] == "address" {
+				subject = v.Addr().String()
 			}
 		}
 	}
-	return reason, who
+	return reason, subject
 }
 
-// Handler returns a handler for loggers of others, whose messages are no constants: all of them have one cause, msg.
+// Handler returns a handler for the loggers of other libraries, whose messages are not constants.
+// All of their lines share the cause msg.
 func (l *Logger) Handler(msg string) slog.Handler { return handler{l, msg} }
 
 type handler struct {
@@ -118,7 +131,7 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.l.log.Enabled(ctx, level)
 }
 
-// Handle implements slog.Handler. Attributes are left out.
+// Handle implements slog.Handler. It drops the record's attributes.
 func (h handler) Handle(_ context.Context, r slog.Record) error {
 	h.l.Log(r.Level, h.msg, "text", r.Message)
 	return nil
@@ -130,24 +143,25 @@ func (h handler) WithAttrs([]slog.Attr) slog.Handler { return h }
 // WithGroup implements slog.Handler.
 func (h handler) WithGroup(string) slog.Handler { return h }
 
-// pass reports whether a line of this cause may be written, and how many were kept back before it.
-func (l *Logger) pass(level slog.Level, a about, who string) (kept int, ok bool) {
+// allow reports whether a line with this cause may be logged, and how many lines were suppressed
+// before it.
+func (l *Logger) allow(level slog.Level, a causeKey, subject string) (suppressed int, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.cause(a)
 	now := l.now()
-	if !c.due(now, level, l.period) && (level < slog.LevelInfo || !c.unnamed(now, who)) {
-		c.kept++
+	if !c.takeToken(now, level, l.period) && (level < slog.LevelInfo || !c.isNewSubject(now, subject)) {
+		c.suppressed++
 		return 0, false
 	}
-	c.name(now, who)
-	kept, c.kept = c.kept, 0
-	return kept, true
+	c.rememberSubject(now, subject)
+	suppressed, c.suppressed = c.suppressed, 0
+	return suppressed, true
 }
 
-func (l *Logger) cause(a about) *cause {
-	if l.causes[a] == nil && len(l.causes) >= reasons {
-		a.reason = "" // messages are constants of the code, so there are few
+func (l *Logger) cause(a causeKey) *cause {
+	if l.causes[a] == nil && len(l.causes) >= maxCauses {
+		a.reason = "" // Messages are constants, so their number is bounded.
 	}
 	c := l.causes[a]
 	if c == nil {
@@ -157,60 +171,62 @@ func (l *Logger) cause(a about) *cause {
 	return c
 }
 
-// due takes a line off what may be written by now.
-func (c *cause) due(now time.Time, level slog.Level, period time.Duration) bool {
-	most := time.Duration(burst)
+// takeToken reports whether the rate limit allows another line, and if so, counts that line.
+func (c *cause) takeToken(now time.Time, level slog.Level, period time.Duration) bool {
+	maxBurst := time.Duration(burst)
 	if level < slog.LevelInfo {
-		most, period = debugLines, period/debugLines
+		maxBurst, period = debugLines, period/debugLines
 	}
 	next := c.next
-	if next.Before(now) || next.Sub(now) > most*period { // the clock was set back
+	// The second condition means that the clock was set back.
+	if next.Before(now) || next.Sub(now) > maxBurst*period {
 		next = now
 	}
-	if next = next.Add(period); next.Sub(now) > most*period {
+	if next = next.Add(period); next.Sub(now) > maxBurst*period {
 		return false
 	}
 	c.next = next
 	return true
 }
 
-// unnamed reports whether who was not named lately, and there is room to remember it.
-func (c *cause) unnamed(now time.Time, who string) bool {
-	if now.Sub(c.since) >= memory || now.Before(c.since) {
-		c.named, c.since = nil, now
+// isNewSubject reports whether subject has not been logged recently, and there is room to remember
+// it.
+func (c *cause) isNewSubject(now time.Time, subject string) bool {
+	if now.Sub(c.windowStart) >= subjectWindow || now.Before(c.windowStart) {
+		c.subjects, c.windowStart = nil, now
 	}
-	return who != "" && !c.named[who] && len(c.named) < names
+	return subject != "" && !c.subjects[subject] && len(c.subjects) < maxSubjects
 }
 
-func (c *cause) name(now time.Time, who string) {
-	if !c.unnamed(now, who) {
+func (c *cause) rememberSubject(now time.Time, subject string) {
+	if !c.isNewSubject(now, subject) {
 		return
 	}
-	if c.named == nil {
-		c.named = map[string]bool{}
+	if c.subjects == nil {
+		c.subjects = map[string]bool{}
 	}
-	c.named[who] = true
+	c.subjects[subject] = true
 }
 
-// cut shortens what is too long to be logged.
-func cut(a any) any {
+// truncate shortens a string or an error that is too long to log.
+func truncate(a any) any {
 	switch v := a.(type) {
 	case string:
-		return cutText(v)
+		return truncateString(v)
 	case error:
-		if s := v.Error(); len(s) > longest {
-			return cutText(s)
+		if s := v.Error(); len(s) > maxValueLen {
+			return truncateString(s)
 		}
 	}
 	return a
 }
 
-func cutText(s string) string {
-	if len(s) <= longest {
+func truncateString(s string) string {
+	if len(s) <= maxValueLen {
 		return s
 	}
-	end := longest
-	for end > longest-utf8.UTFMax && !utf8.RuneStart(s[end]) {
+	end := maxValueLen
+	for end > maxValueLen-utf8.UTFMax && !utf8.RuneStart(s[end]) {
 		end--
 	}
 	return fmt.Sprintf("%s... (%d bytes)", s[:end], len(s))

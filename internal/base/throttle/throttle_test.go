@@ -13,7 +13,8 @@ import (
 	"time"
 )
 
-// newTest returns a Logger with a period of a second, and what it writes: no time, so that lines can be compared.
+// newTest returns a Logger with a period of one second, and the buffer that it writes to.
+// Timestamps are omitted, so that lines can be compared.
 func newTest(level slog.Level) (*Logger, *bytes.Buffer) {
 	var out bytes.Buffer
 	h := slog.NewTextHandler(&out, &slog.HandlerOptions{Level: level, ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
@@ -25,16 +26,17 @@ func newTest(level slog.Level) (*Logger, *bytes.Buffer) {
 	return New(slog.New(h), time.Second, time.Now), &out
 }
 
-// taken returns what was written since the last call.
-func taken(out *bytes.Buffer) string {
+// takeOutput returns the output since the last call.
+func takeOutput(out *bytes.Buffer) string {
 	defer out.Reset()
 	return out.String()
 }
 
 // lines counts the lines that were written since the last call.
-func lines(out *bytes.Buffer) int { return strings.Count(taken(out), "\n") }
+func lines(out *bytes.Buffer) int { return strings.Count(takeOutput(out), "\n") }
 
-// Ten lines of a cause pass at once, then one a period, which says how many were kept back.
+// A cause may log a burst of ten lines, and then one line per period, which reports the number of
+// suppressed lines.
 func TestBurst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
@@ -42,65 +44,66 @@ func TestBurst(t *testing.T) {
 			l.Warn("much", "n", 1)
 		}
 		l.Error("other")
-		if got, want := taken(out), strings.Repeat("level=WARN msg=much n=1\n", burst)+"level=ERROR msg=other\n"; got != want {
+		if got, want := takeOutput(out), strings.Repeat("level=WARN msg=much n=1\n", burst)+"level=ERROR msg=other\n"; got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 		<-time.After(time.Second - time.Nanosecond)
 		l.Warn("much", "n", 2)
-		if got := taken(out); got != "" {
-			t.Errorf("too early: %q", got)
+		if got := takeOutput(out); got != "" {
+			t.Errorf("logged before the period had passed: %q", got)
 		}
 		<-time.After(time.Nanosecond)
 		l.Warn("much", "n", 3)
 		l.Warn("much", "n", 3)
-		if got, want := taken(out), "level=WARN msg=much n=3 similar=6\n"; got != want {
+		if got, want := takeOutput(out), "level=WARN msg=much n=3 similar=6\n"; got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 		<-time.After(time.Minute)
 		l.Info("much", "n", 4)
-		if got, want := taken(out), "level=INFO msg=much n=4 similar=1\n"; got != want {
+		if got, want := takeOutput(out), "level=INFO msg=much n=4 similar=1\n"; got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 		for range burst {
 			l.Info("much", "n", 5)
 		}
-		if got, want := taken(out), strings.Repeat("level=INFO msg=much n=5\n", burst-1); got != want {
+		if got, want := takeOutput(out), strings.Repeat("level=INFO msg=much n=5\n", burst-1); got != want {
 			t.Errorf("after a pause: got  %q\nwant %q", got, want)
 		}
 	})
 }
 
-// One client that fails without end hides neither others nor other reasons.
-func TestOneHidesNobody(t *testing.T) {
+// A client that fails continuously suppresses neither other clients nor other reasons.
+func TestNoisyClientDoesNotHideOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
 		refuse := func(client, reason string) string {
 			l.Warn("client refused", "reason", reason, "client", client)
-			return taken(out)
+			return takeOutput(out)
 		}
 		for range 1000 {
 			refuse("noisy", "wrong password")
 		}
 		if got := refuse("quiet", "wrong password"); !strings.Contains(got, "client=quiet similar=") {
-			t.Errorf("a client that was not named yet: %q", got)
+			t.Errorf("a new client was suppressed: %q", got)
 		}
 		if got := refuse("quiet", "wrong password"); got != "" {
-			t.Errorf("the same again: %q", got)
+			t.Errorf("a repeated line was not suppressed: %q", got)
 		}
 		if got := refuse("noisy", "disk full"); !strings.Contains(got, "disk full") {
-			t.Errorf("another reason: %q", got)
+			t.Errorf("another reason was suppressed: %q", got)
 		}
-		<-time.After(memory)
+		<-time.After(subjectWindow)
 		for range burst {
 			refuse("noisy", "wrong password")
 		}
 		if got := refuse("quiet", "wrong password"); !strings.Contains(got, "client=quiet") {
-			t.Errorf("named once and never again: %q", got)
+			t.Errorf("a client is still suppressed after the window has passed: %q", got)
 		}
 	})
 }
 
-// Without a client's id it is the host that counts: each connection has another port.
+// Without a client ID, clients are identified by their host, because each connection has a
+// different port.
 func TestHosts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
@@ -108,33 +111,33 @@ func TestHosts(t *testing.T) {
 			l.Warn("no CONNECT", "address", netip.AddrPortFrom(netip.MustParseAddr("192.0.2.1"), port))
 		}
 		if n := lines(out); n != burst {
-			t.Errorf("%d lines of one host, want %d", n, burst)
+			t.Errorf("%d lines for one host, want %d", n, burst)
 		}
 		l.Warn("no CONNECT", "address", netip.MustParseAddrPort("192.0.2.2:1"))
 		if n := lines(out); n != 1 {
-			t.Errorf("%d lines of another host, want 1", n)
+			t.Errorf("%d lines for another host, want 1", n)
 		}
 	})
 }
 
-// Made-up client ids and reasons do not fill the log, nor the memory.
-func TestMadeUp(t *testing.T) {
+// Arbitrarily many distinct client IDs and reasons fill neither the log nor memory.
+func TestManyDistinctValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
 		for i := range 10_000 {
 			l.Warn("refused", "client", strconv.Itoa(i))
 		}
-		if n := lines(out); n > names+burst {
-			t.Errorf("%d lines of 10,000 clients, want %d at most", n, names+burst)
+		if n := lines(out); n > maxSubjects+burst {
+			t.Errorf("%d lines for 10,000 clients, want at most %d", n, maxSubjects+burst)
 		}
 		for i := range 10_000 {
 			l.Warn("refused", "reason", strconv.Itoa(i))
 		}
-		if n := len(l.causes); n > reasons+1 {
+		if n := len(l.causes); n > maxCauses+1 {
 			t.Errorf("%d causes are remembered", n)
 		}
-		if n := lines(out); n > reasons+burst {
-			t.Errorf("%d lines of 10,000 reasons", n)
+		if n := lines(out); n > maxCauses+burst {
+			t.Errorf("%d lines for 10,000 reasons", n)
 		}
 	})
 }
@@ -152,13 +155,13 @@ func TestDebugLines(t *testing.T) {
 			<-time.After(time.Second)
 		}
 		l.Debug("detail")
-		if got, want := taken(out), "level=DEBUG msg=detail similar=7\n"; got != want {
+		if got, want := takeOutput(out), "level=DEBUG msg=detail similar=7\n"; got != want {
 			t.Errorf("got  %q\nwant %q", got, want)
 		}
 	})
 }
 
-// What is not written for its level is not counted as kept back.
+// Lines below the log level are not counted as suppressed.
 func TestLevel(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
@@ -166,7 +169,7 @@ func TestLevel(t *testing.T) {
 			l.Debug("same")
 		}
 		l.Info("same")
-		if got, want := taken(out), "level=INFO msg=same\n"; got != want {
+		if got, want := takeOutput(out), "level=INFO msg=same\n"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -176,13 +179,13 @@ func TestLongValues(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		arg  any
-		want string // how it ends
+		want string // expected suffix of the line
 	}{
-		{"short", strings.Repeat("x", longest), "=" + strings.Repeat("x", longest)},
-		{"long", strings.Repeat("x", 65535), strings.Repeat("x", longest) + "... (65535 bytes)\""},
-		{"letters stay whole", strings.Repeat("ü", 200), strings.Repeat("ü", longest/2) + "... (400 bytes)\""},
-		{"letters stay whole at an odd byte", "x" + strings.Repeat("ü", 200), "x" + strings.Repeat("ü", longest/2-1) + "... (401 bytes)\""},
-		{"no letters at all", strings.Repeat("\x80", 300), `... (300 bytes)"`},
+		{"short", strings.Repeat("x", maxValueLen), "=" + strings.Repeat("x", maxValueLen)},
+		{"long", strings.Repeat("x", 65535), strings.Repeat("x", maxValueLen) + "... (65535 bytes)\""},
+		{"characters are not split", strings.Repeat("ü", 200), strings.Repeat("ü", maxValueLen/2) + "... (400 bytes)\""},
+		{"characters are not split at an odd offset", "x" + strings.Repeat("ü", 200), "x" + strings.Repeat("ü", maxValueLen/2-1) + "... (401 bytes)\""},
+		{"invalid UTF-8", strings.Repeat("\x80", 300), `... (300 bytes)"`},
 		{"error", errors.New(strings.Repeat("x", 300)), "x... (300 bytes)\""},
 		{"short error", errors.New("why"), "=why"},
 		{"number", 7, "=7"},
@@ -190,14 +193,14 @@ func TestLongValues(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			l, out := newTest(slog.LevelInfo)
 			l.Info("m", "a", tt.arg)
-			if got := strings.TrimSuffix(out.String(), "\n"); !strings.HasSuffix(got, tt.want) || len(got) > 5*longest {
+			if got := strings.TrimSuffix(out.String(), "\n"); !strings.HasSuffix(got, tt.want) || len(got) > 5*maxValueLen {
 				t.Errorf("got %s, want it to end with %s", got, tt.want)
 			}
 		})
 	}
 }
 
-// Texts of others are one cause, whatever they say.
+// All messages that go through a Handler share one cause, regardless of their text.
 func TestHandler(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
@@ -206,7 +209,7 @@ func TestHandler(t *testing.T) {
 			others.Printf("error from 1.2.3.4:%d", port)
 		}
 		<-time.After(time.Second)
-		taken(out)
+		takeOutput(out)
 		others.Printf("error from %s", "1.2.3.4:77")
 		want := "level=WARN msg=HTTP text=\"error from 1.2.3.4:77\" similar=1\n"
 		if got := out.String(); got != want {
@@ -215,12 +218,13 @@ func TestHandler(t *testing.T) {
 		slog.NewLogLogger(l.Handler("detail"), slog.LevelDebug).Print("not written")
 		slog.New(l.Handler("quiet")).With("a", 1).WithGroup("g").Debug("not written")
 		if got := out.String(); got != want {
-			t.Errorf("below the level: %q", got)
+			t.Errorf("a line below the log level was written: %q", got)
 		}
 	})
 }
 
-// However many goroutines log, the burst is written and every other line counted.
+// With concurrent callers, exactly the burst is logged, and all other lines are counted as
+// suppressed.
 func TestConcurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, out := newTest(slog.LevelInfo)
