@@ -1,26 +1,31 @@
-// Package retained is the retained messages of several nodes: a log that all of them read, in which each record is a message that became the retained one of
-// its topic, and a view of that log on each node.
+// Package retained shares retained messages between nodes. It defines the records of a log that all
+// nodes read, each of which sets the retained message of one topic, and maintains a local view of
+// that log.
 //
-// A record has the whole message and its place among the messages (At). Of two records of one topic the one with the higher offset in the same queue counts, in
-// whatever order they come to stand in the log: so what is retained is what the log of messages has last. A topic may move to another queue, when a broker is
-// away; between queues the order of the records decides, and what was in a queue before is remembered (head.before), so that a late record of it does not count.
-// All nodes read the same records and come to the same.
+// A record contains the whole message and its position in the message log. If two records of a
+// topic refer to the same queue, the higher offset wins regardless of the order of the records, so
+// the retained message is always the topic's last one in the message log. A topic may move to
+// another queue when a broker is unavailable. Between queues, the later record wins, and the view
+// remembers the topic's positions in earlier queues (head.before) so that it can ignore late
+// records from them. All nodes read the same records and therefore reach the same state.
 //
-// A record with an empty payload ends the retained message of its topic. It is kept as a tombstone while an older record may still come (graveTime).
+// A record with an empty payload deletes its topic's retained message. It is kept as a tombstone
+// for as long as an older record may still arrive (tombstoneTTL).
 //
-// Brokers drop what is old, so records are written again before that (View.Renew), with the place that the message has and a mark (again): such a record says
-// nothing new, and counts for less than one of another queue that was written first.
+// Brokers trim old records, so each record is rewritten before that happens (View.Renew). A
+// rewritten record keeps the message's position and has flagRewritten set. It carries no new
+// information, so it never overrides an original record from another queue.
 //
-// A record:
+// A record is encoded as follows:
 //
-//	version   1 byte, 1
-//	flags     1 byte: QoS, 4 again
-//	queue     8 bytes, big endian
-//	offset    8 bytes, big endian: queue and offset of the message
+//	version   1 byte, always 1
+//	flags     1 byte: the QoS, plus 4 if the record was rewritten
+//	queue     8 bytes, big endian: the message's queue
+//	offset    8 bytes, big endian: the message's offset
 //	origin    8 bytes, big endian
-//	expires   varint, Unix milliseconds; 0 never
-//	time      varint, Unix milliseconds: when it was published
+//	expires   varint, Unix milliseconds, or 0 for never
+//	time      varint, Unix milliseconds: when the message was published
 //	topic     length, bytes
 //	forward   length, bytes
-//	payload   the rest
+//	payload   the remaining bytes
 package retained

@@ -9,53 +9,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Keys of the view:
+// Prefixes of the view's Pebble keys:
 //
-//	"r" topic          the retained message of a topic (retaindb.TopicKey): an entry
-//	"t" topic          the tombstone of a topic: an entry
-//	"g" time topic     a tombstone by when it was stored
-//	"p" queue offset   the topic whose retained message stands there
-//	"c" first level    how many retained messages are below it
-//	"q" queue          how far a queue of the log was read
+//	"r" topic               the entry of a topic's retained message (retaindb.TopicKey)
+//	"t" topic               the entry of a topic's tombstone
+//	"g" time topic          index of the tombstones by store time
+//	"p" queue offset        the topic whose retained message is at this position
+//	"c" first-level topic   the number of retained messages under it
+//	"q" queue               the read progress in a queue of the log
 const (
-	keyRetained  = 'r'
-	keyTombstone = 't'
-	keyGrave     = 'g'
-	keyPlace     = 'p'
-	keyCount     = 'c'
-	keyQueue     = 'q'
+	keyRetained      = 'r'
+	keyTombstone     = 't'
+	keyTombstoneTime = 'g'
+	keyPosition      = 'p'
+	keyCount         = 'c'
+	keyQueue         = 'q'
 )
 
-// head is what is known of an entry's record.
+// head is the metadata that the view keeps with an entry's record.
 type head struct {
-	offset int64            // where the record stands in the log; lost: nowhere, as far as is known
-	stored int64            // when it was stored there, Unix milliseconds
-	before []store.Position // the highest places of other queues that the topic's messages were in, the latest queue first
+	offset int64 // offset of the record in the log, or lost if it must be rewritten
+	stored int64 // store time of the record, in Unix milliseconds
+	// the topic's highest position in each queue that it used earlier, most recent first
+	before []store.Position
 }
 
 const lost = -1
 
-// maxBefore bounds head.before. A topic moves when a broker is away for longer than publishes wait, and back.
+// maxBefore limits the length of head.before. A topic moves to another queue when its broker is
+// unavailable for longer than a publish waits, and moves back later.
 const maxBefore = 8
 
-// append appends the head; the record follows it.
+// append appends the encoded head to b. In a stored entry, the record follows it.
 func (h *head) append(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, h.offset), h.stored)
 	return view.AppendPositions(b, h.before)
 }
 
-// entry is what the view has of a topic.
+// entry is the view's retained message or tombstone for one topic.
 type entry struct {
 	head
 	rec record
-	raw []byte // the record; with rec.Payload it aliases what was decoded
+	raw []byte // the encoded record; like rec.Payload, it aliases the buffer passed to decode
 }
 
 func (e *entry) decode(b []byte) error {
 	d := view.Decoder{B: b}
 	e.offset, e.stored, e.before = d.Int(), d.Int(), d.Positions()
 	if d.Err != nil {
-		return fmt.Errorf("an entry of the view: %w: %w", d.Err, store.ErrCorrupt)
+		return fmt.Errorf("decode a view entry: %w: %w", d.Err, store.ErrCorrupt)
 	}
 	e.raw = d.B
 	return e.rec.decode(e.raw)
@@ -70,7 +72,7 @@ func (e *entry) kind() byte {
 
 func (e *entry) value() []byte { return append(e.append(nil), e.raw...) }
 
-// order is what a record is to the entry of its topic.
+// order is the age of a record relative to its topic's entry.
 type order int
 
 const (
@@ -79,7 +81,7 @@ const (
 	newer
 )
 
-// compare says which of r and what the view has of its topic counts.
+// compare returns whether r is older than, the same as, or newer than the entry.
 func (e *entry) compare(r *record) order {
 	if r.Queue == e.rec.Queue {
 		switch {
@@ -95,14 +97,14 @@ func (e *entry) compare(r *record) order {
 			return older
 		}
 	}
-	if r.again && !e.rec.again { // it was written first when the message was new, and that was before
+	if r.rewritten && !e.rec.rewritten { // the original of a rewritten record predates the entry
 		return older
 	}
 	return newer
 }
 
-// follow is head.before of what comes after e.
-func (e *entry) follow(r *record) []store.Position {
+// nextBefore returns head.before for the entry that r creates when it replaces e.
+func (e *entry) nextBefore(r *record) []store.Position {
 	if r.Queue == e.rec.Queue {
 		return e.before
 	}
@@ -111,10 +113,12 @@ func (e *entry) follow(r *record) []store.Position {
 	return before[:min(len(before), maxBefore)]
 }
 
-func graveKey(stored int64, topic string) []byte { return view.NumberKey(keyGrave, stored, topic) }
+func tombstoneTimeKey(stored int64, topic string) []byte {
+	return view.NumberKey(keyTombstoneTime, stored, topic)
+}
 
-func placeKey(p store.Position) []byte {
-	b := binary.BigEndian.AppendUint64([]byte{keyPlace}, uint64(p.Queue))
+func positionKey(p store.Position) []byte {
+	b := binary.BigEndian.AppendUint64([]byte{keyPosition}, uint64(p.Queue))
 	return binary.BigEndian.AppendUint64(b, uint64(p.Offset))
 }
 

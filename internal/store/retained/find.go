@@ -6,7 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
-// Find returns retained messages as store.Store.FindRetained does. It knows the records that this node has read so far.
+// Find returns the retained messages that match filter, like store.Store.FindRetained. It reflects
+// the records that this node has read so far.
 func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -16,7 +17,7 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 	now := v.opts.Now()
 	return retaindb.FindRetained(v.db, keyRetained, filter, after, maxBytes, func(value []byte, rec *store.Record) (bool, error) {
 		var e entry
-		if err := e.decode(value); err != nil || v.isOver(&e, now) {
+		if err := e.decode(value); err != nil || v.isExpired(&e, now) {
 			return false, err
 		}
 		*rec = e.rec.Record
@@ -24,11 +25,12 @@ func (v *View) Find(filter, after string, maxBytes int) (recs []store.Record, ne
 	})
 }
 
-func (v *View) isOver(e *entry, now int64) bool {
+func (v *View) isExpired(e *entry, now int64) bool {
 	return retaindb.HasExpired(&e.rec.Record, e.rec.time, now, v.opts.KeepFor.Milliseconds())
 }
 
-// Get returns the retained message that stands at a place; found is false when there is none.
+// Get returns the retained message at a position in the message log. found is false if there is
+// none.
 func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -37,7 +39,7 @@ func (v *View) Get(at store.Position) (rec store.Record, found bool, err error) 
 	defer done()
 	snap := v.db.NewSnapshot()
 	defer snap.Close() //nolint:errcheck // it only reads
-	name, err := kv.Get(snap, placeKey(at))
+	name, err := kv.Get(snap, positionKey(at))
 	if err != nil || name == nil {
 		return rec, false, err
 	}

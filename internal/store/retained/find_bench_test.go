@@ -9,13 +9,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// many is how many messages the benchmarks have, in so many queues of the log.
-const many, queues = 100_000, 8
+// The number of messages in the benchmarks, and the number of queues in their log.
+const benchMessages, benchQueues = 100_000, 8
 
-// benched is a view on the disk.
-func benched(b *testing.B, dir string) *View {
+// openOnDisk opens a view in dir for a benchmark.
+func openOnDisk(b *testing.B, dir string) *View {
 	v, err := Open(Options{
-		Dir: dir, Queues: queues, Now: func() int64 { return 1 }, Logger: slog.New(slog.DiscardHandler),
+		Dir: dir, Queues: benchQueues, Now: func() int64 { return 1 }, Logger: slog.New(slog.DiscardHandler),
 		Late: func(*store.Record) {}, Failed: func(err error) { b.Error(err) },
 	})
 	if err != nil {
@@ -24,9 +24,9 @@ func benched(b *testing.B, dir string) *View {
 	return v
 }
 
-// fill has v read a message of 128 bytes for each topic, 100 at a time, as they come when much is published.
+// fill lets v read one 128-byte message per topic, in batches of 100 as under heavy load.
 func fill(b *testing.B, v *View, round int64) {
-	var waits [queues][]view.Entry
+	var waits [benchQueues][]view.Entry
 	read := func(q int) {
 		log := waits[q]
 		if len(log) == 0 {
@@ -37,12 +37,12 @@ func fill(b *testing.B, v *View, round int64) {
 		}
 		waits[q] = log[:0]
 	}
-	for i := range int64(many) {
+	for i := range int64(benchMessages) {
 		m := &store.Message{Topic: fmt.Sprintf("keep/%d/state", i), Payload: make([]byte, 128), QoS: 1}
 		rec := AppendRecord(nil, m, 1)
-		Place(rec, store.Position{Queue: 1, Offset: round*many + i})
+		Place(rec, store.Position{Queue: 1, Offset: round*benchMessages + i})
 		q := v.QueueOf(m.Topic)
-		if waits[q] = append(waits[q], view.Entry{Offset: round*many + i, Time: 1, Data: rec}); len(waits[q]) == 100 {
+		if waits[q] = append(waits[q], view.Entry{Offset: round*benchMessages + i, Time: 1, Data: rec}); len(waits[q]) == 100 {
 			read(q)
 		}
 	}
@@ -51,16 +51,17 @@ func fill(b *testing.B, v *View, round int64) {
 	}
 }
 
-// BenchmarkFind is a client that subscribes to everything: pages as sessions read them, of a view that was opened again, so of files, and of one that has just been written.
+// BenchmarkFind measures a subscription to all topics, using the page size that sessions use. It
+// covers both a view that has just been written and a reopened one, which is read from files.
 func BenchmarkFind(b *testing.B) {
 	dir := b.TempDir()
-	v := benched(b, dir)
+	v := openOnDisk(b, dir)
 	fill(b, v, 0)
 	for _, filter := range []string{"keep/#", "keep/+/state"} {
 		b.Run("written/"+filter[5:], func(b *testing.B) { findAll(b, v, filter) })
 	}
 	check(b, v.Close())
-	v = benched(b, dir)
+	v = openOnDisk(b, dir)
 	for _, filter := range []string{"keep/#", "keep/+/state"} {
 		b.Run("opened/"+filter[5:], func(b *testing.B) { findAll(b, v, filter) })
 	}
@@ -78,22 +79,22 @@ func findAll(b *testing.B, v *View, filter string) {
 			}
 			got, after = got+len(recs), next
 		}
-		if got != many {
+		if got != benchMessages {
 			b.Fatal(got)
 		}
 	}
-	b.ReportMetric(float64(many)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
+	b.ReportMetric(float64(benchMessages)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// BenchmarkRead is every topic's message replaced.
+// BenchmarkRead measures replacing the retained message of every topic.
 func BenchmarkRead(b *testing.B) {
-	v := benched(b, b.TempDir())
+	v := openOnDisk(b, b.TempDir())
 	fill(b, v, 0)
 	round := int64(0)
 	for b.Loop() {
 		round++
 		fill(b, v, round)
 	}
-	b.ReportMetric(float64(many)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
+	b.ReportMetric(float64(benchMessages)*float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 	check(b, v.Close())
 }

@@ -6,8 +6,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/retaindb"
 )
 
-// Fits says whether the limits allow m to be retained; else the error is a store.ErrQuota. What is on its way to the view, from any node, is not counted yet,
-// so they may be exceeded by what publishers have under way at one moment.
+// CheckQuota returns an error that wraps store.ErrQuota if retaining m would exceed a limit.
+// Records that have not reached the view yet are not counted, so concurrent publishes on any node
+// can overshoot the limits.
 func (v *View) Fits(m *store.Message) error {
 	if len(m.Payload) == 0 {
 		return nil
@@ -20,7 +21,8 @@ func (v *View) Fits(m *store.Message) error {
 	return v.quota().Fits(v.db, retaindb.TopicKey(keyRetained, m.Topic), countKey(topic.First(m.Topic)), quotaSize(m), v.stats.Bytes.Load())
 }
 
-// HasRoom reports whether m fits for certain. It reads nothing.
+// HasRoom reports whether m is certainly within the limits. Unlike CheckQuota, it does not read the
+// database.
 func (v *View) HasRoom(m *store.Message) bool {
 	return v.quota().HasRoom(quotaSize(m), v.stats.Messages.Load(), v.stats.Bytes.Load())
 }

@@ -14,34 +14,36 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// graveTime is how long after a tombstone was stored a record of an older message may come, in milliseconds of the log's time: a node that was stopped
-// between the appends of a message and of its record goes on with it.
-const graveTime = 10 * 60 * 1000
+// tombstoneTTL is how long after a tombstone the record of an older message may still arrive, in
+// milliseconds of log time. Such a record comes from a node that was paused between appending a
+// message and appending its record.
+const tombstoneTTL = 10 * 60 * 1000
 
-// buryMost bounds the tombstones that one Read removes.
-const buryMost = 4096
+// maxPurge limits the number of tombstones that one Read purges.
+const maxPurge = 4096
 
-// Next is the offset at which reading queue q goes on, and the note that came with what was read last.
+// Next returns the next offset to read from queue q, and the note that was passed to the last Read.
 func (v *View) Next(q int) (next int64, note []byte) {
-	v.reading.Lock()
-	defer v.reading.Unlock()
+	v.readMu.Lock()
+	defer v.readMu.Unlock()
 	return v.queues[q].next, v.queues[q].note
 }
 
-// Read takes what stands in queue q from Next on, in order; next is where the log goes on behind it. note is kept for the reader, with what was read. An error is the
-// view's: nothing was applied, and nothing more can be.
+// Read applies the records of queue q. The entries must start at Next and be in order. next is the
+// offset that follows them, and note is opaque data that Next returns to the reader. An error means
+// that the view has failed: the entries were not applied, and nothing more can be.
 func (v *View) Read(q int, entries []view.Entry, next int64, note []byte) error {
 	err := v.write(q, func(t *txn) error {
 		for i := range entries {
 			if en := &entries[i]; en.Offset >= t.qu.next {
 				if err := t.read(en); err != nil {
-					return fmt.Errorf("the record at offset %d of queue %d: %w", en.Offset, q, err)
+					return fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, q, err)
 				}
 			}
 		}
 		if len(entries) > 0 {
 			t.qu.found = true
-			if err := t.bury(entries[len(entries)-1].Time - graveTime); err != nil {
+			if err := t.purgeTombstones(entries[len(entries)-1].Time - tombstoneTTL); err != nil {
 				return err
 			}
 		}
@@ -49,20 +51,20 @@ func (v *View) Read(q int, entries []view.Entry, next int64, note []byte) error 
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("update the view of retained messages: %w", err)
+		return fmt.Errorf("update the retained message view: %w", err)
 	}
 	return nil
 }
 
-// txn is one change of the view. View.reading is held.
+// txn is a transaction on one queue of the view. View.readMu is held while it is open.
 type txn struct {
 	*view.Txn
 	v  *View
 	q  int
-	qu queue // as it will be
+	qu queue // the queue's state as of this transaction
 }
 
-// write changes the view: all that f does, or nothing.
+// write runs f in a transaction on queue q, and commits it if f succeeds.
 func (v *View) write(q int, f func(t *txn) error) error {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -72,8 +74,8 @@ func (v *View) write(q int, f func(t *txn) error) error {
 	if err := v.keeper.Failed(); err != nil {
 		return err
 	}
-	v.reading.Lock()
-	defer v.reading.Unlock()
+	v.readMu.Lock()
+	defer v.readMu.Unlock()
 	t := &txn{Txn: view.Begin(v.db), v: v, q: q, qu: v.queues[q]}
 	defer t.Close()
 	if err := f(t); err != nil {
@@ -85,15 +87,15 @@ func (v *View) write(q int, f func(t *txn) error) error {
 	if err := t.Apply(); err != nil {
 		return err
 	}
-	was := &v.queues[q]
-	v.stats.Messages.Add(t.qu.count - was.count)
-	v.stats.Bytes.Add(t.qu.bytes - was.bytes)
-	*was = t.qu
-	v.show(q, t.qu.next)
+	prev := &v.queues[q]
+	v.stats.Messages.Add(t.qu.count - prev.count)
+	v.stats.Bytes.Add(t.qu.bytes - prev.bytes)
+	*prev = t.qu
+	v.publishProgress(q, t.qu.next)
 	return v.keeper.Failed()
 }
 
-// get is what the view has of a topic; nil: nothing. It is valid until the next Get.
+// get returns a topic's entry, or nil if it has none. The entry is valid until the next Get.
 func (t *txn) get(name string) (*entry, error) {
 	for _, kind := range []byte{keyRetained, keyTombstone} {
 		value, err := t.Get(retaindb.TopicKey(kind, name))
@@ -108,14 +110,14 @@ func (t *txn) get(name string) (*entry, error) {
 	return nil, nil
 }
 
-// put puts e in place of was; nil: nothing was there.
-func (t *txn) put(was, e *entry) error {
+// put replaces the entry prev, which may be nil, with e, and updates the indexes and counters.
+func (t *txn) put(prev, e *entry) error {
 	name, value := e.rec.Topic, e.value()
-	if was != nil && was.kind() == e.kind() && e.kind() == keyRetained {
-		return t.replace(was, e, value)
+	if prev != nil && prev.kind() == e.kind() && e.kind() == keyRetained {
+		return t.replace(prev, e, value)
 	}
-	if was != nil {
-		if err := t.drop(was); err != nil {
+	if prev != nil {
+		if err := t.drop(prev); err != nil {
 			return err
 		}
 	}
@@ -123,46 +125,47 @@ func (t *txn) put(was, e *entry) error {
 		return err
 	}
 	if e.kind() == keyTombstone {
-		return t.Set(graveKey(e.stored, name), []byte{})
+		return t.Set(tombstoneTimeKey(e.stored, name), []byte{})
 	}
-	if err := t.Set(placeKey(e.rec.Position), []byte(name)); err != nil {
+	if err := t.Set(positionKey(e.rec.Position), []byte(name)); err != nil {
 		return err
 	}
 	return t.tally(name, 1, int64(len(value)))
 }
 
-// replace is put for a retained message in place of another: as many are there as before.
-func (t *txn) replace(was, e *entry, value []byte) error {
+// replace implements put when both entries are retained messages, so the message counts do not
+// change.
+func (t *txn) replace(prev, e *entry, value []byte) error {
 	name := e.rec.Topic
 	if err := t.Set(retaindb.TopicKey(keyRetained, name), value); err != nil {
 		return err
 	}
-	t.qu.bytes += int64(len(value) - len(was.value()))
-	if was.rec.Position == e.rec.Position {
+	t.qu.bytes += int64(len(value) - len(prev.value()))
+	if prev.rec.Position == e.rec.Position {
 		return nil
 	}
-	if err := t.Delete(placeKey(was.rec.Position)); err != nil {
+	if err := t.Delete(positionKey(prev.rec.Position)); err != nil {
 		return err
 	}
-	return t.Set(placeKey(e.rec.Position), []byte(name))
+	return t.Set(positionKey(e.rec.Position), []byte(name))
 }
 
-// drop removes e.
+// drop removes e, and updates the indexes and counters.
 func (t *txn) drop(e *entry) error {
 	name := e.rec.Topic
 	if err := t.Delete(retaindb.TopicKey(e.kind(), name)); err != nil {
 		return err
 	}
 	if e.kind() == keyTombstone {
-		return t.Delete(graveKey(e.stored, name))
+		return t.Delete(tombstoneTimeKey(e.stored, name))
 	}
-	if err := t.Delete(placeKey(e.rec.Position)); err != nil {
+	if err := t.Delete(positionKey(e.rec.Position)); err != nil {
 		return err
 	}
 	return t.tally(name, -1, -int64(len(e.value())))
 }
 
-// tally counts retained messages.
+// tally adds n messages and size bytes to the counters for a topic.
 func (t *txn) tally(name string, n, size int64) error {
 	t.qu.count += n
 	t.qu.bytes += size
@@ -176,46 +179,48 @@ func (t *txn) read(en *view.Entry) error {
 	e := &entry{head: head{offset: en.Offset, stored: en.Time}, raw: en.Data}
 	if err := e.rec.decode(en.Data); err != nil || v.QueueOf(e.rec.Topic) != t.q {
 		v.stats.Unreadable.Add(1)
-		v.opts.Logger.Warn("a record of retained messages is passed over", "queue", t.q, "offset", en.Offset, "err", err)
+		v.opts.Logger.Warn("skipping an unreadable record in the retained message log", "queue", t.q, "offset", en.Offset, "err", err)
 		return nil
 	}
-	was, err := t.get(e.rec.Topic)
+	prev, err := t.get(e.rec.Topic)
 	if err != nil {
 		return err
 	}
-	is := newer
-	if was != nil {
-		is = was.compare(&e.rec)
+	age := newer
+	if prev != nil {
+		age = prev.compare(&e.rec)
 	}
-	switch is {
+	switch age {
 	case older:
 		v.stats.Older.Add(1)
-		if was.kind() == keyTombstone && e.kind() == keyRetained { // which may be kept by brokers for longer than the tombstone
-			was.offset = lost
-			return t.put(was, was)
+		// rewrite the tombstone, or the older record could outlive it in the log
+		if prev.kind() == keyTombstone && e.kind() == keyRetained {
+			prev.offset = lost
+			return t.put(prev, prev)
 		}
 		return nil
 	case same:
-		e.raw, e.before = was.raw, was.before // it says nothing new but that it is there
-		return t.put(was, e)
+		e.raw, e.before = prev.raw, prev.before // only the record's offset and store time are new
+		return t.put(prev, e)
 	}
-	if was != nil {
-		e.before = was.follow(&e.rec)
+	if prev != nil {
+		e.before = prev.nextBefore(&e.rec)
 	}
-	if t.qu.begun && v.isLate(e.rec.Position) {
+	if t.qu.caughtUp && v.isLate(e.rec.Position) {
 		v.stats.Late.Add(1)
 		rec := e.rec.Record
 		v.opts.Late(&rec)
 	}
-	return t.put(was, e)
+	return t.put(prev, e)
 }
 
-// bury removes tombstones of this queue that were stored before, Unix milliseconds.
-func (t *txn) bury(before int64) error {
+// purgeTombstones removes this queue's tombstones that were stored before the given time, in Unix
+// milliseconds.
+func (t *txn) purgeTombstones(before int64) error {
 	var names []string
-	err := kv.Range(t.v.db, []byte{keyGrave}, graveKey(before, ""), func(key, _ []byte) error {
+	err := kv.Range(t.v.db, []byte{keyTombstoneTime}, tombstoneTimeKey(before, ""), func(key, _ []byte) error {
 		_, name := view.SplitNumber(key)
-		if names = append(names, string(name)); len(names) == buryMost {
+		if names = append(names, string(name)); len(names) == maxPurge {
 			return kv.Stop
 		}
 		return nil
@@ -235,18 +240,19 @@ func (t *txn) bury(before int64) error {
 	return err
 }
 
-// show says that the view has what stands in queue q below next.
-func (v *View) show(q int, next int64) {
+// publishProgress records that the view includes queue q up to offset next, and wakes the callers
+// of Wait.
+func (v *View) publishProgress(q int, next int64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.next[q] = next
-	if v.more != nil {
-		close(v.more)
-		v.more = nil
+	if v.advanced != nil {
+		close(v.advanced)
+		v.advanced = nil
 	}
 }
 
-// Wait returns when the view has what stands in queue q below offset, or with the end of ctx.
+// Wait blocks until the view includes all records of queue q below offset, or until ctx is done.
 func (v *View) Wait(ctx context.Context, q int, offset int64) error {
 	for {
 		v.mu.Lock()
@@ -254,10 +260,10 @@ func (v *View) Wait(ctx context.Context, q int, offset int64) error {
 			v.mu.Unlock()
 			return nil
 		}
-		if v.more == nil {
-			v.more = make(chan struct{})
+		if v.advanced == nil {
+			v.advanced = make(chan struct{})
 		}
-		more := v.more
+		more := v.advanced
 		v.mu.Unlock()
 		select {
 		case <-more:
@@ -267,7 +273,7 @@ func (v *View) Wait(ctx context.Context, q int, offset int64) error {
 	}
 }
 
-// Watched says where subscriptions begin: see Options.Late.
+// Watch registers the positions at which subscriptions start; see Options.Late.
 func (v *View) Watched(at []store.Position) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -282,10 +288,10 @@ func (v *View) isLate(at store.Position) bool {
 	return at.Offset < v.watched[at.Queue]
 }
 
-// Begin is told when queue q was read up to where it ended after Open, or Rebuild.
+// Begin must be called when queue q has been read to its end after Open or Rebuild.
 func (v *View) Begin(q int) error {
 	err := v.write(q, func(t *txn) error {
-		t.qu.begun = true
+		t.qu.caughtUp = true
 		if t.qu.gap == 0 {
 			return nil
 		}
@@ -295,56 +301,60 @@ func (v *View) Begin(q int) error {
 			switch {
 			case e.offset >= gap:
 				return nil
-			case found: // whoever lives has written again what counts
+			// other nodes were running, and would have rewritten the entry if it were still current
+			case found:
 				return t.drop(e)
 			}
-			return t.lose(e)
+			return t.markLost(e)
 		})
 	})
 	if err != nil {
-		return fmt.Errorf("update the view of retained messages: %w", err)
+		return fmt.Errorf("update the retained message view: %w", err)
 	}
 	return nil
 }
 
-// lose has e written to the log again.
-func (t *txn) lose(e *entry) error {
-	was := *e
+// markLost marks e as missing from the log, so that Renew rewrites it.
+func (t *txn) markLost(e *entry) error {
+	prev := *e
 	e.offset = lost
-	return t.put(&was, e)
+	return t.put(&prev, e)
 }
 
-// Rebuild is told that queue q of the log is another one than was read, or has lost something of it, and begins at from: it is read again, and what this node knows and does not find
-// is written again. But when there is a gap, since records were dropped that it had not read, what it knows counts no more, unless it is read again, or there is nothing in the queue: then
-// nobody else was there meanwhile.
+// Rebuild makes the view reread queue q from offset from, after the queue has been truncated or
+// replaced. Entries that are not found in the log again are rewritten.
+//
+// gap means that the log has trimmed records which this node had not read. Entries that are not
+// found again may then have been deleted in the meantime, so they are dropped. The exception is an
+// empty queue, which shows that no other node was running.
 func (v *View) Rebuild(q int, from int64, gap bool) error {
 	err := v.write(q, func(t *txn) error {
-		t.qu.begun, t.qu.note, t.qu.next = false, nil, from
+		t.qu.caughtUp, t.qu.note, t.qu.next = false, nil, from
 		if gap {
 			t.qu.gap, t.qu.found = from, false
 			return nil
 		}
-		return t.each(t.lose)
+		return t.each(t.markLost)
 	})
 	if err != nil {
-		return fmt.Errorf("update the view of retained messages: %w", err)
+		return fmt.Errorf("update the retained message view: %w", err)
 	}
 	return nil
 }
 
-// each calls f for all entries of the queue, which may change the one that it is given. What was done so far is applied now and then; if the process dies before
-// the rest, the same begins again.
+// each calls f for every entry of the queue. f may modify the entry. The changes are committed in
+// batches, and after a crash the whole operation starts over.
 func (t *txn) each(f func(e *entry) error) error {
 	for _, kind := range []byte{keyRetained, keyTombstone} {
 		for from := []byte{kind}; from != nil; {
-			some, next, err := entries(t.v.db, from, kind, entriesSteps, func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
-			for _, e := range some {
+			batch, next, err := scanEntries(t.v.db, from, kind, maxScanSteps, func(e *entry) bool { return t.v.QueueOf(e.rec.Topic) == t.q })
+			for _, e := range batch {
 				if err == nil {
 					err = f(e)
 				}
 			}
 			if err == nil {
-				err = t.partly()
+				err = t.commitPartial()
 			}
 			if err != nil {
 				return err
@@ -355,8 +365,8 @@ func (t *txn) each(f func(e *entry) error) error {
 	return nil
 }
 
-// partly applies what was done so far, without how far the queue was read.
-func (t *txn) partly() error {
+// commitPartial commits the changes so far without advancing the queue's read progress.
+func (t *txn) commitPartial() error {
 	part := t.v.queues[t.q]
 	part.count, part.bytes = t.qu.count, t.qu.bytes
 	if err := t.Set(queueKey(t.q), part.encode()); err != nil {
@@ -365,18 +375,20 @@ func (t *txn) partly() error {
 	return t.Apply()
 }
 
-// Bounds of what one call of entries returns, and of what it looks at where nobody waits.
+// Limits on the number and total size of the entries that one call to scanEntries returns, and on
+// how many it examines in background work.
 const (
-	entriesMost  = 1000
-	entriesBytes = 4 << 20
-	entriesSteps = 100_000
+	maxScanEntries = 1000
+	maxScanBytes   = 4 << 20
+	maxScanSteps   = 100_000
 )
 
-// entries are some of a kind, from a key on, that want returns true for; next is the key to go on from, nil at the end. It looks at so many at most.
-func entries(r pebble.Reader, from []byte, kind byte, most int, want func(e *entry) bool) (some []*entry, next []byte, err error) {
+// scanEntries returns a batch of the entries of one kind that satisfy want, starting at the key
+// from. It examines at most limit entries. next is the key to continue at, or nil at the end.
+func scanEntries(r pebble.Reader, from []byte, kind byte, limit int, want func(e *entry) bool) (batch []*entry, next []byte, err error) {
 	steps, size := 0, 0
 	err = kv.Range(r, from, []byte{kind + 1}, func(key, value []byte) error {
-		if steps++; steps > most || len(some) == entriesMost || size >= entriesBytes {
+		if steps++; steps > limit || len(batch) == maxScanEntries || size >= maxScanBytes {
 			next = bytes.Clone(key)
 			return kv.Stop
 		}
@@ -389,8 +401,8 @@ func entries(r pebble.Reader, from []byte, kind byte, most int, want func(e *ent
 		}
 		kept := new(entry)
 		size += len(value)
-		some = append(some, kept)
+		batch = append(batch, kept)
 		return kept.decode(bytes.Clone(value))
 	})
-	return some, next, err
+	return batch, next, err
 }

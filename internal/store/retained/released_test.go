@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// A view that the first released version has written is opened as it is, and not built again.
+// A view written by the first released version is opened as it is, without a rebuild.
 func TestReleasedViewOpens(t *testing.T) {
 	dir := t.TempDir()
 	check(t, os.CopyFS(dir, os.DirFS("testdata/released")))
@@ -18,12 +18,12 @@ func TestReleasedViewOpens(t *testing.T) {
 	check(t, err)
 	defer func() { check(t, v.Close()) }()
 	if next, note := v.Next(0); next != 5 || string(note) != `{"Offset":5,"Time":1700000005000,"Key":"k"}` {
-		t.Errorf("reading goes on at %d, with the note %q", next, note)
+		t.Errorf("Next = %d with note %q", next, note)
 	}
-	if got := has(t, v); got != "a/b=4 b=2" {
-		t.Errorf("%q is retained", got)
+	if got := listRetained(t, v); got != "a/b=4 b=2" {
+		t.Errorf("retained messages = %q", got)
 	}
 	if log.Len() > 0 {
-		t.Errorf("the log says %s", &log)
+		t.Errorf("unexpected log output: %s", &log)
 	}
 }

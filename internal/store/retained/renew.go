@@ -7,15 +7,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Due says which records are to be written again.
+// RenewOptions selects the records that Renew returns.
 type Due struct {
-	Queues []view.Due              // of the log
-	Chosen func(topic string) bool // whether this node is chosen, among those that live; what is lost it writes in any case
+	Queues []view.Due // for each queue of the log, which records will be trimmed soon
+	// Chosen reports whether this node is the live node responsible for a topic. Lost records are
+	// rewritten regardless.
+	Chosen func(topic string) bool
 }
 
-// Renew returns records that are to be written to the log again, some at a time, from behind after on; next is where to go on, "" at the end. What has
-// expired is not among them.
-func (v *View) Renew(after string, due *Due) (recs [][]byte, next string, err error) {
+// Renew returns a batch of records that the caller must append to the log again, omitting expired
+// messages. Pass "" as after to start, and then the returned next, which is "" at the end.
+func (v *View) Renew(after string, opts *Due) (recs [][]byte, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -28,19 +30,19 @@ func (v *View) Renew(after string, due *Due) (recs [][]byte, next string, err er
 	}
 	kind := from[0]
 	want := func(e *entry) bool {
-		d := &due.Queues[v.QueueOf(e.rec.Topic)]
+		d := &opts.Queues[v.QueueOf(e.rec.Topic)]
 		switch {
 		case e.offset == lost:
-			return !v.isOver(e, now)
+			return !v.isExpired(e, now)
 		case e.kind() == keyTombstone || e.stored >= d.Before:
 			return false
 		}
-		return !v.isOver(e, now) && (e.stored < d.Dropped || due.Chosen(e.rec.Topic))
+		return !v.isExpired(e, now) && (e.stored < d.Dropped || opts.Chosen(e.rec.Topic))
 	}
-	some, at, err := entries(v.db, from, kind, entriesSteps, want)
-	for _, e := range some {
+	batch, at, err := scanEntries(v.db, from, kind, maxScanSteps, want)
+	for _, e := range batch {
 		rec := slices.Clone(e.raw)
-		rec[atFlags] |= flagAgain
+		rec[atFlags] |= flagRewritten
 		recs = append(recs, rec)
 	}
 	v.stats.Renewed.Add(int64(len(recs)))
@@ -53,25 +55,26 @@ func (v *View) Renew(after string, due *Due) (recs [][]byte, next string, err er
 	return recs, next, err
 }
 
-// sweepSteps is how many retained messages one Sweep looks at.
+// sweepSteps is the number of retained messages that one Sweep examines.
 const sweepSteps = 1000
 
-// Sweep ends retained messages that have expired, some at a time, from a topic on; next is where to go on, "" at the end. Each node does that for itself. They
-// become tombstones: an older message must not take their place.
+// Sweep removes a batch of expired retained messages from this node's view. They become tombstones,
+// so that an older message cannot replace them. Pass "" as after to start, and then the returned
+// next, which is "" at the end.
 func (v *View) Sweep(after string) (next string, err error) {
 	if v.stats.Messages.Load() == 0 {
 		return "", nil
 	}
-	over, next, err := v.expired(after)
-	for _, e := range over {
+	expired, next, err := v.expired(after)
+	for _, e := range expired {
 		if err == nil {
-			err = v.end(e)
+			err = v.expire(e)
 		}
 	}
 	return next, err
 }
 
-func (v *View) expired(after string) (over []*entry, next string, err error) {
+func (v *View) expired(after string) (expired []*entry, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -82,24 +85,24 @@ func (v *View) expired(after string) (over []*entry, next string, err error) {
 		from = []byte(after)
 	}
 	now := v.opts.Now()
-	over, at, err := entries(v.db, from, keyRetained, sweepSteps, func(e *entry) bool { return v.isOver(e, now) })
-	return over, string(at), err
+	expired, at, err := scanEntries(v.db, from, keyRetained, sweepSteps, func(e *entry) bool { return v.isExpired(e, now) })
+	return expired, string(at), err
 }
 
-// end makes a tombstone of e, unless another message has taken its place.
-func (v *View) end(e *entry) error {
+// expire replaces e with a tombstone, unless another message has already replaced it.
+func (v *View) expire(e *entry) error {
 	return v.write(v.QueueOf(e.rec.Topic), func(t *txn) error {
-		is, err := t.get(e.rec.Topic)
-		if err != nil || is == nil || is.rec.Position != e.rec.Position || is.kind() == keyTombstone {
+		current, err := t.get(e.rec.Topic)
+		if err != nil || current == nil || current.rec.Position != e.rec.Position || current.kind() == keyTombstone {
 			return err
 		}
-		tomb := *is
+		tomb := *current
 		tomb.raw = AppendRecord(nil, &store.Message{Topic: e.rec.Topic}, e.rec.time)
 		Place(tomb.raw, e.rec.Position)
 		tomb.rec = record{}
 		if err := tomb.rec.decode(tomb.raw); err != nil {
 			return err
 		}
-		return t.put(is, &tomb)
+		return t.put(current, &tomb)
 	})
 }

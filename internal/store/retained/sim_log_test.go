@@ -11,22 +11,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// simLog is one queue of the modelled log. Offsets that were lost are given to other records, as RocketMQ does.
+// simLog is one queue of the simulated log. As in RocketMQ, offsets are reused after a truncation.
 type simLog struct {
 	first   int64 // offset of entries[0]
 	entries []view.Entry
-	seqs    []int64 // of all records that were ever appended
-	synced  int64   // what stands below is not lost when the log goes back
+	seqs    []int64 // each entry's position among all records ever appended
+	synced  int64   // entries below this offset survive a truncation
 }
 
 func (l *simLog) end() int64 { return l.first + int64(len(l.entries)) }
 
-// isGone says whether a record that stood below next is not there any more.
+// isGone reports whether the record with the given seq, which was at offset next-1, has been
+// truncated.
 func (l *simLog) isGone(next, seq int64) bool {
 	return next > l.first && (next > l.end() || l.seqs[next-1-l.first] != seq)
 }
 
-// append has a record stand in the log.
+// append stores a record in the log.
 func (s *sim) append(rec []byte) {
 	var r record
 	s.check(r.decode(rec))
@@ -34,7 +35,7 @@ func (s *sim) append(rec []byte) {
 	l := &s.log[q]
 	s.seq++
 	s.count.stored++
-	s.note("stored in queue %d at %d: %s=%q, message %d, again %v", q, l.end(), r.Topic, r.Payload, r.Offset, r.again)
+	s.note("stored in queue %d at %d: %s=%q, message %d, rewritten %v", q, l.end(), r.Topic, r.Payload, r.Offset, r.rewritten)
 	l.entries = append(l.entries, view.Entry{Offset: l.end(), Time: s.now.UnixMilli(), Data: slices.Clone(rec)})
 	l.seqs = append(l.seqs, s.seq)
 	i := r.Queue
@@ -47,7 +48,7 @@ func (s *sim) append(rec []byte) {
 	}
 }
 
-// sync has what stands in a queue, up to an offset, not be lost any more.
+// sync makes the records of queue q durable up to the given offset.
 func (s *sim) sync(q int, to int64) {
 	l := &s.log[q]
 	for ; l.synced < to; l.synced++ {
@@ -62,8 +63,8 @@ func (s *sim) sync(q int, to int64) {
 	}
 }
 
-// goBack has the log lose some of what was stored in the last seconds.
-func (s *sim) goBack() {
+// truncate removes some of the records that were stored in the last few seconds.
+func (s *sim) truncate() {
 	if !s.lossy {
 		return
 	}
@@ -83,18 +84,18 @@ func (s *sim) goBack() {
 
 func (s *sim) cut(q int, to int64) {
 	l := &s.log[q]
-	s.note("queue %d goes back from %d to %d", q, l.end(), to)
-	s.count.back++
+	s.note("queue %d is truncated from %d to %d", q, l.end(), to)
+	s.count.truncations++
 	at := to - l.first
 	l.entries, l.seqs = l.entries[:at:at], l.seqs[:at:at]
 	l.synced = min(l.synced, to)
 	for _, n := range s.nodes {
 		n.compared[q] = false
 	}
-	s.now = s.now.Add(time.Second) // a broker starts anew
+	s.now = s.now.Add(time.Second) // the broker restarts
 }
 
-// loseAll has somebody remove a queue, while a node runs that has read it.
+// loseAll deletes all records of a queue, provided that a running node has read them.
 func (s *sim) loseAll() {
 	q := s.rng.IntN(simQueues)
 	l := &s.log[q]
@@ -111,7 +112,8 @@ func (s *sim) loseAll() {
 	}
 }
 
-// trim drops what is older than simRetention, once that was written again: where nobody lives nothing is old.
+// trim removes the records older than simRetention, after the nodes have rewritten them. It does
+// nothing if no node is running.
 func (s *sim) trim() {
 	if s.chosen("") == nil {
 		return
@@ -131,15 +133,17 @@ func (s *sim) trim() {
 		}
 		if at > 0 {
 			s.count.trims++
-			s.note("queue %d begins at %d now", q, l.first+int64(at))
+			s.note("queue %d now starts at %d", q, l.first+int64(at))
 		}
-		s.sync(q, l.end()) // what was written instead is as old as that, where nobody hurries
+		// in a real cluster, the rewritten records would have been synced long ago
+		s.sync(q, l.end())
 		l.entries, l.seqs = l.entries[at:], l.seqs[at:]
 		l.first += int64(at)
 	}
 }
 
-// drain has all that is on its way stand in the log, and read by all that live, until there is nothing more to write again.
+// drain stores all in-flight records and lets the running nodes read them, until nothing is left to
+// rewrite.
 func (s *sim) drain() {
 	for more := true; more; {
 		more = false
@@ -160,9 +164,9 @@ func (s *sim) drain() {
 	}
 }
 
-// heal lets nothing more go wrong for a while, and looks whether all comes to a good end.
+// heal stops injecting faults and checks that all nodes converge.
 func (s *sim) heal() {
-	s.note("all is well from now on")
+	s.note("faults are disabled")
 	for _, n := range s.nodes {
 		if !n.up {
 			n.start()
@@ -177,36 +181,37 @@ func (s *sim) heal() {
 	for q := range simQueues {
 		s.read(fresh, q, 1<<20)
 	}
-	s.agree(append(slices.Clone(s.nodes), fresh))
+	s.checkAgreement(append(slices.Clone(s.nodes), fresh))
 	s.check(fresh.v.Close())
 	s.count.healed++
 }
 
-// simOffset is the offset of a message, which is its payload.
-func simOffset(payload string) (offset int64, is bool) {
+// simOffset returns a message's offset, which the simulation uses as its payload.
+func simOffset(payload string) (offset int64, ok bool) {
 	offset, err := strconv.ParseInt(payload, 10, 64)
 	return offset, err == nil
 }
 
-// agree: all have the same, and it is what the messages have last.
-func (s *sim) agree(nodes []*simNode) {
-	want := has(s.t, s.nodes[0].v)
+// checkAgreement checks that all nodes have the same retained messages, and that each is the last
+// message of its topic.
+func (s *sim) checkAgreement(nodes []*simNode) {
+	want := listRetained(s.t, s.nodes[0].v)
 	for _, n := range nodes {
-		if got := has(s.t, n.v); got != want {
-			s.failf("node %d has\n%s\nnode 0\n%s", n.slot, got, want)
+		if got := listRetained(s.t, n.v); got != want {
+			s.failf("node %d has\n%s\nbut node 0 has\n%s", n.slot, got, want)
 		}
 	}
-	is := map[string]string{}
+	payloads := map[string]string{}
 	for _, kv := range strings.Fields(want) {
 		topic, payload, _ := strings.Cut(kv, "=")
-		is[topic] = payload
+		payloads[topic] = payload
 	}
 	for i := range simTopics {
 		known := &s.known[i]
-		at, is := simOffset(is[simTopic(i)])
-		ok := !is && (known.payload == "" || s.ended[i] > known.offset) || is && at >= known.offset && at <= s.seen[i] && (at > known.offset || known.payload != "")
+		at, exists := simOffset(payloads[simTopic(i)])
+		ok := !exists && (known.payload == "" || s.ended[i] > known.offset) || exists && at >= known.offset && at <= s.seen[i] && (at > known.offset || known.payload != "")
 		if !ok {
-			s.failf("%s is message %d; the last one that the log has for certain is %+v, of those that it had %d, and %d ended it", simTopic(i), at, *known, s.seen[i], s.ended[i])
+			s.failf("%s retains message %d; last durable message %+v, last stored %d, last deletion %d", simTopic(i), at, *known, s.seen[i], s.ended[i])
 		}
 	}
 }

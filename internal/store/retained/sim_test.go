@@ -18,55 +18,58 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Some nodes publish retained messages and read the log of their records, in virtual time, as a seed says: records come late, in any order, twice or never; the log is
-// trimmed, and goes back; processes die, some with their disk. sim_log_test.go has the log and the oracle.
+// In this simulation, several nodes publish retained messages and read the log of their records. It
+// runs in virtual time and is determined by a seed. Records are delayed, reordered, duplicated and
+// lost, the log is trimmed and truncated, and processes crash, sometimes losing their disk. The log
+// and the oracle are in sim_log_test.go.
 
 const (
 	simQueues = 2
 	simTopics = 10
 
-	simLate      = 8 * time.Minute // how late a record comes at most: below graveTime
+	simLate      = 8 * time.Minute // maximum delay of a record; less than tombstoneTTL
 	simRetention = 40 * time.Minute
 )
 
-// sim is one simulation. It runs on one goroutine; all that it chooses comes from rng.
+// sim is one run of the simulation. It uses one goroutine, and all its choices come from rng.
 type sim struct {
 	t     *testing.T
 	rng   *rand.Rand
-	lossy bool // the log may go back
+	lossy bool // the log may be truncated
 	now   time.Time
 	seq   int64
 	log   [simQueues]simLog
 	nodes []*simNode
-	last  [simTopics]int64     // offset of the last message of each topic, in a queue of the log of messages that is the topic's own
-	known [simTopics]simRecord // the last one that a record in the log has told of, and that cannot be lost
-	seen  [simTopics]int64     // the last one that any record has told of
-	ended [simTopics]int64     // and the last such one that was empty
-	steps []string             // the latest ones
+	// offset of each topic's last message; each topic has its own queue in the message log
+	last  [simTopics]int64
+	known [simTopics]simRecord // each topic's last message that has a durable record
+	seen  [simTopics]int64     // offset of each topic's last message that has had any record stored
+	ended [simTopics]int64     // like seen, for messages with an empty payload
+	steps []string             // the most recent steps, for failure messages
 
-	count struct{ published, stored, doubled, back, trims, gaps, crashes, healed int }
+	count struct{ published, stored, doubled, truncations, trims, gaps, crashes, healed int }
 }
 
-// simRecord is a message that a record tells of.
+// simRecord is the message that a record describes.
 type simRecord struct {
 	offset  int64
 	payload string
 }
 
-// simNode is one process after the other on one disk.
+// simNode is a node's disk and the successive processes that run on it.
 type simNode struct {
 	s        *sim
 	slot     int
 	v        *View
 	fs       *vfs.MemFS
 	up       bool
-	compared [simQueues]bool // what it has read is known to be there still
+	compared [simQueues]bool // the node has verified that the records it read were not truncated
 	begun    [simQueues]bool
-	goal     [simQueues]int64 // where the queue ended when it began to read it
-	net      []simPacket      // what it has written, and the log has not
+	goal     [simQueues]int64 // where the queue ended when the node started to read it
+	net      []simPacket      // records that the node has appended but the log has not stored yet
 }
 
-// simPacket is a record on its way to the log.
+// simPacket is a record in flight to the log.
 type simPacket struct {
 	rec   []byte
 	since time.Time
@@ -83,8 +86,8 @@ func newSim(t *testing.T, seed uint64) *sim {
 }
 
 func (s *sim) note(format string, args ...any) {
-	const most = 60
-	if s.steps = append(s.steps, fmt.Sprintf("%8.1fs ", s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...)); len(s.steps) > most {
+	const maxSteps = 60
+	if s.steps = append(s.steps, fmt.Sprintf("%8.1fs ", s.now.Sub(time.UnixMilli(1_700_000_000_000)).Seconds())+fmt.Sprintf(format, args...)); len(s.steps) > maxSteps {
 		s.steps = s.steps[1:]
 	}
 }
@@ -112,7 +115,8 @@ func (n *simNode) start() {
 	n.s.note("node %d starts", n.slot)
 }
 
-// crash ends a process. What it has not synced is lost, or all that it has; of what it was about to write some comes still.
+// crash kills a process. It loses its unsynced data and sometimes its whole disk, but some of its
+// in-flight records may still be stored.
 func (n *simNode) crash() {
 	s := n.s
 	s.count.crashes++
@@ -130,12 +134,12 @@ func (n *simNode) crash() {
 		}
 	}
 	n.net = kept
-	s.note("node %d crashes, with its disk: %v", n.slot, fresh)
+	s.note("node %d crashes, disk lost: %v", n.slot, fresh)
 }
 
 func simTopic(i int) string { return fmt.Sprintf("f%d/%d", i%3, i) }
 
-// publish appends a message to its topic, and has a record of it be on its way.
+// publish appends a message to a random topic and puts its record in flight.
 func (s *sim) publish(n *simNode) {
 	i := s.rng.IntN(simTopics)
 	s.last[i]++
@@ -149,7 +153,8 @@ func (s *sim) publish(n *simNode) {
 	n.net = append(n.net, simPacket{rec, s.now})
 }
 
-// deliver has a record on its way from a node come to stand in the log: the first one, or any; now and then it stays on its way, and comes again.
+// deliver stores one of a node's in-flight records, usually the oldest. Occasionally the record
+// stays in flight and is stored again later.
 func (s *sim) deliver(n *simNode) {
 	if len(n.net) == 0 {
 		return
@@ -170,8 +175,8 @@ func (s *sim) deliver(n *simNode) {
 	}
 }
 
-// read has a node read some of a queue, and tells whether there was anything.
-func (s *sim) read(n *simNode, q, most int) bool {
+// read lets a node read up to limit entries from a queue, and reports whether there were any.
+func (s *sim) read(n *simNode, q, limit int) bool {
 	if !n.up {
 		return false
 	}
@@ -186,7 +191,7 @@ func (s *sim) read(n *simNode, q, most int) bool {
 		next, _ = n.v.Next(q)
 	}
 	entries := l.entries[next-l.first:]
-	if entries = entries[:min(most, len(entries))]; len(entries) > 0 {
+	if entries = entries[:min(limit, len(entries))]; len(entries) > 0 {
 		to := next + int64(len(entries))
 		s.check(n.v.Read(q, entries, to, binary.BigEndian.AppendUint64(nil, uint64(l.seqs[to-1-l.first]))))
 		next = to
@@ -199,7 +204,8 @@ func (s *sim) read(n *simNode, q, most int) bool {
 	return len(entries) > 0
 }
 
-// compare looks whether what a node has read is there still, as the reader of a real log does after a new connection.
+// compare checks whether the records that a node has read still exist, as the real reader does
+// after reconnecting.
 func (s *sim) compare(n *simNode, q int) {
 	next, note := n.v.Next(q)
 	n.compared[q], n.goal[q] = true, s.log[q].end()
@@ -212,16 +218,16 @@ func (s *sim) compare(n *simNode, q int) {
 }
 
 func (s *sim) rebuild(n *simNode, q int, gap bool) {
-	s.note("node %d builds queue %d again, which begins at %d; a gap: %v", n.slot, q, s.log[q].first, gap)
+	s.note("node %d rebuilds queue %d, which starts at %d; gap: %v", n.slot, q, s.log[q].first, gap)
 	n.begun[q], n.goal[q] = false, s.log[q].end()
 	s.check(n.v.Rebuild(q, s.log[q].first, gap))
 }
 
-// renew has a node write again what the log has lost, and what was stored before.
+// renew makes a node rewrite the records that were lost or were stored before the given time.
 func (s *sim) renew(n *simNode, before time.Time) {
-	due := &Due{Queues: slices.Repeat([]view.Due{{Before: before.UnixMilli()}}, simQueues), Chosen: func(topic string) bool { return s.chosen(topic) == n }}
+	opts := &Due{Queues: slices.Repeat([]view.Due{{Before: before.UnixMilli()}}, simQueues), Chosen: func(topic string) bool { return s.chosen(topic) == n }}
 	for after := ""; ; {
-		recs, next, err := n.v.Renew(after, due)
+		recs, next, err := n.v.Renew(after, opts)
 		s.check(err)
 		for _, rec := range recs {
 			n.net = append(n.net, simPacket{rec, s.now})
@@ -232,18 +238,19 @@ func (s *sim) renew(n *simNode, before time.Time) {
 	}
 }
 
-// chosen is the node that is to write a topic's record again, of those that live.
+// chosen returns the running node that is responsible for rewriting a topic's record, or nil if no
+// node is running.
 func (s *sim) chosen(topic string) (best *simNode) {
-	most := uint64(0)
+	bestWeight := uint64(0)
 	for _, n := range s.nodes {
-		if w := xxhash.Sum64String(fmt.Sprint(topic, n.slot)); n.up && (best == nil || w > most) {
-			best, most = n, w
+		if w := xxhash.Sum64String(fmt.Sprint(topic, n.slot)); n.up && (best == nil || w > bestWeight) {
+			best, bestWeight = n, w
 		}
 	}
 	return best
 }
 
-// step is one step.
+// step advances the clock and performs one random action.
 func (s *sim) step() {
 	s.now = s.now.Add(time.Duration(s.rng.IntN(1000)) * time.Millisecond)
 	n := s.nodes[s.rng.IntN(len(s.nodes))]
@@ -269,7 +276,7 @@ func (s *sim) step() {
 	case at < 987:
 		s.trim()
 	case at < 990:
-		s.goBack()
+		s.truncate()
 	case at < 991:
 		s.loseAll()
 	case at < 995:

@@ -17,51 +17,59 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Options configure a View. Dir, Queues and Now are demanded; any other zero value stands for the default in brackets.
+// Options configure a View. Dir, Queues and Now are required. For the other fields, a zero value
+// selects the default shown in brackets.
 type Options struct {
-	Dir    string // used by one process at a time
-	FS     vfs.FS // [the operating system's]
-	Queues int    // of the log; how many there are never changes
+	Dir    string // directory of the view; only one process may use it at a time
+	FS     vfs.FS // file system of the view [the operating system's]
+	Queues int    // number of queues in the log, which never changes
 
-	MaxTopics int64         // retained messages below one first level [no limit]
-	MaxBytes  int64         // of all retained messages [no limit]
-	KeepFor   time.Duration // retained messages end after this [never]
+	MaxTopics int64         // maximum number of retained messages per first-level topic [no limit]
+	MaxBytes  int64         // maximum total size of the retained messages [no limit]
+	KeepFor   time.Duration // how long retained messages are kept [forever]
 
-	// Late is told of messages that have become the retained ones of their topics though they are below a place that View.Watched was given: who has
-	// subscribed from there on got them neither with the others of that topic, nor retained. It is called before they are found, and must not block.
-	Late   func(rec *store.Record)
-	Now    func() int64 // Unix milliseconds
-	Failed func(error)  // the view cannot be written: it is told once, and nothing that is read counts any more; it must not block
+	// Late is called for a message that becomes its topic's retained message although it is below a
+	// position passed to View.Watch. A subscription that starts at that position has received it
+	// neither as a live message nor as a retained one. Late is called before Find can return the
+	// message, and must not block.
+	Late func(rec *store.Record)
+	Now  func() int64 // Now returns the current time in Unix milliseconds.
+	// Failed is called once if the view cannot be written. No records are applied after that. It
+	// must not block.
+	Failed func(error)
 	Logger *slog.Logger
 }
 
-// View is what the log says. Its methods may be called concurrently, but for Begin, Read and Rebuild of one queue.
+// View holds the retained messages that result from the log. Its methods may be called
+// concurrently, except that calls to Begin, Read and Rebuild for the same queue must not overlap.
 type View struct {
 	opts  Options
 	db    *pebble.DB
 	stats Stats
 
-	keeper kv.Keeper // of db
+	keeper kv.Keeper // tracks users and failures of db
 
-	// reading is held while the view is written.
-	reading sync.Mutex
-	queues  []queue // guarded by reading
+	// readMu is held while records are applied or the view is otherwise modified.
+	readMu sync.Mutex
+	queues []queue // guarded by readMu
 
-	mu      sync.Mutex
-	next    []int64               // by queue: queue.next, as it is visible
-	more    chan struct{}         // closed when more is visible; nil: nobody waits
-	watched map[store.Queue]int64 // see Watched
+	mu       sync.Mutex
+	next     []int64               // by queue, the committed value of queue.next
+	advanced chan struct{}         // closed when next advances; nil if there are no waiters
+	watched  map[store.Queue]int64 // see Watch
 }
 
-// queue is how far a queue of the log was read. View.reading guards it.
+// queue is the read progress in one queue of the log. View.readMu guards it.
 type queue struct {
-	next         int64 // where reading goes on
-	count, bytes int64 // retained messages of topics that stand here, and what they take
-	gap          int64 // reading began again here, since what was below was gone: entries of records below may be of what has ended since; 0: it did not
-	found        bool  // and records were found
-	note         []byte
+	next         int64 // next offset to read
+	count, bytes int64 // number and total size of the retained messages in this queue
+	// The offset at which reading resumed after a gap, or 0. Entries whose records are below it may
+	// have been deleted since.
+	gap   int64
+	found bool // records have been read since the gap
+	note  []byte
 
-	begun bool // all that stood there when reading began was read
+	caughtUp bool // the queue has been read up to where it ended when reading started
 }
 
 func (qu *queue) encode() []byte {
@@ -85,18 +93,19 @@ func (qu *queue) decode(b []byte) error {
 	return d.Err
 }
 
-// Stats counts what happens in a View. Messages and Bytes are what there is, what has expired and was not looked at since included.
+// Stats holds the counters of a View. Messages and Bytes are gauges, and include expired messages
+// that have not been swept yet.
 type Stats struct {
-	Messages, Bytes atomic.Int64 // retained messages, and what they take in the view
+	Messages, Bytes atomic.Int64 // number of retained messages, and their size in the view
 
-	Read       atomic.Int64 // records
-	Older      atomic.Int64 // of those, older than what was known of their topic
-	Unreadable atomic.Int64 // of a later version, or damaged
-	Late       atomic.Int64 // messages that Options.Late was told of
-	Renewed    atomic.Int64 // records that this node has written again
+	Read       atomic.Int64 // records read
+	Older      atomic.Int64 // records ignored because they were older than their topic's entry
+	Unreadable atomic.Int64 // records skipped because they are damaged or from a later version
+	Late       atomic.Int64 // messages passed to Options.Late
+	Renewed    atomic.Int64 // records that this node has rewritten
 }
 
-// Open opens the view in o.Dir, or makes it.
+// Open opens the view in o.Dir, creating it if necessary.
 func Open(o Options) (*View, error) {
 	if o.FS == nil {
 		o.FS = vfs.Default
@@ -105,13 +114,13 @@ func Open(o Options) (*View, error) {
 	v.keeper.Told = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: o.Dir, FS: o.FS, CacheBytes: 64 << 20, MemTableBytes: 16 << 20, Files: 500,
-		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) { o.Logger.Warn("the view of retained messages", "text", text) },
+		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) { o.Logger.Warn("warning from the retained message view's database", "text", text) },
 	}, v.load)
 	if err != nil {
 		return nil, err
 	}
 	if rebuilt != nil {
-		o.Logger.Warn("a view is damaged and is built again", "directory", o.Dir, "err", rebuilt)
+		o.Logger.Warn("view is damaged; rebuilding it", "directory", o.Dir, "err", rebuilt)
 	}
 	return v, nil
 }
@@ -140,16 +149,17 @@ func (v *View) load(db *pebble.DB) error {
 	return nil
 }
 
-// QueueOf is the queue of the log that a topic stands in. It is a part of the contract between nodes and versions.
+// QueueOf returns the queue of the log that holds a topic's records. All nodes and versions must
+// compute the same result.
 func QueueOf(topic string, queues int) int { return int(xxhash.Sum64String(topic) % uint64(queues)) }
 
-// QueueOf is QueueOf for this view's log.
+// QueueOf returns the queue that holds a topic's records in this view's log.
 func (v *View) QueueOf(topic string) int { return QueueOf(topic, v.opts.Queues) }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the live counters, not a copy.
 func (v *View) Stats() *Stats { return &v.stats }
 
-// Flush has what was read so far survive a crash: less is to be read again.
+// Flush makes the view durable, so that fewer records need to be replayed after a crash.
 func (v *View) Flush() error {
 	done, err := v.keeper.Use()
 	if err != nil {
@@ -157,15 +167,15 @@ func (v *View) Flush() error {
 	}
 	defer done()
 	if err := v.db.Flush(); err != nil {
-		return fmt.Errorf("flush the view of retained messages: %w", err)
+		return fmt.Errorf("flush the retained message view: %w", err)
 	}
 	return nil
 }
 
-// Close closes the view. Idempotent.
+// Close closes the view. It may be called more than once.
 func (v *View) Close() error {
 	if err := v.keeper.Close(v.db); err != nil {
-		return fmt.Errorf("close the view of retained messages: %w", err)
+		return fmt.Errorf("close the retained message view: %w", err)
 	}
 	return nil
 }

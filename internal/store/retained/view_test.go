@@ -17,7 +17,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// world is a log of one queue and what nodes make of it.
+// world is a log with one queue, and the clock of the views that read it.
 type world struct {
 	t    *testing.T
 	log  []view.Entry
@@ -47,7 +47,7 @@ func (w *world) node(o Options) *View {
 	return v
 }
 
-// rec is a record of topic whose message stands in queue q at offset.
+// rec returns a record for a message of topic that is stored at offset in queue q.
 func (w *world) rec(topic, payload string, q store.Queue, offset int64) []byte {
 	m := &store.Message{Topic: topic, Payload: []byte(payload), QoS: 1}
 	b := AppendRecord(nil, m, w.now)
@@ -55,13 +55,13 @@ func (w *world) rec(topic, payload string, q store.Queue, offset int64) []byte {
 	return b
 }
 
-func again(rec []byte) []byte {
+func rewritten(rec []byte) []byte {
 	rec = slices.Clone(rec)
-	rec[atFlags] |= flagAgain
+	rec[atFlags] |= flagRewritten
 	return rec
 }
 
-// append appends records to the log, each a second after the one before.
+// append appends records to the log, one second apart.
 func (w *world) append(recs ...[]byte) {
 	for _, rec := range recs {
 		w.now += 1000
@@ -69,7 +69,7 @@ func (w *world) append(recs ...[]byte) {
 	}
 }
 
-// read has v read the log to its end.
+// read lets v read the log to its end.
 func (w *world) read(v *View) *View {
 	w.t.Helper()
 	next, _ := v.Next(0)
@@ -85,8 +85,8 @@ func check(t testing.TB, err error) {
 	}
 }
 
-// has is what is retained, in order.
-func has(t *testing.T, v *View) string {
+// listRetained returns the retained messages in order, as space-separated topic=payload pairs.
+func listRetained(t *testing.T, v *View) string {
 	t.Helper()
 	var all []string
 	for after := ""; ; {
@@ -103,13 +103,13 @@ func has(t *testing.T, v *View) string {
 
 func (w *world) want(v *View, want string) {
 	w.t.Helper()
-	if got := has(w.t, v); got != want {
-		w.t.Errorf("%q is retained, want %q", got, want)
+	if got := listRetained(w.t, v); got != want {
+		w.t.Errorf("retained messages = %q, want %q", got, want)
 	}
 }
 
-// Which of the records counts, in whatever order they come.
-func TestWhichCounts(t *testing.T) {
+// The newest message is retained, regardless of the order of the records.
+func TestNewestMessageWins(t *testing.T) {
 	type rec struct {
 		payload string
 		q       store.Queue
@@ -120,26 +120,26 @@ func TestWhichCounts(t *testing.T) {
 		log  []rec
 		want string
 	}{
-		"in order":                             {[]rec{{"a", 1, 5, false}, {"b", 1, 6, false}}, "t=b"},
-		"an older one late":                    {[]rec{{"b", 1, 6, false}, {"a", 1, 5, false}}, "t=b"},
-		"twice":                                {[]rec{{"b", 1, 6, false}, {"b", 1, 6, false}}, "t=b"},
-		"ended":                                {[]rec{{"a", 1, 5, false}, {"", 1, 6, false}}, ""},
-		"an older one behind the end":          {[]rec{{"", 1, 6, false}, {"a", 1, 5, false}}, ""},
-		"a newer one behind the end":           {[]rec{{"", 1, 6, false}, {"a", 1, 7, false}}, "t=a"},
-		"in another queue":                     {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}}, "t=b"},
-		"in another queue, and the first late": {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}, {"x", 1, 4, false}}, "t=b"},
-		"back in the first":                    {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}, {"c", 1, 6, false}}, "t=c"},
-		"back, and the second late":            {[]rec{{"b", 2, 2, false}, {"c", 1, 6, false}, {"x", 2, 1, false}}, "t=c"},
-		"written again, behind another queue":  {[]rec{{"b", 2, 1, false}, {"a", 1, 5, true}}, "t=b"},
-		"both written again":                   {[]rec{{"a", 1, 5, true}, {"b", 2, 1, true}}, "t=b"},
-		"after the log of messages went back":  {[]rec{{"a", 1, 50, false}, {"b", 1, 1<<44 + 3, false}}, "t=b"},
+		"in order":                      {[]rec{{"a", 1, 5, false}, {"b", 1, 6, false}}, "t=b"},
+		"older record arrives late":     {[]rec{{"b", 1, 6, false}, {"a", 1, 5, false}}, "t=b"},
+		"twice":                         {[]rec{{"b", 1, 6, false}, {"b", 1, 6, false}}, "t=b"},
+		"ended":                         {[]rec{{"a", 1, 5, false}, {"", 1, 6, false}}, ""},
+		"older record after a deletion": {[]rec{{"", 1, 6, false}, {"a", 1, 5, false}}, ""},
+		"newer record after a deletion": {[]rec{{"", 1, 6, false}, {"a", 1, 7, false}}, "t=a"},
+		"moved to another queue":        {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}}, "t=b"},
+		"moved, then a late record from the first queue":       {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}, {"x", 1, 4, false}}, "t=b"},
+		"moved back to the first queue":                        {[]rec{{"a", 1, 5, false}, {"b", 2, 1, false}, {"c", 1, 6, false}}, "t=c"},
+		"moved back, then a late record from the second queue": {[]rec{{"b", 2, 2, false}, {"c", 1, 6, false}, {"x", 2, 1, false}}, "t=c"},
+		"rewritten record after a move":                        {[]rec{{"b", 2, 1, false}, {"a", 1, 5, true}}, "t=b"},
+		"both records rewritten":                               {[]rec{{"a", 1, 5, true}, {"b", 2, 1, true}}, "t=b"},
+		"after the message log was truncated":                  {[]rec{{"a", 1, 50, false}, {"b", 1, 1<<44 + 3, false}}, "t=b"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			for _, r := range c.log {
 				b := w.rec("t", r.payload, r.q, r.offset)
 				if r.again {
-					b = again(b)
+					b = rewritten(b)
 				}
 				w.append(b)
 			}
@@ -148,7 +148,8 @@ func TestWhichCounts(t *testing.T) {
 	}
 }
 
-// Whatever nodes write in whatever order, all that read the log have the same, however they read it; within one queue it is what the messages have last.
+// All nodes reach the same state, whatever the order of the records and however they batch their
+// reads. Within one queue, each topic retains its last message.
 func TestAllNodesAgree(t *testing.T) {
 	for seed := range uint64(30) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -163,12 +164,12 @@ func TestAllNodesAgree(t *testing.T) {
 			last[topic] = payload
 			recs = append(recs, w.rec(topic, payload, 1, offset))
 		}
-		for i := range recs { // late by some
+		for i := range recs { // delay each record by a few positions
 			j := min(i+rng.IntN(6), len(recs)-1)
 			recs[i], recs[j] = recs[j], recs[i]
 		}
 		w.append(recs...)
-		whole := w.read(w.node(Options{}))
+		inOneRead := w.read(w.node(Options{}))
 		fs := vfs.NewMem()
 		parts := w.node(Options{FS: fs})
 		for at := 0; at < len(w.log); {
@@ -186,41 +187,43 @@ func TestAllNodesAgree(t *testing.T) {
 			}
 		}
 		slices.Sort(want)
-		w.want(whole, strings.Join(want, " "))
+		w.want(inOneRead, strings.Join(want, " "))
 		w.want(parts, strings.Join(want, " "))
-		if n := whole.Stats().Messages.Load(); n != int64(len(want)) || parts.Stats().Messages.Load() != n || parts.Stats().Bytes.Load() != whole.Stats().Bytes.Load() {
-			t.Errorf("seed %d: %d are counted, want %d", seed, n, len(want))
+		if n := inOneRead.Stats().Messages.Load(); n != int64(len(want)) || parts.Stats().Messages.Load() != n || parts.Stats().Bytes.Load() != inOneRead.Stats().Bytes.Load() {
+			t.Errorf("seed %d: counted %d messages, want %d", seed, n, len(want))
 		}
 	}
 }
 
-// A tombstone is kept while an older record may come, and then goes; one that an older record came behind is written again.
+// A tombstone is kept while an older record may still arrive, and is purged afterwards. If an older
+// record does arrive, the tombstone is rewritten.
 func TestTombstones(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{})
 	w.append(w.rec("t", "", 1, 6))
 	w.read(v)
-	w.now += graveTime - 5000
+	w.now += tombstoneTTL - 5000
 	w.append(w.rec("t", "old", 1, 5))
 	w.want(w.read(v), "")
-	if recs := w.due(v, true, 0); len(recs) != 1 {
-		t.Fatalf("%d records are due", len(recs))
+	if recs := w.renew(v, true, 0); len(recs) != 1 {
+		t.Fatalf("%d records need rewriting, want 1", len(recs))
 	} else {
 		w.append(recs...)
 	}
 	w.read(v)
-	if recs := w.due(v, true, 0); len(recs) != 0 {
-		t.Errorf("%d records are due", len(recs))
+	if recs := w.renew(v, true, 0); len(recs) != 0 {
+		t.Errorf("%d records need rewriting, want 0", len(recs))
 	}
-	w.now += graveTime
+	w.now += tombstoneTTL
 	w.append(w.rec("other", "x", 1, 7))
 	w.read(v)
-	check(t, kv.Each(v.db, []byte{keyTombstone}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
-	check(t, kv.Each(v.db, []byte{keyGrave}, func(key, _ []byte) error { return fmt.Errorf("%q is left", key) }))
+	check(t, kv.Each(v.db, []byte{keyTombstone}, func(key, _ []byte) error { return fmt.Errorf("%q was not purged", key) }))
+	check(t, kv.Each(v.db, []byte{keyTombstoneTime}, func(key, _ []byte) error { return fmt.Errorf("%q was not purged", key) }))
 }
 
-// due is what is to be written again; what was stored before dropped is not in the log any more.
-func (w *world) due(v *View, chosen bool, dropped int64) [][]byte {
+// renew returns all records that Renew wants to rewrite. Records stored before dropped count as
+// already trimmed.
+func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 	w.t.Helper()
 	d := Due{Queues: []view.Due{{Before: w.now - 36*3600_000, Dropped: dropped}}, Chosen: func(string) bool { return chosen }}
 	var all [][]byte
@@ -234,7 +237,8 @@ func (w *world) due(v *View, chosen bool, dropped int64) [][]byte {
 	}
 }
 
-// What is old is written again by the node that is chosen, once; a node that reads only that has the same.
+// Old records are rewritten once, by the responsible node. A node that reads only the rewritten
+// records has the same messages.
 func TestRenew(t *testing.T) {
 	w := newWorld(t)
 	one, two := w.node(Options{}), w.node(Options{})
@@ -246,20 +250,20 @@ func TestRenew(t *testing.T) {
 	w.read(one)
 	w.read(two)
 	first := len(w.log)
-	if recs := w.due(two, false, 0); len(recs) != 0 {
-		t.Fatalf("a node that is not chosen writes %d", len(recs))
+	if recs := w.renew(two, false, 0); len(recs) != 0 {
+		t.Fatalf("a node that is not responsible rewrites %d records, want 0", len(recs))
 	}
-	if recs := w.due(two, false, w.now); len(recs) != 2 {
-		t.Fatalf("of what is dropped a node writes %d, want 2: the one that is chosen may not know it", len(recs))
+	if recs := w.renew(two, false, w.now); len(recs) != 2 {
+		t.Fatalf("a node rewrites %d trimmed records, want 2, because the responsible node may not have them", len(recs))
 	}
-	w.append(w.due(one, true, 0)...)
+	w.append(w.renew(one, true, 0)...)
 	if n := len(w.log) - first; n != 2 {
-		t.Fatalf("%d records are written again, want 2", n)
+		t.Fatalf("%d records were rewritten, want 2", n)
 	}
 	w.read(one)
 	w.read(two)
-	if recs := w.due(two, true, 0); len(recs) != 0 {
-		t.Errorf("another node has %d that are due", len(recs))
+	if recs := w.renew(two, true, 0); len(recs) != 0 {
+		t.Errorf("another node wants to rewrite %d records, want 0", len(recs))
 	}
 	fresh := w.node(Options{})
 	check(t, fresh.Rebuild(0, int64(first), true))
@@ -269,8 +273,9 @@ func TestRenew(t *testing.T) {
 	w.want(w.read(fresh), "a=newer b=2")
 }
 
-// The log has lost what this node has read: it is written again, whoever is chosen.
-func TestLogWentBack(t *testing.T) {
+// A node rewrites the truncated records that it had read, even if it is not responsible for their
+// topics.
+func TestLogTruncated(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{})
 	w.append(w.rec("a", "1", 1, 5), w.rec("b", "2", 1, 6), w.rec("c", "3", 1, 7))
@@ -278,28 +283,29 @@ func TestLogWentBack(t *testing.T) {
 	w.log = w.log[:1]
 	check(t, v.Rebuild(0, 0, false))
 	if next, _ := v.Next(0); next != 0 {
-		t.Fatalf("reading goes on at %d", next)
+		t.Fatalf("Next = %d, want 0", next)
 	}
 	w.append(w.rec("c", "other", 1, 8))
 	w.want(w.read(v), "a=1 b=2 c=other")
-	recs := w.due(v, false, 0)
+	recs := w.renew(v, false, 0)
 	if len(recs) != 1 {
-		t.Fatalf("%d records are written again, want b's", len(recs))
+		t.Fatalf("%d records are rewritten, want only the one for b", len(recs))
 	}
 	w.append(recs...)
 	w.want(w.read(v), "a=1 b=2 c=other")
 	w.want(w.read(w.node(Options{})), "a=1 b=2 c=other")
 	if len(w.late) != 0 {
-		t.Errorf("%v are taken for late", w.late)
+		t.Errorf("%v were reported as late", w.late)
 	}
 }
 
-// A node that has not read for so long that records were dropped: what others have not written again has ended. If nothing is there, nobody was.
+// A node has missed records that were trimmed. Messages that the other nodes did not rewrite have
+// been deleted. If the log is empty, however, no other node was running, and the messages are kept.
 func TestGap(t *testing.T) {
 	for name, c := range map[string]struct {
 		there bool
 		want  string
-	}{"others were there": {true, "b=2"}, "nobody was": {false, "a=1 b=2"}} {
+	}{"other nodes were running": {true, "b=2"}, "no node was running": {false, "a=1 b=2"}} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			fs := vfs.NewMem()
@@ -312,17 +318,17 @@ func TestGap(t *testing.T) {
 			check(t, v.Close())
 			v = w.node(Options{FS: fs})
 			if c.there {
-				w.append(again(b))
+				w.append(rewritten(b))
 			}
 			w.want(w.read(v), c.want)
-			if recs := w.due(v, false, 0); (len(recs) == 2) == c.there {
-				t.Errorf("%d records are written again", len(recs))
+			if recs := w.renew(v, false, 0); (len(recs) == 2) == c.there {
+				t.Errorf("%d records are rewritten", len(recs))
 			}
 		})
 	}
 }
 
-// Both quotas refuse what is new; what takes the place of another, and the end of one, pass.
+// Both quotas refuse new retained messages, but allow replacements and deletions.
 func TestQuota(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{MaxTopics: 2, MaxBytes: 400})
@@ -342,7 +348,7 @@ func TestQuota(t *testing.T) {
 	check(t, v.Fits(&store.Message{Topic: "a/3", Payload: []byte("y")}))
 }
 
-// What has expired is not found, and is swept: an older message does not take its place.
+// An expired message is not returned and is swept. An older message does not replace it.
 func TestExpiry(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{KeepFor: time.Hour})
@@ -354,7 +360,7 @@ func TestExpiry(t *testing.T) {
 	w.now += 70_000
 	w.want(v, "b=long")
 	if _, err := v.Sweep(""); err != nil || v.Stats().Messages.Load() != 1 {
-		t.Fatalf("%d messages are left, %v", v.Stats().Messages.Load(), err)
+		t.Fatalf("%d messages remain, error %v", v.Stats().Messages.Load(), err)
 	}
 	w.append(w.rec("a", "older", 1, 8))
 	w.want(w.read(v), "b=long")
@@ -362,7 +368,7 @@ func TestExpiry(t *testing.T) {
 	w.want(v, "")
 }
 
-// Late is told of what changes below a place that a subscription begins at, and of nothing else.
+// Options.Late is called only for changes below the position at which a subscription starts.
 func TestLate(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{})
@@ -376,11 +382,12 @@ func TestLate(t *testing.T) {
 		got = append(got, r.Topic+"="+string(r.Payload))
 	}
 	if want := []string{"late=x", "ended="}; !slices.Equal(got, want) {
-		t.Errorf("told of %q, want %q", got, want)
+		t.Errorf("Late was called for %q, want %q", got, want)
 	}
 }
 
-// A message is found by its place as long as it is the retained one; and whoever waits for a place in the log is told.
+// Get finds a message by its position for as long as it is retained, and Wait returns once the
+// offset has been read.
 func TestGetAndWait(t *testing.T) {
 	w := newWorld(t)
 	v := w.node(Options{})
@@ -396,11 +403,11 @@ func TestGetAndWait(t *testing.T) {
 	w.append(w.rec("a", "3", 1, 7))
 	w.read(v)
 	if _, found, err := v.Get(store.Position{Queue: 1, Offset: 5}); found || err != nil {
-		t.Errorf("one that was replaced is found, %v", err)
+		t.Errorf("Get found a message that was replaced, or failed: %v", err)
 	}
 }
 
-// Whatever bytes a record has, it is decoded or refused, and passed over by the view.
+// Arbitrary bytes either decode as a record or fail with store.ErrCorrupt.
 func FuzzRecord(f *testing.F) {
 	w := newWorld(nil)
 	f.Add(w.rec("a/b", "x", 1, 5))
@@ -408,7 +415,7 @@ func FuzzRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var r record
 		if err := r.decode(b); err != nil && !errors.Is(err, store.ErrCorrupt) {
-			t.Errorf("error %v", err)
+			t.Errorf("unexpected error %v", err)
 		}
 		var e entry
 		_ = e.decode(b) // must not panic
