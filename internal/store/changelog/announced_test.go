@@ -6,54 +6,58 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// visit is a clean session without a will, from its CONNECT to its end.
-func (n *node) visit(client string) {
+// connectAndLeave simulates a whole connection with a clean session and no will, from CONNECT to
+// disconnect.
+func (n *node) connectAndLeave(client string) {
 	n.c.Announce(client, "p")
 	n.change(store.Change{Kind: store.Remove, Client: client})
 }
 
-// A node that reads late does not take a client from the node that it has gone to, for a connection that is over.
-func TestEndedConnectionLeavesTheNextOneAlone(t *testing.T) {
+// A node that lags in reading must not take a client back from its new node on behalf of a
+// connection that has already ended.
+func TestEndedConnectionDoesNotAffectTheNext(t *testing.T) {
 	w := newWorld(t, 2)
 	slow, quick := w.nodes[0], w.nodes[1]
-	slow.deaf = true
-	quick.visit("c")
+	slow.paused = true
+	quick.connectAndLeave("c")
 	w.settle()
-	slow.visit("c") // void: that node has not read of the visit before
-	w.owns(quick, "c")
-	slow.deaf = false
+	slow.connectAndLeave("c") // rejected, because this node has not read the earlier visit
+	w.mustConnect(quick, "c")
+	slow.paused = false
 	w.settle()
 	if s, err := quick.c.Load("c"); err != nil || s == nil || len(quick.taken) != 0 || len(slow.c.chains) != 0 {
-		t.Errorf("the session is %+v, %v; its node has lost %v; the other one has %d chains", s, err, quick.taken, len(slow.c.chains))
+		t.Errorf("session = %+v, %v; the client's node lost %v; the slow node has %d chains", s, err, quick.taken, len(slow.c.chains))
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// Nor does a node that writes late, when the client has no session that it could clear.
+// A node whose writes are delayed must not take a client back on behalf of an ended connection if
+// there is no session to clear.
 func TestEndedConnectionIsWrittenLate(t *testing.T) {
 	w := newWorld(t, 2)
 	slow, quick := w.nodes[0], w.nodes[1]
-	slow.held = true
-	slow.visit("c")
+	slow.delaying = true
+	slow.connectAndLeave("c")
 	quick.c.Announce("c", "p")
 	w.settle()
 	slow.release()
 	w.settle()
 	if len(quick.taken) != 0 || len(slow.c.chains) != 0 {
-		t.Errorf("the client's node has lost %v; the other one has %d chains", quick.taken, len(slow.c.chains))
+		t.Errorf("the client's node lost %v; the slow node has %d chains", quick.taken, len(slow.c.chains))
 	}
 }
 
-// A clean start ends the session before it, though its node reads of that session only when the connection is over [MQTT-3.1.2-4].
-func TestEndedConnectionClearsTheSessionBefore(t *testing.T) {
+// A clean start discards the earlier session, even if its node learns of that session only after
+// the connection has ended [MQTT-3.1.2-4].
+func TestEndedConnectionClearsEarlierSession(t *testing.T) {
 	w := newWorld(t, 2)
 	slow, quick := w.nodes[0], w.nodes[1]
-	slow.deaf = true
-	w.owns(quick, "c")
-	slow.visit("c")
-	slow.deaf = false
+	slow.paused = true
+	w.mustConnect(quick, "c")
+	slow.connectAndLeave("c")
+	slow.paused = false
 	w.settle()
 	if s, err := quick.c.Load("c"); err != nil || s != nil || len(quick.taken) != 1 {
-		t.Errorf("the session is %+v, %v; its node has lost %v", s, err, quick.taken)
+		t.Errorf("session = %+v, %v; its node lost %v", s, err, quick.taken)
 	}
 }

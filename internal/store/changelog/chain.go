@@ -10,98 +10,116 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// chain is what this node has to do with a client id. One record of it is under way at a time, since each one names the offset of the one before.
+// chain holds this node's unfinished work for one key. Each record names the previous record of its
+// key as its base, so the records form a chain and only one of them can be in flight at a time.
 // Changelog.mu guards it.
 type chain struct {
-	name   string
-	q      int
-	head   head // as last read; last none: nothing is known
-	role   role
-	under  *flight // the record that is under way
-	lost   []byte  // what the log has lost of the name, and is to be appended before anything else; nil: nothing
-	queued []item  // changes that the next one takes
-	wills  []item  // what is to be said of wills that are owed: whoever owns the client id, and before anything else
-	join   *join   // who waits for the client id; nil: nobody
-	after  *join   // who is to wait for it when the connection before has said where it stood; nil: nobody
-	final  *item   // what is to be said to the new owner, when role is leaving
-	until  time.Time
-	asked  int64 // when role is joining: the offset behind a connect that waits for an answer (legacy_ask.go); 0: none does
+	key      string
+	q        int
+	head     head // the key's head as last read; head.last is none if the key is unknown
+	role     role
+	inFlight *inFlightRecord // the record that was appended but not read back yet, or nil
+	// body of a state record that restores what the log lost; sent before anything else
+	lostState []byte
+	queued    []queuedChange // changes that wait for the next record
+	// will steps to send, whichever node owns the client ID; they precede the queued changes
+	willSteps []queuedChange
+	request   *connectRequest // the connection that is waiting to own the client ID, or nil
+	// a connection that starts to wait once the previous one has been handed off, or nil
+	nextRequest *connectRequest
+	// in roleHandingOff, the change to send to the new owner in the final record
+	final    *queuedChange
+	deadline time.Time
+	// In roleConnecting, the offset after a connect record whose outcome depends on a state record
+	// from another node (legacy_request.go), or 0.
+	awaitingState int64
 
 	withdraw []uint64      // IDs of the wills that this node is withdrawing (withdraw.go)
-	restore  *store.Change // gives the session back the will that the pending connect cancelled
+	restore  *store.Change // restores the will that the pending connect canceled
 
-	refused bool // when role is leaving: what is to end never owned the client id, and says nothing of a session that this node may own by another connect
+	// In roleHandingOff, refused means that the closing connection never owned the client ID. Its
+	// last change must then leave the session alone, which this node may own through another
+	// connect record.
+	refused bool
 }
 
-// role is what this node is to a client id.
+// role is this node's relationship to a client ID.
 type role byte
 
 const (
-	outsider role = iota // it has changes of a session that nobody owns
-	joining              // it has appended connect, or is about to
-	waiting              // its connect is valid, and the former owner is to hand over
-	owner
-	leaving // it was the owner, and whoever it served is to be told
-	giving  // it owns what nobody here knows, and is about to give it up
+	// it does not own the client ID, but may change a session that has no owner
+	roleOutsider   role = iota
+	roleConnecting      // it has appended a connect record, or is about to
+	roleWaiting         // its connect record was accepted, and it is waiting for the handoff
+	roleOwner
+	roleHandingOff // it has lost the client ID and is waiting for its connection to close
+	roleReleasing  // it owns a client ID that no local connection uses, and is about to release it
 )
 
-// item is one change of a client's session.
-type item struct {
-	kind  store.ChangeKind
-	body  []byte
-	done  store.Completion
-	token uint64
-	turn  int  // see vector
-	stops bool // store.Change.Stops
+// queuedChange is an encoded change, group report or will step, with the completion to call when
+// its outcome is known.
+type queuedChange struct {
+	kind       store.ChangeKind
+	body       []byte
+	done       store.Completion
+	token      uint64
+	generation int  // see checkpointBuffer
+	shutdown   bool // store.Change.Stops
 }
 
-// ends says whether it ends a session, or a connection.
-func (i *item) ends() bool { return i.kind == store.Detach || i.kind == store.Remove }
+// endsConnection reports whether the change ends a connection, with or without its session.
+func (i *queuedChange) endsConnection() bool { return i.kind == store.Detach || i.kind == store.Remove }
 
-func (i *item) notifyCaller(err error) {
+func (i *queuedChange) notifyCaller(err error) {
 	if i.done != nil {
 		i.done.Appended(i.token, store.Position{Offset: -1}, err)
 	}
 }
 
-// join is who waits for a client id.
-type join struct {
-	connect   []byte
+// connectRequest is a connection's request to own a client ID.
+type connectRequest struct {
+	body      []byte
 	principal string
 	expiry    uint32
-	will      uint64 // ID of its will; 0 if it has none, or once that is being withdrawn
-	clean     bool
-	present   bool
-	done      func(s *store.Session, err error) // nil: nobody is to be told
-	abandoned bool                              // whoever asked for it does not wait any longer
-	void      bool                              // a connect of it was read, and did not count
-	outrun    bool                              // the client has connected to another node since; see noteRival
+	// ID of the connection's will; 0 if it has none or the will is being withdrawn
+	willID         uint64
+	clean          bool
+	sessionPresent bool
+	done           func(s *store.Session, err error) // nil if no caller is waiting
+	abandoned      bool                              // the caller has stopped waiting
+	// a connect record for this request was read back and rejected
+	rejected bool
+	// the client has connected to another node since; see noteRival
+	superseded bool
 }
 
-// flight is a record under way.
-type flight struct {
+// inFlightRecord is a record that this node has appended but not read back yet.
+type inFlightRecord struct {
 	record
-	items []item
-	read  *outcome // what was read of it before the queue was read to its end
-	late  bool     // they are changes of an outsider, and another node has owned the client since: they are not made again
+	items    []queuedChange
+	readBack *outcome // the record's outcome, if it was read back before the queue was ready
+	// the changes were made without ownership and another node has owned the client since, so they
+	// are not retried
+	stale bool
 
-	join      *join // of a connect
-	withdraws bool  // the record was sent for chain.withdraw
+	request   *connectRequest // set for a connect record
+	withdraws bool            // the record was sent for chain.withdraw
 }
 
-// sent is a record of a chain that was appended.
-type sent struct {
+// sentRecord is an appended record together with its chain.
+type sentRecord struct {
 	ch *chain
-	f  *flight
+	f  *inFlightRecord
 }
 
-// effects is what is to be done once no lock is held: records to append, in order, then calls.
+// effects collects work that must run with no lock held: first the records to append, in order, and
+// then the callbacks.
 type effects struct {
-	appends []appended
+	appends []pendingAppend
 	calls   []func()
 }
 
-type appended struct {
+type pendingAppend struct {
 	q      int
 	record []byte
 }
@@ -118,27 +136,29 @@ func (e *effects) run(c *Changelog) {
 	}
 }
 
-// Limits of one record. RocketMQ takes messages of 4 MiB.
+// Size limits of a batch of changes and of a single change. RocketMQ accepts messages of up to 4
+// MiB.
 const (
 	maxRecord = 256 << 10
 	maxChange = 3 << 20
 )
 
-// Change appends c to the changelog; done is told when it has come back and counts, or that it does not: store.ErrTaken. store.Checkpoint
-// goes with the next beat, and done is told at once.
+// Change appends ch to the session log. done is called when the record has been read back, with nil
+// if it was accepted and with store.ErrTaken if it was rejected. A store.Checkpoint is sent with a
+// later heartbeat instead, and done is called immediately.
 func (c *Changelog) Change(ch *store.Change, done store.Completion, token uint64) {
-	it := item{kind: ch.Kind, done: done, token: token, stops: ch.Stops}
+	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops}
 	if err := view.Sound(ch); err != nil {
 		it.notifyCaller(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
 		return
 	}
 	if ch.Kind == store.Checkpoint {
-		c.setVector(ch.Cursor)
+		c.setCheckpoint(ch.Cursor)
 		it.notifyCaller(nil)
 		return
 	}
 	if ch.Kind == store.Note || ch.Kind == store.GroupProgress {
-		it.notifyCaller(c.local(ch))
+		it.notifyCaller(c.applyLocal(ch))
 		return
 	}
 	it.body = view.AppendChange(nil, ch)
@@ -147,36 +167,37 @@ func (c *Changelog) Change(ch *store.Change, done store.Completion, token uint64
 	}
 }
 
-func (c *Changelog) setVector(v []store.Position) {
+func (c *Changelog) setCheckpoint(v []store.Position) {
 	v = slices.Clone(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for q := range c.vectors {
-		c.vectors[q].set(v)
+	for q := range c.checkpoints {
+		c.checkpoints[q].set(v)
 	}
 }
 
-// queue has a change wait for its record.
-func (c *Changelog) queue(ch *chain, it item) {
-	c.count(ch, &it)
+// queueChange adds a change to those that wait for the chain's next record.
+func (c *Changelog) queueChange(ch *chain, it queuedChange) {
+	c.trackPending(ch, &it)
 	ch.queued = append(ch.queued, it)
 }
 
-// count has a change be one that has not come back.
-func (c *Changelog) count(ch *chain, it *item) {
-	c.pending += int64(len(it.body))
-	it.turn = c.vectors[ch.q].made()
+// trackPending counts a change as pending, both against Options.MaxPending and to delay later
+// checkpoints.
+func (c *Changelog) trackPending(ch *chain, it *queuedChange) {
+	c.pendingBytes += int64(len(it.body))
+	it.generation = c.checkpoints[ch.q].addChange()
 }
 
-// unqueue is told that a change waits no longer, and is not under way either.
-func (c *Changelog) unqueue(q int, it *item) {
-	c.pending -= int64(len(it.body))
-	c.vectors[q].back(it.turn)
+// untrackPending reverses trackPending for a change that is no longer queued or in flight.
+func (c *Changelog) untrackPending(q int, it *queuedChange) {
+	c.pendingBytes -= int64(len(it.body))
+	c.checkpoints[q].finishChange(it.generation)
 }
 
-func (c *Changelog) enqueue(client string, it item) error {
+func (c *Changelog) enqueue(client string, it queuedChange) error {
 	if len(it.body) > maxChange {
-		return fmt.Errorf("change of %d bytes, the limit is %d: %w", len(it.body), maxChange, store.ErrTooLarge)
+		return fmt.Errorf("change of %d bytes exceeds the limit of %d: %w", len(it.body), maxChange, store.ErrTooLarge)
 	}
 	ch, err := c.lockChain(client)
 	if err != nil {
@@ -189,14 +210,16 @@ func (c *Changelog) enqueue(client string, it item) error {
 	return err
 }
 
-// lockChain locks mu and returns the chain of a client; an outsider's when there was none.
+// lockChain returns a client's chain, creating it with roleOutsider if necessary. On success, it
+// returns with mu held.
 func (c *Changelog) lockChain(client string) (*chain, error) {
 	c.mu.Lock()
 	if ch := c.chains[client]; ch != nil && !c.closed {
 		return ch, nil
 	}
 	c.mu.Unlock()
-	h, err := c.lookUp(client) // what is read meanwhile makes the first record void, and it is made again
+	// if the head changes after this, the first record is rejected and then retried
+	h, err := c.lookUp(client)
 	if err != nil {
 		return nil, err
 	}
@@ -212,26 +235,26 @@ func (c *Changelog) lockChain(client string) (*chain, error) {
 	return ch, nil
 }
 
-// acceptChange takes a change of the session.
-func (c *Changelog) acceptChange(ch *chain, it item, e *effects) error {
-	switch ends := it.ends(); {
-	case ch.role == leaving && ends:
+// acceptChange adds a change to the chain, or returns the reason why it is refused.
+func (c *Changelog) acceptChange(ch *chain, it queuedChange, e *effects) error {
+	switch ends := it.endsConnection(); {
+	case ch.role == roleHandingOff && ends:
 		ch.final = &it
-	case ch.role == leaving:
-		c.settle(ch, e)
-		return fmt.Errorf("client %.200q: %w", ch.name, store.ErrTaken)
-	case c.pending+int64(len(it.body)) > c.opts.MaxPending:
+	case ch.role == roleHandingOff:
+		c.advance(ch, e)
+		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTaken)
+	case c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending:
 		c.stats.Refused.Add(1)
-		c.settle(ch, e)
-		return fmt.Errorf("%d bytes of changes of sessions have not come back: %w", c.pending, store.ErrAway)
+		c.advance(ch, e)
+		return fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrAway)
 	default:
-		c.queue(ch, it)
+		c.queueChange(ch, it)
 	}
-	c.settle(ch, e)
+	c.advance(ch, e)
 	return nil
 }
 
-// listChainsLocked lists the chains of a queue. mu is held.
+// listChainsLocked returns the chains of queue q, sorted by key. mu must be held.
 func (c *Changelog) listChainsLocked(q int) []*chain {
 	var list []*chain
 	for _, ch := range c.chains {
@@ -239,96 +262,102 @@ func (c *Changelog) listChainsLocked(q int) []*chain {
 			list = append(list, ch)
 		}
 	}
-	return byName(list)
+	return sortByKey(list)
 }
 
-// byName sorts chains, so that what is done for many at once is done in the same order each time that a simulation is repeated.
-func byName(list []*chain) []*chain {
-	slices.SortFunc(list, func(a, b *chain) int { return strings.Compare(a.name, b.name) })
+// sortByKey sorts chains so that they are processed in a deterministic order, which the simulation
+// relies on.
+func sortByKey(list []*chain) []*chain {
+	slices.SortFunc(list, func(a, b *chain) int { return strings.Compare(a.key, b.key) })
 	return list
 }
 
-// settle does what comes next for a chain, and forgets one for which there is nothing to do.
-func (c *Changelog) settle(ch *chain, e *effects) {
-	if ch.role != leaving {
-		c.enterAfter(ch, e)
+// advance drives the chain's state machine. It sends the next record unless one is in flight or the
+// queue is not ready, and it deletes the chain if there is nothing left to do.
+func (c *Changelog) advance(ch *chain, e *effects) {
+	if ch.role != roleHandingOff {
+		c.submitNextConnect(ch, e)
 	}
-	if ch.under != nil || !c.ready[ch.q] {
+	if ch.inFlight != nil || !c.ready[ch.q] {
 		return
 	}
-	if ch.lost != nil {
-		c.send(ch, kindState, ch.lost, nil, e)
-		ch.lost = nil
+	if ch.lostState != nil {
+		c.send(ch, kindState, ch.lostState, nil, e)
+		ch.lostState = nil
 		return
 	}
 	if c.sendWithdrawal(ch, e) {
 		return
 	}
-	if len(ch.wills) > 0 {
+	if len(ch.willSteps) > 0 {
 		c.sendWills(ch, e)
 		return
 	}
 	switch ch.role {
-	case joining:
+	case roleConnecting:
 		switch {
-		case ch.asked != 0:
-		case ch.join.abandoned && ch.restore == nil: // sending it could disconnect a later connection
-			ch.join, ch.role = nil, outsider
+		case ch.awaitingState != 0:
+		// sending the connect record could disconnect a later connection
+		case ch.request.abandoned && ch.restore == nil:
+			ch.request, ch.role = nil, roleOutsider
 			c.reconcile(ch, e)
-			c.settle(ch, e)
-		case ch.head.spare && ch.head.last != none && ch.head.principal == ch.join.principal:
-			c.spareWill(ch, e)
+			c.advance(ch, e)
+		case ch.head.shutdownWill && ch.head.last != none && ch.head.principal == ch.request.principal:
+			c.cancelShutdownWill(ch, e)
 		default:
-			c.send(ch, kindConnect, ch.join.connect, nil, e)
-			ch.under.join = ch.join
+			c.send(ch, kindConnect, ch.request.body, nil, e)
+			ch.inFlight.request = ch.request
 		}
-	case waiting:
-	case giving:
+	case roleWaiting:
+	case roleReleasing:
 		if !c.sendRestore(ch, e) {
 			c.send(ch, kindLeft, nil, nil, e)
 		}
-	case leaving:
-		c.leave(ch, e)
-	case outsider, owner:
+	case roleHandingOff:
+		c.sendFinal(ch, e)
+	case roleOutsider, roleOwner:
 		if len(ch.queued) > 0 {
 			c.sendChanges(ch, e)
-		} else if ch.role == outsider {
-			delete(c.chains, ch.name)
+		} else if ch.role == roleOutsider {
+			delete(c.chains, ch.key)
 		}
 	}
 }
 
-// leave says to the new owner where the session stands, once that is known here.
-func (c *Changelog) leave(ch *chain, e *effects) {
+// sendFinal hands off the session's position to the new owner once the local connection has
+// reported it.
+func (c *Changelog) sendFinal(ch *chain, e *effects) {
 	if ch.final == nil {
-		return // whoever it served is to say so
+		return // the connection has not reported its last change yet
 	}
-	if ch.head.former == c.nodes[ch.q] && !ch.refused {
-		c.send(ch, kindFinal, ch.final.handOver(), nil, e)
+	if ch.head.prevOwner == c.nodes[ch.q] && !ch.refused {
+		c.send(ch, kindFinal, ch.final.finalBody(), nil, e)
 		return
 	}
-	c.left(ch, e) // nobody waits for it
+	c.finishHandoff(ch, e) // no node is waiting for a handoff
 }
 
-// left is told when what was to be said to the new owner was said.
-func (c *Changelog) left(ch *chain, e *effects) {
+// finishHandoff completes the connection's last change once the final record has been accepted or
+// is no longer needed.
+func (c *Changelog) finishHandoff(ch *chain, e *effects) {
 	final := ch.final
 	e.call(func() { final.notifyCaller(nil) })
-	ch.final, ch.role, ch.refused = nil, outsider, false
+	ch.final, ch.role, ch.refused = nil, roleOutsider, false
 	switch {
-	case ch.head.owner == c.nodes[ch.q]: // by a connect that was refused, and came twice: then it counted; or by one that was abandoned
-		ch.role = giving
-		c.settle(ch, e)
+	// through an abandoned connect record, or an accepted duplicate of a refused one
+	case ch.head.owner == c.nodes[ch.q]:
+		ch.role = roleReleasing
+		c.advance(ch, e)
 		return
-	case len(ch.wills) > 0 || len(ch.withdraw) > 0:
-		c.settle(ch, e)
+	case len(ch.willSteps) > 0 || len(ch.withdraw) > 0:
+		c.advance(ch, e)
 		return
 	}
-	delete(c.chains, ch.name)
-	c.enterAfter(ch, e)
+	delete(c.chains, ch.key)
+	c.submitNextConnect(ch, e)
 }
 
-// sendChanges sends as much of what is queued as one record takes.
+// sendChanges sends as many queued changes as fit into one record.
 func (c *Changelog) sendChanges(ch *chain, e *effects) {
 	n, size := 0, 0
 	for ; n < len(ch.queued) && (n == 0 || size+len(ch.queued[n].body) <= maxRecord); n++ {
@@ -343,152 +372,160 @@ func (c *Changelog) sendChanges(ch *chain, e *effects) {
 		body = view.AppendBytes(body, items[i].body)
 	}
 	c.send(ch, kindChanges, body, items, e)
-	ch.under.late = ch.role == outsider && ch.head.owner != 0
+	ch.inFlight.stale = ch.role == roleOutsider && ch.head.owner != 0
 }
 
-// send puts a record under way.
-func (c *Changelog) send(ch *chain, k kind, body []byte, items []item, e *effects) {
+// send appends a record based on the chain's head and marks it as in flight.
+func (c *Changelog) send(ch *chain, k kind, body []byte, items []queuedChange, e *effects) {
 	c.seq++
-	f := &flight{record: record{kind: k, node: c.nodes[ch.q], seq: c.seq, base: ch.head.last, at: ch.head.time, name: ch.name, body: body}, items: items}
+	f := &inFlightRecord{record: record{kind: k, node: c.nodes[ch.q], seq: c.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body}, items: items}
 	if f.base == none {
-		f.at = c.begins[ch.q]
+		f.baseTime = c.begins[ch.q]
 	}
-	ch.under = f
-	c.sent[ch.q] = append(c.sent[ch.q], sent{ch, f})
+	ch.inFlight = f
+	c.sent[ch.q] = append(c.sent[ch.q], sentRecord{ch, f})
 	f.appendTo(ch.q, e)
 }
 
-func (f *flight) appendTo(q int, e *effects) {
-	e.appends = append(e.appends, appended{q, f.append(make([]byte, 0, len(f.body)+len(f.name)+32))})
+func (f *inFlightRecord) appendTo(q int, e *effects) {
+	e.appends = append(e.appends, pendingAppend{q, f.append(make([]byte, 0, len(f.body)+len(f.key)+32))})
 }
 
-// overtaken is told that a beat was read back. What was appended before it and has not come back may be lost: a log that goes back takes also what nobody had
-// read yet. It is appended again as it was, so that it counts once.
-func (c *Changelog) overtaken(q int, seq uint64, e *effects) {
+// resendOvertaken is called when this node has read back its heartbeat with sequence number seq. A
+// record that was appended before that heartbeat and is still in flight may be lost, because a
+// truncation also removes records that no node has read yet. Such records are appended again
+// unchanged, so at most one of the duplicates is accepted.
+func (c *Changelog) resendOvertaken(q int, seq uint64, e *effects) {
 	list := c.sent[q]
-	var under []sent
+	var inFlight []sentRecord
 	n := 0
 	for ; n < len(list) && list[n].f.seq < seq; n++ {
-		if s := list[n]; s.ch.under == s.f {
+		if s := list[n]; s.ch.inFlight == s.f {
 			s.f.appendTo(q, e)
-			under = append(under, s)
+			inFlight = append(inFlight, s)
 		}
 	}
-	c.sent[q] = append(under, list[n:]...)
+	c.sent[q] = append(inFlight, list[n:]...)
 }
 
-// landed is told when the record of a chain that was under way was read back.
-func (c *Changelog) landed(ch *chain, o *outcome, e *effects) {
-	f := ch.under
-	ch.under = nil
-	if !o.valid {
+// onReadBack is called when the chain's in-flight record has been read back with outcome o.
+func (c *Changelog) onReadBack(ch *chain, o *outcome, e *effects) {
+	f := ch.inFlight
+	ch.inFlight = nil
+	if !o.accepted {
 		c.reconcile(ch, e)
 	}
 	c.noteWills(ch, f, o)
 	switch {
 	case f.withdraws:
 	case f.kind == kindConnect:
-		if ch.role == joining && f.join == ch.join { // else it was abandoned, and another one waits since
-			c.connected(ch, o, e)
+		// otherwise that request was abandoned and a newer one is waiting
+		if ch.role == roleConnecting && f.request == ch.request {
+			c.onConnectReadBack(ch, o, e)
 		}
 	case f.kind == kindChanges:
-		c.changed(ch, f, o.valid, e)
+		c.onChangesReadBack(ch, f, o.accepted, e)
 	case f.kind == kindWill:
-		c.willsLanded(ch, f, o.valid, e)
+		c.onWillsReadBack(ch, f, o.accepted, e)
 	case f.kind == kindFinal:
-		if ch.role == leaving && (o.valid || ch.head.former != c.nodes[ch.q]) {
-			c.left(ch, e)
+		if ch.role == roleHandingOff && (o.accepted || ch.head.prevOwner != c.nodes[ch.q]) {
+			c.finishHandoff(ch, e)
 			return
 		}
 	case f.kind == kindLeft:
-		if ch.role == giving { // else somebody here wants it meanwhile
-			ch.role = outsider
+		// otherwise a local connection has requested the client ID in the meantime
+		if ch.role == roleReleasing {
+			ch.role = roleOutsider
 		}
 	case f.kind == kindState:
-		c.repaired(ch, o.valid, e)
+		c.onRepairReadBack(ch, o.accepted, e)
 	}
-	if ch.under == nil {
+	if ch.inFlight == nil {
 		c.reconcile(ch, e)
 	}
-	c.settle(ch, e)
+	c.advance(ch, e)
 }
 
-// changed ends changes that were under way.
-func (c *Changelog) changed(ch *chain, f *flight, valid bool, e *effects) {
-	if _, is := shareFilter(ch.name); is && !valid && f.base == ch.head.last { // nobody can judge it now (legacy_guess.go): whoever reports is to try again, later
-		c.endAll(f.items, fmt.Errorf("group %.200q: what was written of it before is not known: %w", ch.name[1:], store.ErrAway), e)
+// onChangesReadBack completes or retries the changes in a record that has been read back.
+func (c *Changelog) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, e *effects) {
+	// This node cannot validate the group's records yet (legacy_guess.go), so the caller must retry
+	// later.
+	if _, isGroup := shareFilter(ch.key); isGroup && !valid && f.base == ch.head.last {
+		c.failChanges(f.items, fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrAway), e)
 		return
 	}
-	if !valid && !f.late && c.mayChange(ch) { // another node was first, and has left us the right to
+	// another node's record came first, but this node may still write
+	if !valid && !f.stale && c.mayChange(ch) {
 		ch.queued = append(f.items, ch.queued...)
 		return
 	}
 	ended := false
 	for i := range f.items {
 		it := &f.items[i]
-		ends := it.ends()
-		if !valid && ch.role == leaving && ends {
+		ends := it.endsConnection()
+		if !valid && ch.role == roleHandingOff && ends {
 			ch.final = it
-			c.unqueue(ch.q, it)
+			c.untrackPending(ch.q, it)
 			continue
 		}
-		c.end(it, valid, ch.name, e)
+		c.completeChange(it, valid, ch.key, e)
 		ended = ended || ends
 	}
-	if !valid && ch.role == outsider { // what waits behind them is as outdated
-		c.endQueued(ch, func(*item) bool { return true }, e)
+	if !valid && ch.role == roleOutsider { // the changes queued after them are stale too
+		c.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
 	}
-	if valid && ended && (ch.role == owner || ch.role == leaving) {
-		ch.role = outsider
+	if valid && ended && (ch.role == roleOwner || ch.role == roleHandingOff) {
+		ch.role = roleOutsider
 	}
 }
 
-// endAll tells whoever made changes that they do not count.
-func (c *Changelog) endAll(items []item, err error, e *effects) {
+// failChanges completes the given changes with err.
+func (c *Changelog) failChanges(items []queuedChange, err error, e *effects) {
 	for i := range items {
-		c.pending -= int64(len(items[i].body))
+		c.pendingBytes -= int64(len(items[i].body))
 		e.call(func() { items[i].notifyCaller(err) })
 	}
 }
 
-// mayChange says whether changes of this node count, as far as is known.
+// mayChange reports whether this node's changes would be accepted, according to the last head that
+// it read.
 func (c *Changelog) mayChange(ch *chain) bool {
 	switch ch.role {
-	case owner:
+	case roleOwner:
 		return ch.head.owner == c.nodes[ch.q]
-	case outsider:
+	case roleOutsider:
 		return ch.head.owner == 0
 	}
 	return false
 }
 
-// end tells whoever made a change what became of it.
-func (c *Changelog) end(it *item, valid bool, name string, e *effects) {
-	c.unqueue(c.queueOf(name), it)
+// completeChange reports the outcome of a change to its caller.
+func (c *Changelog) completeChange(it *queuedChange, valid bool, key string, e *effects) {
+	c.untrackPending(c.queueOf(key), it)
 	var err error
 	if !valid {
-		err = fmt.Errorf("client %.200q: %w", name, store.ErrTaken)
+		err = fmt.Errorf("client %.200q: %w", key, store.ErrTaken)
 	}
 	e.call(func() { it.notifyCaller(err) })
 }
 
-// failAll ends all that a chain has to do.
+// failAll completes all of the chain's unfinished work with err.
 func (c *Changelog) failAll(ch *chain, err error, e *effects) {
-	items := slices.Concat(ch.wills, ch.queued)
-	if ch.under != nil {
-		items = append(ch.under.items, items...)
+	items := slices.Concat(ch.willSteps, ch.queued)
+	if ch.inFlight != nil {
+		items = append(ch.inFlight.items, items...)
 	}
 	for i := range items {
-		c.unqueue(ch.q, &items[i])
+		c.untrackPending(ch.q, &items[i])
 		e.call(func() { items[i].notifyCaller(err) })
 	}
 	if final := ch.final; final != nil {
 		e.call(func() { final.notifyCaller(err) })
 	}
-	for _, j := range []*join{ch.join, ch.after} {
+	for _, j := range []*connectRequest{ch.request, ch.nextRequest} {
 		if j != nil {
 			e.call(func() { j.fail(err) })
 		}
 	}
-	ch.queued, ch.wills, ch.under, ch.final, ch.join, ch.after = nil, nil, nil, nil, nil, nil
+	ch.queued, ch.willSteps, ch.inFlight, ch.final, ch.request, ch.nextRequest = nil, nil, nil, nil, nil, nil
 }

@@ -20,38 +20,49 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Log is the sequence of records that all nodes read. Its queues are numbered from 0 on; how many there are never changes.
+// Log is the shared log that all nodes read. It has a fixed number of queues, numbered from 0.
 type Log interface {
-	// Append has record written to queue q, and tries until it has succeeded or the log is closed. The record may come to stand there more
-	// than once. It must not block, and must not call the Changelog. record is the log's from then on.
+	// Append writes record to queue q asynchronously, retrying until it succeeds or the log is
+	// closed. The record may be stored more than once. Append takes ownership of record. It must
+	// not block or call the Changelog.
 	Append(q int, record []byte)
-	// Away says why queue q cannot be written to at present; nil: it can, as far as is known. It must not block.
+	// Unavailable returns the reason why queue q cannot be written at the moment, or nil if no
+	// problem is known. It must not block.
 	Away(q int) error
 }
 
-// Entry is one record as it stands in the log.
+// Entry is a record as it is stored in the log.
 type Entry = view.Entry
 
-// Options configure a Changelog. Dir, Queues and Log are demanded; any other zero value stands for the default in brackets.
+// Options configure a Changelog. Dir, Queues and Log are required. For the other fields, a zero
+// value selects the default shown in brackets.
 type Options struct {
-	Dir    string // of the view, used by one process at a time
-	FS     vfs.FS // [the operating system's]
+	Dir    string // directory of the view; only one process may use it at a time
+	FS     vfs.FS // file system of the view [the operating system's]
 	Queues int
 	Log    Log
-	Taken  func(client string) // another node owns this client id now: its connection is to be ended, then Detach or Remove follow
-	Shared func(filter string) // what is known of a shared subscription group has changed; see store.Store
-	Now    func() time.Time    // with a monotonic part [time.Now]
-	Failed func(error)         // the view cannot be written: it is told once, and nothing that is read counts any more; it must not block
-	NewID  func() uint64       // ids of nodes, never 0 [random]
-	Logger *slog.Logger        // [none]
+	// Taken is called when this node has lost a client ID. The callee must close the connection and
+	// then submit a Detach or Remove change.
+	Taken func(client string)
+	// Shared is called when the state of a shared subscription group has changed; see store.Store.
+	Shared func(filter string)
+	// Now returns the current time, including a monotonic clock reading [time.Now].
+	Now func() time.Time
+	// Failed is called once if the view cannot be written. No records are applied after that. It
+	// must not block.
+	Failed func(error)
+	NewID  func() uint64 // NewID generates node IDs, which must not be 0 [random].
+	Logger *slog.Logger  // [no logging]
 
-	// Finalize declares that no node of 04ad1fd will join any more, so that sessions need not be rewritten
-	// for one. A new installation does not need it.
+	// Finalize declares that no node of version 04ad1fd will join again, so sessions no longer need
+	// to be rewritten for such nodes. A new installation does not need it.
 	Finalize  bool
 	Snapshots SnapshotLimits
 
 	Timers
-	MaxPending int64 // bytes of changes that have not come back, of all clients; more are refused [64 MiB]
+	// MaxPending limits the total size in bytes of the changes that have not been read back yet.
+	// Changes beyond the limit are refused [64 MiB].
+	MaxPending int64
 }
 
 func (o Options) withDefaults() Options {
@@ -91,77 +102,88 @@ func randomID() uint64 {
 	return binary.BigEndian.Uint64(b[:]) | 1
 }
 
-// Changelog is this node's part in the changelog. Its methods may be called concurrently, but for Read and Rebuild of one queue. Completions and
-// Options.Taken are called with no lock held.
+// Changelog is one node's reader and writer of the session log. Its methods may be called
+// concurrently, except that calls to Read and Rebuild for the same queue must not overlap.
+// Completions and Options.Taken are called with no lock held.
 type Changelog struct {
 	opts  Options
 	log   *throttle.Logger
 	db    *pebble.DB
 	stats Stats
 
-	keeper kv.Keeper // of db
+	keeper kv.Keeper // tracks users and failures of db
 
-	queues []queue // see queue.reading
+	queues []queue // each guarded by its own readMu
 
-	groups   sync.Mutex // guards what the view has of groups, which sessions of several queues are members of; it comes after queue.reading, before mu
-	watching sync.Mutex // see watched; nothing is locked while it is held
-	watched  watched
+	// groupsMu guards the view's group data, because a group has members in several queues. It is
+	// locked after queue.readMu and before mu.
+	groupsMu   sync.Mutex
+	watchMu    sync.Mutex // guards groupWatch; no other lock is acquired while it is held
+	groupWatch groupWatch
 
-	signs signs
+	lastHeartbeats lastHeartbeats
 
 	sessions     atomic.Int64
 	snapshotTurn atomic.Uint32 // see continueSnapshots
 
 	mu        sync.Mutex
 	chains    map[string]*chain
-	waiting   map[*chain]struct{} // those that wait for a former owner
-	nodes     []uint64            // by queue: this process's id there, anew whenever it was fenced
-	process   uint64              // which process the ids are of that are made from now on (process.go)
-	processes []uint64            // by queue: and that one's
-	begins    []int64             // by queue: see queue.begins
-	ready     []bool              // by queue: it was read to its end, and chains follow what is read
-	waits     []bool              // by queue: it was read to its end, and this node waits for a snapshot
-	readyAt   []time.Time         // by queue: when it became ready
-	sent      [][]sent            // by queue: the records of chains that may be under way, in the order of their numbers
-	due       []view.Due          // by queue: what SetRetention was told last; nil: it was not called yet
-	seq       uint64
-	pending   int64    // bytes of changes that have not come back
-	vectors   []vector // by queue
-	leaves    bool     // see Leave
-	closed    bool
+	waiting   map[*chain]struct{} // chains that are waiting for a handoff or a requested state
+	nodes     []uint64            // by queue: this node's ID, replaced whenever it is fenced
+	processID uint64              // the process ID for node IDs generated from now on (process.go)
+	processes []uint64            // by queue: the process ID of the node ID
+	begins    []int64             // by queue: see queue.originTimeLocked
+	// by queue: it has been read to its end, and chains react to new records
+	ready []bool
+	// by queue: it has been read to its end, and this node is waiting for a snapshot
+	waits   []bool
+	readyAt []time.Time // by queue: when it became ready
+	// by queue: chain records that may be in flight, by sequence number
+	sent         [][]sentRecord
+	due          []view.Due // by queue: the last argument of SetRetention, or nil
+	seq          uint64
+	pendingBytes int64              // total size of the changes that have not been read back
+	checkpoints  []checkpointBuffer // by queue
+	leaving      bool               // see Leave
+	closed       bool
 }
 
-// queue is how far one queue was read, and what is known of the nodes that write to it.
+// queue holds this node's read progress in one queue, and what it knows about the nodes that write
+// to it.
 type queue struct {
-	// reading guards the queue: what the view has of its names is written with it held. It comes before mu. Who holds that of several has locked all (lockQueues).
-	reading sync.Mutex
+	// readMu guards the fields below, and must be held to write the queue's keys in the view. It is
+	// locked before Changelog.mu. Code that needs more than one queue locks all of them with
+	// lockQueues.
+	readMu sync.Mutex
 
-	next      int64     // where reading goes on
-	origin    int64     // where a guessing node began to read; 0 on any other
-	since     int64     // when what stood there was stored, Unix milliseconds
-	newest    int64     // the log's clock: the highest store time so far, Unix milliseconds
-	buried    int64     // when the record was stored at which names were looked for last that are to be forgotten, the same
-	note      []byte    // the reader's
-	atEnd     bool      // all that stood there when it began was read
-	begun     bool      // it is atEnd, and this node serves the queue's sessions
-	live      time.Time // since when
-	peers     map[uint64]*peer
-	beats     beats
-	snapshots snapshots
-	legacy    legacyQueue
+	next   int64 // next offset to read
+	origin int64 // offset at which this node started to read if it is guessing, otherwise 0
+	// store time of the first record that the state derives from, in Unix milliseconds
+	firstTime    int64
+	clock        int64     // the log's clock: the highest store time so far, in Unix milliseconds
+	lastPurge    int64     // value of clock at the last complete purge of tombstones
+	note         []byte    // opaque data that the reader passed to Read
+	atEnd        bool      // the queue has been read up to where it ended when reading started
+	serving      bool      // atEnd is true and this node serves the queue's sessions
+	servingSince time.Time // when serving last became true
+	peers        map[uint64]*peer
+	heartbeats   heartbeats
+	snapshots    snapshots
+	legacy       legacyQueue
 
 	sessions int64
-	repair   repairing // guarded by mu
+	repair   repairProgress // guarded by mu
 }
 
-// Open opens the view in o.Dir, or makes it. Read and Tick are to be called from then on.
+// Open opens the view in o.Dir, creating it if necessary. The caller must then drive the Changelog
+// by calling Read and Tick.
 func Open(o Options) (*Changelog, error) {
 	o = o.withDefaults()
 	c := &Changelog{
 		opts: o, log: throttle.New(o.Logger, time.Second, o.Now), chains: map[string]*chain{}, waiting: map[*chain]struct{}{},
-		watched: newWatched(), signs: signs{of: make([]sign, o.Queues)},
-		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), vectors: make([]vector, o.Queues), begins: make([]int64, o.Queues),
-		ready: make([]bool, o.Queues), waits: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sent, o.Queues),
+		groupWatch: newGroupWatch(), lastHeartbeats: lastHeartbeats{byQueue: make([]lastHeartbeat, o.Queues)},
+		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), checkpoints: make([]checkpointBuffer, o.Queues), begins: make([]int64, o.Queues),
+		ready: make([]bool, o.Queues), waits: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sentRecord, o.Queues),
 	}
 	for q := range c.nodes {
 		c.renewIDLocked(q)
@@ -172,33 +194,40 @@ func Open(o Options) (*Changelog, error) {
 	return c, nil
 }
 
-// QueueOf is the queue that a client id stands in. It is a part of the contract between nodes and versions.
+// QueueOf returns the queue that holds the records of a client ID. All nodes and versions must
+// compute the same result.
 func QueueOf(client string, queues int) int { return int(xxhash.Sum64String(client) % uint64(queues)) }
 
 func (c *Changelog) queueOf(client string) int { return QueueOf(client, c.opts.Queues) }
 
-// Sessions counts the persistent sessions, as far as was read.
+// Sessions returns the number of persistent sessions in the view.
 func (c *Changelog) Sessions() int64 { return c.sessions.Load() }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the live counters, not a copy.
 func (c *Changelog) Stats() *Stats { return &c.stats }
 
-// Stats counts what happens in a Changelog.
+// Stats holds the counters of a Changelog.
 type Stats struct {
-	Read, Void      atomic.Int64 // records, and those of them that did not count
-	Unreadable      atomic.Int64 // those of which at least a part was passed over: of a later version, or damaged
-	Appended        atomic.Int64 // records, not counting what the log repeats
-	Taken           atomic.Int64 // client ids that another node took over from this one
-	Waited          atomic.Int64 // take-overs by this node in which the former owner did not answer in time
-	Fences, Fenced  atomic.Int64 // of other nodes by this one; of this one
-	Refused         atomic.Int64 // changes, since too much was pending
-	Forks           atomic.Int64 // sessions and groups of which this node discarded its own version
-	Resets          atomic.Int64 // of a queue: this node replaced its state, or no node had one
+	Read, Void atomic.Int64 // records read, and how many of them were rejected
+	// records skipped in whole or in part because they are damaged or from a later version
+	Unreadable atomic.Int64
+	Appended   atomic.Int64 // records appended, not counting retries by the Log
+	Taken      atomic.Int64 // client ids that another node took over from this one
+	// takeovers by this node in which the previous owner did not hand off in time
+	Waited atomic.Int64
+	// fence records that this node appended; times that other nodes fenced it
+	Fences, Fenced atomic.Int64
+	Refused        atomic.Int64 // changes refused because of Options.MaxPending
+	// sessions and groups for which this node discarded its own version
+	Forks atomic.Int64
+	// queue resets, in which this node replaced its state or no node had one
+	Resets          atomic.Int64
 	SnapshotsLoaded atomic.Int64
-	WillsDropped    atomic.Int64 // since too many of one client were owed
+	WillsDropped    atomic.Int64 // wills dropped because their client had too many pending wills
 }
 
-// Close waits for nothing: the log is closed before. What has not come back is answered with store.ErrClosed.
+// Close closes the view. It does not wait for in-flight records, because the Log is closed first.
+// Pending changes complete with store.ErrClosed.
 func (c *Changelog) Close() error {
 	c.mu.Lock()
 	if c.closed {
@@ -219,7 +248,7 @@ func (c *Changelog) Close() error {
 	}
 	unlock()
 	if err := c.keeper.Close(c.db); err != nil {
-		return fmt.Errorf("close the view of sessions: %w", err)
+		return fmt.Errorf("close the session view: %w", err)
 	}
 	return nil
 }

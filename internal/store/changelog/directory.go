@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Clients lists the clients of all nodes, those included whose session ends with their connection; see store.Directory.
+// Clients lists the clients of all nodes, including those whose session ends with the connection;
+// see store.Directory.
 func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -20,27 +21,28 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 	}
 	defer done()
 	c.mu.Lock()
-	mine := slices.Clone(c.nodes)
+	self := slices.Clone(c.nodes)
 	c.mu.Unlock()
-	first := headKey(cmp.Or(q.Prefix, "\x01")) // what begins with a zero is no client (shareName)
+	// keys that start with a zero byte are groups, not clients (shareName)
+	first := headKey(cmp.Or(q.Prefix, "\x01"))
 	if q.After >= q.Prefix && q.After != "" {
 		first = append(headKey(q.After), 0)
 	}
-	last, looked := q.After, -1
-	err = kv.Range(c.db, first, kv.After(headKey(q.Prefix)), func(key, value []byte) error {
-		if looked++; q.IsOver(len(found), looked) {
+	last, scanned := q.After, -1
+	err = kv.Range(c.db, first, kv.After(headKey(q.Prefix)), func(dbKey, value []byte) error {
+		if scanned++; q.IsOver(len(found), scanned) {
 			next = last
 			return kv.Stop
 		}
-		last = string(key[1:])
+		last = string(dbKey[1:])
 		if !strings.Contains(last, q.Part) {
 			return nil
 		}
 		var h head
-		if err := h.decode(value); err != nil || h.gone {
+		if err := h.decode(value); err != nil || h.tombstone {
 			return err
 		}
-		k := store.Known{Client: last, Principal: h.principal, Served: h.owner != 0 && h.owner != mine[c.queueOf(last)]}
+		k := store.Known{Client: last, Principal: h.principal, Served: h.owner != 0 && h.owner != self[c.queueOf(last)]}
 		session, err := view.HeadOf(c.db, last)
 		if err != nil {
 			return err
@@ -51,7 +53,7 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 				k.ExpiresAt = session.Due
 			}
 		}
-		if k.Kept || h.owner != 0 { // else it owes a will
+		if k.Kept || h.owner != 0 { // otherwise the key exists only for a pending will
 			found = append(found, k)
 		}
 		return nil
@@ -62,36 +64,37 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 	return found, next, nil
 }
 
-// CompareClients orders client ids as Clients does.
+// CompareClients compares client IDs in the order that Clients uses.
 func (c *Changelog) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
-// Node is another process that shares the changelog.
+// Node describes another process that shares the session log.
 type Node struct {
 	ID   uint64
-	Seen time.Time // when this process heard of it last
+	Seen time.Time // when this process last read one of its heartbeats
 }
 
-// Nodes lists the other nodes that live, as far as this one knows.
+// Nodes lists the other nodes that this node believes to be alive.
 func (c *Changelog) Nodes() (all []Node) {
 	if len(c.queues) == 0 {
 		return nil
 	}
 	c.mu.Lock()
-	mine := c.nodes[0]
+	self := c.nodes[0]
 	c.mu.Unlock()
 	q := &c.queues[0]
-	q.reading.Lock()
-	defer q.reading.Unlock()
+	q.readMu.Lock()
+	defer q.readMu.Unlock()
 	for id, p := range q.peers {
-		if id != mine && !p.fenced {
-			all = append(all, Node{cmp.Or(p.process, id), p.seen})
+		if id != self && !p.fenced {
+			all = append(all, Node{cmp.Or(p.process, id), p.lastSeen})
 		}
 	}
 	slices.SortFunc(all, func(a, b Node) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
-// EachSubscription visits the subscriptions of all stored sessions until visit wants no more.
+// EachSubscription calls visit for each subscription of each stored session, until visit returns
+// false.
 func (c *Changelog) EachSubscription(visit func(*store.Subscription) (more bool)) error {
 	done, err := c.keeper.Use()
 	if err != nil {

@@ -6,19 +6,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Each node lists the clients of all, those without a session included, and says which are connected elsewhere.
+// Each node lists the clients of all nodes, including those without a stored session, and marks the
+// ones that are connected to another node.
 func TestClients(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.nodes[0], w.nodes[1]
-	w.owns(a, "dev-1")
-	w.owns(b, "dev-2")
-	w.owns(a, "dev-3")
+	w.mustConnect(a, "dev-1")
+	w.mustConnect(b, "dev-2")
+	w.mustConnect(a, "dev-3")
 	a.change(detach("dev-3", 1))
 	a.c.Announce("dev-4", "p")
-	w.owns(a, "other")
-	gone := a.change(store.Change{Kind: store.Remove, Client: "other"})
+	w.mustConnect(a, "other")
+	removed := a.change(store.Change{Kind: store.Remove, Client: "other"})
 	w.settle()
-	gone.must(t)
+	removed.mustSucceed(t)
 
 	for _, c := range []struct {
 		n    *node
@@ -35,16 +36,16 @@ func TestClients(t *testing.T) {
 		q.After = next
 		more, next, err := c.n.c.Clients(&q)
 		if err != nil || next != "" {
-			t.Fatalf("next %q, %v", next, err)
+			t.Fatalf("second page: next %q, %v", next, err)
 		}
 		got = append(got, more...)
 		if len(got) != len(c.want) {
-			t.Fatalf("%+v, want %+v", got, c.want)
+			t.Fatalf("got %+v, want %+v", got, c.want)
 		}
 		for i := range got {
 			c.want[i].Principal = "p"
 			if got[i] != c.want[i] {
-				t.Errorf("%+v, want %+v", got[i], c.want[i])
+				t.Errorf("got %+v, want %+v", got[i], c.want[i])
 			}
 		}
 	}

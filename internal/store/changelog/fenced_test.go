@@ -6,35 +6,35 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The end of a session whose time was over, which was on its way when the client came again and the node was taken for dead, does not end what the client has
-// since.
-func TestFencedWhileAnEndIsUnderWay(t *testing.T) {
+// The removal of an expired session is in flight when the client reconnects and the node is fenced.
+// The removal must not end the client's new connection.
+func TestFencedWithRemoveInFlight(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.nodes[0]
-	w.owns(a, "c")
+	w.mustConnect(a, "c")
 	a.change(detach("c", 3))
 	w.settle()
 
-	a.held = true
-	over := a.change(store.Change{Kind: store.Remove, Client: "c"})
+	a.delaying = true
+	removed := a.change(store.Change{Kind: store.Remove, Client: "c"})
 	x := a.connect("c", store.Change{Expiry: 1000})
-	a.deaf = true
+	a.paused = true
 	for range 9 {
-		w.run()
+		w.tick()
 	}
 	if w.nodes[1].c.stats.Fences.Load() == 0 {
-		t.Fatal("it was not fenced")
+		t.Fatal("the node was not fenced")
 	}
-	a.deaf, a.held, a.back = false, false, nil // what was on its way is lost
+	a.paused, a.delaying, a.delayed = false, false, nil // the in-flight records are lost
 	w.settle()
 	for range 5 {
-		w.run()
+		w.tick()
 	}
-	over.mustFail(t, store.ErrTaken)
-	if !x.told || x.err != nil || x.old == nil {
-		t.Fatalf("told %v, %+v, %v", x.told, x.old, x.err)
+	removed.mustFail(t, store.ErrTaken)
+	if !x.done || x.err != nil || x.old == nil {
+		t.Fatalf("connect: done %v, session %+v, error %v", x.done, x.old, x.err)
 	}
 	if h, err := a.c.headOf("c"); err != nil || h.owner != a.c.nodes[a.c.queueOf("c")] {
-		t.Fatalf("it does not own the client: %+v, %v", h, err)
+		t.Fatalf("the node does not own the client: %+v, %v", h, err)
 	}
 }

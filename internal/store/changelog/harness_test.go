@@ -14,16 +14,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// world is some nodes, and the log that they share: a model of it, which appends at once unless it is told not to.
+// world is a set of nodes and a model of their shared log. Appends take effect immediately unless a
+// test delays them.
 type world struct {
 	t     *testing.T
 	now   time.Time
 	log   [][]Entry // by queue
 	nodes []*node
 	ids   uint64
-	first int64 // offset at which the log begins; what was below was dropped
+	first int64 // first offset of the log; earlier records have been trimmed
 
-	legacy    bool // nodes that are opened from now on act like those of 04ad1fd
+	legacy    bool // nodes opened from now on behave like version 04ad1fd
 	finalize  bool
 	snapshots SnapshotLimits
 }
@@ -32,18 +33,18 @@ const worldQueues = 3
 
 // node is one process.
 type node struct {
-	w      *world
-	c      *Changelog
-	fs     *vfs.MemFS
-	held   bool       // what it appends is held back
-	back   []appended // what was held back
-	deaf   bool       // it does not read
-	away   error
-	taken  []string
-	closed bool
+	w           *world
+	c           *Changelog
+	fs          *vfs.MemFS
+	delaying    bool            // its appends are delayed until release is called
+	delayed     []pendingAppend // the delayed appends
+	paused      bool            // settle and tick skip this node, so it reads nothing
+	unavailable error
+	taken       []string
+	closed      bool
 
 	legacy  bool              // see legacy_harness_test.go
-	reloads [worldQueues]bool // it has gone back to load a snapshot
+	reloads [worldQueues]bool // the node has jumped back in the queue to load a snapshot
 }
 
 func newWorld(t *testing.T, nodes int) *world {
@@ -57,11 +58,11 @@ func startWorld(w *world, nodes int) *world {
 	for range nodes {
 		w.start(vfs.NewMem())
 	}
-	w.run()
+	w.tick()
 	return w
 }
 
-// start starts a node on what its disk has, and has it read all.
+// start starts a node on the given disk and lets it read the whole log.
 func (w *world) start(fs *vfs.MemFS) *node {
 	w.t.Helper()
 	n := w.open(fs)
@@ -73,7 +74,7 @@ func (w *world) start(fs *vfs.MemFS) *node {
 	return n
 }
 
-// open opens a node on what its disk has.
+// open opens a node on the given disk without reading the log.
 func (w *world) open(fs *vfs.MemFS) *node {
 	w.t.Helper()
 	n := &node{w: w, fs: fs, legacy: w.legacy}
@@ -126,30 +127,30 @@ func (n *node) Append(q int, record []byte) {
 	if n.legacy {
 		record = asLegacyRecord(record)
 	}
-	if n.held {
-		n.back = append(n.back, appended{q, record})
+	if n.delaying {
+		n.delayed = append(n.delayed, pendingAppend{q, record})
 		return
 	}
 	n.w.append(q, record)
 }
 
-// Away implements Log.
-func (n *node) Away(int) error { return n.away }
+// Unavailable implements Log.
+func (n *node) Away(int) error { return n.unavailable }
 
 func (w *world) append(q int, record []byte) {
 	w.log[q] = append(w.log[q], Entry{Offset: int64(len(w.log[q])), Time: w.now.UnixMilli(), Data: record})
 }
 
-// release appends what was held back.
+// release appends the delayed records and stops delaying new ones.
 func (n *node) release() {
-	n.held = false
-	for _, a := range n.back {
+	n.delaying = false
+	for _, a := range n.delayed {
 		n.w.append(a.q, a.record)
 	}
-	n.back = nil
+	n.delayed = nil
 }
 
-// read has a node read all that there is, and tells whether that was anything.
+// read lets a node read every queue to its end, and reports whether there was anything to read.
 func (w *world) read(n *node) bool {
 	w.t.Helper()
 	more := false
@@ -173,95 +174,95 @@ func (w *world) read(n *node) bool {
 	return more
 }
 
-// settle has all nodes read until nothing comes any more.
+// settle lets all nodes read until no new records appear.
 func (w *world) settle() {
 	w.t.Helper()
 	for more := true; more; {
 		more = false
 		for _, n := range w.nodes {
-			if !n.closed && !n.deaf {
+			if !n.closed && !n.paused {
 				more = w.read(n) || more
 			}
 		}
 	}
 }
 
-// run is one beat's time.
-func (w *world) run() {
+// tick advances the clock by one heartbeat interval, ticks all nodes and settles.
+func (w *world) tick() {
 	w.t.Helper()
 	w.now = w.now.Add(time.Second)
 	for _, n := range w.nodes {
-		if !n.closed && !n.deaf {
+		if !n.closed && !n.paused {
 			n.c.Tick()
 		}
 	}
 	w.settle()
 }
 
-// answer is what a Connect was told.
-type answer struct {
-	told bool
+// connectResult captures the result of a Connect call.
+type connectResult struct {
+	done bool
 	old  *store.Session
 	err  error
 }
 
-func (n *node) connect(client string, change store.Change) *answer {
-	a := new(answer)
+func (n *node) connect(client string, change store.Change) *connectResult {
+	a := new(connectResult)
 	change.Kind, change.Client = store.Connect, client
 	if change.Principal == "" {
 		change.Principal = "p"
 	}
 	n.c.Connect(&change, func(old *store.Session, err error) {
-		if a.told {
-			n.w.t.Errorf("client %s was answered twice", client)
+		if a.done {
+			n.w.t.Errorf("Connect for client %s completed twice", client)
 		}
-		*a = answer{true, old, err}
+		*a = connectResult{true, old, err}
 	})
 	return a
 }
 
-// change makes a change and returns where its outcome will be.
-func (n *node) change(c store.Change) *outcomeOf {
-	o := new(outcomeOf)
+// change submits a change and returns the value that will receive its result.
+func (n *node) change(c store.Change) *changeResult {
+	o := new(changeResult)
 	n.c.Change(&c, o, 0)
 	return o
 }
 
-// outcomeOf is told how a change ended.
-type outcomeOf struct {
-	told bool
+// changeResult captures the result of a change.
+type changeResult struct {
+	done bool
 	err  error
 }
 
 // Appended implements store.Completion.
-func (o *outcomeOf) Appended(_ uint64, _ store.Position, err error) {
-	if o.told {
-		panic("told twice")
+func (o *changeResult) Appended(_ uint64, _ store.Position, err error) {
+	if o.done {
+		panic("completion called twice")
 	}
-	*o = outcomeOf{true, err}
+	*o = changeResult{true, err}
 }
 
-func (o *outcomeOf) must(t *testing.T) {
+func (o *changeResult) mustSucceed(t *testing.T) {
 	t.Helper()
-	if !o.told || o.err != nil {
-		t.Fatalf("told %v, %v", o.told, o.err)
+	if !o.done || o.err != nil {
+		t.Fatalf("change: done %v, error %v; want success", o.done, o.err)
 	}
 }
 
-func (o *outcomeOf) mustFail(t *testing.T, err error) {
+func (o *changeResult) mustFail(t *testing.T, err error) {
 	t.Helper()
-	if !o.told || !errors.Is(o.err, err) {
-		t.Fatalf("told %v, %v; want %v", o.told, o.err, err)
+	if !o.done || !errors.Is(o.err, err) {
+		t.Fatalf("change: done %v, error %v; want %v", o.done, o.err, err)
 	}
 }
 
-// owns connects a client that nobody else has.
-func (w *world) owns(n *node, client string) *store.Session {
+// mustConnect connects a client that no other node owns, and returns its previous session.
+func (w *world) mustConnect(n *node, client string) *store.Session {
 	w.t.Helper()
 	a := n.connect(client, store.Change{Expiry: 1000})
 	w.settle()
-	if !a.told || a.err != nil {
-		w.t.Fatalf("%s: told %v, %v", client, a.told, a.err)
+	if !a.done || a.err != nil {
+		w.t.Fatalf("connect %s: done %v, error %v", client, a.done, a.err)
 	}
 	return a.old
 }
@@ -275,17 +276,18 @@ func detach(client string, offset int64) store.Change {
 	return store.Change{Kind: store.Detach, Client: client, Expiry: 1000, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at}
 }
 
-// olderThan is what Renew takes, for what is older than d in any queue, and not dropped.
+// olderThan returns the argument for Renew and SetRetention that marks all records older than d as
+// about to be trimmed.
 func (c *Changelog) olderThan(d time.Duration) []view.Due {
 	return slices.Repeat([]view.Due{{Before: c.opts.Now().Add(-d).UnixMilli()}}, len(c.queues))
 }
 
-// sameEverywhere fails when two nodes have not come to the same.
-func (w *world) sameEverywhere(client string) {
+// mustAgree fails the test if the running nodes differ in their head or session for client.
+func (w *world) mustAgree(client string) {
 	w.t.Helper()
 	var first string
 	for i, n := range w.nodes {
-		if n.closed || n.deaf {
+		if n.closed || n.paused {
 			continue
 		}
 		h, err := n.c.headOf(client)
@@ -300,16 +302,17 @@ func (w *world) sameEverywhere(client string) {
 		if s != nil {
 			will, s.Will = s.Will, nil
 		}
-		h.old, h.seen, h.below = false, nil, none // by how much is known of what is old
-		is := fmt.Sprintf("%+v %+v", h, s)
+		// these fields depend on how much of the log a node has read
+		h.uncertain, h.candidates, h.maxBase = false, nil, none
+		state := fmt.Sprintf("%+v %+v", h, s)
 		if will != nil {
-			is += fmt.Sprintf(" %+v", *will)
+			state += fmt.Sprintf(" %+v", *will)
 		}
 		if first == "" {
-			first = is
+			first = state
 		}
-		if is != first {
-			w.t.Fatalf("node %d has of %s\n%s\nthe first one\n%s", i, client, is, first)
+		if state != first {
+			w.t.Fatalf("node %d has a different state for %s:\n%s\nthe first node has:\n%s", i, client, state, first)
 		}
 	}
 }

@@ -8,110 +8,132 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// head is what the changelog keeps of a name beside its session: who may write about it. Synced nodes at the same
-// offset have the same heads.
+// head is the metadata that the view keeps for a key in addition to its session or group. It
+// determines which records of the key are accepted. Synced nodes at the same offset have identical
+// heads.
 type head struct {
-	last   int64   // offset of the last valid record
-	old    bool    // this node has not read what stood of it before, and cannot judge what it reads (legacy_guess.go); last is none, or what is taken for it
-	below  int64   // the highest base that was seen of such a name
-	seen   []int64 // where its records stand that may have counted since then
-	time   int64   // when that was stored, Unix milliseconds
-	since  int64   // and when the first one was that is needed to know all of the name: with the state, or what began the name. A new session does not: whether what began it counts, its base tells
-	owner  uint64  // node; 0: nobody
-	former uint64  // node that is to hand over to the owner; 0: nobody
-	torn   bool    // how far the owner before this one came is not known exactly: its end is not in the changelog
-	gone   bool    // there is no session and no owner: only last counts, until graveTime after time
+	last int64 // offset of the last accepted record
+	// uncertain means that this node has missed the key's earlier records and cannot validate new
+	// ones (legacy_guess.go). last is then none or a guess.
+	uncertain  bool
+	maxBase    int64   // highest base seen in the records of an uncertain key, or none
+	candidates []int64 // offsets of the later records that other nodes may have accepted
+	time       int64   // store time of the record at last, in Unix milliseconds
+	// since is the store time of the oldest record that is needed to reconstruct the key: its
+	// latest state record, or else its first record. A new session does not advance it, because the
+	// connect record that starts the session can be validated only against its base.
+	since     int64
+	owner     uint64 // node ID of the owner, or 0
+	prevOwner uint64 // ID of the node that still has to hand off the session, or 0
+	// an earlier connection ended without a record, so its exact progress is unknown
+	unclean bool
+	// the key has no session and no owner; the head only preserves last, until tombstoneTTL after
+	// time
+	tombstone bool
 
-	principal string           // of the owner
-	sentUpTo  []store.Position // store.Session.SentUpTo, as the one before this owner left it
+	principal string           // principal of the owner's connection
+	sentUpTo  []store.Position // store.Session.SentUpTo as the previous owner left it
 
-	anew  bool       // the session began since former served the client: what that one says is about its will alone
-	owed  []owedWill // wills that left the session, in order (wills.go)
-	moved uint64     // id of the one that left it last, since the last connect; 0: none
-	spare bool       // the session's will is that of a node that stopped: a client that is back in time takes it back (spareWill). No record is judged by it
+	// the session started after prevOwner served the client, so its final record only decides the
+	// will
+	newSession bool
+	wills      []pendingWill // pending wills that have left the session, oldest first (wills.go)
+	// ID of the will that left the session most recently since the last connect record, or 0
+	lastMovedWill uint64
+	// shutdownWill means that the session's will was left by a node that shut down gracefully, so a
+	// client that returns in time cancels it (cancelShutdownWill). It does not affect validation.
+	shutdownWill bool
 
-	knew int64 // when the newest record was stored that its writer had read, if the last one is a kindState; else 0
+	// If the last record is a state record, sourceTime is the store time of the newest record that
+	// the state was derived from. Otherwise it is 0.
+	sourceTime int64
 }
 
-// isBase is the base rule: the last valid record is the one that the writer of r had read.
-func (h *head) isBase(r *record) bool { return r.base == h.last && (r.base == none || r.at == h.time) }
+// isBase implements the base rule. It reports whether the key's last accepted record is the one
+// that r names as its base.
+func (h *head) isBase(r *record) bool {
+	return r.base == h.last && (r.base == none || r.baseTime == h.time)
+}
 
-// newest is when the newest record was stored that h comes from.
-func (h *head) newest() int64 {
-	if h.knew != 0 {
-		return h.knew
+// versionTime returns the store time of the newest original record that h reflects, looking through
+// state records.
+func (h *head) versionTime() int64 {
+	if h.sourceTime != 0 {
+		return h.sourceTime
 	}
 	return h.time
 }
 
-// graveTime is how long after its end a name is kept, in milliseconds of the times of records. A record that was sent twice may come so late;
-// it is void then, while later it would be taken for the first one of the name.
-const graveTime = 10 * 60 * 1000
+// tombstoneTTL is how long the head of a deleted key is kept, in milliseconds of log time. A
+// duplicate record may arrive this late. While the tombstone exists the duplicate is rejected;
+// afterwards it could be mistaken for the key's first record.
+const tombstoneTTL = 10 * 60 * 1000
 
 func (h *head) encode(b []byte) []byte {
 	var flags byte
-	if h.torn {
+	if h.unclean {
 		flags |= 1
 	}
-	if h.gone {
+	if h.tombstone {
 		flags |= 2
 	}
-	if h.old {
+	if h.uncertain {
 		flags |= 4
 	}
-	if h.anew {
+	if h.newSession {
 		flags |= 8
 	}
-	if h.spare {
-		flags |= 16 // earlier versions pass over it
+	if h.shutdownWill {
+		flags |= 16 // earlier versions ignore this flag
 	}
 	b = append(b, flags)
-	b = binary.AppendVarint(binary.AppendVarint(b, h.last), h.below)
+	b = binary.AppendVarint(binary.AppendVarint(b, h.last), h.maxBase)
 	b = binary.AppendVarint(b, h.time)
 	b = binary.AppendVarint(b, h.since)
 	b = binary.BigEndian.AppendUint64(b, h.owner)
-	b = binary.BigEndian.AppendUint64(b, h.former)
+	b = binary.BigEndian.AppendUint64(b, h.prevOwner)
 	b = view.AppendString(b, h.principal)
 	b = view.AppendPositions(b, h.sentUpTo)
-	b = binary.AppendUvarint(b, uint64(len(h.seen)))
-	for _, at := range h.seen {
+	b = binary.AppendUvarint(b, uint64(len(h.candidates)))
+	for _, at := range h.candidates {
 		b = binary.AppendVarint(b, at)
 	}
-	return binary.AppendVarint(appendOwed(binary.AppendUvarint(b, h.moved), h.owed), h.knew)
+	return binary.AppendVarint(appendPendingWills(binary.AppendUvarint(b, h.lastMovedWill), h.wills), h.sourceTime)
 }
 
 func (h *head) decode(b []byte) error {
 	if len(b) == 0 {
 		return errShort
 	}
-	h.torn, h.gone, h.old, h.anew, h.spare = b[0]&1 != 0, b[0]&2 != 0, b[0]&4 != 0, b[0]&8 != 0, b[0]&16 != 0
+	h.unclean, h.tombstone, h.uncertain, h.newSession, h.shutdownWill = b[0]&1 != 0, b[0]&2 != 0, b[0]&4 != 0, b[0]&8 != 0, b[0]&16 != 0
 	d := newDecoder(b[1:])
-	h.last, h.below, h.time, h.since = d.Int(), d.Int(), d.Int(), d.Int()
-	h.owner, h.former = d.uint64(), d.uint64()
+	h.last, h.maxBase, h.time, h.since = d.Int(), d.Int(), d.Int(), d.Int()
+	h.owner, h.prevOwner = d.uint64(), d.uint64()
 	h.principal = d.String()
 	h.sentUpTo = d.Positions()
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
-		h.seen = append(h.seen, d.Int())
+		h.candidates = append(h.candidates, d.Int())
 	}
-	h.moved, h.owed = d.Uint(), d.decodePendingWills()
-	if len(d.B) > 0 { // else an earlier version has written it
-		h.knew = d.Int()
+	h.lastMovedWill, h.wills = d.Uint(), d.decodePendingWills()
+	if len(d.B) > 0 { // earlier versions do not write this field
+		h.sourceTime = d.Int()
 	}
 	return d.Err
 }
 
-// Keys beside those of package view. A queue is two bytes, big endian; a time eight.
+// Prefixes of the Pebble keys that this package adds to those of package view. A queue takes two
+// bytes and a time takes eight, both big endian.
 //
-//	"a" queue                 what is known of its snapshots (snapshot.go)
-//	"b" queue node            what is known of a node (peer)
+//	"a" queue                 the queue's snapshot status (snapshot.go)
+//	"b" queue node            a peer
 //	"c" client                a head
-//	"d" queue client          what was known of a client id before its queue was read again (repair.go)
-//	"h" queue node client     a client id that the node owns
-//	"l" queue                 where reading this queue goes on, and where it began
-//	"t" queue time client     a head that is gone, by its time
+//	"d" queue client          a state saved before the queue was reread (repair.go)
+//	"h" queue node client     index of the client IDs that a node owns
+//	"l" queue                 the next offset to read, and where reading started
+//	"t" queue time client     index of the tombstones by time
 //	"p" queue filter          a shared subscription group (share.go)
-//	"u" queue client          a client id that owes a will
-//	"v" queue client          the writer of a state that came late, and the time of its base (legacy_late.go)
+//	"u" queue client          index of the client IDs that have a due will
+//	"v" queue client          writer and base time of a late state (legacy_late.go)
 const (
 	keySnapshots = 'a'
 	keyPeer      = 'b'
@@ -119,35 +141,36 @@ const (
 	keyRepair    = 'd'
 	keyOwned     = 'h'
 	keyQueue     = 'l'
-	keyGrave     = 't'
+	keyTombstone = 't'
 	keyShare     = 'p'
-	keyOwes      = 'u'
+	keyDueWills  = 'u'
 	keyLate      = 'v'
 )
 
-func headKey(name string) []byte { return append([]byte{keyHead}, name...) }
+func headKey(key string) []byte { return append([]byte{keyHead}, key...) }
 
 func queueKey(letter byte, q uint16) []byte {
 	return binary.BigEndian.AppendUint16([]byte{letter}, q)
 }
 
-// numberKey is view.NumberKey within queue q.
-func numberKey(letter byte, q uint16, n uint64, name string) []byte {
-	return append(binary.BigEndian.AppendUint64(queueKey(letter, q), n), name...)
+// numberKey is like view.NumberKey, but scoped to queue q.
+func numberKey(letter byte, q uint16, n uint64, key string) []byte {
+	return append(binary.BigEndian.AppendUint64(queueKey(letter, q), n), key...)
 }
 
-// splitNumber returns the number and the name of a numberKey.
-func splitNumber(key []byte) (n uint64, name string) {
+// splitNumber is the inverse of numberKey. It returns the number and the key.
+func splitNumber(dbKey []byte) (n uint64, key string) {
 	const at = 1 + 2
-	if len(key) < at+8 {
+	if len(dbKey) < at+8 {
 		return 0, ""
 	}
-	return binary.BigEndian.Uint64(key[at:]), string(key[at+8:])
+	return binary.BigEndian.Uint64(dbKey[at:]), string(dbKey[at+8:])
 }
 
-// head returns what is known of a name; nil: nothing.
-func (x *txn) head(name string) (*head, error) {
-	value, err := x.Get(headKey(name))
+// head returns the head of a key, or nil if it has none. It deletes an expired tombstone and treats
+// it as absent.
+func (x *txn) head(key string) (*head, error) {
+	value, err := x.Get(headKey(key))
 	if err != nil || value == nil {
 		return nil, err
 	}
@@ -155,103 +178,105 @@ func (x *txn) head(name string) (*head, error) {
 	if err := h.decode(value); err != nil {
 		return nil, err
 	}
-	if h.gone && x.clock-h.time > graveTime {
-		return nil, x.forget(name, h)
+	if h.tombstone && x.clock-h.time > tombstoneTTL {
+		return nil, x.deleteTombstone(key, h)
 	}
 	return h, nil
 }
 
-// put replaces was, which may be nil, by h.
-func (x *txn) put(name string, was, h *head) error {
-	if was != nil && was.owner != h.owner && was.owner != 0 {
-		if err := x.Delete(numberKey(keyOwned, x.q, was.owner, name)); err != nil {
+// put replaces the head prev, which may be nil, with h, and updates the indexes.
+func (x *txn) put(key string, prev, h *head) error {
+	if prev != nil && prev.owner != h.owner && prev.owner != 0 {
+		if err := x.Delete(numberKey(keyOwned, x.q, prev.owner, key)); err != nil {
 			return err
 		}
 	}
-	if h.owner != 0 && (was == nil || was.owner != h.owner) {
-		if err := x.know(h.owner); err != nil {
+	if h.owner != 0 && (prev == nil || prev.owner != h.owner) {
+		if err := x.addPeer(h.owner); err != nil {
 			return err
 		}
-		if err := x.Set(numberKey(keyOwned, x.q, h.owner, name), nil); err != nil {
+		if err := x.Set(numberKey(keyOwned, x.q, h.owner, key), nil); err != nil {
 			return err
 		}
 	}
-	if err := x.indexOwed(name, was.owes(), h.owes()); err != nil {
+	if err := x.indexPendingWills(key, prev.hasDueWill(), h.hasDueWill()); err != nil {
 		return err
 	}
-	for i := range h.owed {
-		if by := h.owed[i].by; by != 0 && !was.claimedBy(by) {
-			if err := x.know(by); err != nil {
+	for i := range h.wills {
+		if by := h.wills[i].claimant; by != 0 && !prev.claimedBy(by) {
+			if err := x.addPeer(by); err != nil {
 				return err
 			}
 		}
 	}
-	if was != nil && was.gone {
-		if err := x.Delete(numberKey(keyGrave, x.q, uint64(was.time), name)); err != nil {
+	if prev != nil && prev.tombstone {
+		if err := x.Delete(numberKey(keyTombstone, x.q, uint64(prev.time), key)); err != nil {
 			return err
 		}
 	}
-	if h.gone {
-		if err := x.Set(numberKey(keyGrave, x.q, uint64(h.time), name), nil); err != nil {
+	if h.tombstone {
+		if err := x.Set(numberKey(keyTombstone, x.q, uint64(h.time), key), nil); err != nil {
 			return err
 		}
 	}
-	return x.Set(headKey(name), h.encode(nil))
+	return x.Set(headKey(key), h.encode(nil))
 }
 
-// indexOwed enters a name into the list of those that owe a will, or takes it out.
-func (x *txn) indexOwed(name string, was, is bool) error {
-	key := append(queueKey(keyOwes, x.q), name...)
+// indexPendingWills adds a key to the index of keys with a due will, or removes it.
+func (x *txn) indexPendingWills(key string, hadWill, hasWill bool) error {
+	dbKey := append(queueKey(keyDueWills, x.q), key...)
 	switch {
-	case is && !was:
-		return x.Set(key, nil)
-	case was && !is:
-		return x.Delete(key)
+	case hasWill && !hadWill:
+		return x.Set(dbKey, nil)
+	case hadWill && !hasWill:
+		return x.Delete(dbKey)
 	}
 	return nil
 }
 
-// forget removes a head that is gone.
-func (x *txn) forget(name string, h *head) error {
-	if err := x.Delete(numberKey(keyGrave, x.q, uint64(h.time), name)); err != nil {
+// deleteTombstone deletes a tombstone and its index entry.
+func (x *txn) deleteTombstone(key string, h *head) error {
+	if err := x.Delete(numberKey(keyTombstone, x.q, uint64(h.time), key)); err != nil {
 		return err
 	}
-	return x.Delete(headKey(name))
+	return x.Delete(headKey(key))
 }
 
-// buryEvery is how often names are looked for that are to be forgotten, in milliseconds of the times of records: the look costs as much as several records.
-const buryEvery = graveTime / 10
+// purgeInterval is how often expired tombstones are purged, in milliseconds of log time. The scan
+// is not done on every read because it costs as much as applying several records.
+const purgeInterval = tombstoneTTL / 10
 
-// bury removes heads that have been gone for long at now, a bounded number. done: there are no more.
-func (x *txn) bury(now int64) (done bool, err error) {
-	const most = 64
-	prefix := queueKey(keyGrave, x.q)
-	var names []string
+// purgeTombstones deletes a bounded number of the tombstones that have expired by now. It reports
+// whether it has deleted all of them.
+func (x *txn) purgeTombstones(now int64) (done bool, err error) {
+	const limit = 64
+	prefix := queueKey(keyTombstone, x.q)
+	var keys []string
 	var times []int64
-	err = x.Each(prefix, func(key, _ []byte) error {
-		time, name := splitNumber(key)
-		if now-int64(time) <= graveTime || len(names) == most {
+	err = x.Each(prefix, func(dbKey, _ []byte) error {
+		time, key := splitNumber(dbKey)
+		if now-int64(time) <= tombstoneTTL || len(keys) == limit {
 			return kv.Stop
 		}
-		names, times = append(names, name), append(times, int64(time))
+		keys, times = append(keys, key), append(times, int64(time))
 		return nil
 	})
-	for i, name := range names {
+	for i, key := range keys {
 		if err == nil {
-			err = x.forget(name, &head{time: times[i]})
+			err = x.deleteTombstone(key, &head{time: times[i]})
 		}
 	}
-	return len(names) < most, err
+	return len(keys) < limit, err
 }
 
-// buryNamesLocked has names be forgotten, when it is time. reading is held.
-func (qu *queue) buryNamesLocked(x *txn, now int64) error {
-	if now < qu.buried+buryEvery {
+// purgeTombstonesLocked purges expired tombstones if purgeInterval has passed. readMu must be held.
+func (qu *queue) purgeTombstonesLocked(x *txn, now int64) error {
+	if now < qu.lastPurge+purgeInterval {
 		return nil
 	}
-	done, err := x.bury(now)
+	done, err := x.purgeTombstones(now)
 	if done {
-		qu.buried = now
+		qu.lastPurge = now
 	}
 	return err
 }

@@ -7,32 +7,33 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// A node that leaves while a beat of it is under way is seen to have left as soon as that is read, not when it was not heard of for long.
-func TestLeaveWhileABeatIsUnderWay(t *testing.T) {
+// If a node leaves while one of its heartbeats is in flight, its fence takes effect immediately,
+// without waiting for the heartbeat timeout.
+func TestLeaveWithHeartbeatInFlight(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.nodes[0], w.nodes[1]
-	w.owns(a, "c")
-	a.held = true
+	w.mustConnect(a, "c")
+	a.delaying = true
 	w.now = w.now.Add(time.Second)
 	a.c.Tick()
-	if len(a.back) == 0 {
-		t.Fatal("no beat is under way")
+	if len(a.delayed) == 0 {
+		t.Fatal("no heartbeat is in flight")
 	}
 	a.c.Leave()
 	a.release()
 	w.settle()
 	mustOwnNothing(t, b, "c")
 	if n := b.c.stats.Fences.Load(); n != 0 {
-		t.Errorf("%d fences by the other node", n)
+		t.Errorf("the other node appended %d fences, want 0", n)
 	}
 }
 
-// So is one whose first beat is under way.
-func TestLeaveWhileTheFirstBeatIsUnderWay(t *testing.T) {
+// A node's own fence also takes effect immediately if its very first heartbeat is still in flight.
+func TestLeaveWithFirstHeartbeatInFlight(t *testing.T) {
 	w := newWorld(t, 1)
 	a := w.start(vfs.NewMem())
-	w.owns(a, "c")
-	a.held = true
+	w.mustConnect(a, "c")
+	a.delaying = true
 	a.c.Tick()
 	a.c.Leave()
 	a.release()
@@ -40,18 +41,18 @@ func TestLeaveWhileTheFirstBeatIsUnderWay(t *testing.T) {
 	mustOwnNothing(t, w.nodes[0], "c")
 }
 
-// Who leaves lives no more: no beat begins, under whatever id.
-func TestNoBeatAfterLeave(t *testing.T) {
+// After Leave, a node appends no more heartbeats under any ID.
+func TestNoHeartbeatAfterLeave(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.nodes[0]
 	a.c.Leave()
 	w.settle()
-	a.held = true
+	a.delaying = true
 	for range 5 {
-		w.run()
+		w.tick()
 	}
-	if len(a.back) != 0 {
-		t.Errorf("%d records since it has left", len(a.back))
+	if len(a.delayed) != 0 {
+		t.Errorf("the node appended %d records after Leave", len(a.delayed))
 	}
 }
 

@@ -5,28 +5,30 @@ import (
 	"time"
 )
 
-// The files legacy*.go are needed only beside nodes of 04ad1fd, which know no snapshots, and for reading
-// a log that they wrote. Such a node begins in the middle of the log and guesses (legacy_guess.go), asks
-// for single sessions (legacy_ask.go), and has its mistakes corrected (legacy_late.go, legacy_fork.go).
-// It depends on every session being rewritten before the log drops it (legacy_renew.go).
+// The files legacy*.go are needed only to run alongside nodes of version 04ad1fd, which has no
+// snapshots, and to read a log that such nodes wrote. A 04ad1fd node starts in the middle of the
+// log and guesses which records were accepted (legacy_guess.go). It requests the state of
+// individual sessions from other nodes (legacy_request.go), which also correct its wrong guesses
+// (legacy_late.go, legacy_fork.go). It relies on every session being rewritten before the log trims
+// it (legacy_renew.go).
 //
-// A synced node acts like a 04ad1fd node that has read the whole log: it guesses nothing, and answers
-// and corrects the others. A new node guesses only if the upgrade is not finalized and the log has no
-// usable snapshot, and only until the next one.
+// A synced node behaves like a 04ad1fd node that has read the whole log: it never guesses, and it
+// answers and corrects the others. A node of the current version guesses only if the upgrade is not
+// finalized and the log has no usable snapshot, and only until the next snapshot.
 //
-// The rest of the package calls nothing but Renew and the functions in this file.
+// The rest of the package calls only Renew and the functions in this file.
 
-// phase says whether nodes of 04ad1fd have to be supported. No record is validated by it. Heartbeats spread
-// the highest phase that any node knows.
+// phase indicates whether 04ad1fd nodes must be supported. It does not affect validation.
+// Heartbeats propagate the highest phase that any node knows.
 type phase byte
 
 const (
-	noUpgrade phase = iota // nothing shows that 04ad1fd has ever used the log
+	noUpgrade phase = iota // there is no sign that a 04ad1fd node has ever used the log
 	upgrading
-	finalized // by the operator
+	finalized // the operator has finalized the upgrade
 )
 
-// after returns the phase after a heartbeat.
+// after returns the phase that results from reading a heartbeat with announcement a.
 func (p phase) after(a *announcement) phase {
 	if !a.supported {
 		return upgrading
@@ -34,7 +36,7 @@ func (p phase) after(a *announcement) phase {
 	return max(p, a.phase)
 }
 
-// announcePhaseLocked returns the phase for this node's next heartbeat. reading and mu are held.
+// announcePhaseLocked returns the phase for this node's next heartbeat. readMu and mu must be held.
 func (c *Changelog) announcePhaseLocked(q int) phase {
 	qu := &c.queues[q]
 	switch {
@@ -46,106 +48,112 @@ func (c *Changelog) announcePhaseLocked(q int) phase {
 	return qu.snapshots.phase
 }
 
-// legacyQueue is the part of a queue that only this code uses. queue.reading guards it.
+// legacyQueue is the per-queue state that only the legacy code uses. queue.readMu guards it.
 type legacyQueue struct {
 	late  lateStates
 	forks forks
 }
 
-// beginGuessingLocked has an empty state built by guessing. reading is held.
+// beginGuessingLocked starts to build queue q's empty state by guessing. readMu must be held.
 func (c *Changelog) beginGuessingLocked(q int) {
 	qu := &c.queues[q]
 	qu.snapshots.status, qu.origin = guessing, qu.snapshots.first
-	c.noteBeginTimeLocked(q)
+	c.publishOriginTimeLocked(q)
 }
 
-// resetLegacyLocked is called when a queue was loaded from the view, or cleared. reading is held.
+// resetLegacyLocked is called after queue q has been loaded from the view or cleared. readMu must
+// be held.
 func (c *Changelog) resetLegacyLocked(q int) {
-	c.queues[q].legacy = legacyQueue{late: lateStates{any: true}}
-	c.noteBeginTimeLocked(q)
+	c.queues[q].legacy = legacyQueue{late: lateStates{mayExist: true}}
+	c.publishOriginTimeLocked(q)
 }
 
-// checkBase applies the base rule, with the exceptions that 04ad1fd makes. h is what is known of the
-// record's key. If accepted, the caller goes on from h.
+// checkBase applies the base rule, with the exceptions that 04ad1fd makes. h is the head of the
+// record's key, and checkBase may modify it. If the record is accepted, the caller applies it to h.
 func (x *txn) checkBase(r *record, h *head, o *outcome) (accepted bool, err error) {
-	if r.isQuestion() && !x.isOld(r, o.was) && x.allJudgeBy(4) { // even if nobody answers: a node that returns still knows the key
+	// Reject the request even if no node can answer it, because a node that returns later may still
+	// know the key.
+	if r.isStateRequest() && !x.isUncertain(r, o.before) && x.allSupportRules(4) {
 		return false, nil
 	}
-	if x.isLost(r, o.was) {
-		o.forked = o.was.last != none && !o.was.gone
-		if *h, err = x.unknown(), x.removeAll(r.name); err != nil {
+	if x.isHistoryLost(r, o.before) {
+		o.forked = o.before.last != none && !o.before.tombstone
+		if *h, err = x.newHead(), x.removeAll(r.key); err != nil {
 			return false, err
 		}
 	}
 	accepted = h.isBase(r) || x.endsFork(r, h)
-	if !x.isOld(r, o.was) {
-		h.old, h.seen = false, nil
-	} else if accepted, err = x.judgeOld(r, h); err != nil || !accepted {
-		err = errors.Join(err, x.putOld(r.name, o.was, h))
-		o.was = h
+	if !x.isUncertain(r, o.before) {
+		h.uncertain, h.candidates = false, nil
+	} else if accepted, err = x.guessBase(r, h); err != nil || !accepted {
+		err = errors.Join(err, x.putUncertain(r.key, o.before, h))
+		o.before = h
 		return false, err
 	}
-	if !accepted && x.lives(r.node) {
-		return false, x.noteOtherBase(r, o.was)
+	if !accepted && x.isAlive(r.node) {
+		return false, x.noteOtherBase(r, o.before)
 	}
-	o.forked = o.forked || accepted && x.lives(r.node) && r.kind == kindState && o.was != nil && o.was.last != none && !o.was.isBase(r)
+	o.forked = o.forked || accepted && x.isAlive(r.node) && r.kind == kindState && o.before != nil && o.before.last != none && !o.before.isBase(r)
 	return accepted, nil
 }
 
-// checkBeatBase applies the base rule to a heartbeat. A base that the log has dropped is believed, but
-// only once, because a second record on it is rejected by nodes that have read more.
-func (x *txn) checkBeatBase(base int64, p *peer) bool {
+// checkHeartbeatBase applies the base rule to a heartbeat. A base that has been trimmed from the
+// log is assumed to be correct, but only once, because nodes that have read more of the log reject
+// a second record with the same base.
+func (x *txn) checkHeartbeatBase(base int64, p *peer) bool {
 	if base == p.last {
 		return true
 	}
-	if base >= x.origin || base <= p.below {
+	if base >= x.origin || base <= p.assumedBase {
 		return false
 	}
-	p.below = base
+	p.assumedBase = base
 	return true
 }
 
-// checkFenceBase applies the base rule to the fence of another node.
+// checkFenceBase applies the base rule to a record in which one node fences another.
 func (x *txn) checkFenceBase(r *record, node uint64, p *peer) (bool, error) {
-	if !x.knowsLast(r.base, p) {
-		return false, x.doubtNamesOf(node, r)
+	if !x.knowsLastHeartbeat(r.base, p) {
+		return false, x.distrustKeysOf(node, r)
 	}
-	return x.checkBeatBase(r.base, p), nil
+	return x.checkHeartbeatBase(r.base, p), nil
 }
 
-// noteLegacyLocked is called for each record that was validated. reading is held.
-func (c *Changelog) noteLegacyLocked(x *txn, hp *happening) error {
+// noteLegacyLocked is called for each record after it has been validated. readMu must be held.
+func (c *Changelog) noteLegacyLocked(x *txn, rec *readRecord) error {
 	qu := &c.queues[x.q]
-	if hp.forked && qu.begun {
+	if rec.forked && qu.serving {
 		c.stats.Forks.Add(1)
-		c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", hp.name, "queue", x.q, "offset", x.rec.Offset,
+		c.log.Warn("nodes disagreed about a session; discarding this node's version", "client", rec.key, "queue", x.q, "offset", x.rec.Offset,
 			"hint", "changes that only this node had accepted are lost")
 	}
-	qu.legacy.forks.note(x, hp)
-	return qu.noteLateStateLocked(x, hp)
+	qu.legacy.forks.note(x, rec)
+	return qu.noteLateStateLocked(x, rec)
 }
 
-// answerLegacyLocked appends the questions and answers that a record about a key calls for. mu is held.
-func (c *Changelog) answerLegacyLocked(q int, hp *happening, e *effects) {
-	c.askForStateLocked(q, hp, e)
-	if err := c.appendNeededStateLocked(q, hp, e); err != nil {
+// answerLegacyLocked appends the state requests and state records that the record rec calls for. mu
+// must be held.
+func (c *Changelog) answerLegacyLocked(q int, rec *readRecord, e *effects) {
+	c.requestStateLocked(q, rec, e)
+	if err := c.appendNeededStateLocked(q, rec, e); err != nil {
 		c.keeper.Fail(err)
 	}
 }
 
-// tickLegacyLocked corrects what other nodes have guessed wrong. reading and mu are held.
+// tickLegacyLocked corrects the wrong guesses of other nodes. readMu and mu must be held.
 func (c *Changelog) tickLegacyLocked(q int, now time.Time, e *effects) error {
 	return errors.Join(c.correctLateStatesLocked(q, now, e), c.endForksLocked(q, now, e))
 }
 
-// beginLegacyLocked is called when a queue was read to its end. reading and mu are held.
-func (c *Changelog) beginLegacyLocked(q int, e *effects) error { return c.askForAllStatesLocked(q, e) }
+// beginLegacyLocked is called when queue q has been read to its end. readMu and mu must be held.
+func (c *Changelog) beginLegacyLocked(q int, e *effects) error { return c.requestAllStatesLocked(q, e) }
 
-// isUnknown reports whether this node waits to learn the key's state from others.
-func (h *head) isUnknown() bool { return h.old && h.last == none }
+// isUnknown reports whether this node is waiting to learn the key's state from other nodes.
+func (h *head) isUnknown() bool { return h.uncertain && h.last == none }
 
-// dropGuesses removes from h what it remembers only for guessing, and reports whether anything is left.
+// dropGuesses clears the fields of h that are used only for guessing. It reports whether h still
+// refers to a record.
 func (h *head) dropGuesses() bool {
-	h.old, h.seen, h.below = false, nil, none
+	h.uncertain, h.candidates, h.maxBase = false, nil, none
 	return h.last != none
 }

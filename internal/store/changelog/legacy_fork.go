@@ -6,61 +6,72 @@ import (
 	"time"
 )
 
-// Nodes that began to read a queue at different places can judge a record differently (legacy_guess.go). Then the name has a fork: each node builds on records that are void for the other.
-// The node that has read more ends the fork, whatever has caused it. It appends its state with a second base, the last record of the other branch, and that state counts on both.
-// What only the other branch had is lost. Where there is no fork, the second base is nobody's last record, and the state is as any other.
+// Nodes that started reading a queue at different offsets can disagree about whether a record is
+// accepted (legacy_guess.go). The key's history then forks, and each node builds on records that
+// the other has rejected.
+//
+// Whatever the cause, the node that has read more of the log ends the fork. It appends its state
+// with a second base, the last record of the other branch, so that the state is accepted on both
+// branches. Changes that exist only on the other branch are lost. If there is no fork after all,
+// the second base matches no node's last record, and the record behaves like any other state
+// record.
 
 const (
-	voidMost  = 256  // void records that are remembered of a queue; the oldest one makes room
-	forksMost = 1000 // forks that wait for their states; one more is found again by its next record
+	maxRejected = 256 // rejected records remembered per queue; the oldest is evicted first
+	// forks waiting to be ended; any further fork is detected again at its next record
+	maxForks = 1000
 )
 
-// forks finds the forks of a queue. It is not stored, since no record is judged by it. queue.reading guards it.
+// forks detects the forks in a queue. It is not persisted, because it does not affect validation.
+// queue.readMu guards it.
 type forks struct {
-	void  []int64 // offsets
-	found []fork
+	rejected []int64 // offsets of recently rejected records
+	found    []fork
 }
 
-// fork is the last record of a name's other branch.
+// fork identifies the last record on the other branch of a key's history.
 type fork struct {
-	name         string
+	key          string
 	offset, time int64
 	writer       uint64
-	until        time.Time // so long this node waits to hear that the writer has read less
+	// how long to wait for a heartbeat showing that the writer has read less than this node
+	deadline time.Time
 }
 
-// note looks whether the record that x has just applied is on another branch. So is a state of this node that has come too late to end a fork.
-func (f *forks) note(x *txn, hp *happening) {
-	if hp.valid || hp.was == nil || hp.was.old || !x.lives(hp.node) {
+// note records a fork if the record that x has just processed belongs to another branch. A state
+// record of this node that arrived too late to end a fork is treated the same way.
+func (f *forks) note(x *txn, rec *readRecord) {
+	if rec.accepted || rec.before == nil || rec.before.uncertain || !x.isAlive(rec.node) {
 		return
 	}
-	_, joins := hp.secondBase()
-	forked := hp.base > hp.was.last || slices.Contains(f.void, hp.base)
-	f.void = append(f.void[max(0, len(f.void)+1-voidMost):], x.rec.Offset)
-	if hp.mine && !joins || !hp.mine && !forked {
+	_, joins := rec.secondBase()
+	forked := rec.base > rec.before.last || slices.Contains(f.rejected, rec.base)
+	f.rejected = append(f.rejected[max(0, len(f.rejected)+1-maxRejected):], x.rec.Offset)
+	if rec.mine && !joins || !rec.mine && !forked {
 		return
 	}
-	f.found = slices.DeleteFunc(f.found, func(o fork) bool { return o.name == hp.name })
-	if len(f.found) < forksMost {
-		f.found = append(f.found, fork{hp.name, x.rec.Offset, x.rec.Time, hp.node, x.now.Add(2 * listenTime)})
+	f.found = slices.DeleteFunc(f.found, func(o fork) bool { return o.key == rec.key })
+	if len(f.found) < maxForks {
+		f.found = append(f.found, fork{rec.key, x.rec.Offset, x.rec.Time, rec.node, x.now.Add(2 * listenTime)})
 	}
 }
 
-// endForksLocked appends the states that end the forks of queue q. reading and mu are held.
+// endForksLocked appends the state records that end the forks in queue q. readMu and mu must be
+// held.
 func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
 	found := qu.legacy.forks.found
 	qu.legacy.forks.found = nil
 	for _, f := range found {
-		if p := qu.peers[f.writer]; f.writer != c.nodes[q] && (p == nil || p.from <= qu.origin) {
-			if now.Before(f.until) {
+		if p := qu.peers[f.writer]; f.writer != c.nodes[q] && (p == nil || p.origin <= qu.origin) {
+			if now.Before(f.deadline) {
 				qu.legacy.forks.found = append(qu.legacy.forks.found, f)
 			}
 			continue
 		}
-		h, err := c.headOf(f.name)
-		if err == nil && h.last != none && !h.old {
-			err = c.appendStateLocked(c.db, f.name, &h, e, binary.AppendVarint(binary.AppendVarint(nil, f.offset), f.time)...)
+		h, err := c.headOf(f.key)
+		if err == nil && h.last != none && !h.uncertain {
+			err = c.appendStateLocked(c.db, f.key, &h, e, binary.AppendVarint(binary.AppendVarint(nil, f.offset), f.time)...)
 		}
 		if err != nil {
 			return err
@@ -69,18 +80,20 @@ func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 	return nil
 }
 
-// secondBase returns the second base of a state as the base of a record. It follows the head and the dump, where earlier versions pass over it.
+// secondBase returns the second base of a state record, in the base fields of an otherwise empty
+// record. The second base is encoded after the head and the dump, where earlier versions ignore it.
 func (r *record) secondBase() (on record, ok bool) {
 	if r.kind != kindState {
 		return on, false
 	}
 	d := newDecoder(r.body)
-	_, _, on.base, on.at = d.Bytes(), d.Bytes(), d.Int(), d.Int()
+	_, _, on.base, on.baseTime = d.Bytes(), d.Bytes(), d.Int(), d.Int()
 	return on, d.Err == nil
 }
 
-// endsFork reports whether r is a state whose second base is the last record here.
+// endsFork reports whether r is a state record whose second base is the key's last accepted record
+// on this node.
 func (x *txn) endsFork(r *record, h *head) bool {
 	on, ok := r.secondBase()
-	return ok && h.isBase(&on) && x.allJudgeBy(5)
+	return ok && h.isBase(&on) && x.allSupportRules(5)
 }

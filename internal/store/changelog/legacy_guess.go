@@ -6,188 +6,223 @@ import (
 	"time"
 )
 
-// A node that begins to read a queue whose oldest records were dropped does not know what the names were that stood there, and so cannot judge what is
-// written about them. It waits for the state that is written of each name again before its records are dropped (Changelog.Renew), and judges nothing before that.
-// What it sees of their bases until then tells whether a state counts: not if a record before it was built on a later one. If one was built on the same, that may not have counted, and the state is taken. When it was the state
-// that did not count, it is appended again (legacy_late.go), and this node learns from that, whatever was built on the first one (isMistaken).
+// A node that starts reading a trimmed queue does not know the earlier history of its keys, so it
+// cannot validate their records. The offset at which it started is its origin. For each such
+// uncertain key, the node accepts nothing until it sees a state record, which is appended for every
+// key before the key's records are trimmed (Changelog.Renew).
 //
-// As for what stands at the very begin, within graveTime, a record of it may be a second copy of one that was dropped. So no name is taken for a new one
-// there, and a state counts for certain only when something was built on it. Every name that is left was written again since.
+// The node guesses whether that state record was accepted from the bases that it has seen so far.
+// If an earlier record had a higher base, the state was rejected. If an earlier record had the same
+// base, either of the two may have been rejected, and the node assumes that the state was accepted.
+// If that guess is wrong, the state is appended again (legacy_late.go), and the node corrects
+// itself regardless of what it has built on the first state (correctsGuess).
 //
-// All that ends when no node lives that has read more: what it does not know is lost then, for everybody. Beats say where their writers began to read, so that is
-// seen in the log, and by all nodes at the same record. A node that was away meanwhile and comes back with its view finds it out too, and takes for new what others
-// had to, also a name that they had read something of, and not all (isUnjudged).
+// A record within tombstoneTTL of the origin may be a duplicate of a trimmed record. In that window
+// the node never assumes that a key is new, and it is certain of a state only once another record
+// has been based on it. Every key that still exists has been rewritten since then.
+//
+// Guessing ends when no live node has read more of the log, because the missing history is then
+// lost to all nodes. Heartbeats carry their writer's origin, so every node reaches that conclusion
+// from the log, at the same record. A node that was offline and returns with its view reaches it
+// too. It treats as new every key that the others had to treat as new, including keys whose history
+// they had read only in part (wasAssumedNew).
 
-// listenTime is how long a node that begins in the middle of the log listens for others that know more, before it says that it does not.
+// listenTime is how long a node that starts in the middle of the log waits for nodes that have read
+// more before it announces its origin.
 const listenTime = 10 * time.Second
 
-// from is what a beat says of where this node began to read the queue: 0, if that was the begin, or it is not known yet whether anybody knows more.
-func (qu *queue) from(now time.Time) int64 {
-	if now.Sub(qu.live) < listenTime {
+// announcedOrigin returns the origin to put in this node's heartbeats. It is 0 if the node has read
+// the whole log, or during listenTime, while it cannot tell yet whether another node has read more.
+func (qu *queue) announcedOrigin(now time.Time) int64 {
+	if now.Sub(qu.servingSince) < listenTime {
 		return 0
 	}
 	return qu.origin
 }
 
-// isKnown says whether a node that lives, as far as the writer of a record can have read, may know what stood at offset.
-func (x *txn) isKnown(offset int64, writer uint64) bool {
+// mayBeKnown reports whether some live node may have read the record at offset. It considers only
+// nodes that writer can have learned about from its own part of the log.
+func (x *txn) mayBeKnown(offset int64, writer uint64) bool {
 	w := x.peers[writer]
 	if w == nil {
-		return true // its first beat is still to come
+		return true // the writer's first heartbeat has not been read yet
 	}
 	for _, p := range x.peers {
-		if !p.fenced && p.from <= offset && (p.last >= w.from || p.last == none) {
+		if !p.fenced && p.origin <= offset && (p.last >= w.origin || p.last == none) {
 			return true
 		}
 	}
 	return false
 }
 
-// isLost says whether what this node knows of the name of a record, or knows that it does not, is worth nothing: the writer has read less, and so have all others.
-func (x *txn) isLost(r *record, was *head) bool {
+// isHistoryLost reports whether this node must discard its head for the record's key, even an
+// uncertain one, because neither the writer nor any other live node has read the key's history.
+func (x *txn) isHistoryLost(r *record, prev *head) bool {
 	switch {
-	case was == nil || !x.lives(r.node):
+	case prev == nil || !x.isAlive(r.node):
 		return false
-	case was.old:
-		return was.last == none && !x.isKnown(x.origin-1, r.node)
+	case prev.uncertain:
+		return prev.last == none && !x.mayBeKnown(x.origin-1, r.node)
 	}
-	return r.base == none && was.last != none && (!x.isKnown(was.last, r.node) || x.isUnjudged(r, was))
+	return r.base == none && prev.last != none && (!x.mayBeKnown(prev.last, r.node) || x.wasAssumedNew(r, prev))
 }
 
-// isUnjudged says whether the writer of the first record of a name had to take it for new though it had read something of it, since it has not read all, and neither has anybody else that lives.
-func (x *txn) isUnjudged(r *record, was *head) bool {
+// wasAssumedNew reports whether the writer of r, a record without a base, had to treat the key as
+// new even though it had read some of the key's records. That happens when no live node has read
+// all of them.
+func (x *txn) wasAssumedNew(r *record, prev *head) bool {
 	w := x.peers[r.node]
-	return r.kind != kindWill && w != nil && w.from > 0 && r.at > was.since && !x.isKnown(w.from-1, r.node) && x.allJudgeBy(1)
+	return r.kind != kindWill && w != nil && w.origin > 0 && r.baseTime > prev.since && !x.mayBeKnown(w.origin-1, r.node) && x.allSupportRules(1)
 }
 
-// begins says whether the record that is being applied stands at the begin of a queue whose oldest records were dropped.
-func (x *txn) begins() bool { return x.origin > 0 && x.rec.Time < x.since+graveTime }
+// nearOrigin reports whether the queue was trimmed and the current record was stored within
+// tombstoneTTL of this node's origin.
+func (x *txn) nearOrigin() bool { return x.origin > 0 && x.rec.Time < x.firstTime+tombstoneTTL }
 
-// isNotNew says whether a state shows that a name was there before this node began to read, though it took it for a new one: a broker has dropped records that were not written again
-// yet. Only of a node that is known to live: what a dead one has written may come late.
-func (x *txn) isNotNew(r *record, was *head) bool {
+// predatesOrigin reports whether a state record shows that a key which this node treated as new
+// existed before its origin. That happens when a broker trims records that have not been rewritten
+// yet. Only a writer that is known to be alive is trusted, because a dead node's records may arrive
+// late.
+func (x *txn) predatesOrigin(r *record, prev *head) bool {
 	p := x.peers[r.node]
-	return r.kind == kindState && r.base != none && r.base < x.origin && was.below == none && p != nil && !p.fenced
+	return r.kind == kindState && r.base != none && r.base < x.origin && prev.maxBase == none && p != nil && !p.fenced
 }
 
-// isMistaken says whether a state shows that the one before it, which this node took for the last record, did not count: its writer has read more, and has counted a later record than that one was built on, but not that one.
-// What the log has lost, and gets again, shows nothing; nor does a base that is later than all that counted here and was not read, since it may be lost.
-func (x *txn) isMistaken(r *record, was *head) bool {
-	if r.kind != kindState || was.below == none || r.base <= was.below || !x.hasReadMore(r.node) || !x.allJudgeBy(1) {
+// correctsGuess reports whether the state record r shows that this node was wrong to accept the
+// previous state record. That is the case if r's writer has read more of the log, and has accepted
+// a record after the previous state's base but not the previous state itself.
+//
+// A state that restores truncated records proves nothing. Neither does a base that is above
+// everything accepted here and that this node has not read, because it may have been truncated.
+func (x *txn) correctsGuess(r *record, prev *head) bool {
+	if r.kind != kindState || prev.maxBase == none || r.base <= prev.maxBase || !x.hasReadMore(r.node) || !x.allSupportRules(1) {
 		return false
 	}
-	if r.base >= was.last && (!slices.Contains(was.seen, r.base) || !x.allJudgeBy(4)) {
+	if r.base >= prev.last && (!slices.Contains(prev.candidates, r.base) || !x.allSupportRules(4)) {
 		return false
 	}
 	var then head
 	d := newDecoder(r.body)
-	return then.decode(d.Bytes()) == nil && then.last == r.base && then.time == r.at && then.since < was.since
+	return then.decode(d.Bytes()) == nil && then.last == r.base && then.time == r.baseTime && then.since < prev.since
 }
 
-// hasReadMore reports whether a node lives, and began to read the queue before this one.
+// hasReadMore reports whether node is alive and started reading the queue at a lower offset than
+// this node.
 func (x *txn) hasReadMore(node uint64) bool {
 	p := x.peers[node]
-	return p != nil && !p.fenced && p.from < x.origin
+	return p != nil && !p.fenced && p.origin < x.origin
 }
 
-// noteOtherBase remembers a record that is void by its base, if this node knows the name from a state: the record may count for nodes that have read more (isMistaken).
-func (x *txn) noteOtherBase(r *record, was *head) error {
-	if was == nil || was.old || was.below == none {
+// noteOtherBase remembers a record that was rejected because of its base, if this node learned the
+// key from a state record. Nodes that have read more may have accepted the record (see
+// correctsGuess).
+func (x *txn) noteOtherBase(r *record, prev *head) error {
+	if prev == nil || prev.uncertain || prev.maxBase == none {
 		return nil
 	}
-	h := *was
-	h.remember(x.rec.Offset)
-	return x.put(r.name, was, &h)
+	h := *prev
+	h.addCandidate(x.rec.Offset)
+	return x.put(r.key, prev, &h)
 }
 
-// remember adds the offset of a record to seen. The oldest one makes room.
-func (h *head) remember(offset int64) {
-	h.seen = append(slices.Clone(h.seen[max(0, len(h.seen)+1-seenMost):]), offset)
+// addCandidate adds a record's offset to h.candidates, evicting the oldest one if the list is full.
+func (h *head) addCandidate(offset int64) {
+	h.candidates = append(slices.Clone(h.candidates[max(0, len(h.candidates)+1-maxCandidates):]), offset)
 }
 
-// isOld says whether a record is about a name of which this node cannot know what it was before: it has not read all of its records.
-func (x *txn) isOld(r *record, was *head) bool {
-	if was != nil && !was.old && !x.isNotNew(r, was) && !x.isMistaken(r, was) || was == nil && (x.origin == 0 || r.base == none && !x.begins()) {
+// isUncertain reports whether this node cannot know the prior state of the record's key, because it
+// has not read all of the key's records.
+func (x *txn) isUncertain(r *record, prev *head) bool {
+	if prev != nil && !prev.uncertain && !x.predatesOrigin(r, prev) && !x.correctsGuess(r, prev) || prev == nil && (x.origin == 0 || r.base == none && !x.nearOrigin()) {
 		return false
 	}
-	if r.base >= x.rec.Offset { // that was lost when the log went back: void, whatever the name was
+	// the base was lost in a truncation, so the record is rejected whatever the key's state was
+	if r.base >= x.rec.Offset {
 		return false
 	}
-	return x.isKnown(x.origin-1, r.node)
+	return x.mayBeKnown(x.origin-1, r.node)
 }
 
-// seenMost is how many records of a name that does not count yet are remembered. What is built on one that is not is void, until the next state.
-const seenMost = 16
+// maxCandidates is how many records are remembered for an uncertain key. A record whose base is not
+// among them is rejected, until the next state record.
+const maxCandidates = 16
 
-// judgeOld says whether a record of such a name is to be judged, and h is what it is built on then.
-func (x *txn) judgeOld(r *record, h *head) (judge bool, err error) {
-	h.old = true
+// guessBase reports whether a record of an uncertain key should be treated as having a valid base.
+// If so, h is the head to apply it to.
+func (x *txn) guessBase(r *record, h *head) (accept bool, err error) {
+	h.uncertain = true
 	switch {
-	case h.last != none && h.isBase(r): // the state that was taken for the last record was it
-		h.old, h.seen = false, nil
+	case h.last != none && h.isBase(r): // the record confirms the state that this node had guessed
+		h.uncertain, h.candidates = false, nil
 		return true, nil
 	case x.isBaseLost(r, h):
-	case r.kind == kindState && (r.base > h.below || r.base == h.below && h.last == none):
-		h.old = x.begins() || r.base == h.below
-		h.below, h.seen = r.base, nil
-		if h.old {
-			h.seen = []int64{x.rec.Offset}
+	case r.kind == kindState && (r.base > h.maxBase || r.base == h.maxBase && h.last == none):
+		h.uncertain = x.nearOrigin() || r.base == h.maxBase
+		h.maxBase, h.candidates = r.base, nil
+		if h.uncertain {
+			h.candidates = []int64{x.rec.Offset}
 		}
 		return true, nil
-	case r.base >= x.origin && !slices.Contains(h.seen, r.base): // it was lost when the log went back
-	case r.base > h.below: // if there was a state that was taken for the last record, it was not
-		h.below, h.last, h.owner, h.former, h.owed, h.spare = r.base, none, 0, 0, nil, false
-		h.seen = slices.DeleteFunc(slices.Clone(h.seen), func(at int64) bool { return at <= r.base })
-		if err := x.removeAll(r.name); err != nil {
+	// the base was lost in a truncation
+	case r.base >= x.origin && !slices.Contains(h.candidates, r.base):
+	case r.base > h.maxBase: // if this node had guessed a state, the guess was wrong
+		h.maxBase, h.last, h.owner, h.prevOwner, h.wills, h.shutdownWill = r.base, none, 0, 0, nil, false
+		h.candidates = slices.DeleteFunc(slices.Clone(h.candidates), func(at int64) bool { return at <= r.base })
+		if err := x.removeAll(r.key); err != nil {
 			return false, err
 		}
 	}
-	h.remember(x.rec.Offset)
+	h.addCandidate(x.rec.Offset)
 	return false, nil
 }
 
-// isBaseLost reports whether the base of a record was lost for certain when the log went back: this node has read that offset, and would remember a record of the name there.
-// Such a record is void for all nodes that have read more, a state too.
+// isBaseLost reports whether the record's base was certainly lost in a truncation: this node has
+// read that offset, and would remember a record of the key there. Nodes that have read more reject
+// such a record, even if it is a state record.
 func (x *txn) isBaseLost(r *record, h *head) bool {
-	if r.base < x.origin || x.rec.Time-r.at >= graveTime || slices.Contains(h.seen, r.base) {
+	if r.base < x.origin || x.rec.Time-r.baseTime >= tombstoneTTL || slices.Contains(h.candidates, r.base) {
 		return false
 	}
-	return h.below == none && len(h.seen) < seenMost || len(h.seen) > 0 && h.seen[0] < r.base
+	return h.maxBase == none && len(h.candidates) < maxCandidates || len(h.candidates) > 0 && h.candidates[0] < r.base
 }
 
-// putOld keeps what was seen of such a name.
-func (x *txn) putOld(name string, was, h *head) error {
+// putUncertain stores the head of an uncertain key.
+func (x *txn) putUncertain(key string, prev, h *head) error {
 	if h.last == none {
-		h.gone, h.time = true, x.rec.Time
+		h.tombstone, h.time = true, x.rec.Time
 	}
-	return x.put(name, was, h)
+	return x.put(key, prev, h)
 }
 
-// doubtNamesOf is told of a fence that this node cannot judge. If it stands in the first seconds of the log, it may have changed the node's sessions and groups for all who have read more.
-// So this node waits for their next states, as if it had begun to read behind the fence.
-func (x *txn) doubtNamesOf(node uint64, fence *record) error {
-	if fence.base >= x.origin || x.rec.Time >= x.since+silentTime || !x.isKnown(x.origin-1, fence.node) {
+// distrustKeysOf handles a fence that this node cannot validate. If the fence is within the first
+// seconds after the origin, nodes that have read more may have accepted it and changed the fenced
+// node's sessions and groups. This node therefore waits for their next state records, as if it had
+// started reading after the fence.
+func (x *txn) distrustKeysOf(node uint64, fence *record) error {
+	if fence.base >= x.origin || x.rec.Time >= x.firstTime+maxSilence || !x.mayBeKnown(x.origin-1, fence.node) {
 		return nil
 	}
-	if err := x.eachOwned(node, x.doubt); err != nil {
+	if err := x.eachOwned(node, x.distrust); err != nil {
 		return err
 	}
-	return x.fenceShares(node, func(filter string, _ *share) error { return x.doubt(shareName(filter)) })
+	return x.fenceShares(node, func(filter string, _ *share) error { return x.distrust(shareName(filter)) })
 }
 
-// doubt drops what this node knows of a name, but for the offset of its last record.
-func (x *txn) doubt(name string) error {
-	was, err := x.head(name)
-	if err != nil || was == nil {
+// distrust discards everything that this node knows about a key except the offset of its last
+// record.
+func (x *txn) distrust(key string) error {
+	prev, err := x.head(key)
+	if err != nil || prev == nil {
 		return err
 	}
-	h := x.unknown()
-	h.old, h.below, h.seen = true, was.last-1, []int64{was.last}
-	return errors.Join(x.removeAll(name), x.putOld(name, was, &h))
+	h := x.newHead()
+	h.uncertain, h.maxBase, h.candidates = true, prev.last-1, []int64{prev.last}
+	return errors.Join(x.removeAll(key), x.putUncertain(key, prev, &h))
 }
 
-// allJudgeBy says whether every node that lives knows these rules.
-func (x *txn) allJudgeBy(rules int64) bool {
+// allSupportRules reports whether every live node supports at least the given version of the
+// validation rules.
+func (x *txn) allSupportRules(rules int64) bool {
 	for _, p := range x.peers {
 		if !p.fenced && p.rules < rules && !x.isSilent(p) {
 			return false
@@ -196,20 +231,24 @@ func (x *txn) allJudgeBy(rules int64) bool {
 	return true
 }
 
-// silentTime is how long a node that lives goes without a beat in the log at most, in milliseconds: less than it takes until others fence it.
-const silentTime = 5000
+// maxSilence is the longest gap between a live node's heartbeats, in milliseconds. It is shorter
+// than the timeout after which other nodes fence it.
+const maxSilence = 5000
 
-// isSilent says whether no beat of a node was read since this one began, though one would stand there if it lived, or will soon.
-func (x *txn) isSilent(p *peer) bool { return p.last == none && x.rec.Time >= x.since+silentTime }
+// isSilent reports whether this node has read no heartbeat from p, although it has read enough of
+// the log to have seen one if p were alive.
+func (x *txn) isSilent(p *peer) bool { return p.last == none && x.rec.Time >= x.firstTime+maxSilence }
 
-// knowsLast says whether this node can tell if base is the last beat of p that counts. At the begin of a log whose oldest records were dropped that beat may be gone: then it is the last one when none was read since, for long
-// enough. Or one was read that only repeats it: checkBeatBase finds that out by what the two were built on.
-func (x *txn) knowsLast(base int64, p *peer) bool {
+// knowsLastHeartbeat reports whether this node can tell if base is p's last accepted heartbeat.
+// Near the origin of a trimmed log, that heartbeat may be gone. It is then assumed to be the last
+// one if no other has been read for long enough. This node may also have read a mere repetition of
+// it, which checkHeartbeatBase detects from the bases.
+func (x *txn) knowsLastHeartbeat(base int64, p *peer) bool {
 	switch {
-	case base == p.last || !x.begins():
+	case base == p.last || !x.nearOrigin():
 		return true
 	case p.last == none:
-		return x.isSilent(p) && x.allJudgeBy(2)
+		return x.isSilent(p) && x.allSupportRules(2)
 	}
-	return x.allJudgeBy(3)
+	return x.allSupportRules(3)
 }

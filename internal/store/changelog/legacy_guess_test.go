@@ -10,20 +10,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// dropAll drops all that stands in the log.
+// dropAll trims all records from the log.
 func (w *world) dropAll() {
 	n := 0
 	for q := range w.log {
 		n = max(n, len(w.log[q]))
 	}
 	n++
-	for q := range w.log { // they are filled up, so that all begin at the same offset
+	for q := range w.log { // pad the queues so that they all start at the same offset
 		w.log[q] = make([]Entry, n)
 	}
 	w.first = int64(n)
 }
 
-// skip: n has read all that was there.
+// skip advances n to the new start of the log, as if it had read the trimmed records.
 func (w *world) skip(n *node) {
 	w.t.Helper()
 	for q := range worldQueues {
@@ -33,109 +33,116 @@ func (w *world) skip(n *node) {
 	}
 }
 
-// startBehindAll drops all that the nodes have read, and starts a node that knows nothing of it.
-func (w *world) startBehindAll() *node {
+// startAfterTrim trims everything that the existing nodes have read, and starts a new node that has
+// seen none of it.
+func (w *world) startAfterTrim() *node {
 	w.t.Helper()
 	w.dropAll()
 	for _, n := range w.nodes {
 		w.skip(n)
 	}
-	w.run()
+	w.tick()
 	n := w.start(vfs.NewMem())
-	w.run()
+	w.tick()
 	return n
 }
 
-// tries has a client connect at n every minute, for at most so many; it fails when the client is not served then.
-func (w *world) tries(n *node, client string, minutes int) *answer {
+// retryConnect tries to connect a client to n once per minute. It fails the test if the client is
+// still refused after the given number of minutes.
+func (w *world) retryConnect(n *node, client string, minutes int) *connectResult {
 	w.t.Helper()
 	for range minutes {
 		for range 60 {
-			w.run()
+			w.tick()
 		}
 		a := n.connect(client, store.Change{Expiry: 1000})
 		w.settle()
-		if a.told && a.err == nil {
+		if a.done && a.err == nil {
 			return a
 		}
-		if !a.told || !errors.Is(a.err, store.ErrAway) {
-			w.t.Fatalf("%s: told %v, %v", client, a.told, a.err)
+		if !a.done || !errors.Is(a.err, store.ErrAway) {
+			w.t.Fatalf("connect %s: done %v, error %v", client, a.done, a.err)
 		}
 	}
-	w.t.Fatalf("%s is not served after %d minutes", client, minutes)
+	w.t.Fatalf("%s is still refused after %d minutes", client, minutes)
 	return nil
 }
 
-// Nobody lives who knows what was dropped from the log. So it is lost, and whoever tries again and again comes to be served.
-func TestNobodyKnowsWhatWasDropped(t *testing.T) {
+// If no live node has read the trimmed records, their sessions are lost, and a client that keeps
+// retrying is eventually served.
+func TestTrimmedHistoryUnknownToAll(t *testing.T) {
 	w := newLegacyWorld(t, 2)
-	w.owns(w.nodes[0], "c")
+	w.mustConnect(w.nodes[0], "c")
 	for _, n := range w.nodes {
 		n.stop(t)
 	}
 	w.dropAll()
 	a, b := w.start(vfs.NewMem()), w.start(vfs.NewMem())
-	if x := a.connect("c", store.Change{Expiry: 1000}); x.told {
-		t.Fatalf("it was answered before anybody can know: %+v", x)
+	if x := a.connect("c", store.Change{Expiry: 1000}); x.done {
+		t.Fatalf("Connect completed before its outcome could be known: %+v", x)
 	}
 	w.settle()
-	if x := w.tries(a, "c", 1); x.old != nil {
-		t.Errorf("there is a session: %+v", x.old)
+	if x := w.retryConnect(a, "c", 1); x.old != nil {
+		t.Errorf("unexpected session: %+v", x.old)
 	}
-	w.sameEverywhere("c")
-	if x := b.connect("c", store.Change{Expiry: 1000}); x.told {
-		t.Fatal("it is served twice")
+	w.mustAgree("c")
+	if x := b.connect("c", store.Change{Expiry: 1000}); x.done {
+		t.Fatal("two nodes serve the client")
 	}
 	a.change(detach("c", 3))
 	w.settle()
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// A broker has dropped a session that was not written again yet, though the log is long. A node that begins there takes the client for a new one, and learns better at once.
+// A broker has trimmed a session before it was rewritten, although the remaining log is long. A
+// node that starts there treats the client as new, and is corrected immediately.
 func TestSessionIsNotNew(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	a.change(subscribe("c", "f")).is(w).must(t)
-	a.change(detach("c", 3)).is(w).must(t)
+	w.mustConnect(a, "c")
+	a.change(subscribe("c", "f")).settled(w).mustSucceed(t)
+	a.change(detach("c", 3)).settled(w).mustSucceed(t)
 	w.dropAll()
 	w.skip(a)
-	for range 2 * graveTime / 1000 {
-		w.run()
+	for range 2 * tombstoneTTL / 1000 {
+		w.tick()
 	}
 	b := w.start(vfs.NewMem())
-	w.run()
-	w.owns(b, "c")
+	w.tick()
+	w.mustConnect(b, "c")
 	if len(b.taken) != 1 {
-		t.Fatalf("its connection goes on: %v", b.taken)
+		t.Fatalf("the connection was not closed; Taken calls: %v", b.taken)
 	}
 	b.change(detach("c", 0))
 	w.settle()
-	if s := w.owns(b, "c"); s == nil || len(s.Subscriptions) != 1 || len(s.Cursor) != 1 || s.Cursor[0].Offset != 3 {
-		t.Errorf("the session is %+v", s)
+	if s := w.mustConnect(b, "c"); s == nil || len(s.Subscriptions) != 1 || len(s.Cursor) != 1 || s.Cursor[0].Offset != 3 {
+		t.Errorf("session = %+v", s)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// appendState has a node append the state of a name; with lost, on a base that the log does not have.
-func (w *world) appendState(n *node, name string, lost bool) {
+// appendState makes a node append a state record for key. If lost is true, the record names a base
+// that is not in the log.
+func (w *world) appendState(n *node, key string, lost bool) {
 	w.t.Helper()
-	h, err := n.c.headOf(name)
+	h, err := n.c.headOf(key)
 	check(w.t, err)
 	if lost {
-		h.last, h.time = int64(len(w.log[n.c.queueOf(name)])-1), w.now.UnixMilli() // a beat stands there now
+		// that offset now holds a heartbeat
+		h.last, h.time = int64(len(w.log[n.c.queueOf(key)])-1), w.now.UnixMilli()
 	}
 	var e effects
-	check(w.t, n.c.appendStateLocked(n.c.db, name, &h, &e))
+	check(w.t, n.c.appendStateLocked(n.c.db, key, &h, &e))
 	e.run(n.c)
 }
 
-// A state whose base the log has lost is void, also for a node that has read nothing else of the name, or one state at the log's beginning.
+// A state record whose base was truncated is rejected, even by a node that has read no other record
+// of the key, or only one state record at the start of the log.
 func TestStateOnALostBase(t *testing.T) {
 	for _, renewed := range []bool{false, true} {
 		w := newLegacyWorld(t, 1)
 		a := w.nodes[0]
-		w.owns(a, "c")
+		w.mustConnect(a, "c")
 		w.dropAll()
 		w.skip(a)
 		last := none
@@ -143,156 +150,162 @@ func TestStateOnALostBase(t *testing.T) {
 			w.appendState(a, "c", false)
 			last = w.first
 		}
-		for range 2 * graveTime / 1000 {
-			w.run()
+		for range 2 * tombstoneTTL / 1000 {
+			w.tick()
 		}
 		w.appendState(a, "c", true)
 		if got, err := w.start(vfs.NewMem()).c.headOf("c"); err != nil || got.last != last {
-			t.Errorf("renewed %v: the state counts: %+v, %v", renewed, got, err)
+			t.Errorf("renewed %v: the state record was accepted: %+v, %v", renewed, got, err)
 		}
-		w.run()
-		w.sameEverywhere("c")
+		w.tick()
+		w.mustAgree("c")
 	}
 }
 
-// A record on a lost base makes a node take a new name for one whose records were dropped. It is answered, though it has read all records of the name.
-func TestNewNameIsTakenForOld(t *testing.T) {
+// A record with a truncated base makes a node mistake a new key for one whose records were trimmed.
+// Its state request is answered even though it has read all of the key's records.
+func TestNewKeyMistakenForTrimmed(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.startBehindAll()
-	for range 2 * graveTime / 1000 {
-		w.run()
+	w.startAfterTrim()
+	for range 2 * tombstoneTTL / 1000 {
+		w.tick()
 	}
 	q := a.c.queueOf("c")
-	lost := record{kind: kindChanges, node: a.c.nodes[q], base: int64(len(w.log[q]) - 1), at: w.now.UnixMilli(), name: "c"}
+	lost := record{kind: kindChanges, node: a.c.nodes[q], base: int64(len(w.log[q]) - 1), baseTime: w.now.UnixMilli(), key: "c"}
 	w.append(q, lost.append(nil))
 	w.settle()
-	w.owns(a, "c")
-	a.change(subscribe("c", "f")).is(w).must(t)
-	w.sameEverywhere("c")
+	w.mustConnect(a, "c")
+	a.change(subscribe("c", "f")).settled(w).mustSucceed(t)
+	w.mustAgree("c")
 }
 
-// A node that begins where all that was older has been dropped asks those that know more: so clients come to it at once, those that have a session and those that are new.
-func TestSomebodyKnowsWhatWasDropped(t *testing.T) {
+// A node that starts in a fully trimmed log requests states from the nodes that have read more, so
+// both new and returning clients can connect to it immediately.
+func TestTrimmedHistoryKnownToPeer(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]
 	for _, client := range []string{"gone", "c"} {
-		w.owns(a, client)
-		a.change(subscribe(client, "f")).is(w).must(t)
+		w.mustConnect(a, client)
+		a.change(subscribe(client, "f")).settled(w).mustSucceed(t)
 	}
-	a.change(store.Change{Kind: store.Remove, Client: "gone"}).is(w).must(t)
+	a.change(store.Change{Kind: store.Remove, Client: "gone"}).settled(w).mustSucceed(t)
 	w.dropAll()
 	for _, n := range w.nodes {
 		w.skip(n)
 	}
 	b := w.start(vfs.NewMem())
-	w.run()
+	w.tick()
 	for _, client := range []string{"new", "gone"} {
-		if old := w.owns(b, client); old != nil {
-			t.Errorf("%s has a session: %+v", client, old)
+		if old := w.mustConnect(b, client); old != nil {
+			t.Errorf("%s has an unexpected session: %+v", client, old)
 		}
-		w.sameEverywhere(client)
+		w.mustAgree(client)
 	}
 	b.c.Announce("passing", "p")
 	w.settle()
 	x := b.connect("c", store.Change{Expiry: 1000})
 	w.settle()
-	if len(a.taken) != 1 || len(b.taken) != 0 || x.told {
-		t.Fatalf("taken from the owner: %v, from the node that begins: %v; told %+v", a.taken, b.taken, x)
+	if len(a.taken) != 1 || len(b.taken) != 0 || x.done {
+		t.Fatalf("Taken calls on the owner: %v, on the new node: %v; connect result %+v", a.taken, b.taken, x)
 	}
-	a.change(detach("c", 3)).is(w).must(t)
-	if !x.told || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 1 {
-		t.Errorf("told %+v", x)
+	a.change(detach("c", 3)).settled(w).mustSucceed(t)
+	if !x.done || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 1 {
+		t.Errorf("connect result: %+v", x)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 	if _, err := b.c.Share("s/f", 0); err != nil {
 		t.Error(err)
 	}
 }
 
-// Who knew it, was away, and comes back, takes for new what the others had to.
-func TestComesBackAndKnowsWhatWasDropped(t *testing.T) {
+// A node that knew the trimmed records returns after being offline. It treats as new the keys that
+// the other nodes had to treat as new.
+func TestReturningNodeDiscardsTrimmedHistory(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
+	w.mustConnect(a, "c")
 	a.change(subscribe("c", "f"))
 	w.settle()
 	w.dropAll()
 	w.skip(a)
 	a.stop(t)
 	b := w.start(vfs.NewMem())
-	w.tries(b, "c", 1)
-	back := w.start(a.fs)
+	w.retryConnect(b, "c", 1)
+	returned := w.start(a.fs)
 	w.settle()
-	w.sameEverywhere("c")
-	x := back.connect("c", store.Change{Expiry: 1000})
+	w.mustAgree("c")
+	x := returned.connect("c", store.Change{Expiry: 1000})
 	w.settle()
-	if x.told || len(b.taken) != 1 {
-		t.Fatalf("told %+v; the owner was told %v", x, b.taken)
+	if x.done || len(b.taken) != 1 {
+		t.Fatalf("connect result: %+v; Taken calls on the owner: %v", x, b.taken)
 	}
 	b.change(detach("c", 3))
 	w.settle()
-	if !x.told || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 0 {
-		t.Fatalf("told %+v", x)
+	if !x.done || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 0 {
+		t.Fatalf("connect result: %+v", x)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// So does who has written of it since. The others have read that, and could not judge it.
-func TestComesBackAndKnowsWhatNobodyCouldJudge(t *testing.T) {
+// A returning node also treats a key as new if it wrote to the key after the trim, and the other
+// nodes read that record but could not validate it.
+func TestReturningNodeDiscardsUnvalidatedHistory(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
+	w.mustConnect(a, "c")
 	w.dropAll()
 	w.skip(a)
-	w.run()
-	a.change(subscribe("c", "f")).is(w).must(t)
+	w.tick()
+	a.change(subscribe("c", "f")).settled(w).mustSucceed(t)
 	a.stop(t)
 	b := w.start(vfs.NewMem())
-	if x := w.tries(b, "c", 1); x.old != nil {
-		t.Errorf("there is a session: %+v", x.old)
+	if x := w.retryConnect(b, "c", 1); x.old != nil {
+		t.Errorf("unexpected session: %+v", x.old)
 	}
-	b.change(subscribe("c", "g")).is(w).must(t)
+	b.change(subscribe("c", "g")).settled(w).mustSucceed(t)
 	w.start(a.fs)
-	w.run()
-	w.sameEverywhere("c")
+	w.tick()
+	w.mustAgree("c")
 }
 
-// A node that begins hears that a client is at a node whose last beat was dropped. It takes that one for dead at the same record as all others.
-func TestOwnerDiesWhoseBeatsWereDropped(t *testing.T) {
+// A new node learns that a client is owned by a node whose last heartbeat was trimmed. It must
+// fence that owner at the same record as all other nodes.
+func TestFenceOwnerWithTrimmedHeartbeats(t *testing.T) {
 	w := newLegacyWorld(t, 2)
-	a, dies := w.nodes[0], w.nodes[1]
-	w.owns(dies, "c")
-	dies.change(subscribe("c", "f")).is(w).must(t)
-	dies.stop(t)
+	a, dying := w.nodes[0], w.nodes[1]
+	w.mustConnect(dying, "c")
+	dying.change(subscribe("c", "f")).settled(w).mustSucceed(t)
+	dying.stop(t)
 	w.dropAll()
 	w.skip(a)
-	w.run()
+	w.tick()
 	b := w.start(vfs.NewMem())
 	b.connect("c", store.Change{Expiry: 1000})
 	b.c.Abandon("c")
 	w.settle()
 	for a.c.Stats().Fences.Load() == 0 {
-		w.run()
+		w.tick()
 	}
 	mustOwnNothing(t, a, "c")
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// A record that was built on one that the log has lost says nothing of its name, to a node that has not read all either.
-func TestBuiltOnWhatWasLost(t *testing.T) {
+// A record whose base was truncated has no effect on its key, even on a node that has not read the
+// whole log.
+func TestRecordWithTruncatedBase(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]
 	w.dropAll()
 	for _, n := range w.nodes {
 		w.skip(n)
 	}
-	w.run()
+	w.tick()
 	w.start(vfs.NewMem())
-	for range 11 * 60 { // until it is not at the begin any more
-		w.run()
+	for range 11 * 60 { // until the log is more than tombstoneTTL past the new node's origin
+		w.tick()
 	}
-	lost := w.record(a, "c")
+	lost := w.connectRecord(a, "c")
 	var r record
 	if err := r.parse(lost.record); err != nil {
 		t.Fatal(err)
@@ -300,135 +313,142 @@ func TestBuiltOnWhatWasLost(t *testing.T) {
 	r.kind, r.base = kindChanges, 1<<40
 	w.append(lost.q, r.append(nil))
 	w.settle()
-	w.owns(a, "c")
-	w.sameEverywhere("c")
+	w.mustConnect(a, "c")
+	w.mustAgree("c")
 }
 
-// answerTooLate has a node begin that asks for the session of another one. The answer comes behind a change of that session, and so it does not count; the node that has begun cannot know, and takes it for the last record.
-func answerTooLate(t *testing.T) (w *world, owner, begins *node) {
+// answerTooLate starts a node that requests the state of another node's session. The answer is
+// stored after a change to that session and is therefore rejected. The new node cannot know that,
+// and mistakes the answer for the key's last record.
+func answerTooLate(t *testing.T) (w *world, owner, newcomer *node) {
 	t.Helper()
 	w = newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	b := w.startBehindAll()
-	a.held = true
+	w.mustConnect(a, "c")
+	b := w.startAfterTrim()
+	a.delaying = true
 	changed := a.change(subscribe("c", "f"))
 	b.connect("c", store.Change{Expiry: 1000})
 	w.settle()
 	a.release()
-	t.Cleanup(func() { changed.must(t) })
+	t.Cleanup(func() { changed.mustSucceed(t) })
 	return w, a, b
 }
 
-// Whoever gave an answer that came too late gives it again, without being asked.
+// A node whose answer was stored too late answers again without another request.
 func TestAnswerComesTooLate(t *testing.T) {
 	w, _, b := answerTooLate(t)
-	b.held = true
+	b.delaying = true
 	w.settle()
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// A client is served on an answer that came too late. The node learns better, and whoever comes again has the session as it is.
-func TestServedOnAnswerThatCameTooLate(t *testing.T) {
+// A client is served on the basis of a late answer. The node is then corrected, and the client's
+// next connection gets the true session.
+func TestClientServedFromLateAnswer(t *testing.T) {
 	w, a, b := answerTooLate(t)
-	a.deaf = true
+	a.paused = true
 	w.settle()
-	a.deaf = false
+	a.paused = false
 	w.settle()
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 	x := b.connect("c", store.Change{Expiry: 1000})
 	w.settle()
 	if len(a.taken) != 1 {
-		t.Fatalf("taken from the owner: %v", a.taken)
+		t.Fatalf("Taken calls on the owner: %v, want one", a.taken)
 	}
-	a.change(detach("c", 3)).is(w).must(t)
-	if !x.told || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 1 {
-		t.Errorf("told %+v", x)
+	a.change(detach("c", 3)).settled(w).mustSucceed(t)
+	if !x.done || x.err != nil || x.old == nil || len(x.old.Subscriptions) != 1 {
+		t.Errorf("connect result: %+v", x)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// While a node of an earlier version lives, whose beats say nothing of rules, all judge as it does.
-func TestMistakenBesideAnEarlierVersion(t *testing.T) {
+// While a node of an earlier version is alive, whose heartbeats announce no rules version, all
+// nodes validate records as that version does.
+func TestWrongGuessWithEarlierVersion(t *testing.T) {
 	w, a, b := answerTooLate(t)
 	q := a.c.queueOf("c")
-	earlier := record{kind: kindBeat, node: 4711, seq: 1, base: none, name: nodeName(4711)}
+	earlier := record{kind: kindHeartbeat, node: 4711, seq: 1, base: none, key: nodeKey(4711)}
 	w.append(q, earlier.append(nil))
-	a.deaf = true
+	a.paused = true
 	w.settle()
-	a.deaf = false
+	a.paused = false
 	w.settle()
-	knows, err := a.c.headOf("c")
+	veteran, err := a.c.headOf("c")
 	check(t, err)
-	was, err := b.c.headOf("c")
+	prev, err := b.c.headOf("c")
 	check(t, err)
-	if was.last == knows.last || was.old {
-		t.Fatalf("it is not judged as before: %+v; who knows has %+v", was, knows)
+	if prev.last == veteran.last || prev.uncertain {
+		t.Fatalf("the new node did not use the old rules: it has %+v; the owner has %+v", prev, veteran)
 	}
 }
 
-// The log begins with the state of a session and the fence of its owner, whose last beat was dropped. A new node cannot judge the fence, so it asks for the session.
+// The log starts with a session's state and the fence of its owner, whose last heartbeat was
+// trimmed. A new node cannot validate the fence, so it requests the session's state.
 func TestLogBeginsJustBeforeAFence(t *testing.T) {
 	w := newLegacyWorld(t, 2)
-	a, dies := w.nodes[0], w.nodes[1]
-	w.owns(dies, "c")
-	dies.stop(t)
+	a, dying := w.nodes[0], w.nodes[1]
+	w.mustConnect(dying, "c")
+	dying.stop(t)
 	for range 4 {
-		w.run()
+		w.tick()
 	}
 	w.dropAll()
 	w.skip(a)
 	w.appendState(a, "c", false)
 	for a.c.Stats().Fences.Load() == 0 {
-		w.run()
+		w.tick()
 	}
 	w.start(vfs.NewMem())
-	w.run()
-	w.sameEverywhere("c")
+	w.tick()
+	w.mustAgree("c")
 }
 
-// A question comes when the last node that could answer has left. It does not begin the name anew, so that node comes back with the session.
-func TestQuestionThatNobodyAnswers(t *testing.T) {
+// A state request is stored after the last node that could answer it has left. The request must not
+// recreate the key, so that the session survives when that node returns.
+func TestUnansweredStateRequest(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	b := w.startBehindAll()
+	w.mustConnect(a, "c")
+	b := w.startAfterTrim()
 	for range listenTime / time.Second {
-		w.run()
+		w.tick()
 	}
-	b.held = true
-	a.change(detach("c", 3)).is(w).must(t)
+	b.delaying = true
+	a.change(detach("c", 3)).settled(w).mustSucceed(t)
 	a.c.Leave()
 	a.stop(t)
 	b.release()
 	w.settle()
 	w.start(a.fs)
-	w.run()
-	if w.owns(b, "c") == nil {
-		t.Error("there is no session")
+	w.tick()
+	if w.mustConnect(b, "c") == nil {
+		t.Error("the session was lost")
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// A node appends a session from its old view, whose owner was fenced in a part of the log that is dropped. A node that has read the fence tells it.
+// A node appends a session from its old view. The session's owner was fenced in the trimmed part of
+// the log, and a node that has read the fence corrects the state.
 func TestOldStateNamesAFencedOwner(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a, left := w.nodes[0], w.nodes[1]
 	q := a.c.queueOf("c")
-	was := head{owner: left.c.nodes[q], principal: "p"}
+	prev := head{owner: left.c.nodes[q], principal: "p"}
 	left.c.Leave()
 	w.settle()
 	left.stop(t)
 	w.nodes = w.nodes[:1]
-	b := w.startBehindAll()
-	for range 2 * graveTime / 1000 {
-		w.run()
+	b := w.startAfterTrim()
+	for range 2 * tombstoneTTL / 1000 {
+		w.tick()
 	}
-	body, err := stateOf(b.c.db, q, "c", &was)
+	body, err := stateOf(b.c.db, q, "c", &prev)
 	check(t, err)
-	old := record{kind: kindState, node: b.c.nodes[q], base: none, at: b.c.begins[q], name: "c", body: body}
+	old := record{kind: kindState, node: b.c.nodes[q], base: none, baseTime: b.c.begins[q], key: "c", body: body}
 	w.append(q, old.append(nil))
 	w.settle()
 	mustOwnNothing(t, b, "c")
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }

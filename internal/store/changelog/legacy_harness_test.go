@@ -8,8 +8,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Tests make a node act like one of 04ad1fd by removing everything about snapshots from its view and
-// from the records that it reads and writes. TestUpgrade in tests/cluster runs the real binary.
+// newLegacyWorld returns a world whose nodes behave like version 04ad1fd. It emulates that version
+// by removing all snapshot data from a node's view and from the records that it reads and writes.
+// TestUpgrade in tests/cluster runs the real binary.
 
 func newLegacyWorld(t *testing.T, nodes int) *world {
 	t.Helper()
@@ -23,7 +24,7 @@ func asLegacyRecord(data []byte) []byte {
 	case err != nil:
 	case r.kind == kindSnapshot:
 		return nil
-	case r.kind == kindBeat:
+	case r.kind == kindHeartbeat:
 		d := newDecoder(r.body)
 		d.Positions()
 		positions := r.body[:len(r.body)-len(d.B)]
@@ -43,7 +44,7 @@ func asLegacyEntries(entries []Entry) []Entry {
 	return entries
 }
 
-// forgetSnapshots turns the view into one that 04ad1fd has written.
+// forgetSnapshots makes the view look as if 04ad1fd had written it.
 func (c *Changelog) forgetSnapshots() error {
 	for q := range c.queues {
 		if err := c.db.Delete(queueKey(keySnapshots, uint16(q)), pebble.NoSync); err != nil {

@@ -8,66 +8,73 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A state is late when it stands behind another record on the same base. It is void, but a node that has read less takes it for the last record (legacy_guess.go). So its writer appends
-// the state again at once (appendNeededStateLocked). The writer may die before that: every node that can judge a late state notes it in its view, and appends the state when the writer is fenced.
+// A state record is late if it is stored after another record with the same base. It is rejected,
+// but a node that has read less of the log mistakes it for the key's last record (legacy_guess.go).
+// Its writer therefore appends the state again immediately (appendNeededStateLocked). Because the
+// writer may die first, every node that can recognize a late state notes it in its view, and
+// appends the state itself if the writer is fenced.
 
-// lateMost is how many late states are looked at in one Tick.
-const lateMost = 1000
+// maxLateStates limits how many late states one Tick examines.
+const maxLateStates = 1000
 
-// lateStates says when the late states of a queue are looked at. queue.reading guards it.
+// lateStates schedules the checks of a queue's late states. queue.readMu guards it.
 type lateStates struct {
-	any  bool // the view may have some
-	next time.Time
+	mayExist bool // the view may contain late states
+	next     time.Time
 }
 
-// isLateState reports whether the record is a late state that no other state has made up for.
-func (hp *happening) isLateState() bool {
-	return hp.kind == kindState && !hp.valid && hp.was != nil && !hp.was.isBase(&hp.record) && hp.was.needsStateSince(hp.at)
+// isLateState reports whether the record is a late state that no other state record has corrected
+// yet.
+func (rec *readRecord) isLateState() bool {
+	return rec.kind == kindState && !rec.accepted && rec.before != nil && !rec.before.isBase(&rec.record) && rec.before.needsStateSince(rec.baseTime)
 }
 
-// needsStateSince reports whether this node can judge the name, and no state of it has counted since a record that was stored at that time.
+// needsStateSince reports whether this node is certain of the key and has accepted no state record
+// for it since the given store time.
 func (h *head) needsStateSince(at int64) bool {
-	return h.last != none && !h.old && h.knew == 0 && h.since <= at
+	return h.last != none && !h.uncertain && h.sourceTime == 0 && h.since <= at
 }
 
-func lateKey(q uint16, name string) []byte { return append(queueKey(keyLate, q), name...) }
+func lateKey(q uint16, key string) []byte { return append(queueKey(keyLate, q), key...) }
 
-// noteLateStateLocked keeps the writer of a late state and the time of its base: one entry for each name. reading is held.
-func (qu *queue) noteLateStateLocked(x *txn, hp *happening) error {
-	if !hp.isLateState() {
+// noteLateStateLocked stores the writer and the base time of a late state, keeping one entry per
+// key. readMu must be held.
+func (qu *queue) noteLateStateLocked(x *txn, rec *readRecord) error {
+	if !rec.isLateState() {
 		return nil
 	}
-	qu.legacy.late.any = true
-	return x.Set(lateKey(x.q, hp.name), binary.AppendVarint(binary.BigEndian.AppendUint64(nil, hp.node), hp.at))
+	qu.legacy.late.mayExist = true
+	return x.Set(lateKey(x.q, rec.key), binary.AppendVarint(binary.BigEndian.AppendUint64(nil, rec.node), rec.baseTime))
 }
 
-// correctLateStatesLocked appends the states that dead writers have left late, once in each Options.Beat. reading and mu are held.
+// correctLateStatesLocked appends a new state record for each late state whose writer is dead. It
+// runs at most once per heartbeat interval. readMu and mu must be held.
 func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) error {
 	qu := &c.queues[q]
-	if !qu.legacy.late.any || now.Before(qu.legacy.late.next) || !c.hearsItselfLocked(q, now) {
+	if !qu.legacy.late.mayExist || now.Before(qu.legacy.late.next) || !c.readsOwnHeartbeatsLocked(q, now) {
 		return nil
 	}
 	x := view.Begin(c.db)
 	defer x.Close()
-	prefix, looked := lateKey(uint16(q), ""), 0
-	err := kv.Each(c.db, prefix, func(key, value []byte) error {
-		if looked++; looked > lateMost {
+	prefix, scanned := lateKey(uint16(q), ""), 0
+	err := kv.Each(c.db, prefix, func(dbKey, value []byte) error {
+		if scanned++; scanned > maxLateStates {
 			return kv.Stop
 		}
-		name, d := string(key[len(prefix):]), newDecoder(value)
+		key, d := string(dbKey[len(prefix):]), newDecoder(value)
 		writer, at := qu.peers[d.uint64()], d.Int()
-		h, err := c.headOf(name)
+		h, err := c.headOf(key)
 		switch {
 		case err != nil:
 			return err
 		case !h.needsStateSince(at):
-			return x.Delete(key)
+			return x.Delete(dbKey)
 		case writer == nil || writer.fenced:
-			return c.appendStateLocked(c.db, name, &h, e)
+			return c.appendStateLocked(c.db, key, &h, e)
 		}
 		return nil
 	})
-	qu.legacy.late = lateStates{any: looked > 0, next: now.Add(c.opts.Beat)}
+	qu.legacy.late = lateStates{mayExist: scanned > 0, next: now.Add(c.opts.Beat)}
 	if err != nil {
 		return err
 	}

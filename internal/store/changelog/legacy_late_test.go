@@ -9,120 +9,127 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// leaveLateState has the owner of "c" answer the node begins too late, and die. The node knows, which could judge that, is stopped.
-func leaveLateState(t *testing.T) (w *world, knows, begins *node) {
+// leaveLateState makes the owner of "c" answer the newcomer's state request too late and then die.
+// The veteran, which could recognize the late state, has been stopped.
+func leaveLateState(t *testing.T) (w *world, veteran, newcomer *node) {
 	t.Helper()
 	w = newLegacyWorld(t, 2)
-	writer, knows := w.nodes[0], w.nodes[1]
-	w.owns(writer, "c")
-	begins = w.startBehindAll()
-	knows.stop(t)
-	writer.held = true
+	writer, veteran := w.nodes[0], w.nodes[1]
+	w.mustConnect(writer, "c")
+	newcomer = w.startAfterTrim()
+	veteran.stop(t)
+	writer.delaying = true
 	writer.change(subscribe("c", "f"))
-	begins.connect("c", store.Change{Expiry: 1000})
-	begins.c.Abandon("c")
+	newcomer.connect("c", store.Change{Expiry: 1000})
+	newcomer.c.Abandon("c")
 	w.settle()
 	writer.release()
 	writer.stop(t)
 	w.settle()
-	return w, knows, begins
+	return w, veteran, newcomer
 }
 
-// The writer of a late answer dies before it has read that. Another node appends the state, also one that reads the answer while it starts.
+// The writer of a late state dies before reading it back. Another node appends the correct state,
+// even if it reads the late state only during its startup.
 func TestWriterOfALateStateDies(t *testing.T) {
-	w, knows, begins := leaveLateState(t)
-	w.start(knows.fs)
+	w, veteran, newcomer := leaveLateState(t)
+	w.start(veteran.fs)
 	for range 10 {
-		w.run()
+		w.tick()
 	}
-	w.sameEverywhere("c")
-	if s := w.owns(begins, "c"); s == nil || len(s.Subscriptions) != 1 {
-		t.Errorf("the session is %+v", s)
+	w.mustAgree("c")
+	if s := w.mustConnect(newcomer, "c"); s == nil || len(s.Subscriptions) != 1 {
+		t.Errorf("session = %+v", s)
 	}
 }
 
-// A node has built on a late answer, and the owner has written behind that. The node learns from a state whose base it took for void.
+// A node has built on a late state, and the owner has written further records since. The node is
+// corrected by a state record whose base it had rejected.
 func TestOwnerIsAheadOfAMistakenNode(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	owner := w.nodes[0]
-	w.owns(owner, "c")
-	begins := w.startBehindAll()
-	owner.held = true
+	w.mustConnect(owner, "c")
+	newcomer := w.startAfterTrim()
+	owner.delaying = true
 	owner.change(subscribe("c", "f"))
-	begins.connect("c", store.Change{Expiry: 1000})
+	newcomer.connect("c", store.Change{Expiry: 1000})
 	w.settle()
-	change, answer := owner.back[0], owner.back[1]
-	owner.back = nil
+	change, answer := owner.delayed[0], owner.delayed[1]
+	owner.delayed = nil
 	w.append(change.q, change.record)
 	w.read(owner)
 	owner.change(subscribe("c", "g"))
-	owner.deaf = true
+	owner.paused = true
 	w.append(answer.q, answer.record)
 	w.settle()
 	owner.release()
-	owner.deaf = false
+	owner.paused = false
 	w.settle()
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// A node builds on a late answer whose writer lives, and does not read. Another node tells it the state.
-func TestMisledNodeIsTold(t *testing.T) {
+// A node builds on a late state whose writer is alive but not reading. A third node supplies the
+// correct state.
+func TestMisledNodeIsCorrected(t *testing.T) {
 	w := newLegacyWorld(t, 2)
-	writer, knows := w.nodes[0], w.nodes[1]
-	w.owns(writer, "c")
-	begins := w.startBehindAll()
+	writer, veteran := w.nodes[0], w.nodes[1]
+	w.mustConnect(writer, "c")
+	newcomer := w.startAfterTrim()
 	for range listenTime / time.Second {
-		w.run()
+		w.tick()
 	}
-	writer.deaf, knows.held = true, true
+	writer.paused, veteran.delaying = true, true
 	writer.change(subscribe("c", "f"))
 	w.appendState(writer, "c", false)
 	w.settle()
-	knows.back, knows.held = nil, false // its answer to the question about the change is lost
-	begins.connect("c", store.Change{Expiry: 1000})
+	// lose its answer to the state request that the change triggered
+	veteran.delayed, veteran.delaying = nil, false
+	newcomer.connect("c", store.Change{Expiry: 1000})
 	w.settle()
-	w.run()
-	w.sameEverywhere("c")
+	w.tick()
+	w.mustAgree("c")
 }
 
-// startBehindOutdatedState has the first node die while the second one's state of name is on its way. The log is dropped up to that state, the fence included, and a new node reads it.
-func (w *world) startBehindOutdatedState(name string) *node {
+// startAfterOutdatedState kills the first node while the second node's state record for key is in
+// flight. It then trims the log up to that record, including the fence, and starts a new node.
+func (w *world) startAfterOutdatedState(key string) *node {
 	w.t.Helper()
 	dead, writer := w.nodes[0], w.nodes[1]
-	writer.held = true
-	w.appendState(writer, name, false)
-	state := writer.back[0]
-	writer.back, writer.held = nil, false
+	writer.delaying = true
+	w.appendState(writer, key, false)
+	state := writer.delayed[0]
+	writer.delayed, writer.delaying = nil, false
 	dead.stop(w.t)
 	for writer.c.Stats().Fences.Load() == 0 {
-		w.run()
+		w.tick()
 	}
 	w.dropAll()
 	w.skip(writer)
 	w.append(state.q, state.record)
 	for range 10 {
-		w.run()
+		w.tick()
 	}
 	return w.start(vfs.NewMem())
 }
 
-// A state names a node that was fenced before the state was stored. A new node that has not read the fence still has what the others have.
+// A state record names a node that was fenced before the record was stored. A new node that has not
+// read the fence must still end up with the same state as the others.
 func TestStateNamesADeadNode(t *testing.T) {
 	t.Run("as the owner of a session", func(t *testing.T) {
 		w := newLegacyWorld(t, 2)
-		w.owns(w.nodes[0], "c")
-		w.startBehindOutdatedState("c")
-		w.sameEverywhere("c")
+		w.mustConnect(w.nodes[0], "c")
+		w.startAfterOutdatedState("c")
+		w.mustAgree("c")
 	})
 	t.Run("as the last member of a group", func(t *testing.T) {
 		w := newLegacyWorld(t, 2)
 		w.sharers(t, 1)
-		begins := w.startBehindOutdatedState(shareName(jobs))
-		for _, n := range []*node{w.nodes[1], begins} {
+		newcomer := w.startAfterOutdatedState(shareName(jobs))
+		for _, n := range []*node{w.nodes[1], newcomer} {
 			if part := (&sharer{n: n}).part(t); part != nil {
-				t.Errorf("the group has not ended: %+v", part)
+				t.Errorf("the group still exists: %+v", part)
 			}
 		}
-		w.sameEverywhere(shareName(jobs))
+		w.mustAgree(shareName(jobs))
 	})
 }

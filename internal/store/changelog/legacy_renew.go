@@ -9,12 +9,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Renew appends what is known of names again for which a record is needed that is due, by queue: of those that this node owns, and of those without owner that it is chosen for, or whose
-// record is dropped. It considers names above from, a bounded number, and returns where to go on; "" when it is through.
+// Renew appends state records for the keys that depend on records which the log will trim soon, as
+// given for each queue by retention. This node rewrites the keys that it owns, the unowned keys
+// that the rendezvous hash assigns to it, and the unowned keys whose records have already been
+// trimmed. One call examines a bounded number of keys, starting at from. It returns the key to
+// continue at, or "" when it is done.
 //
-// It does nothing unless an upgrade from 04ad1fd is in progress.
-func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) {
-	const most, heads = 500, 5000 // records, and names that are looked at: whoever calls this has to Tick in between
+// Renew does nothing unless an upgrade from 04ad1fd is in progress.
+func (c *Changelog) Renew(from string, retention []view.Due) (next string, err error) {
+	// limits on records appended and keys examined, so that the caller can call Tick in between
+	const maxRecords, maxKeys = 500, 5000
 	done, err := c.keeper.Use()
 	if err != nil {
 		return "", err
@@ -27,77 +31,81 @@ func (c *Changelog) Renew(from string, due []view.Due) (next string, err error) 
 	snap := c.db.NewSnapshot()
 	var e effects
 	defer func() {
-		_ = snap.Close() // it only reads
+		_ = snap.Close() // the snapshot is read-only
 		done()
 		e.run(c)
 	}()
-	looked := 0
-	err = kv.Range(snap, headKey(from), []byte{keyHead + 1}, func(key, value []byte) error {
-		name := string(key[1:])
-		if looked++; looked > heads || len(e.appends) == most {
-			next = name
+	scanned := 0
+	err = kv.Range(snap, headKey(from), []byte{keyHead + 1}, func(dbKey, value []byte) error {
+		key := string(dbKey[1:])
+		if scanned++; scanned > maxKeys || len(e.appends) == maxRecords {
+			next = key
 			return kv.Stop
 		}
 		var h head
 		if err := h.decode(value); err != nil {
 			return err
 		}
-		if q := c.queueOf(name); !ready[q] || !c.isDue(name, &h, due[q]) {
+		if q := c.queueOf(key); !ready[q] || !c.needsRenewal(key, &h, retention[q]) {
 			return nil
 		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.appendStateLocked(snap, name, &h, &e)
+		return c.appendStateLocked(snap, key, &h, &e)
 	})
 	return next, err
 }
 
-// findQueuesToRenew leaves out a queue that is still being read, because its view may be days old.
+// findQueuesToRenew reports for each queue whether its keys must be rewritten. It excludes queues
+// that are still being read, because their view may be days old.
 func (c *Changelog) findQueuesToRenew() []bool {
 	defer c.lockQueues()()
 	renew := make([]bool, len(c.queues))
 	for q := range renew {
-		renew[q] = c.queues[q].begun && c.queues[q].snapshots.phase == upgrading
+		renew[q] = c.queues[q].serving && c.queues[q].snapshots.phase == upgrading
 	}
 	return renew
 }
 
-// isDue says whether this node is to renew a name now.
-func (c *Changelog) isDue(name string, h *head, due view.Due) bool {
-	if h.gone || h.former != 0 || h.since >= due.Before {
+// needsRenewal reports whether this node should rewrite a key now.
+func (c *Changelog) needsRenewal(key string, h *head, retention view.Due) bool {
+	if h.tombstone || h.prevOwner != 0 || h.since >= retention.Before {
 		return false
 	}
-	return h.owner == 0 && h.since < due.Dropped || c.isMine(name, h)
+	return h.owner == 0 && h.since < retention.Dropped || c.isResponsible(key, h)
 }
 
-// revivesDueLocked reports whether a record of this node has put a name to use again that Renew has passed over, since it was over then. mu is held.
-func (c *Changelog) revivesDueLocked(q int, hp *happening) bool {
-	return hp.mine && hp.valid && hp.kind != kindState && hp.was != nil && hp.was.gone && !hp.is.gone && c.due != nil && hp.upgrading && hp.is.since < c.due[q].Before
+// revivesOldKeyLocked reports whether a record of this node has revived an old key that Renew
+// skipped because it was a tombstone at the time. mu must be held.
+func (c *Changelog) revivesOldKeyLocked(q int, rec *readRecord) bool {
+	return rec.mine && rec.accepted && rec.kind != kindState && rec.before != nil && rec.before.tombstone && !rec.after.tombstone && c.due != nil && rec.upgrading && rec.after.since < c.due[q].Before
 }
 
-// appendNeededStateLocked appends the state of a record's name if the record shows that a node needs it. Its queue is not read meanwhile. mu is held.
-func (c *Changelog) appendNeededStateLocked(q int, hp *happening, e *effects) error {
-	needed := c.isAskedLocked(q, hp) || c.revivesDueLocked(q, hp) || hp.mine && hp.outdated
-	ownLate := hp.mine && hp.isLateState()
+// appendNeededStateLocked appends the state of the record's key if the record shows that some node
+// needs it. The queue must not be read concurrently, and mu must be held.
+func (c *Changelog) appendNeededStateLocked(q int, rec *readRecord, e *effects) error {
+	needed := c.isStateRequestedLocked(q, rec) || c.revivesOldKeyLocked(q, rec) || rec.mine && rec.outdated
+	ownLate := rec.mine && rec.isLateState()
 	if !needed && !ownLate {
 		return nil
 	}
-	h, err := c.headOf(hp.name)
-	if err != nil || h.last == none || h.old || !needed && !h.needsStateSince(hp.at) {
+	h, err := c.headOf(rec.key)
+	if err != nil || h.last == none || h.uncertain || !needed && !h.needsStateSince(rec.baseTime) {
 		return err
 	}
-	return c.appendStateLocked(c.db, hp.name, &h, e)
+	return c.appendStateLocked(c.db, rec.key, &h, e)
 }
 
-// appendStateLocked appends the state of a name, with its encoded second base if it has one (legacy_fork.go). mu is held.
-func (c *Changelog) appendStateLocked(r pebble.Reader, name string, h *head, e *effects, secondBase ...byte) error {
-	q := c.queueOf(name)
-	body, err := stateOf(r, q, name, h)
+// appendStateLocked appends a state record for a key, optionally with an encoded second base
+// (legacy_fork.go). mu must be held.
+func (c *Changelog) appendStateLocked(r pebble.Reader, key string, h *head, e *effects, secondBase ...byte) error {
+	q := c.queueOf(key)
+	body, err := stateOf(r, q, key, h)
 	if err != nil {
 		return err
 	}
 	c.seq++
-	rec := record{kind: kindState, node: c.nodes[q], seq: c.seq, base: h.last, at: h.time, name: name, body: append(body, secondBase...)}
-	e.appends = append(e.appends, appended{q, rec.append(nil)})
+	rec := record{kind: kindState, node: c.nodes[q], seq: c.seq, base: h.last, baseTime: h.time, key: key, body: append(body, secondBase...)}
+	e.appends = append(e.appends, pendingAppend{q, rec.append(nil)})
 	return nil
 }

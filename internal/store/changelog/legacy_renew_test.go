@@ -9,55 +9,56 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A node that starts with an old view writes nothing of it again before it has read the log.
+// A node that starts with an old view rewrites nothing until it has read the log.
 func TestRenewWaitsUntilTheQueueIsRead(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	a.change(detach("c", 3)).is(w).must(t)
+	w.mustConnect(a, "c")
+	a.change(detach("c", 3)).settled(w).mustSucceed(t)
 	a.stop(t)
-	w.run()
-	back := w.open(a.fs)
-	back.held = true
-	due := back.c.olderThan(0)
-	due[back.c.queueOf("c")].Dropped = w.now.UnixMilli()
-	_, err := back.c.Renew("", due)
+	w.tick()
+	restarted := w.open(a.fs)
+	restarted.delaying = true
+	retention := restarted.c.olderThan(0)
+	retention[restarted.c.queueOf("c")].Dropped = w.now.UnixMilli()
+	_, err := restarted.c.Renew("", retention)
 	check(t, err)
-	if len(back.back) != 0 {
-		t.Errorf("it has appended %d records", len(back.back))
+	if len(restarted.delayed) != 0 {
+		t.Errorf("the node appended %d records, want 0", len(restarted.delayed))
 	}
 }
 
-// A name is over when states are written again, and its client comes back. The new session outlives the dropped records, and all views.
-func TestNameIsInUseAgainAfterRenew(t *testing.T) {
+// A key is a tombstone when Renew runs, and its client returns afterwards. The new session must
+// survive both the trimming of the old records and the loss of all views.
+func TestKeyRevivedAfterRenew(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
-	a.change(store.Change{Kind: store.Remove, Client: "c"}).is(w).must(t)
-	w.run()
+	w.mustConnect(a, "c")
+	a.change(store.Change{Kind: store.Remove, Client: "c"}).settled(w).mustSucceed(t)
+	w.tick()
 	a.c.SetRetention(a.c.olderThan(0))
 	_, err := a.c.Renew("", a.c.olderThan(0))
 	check(t, err)
 	w.dropAll()
 	w.skip(a)
-	w.owns(a, "c")
-	a.change(subscribe("c", "f")).is(w).must(t)
+	w.mustConnect(a, "c")
+	a.change(subscribe("c", "f")).settled(w).mustSucceed(t)
 	a.stop(t)
 	if s, err := w.start(vfs.NewMem()).c.Load("c"); err != nil || s == nil || len(s.Subscriptions) != 1 {
-		t.Errorf("the session is %+v, %v", s, err)
+		t.Errorf("session = %+v, %v", s, err)
 	}
 }
 
-// What is old is written again, once.
+// Each old key is rewritten exactly once.
 func TestRenew(t *testing.T) {
 	w := newLegacyWorld(t, 3)
-	w.owns(w.nodes[0], "c")
-	w.owns(w.nodes[0], "d")
+	w.mustConnect(w.nodes[0], "c")
+	w.mustConnect(w.nodes[0], "d")
 	w.nodes[0].change(detach("d", 3))
 	w.settle()
 	w.now = w.now.Add(40 * time.Hour)
 	for range 3 {
-		w.run()
+		w.tick()
 	}
 	before := w.nodes[0].c.stats.Appended.Load() + w.nodes[1].c.stats.Appended.Load() + w.nodes[2].c.stats.Appended.Load()
 	for range 2 {
@@ -70,27 +71,28 @@ func TestRenew(t *testing.T) {
 	}
 	after := w.nodes[0].c.stats.Appended.Load() + w.nodes[1].c.stats.Appended.Load() + w.nodes[2].c.stats.Appended.Load()
 	if after-before != 2 {
-		t.Errorf("%d records for two names", after-before)
+		t.Errorf("got %d records for two keys", after-before)
 	}
-	// A node that reads only what was written again has the same.
+	// The nodes still agree after the rewrite.
 	for q := range w.log {
 		w.log[q] = append([]Entry(nil), w.log[q]...)
 	}
-	w.sameEverywhere("c")
-	w.sameEverywhere("d")
+	w.mustAgree("c")
+	w.mustAgree("d")
 	more := w.nodes[0].change(subscribe("c", "x"))
 	w.settle()
-	more.must(t)
+	more.mustSucceed(t)
 }
 
-// A name whose sessions begin anew again and again is written again as any: who has not read what stood before them cannot tell whether they count.
-func TestRenewOfSessionsThatBeginAnew(t *testing.T) {
+// A key whose session is repeatedly replaced by clean starts is rewritten like any other, because a
+// node that has missed the earlier records cannot validate those connect records.
+func TestRenewAfterCleanStarts(t *testing.T) {
 	w := newLegacyWorld(t, 1)
 	a := w.nodes[0]
-	w.owns(a, "c")
+	w.mustConnect(a, "c")
 	for range 3 {
 		w.now = w.now.Add(20 * time.Hour)
-		a.change(detach("c", 3)).is(w).must(t)
+		a.change(detach("c", 3)).settled(w).mustSucceed(t)
 		a.connect("c", store.Change{Expiry: 1000, Clean: true})
 		w.settle()
 	}
@@ -103,12 +105,12 @@ func TestRenewOfSessionsThatBeginAnew(t *testing.T) {
 	}
 }
 
-// A group is in what is written again of names, and in a view that is built again.
+// A group is rewritten like any other key, and survives a rebuild of the view.
 func TestSharesState(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	ss := w.sharers(t, 2, 1)
 	q := QueueOf(shareName(jobs), worldQueues)
-	was := len(w.log[q])
+	prev := len(w.log[q])
 	w.now = w.now.Add(48 * 3600e9)
 	for _, n := range w.nodes {
 		if _, err := n.c.Renew("", n.c.olderThan(3600e9)); err != nil {
@@ -116,8 +118,8 @@ func TestSharesState(t *testing.T) {
 		}
 	}
 	w.settle()
-	if len(w.log[q]) == was {
-		t.Fatal("it is not written again")
+	if len(w.log[q]) == prev {
+		t.Fatal("the group was not rewritten")
 	}
 	n := w.nodes[1]
 	before := ss[1].part(t)
@@ -129,20 +131,21 @@ func TestSharesState(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.settle()
-	w.sameEverywhere(shareName(jobs))
+	w.mustAgree(shareName(jobs))
 	if after := ss[1].part(t); after.Mine != before.Mine || after.Born != before.Born {
-		t.Fatalf("it was %+v, is %+v", before, after)
+		t.Fatalf("the group changed from %+v to %+v", before, after)
 	}
 }
 
-// A node that begins to read between a beat and its repetition judges the fence of the node as all others do.
-func TestLogBeginsBeforeRepeatedBeat(t *testing.T) {
+// A node that starts reading between a heartbeat and its repetition validates the fence of that
+// heartbeat's writer in the same way as all other nodes.
+func TestLogBeginsBeforeRepeatedHeartbeat(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a := w.nodes[0]
-	w.owns(a, "c")
+	w.mustConnect(a, "c")
 	q := a.c.queueOf("c")
-	w.run()
-	w.first = int64(len(w.log[q])) // the last beat that counts stands below
+	w.tick()
+	w.first = int64(len(w.log[q])) // trims the last accepted heartbeat
 	if _, err := a.c.Renew("", a.c.olderThan(0)); err != nil {
 		t.Fatal(err)
 	}
@@ -151,9 +154,9 @@ func TestLogBeginsBeforeRepeatedBeat(t *testing.T) {
 		a.c.RepeatBeats()
 	}
 	a.stop(t)
-	for range 8 { // the others take it for dead
-		w.run()
+	for range 8 { // the other node fences it
+		w.tick()
 	}
 	w.start(vfs.NewMem())
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }

@@ -22,27 +22,28 @@ func TestSnapshotsBeginWhenAllNodesAreUpgraded(t *testing.T) {
 	w := newSnapshotWorld(t, 2, true)
 	a := w.upgrade(w.nodes[0])
 	for range 200 {
-		w.run()
+		w.tick()
 	}
 	if n := w.countSnapshotRecords(); n != 0 {
-		t.Fatalf("%d snapshot records beside a node of 04ad1fd", n)
+		t.Fatalf("%d snapshot records were written while a 04ad1fd node was alive", n)
 	}
 	b := w.upgrade(w.nodes[1])
-	w.runUntil("both are synced", func() bool { return a.isSynced() && b.isSynced() })
+	w.runUntil("both nodes are synced", func() bool { return a.isSynced() && b.isSynced() })
 	w.mustHaveSessions(a)
 	if x, y := a.c.stats.Resets.Load(), b.c.stats.Resets.Load(); x != worldQueues || y != worldQueues {
-		t.Errorf("the nodes have counted %d and %d resets", x, y)
+		t.Errorf("the nodes counted %d and %d resets, want one per queue", x, y)
 	}
 }
 
-// Each node of 04ad1fd has a session that the other lacks, and they differ in a third.
+// Each of two 04ad1fd nodes has a session that the other lacks, and they disagree about a third.
+// The first snapshot reconciles them.
 func TestFirstSnapshotHealsForks(t *testing.T) {
 	w := newSnapshotWorld(t, 2, true)
 	for i, client := range []string{"c1", "c2"} {
 		c := w.nodes[i].c
 		x := c.beginTxnLocked(c.queueOf(client))
 		x.rec = new(view.Record)
-		check(t, errors.Join(c.setAside(x, client, keepNothing), c.commit(x, &c.queues[x.q])))
+		check(t, errors.Join(c.saveAndRemove(x, client, keepNothing), c.commit(x, &c.queues[x.q])))
 		x.Close()
 	}
 	x := w.nodes[1].c.beginTxnLocked(w.nodes[1].c.queueOf("c3"))
@@ -51,7 +52,7 @@ func TestFirstSnapshotHealsForks(t *testing.T) {
 	x.Close()
 
 	a, b := w.upgrade(w.nodes[0]), w.upgrade(w.nodes[1])
-	w.runUntil("both have all sessions", func() bool {
+	w.runUntil("both nodes have all sessions", func() bool {
 		return a.isSynced() && b.isSynced() && a.c.Sessions() == snapshotClients && b.c.Sessions() == snapshotClients
 	})
 	w.mustHaveSessions(a)
@@ -60,7 +61,7 @@ func TestFirstSnapshotHealsForks(t *testing.T) {
 func TestRollbackKeepsSessionsUntilTheUpgradeIsFinalized(t *testing.T) {
 	w := newSnapshotWorld(t, 1, true)
 	a := w.upgrade(w.nodes[0])
-	w.runUntil("it is synced", a.isSynced)
+	w.runUntil("the node is synced", a.isSynced)
 	w.dropAll()
 	w.skip(a)
 	w.takeSnapshots(a)
@@ -74,7 +75,7 @@ func TestRollbackKeepsSessionsUntilTheUpgradeIsFinalized(t *testing.T) {
 
 	w.finalize = true
 	a = w.upgrade(old)
-	w.runUntil("it is finalized", func() bool {
+	w.runUntil("the upgrade is finalized", func() bool {
 		return a.isSynced() && a.inAllQueues(func(s *snapshots) bool { return s.phase == finalized })
 	})
 	w.mustRenewNothing(a)
@@ -86,17 +87,17 @@ func TestNewInstallationRenewsNothing(t *testing.T) {
 	n := w.start(vfs.NewMem())
 	w.nodes[0].stop(t)
 	for range 10 {
-		w.run()
+		w.tick()
 	}
 	w.mustRenewNothing(n)
 }
 
 func (w *world) mustRenewNothing(n *node) {
 	w.t.Helper()
-	w.run()
+	w.tick()
 	before := n.c.stats.Appended.Load()
 	_, err := n.c.Renew("", n.c.olderThan(0))
 	if appended := n.c.stats.Appended.Load() - before; err != nil || appended != 0 {
-		w.t.Errorf("Renew has appended %d records, error %v", appended, err)
+		w.t.Errorf("Renew appended %d records, error %v", appended, err)
 	}
 }

@@ -12,34 +12,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// openView opens the database.
+// openView opens the Pebble database, and rebuilds it if it is damaged.
 func (c *Changelog) openView() error {
 	c.keeper.Told = c.opts.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: c.opts.Dir, FS: c.opts.FS, CacheBytes: 96 << 20, MemTableBytes: 16 << 20, Files: 500,
 		Failed: c.keeper.Failed,
 		Fail:   c.keeper.Fail,
-		Warn:   func(text string) { c.log.Warn("the view of sessions", "text", text) },
+		Warn:   func(text string) { c.log.Warn("warning from the session view's database", "text", text) },
 	}, c.load)
 	if rebuilt != nil {
-		c.log.Warn("a view is damaged and is built again", "directory", c.opts.Dir, "err", rebuilt)
+		c.log.Warn("view is damaged; rebuilding it", "directory", c.opts.Dir, "err", rebuilt)
 	}
 	return err
 }
 
 func (qu *queue) encode(b []byte) []byte {
 	b = binary.AppendVarint(binary.AppendVarint(b, qu.next), qu.origin)
-	b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, qu.sessions), qu.since), qu.newest)
+	b = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(b, qu.sessions), qu.firstTime), qu.clock)
 	return append(b, qu.note...)
 }
 
-// load reads how far every queue was read, and what is known of nodes.
+// load restores the read progress, peers and snapshot status of every queue from db.
 func (c *Changelog) load(db *pebble.DB) error {
 	c.db = db
 	c.sessions.Store(0)
 	for q := range c.queues {
 		qu := &c.queues[q]
-		qu.next, qu.origin, qu.sessions, qu.since, qu.newest, qu.note = 0, 0, 0, 0, 0, nil
+		qu.next, qu.origin, qu.sessions, qu.firstTime, qu.clock, qu.note = 0, 0, 0, 0, 0, nil
 		qu.peers = map[uint64]*peer{}
 		value, err := kv.Get(c.db, queueKey(keyQueue, uint16(q)))
 		if err != nil {
@@ -47,7 +47,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 		}
 		if value != nil {
 			d := newDecoder(value)
-			qu.next, qu.origin, qu.sessions, qu.since, qu.newest = d.Int(), d.Int(), d.Int(), d.Int(), d.Int()
+			qu.next, qu.origin, qu.sessions, qu.firstTime, qu.clock = d.Int(), d.Int(), d.Int(), d.Int(), d.Int()
 			if d.Err != nil {
 				return d.Err
 			}
@@ -55,7 +55,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 				qu.note = d.B
 			}
 		}
-		qu.repair = repairing{any: true}
+		qu.repair = repairProgress{active: true}
 		c.resetLegacyLocked(q)
 		c.sessions.Add(qu.sessions)
 		if err := errors.Join(c.loadPeers(q), c.loadSnapshots(q)); err != nil {
@@ -77,7 +77,7 @@ func (c *Changelog) loadSnapshots(q int) error {
 	}
 	qu.snapshots = s
 	switch {
-	case !ok && qu.next > 0: // 04ad1fd has written the view, and may have guessed
+	case !ok && qu.next > 0: // the view was written by 04ad1fd, so it may contain guesses
 		qu.snapshots.status, qu.snapshots.phase, qu.snapshots.served = guessing, upgrading, true
 	case s.status == seeking || s.status == loading || s.status == superseded:
 		return c.clearLocked(q, s.first, keepNothing)
@@ -88,9 +88,9 @@ func (c *Changelog) loadSnapshots(q int) error {
 func (c *Changelog) loadPeers(q int) error {
 	prefix := queueKey(keyPeer, uint16(q))
 	now := c.opts.Now()
-	return kv.Each(c.db, prefix, func(key, value []byte) error {
-		node, _ := splitNumber(key)
-		p := &peer{seen: now}
+	return kv.Each(c.db, prefix, func(dbKey, value []byte) error {
+		node, _ := splitNumber(dbKey)
+		p := &peer{lastSeen: now}
 		if err := p.decode(value); err != nil {
 			return err
 		}
@@ -99,7 +99,8 @@ func (c *Changelog) loadPeers(q int) error {
 	})
 }
 
-// headOf is what is known of a client id now; last is none when that is nothing.
+// headOf returns the current head of a client ID. If there is none, the result's last field is
+// none.
 func (c *Changelog) headOf(client string) (head, error) {
 	h := head{last: none}
 	value, err := kv.Get(c.db, headKey(client))
@@ -107,12 +108,12 @@ func (c *Changelog) headOf(client string) (head, error) {
 		err = h.decode(value)
 	}
 	if err != nil {
-		return head{}, fmt.Errorf("read what is known of client %.200q: %w", client, err)
+		return head{}, fmt.Errorf("read the head of client %.200q: %w", client, err)
 	}
 	return h, nil
 }
 
-// lookUp is headOf for who does not use db already.
+// lookUp is like headOf, for callers that have not called keeper.Use.
 func (c *Changelog) lookUp(client string) (head, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -122,7 +123,8 @@ func (c *Changelog) lookUp(client string) (head, error) {
 	return c.headOf(client)
 }
 
-// LoadAway is Load for a client that was away when the log was last read; nil: it was connected, or has no session. That costs less than to load one.
+// LoadOffline is like Load, but returns nil if the view shows the client as connected. In that case
+// it is cheaper than Load.
 func (c *Changelog) LoadAway(client string) (*store.Session, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -136,7 +138,7 @@ func (c *Changelog) LoadAway(client string) (*store.Session, error) {
 	return c.Load(client)
 }
 
-// Load returns the session as it was last read; nil when there is none.
+// Load returns a client's session from the view, or nil if it has none.
 func (c *Changelog) Load(client string) (*store.Session, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -155,8 +157,8 @@ func (c *Changelog) Load(client string) (*store.Session, error) {
 	}
 	var h head
 	if err := h.decode(value); err != nil {
-		return nil, fmt.Errorf("read what is known of client %.200q: %w", client, err)
+		return nil, fmt.Errorf("read the head of client %.200q: %w", client, err)
 	}
-	s.SentUpTo, s.Torn, s.Served = h.sentUpTo, h.torn, h.owner != 0
+	s.SentUpTo, s.Torn, s.Served = h.sentUpTo, h.unclean, h.owner != 0
 	return s, nil
 }

@@ -11,13 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Queues are read at the same time, and a group has members in all of them: none is forgotten.
-func TestQueuesAreReadAtTheSameTime(t *testing.T) {
+// A group has members in every queue. None of them may be lost when the queues are read
+// concurrently.
+func TestConcurrentQueueReads(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
 	for i := range 150 {
 		client := fmt.Sprintf("c%d", i)
-		w.owns(n, client)
+		w.mustConnect(n, client)
 		filter := fmt.Sprintf("$share/g%d/t", i%3)
 		n.change(subscribe(client, filter))
 		w.settle()
@@ -34,9 +35,9 @@ func TestQueuesAreReadAtTheSameTime(t *testing.T) {
 	var all sync.WaitGroup
 	for q := range worldQueues {
 		all.Go(func() {
-			const most = 50 // in one transaction
+			const batchSize = 50 // records per transaction
 			for next, _ := late.c.Next(q); next < int64(len(w.log[q])); next, _ = late.c.Next(q) {
-				end := min(next+most, int64(len(w.log[q])))
+				end := min(next+batchSize, int64(len(w.log[q])))
 				if err := late.c.Read(q, w.log[q][next:end], end, nil); err != nil {
 					t.Error(err)
 					return
@@ -50,7 +51,8 @@ func TestQueuesAreReadAtTheSameTime(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range got {
-		got[i].Founded, got[i].Cursor, got[i].Since = want[i].Founded, want[i].Cursor, want[i].Since // of whoever was read first
+		// these depend on which member was read first
+		got[i].Founded, got[i].Cursor, got[i].Since = want[i].Founded, want[i].Cursor, want[i].Since
 	}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("groups %+v\nwant %+v", got, want)
@@ -61,9 +63,10 @@ func TestQueuesAreReadAtTheSameTime(t *testing.T) {
 		}
 	}
 	w.settle()
-	for _, n := range w.nodes { // members are counted right: the last one ends the group
+	// if the member counts are correct, removing the last member deletes the group
+	for _, n := range w.nodes {
 		if got, err := n.c.Groups(); err != nil || len(got) != 0 {
-			t.Errorf("%d groups are left, %v", len(got), err)
+			t.Errorf("%d groups remain, error %v", len(got), err)
 		}
 	}
 }

@@ -7,49 +7,54 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// peer is what is known of a node in one queue.
+// peer is an entry in a queue's node table.
 type peer struct {
-	last    int64  // offset of its last beat; none: it was not read
-	below   int64  // the base that was believed (checkBeatBase); none: there was none
-	time    int64  // when its last record was stored, Unix milliseconds
-	from    int64  // it has read nothing that stood below (legacy_guess.go)
-	process uint64 // that it is an id of; 0: no beat of it was read
-	fenced  bool
-	rules   int64 // that it judges by, as its beats say; 0: those of versions that said nothing of it
+	last        int64  // offset of the node's last accepted heartbeat, or none
+	assumedBase int64  // the trimmed base that checkHeartbeatBase assumed to be correct, or none
+	time        int64  // store time of its last heartbeat or of its fence, in Unix milliseconds
+	origin      int64  // the node has read nothing below this offset (legacy_guess.go)
+	process     uint64 // ID of the node's process, or 0 if no heartbeat has been read
+	fenced      bool
+	// version of the validation rules in its heartbeats; 0 for versions that do not announce one
+	rules int64
 
-	// By the clock of this process, and not stored:
-	seen time.Time // when its last beat was read, or that one again
-	knew time.Time // when its last new beat was read
-	try  time.Time // when this process last tried to fence it
+	// The remaining fields use this process's clock and are not persisted.
+	lastSeen         time.Time // when its last heartbeat, or a repetition of it, was read
+	lastAccepted     time.Time // when its last new heartbeat was read
+	lastFenceAttempt time.Time // when this process last appended a fence for it
 }
 
-// rules is what this version judges records by. Nodes that judge in another way must not part from those of the version before, so what is new holds from the record on at which every node that lives knows it (txn.allJudgeBy).
+// rules is the version of the validation rules that this code implements. Nodes of different
+// versions must reach the same results, so a new rule applies only from the record at which every
+// live node supports it (txn.allSupportRules). The versions added these rules:
 //
-//	1	isMistaken, isUnjudged
-//	2	isSilent, of fences
-//	3	knowsLast, of fences: a beat that was repeated
-//	4	isMistaken, of a state on a record that was void here; a question never counts
+//	1	correctsGuess and wasAssumedNew
+//	2	isSilent, for fences
+//	3	knowsLastHeartbeat, for a fence after a repeated heartbeat
+//	4	correctsGuess for a state based on a rejected record; state requests are never accepted
 //	5	endsFork
-//	6	snapshots, which change no result
+//	6	snapshots, which do not affect validation
 const (
 	rules         = 6
 	snapshotRules = 6
 )
 
-// lateBeats is how long a node may be late in reading its own beats until others take it for dead: who takes over a session from it waits for it meanwhile.
-const lateBeats = 30 * time.Second
+// maxHeartbeatLag is how long a node may keep itself alive by repeating a heartbeat that it has not
+// read back. The time is limited because every takeover from such a node has to wait for the
+// handoff timeout.
+const maxHeartbeatLag = 30 * time.Second
 
-// forgetPeer is how long a fenced node is remembered at least, in milliseconds of the log's time. What it
-// writes even later is validated by its base alone.
-const forgetPeer = 24 * 3600 * 1000
+// fencedPeerTTL is the minimum time for which a fenced node is remembered, in milliseconds of log
+// time. Records from it that arrive even later are validated by their base alone.
+const fencedPeerTTL = 24 * 3600 * 1000
 
 func (p *peer) encode(b []byte) []byte {
 	var flags byte
 	if p.fenced {
 		flags = 1
 	}
-	b = binary.AppendVarint(binary.AppendVarint(append(b, flags), p.last), p.below)
-	b = binary.BigEndian.AppendUint64(binary.AppendVarint(binary.AppendVarint(b, p.time), p.from), p.process)
+	b = binary.AppendVarint(binary.AppendVarint(append(b, flags), p.last), p.assumedBase)
+	b = binary.BigEndian.AppendUint64(binary.AppendVarint(binary.AppendVarint(b, p.time), p.origin), p.process)
 	return binary.AppendVarint(b, p.rules)
 }
 
@@ -59,35 +64,36 @@ func (p *peer) decode(b []byte) error {
 	}
 	p.fenced = b[0]&1 != 0
 	d := newDecoder(b[1:])
-	p.last, p.below, p.time, p.from = d.Int(), d.Int(), d.Int(), d.Int()
+	p.last, p.assumedBase, p.time, p.origin = d.Int(), d.Int(), d.Int(), d.Int()
 	p.process = d.uint64()
-	if len(d.B) > 0 { // else an earlier version has written it
+	if len(d.B) > 0 { // earlier versions do not write this field
 		p.rules = d.Int()
 	}
 	return d.Err
 }
 
-// peerOf returns a node of the queue, and adds it if it is new. A node may own something before its
-// first heartbeat, and has to be fenced if it dies then.
+// peerOf returns a node's entry in the node table, adding it if necessary. A node may own keys
+// before its first heartbeat, and it must be fenced if it dies at that point.
 func (x *txn) peerOf(node uint64) (*peer, error) {
 	if p := x.peers[node]; p != nil {
 		return p, nil
 	}
-	p := &peer{last: none, below: none, time: x.rec.Time, seen: x.now, knew: x.now}
+	p := &peer{last: none, assumedBase: none, time: x.rec.Time, lastSeen: x.now, lastAccepted: x.now}
 	x.peers[node] = p
 	return p, x.putPeer(node, p)
 }
 
-// know is peerOf for its effect.
-func (x *txn) know(node uint64) error {
+// addPeer ensures that a node is in the node table.
+func (x *txn) addPeer(node uint64) error {
 	_, err := x.peerOf(node)
 	return err
 }
 
-// forgetFencedPeers is called at the begin record of a snapshot, so that all nodes do it at one offset.
+// forgetFencedPeers removes the nodes that were fenced at least fencedPeerTTL ago. It is called at
+// the begin record of a snapshot, so that all nodes do it at the same offset.
 func (x *txn) forgetFencedPeers() error {
 	for node, p := range x.peers {
-		if p.fenced && x.clock-p.time >= forgetPeer {
+		if p.fenced && x.clock-p.time >= fencedPeerTTL {
 			delete(x.peers, node)
 			if err := x.Delete(numberKey(keyPeer, x.q, node, "")); err != nil {
 				return err
@@ -101,56 +107,61 @@ func (x *txn) putPeer(node uint64, p *peer) error {
 	return x.Set(numberKey(keyPeer, x.q, node, ""), p.encode(nil))
 }
 
-// lives says whether a node may own something.
-func (x *txn) lives(node uint64) bool {
+// isAlive reports whether a node may own keys, which is true until it is fenced.
+func (x *txn) isAlive(node uint64) bool {
 	if node == 0 {
 		return false
 	}
 	p := x.peers[node]
-	return p == nil || !p.fenced // of one that is not known its beat is still to come
+	return p == nil || !p.fenced // an unknown node has not sent its first heartbeat yet
 }
 
-// mayPublish says whether a node that has claimed a will may publish it: it lives. One that is not known was fenced long ago (forgetPeer), since with its claim it was known (put).
+// mayPublish reports whether a node that has claimed a will is still alive and may publish it. A
+// claim adds its node to the node table (see put), so an unknown node must have been fenced more
+// than fencedPeerTTL ago.
 func mayPublish(peers map[uint64]*peer, node uint64) bool {
 	p := peers[node]
 	return p != nil && !p.fenced
 }
 
-// applyHeartbeat applies a node's beat.
+// applyHeartbeat validates and applies a heartbeat. It reports whether the heartbeat was accepted.
 func (x *txn) applyHeartbeat(r *record) (bool, error) {
 	p, err := x.peerOf(r.node)
 	if err != nil || p.fenced {
 		return false, err
 	}
-	if !x.checkBeatBase(r.base, p) {
-		if x.now.Sub(p.knew) < lateBeats {
-			p.seen = x.now // it lives: it has written its beat again, since it is late in reading it
+	if !x.checkHeartbeatBase(r.base, p) {
+		if x.now.Sub(p.lastAccepted) < maxHeartbeatLag {
+			// the node is alive, but repeats its heartbeat because it has not read it back yet
+			p.lastSeen = x.now
 		}
 		return false, nil
 	}
-	p.last, p.time, p.from, p.seen, p.knew = x.rec.Offset, x.rec.Time, r.at, x.now, x.now
+	p.last, p.time, p.origin, p.lastSeen, p.lastAccepted = x.rec.Offset, x.rec.Time, r.baseTime, x.now, x.now
 	if p.process == 0 {
-		p.process = processIn(r)
+		p.process = processOf(r)
 	}
 	d := newDecoder(r.body)
 	v := d.Positions()
-	sound := d.Err == nil
-	p.rules = d.Int() // 0 when it ends before
+	decoded := d.Err == nil
+	p.rules = d.Int() // 0 if the body ends before this field
 	if err := x.putPeer(r.node, p); err != nil {
 		return false, err
 	}
-	if sound && len(v) > 0 {
+	if decoded && len(v) > 0 {
 		return true, x.MergeCheckpoint(x.rec, v)
 	}
 	return true, nil
 }
 
-// fence applies the fence of a node: valid when its last beat is the one that the writer knew. One that leaves knows best, and whether the fence that it wrote counted once or twice is the same.
-func (x *txn) fence(r *record) (bool, error) {
-	if len(r.name) != 8 {
+// applyFence validates and applies a fence record, and reports whether it was accepted. A fence is
+// accepted only if its base is the fenced node's last heartbeat. A node that fences itself at
+// shutdown is exempt, because it knows that it is gone and a duplicate of its fence is harmless.
+func (x *txn) applyFence(r *record) (bool, error) {
+	if len(r.key) != 8 {
 		return false, nil
 	}
-	node := binary.BigEndian.Uint64([]byte(r.name))
+	node := binary.BigEndian.Uint64([]byte(r.key))
 	p, err := x.peerOf(node)
 	if err != nil || p.fenced {
 		return false, err
@@ -173,66 +184,70 @@ func (x *txn) fence(r *record) (bool, error) {
 	return true, x.putPeer(node, p)
 }
 
-// orphanChunk bounds the memory that the end of a node with many clients takes.
+// orphanChunk is the number of keys released per batch when a node is fenced. It bounds the memory
+// needed for a node with many clients.
 const orphanChunk = 1000
 
-// eachOwned calls disown with each name that a node owns. disown has to end that ownership.
-func (x *txn) eachOwned(node uint64, disown func(name string) error) error {
+// eachOwned calls disown for each key that a node owns. disown must end that ownership, or the loop
+// would not terminate.
+func (x *txn) eachOwned(node uint64, disown func(key string) error) error {
 	prefix := numberKey(keyOwned, x.q, node, "")
 	for {
-		var names []string
-		err := x.Each(prefix, func(key, _ []byte) error {
-			if len(names) == orphanChunk {
+		var keys []string
+		err := x.Each(prefix, func(dbKey, _ []byte) error {
+			if len(keys) == orphanChunk {
 				return kv.Stop
 			}
-			_, name := splitNumber(key)
-			names = append(names, name)
+			_, key := splitNumber(dbKey)
+			keys = append(keys, key)
 			return nil
 		})
 		if err != nil {
 			return err
 		}
-		for _, name := range names {
-			if err := disown(name); err != nil {
+		for _, key := range keys {
+			if err := disown(key); err != nil {
 				return err
 			}
 		}
-		if len(names) < orphanChunk {
+		if len(keys) < orphanChunk {
 			return nil
 		}
-		if err := x.Apply(); err != nil { // if the process dies before the rest, the same fence goes on with what is left
+		// after a crash, the fence is replayed and handles the remaining keys
+		if err := x.Apply(); err != nil {
 			return err
 		}
 	}
 }
 
-// orphanOne takes a name from a node that is fenced: its session has lost the connection.
-func (x *txn) orphanOne(name string) error {
-	was, err := x.head(name)
-	if err != nil || was == nil {
+// orphanOne releases a key whose owner has been fenced, and stores the updated head.
+func (x *txn) orphanOne(key string) error {
+	prev, err := x.head(key)
+	if err != nil || prev == nil {
 		return err
 	}
-	h := *was
-	if err := x.orphaned(name, &h); err != nil {
+	h := *prev
+	if err := x.orphan(key, &h); err != nil {
 		return err
 	}
-	return x.put(name, was, &h)
+	return x.put(key, prev, &h)
 }
 
-// orphaned ends the ownership of a name whose owner does not say where its session stands. The caller puts h.
-func (x *txn) orphaned(name string, h *head) error {
-	session, err := x.Head(name)
+// orphan ends the ownership of a key whose owner will not report the session's position, and treats
+// the connection as lost. The caller must store h.
+func (x *txn) orphan(key string, h *head) error {
+	session, err := x.Head(key)
 	if err != nil {
 		return err
 	}
-	x.answer(h, true)
-	h.owner, h.former, h.gone = 0, 0, session == nil && len(h.owed) == 0
+	x.decideWills(h, true)
+	h.owner, h.prevOwner, h.tombstone = 0, 0, session == nil && len(h.wills) == 0
 	if session == nil || !session.Connected {
 		return nil
 	}
-	h.torn = true
-	if err := x.Settle(name); err != nil {
+	h.unclean = true
+	if err := x.Settle(key); err != nil {
 		return err
 	}
-	return x.LoseConnection(x.rec, name)
+	return x.LoseConnection(x.rec, key)
 }

@@ -7,33 +7,43 @@ import (
 	"time"
 )
 
-// A node has an id in each queue, and is taken for dead in each by itself. Shared subscriptions are the one thing that stands in more than one: a group's units are in its
-// queue, and the QoS 2 deliveries of its messages in those of the sessions. So a node that is fenced where the group is must not begin deliveries elsewhere when others
-// take its units. Beats say of which process they are, and nobody takes such units before the process is dead in all queues: what its
-// sessions had by then is in the view, and what comes later is void.
+// A node has a separate ID in each queue and is fenced in each queue separately. Shared
+// subscriptions are the only state that spans queues: a group's units are recorded in the group's
+// queue, but its QoS 2 deliveries are recorded in the queues of the receiving sessions. A node that
+// is fenced in the group's queue must therefore not start deliveries in other queues after its
+// units have been taken over.
 //
-// A process that was fenced somewhere is another one from then on. Its ids in other queues stay what they are, until they are fenced as well.
+// To prevent that, each heartbeat names its process, and no node takes over the units until that
+// process is fenced in all queues. By then the deliveries that it started are in the view, and any
+// later ones are rejected.
+//
+// A process that has been fenced in one queue continues under a new process ID. Its node IDs in the
+// other queues keep the old process ID until they are fenced too.
 
-// renewIDLocked gives this node a new id in a queue, where it was fenced. mu is held.
+// renewIDLocked gives this node a new ID in queue q, at startup or after it was fenced there. mu
+// must be held.
 func (c *Changelog) renewIDLocked(q int) {
 	id := c.opts.NewID()
-	if c.processes[q] == c.process {
-		c.process = id
+	if c.processes[q] == c.processID {
+		c.processID = id
 	}
-	c.nodes[q], c.processes[q] = id, c.process
-	c.signs.set(q, nil, time.Time{}) // beats of the former id say nothing any more
+	c.nodes[q], c.processes[q] = id, c.processID
+	// there is no point in repeating a heartbeat of the old ID
+	c.lastHeartbeats.set(q, nil, time.Time{})
 }
 
-// processIn is the process that a beat names; 0: none.
-func processIn(r *record) uint64 {
-	if len(r.name) != 8 {
+// processOf returns the process ID in a heartbeat, or 0 if it has none.
+func processOf(r *record) uint64 {
+	if len(r.key) != 8 {
 		return 0
 	}
-	return binary.BigEndian.Uint64([]byte(r.name))
+	return binary.BigEndian.Uint64([]byte(r.key))
 }
 
-// isHalfDeadLocked says whether a process that is dead in one queue lives in another one, or may. With each, its ids that live are handed to f. The reading of all queues is held.
-func (c *Changelog) isHalfDeadLocked(f func(q int, node uint64, p *peer)) (any bool) {
+// isPartlyFencedLocked reports whether a process that is fenced in one queue is still alive in
+// another. A node whose process is not known yet counts as such a case. It calls f for each of
+// these live node IDs. Every queue's readMu must be held.
+func (c *Changelog) isPartlyFencedLocked(f func(q int, node uint64, p *peer)) (found bool) {
 	dead := map[uint64]bool{}
 	for q := range c.queues {
 		for _, p := range c.queues[q].peers {
@@ -48,27 +58,31 @@ func (c *Changelog) isHalfDeadLocked(f func(q int, node uint64, p *peer)) (any b
 			if p.fenced || p.process != 0 && !dead[p.process] {
 				continue
 			}
-			any = true
+			found = true
 			f(q, node, p)
 		}
 	}
-	return any
+	return found
 }
 
-// fenceEverywhereLocked fences a node that is dead in one queue in every other queue where this node hears of it. It returns false until those fences are read. The reading of all queues is held.
+// fenceEverywhereLocked fences each partly fenced process in the remaining queues, wherever this
+// node can read its own heartbeats. It returns false until all of those fences have been read back.
+// Every queue's readMu must be held.
 func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return !c.isHalfDeadLocked(func(q int, node uint64, p *peer) {
-		if p.process != 0 && c.hearsItselfLocked(q, now) && now.Sub(p.try) >= c.opts.Beat { // else it was not heard of yet: watch
-			p.try = now
-			c.fence(q, node, p.last, e)
+	return !c.isPartlyFencedLocked(func(q int, node uint64, p *peer) {
+		// a node without a process ID has sent no heartbeat yet, so wait for one or for its timeout
+		if p.process != 0 && c.readsOwnHeartbeatsLocked(q, now) && now.Sub(p.lastFenceAttempt) >= c.opts.Beat {
+			p.lastFenceAttempt = now
+			c.appendFence(q, node, p.last, e)
 		}
 	})
 }
 
-// hearsItselfLocked says whether this node's beats come back in a queue: else nothing is known of others there. reading is held.
-func (c *Changelog) hearsItselfLocked(q int, now time.Time) bool {
+// readsOwnHeartbeatsLocked reports whether this node has recently read its own heartbeat back from
+// queue q. If not, it cannot draw conclusions from the silence of other nodes. readMu must be held.
+func (c *Changelog) readsOwnHeartbeatsLocked(q int, now time.Time) bool {
 	qu := &c.queues[q]
-	return qu.begun && now.Sub(qu.beats.seen) <= 2*c.opts.Beat
+	return qu.serving && now.Sub(qu.heartbeats.lastReadAt) <= 2*c.opts.Beat
 }

@@ -10,82 +10,84 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A node that is taken for dead in the queue of a group, and lives in that of a session, does not give a message of the group to that session once another node may
-// hand it out: at QoS 2 it has it once. Then all is as it was: the units are held, and the node has a part again.
-func TestHalfDeadNodeKeepsNoUnits(t *testing.T) {
+// A node is fenced in a group's queue but still alive in a session's queue. Once another node may
+// dispatch the group's messages, the first node must not start a delivery to that session, or a QoS
+// 2 message could be delivered twice. Afterwards the group recovers: all units are held, and the
+// first node has some of them again.
+func TestPartlyFencedNodeKeepsNoUnits(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.nodes[0], w.nodes[1]
 	group := a.c.queueOf(shareName(jobs))
-	client := w.elsewhere(group)
-	w.owns(a, client)
+	client := w.clientOutside(group)
+	w.mustConnect(a, client)
 	ss := w.sharers(t, 1, 1)
-	a.held = true
+	a.delaying = true
 	begun := a.change(store.Change{Kind: store.Send2, Client: client, Inflight: []store.Inflight{
 		{PacketID: 1, QoS: 2, Group: jobs, At: at(7, 100)},
 	}})
-	late := a.back
-	a.back = nil
-	for range 9 { // it lives in all queues but the group's
+	late := a.delayed
+	a.delayed = nil
+	for range 9 { // the node's heartbeats reach every queue except the group's
 		w.now = w.now.Add(time.Second)
 		a.c.Tick()
 		b.c.Tick()
-		for _, r := range a.back {
-			if kind(r.record[1]) == kindBeat && r.q != group {
+		for _, r := range a.delayed {
+			if kind(r.record[1]) == kindHeartbeat && r.q != group {
 				w.append(r.q, r.record)
 			}
 		}
-		a.back = nil
-		w.readBut(a, group)
+		a.delayed = nil
+		w.readExcept(a, group)
 		w.read(b)
 	}
-	w.follow(t, ss[1])
+	w.rebalance(t, ss[1])
 	taken := ss[1].units == store.AllUnits
 	for _, r := range late {
 		w.append(r.q, r.record)
 	}
-	a.held, a.back = false, nil
+	a.delaying, a.delayed = false, nil
 	for range 5 {
-		w.run()
+		w.tick()
 	}
 	if !taken {
-		t.Errorf("the other node has units %016b", ss[1].units)
+		t.Errorf("the other node holds units %016b, want all", ss[1].units)
 	}
-	if !begun.told || !errors.Is(begun.err, store.ErrTaken) {
-		t.Errorf("the delivery that came late was told %v, %v", begun.told, begun.err)
+	if !begun.done || !errors.Is(begun.err, store.ErrTaken) {
+		t.Errorf("late delivery: done %v, error %v; want ErrTaken", begun.done, begun.err)
 	}
 	if sh := ss[1].part(t); len(sh.Exact) != 0 {
-		t.Errorf("it has begun: %v", sh.Exact)
+		t.Errorf("the late delivery was started: %v", sh.Exact)
 	}
-	back := ss[0].report(nil)
+	rejoined := ss[0].report(nil)
 	w.settle()
-	back.must(t)
-	w.follow(t, ss...)
+	rejoined.mustSucceed(t)
+	w.rebalance(t, ss...)
 	if ss[0].units == 0 || ss[0].units|ss[1].units != store.AllUnits || ss[0].units&ss[1].units != 0 {
 		t.Errorf("units %016b, %016b", ss[0].units, ss[1].units)
 	}
 	if !slices.Equal(a.taken, []string{client}) {
-		t.Errorf("it was told that it has lost %q", a.taken)
+		t.Errorf("Taken calls: %q", a.taken)
 	}
 	a.change(detach(client, 3))
-	w.owns(a, client)
-	w.sameEverywhere(client)
-	w.sameEverywhere(shareName(jobs))
+	w.mustConnect(a, client)
+	w.mustAgree(client)
+	w.mustAgree(shareName(jobs))
 }
 
-// elsewhere is a client id that stands in another queue.
-func (w *world) elsewhere(q int) string {
+// clientOutside returns a client ID that does not belong to queue q.
+func (w *world) clientOutside(q int) string {
 	for i := 0; ; i++ {
-		if name := fmt.Sprint("c", i); QueueOf(name, worldQueues) != q {
-			return name
+		if key := fmt.Sprint("c", i); QueueOf(key, worldQueues) != q {
+			return key
 		}
 	}
 }
 
-// readBut has a node read all but one queue.
-func (w *world) readBut(n *node, but int) {
+// readExcept lets a node read every queue except one.
+func (w *world) readExcept(n *node, except int) {
 	w.t.Helper()
 	for q := range worldQueues {
-		if next, _ := n.c.Next(q); q != but && next < int64(len(w.log[q])) {
+		if next, _ := n.c.Next(q); q != except && next < int64(len(w.log[q])) {
 			if err := n.c.Read(q, w.log[q][next:], int64(len(w.log[q])), nil); err != nil {
 				w.t.Fatal(err)
 			}

@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Groups lists the shared subscription groups, with their members on all nodes; where they stand is as of this node alone.
+// Groups lists the shared subscription groups with their members on all nodes. The positions
+// reflect only this node's progress.
 func (c *Changelog) Groups() ([]store.Group, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -18,33 +19,35 @@ func (c *Changelog) Groups() ([]store.Group, error) {
 	return view.Groups(c.db)
 }
 
-// Expired lists up to max client ids whose sessions were due to end at or before now, and which this node is to end: of all nodes one is chosen.
+// Expired lists up to max client IDs whose sessions expired at or before now and which this node is
+// responsible for removing. One node is responsible for each client ID.
 func (c *Changelog) Expired(now time.Time, max int) ([]string, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	names, err := view.Expired(c.db, now, max, c.skipInGrace(now))
+	keys, err := view.Expired(c.db, now, max, c.skipInGrace(now))
 	if err != nil {
 		return nil, err
 	}
 	n := 0
-	for _, name := range names {
-		h, err := c.headOf(name)
+	for _, key := range keys {
+		h, err := c.headOf(key)
 		if err != nil {
 			return nil, err
 		}
-		if c.isMine(name, &h) {
-			names[n] = name
+		if c.isResponsible(key, &h) {
+			keys[n] = key
 			n++
 		}
 	}
-	return names[:n], nil
+	return keys[:n], nil
 }
 
-// Note returns what the last store.Note of q keeps; nil: nothing. It is the caller's copy. Notes are this node's own: they are kept beside the view, not in the
-// changelog, and a crash may set them back.
+// Note returns a copy of the value of the last store.Note change for q, or nil if there is none.
+// Notes are local to this node. They are stored in its database but not in the session log, so a
+// crash may revert them to an earlier value.
 func (c *Changelog) Note(q store.Queue) ([]byte, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -54,32 +57,32 @@ func (c *Changelog) Note(q store.Queue) ([]byte, error) {
 	return view.Note(c.db, q)
 }
 
-// local applies a change that is this node's own: a note, or where a group stands.
-func (c *Changelog) local(ch *store.Change) error {
+// applyLocal applies a change that is not written to the log: a note or a group's local progress.
+func (c *Changelog) applyLocal(ch *store.Change) error {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return err
 	}
 	defer done()
 	t := view.Begin(c.db)
-	t.Groups = &c.groups
+	t.Groups = &c.groupsMu
 	defer t.Close()
 	if err := t.Change(&view.Record{}, ch); err != nil {
-		return fmt.Errorf("keep a note: %w", err)
+		return fmt.Errorf("store a note: %w", err)
 	}
 	return t.Apply()
 }
 
-// Flush makes what was read so far durable here, so that a start reads less again.
+// Flush makes the view durable, so that the node has fewer records to replay at its next startup.
 func (c *Changelog) Flush() error {
 	done, err := c.keeper.Use()
 	if err != nil {
-		return nil // it was flushed
+		return nil // closing the view has already flushed it
 	}
 	defer done()
 	flushed, err := c.db.AsyncFlush()
 	if err != nil {
-		return fmt.Errorf("flush the view of sessions: %w", err)
+		return fmt.Errorf("flush the session view: %w", err)
 	}
 	<-flushed
 	return nil

@@ -9,35 +9,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Next is the offset at which reading queue q goes on, and the note that came with what was read last.
+// Next returns the next offset to read from queue q, and the note that was passed to the last Read.
 func (c *Changelog) Next(q int) (next int64, note []byte) {
-	c.queues[q].reading.Lock()
-	defer c.queues[q].reading.Unlock()
+	c.queues[q].readMu.Lock()
+	defer c.queues[q].readMu.Unlock()
 	return c.queues[q].next, c.queues[q].note
 }
 
-// Read takes the records of queue q from Next on, in order and without a gap; next is where the log goes
-// on after them. note is kept for the reader. An error is the view's, and nothing more can be applied.
+// Read applies the records of queue q. The entries must start at Next, and be in order and without
+// gaps. next is the offset that follows them, and note is opaque data that Next returns to the
+// reader. An error means that the view has failed and nothing more can be applied.
 //
-// Afterwards Next may differ from next, because of a snapshot. The reader then goes on there, and calls
-// Begin when it has reached the end again.
+// Afterwards Next may differ from next, because the node needs to load a snapshot. The reader must
+// then continue at Next, and call Begin when it reaches the end again.
 func (c *Changelog) Read(q int, entries []Entry, next int64, note []byte) error {
 	for more := true; more; {
-		// A snapshot describes the state right after the message with its begin record.
+		// A snapshot describes the state right after the message that contains its begin record, so
+		// the batch is split there.
 		n, partNext, partNote := countThroughBegin(entries), next, note
 		if more = n < len(entries); more {
 			partNext, partNote = entries[n].Offset, nil
 		}
 		jumped, err := c.readPart(q, entries[:n], partNext, partNote)
 		if err != nil {
-			return fmt.Errorf("update the view of sessions: %w", err)
+			return fmt.Errorf("update the session view: %w", err)
 		}
 		more, entries = more && !jumped, entries[n:]
 	}
 	return nil
 }
 
-// countThroughBegin counts the entries up to the end of the first message that has a begin record.
+// countThroughBegin returns the number of entries up to the end of the first message that contains
+// a begin record, or len(entries) if there is none.
 func countThroughBegin(entries []Entry) int {
 	for i := range entries {
 		var r record
@@ -51,9 +54,10 @@ func countThroughBegin(entries []Entry) int {
 	return len(entries)
 }
 
-// readPart reports whether reading goes on somewhere else than at next.
+// readPart applies one part of a batch and runs its effects. It reports whether reading must
+// continue at an offset other than next.
 func (c *Changelog) readPart(q int, entries []Entry, next int64, note []byte) (jumped bool, err error) {
-	var read []happening
+	var read []readRecord
 	err = c.updateQueue(q, func(qu *queue) (err error) {
 		if err := c.keeper.Failed(); err != nil {
 			return err
@@ -85,138 +89,142 @@ func (c *Changelog) readPart(q int, entries []Entry, next int64, note []byte) (j
 	err = c.updateQueue(q, func(qu *queue) (err error) {
 		s := &qu.snapshots
 		if s.status == synced || s.status == guessing {
-			qu.beats.known = qu.beats.heard // what was read has had its effects
+			// the effects of the records have now been run
+			qu.heartbeats.caughtUpAt = qu.heartbeats.lastAccepted
 		}
 		switch {
 		case s.status == superseded:
 			err, jumped = c.adoptLocked(q), true
-		case s.status == stranded && qu.atEnd && s.phase == upgrading: // a snapshot may never come
+		// a snapshot may never arrive, so start over and guess
+		case s.status == stranded && qu.atEnd && s.phase == upgrading:
 			err, jumped = c.clearLocked(q, s.first, keepNothing), true
 		}
 		jumped = jumped || qu.next != next
 		return err
 	})
-	if errors.Is(err, store.ErrClosed) { // by an effect
+	if errors.Is(err, store.ErrClosed) { // a callback has closed the Changelog
 		return true, nil
 	}
 	return jumped, err
 }
 
-// happening is a record that was read, and what became of it.
-type happening struct {
+// readRecord is a record that has been read from the log, together with its outcome.
+type readRecord struct {
 	record
 	outcome
-	mine   bool // this node wrote it, under the id that it had then
-	fenced bool // it is the fence of this node
-	shares []shareNote
+	mine       bool // this node wrote it, under the ID that it had when the record was read
+	fencesSelf bool // the record fences this node
+	shares     []shareNote
 
 	beginsSnapshot bool
-	unsynced       bool // this node waits for a snapshot, so its result means nothing
-	upgrading      bool // snapshots.phase as of this record
+	unsynced       bool // this node is waiting for a snapshot, so the outcome is meaningless
+	upgrading      bool // the phase was upgrading as of this record
 }
 
-// now is what is known of the name since; nil: nothing.
-func (hp *happening) now() *head {
-	if hp.valid {
-		return hp.is
+// currentHead returns the key's head after the record, or nil if it has none.
+func (rec *readRecord) currentHead() *head {
+	if rec.accepted {
+		return rec.after
 	}
-	return hp.was
+	return rec.before
 }
 
-// applyLocked brings the view up to date. It stops early at a snapshot that this node has to load.
-// reading is held.
-func (c *Changelog) applyLocked(q int, entries []Entry, next int64, note []byte) ([]happening, error) {
+// applyLocked applies entries to the view and returns their outcomes. It stops early at a snapshot
+// that this node has to load. readMu must be held.
+func (c *Changelog) applyLocked(q int, entries []Entry, next int64, note []byte) ([]readRecord, error) {
 	qu := &c.queues[q]
-	if len(entries) > 0 && qu.since == 0 {
-		qu.since = entries[0].Time
+	if len(entries) > 0 && qu.firstTime == 0 {
+		qu.firstTime = entries[0].Time
 	}
 	x := c.beginTxnLocked(q)
 	defer x.Close()
-	read := make([]happening, 0, len(entries))
-	writes := false // this node is to write a snapshot
+	read := make([]readRecord, 0, len(entries))
+	writes := false // this node's own begin record was accepted, so it must write the snapshot
 	for i := 0; i < len(entries) && qu.snapshots.status != superseded; i++ {
 		en := &entries[i]
 		if en.Offset < qu.next {
 			continue
 		}
 		c.stats.Read.Add(1)
-		qu.newest = max(qu.newest, en.Time)
-		var hp happening
-		if err := hp.parse(en.Data); err != nil {
-			c.passOver(q, en.Offset, err)
+		qu.clock = max(qu.clock, en.Time)
+		var rec readRecord
+		if err := rec.parse(en.Data); err != nil {
+			c.skipUnreadable(q, en.Offset, err)
 			continue
 		}
-		x.rec, x.clock = &view.Record{Offset: en.Offset, Time: en.Time, Run: int64(hp.node)}, qu.newest
-		if err := c.applyRecordLocked(x, &hp); err != nil {
-			return nil, fmt.Errorf("the record at offset %d of queue %d: %w", en.Offset, q, err)
+		x.rec, x.clock = &view.Record{Offset: en.Offset, Time: en.Time, Run: int64(rec.node)}, qu.clock
+		if err := c.applyRecordLocked(x, &rec); err != nil {
+			return nil, fmt.Errorf("apply the record at offset %d of queue %d: %w", en.Offset, q, err)
 		}
-		writes = writes || hp.beginsSnapshot && hp.mine
-		read = append(read, hp)
+		writes = writes || rec.beginsSnapshot && rec.mine
+		read = append(read, rec)
 	}
 	if len(entries) > 0 {
-		if err := qu.buryNamesLocked(x, qu.newest); err != nil {
+		if err := qu.purgeTombstonesLocked(x, qu.clock); err != nil {
 			return nil, err
 		}
 	}
 	c.countDroppedWills(x)
 	qu.next, qu.note = next, note
 	if s := &qu.snapshots; s.status == superseded || next <= s.latest.end {
-		// The state is not that of this offset, or depends on an end record that a truncation could
-		// still remove. Without a note, the reader starts over after a restart or a new connection.
+		// The state either does not match this offset, or depends on an end record that a
+		// truncation could still remove. Without a note, the reader starts over after a restart or
+		// a reconnect.
 		qu.note = nil
 	}
 	if err := c.commit(x, qu); err != nil {
 		return nil, err
 	}
-	c.noteBeginTimeLocked(q)
+	c.publishOriginTimeLocked(q)
 	if writes && qu.atEnd {
 		return read, c.startWriterLocked(q)
 	}
 	return read, nil
 }
 
-func (c *Changelog) applyRecordLocked(x *txn, hp *happening) (err error) {
+func (c *Changelog) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 	q := int(x.q)
 	qu := &c.queues[q]
-	x.shares, x.unsound = nil, nil
-	if hp.kind == kindSnapshot {
-		err = c.applySnapshotLocked(x, hp)
+	x.shares, x.malformed = nil, nil
+	if rec.kind == kindSnapshot {
+		err = c.applySnapshotLocked(x, rec)
 	} else {
 		qu.snapshots.records++
-		hp.outcome, err = x.apply(&hp.record)
+		rec.outcome, err = x.apply(&rec.record)
 	}
 	if err != nil {
 		return err
 	}
-	if x.unsound != nil {
-		c.passOver(q, x.rec.Offset, x.unsound)
+	if x.malformed != nil {
+		c.skipUnreadable(q, x.rec.Offset, x.malformed)
 	}
-	if !hp.valid {
+	if !rec.accepted {
 		c.stats.Void.Add(1)
 	}
-	c.noteNodeLocked(qu, q, hp)
-	if hp.kind == kindBeat {
-		qu.snapshots.hear(&hp.record, hp.mine, x.now)
+	c.noteNodeLocked(qu, q, rec)
+	if rec.kind == kindHeartbeat {
+		qu.snapshots.noteHeartbeat(&rec.record, rec.mine, x.now)
 	}
-	err = c.noteLegacyLocked(x, hp)
-	hp.upgrading, hp.unsynced = qu.snapshots.phase == upgrading, qu.snapshots.status == stranded
-	hp.shares = x.shares
-	c.noteSharesLocked(hp.shares, x.now)
-	hp.body = nil // the entry's
+	err = c.noteLegacyLocked(x, rec)
+	rec.upgrading, rec.unsynced = qu.snapshots.phase == upgrading, qu.snapshots.status == stranded
+	rec.shares = x.shares
+	c.noteSharesLocked(rec.shares, x.now)
+	rec.body = nil // the body aliases the caller's entry
 	return err
 }
 
-// passOver tells that a record, or a part of it, does nothing here: a later version has written it, or it is damaged.
-func (c *Changelog) passOver(q int, offset int64, err error) {
+// skipUnreadable counts and logs a record that is skipped in whole or in part, because it is
+// damaged or was written by a later version.
+func (c *Changelog) skipUnreadable(q int, offset int64, err error) {
 	c.stats.Unreadable.Add(1)
-	c.log.Warn("a record of the sessions' changelog is passed over, or a part of it", "queue", q, "offset", offset, "err", err)
+	c.log.Warn("skipping an unreadable record, or part of one, in the session log", "queue", q, "offset", offset, "err", err)
 }
 
-// beginTxnLocked begins a transaction of queue q. reading is held.
+// beginTxnLocked begins a transaction for queue q. readMu must be held.
 func (c *Changelog) beginTxnLocked(q int) *txn {
 	t := view.Begin(c.db)
-	t.Groups = &c.groups
-	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, clock: c.queues[q].newest, since: c.queues[q].since, peers: c.queues[q].peers, now: c.opts.Now()}
+	t.Groups = &c.groupsMu
+	return &txn{Txn: t, q: uint16(q), origin: c.queues[q].origin, clock: c.queues[q].clock, firstTime: c.queues[q].firstTime, peers: c.queues[q].peers, now: c.opts.Now()}
 }
 
 func (c *Changelog) commit(x *txn, qu *queue) error {
@@ -232,116 +240,129 @@ func (c *Changelog) commit(x *txn, qu *queue) error {
 	return nil
 }
 
-// noteNodeLocked notes what a record says of the nodes. reading is held.
-func (c *Changelog) noteNodeLocked(qu *queue, q int, hp *happening) {
+// noteNodeLocked sets rec.mine, and handles this node's own heartbeats and its fence. readMu must
+// be held.
+func (c *Changelog) noteNodeLocked(qu *queue, q int, rec *readRecord) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	me := c.nodes[q]
-	hp.mine = hp.node == me
+	rec.mine = rec.node == me
 	switch {
-	case hp.kind == kindBeat && hp.mine:
+	case rec.kind == kindHeartbeat && rec.mine:
 		now := c.opts.Now()
-		if gap := now.Sub(qu.beats.seen); gap > 2*c.opts.Beat && !qu.beats.seen.IsZero() { // as those of others are about to
-			qu.noteDeafTimeLocked(gap, now)
+		// the heartbeats of other nodes were probably delayed just as long
+		if gap := now.Sub(qu.heartbeats.lastReadAt); gap > 2*c.opts.Beat && !qu.heartbeats.lastReadAt.IsZero() {
+			qu.extendDeadlinesLocked(gap, now)
 		}
-		qu.beats.landed(hp.valid, hp.seq, now)
-	case hp.kind == kindFence && hp.valid && hp.name == nodeName(me):
-		hp.fenced = true
-		if !hp.mine {
+		qu.heartbeats.onReadBack(rec.accepted, rec.seq, now)
+	case rec.kind == kindFence && rec.accepted && rec.key == nodeKey(me):
+		rec.fencesSelf = true
+		if !rec.mine {
 			c.stats.Fenced.Add(1)
 		}
-		c.renewIDLocked(q) // the new id tells later records of this node from earlier ones
-		qu.beats = beats{}
+		// the new ID distinguishes this node's later records from its earlier ones
+		c.renewIDLocked(q)
+		qu.heartbeats = heartbeats{}
 	}
 }
 
-// advanceChainsLocked has the chains follow what was read. mu is held.
-func (c *Changelog) advanceChainsLocked(q int, hp *happening, e *effects) {
+// advanceChainsLocked updates this node's chains for a record that has been applied. mu must be
+// held.
+func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	switch {
-	case hp.kind == kindSnapshot || hp.unsynced:
+	case rec.kind == kindSnapshot || rec.unsynced:
 		return
-	case !c.ready[q]: // what was read before is read again: chains follow when it was read to its end
-		if ch := c.chains[hp.name]; ch != nil && hp.mine && ch.under != nil && ch.under.seq == hp.seq && ch.under.read == nil {
-			ch.under.read = &hp.outcome
+	// The queue is being reread, and the chains catch up when it reaches the end
+	// (reopenChainsLocked).
+	case !c.ready[q]:
+		if ch := c.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq && ch.inFlight.readBack == nil {
+			ch.inFlight.readBack = &rec.outcome
 		}
 		return
-	case hp.fenced:
-		c.fenced(q, hp.mine, e)
-		c.notifyGroups(hp, e)
+	case rec.fencesSelf:
+		c.onFenced(q, rec.mine, e)
+		c.notifyGroups(rec, e)
 		return
-	case hp.kind == kindBeat && hp.mine:
-		c.overtaken(q, hp.seq, e)
-	case hp.kind == kindFence && hp.valid && hp.name != nodeName(hp.node): // else it has left
-		c.log.Warn("a node is taken for dead: it was not heard of for too long", "queue", q, "node", hex.EncodeToString([]byte(hp.name)),
+	case rec.kind == kindHeartbeat && rec.mine:
+		c.resendOvertaken(q, rec.seq, e)
+	// a node that fences itself has shut down gracefully
+	case rec.kind == kindFence && rec.accepted && rec.key != nodeKey(rec.node):
+		c.log.Warn("node declared dead because its heartbeats timed out", "queue", q, "node", hex.EncodeToString([]byte(rec.key)),
 			"hint", "its clients' sessions can be taken over")
 	}
-	defer c.notifyGroups(hp, e)
-	if hp.kind == kindBeat || hp.kind == kindFence {
+	defer c.notifyGroups(rec, e)
+	if rec.kind == kindHeartbeat || rec.kind == kindFence {
 		return
 	}
-	c.answerLegacyLocked(q, hp, e)
-	ch := c.chains[hp.name]
-	own := ch != nil && hp.mine && ch.under != nil && ch.under.seq == hp.seq
-	if ch != nil && hp.valid {
-		ch.head = *hp.is
-	} else if own { // void: it was built on something old
+	c.answerLegacyLocked(q, rec, e)
+	ch := c.chains[rec.key]
+	own := ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq
+	if ch != nil && rec.accepted {
+		ch.head = *rec.after
+	} else if own { // rejected, because its base was outdated
 		ch.head = head{last: none}
-		if hp.was != nil {
-			ch.head = *hp.was
+		if rec.before != nil {
+			ch.head = *rec.before
 		}
 	}
 	if own {
-		c.landed(ch, &hp.outcome, e)
-	} else if is := hp.now(); is != nil && is.owner == c.nodes[q] && (hp.kind == kindConnect && hp.valid || hp.kind == kindState) {
-		c.stray(hp.name, is, e)
+		c.onReadBack(ch, &rec.outcome, e)
+	} else if h := rec.currentHead(); h != nil && h.owner == c.nodes[q] && (rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
+		c.releaseStray(rec.key, h, e)
 	}
-	if ch != nil && hp.valid && c.chains[hp.name] == ch {
-		c.heard(ch, hp, e)
+	if ch != nil && rec.accepted && c.chains[rec.key] == ch {
+		c.onAccepted(ch, rec, e)
 	}
 }
 
-// notifyGroups tells of the groups that a record has changed.
-func (c *Changelog) notifyGroups(hp *happening, e *effects) {
-	for i := range hp.shares {
-		filter := hp.shares[i].filter
+// notifyGroups schedules a call to Options.Shared for each group that the record has changed.
+func (c *Changelog) notifyGroups(rec *readRecord, e *effects) {
+	for i := range rec.shares {
+		filter := rec.shares[i].filter
 		e.call(func() { c.opts.Shared(filter) })
 	}
 }
 
-// fenced is told when this node has left queue q, or others took it for dead there: it owns nothing in it any more.
-func (c *Changelog) fenced(q int, left bool, e *effects) {
+// onFenced is called when this node has been fenced in queue q, either by another node or, if left
+// is true, by itself. It no longer owns any key in that queue.
+func (c *Changelog) onFenced(q int, left bool, e *effects) {
 	if !left {
-		c.log.Error("other nodes took this one for dead: connections of its clients end", "queue", q,
-			"hint", "it did not write to the sessions' changelog in time: look for a process that was stopped, or for a slow broker")
+		c.log.Error("this node was declared dead by other nodes; disconnecting its clients", "queue", q,
+			"hint", "it did not write heartbeats to the session log in time; check for a paused process or a slow broker")
 	}
-	e.appends = nil // what was read before the fence, together with it, led to records under the new id, as if it were the former one
+	// Earlier records of this batch may have produced appends that use the new ID but assume the
+	// ownership of the old one.
+	e.appends = nil
 	for _, ch := range c.listChainsLocked(q) {
-		c.unsend(ch, e) // it will come back under the former id, and says nothing then
-		c.askNoMore(ch)
-		ch.head.owner, ch.head.former = 0, 0 // nearly: what is not so makes the next record void, which is made again
-		if ch.role == waiting {
-			c.giveUp(ch, e)
+		// the record carries the old ID, so it will be ignored when it is read back
+		c.cancelInFlight(ch, e)
+		c.stopAwaitingState(ch)
+		// an approximation; if it is wrong, the next record is rejected and retried
+		ch.head.owner, ch.head.prevOwner = 0, 0
+		if ch.role == roleWaiting {
+			c.yieldConnect(ch, e)
 		} else {
-			c.lost(ch, e)
+			c.loseOwnership(ch, e)
 		}
-		c.settle(ch, e)
+		c.advance(ch, e)
 	}
 }
 
-// unsend has what is under way not come back. It is made again, unless it is about a connection before the one that is on its way now.
-func (c *Changelog) unsend(ch *chain, e *effects) {
-	f := ch.under
+// cancelInFlight stops waiting for the chain's in-flight record. Its changes are queued again,
+// unless a newer connection is already acquiring the client ID, in which case they are rejected.
+func (c *Changelog) cancelInFlight(ch *chain, e *effects) {
+	f := ch.inFlight
 	if f == nil {
 		return
 	}
-	ch.under = nil
+	ch.inFlight = nil
 	if f.kind == kindWill {
-		ch.wills = append(f.items, ch.wills...)
+		ch.willSteps = append(f.items, ch.willSteps...)
 		return
 	}
-	if ch.role == joining || ch.role == waiting {
+	if ch.role == roleConnecting || ch.role == roleWaiting {
 		for i := range f.items {
-			c.end(&f.items[i], false, ch.name, e)
+			c.completeChange(&f.items[i], false, ch.key, e)
 		}
 		return
 	}

@@ -7,53 +7,80 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// kind says what a record is.
+// kind is the type of a record.
 type kind byte
 
 const (
-	kindBeat     kind = iota + 1 // a node lives, and says how far its sessions that keep up are
-	kindFence                    // a node is taken for dead: nothing that it writes after this counts
-	kindConnect                  // a node wants to own a client id
-	kindTake                     // the former owner has not answered: the new one goes on without it
-	kindFinal                    // the former owner says where it was: the new one goes on from there
-	kindChanges                  // the owner changes its session; of a session without owner any node may
-	kindLeft                     // the owner gives up a session of which it knows nothing
-	kindState                    // all there is of a name again: its records are about to be dropped, or were lost
-	kindWill                     // what a node does about wills that are owed (wills.go)
-	kindSnapshot                 // a part of a snapshot (snapshot.go)
+	kindHeartbeat kind = iota + 1 // shows that a node is alive, and carries its checkpoint
+	kindFence                     // declares a node dead; none of its later records are accepted
+	kindConnect                   // requests ownership of a client ID
+	// forces a takeover when the previous owner has not handed off the session
+	kindTake
+	// hands off the session's position from the previous owner to the new one
+	kindFinal
+	// changes a session; written by its owner, or by any node if it has none
+	kindChanges
+	kindLeft // releases a client ID that its owner has no connection for
+	// rewrites a key's full state, because its records were lost or will be trimmed
+	kindState
+	// claims or releases pending wills, or marks them as sent (wills.go)
+	kindWill
+	kindSnapshot // carries part of a snapshot (snapshot.go)
 	lastKind     = kindSnapshot
 )
 
-// record is one entry of the changelog.
+// record is one entry of the session log. The meaning of base, baseTime, key and body depends on
+// its kind.
 type record struct {
 	kind kind
-	node uint64 // who wrote it
-	seq  uint64 // number of this record among those of its writer: what was sent twice has it twice
-	base int64  // offset of the last valid record of name that its writer had read; none: -1
-	at   int64  // when that was stored, Unix milliseconds: a log that went back gives its offset to another record. Of a beat queue.from; without base queue.begins
-	name string // client id; of a fence the node that it is about, of a beat the process that its writer is of (process.go)
-	body []byte // by kind
+	node uint64 // ID of the node that wrote the record
+	seq  uint64 // the writer's sequence number, which is the same in duplicates of the record
+	// base is the offset of the record that this one builds on: - heartbeat: the writer's previous
+	// accepted heartbeat, or none for its first. - fence: the fenced node's last heartbeat, or none
+	// if the writer has read no heartbeat from it or is fencing itself. - snapshot: the snapshot's
+	// begin record, or none in the begin record itself. - other kinds: the last accepted record of
+	// the key that the writer had read, or none if it knew of none. A will record without a base is
+	// a state request.
+	base int64
+	// baseTime is normally the store time of the base, in Unix milliseconds. The offset alone does
+	// not identify the base, because a truncated log reuses offsets. The exceptions are: -
+	// heartbeat: an offset rather than a time, namely the writer's origin (queue.announcedOrigin).
+	// - fence, and the begin record of a snapshot: unused and 0. - other kinds, if base is none:
+	// the store time at the writer's origin, or 0 if the writer is not guessing
+	// (queue.originTimeLocked).
+	baseTime int64
+	// key identifies the subject of the record: - heartbeat: the writer's process ID (process.go),
+	// encoded by nodeKey. - fence: the ID of the fenced node, encoded by nodeKey. - snapshot:
+	// unused and empty. - other kinds: a client ID, or a group as encoded by shareName.
+	key string
+	// body holds the rest of the record: - heartbeat: the changed checkpoint positions, the rules
+	// version and an announcement. - connect, final: one encoded store.Change. - changes: a list of
+	// length-prefixed changes, or of group operations (sharecodec.go). - state: the head, the
+	// session or group, and optionally a second base (legacy_fork.go). - will: a list of willStep
+	// values. - snapshot: partBegin, partChunk or partEnd, followed by the fields of that part. -
+	// fence, take, left: empty.
+	body []byte
 }
 
-// none is the base of the first record of a name.
+// none stands for a missing offset, such as the base of a key's first record.
 const none int64 = -1
 
 const recordVersion = 1
 
 var (
-	errShort   = errors.New("it ends early")
-	errVersion = errors.New("it was written by a later version")
+	errShort   = errors.New("unexpected end of data")
+	errVersion = errors.New("record was written by a later version")
 )
 
 func (r *record) append(b []byte) []byte {
 	b = append(b, recordVersion, byte(r.kind))
 	b = binary.BigEndian.AppendUint64(b, r.node)
 	b = binary.AppendUvarint(b, r.seq)
-	b = binary.AppendVarint(binary.AppendVarint(b, r.base), r.at)
-	return append(view.AppendString(b, r.name), r.body...)
+	b = binary.AppendVarint(binary.AppendVarint(b, r.base), r.baseTime)
+	return append(view.AppendString(b, r.key), r.body...)
 }
 
-// parse decodes a record; body aliases b.
+// parse decodes a record from b. The record's body aliases b.
 func (r *record) parse(b []byte) error {
 	if len(b) < 10 {
 		return errShort
@@ -63,18 +90,18 @@ func (r *record) parse(b []byte) error {
 	}
 	r.kind, r.node = kind(b[1]), binary.BigEndian.Uint64(b[2:])
 	d := newDecoder(b[10:])
-	r.seq, r.base, r.at = d.Uint(), d.Int(), d.Int()
-	r.name = d.String()
+	r.seq, r.base, r.baseTime = d.Uint(), d.Int(), d.Int()
+	r.key = d.String()
 	r.body = d.B
 	return d.Err
 }
 
-// decoder reads what view's append functions wrote, and numbers of eight bytes.
+// decoder extends view.Decoder with fixed-size integers.
 type decoder struct{ view.Decoder }
 
 func newDecoder(b []byte) decoder { return decoder{view.Decoder{B: b}} }
 
-// uint64 reads a number of eight bytes.
+// uint64 reads an eight-byte big-endian integer.
 func (d *decoder) uint64() uint64 {
 	if len(d.B) < 8 {
 		d.B, d.Err = nil, errShort

@@ -13,18 +13,20 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Each released version has written a sample: a view with the sessions c0 to c5, and the log that it was
-// made from. Session i has the filter f/i, and c5 has ended.
+// forEachRelease runs f on the sample that each released version has written. A sample consists of
+// a view with the sessions c0 to c5, and the log that it was built from. Session i subscribes to
+// f/i, and c5 has been removed.
 func forEachRelease(t *testing.T, f func(t *testing.T, sample string)) {
 	for _, commit := range []string{"48117b1", "04ad1fd"} {
 		t.Run(commit, func(t *testing.T) { f(t, "testdata/"+commit) })
 	}
 }
 
-// The view is opened as it is, and not rebuilt.
+// A view written by a released version is opened as it is, without a rebuild.
 func TestReleasedViewOpens(t *testing.T) { forEachRelease(t, testReleasedView) }
 
-// A new node reads the log, and the next one starts from its snapshot.
+// A new node can read a log written by a released version, and the next node starts from the first
+// one's snapshot.
 func TestReleasedLogIsRead(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, sample string) {
 		w := newWorld(t, 0)
@@ -35,12 +37,12 @@ func TestReleasedLogIsRead(t *testing.T) {
 		checkSampleSessions(t, n.c)
 		w.takeSnapshots(n)
 		for range firstWindow {
-			w.run()
+			w.tick()
 		}
 		n = w.start(vfs.NewMem())
 		checkSampleSessions(t, n.c)
 		if loaded := n.c.stats.SnapshotsLoaded.Load(); loaded != worldQueues {
-			t.Errorf("%d snapshots were loaded", loaded)
+			t.Errorf("loaded %d snapshots, want one per queue", loaded)
 		}
 	})
 }
@@ -58,12 +60,12 @@ func testReleasedView(t *testing.T, sample string) {
 	for q := range worldQueues {
 		next, note := c.Next(q)
 		if want := fmt.Sprintf(`{"Offset":%d,"Time":1700000001000,"Key":"k"}`, next); next == 0 || string(note) != want {
-			t.Errorf("reading queue %d goes on at %d, with the note %q", q, next, note)
+			t.Errorf("queue %d: Next = %d with note %q", q, next, note)
 		}
 	}
 	checkSampleSessions(t, c)
 	if log.Len() > 0 {
-		t.Errorf("the log says %s", &log)
+		t.Errorf("unexpected log output: %s", &log)
 	}
 }
 
@@ -74,7 +76,7 @@ func checkSampleSessions(t *testing.T, c *Changelog) {
 		check(t, err)
 		if i == 5 {
 			if s != nil {
-				t.Errorf("c5 is there again: %+v", s)
+				t.Errorf("the removed session c5 exists: %+v", s)
 			}
 			continue
 		}

@@ -11,101 +11,116 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A log can lose its end, or all that it had, and another one can take its place, with yesterday's records or none. Then a node reads the queue again from its beginning, and keeps
-// beside the view what it knew of each name. When it has read the queue to its end, it appends those again of which the log has nothing as new. All nodes that knew them do, and the
-// first one counts. What is kept is in the database: so a node that is started again goes on, and a million sessions take no memory.
+// A log can be truncated, deleted, or replaced by an empty or older one. A node that notices this
+// saves the state of each key outside the view and rereads the queue from its start. When it
+// reaches the end, it appends a state record for every key whose saved state is newer than the
+// log's. All nodes that knew the key do so, and the first record is accepted; a node that has a
+// newer state then tries again.
+//
+// The saved states are stored in the database, so the repair survives a restart and needs no memory
+// even for a million sessions.
 
-// repair is what this node knew of a name before its queue was read again.
-type repair struct {
-	last, time int64  // of the last valid record; or time is that of the newest one that it was made from
-	body       []byte // of a kindState record
+// savedState is the state that a key had on this node before its queue was reread.
+type savedState struct {
+	last, time int64  // head.last and head.versionTime; time is 0 if saved with keepMissing
+	body       []byte // body of the state record that restores the key
 }
 
-func (r *repair) encode() []byte {
+func (r *savedState) encode() []byte {
 	return append(binary.AppendVarint(binary.AppendVarint(nil, r.last), r.time), r.body...)
 }
 
-func (r *repair) decode(b []byte) error {
+func (r *savedState) decode(b []byte) error {
 	d := newDecoder(b)
 	r.last, r.time = d.Int(), d.Int()
 	r.body = d.B
 	return d.Err
 }
 
-// isNeeded says that the log, of which h is known now, has nothing of the name that is as new. What another node has appended again counts by what that one knew. Offsets tell it only
-// of records of one time: they may be those of another log.
-func (r *repair) isNeeded(h *head) bool {
-	at := h.newest()
-	return h.last == none || at < r.time || at == r.time && h.knew == 0 && h.last < r.last
+// isNeeded reports whether the saved state is newer than the key's current head h. A state that
+// another node has restored is as old as the records it was derived from. Offsets are compared only
+// if the times are equal, because they may belong to different logs.
+func (r *savedState) isNeeded(h *head) bool {
+	at := h.versionTime()
+	return h.last == none || at < r.time || at == r.time && h.sourceTime == 0 && h.last < r.last
 }
 
 const (
-	repairChunk = 1000        // names that are written at once to the view
-	repairMost  = 5000        // names that are appended at once, and wait for their records to come back
-	repairAgain = time.Second // until what was appended is looked at again
+	repairChunk = 1000 // keys written to the view per batch
+	// limit on the keys examined per call, and on the records in flight
+	maxRepairs     = 5000
+	repairInterval = time.Second // delay before the restored keys are checked again
 )
 
-// Rebuild has the view of queue q built again from the log, which now begins at from. Reading goes on at
-// Next, and Begin follows. What this node knew is appended again if the log lacks it. With a gap it is
-// outdated instead, because the log has dropped records that this node had not read.
+// Rebuild discards the state of queue q so that it can be rebuilt from the log, which now starts at
+// offset from. The caller must continue reading at Next and then call Begin. Any state that the log
+// turns out to lack is appended again.
+//
+// gap means that the log has trimmed records which this node had not read. Its state is then
+// outdated, and is not restored.
 func (c *Changelog) Rebuild(q int, from int64, gap bool) error {
 	return c.updateQueue(q, func(qu *queue) error {
 		keep := keepNothing
 		switch s := &qu.snapshots; {
 		case gap:
-			keep = dropKept
-		case s.status == synced && qu.next > s.latest.end, s.status == guessing: // not a snapshot that is being replayed
+			keep = dropSaved
+		// the state does not come from a snapshot that is still being replayed
+		case s.status == synced && qu.next > s.latest.end, s.status == guessing:
 			keep = keepAll
 		}
 		return c.clearLocked(q, from, keep)
 	})
 }
 
-// keeping says what clearLocked sets aside for repair.
-type keeping byte
+// keepMode selects what clearLocked saves for repair.
+type keepMode byte
 
 const (
-	dropKept    keeping = iota // nothing, and it drops what was set aside earlier
-	keepNothing                // more than that
-	keepMissing                // everything, to be appended only where the log has nothing at all
-	keepAll                    // everything, to be appended where the log has nothing as new
+	dropSaved   keepMode = iota // save nothing, and delete the states that were saved earlier
+	keepNothing                 // save nothing, but keep the states that were saved earlier
+	keepMissing                 // save every key, and restore those that the log lacks entirely
+	// save every key, and restore those that are missing or older in the log
+	keepAll
 )
 
-// clearLocked empties the state of queue q, whose log begins at from. reading is held.
-func (c *Changelog) clearLocked(q int, from int64, keep keeping) error {
+// clearLocked empties the state of queue q, whose log now starts at offset from. readMu must be
+// held.
+func (c *Changelog) clearLocked(q int, from int64, keep keepMode) error {
 	qu := &c.queues[q]
 	c.mu.Lock()
-	c.ready[q], qu.repair = false, repairing{any: true}
+	c.ready[q], qu.repair = false, repairProgress{active: true}
 	for _, ch := range c.chains {
-		if ch.q == q && ch.under != nil {
-			ch.under.read = nil
+		if ch.q == q && ch.inFlight != nil {
+			ch.inFlight.readBack = nil
 		}
 	}
 	c.mu.Unlock()
-	names, err := c.namesOf(q)
+	keys, err := c.keysOf(q)
 	if err != nil {
 		return err
 	}
 	x := c.beginTxnLocked(q)
 	defer x.Close()
 	x.rec = &view.Record{}
-	for i, name := range names {
-		if err := c.setAside(x, name, keep); err != nil {
+	for i, key := range keys {
+		if err := c.saveAndRemove(x, key, keep); err != nil {
 			return err
 		}
 		if i%repairChunk == repairChunk-1 {
-			if err := x.Apply(); err != nil { // if the process dies before the rest, the same begins again
+			// after a crash, the queue is cleared again from the start
+			if err := x.Apply(); err != nil {
 				return err
 			}
 		}
 	}
-	for node := range qu.peers { // ids are of one queue
+	// node IDs are specific to this queue, so other queues are unaffected
+	for node := range qu.peers {
 		if err := x.EndCheckpoint(int64(node)); err != nil {
 			return err
 		}
 	}
-	letters := []byte{keyOwned, keyGrave, keyPeer, keyShare, keyOwes, keyLate}
-	if keep == dropKept {
+	letters := []byte{keyOwned, keyTombstone, keyPeer, keyShare, keyDueWills, keyLate}
+	if keep == dropSaved {
 		letters = append(letters, keyRepair)
 	}
 	for _, letter := range letters {
@@ -115,83 +130,86 @@ func (c *Changelog) clearLocked(q int, from int64, keep keeping) error {
 	}
 	qu.snapshots.closeWriter()
 	qu.snapshots = newSnapshots(from, qu.snapshots.phase)
-	qu.next, qu.origin, qu.since, qu.newest, qu.buried, qu.note = from, 0, 0, 0, 0, nil
-	qu.peers, qu.beats, qu.begun, qu.atEnd = map[uint64]*peer{}, beats{}, false, false
+	qu.next, qu.origin, qu.firstTime, qu.clock, qu.lastPurge, qu.note = from, 0, 0, 0, 0, nil
+	qu.peers, qu.heartbeats, qu.serving, qu.atEnd = map[uint64]*peer{}, heartbeats{}, false, false
 	c.resetLegacyLocked(q)
 	return c.commit(x, qu)
 }
 
-// namesOf lists the names that stand in queue q.
-func (c *Changelog) namesOf(q int) (names []string, err error) {
-	err = kv.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(key, _ []byte) error {
-		if name := string(key[1:]); c.queueOf(name) == q {
-			names = append(names, name)
+// keysOf returns the keys that belong to queue q.
+func (c *Changelog) keysOf(q int) (keys []string, err error) {
+	err = kv.Range(c.db, []byte{keyHead}, []byte{keyHead + 1}, func(dbKey, _ []byte) error {
+		if key := string(dbKey[1:]); c.queueOf(key) == q {
+			keys = append(keys, key)
 		}
 		return nil
 	})
-	return names, err
+	return keys, err
 }
 
-// setAside takes all that is known of a name out of the view, and keeps it for repair as keep says, unless something newer is kept already.
-func (c *Changelog) setAside(x *txn, name string, keep keeping) error {
-	h, err := c.headOf(name)
+// saveAndRemove removes a key from the view. Depending on keep, it first saves the key's state for
+// repair, unless a newer state is already saved.
+func (c *Changelog) saveAndRemove(x *txn, key string, keep keepMode) error {
+	h, err := c.headOf(key)
 	if err != nil {
 		return err
 	}
-	if keep >= keepMissing && h.last != none && (!h.gone || c.queues[x.q].newest-h.time <= graveTime) {
-		kept, err := c.repairOf(int(x.q), name)
+	if keep >= keepMissing && h.last != none && (!h.tombstone || c.queues[x.q].clock-h.time <= tombstoneTTL) {
+		kept, err := c.savedStateOf(int(x.q), key)
 		if err != nil {
 			return err
 		}
 		if kept == nil || !kept.isNeeded(&h) {
-			body, err := stateOf(c.db, int(x.q), name, &h)
+			body, err := stateOf(c.db, int(x.q), key, &h)
 			if err != nil {
 				return err
 			}
-			r := repair{h.last, h.newest(), body}
+			r := savedState{h.last, h.versionTime(), body}
 			if keep == keepMissing {
 				r.time = 0
 			}
-			if err := x.Set(repairKey(x.q, name), r.encode()); err != nil {
+			if err := x.Set(repairKey(x.q, key), r.encode()); err != nil {
 				return err
 			}
 		}
 	}
-	if err := x.removeAll(name); err != nil {
+	if err := x.removeAll(key); err != nil {
 		return err
 	}
-	return x.Delete(headKey(name))
+	return x.Delete(headKey(key))
 }
 
-func repairKey(q uint16, name string) []byte { return append(queueKey(keyRepair, q), name...) }
+func repairKey(q uint16, key string) []byte { return append(queueKey(keyRepair, q), key...) }
 
-// repairOf is what is kept of a name; nil: nothing.
-func (c *Changelog) repairOf(q int, name string) (*repair, error) {
-	value, err := kv.Get(c.db, repairKey(uint16(q), name))
+// savedStateOf returns the saved state of a key, or nil if there is none.
+func (c *Changelog) savedStateOf(q int, key string) (*savedState, error) {
+	value, err := kv.Get(c.db, repairKey(uint16(q), key))
 	if err != nil || value == nil {
 		return nil, err
 	}
-	r := new(repair)
+	r := new(savedState)
 	return r, r.decode(value)
 }
 
-// reopenChainsLocked has the chains of a queue that was read again go on from what it has now. reading and mu are held.
+// reopenChainsLocked resynchronizes the chains of queue q with the view after the queue has been
+// reread. readMu and mu must be held.
 func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
 	chains := c.listChainsLocked(q)
 	for _, ch := range chains {
-		h, err := c.headOf(ch.name)
+		h, err := c.headOf(ch.key)
 		if err != nil {
 			return err
 		}
 		known := ch.head
-		if f := ch.under; f != nil && f.read != nil && f.read.valid {
-			known = *f.read.is
+		if f := ch.inFlight; f != nil && f.readBack != nil && f.readBack.accepted {
+			known = *f.readBack.after
 		}
 		ch.head = h
-		c.askNoMore(ch)
-		c.resume(ch, e)
-		if h.last != none && h.newest() > known.newest() && (ch.role == outsider || ch.role == joining) {
-			c.lost(ch, e) // another node may have served the client in the records that were not followed
+		c.stopAwaitingState(ch)
+		c.resumeInFlight(ch, e)
+		if h.last != none && h.versionTime() > known.versionTime() && (ch.role == roleOutsider || ch.role == roleConnecting) {
+			// another node may have served the client while the chain was not being updated
+			c.loseOwnership(ch, e)
 		}
 		c.findLostLocked(ch)
 	}
@@ -205,144 +223,153 @@ func (c *Changelog) reopenChainsLocked(q int, e *effects) error {
 		return err
 	}
 	for _, ch := range chains {
-		if ch.under == nil && ch.lost == nil {
+		if ch.inFlight == nil && ch.lostState == nil {
 			c.reconcile(ch, e)
 		}
-		c.settle(ch, e)
+		c.advance(ch, e)
 	}
 	return nil
 }
 
-// repairing is how far repair is in a queue.
-type repairing struct {
-	any  bool      // something may be kept
-	next string    // the name to go on with
-	left bool      // something was needed in this round
-	when time.Time // of the next round
+// repairProgress tracks the repair of a queue, which makes repeated rounds over the saved states
+// until none is needed.
+type repairProgress struct {
+	active     bool      // the database may contain saved states
+	next       string    // the key at which the current round continues
+	incomplete bool      // the current round has found a state that is still needed
+	nextRound  time.Time // when the next round starts
 }
 
-// repairSomeLocked appends again what the log has lost of some names, and forgets what it has. reading and mu are held.
+// repairSomeLocked processes a batch of saved states. It restores those that the log lacks and
+// deletes the rest. readMu and mu must be held.
 func (c *Changelog) repairSomeLocked(q int, e *effects) error {
 	r, now := &c.queues[q].repair, c.opts.Now()
-	if !r.any || now.Before(r.when) || len(c.sent[q]) >= repairMost {
+	if !r.active || now.Before(r.nextRound) || len(c.sent[q]) >= maxRepairs {
 		return nil
 	}
 	x := view.Begin(c.db)
 	defer x.Close()
 	prefix := queueKey(keyRepair, uint16(q))
-	looked, next := 0, ""
-	var over [][]byte
-	err := kv.Range(c.db, repairKey(uint16(q), r.next), kv.After(prefix), func(key, value []byte) error {
-		name := string(key[len(prefix):])
-		if looked++; looked > repairMost {
-			next = name
+	scanned, next := 0, ""
+	var obsolete [][]byte
+	err := kv.Range(c.db, repairKey(uint16(q), r.next), kv.After(prefix), func(dbKey, value []byte) error {
+		key := string(dbKey[len(prefix):])
+		if scanned++; scanned > maxRepairs {
+			next = key
 			return kv.Stop
 		}
-		needed, err := c.repairOne(q, name, value, e)
+		needed, err := c.repairOne(q, key, value, e)
 		if !needed && err == nil {
-			over = append(over, bytes.Clone(key))
+			obsolete = append(obsolete, bytes.Clone(dbKey))
 		}
-		r.left = r.left || needed
+		r.incomplete = r.incomplete || needed
 		return err
 	})
-	for _, key := range over {
+	for _, dbKey := range obsolete {
 		if err == nil {
-			err = x.Delete(key)
+			err = x.Delete(dbKey)
 		}
 	}
 	if err != nil {
 		return err
 	}
 	if r.next = next; next == "" {
-		r.any, r.left, r.when = r.left, false, now.Add(repairAgain)
+		r.active, r.incomplete, r.nextRound = r.incomplete, false, now.Add(repairInterval)
 	}
 	return x.Apply()
 }
 
-// repairOne has a name that the log has lost something of be appended again. It has a chain then, which looks after the record.
-func (c *Changelog) repairOne(q int, name string, value []byte, e *effects) (needed bool, err error) {
-	var r repair
+// repairOne restores a key from its saved state if the log lacks it, and reports whether that was
+// necessary. The key's chain sends the state record and handles its outcome.
+func (c *Changelog) repairOne(q int, key string, value []byte, e *effects) (needed bool, err error) {
+	var r savedState
 	if err := r.decode(value); err != nil {
 		return false, err
 	}
-	h, err := c.headOf(name)
+	h, err := c.headOf(key)
 	if err != nil || !r.isNeeded(&h) {
 		return false, err
 	}
-	ch := c.chains[name]
+	ch := c.chains[key]
 	if ch == nil {
-		ch = c.newChainLocked(name, q, &h)
+		ch = c.newChainLocked(key, q, &h)
 	}
-	c.settle(ch, e)
+	c.advance(ch, e)
 	return true, nil
 }
 
-// newChainLocked makes the chain of a name. mu is held.
-func (c *Changelog) newChainLocked(name string, q int, h *head) *chain {
-	ch := &chain{name: name, q: q, head: *h}
-	c.chains[name] = ch
+// newChainLocked creates the chain for a key. mu must be held.
+func (c *Changelog) newChainLocked(key string, q int, h *head) *chain {
+	ch := &chain{key: key, q: q, head: *h}
+	c.chains[key] = ch
 	c.findLostLocked(ch)
 	return ch
 }
 
-// findLostLocked has a chain append first what the log has lost of its name: who comes for a session must not find that there is none. mu is held, and the database open.
+// findLostLocked checks whether the log has lost the state of the chain's key, and if so makes the
+// chain restore it before anything else. Otherwise a returning client could find its session
+// missing. mu must be held, and the database must be open.
 func (c *Changelog) findLostLocked(ch *chain) {
-	if ch.lost = nil; !c.queues[ch.q].repair.any {
+	if ch.lostState = nil; !c.queues[ch.q].repair.active {
 		return
 	}
-	r, err := c.repairOf(ch.q, ch.name)
+	r, err := c.savedStateOf(ch.q, ch.key)
 	if err != nil {
 		c.keeper.Fail(err)
 	} else if r != nil && r.isNeeded(&ch.head) {
-		ch.lost = r.body
+		ch.lostState = r.body
 	}
 }
 
-// repaired is told when a state that was appended again was read back. When it does not count another node was first, and may have known less; or nobody can judge the name yet (legacy_guess.go):
-// then it is tried again later, and whoever wants the client id has to come again.
-func (c *Changelog) repaired(ch *chain, valid bool, e *effects) {
+// onRepairReadBack is called when a state record sent for repair has been read back. If it was
+// rejected because another node's record came first, that node may have had an older state, so the
+// check is repeated. If it was rejected because the key cannot be validated yet (legacy_guess.go),
+// the next round retries it, and a client that is connecting must try again.
+func (c *Changelog) onRepairReadBack(ch *chain, valid bool, e *effects) {
 	switch {
 	case valid:
 	case !ch.head.isUnknown():
 		c.findLostLocked(ch)
-	case ch.role == joining:
-		c.fail(ch, store.ErrAway, e)
+	case ch.role == roleConnecting:
+		c.failConnect(ch, store.ErrAway, e)
 	}
 }
 
 var errUnconfirmed = fmt.Errorf("%w: the session log does not show whether the CONNECT was accepted", store.ErrAway)
 
-// resume says what became of a record that was under way while its queue was read again.
-func (c *Changelog) resume(ch *chain, e *effects) {
-	switch f := ch.under; {
+// resumeInFlight resolves a record that was in flight while its queue was being reread.
+func (c *Changelog) resumeInFlight(ch *chain, e *effects) {
+	switch f := ch.inFlight; {
 	case f == nil:
-	case f.read != nil && f.read.valid:
-		c.landed(ch, f.read, e)
-	case f.read == nil && ch.head.isBase(&f.record) && f.node == c.nodes[ch.q]: // it is on its way, or lost
+	case f.readBack != nil && f.readBack.accepted:
+		c.onReadBack(ch, f.readBack, e)
+	// it is either still in flight or lost
+	case f.readBack == nil && ch.head.isBase(&f.record) && f.node == c.nodes[ch.q]:
 		f.appendTo(ch.q, e)
-	case f.read == nil && f.join != nil && (f.join.done != nil || f.join.abandoned) && ch.head.newest() > f.at:
-		// A snapshot may have skipped it. Other records can be repeated, but a second connect would
-		// make the will of the first one due.
-		c.unsend(ch, e)
-		ch.withdrawWillOf(f.join)
-		if f.join == ch.join {
-			c.fail(ch, errUnconfirmed, e)
+	case f.readBack == nil && f.request != nil && (f.request.done != nil || f.request.abandoned) && ch.head.versionTime() > f.baseTime:
+		// A snapshot may have skipped the record. Other records can be repeated safely, but a
+		// second connect record would make the will of the first one due.
+		c.cancelInFlight(ch, e)
+		ch.withdrawWillOf(f.request)
+		if f.request == ch.request {
+			c.failConnect(ch, errUnconfirmed, e)
 		}
-	default: // it does not count
-		c.unsend(ch, e)
+	default: // it was rejected, or can no longer be accepted
+		c.cancelInFlight(ch, e)
 	}
 }
 
-// releaseStraysLocked gives up what this node owns and has no use for. reading and mu are held.
+// releaseStraysLocked releases the client IDs in queue q that this node owns but has no chain for.
+// readMu and mu must be held.
 func (c *Changelog) releaseStraysLocked(q int, e *effects) error {
-	return kv.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(key, _ []byte) error {
-		_, name := splitNumber(key)
-		if c.chains[name] != nil {
+	return kv.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(dbKey, _ []byte) error {
+		_, key := splitNumber(dbKey)
+		if c.chains[key] != nil {
 			return nil
 		}
-		h, err := c.headOf(name)
+		h, err := c.headOf(key)
 		if err == nil {
-			c.stray(name, &h, e)
+			c.releaseStray(key, &h, e)
 		}
 		return err
 	})

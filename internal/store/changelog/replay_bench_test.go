@@ -16,43 +16,43 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// BenchmarkReplay measures the start of a node: its time, CPU time and peak memory, and the size of its
-// view. Compare "history" with "snapshot": the same sessions after 30 reconnects each, just before the
-// next snapshot is due, and without any.
+// BenchmarkReplay measures a node's startup: elapsed time, CPU time, peak memory and the size of
+// the view. "snapshot" starts from a fresh snapshot. "history" has the same sessions after 30
+// reconnects each, just before the next snapshot is due.
 func BenchmarkReplay(b *testing.B) {
 	sessions := testutil.Scale(b, 20_000)
 	fresh := func(name string, log *fileLog, sessions int) {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
-				replayed(b, replay(b, log, b.TempDir(), sessions))
+				mustClose(b, replay(b, log, b.TempDir(), sessions))
 			}
 		})
 	}
 	idle := newFileLog(b)
-	idle.beats(3, sessions/12)
+	idle.heartbeats(3, sessions/12)
 	idle.flush()
-	fresh("beats", idle, 0)
+	fresh("heartbeats", idle, 0)
 
 	log, dir := newFileLog(b), b.TempDir()
 	log.fill(sessions)
 	size := log.flush()
 	b.Run("records", func(b *testing.B) {
 		c := replay(b, log, dir, sessions)
-		onDisk(b, c, dir, sessions)
-		replayed(b, c)
+		reportDiskUsage(b, c, dir, sessions)
+		mustClose(b, c)
 	})
 	b.Run("restart", func(b *testing.B) {
 		for range b.N {
-			replayed(b, replay(b, log, dir, sessions))
+			mustClose(b, replay(b, log, dir, sessions))
 		}
 	})
-	b.Run("often", func(b *testing.B) {
+	b.Run("periodic", func(b *testing.B) {
 		for range b.N {
-			often(b, log, dir)
+			measurePeriodic(b, log, dir)
 		}
 	})
 	writeSnapshots(b, log, dir, false)
-	b.Logf("the records take %d MB, a snapshot %d MB", size>>20, (log.flush()-size)>>20)
+	b.Logf("records: %d MB, snapshot: %d MB", size>>20, (log.flush()-size)>>20)
 	fresh("snapshot", log, sessions)
 
 	for i := range 30 * sessions {
@@ -63,13 +63,13 @@ func BenchmarkReplay(b *testing.B) {
 	fresh("history", log, sessions)
 }
 
-// writeSnapshots has a node write a snapshot of each queue. With untilDue, sessions then reconnect
-// until the next ones are almost due.
+// writeSnapshots makes a node write a snapshot of each queue. If untilDue is true, sessions then
+// reconnect until the next snapshots are almost due.
 func writeSnapshots(b *testing.B, log *fileLog, dir string, untilDue bool) {
 	b.Helper()
 	now := time.UnixMilli(replayBegin)
 	c := open(b, dir, log, &now)
-	defer replayed(b, c)
+	defer mustClose(b, c)
 	tick := func() (done bool) {
 		c.Tick()
 		log.flush()
@@ -82,7 +82,7 @@ func writeSnapshots(b *testing.B, log *fileLog, dir string, untilDue bool) {
 	}
 	tick()
 	for q := range replayQueues {
-		clear(c.queues[q].snapshots.others) // no other node is going to write one
+		clear(c.queues[q].snapshots.others) // no other node will write a snapshot
 		testutil.Must(b, c.Begin(q))
 	}
 	for !tick() {
@@ -94,9 +94,9 @@ func writeSnapshots(b *testing.B, log *fileLog, dir string, untilDue bool) {
 			added[q] += 2
 		}
 	}
-	now = now.Add(time.Second) // a heartbeat names the snapshot
+	now = now.Add(time.Second) // the next heartbeat announces the snapshot
 	if !tick() {
-		b.Fatal("the next snapshot is due already")
+		b.Fatal("the next snapshot is already due")
 	}
 }
 
@@ -107,13 +107,13 @@ func open(b *testing.B, dir string, l Log, now *time.Time) *Changelog {
 	return c
 }
 
-// replay starts a node, and has it read all.
+// replay starts a node, lets it read the whole log, and reports the metrics.
 func replay(b *testing.B, log *fileLog, dir string, sessions int) *Changelog {
 	b.Helper()
 	debug.FreeOSMemory()
-	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // VmHWM begins anew
+	_ = os.WriteFile("/proc/self/clear_refs", []byte("5"), 0) // resets VmHWM
 	base := memory(b, "VmRSS:")
-	began, spent := time.Now(), processor(b)
+	began, spent := time.Now(), cpuTime(b)
 	now := time.UnixMilli(replayBegin)
 	c := open(b, dir, discardLog{}, &now)
 	var all sync.WaitGroup
@@ -126,12 +126,12 @@ func replay(b *testing.B, log *fileLog, dir string, sessions int) *Changelog {
 	}
 	all.Wait()
 	took := time.Since(began)
-	read, void := c.Stats().Read.Load(), c.Stats().Void.Load()
+	read, rejected := c.Stats().Read.Load(), c.Stats().Void.Load()
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(took.Seconds(), "s")
-	b.ReportMetric((processor(b) - spent).Seconds(), "cpu-s")
+	b.ReportMetric((cpuTime(b) - spent).Seconds(), "cpu-s")
 	b.ReportMetric(float64(read), "records")
-	b.ReportMetric(float64(void), "void")
+	b.ReportMetric(float64(rejected), "rejected")
 	b.ReportMetric(float64(memory(b, "VmHWM:")-base)/1024, "peak-MB")
 	runtime.GC()
 	var m runtime.MemStats
@@ -143,15 +143,15 @@ func replay(b *testing.B, log *fileLog, dir string, sessions int) *Changelog {
 	return c
 }
 
-func replayed(b *testing.B, c *Changelog) {
+func mustClose(b *testing.B, c *Changelog) {
 	b.Helper()
 	if err := c.Close(); err != nil {
 		b.Fatal(err)
 	}
 }
 
-// processor is what this process has used of processors.
-func processor(b *testing.B) time.Duration {
+// cpuTime returns the CPU time that this process has used.
+func cpuTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -160,20 +160,20 @@ func processor(b *testing.B) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// memory is a line of /proc/self/status, in KB.
+// memory returns the value of a line in /proc/self/status, in KB.
 func memory(b *testing.B, line string) (kb int) {
 	b.Helper()
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
-		b.Skip("this system does not say what memory a process takes")
+		b.Skip("this system does not report process memory usage")
 	}
 	_, rest, _ := strings.Cut(string(status), line)
 	_, _ = fmt.Sscan(rest, &kb)
 	return kb
 }
 
-// onDisk tells what the view takes, as it is and when it was compacted.
-func onDisk(b *testing.B, c *Changelog, dir string, sessions int) {
+// reportDiskUsage reports the size of the view before and after compaction.
+func reportDiskUsage(b *testing.B, c *Changelog, dir string, sessions int) {
 	b.Helper()
 	if err := c.Flush(); err != nil {
 		b.Fatal(err)
@@ -199,11 +199,11 @@ func size(b *testing.B, dir string) (n int64) {
 	return n
 }
 
-// often measures what is done again and again, when nothing is to be done.
-func often(b *testing.B, log *fileLog, dir string) {
+// measurePeriodic measures the periodic operations of an idle node.
+func measurePeriodic(b *testing.B, log *fileLog, dir string) {
 	b.Helper()
 	c := replay(b, log, dir, len(log.sessions))
-	defer replayed(b, c)
+	defer mustClose(b, c)
 	measure := func(name string, f func() error) {
 		began := time.Now()
 		if err := f(); err != nil {
@@ -219,7 +219,7 @@ func often(b *testing.B, log *fileLog, dir string) {
 	measure("groups", func() error { _, err := c.Groups(); return err })
 }
 
-// discardLog keeps a node that is being measured from changing the log.
+// discardLog keeps the node under measurement from changing the log.
 type discardLog struct{}
 
 func (discardLog) Append(int, []byte) {}

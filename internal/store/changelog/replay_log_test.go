@@ -12,19 +12,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// fileLog is a changelog in files, one for each queue, as large as that of very many sessions: it takes none of the memory that is measured. A message is its offset, its
-// time, the length of its body and its body, which has records as store/rocketmq writes them.
+// fileLog is a session log stored in one file per queue, so that a very large log does not affect
+// the memory measurements. Each message consists of its offset, store time, body length and body.
+// The body holds records in the format that store/rocketmq writes.
 type fileLog struct {
 	tb     testing.TB
 	queues []fileQueue
 
-	seq      uint64
-	sessions []place // the last record of each
-	beat     [replayQueues]place
+	seq           uint64
+	sessions      []recordRef // the last record of each session
+	lastHeartbeat [replayQueues]recordRef
 }
 
-// place is where a record is stored.
-type place struct{ at, time int64 }
+// recordRef is the offset and store time of a record.
+type recordRef struct{ at, time int64 }
 
 type fileQueue struct {
 	starts []int64 // file position of every indexEvery-th message
@@ -32,16 +33,17 @@ type fileQueue struct {
 	file   *os.File
 	next   int64
 	time   int64
-	body   []byte // of the message that collects
-	n      int    // its records
+	body   []byte // body of the message being built
+	n      int    // number of records in body
 	bytes  int64
 }
 
 const (
-	indexEvery    = 32
-	replayNode    = 77
-	replayQueues  = 8
-	replayRecords = 4                 // in one message, on average: many clients write at once where there are so many
+	indexEvery   = 32
+	replayNode   = 77
+	replayQueues = 8
+	// average records per message; with this many clients, many write at the same time
+	replayRecords = 4
 	replayBegin   = 1_800_000_000_000 // Unix milliseconds
 )
 
@@ -51,7 +53,7 @@ func newFileLog(tb testing.TB) *fileLog {
 	l := &fileLog{tb: tb, queues: make([]fileQueue, replayQueues)}
 	for q := range l.queues {
 		qu := &l.queues[q]
-		qu.time, l.beat[q].at = replayBegin, none
+		qu.time, l.lastHeartbeat[q].at = replayBegin, none
 		f, err := os.Create(filepath.Join(dir, fmt.Sprint(q)))
 		if err != nil {
 			tb.Fatal(err)
@@ -62,7 +64,7 @@ func newFileLog(tb testing.TB) *fileLog {
 	return l
 }
 
-// add appends a record, and returns where it came to stand.
+// add appends a record and returns its offset and store time.
 func (l *fileLog) add(q int, record []byte) (offset, time int64) {
 	qu := &l.queues[q]
 	qu.body = view.AppendBytes(qu.body, record)
@@ -73,7 +75,7 @@ func (l *fileLog) add(q int, record []byte) (offset, time int64) {
 	return offset, time
 }
 
-// end ends the message that collects.
+// end writes the message that is being built.
 func (l *fileLog) end(q int) {
 	qu := &l.queues[q]
 	if qu.n == 0 {
@@ -99,7 +101,7 @@ func (l *fileLog) end(q int) {
 // Append implements Log.
 func (l *fileLog) Append(q int, record []byte) { l.add(q, record) }
 
-// Away implements Log.
+// Unavailable implements Log.
 func (l *fileLog) Away(int) error { return nil }
 
 // flush makes everything readable, and returns the size of the log.
@@ -114,54 +116,56 @@ func (l *fileLog) flush() (bytes int64) {
 	return bytes
 }
 
-// write appends a record of replayNode as a message of its own.
-func (l *fileLog) write(q int, k kind, name string, base *place, body []byte) {
+// write appends a record from replayNode as a separate message, and updates base to refer to it.
+func (l *fileLog) write(q int, k kind, key string, base *recordRef, body []byte) {
 	l.seq++
-	r := record{kind: k, node: replayNode, seq: l.seq, base: base.at, at: base.time, name: name, body: body}
-	if k == kindBeat {
-		r.at = 0
+	r := record{kind: k, node: replayNode, seq: l.seq, base: base.at, baseTime: base.time, key: key, body: body}
+	if k == kindHeartbeat {
+		r.baseTime = 0
 	}
 	base.at, base.time = l.add(q, r.append(nil))
 	l.end(q)
 }
 
-// fill writes that many sessions. Each connects, subscribes to two filters of two topics with 8 queues
-// each, and disconnects.
+// fill writes the given number of sessions. Each connects, subscribes to two filters on two topics
+// with 8 queues each, and disconnects.
 func (l *fileLog) fill(sessions int) {
 	for i := range sessions {
-		name := replayClient(i)
-		l.sessions = append(l.sessions, place{at: none})
-		subscribe := view.AppendBytes(nil, replaySubscribe(name, "devices/"+name+"/#", i))
-		l.reconnect(i, view.AppendBytes(subscribe, replaySubscribe(name, "fleet/news/+", i)))
+		key := replayClient(i)
+		l.sessions = append(l.sessions, recordRef{at: none})
+		subscribe := view.AppendBytes(nil, replaySubscribe(key, "devices/"+key+"/#", i))
+		l.reconnect(i, view.AppendBytes(subscribe, replaySubscribe(key, "fleet/news/+", i)))
 		for q := 0; i%1000 == 0 && q < replayQueues; q++ {
-			body := binary.AppendVarint(view.AppendPositions(nil, replayPlaces(i)), rules)
-			l.write(q, kindBeat, "", &l.beat[q], (&announcement{latest: none}).append(body))
+			body := binary.AppendVarint(view.AppendPositions(nil, replayPositions(i)), rules)
+			l.write(q, kindHeartbeat, "", &l.lastHeartbeat[q], (&announcement{latest: none}).append(body))
 		}
 	}
 }
 
-// reconnect writes the two records of a connection, and one with its changes if it has any.
+// reconnect writes the connect and disconnect records of session i, with a record for changes
+// between them unless that is nil.
 func (l *fileLog) reconnect(i int, changes []byte) {
 	const expiry = 7 * 86400
-	name, last := replayClient(i), &l.sessions[i]
-	q, at := QueueOf(name, replayQueues), replayPlaces(int(l.seq))
-	l.write(q, kindConnect, name, last, view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: name, Principal: "fleet", Expiry: expiry}))
+	key, last := replayClient(i), &l.sessions[i]
+	q, at := QueueOf(key, replayQueues), replayPositions(int(l.seq))
+	l.write(q, kindConnect, key, last, view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: key, Principal: "fleet", Expiry: expiry}))
 	if changes != nil {
-		l.write(q, kindChanges, name, last, changes)
+		l.write(q, kindChanges, key, last, changes)
 	}
-	l.write(q, kindChanges, name, last, view.AppendBytes(nil, view.AppendChange(nil, &store.Change{
-		Kind: store.Detach, Client: name, Expiry: expiry, ExpiresAt: last.time + expiry*1000, Cursor: at, SentUpTo: at,
+	l.write(q, kindChanges, key, last, view.AppendBytes(nil, view.AppendChange(nil, &store.Change{
+		Kind: store.Detach, Client: key, Expiry: expiry, ExpiresAt: last.time + expiry*1000, Cursor: at, SentUpTo: at,
 	})))
 }
 
-// beats writes so many beats of each of some nodes to each queue, each a message of its own: what is there when nothing happens. Nobody's places change.
-func (l *fileLog) beats(nodes, beats int) {
+// heartbeats writes the log of an idle cluster: count heartbeats from each node to each queue. Each
+// is a separate message and carries no positions.
+func (l *fileLog) heartbeats(nodes, count int) {
 	for q := range l.queues {
 		l.queues[q].time = replayBegin
 		last := make([]int64, nodes)
-		for i := range beats {
+		for i := range count {
 			for n := range last {
-				r := record{kind: kindBeat, node: uint64(q*nodes + n + 1), seq: uint64(i + 1), base: last[n]}
+				r := record{kind: kindHeartbeat, node: uint64(q*nodes + n + 1), seq: uint64(i + 1), base: last[n]}
 				if i == 0 {
 					r.base = none
 				}
@@ -172,16 +176,17 @@ func (l *fileLog) beats(nodes, beats int) {
 	}
 }
 
-func replayClient(i int) string { return fmt.Sprintf("vehicle-%08x", uint32(i)*2654435761) } // they come in no order
+// the multiplier scrambles the order
+func replayClient(i int) string { return fmt.Sprintf("vehicle-%08x", uint32(i)*2654435761) }
 
 func replaySubscribe(client, filter string, i int) []byte {
 	return view.AppendChange(nil, &store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{
-		Filter: filter, QoS: 1, Start: replayPlaces(i)[:8], Since: replayBegin + int64(i),
+		Filter: filter, QoS: 1, Start: replayPositions(i)[:8], Since: replayBegin + int64(i),
 	}})
 }
 
-// replayPlaces is a place in each of the queues of two topics.
-func replayPlaces(i int) []store.Position {
+// replayPositions returns a position in each queue of two topics.
+func replayPositions(i int) []store.Position {
 	v := make([]store.Position, 16)
 	for k := range v {
 		v[k] = store.Position{Queue: store.Queue(uint64(k+1) * 0x9E3779B97F4A7C15), Offset: int64(i)*40 + int64(k*977)}
@@ -189,7 +194,7 @@ func replayPlaces(i int) []store.Position {
 	return v
 }
 
-// read has c read a queue to its end, in answers of indexEvery messages.
+// read lets c read queue q to its end, in batches of indexEvery messages.
 func (l *fileLog) read(c *Changelog, q int) error {
 	qu := &l.queues[q]
 	for next, _ := c.Next(q); next < qu.next; next, _ = c.Next(q) {

@@ -8,67 +8,80 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A shared subscription group has a chain of its own, which nobody owns: any node that lives may write to it. What it says is a store.ShareReport. Whether that
-// counts, and for which units, follows from the state before it, so two nodes that write at once need no agreement: of two that take a unit the first one has it.
+// A shared subscription group is a key without an owner, so any live node may write to it. Its
+// records carry store.ShareReport values. Whether a report takes effect, and for which units,
+// depends only on the preceding state. Concurrent writers therefore need no coordination: if two
+// nodes take the same unit, the first one gets it.
 //
-// A unit moves in two records: its holder gives it, with where it stands; then whoever is to have it takes it. What the giver's members have under way stays
-// with them: each message goes to one member. A fence takes the units from a node, and what its members had under way is handed out again.
+// Moving a unit takes two records. Its holder releases it and reports its position, and then the
+// assigned node takes it. Messages that are in flight to the old holder's members stay with them,
+// so each message goes to one member. When a node is fenced, it loses its units, and the messages
+// in flight to its members are redelivered.
 
-// shareName is the name that a group has among those of clients. No client id of MQTT has U+0000 [MQTT-1.5.4-2].
+// shareName returns the key of a group. It cannot collide with a client ID, because MQTT strings
+// must not contain U+0000 [MQTT-1.5.4-2].
 func shareName(filter string) string { return "\x00" + filter }
 
-// shareFilter is the inverse of shareName; false: it is a client id.
-func shareFilter(name string) (string, bool) {
-	if !strings.HasPrefix(name, "\x00$share/") {
+// shareFilter is the inverse of shareName. It returns false if the key is a client ID.
+func shareFilter(key string) (string, bool) {
+	if !strings.HasPrefix(key, "\x00$share/") {
 		return "", false
 	}
-	return name[1:], true
+	return key[1:], true
 }
 
-// share is the state of a group: the same on all nodes that have read the same records.
+// share is the state of a shared subscription group. It is identical on all nodes that have read
+// the same records.
 type share struct {
-	born    int64 // offset of the record that founded it
-	version int64 // and of the last one that changed it
-	founded []store.Position
+	created int64 // offset of the record that created the group
+	version int64 // offset of the last record that changed the group
+	start   []store.Position
 	since   int64
-	nodes   []shareNode // that have members or something under way, by id
+	nodes   []shareNode // the nodes that have members or in-flight messages, sorted by ID
 	units   [store.ShareUnits]shareUnit
 }
 
-// shareNode is one node's part.
+// shareNode is one node's entry in a group.
 type shareNode struct {
-	id          uint64
-	members     int64            // connected
-	outstanding []store.Position // handed out and not acknowledged, as it said last
+	id      uint64
+	members int64 // number of connected members
+	// messages delivered but not acknowledged, as of the node's last report
+	outstanding []store.Position
 }
 
-// shareUnit is one unit.
+// shareUnit is the state of one unit, which is the subset of a group's messages that one node
+// dispatches.
 type shareUnit struct {
-	holder uint64           // node; 0: nobody
-	torn   bool             // nobody holds it, and its last holder has not said itself how far it was
-	at     []store.Position // what is below was dealt with, but for what is outstanding or in redo; sorted by queue
-	redo   []owed           // to be handed out again by the holder
+	holder uint64 // ID of the node that holds the unit, or 0
+	// the unit has no holder because its last holder was fenced, so cursor may be behind
+	orphaned bool
+	// Messages below cursor are done, unless they are outstanding or await redelivery. It is sorted
+	// by queue.
+	cursor       []store.Position
+	redeliveries []redelivery // messages that the holder must deliver again
 }
 
-// owed is a message to be handed out again.
-type owed struct {
-	at    store.Position
-	since int64 // offset of the record by which its holder, or the next one, came to owe it
+// redelivery is a message that must be delivered again.
+type redelivery struct {
+	at store.Position
+	// offset of the record that assigned the message to the unit's current or next holder
+	since int64
 }
 
-// found is the group that a report founds; nil: it does not.
-func found(r *store.ShareReport, offset int64) *share {
+// newShare returns the group that the report at offset creates, or nil if the report has no
+// members.
+func newShare(r *store.ShareReport, offset int64) *share {
 	if r.Members == 0 {
 		return nil
 	}
-	s := &share{born: offset, version: offset, founded: r.Start, since: r.Since}
+	s := &share{created: offset, version: offset, start: r.Start, since: r.Since}
 	for u := range s.units {
-		s.units[u].at = ahead(nil, r.Start)
+		s.units[u].cursor = maxPositions(nil, r.Start)
 	}
 	return s
 }
 
-// node is the part of a node; nil: it has none.
+// node returns a node's entry, or nil if it has none.
 func (s *share) node(id uint64) *shareNode {
 	i, ok := s.find(id)
 	if !ok {
@@ -81,7 +94,7 @@ func (s *share) find(id uint64) (int, bool) {
 	return slices.BinarySearchFunc(s.nodes, id, func(n shareNode, id uint64) int { return cmp.Compare(n.id, id) })
 }
 
-// report applies what a node says in the record at offset.
+// report applies the report that node id wrote at offset.
 func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 	s.version = offset
 	i, ok := s.find(id)
@@ -89,18 +102,18 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 		s.nodes = slices.Insert(s.nodes, i, shareNode{id: id})
 	}
 	s.nodes[i].members = int64(r.Members)
-	if r.Born == s.born {
+	if r.Born == s.created {
 		s.nodes[i].outstanding = r.Outstanding
 		s.progress(id, r)
 		for _, p := range r.Back {
-			s.owe(p, offset)
+			s.redeliver(p, offset)
 		}
 	}
 	for u := range s.units {
 		if un := &s.units[u]; un.holder == 0 && r.Take.Has(u) {
-			un.holder, un.torn = id, false
-			for k := range un.redo {
-				un.redo[k].since = offset
+			un.holder, un.orphaned = id, false
+			for k := range un.redeliveries {
+				un.redeliveries[k].since = offset
 			}
 		}
 	}
@@ -109,47 +122,48 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 	}
 }
 
-// progress applies how far the units are that a node holds, and that it gives some of them up.
+// progress advances the units that node id holds, and releases those that it gives up.
 func (s *share) progress(id uint64, r *store.ShareReport) {
 	for u := range s.units {
 		un := &s.units[u]
 		if un.holder != id || !r.Units.Has(u) {
 			continue
 		}
-		un.at = ahead(un.at, r.Cursor)
+		un.cursor = maxPositions(un.cursor, r.Cursor)
 		for _, a := range r.Ahead {
 			if a.Unit == u {
-				un.at = ahead(un.at, a.At)
+				un.cursor = maxPositions(un.cursor, a.At)
 			}
 		}
-		un.redo = slices.DeleteFunc(un.redo, func(o owed) bool { return o.since <= r.Seen })
+		un.redeliveries = slices.DeleteFunc(un.redeliveries, func(o redelivery) bool { return o.since <= r.Seen })
 		if r.Give.Has(u) {
 			un.holder = 0
 		}
 	}
 }
 
-// owe has a message handed out again.
-func (s *share) owe(p store.Position, offset int64) {
+// redeliver schedules the message at p for redelivery.
+func (s *share) redeliver(p store.Position, offset int64) {
 	un := &s.units[store.UnitOf(p)]
-	if !slices.ContainsFunc(un.redo, func(o owed) bool { return o.at == p }) {
-		un.redo = append(un.redo, owed{p, offset})
+	if !slices.ContainsFunc(un.redeliveries, func(o redelivery) bool { return o.at == p }) {
+		un.redeliveries = append(un.redeliveries, redelivery{p, offset})
 	}
 }
 
-// fence ends the part of a node that is dead; false: it had none.
+// fence removes a dead node from the group, frees its units and schedules its outstanding messages
+// for redelivery. It reports whether the group has changed.
 func (s *share) fence(id uint64, offset int64) bool {
 	had := false
 	if i, ok := s.find(id); ok {
 		had = true
 		for _, p := range s.nodes[i].outstanding {
-			s.owe(p, offset)
+			s.redeliver(p, offset)
 		}
 		s.nodes = slices.Delete(s.nodes, i, i+1)
 	}
 	for u := range s.units {
 		if un := &s.units[u]; un.holder == id {
-			un.holder, un.torn, had = 0, true, true
+			un.holder, un.orphaned, had = 0, true, true
 		}
 	}
 	if had {
@@ -158,8 +172,9 @@ func (s *share) fence(id uint64, offset int64) bool {
 	return had
 }
 
-// ahead is v with every entry that is behind raised to that of w, which may name queues that v does not.
-func ahead(v, w []store.Position) []store.Position {
+// maxPositions returns the higher offset of v and w for each queue that appears in either. v must
+// be sorted by queue, and is not modified.
+func maxPositions(v, w []store.Position) []store.Position {
 	v = slices.Clone(v)
 	for _, p := range w {
 		i, ok := slices.BinarySearchFunc(v, p.Queue, func(at store.Position, q store.Queue) int { return cmp.Compare(at.Queue, q) })
@@ -171,20 +186,20 @@ func ahead(v, w []store.Position) []store.Position {
 	return v
 }
 
-// below says that the unit of the message at p has come further.
-func (s *share) below(p store.Position) bool {
+// isBelowCursor reports whether the message at p is below the cursor of its unit.
+func (s *share) isBelowCursor(p store.Position) bool {
 	un := &s.units[store.UnitOf(p)]
-	i, ok := slices.BinarySearchFunc(un.at, p.Queue, func(at store.Position, q store.Queue) int { return cmp.Compare(at.Queue, q) })
-	return ok && p.Offset < un.at[i].Offset
+	i, ok := slices.BinarySearchFunc(un.cursor, p.Queue, func(at store.Position, q store.Queue) int { return cmp.Compare(at.Queue, q) })
+	return ok && p.Offset < un.cursor[i].Offset
 }
 
-// pending is the messages that were handed out and are not acknowledged, and those that are to be handed out again.
+// pending returns the messages that are unacknowledged or await redelivery.
 func (s *share) pending() (list []store.Position) {
 	for i := range s.nodes {
 		list = append(list, s.nodes[i].outstanding...)
 	}
 	for u := range s.units {
-		for _, o := range s.units[u].redo {
+		for _, o := range s.units[u].redeliveries {
 			list = append(list, o.at)
 		}
 	}

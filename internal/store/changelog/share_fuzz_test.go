@@ -7,13 +7,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Whatever a record says of a group, reading it neither fails nor takes more than it has; what was read is written as it was.
+// Arbitrary bytes must decode as a report or a group without a panic or an overread, and decoded
+// values must survive a round trip.
 func FuzzShare(f *testing.F) {
 	r := store.ShareReport{
 		Start: []store.Position{at(1, 2)}, Since: 3, Born: 4, Seen: 5, Members: 6, Units: 7, Give: 8, Take: 9, Cursor: []store.Position{at(1, 20)},
 		Ahead: []store.ShareAhead{{Unit: 3, At: []store.Position{at(1, 30)}}}, Outstanding: []store.Position{at(1, 18)}, Back: []store.Position{at(2, 1)},
 	}
-	s := found(&r, 10)
+	s := newShare(&r, 10)
 	s.report(11, &store.ShareReport{Members: 1, Take: store.AllUnits}, 12)
 	r.Born = 10
 	s.report(11, &r, 13)
@@ -22,7 +23,7 @@ func FuzzShare(f *testing.F) {
 		r, err := parseReport(report)
 		if err == nil {
 			if again, err := parseReport(appendReport(nil, &r)[1:]); err != nil || !reflect.DeepEqual(r, again) {
-				t.Fatalf("%+v\nis read as\n%+v, %v", r, again, err)
+				t.Fatalf("%+v\ndecodes after a round trip as\n%+v, %v", r, again, err)
 			}
 		}
 		s, bad := parseShare(state)
@@ -30,7 +31,7 @@ func FuzzShare(f *testing.F) {
 			return
 		}
 		if again, err := parseShare(s.encode(nil)); err != nil || !reflect.DeepEqual(s, again) {
-			t.Fatalf("%+v\nis read as\n%+v, %v", s, again, err)
+			t.Fatalf("%+v\ndecodes after a round trip as\n%+v, %v", s, again, err)
 		}
 		if err == nil {
 			s.report(7, &r, 1000)

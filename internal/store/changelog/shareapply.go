@@ -14,7 +14,7 @@ import (
 
 func shareKey(q uint16, filter string) []byte { return append(queueKey(keyShare, q), filter...) }
 
-// shareOf is the state of a group; nil: there is none.
+// shareOf returns the state of a group, or nil if it does not exist.
 func shareOf(r pebble.Reader, q int, filter string) (*share, error) {
 	value, err := kv.Get(r, shareKey(uint16(q), filter))
 	if err != nil || value == nil {
@@ -23,7 +23,7 @@ func shareOf(r pebble.Reader, q int, filter string) (*share, error) {
 	return parseShare(value)
 }
 
-// share is shareOf for what the transaction has written too.
+// share is like shareOf, but also sees the transaction's own writes.
 func (x *txn) share(filter string) (*share, error) {
 	value, err := x.Get(shareKey(x.q, filter))
 	if err != nil || value == nil {
@@ -32,33 +32,33 @@ func (x *txn) share(filter string) (*share, error) {
 	return parseShare(value)
 }
 
-// putShare keeps the state of a group; nil: it has ended.
+// putShare stores the state of a group, or deletes the group if s is nil.
 func (x *txn) putShare(filter string, s *share) error {
-	x.shares = append(x.shares, shareNote{filter, s != nil && s.torn(), s != nil && len(s.nodes) == 0})
+	x.shares = append(x.shares, shareNote{filter, s != nil && s.hasOrphanedUnits(), s != nil && len(s.nodes) == 0})
 	if s == nil {
 		return x.Delete(shareKey(x.q, filter))
 	}
 	return x.Set(shareKey(x.q, filter), s.encode(nil))
 }
 
-// shareNote is that a group has changed.
+// shareNote records that a group has changed.
 type shareNote struct {
-	filter string
-	torn   bool // see shareUnit
-	idle   bool // no node has members
+	filter   string
+	orphaned bool // at least one unit is orphaned; see shareUnit
+	idle     bool // no node has members
 }
 
-// torn says whether a unit is.
-func (s *share) torn() bool {
+// hasOrphanedUnits reports whether any unit of the group is orphaned.
+func (s *share) hasOrphanedUnits() bool {
 	for u := range s.units {
-		if s.units[u].torn {
+		if s.units[u].orphaned {
 			return true
 		}
 	}
 	return false
 }
 
-// shareChanges applies what a record says of a group.
+// shareChanges applies the group operations in a changes record.
 func (x *txn) shareChanges(r *record, filter string) error {
 	s, err := x.share(filter)
 	if err != nil {
@@ -77,7 +77,8 @@ func (x *txn) shareChanges(r *record, filter string) error {
 	return x.putShare(filter, s)
 }
 
-// shareChange returns what becomes of a group.
+// shareChange applies one encoded operation to the group s and returns the result. In both, nil
+// means that the group does not exist.
 func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*share, error) {
 	switch {
 	case b[0] == shareEnds && s != nil && len(s.nodes) == 0:
@@ -87,26 +88,27 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 	}
 	rep, err := parseReport(b[1:])
 	if err != nil {
-		return s, nil // a later version's
+		return s, nil // written by a later version
 	}
 	if s == nil {
-		if s = found(&rep, x.rec.Offset); s == nil {
+		if s = newShare(&rep, x.rec.Offset); s == nil {
 			return nil, nil
 		}
 	}
 	s.report(node, &rep, x.rec.Offset)
-	if err := x.know(node); err != nil { // so that it can be fenced
+	if err := x.addPeer(node); err != nil { // so that the node can be fenced
 		return s, err
 	}
-	return s, x.PassExact(filter, s.below, s.pending())
+	return s, x.PassExact(filter, s.isBelowCursor, s.pending())
 }
 
-// fenceShares calls changed with each group of the queue in which a node has a part, as the group is without that node. changed writes to the view.
+// fenceShares removes a node from each of the queue's groups that it takes part in, and calls
+// changed with the result. changed is responsible for writing to the view.
 func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) error) error {
 	prefix := queueKey(keyShare, x.q)
 	var filters []string
-	err := x.Each(prefix, func(key, _ []byte) error {
-		filters = append(filters, string(key[len(prefix):]))
+	err := x.Each(prefix, func(dbKey, _ []byte) error {
+		filters = append(filters, string(dbKey[len(prefix):]))
 		return nil
 	})
 	for _, filter := range filters {
@@ -121,7 +123,8 @@ func (x *txn) fenceShares(node uint64, changed func(filter string, s *share) err
 	return err
 }
 
-// replaceShare puts a group as stateOf gave it in the place of what there is. Of nodes that are dead by now it has no part.
+// replaceShare overwrites a group with the dump from a state record, and removes the nodes that
+// have been fenced since the dump was made.
 func (x *txn) replaceShare(filter string, dump []byte, o *outcome) error {
 	if len(dump) == 0 {
 		return x.putShare(filter, nil)
@@ -132,18 +135,19 @@ func (x *txn) replaceShare(filter string, dump []byte, o *outcome) error {
 	}
 	dead := map[uint64]bool{}
 	for i := range s.nodes {
-		dead[s.nodes[i].id] = !x.lives(s.nodes[i].id)
+		dead[s.nodes[i].id] = !x.isAlive(s.nodes[i].id)
 	}
 	for u := range s.units {
 		if h := s.units[u].holder; h != 0 {
-			dead[h] = !x.lives(h)
+			dead[h] = !x.isAlive(h)
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(dead)) {
 		if dead[node] {
 			s.fence(node, x.rec.Offset)
 			o.outdated = true
-		} else if err := x.know(node); err != nil { // it may be dead, and nobody has heard of it here
+		} else if err := x.addPeer(node); err != nil {
+			// the node may be dead and unknown to this log, and must be fenced then
 			return err
 		}
 	}
@@ -151,11 +155,11 @@ func (x *txn) replaceShare(filter string, dump []byte, o *outcome) error {
 	return x.putShare(filter, s)
 }
 
-// dump is all there is of a name, for kindState.
-func dump(r pebble.Reader, q int, name string) ([]byte, error) {
-	filter, ok := shareFilter(name)
+// dump returns the encoded session or group of a key, for use in a state record.
+func dump(r pebble.Reader, q int, key string) ([]byte, error) {
+	filter, ok := shareFilter(key)
 	if !ok {
-		return view.Dump(r, name)
+		return view.Dump(r, key)
 	}
 	return kv.Get(r, shareKey(uint16(q), filter))
 }

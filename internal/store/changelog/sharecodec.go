@@ -7,10 +7,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// What a record says of a group begins with what it is.
+// The first byte of a group operation identifies its type.
 const (
-	shareReports byte = 1 // a node reports (store.ShareReport)
-	shareEnds    byte = 2 // the group ends, unless a node has members
+	shareReports byte = 1 // a node's store.ShareReport
+	shareEnds    byte = 2 // deletes the group, unless some node still has members
 )
 
 func appendReport(b []byte, r *store.ShareReport) []byte {
@@ -32,7 +32,7 @@ func appendReport(b []byte, r *store.ShareReport) []byte {
 	return b
 }
 
-// parseReport is the inverse of appendReport, without the first byte.
+// parseReport is the inverse of appendReport. b must not include the type byte.
 func parseReport(b []byte) (r store.ShareReport, err error) {
 	d := newDecoder(b)
 	r.Start, r.Since = d.Positions(), d.Int()
@@ -47,8 +47,8 @@ func parseReport(b []byte) (r store.ShareReport, err error) {
 }
 
 func (s *share) encode(b []byte) []byte {
-	b = binary.AppendVarint(binary.AppendVarint(b, s.born), s.version)
-	b = binary.AppendVarint(view.AppendPositions(b, s.founded), s.since)
+	b = binary.AppendVarint(binary.AppendVarint(b, s.created), s.version)
+	b = binary.AppendVarint(view.AppendPositions(b, s.start), s.since)
 	b = binary.AppendUvarint(b, uint64(len(s.nodes)))
 	for _, n := range s.nodes {
 		b = binary.AppendVarint(binary.BigEndian.AppendUint64(b, n.id), n.members)
@@ -62,13 +62,13 @@ func (s *share) encode(b []byte) []byte {
 
 func (un *shareUnit) encode(b []byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, un.holder)
-	var torn byte
-	if un.torn {
-		torn = 1
+	var unclean byte
+	if un.orphaned {
+		unclean = 1
 	}
-	b = view.AppendPositions(append(b, torn), un.at)
-	b = binary.AppendUvarint(b, uint64(len(un.redo)))
-	for _, o := range un.redo {
+	b = view.AppendPositions(append(b, unclean), un.cursor)
+	b = binary.AppendUvarint(b, uint64(len(un.redeliveries)))
+	for _, o := range un.redeliveries {
 		b = binary.AppendUvarint(b, uint64(o.at.Queue))
 		b = binary.AppendVarint(binary.AppendVarint(b, o.at.Offset), o.since)
 	}
@@ -77,18 +77,18 @@ func (un *shareUnit) encode(b []byte) []byte {
 
 func parseShare(b []byte) (*share, error) {
 	d, s := newDecoder(b), new(share)
-	s.born, s.version = d.Int(), d.Int()
-	s.founded, s.since = d.Positions(), d.Int()
+	s.created, s.version = d.Int(), d.Int()
+	s.start, s.since = d.Positions(), d.Int()
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
 		s.nodes = append(s.nodes, shareNode{id: d.uint64(), members: d.Int(), outstanding: d.Positions()})
 	}
 	for u := range s.units {
 		un := &s.units[u]
 		un.holder = d.uint64()
-		un.torn = d.Uint() != 0
-		un.at = d.Positions()
+		un.orphaned = d.Uint() != 0
+		un.cursor = d.Positions()
 		for n := d.Uint(); n > 0 && d.Err == nil; n-- {
-			un.redo = append(un.redo, owed{store.Position{Queue: store.Queue(d.Uint()), Offset: d.Int()}, d.Int()})
+			un.redeliveries = append(un.redeliveries, redelivery{store.Position{Queue: store.Queue(d.Uint()), Offset: d.Int()}, d.Int()})
 		}
 	}
 	return s, d.Err

@@ -12,56 +12,64 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// watched is what time will tell of groups. Who changes it holds the reading of a queue and Changelog.watching, or that of all queues. Times are when this node read that it is so.
-type watched struct {
-	torn map[string]time.Time // groups with units whose last holder is dead: this node takes none before it has read what that one wrote to other queues, all of it
-	idle map[string]time.Time // groups that no node has members of; later, where sessions that are away are members
-	next time.Time            // when to look next
+// groupWatch tracks the groups that need action after some time has passed. The times are when this
+// node observed the condition. To modify it, hold either Changelog.watchMu and one queue's readMu,
+// or every queue's readMu.
+type groupWatch struct {
+	// Groups with orphaned units. This node takes none of those units until it has read everything
+	// that the dead holder wrote to the other queues.
+	orphaned map[string]time.Time
+	// Groups without connected members. The time is moved forward while offline sessions are still
+	// members.
+	idle map[string]time.Time
+	next time.Time // when to check the groups next
 }
 
-func newWatched() watched {
-	return watched{torn: map[string]time.Time{}, idle: map[string]time.Time{}}
+func newGroupWatch() groupWatch {
+	return groupWatch{orphaned: map[string]time.Time{}, idle: map[string]time.Time{}}
 }
 
-func (w *watched) note(n *shareNote, now time.Time) {
-	note := func(m map[string]time.Time, is bool) {
-		if !is {
+func (w *groupWatch) note(n *shareNote, now time.Time) {
+	note := func(m map[string]time.Time, active bool) {
+		if !active {
 			delete(m, n.filter)
-		} else if _, was := m[n.filter]; !was {
+		} else if _, prev := m[n.filter]; !prev {
 			m[n.filter] = now
 		}
 	}
-	note(w.torn, n.torn)
+	note(w.orphaned, n.orphaned)
 	note(w.idle, n.idle)
 }
 
-// noteSharesLocked notes what became of groups. The reading of their queue is held.
+// noteSharesLocked updates groupWatch for the groups that have changed. The readMu of their queue
+// must be held.
 func (c *Changelog) noteSharesLocked(notes []shareNote, now time.Time) {
 	if len(notes) == 0 {
 		return
 	}
-	c.watching.Lock()
-	defer c.watching.Unlock()
+	c.watchMu.Lock()
+	defer c.watchMu.Unlock()
 	for i := range notes {
-		c.watched.note(&notes[i], now)
+		c.groupWatch.note(&notes[i], now)
 	}
 }
 
-// lockQueues holds the reading of all queues until done is called: what is asked of them is as of one moment.
+// lockQueues locks every queue's readMu until done is called, which gives the caller a consistent
+// view across queues.
 func (c *Changelog) lockQueues() (done func()) {
 	for q := range c.queues {
-		c.queues[q].reading.Lock()
+		c.queues[q].readMu.Lock()
 	}
 	return func() {
 		for q := range c.queues {
-			c.queues[q].reading.Unlock()
+			c.queues[q].readMu.Unlock()
 		}
 	}
 }
 
-// Report appends what this node says of its part in a group; see store.Store.
+// Report appends this node's report on its part in a group; see store.Store.
 func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token uint64) {
-	it := item{done: done, token: token}
+	it := queuedChange{done: done, token: token}
 	err := view.Nameable(r.Filter)
 	if err == nil {
 		it.body = appendReport(nil, r)
@@ -72,7 +80,7 @@ func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token ui
 	}
 }
 
-// Share is this node's part in a group; see store.Store.
+// Share returns this node's part in a group; see store.Store.
 func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -85,41 +93,41 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	me, ready := c.nodes[q], c.ready[q]
 	c.mu.Unlock()
 	if !ready {
-		return nil, fmt.Errorf("group %.200q: what is known of it is being read: %w", filter, store.ErrAway)
+		return nil, fmt.Errorf("group %.200q: the session log is still being read: %w", filter, store.ErrAway)
 	}
 	s, err := shareOf(c.db, q, filter)
 	if err != nil || s == nil {
 		return nil, err
 	}
 	out := s.part(me, filter, seen)
-	if at, torn := c.watched.torn[filter]; torn && (!c.heardAllLocked().After(at) || c.isHalfDeadLocked(func(int, uint64, *peer) {})) {
-		out.Take &^= s.tornUnits()
+	if at, orphaned := c.groupWatch.orphaned[filter]; orphaned && (!c.oldestHeartbeatLocked().After(at) || c.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
+		out.Take &^= s.orphanedUnits()
 	}
 	out.Exact, err = view.Exact(c.db, filter)
 	return out, err
 }
 
-// part is the part that a node has, and is to have.
+// part returns the units that node me holds, and those that it should give up or take.
 func (s *share) part(me uint64, filter string, seen int64) *store.Share {
-	out := &store.Share{Version: s.version, Born: s.born, Founded: s.founded, Since: s.since}
+	out := &store.Share{Version: s.version, Born: s.created, Founded: s.start, Since: s.since}
 	if n := s.node(me); n != nil {
 		out.Members = int(n.members)
 	}
 	for u := range s.units {
 		un := &s.units[u]
-		mine, due := un.holder == me, s.due(filter, u)
+		mine, assignee := un.holder == me, s.assignee(filter, u)
 		switch {
-		case mine && due != me:
+		case mine && assignee != me:
 			out.Give = out.Give.With(u)
-		case un.holder == 0 && due == me:
+		case un.holder == 0 && assignee == me:
 			out.Take = out.Take.With(u)
 		}
 		if !mine {
 			continue
 		}
 		out.Mine = out.Mine.With(u)
-		out.At[u] = un.at
-		for _, o := range un.redo {
+		out.At[u] = un.cursor
+		for _, o := range un.redeliveries {
 			if o.since > seen {
 				out.Redo = append(out.Redo, o.at)
 			}
@@ -128,35 +136,37 @@ func (s *share) part(me uint64, filter string, seen int64) *store.Share {
 	return out
 }
 
-func (s *share) tornUnits() (us store.Units) {
+func (s *share) orphanedUnits() (us store.Units) {
 	for u := range s.units {
-		if s.units[u].torn {
+		if s.units[u].orphaned {
 			us = us.With(u)
 		}
 	}
 	return us
 }
 
-// mostTickets is how many members of a node count when units are divided.
-const mostTickets = 64
+// maxTickets caps the number of a node's members that count toward its share of the units.
+const maxTickets = 64
 
-// due is the node that is to hold a unit, by a rendezvous hash in which each connected member has a ticket; 0: no node has a member. It is a part of the contract
-// between nodes and versions.
-func (s *share) due(filter string, u int) uint64 {
-	var best, most uint64
-	key := slices.Concat([]byte(filter), []byte{byte(u)})
+// assignee returns the node that should hold unit u, or 0 if no node has members. It uses a
+// rendezvous hash in which each connected member is one ticket. All nodes and versions must compute
+// the same result.
+func (s *share) assignee(filter string, u int) uint64 {
+	var best, bestWeight uint64
+	unitKey := slices.Concat([]byte(filter), []byte{byte(u)})
 	for i := range s.nodes {
 		n := &s.nodes[i]
-		for ticket := range min(n.members, mostTickets) {
-			if w := xxhash.Sum64(slices.Concat(key, []byte(nodeName(n.id)), []byte{byte(ticket)})); best == 0 || w > most {
-				best, most = n.id, w
+		for ticket := range min(n.members, maxTickets) {
+			if w := xxhash.Sum64(slices.Concat(unitKey, []byte(nodeKey(n.id)), []byte{byte(ticket)})); best == 0 || w > bestWeight {
+				best, bestWeight = n.id, w
 			}
 		}
 	}
 	return best
 }
 
-// watchShares has groups looked at about which only time could tell more. reading and mu are not held.
+// watchShares does the time-driven work for groups: it signals when orphaned units may be taken,
+// and deletes unused groups. Neither readMu nor mu may be held.
 func (c *Changelog) watchShares(e *effects) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -164,37 +174,39 @@ func (c *Changelog) watchShares(e *effects) {
 	}
 	defer done()
 	defer c.lockQueues()()
-	now, w := c.opts.Now(), &c.watched
+	now, w := c.opts.Now(), &c.groupWatch
 	if now.Before(w.next) {
 		return
 	}
 	w.next = now.Add(c.opts.Beat)
-	heard := c.heardAllLocked()
-	torn := due(w.torn, heard)
-	if len(torn) > 0 && !c.fenceEverywhereLocked(now, e) {
-		torn = nil
+	caughtUp := c.oldestHeartbeatLocked()
+	orphaned := filtersBefore(w.orphaned, caughtUp)
+	if len(orphaned) > 0 && !c.fenceEverywhereLocked(now, e) {
+		orphaned = nil
 	}
-	for _, filter := range torn {
-		delete(w.torn, filter)
+	for _, filter := range orphaned {
+		delete(w.orphaned, filter)
 		e.call(func() { c.opts.Shared(filter) })
 	}
-	for _, filter := range due(w.idle, heard) {
+	for _, filter := range filtersBefore(w.idle, caughtUp) {
 		if c.isGroupUnusedLocked(filter) {
-			w.idle[filter] = now // once more, if it is lost
+			w.idle[filter] = now // check again soon, in case the record is lost
 			e.call(func() { c.endShare(filter) })
 		} else {
-			w.idle[filter] = now.Add(idleAgain)
+			w.idle[filter] = now.Add(idleRecheckInterval)
 		}
 	}
 }
 
-// idleAgain is how long after it was found that sessions which are away are members of a group, or that another node is to end it, that is looked at again.
-const idleAgain = time.Minute
+// idleRecheckInterval is how long to wait before checking an idle group again, if offline sessions
+// are still members or another node is responsible for deleting it.
+const idleRecheckInterval = time.Minute
 
-// due lists the groups whose time is before heard, in an order that a simulation can repeat.
-func due(times map[string]time.Time, heard time.Time) (filters []string) {
+// filtersBefore returns the groups whose time is before limit. They are sorted to keep the
+// simulation deterministic.
+func filtersBefore(times map[string]time.Time, limit time.Time) (filters []string) {
 	for filter, at := range times {
-		if heard.After(at) {
+		if limit.After(at) {
 			filters = append(filters, filter)
 		}
 	}
@@ -202,35 +214,38 @@ func due(times map[string]time.Time, heard time.Time) (filters []string) {
 	return filters
 }
 
-// isGroupUnusedLocked says whether a group that no node has members of is over, and this node is to say so: no session that is away is a member either, as far as
-// sessions were written when the last connected member left. reading is held.
+// isGroupUnusedLocked reports whether this node should delete an idle group. It must be the
+// responsible node, and no offline session may be a member. The view includes at least the sessions
+// written before the last connected member left. readMu must be held.
 func (c *Changelog) isGroupUnusedLocked(filter string) bool {
 	h, err := c.headOf(shareName(filter))
-	if err != nil || !c.isMyName(shareName(filter), &h) {
+	if err != nil || !c.isResponsibleLocked(shareName(filter), &h) {
 		return false
 	}
 	members, err := view.HasMembers(c.db, filter)
 	return err == nil && !members
 }
 
-// endShare ends a group, if it still has no members when that is read.
+// endShare appends a record that deletes a group, provided that it still has no members when the
+// record is applied.
 func (c *Changelog) endShare(filter string) {
-	if err := c.enqueue(shareName(filter), item{body: []byte{shareEnds}}); err != nil {
-		c.log.Warn("the end of a shared subscription is not written; it is tried again", "group", filter, "err", err)
+	if err := c.enqueue(shareName(filter), queuedChange{body: []byte{shareEnds}}); err != nil {
+		c.log.Warn("failed to delete a shared subscription group; will retry", "group", filter, "err", err)
 	}
 }
 
-// loadSharesLocked has the groups of a queue that was read to its end followed from now on. reading is held.
+// loadSharesLocked starts watching the groups of a queue that has been read to its end, and calls
+// Options.Shared for each. readMu must be held.
 func (c *Changelog) loadSharesLocked(q int, e *effects) error {
 	prefix := queueKey(keyShare, uint16(q))
 	now := c.opts.Now()
-	return kv.Each(c.db, prefix, func(key, value []byte) error {
-		filter := string(key[len(prefix):])
+	return kv.Each(c.db, prefix, func(dbKey, value []byte) error {
+		filter := string(dbKey[len(prefix):])
 		s, err := parseShare(value)
 		if err != nil {
-			return fmt.Errorf("the shared subscription %.200q: %w", filter, err)
+			return fmt.Errorf("decode shared subscription group %.200q: %w", filter, err)
 		}
-		c.noteSharesLocked([]shareNote{{filter, s.torn(), len(s.nodes) == 0}}, now)
+		c.noteSharesLocked([]shareNote{{filter, s.hasOrphanedUnits(), len(s.nodes) == 0}}, now)
 		e.call(func() { c.opts.Shared(filter) })
 		return nil
 	})

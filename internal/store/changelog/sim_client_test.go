@@ -8,51 +8,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// simClient is a client id: the device that has it, and what the oracle knows.
+// simClient holds the state for one client ID: the device that uses it, and what the oracle knows
+// about it.
 type simClient struct {
 	s    *sim
 	i, q int
 	name string
 
-	// The device.
-	conn      *simConn // that it uses; nil: none
+	// State of the device.
+	conn      *simConn // the device's current connection, or nil
 	principal int64
-	last2     int64              // place of the last message that came at QoS 2
-	open      [simIDs + 1]int64  // by packet id: place of one that is not released
-	pubs      [simIDs + 1]simPub // what it publishes at QoS 2
-	top2      int64              // highest place at QoS 2 that any node thought of
+	last2     int64 // offset of the last QoS 2 message received
+	// by packet ID, the offset of a received message that awaits PUBREL
+	open [simIDs + 1]int64
+	pubs [simIDs + 1]simPub // by packet ID, the QoS 2 messages that the device is publishing
+	top2 int64              // highest QoS 2 offset that any node has assigned
 
-	// The oracle.
-	regs      [simParts]register
-	tenures   []*simTenure
-	seq       int64 // who has read up to there knows all that was told
-	willSeq   int64 // and all that was told of wills, by whoever publishes them: that says nothing of who owns the client id
-	due       time.Time
-	created   int64
-	again     bool      // the last connect has found another session, or none
-	againSeq  int64     // the last one of which that is so
-	resync    bool      // it has found what is left after a part of the log was lost
-	foundSeq  int64     // the last connect that has told what the session is
-	overAt    time.Time // the last connection to have ended so was to be followed by another one until then
-	overSeq   int64     // its Detach
-	sent2     int64     // Send2 was told up to there
-	cursor    int64
-	cursorMax int64
-	others    bool // another principal has tried
-	tainted   bool
-	taintSeq  int64
-	wills     []*simWill // of connections that were not looked at since they ended
+	// State of the oracle.
+	regs    [simParts]register
+	tenures []*simTenure
+	seq     int64 // a node that has read up to this seq has seen every acknowledged change
+	// like seq, for acknowledged will claims, which imply nothing about ownership
+	willSeq       int64
+	expiresAt     time.Time
+	created       int64
+	newSession    bool      // the last connect found a different session, or none
+	newSessionSeq int64     // seq of the last connect record that set newSession
+	resync        bool      // the last connect found a session that had been through a truncation
+	foundSeq      int64     // seq of the last connect record whose session the oracle adopted
+	detachExpiry  time.Time // when the session expires according to the last accepted Detach
+	detachSeq     int64     // seq of that Detach
+	sent2         int64     // highest offset of an acknowledged Send2
+	cursor        int64
+	cursorMax     int64
+	contested     bool // another principal has tried to use this client ID
+	tainted       bool
+	taintSeq      int64
+	wills         []*simWill // wills that checkAllPublished has not checked yet
 }
 
-// simPub is a message that the device publishes at QoS 2.
+// simPub is a QoS 2 message that the device is publishing.
 type simPub struct {
 	m        int64
-	releases bool // PUBREC has come
+	releases bool // the device has received PUBREC
 }
 
 const (
-	simData  = store.Queue(7) // of QoS 1
-	simData2 = store.Queue(8) // of QoS 2: each client has its own places there
+	simData = store.Queue(7) // the queue of QoS 1 messages
+	// the queue of QoS 2 messages, in which each client has its own offsets
+	simData2 = store.Queue(8)
 )
 
 var simFilters = [simSubs]string{"a", "b/#", "$share/g/a", "+"}
@@ -63,11 +67,12 @@ func (c *simClient) filter(f string) int {
 			return i
 		}
 	}
-	c.s.failf("%s has a subscription to %q", c.name, f)
+	c.s.failf("%s has an unexpected subscription to %q", c.name, f)
 	return 0
 }
 
-// expiry is how long its sessions outlive a connection; below 0: for ever.
+// expiry returns the client's session expiry interval. A negative value means that the session
+// never expires.
 func (c *simClient) expiry() time.Duration {
 	return [...]time.Duration{-1, 5 * time.Second, 40 * time.Second, 0, 300 * time.Second, -1}[c.i%6]
 }
@@ -87,7 +92,7 @@ const (
 	simEnding
 )
 
-// simConn is a connection, and what the node's session manager would keep of it.
+// simConn is a connection, with the state that the node's session manager would keep for it.
 type simConn struct {
 	s      *sim
 	client *simClient
@@ -96,48 +101,49 @@ type simConn struct {
 	state     simState
 	clean     bool
 	announced bool
-	kept      bool // something is kept of a new session
-	born      bool // it has published "online"
+	stored    bool // the session is stored, because it is persistent or has a will
+	online    bool // the connection has published its "online" message
 	taken     bool
-	voided    bool // a change does not count: it is to be told that it is taken
-	over      bool // it was abandoned, or its process is dead: nothing is told any more
+	rejected  bool // a change was rejected, so Options.Taken must follow
+	// the connection has ended, was abandoned or lost its process, so no callbacks are expected
+	ended     bool
 	principal int64
-	will      *simWill // nil: none
+	will      *simWill // nil if the connection has no will
 	write     int64
 	issued    time.Time
 
-	connectSeq int64 // of its connect
+	connectSeq int64 // seq of its connect record
 	tenure     *simTenure
 
 	cursor   int64
 	sent1    int64
 	follows  bool
-	holds    int // changes that no checkpoint may pass
+	holds    int // number of pending changes that checkpoints must not overtake
 	next2    int64
 	out      [simIDs + 1]simOut
-	outOrder []int // packet ids, in the order in which the session had them
+	outOrder []int // packet IDs in the order in which the session stored them
 	in       [simIDs + 1]simIn
 	inbox    []simInput
-	under    int // changes of which nothing was told
+	pending  int // number of changes that have not completed
 }
 
-// simOut is an outgoing message of QoS 2; at 0: none.
+// simOut is an outgoing QoS 2 message. The slot is empty if at is 0.
 type simOut struct {
 	at       int64
 	released bool
-	sent     bool // Send2 counts
+	sent     bool // its Send2 change was accepted
 }
 
-// simIn is an incoming message of QoS 2.
+// simIn is an incoming QoS 2 message.
 type simIn struct {
 	key, m   int64
 	received bool
-	under    bool // Receive or Receipted was not told
+	pending  bool // a change for this message has not completed
 }
 
 // simInput is a packet from the device.
 type simInput struct {
-	kind byte // below
+	kind byte // one of the constants below
 	id   int
 	m    int64
 }
@@ -159,7 +165,8 @@ func (s *sim) unique() int64 {
 	return s.numbers
 }
 
-// connect has a device connect at a node, or go on to do so when it has a connection there.
+// connect makes a device connect to a node. If it already has a connection there, that connection
+// is ended instead.
 func (s *sim) connect(c *simClient, n *simNode) {
 	if !n.awake() || !n.begun[c.q] || n.stopping {
 		return
@@ -169,20 +176,20 @@ func (s *sim) connect(c *simClient, n *simNode) {
 		return
 	}
 	conn := &simConn{s: s, client: c, n: n, principal: c.principal, issued: s.now}
-	if s.oneIn(s.odds.thief) {
-		conn.principal, c.others = 3-c.principal, true
+	if s.oneIn(s.odds.otherPrincipal) {
+		conn.principal, c.contested = 3-c.principal, true
 	}
 	conn.announced = s.oneIn(s.odds.announce)
 	conn.clean = conn.announced || s.oneIn(s.odds.clean)
-	conn.kept = !conn.announced && (!conn.clean || !s.oneIn(3))
-	if conn.kept {
+	conn.stored = !conn.announced && (!conn.clean || !s.oneIn(3))
+	if conn.stored {
 		conn.will = s.newWill(conn)
 	}
 	n.conns[c.i], c.conn = conn, conn
 	s.count.connects++
 	w := s.write(n)
 	conn.write = w.id
-	c.begins(w, conn.clean, conn.kept, conn.principal, conn.willID())
+	c.issueConnect(w, conn.clean, conn.stored, conn.principal, conn.willID())
 	if conn.announced {
 		s.note(stepAnnounce, n.slot, c.q, c.name, conn.principal)
 		conn.state = simLive
@@ -190,7 +197,7 @@ func (s *sim) connect(c *simClient, n *simNode) {
 		return
 	}
 	s.note(stepConnect, n.slot, c.q, c.name, int64(bit(conn.clean)), conn.principal)
-	n.c.Connect(conn.change(), conn.told)
+	n.c.Connect(conn.change(), conn.onConnectDone)
 }
 
 func bit(b bool) int {
@@ -200,10 +207,10 @@ func bit(b bool) int {
 	return 0
 }
 
-// change is the CONNECT.
+// change returns the store.Change for the connection's CONNECT.
 func (conn *simConn) change() *store.Change {
 	ch := &store.Change{Kind: store.Connect, Client: conn.client.name, Principal: strconv.FormatInt(conn.principal, 10), Clean: conn.clean}
-	if conn.kept {
+	if conn.stored {
 		w := conn.will
 		ch.Expiry = conn.client.expirySeconds()
 		ch.Will = &store.Will{ID: uint64(w.id), Topic: strconv.FormatInt(w.id, 10), QoS: 1, Delay: uint32(w.delay / time.Second)}
@@ -211,7 +218,7 @@ func (conn *simConn) change() *store.Change {
 	return ch
 }
 
-// willID is the number of its will; 0: it has none.
+// willID returns the ID of the connection's will, or 0 if it has none.
 func (conn *simConn) willID() int64 {
 	if conn.will == nil {
 		return 0
@@ -241,28 +248,28 @@ func (s *sim) abandon(conn *simConn) {
 	conn.end()
 }
 
-// lose: the device uses it no longer.
+// lose makes the device stop using the connection.
 func (conn *simConn) lose() {
 	if conn.client.conn == conn {
 		conn.client.conn = nil
 	}
 }
 
-// end: the node forgets it.
+// end makes the node forget the connection.
 func (conn *simConn) end() {
 	conn.lose()
-	conn.over = true
+	conn.ended = true
 	if conn.n.conns[conn.client.i] == conn {
 		conn.n.conns[conn.client.i] = nil
 	}
 }
 
-// told is told how connect ended.
-func (conn *simConn) told(old *store.Session, err error) {
+// onConnectDone is the callback for Changelog.Connect.
+func (conn *simConn) onConnectDone(old *store.Session, err error) {
 	s, c := conn.s, conn.client
-	if conn.over {
+	if conn.ended {
 		if conn.n.up && conn.n.conns[c.i] != conn {
-			s.failf("%s: node %d is told of a connect that was abandoned, or twice", c.name, conn.n.slot)
+			s.failf("%s: node %d completed a connect twice, or after it was abandoned", c.name, conn.n.slot)
 		}
 		return
 	}
@@ -287,26 +294,26 @@ func (conn *simConn) told(old *store.Session, err error) {
 		if conn.will != nil {
 			conn.will.refuse()
 		}
-		c.void(conn.write)
-	case errors.Is(err, errUnconfirmed): // like a timeout
+		c.reject(conn.write)
+	case errors.Is(err, errUnconfirmed): // treated like a timeout
 		if conn.will != nil {
 			conn.will.abandoned = true
 		}
 	case errors.Is(err, store.ErrAway):
-		c.void(conn.write)
+		c.reject(conn.write)
 	case errors.Is(err, store.ErrTaken):
-		s.note(stepVoid, conn.n.slot, c.q, c.name, int64(store.Connect))
+		s.note(stepRejected, conn.n.slot, c.q, c.name, int64(store.Connect))
 	default:
-		s.failf("%s: node %d is told of its connect, in state %d: %v", c.name, conn.n.slot, conn.state, err)
+		s.failf("%s: node %d completed a connect in state %d with error %v", c.name, conn.n.slot, conn.state, err)
 	}
 	conn.end()
 }
 
-// resume takes up a session, as the session manager does, and tells the device.
+// resume resumes a session as the session manager does, and updates the device.
 func (conn *simConn) resume(old *store.Session) {
 	c := conn.client
 	c.principal = conn.principal
-	if c.again {
+	if c.newSession {
 		c.pubs, c.open = [simIDs + 1]simPub{}, [simIDs + 1]int64{}
 	}
 	if old != nil {
@@ -315,20 +322,20 @@ func (conn *simConn) resume(old *store.Session) {
 		if old.Torn {
 			conn.sent1 = conn.s.pos
 		}
-		conn.takeUp(old)
+		conn.restoreInFlight(old)
 	}
 	if c.resync {
 		c.resynced(conn)
 	}
-	if conn.next2 <= 1 { // nothing has begun
+	if conn.next2 <= 1 { // the session has not started any QoS 2 delivery
 		conn.next2 = c.top2 + 1
 		c.last2 = c.top2
 	}
-	conn.again()
+	conn.retransmit()
 }
 
-// takeUp takes up what is on its way.
-func (conn *simConn) takeUp(old *store.Session) {
+// restoreInFlight restores the session's in-flight QoS 2 messages.
+func (conn *simConn) restoreInFlight(old *store.Session) {
 	for i := range old.Inflight {
 		if in := &old.Inflight[i]; in.QoS == 2 {
 			conn.out[in.PacketID] = simOut{at: in.At.Offset, released: in.Released, sent: true}
@@ -344,7 +351,7 @@ func (conn *simConn) takeUp(old *store.Session) {
 	}
 }
 
-// resynced has the device believe what the node says, when a part of the log is lost.
+// resynced makes the device adopt the node's QoS 2 state after the log has lost records.
 func (c *simClient) resynced(conn *simConn) {
 	c.pubs, c.open = [simIDs + 1]simPub{}, [simIDs + 1]int64{}
 	for id := range conn.out {
@@ -355,7 +362,8 @@ func (c *simClient) resynced(conn *simConn) {
 	for id := range conn.in {
 		if in := &conn.in[id]; in.received {
 			c.pubs[id] = simPub{m: c.s.unique(), releases: true}
-			c.s.stored[c.pubs[id].m] = -1 // it stands for a message that was stored: another connection may still acknowledge that
+			// placeholder for a stored message, which another connection may still acknowledge
+			c.s.stored[c.pubs[id].m] = -1
 		} else if in.key != 0 {
 			c.pubs[id] = simPub{m: in.m}
 		}
@@ -363,8 +371,8 @@ func (c *simClient) resynced(conn *simConn) {
 	c.last2 = conn.next2 - 1
 }
 
-// again sends what is on its way again, on both sides.
-func (conn *simConn) again() {
+// retransmit resends the in-flight QoS 2 packets in both directions.
+func (conn *simConn) retransmit() {
 	c := conn.client
 	for _, in := range conn.outOrder {
 		if conn.out[in].released {

@@ -11,13 +11,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// heal lets nothing more go wrong for a while, and looks whether all comes to a good end.
+// heal stops injecting faults for a while and checks that the cluster recovers.
 func (s *sim) heal() {
 	s.note(stepHeal, -1, 0, "")
 	ended := s.endedWills()
 	for _, n := range s.nodes {
 		n.pause(0)
-		n.cut = [simQueues]bool{}
+		n.unreachable = [simQueues]bool{}
 		if n.up && n.stopping {
 			s.leave(n)
 		}
@@ -28,31 +28,32 @@ func (s *sim) heal() {
 	s.calm(time.Second, true)
 	s.awaitServing()
 	s.calm(19*time.Second, true)
-	s.allPublished(ended)
+	s.checkAllPublished(ended)
 	s.calmed = true
 	defer func() { s.calmed = false }()
-	s.allEnded()
+	s.checkQuiescent()
 	for _, c := range s.clients {
 		s.clearAll(c)
 	}
 	s.calm(2*time.Second, true)
-	s.allConnect()
-	s.sharesWhole()
-	s.agree()
-	s.fromNothing()
+	s.checkAllConnect()
+	s.checkUnitsAssigned()
+	s.checkAgreement()
+	s.checkFreshNode()
 	switch s.rng.IntN(4) {
 	case 0, 1:
 		s.expireAll()
 	case 2:
-		s.long()
+		s.runPastRetention()
 	case 3:
-		s.full()
+		s.fillDisk()
 	}
 	s.count.healed++
 }
 
-// calm is some time in which all nodes do what they have to at once. ends: connections that are taken, or that no device uses, end.
-func (s *sim) calm(d time.Duration, ends bool) {
+// calm runs the cluster for d without faults or delays. Connections that were taken over are
+// closed. If closeUnused is true, so are connections that no device uses.
+func (s *sim) calm(d time.Duration, closeUnused bool) {
 	for i, end := 0, s.now.Add(d); s.now.Before(end); i++ {
 		s.now = s.now.Add(100 * time.Millisecond)
 		for _, n := range s.nodes {
@@ -61,7 +62,7 @@ func (s *sim) calm(d time.Duration, ends bool) {
 		s.drain()
 		for _, n := range s.nodes {
 			for _, conn := range n.conns {
-				if conn != nil && conn.state == simLive && (conn.taken || ends && conn.client.conn != conn) {
+				if conn != nil && conn.state == simLive && (conn.taken || closeUnused && conn.client.conn != conn) {
 					s.finish(conn, s.oneIn(2))
 				}
 			}
@@ -73,7 +74,7 @@ func (s *sim) calm(d time.Duration, ends bool) {
 	}
 }
 
-// clearAll ends the connections of a client.
+// clearAll ends all of a client's connections.
 func (s *sim) clearAll(c *simClient) {
 	for _, n := range s.nodes {
 		if conn := n.conns[c.i]; conn != nil && conn.state == simLive {
@@ -82,8 +83,9 @@ func (s *sim) clearAll(c *simClient) {
 	}
 }
 
-// allEnded: everybody was told of everything, and who believes to own a client id does.
-func (s *sim) allEnded() {
+// checkQuiescent checks that every callback has completed, and that a node serves a client if and
+// only if it owns the client ID.
+func (s *sim) checkQuiescent() {
 	for _, c := range s.clients {
 		var live *simConn
 		for _, n := range s.nodes {
@@ -91,11 +93,11 @@ func (s *sim) allEnded() {
 			if conn == nil {
 				continue
 			}
-			if conn.state != simLive || conn.under > 0 || conn.voided {
-				s.failf("%s: node %d was not told in time: state %d, %d changes, void %v; %s", c.name, n.slot, conn.state, conn.under, conn.voided, n.chainOf(c))
+			if conn.state != simLive || conn.pending > 0 || conn.rejected {
+				s.failf("%s: node %d is still waiting for a callback: state %d, %d pending changes, rejected %v; %s", c.name, n.slot, conn.state, conn.pending, conn.rejected, n.describeChain(c))
 			}
 			if live != nil {
-				s.failf("%s: nodes %d and %d both serve it", c.name, live.n.slot, n.slot)
+				s.failf("%s: nodes %d and %d both serve the client", c.name, live.n.slot, n.slot)
 			}
 			live = conn
 		}
@@ -105,50 +107,50 @@ func (s *sim) allEnded() {
 		}
 		switch {
 		case live == nil && h.owner != 0:
-			s.failf("%s: node id %d owns it and serves nobody; %s", c.name, h.owner, s.whoIs(h.owner, c))
+			s.failf("%s: node ID %d owns the client but has no connection; %s", c.name, h.owner, s.describeOwner(h.owner, c))
 		case live != nil && h.owner != live.n.c.nodes[c.q]:
-			s.failf("%s: node %d, id %d, serves it, but %d owns it; %s", c.name, live.n.slot, live.n.c.nodes[c.q], h.owner, live.n.chainOf(c))
+			s.failf("%s: node %d (ID %d) serves the client, but ID %d owns it; %s", c.name, live.n.slot, live.n.c.nodes[c.q], h.owner, live.n.describeChain(c))
 		}
 	}
 }
 
-// chainOf tells what a node has to do with a client.
-func (n *simNode) chainOf(c *simClient) string {
+// describeChain describes a node's chain for a client, for failure messages.
+func (n *simNode) describeChain(c *simClient) string {
 	ch := n.c.chains[c.name]
 	if ch == nil {
-		return "nothing is under way"
+		return "no chain"
 	}
-	return fmt.Sprintf("role %d, %d changes queued, under way %+v, final %v, head %+v, ready %v", ch.role, len(ch.queued), ch.under, ch.final != nil, ch.head, n.c.ready)
+	return fmt.Sprintf("role %d, %d changes queued, in flight %+v, final %v, head %+v, ready %v", ch.role, len(ch.queued), ch.inFlight, ch.final != nil, ch.head, n.c.ready)
 }
 
-// whoIs tells what the node with this id has to do with a client.
-func (s *sim) whoIs(id uint64, c *simClient) string {
+// describeOwner describes the node with the given ID and its chain for a client.
+func (s *sim) describeOwner(id uint64, c *simClient) string {
 	for _, n := range s.nodes {
 		if n.c.nodes[c.q] == id {
-			return fmt.Sprintf("that is node %d: %s", n.slot, n.chainOf(c))
+			return fmt.Sprintf("the ID belongs to node %d: %s", n.slot, n.describeChain(c))
 		}
 	}
 	p := s.nodes[0].c.queues[c.q].peers[id]
-	return fmt.Sprintf("that is nobody: %+v", p)
+	return fmt.Sprintf("the ID belongs to no running node: %+v", p)
 }
 
-// allConnect: every client gets a connection, within twice the time to hand over.
-func (s *sim) allConnect() {
-	thief, clean, announce := s.odds.thief, s.odds.clean, s.odds.announce
-	s.odds.thief, s.odds.clean, s.odds.announce = 0, 0, 0
-	for range 2 { // once on a free client id, once on one that another node owns
+// checkAllConnect checks that every client can connect within about twice the handoff timeout.
+func (s *sim) checkAllConnect() {
+	otherPrincipal, clean, announce := s.odds.otherPrincipal, s.odds.clean, s.odds.announce
+	s.odds.otherPrincipal, s.odds.clean, s.odds.announce = 0, 0, 0
+	for range 2 { // first with an unowned client ID, then with one that another node owns
 		for _, c := range s.clients {
 			n := s.node()
 			if c.conn != nil && c.conn.n == n {
 				continue
 			}
 			if n.conns[c.i] != nil {
-				s.failf("%s: node %d has a connection that does not end", c.name, n.slot)
+				s.failf("%s: node %d has a connection that never ends", c.name, n.slot)
 			}
 			s.connect(c, n)
 		}
 		s.drain()
-		for _, c := range s.clients { // what was taken for the principal may not have been it
+		for _, c := range s.clients { // retry, because the device may have used the wrong principal
 			if c.conn == nil {
 				s.connect(c, s.node())
 			}
@@ -158,17 +160,17 @@ func (s *sim) allConnect() {
 			if c.conn == nil || c.conn.state != simLive {
 				var all string
 				for _, n := range s.nodes {
-					all += fmt.Sprintf("\nnode %d: %s", n.slot, n.chainOf(c))
+					all += fmt.Sprintf("\nnode %d: %s", n.slot, n.describeChain(c))
 				}
-				s.failf("%s: it does not get a connection (%+v)%s", c.name, c.conn, all)
+				s.failf("%s: the client cannot connect (%+v)%s", c.name, c.conn, all)
 			}
 		}
-		s.allEnded()
+		s.checkQuiescent()
 	}
-	s.odds.thief, s.odds.clean, s.odds.announce = thief, clean, announce
+	s.odds.otherPrincipal, s.odds.clean, s.odds.announce = otherPrincipal, clean, announce
 }
 
-// expireAll: sessions end when their time is over.
+// expireAll checks that sessions are removed when they expire.
 func (s *sim) expireAll() {
 	for _, c := range s.clients {
 		s.clearAll(c)
@@ -177,7 +179,7 @@ func (s *sim) expireAll() {
 	for range 4 {
 		s.calm(5*time.Second, true)
 		s.now = s.now.Add(100 * time.Second)
-		s.calm(5*time.Second, true) // who was not heard of for so long is fenced, perhaps
+		s.calm(5*time.Second, true) // the clock jump may get nodes fenced
 		for range simClients {
 			for _, n := range s.nodes {
 				n.expire()
@@ -191,14 +193,15 @@ func (s *sim) expireAll() {
 			s.failf("%v", err)
 		}
 		if sess != nil && c.expiry() >= 0 {
-			s.failf("%s: its time is over, and nobody ends it: %+v", c.name, sess)
+			s.failf("%s: no node removed the expired session: %+v", c.name, sess)
 		}
 	}
-	s.agree()
+	s.checkAgreement()
 }
 
-// long is a long time in which nothing goes wrong: what is old is written again, and dropped.
-func (s *sim) long() {
+// runPastRetention runs without faults for longer than the retention time, so that old records are
+// rewritten and trimmed.
+func (s *sim) runPastRetention() {
 	for range 6 {
 		for end := s.now.Add(simRetention / 5); s.now.Before(end); s.now = s.now.Add(4 * time.Second) {
 			for _, n := range s.nodes {
@@ -208,25 +211,29 @@ func (s *sim) long() {
 		}
 		s.trim()
 	}
-	s.agree()
-	s.fromNothing()
+	s.checkAgreement()
+	s.checkFreshNode()
 }
 
-// full: a broker's disk is full, and it drops what is young. Nodes have not written it again yet when one comes that begins with nothing: everybody is served there too.
-func (s *sim) full() {
-	n := s.nodes[1+s.rng.IntN(len(s.nodes)-1)] // allEnded asks the first one
+// fillDisk simulates a full broker disk, which trims recent records. A node without a view then
+// starts before the sessions have been rewritten, and must still be able to serve every client.
+func (s *sim) fillDisk() {
+	// not the first node, which checkQuiescent uses as its reference
+	n := s.nodes[1+s.rng.IntN(len(s.nodes)-1)]
 	s.stop(n)
 	s.drain()
 	s.note(stepTrim, -1, 0, "")
 	s.count.dropped++
-	s.noteGraves()
+	s.noteTombstones()
 	for q := range s.log {
 		qu := &s.log[q]
-		if len(qu.cuts) > 0 { // what was written again then may name an owner that is dead, by a fence that would be dropped
+		// a state restored after a truncation may name a dead owner whose fence would be trimmed
+		if len(qu.truncations) > 0 {
 			continue
 		}
 		left := s.rng.IntN(len(qu.entries)+1) * s.rng.IntN(2)
-		for left > 0 && s.now.UnixMilli()-qu.entries[len(qu.entries)-left].Time > graveTime/2 { // else see TestSessionIsNotNew
+		// TestSessionIsNotNew covers a longer remaining log
+		for left > 0 && s.now.UnixMilli()-qu.entries[len(qu.entries)-left].Time > tombstoneTTL/2 {
 			left--
 		}
 		qu.drop(left)
@@ -234,31 +241,32 @@ func (s *sim) full() {
 	s.start(n, vfs.NewCrashableMem(), 0)
 	s.calm(2*time.Second, true)
 	s.awaitServing()
-	s.allConnect()
+	s.checkAllConnect()
 	for _, n := range s.nodes {
 		n.renew(0)
 	}
 	s.drain()
-	s.agree()
-	s.fromNothing()
+	s.checkAgreement()
+	s.checkFreshNode()
 }
 
-// fromNothing: a node that begins with nothing has what the others have.
-func (s *sim) fromNothing() {
+// checkFreshNode checks that a node which starts without a view reaches the same state as the
+// others.
+func (s *sim) checkFreshNode() {
 	n := &simNode{s: s, slot: len(s.nodes)}
 	s.start(n, vfs.NewCrashableMem(), 0)
 	for q := range simQueues {
 		for s.read(n, q, 1<<20) {
 		}
 	}
-	s.agreeAmong(append(slices.Clone(s.nodes), n))
+	s.checkAgreementAmong(append(slices.Clone(s.nodes), n))
 	s.end(n)
 }
 
-// agree: nodes that have read the same have the same.
-func (s *sim) agree() { s.agreeAmong(s.nodes) }
+// checkAgreement checks that nodes which have read the same records have the same state.
+func (s *sim) checkAgreement() { s.checkAgreementAmong(s.nodes) }
 
-func (s *sim) agreeAmong(nodes []*simNode) {
+func (s *sim) checkAgreementAmong(nodes []*simNode) {
 	for q := range simQueues {
 		for i, n := range nodes {
 			s.checkState(n, q, true)
@@ -282,63 +290,67 @@ func (s *sim) same(n, m *simNode, q int) {
 		if c.q != q || !s.sameRecord(n, m, c.name) {
 			continue
 		}
-		if a, b := s.all(n, c), s.all(m, c); a != b {
-			s.failf("nodes %d and %d have read queue %d up to %d, and of %s have\n%s\n%s", m.slot, n.slot, q, n.seen[q], c.name, b, a)
+		if a, b := s.describeClient(n, c), s.describeClient(m, c); a != b {
+			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about %s:\n%s\n%s", m.slot, n.slot, q, n.seen[q], c.name, b, a)
 		}
 	}
 }
 
-// sameRecord: two nodes that know the last record that counts of a name know the same one, also when nothing is left of it. false: one of them waits for what others know (legacy_guess.go); when
-// nothing goes wrong, none does.
-func (s *sim) sameRecord(n, m *simNode, name string) bool {
-	a, err := n.c.headOf(name)
-	b, err2 := m.c.headOf(name)
+// sameRecord checks that two nodes which both know the last accepted record of a key agree on it,
+// even for a tombstone. It returns false if the nodes cannot be compared because one is waiting for
+// a state record (legacy_guess.go), which must not happen once the faults have stopped.
+func (s *sim) sameRecord(n, m *simNode, key string) bool {
+	a, err := n.c.headOf(key)
+	b, err2 := m.c.headOf(key)
 	if err = errors.Join(err, err2); err != nil {
 		s.failf("%v", err)
 	}
-	if !s.calmed && (a.old || b.old) {
+	if !s.calmed && (a.uncertain || b.uncertain) {
 		return false
 	}
-	if a.old && a.last == none && s.graves[name] == b.since && n.isAsking(name) { // the node of fromNothing ends before the answer
+	// the node from checkFreshNode stops before the answer arrives
+	if a.uncertain && a.last == none && s.tombstones[key] == b.since && n.isRequesting(key) {
 		return false
 	}
 	if a.last != b.last && a.last != none && b.last != none {
-		if !s.calmed && (n.isCorrecting(name, &a, &b) || m.isCorrecting(name, &b, &a)) {
+		if !s.calmed && (n.isCorrecting(key, &a, &b) || m.isCorrecting(key, &b, &a)) {
 			return false
 		}
-		s.failf("nodes %d and %d take different records of %q for the last one:\n%+v\n%+v", m.slot, n.slot, name, b, a)
+		s.failf("nodes %d and %d disagree about the last record of %q:\n%+v\n%+v", m.slot, n.slot, key, b, a)
 	}
 	return true
 }
 
-// isAsking reports whether a question for the state of a name is on its way from the node to the log.
-func (n *simNode) isAsking(name string) bool {
-	return n.isSending(name, func(r *record) bool { return r.base == none })
+// isRequesting reports whether the node has a state request for key in flight.
+func (n *simNode) isRequesting(key string) bool {
+	return n.isSending(key, func(r *record) bool { return r.base == none })
 }
 
-// isCorrecting reports whether the other node knows the name from a late state, and the state that corrects it is on its way from this node to the log (legacy_late.go).
-func (n *simNode) isCorrecting(name string, own, other *head) bool {
-	return other.below != none && n.isSending(name, func(r *record) bool { return r.kind == kindState && r.base == own.last && r.base > other.below })
+// isCorrecting reports whether the other node learned the key from a late state, and this node has
+// the correcting state record in flight (legacy_late.go).
+func (n *simNode) isCorrecting(key string, own, other *head) bool {
+	return other.maxBase != none && n.isSending(key, func(r *record) bool { return r.kind == kindState && r.base == own.last && r.base > other.maxBase })
 }
 
-// isSending reports whether such a record of a name is on its way from the node to the log.
-func (n *simNode) isSending(name string, such func(*record) bool) bool {
-	return slices.ContainsFunc(n.net[n.c.queueOf(name)], func(p simPacket) bool {
+// isSending reports whether the node has a record for key in flight that satisfies match.
+func (n *simNode) isSending(key string, match func(*record) bool) bool {
+	return slices.ContainsFunc(n.net[n.c.queueOf(key)], func(p simPacket) bool {
 		var r record
-		return r.parse(p.data) == nil && r.name == name && such(&r)
+		return r.parse(p.data) == nil && r.key == key && match(&r)
 	})
 }
 
-// all is all that a node has of a client.
-func (s *sim) all(n *simNode, c *simClient) string {
+// describeClient returns a node's head and session for a client, in a form that can be compared.
+func (s *sim) describeClient(n *simNode, c *simClient) string {
 	h, err := n.c.headOf(c.name)
 	if err != nil {
 		s.failf("%v", err)
 	}
-	if h.gone { // who has read less of what is old does not know that there was something
+	if h.tombstone { // a node that has read less of the log may not have the tombstone
 		h = head{last: none}
 	}
-	h.old, h.seen, h.below = false, nil, none // by how much is known of what is old
+	// these fields depend on how much of the log a node has read
+	h.uncertain, h.candidates, h.maxBase = false, nil, none
 	sess, err := n.c.Load(c.name)
 	if err != nil {
 		s.failf("%v", err)

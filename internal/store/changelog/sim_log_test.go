@@ -7,24 +7,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
 )
 
-// simQueue is one queue of the modelled log. Offsets that were lost are given to other records, as RocketMQ does.
+// simQueue is one queue of the simulated log. As in RocketMQ, offsets are reused after a
+// truncation.
 type simQueue struct {
-	first   int64   // offset of entries[0]
-	entries []Entry // as nodes read them
-	meta    []simMeta
-	synced  int64 // what stands below is not lost when the log goes back
-	cuts    []simCut
+	first       int64   // offset of entries[0]
+	entries     []Entry // the entries that nodes read
+	meta        []simMeta
+	synced      int64 // entries below this offset survive a truncation
+	truncations []simTruncation
 
-	snapshots snapshots // only what follow keeps
+	snapshots snapshots // only the fields that snapshots.advance maintains
 }
 
-// simCut is that a queue went back.
-type simCut struct {
-	seq int64 // of the last entry ever appended before that
+// simTruncation records one truncation of a queue.
+type simTruncation struct {
+	seq int64 // seq of the last entry appended before the truncation
 	to  int64
 }
 
-// isGone says whether an entry that stood below next is not there any more, and where the queue went back to then.
+// isGone reports whether the entry with the given seq, which was at offset next-1, has been
+// truncated. If so, it also returns the offset that the queue was truncated to.
 func (qu *simQueue) isGone(next, seq int64) (gone bool, lost int64) {
 	if next <= qu.first {
 		return false, 0
@@ -33,7 +35,7 @@ func (qu *simQueue) isGone(next, seq int64) (gone bool, lost int64) {
 		return false, 0
 	}
 	lost = next
-	for _, c := range qu.cuts {
+	for _, c := range qu.truncations {
 		if c.seq >= seq {
 			lost = min(lost, c.to)
 		}
@@ -41,31 +43,32 @@ func (qu *simQueue) isGone(next, seq int64) (gone bool, lost int64) {
 	return true, lost
 }
 
-// simMeta is what the oracle knows of an entry.
+// simMeta is the oracle's information about an entry.
 type simMeta struct {
-	seq    int64 // of all entries that were ever appended, in all queues
-	kind   kind
-	node   uint64
-	number uint64 // record.seq
-	base   int64
-	name   string
-	whole  bool  // it is a final, and says where the session stands
-	cursor int64 // as it says
-	ends   bool  // nobody may own the name after it, or somebody else
+	seq         int64 // position among all entries ever appended to any queue
+	kind        kind
+	node        uint64
+	number      uint64 // record.seq
+	base        int64
+	key         string
+	hasPosition bool  // the entry is a final record that carries the session's position
+	cursor      int64 // the position in that final record
+	ends        bool  // the entry may end or change the ownership of its key
 }
 
 func (qu *simQueue) end() int64 { return qu.first + int64(len(qu.entries)) }
 
-// simPacket is a record on its way to the log.
+// simPacket is a record in flight to the log.
 type simPacket struct {
 	data  []byte
 	since time.Time
 }
 
-// lateAtMost is how late a record or a second copy of it comes, at most: well below graveTime.
-const lateAtMost = 4 * time.Minute
+// maxDelay is the longest delay of a record or its duplicate. It is well below tombstoneTTL.
+const maxDelay = 4 * time.Minute
 
-// simRetention is how old records become before the log drops them. Half of it is more than graveTime and lateAtMost together.
+// simRetention is the age at which the log trims records. Half of it exceeds tombstoneTTL plus
+// maxDelay.
 const simRetention = 40 * time.Minute
 
 // Append implements Log.
@@ -79,45 +82,46 @@ func (n *simNode) Append(q int, data []byte) {
 	n.net[q] = append(n.net[q], simPacket{data, n.s.now})
 	var r record
 	if err := r.parse(data); err != nil {
-		n.s.failf("node %d appends what does not parse: %v", n.slot, err)
+		n.s.failf("node %d appended a malformed record: %v", n.slot, err)
 	}
 	switch r.kind {
-	case kindBeat, kindFence, kindState, kindSnapshot:
+	case kindHeartbeat, kindFence, kindState, kindSnapshot:
 		return
 	}
-	if isShare(r.name) || r.kind == kindWill && len(r.body) == 0 { // it asks
+	// a will record without a body is a state request
+	if isShare(r.key) || r.kind == kindWill && len(r.body) == 0 {
 		return
 	}
-	c := n.s.client(r.name)
-	again := n.sent[c.i] == simSent{node: r.node, number: r.seq}
+	c := n.s.client(r.key)
+	resent := n.sent[c.i] == simSent{node: r.node, number: r.seq}
 	n.sent[c.i] = simSent{node: r.node, number: r.seq}
-	if again {
+	if resent {
 		return
 	}
-	n.landed[c.i] = simLanded{n.landing[c.i], n.calls}
-	n.landing[c.i] = 0
+	n.prevReadBack[c.i] = simReadBack{n.readBack[c.i], n.calls}
+	n.readBack[c.i] = 0
 	if conn := n.conns[c.i]; conn != nil && r.kind == kindConnect {
 		conn.connectSeq = 0
 	}
 }
 
-// Away implements Log.
+// Unavailable implements Log.
 func (n *simNode) Away(q int) error {
-	if n.cut[q] {
-		return errSimAway
+	if n.unreachable[q] {
+		return errSimUnreachable
 	}
 	return nil
 }
 
-// append has a record stand in the log.
+// append stores a record in the log.
 func (s *sim) append(q int, data []byte) {
 	var r record
-	_ = r.parse(data) // looked at by simNode.Append
+	_ = r.parse(data) // simNode.Append has checked it
 	qu := &s.log[q]
 	s.seq++
-	s.note(stepStored, -1, q, r.name, int64(r.kind), qu.end(), r.base, int64(r.node), int64(r.seq))
+	s.note(stepStored, -1, q, r.key, int64(r.kind), qu.end(), r.base, int64(r.node), int64(r.seq))
 	qu.entries = append(qu.entries, Entry{Offset: qu.end(), Time: s.now.UnixMilli(), Data: data})
-	m := simMeta{seq: s.seq, kind: r.kind, node: r.node, number: r.seq, base: r.base, name: r.name}
+	m := simMeta{seq: s.seq, kind: r.kind, node: r.node, number: r.seq, base: r.base, key: r.key}
 	m.inspect(&r)
 	qu.meta = append(qu.meta, m)
 	s.willsAtRecord(q, &r)
@@ -126,10 +130,11 @@ func (s *sim) append(q int, data []byte) {
 	}
 }
 
-// deliver has one record on its way from a node fare in one of the ways that there are.
+// deliver picks an in-flight record and stores it, possibly reordering, losing, duplicating or
+// delaying it.
 func (s *sim) deliver() {
 	n, q := s.nodes[s.rng.IntN(len(s.nodes))], s.rng.IntN(simQueues)
-	for range len(s.nodes) * simQueues { // a list with something in it, if there is one
+	for range len(s.nodes) * simQueues { // find a nonempty list, if there is one
 		if len(n.net[q]) > 0 {
 			break
 		}
@@ -137,7 +142,7 @@ func (s *sim) deliver() {
 			n = s.nodes[(n.slot+1)%len(s.nodes)]
 		}
 	}
-	if len(n.net[q]) == 0 || n.cut[q] {
+	if len(n.net[q]) == 0 || n.unreachable[q] {
 		return
 	}
 	i := 0
@@ -146,9 +151,9 @@ func (s *sim) deliver() {
 	}
 	p := n.net[q][i]
 	switch {
-	case s.oneIn(s.odds.lost): // answered with an error and not stored: it stays
+	case s.oneIn(s.odds.lost): // the append fails without storing the record, which stays in flight
 		return
-	case s.oneIn(s.odds.unsure): // stored, and answered with an error: it stays
+	case s.oneIn(s.odds.unsure): // the append fails after storing the record, which stays in flight
 		s.append(q, p.data)
 		return
 	case s.oneIn(s.odds.twice):
@@ -160,13 +165,14 @@ func (s *sim) deliver() {
 	s.append(q, p.data)
 }
 
-// simLate is a record that may still come to stand in the log, though nobody waits for it: of a node that is dead, or a second copy.
+// simLate is a record that may still be stored although no node is waiting for it: a duplicate, or
+// a record from a dead node.
 type simLate struct {
 	q int
 	simPacket
 }
 
-// deliverLate has one of those stand in the log, or never.
+// deliverLate stores or discards one late record.
 func (s *sim) deliverLate() {
 	if len(s.late) == 0 {
 		return
@@ -174,16 +180,16 @@ func (s *sim) deliverLate() {
 	i := s.rng.IntN(len(s.late))
 	l := s.late[i]
 	s.late = append(s.late[:i], s.late[i+1:]...)
-	if s.now.Sub(l.since) < lateAtMost && s.rng.IntN(3) > 0 {
+	if s.now.Sub(l.since) < maxDelay && s.rng.IntN(3) > 0 {
 		s.append(l.q, l.data)
 	}
 }
 
-// simUnsynced is how old what a log loses is at most.
+// simUnsynced is the maximum age of the records that an ordinary truncation removes.
 const simUnsynced = 10 * time.Second
 
-// goBack has the log lose some of what it has not synced.
-func (s *sim) goBack() {
+// truncate removes some unsynced records from a queue, or occasionally the whole queue.
+func (s *sim) truncate() {
 	q := s.rng.IntN(simQueues)
 	qu := &s.log[q]
 	qu.synced = max(qu.synced, qu.first)
@@ -194,54 +200,55 @@ func (s *sim) goBack() {
 		return
 	}
 	cut := qu.synced + s.rng.Int64N(qu.end()-qu.synced)
-	all := s.rng.IntN(4) == 0 // somebody has removed the log
+	all := s.rng.IntN(4) == 0 // the whole log is deleted
 	if all {
 		cut = qu.first
 	}
-	s.now = s.now.Add(2 * time.Millisecond) // a broker starts anew
-	s.note(stepWentBack, -1, q, "", cut, qu.end())
+	s.now = s.now.Add(2 * time.Millisecond) // the broker restarts
+	s.note(stepTruncate, -1, q, "", cut, qu.end())
 	at := cut - qu.first
 	for _, m := range qu.meta[at:] {
 		switch m.kind {
-		case kindBeat, kindSnapshot:
-		case kindFence: // what it said of all clients in the queue is lost
+		case kindHeartbeat, kindSnapshot:
+		case kindFence: // the fence's effect on every client in the queue is lost
 			for _, c := range s.clients {
 				if c.q == q {
 					c.taint(s.seq)
 				}
 			}
 		default:
-			if !isShare(m.name) {
-				s.client(m.name).taint(s.seq)
+			if !isShare(m.key) {
+				s.client(m.key).taint(s.seq)
 			}
 		}
 	}
 	qu.entries, qu.meta = qu.entries[:at:at], qu.meta[:at:at]
 	if all {
 		cut, qu.first, qu.synced = 0, 0, 0
-		s.loosen(q)
+		s.relaxChecks(q)
 	}
 	qu.findSnapshots()
 	s.mayReset[q] = s.mayReset[q] || !qu.hasSnapshot()
-	qu.cuts = append(qu.cuts, simCut{s.seq, cut})
+	qu.truncations = append(qu.truncations, simTruncation{s.seq, cut})
 	for _, n := range s.nodes {
 		n.compared[q] = false
 	}
 }
 
-// loosen: a queue was removed, also what was stored long ago. A node that has not read for a while may be the first to write what it knows.
-func (s *sim) loosen(q int) {
+// relaxChecks relaxes the oracle for all clients in queue q after it has lost even its old records.
+// A node with an outdated view may be the first to restore its state.
+func (s *sim) relaxChecks(q int) {
 	for _, c := range s.clients {
 		if c.q == q {
 			c.taint(s.seq)
 		}
 	}
 	for _, w := range s.wills {
-		w.loose = w.loose || w.client.q == q
+		w.relaxed = w.relaxed || w.client.q == q
 	}
 }
 
-// trim drops what is older than simRetention, once that was written again.
+// trim removes the records older than simRetention, after the nodes have rewritten them.
 func (s *sim) trim() {
 	if !s.allRead() {
 		return
@@ -258,20 +265,21 @@ func (s *sim) trim() {
 	if s.era != simLegacy {
 		s.awaitSnapshots()
 	}
-	s.noteGraves()
+	s.noteTombstones()
 	for q := range s.log {
 		s.trimQueue(q)
 	}
 }
 
-// noteGraves notes the names that are over. When a node that has started since puts one to use again, it has no state until the next Renew.
-func (s *sim) noteGraves() {
-	s.graves = map[string]int64{}
-	err := kv.Each(s.nodes[0].c.db, []byte{keyHead}, func(key, value []byte) error {
+// noteTombstones records which keys are tombstones. If a node that starts later revives such a key,
+// the key has no state record until the next Renew.
+func (s *sim) noteTombstones() {
+	s.tombstones = map[string]int64{}
+	err := kv.Each(s.nodes[0].c.db, []byte{keyHead}, func(dbKey, value []byte) error {
 		var h head
 		err := h.decode(value)
-		if h.gone {
-			s.graves[string(key[1:])] = h.since
+		if h.tombstone {
+			s.tombstones[string(dbKey[1:])] = h.since
 		}
 		return err
 	})
@@ -280,14 +288,14 @@ func (s *sim) noteGraves() {
 	}
 }
 
-// allRead reports whether all nodes run, and read all queues.
+// allRead reports whether every node is running and reading every queue.
 func (s *sim) allRead() bool {
 	for _, n := range s.nodes {
 		if !n.awake() {
 			return false
 		}
 		for q := range simQueues {
-			if n.cut[q] || !n.begun[q] {
+			if n.unreachable[q] || !n.begun[q] {
 				return false
 			}
 		}
@@ -304,8 +312,9 @@ func (s *sim) trimQueue(q int) {
 	qu.drop(len(qu.entries) - at)
 }
 
-// begins is when the oldest entry was stored, Unix milliseconds; 0: none was dropped.
-func (qu *simQueue) begins() int64 {
+// oldestTime returns the store time of the oldest entry in Unix milliseconds, or 0 if the queue has
+// never been trimmed.
+func (qu *simQueue) oldestTime() int64 {
 	switch {
 	case qu.first == 0:
 		return 0
@@ -315,21 +324,21 @@ func (qu *simQueue) begins() int64 {
 	return qu.entries[0].Time
 }
 
-// drop drops all but the newest entries.
-func (qu *simQueue) drop(but int) {
-	at := len(qu.entries) - but
+// drop trims all but the newest keep entries.
+func (qu *simQueue) drop(keep int) {
+	at := len(qu.entries) - keep
 	qu.entries, qu.meta = qu.entries[at:], qu.meta[at:]
 	qu.first += int64(at)
-	qu.synced = qu.end() // what was written instead is as old as that, where nobody hurries
+	qu.synced = qu.end() // in a real cluster, the rewritten records would have been synced long ago
 }
 
-// drain has all that is on its way stand in the log, and read.
+// drain stores all in-flight records and lets all nodes read them, until no new records appear.
 func (s *sim) drain() {
-	const most = 1000 // rounds; what is answered at once is answered in a few
+	const maxRounds = 1000 // a healthy exchange of records ends after a few rounds
 	rounds := 0
 	for more := true; more; {
-		if rounds++; rounds > most {
-			s.failf("it does not come to rest")
+		if rounds++; rounds > maxRounds {
+			s.failf("the nodes never stop appending records")
 		}
 		more = false
 		for _, n := range s.nodes {

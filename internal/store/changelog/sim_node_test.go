@@ -10,71 +10,74 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-var errSimAway = errors.New("cut off")
+var errSimUnreachable = errors.New("queue is unreachable")
 
-// simNode is one process after the other on one disk.
+// simNode is a node's disk and the successive processes that run on it.
 type simNode struct {
 	s    *sim
 	slot int
 	c    *Changelog
 	fs   *vfs.MemFS
 
-	up       bool
-	legacy   bool // the process acts like one of 04ad1fd
-	started  time.Time
-	stopping bool      // its connections have ended, and it takes no more
-	until    time.Time // it is paused until then
-	cut      [simQueues]bool
-	net      [simQueues][]simPacket // what it has appended and the log has not
-	compared [simQueues]bool        // what it has read is known to be there still
+	up          bool
+	legacy      bool // the process behaves like version 04ad1fd
+	started     time.Time
+	stopping    bool      // the node has closed its connections and accepts no new ones
+	pausedUntil time.Time // the node is paused until this time
+	unreachable [simQueues]bool
+	// records that the node has appended but the log has not stored yet
+	net [simQueues][]simPacket
+	// the node has verified that the records it read were not truncated
+	compared [simQueues]bool
 	atEnd    [simQueues]bool
-	begun    [simQueues]bool  // it is atEnd, and serves the queue's sessions
-	goal     [simQueues]int64 // where the queue ended when it began to read it
-	ids      map[uint64]bool  // that it had since it started
+	begun    [simQueues]bool  // the node has reached the end of the queue and serves its sessions
+	goal     [simQueues]int64 // where the queue ended when the node started to read it
+	ids      map[uint64]bool  // the node IDs that it has used in this run
 
-	conns   []*simConn  // by client
-	sent    []simSent   // by client: the last record that it appended about it
-	landing []int64     // by client: seq of that record, once it was read
-	landed  []simLanded // by client: and of the one before
-	calls   int64
-	seen    [simQueues]int64
-	fences  int64 // Stats.Fenced
-	fencing int64 // seq of the last fence of this node in what is being read
-	vector  int64 // of its last store.Checkpoint
-	shares  [simGroups]simShare
+	conns          []*simConn    // by client
+	sent           []simSent     // by client, the last record that the node appended
+	readBack       []int64       // by client, the seq of that record once it has been read back
+	prevReadBack   []simReadBack // by client, the seq of the record before that one
+	calls          int64
+	seen           [simQueues]int64
+	fences         int64 // last observed value of Stats.Fenced
+	fencing        int64 // seq of the last fence of this node in the current batch
+	lastCheckpoint int64 // offset in its last store.Checkpoint
+	shares         [simGroups]simShare
 
-	stopped time.Duration // for longer than simPauseLimit, in all
-	woke    time.Time     // from the last such stop
-	sending map[int64]*simSending
-	outbox  []*simSending
+	pausedTotal time.Duration // total duration of the pauses longer than simPauseLimit
+	woke        time.Time     // when the last such pause ended
+	sending     map[int64]*simSending
+	outbox      []*simSending
 }
 
 type simSent struct{ node, number uint64 }
 
-// simLanded is a record that was read, and followed by another one within one call.
-type simLanded struct{ seq, call int64 }
+// simReadBack identifies a record that was read back, and the call during which the node appended
+// its next record.
+type simReadBack struct{ seq, call int64 }
 
-// read is the seq of the record that what the node is told now is about.
-func (n *simNode) read(c *simClient) int64 {
-	if l := n.landed[c.i]; n.landing[c.i] == 0 && l.call == n.calls {
+// completedSeq returns the seq of the record that the node's current callback refers to.
+func (n *simNode) completedSeq(c *simClient) int64 {
+	if l := n.prevReadBack[c.i]; n.readBack[c.i] == 0 && l.call == n.calls {
 		return l.seq
 	}
-	return n.landing[c.i]
+	return n.readBack[c.i]
 }
 
-func (n *simNode) awake() bool { return n.up && !n.s.now.Before(n.until) }
+func (n *simNode) awake() bool { return n.up && !n.s.now.Before(n.pausedUntil) }
 
-// start starts a process, on what its disk has.
-func (s *sim) start(n *simNode, fs *vfs.MemFS, full int64) {
-	n.fs, n.up, n.until, n.started, n.stopping = fs, true, time.Time{}, s.now, false
-	n.ids, n.fences, n.vector = map[uint64]bool{}, 0, 0
-	n.conns, n.sent, n.landing = make([]*simConn, len(s.clients)), make([]simSent, len(s.clients)), make([]int64, len(s.clients))
-	n.landed = make([]simLanded, len(s.clients))
+// start starts a process on the given disk.
+func (s *sim) start(n *simNode, fs *vfs.MemFS, withDisk int64) {
+	n.fs, n.up, n.pausedUntil, n.started, n.stopping = fs, true, time.Time{}, s.now, false
+	n.ids, n.fences, n.lastCheckpoint = map[uint64]bool{}, 0, 0
+	n.conns, n.sent, n.readBack = make([]*simConn, len(s.clients)), make([]simSent, len(s.clients)), make([]int64, len(s.clients))
+	n.prevReadBack = make([]simReadBack, len(s.clients))
 	n.shares = [simGroups]simShare{}
 	n.woke, n.sending, n.outbox = time.Time{}, map[int64]*simSending{}, nil
 	wasLegacy := n.legacy
 	n.legacy = s.era == simLegacy || s.era == simMixed && s.oneIn(2)
-	s.note(stepStart, n.slot, 0, "", full, int64(boolByte(n.legacy)))
+	s.note(stepStart, n.slot, 0, "", withDisk, int64(boolByte(n.legacy)))
 	c, err := Open(Options{
 		Dir: "view", FS: fs, Queues: simQueues, Log: n, Taken: n.taken, Now: func() time.Time { return s.now },
 		Timers: Timers{WillGrace: simCrashGrace}, Snapshots: s.snapshots, Finalize: s.era == simFinalized,
@@ -85,19 +88,20 @@ func (s *sim) start(n *simNode, fs *vfs.MemFS, full int64) {
 		},
 	})
 	if err != nil {
-		s.failf("node %d cannot start: %v", n.slot, err)
+		s.failf("node %d failed to start: %v", n.slot, err)
 	}
 	n.c = c
 	if n.legacy || wasLegacy {
 		s.must(errors.Join(c.forgetSnapshots(), c.Flush()))
 	}
 	for q := range simQueues {
-		n.cut[q], n.compared[q], n.begun[q], n.net[q], n.seen[q] = false, false, false, nil, 0
+		n.unreachable[q], n.compared[q], n.begun[q], n.net[q], n.seen[q] = false, false, false, nil, 0
 		n.atEnd[q] = false
 	}
 }
 
-// crash ends a process; some of what it has written and not synced stays, or none of it.
+// crash kills a process. It loses its unsynced data and sometimes its whole disk, but some of its
+// in-flight records may still be stored.
 func (s *sim) crash(n *simNode) {
 	s.note(stepCrash, n.slot, 0, "")
 	fs := n.fs.CrashClone(vfs.CrashCloneCfg{})
@@ -116,28 +120,29 @@ func (s *sim) crash(n *simNode) {
 	}
 }
 
-// end closes what a process has open. What it is told by that, it does not hear.
+// end closes a process's Changelog. The callbacks that this triggers are ignored.
 func (s *sim) end(n *simNode) {
 	n.up = false
 	for _, conn := range n.conns {
 		if conn != nil {
 			conn.lose()
-			conn.over = true
+			conn.ended = true
 		}
 	}
 	s.count.loaded += n.c.stats.SnapshotsLoaded.Load()
 	if err := n.c.Close(); err != nil {
-		s.failf("node %d does not close: %v", n.slot, err)
+		s.failf("node %d failed to close: %v", n.slot, err)
 	}
 }
 
-// stop ends a process in good order.
+// stop shuts down a process gracefully.
 func (s *sim) stop(n *simNode) {
 	s.disconnect(n)
 	s.leave(n)
 }
 
-// disconnect ends the connections of a node that stops. Its clients may be elsewhere before that is in the log.
+// disconnect closes the connections of a node that is shutting down. Its clients may reconnect
+// elsewhere before the log has recorded that.
 func (s *sim) disconnect(n *simNode) {
 	s.note(stepStop, n.slot, 0, "")
 	n.stopping = true
@@ -148,7 +153,7 @@ func (s *sim) disconnect(n *simNode) {
 	}
 }
 
-// leave ends a process whose connections have ended.
+// leave finishes the shutdown of a process whose connections have been closed.
 func (s *sim) leave(n *simNode) {
 	s.note(stepLeave, n.slot, 0, "")
 	s.awaitEnds(n)
@@ -163,11 +168,11 @@ func (s *sim) leave(n *simNode) {
 	n.fs = fs
 }
 
-// awaitEnds has the ends of a node's connections come to stand in the log, as far as it can be reached.
+// awaitEnds stores a node's disconnect records in the queues that it can reach.
 func (s *sim) awaitEnds(n *simNode) {
 	for range 10 {
 		for q := range simQueues {
-			if n.cut[q] || !n.begun[q] {
+			if n.unreachable[q] || !n.begun[q] {
 				continue
 			}
 			for _, p := range n.net[q] {
@@ -179,9 +184,9 @@ func (s *sim) awaitEnds(n *simNode) {
 	}
 }
 
-// read has a node read some of a queue, and tells whether there was anything.
-func (s *sim) read(n *simNode, q, most int) bool {
-	if !n.awake() || n.cut[q] {
+// read lets a node read up to limit entries from a queue, and reports whether it made progress.
+func (s *sim) read(n *simNode, q, limit int) bool {
+	if !n.awake() || n.unreachable[q] {
 		return false
 	}
 	qu := &s.log[q]
@@ -193,8 +198,9 @@ func (s *sim) read(n *simNode, q, most int) bool {
 	}
 	next, _ := n.c.Next(q)
 	entries := qu.entries[next-qu.first:]
-	entries = entries[:min(most, len(entries))]
-	entries = entries[:countThroughBegin(entries)] // Read acts there, and the oracle must know what the node has seen
+	entries = entries[:min(limit, len(entries))]
+	// Read may jump after a begin record, and the oracle must know what the node has seen
+	entries = entries[:countThroughBegin(entries)]
 	if len(entries) > 0 {
 		s.readEntries(n, q, entries, qu.meta[next-qu.first:][:len(entries)])
 		if next += int64(len(entries)); s.followJump(n, q, next) {
@@ -207,7 +213,7 @@ func (s *sim) read(n *simNode, q, most int) bool {
 		n.calls++
 		n.atEnd[q], n.begun[q] = true, true
 		s.must(n.c.Begin(q))
-		n.begun[q] = n.c.queues[q].begun
+		n.begun[q] = n.c.queues[q].serving
 		return s.followJump(n, q, next) || len(entries) > 0
 	}
 	return len(entries) > 0
@@ -216,20 +222,21 @@ func (s *sim) read(n *simNode, q, most int) bool {
 func (s *sim) readEntries(n *simNode, q int, entries []Entry, meta []simMeta) {
 	from, next := entries[0].Offset, entries[0].Offset+int64(len(entries))
 	s.note(stepRead, n.slot, q, "", from, next, s.log[q].end())
-	s.look(n, q, meta)
-	dead := n.fromDead(q, meta)
+	s.beforeRead(n, q, meta)
+	dead := n.fromFenced(q, meta)
 	if n.legacy {
 		entries = asLegacyEntries(entries)
 	}
 	n.calls++
 	s.must(n.c.Read(q, entries, next, binary.BigEndian.AppendUint64(nil, uint64(n.seen[q]))))
 	if now, _ := n.c.Next(q); now == next {
-		s.deadDoNotCount(n, q, meta, from, dead)
+		s.checkFencedRejected(n, q, meta, from, dead)
 	}
-	s.looked(n, q)
+	s.afterRead(n, q)
 }
 
-// followJump reports whether the node wants to go on somewhere else than at next.
+// followJump reports whether the node wants to continue at an offset other than next, and if so
+// restarts its reader.
 func (s *sim) followJump(n *simNode, q int, next int64) bool {
 	now, _ := n.c.Next(q)
 	if now != next {
@@ -240,7 +247,8 @@ func (s *sim) followJump(n *simNode, q int, next int64) bool {
 	return now != next
 }
 
-// isRereading reports whether a query has failed, which it may only while its queue is being read.
+// isRereading reports whether a query has failed. A failure is allowed only while the queue is
+// being read.
 func (n *simNode) isRereading(q int, err error) bool {
 	if n.begun[q] || !errors.Is(err, store.ErrAway) {
 		n.s.must(err)
@@ -248,27 +256,27 @@ func (n *simNode) isRereading(q int, err error) bool {
 	return err != nil
 }
 
-// look finds the node's own records in what it is about to read.
-func (s *sim) look(n *simNode, q int, meta []simMeta) {
+// beforeRead finds the node's own records in the batch that it is about to read.
+func (s *sim) beforeRead(n *simNode, q int, meta []simMeta) {
 	n.fencing = 0
 	for i := range meta {
 		m := &meta[i]
 		s.count.reads++
 		switch m.kind {
 		case kindFence:
-			if len(m.name) == 8 && n.ids[binary.BigEndian.Uint64([]byte(m.name))] {
+			if len(m.key) == 8 && n.ids[binary.BigEndian.Uint64([]byte(m.key))] {
 				n.fencing = m.seq
 			}
-		case kindBeat, kindState, kindSnapshot:
+		case kindHeartbeat, kindState, kindSnapshot:
 		default:
-			if isShare(m.name) {
+			if isShare(m.key) {
 				continue
 			}
-			c := s.client(m.name)
-			if n.sent[c.i] != (simSent{m.node, m.number}) || n.landing[c.i] != 0 {
+			c := s.client(m.key)
+			if n.sent[c.i] != (simSent{m.node, m.number}) || n.readBack[c.i] != 0 {
 				continue
 			}
-			n.landing[c.i] = m.seq
+			n.readBack[c.i] = m.seq
 			if conn := n.conns[c.i]; conn != nil && m.kind == kindConnect && conn.connectSeq == 0 {
 				conn.connectSeq = m.seq
 			}
@@ -277,8 +285,8 @@ func (s *sim) look(n *simNode, q int, meta []simMeta) {
 	n.seen[q] = meta[len(meta)-1].seq
 }
 
-// looked ends what a node has that was fenced.
-func (s *sim) looked(n *simNode, q int) {
+// afterRead ends the tenures of a node that was fenced in the batch that it has just read.
+func (s *sim) afterRead(n *simNode, q int) {
 	fences := n.c.stats.Fenced.Load()
 	if fences == n.fences {
 		return
@@ -293,7 +301,8 @@ func (s *sim) looked(n *simNode, q int) {
 	}
 }
 
-// compare looks whether what a node has read is there still, as the reader of a real log does after a new connection.
+// compare checks whether the records that a node has read still exist, as the real reader does
+// after reconnecting.
 func (s *sim) compare(n *simNode, q int) {
 	next, note := n.c.Next(q)
 	n.compared[q] = true
@@ -304,7 +313,8 @@ func (s *sim) compare(n *simNode, q int) {
 		if gone, lost := s.log[q].isGone(next, n.seen[q]); gone {
 			s.rebuild(n, q, lost, false)
 		}
-	case next > 0 && next >= s.log[q].first: // nobody can tell whether it is the same log
+	// without a note, there is no way to tell whether this is the same log
+	case next > 0 && next >= s.log[q].first:
 		s.rebuild(n, q, 0, false)
 	}
 	s.seek(n, q)
@@ -324,7 +334,7 @@ func (s *sim) rebuild(n *simNode, q int, lost int64, gap bool) {
 	n.goal[q] = qu.end()
 	s.restartReading(n, q)
 	for _, c := range s.clients {
-		if ch := n.c.chains[c.name]; gap && c.q == q && ch != nil && ch.under != nil {
+		if ch := n.c.chains[c.name]; gap && c.q == q && ch != nil && ch.inFlight != nil {
 			c.taint(s.seq) // the node may never learn whether that record was accepted
 		}
 	}
@@ -336,23 +346,23 @@ func (s *sim) restartReading(n *simNode, q int) {
 	n.atEnd[q], n.begun[q], n.seen[q] = false, false, 0
 	for _, c := range s.clients {
 		if c.q == q {
-			n.landing[c.i] = 0
+			n.readBack[c.i] = 0
 		}
 	}
 }
 
-// renew has a node write again what is older than after.
+// renew makes a node rewrite the keys whose records are older than after.
 func (n *simNode) renew(after time.Duration) {
-	due := n.c.olderThan(after)
-	for q := range due {
-		due[q].Dropped = n.s.log[q].begins()
-		due[q].Before = max(due[q].Before, min(due[q].Dropped, n.s.now.UnixMilli()))
+	retention := n.c.olderThan(after)
+	for q := range retention {
+		retention[q].Dropped = n.s.log[q].oldestTime()
+		retention[q].Before = max(retention[q].Before, min(retention[q].Dropped, n.s.now.UnixMilli()))
 	}
-	n.c.SetRetention(due)
+	n.c.SetRetention(retention)
 	for from := ""; ; {
-		next, err := n.c.Renew(from, due)
+		next, err := n.c.Renew(from, retention)
 		if err != nil {
-			n.s.failf("node %d cannot renew: %v", n.slot, err)
+			n.s.failf("node %d: Renew failed: %v", n.slot, err)
 		}
 		if from = next; from == "" {
 			return
@@ -360,23 +370,23 @@ func (n *simNode) renew(after time.Duration) {
 	}
 }
 
-// expire has a node end what it is chosen to.
+// expire makes a node remove the expired sessions that it is responsible for.
 func (n *simNode) expire() {
 	if n.inGrace() {
 		return
 	}
-	names, err := n.c.Expired(n.s.now, 3)
+	keys, err := n.c.Expired(n.s.now, 3)
 	if err != nil {
-		n.s.failf("node %d does not know what is over: %v", n.slot, err)
+		n.s.failf("node %d: Expired failed: %v", n.slot, err)
 	}
-	for _, name := range names {
-		c := n.s.client(name)
-		n.s.mayExpire(n, c)
+	for _, key := range keys {
+		c := n.s.client(key)
+		n.s.checkExpiry(n, c)
 		if n.conns[c.i] == nil {
-			n.s.note(stepExpired, n.slot, c.q, name)
+			n.s.note(stepExpired, n.slot, c.q, key)
 			d := &simDone{s: n.s, n: n, c: c, kind: store.Remove, write: n.s.write(n), outside: true}
 			c.reset(d.write)
-			n.change(&store.Change{Kind: store.Remove, Client: name}, d)
+			n.change(&store.Change{Kind: store.Remove, Client: key}, d)
 		}
 	}
 }

@@ -10,24 +10,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The oracle knows nothing of records, bases and heads. It knows what nodes were told, and the order in which records came to stand in the log; from that it
-// says what a session may be (register), who may make steps (simTenure), and what a device may see (device.go).
+// The oracle knows nothing about bases or heads. It sees only the results that nodes report and the
+// order in which records were stored. From those it derives the allowed contents of a session
+// (register), which node may change it (simTenure), and what a device may observe
+// (sim_work_test.go).
 
-// register is one part of a session: what it was at last for certain, and what it may be since then.
+// register models one part of a session: its last certain value, and the writes that may have
+// changed it since.
 type register struct {
 	value int64
-	seq   int64 // of the record that made it so
+	seq   int64 // seq of the record that set value
 	maybe []simWrite
 }
 
-// simWrite is a change of which it is not known whether it counts.
+// simWrite is a write that may or may not have been accepted.
 type simWrite struct {
 	id    int64
 	value int64
 	by    *Changelog
-	stays bool  // a connect: it may count whoever else is told something meanwhile
-	leave int64 // of a claim: the will that leaves the session by it; as long as that may be there, it may count, the same
-	since time.Time
+	stays bool // a connect record, which may still be accepted after other writes have completed
+	// for a claim, the will that it removes from the session; the claim may be accepted as long as
+	// that will may exist
+	removesWill int64
+	since       time.Time
 }
 
 func (r *register) issue(w simWrite, value int64) {
@@ -35,8 +40,9 @@ func (r *register) issue(w simWrite, value int64) {
 	r.maybe = append(r.maybe, w)
 }
 
-// counts: w is in the log at seq, and what was issued before it is not going to come.
-func (r *register) counts(id, seq int64) {
+// accept notes that write id was accepted at seq, which rules out most of the writes issued before
+// it.
+func (r *register) accept(id, seq int64) {
 	for i := range r.maybe {
 		if r.maybe[i].id != id {
 			continue
@@ -52,8 +58,8 @@ func (r *register) counts(id, seq int64) {
 	}
 }
 
-// void: w does not count.
-func (r *register) void(id int64) {
+// reject notes that write id was rejected.
+func (r *register) reject(id int64) {
 	for i := range r.maybe {
 		if r.maybe[i].id == id {
 			r.maybe = append(r.maybe[:i], r.maybe[i+1:]...)
@@ -62,17 +68,18 @@ func (r *register) void(id int64) {
 	}
 }
 
-// is: a new owner has found value. What it has changed itself before may still come.
-func (r *register) is(value, seq int64, by *Changelog) {
+// observe notes that a new owner has found value. That owner's own earlier writes may still be
+// accepted.
+func (r *register) observe(value, seq int64, by *Changelog) {
 	r.value, r.seq = value, seq
 	r.maybe = r.keep(r.maybe, by)
 }
 
-// keep is those of list that may still count, now that value does.
+// keep returns the writes in list that may still be accepted, given the current value.
 func (r *register) keep(list []simWrite, by *Changelog) []simWrite {
 	var out []simWrite
 	for _, w := range list {
-		if w.stays || by != nil && w.by == by || w.leave != 0 && r.allows(w.leave) {
+		if w.stays || by != nil && w.by == by || w.removesWill != 0 && r.allows(w.removesWill) {
 			out = append(out, w)
 		}
 	}
@@ -91,38 +98,38 @@ func (r *register) allows(value int64) bool {
 	return false
 }
 
-// forget drops writes that have not come for so long that they will not.
+// forget drops the writes that were issued too long ago to still arrive.
 func (r *register) forget(before time.Time) {
 	for len(r.maybe) > 0 && r.maybe[0].since.Before(before) {
 		r.maybe = r.maybe[1:]
 	}
 }
 
-// Parts of a session.
+// The parts of a session, each of which has a register.
 const (
-	simSubs  = 4 // filters
-	simIDs   = 4 // packet ids, from 1 on
-	regWho   = 0 // principal; 0: there is no session
-	regSubs  = 1 // Subscription.ID; 0: none
-	regOut   = regSubs + simSubs
-	regIn    = regOut + simIDs // key of what is pending; -1: received
-	regWill  = regIn + simIDs  // its number
-	simParts = regWill + 1
+	simSubs      = 4 // number of filters
+	simIDs       = 4 // number of packet IDs, which start at 1
+	regPrincipal = 0 // the principal, or 0 if there is no session
+	regSubs      = 1 // Subscription.ID, or 0 if not subscribed
+	regOut       = regSubs + simSubs
+	regIn        = regOut + simIDs // key of the pending message, or -1 once it has been received
+	regWill      = regIn + simIDs  // ID of the will
+	simParts     = regWill + 1
 )
 
-type simParted [simParts]int64
+type simSessionParts [simParts]int64
 
-func (p *simParted) String() string {
-	return fmt.Sprintf("who %d, subscriptions %v, out %v, in %v, will %d",
-		p[regWho], p[regSubs:regOut], p[regOut:regIn], p[regIn:regWill], p[regWill])
+func (p *simSessionParts) String() string {
+	return fmt.Sprintf("principal %d, subscriptions %v, out %v, in %v, will %d",
+		p[regPrincipal], p[regSubs:regOut], p[regOut:regIn], p[regIn:regWill], p[regWill])
 }
 
-// parted takes a session apart.
-func parted(c *simClient, s *store.Session) (p simParted) {
+// splitSession converts a session to its register values.
+func splitSession(c *simClient, s *store.Session) (p simSessionParts) {
 	if s == nil {
 		return p
 	}
-	p[regWho] = number(s.Principal)
+	p[regPrincipal] = number(s.Principal)
 	for i := range s.Subscriptions {
 		p[regSubs+int64(c.filter(s.Subscriptions[i].Filter))] = int64(s.Subscriptions[i].ID)
 	}
@@ -155,102 +162,104 @@ func number(s string) int64 {
 	return v
 }
 
-// reset has a write end the whole session.
+// reset issues a write that removes the whole session.
 func (c *simClient) reset(w simWrite) {
 	for i := range c.regs {
 		c.regs[i].issue(w, 0)
 	}
 }
 
-// begins has a connect that is clean, or not, maybe begin a session.
-func (c *simClient) begins(w simWrite, clean, kept bool, principal, will int64) {
+// issueConnect issues the writes for a connect record, which may start a new session.
+func (c *simClient) issueConnect(w simWrite, clean, kept bool, principal, will int64) {
 	w.stays = true
 	if clean && c.mayBelong(principal) {
 		c.reset(w)
 	}
 	if kept {
-		c.regs[regWho].issue(w, principal)
+		c.regs[regPrincipal].issue(w, principal)
 		c.regs[regWill].issue(w, will)
 	}
 }
 
-// mayBelong says whether there may be no session now that is not this principal's.
+// mayBelong reports whether the session may currently be absent or belong to principal.
 func (c *simClient) mayBelong(principal int64) bool {
-	return c.mayBeGone() || c.regs[regWho].allows(principal)
+	return c.mayBeGone() || c.regs[regPrincipal].allows(principal)
 }
 
-func (c *simClient) void(id int64) {
+func (c *simClient) reject(id int64) {
 	for i := range c.regs {
-		c.regs[i].void(id)
+		c.regs[i].reject(id)
 	}
 }
 
-func (c *simClient) counts(id, seq int64) {
+func (c *simClient) accept(id, seq int64) {
 	for i := range c.regs {
-		c.regs[i].counts(id, seq)
+		c.regs[i].accept(id, seq)
 	}
 }
 
-// mayBeGone says whether there may be no session now.
+// mayBeGone reports whether the session may currently be absent.
 func (c *simClient) mayBeGone() bool {
-	return c.tainted || c.regs[regWho].allows(0) || !c.s.now.Before(c.due)
+	return c.tainted || c.regs[regPrincipal].allows(0) || !c.s.now.Before(c.expiresAt)
 }
 
-// check: somebody has found p, and knew all that anybody was told.
-func (c *simClient) check(p *simParted, will bool, where string) {
+// check verifies the session p, as found by a node that has read every acknowledged change.
+func (c *simClient) check(p *simSessionParts, will bool, where string) {
 	if c.tainted {
 		return
 	}
-	if *p == (simParted{}) && c.mayBeGone() {
+	if *p == (simSessionParts{}) && c.mayBeGone() {
 		return
 	}
-	empty := simParted{regWho: p[regWho], regWill: p[regWill]}
-	if *p == empty && !c.s.now.Before(c.due) { // its time was over, and another one began
+	empty := simSessionParts{regPrincipal: p[regPrincipal], regWill: p[regWill]}
+	// the session expired and a new one has started
+	if *p == empty && !c.s.now.Before(c.expiresAt) {
 		return
 	}
 	for i := range c.regs {
 		if i == regWill && !will {
 			continue
 		}
-		c.regs[i].forget(c.s.now.Add(-2 * lateAtMost))
+		c.regs[i].forget(c.s.now.Add(-2 * maxDelay))
 		if !c.regs[i].allows(p[i]) {
-			c.s.failf("%s: the session of %s is {%v}: part %d should be %d (as of %d), or one of %v", where, c.name, p, i, c.regs[i].value, c.regs[i].seq, c.regs[i].maybe)
+			c.s.failf("%s: the session of %s is {%v}, but part %d should be %d (as of seq %d) or one of %v", where, c.name, p, i, c.regs[i].value, c.regs[i].seq, c.regs[i].maybe)
 		}
 	}
 }
 
-// adopt: what a session is for certain.
-func (c *simClient) adopt(p *simParted, seq int64, by *Changelog) {
+// adopt makes p the certain value of the session.
+func (c *simClient) adopt(p *simSessionParts, seq int64, by *Changelog) {
 	for i := range c.regs {
-		c.regs[i].is(p[i], seq, by)
+		c.regs[i].observe(p[i], seq, by)
 	}
 }
 
-// taint: records about the client are lost, of which nodes were told. What of them comes again is up to who is first.
+// taint relaxes the checks for a client after acknowledged records were lost. Which of them are
+// restored depends on which node is first.
 func (c *simClient) taint(seq int64) {
 	c.tainted, c.taintSeq = true, seq
 	for _, t := range c.tenures {
-		t.loose = true
+		t.relaxed = true
 	}
 	c.tenures = nil
 	for _, w := range c.wills {
-		w.loose = true
+		w.relaxed = true
 	}
 }
 
-// simTenure is the time in which a node owns a client id.
+// simTenure is a period during which one node owns a client ID.
 type simTenure struct {
 	node       int
-	id         uint64 // that the node has there
+	id         uint64 // the node's ID in the client's queue
 	connectSeq int64
 	lastStep   int64
-	sent1      int64 // the highest place that the device saw at QoS 1
-	deadSeq    int64 // the fence of its node
-	loose      bool  // a part of the log is lost
+	sent1      int64 // highest QoS 1 offset that the device received
+	deadSeq    int64 // seq of the record that fenced the node, or 0
+	relaxed    bool  // the log has lost records, so the checks are relaxed
 }
 
-// before is who owned the client id before; nil: that is not known.
-func (c *simClient) before(t *simTenure) (before *simTenure) {
+// previousTenure returns the tenure that preceded t, or nil if it is unknown.
+func (c *simClient) previousTenure(t *simTenure) (before *simTenure) {
 	for _, o := range c.tenures {
 		if o.connectSeq < t.connectSeq && (before == nil || o.connectSeq > before.connectSeq) {
 			before = o
@@ -259,96 +268,101 @@ func (c *simClient) before(t *simTenure) (before *simTenure) {
 	return before
 }
 
-// step: a change of the owner counts, at seq.
+// step checks a change from tenure t that was accepted at seq.
 func (c *simClient) step(t *simTenure, seq int64) {
 	t.lastStep = max(t.lastStep, seq)
-	if t.loose {
+	if t.relaxed {
 		return
 	}
 	if t.deadSeq != 0 && seq > t.deadSeq {
-		c.s.failf("%s: node %d makes a step at %d, though it was fenced at %d", c.name, t.node, seq, t.deadSeq)
+		c.s.failf("%s: a change from node %d was accepted at %d, after its fence at %d", c.name, t.node, seq, t.deadSeq)
 	}
 	for _, o := range c.tenures {
-		c.exclusive(t, o)
-		c.exclusive(o, t)
+		c.checkExclusive(t, o)
+		c.checkExclusive(o, t)
 	}
 }
 
-// exclusive: b has not begun between the begin of a and a step of it.
-func (c *simClient) exclusive(a, b *simTenure) {
+// checkExclusive checks that tenure b did not start between the start of a and its last accepted
+// change.
+func (c *simClient) checkExclusive(a, b *simTenure) {
 	if a != b && a.connectSeq < b.connectSeq && b.connectSeq < a.lastStep {
-		c.s.failf("%s: node %d owns it since %d and makes a step at %d, but node %d owns it since %d", c.name, a.node, a.connectSeq, a.lastStep, b.node, b.connectSeq)
+		c.s.failf("%s: node %d became the owner at %d and had a change accepted at %d, but node %d became the owner at %d", c.name, a.node, a.connectSeq, a.lastStep, b.node, b.connectSeq)
 	}
 }
 
 func (t *simTenure) fenced(s *sim, seq int64) {
 	t.deadSeq = seq
-	if t.lastStep > seq && !t.loose {
-		s.failf("node %d has made a step at %d, though it was fenced at %d", t.node, t.lastStep, seq)
+	if t.lastStep > seq && !t.relaxed {
+		s.failf("a change from node %d was accepted at %d, after its fence at %d", t.node, t.lastStep, seq)
 	}
 }
 
-// joined: a node was told that it owns the client id. It returns false when that is known to be over already.
+// joined is called when a node's Connect has succeeded. It returns false if that ownership is
+// already known to have ended.
 func (c *simClient) joined(conn *simConn, old *store.Session) bool {
 	s, n := c.s, conn.n
 	if conn.connectSeq == 0 {
-		s.failf("%s: node %d owns it without having read that", c.name, n.slot)
+		s.failf("%s: node %d became the owner without reading its connect record", c.name, n.slot)
 	}
 	t := &simTenure{node: n.slot, id: s.writer(c.q, conn.connectSeq), connectSeq: conn.connectSeq, lastStep: conn.connectSeq}
 	conn.tenure = t
 	stale := false
 	for _, o := range c.tenures {
-		c.exclusive(t, o)
-		c.exclusive(o, t)
+		c.checkExclusive(t, o)
+		c.checkExclusive(o, t)
 		stale = stale || o.connectSeq > t.connectSeq
 	}
 	if c.tenures = append(c.tenures, t); len(c.tenures) > 16 {
 		c.tenures = c.tenures[1:]
 	}
-	stale = stale || n.seen[c.q] < c.seq // somebody was told of what this node has not read
-	if conn.connectSeq <= c.taintSeq {   // that it stands there may be lost
-		t.loose, stale = true, true
+	// a change that this node has not read has been acknowledged
+	stale = stale || n.seen[c.q] < c.seq
+	if conn.connectSeq <= c.taintSeq { // the connect record may have been lost
+		t.relaxed, stale = true, true
 	}
 	if stale {
-		c.sent2, c.cursor = 0, 0 // it may have begun another session
-		return false             // somebody was told more, and this one does not count any more
+		c.sent2, c.cursor = 0, 0 // the connect record may have started a new session
+		return false             // a later change was acknowledged, so this ownership has ended
 	}
 	c.seq, c.foundSeq = max(c.seq, n.seen[c.q]), conn.connectSeq
-	c.found(conn, old)
-	c.tainted = c.tainted && !c.s.calmed // who repairs what, and when, is not foreseen
-	c.due = simNever
+	c.checkResumed(conn, old)
+	// the oracle cannot predict which node repairs the session, or when
+	c.tainted = c.tainted && !c.s.calmed
+	c.expiresAt = simNever
 	if e := c.expiry(); e >= 0 {
-		c.due = conn.issued.Add(e)
+		c.expiresAt = conn.issued.Add(e)
 	}
 	return true
 }
 
-// found: conn's node has found old, and knew all that was told.
-func (c *simClient) found(conn *simConn, old *store.Session) {
+// checkResumed verifies and adopts the session old, which conn's node found after reading every
+// acknowledged change.
+func (c *simClient) checkResumed(conn *simConn, old *store.Session) {
 	if conn.clean && old != nil {
-		c.s.failf("%s: a clean connect found %+v", c.name, old)
+		c.s.failf("%s: a clean start resumed the session %+v", c.name, old)
 	}
-	p := parted(c, old)
-	where := fmt.Sprintf("node %d, told by connect", conn.n.slot)
+	p := splitSession(c, old)
+	where := fmt.Sprintf("node %d, result of Connect", conn.n.slot)
 	if !conn.clean {
-		if old != nil && p[regWho] != conn.principal {
-			c.s.failf("%s: %d was given the session of %d", c.name, conn.principal, p[regWho])
+		if old != nil && p[regPrincipal] != conn.principal {
+			c.s.failf("%s: principal %d was given the session of principal %d", c.name, conn.principal, p[regPrincipal])
 		}
 		if old != nil && old.Created != c.created && !c.mayBeGone() && !c.tainted {
-			c.s.failf("%s: %s: the session began at %d, but there was one since %d", where, c.name, old.Created, c.created)
+			c.s.failf("%s: %s: the session was created at %d, but one created at %d should still exist", where, c.name, old.Created, c.created)
 		}
 		c.check(&p, false, where)
-		c.checkNumbers(conn, old)
-		c.notOver(conn, old)
-		c.handedOver(conn, old)
+		c.checkPositions(conn, old)
+		c.checkNotExpired(conn, old)
+		c.checkHandoff(conn, old)
 	}
 	c.resync = c.tainted && old != nil
-	c.again = !c.resync && (old == nil || old.Created != c.created)
-	if c.again || c.resync {
+	c.newSession = !c.resync && (old == nil || old.Created != c.created)
+	if c.newSession || c.resync {
 		c.sent2, c.cursor = 0, 0
 	}
-	if c.again {
-		c.againSeq = conn.connectSeq
+	if c.newSession {
+		c.newSessionSeq = conn.connectSeq
 	}
 	if old != nil {
 		c.created = old.Created
@@ -356,18 +370,18 @@ func (c *simClient) found(conn *simConn, old *store.Session) {
 		c.created = c.s.createdAt(c, conn.n)
 	}
 	p[regWill] = 0
-	if old != nil || conn.kept {
-		p[regWho], p[regWill] = conn.principal, conn.willID()
+	if old != nil || conn.stored {
+		p[regPrincipal], p[regWill] = conn.principal, conn.willID()
 	}
-	c.void(conn.write)
+	c.reject(conn.write)
 	c.adopt(&p, c.seq, conn.n.c)
 }
 
-// createdAt is when the session that a node has began.
+// createdAt returns the creation time of the session in a node's view, or 0 if there is none.
 func (s *sim) createdAt(c *simClient, n *simNode) int64 {
 	sess, err := n.c.Load(c.name)
 	if err != nil {
-		s.failf("node %d cannot load %s: %v", n.slot, c.name, err)
+		s.failf("node %d failed to load %s: %v", n.slot, c.name, err)
 	}
 	if sess == nil {
 		return 0
@@ -375,19 +389,19 @@ func (s *sim) createdAt(c *simClient, n *simNode) int64 {
 	return sess.Created
 }
 
-// checkNumbers: what only grows.
-func (c *simClient) checkNumbers(conn *simConn, old *store.Session) {
+// checkPositions checks that the session's positions have not moved backward or too far forward.
+func (c *simClient) checkPositions(conn *simConn, old *store.Session) {
 	if old == nil || old.Created != c.created || c.tainted {
 		return
 	}
 	if at := offsetIn(old.Sent2, simData2); at < c.sent2 {
-		c.s.failf("%s: Sent2 is %d, but %d was begun", c.name, at, c.sent2)
+		c.s.failf("%s: Sent2 is %d, but the delivery of %d has started", c.name, at, c.sent2)
 	}
 	if at := offsetIn(old.Cursor, simData); at < c.cursor || at > c.cursorMax && c.taintSeq == 0 {
-		c.s.failf("%s: the cursor is %d, it should be from %d to %d", c.name, at, c.cursor, c.cursorMax)
+		c.s.failf("%s: the cursor is %d, want between %d and %d", c.name, at, c.cursor, c.cursorMax)
 	}
-	if before := c.before(conn.tenure); before != nil && !old.Torn && offsetIn(old.SentUpTo, simData) < before.sent1 {
-		c.s.failf("%s: the device has seen %d at QoS 1, but up to %d is said to have been sent, for certain", c.name, before.sent1, offsetIn(old.SentUpTo, simData))
+	if before := c.previousTenure(conn.tenure); before != nil && !old.Torn && offsetIn(old.SentUpTo, simData) < before.sent1 {
+		c.s.failf("%s: the device received QoS 1 offset %d, but after a clean handoff SentUpTo is only %d", c.name, before.sent1, offsetIn(old.SentUpTo, simData))
 	}
 }
 
@@ -400,38 +414,40 @@ func offsetIn(ps []store.Position, q store.Queue) int64 {
 	return 0
 }
 
-// lookAt checks a session that a node has, where it knows all that was told.
-func (s *sim) lookAt(n *simNode, c *simClient) {
+// checkSession checks a session in a node's view, provided that the node has read every
+// acknowledged change.
+func (s *sim) checkSession(n *simNode, c *simClient) {
 	if n.seen[c.q] < c.seq || !n.compared[c.q] || !n.begun[c.q] || c.tainted {
 		return
 	}
 	sess, err := n.c.Load(c.name)
 	if err != nil {
-		s.failf("node %d cannot load %s: %v", n.slot, c.name, err)
+		s.failf("node %d failed to load %s: %v", n.slot, c.name, err)
 	}
-	p := parted(c, sess)
-	c.check(&p, n.seen[c.q] >= c.willSeq, fmt.Sprintf("node %d, loaded", n.slot))
+	p := splitSession(c, sess)
+	c.check(&p, n.seen[c.q] >= c.willSeq, fmt.Sprintf("node %d, result of Load", n.slot))
 }
 
-// mayExpire: a node that knows all is about to end the session, since its time is over.
-func (s *sim) mayExpire(n *simNode, c *simClient) {
-	if n.seen[c.q] >= c.seq && n.compared[c.q] && !c.tainted && s.now.Before(c.due) {
-		s.failf("node %d ends the session of %s, whose time is over at %v, not %v", n.slot, c.name, c.due.Sub(simEpoch), s.now.Sub(simEpoch))
+// checkExpiry checks that an up-to-date node does not expire a session early.
+func (s *sim) checkExpiry(n *simNode, c *simClient) {
+	if n.seen[c.q] >= c.seq && n.compared[c.q] && !c.tainted && s.now.Before(c.expiresAt) {
+		s.failf("node %d expires the session of %s early: it expires at %v, and the time is %v", n.slot, c.name, c.expiresAt.Sub(simEpoch), s.now.Sub(simEpoch))
 	}
 }
 
-// refused: a connect was told that the session is somebody else's.
+// refused is called when a connect fails because the session belongs to another principal.
 func (c *simClient) refused(conn *simConn) {
-	if !c.tainted && !c.others {
-		c.s.failf("%s: %d is told that its session is somebody else's", c.name, conn.principal)
+	if !c.tainted && !c.contested {
+		c.s.failf("%s: principal %d was refused its own session", c.name, conn.principal)
 	}
 	c.principal = 3 - conn.principal
 }
 
 var simNever = time.UnixMilli(math.MaxInt32 * 10000)
 
-// isTold says what a completion's error means: known is false when it says nothing.
-func isTold(err error) (counts, known bool) {
+// classifyResult interprets the error of a completion. known is false if the error shows neither
+// acceptance nor rejection.
+func classifyResult(err error) (accepted, known bool) {
 	if err == nil {
 		return true, true
 	}

@@ -8,17 +8,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// What the oracle in sim_oracle_test.go cannot see, since it costs duplicates of QoS 1 only, or nothing that a device would notice: whether a session was handed over, whether
-// it was over, and whether what a dead node writes counts. Here the log is looked at.
+// This file inspects the log to check what the oracle in sim_oracle_test.go cannot see, because a
+// violation would cause only QoS 1 duplicates or nothing that a device could notice. It checks that
+// sessions are handed off, that expired sessions are not resumed, and that a dead node's records
+// are rejected.
 
-// inspect is what the oracle takes down of a record that is appended.
+// inspect extracts the details that the oracle needs from a newly stored record.
 func (m *simMeta) inspect(r *record) {
 	if r.kind == kindFinal {
 		c, err := view.ParseChange(r.body)
-		m.whole, m.cursor = err == nil && c.Kind == store.Detach, offsetIn(c.Cursor, simData)
+		m.hasPosition, m.cursor = err == nil && c.Kind == store.Detach, offsetIn(c.Cursor, simData)
 	}
 	m.ends = r.kind == kindLeft || r.kind == kindState
-	if r.kind != kindChanges || isShare(r.name) {
+	if r.kind != kindChanges || isShare(r.key) {
 		return
 	}
 	for d := newDecoder(r.body); len(d.B) > 0 && d.Err == nil; {
@@ -28,12 +30,13 @@ func (m *simMeta) inspect(r *record) {
 	}
 }
 
-// index is where the record with this seq stands; false: it does not any more.
+// index returns the index of the entry with the given seq, and whether that entry still exists.
 func (qu *simQueue) index(seq int64) (int, bool) {
 	return slices.BinarySearchFunc(qu.meta, seq, func(m simMeta, seq int64) int { return int(m.seq - seq) })
 }
 
-// writer is the id of the node that has written a record; 0: it does not stand there any more.
+// writer returns the ID of the node that wrote the record with the given seq, or 0 if the record no
+// longer exists.
 func (s *sim) writer(q int, seq int64) uint64 {
 	if i, ok := s.log[q].index(seq); ok {
 		return s.log[q].meta[i].node
@@ -41,111 +44,119 @@ func (s *sim) writer(q int, seq int64) uint64 {
 	return 0
 }
 
-// about is what stands about a client above one record and below another one.
-func (qu *simQueue) about(name string, above, below int64) (list []simMeta) {
+// recordsOf returns the records of a key whose seq is strictly between above and below.
+func (qu *simQueue) recordsOf(key string, above, below int64) (list []simMeta) {
 	from, _ := qu.index(above + 1)
 	to, _ := qu.index(below)
 	for _, m := range qu.meta[from:max(from, to)] {
-		if m.name == name {
+		if m.key == key {
 			list = append(list, m)
 		}
 	}
 	return list
 }
 
-// mayBeFenced says whether a fence of a node stands above one record and below another one.
+// mayBeFenced reports whether the queue has a fence for node whose seq is strictly between above
+// and below.
 func (qu *simQueue) mayBeFenced(node uint64, above, below int64) bool {
-	return slices.ContainsFunc(qu.about(nodeName(node), above, below), func(m simMeta) bool { return m.kind == kindFence })
+	return slices.ContainsFunc(qu.recordsOf(nodeKey(node), above, below), func(m simMeta) bool { return m.kind == kindFence })
 }
 
-// handedOver: a node was told that it owns what another one owned, with what that one left.
-func (c *simClient) handedOver(conn *simConn, old *store.Session) {
+// checkHandoff checks that a node which took over a session waited for the handoff, and received
+// the position that the previous owner reported.
+func (c *simClient) checkHandoff(conn *simConn, old *store.Session) {
 	qu, t := &c.s.log[c.q], conn.tenure
-	before := c.before(t)
-	if before == nil || before.id == t.id || old == nil || conn.clean || c.tainted || len(qu.cuts) > 0 {
+	before := c.previousTenure(t)
+	if before == nil || before.id == t.id || old == nil || conn.clean || c.tainted || len(qu.truncations) > 0 {
 		return
 	}
 	at, ok := qu.index(t.connectSeq)
 	if _, known := qu.index(before.connectSeq); !ok || !known || qu.mayBeFenced(before.id, before.connectSeq, t.connectSeq) {
 		return
 	}
-	for _, m := range qu.about(c.name, before.connectSeq, t.connectSeq) {
+	for _, m := range qu.recordsOf(c.name, before.connectSeq, t.connectSeq) {
 		if m.kind == kindConnect || m.ends {
-			return // it may have no owner, or another one
+			return // the client may have had no owner, or a different one
 		}
 	}
-	since := qu.about(c.name, t.connectSeq, conn.n.seen[c.q]+1)
+	since := qu.recordsOf(c.name, t.connectSeq, conn.n.seen[c.q]+1)
 	if slices.ContainsFunc(since, func(m simMeta) bool { return m.kind == kindConnect }) {
-		return // another one owns it already, and old is what that has found
+		return // another node already owns the client, and old reflects its changes
 	}
-	last, doubt := []int64{qu.first + int64(at)}, false // where the last record that counts may stand
+	// last holds the possible offsets of the last accepted record
+	last, uncertain := []int64{qu.first + int64(at)}, false
 	for _, m := range since {
 		switch {
 		case !slices.Contains(last, m.base):
-		case m.kind == kindWill || m.kind == kindState: // anybody that lives may write those between the two
+		// any live node may write these between the connect and final records
+		case m.kind == kindWill || m.kind == kindState:
 			i, _ := qu.index(m.seq)
-			if len(last) == 1 && !qu.mayBeFenced(m.node, 0, m.seq) { // it counts for certain: what it follows is the last that does
+			// the record was certainly accepted, because its base was the only candidate
+			if len(last) == 1 && !qu.mayBeFenced(m.node, 0, m.seq) {
 				last = last[:0]
 			}
 			last = append(last, qu.first+int64(i))
 		case m.kind == kindTake && m.node == t.id:
 			return
 		case m.kind == kindFinal && m.node == before.id && (len(last) > 1 || qu.mayBeFenced(m.node, before.connectSeq, m.seq)):
-			doubt = true // it may not count
+			uncertain = true // the final record may have been rejected
 		case m.kind == kindFinal && m.node == before.id:
-			if m.whole && (old.Torn || offsetIn(old.Cursor, simData) < m.cursor) {
-				c.s.failf("%s: node %d has handed over at %d, and node %d does not know where the session stands", c.name, before.node, m.seq, t.node)
+			if m.hasPosition && (old.Torn || offsetIn(old.Cursor, simData) < m.cursor) {
+				c.s.failf("%s: node %d handed off the session at %d, but node %d did not receive its position", c.name, before.node, m.seq, t.node)
 			}
 			return
 		}
 	}
-	if !doubt {
-		c.s.failf("%s: node %d goes on since %d, and node %d, which owned it, has neither handed over nor was it waited for", c.name, t.node, t.connectSeq, before.node)
+	if !uncertain {
+		c.s.failf("%s: node %d resumed the session at %d without a handoff from, or a forced takeover of, node %d", c.name, t.node, t.connectSeq, before.node)
 	}
 }
 
-// detached: a session without connection ends at that time, unless it has one again.
+// detached notes an accepted Detach, after which the session expires at the given time unless the
+// client reconnects.
 func (c *simClient) detached(seq int64, at time.Time) {
-	c.overSeq, c.overAt = seq, at
+	c.detachSeq, c.detachExpiry = seq, at
 }
 
-// notOver: the session that a connect has found was not over.
-func (c *simClient) notOver(conn *simConn, old *store.Session) {
+// checkNotExpired checks that a connect record did not resume an expired session.
+func (c *simClient) checkNotExpired(conn *simConn, old *store.Session) {
 	qu := &c.s.log[c.q]
 	i, ok := qu.index(conn.connectSeq)
-	if _, known := qu.index(c.overSeq); !ok || !known || old == nil || c.tainted || len(qu.cuts) > 0 || c.overAt.IsZero() {
+	if _, known := qu.index(c.detachSeq); !ok || !known || old == nil || c.tainted || len(qu.truncations) > 0 || c.detachExpiry.IsZero() {
 		return
 	}
-	for _, m := range qu.about(c.name, c.overSeq, conn.connectSeq) {
+	for _, m := range qu.recordsOf(c.name, c.detachSeq, conn.connectSeq) {
 		if m.kind == kindConnect || m.ends {
 			return
 		}
 	}
-	if stored := time.UnixMilli(qu.entries[i].Time); c.overSeq < conn.connectSeq && stored.After(c.overAt) {
-		c.s.failf("%s: a connect that stands there since %v has found a session that was over at %v", c.name, stored.Sub(simEpoch), c.overAt.Sub(simEpoch))
+	if stored := time.UnixMilli(qu.entries[i].Time); c.detachSeq < conn.connectSeq && stored.After(c.detachExpiry) {
+		c.s.failf("%s: a connect record stored at %v resumed a session that expired at %v", c.name, stored.Sub(simEpoch), c.detachExpiry.Sub(simEpoch))
 	}
 }
 
-// fromDead lists the records about clients in what a node is about to read whose writers it knows to be fenced, by their index.
-func (n *simNode) fromDead(q int, meta []simMeta) (list []int) {
+// fromFenced returns the indexes of the key records in a batch whose writers the node already knows
+// to be fenced.
+func (n *simNode) fromFenced(q int, meta []simMeta) (list []int) {
 	for i := range meta {
 		m := &meta[i]
-		if p := n.c.queues[q].peers[m.node]; p != nil && p.fenced && m.kind != kindBeat && m.kind != kindFence {
+		if p := n.c.queues[q].peers[m.node]; p != nil && p.fenced && m.kind != kindHeartbeat && m.kind != kindFence {
 			list = append(list, i)
 		}
 	}
 	return list
 }
 
-// deadDoNotCount: none of these, of which the first read stands at offset, is what a name is now.
-func (s *sim) deadDoNotCount(n *simNode, q int, meta []simMeta, offset int64, list []int) {
+// checkFencedRejected checks that none of the records listed by fromFenced became the last record
+// of its key. offset is the offset of the batch.
+func (s *sim) checkFencedRejected(n *simNode, q int, meta []simMeta, offset int64, list []int) {
 	for _, i := range list {
-		h, err := n.c.headOf(meta[i].name)
+		h, err := n.c.headOf(meta[i].key)
 		if err != nil {
 			s.failf("%v", err)
 		}
-		if h.last == offset+int64(i) && !h.old {
-			s.failf("node %d, queue %d: the record at %d counts, though its writer was fenced before", n.slot, q, h.last)
+		if h.last == offset+int64(i) && !h.uncertain {
+			s.failf("node %d, queue %d: the record at %d was accepted although its writer had been fenced", n.slot, q, h.last)
 		}
 	}
 }

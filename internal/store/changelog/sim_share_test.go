@@ -8,27 +8,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// simGroups is how many shared subscriptions there are.
+// simGroups is the number of shared subscription groups.
 const simGroups = 4
 
-// simShare is a node's part in one, as the session layer has it.
+// simShare models the session layer's state for one group on one node.
 type simShare struct {
 	group   int
 	members int
-	known   store.Share // as it was looked at last
-	at      int64       // how far its units are
+	known   store.Share // the last result of Changelog.Share
+	at      int64       // the position of the node's units
 	report  *store.ShareReport
-	under   bool
+	pending bool
 }
 
-func isShare(name string) bool {
-	_, is := shareFilter(name)
-	return is
+func isShare(key string) bool {
+	_, ok := shareFilter(key)
+	return ok
 }
 
 func simFilter(group int) string { return fmt.Sprint("$share/g/", group) }
 
-// simReported is told what became of a report.
+// simReported is the completion of a report.
 type simReported struct {
 	n  *simNode
 	sh *simShare
@@ -38,19 +38,19 @@ type simReported struct {
 // Appended implements store.Completion.
 func (r simReported) Appended(_ uint64, _ store.Position, err error) {
 	if !r.n.up || r.n.c != r.by {
-		return // nobody hears it
+		return // the process has ended
 	}
-	if !r.sh.under {
-		r.n.s.failf("node %d: a report is told twice", r.n.slot)
+	if !r.sh.pending {
+		r.n.s.failf("node %d: a report completed twice", r.n.slot)
 	}
-	if r.sh.under = false; err == nil {
+	if r.sh.pending = false; err == nil {
 		r.sh.report = nil
 	} else if !errors.Is(err, store.ErrTaken) && !errors.Is(err, store.ErrAway) {
-		r.n.s.failf("node %d: a report ended with: %v", r.n.slot, err)
+		r.n.s.failf("node %d: a report failed: %v", r.n.slot, err)
 	}
 }
 
-// share has a node do something for a group.
+// share makes a random node change and report its state in a random group.
 func (s *sim) share() {
 	n := s.node()
 	if !n.awake() {
@@ -65,23 +65,24 @@ func (s *sim) share() {
 	case 1:
 		sh.at += s.rng.Int64N(50)
 	}
-	s.follow(n, sh)
+	s.reportShare(n, sh)
 }
 
-// follow has a node look at its part in a group, and tell what is due. false: there is nothing to tell.
-func (s *sim) follow(n *simNode, sh *simShare) bool {
-	if sh.under {
+// reportShare makes a node read its part in a group and send a report. It returns false if the
+// group is stable, so that the report contains nothing new.
+func (s *sim) reportShare(n *simNode, sh *simShare) bool {
+	if sh.pending {
 		return true
 	}
 	filter := simFilter(sh.group)
 	known, err := n.c.Share(filter, sh.known.Version)
 	if err != nil {
-		return true // it is being read
+		return true // the queue is being read
 	}
 	if known == nil {
 		known = new(store.Share)
 	}
-	s.soundShare(n, known)
+	s.checkShare(n, known)
 	sh.known = *known
 	if sh.report == nil {
 		sh.report = &store.ShareReport{
@@ -94,36 +95,39 @@ func (s *sim) follow(n *simNode, sh *simShare) bool {
 			sh.report.Outstanding = []store.Position{{Queue: 1, Offset: sh.at}}
 		}
 	}
-	due := known.Born != 0 && (known.Members != sh.members || known.Give|known.Take != 0) // a group that nobody can judge (legacy_guess.go) does not begin
-	sh.under = true
+	// a group whose records cannot be validated (legacy_guess.go) is never created
+	unstable := known.Born != 0 && (known.Members != sh.members || known.Give|known.Take != 0)
+	sh.pending = true
 	n.c.Report(sh.report, simReported{n, sh, n.c}, 0)
-	return due
+	return unstable
 }
 
-// soundShare: what a node is to give it has, and what it is to take it has not.
-func (s *sim) soundShare(n *simNode, sh *store.Share) {
+// checkShare checks that a node is asked to give up only units that it holds, and to take only
+// units that it does not.
+func (s *sim) checkShare(n *simNode, sh *store.Share) {
 	if sh.Give&^sh.Mine != 0 || sh.Take&sh.Mine != 0 {
-		s.failf("node %d has %016b of a group, is to give %016b and to take %016b", n.slot, sh.Mine, sh.Give, sh.Take)
+		s.failf("node %d holds units %016b, but is asked to give %016b and take %016b", n.slot, sh.Mine, sh.Give, sh.Take)
 	}
 }
 
-// sharesWhole: when nothing goes wrong, the units of every group that has members come to be held, each by one node.
-func (s *sim) sharesWhole() {
+// checkUnitsAssigned checks that, without faults, each unit of every group with members ends up
+// with exactly one holder.
+func (s *sim) checkUnitsAssigned() {
 	rounds := 0
-	for due, quiet := true, 0; quiet < 3; {
-		if quiet++; due {
+	for unstable, quiet := true, 0; quiet < 3; {
+		if quiet++; unstable {
 			quiet = 0
 		}
-		due = false
+		unstable = false
 		for _, n := range s.nodes {
 			for g := range simGroups {
 				n.shares[g].group = g
-				due = s.follow(n, &n.shares[g]) || due
+				unstable = s.reportShare(n, &n.shares[g]) || unstable
 			}
 		}
 		s.calm(1100*time.Millisecond, true)
 		if rounds++; rounds > 50 {
-			s.failf("the units of groups do not come to rest")
+			s.failf("the assignment of units did not stabilize")
 		}
 	}
 	for g := range simGroups {
@@ -138,29 +142,29 @@ func (s *sim) sharesWhole() {
 			}
 			members += n.shares[g].members
 			if held&sh.Mine != 0 {
-				s.failf("group %d: two nodes have %016b", g, held&sh.Mine)
+				s.failf("group %d: two nodes hold units %016b", g, held&sh.Mine)
 			}
 			if sh.Mine != 0 && n.shares[g].members == 0 {
-				s.failf("group %d: node %d has %016b, and no members", g, n.slot, sh.Mine)
+				s.failf("group %d: node %d holds units %016b but has no members", g, n.slot, sh.Mine)
 			}
 			held |= sh.Mine
 		}
 		if members > 0 && held != store.AllUnits {
-			s.failf("group %d: of its units only %016b are held", g, held)
+			s.failf("group %d: only units %016b have a holder", g, held)
 		}
 	}
 }
 
-// sameShares: nodes that have read the same have the same of groups.
+// sameShares checks that two nodes which have read the same records agree about all groups.
 func (s *sim) sameShares(n, m *simNode, q int) {
 	for g := range simGroups {
-		name := shareName(simFilter(g))
-		if n.c.queueOf(name) != q || !s.sameRecord(n, m, name) {
+		key := shareName(simFilter(g))
+		if n.c.queueOf(key) != q || !s.sameRecord(n, m, key) {
 			continue
 		}
 		a, b := s.shareOf(n, g, q), s.shareOf(m, g, q)
 		if a != b {
-			s.failf("nodes %d and %d have read queue %d up to %d, and of group %d have\n%s\n%s", m.slot, n.slot, q, n.seen[q], g, b, a)
+			s.failf("nodes %d and %d have both read queue %d up to %d, but disagree about group %d:\n%s\n%s", m.slot, n.slot, q, n.seen[q], g, b, a)
 		}
 	}
 }

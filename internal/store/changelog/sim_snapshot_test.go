@@ -11,18 +11,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// simEra says which version a process has that starts.
+// simEra is the stage of an upgrade. It determines the version of each process that starts.
 type simEra byte
 
 const (
-	simNew       simEra = iota // a new installation
-	simLegacy                  // all are of 04ad1fd
-	simMixed                   // each is of 04ad1fd or not: nodes are upgraded and rolled back
-	simUpgraded                // all are new
-	simFinalized               // and the operator has finalized the upgrade
+	simNew    simEra = iota // a new installation
+	simLegacy               // all processes run 04ad1fd
+	// each process runs either version, so nodes are upgraded and rolled back
+	simMixed
+	simUpgraded  // all processes run the current version
+	simFinalized // the operator has finalized the upgrade
 )
 
-// eraOf has two thirds of the seeds simulate a new installation, and the rest an upgrade.
+// eraOf returns the initial era for a seed. Two thirds of the seeds simulate a new installation,
+// and the rest an upgrade.
 func eraOf(seed uint64) simEra {
 	if seed/2%3 == 2 {
 		return simLegacy
@@ -60,9 +62,9 @@ type simQueueState struct {
 	state string
 }
 
-// checkState is the strict check: every synced node has the same state after the same record, no
-// matter when it gets there or what it started from. With keep, the state is recorded if it is the
-// first.
+// checkState is the strictest check: every synced node must have the same state after the same
+// record, regardless of when it gets there or what it started from. If keep is true and no state
+// has been recorded for that record yet, this node's state becomes the reference.
 func (s *sim) checkState(n *simNode, q int, keep bool) {
 	if !n.up || n.legacy || !n.compared[q] || n.seen[q] == 0 {
 		return
@@ -90,7 +92,7 @@ func (s *sim) checkState(n *simNode, q int, keep bool) {
 // describeState returns everything that the results of later records of queue q depend on.
 func (c *Changelog) describeState(q int) (string, error) {
 	qu := &c.queues[q]
-	b := fmt.Appendf(nil, "lineage %d since %d clock %d sessions %d\n", qu.snapshots.lineage, qu.since, qu.newest, qu.sessions)
+	b := fmt.Appendf(nil, "lineage %d since %d clock %d sessions %d\n", qu.snapshots.lineage, qu.firstTime, qu.clock, qu.sessions)
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {
 		checkpoint, err := view.ExportCheckpoint(c.db, int64(node))
 		if err != nil {
@@ -103,25 +105,25 @@ func (c *Changelog) describeState(q int) (string, error) {
 		return "", err
 	}
 	defer sessions.Close()
-	err = kv.Each(c.db, []byte{keyHead}, func(key, value []byte) (err error) {
+	err = kv.Each(c.db, []byte{keyHead}, func(dbKey, value []byte) (err error) {
 		var h head
-		name := string(key[1:])
-		if err := h.decode(value); err != nil || c.queueOf(name) != q || h.gone && qu.newest-h.time > graveTime {
+		key := string(dbKey[1:])
+		if err := h.decode(value); err != nil || c.queueOf(key) != q || h.tombstone && qu.clock-h.time > tombstoneTTL {
 			return err // an expired tombstone counts as absent, whether or not it was purged yet
 		}
 		var body []byte
-		if filter, ok := shareFilter(name); ok {
+		if filter, ok := shareFilter(key); ok {
 			body, err = kv.Get(c.db, shareKey(uint16(q), filter))
 		} else {
-			body, err = view.ExportSession(nil, sessions, name)
+			body, err = view.ExportSession(nil, sessions, key)
 		}
-		b = fmt.Appendf(b, "%q last %d %x %x\n", name, h.last, value, body)
+		b = fmt.Appendf(b, "%q last %d %x %x\n", key, h.last, value, body)
 		return err
 	})
-	for _, letter := range []byte{keyOwned, keyOwes} {
+	for _, letter := range []byte{keyOwned, keyDueWills} {
 		if err == nil {
-			err = kv.Each(c.db, queueKey(letter, uint16(q)), func(key, _ []byte) error {
-				b = fmt.Appendf(b, "index %q\n", key)
+			err = kv.Each(c.db, queueKey(letter, uint16(q)), func(dbKey, _ []byte) error {
+				b = fmt.Appendf(b, "index %q\n", dbKey)
 				return nil
 			})
 		}
@@ -144,7 +146,7 @@ func diffLines(a, b string) (diff string) {
 	return diff
 }
 
-// findSnapshots reads the snapshot records of the whole queue again.
+// findSnapshots rescans the whole queue for snapshot records.
 func (qu *simQueue) findSnapshots() {
 	qu.snapshots = newSnapshots(qu.first, noUpgrade)
 	for i := range qu.entries {
@@ -157,12 +159,12 @@ func (qu *simQueue) findSnapshots() {
 func (qu *simQueue) followSnapshot(en *Entry) (completes bool) {
 	var r record
 	_ = r.parse(en.Data) // simNode.Append has checked it
-	p, valid := qu.snapshots.follow(&r, &view.Record{Offset: en.Offset, Time: en.Time}, time.Time{})
+	p, valid := qu.snapshots.advance(&r, &view.Record{Offset: en.Offset, Time: en.Time}, time.Time{})
 	return valid && p.kind == partEnd
 }
 
-// noteSnapshotRecord is called for the last record of the queue. A reset is the only snapshot that may
-// lose anything, and it needs a reason.
+// noteSnapshotRecord is called after a snapshot record has been stored. It checks that every reset
+// has a reason, because a reset is the only kind of snapshot that may lose data.
 func (s *sim) noteSnapshotRecord(q int, r *record) {
 	qu := &s.log[q]
 	if !qu.followSnapshot(&qu.entries[len(qu.entries)-1]) || !qu.snapshots.latest.reset {
@@ -170,15 +172,15 @@ func (s *sim) noteSnapshotRecord(q int, r *record) {
 	}
 	s.count.resets++
 	if s.era == simNew && !s.mayReset[q] {
-		s.failf("node ID %d has reset queue %d, although the log has always had a snapshot or its start", r.node, q)
+		s.failf("node ID %d reset queue %d, although the log has always contained a snapshot or offset 0", r.node, q)
 	}
-	s.loosen(q)
+	s.relaxChecks(q)
 }
 
 // hasSnapshot reports whether a node can start from the queue without help.
 func (qu *simQueue) hasSnapshot() bool { return qu.first == 0 || qu.snapshots.latest.begin >= qu.first }
 
-// trimToSnapshot drops records before the latest snapshot, whether or not all nodes have read them.
+// trimToSnapshot trims records before the latest snapshot, whether or not all nodes have read them.
 func (s *sim) trimToSnapshot() {
 	q := s.rng.IntN(simQueues)
 	if qu := &s.log[q]; s.era == simNew && qu.snapshots.latest.begin > qu.first {
@@ -186,7 +188,7 @@ func (s *sim) trimToSnapshot() {
 	}
 }
 
-// trimAnywhere drops records regardless of snapshots, as a broker does whose disk is full.
+// trimAnywhere trims records regardless of snapshots, like a broker whose disk is full.
 func (s *sim) trimAnywhere() {
 	q := s.rng.IntN(simQueues)
 	if qu := &s.log[q]; s.era == simNew && len(qu.entries) > 0 {
@@ -201,19 +203,20 @@ func (s *sim) trimTo(q int, first int64) {
 	s.log[q].drop(int(s.log[q].end() - first))
 }
 
-// awaitSnapshots returns when every queue has a snapshot that is not about to be dropped, unless a node
-// of 04ad1fd prevents that.
+// awaitSnapshots runs until every queue has a snapshot that is not about to be trimmed, unless a
+// 04ad1fd node prevents snapshots.
 func (s *sim) awaitSnapshots() {
 	if slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.legacy }) {
 		return
 	}
-	due := make([]view.Due, simQueues)
-	for q := range due { // as package registry does: halfway between the start of the log and now
+	retention := make([]view.Due, simQueues)
+	// like package registry, use the midpoint between the start of the log and now
+	for q := range retention {
 		now := s.now.UnixMilli()
-		due[q].Before = (max(now-simRetention.Milliseconds(), min(s.log[q].begins(), now))+now)/2 + 1
+		retention[q].Before = (max(now-simRetention.Milliseconds(), min(s.log[q].oldestTime(), now))+now)/2 + 1
 	}
 	for _, n := range s.nodes {
-		n.c.SetRetention(due)
+		n.c.SetRetention(retention)
 	}
 	s.await("every queue has a recent snapshot", func(q int) bool {
 		qu, old := &s.log[q], s.now.Add(-simRetention*3/4).UnixMilli()
@@ -221,10 +224,10 @@ func (s *sim) awaitSnapshots() {
 	})
 }
 
-// awaitServing returns when all nodes serve, and no reset is to be expected.
+// awaitServing runs until all nodes are serving and no further reset is expected.
 func (s *sim) awaitServing() {
 	allNew := !slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.legacy })
-	s.await("all nodes serve", func(q int) bool {
+	s.await("all nodes are serving", func(q int) bool {
 		return !slices.ContainsFunc(s.nodes, func(n *simNode) bool { return !n.begun[q] || allNew && n.c.queues[q].snapshots.status != synced })
 	})
 }
@@ -238,7 +241,7 @@ func (s *sim) await(what string, done func(q int) bool) {
 				for _, n := range s.nodes {
 					all += fmt.Sprintf("\nnode %d: %+v", n.slot, n.c.queues[q].snapshots)
 				}
-				s.failf("queue %d: not within a minute: %s%s", q, what, all)
+				s.failf("queue %d: timed out after a minute waiting until %s%s", q, what, all)
 			}
 			s.calm(100*time.Millisecond, true)
 		}

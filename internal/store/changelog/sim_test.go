@@ -20,10 +20,11 @@ const (
 
 var simEpoch = time.UnixMilli(1_700_000_000_000)
 
-// sim is one simulation: nodes that share a log in which everything happens that may, in virtual time, as a seed says. It runs on one goroutine; all that it
-// chooses comes from rng.
+// sim is one run of the simulation, in which nodes share a log that suffers every fault in the
+// failure model. It runs on one goroutine in virtual time, and all its choices come from rng, so a
+// seed determines the whole run.
 type sim struct {
-	graves map[string]int64 // head.since of the names that were over when the log was trimmed last
+	tombstones map[string]int64 // head.since of the keys that were tombstones at the last trim
 
 	era       simEra
 	snapshots SnapshotLimits
@@ -41,49 +42,60 @@ type sim struct {
 	clients []*simClient
 	byName  map[string]*simClient
 	trace   simTrace
-	calmed  bool // nothing goes wrong, and everything was read
+	calmed  bool // faults are disabled, and all nodes have caught up
 
 	ids             uint64
 	writes, numbers int64
-	pos             int64           // of the last message at QoS 1
-	stored          map[int64]int64 // by message of QoS 2 that a device published: its key
-	wills           map[int64]*simWill
-	connects        map[simSent]int         // how often each connect stands in the log, or did
-	messages        [simTopics][]simMessage // of wills
-	lateSends       []simLateSend
-	count           simCount
+	pos             int64 // offset of the last QoS 1 message
+	// the key under which each QoS 2 message from a device was stored
+	stored    map[int64]int64
+	wills     map[int64]*simWill
+	connects  map[simSent]int         // how many times each connect record has been stored
+	messages  [simTopics][]simMessage // the log of will messages
+	lateSends []simLateSend
+	count     simCount
 }
 
-// simCount says what a simulation has seen.
+// simCount counts the events in a simulation.
 type simCount struct {
 	connects, joined, changes, steps2, delivered, taken, fenced, rebuilt, crashes, trimmed, dropped, healed, reads int64
-	wills, owed, canceled, copies, released                                                                        int64 // published, those owed for certain, those not owed for certain; second copies; given back
-	superseded, withdrawn, restored                                                                                int64 // wills
-	loaded, resets, compared                                                                                       int64 // snapshots; resets in the log; states of two nodes at one offset
-	stops, left, spared                                                                                            int64 // nodes that stopped; of wills: those owed for certain since then, and those of clients that were back in time
+	// Wills that were published, certainly due, certainly canceled, sent as duplicates, and
+	// released.
+	wills, dueWills, canceled, duplicates, released int64
+	// Wills that were superseded by an "online" message, withdrawn, and restored.
+	superseded, withdrawn, restored int64
+	// Snapshots loaded, resets in the log, and comparisons of two states at one offset.
+	loaded, resets, compared int64
+	// Graceful shutdowns, the wills that were certainly due after one, and those canceled by a
+	// timely reconnect.
+	stops, dueAfterShutdown, spared int64
 }
 
-// simOdds are drawn from the seed: one in so many; 0: never.
+// simOdds holds the probabilities that are drawn from the seed. A value n means one in n, and 0
+// means never.
 type simOdds struct {
-	reorder, lost, unsure, twice, late, thief, clean, announce int
-	stopped                                                    int   // a process about to send a will
-	weights                                                    []int // of simActions
-	sum                                                        int
+	reorder, lost, unsure, twice, late, otherPrincipal, clean, announce int
+	// a process is paused just before it sends a will
+	stopped int
+	// the weight of each entry in simActions
+	weights []int
+	sum     int
 }
 
-// simAction is something that may happen.
+// simAction is an event that a simulation step may choose.
 type simAction struct {
-	weight int
-	how    simHow
-	do     func(s *sim)
+	weight    int
+	frequency simFrequency
+	do        func(s *sim)
 }
 
-type simHow byte
+type simFrequency byte
 
 const (
-	simOften  simHow = iota
-	simSeldom        // not in every simulation
-	simLossy         // not in every simulation, and not where nothing may be lost
+	simOften  simFrequency = iota
+	simSeldom              // disabled for some seeds
+	// disabled for some seeds, and for all seeds in which the log must not lose data
+	simLossy
 )
 
 var simActions = [...]simAction{
@@ -115,7 +127,7 @@ var simActions = [...]simAction{
 	}},
 	{10, simOften, func(s *sim) {
 		if n := s.node(); n.awake() {
-			s.lookAt(n, s.anyClient())
+			s.checkSession(n, s.anyClient())
 		}
 	}},
 	{5, simOften, func(s *sim) {
@@ -128,7 +140,7 @@ var simActions = [...]simAction{
 	{2, simSeldom, (*sim).endSome},
 	{20, simOften, (*sim).leaveSome},
 	{8, simOften, (*sim).startSome},
-	{2, simSeldom, func(s *sim) { // a pause
+	{2, simSeldom, func(s *sim) { // pause a node
 		n, d := s.node(), time.Duration(s.rng.IntN(10000))*time.Millisecond
 		if s.rng.IntN(4) == 0 {
 			d *= 12
@@ -138,19 +150,21 @@ var simActions = [...]simAction{
 	}},
 	{2, simSeldom, func(s *sim) {
 		n, q := s.node(), s.rng.IntN(simQueues)
-		s.note(stepCut, n.slot, q, "")
-		n.cut[q] = true
+		s.note(stepDisconnect, n.slot, q, "")
+		n.unreachable[q] = true
 	}},
 	{3, simOften, func(s *sim) {
 		n, q := s.node(), s.rng.IntN(simQueues)
-		s.note(stepMend, n.slot, q, "")
-		n.cut[q] = false
+		s.note(stepReconnect, n.slot, q, "")
+		n.unreachable[q] = false
 	}},
-	{1, simLossy, (*sim).goBack},
+	{1, simLossy, (*sim).truncate},
 	{1, simSeldom, func(s *sim) {
 		if n := s.node(); n.awake() {
 			s.note(stepRenew, n.slot, 0, "")
-			n.renew(simRetention / 3 * time.Duration(s.rng.IntN(2))) // with 0 also what is new, so that it comes between other records
+			// an age of 0 also rewrites recent keys, so that state records interleave with other
+			// records
+			n.renew(simRetention / 3 * time.Duration(s.rng.IntN(2)))
 		}
 	}},
 	{1, simSeldom, (*sim).trim},
@@ -161,7 +175,7 @@ var simActions = [...]simAction{
 			}
 		}
 	}},
-	{1, simSeldom, func(s *sim) { s.agree() }},
+	{1, simSeldom, func(s *sim) { s.checkAgreement() }},
 	{20, simOften, (*sim).share},
 	{15, simOften, func(s *sim) {
 		if n := s.node(); n.awake() {
@@ -174,7 +188,7 @@ var simActions = [...]simAction{
 	{1, simLossy, (*sim).trimAnywhere},
 }
 
-// newSim makes the world of a seed.
+// newSim creates the simulation for a seed.
 func newSim(seed uint64, era simEra) *sim {
 	s := &sim{rng: mathrand.New(mathrand.NewPCG(seed, seed^0x9E3779B97F4A7C15)), now: simEpoch, byName: map[string]*simClient{}, stored: map[int64]int64{}, wills: map[int64]*simWill{}, connects: map[simSent]int{}}
 	s.odds = s.drawOdds(seed%2 == 0)
@@ -196,20 +210,20 @@ func newSim(seed uint64, era simEra) *sim {
 	return s
 }
 
-// drawOdds draws what happens how often; lossy: the log may go back.
+// drawOdds draws the probabilities of all events. If lossy is true, the log may lose records.
 func (s *sim) drawOdds(lossy bool) (o simOdds) {
 	for _, p := range []*int{&o.reorder, &o.lost, &o.unsure, &o.twice, &o.late} {
 		*p = []int{0, 5, 20, 100}[s.rng.IntN(4)]
 	}
-	o.thief, o.clean, o.announce, o.stopped = 20, 8, 12, []int{0, 5, 20, 100}[s.rng.IntN(4)]
+	o.otherPrincipal, o.clean, o.announce, o.stopped = 20, 8, 12, []int{0, 5, 20, 100}[s.rng.IntN(4)]
 	for i := range simActions {
 		w := simActions[i].weight * 4
-		if simActions[i].how != simOften {
+		if simActions[i].frequency != simOften {
 			w = w * []int{0, 1, 2, 4}[s.rng.IntN(4)] / 4
 		} else {
 			w = w * []int{1, 2, 4, 8}[s.rng.IntN(4)] / 4
 		}
-		if simActions[i].how == simLossy && !lossy {
+		if simActions[i].frequency == simLossy && !lossy {
 			w = 0
 		}
 		o.weights = append(o.weights, w)
@@ -222,15 +236,15 @@ func (s *sim) oneIn(n int) bool      { return n > 0 && s.rng.IntN(n) == 0 }
 func (s *sim) node() *simNode        { return s.nodes[s.rng.IntN(len(s.nodes))] }
 func (s *sim) anyClient() *simClient { return s.clients[s.rng.IntN(len(s.clients))] }
 
-func (s *sim) client(name string) *simClient {
-	c := s.byName[name]
+func (s *sim) client(key string) *simClient {
+	c := s.byName[key]
 	if c == nil {
-		s.failf("nobody has client id %q", name)
+		s.failf("unknown client ID %q", key)
 	}
 	return c
 }
 
-// step is one step.
+// step advances the clock and performs one random action.
 func (s *sim) step() {
 	s.steps++
 	s.now = s.now.Add(time.Duration(s.rng.IntN(12)) * time.Millisecond)
@@ -243,7 +257,7 @@ func (s *sim) step() {
 	}
 }
 
-// someConn finds a connection somewhere; nil: not at once.
+// someConn returns a random connection, or nil if a few attempts find none.
 func (s *sim) someConn() *simConn {
 	for range 8 {
 		if n := s.node(); n.awake() {
@@ -261,10 +275,11 @@ func (s *sim) work() {
 	}
 }
 
-// finishSome has a node notice that a connection is at its end, or with any a device disconnect.
-func (s *sim) finishSome(any bool) {
+// finishSome closes a random connection if it has been taken over or its device has left. If force
+// is true, it closes a healthy connection too.
+func (s *sim) finishSome(force bool) {
 	conn := s.someConn()
-	if conn != nil && conn.state == simLive && (any || conn.taken || conn.client.conn != conn) {
+	if conn != nil && conn.state == simLive && (force || conn.taken || conn.client.conn != conn) {
 		s.finish(conn, s.oneIn(2))
 	}
 }
@@ -276,14 +291,14 @@ func (s *sim) endSome() {
 	}
 	if s.rng.IntN(4) == 0 && n.awake() && !n.stopping {
 		s.count.stops++
-		s.disconnect(n) // it leaves later: meanwhile its clients die, or move
+		s.disconnect(n) // the node leaves later, and its clients may die or move in the meantime
 		return
 	}
 	s.count.crashes++
 	s.crash(n)
 }
 
-// leaveSome has a node leave that is about to stop.
+// leaveSome completes the shutdown of a random node, if it is shutting down.
 func (s *sim) leaveSome() {
 	if n := s.node(); n.awake() && n.stopping {
 		s.leave(n)
@@ -296,7 +311,7 @@ func (s *sim) startSome() {
 	}
 }
 
-// close ends all processes.
+// close stops all processes.
 func (s *sim) close() {
 	for _, n := range s.nodes {
 		if n.up {
@@ -305,7 +320,7 @@ func (s *sim) close() {
 	}
 }
 
-// runSim runs a seed and tells how it failed; "": it did not.
+// runSim runs the simulation for a seed. failure is empty if it passed.
 func runSim(seed uint64, era simEra, rounds, steps int) (s *sim, failure string) {
 	s = newSim(seed, era)
 	defer func() {
@@ -328,18 +343,18 @@ func runSim(seed uint64, era simEra, rounds, steps int) (s *sim, failure string)
 	return s, ""
 }
 
-// Rounds of a seed, and steps of a round.
+// The number of rounds per seed, and of steps per round.
 const (
 	simRounds = 4
 	simSteps  = 4000
 )
 
 var (
-	simDuration = flag.Duration("sim.duration", 0, "run TestSimulation with further seeds for this long")
-	simSeeds    = flag.Int("sim.seeds", 0, "run TestSimulation with further seeds until it has run this many")
+	simDuration = flag.Duration("sim.duration", 0, "run TestSimulation with additional seeds for this long")
+	simSeeds    = flag.Int("sim.seeds", 0, "run TestSimulation with additional seeds until this many have run")
 )
 
-// regressionSeeds have each found a fault once.
+// regressionSeeds returns the seeds that have found a bug.
 func regressionSeeds() []uint64 {
 	return []uint64{20, 32, 100014, 100066, 200010, 200174, 900494, 83764443318526, 117851110082507, 121758752636631, 125501718532106, 143440628010322, 211446593476017, 228741943300282, 264339287782819}
 }
@@ -374,11 +389,11 @@ func simulate(t *testing.T, seed uint64, total *simTotal) {
 	total.add(s, time.Since(began))
 	if failure != "" {
 		total.failed++
-		t.Errorf("seed %d, step %d: %s\n%s\nagain: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'", seed, s.steps, failure, s.trace.tell(failure), seed)
+		t.Errorf("seed %d, step %d: %s\n%s\nto reproduce: ROCKETMQTT_TEST_SEED=%d go test ./internal/store/changelog -run 'TestSimulation$'", seed, s.steps, failure, s.trace.format(failure), seed)
 	}
 }
 
-// simTotal is what several simulations have seen.
+// simTotal accumulates the statistics of several simulations.
 type simTotal struct {
 	seeds, steps, failed int
 	took                 time.Duration
@@ -393,7 +408,7 @@ func (t *simTotal) add(s *sim, took time.Duration) {
 }
 
 func (t *simTotal) String() string {
-	return fmt.Sprintf("%d seeds, %d steps in %v, %.0f a minute: %+v", t.seeds, t.steps, t.took.Round(time.Millisecond), float64(t.steps)/t.took.Minutes(), t.count)
+	return fmt.Sprintf("%d seeds, %d steps in %v, %.0f steps per minute: %+v", t.seeds, t.steps, t.took.Round(time.Millisecond), float64(t.steps)/t.took.Minutes(), t.count)
 }
 
 func (c *simCount) add(o *simCount) {
@@ -411,12 +426,12 @@ func (c *simCount) add(o *simCount) {
 	c.dropped += o.dropped
 	c.reads += o.reads
 	c.wills += o.wills
-	c.owed += o.owed
+	c.dueWills += o.dueWills
 	c.canceled += o.canceled
-	c.copies += o.copies
+	c.duplicates += o.duplicates
 	c.released += o.released
 	c.stops += o.stops
-	c.left += o.left
+	c.dueAfterShutdown += o.dueAfterShutdown
 	c.spared += o.spared
 	c.superseded += o.superseded
 	c.withdrawn += o.withdrawn

@@ -7,88 +7,89 @@ import (
 	"time"
 )
 
-// simTrace keeps the last steps. Nothing is formatted until it is printed.
+// simTrace keeps the most recent steps. They are formatted only when a failure is printed.
 type simTrace struct {
 	ring [8192]simNote
 	n    int
 }
 
 type simNote struct {
-	at   time.Duration // since the simulation began
+	at   time.Duration // time since the start of the simulation
 	step int
 	what string
-	node int // -1: none
+	node int // -1 if no node is involved
 	q    int
 	name string
 	args [5]int64
 }
 
-// What is noted; the arguments follow in the order of the words in brackets.
+// The descriptions of trace entries. The brackets name an entry's arguments, in order.
 const (
-	stepStored   = "stored [kind offset base writer number]"
-	stepWentBack = "the log goes back [to from]"
-	stepTrim     = "what is old is written again and dropped"
-	stepRead     = "reads [from to of]"
-	stepBegin    = "has read all there was"
-	stepRebuild  = "builds its view again [from lost]"
-	stepJump     = "goes on elsewhere [at status]"
-	stepStart    = "starts [with its disk, as 04ad1fd]"
-	stepCrash    = "crashes [writes late]"
-	stepStop     = "stops in good order: its connections end"
-	stepLeave    = "leaves"
-	stepPause    = "pauses [ms]"
-	stepCut      = "is cut off from the queue"
-	stepMend     = "is not cut off any more"
-	stepConnect  = "connect [clean principal]"
-	stepAnnounce = "announce [principal]"
-	stepJoined   = "owns the client now [there was a session, connect's seq]"
-	stepRefused  = "connect is refused"
-	stepAbandon  = "is abandoned by its device"
-	stepTaken    = "is told that the client is taken"
-	stepChange   = "change [kind a b]"
-	stepTold     = "told that it counts [kind seq]"
-	stepVoid     = "told that it does not count [kind]"
-	stepFenced   = "is fenced [seq]"
-	stepExpired  = "ends a session whose time is over"
-	stepRenew    = "renews"
-	stepClaim    = "claims a will [will again]"
-	stepMessage  = "the message of a will is stored [will, says that it was sent before, is taken for a second copy]"
-	stepLoad     = "its session is looked at"
-	stepHeal     = "all is well from now on"
+	stepStored     = "stored [kind offset base writer number]"
+	stepTruncate   = "log is truncated [to from]"
+	stepTrim       = "old records are rewritten and trimmed"
+	stepRead       = "reads [from to end]"
+	stepBegin      = "reaches the end of the queue"
+	stepRebuild    = "rebuilds its view [from lost]"
+	stepJump       = "jumps to another offset [offset status]"
+	stepStart      = "starts [with its disk, as 04ad1fd]"
+	stepCrash      = "crashes [writes late]"
+	stepStop       = "shuts down and closes its connections"
+	stepLeave      = "leaves"
+	stepPause      = "pauses [ms]"
+	stepDisconnect = "loses its connection to the queue"
+	stepReconnect  = "regains its connection to the queue"
+	stepConnect    = "connect [clean principal]"
+	stepAnnounce   = "announce [principal]"
+	stepJoined     = "becomes the owner [session present, seq of the connect record]"
+	stepRefused    = "connect is refused"
+	stepAbandon    = "device abandons the connect"
+	stepTaken      = "loses the client ID"
+	stepChange     = "change [kind a b]"
+	stepAccepted   = "change is accepted [kind seq]"
+	stepRejected   = "change is rejected [kind]"
+	stepFenced     = "is fenced [seq]"
+	stepExpired    = "removes an expired session"
+	stepRenew      = "renews"
+	stepClaim      = "claims a will [will resend]"
+	stepMessage    = "will message is stored [will, marked as resent, recognized as a duplicate]"
+	stepLoad       = "session is checked"
+	stepHeal       = "faults are disabled"
 )
 
-var simKinds = [...]string{"", "beat", "fence", "connect", "take", "final", "changes", "left", "state", "will", "snapshot"}
+var simKinds = [...]string{"", "heartbeat", "fence", "connect", "take", "final", "changes", "left", "state", "will", "snapshot"}
 
-func (s *sim) note(what string, node, q int, name string, args ...int64) {
+func (s *sim) note(what string, node, q int, key string, args ...int64) {
 	e := &s.trace.ring[s.trace.n%len(s.trace.ring)]
-	*e = simNote{at: s.now.Sub(simEpoch), step: s.steps, what: what, node: node, q: q, name: name}
+	*e = simNote{at: s.now.Sub(simEpoch), step: s.steps, what: what, node: node, q: q, name: key}
 	copy(e.args[:], args)
 	s.trace.n++
 }
 
-// tell is the last steps, the latest one at the end, and before them those that are about what is named in failure.
-func (t *simTrace) tell(failure string) string {
+// format returns the most recent steps in order, preceded by the earlier steps that affect many
+// clients or concern a key named in failure.
+func (t *simTrace) format(failure string) string {
 	const last = 100
 	var b strings.Builder
 	for i := max(0, t.n-len(t.ring)); i < t.n; i++ {
 		e := &t.ring[i%len(t.ring)]
-		if i >= t.n-last || e.name != "" && strings.Contains(failure, strings.Trim(strconv.Quote(e.name), `"`)) || e.isOfMany() {
-			e.tell(&b)
+		if i >= t.n-last || e.name != "" && strings.Contains(failure, strings.Trim(strconv.Quote(e.name), `"`)) || e.affectsManyClients() {
+			e.format(&b)
 		}
 	}
 	return b.String()
 }
 
-// isOfMany says whether it is about more than one client.
-func (e *simNote) isOfMany() bool {
+// affectsManyClients reports whether the entry concerns more than one client.
+func (e *simNote) affectsManyClients() bool {
 	switch e.what {
-	case stepWentBack, stepRebuild, stepJump, stepTrim, stepStart, stepCrash, stepStop, stepFenced, stepHeal:
+	case stepTruncate, stepRebuild, stepJump, stepTrim, stepStart, stepCrash, stepStop, stepFenced, stepHeal:
 		return true
 	}
 	return false
 }
 
-func (e *simNote) tell(b *strings.Builder) {
+func (e *simNote) format(b *strings.Builder) {
 	fmt.Fprintf(b, "%7d %9.3fs q%d ", e.step, e.at.Seconds(), e.q)
 	if e.node >= 0 {
 		fmt.Fprintf(b, "node %d ", e.node)
@@ -103,7 +104,7 @@ func (e *simNote) tell(b *strings.Builder) {
 	b.WriteByte('\n')
 }
 
-// simFailure is what a simulation panics with.
+// simFailure is the panic value that aborts a failed simulation.
 type simFailure struct{ what string }
 
 func (s *sim) failf(format string, args ...any) {

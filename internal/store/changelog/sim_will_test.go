@@ -8,86 +8,94 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// How nodes publish the wills that PendingWills tells them of: as store/rocketmq/will.go does, to a model of the log of messages. What comes of it is for
-// sim_willoracle_test.go to judge.
+// This file models how nodes publish the wills that PendingWills returns. It follows
+// store/rocketmq/sessions/will.go, but writes to a simulated message log. sim_willoracle_test.go
+// checks the results.
 
 const (
-	simTopics   = 2               // queues of the log of messages
-	simMessages = store.Queue(20) // the first one of these
+	simTopics   = 2               // number of queues in the message log
+	simMessages = store.Queue(20) // the first of those queues
 
-	simDeadline   = 10 * time.Second // that a message has from before its claim, without the time in which its process was stopped (Options.QueueFailover)
-	simSendLate   = 5 * time.Second  // how late a message comes at most that nobody waits for any more
-	simLateKeys   = 20 * time.Second // for so long readers know the key of a copy that says it was sent before
+	// time allowed for sending a will, counted from before its claim and excluding pauses
+	// (Options.QueueFailover)
+	simDeadline = 10 * time.Second
+	simSendLate = 5 * time.Second // maximum delay of a message whose sender has stopped waiting
+	// how long readers remember the key of a message that is marked as resent
+	simLateKeys   = 20 * time.Second
 	simClockSkew  = time.Minute
-	simPauseLimit = 3 * time.Second  // a longer stop shuts the gate of the outboxes
-	simGrace      = 4 * time.Second  // that clients have to come back after their node has stopped (session.Options.WillGrace)
-	simCrashGrace = 10 * time.Second // Timers.WillGrace; longer than it takes to fence a node
-	simPatience   = 5 * time.Second  // with a queue that is out of reach, while the gate is shut
+	simPauseLimit = 3 * time.Second // a longer pause closes the gate of the outboxes
+	// time for clients to reconnect after their node shuts down (session.Options.WillGrace)
+	simGrace       = 4 * time.Second
+	simCrashGrace  = 10 * time.Second // Timers.WillGrace; longer than it takes to fence a node
+	simGateTimeout = 5 * time.Second  // how long the closed gate waits for an unreachable queue
 )
 
-// simMessage is one message in the log of messages.
+// simMessage is one message in the message log.
 type simMessage struct {
-	will  *simWill
-	again bool  // it says that it was sent before, to after or above
-	after int64 // offset
-	at    time.Time
+	will   *simWill
+	resent bool  // the message is marked as resent
+	after  int64 // an earlier attempt would be at or above this offset
+	at     time.Time
 }
 
-// simLateSend is a message that may still come to stand in the log, though nobody waits for it.
+// simLateSend is a message that may still be stored although its sender has stopped waiting.
 type simLateSend struct {
 	m     simMessage
 	queue store.Queue
 	since time.Time
 }
 
-// simSending is a will on its way from a node (willSend).
+// simSending is a will that a node is in the process of publishing.
 type simSending struct {
-	n      *simNode
-	by     *Changelog
-	will   *simWill
-	write  simWrite
-	claim  Claim
-	again  bool          // a copy may be there already
-	due    time.Duration // by simNode.elapsed
-	unsure bool          // this node, or who claimed it before, has sent it, and what became of that is not known
+	n        *simNode
+	by       *Changelog
+	will     *simWill
+	write    simWrite
+	claim    Claim
+	resend   bool          // the message may already be in the log
+	deadline time.Duration // measured by simNode.elapsed
+	// this node or an earlier claimant has sent the will, with an unknown result
+	unsure bool
 
-	stopped time.Duration // simNode.stopped before the claim
+	pausedTotal time.Duration // value of simNode.pausedTotal before the claim
 }
 
-// pause stops a process for a while.
+// pause suspends a process for d.
 func (n *simNode) pause(d time.Duration) {
 	from, to := n.s.now, n.s.now.Add(d)
 	if d > simPauseLimit || n.woke.After(from) {
 		if n.woke.After(from) {
 			from = n.woke
 		}
-		n.stopped += to.Sub(from)
+		n.pausedTotal += to.Sub(from)
 		n.woke = to
 	}
-	n.until = to
+	n.pausedUntil = to
 }
 
-// elapsed is the time of this process, without that in which it was stopped for longer.
-func (n *simNode) elapsed() time.Duration { return n.s.now.Sub(simEpoch) - n.stopped }
+// elapsed returns the process's running time, excluding long pauses.
+func (n *simNode) elapsed() time.Duration { return n.s.now.Sub(simEpoch) - n.pausedTotal }
 
-// alive says whether the gate of the outboxes is open: since the last stop the node has read what others did meanwhile.
-func (n *simNode) alive() bool {
+// gateOpen reports whether the gate of the outboxes is open, which requires that the node has
+// caught up with the session log since its last long pause.
+func (n *simNode) gateOpen() bool {
 	if !n.awake() {
 		return false
 	}
 	for q := range simQueues {
-		patient := n.s.now.Sub(n.woke) < simPatience
-		if n.c.Heard(q).Before(n.woke) && (patient || !n.cut[q]) {
+		withinTimeout := n.s.now.Sub(n.woke) < simGateTimeout
+		if n.c.Heard(q).Before(n.woke) && (withinTimeout || !n.unreachable[q]) {
 			return false
 		}
 	}
 	return true
 }
 
-// inGrace says that a node has just started (Manager.inGrace).
+// inGrace reports whether the node is still in the grace period after its startup, as the session
+// manager does.
 func (n *simNode) inGrace() bool { return n.s.now.Sub(n.started) < simGrace }
 
-// sweep has a node begin to publish what it is to.
+// sweep makes a node start to publish the wills that it is responsible for.
 func (n *simNode) sweep() {
 	for _, conn := range n.conns {
 		if conn != nil && conn.state == simLive && !conn.announced {
@@ -97,7 +105,7 @@ func (n *simNode) sweep() {
 	for from := ""; ; {
 		list, next, err := n.c.PendingWills(n.s.now, from, 3)
 		if err != nil {
-			n.s.failf("node %d does not know what it owes: %v", n.slot, err)
+			n.s.failf("node %d: PendingWills failed: %v", n.slot, err)
 		}
 		for _, o := range list {
 			if o.Stopped && n.inGrace() {
@@ -111,21 +119,21 @@ func (n *simNode) sweep() {
 	}
 }
 
-// announceBirth is session.Client.publishEarlierWills: once the client's earlier connections owe no
-// will, it publishes "online".
+// announceBirth models session.Client.publishEarlierWills. The connection publishes "online" once
+// the client's earlier connections have no pending wills.
 func (conn *simConn) announceBirth() {
 	n, c := conn.n, conn.client
-	if conn.born {
+	if conn.online {
 		return
 	}
-	owed, err := n.c.OwedWills(c.name)
+	pending, err := n.c.OwedWills(c.name)
 	if n.isRereading(c.q, err) {
 		return
 	}
-	if len(owed) == 0 {
-		c.born(conn)
-	} else if !owed[0].Busy {
-		n.publishWill(n.s.willOf(owed[0].Will))
+	if len(pending) == 0 {
+		c.noteBirth(conn)
+	} else if !pending[0].Busy {
+		n.publishWill(n.s.willOf(pending[0].Will))
 	}
 }
 
@@ -137,41 +145,43 @@ func (n *simNode) publishWill(w *simWill) {
 	if n.isRereading(w.client.q, err) || !ok {
 		return
 	}
-	x := &simSending{n: n, by: n.c, will: w, again: before.Since != 0}
+	x := &simSending{n: n, by: n.c, will: w, resend: before.Since != 0}
 	n.sending[w.id] = x
-	if x.again {
+	if x.resend {
 		if n.s.findWill(w, before) {
-			x.leaves()
-			x.isSent()
+			x.issueRemoval()
+			x.markSent()
 			return
 		}
 		x.claim, x.unsure = before, true
 	} else {
-		x.claim = n.s.placeOfWill()
+		x.claim = n.s.newClaim()
 	}
-	x.due, x.stopped = n.elapsed()+simDeadline, n.stopped
-	x.leaves()
-	n.s.note(stepClaim, n.slot, w.client.q, w.client.name, w.id, int64(bit(x.again)))
+	x.deadline, x.pausedTotal = n.elapsed()+simDeadline, n.pausedTotal
+	x.issueRemoval()
+	n.s.note(stepClaim, n.slot, w.client.q, w.client.name, w.id, int64(bit(x.resend)))
 	n.c.ClaimWill(w.client.name, uint64(w.id), before, x.claim, x)
 }
 
-// leaves: the will is about to be no part of its session any more, if it is still.
-func (x *simSending) leaves() {
+// issueRemoval tells the oracle that the will is about to be removed from its session, if it is
+// still there.
+func (x *simSending) issueRemoval() {
 	x.write = x.n.s.write(x.n)
-	x.write.leave = x.will.id
+	x.write.removesWill = x.will.id
 	if r := &x.will.client.regs[regWill]; r.allows(x.will.id) {
 		r.issue(x.write, 0)
 	}
 }
 
-// placeOfWill is a queue, and an offset in it that is not above its end: what a node knows of it may be old.
-func (s *sim) placeOfWill() Claim {
+// newClaim picks a queue and an offset at or slightly below its end, because a node's knowledge of
+// the end may be outdated.
+func (s *sim) newClaim() Claim {
 	q := s.rng.IntN(simTopics)
 	end := int64(len(s.messages[q]))
 	return Claim{At: store.Position{Queue: simMessages + store.Queue(q), Offset: end - s.rng.Int64N(min(end, 3)+1)}, Since: s.now.UnixMilli()}
 }
 
-// findWill looks for the message of a will where it was claimed to go.
+// findWill reports whether a will's message is stored where the claim says it would be.
 func (s *sim) findWill(w *simWill, c Claim) bool {
 	latest := time.UnixMilli(c.Since).Add(simDeadline + 2*simClockSkew)
 	for _, m := range s.messages[c.At.Queue-simMessages][c.At.Offset:] {
@@ -185,35 +195,36 @@ func (s *sim) findWill(w *simWill, c Claim) bool {
 	return false
 }
 
-// Appended implements store.Completion: for the claim.
+// Appended implements store.Completion for the claim.
 func (x *simSending) Appended(_ uint64, _ store.Position, err error) {
 	n, w := x.n, x.will
 	if !n.up || n.c != x.by {
-		return // nobody hears it
+		return // the process has ended
 	}
 	if n.sending[w.id] != x {
-		n.s.failf("node %d: what became of its claim of will %d of %s is told twice", n.slot, w.id, w.client.name)
+		n.s.failf("node %d: the claim of will %d for %s completed twice", n.slot, w.id, w.client.name)
 	}
 	if err != nil && !errors.Is(err, store.ErrAway) {
-		n.s.failf("node %d: a claim ended with: %v", n.slot, err)
+		n.s.failf("node %d: a claim failed: %v", n.slot, err)
 	}
 	got, mine, ok, failed := n.c.Owing(w.client.name, uint64(w.id))
-	if n.isRereading(w.client.q, failed) || err != nil || !ok || !mine || got != x.claim || n.elapsed() >= x.due {
+	if n.isRereading(w.client.q, failed) || err != nil || !ok || !mine || got != x.claim || n.elapsed() >= x.deadline {
 		delete(n.sending, w.id)
 		return
 	}
-	w.hasLeft(n, x.write)
+	w.leftSession(n, x.write)
 	n.outbox = append(n.outbox, x)
 }
 
-// sendWill has a node's outbox send a will. It fares in one of the ways that there are, with calm in the best one.
+// sendWill makes a node's outbox send a will. Unless calm is true, the send may be paused, lost,
+// delayed or left with an unknown result.
 func (n *simNode) sendWill(calm bool) {
-	if len(n.outbox) == 0 || !n.alive() {
+	if len(n.outbox) == 0 || !n.gateOpen() {
 		return
 	}
 	s, x := n.s, n.outbox[0]
-	if n.elapsed() >= x.due {
-		x.refuse()
+	if n.elapsed() >= x.deadline {
+		x.giveUp()
 		return
 	}
 	if !calm && s.oneIn(s.odds.stopped) {
@@ -222,36 +233,36 @@ func (n *simNode) sendWill(calm bool) {
 		n.pause(d)
 		return
 	}
-	m := x.copy()
+	m := x.message()
 	switch {
 	case calm:
 	case s.oneIn(s.odds.lost):
-		x.again, x.unsure = true, true
+		x.resend, x.unsure = true, true
 		return
 	case s.oneIn(s.odds.unsure):
-		x.again, x.unsure = true, true
+		x.resend, x.unsure = true, true
 		s.storeMessage(&m)
 		return
 	case s.oneIn(s.odds.late):
-		x.again, x.unsure = true, true
+		x.resend, x.unsure = true, true
 		s.lateSends = append(s.lateSends, m)
 		return
 	}
 	n.outbox = n.outbox[1:]
 	s.storeMessage(&m)
-	x.isSent()
+	x.markSent()
 }
 
-// copy is the message, as it is sent now.
-func (x *simSending) copy() simLateSend {
-	if x.stopped != x.n.stopped { // another node may have sent it meanwhile
-		x.again, x.unsure = true, true
+// message returns the message for the current attempt to send the will.
+func (x *simSending) message() simLateSend {
+	if x.pausedTotal != x.n.pausedTotal { // another node may have sent the will during the pause
+		x.resend, x.unsure = true, true
 	}
-	return simLateSend{simMessage{will: x.will, again: x.again, after: x.claim.At.Offset}, x.claim.At.Queue, x.n.s.now}
+	return simLateSend{simMessage{will: x.will, resent: x.resend, after: x.claim.At.Offset}, x.claim.At.Queue, x.n.s.now}
 }
 
-// refuse ends a will that could not be sent in time.
-func (x *simSending) refuse() {
+// giveUp abandons a will that could not be sent in time.
+func (x *simSending) giveUp() {
 	n, w := x.n, x.will
 	n.outbox = n.outbox[1:]
 	delete(n.sending, w.id)
@@ -261,46 +272,47 @@ func (x *simSending) refuse() {
 	}
 }
 
-// isSent says in the changelog that the message is in the log.
-func (x *simSending) isSent() {
+// markSent records in the session log that the will message has been stored.
+func (x *simSending) markSent() {
 	x.n.c.WillSent(x.will.client.name, uint64(x.will.id), simSentWill{x})
 }
 
-// simSentWill is told when the changelog knows that a will is published.
+// simSentWill is the completion of a WillSent call.
 type simSentWill struct{ x *simSending }
 
 // Appended implements store.Completion.
 func (o simSentWill) Appended(_ uint64, _ store.Position, err error) {
 	x := o.x
 	if !x.n.up || x.n.c != x.by {
-		return // nobody hears it
+		return // the process has ended
 	}
 	if x.n.sending[x.will.id] != x || err != nil && !errors.Is(err, store.ErrAway) {
-		x.n.s.failf("node %d: that will %d was sent is told twice, or ended with: %v", x.n.slot, x.will.id, err)
+		x.n.s.failf("node %d: WillSent for will %d completed twice or failed: %v", x.n.slot, x.will.id, err)
 	}
 	delete(x.n.sending, x.will.id)
 	if err == nil {
-		x.will.hasLeft(x.n, x.write)
+		x.will.leftSession(x.n, x.write)
 	}
 }
 
-// storeMessage has a message stand in the log of messages, and readers take it for a second copy, or not (again.go).
+// storeMessage stores a message in the message log, and decides whether readers recognize it as a
+// duplicate.
 func (s *sim) storeMessage(l *simLateSend) {
 	list := &s.messages[l.queue-simMessages]
 	m := l.m
 	m.at = s.now
-	again := slices.ContainsFunc((*list)[min(m.after, int64(len(*list))):], func(o simMessage) bool { return o.will == m.will && m.again }) ||
-		slices.ContainsFunc(*list, func(o simMessage) bool { return o.will == m.will && o.again && s.now.Sub(o.at) < simLateKeys })
+	duplicate := slices.ContainsFunc((*list)[min(m.after, int64(len(*list))):], func(o simMessage) bool { return o.will == m.will && m.resent }) ||
+		slices.ContainsFunc(*list, func(o simMessage) bool { return o.will == m.will && o.resent && s.now.Sub(o.at) < simLateKeys })
 	*list = append(*list, m)
-	s.note(stepMessage, -1, m.will.client.q, m.will.client.name, m.will.id, int64(bit(m.again)), int64(bit(again)))
-	if again {
-		s.count.copies++
+	s.note(stepMessage, -1, m.will.client.q, m.will.client.name, m.will.id, int64(bit(m.resent)), int64(bit(duplicate)))
+	if duplicate {
+		s.count.duplicates++
 		return
 	}
 	m.will.publishedOnce()
 }
 
-// deliverLateSend has a message come late, or never.
+// deliverLateSend stores or discards one delayed message.
 func (s *sim) deliverLateSend() {
 	if len(s.lateSends) == 0 {
 		return
@@ -313,23 +325,24 @@ func (s *sim) deliverLateSend() {
 	}
 }
 
-// loseWills ends what a process that dies was sending; some of it is on its way.
+// loseWills abandons the wills that a crashing process was sending. Some of their messages may
+// still arrive.
 func (n *simNode) loseWills() {
 	for _, x := range n.outbox {
-		if n.alive() && n.elapsed() < x.due && n.s.rng.IntN(3) == 0 {
-			n.s.lateSends = append(n.s.lateSends, x.copy())
+		if n.gateOpen() && n.elapsed() < x.deadline && n.s.rng.IntN(3) == 0 {
+			n.s.lateSends = append(n.s.lateSends, x.message())
 		}
 	}
 }
 
-// sendAllWills is what nodes do about wills where nothing goes wrong.
+// sendAllWills lets all nodes publish their pending wills without faults.
 func (s *sim) sendAllWills() {
 	for _, n := range s.nodes {
 		n.sweep()
 	}
 	s.drain()
 	for _, n := range s.nodes {
-		for len(n.outbox) > 0 && n.alive() {
+		for len(n.outbox) > 0 && n.gateOpen() {
 			n.sendWill(true)
 		}
 	}

@@ -9,50 +9,53 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// What the oracle knows of wills: which are owed for certain, and which are not, from what nodes were told; and from the log when a client may have been back. Of
-// those between, where a node died before it could tell, all that is asked is that they are not published twice.
+// This file is the oracle for wills. From the results that nodes report, it determines which wills
+// certainly must be published and which certainly must not. It uses the log to tell when a client
+// may have reconnected. For the remaining wills, whose node died before it could report a result,
+// it checks only that they are not published twice.
 
 // simWill is the will of a connection.
 type simWill struct {
 	id      int64
 	client  *simClient
 	conn    *simConn
-	nodeIDs map[uint64]bool // of the process that received its CONNECT
-	delay   time.Duration   // not above the session's expiry
+	nodeIDs map[uint64]bool // node IDs of the process that received its CONNECT
+	delay   time.Duration   // never longer than the session expiry interval
 
-	admitted  bool      // its client got CONNACK
-	quiet     bool      // its node was about to say that there is none any more: DISCONNECT
-	stops     bool      // its node has stopped in good order
-	endSeq    int64     // the end of its connection, once that counts
-	refused   simSent   // its connect, which was refused
-	never     string    // why it is not to be published; "": that is not known
-	loose     bool      // a part of the log is lost
-	due       time.Time // at the earliest, if the session goes on
-	owed      time.Time // when it is due, for certain; zero: that is not known
-	disturbed bool      // there was another connect that may count before it was due
+	admitted    bool      // its client received CONNACK
+	discarded   bool      // its client sent DISCONNECT, so its node has tried to discard it
+	stops       bool      // its node shut down gracefully
+	endSeq      int64     // seq of the accepted record that ended its connection
+	refused     simSent   // its connect record, if that was refused
+	forbidden   string    // why it must not be published, or "" if no reason is known
+	relaxed     bool      // the log has lost records, so the checks are relaxed
+	earliestDue time.Time // the earliest time at which it may be due, if the session continues
+	certainDue  time.Time // the time at which it is certainly due, or zero if unknown
+	disturbed   bool      // another connect record may have been accepted before it was due
 
-	abandoned  bool     // its CONNECT was refused because the log was too slow
-	unanswered bool     // its node may have been given up on: fenced, or too slow to hand the session off
-	restoredBy uint64   // the node ID that gave it back to the session, and is its node since
-	successors []uint64 // node IDs that have appended a connect record of the client since
-	withdrawn  bool     // a node has written that it is withdrawn
+	abandoned  bool // its CONNECT was refused because the log was too slow
+	unanswered bool // its node may have been fenced, or have missed the handoff timeout
+	// ID of the node that restored it to the session and is now responsible for it
+	restoredBy uint64
+	successors []uint64 // IDs of the nodes that have appended a later connect record for the client
+	withdrawn  bool     // a node has appended a record that withdraws it
 	superseded bool     // a later connection of its client has published "online"
 
 	published int
 }
 
-// willOf is the will that a node speaks of.
+// willOf returns the oracle's entry for a will that a node has returned.
 func (s *sim) willOf(w *store.Will) *simWill {
 	will := s.wills[int64(w.ID)]
 	if will == nil {
-		s.failf("nobody has a will %+v", w)
+		s.failf("unknown will %+v", w)
 	}
 	return will
 }
 
-// newWill is the will of a CONNECT.
+// newWill creates the will for a CONNECT.
 func (s *sim) newWill(conn *simConn) *simWill {
-	w := &simWill{id: s.unique(), client: conn.client, conn: conn, nodeIDs: conn.n.ids, due: simNever, loose: conn.client.tainted}
+	w := &simWill{id: s.unique(), client: conn.client, conn: conn, nodeIDs: conn.n.ids, earliestDue: simNever, relaxed: conn.client.tainted}
 	w.delay = [...]time.Duration{0, 2 * time.Second, 0, 6 * time.Second}[w.id%4]
 	if e := conn.client.expiry(); e >= 0 {
 		w.delay = min(w.delay, e)
@@ -62,49 +65,51 @@ func (s *sim) newWill(conn *simConn) *simWill {
 	return w
 }
 
-// mayBeDue: from then on it may be due, if the session goes on.
+// mayBeDue notes that the will may be due from the given time, if the session continues.
 func (w *simWill) mayBeDue(at time.Time) {
-	if at.Before(w.due) {
-		w.due = at
+	if at.Before(w.earliestDue) {
+		w.earliestDue = at
 	}
 }
 
-// isNever: it is not to be published.
-func (w *simWill) isNever(why string) {
-	if w.loose {
+// forbid notes that the will must not be published, and why.
+func (w *simWill) forbid(why string) {
+	if w.relaxed {
 		return
 	}
 	if w.published > 0 {
-		w.client.s.failf("%s: will %d is published, though %s", w.client.name, w.id, why)
+		w.client.s.failf("%s: will %d was published although %s", w.client.name, w.id, why)
 	}
 	w.client.s.count.canceled++
-	w.never = why
+	w.forbidden = why
 }
 
-// publishedOnce: it is in the log of messages, and readers do not take it for a second copy.
+// publishedOnce is called when the will's message has been stored and is not recognized as a
+// duplicate.
 func (w *simWill) publishedOnce() {
 	s := w.client.s
 	s.count.wills++
-	if w.published++; w.loose {
+	if w.published++; w.relaxed {
 		return
 	}
 	if w.published > 1 {
-		s.failf("%s: will %d is published twice", w.client.name, w.id)
+		s.failf("%s: will %d was published twice", w.client.name, w.id)
 	}
-	if w.never != "" {
-		s.failf("%s: will %d is published, though %s", w.client.name, w.id, w.never)
+	if w.forbidden != "" {
+		s.failf("%s: will %d was published although %s", w.client.name, w.id, w.forbidden)
 	}
 	if s.connects[w.refused] == 1 || w.abandoned && !w.unanswered {
-		s.failf("%s: will %d is published, though its CONNECT was refused", w.client.name, w.id)
+		s.failf("%s: will %d was published although its CONNECT was refused", w.client.name, w.id)
 	}
 	if w.superseded && s.droppedWills() == 0 {
-		s.failf("%s: will %d is published after a later connection said that it is online", w.client.name, w.id)
+		s.failf("%s: will %d was published after a later connection's online message", w.client.name, w.id)
 	}
 }
 
-// born: conn has published "online". No will of an earlier connection may follow that.
-func (c *simClient) born(conn *simConn) {
-	conn.born = true
+// noteBirth is called when conn has published "online". No will of an earlier connection may be
+// published after that.
+func (c *simClient) noteBirth(conn *simConn) {
+	conn.online = true
 	for _, w := range c.wills {
 		if w.admitted && w.conn.connectSeq < conn.connectSeq {
 			w.superseded = true
@@ -113,8 +118,9 @@ func (c *simClient) born(conn *simConn) {
 	}
 }
 
-// noteWithdrawals checks a kindWill record for wills that it claims and ends at once. That is right
-// only for a refused CONNECT, or for a client that has returned after its node fell silent.
+// noteWithdrawals checks a will record for withdrawals, which claim a will and mark it as sent in
+// one step. A withdrawal is allowed only for a refused CONNECT, or for a client that has
+// reconnected after its node fell silent.
 func (s *sim) noteWithdrawals(r *record) {
 	var last willStep
 	for d := newDecoder(r.body); len(d.B) > 0; {
@@ -122,19 +128,19 @@ func (s *sim) noteWithdrawals(r *record) {
 		step.read(&d)
 		if step.op == willSent && last.op == willClaim && last.claim.Since == 0 {
 			w := s.wills[int64(step.id)]
-			if !w.loose && !w.abandoned && !w.unanswered {
-				s.failf("%s: will %d is withdrawn without a reason", r.name, w.id)
+			if !w.relaxed && !w.abandoned && !w.unanswered {
+				s.failf("%s: will %d was withdrawn without a reason", r.key, w.id)
 			}
 			w.withdrawn = true
 			s.count.withdrawn++
-			w.client.setsWill(0)
+			w.client.issueWill(0)
 		}
 		last = step
 	}
 }
 
-// setsWill: a node has written a change of the session's will on its own initiative.
-func (c *simClient) setsWill(id int64) {
+// issueWill tells the oracle that a node has changed the session's will on its own initiative.
+func (c *simClient) issueWill(id int64) {
 	c.s.writes++
 	c.regs[regWill].issue(simWrite{id: c.s.writes, stays: true, since: c.s.now}, id)
 }
@@ -146,21 +152,23 @@ func (s *sim) droppedWills() (n int64) {
 	return n
 }
 
-// hasLeft: a node was told that it was claimed or sent, so it is no part of its session any more.
-func (w *simWill) hasLeft(n *simNode, by simWrite) {
+// leftSession is called when a node's claim or WillSent has completed, which means that the will is
+// no longer part of its session.
+func (w *simWill) leftSession(n *simNode, by simWrite) {
 	c := w.client
-	seq := n.read(c)
+	seq := n.completedSeq(c)
 	switch r := &c.regs[regWill]; {
 	case r.value == w.id && seq != 0:
-		r.counts(by.id, seq)
+		r.accept(by.id, seq)
 		c.willSeq = max(c.willSeq, seq)
-	case r.allows(w.id): // its connect counted, and nobody was told of that: whether the session has another will by now is not known
+	// its connect record was accepted unnoticed, so the session may have another will by now
+	case r.allows(w.id):
 	default:
-		r.void(by.id)
+		r.reject(by.id)
 	}
 }
 
-// endsWith is what the end of its connection says of a will: when it is due (store.Change.WillAt).
+// endsWith notes how the will's connection ends, and returns the value for store.Change.WillAt.
 func (w *simWill) endsWith(how simEnd, removed bool) (at int64) {
 	if w == nil {
 		return 0
@@ -168,7 +176,7 @@ func (w *simWill) endsWith(how simEnd, removed bool) (at int64) {
 	now := w.client.s.now
 	switch {
 	case how == simLeft:
-		w.quiet = true
+		w.discarded = true
 		return 0
 	case how == simStops:
 		w.stops = true
@@ -183,20 +191,21 @@ func (w *simWill) endsWith(how simEnd, removed bool) (at int64) {
 	return now.Add(w.delay).UnixMilli()
 }
 
-// ended: what the end of its connection says of it counts.
+// ended is called when the record that ends the will's connection has been accepted.
 func (w *simWill) ended(at, seq int64) {
 	w.endSeq = seq
 	switch at {
 	case 0:
-		w.isNever("its client has disconnected")
+		w.forbid("its client sent DISCONNECT")
 	case store.AtOnce:
-		w.owed = w.client.s.now
+		w.certainDue = w.client.s.now
 	default:
-		w.owed = time.UnixMilli(at)
+		w.certainDue = time.UnixMilli(at)
 	}
 }
 
-// refuse: CONNECT was refused, so there is no such will; but a second copy of the connect may count later (TestRefusedAndValidLater).
+// refuse notes that the will's CONNECT was refused. The will must then not be published, unless a
+// duplicate of the connect record is accepted later (TestRefusedConnectAcceptedLater).
 func (w *simWill) refuse() {
 	c := w.client
 	if i, ok := c.s.log[c.q].index(w.conn.connectSeq); ok {
@@ -205,66 +214,69 @@ func (w *simWill) refuse() {
 	}
 }
 
-// willsAtRecord: a record came to stand in the log after which wills may be due, or a client be back.
+// willsAtRecord updates the oracle for a newly stored record that may make wills due or show that a
+// client has reconnected.
 func (s *sim) willsAtRecord(q int, r *record) {
 	switch r.kind {
 	case kindConnect:
 		s.connects[simSent{r.node, r.seq}]++
-		for _, w := range s.client(r.name).wills {
+		for _, w := range s.client(r.key).wills {
 			w.successors = append(w.successors, r.node)
-			if t := w.conn.tenure; t != nil && t.connectSeq < s.seq && (w.owed.IsZero() || s.now.Before(w.owed)) {
+			if t := w.conn.tenure; t != nil && t.connectSeq < s.seq && (w.certainDue.IsZero() || s.now.Before(w.certainDue)) {
 				w.disturbed = true
 			}
 		}
 	case kindChanges:
-		if d := newDecoder(r.body); !isShare(r.name) {
+		if d := newDecoder(r.body); !isShare(r.key) {
 			switch ch, _ := view.ParseChange(d.Bytes()); ch.Kind {
 			case store.WillDone:
-				s.client(r.name).takenBack()
+				s.client(r.key).shutdownWillCanceled()
 			case store.Connect: // chain.restore
 				s.count.restored++
 				s.wills[int64(ch.Will.ID)].restoredBy = r.node
-				s.client(r.name).setsWill(int64(ch.Will.ID))
+				s.client(r.key).issueWill(int64(ch.Will.ID))
 			}
 		}
 	case kindWill:
 		s.noteWithdrawals(r)
 	case kindTake:
-		for _, w := range s.client(r.name).wills {
+		for _, w := range s.client(r.key).wills {
 			w.unanswered = w.unanswered || !w.nodeIDs[r.node]
 		}
 	case kindFence:
-		node := binary.BigEndian.Uint64([]byte(r.name))
+		node := binary.BigEndian.Uint64([]byte(r.key))
 		for _, c := range s.clients {
 			if c.q == q {
 				c.willsMayBeDue(node)
 				for _, w := range c.wills {
-					// A node that dies while it waits for a handoff ends the wait, as a take record does.
+					// A node that dies while it waits for a handoff ends the wait, as a take record
+					// does.
 					w.unanswered = w.unanswered || w.nodeIDs[node] || w.restoredBy == node || w.abandoned && slices.Contains(w.successors, node)
 				}
 			}
 		}
 	case kindLeft:
-		if !isShare(r.name) {
-			s.client(r.name).willsMayBeDue(r.node)
+		if !isShare(r.key) {
+			s.client(r.key).willsMayBeDue(r.node)
 		}
 	}
 }
 
-// admitted: a client gets CONNACK.
+// admitted is called when a client receives CONNACK.
 func (c *simClient) admitted(conn *simConn) {
 	if conn.will == nil {
 		return
 	}
 	conn.will.admitted = true
-	for _, m := range c.s.log[c.q].about(c.name, conn.connectSeq, c.s.seq+1) {
+	for _, m := range c.s.log[c.q].recordsOf(c.name, conn.connectSeq, c.s.seq+1) {
 		if m.kind == kindConnect {
 			conn.will.disturbed = true
 		}
 	}
 }
 
-// willsMayBeDue: a node may have lost the client from now on.
+// willsMayBeDue notes that a node may have lost the client, so the wills of its connections may
+// become due.
 func (c *simClient) willsMayBeDue(node uint64) {
 	for _, w := range c.wills {
 		if t := w.conn.tenure; t == nil || t.id == node {
@@ -273,9 +285,10 @@ func (c *simClient) willsMayBeDue(node uint64) {
 	}
 }
 
-// resumed: conn's node was told that it goes on with the session of the connection before. The will of that one is not to be published, if it has a delay that was not over.
+// resumed is called when conn has resumed the session of the previous connection. That connection's
+// will must not be published if its delay had not elapsed yet.
 func (c *simClient) resumed(conn *simConn, old *store.Session) {
-	before, qu := c.before(conn.tenure), &c.s.log[c.q]
+	before, qu := c.previousTenure(conn.tenure), &c.s.log[c.q]
 	if before == nil || old == nil || conn.clean {
 		return
 	}
@@ -283,19 +296,20 @@ func (c *simClient) resumed(conn *simConn, old *store.Session) {
 	if _, known := qu.index(before.connectSeq); !ok || !known {
 		return
 	}
-	for _, m := range qu.about(c.name, before.connectSeq, conn.connectSeq) {
+	for _, m := range qu.recordsOf(c.name, before.connectSeq, conn.connectSeq) {
 		if m.kind == kindConnect {
-			return // another connection may have been between them
+			return // there may have been another connection in between
 		}
 	}
 	for _, w := range c.wills {
-		if w.conn.tenure == before && w.admitted && w.delay > 0 && qu.entries[i].Time < w.due.UnixMilli() {
-			w.isNever("its client was back before its delay was over")
+		if w.conn.tenure == before && w.admitted && w.delay > 0 && qu.entries[i].Time < w.earliestDue.UnixMilli() {
+			w.forbid("its client reconnected within the will delay")
 		}
 	}
 }
 
-// spared: conn's node was told that it owns the client id. The will of a connection whose node stopped is not to be published if that was over before, and the client is back in time.
+// spared is called when conn's node has become the owner. The will of an earlier connection that
+// ended in a graceful shutdown must not be published if the client has reconnected in time.
 func (c *simClient) spared(conn *simConn) {
 	qu := &c.s.log[c.q]
 	i, ok := qu.index(conn.connectSeq)
@@ -303,29 +317,31 @@ func (c *simClient) spared(conn *simConn) {
 		return
 	}
 	for _, w := range c.wills {
-		if _, known := qu.index(w.endSeq); !known || !w.stops || w.conn.principal != conn.principal || w.endSeq > conn.connectSeq || qu.entries[i].Time >= w.owed.UnixMilli() {
+		if _, known := qu.index(w.endSeq); !known || !w.stops || w.conn.principal != conn.principal || w.endSeq > conn.connectSeq || qu.entries[i].Time >= w.certainDue.UnixMilli() {
 			continue
 		}
-		if !slices.ContainsFunc(qu.about(c.name, w.endSeq, conn.connectSeq), func(m simMeta) bool { return m.kind == kindConnect }) { // else that one may have been somebody else's
-			w.isNever("its node stopped, and its client was back in time")
+		// an intervening connect record may have come from another principal
+		if !slices.ContainsFunc(qu.recordsOf(c.name, w.endSeq, conn.connectSeq), func(m simMeta) bool { return m.kind == kindConnect }) {
+			w.forbid("its node shut down and its client reconnected in time")
 			c.s.count.spared++
 		}
 	}
 }
 
-// takenBack: a node has taken the will off a session whose node stopped, since its client is back; whatever becomes of the new connection.
-func (c *simClient) takenBack() {
+// shutdownWillCanceled is called when a node has removed the will that a graceful shutdown left,
+// because the client has reconnected. This holds even if the new connection fails.
+func (c *simClient) shutdownWillCanceled() {
 	for _, w := range c.wills {
 		w.disturbed = w.disturbed || w.stops
 	}
-	c.setsWill(0)
+	c.issueWill(0)
 }
 
-// endedWills is the wills whose connections have ended.
+// endedWills returns the wills whose connections have ended.
 func (s *sim) endedWills() (list []*simWill) {
 	for _, c := range s.clients {
 		for _, w := range c.wills {
-			if w.conn.over {
+			if w.conn.ended {
 				list = append(list, w)
 			}
 		}
@@ -333,19 +349,20 @@ func (s *sim) endedWills() (list []*simWill) {
 	return list
 }
 
-// allPublished: of these wills, whose connections have ended long ago, those that are owed for certain were published. They are looked at no more.
-func (s *sim) allPublished(list []*simWill) {
+// checkAllPublished checks that each will in list that is certainly due has been published, and
+// stops tracking them all. Their connections must have ended long ago.
+func (s *sim) checkAllPublished(list []*simWill) {
 	dropped := s.droppedWills()
 	for _, w := range list {
-		certain := w.admitted && !w.quiet && !w.withdrawn && !w.loose && w.never == "" && (w.delay == 0 && !w.stops || !w.disturbed)
+		certain := w.admitted && !w.discarded && !w.withdrawn && !w.relaxed && w.forbidden == "" && (w.delay == 0 && !w.stops || !w.disturbed)
 		if certain && w.published == 0 && dropped == 0 {
-			s.failf("%s: will %d is owed, and was not published", w.client.name, w.id)
+			s.failf("%s: will %d is due but was not published", w.client.name, w.id)
 		}
 		if certain {
-			s.count.owed++
+			s.count.dueWills++
 		}
 		if certain && w.stops {
-			s.count.left++
+			s.count.dueAfterShutdown++
 		}
 		w.client.wills = slices.DeleteFunc(w.client.wills, func(o *simWill) bool { return o == w })
 	}

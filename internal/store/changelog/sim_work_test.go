@@ -7,94 +7,94 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// simDone is told how a change ended.
+// simDone is the completion of a change.
 type simDone struct {
-	s       *sim
-	n       *simNode
-	c       *simClient
-	conn    *simConn // nil: no owner made it
-	kind    store.ChangeKind
-	write   simWrite
-	due     time.Time // of Detach: when the session ends
-	value   int64     // of Send2 the place, of Progress and Detach the cursor
-	willAt  int64     // of Detach and Remove, see store.Change
-	holds   bool
-	outside bool
-	then    func()
-	told    bool
+	s         *sim
+	n         *simNode
+	c         *simClient
+	conn      *simConn // nil if the change was not made by an owner
+	kind      store.ChangeKind
+	write     simWrite
+	expiresAt time.Time // for Detach, when the session expires
+	value     int64     // the offset for Send2, or the cursor for Progress and Detach
+	willAt    int64     // for Detach and Remove; see store.Change
+	holds     bool
+	outside   bool
+	then      func()
+	completed bool
 }
 
 // Appended implements store.Completion.
 func (d *simDone) Appended(_ uint64, _ store.Position, err error) {
 	if !d.n.up {
-		return // nobody hears it
+		return // the process has ended
 	}
-	if d.told {
-		d.s.failf("%s: a change of kind %d is told twice", d.c.name, d.kind)
+	if d.completed {
+		d.s.failf("%s: a change of kind %d completed twice", d.c.name, d.kind)
 	}
-	d.told = true
-	counts, known := isTold(err)
+	d.completed = true
+	accepted, known := classifyResult(err)
 	if !known {
-		d.s.failf("%s: a change of kind %d ended with: %v", d.c.name, d.kind, err)
+		d.s.failf("%s: a change of kind %d failed: %v", d.c.name, d.kind, err)
 	}
 	if conn := d.conn; conn != nil {
-		conn.under--
+		conn.pending--
 		if d.holds {
 			conn.holds--
 		}
 	}
-	if counts {
-		d.counts()
+	if accepted {
+		d.onAccepted()
 	} else {
-		d.s.note(stepVoid, d.n.slot, d.c.q, d.c.name, int64(d.kind))
+		d.s.note(stepRejected, d.n.slot, d.c.q, d.c.name, int64(d.kind))
 		if !d.c.tainted {
-			d.c.void(d.write.id)
+			d.c.reject(d.write.id)
 		}
 		if d.conn != nil && !d.conn.taken {
-			d.conn.voided = true
+			d.conn.rejected = true
 		}
 	}
 	if d.kind == store.Detach || d.kind == store.Remove {
 		if d.conn != nil {
 			d.conn.end()
 		}
-	} else if counts && d.then != nil && !d.conn.over {
+	} else if accepted && d.then != nil && !d.conn.ended {
 		d.then()
 	}
 }
 
-// counts: it is in the log.
-func (d *simDone) counts() {
-	c, seq := d.c, d.n.read(d.c)
-	d.s.note(stepTold, d.n.slot, c.q, c.name, int64(d.kind), seq)
+// onAccepted updates the oracle for a change that has been accepted.
+func (d *simDone) onAccepted() {
+	c, seq := d.c, d.n.completedSeq(d.c)
+	d.s.note(stepAccepted, d.n.slot, c.q, c.name, int64(d.kind), seq)
 	if d.conn != nil && d.conn.taken && (d.kind == store.Detach || d.kind == store.Remove) {
-		return // whether it was handed over is not said
+		return // the completion does not show whether the handoff was accepted
 	}
-	if d.conn != nil && d.conn.announced && !d.conn.kept && seq == 0 {
+	if d.conn != nil && d.conn.announced && !d.conn.stored && seq == 0 {
 		return
 	}
 	if seq == 0 {
-		c.s.failf("%s: node %d is told that a change of kind %d counts, but its record was not read", c.name, d.n.slot, d.kind)
+		c.s.failf("%s: node %d acknowledged a change of kind %d without reading its record", c.name, d.n.slot, d.kind)
 	}
-	if d.conn != nil && d.conn.over {
-		return // it may be about a session that is not any more, and does nothing then
+	if d.conn != nil && d.conn.ended {
+		return // the change may refer to a session that no longer exists, and then has no effect
 	}
-	c.counts(d.write.id, seq)
+	c.accept(d.write.id, seq)
 	c.seq = max(c.seq, seq)
 	if d.conn == nil || d.conn.tenure == nil {
 		return
 	}
 	c.step(d.conn.tenure, seq)
-	if c.tainted || d.conn.tenure.loose || seq < c.foundSeq {
+	if c.tainted || d.conn.tenure.relaxed || seq < c.foundSeq {
 		return
 	}
-	if e := c.expiry(); e >= 0 && !d.conn.over && d.conn.state == simLive {
-		if at := d.write.since.Add(e); at.After(c.due) {
-			c.due = at
+	if e := c.expiry(); e >= 0 && !d.conn.ended && d.conn.state == simLive {
+		if at := d.write.since.Add(e); at.After(c.expiresAt) {
+			c.expiresAt = at
 		}
 	}
 	if d.kind == store.Detach {
-		c.detached(seq, d.due)
+		c.detached(seq, d.expiresAt)
 	}
 	if w := d.conn.will; w != nil && (d.kind == store.Detach || d.kind == store.Remove) {
 		w.ended(d.willAt, seq)
@@ -107,15 +107,16 @@ func (d *simDone) counts() {
 	}
 }
 
-// change hands a change to the node.
+// change submits a change to the node.
 func (n *simNode) change(ch *store.Change, d *simDone) {
 	n.s.note(stepChange, n.slot, d.c.q, d.c.name, int64(ch.Kind), d.value, d.write.id)
 	n.s.count.changes++
 	n.c.Change(ch, d, 0)
 }
 
-// makes hands a change of the session to the node; it makes a part of the session value.
-func (conn *simConn) makes(part int, value int64, ch *store.Change, then func()) {
+// submit submits a change that sets one part of the session to value, and calls then if it is
+// accepted.
+func (conn *simConn) submit(part int, value int64, ch *store.Change, then func()) {
 	d := &simDone{s: conn.s, n: conn.n, c: conn.client, conn: conn, kind: ch.Kind, write: conn.s.write(conn.n), then: then}
 	if ch.Kind == store.Send2 {
 		d.value = value / 2
@@ -123,7 +124,7 @@ func (conn *simConn) makes(part int, value int64, ch *store.Change, then func())
 	if part >= 0 {
 		conn.client.regs[part].issue(d.write, value)
 	}
-	conn.under++
+	conn.pending++
 	conn.n.change(ch, d)
 }
 
@@ -131,10 +132,10 @@ func (conn *simConn) ch(k store.ChangeKind) *store.Change {
 	return &store.Change{Kind: k, Client: conn.client.name}
 }
 
-// work has a connection do something.
+// work performs a random action on a connection.
 func (conn *simConn) work() {
 	s := conn.s
-	if conn.state != simLive || conn.taken || conn.voided || !conn.kept {
+	if conn.state != simLive || conn.taken || conn.rejected || !conn.stored {
 		return
 	}
 	switch s.rng.IntN(10) {
@@ -143,9 +144,9 @@ func (conn *simConn) work() {
 	case 1, 2:
 		conn.send2()
 	case 3, 4, 5:
-		conn.hear()
+		conn.handlePacket()
 	case 6, 7:
-		conn.client.publishes(conn)
+		conn.client.startPublish(conn)
 	case 8:
 		conn.send1()
 	case 9:
@@ -158,19 +159,21 @@ func (conn *simConn) subscribe() {
 	if conn.s.rng.IntN(3) == 0 {
 		ch := conn.ch(store.Unsubscribe)
 		ch.Subscription.Filter = simFilters[f]
-		conn.makes(regSubs+f, 0, ch, nil)
+		conn.submit(regSubs+f, 0, ch, nil)
 		return
 	}
 	ch := conn.ch(store.Subscribe)
 	id := conn.s.unique()
 	ch.Subscription = store.Subscription{Filter: simFilters[f], QoS: 1, ID: uint32(id)}
-	conn.makes(regSubs+f, id, ch, nil)
+	conn.submit(regSubs+f, id, ch, nil)
 }
 
-// send2 begins to send a message at QoS 2, once that it has begun is in the log.
+// send2 starts a QoS 2 delivery. The PUBLISH is sent only after the log has accepted the Send2
+// change.
 func (conn *simConn) send2() {
 	id := 1 + conn.s.rng.IntN(simIDs)
-	if conn.out[id].at != 0 || conn.next2 == 0 { // 0: it was never resumed, and would use places that the device has had
+	// next2 is 0 if the session was never resumed, and the device may already have seen its offsets
+	if conn.out[id].at != 0 || conn.next2 == 0 {
 		return
 	}
 	at := conn.next2
@@ -179,16 +182,17 @@ func (conn *simConn) send2() {
 	conn.out[id] = simOut{at: at}
 	ch := conn.ch(store.Send2)
 	ch.Inflight = []store.Inflight{{PacketID: uint16(id), QoS: 2, At: store.Position{Queue: simData2, Offset: at}}}
-	conn.makes(regOut+id-1, at*2, ch, func() {
+	conn.submit(regOut+id-1, at*2, ch, func() {
 		conn.out[id].sent = true
 		conn.s.count.steps2++
 		conn.client.publish(conn, id, at)
 	})
 }
 
-// publish is a PUBLISH of QoS 2 that comes to the device.
+// publish handles a QoS 2 PUBLISH that arrives at the device.
 func (c *simClient) publish(conn *simConn, id int, at int64) {
-	if c.conn != conn || conn.tenure.connectSeq < c.againSeq { // of a session that is over, though its node does not know that yet
+	// the session has ended, although its node does not know that yet
+	if c.conn != conn || conn.tenure.connectSeq < c.newSessionSeq {
 		return
 	}
 	switch {
@@ -196,11 +200,11 @@ func (c *simClient) publish(conn *simConn, id int, at int64) {
 		c.open[id], c.last2 = at, max(c.last2, at)
 	case c.open[id] == at:
 	case c.open[id] != 0:
-		c.s.failf("%s: message %d came under packet id %d, which message %d still has", c.name, at, id, c.open[id])
+		c.s.failf("%s: message %d arrived with packet ID %d, which message %d is still using", c.name, at, id, c.open[id])
 	case at <= c.last2:
-		c.s.failf("%s: message %d came again, or out of order; the last one was %d", c.name, at, c.last2)
+		c.s.failf("%s: message %d arrived twice or out of order; the last one was %d", c.name, at, c.last2)
 	case at != c.last2+1:
-		c.s.failf("%s: message %d came after %d: what is between is lost", c.name, at, c.last2)
+		c.s.failf("%s: message %d arrived after %d, so the messages in between were lost", c.name, at, c.last2)
 	default:
 		c.open[id], c.last2 = at, at
 		c.s.count.delivered++
@@ -215,8 +219,8 @@ func (c *simClient) pubrel(conn *simConn, id int) {
 	}
 }
 
-// publishes has the device publish at QoS 2.
-func (c *simClient) publishes(conn *simConn) {
+// startPublish makes the device publish a QoS 2 message.
+func (c *simClient) startPublish(conn *simConn) {
 	id := 1 + c.s.rng.IntN(simIDs)
 	if c.conn != conn || c.pubs[id].m != 0 {
 		return
@@ -225,8 +229,8 @@ func (c *simClient) publishes(conn *simConn) {
 	conn.inbox = append(conn.inbox, simInput{inPublish, id, c.pubs[id].m})
 }
 
-// hear takes a packet from the device.
-func (conn *simConn) hear() {
+// handlePacket handles the next packet from the device.
+func (conn *simConn) handlePacket() {
 	if len(conn.inbox) == 0 {
 		return
 	}
@@ -249,59 +253,60 @@ func (conn *simConn) receive(id int, m int64) {
 	switch {
 	case in.received:
 		conn.client.pubrec(conn, id)
-	case in.under:
+	case in.pending:
 	case in.key != 0:
 		if in.m != m {
-			conn.s.failf("%s: message %d comes under packet id %d, which %d still has", conn.client.name, m, id, in.m)
+			conn.s.failf("%s: message %d arrived with packet ID %d, which message %d is still using", conn.client.name, m, id, in.m)
 		}
-		conn.stored(id)
+		conn.storeIncoming(id)
 	default:
-		*in = simIn{key: conn.s.unique(), m: m, under: true}
+		*in = simIn{key: conn.s.unique(), m: m, pending: true}
 		ch := conn.ch(store.Receive)
 		ch.Receipt = store.Receipt{PacketID: uint16(id), Key: strconv.FormatInt(in.key, 10), Sum: uint64(m)}
-		conn.makes(regIn+id-1, in.key, ch, func() { conn.stored(id) })
+		conn.submit(regIn+id-1, in.key, ch, func() { conn.storeIncoming(id) })
 	}
 }
 
-// stored has the message stored under its key, if it is not, and says so.
-func (conn *simConn) stored(id int) {
+// storeIncoming stores an incoming message under its key, which is idempotent, and records that in
+// the session.
+func (conn *simConn) storeIncoming(id int) {
 	in := &conn.in[id]
 	s := conn.s
-	if key := s.stored[in.m]; key != 0 && key != in.key && !conn.client.tainted && !conn.tenure.loose {
-		s.failf("%s: message %d is stored twice", conn.client.name, in.m)
+	if key := s.stored[in.m]; key != 0 && key != in.key && !conn.client.tainted && !conn.tenure.relaxed {
+		s.failf("%s: message %d was stored twice", conn.client.name, in.m)
 	}
 	s.stored[in.m] = in.key
-	in.under = true
+	in.pending = true
 	ch := conn.ch(store.Receipted)
 	ch.PacketID = uint16(id)
-	conn.makes(regIn+id-1, -1, ch, func() {
-		in.received, in.under = true, false
+	conn.submit(regIn+id-1, -1, ch, func() {
+		in.received, in.pending = true, false
 		conn.s.count.steps2++
 		conn.client.pubrec(conn, id)
 	})
 }
 
-// pubrec is a PUBREC that comes to the device.
+// pubrec handles a PUBREC that arrives at the device.
 func (c *simClient) pubrec(conn *simConn, id int) {
 	p := &c.pubs[id]
 	if c.conn != conn || p.m == 0 {
 		return
 	}
 	if c.s.stored[p.m] == 0 {
-		c.s.failf("%s: message %d is acknowledged and was not stored", c.name, p.m)
+		c.s.failf("%s: message %d was acknowledged but not stored", c.name, p.m)
 	}
 	p.releases = true
 	conn.inbox = append(conn.inbox, simInput{inPubrel, id, p.m})
 }
 
 func (conn *simConn) release(id int) {
-	if conn.in[id].under {
+	if conn.in[id].pending {
 		return
 	}
-	conn.in[id] = simIn{under: true}
+	conn.in[id] = simIn{pending: true}
 	ch := conn.ch(store.Release)
 	ch.PacketID = uint16(id)
-	conn.makes(regIn+id-1, 0, ch, func() {
+	conn.submit(regIn+id-1, 0, ch, func() {
 		conn.in[id] = simIn{}
 		if c := conn.client; c.conn == conn && c.pubs[id].releases {
 			c.pubs[id] = simPub{}
@@ -317,7 +322,7 @@ func (conn *simConn) pubrec(id int, at int64) {
 	o.released = true
 	ch := conn.ch(store.Pubrec)
 	ch.Inflight = []store.Inflight{{PacketID: uint16(id), QoS: 2}}
-	conn.makes(regOut+id-1, o.at*2+1, ch, func() {
+	conn.submit(regOut+id-1, o.at*2+1, ch, func() {
 		conn.s.count.steps2++
 		conn.client.pubrel(conn, id)
 	})
@@ -330,10 +335,10 @@ func (conn *simConn) pubcomp(id int) {
 	conn.out[id] = simOut{}
 	ch := conn.ch(store.Done2)
 	ch.Inflight = []store.Inflight{{PacketID: uint16(id), QoS: 2}}
-	conn.makes(regOut+id-1, 0, ch, nil)
+	conn.submit(regOut+id-1, 0, ch, nil)
 }
 
-// send1 sends a message at QoS 1: nothing is written before.
+// send1 sends a QoS 1 message, which needs no record beforehand.
 func (conn *simConn) send1() {
 	conn.s.pos++
 	if conn.client.conn == conn {
@@ -342,31 +347,32 @@ func (conn *simConn) send1() {
 	}
 }
 
-// progress writes where the session is.
+// progress records the session's position.
 func (conn *simConn) progress() {
 	if conn.client.conn == conn {
 		conn.moveTo(conn.s.pos)
 	}
 	ch := conn.ch(store.Progress)
 	ch.Cursor = []store.Position{{Queue: simData, Offset: conn.cursor}}
-	ch.Follows = conn.s.rng.IntN(2) == 0 && conn.cursor >= conn.n.vector
+	ch.Follows = conn.s.rng.IntN(2) == 0 && conn.cursor >= conn.n.lastCheckpoint
 	d := &simDone{s: conn.s, n: conn.n, c: conn.client, conn: conn, kind: ch.Kind, write: conn.s.write(conn.n), value: conn.cursor}
-	if conn.follows && !ch.Follows { // no checkpoint may pass it until this counts
+	// checkpoints must not pass the session until this change is accepted
+	if conn.follows && !ch.Follows {
 		d.holds = true
 		conn.holds++
 	}
 	conn.follows = ch.Follows
-	conn.under++
+	conn.pending++
 	conn.n.change(ch, d)
 }
 
-// moveTo: the session has dealt with everything up to there.
+// moveTo advances the session's cursor to at.
 func (conn *simConn) moveTo(at int64) {
 	conn.cursor = max(conn.cursor, at)
 	conn.client.cursorMax = max(conn.client.cursorMax, conn.cursor)
 }
 
-// checkpoint has a node say how far its sessions are that keep up.
+// checkpoint makes a node report the position of its sessions that are caught up.
 func (n *simNode) checkpoint() {
 	at := n.s.pos
 	for _, conn := range n.conns {
@@ -377,10 +383,10 @@ func (n *simNode) checkpoint() {
 			at = min(at, conn.cursor)
 		}
 	}
-	if at <= n.vector {
+	if at <= n.lastCheckpoint {
 		return
 	}
-	n.vector = at
+	n.lastCheckpoint = at
 	for _, conn := range n.conns {
 		if conn != nil && conn.follows && conn.holds == 0 {
 			conn.moveTo(at)
@@ -389,22 +395,23 @@ func (n *simNode) checkpoint() {
 	n.c.Change(&store.Change{Kind: store.Checkpoint, Cursor: []store.Position{{Queue: simData, Offset: at}}}, nil, 0)
 }
 
-// finish ends a connection. quiet: its will is none any more.
-func (s *sim) finish(conn *simConn, quiet bool) {
+// finish ends a connection. If graceful is true, the client has sent DISCONNECT, which discards its
+// will.
+func (s *sim) finish(conn *simConn, graceful bool) {
 	how := simLost
-	if quiet {
+	if graceful {
 		how = simLeft
 	}
 	s.finishAs(conn, how)
 }
 
-// simEnd is why a connection ends.
+// simEnd is the reason why a connection ends.
 type simEnd byte
 
 const (
 	simLost  simEnd = iota
-	simLeft         // with DISCONNECT
-	simStops        // its node stops
+	simLeft         // the client sends DISCONNECT
+	simStops        // the node shuts down
 )
 
 func (s *sim) finishAs(conn *simConn, how simEnd) {
@@ -414,13 +421,14 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 	ch := conn.ch(store.Detach)
 	d := &simDone{s: s, n: conn.n, c: c, conn: conn, write: s.write(conn.n), value: conn.cursor}
 	e := c.expiry()
-	stops := how == simStops && conn.will != nil // the session stays at least as long as its will
-	if conn.announced || !conn.kept || !stops && (e == 0 || s.rng.IntN(10) == 0) {
+	// the session must last at least until its will is due
+	stops := how == simStops && conn.will != nil
+	if conn.announced || !conn.stored || !stops && (e == 0 || s.rng.IntN(10) == 0) {
 		ch = conn.ch(store.Remove)
 		if conn.will.endsWith(how, true) != 0 {
 			ch.WillAt = store.AtOnce
 		}
-		if conn.owned() || c.taintSeq != 0 {
+		if conn.mayOwn() || c.taintSeq != 0 {
 			c.reset(d.write)
 		}
 	} else {
@@ -433,13 +441,13 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 			ch.ExpiresAt = at.UnixMilli()
 			if stops && ch.ExpiresAt < ch.WillAt {
 				ch.ExpiresAt = ch.WillAt
-				if e > 0 { // else nobody resumes it
+				if e > 0 { // a session with an expiry interval of 0 cannot be resumed
 					at = time.UnixMilli(ch.WillAt)
 				}
 			}
-			d.due = at
-			if conn.owned() && at.Before(c.due) {
-				c.due = at
+			d.expiresAt = at
+			if conn.mayOwn() && at.Before(c.expiresAt) {
+				c.expiresAt = at
 			}
 		}
 		if ch.WillAt == 0 || ch.WillAt == store.AtOnce {
@@ -451,12 +459,12 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 	if conn.follows {
 		conn.holds++
 	}
-	conn.under++
+	conn.pending++
 	conn.n.change(ch, d)
 }
 
-// owned says that it may still be the owner, and may have been at all.
-func (conn *simConn) owned() bool {
+// mayOwn reports whether the connection may have become the owner and may still be.
+func (conn *simConn) mayOwn() bool {
 	c := conn.client
 	if conn.taken {
 		return false

@@ -7,112 +7,121 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A snapshot is the state of one queue after the message at some offset, written to the queue itself
-// as records of kindSnapshot: a begin record, numbered chunks, and an end record. The begin record's own
-// offset is the point that the snapshot describes, and the other records name it as their base.
+// A snapshot is the state of one queue after the message at some offset. It is written to the queue
+// itself as a series of snapshot records: a begin record, numbered chunks, and an end record. The
+// snapshot describes the state at the offset of its begin record, which the other records name as
+// their base.
 //
-// Only the latest begin record counts, and only the next chunk in sequence. Whether a snapshot is
-// complete therefore depends on nothing before its begin record, and every node that has read that
-// record agrees. Snapshot records change no session.
+// Only records that continue the latest begin record are accepted, and chunks only in sequence.
+// Whether a snapshot is complete therefore depends on nothing before its begin record, and all
+// nodes that have read that record agree. Snapshot records do not change any session.
 
-// The first byte of a snapshot record's body.
+// The first byte of a snapshot record's body identifies the part.
 const (
 	partBegin byte = iota + 1
-	partChunk      // number, bytes of the item stream (snapshot_write.go)
-	partEnd        // number of chunks, lineage, number of keys
+	// followed by the chunk number and a piece of the item stream (snapshot_write.go)
+	partChunk
+	partEnd // followed by the number of chunks, the lineage and the number of keys
 )
 
-// status says how a node's state of a queue relates to that of the others.
+// status describes how a node's state for a queue relates to that of the other nodes.
 type status byte
 
 const (
-	// unread: the state is empty, and nothing has been read.
+	// unread means that the state is empty and nothing has been read.
 	unread status = iota
-	// seeking: the node reads the end of the log to find the latest snapshot.
+	// seeking means that the node is reading the end of the log to find the latest snapshot.
 	seeking
-	// loading: it reads a snapshot, and skips the other records.
+	// loading means that the node is reading a snapshot and skipping all other records.
 	loading
-	// synced: it has applied every record since a snapshot, or since the start of the log. Two synced
-	// nodes at the same offset have the same state.
+	// synced means that the node has applied every record since a snapshot, or since the start of
+	// the log. Two synced nodes at the same offset have the same state.
 	synced
-	// stranded: the log has no usable snapshot. The node serves nobody and waits for the next one.
+	// stranded means that the log has no usable snapshot. The node serves no sessions and waits for
+	// the next snapshot.
 	stranded
-	// guessing: like stranded, but during an upgrade from 04ad1fd, and the node serves. See legacy.go.
+	// guessing replaces stranded during an upgrade from 04ad1fd, and the node does serve sessions.
+	// See legacy.go.
 	guessing
-	// superseded: it has read the end of a snapshot that it has to load.
+	// superseded means that the node has read the end record of a snapshot that it must load.
 	superseded
 )
 
-// snapshots is what a node knows about the snapshots of a queue. queue.reading guards it.
+// snapshots is what a node knows about the snapshots of a queue. queue.readMu guards it.
 type snapshots struct {
 	status status
-	first  int64 // offset at which the log began when the state was last cleared
+	first  int64 // first offset of the log when the state was last cleared
 
-	// lineage names the reset that the state descends from, or is 0 for the start of the log. A node
-	// loads every complete snapshot of another lineage.
+	// lineage identifies the reset that the state descends from, or is 0 if it descends from the
+	// start of the log. A node loads every complete snapshot that has a different lineage.
 	lineage uint64
-	attempt attempt  // the latest begin record
-	latest  complete // the latest complete snapshot
-	records int64    // applied since latest began
+	attempt attempt          // the snapshot in progress
+	latest  completeSnapshot // the latest complete snapshot
+	records int64            // records applied since the begin record of latest
 
 	phase  phase
-	served bool // this node has served clients from the state
+	served bool // this node has served clients from the current state
 
-	// The rest is not stored.
-	limit      int64     // when seeking or loading: where the log ended
-	window     int64     // when seeking: how many offsets before limit are being read
-	found      int64     // the begin record that the window names, or that is being loaded
-	answered   bool      // when seeking: the window has a heartbeat that would name a snapshot if there were one
-	before     status    // when superseded: the status until then
-	beginning  bool      // this node's begin record is in flight
-	partial    []byte    // when loading: the start of an item that continues in the next chunk
-	progressed time.Time // when a record of attempt was last read, or this node appended a begin record
-	requested  bool      // a node has read past latest and is not synced
-	others     map[uint64]announcement
-	alone      int // heartbeats of this node that were read since one of a synced node
-	writer     *snapshotWriter
+	// The remaining fields are not persisted.
+	limit  int64 // while seeking or loading, the offset at which to stop
+	window int64 // while seeking, how many offsets before limit are being searched
+	// offset of the begin record that the search has found, or that is being loaded
+	found int64
+	// while seeking, the window contains a heartbeat that would name a snapshot if one existed
+	conclusive bool
+	prevStatus status // while superseded, the previous status
+	beginning  bool   // this node's begin record is in flight
+	partial    []byte // while loading, the start of an item that continues in the next chunk
+	// when a record of attempt was last read, or this node appended a begin record
+	progressed      time.Time
+	requested       bool // an unsynced node has read past latest, so it needs a new snapshot
+	others          map[uint64]announcement
+	heartbeatsAlone int // own heartbeats read since the last heartbeat from another synced node
+	writer          *snapshotWriter
 }
 
-// attempt is a snapshot that has begun.
+// attempt describes a snapshot that has begun but not ended.
 type attempt struct {
-	offset, time int64 // of the begin record; offset is none if there is no attempt
+	// offset and store time of the begin record; offset is none if there is no attempt
+	offset, time int64
 	chunks       uint64
 	records      int64 // snapshots.records at the begin record
 }
 
-// complete describes a complete snapshot.
-type complete struct {
-	begin, end int64 // offsets; none if there is no snapshot
-	time       int64 // of the begin record
+// completeSnapshot describes a snapshot whose end record has been read.
+type completeSnapshot struct {
+	begin, end int64 // offsets of the begin and end records, or none if there is no snapshot
+	time       int64 // store time of the begin record
 	keys       int64
-	reset      bool // it began its lineage
+	reset      bool // the snapshot started a new lineage
 }
 
 func newSnapshots(first int64, phase phase) snapshots {
 	return snapshots{
-		first: first, phase: phase, attempt: attempt{offset: none}, latest: complete{begin: none, end: none},
+		first: first, phase: phase, attempt: attempt{offset: none}, latest: completeSnapshot{begin: none, end: none},
 		others: map[uint64]announcement{},
 	}
 }
 
-// lineage returns the lineage that a reset which began with a has.
+// lineage returns the lineage that the attempt starts if it is a reset.
 func (a *attempt) lineage() uint64 { return uint64(a.time)<<22 ^ uint64(a.offset) }
 
 // snapshotPart is a decoded snapshot record that continues the current attempt.
 type snapshotPart struct {
 	kind    byte
-	items   []byte // of a chunk
-	lineage uint64 // of an end record
+	items   []byte // set for a chunk
+	lineage uint64 // set for an end record
 }
 
-// follow advances the attempt by a snapshot record. It reports whether the record is valid.
-func (s *snapshots) follow(r *record, at *view.Record, now time.Time) (p snapshotPart, valid bool) {
+// advance applies a snapshot record to the current attempt, and reports whether the record is
+// valid.
+func (s *snapshots) advance(r *record, at *view.Record, now time.Time) (p snapshotPart, valid bool) {
 	if len(r.body) == 0 {
 		return p, false
 	}
 	a, d := &s.attempt, newDecoder(r.body[1:])
 	p.kind = r.body[0]
-	if p.kind != partBegin && (a.offset == none || r.base != a.offset || r.at != a.time || d.Uint() != a.chunks || d.Err != nil) {
+	if p.kind != partBegin && (a.offset == none || r.base != a.offset || r.baseTime != a.time || d.Uint() != a.chunks || d.Err != nil) {
 		return p, false
 	}
 	switch p.kind {
@@ -127,7 +136,7 @@ func (s *snapshots) follow(r *record, at *view.Record, now time.Time) (p snapsho
 		if d.Err != nil {
 			return p, false
 		}
-		s.latest = complete{begin: a.offset, end: at.Offset, time: a.time, keys: keys, reset: p.lineage == a.lineage()}
+		s.latest = completeSnapshot{begin: a.offset, end: at.Offset, time: a.time, keys: keys, reset: p.lineage == a.lineage()}
 		s.records, s.requested = s.records-a.records, false
 		*a = attempt{offset: none}
 	default:
@@ -137,42 +146,45 @@ func (s *snapshots) follow(r *record, at *view.Record, now time.Time) (p snapsho
 	return p, true
 }
 
-// announcement is what a heartbeat says about snapshots. A heartbeat of 04ad1fd has none of it.
+// announcement is the snapshot information in a heartbeat. Heartbeats from 04ad1fd do not include
+// it.
 type announcement struct {
 	supported bool
 	synced    bool
 	phase     phase
-	latest    int64 // begin record of the latest snapshot, or none
+	latest    int64 // offset of the latest snapshot's begin record, or none
 
-	from int64     // see peer.from
-	read time.Time // when this node read the heartbeat
+	origin int64     // see peer.origin
+	readAt time.Time // when this node read the heartbeat
 }
 
 func (a *announcement) append(b []byte) []byte {
 	return binary.AppendVarint(append(b, boolByte(a.synced), byte(a.phase)), a.latest)
 }
 
-// hear takes note of a heartbeat, valid or not: a node that is not synced cannot tell.
-func (s *snapshots) hear(r *record, mine bool, now time.Time) announcement {
+// noteHeartbeat records and returns a heartbeat's announcement. It also uses rejected heartbeats,
+// because an unsynced node cannot validate them.
+func (s *snapshots) noteHeartbeat(r *record, mine bool, now time.Time) announcement {
 	d := newDecoder(r.body)
 	d.Positions()
 	version, isSynced, theirPhase, latest := d.Int(), d.Uint() == 1, phase(min(d.Uint(), uint64(finalized))), d.Int()
-	a := announcement{supported: version >= snapshotRules && d.Err == nil, latest: none, from: r.at, read: now}
+	a := announcement{supported: version >= snapshotRules && d.Err == nil, latest: none, origin: r.baseTime, readAt: now}
 	if a.supported {
 		a.synced, a.phase, a.latest = isSynced, theirPhase, latest
 	}
 	s.phase = s.phase.after(&a)
 	switch {
 	case mine:
-		s.alone++
+		s.heartbeatsAlone++
 		return a
 	case a.synced:
-		s.alone = 0
-	case a.supported && r.base >= s.latest.end: // its writer had read its previous heartbeat
+		s.heartbeatsAlone = 0
+	// the writer had read its previous heartbeat back, so it has read past the latest snapshot
+	case a.supported && r.base >= s.latest.end:
 		s.requested = true
 	}
 	if _, known := s.others[r.node]; !known && len(s.others) >= maxAnnouncements {
-		clear(s.others) // the ones that matter come again within a heartbeat interval
+		clear(s.others) // live nodes are added again within one heartbeat interval
 	}
 	s.others[r.node] = a
 	return a
@@ -180,8 +192,8 @@ func (s *snapshots) hear(r *record, mine bool, now time.Time) announcement {
 
 const maxAnnouncements = 1024
 
-// encode returns the stored form of s. next ties it to the rest of the view, which 04ad1fd may have
-// advanced after a rollback.
+// encode returns the persisted form of s. It includes next so that decodeSnapshots can detect a
+// view that 04ad1fd has advanced after a rollback.
 func (s *snapshots) encode(next int64) []byte {
 	b := []byte{byte(s.status), byte(s.phase), boolByte(s.latest.reset), boolByte(s.served)}
 	b = binary.BigEndian.AppendUint64(b, s.lineage)
@@ -194,7 +206,8 @@ func (s *snapshots) encode(next int64) []byte {
 	return b
 }
 
-// decodeSnapshots reports false unless b was stored with the view at next.
+// decodeSnapshots is the inverse of snapshots.encode. It returns false unless b was stored while
+// the view was at offset next.
 func decodeSnapshots(b []byte, next int64) (s snapshots, ok bool) {
 	if len(b) < 4 || status(b[0]) > superseded {
 		return s, false
@@ -206,7 +219,7 @@ func decodeSnapshots(b []byte, next int64) (s snapshots, ok bool) {
 	ok = d.Int() == next
 	s.first, s.records = d.Int(), d.Int()
 	s.attempt = attempt{offset: d.Int(), time: d.Int(), chunks: uint64(d.Int()), records: d.Int()}
-	s.latest = complete{begin: d.Int(), end: d.Int(), time: d.Int(), keys: d.Int(), reset: b[2] != 0}
+	s.latest = completeSnapshot{begin: d.Int(), end: d.Int(), time: d.Int(), keys: d.Int(), reset: b[2] != 0}
 	return s, ok && d.Err == nil
 }
 

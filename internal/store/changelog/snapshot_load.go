@@ -9,24 +9,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A node with an empty state reads a queue in three passes. It seeks the latest snapshot at the end of
-// the log, loads the chunks, and then goes back to replay the records after the begin record. The
-// reader follows by asking Next after every Read. Whenever a pass fails, the node reads the log from its
-// start instead, and loads the first complete snapshot that it meets.
+// A node with an empty state reads a queue in three passes. It searches the end of the log for the
+// latest snapshot, loads the chunks, and then replays the records that follow the begin record. The
+// reader follows these jumps by calling Next after every Read. If a pass fails, the node reads the
+// log from its start instead, and loads the first complete snapshot that it finds.
 
-// firstWindow is how many offsets the search for a snapshot reads at first. Every heartbeat names the
-// latest one, so that is usually enough.
+// firstWindow is the number of offsets that the search for a snapshot covers initially. That is
+// usually enough, because every heartbeat names the latest snapshot.
 const firstWindow = 32
 
-// Seek tells where queue q ends, before reading starts or after Rebuild. It may change Next. Without
-// it, a node with an empty state reads the whole log.
+// Seek tells the Changelog where queue q ends, so that it can search for the latest snapshot. Call
+// it before reading starts and after Rebuild. It may change Next. Without Seek, a node with an
+// empty state reads the whole log.
 func (c *Changelog) Seek(q int, end int64) error {
 	return c.updateQueue(q, func(qu *queue) error {
 		s := &qu.snapshots
 		switch {
 		case s.status != unread:
 		case end <= s.first:
-		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)): // see resume
+		// a snapshot could skip an in-flight record; see resumeInFlight
+		case s.first == 0 && (end <= firstWindow || c.hasRecordsInFlight(q)):
 		default:
 			s.status, s.limit = seeking, end
 			qu.widenSearch(firstWindow)
@@ -39,14 +41,14 @@ func (c *Changelog) hasRecordsInFlight(q int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, ch := range c.chains {
-		if ch.q == q && ch.under != nil {
+		if ch.q == q && ch.inFlight != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// updateQueue calls f with reading held and the view open.
+// updateQueue calls f with readMu held and the view open.
 func (c *Changelog) updateQueue(q int, f func(qu *queue) error) error {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -54,18 +56,19 @@ func (c *Changelog) updateQueue(q int, f func(qu *queue) error) error {
 	}
 	defer done()
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
 	return errors.Join(f(qu), c.keeper.Failed())
 }
 
 func (qu *queue) widenSearch(window int64) {
 	s := &qu.snapshots
-	s.window, s.found, s.answered = window, none, false
+	s.window, s.found, s.conclusive = window, none, false
 	qu.next, qu.note = max(s.first, s.limit-window), nil
 }
 
-// readFromStartLocked has an empty state built from the first record of the log on. reading is held.
+// readFromStartLocked starts to build an empty state from the first record in the log. readMu must
+// be held.
 func (c *Changelog) readFromStartLocked(q int) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -81,7 +84,7 @@ func (c *Changelog) readFromStartLocked(q int) {
 	}
 }
 
-// seekLocked is Read while the node is seeking. reading is held.
+// seekLocked implements Read while the node is seeking. readMu must be held.
 func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -89,9 +92,9 @@ func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
 		var r record
 		switch err := r.parse(entries[i].Data); {
 		case err != nil:
-		case r.kind == kindBeat:
-			a := s.hear(&r, false, c.opts.Now())
-			s.answered = s.answered || a.synced || !a.supported
+		case r.kind == kindHeartbeat:
+			a := s.noteHeartbeat(&r, false, c.opts.Now())
+			s.conclusive = s.conclusive || a.synced || !a.supported
 			if a.synced {
 				s.found = max(s.found, a.latest)
 			}
@@ -101,7 +104,7 @@ func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
 	}
 	switch qu.next = max(qu.next, next); {
 	case qu.next < s.limit:
-	case !s.answered && s.limit-s.window > s.first:
+	case !s.conclusive && s.limit-s.window > s.first:
 		qu.widenSearch(8 * s.window)
 	case s.found >= s.first && s.found < qu.next:
 		qu.beginLoading(s.found, qu.next)
@@ -110,7 +113,8 @@ func (c *Changelog) seekLocked(q int, entries []Entry, next int64) {
 	}
 }
 
-// beginLoading has an empty state built from the snapshot between the offsets begin and limit.
+// beginLoading starts to build an empty state from the snapshot between the offsets begin and
+// limit.
 func (qu *queue) beginLoading(begin, limit int64) {
 	s := &qu.snapshots
 	*s = newSnapshots(s.first, s.phase)
@@ -118,7 +122,7 @@ func (qu *queue) beginLoading(begin, limit int64) {
 	qu.next, qu.note = begin, nil
 }
 
-// loadLocked is Read while the node is loading. reading is held.
+// loadLocked implements Read while the node is loading. readMu must be held.
 func (c *Changelog) loadLocked(q int, entries []Entry, next int64) error {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -132,7 +136,7 @@ func (c *Changelog) loadLocked(q int, entries []Entry, next int64) error {
 		}
 		begun := s.attempt
 		x.rec = &view.Record{Offset: entries[i].Offset, Time: entries[i].Time}
-		p, valid := s.follow(&r, x.rec, x.now)
+		p, valid := s.advance(&r, x.rec, x.now)
 		if !valid {
 			continue
 		}
@@ -140,7 +144,7 @@ func (c *Changelog) loadLocked(q int, entries []Entry, next int64) error {
 			c.finishLoadingLocked(q, begun, p.lineage)
 			return c.commit(x, qu)
 		}
-		if s.attempt.offset != s.found { // another snapshot has superseded it
+		if s.attempt.offset != s.found { // a newer snapshot has superseded this one
 			qu.next = s.limit
 			break
 		}
@@ -158,7 +162,8 @@ func (c *Changelog) loadLocked(q int, entries []Entry, next int64) error {
 	return nil
 }
 
-// finishLoadingLocked has the node go on after the begin record. reading is held.
+// finishLoadingLocked marks the state as synced and continues reading after the snapshot's begin
+// record. readMu must be held.
 func (c *Changelog) finishLoadingLocked(q int, begun attempt, lineage uint64) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -168,13 +173,15 @@ func (c *Changelog) finishLoadingLocked(q int, begun attempt, lineage uint64) {
 	c.stats.SnapshotsLoaded.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if p := qu.peers[c.nodes[q]]; p != nil && p.fenced { // the fence itself was skipped
+	// the snapshot has skipped the record that fenced this node
+	if p := qu.peers[c.nodes[q]]; p != nil && p.fenced {
 		c.stats.Fenced.Add(1)
 		c.renewIDLocked(q)
 	}
 }
 
-// loadItemsLocked applies the items that a chunk completes. reading is held.
+// loadItemsLocked applies the items that a chunk completes, and buffers the rest. readMu must be
+// held.
 func (c *Changelog) loadItemsLocked(x *txn, chunk []byte) error {
 	qu := &c.queues[x.q]
 	qu.snapshots.partial = append(qu.snapshots.partial, chunk...)
@@ -187,7 +194,7 @@ func (c *Changelog) loadItemsLocked(x *txn, chunk []byte) error {
 		}
 		err := x.loadItem(qu, rest[n:][:size])
 		if errors.Is(err, store.ErrCorrupt) {
-			c.passOver(int(x.q), x.rec.Offset, err)
+			c.skipUnreadable(int(x.q), x.rec.Offset, err)
 		} else if err != nil {
 			return err
 		}
@@ -195,7 +202,7 @@ func (c *Changelog) loadItemsLocked(x *txn, chunk []byte) error {
 	}
 }
 
-// loadItem returns store.ErrCorrupt for an item that does not decode.
+// loadItem applies one snapshot item. It returns store.ErrCorrupt if the item cannot be decoded.
 func (x *txn) loadItem(qu *queue, item []byte) error {
 	if len(item) == 0 {
 		return nil
@@ -203,9 +210,9 @@ func (x *txn) loadItem(qu *queue, item []byte) error {
 	d := newDecoder(item[1:])
 	switch item[0] {
 	case itemClock:
-		qu.since, qu.newest = d.Int(), d.Int()
+		qu.firstTime, qu.clock = d.Int(), d.Int()
 	case itemPeer:
-		node, p := d.uint64(), &peer{seen: x.now, knew: x.now}
+		node, p := d.uint64(), &peer{lastSeen: x.now, lastAccepted: x.now}
 		stored, checkpoint := d.Bytes(), d.Bytes()
 		if d.Err == nil && p.decode(stored) == nil {
 			x.peers[node] = p
@@ -213,9 +220,9 @@ func (x *txn) loadItem(qu *queue, item []byte) error {
 		}
 		d.Err = errShort
 	case itemKey:
-		name, h := d.String(), new(head)
-		if stored := d.Bytes(); d.Err == nil && h.decode(stored) == nil && view.Nameable(name) == nil {
-			return x.loadKey(name, h, d.B)
+		key, h := d.String(), new(head)
+		if stored := d.Bytes(); d.Err == nil && h.decode(stored) == nil && view.Nameable(key) == nil {
+			return x.loadKey(key, h, d.B)
 		}
 		d.Err = errShort
 	case itemExact:
@@ -229,11 +236,11 @@ func (x *txn) loadItem(qu *queue, item []byte) error {
 	return nil
 }
 
-func (x *txn) loadKey(name string, h *head, body []byte) (err error) {
-	filter, isGroup := shareFilter(name)
+func (x *txn) loadKey(key string, h *head, body []byte) (err error) {
+	filter, isGroup := shareFilter(key)
 	switch {
 	case !isGroup:
-		err = x.ImportSession(name, body)
+		err = x.ImportSession(key, body)
 	case len(body) > 0:
 		if _, err := parseShare(body); err != nil {
 			return errors.Join(err, store.ErrCorrupt)
@@ -243,38 +250,39 @@ func (x *txn) loadKey(name string, h *head, body []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	return x.put(name, nil, h)
+	return x.put(key, nil, h)
 }
 
-// applySnapshotLocked handles a snapshot record during normal reading. reading is held.
-func (c *Changelog) applySnapshotLocked(x *txn, hp *happening) error {
+// applySnapshotLocked handles a snapshot record during normal reading. readMu must be held.
+func (c *Changelog) applySnapshotLocked(x *txn, rec *readRecord) error {
 	s := &c.queues[x.q].snapshots
-	p, valid := s.follow(&hp.record, x.rec, x.now)
-	hp.valid = valid
+	p, valid := s.advance(&rec.record, x.rec, x.now)
+	rec.accepted = valid
 	switch {
 	case !valid:
 	case p.kind == partBegin:
 		s.beginning = false
-		hp.beginsSnapshot = true
+		rec.beginsSnapshot = true
 		return x.forgetFencedPeers()
 	case p.kind == partEnd && (s.status != synced || p.lineage != s.lineage):
-		s.before, s.status = s.status, superseded
+		s.prevStatus, s.status = s.status, superseded
 	}
 	return nil
 }
 
-// adoptLocked replaces the state by the snapshot whose end was just read. reading is held.
+// adoptLocked starts to replace the state with the snapshot whose end record was just read. readMu
+// must be held.
 //
-// After a reset, whatever this node knew is appended again where the reset lacks it, as after a
-// truncation. Otherwise a node that could reach nobody for some seconds could erase all sessions.
+// After a reset, this node restores the state that the reset lacks, just as it does after a
+// truncation. Otherwise a node that was isolated for a few seconds could erase all sessions.
 func (c *Changelog) adoptLocked(q int) error {
 	qu := &c.queues[q]
 	s := &qu.snapshots
 	latest, keep := s.latest, keepNothing
 	switch {
-	case s.before == synced:
+	case s.prevStatus == synced:
 		keep = keepAll
-	case s.before == guessing && latest.reset:
+	case s.prevStatus == guessing && latest.reset:
 		keep = keepMissing
 	}
 	if s.served || latest.reset && qu.atEnd {

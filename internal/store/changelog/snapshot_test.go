@@ -21,9 +21,9 @@ func newSnapshotWorld(t *testing.T, nodes int, legacy bool) *world {
 	w := startWorld(&world{t: t, legacy: legacy, snapshots: SnapshotLimits{MinRecords: 100, ChunkBytes: 200}}, nodes)
 	for i := range snapshotClients {
 		client := fmt.Sprint("c", i)
-		w.owns(w.nodes[0], client)
+		w.mustConnect(w.nodes[0], client)
 		w.nodes[0].change(subscribe(client, fmt.Sprint("f/", i)))
-		w.nodes[0].change(detach(client, 3)).is(w).must(t)
+		w.nodes[0].change(detach(client, 3)).settled(w).mustSucceed(t)
 	}
 	return w
 }
@@ -33,10 +33,10 @@ func (w *world) runUntil(what string, done func() bool) {
 	w.t.Helper()
 	for deadline := w.now.Add(time.Minute); !done(); {
 		if w.now.After(deadline) {
-			w.t.Fatalf("not within a minute: %s", what)
+			w.t.Fatalf("timed out after a minute waiting until %s", what)
 		}
 		w.now = w.now.Add(100*time.Millisecond - time.Second)
-		w.run()
+		w.tick()
 	}
 }
 
@@ -53,16 +53,17 @@ func (n *node) isSynced() bool {
 	return n.inAllQueues(func(s *snapshots) bool { return s.status == synced && s.served })
 }
 
-// takeSnapshots has the log announce that it will drop everything, and waits for the snapshots.
+// takeSnapshots tells the nodes that the whole log is about to be trimmed, and waits for the
+// resulting snapshots.
 func (w *world) takeSnapshots(n *node) {
 	w.t.Helper()
-	w.run()
+	w.tick()
 	since := w.now.UnixMilli()
 	for _, m := range w.nodes {
 		m.c.SetRetention(n.c.olderThan(0))
 	}
 	w.runUntil("snapshots are complete", func() bool { return n.inAllQueues(func(s *snapshots) bool { return s.latest.time >= since }) })
-	w.run() // a heartbeat names them
+	w.tick() // the next heartbeat announces them
 }
 
 // mustHaveSessions checks that n has all sessions, and the same state as the other synced nodes.
@@ -103,61 +104,61 @@ func TestStartDoesNotDependOnHistory(t *testing.T) {
 	a := w.nodes[0]
 	for i := range 1500 {
 		client := fmt.Sprint("c", i%snapshotClients)
-		w.owns(a, client)
-		a.change(detach(client, int64(i))).is(w).must(t)
+		w.mustConnect(a, client)
+		a.change(detach(client, int64(i))).settled(w).mustSucceed(t)
 		w.now = w.now.Add(100*time.Millisecond - time.Second)
-		w.run()
+		w.tick()
 	}
 	n := w.start(vfs.NewMem())
 	w.mustHaveSessions(n)
 	if read, loaded := n.c.stats.Read.Load(), n.c.stats.SnapshotsLoaded.Load(); read > 2*worldQueues*w.snapshots.MinRecords || loaded != worldQueues {
-		t.Errorf("the new node has applied %d of %d records, and loaded %d snapshots", read, a.c.stats.Read.Load(), loaded)
+		t.Errorf("the new node applied %d of %d records and loaded %d snapshots", read, a.c.stats.Read.Load(), loaded)
 	}
 	if a.c.stats.SnapshotsLoaded.Load()+a.c.stats.Resets.Load()+a.c.stats.Void.Load() != 0 {
-		t.Errorf("the snapshots have affected their writer: %+v", &a.c.stats)
+		t.Errorf("the snapshots affected their writer: %+v", &a.c.stats)
 	}
 }
 
 func TestSnapshotIsPacedAndDelaysNoConnect(t *testing.T) {
 	w := newSnapshotWorld(t, 1, false)
 	a := w.nodes[0]
-	w.run()
+	w.tick()
 	a.c.SetRetention(a.c.olderThan(0))
-	w.run()
+	w.tick()
 	for i := 0; !a.inAllQueues(func(s *snapshots) bool { return s.latest.begin != none }); i++ {
 		before := w.countSnapshotRecords()
-		w.run()
+		w.tick()
 		if n := w.countSnapshotRecords() - before; n != 1 {
-			t.Fatalf("one tick has appended %d snapshot records", n)
+			t.Fatalf("one tick appended %d snapshot records, want 1", n)
 		}
 		client := fmt.Sprint("c", i%snapshotClients)
-		w.owns(a, client)
-		a.change(detach(client, int64(10+i))).is(w).must(t)
+		w.mustConnect(a, client)
+		a.change(detach(client, int64(10+i))).settled(w).mustSucceed(t)
 	}
-	w.run()
+	w.tick()
 	w.mustHaveSessions(w.start(vfs.NewMem()))
 }
 
 func TestAnotherNodeReplacesAnAbandonedSnapshot(t *testing.T) {
 	w := newSnapshotWorld(t, 2, false)
-	w.run()
+	w.tick()
 	for _, n := range w.nodes {
 		n.c.SetRetention(n.c.olderThan(0))
 	}
-	w.run()
-	w.run()
+	w.tick()
+	w.tick()
 	i := slices.IndexFunc(w.nodes, func(n *node) bool { return n.c.queues[0].snapshots.writer != nil })
 	w.nodes[i].stop(t)
 	other := w.nodes[1-i]
-	w.runUntil("the other node has written it", func() bool { return other.inAllQueues(func(s *snapshots) bool { return s.latest.begin != none }) })
-	w.run()
+	w.runUntil("the other node has written the snapshot", func() bool { return other.inAllQueues(func(s *snapshots) bool { return s.latest.begin != none }) })
+	w.tick()
 	w.mustHaveSessions(w.start(vfs.NewMem()))
 }
 
 func TestRestartWhileLoading(t *testing.T) {
 	w := newSnapshotWorld(t, 1, false)
 	for range firstWindow {
-		w.run()
+		w.tick()
 	}
 	w.takeSnapshots(w.nodes[0])
 	n := w.open(vfs.NewMem())
@@ -176,9 +177,9 @@ func TestNodeWithoutASnapshotAsksForOne(t *testing.T) {
 	w := newSnapshotWorld(t, 1, false)
 	w.dropAll()
 	w.skip(w.nodes[0])
-	w.run()
+	w.tick()
 	n := w.start(vfs.NewMem())
-	if a := n.connect("c0", store.Change{Expiry: 1000}); !a.told || !errors.Is(a.err, store.ErrAway) {
+	if a := n.connect("c0", store.Change{Expiry: 1000}); !a.done || !errors.Is(a.err, store.ErrAway) {
 		t.Fatalf("CONNECT before the snapshot: %+v", a)
 	}
 	w.runUntil("the new node is synced", n.isSynced)
@@ -188,7 +189,8 @@ func TestNodeWithoutASnapshotAsksForOne(t *testing.T) {
 	}
 }
 
-// No live node has the state, so the queues are reset. A node that returns with its view restores it.
+// No live node has the state, so the queues are reset. A node that returns with its view then
+// restores the sessions.
 func TestResetIsCountedAndRepaired(t *testing.T) {
 	w := newSnapshotWorld(t, 1, false)
 	a := w.nodes[0]
@@ -200,11 +202,11 @@ func TestResetIsCountedAndRepaired(t *testing.T) {
 	if resets, sessions := n.c.stats.Resets.Load(), n.c.Sessions(); resets != worldQueues || sessions != 0 {
 		t.Fatalf("%d resets and %d sessions", resets, sessions)
 	}
-	back := w.start(a.fs)
-	w.runUntil("the sessions are back", func() bool { return n.c.Sessions() == snapshotClients })
+	returned := w.start(a.fs)
+	w.runUntil("the sessions are restored", func() bool { return n.c.Sessions() == snapshotClients })
 	w.mustHaveSessions(n)
-	if resets := back.c.stats.Resets.Load(); resets != worldQueues {
-		t.Errorf("the node that returned has counted %d resets", resets)
+	if resets := returned.c.stats.Resets.Load(); resets != worldQueues {
+		t.Errorf("the returning node counted %d resets, want one per queue", resets)
 	}
 }
 
@@ -214,7 +216,7 @@ func FuzzSnapshot(f *testing.F) {
 	for _, item := range [][]byte{
 		{itemClock, 2, 4},
 		view.AppendBytes(view.AppendBytes([]byte{itemPeer, 0, 0, 0, 0, 0, 0, 0, 7}, new(peer).encode(nil)), nil),
-		append(view.AppendBytes(view.AppendString([]byte{itemKey}, "c"), (&head{owner: 7, below: none}).encode(nil)), session...),
+		append(view.AppendBytes(view.AppendString([]byte{itemKey}, "c"), (&head{owner: 7, maxBase: none}).encode(nil)), session...),
 		append(view.AppendBytes(view.AppendString([]byte{itemKey}, shareName("$share/g/t")), new(head).encode(nil)), 1, 2, 3),
 		view.AppendPositions(view.AppendString([]byte{itemExact}, "$share/g/t"), []store.Position{at(7, 1)}),
 	} {
@@ -224,10 +226,10 @@ func FuzzSnapshot(f *testing.F) {
 		w := newWorld(t, 1)
 		begin := int64(len(w.log[0]))
 		for _, body := range [][]byte{{partBegin}, append([]byte{partChunk, 0}, items...), {partEnd, 1, 0, 0, 0, 0, 0, 0, 0, 9, 0}} {
-			w.append(0, (&record{kind: kindSnapshot, node: 99, base: begin, at: w.now.UnixMilli(), body: body}).append(nil))
+			w.append(0, (&record{kind: kindSnapshot, node: 99, base: begin, baseTime: w.now.UnixMilli(), body: body}).append(nil))
 		}
-		w.run()
-		w.run()
+		w.tick()
+		w.tick()
 		if n := w.nodes[0]; !n.isSynced() || n.c.stats.SnapshotsLoaded.Load() != 1 || n.c.keeper.Failed() != nil {
 			t.Fatalf("%+v, %v", n.c.queues[0].snapshots, n.c.keeper.Failed())
 		}

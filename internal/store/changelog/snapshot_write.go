@@ -14,65 +14,70 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// The chunks of a snapshot, joined, are a stream of items. Each has its length and a tag. A reader
-// skips tags that it does not know.
+// The concatenated chunks of a snapshot form a stream of items. Each item starts with its length
+// and one of these tags. Readers skip items with unknown tags.
 const (
-	itemClock byte = iota + 1 // queue.since, queue.newest
+	itemClock byte = iota + 1 // queue.firstTime, queue.clock
 	itemPeer                  // node ID, peer, checkpoint
 	itemKey                   // key, head, session or group
-	itemExact                 // filter, position: a QoS 2 delivery of a group has begun
+	itemExact                 // filter and position of a group's QoS 2 delivery that has started
 )
 
-// SnapshotLimits pace the snapshots. A zero value stands for the default in brackets.
+// SnapshotLimits control the frequency and rate of snapshots. A zero value selects the default
+// shown in brackets.
 type SnapshotLimits struct {
-	// MinRecords is how many records a queue gets at least before its size alone causes a snapshot [5,000].
+	// MinRecords is the minimum number of records that a queue must receive before their number
+	// alone triggers a snapshot [5,000].
 	MinRecords int64
-	// ChunkBytes is the size of a chunk. A node writes one per Tick, for all queues together [128 KiB].
+	// ChunkBytes is the size of a chunk. A node writes at most one chunk per Tick, across all
+	// queues [128 KiB].
 	ChunkBytes int
 }
 
-// SetRetention tells which records of each queue the log will drop soon. A snapshot that is that old
-// is replaced.
-func (c *Changelog) SetRetention(due []view.Due) {
+// SetRetention tells the Changelog which records of each queue the log will trim soon. A snapshot
+// that is among them is replaced by a new one.
+func (c *Changelog) SetRetention(retention []view.Due) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.due = slices.Clone(due)
+	c.due = slices.Clone(retention)
 }
 
-// beginSnapshotLocked appends a begin record if a snapshot is due and this node is to write it. reading
-// and mu are held.
+// beginSnapshotLocked appends a begin record if a snapshot is due and this node should write it.
+// readMu and mu must be held.
 func (c *Changelog) beginSnapshotLocked(q int, now time.Time, e *effects) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
-	if c.leaves || now.Sub(s.progressed) < c.opts.FenceAfter && (s.attempt.offset != none || s.beginning) || !c.mayBeginSnapshotLocked(q, now) {
+	if c.leaving || now.Sub(s.progressed) < c.opts.FenceAfter && (s.attempt.offset != none || s.beginning) || !c.mayBeginSnapshotLocked(q, now) {
 		return
 	}
 	s.progressed, s.beginning = now, true
 	c.seq++
 	r := record{kind: kindSnapshot, node: c.nodes[q], seq: c.seq, base: none, body: []byte{partBegin}}
-	e.appends = append(e.appends, appended{q, r.append(nil)})
+	e.appends = append(e.appends, pendingAppend{q, r.append(nil)})
 }
 
 func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 	qu, me := &c.queues[q], c.nodes[q]
 	s := &qu.snapshots
-	if now.Sub(qu.beats.seen) > 2*c.opts.Beat || !qu.allSupportSnapshots(me) {
+	if now.Sub(qu.heartbeats.lastReadAt) > 2*c.opts.Beat || !qu.allSupportSnapshots(me) {
 		return false
 	}
 	if s.status == synced && !c.isSnapshotDueLocked(q) {
 		return false
 	}
-	// An unsynced node resets the queue only if nobody has the true state.
-	if s.status != synced && time.Duration(s.alone)*c.opts.Beat < c.opts.FenceAfter {
+	// An unsynced node resets the queue only if no synced node has sent a heartbeat for the whole
+	// timeout.
+	if s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.Beat < c.opts.FenceAfter {
 		return false
 	}
 	for node, a := range s.others {
 		p := qu.peers[node]
-		if now.Sub(a.read) > c.opts.FenceAfter || p != nil && p.fenced || a.synced != (s.status == synced) {
+		if now.Sub(a.readAt) > c.opts.FenceAfter || p != nil && p.fenced || a.synced != (s.status == synced) {
 			continue
 		}
-		// The node that has read most knows most. Among equals, the queues go to different nodes.
-		if salt := string(rune(q)); a.from < qu.origin || a.from == qu.origin && weigh(salt, node) > weigh(salt, me) {
+		// Prefer the node that has read the most. Break ties with a rendezvous hash, which spreads
+		// the queues over the nodes.
+		if salt := string(rune(q)); a.origin < qu.origin || a.origin == qu.origin && rendezvousWeight(salt, node) > rendezvousWeight(salt, me) {
 			return false
 		}
 	}
@@ -82,7 +87,9 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 // allSupportSnapshots reports whether every live node can read snapshot records.
 func (qu *queue) allSupportSnapshots(me uint64) bool {
 	if qu.snapshots.status == stranded {
-		return true // it cannot validate heartbeats, and stops waiting if it reads one of 04ad1fd
+		// a stranded node cannot validate heartbeats, and stops waiting if it reads one from
+		// 04ad1fd
+		return true
 	}
 	for node, p := range qu.peers {
 		if !p.fenced && p.rules < snapshotRules && (node != me || p.last != none) {
@@ -92,45 +99,51 @@ func (qu *queue) allSupportSnapshots(me uint64) bool {
 	return true
 }
 
-// isSnapshotDueLocked reports whether a node needs a snapshot, or the latest one is too old.
+// isSnapshotDueLocked reports whether some node needs a snapshot, too many records follow the
+// latest one, or it will be trimmed soon.
 func (c *Changelog) isSnapshotDueLocked(q int) bool {
 	qu := &c.queues[q]
 	s := &qu.snapshots
-	oldest := qu.since
+	oldest := qu.firstTime
 	if s.latest.begin != none {
 		oldest = s.latest.time
 	}
 	return s.requested || s.records > c.maxRecordsLocked(q) || c.due != nil && oldest < c.due[q].Before
 }
 
-// maxRecordsLocked limits the records after the latest snapshot to two fifths of its keys. A record
-// costs a starting node 2.5 times as much as a key, so a start takes at most twice as long as the snapshot.
+// maxRecordsLocked returns how many records may follow the latest snapshot, which is two fifths of
+// its keys. Replaying a record costs 2.5 times as much as loading a key, so a startup takes at most
+// twice as long as loading the snapshot.
 func (c *Changelog) maxRecordsLocked(q int) int64 {
 	qu := &c.queues[q]
 	return max(c.opts.Snapshots.MinRecords, max(qu.snapshots.latest.keys, qu.sessions)*2/5)
 }
 
-// snapshotWriter produces the records of one snapshot. It appends a record when the previous one was
-// read back, which paces it and leaves the log free for other records.
+// snapshotWriter produces the records of one snapshot. Each record is appended only after the
+// previous one has been read back, which limits the rate and leaves room in the log for other
+// records.
 type snapshotWriter struct {
 	q       int
 	begin   attempt
 	lineage uint64
 
-	// queue.reading guards these.
-	sent     uint64 // records that were made
-	last     []byte // the latest of them
-	appended time.Time
+	// queue.readMu guards these fields.
+	sent       uint64 // number of records produced
+	last       []byte // the latest record produced
+	appendedAt time.Time
 
-	mu      sync.Mutex       // held while a record is made; a leaf
-	view    *pebble.Snapshot // nil once closed
-	from    []byte           // the next head; nil when all items are in pending
+	// held while a record is produced; no other lock is acquired while it is held
+	mu   sync.Mutex
+	view *pebble.Snapshot // nil once closed
+	// Pebble key of the next head, or nil once all items have been added to pending
+	from    []byte
 	pending []byte
 	keys    int64
 	scratch []byte
 }
 
-// startWriterLocked freezes the state after this node's begin record. reading is held.
+// startWriterLocked captures the state at this node's begin record and creates the writer for it.
+// readMu must be held.
 func (c *Changelog) startWriterLocked(q int) error {
 	qu := &c.queues[q]
 	s := &qu.snapshots
@@ -138,14 +151,14 @@ func (c *Changelog) startWriterLocked(q int) error {
 	c.mu.Lock()
 	closed := c.closed
 	c.mu.Unlock()
-	if closed || s.status != synced && time.Duration(s.alone)*c.opts.Beat < c.opts.FenceAfter {
+	if closed || s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.Beat < c.opts.FenceAfter {
 		return nil
 	}
 	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, view: c.db.NewSnapshot(), from: []byte{keyHead}}
 	if s.writer = w; s.status != synced {
 		w.lineage = s.attempt.lineage()
 	}
-	w.addItem(binary.AppendVarint(binary.AppendVarint([]byte{itemClock}, qu.since), qu.newest))
+	w.addItem(binary.AppendVarint(binary.AppendVarint([]byte{itemClock}, qu.firstTime), qu.clock))
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {
 		checkpoint, err := view.ExportCheckpoint(w.view, int64(node))
 		if err != nil {
@@ -165,7 +178,7 @@ func (s *snapshots) closeWriter() {
 	s.writer = nil
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_ = w.view.Close() // it only reads
+	_ = w.view.Close() // the snapshot is read-only
 	w.view = nil
 }
 
@@ -186,50 +199,53 @@ func (c *Changelog) continueSnapshots(now time.Time) {
 			c.keeper.Fail(err)
 		}
 		if record != nil {
-			(&effects{appends: []appended{{q, slices.Clone(record)}}}).run(c)
+			(&effects{appends: []pendingAppend{{q, slices.Clone(record)}}}).run(c)
 			return
 		}
 	}
 }
 
-// nextSnapshotRecord returns nil if there is nothing to append to q now.
+// nextSnapshotRecord returns the next snapshot record to append to queue q, or nil if there is none
+// at the moment.
 func (c *Changelog) nextSnapshotRecord(q int, now time.Time) ([]byte, error) {
 	qu := &c.queues[q]
 	s := &qu.snapshots
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
 	w := s.writer
 	switch {
 	case w == nil:
 		return nil, nil
-	case s.attempt.offset != w.begin.offset || s.status != synced && s.alone == 0: // it ended, or a synced node is back
+	// the attempt is over, or a synced node has returned
+	case s.attempt.offset != w.begin.offset || s.status != synced && s.heartbeatsAlone == 0:
 		s.closeWriter()
 		return nil, nil
-	case s.attempt.chunks < w.sent && (w.last == nil || now.Sub(w.appended) < c.opts.FenceAfter/2):
+	case s.attempt.chunks < w.sent && (w.last == nil || now.Sub(w.appendedAt) < c.opts.FenceAfter/2):
 		return nil, nil
-	case s.attempt.chunks < w.sent: // the log may have lost it
-		w.appended = now
+	case s.attempt.chunks < w.sent: // the log may have lost the last record
+		w.appendedAt = now
 		return w.last, nil
 	}
 	c.mu.Lock()
 	c.seq++
-	r := record{kind: kindSnapshot, node: c.nodes[q], seq: c.seq, base: w.begin.offset, at: w.begin.time}
+	r := record{kind: kindSnapshot, node: c.nodes[q], seq: c.seq, base: w.begin.offset, baseTime: w.begin.time}
 	c.mu.Unlock()
 	number := w.sent
 	w.sent, w.last = w.sent+1, nil
 
-	qu.reading.Unlock() // CONNECTs must not wait for this
+	qu.readMu.Unlock() // CONNECTs must not wait while the chunk is built
 	body, err := w.nextBody(c, number)
-	qu.reading.Lock()
+	qu.readMu.Lock()
 	if body == nil {
 		return nil, err
 	}
 	r.body = body
-	w.last, w.appended = r.append(nil), now
+	w.last, w.appendedAt = r.append(nil), now
 	return w.last, nil
 }
 
-// nextBody returns the body of the record with that number, or nil if the writer was closed.
+// nextBody returns the body of the record with the given number, or nil if the writer has been
+// closed.
 func (w *snapshotWriter) nextBody(c *Changelog, number uint64) ([]byte, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -252,7 +268,7 @@ func (w *snapshotWriter) nextBody(c *Changelog, number uint64) ([]byte, error) {
 	return b, nil
 }
 
-// addKeys adds items until size bytes are pending or all are there.
+// addKeys adds items until at least size bytes are pending or no items remain.
 func (w *snapshotWriter) addKeys(c *Changelog, size int) (err error) {
 	sessions, err := w.view.NewIter(nil)
 	if err != nil {
@@ -261,38 +277,39 @@ func (w *snapshotWriter) addKeys(c *Changelog, size int) (err error) {
 	defer sessions.Close() //nolint:errcheck // ExportSession has returned its errors
 	from := w.from
 	w.from = nil
-	err = kv.Range(w.view, from, []byte{keyHead + 1}, func(key, value []byte) error {
+	err = kv.Range(w.view, from, []byte{keyHead + 1}, func(dbKey, value []byte) error {
 		if len(w.pending) >= size {
-			w.from = slices.Clone(key)
+			w.from = slices.Clone(dbKey)
 			return kv.Stop
 		}
-		if name := string(key[1:]); c.queueOf(name) == w.q {
-			return w.addKey(sessions, name, value)
+		if key := string(dbKey[1:]); c.queueOf(key) == w.q {
+			return w.addKey(sessions, key, value)
 		}
 		return nil
 	})
 	if err != nil || w.from != nil {
 		return err
 	}
-	// A delivery is recorded in its session's queue but belongs to the group. So every snapshot has
-	// all that its writer knows, and the next report of the group removes those that are over.
+	// A QoS 2 delivery is recorded in its session's queue but belongs to the group. Every snapshot
+	// therefore includes all the deliveries that its writer knows of, and the group's next report
+	// removes the finished ones.
 	return view.EachExact(w.view, func(filter string, at store.Position) {
 		w.addItem(view.AppendPositions(view.AppendString([]byte{itemExact}, filter), []store.Position{at}))
 	})
 }
 
-func (w *snapshotWriter) addKey(sessions *pebble.Iterator, name string, storedHead []byte) (err error) {
+func (w *snapshotWriter) addKey(sessions *pebble.Iterator, key string, storedHead []byte) (err error) {
 	var h head
 	if err := h.decode(storedHead); err != nil || !h.dropGuesses() {
 		return err
 	}
-	b := view.AppendBytes(view.AppendString(append(w.scratch[:0], itemKey), name), h.encode(nil))
-	if filter, ok := shareFilter(name); ok {
+	b := view.AppendBytes(view.AppendString(append(w.scratch[:0], itemKey), key), h.encode(nil))
+	if filter, ok := shareFilter(key); ok {
 		var group []byte
 		group, err = kv.Get(w.view, shareKey(uint16(w.q), filter))
 		b = append(b, group...)
-	} else if !h.gone {
-		b, err = view.ExportSession(b, sessions, name)
+	} else if !h.tombstone {
+		b, err = view.ExportSession(b, sessions, key)
 	}
 	w.addItem(b)
 	w.scratch = b

@@ -7,63 +7,68 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// stateOf is the body of a kindState record: the head, and the session or group if there is one. q is the queue of the name.
-func stateOf(r pebble.Reader, q int, name string, h *head) ([]byte, error) {
-	dump, err := dump(r, q, name)
+// stateOf returns the body of a state record, which consists of the head and the session or group,
+// if there is one. q is the key's queue.
+func stateOf(r pebble.Reader, q int, key string, h *head) ([]byte, error) {
+	dump, err := dump(r, q, key)
 	if err != nil {
 		return nil, err
 	}
 	return view.AppendBytes(view.AppendBytes(nil, h.encode(nil)), dump), nil
 }
 
-// isMine says whether this node is to renew a name.
-func (c *Changelog) isMine(name string, h *head) bool {
-	qu := &c.queues[c.queueOf(name)]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
-	return c.isMyName(name, h)
+// isResponsible reports whether this node is responsible for a key's maintenance, such as rewriting
+// or expiring it. The responsible node is the key's live owner, or else the node that the
+// rendezvous hash selects.
+func (c *Changelog) isResponsible(key string, h *head) bool {
+	qu := &c.queues[c.queueOf(key)]
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	return c.isResponsibleLocked(key, h)
 }
 
-// isMyName is isMine for who holds the reading of the name's queue.
-func (c *Changelog) isMyName(name string, h *head) bool {
-	q := c.queueOf(name)
+// isResponsibleLocked is like isResponsible, but the readMu of the key's queue must be held.
+func (c *Changelog) isResponsibleLocked(key string, h *head) bool {
+	q := c.queueOf(key)
 	qu := &c.queues[q]
 	c.mu.Lock()
 	me := c.nodes[q]
 	c.mu.Unlock()
-	if !qu.begun {
+	if !qu.serving {
 		return false
 	}
 	if p := qu.peers[h.owner]; h.owner != 0 && (p == nil || !p.fenced) {
 		return h.owner == me
 	}
-	return qu.isChosenLocked(name, me)
+	return qu.isChosenLocked(key, me)
 }
 
-// Chosen says whether this node is the one that a name falls to, among those that live as far as it knows. While it knows of none, none is.
-func (c *Changelog) Chosen(name string) bool {
-	q := c.queueOf(name)
+// Chosen reports whether the rendezvous hash assigns key to this node, among the nodes that it
+// believes to be alive. It returns false until this node serves the key's queue.
+func (c *Changelog) Chosen(key string) bool {
+	q := c.queueOf(key)
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
 	c.mu.Lock()
 	me := c.nodes[q]
 	c.mu.Unlock()
-	return qu.begun && qu.isChosenLocked(name, me)
+	return qu.serving && qu.isChosenLocked(key, me)
 }
 
-// isChosenLocked is Chosen for a name of the queue, in which this node is me. qu.reading is held.
-func (qu *queue) isChosenLocked(name string, me uint64) bool {
-	best, most := me, weigh(name, me)
+// isChosenLocked implements Chosen for a key in this queue, where this node's ID is me. readMu must
+// be held.
+func (qu *queue) isChosenLocked(key string, me uint64) bool {
+	best, bestWeight := me, rendezvousWeight(key, me)
 	for node, p := range qu.peers {
-		if w := weigh(name, node); !p.fenced && (w > most || w == most && node > best) {
-			best, most = node, w
+		if w := rendezvousWeight(key, node); !p.fenced && (w > bestWeight || w == bestWeight && node > best) {
+			best, bestWeight = node, w
 		}
 	}
 	return best == me
 }
 
-// weigh is a rendezvous hash.
-func weigh(name string, node uint64) uint64 {
-	return xxhash.Sum64String(name + nodeName(node))
+// rendezvousWeight returns a node's weight for a key. The node with the highest weight is selected.
+func rendezvousWeight(key string, node uint64) uint64 {
+	return xxhash.Sum64String(key + nodeKey(node))
 }

@@ -5,16 +5,16 @@ import (
 	"time"
 )
 
-// Timers set how long a node waits for other nodes. They affect only how fast the cluster reacts
-// to a failure: the order of the log decides who owns a session, whatever the timers are. A zero
-// value stands for the default in brackets.
+// Timers control how long a node waits for other nodes. They affect only how quickly the cluster
+// reacts to a failure, because the order of the log decides who owns a session regardless of their
+// values. A zero value selects the default shown in brackets.
 type Timers struct {
-	// Beat is the interval between two heartbeats of this node [1 s].
+	// HeartbeatInterval is the time between this node's heartbeats [1 s].
 	Beat time.Duration
-	// FenceAfter is how long another node may be silent before this node fences it. Only the time
-	// in which this node reads its own heartbeats back counts [6 s].
+	// FenceAfter is how long another node may be silent before this node fences it. Only time
+	// during which this node can read its own heartbeats back is counted [6 s].
 	FenceAfter time.Duration
-	// Handover is how long the previous owner of a session has to hand it off [1 s].
+	// HandoffTimeout is how long the previous owner of a session has to hand it off [1 s].
 	Handover time.Duration
 	// WillGrace is how long after a node's last heartbeat its clients may reconnect without their
 	// wills being published [no grace].

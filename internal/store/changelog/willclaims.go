@@ -9,14 +9,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// owedGrace is how long a will may be due before a node claims it that is not chosen to: the one that is may have no wills (enableMetaModule=false), or have too many.
-const owedGrace = time.Second
+// claimGrace is how long a will must have been due before any node may claim it. The responsible
+// node may be overloaded, or may not publish wills at all (enableMetaModule=false).
+const claimGrace = time.Second
 
-// ownerGrace replaces owedGrace while the client is connected to a live node, which may be about to
-// withdraw the will.
+// ownerGrace replaces claimGrace while the client is connected to a live node, which may be about
+// to withdraw the will.
 const ownerGrace = 5 * time.Second
 
-// PendingWills lists wills that this node is to publish; see store.Store.
+// PendingWills lists the wills that this node should publish; see store.Store.
 func (c *Changelog) PendingWills(now time.Time, from string, max int) (list []store.PendingWill, next string, err error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -24,24 +25,25 @@ func (c *Changelog) PendingWills(now time.Time, from string, max int) (list []st
 	}
 	defer done()
 	if from == "" {
-		if list, err = c.owedBySessions(now, max); err != nil {
+		if list, err = c.dueWillsInSessions(now, max); err != nil {
 			return nil, "", err
 		}
-		from = string(keyOwes)
+		from = string(keyDueWills)
 	}
-	err = kv.Range(c.db, []byte(from), []byte{keyOwes + 1}, func(key, _ []byte) error {
+	err = kv.Range(c.db, []byte(from), []byte{keyDueWills + 1}, func(dbKey, _ []byte) error {
 		if len(list) >= max {
-			next = string(key)
+			next = string(dbKey)
 			return kv.Stop
 		}
-		list, err = c.owedByName(string(key[3:]), now, list)
+		list, err = c.collectPendingWills(string(dbKey[3:]), now, list)
 		return err
 	})
 	return list, next, err
 }
 
-// owedBySessions lists the wills that are still a part of their sessions.
-func (c *Changelog) owedBySessions(now time.Time, max int) (list []store.PendingWill, err error) {
+// dueWillsInSessions lists the due wills that are still part of their sessions and that this node
+// may claim.
+func (c *Changelog) dueWillsInSessions(now time.Time, max int) (list []store.PendingWill, err error) {
 	sessions, err := view.LoadWillsDue(c.db, now, max, c.skipInGrace(now))
 	if err != nil {
 		return nil, err
@@ -58,31 +60,32 @@ func (c *Changelog) owedBySessions(now time.Time, max int) (list []store.Pending
 	return list, nil
 }
 
-// owedByName adds to list what a name owes.
-func (c *Changelog) owedByName(name string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
-	h, err := c.headOf(name)
-	if err != nil || c.checkReady(name) != nil {
+// collectPendingWills appends to list the key's pending wills that this node has claimed or may
+// claim.
+func (c *Changelog) collectPendingWills(key string, now time.Time, list []store.PendingWill) ([]store.PendingWill, error) {
+	h, err := c.headOf(key)
+	if err != nil || c.checkReady(key) != nil {
 		return list, err
 	}
-	for i := range h.owed {
-		w := &h.owed[i]
-		if w.asks {
+	for i := range h.wills {
+		w := &h.wills[i]
+		if w.undecided {
 			continue
 		}
-		mine, other := c.claimed(name, w.by)
+		mine, other := c.claimStatus(key, w.claimant)
 		if !mine && !other {
-			if mine, err = c.mayClaim(name, w.due, now); err != nil {
+			if mine, err = c.mayClaim(key, w.dueAt, now); err != nil {
 				return nil, err
 			}
 		}
 		if mine {
-			list = append(list, store.PendingWill{Client: name, Principal: h.principal, Will: &w.will})
+			list = append(list, store.PendingWill{Client: key, Principal: h.principal, Will: &w.will})
 		}
 	}
 	return list, nil
 }
 
-// OwedWills lists the wills that a client's earlier connections left; see store.Store.
+// EarlierWills lists the pending wills of a client's earlier connections; see store.Store.
 func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err error) {
 	h, err := c.lookUp(client)
 	if err == nil {
@@ -91,87 +94,96 @@ func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err erro
 	if err != nil {
 		return nil, err
 	}
-	for i := range h.owed {
-		w := &h.owed[i]
-		_, elsewhere := c.claimed(client, w.by)
-		busy := w.asks || elsewhere || c.isSettlingWills(client)
+	for i := range h.wills {
+		w := &h.wills[i]
+		_, elsewhere := c.claimStatus(client, w.claimant)
+		busy := w.undecided || elsewhere || c.isSettlingWills(client)
 		list = append(list, store.PendingWill{Client: client, Principal: h.principal, Will: &w.will, Busy: busy})
 	}
 	return list, nil
 }
 
-// checkReady is called after reading the view of a key. It fails if the view was incomplete, because
-// the key's queue is being read again.
-func (c *Changelog) checkReady(name string) error {
+// checkReady must be called after reading a key from the view. It returns an error if the key's
+// queue is being reread, because the view was then incomplete.
+func (c *Changelog) checkReady(key string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.ready[c.queueOf(name)] {
-		return fmt.Errorf("%w: the session log is being read", store.ErrAway)
+	if !c.ready[c.queueOf(key)] {
+		return fmt.Errorf("%w: the session log is still being read", store.ErrAway)
 	}
 	return nil
 }
 
-// skipInGrace is the view.Skip for sessions whose clients may still return after a crash.
+// skipInGrace returns a view.Skip that skips the sessions whose clients may still reconnect after a
+// node crash.
 func (c *Changelog) skipInGrace(now time.Time) view.Skip {
-	return func(name string) (bool, error) { return c.awaitsClient(name, now.UnixMilli()) }
+	return func(key string) (bool, error) { return c.awaitsClient(key, now.UnixMilli()) }
 }
 
-// claimed says whether this node has claimed a will of a name, or another one that lives has.
-func (c *Changelog) claimed(name string, by uint64) (mine, other bool) {
-	q := c.queueOf(name)
+// claimStatus reports whether the claimant of a key's will is this node, or another node that is
+// still alive.
+func (c *Changelog) claimStatus(key string, claimant uint64) (mine, other bool) {
+	q := c.queueOf(key)
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
-	if by == 0 || by == c.nodeOf(q) {
-		return by != 0, false
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	if claimant == 0 || claimant == c.nodeID(q) {
+		return claimant != 0, false
 	}
-	return false, mayPublish(qu.peers, by)
+	return false, mayPublish(qu.peers, claimant)
 }
 
-// mayClaim says whether this node is to claim what is due since a time, Unix milliseconds.
-func (c *Changelog) mayClaim(name string, since int64, now time.Time) (bool, error) {
-	qu := &c.queues[c.queueOf(name)]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
-	if !qu.begun || c.isSettlingWills(name) {
+// mayClaim reports whether this node may claim a will that has been due since the given time, in
+// Unix milliseconds.
+func (c *Changelog) mayClaim(key string, since int64, now time.Time) (bool, error) {
+	qu := &c.queues[c.queueOf(key)]
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
+	if !qu.serving || c.isSettlingWills(key) {
 		return false, nil
 	}
-	h, err := c.headOf(name)
-	grace := owedGrace
+	h, err := c.headOf(key)
+	grace := claimGrace
 	if h.owner != 0 {
 		grace = ownerGrace
 	}
-	return c.isMyName(name, &h) || now.UnixMilli()-since >= grace.Milliseconds(), err
+	return c.isResponsibleLocked(key, &h) || now.UnixMilli()-since >= grace.Milliseconds(), err
 }
 
-// spareWill takes back the will of a client that was connected to a node that stopped: it is back before a node has claimed the will. That is a change of its own, before
-// connect, so that nodes of earlier versions judge both alike: for them the will of a session that ends with connect is owed.
-func (c *Changelog) spareWill(ch *chain, e *effects) {
-	done := view.AppendChange(nil, &store.Change{Kind: store.WillDone, Client: ch.name})
+// cancelShutdownWill removes the will of a client whose node shut down gracefully and that has
+// reconnected before any node claimed the will. This takes a separate record before the connect
+// record, so that all versions reach the same result. Earlier versions consider a will due whenever
+// a connect record ends its session.
+func (c *Changelog) cancelShutdownWill(ch *chain, e *effects) {
+	done := view.AppendChange(nil, &store.Change{Kind: store.WillDone, Client: ch.key})
 	c.send(ch, kindChanges, view.AppendBytes(nil, done), nil, e)
 }
 
-// handOver is what the end of a connection says to the node that the client has gone to. When this node stops, the client has no will to answer for: it is back.
-func (i *item) handOver() []byte {
-	if !i.stops {
+// finalBody returns the body of the final record for a change that ends a connection. If the
+// connection ended because this node is shutting down, the will is canceled, since the client has
+// already reconnected to another node.
+func (i *queuedChange) finalBody() []byte {
+	if !i.shutdown {
 		return i.body
 	}
 	ch, err := view.ParseChange(i.body)
 	if err != nil {
-		return i.body // never: it was encoded here
+		return i.body // unreachable, because this process encoded the change
 	}
 	ch.WillAt = 0
 	return view.AppendChange(nil, &ch)
 }
 
-// nodeOf is this node's id in a queue.
-func (c *Changelog) nodeOf(q int) uint64 {
+// nodeID returns this node's ID in queue q.
+func (c *Changelog) nodeID(q int) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.nodes[q]
 }
 
-// Owing tells of a will that is owed, or may be claimed from its session: where it was claimed to go, if it was, and whether by this node. ok is false when there is none.
+// WillStatus looks up a will that is pending or can be claimed from its session. It returns the
+// will's current claim, if any, and whether this node holds that claim. ok is false if there is no
+// such will.
 func (c *Changelog) Owing(client string, id uint64) (claim Claim, mine, ok bool, err error) {
 	done, err := c.keeper.Use()
 	if err != nil {
@@ -185,9 +197,9 @@ func (c *Changelog) Owing(client string, id uint64) (claim Claim, mine, ok bool,
 	if err != nil {
 		return Claim{}, false, false, err
 	}
-	if i := h.owing(id); i >= 0 {
-		w := &h.owed[i]
-		mine, _ := c.claimed(client, w.by)
+	if i := h.findDueWill(id); i >= 0 {
+		w := &h.wills[i]
+		mine, _ := c.claimStatus(client, w.claimant)
 		return w.Claim, mine, true, nil
 	}
 	s, _, err := view.Load(c.db, client)
@@ -197,38 +209,41 @@ func (c *Changelog) Owing(client string, id uint64) (claim Claim, mine, ok bool,
 	return Claim{}, false, s != nil && s.Will != nil && s.Will.ID == id, nil
 }
 
-// ClaimWill has this node be the one that sends a will, if before is as Owing says still, and no other has claimed it that lives. done is told when that was decided: Owing tells how. An
-// error means that it was not.
+// ClaimWill tries to make this node the publisher of a will. The claim succeeds if before is still
+// the claim that WillStatus returns and no other live node holds it. done is called with nil once
+// the log has decided, and WillStatus then shows the result. An error means that no decision was
+// made.
 func (c *Changelog) ClaimWill(client string, id uint64, before, claim Claim, done store.Completion) {
-	c.will(client, &willStep{op: willClaim, id: id, before: before.Since, claim: claim}, done)
+	c.enqueueWillStep(client, &willStep{op: willClaim, id: id, prevSince: before.Since, claim: claim}, done)
 }
 
-// WillSent says that the message of a will is in the log.
+// WillSent records that a will message has been stored in the message log.
 func (c *Changelog) WillSent(client string, id uint64, done store.Completion) {
-	c.will(client, &willStep{op: willSent, id: id}, done)
+	c.enqueueWillStep(client, &willStep{op: willSent, id: id}, done)
 }
 
-// ReleaseWill says that this node has not sent a will that it claimed, and that it is nowhere.
+// ReleaseWill gives up this node's claim on a will. The caller must be sure that the will message
+// has not been stored.
 func (c *Changelog) ReleaseWill(client string, id uint64, claim Claim, done store.Completion) {
-	c.will(client, &willStep{op: willRelease, id: id, before: claim.Since}, done)
+	c.enqueueWillStep(client, &willStep{op: willRelease, id: id, prevSince: claim.Since}, done)
 }
 
-func (c *Changelog) will(client string, s *willStep, done store.Completion) {
-	it := item{body: s.append(nil), done: done}
+func (c *Changelog) enqueueWillStep(client string, s *willStep, done store.Completion) {
+	it := queuedChange{body: s.append(nil), done: done}
 	ch, err := c.lockChain(client)
 	if err != nil {
 		it.notifyCaller(err)
 		return
 	}
-	if c.pending+int64(len(it.body)) > c.opts.MaxPending {
-		err = fmt.Errorf("%d bytes of changes of sessions have not come back: %w", c.pending, store.ErrAway)
+	if c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending {
+		err = fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrAway)
 		c.stats.Refused.Add(1)
 	} else {
-		c.count(ch, &it)
-		ch.wills = append(ch.wills, it)
+		c.trackPending(ch, &it)
+		ch.willSteps = append(ch.willSteps, it)
 	}
 	var e effects
-	c.settle(ch, &e)
+	c.advance(ch, &e)
 	c.mu.Unlock()
 	e.run(c)
 	if err != nil {
@@ -236,10 +251,10 @@ func (c *Changelog) will(client string, s *willStep, done store.Completion) {
 	}
 }
 
-// sendWills sends what is to be said of wills.
+// sendWills sends the chain's queued will steps in one record.
 func (c *Changelog) sendWills(ch *chain, e *effects) {
-	items := ch.wills
-	ch.wills = nil
+	items := ch.willSteps
+	ch.willSteps = nil
 	var body []byte
 	for i := range items {
 		if !ch.head.isStaleRelease(items[i].body, c.nodes[ch.q]) {
@@ -249,39 +264,42 @@ func (c *Changelog) sendWills(ch *chain, e *effects) {
 	c.send(ch, kindWill, body, items, e)
 }
 
-// isStaleRelease reports whether a step releases a will that node holds no longer, since it was fenced. Another node may have taken over the claim, sent the will and died.
-// The release would make all forget where to look for that message.
+// isStaleRelease reports whether a step releases a claim that node no longer holds because it was
+// fenced. Another node may have taken over the claim, sent the will and died. The release would
+// then erase the only record of where to look for that message.
 func (h *head) isStaleRelease(step []byte, node uint64) bool {
 	var s willStep
 	d := newDecoder(step)
 	s.read(&d)
-	i := h.owing(s.id)
-	return s.op == willRelease && i >= 0 && h.owed[i].by != node
+	i := h.findDueWill(s.id)
+	return s.op == willRelease && i >= 0 && h.wills[i].claimant != node
 }
 
-// willsLanded is told when that was read back.
-func (c *Changelog) willsLanded(ch *chain, f *flight, valid bool, e *effects) {
+// onWillsReadBack completes or retries the will steps in a record that has been read back.
+func (c *Changelog) onWillsReadBack(ch *chain, f *inFlightRecord, valid bool, e *effects) {
 	var err error
 	switch {
 	case valid:
-	case f.base != ch.head.last: // another record was first
-		ch.wills = append(f.items, ch.wills...)
+	case f.base != ch.head.last: // another record came first, so retry
+		ch.willSteps = append(f.items, ch.willSteps...)
 		return
-	default: // there is nothing of this name, or nobody can judge it now (legacy_guess.go)
-		err = fmt.Errorf("client %.200q: what was written of it before is not known: %w", ch.name, store.ErrAway)
+	// the key does not exist, or this node cannot validate its records yet (legacy_guess.go)
+	default:
+		err = fmt.Errorf("the history of client %.200q is not known yet: %w", ch.key, store.ErrAway)
 	}
 	for i := range f.items {
 		it := &f.items[i]
-		c.unqueue(ch.q, it)
+		c.untrackPending(ch.q, it)
 		e.call(func() { it.notifyCaller(err) })
 	}
 }
 
-// countDroppedWills counts the wills that are published no more, since their client had too many.
+// countDroppedWills counts and logs the wills that x has dropped because their client had too many
+// pending.
 func (c *Changelog) countDroppedWills(x *txn) {
-	if x.dropped > 0 {
-		c.stats.WillsDropped.Add(x.dropped)
-		c.log.Warn("wills are dropped: too many of one client wait", "queue", x.q, "wills", x.dropped,
-			"hint", "look for a client id that several devices use, while its wills cannot be published")
+	if x.droppedWills > 0 {
+		c.stats.WillsDropped.Add(x.droppedWills)
+		c.log.Warn("dropping will messages because a client has too many pending", "queue", x.q, "wills", x.droppedWills,
+			"hint", "check for several devices that share a client ID while its wills cannot be published")
 	}
 }

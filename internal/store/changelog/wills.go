@@ -8,67 +8,78 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// A will that is due leaves its session and is owed by the name (head.owed) until its message is in the log; so it is published whatever becomes of the session
-// and of nodes meanwhile, and once:
+// When a will becomes due, it moves from its session to the key's head (head.wills), and stays
+// there until its message is in the message log. It is therefore published exactly once, whatever
+// happens to the session or the nodes in the meantime. It passes through three states:
 //
-//	the end of a connection, of its delay, or of the session -> owed
-//	claim: a node is about to send it, to that place         -> no other one does while that node lives
-//	sent: its message is in the log                          -> over
+//	pending  the connection, the will delay or the session has ended
+//	claimed  one node will send it to a given position; no other may while that node is alive
+//	sent     the message is in the log, and the will is removed
 //
-// When a node has died: the others fence it (peer.go), and view.Txn.LoseConnection has its clients' wills be due. The sweep of each node (session/pendingwills.go) asks PendingWills for
-// those that it may publish, and appends them. The store claims each with ClaimWill (rocketmq/sessions/will.go), and willStep judges the claim as the log has it.
+// When a node dies, the others fence it (peer.go), and view.Txn.LoseConnection makes its clients'
+// wills due. Each node periodically calls PendingWills and publishes the results
+// (session/pendingwills.go). The store claims each will with ClaimWill (rocketmq/sessions/will.go),
+// and applyWillStep validates the claim in log order.
 //
-// The claim decides: of a client that comes back before it, a will with a delay is not published, of one that comes back later it is. Whoever claims after a node that
-// has died looks for that one's message first, where its claim says. Any node that lives may write these records (kindWill), whoever owns the client id; the base rule
-// holds for them as for all.
+// The claim decides a race with a returning client. A delayed will is canceled if the client
+// reconnects before the claim, and published if it reconnects afterwards. A node that takes over
+// the claim of a dead node first looks for the message at the position in that claim. Any live node
+// may write will records, regardless of who owns the client ID, and they are subject to the base
+// rule like all others.
 //
-// When a client is taken over from a node that lives, whether its will is owed is for that node to say, in its final: the client may have said DISCONNECT there a
-// moment ago. A node that does not answer has not read one.
+// When a client is taken over from a live node, that node decides in its final record whether the
+// will is due, because it may have just received a DISCONNECT. If it does not answer, it is assumed
+// to have received none.
 
-// owedMost is how many wills of one client may wait; beyond it the oldest one is dropped, and counted.
-const owedMost = 8
+// maxPendingWills is the maximum number of pending wills per client. Beyond that, the oldest will
+// is dropped and counted.
+const maxPendingWills = 8
 
-// owedWill is a will that left its session.
-type owedWill struct {
-	will store.Will
-	due  int64  // since when, Unix milliseconds
-	asks bool   // whether it is owed the former owner is to say
-	by   uint64 // node that sends it; 0: none yet
+// pendingWill is a will that has been moved out of its session.
+type pendingWill struct {
+	will      store.Will
+	dueAt     int64  // when it became due, in Unix milliseconds
+	undecided bool   // the previous owner has yet to decide whether the will is due
+	claimant  uint64 // ID of the node that has claimed the will, or 0
 	Claim
 }
 
-// Claim is where the message of a will is, if it is in the log: in the queue of At, there or above, and not stored before Since, Unix milliseconds; Since 0: it is not.
+// Claim tells where to look for a will message that may have been sent. If the message is in the
+// log, it is in the queue of At, at or above that offset, and was stored no earlier than Since, in
+// Unix milliseconds. If Since is 0, the message has not been sent.
 type Claim struct {
 	At    store.Position
 	Since int64
 }
 
-// willOp is what a record says of an owed will.
+// willOp is an operation on a pending will.
 type willOp byte
 
 const (
-	willClaim   willOp = iota + 1 // the writer sends it, as claim says, if what was claimed before is as old as before says
-	willSent                      // its message is in the log
-	willRelease                   // the writer has not sent it, and what before says holds no more
+	// the writer claims the will, if prevSince matches the current claim
+	willClaim willOp = iota + 1
+	willSent         // the will message is in the log
+	// the writer has not sent the will, and gives up the claim that prevSince identifies
+	willRelease
 )
 
-// willStep is one element of the body of a kindWill record.
+// willStep is one operation in the body of a will record.
 type willStep struct {
-	op     willOp
-	id     uint64 // store.Will.ID
-	before int64  // Claim.Since
-	claim  Claim
+	op        willOp
+	id        uint64 // store.Will.ID
+	prevSince int64  // Claim.Since of the claim that this step expects to replace
+	claim     Claim
 }
 
 func (s *willStep) append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, byte(s.op)), s.id)
-	b = binary.AppendVarint(b, s.before)
+	b = binary.AppendVarint(b, s.prevSince)
 	return s.claim.append(b)
 }
 
 func (s *willStep) read(d *decoder) {
 	s.op, d.B = willOp(d.B[0]), d.B[1:]
-	s.id, s.before = d.Uint(), d.Int()
+	s.id, s.prevSince = d.Uint(), d.Int()
 	s.claim.read(d)
 }
 
@@ -82,187 +93,191 @@ func (c *Claim) read(d *decoder) {
 	c.Since = d.Int()
 }
 
-func appendOwed(b []byte, list []owedWill) []byte {
+func appendPendingWills(b []byte, list []pendingWill) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for i := range list {
 		w := &list[i]
 		b = view.AppendWill(b, &w.will)
-		b = binary.AppendVarint(b, w.due)
+		b = binary.AppendVarint(b, w.dueAt)
 		b = append(b, 0)
-		if w.asks {
+		if w.undecided {
 			b[len(b)-1] = 1
 		}
-		b = binary.BigEndian.AppendUint64(b, w.by)
+		b = binary.BigEndian.AppendUint64(b, w.claimant)
 		b = w.append(b)
 	}
 	return b
 }
 
-func (d *decoder) decodePendingWills() (list []owedWill) {
+func (d *decoder) decodePendingWills() (list []pendingWill) {
 	for n := d.Uint(); n > 0 && d.Err == nil; n-- {
-		var w owedWill
+		var w pendingWill
 		if will := d.Will(); will != nil {
 			w.will = *will
 		}
-		w.due, w.asks, w.by = d.Int(), d.Uint() != 0, d.uint64()
+		w.dueAt, w.undecided, w.claimant = d.Int(), d.Uint() != 0, d.uint64()
 		w.read(d)
 		list = append(list, w)
 	}
 	return list
 }
 
-// claimedBy says whether a node has claimed a will of a name.
+// claimedBy reports whether node has claimed one of the key's wills.
 func (h *head) claimedBy(node uint64) bool {
-	return h != nil && slices.ContainsFunc(h.owed, func(w owedWill) bool { return w.by == node })
+	return h != nil && slices.ContainsFunc(h.wills, func(w pendingWill) bool { return w.claimant == node })
 }
 
-// owes says that a name has a will that somebody is to publish.
-func (h *head) owes() bool {
-	return h != nil && slices.ContainsFunc(h.owed, func(w owedWill) bool { return !w.asks })
+// hasDueWill reports whether the key has a pending will that must be published.
+func (h *head) hasDueWill() bool {
+	return h != nil && slices.ContainsFunc(h.wills, func(w pendingWill) bool { return !w.undecided })
 }
 
-// asks says that the former owner is to tell of a will.
-func (h *head) asks() bool {
-	return slices.ContainsFunc(h.owed, func(w owedWill) bool { return w.asks })
+// hasUndecidedWill reports whether the key has a will that the previous owner has yet to decide on.
+func (h *head) hasUndecidedWill() bool {
+	return slices.ContainsFunc(h.wills, func(w pendingWill) bool { return w.undecided })
 }
 
-// owe has the will of a name be owed. The list of h may be that of another head: it is not changed.
-func (x *txn) owe(h *head, w *store.Will, asks bool) {
-	list := slices.Clone(h.owed)
-	if len(list) == owedMost {
+// addPendingWill adds w to the key's pending wills. It copies the list first, because h may share
+// it with another head.
+func (x *txn) addPendingWill(h *head, w *store.Will, undecided bool) {
+	list := slices.Clone(h.wills)
+	if len(list) == maxPendingWills {
 		list = list[1:]
-		x.dropped++
+		x.droppedWills++
 	}
-	h.moved, h.spare = w.ID, false
-	list = append(list, owedWill{will: *w, due: x.rec.Time, asks: asks})
-	h.owed = list
+	h.lastMovedWill, h.shutdownWill = w.ID, false
+	list = append(list, pendingWill{will: *w, dueAt: x.rec.Time, undecided: undecided})
+	h.wills = list
 }
 
-// answer is what the former owner says of the wills that it was asked for.
-func (x *txn) answer(h *head, owed bool) {
-	if !h.asks() {
+// decideWills resolves the key's undecided wills. They become due if isDue is true, and are dropped
+// otherwise.
+func (x *txn) decideWills(h *head, isDue bool) {
+	if !h.hasUndecidedWill() {
 		return
 	}
-	list := slices.Clone(h.owed)
+	list := slices.Clone(h.wills)
 	for i := range list {
-		if list[i].asks && owed {
-			list[i].asks, list[i].due = false, x.rec.Time
+		if list[i].undecided && isDue {
+			list[i].undecided, list[i].dueAt = false, x.rec.Time
 		}
 	}
-	h.owed = slices.DeleteFunc(list, func(w owedWill) bool { return w.asks })
+	h.wills = slices.DeleteFunc(list, func(w pendingWill) bool { return w.undecided })
 }
 
-// oweOwn has the will of the session be owed, if it has one.
-func (x *txn) oweOwn(name string, h *head, asks bool) error {
-	w, err := x.Will(name)
+// moveSessionWill moves the session's will, if it has one, to the key's pending wills.
+func (x *txn) moveSessionWill(key string, h *head, undecided bool) error {
+	w, err := x.Will(key)
 	if err != nil || w == nil {
 		return err
 	}
-	x.owe(h, w, asks)
-	return x.WillDone(name)
+	x.addPendingWill(h, w, undecided)
+	return x.WillDone(key)
 }
 
-// oweAtConnect settles the will that a session has when its client connects [MQTT-3.1.2-8]
-// [MQTT-3.1.3-9]. h is still as it was before the connect.
-func (x *txn) oweAtConnect(r *record, h *head, session *view.Head, o *outcome) error {
-	ends := !o.present
-	h.moved = 0
-	if session == nil { // nor a will
+// settleWillAtConnect decides what happens to a session's will when its client connects again
+// [MQTT-3.1.2-8] [MQTT-3.1.3-9]. h must still have the owner from before the connect record.
+func (x *txn) settleWillAtConnect(r *record, h *head, session *view.Head, o *outcome) error {
+	ends := !o.sessionPresent
+	h.lastMovedWill = 0
+	if session == nil { // without a session there is no will
 		return nil
 	}
-	w, err := x.Will(r.name)
+	w, err := x.Will(r.key)
 	if err != nil || w == nil {
 		return err
 	}
 	switch {
-	case session.WillDue != 0: // its connection has ended
+	case session.WillDue != 0: // the will's connection has ended
 		if !ends && session.WillDue > x.rec.Time {
-			o.cancelled = w // the client is back in time
+			o.canceled = w // the client has reconnected in time
 			return nil
 		}
-		if node := uint64(session.Run); session.Connected && !x.lives(node) {
+		if node := uint64(session.Run); session.Connected && !x.isAlive(node) {
 			o.noteLost(w.ID, x.peers[node])
 		}
-		return x.oweOwn(r.name, h, false)
-	case h.former != 0: // of a connection that has not got CONNACK
+		return x.moveSessionWill(r.key, h, false)
+	case h.prevOwner != 0: // the will belongs to a connection that never received CONNACK
 		return nil
 	case !ends && w.Delay > 0:
-		o.cancelled = w
+		o.canceled = w
 		return nil
 	}
-	return x.oweOwn(r.name, h, x.lives(h.owner) && h.owner != r.node)
+	return x.moveSessionWill(r.key, h, x.isAlive(h.owner) && h.owner != r.node)
 }
 
-// oweAtChange settles the will of a session at a change.
-func (x *txn) oweAtChange(c *store.Change, h *head) error {
+// settleWillAtChange decides what happens to a session's will when the change c is applied.
+func (x *txn) settleWillAtChange(c *store.Change, h *head) error {
 	switch c.Kind {
-	case store.Connect: // it may give back a will that was taken off by the connect before
-		if c.Will != nil && c.Will.ID != 0 && c.Will.ID == h.moved {
+	// do not restore a will that the preceding connect record has already made pending
+	case store.Connect:
+		if c.Will != nil && c.Will.ID != 0 && c.Will.ID == h.lastMovedWill {
 			c.Will = nil
 		}
 	case store.Detach:
 		if c.WillAt == store.AtOnce {
-			return x.oweOwn(c.Client, h, false)
+			return x.moveSessionWill(c.Client, h, false)
 		}
 	case store.Remove:
 		session, err := x.Head(c.Client)
 		if err != nil || session == nil || session.WillDue == 0 && c.WillAt == 0 {
 			return err
 		}
-		return x.oweOwn(c.Client, h, false)
+		return x.moveSessionWill(c.Client, h, false)
 	}
 	return nil
 }
 
-// wills applies what nodes do about owed wills.
-func (x *txn) wills(r *record, h *head, o *outcome) error {
-	if o.was == nil {
-		return nil // nothing is owed
+// applyWills applies the steps in a will record.
+func (x *txn) applyWills(r *record, h *head, o *outcome) error {
+	if o.before == nil {
+		return nil // an unknown key has no wills
 	}
-	o.valid = true
+	o.accepted = true
 	d := newDecoder(r.body)
 	for len(d.B) > 0 {
 		var s willStep
 		if s.read(&d); d.Err != nil {
 			return nil
 		}
-		if err := x.willStep(r, h, &s); err != nil {
+		if err := x.applyWillStep(r, h, &s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (x *txn) willStep(r *record, h *head, s *willStep) error {
-	i := h.owing(s.id)
-	if i < 0 && s.op == willClaim && s.before == 0 {
-		w, err := x.Will(r.name)
+func (x *txn) applyWillStep(r *record, h *head, s *willStep) error {
+	i := h.findDueWill(s.id)
+	if i < 0 && s.op == willClaim && s.prevSince == 0 {
+		w, err := x.Will(r.key)
 		if err != nil || w == nil || w.ID != s.id {
 			return err
 		}
-		if err := x.oweOwn(r.name, h, false); err != nil {
+		if err := x.moveSessionWill(r.key, h, false); err != nil {
 			return err
 		}
-		i = h.owing(s.id)
+		i = h.findDueWill(s.id)
 	}
 	if i < 0 {
 		return nil
 	}
-	list := slices.Clone(h.owed)
+	list := slices.Clone(h.wills)
 	switch w := &list[i]; {
 	case s.op == willSent:
 		list = slices.Delete(list, i, i+1)
-	case w.Since != s.before || w.by != r.node && mayPublish(x.peers, w.by):
+	case w.Since != s.prevSince || w.claimant != r.node && mayPublish(x.peers, w.claimant):
 	case s.op == willClaim:
-		w.by, w.Claim = r.node, s.claim
+		w.claimant, w.Claim = r.node, s.claim
 	case s.op == willRelease:
-		w.by, w.Claim = 0, Claim{}
+		w.claimant, w.Claim = 0, Claim{}
 	}
-	h.owed = list
+	h.wills = list
 	return nil
 }
 
-// owing is the index of an owed will that somebody is to publish; -1: there is none with this id.
-func (h *head) owing(id uint64) int {
-	return slices.IndexFunc(h.owed, func(w owedWill) bool { return !w.asks && w.will.ID == id })
+// findDueWill returns the index in h.wills of the due will with the given ID, or -1 if there is
+// none.
+func (h *head) findDueWill(id uint64) int {
+	return slices.IndexFunc(h.wills, func(w pendingWill) bool { return !w.undecided && w.will.ID == id })
 }

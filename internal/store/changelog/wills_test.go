@@ -15,18 +15,18 @@ func willOf(id uint64, delay uint32) *store.Will {
 	return &store.Will{ID: id, Topic: "w", Payload: []byte("gone"), QoS: 1, Delay: delay}
 }
 
-// withWill connects c.
-func (w *world) withWill(n *node, will *store.Will, expiry uint32) {
+// connectWithWill connects the client "c" to n with a will.
+func (w *world) connectWithWill(n *node, will *store.Will, expiry uint32) {
 	w.t.Helper()
 	a := n.connect("c", store.Change{Expiry: expiry, Will: will})
 	w.settle()
-	if !a.told || a.err != nil {
-		w.t.Fatalf("told %v, %v", a.told, a.err)
+	if !a.done || a.err != nil {
+		w.t.Fatalf("connect: done %v, error %v", a.done, a.err)
 	}
 }
 
-// owed is the ids of the wills that a node is to publish.
-func (n *node) owed() (ids []uint64) {
+// pendingWills returns the IDs of the wills that the node should publish.
+func (n *node) pendingWills() (ids []uint64) {
 	n.w.t.Helper()
 	list, next, err := n.c.PendingWills(n.w.now, "", 10)
 	if err != nil || next != "" {
@@ -38,33 +38,35 @@ func (n *node) owed() (ids []uint64) {
 	return ids
 }
 
-// wantOwed fails when it is not the wills with these ids that all nodes together are to publish, each by one, or those for which the grace is over.
-func (w *world) wantOwed(want ...uint64) {
+// wantPending checks that the running nodes together list exactly the given wills for publishing.
+// Several nodes may list a will once its grace period has passed.
+func (w *world) wantPending(want ...uint64) {
 	w.t.Helper()
 	var got []uint64
 	for _, n := range w.nodes {
-		if !n.closed && !n.deaf {
-			got = append(got, n.owed()...)
+		if !n.closed && !n.paused {
+			got = append(got, n.pendingWills()...)
 		}
 	}
 	slices.Sort(got)
 	if got = slices.Compact(got); !slices.Equal(got, want) {
-		w.t.Errorf("owed are %v, want %v", got, want)
+		w.t.Errorf("pending wills = %v, want %v", got, want)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 }
 
-// claim has a node claim a will of c, as it knows of it, and tells whether it got it.
+// claim makes a node claim a will of client "c", replacing the claim that it currently sees, and
+// reports whether it succeeded.
 func (n *node) claim(id uint64, claim Claim) (mine bool) {
 	n.w.t.Helper()
 	before, _, _, err := n.c.Owing("c", id)
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
-	o := new(outcomeOf)
+	o := new(changeResult)
 	n.c.ClaimWill("c", id, before, claim, o)
 	n.w.settle()
-	o.must(n.w.t)
+	o.mustSucceed(n.w.t)
 	_, mine, _, err = n.c.Owing("c", id)
 	if err != nil {
 		n.w.t.Fatal(err)
@@ -72,124 +74,128 @@ func (n *node) claim(id uint64, claim Claim) (mine bool) {
 	return mine
 }
 
-func (n *node) sent(id uint64) {
+func (n *node) markSent(id uint64) {
 	n.w.t.Helper()
-	o := new(outcomeOf)
+	o := new(changeResult)
 	n.c.WillSent("c", id, o)
 	n.w.settle()
-	o.must(n.w.t)
+	o.mustSucceed(n.w.t)
 }
 
-// dies kills a node, and waits until others have found out.
-func (w *world) dies(n *node) {
+// kill stops a node and waits until the others have fenced it.
+func (w *world) kill(n *node) {
 	w.t.Helper()
 	n.stop(w.t)
 	for range 9 {
-		w.run()
+		w.tick()
 	}
 }
 
-// The wills of a node that died are owed from its fence on, with their delay; whoever claims one has it, and it is over when it says that it was sent.
+// The wills of a dead node are due once their delay has elapsed after its fence. Only one node can
+// claim a will, and the will is removed when that node marks it as sent.
 func TestWillsOfADeadNode(t *testing.T) {
 	for _, expiry := range []uint32{0, 1000} {
 		for _, delay := range []uint32{0, 20} {
 			t.Run(fmt.Sprint("expiry ", expiry, ", delay ", delay), func(t *testing.T) {
 				w := newWorld(t, 3)
-				w.withWill(w.nodes[0], willOf(1, delay), expiry)
-				w.wantOwed()
-				w.dies(w.nodes[0])
+				w.connectWithWill(w.nodes[0], willOf(1, delay), expiry)
+				w.wantPending()
+				w.kill(w.nodes[0])
 				if delay > 0 && expiry > 0 {
-					w.wantOwed()
+					w.wantPending()
 					w.now = w.now.Add(20 * time.Second)
 				}
-				w.wantOwed(1)
+				w.wantPending(1)
 				b, c := w.nodes[1], w.nodes[2]
 				if !b.claim(1, Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}) {
-					t.Fatal("it was not claimed")
+					t.Fatal("the claim failed")
 				}
-				if got := c.owed(); got != nil {
-					t.Errorf("another node is to publish %v", got)
+				if got := c.pendingWills(); got != nil {
+					t.Errorf("another node lists the claimed wills %v", got)
 				}
 				if c.claim(1, Claim{Since: 6}) {
-					t.Error("it was claimed by two")
+					t.Error("two nodes claimed the will")
 				}
-				w.wantOwed(1)
-				b.sent(1)
-				w.wantOwed()
+				w.wantPending(1)
+				b.markSent(1)
+				w.wantPending()
 			})
 		}
 	}
 }
 
-// Of nodes that claim at once one gets it.
-func TestWillClaimedAtOnce(t *testing.T) {
+// If two nodes claim a will at the same time, exactly one succeeds.
+func TestConcurrentWillClaims(t *testing.T) {
 	w := newWorld(t, 3)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	b, c := w.nodes[1], w.nodes[2]
 	for i, n := range []*node{b, c} {
-		n.c.ClaimWill("c", 1, Claim{}, Claim{Since: int64(5 + i)}, new(outcomeOf))
+		n.c.ClaimWill("c", 1, Claim{}, Claim{Since: int64(5 + i)}, new(changeResult))
 	}
 	w.settle()
 	_, one, _, _ := b.c.Owing("c", 1)
 	claim, two, _, _ := c.c.Owing("c", 1)
 	if one == two || claim.Since != 5 {
-		t.Errorf("b has it: %v, c has it: %v; the claim is %+v", one, two, claim)
+		t.Errorf("claimed by b: %v, by c: %v; the claim is %+v", one, two, claim)
 	}
 }
 
-// When who claimed a will dies, another node claims it, knowing where that one was about to send it to. One that does not know claims nothing.
+// When a will's claimant dies, another node can take over the claim, but only if it names the old
+// claim and so knows where to look for the message.
 func TestWillClaimedByADeadNode(t *testing.T) {
 	w := newWorld(t, 4)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	b, c := w.nodes[1], w.nodes[2]
 	first := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
 	b.claim(1, first)
-	w.dies(b)
-	w.wantOwed(1)
-	c.c.ClaimWill("c", 1, Claim{}, Claim{Since: 6}, new(outcomeOf))
+	w.kill(b)
+	w.wantPending(1)
+	c.c.ClaimWill("c", 1, Claim{}, Claim{Since: 6}, new(changeResult))
 	w.settle()
 	if got, mine, ok, err := c.c.Owing("c", 1); got != first || mine || !ok || err != nil {
-		t.Fatalf("claimed without a look: %+v, %v, %v, %v", got, mine, ok, err)
+		t.Fatalf("a claim that ignored the previous one had an effect: %+v, %v, %v, %v", got, mine, ok, err)
 	}
 	if !c.claim(1, Claim{Since: 6}) {
-		t.Error("it was not claimed")
+		t.Error("the claim failed")
 	}
-	o := new(outcomeOf)
+	o := new(changeResult)
 	c.c.ReleaseWill("c", 1, Claim{Since: 6}, o)
 	w.settle()
-	o.must(t)
+	o.mustSucceed(t)
 	if got, mine, ok, _ := w.nodes[3].c.Owing("c", 1); got != (Claim{}) || mine || !ok {
-		t.Errorf("released: %+v, %v, %v", got, mine, ok)
+		t.Errorf("after the release: %+v, %v, %v", got, mine, ok)
 	}
 }
 
-// A node that was taken for dead does not release its claim when another node has taken that over: the other one may have sent the will before it died.
+// A fenced node must not release a claim that another node has taken over, because that node may
+// have sent the will before dying.
 func TestLateReleaseOfAWill(t *testing.T) {
 	w := newWorld(t, 4)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	slow, next := w.nodes[1], w.nodes[2]
-	place := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
-	slow.claim(1, place)
-	slow.deaf = true
+	claim := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
+	slow.claim(1, claim)
+	slow.paused = true
 	for range 10 {
-		w.run()
+		w.tick()
 	}
-	if !next.claim(1, place) {
+	if !next.claim(1, claim) {
 		t.Fatal("the claim was not taken over")
 	}
-	w.dies(next)
-	slow.c.ReleaseWill("c", 1, place, nil)
-	slow.deaf = false
+	w.kill(next)
+	slow.c.ReleaseWill("c", 1, claim, nil)
+	slow.paused = false
 	w.settle()
-	if got, _, ok, err := w.nodes[3].c.Owing("c", 1); got != place || !ok || err != nil {
+	if got, _, ok, err := w.nodes[3].c.Owing("c", 1); got != claim || !ok || err != nil {
 		t.Errorf("the claim is %+v, %v, %v", got, ok, err)
 	}
 }
 
-// A client that is back before its will was claimed cancels one with a delay that is not over, and no other; a client that begins anew none.
+// A client that resumes its session within the will delay cancels the will. A client that
+// reconnects later or with a clean start does not.
 func TestWillWhenTheClientIsBack(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -202,13 +208,13 @@ func TestWillWhenTheClientIsBack(t *testing.T) {
 		{"in time, clean", 10, 9 * time.Second, true, true},
 		{"late", 10, 11 * time.Second, false, true},
 	} {
-		for _, dies := range []bool{false, true} {
-			t.Run(fmt.Sprint(c.name, ", the node has died: ", dies), func(t *testing.T) {
+		for _, dying := range []bool{false, true} {
+			t.Run(fmt.Sprint(c.name, ", node died: ", dying), func(t *testing.T) {
 				w := newWorld(t, 2)
 				a, b := w.nodes[0], w.nodes[1]
-				w.withWill(a, willOf(1, c.delay), 1000)
-				if dies {
-					w.dies(a)
+				w.connectWithWill(a, willOf(1, c.delay), 1000)
+				if dying {
+					w.kill(a)
 					fenced, err := b.c.Load("c")
 					if err != nil {
 						t.Fatal(err)
@@ -224,38 +230,40 @@ func TestWillWhenTheClientIsBack(t *testing.T) {
 				b.connect("c", store.Change{Expiry: 1000, Clean: c.clean, Will: willOf(2, 0)})
 				w.settle()
 				if c.want {
-					w.wantOwed(1)
+					w.wantPending(1)
 				} else {
-					w.wantOwed()
+					w.wantPending()
 				}
 				if s, err := b.c.Load("c"); err != nil || s.Will == nil || s.Will.ID != 2 {
-					t.Errorf("the session is %+v, %v", s, err)
+					t.Errorf("session = %+v, %v", s, err)
 				}
 			})
 		}
 	}
 }
 
-// A will that was claimed is published though its client is back; and the one of the new connection stays.
+// A claimed will is published even if its client reconnects, and the new connection keeps its own
+// will.
 func TestWillClaimedBeforeTheClientIsBack(t *testing.T) {
 	w := newWorld(t, 3)
-	w.withWill(w.nodes[0], willOf(1, 5), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 5), 1000)
+	w.kill(w.nodes[0])
 	w.now = w.now.Add(5 * time.Second)
 	b, c := w.nodes[1], w.nodes[2]
 	b.claim(1, Claim{Since: 5})
-	w.withWill(c, willOf(2, 0), 1000)
-	w.wantOwed(1)
-	b.sent(1)
-	w.wantOwed()
+	w.connectWithWill(c, willOf(2, 0), 1000)
+	w.wantPending(1)
+	b.markSent(1)
+	w.wantPending()
 	if s, err := c.c.Load("c"); err != nil || s.Will == nil || s.Will.ID != 2 {
-		t.Errorf("the session is %+v, %v", s, err)
+		t.Errorf("session = %+v, %v", s, err)
 	}
 }
 
-// The will of a client that another node takes over is owed if the former owner says so, or does not answer; with a delay only if the session ends.
+// In a takeover, the will is due if the previous owner says so or does not answer. A delayed will
+// is due only if the session also ends.
 func TestWillAtTakeover(t *testing.T) {
-	said := func(kind store.ChangeKind, at int64) func(*world, *node) {
+	handOff := func(kind store.ChangeKind, at int64) func(*world, *node) {
 		return func(w *world, n *node) {
 			end := detach("c", 1)
 			end.Kind, end.WillAt = kind, at
@@ -263,8 +271,8 @@ func TestWillAtTakeover(t *testing.T) {
 		}
 	}
 	silent := func(w *world, _ *node) {
-		w.run()
-		w.run()
+		w.tick()
+		w.tick()
 	}
 	for _, c := range []struct {
 		name   string
@@ -274,16 +282,16 @@ func TestWillAtTakeover(t *testing.T) {
 		then   func(*world, *node)
 		want   bool
 	}{
-		{"it is owed", 0, 1000, false, said(store.Detach, store.AtOnce), true},
-		{"the client had said DISCONNECT", 0, 1000, false, said(store.Detach, 0), false},
-		{"resumed before the delay is over", 9, 1000, false, said(store.Detach, 1<<50), false},
+		{"previous owner reports the will as due", 0, 1000, false, handOff(store.Detach, store.AtOnce), true},
+		{"client had sent DISCONNECT", 0, 1000, false, handOff(store.Detach, 0), false},
+		{"resumed within the delay", 9, 1000, false, handOff(store.Detach, 1<<50), false},
 		{"no answer", 0, 1000, false, silent, true},
-		{"no answer, resumed before the delay is over", 9, 1000, false, silent, false},
-		{"begun anew", 9, 1000, true, said(store.Detach, 1<<50), true},
-		{"begun anew after DISCONNECT", 9, 1000, true, said(store.Detach, 0), false},
-		{"begun anew, no answer", 9, 1000, true, silent, true},
-		{"ends with its connection", 9, 0, false, said(store.Remove, store.AtOnce), true},
-		{"ends with its connection, by DISCONNECT", 9, 0, false, said(store.Remove, 0), false},
+		{"no answer, resumed within the delay", 9, 1000, false, silent, false},
+		{"clean start", 9, 1000, true, handOff(store.Detach, 1<<50), true},
+		{"clean start after DISCONNECT", 9, 1000, true, handOff(store.Detach, 0), false},
+		{"clean start, no answer", 9, 1000, true, silent, true},
+		{"ends with its connection", 9, 0, false, handOff(store.Remove, store.AtOnce), true},
+		{"ends with its connection, after DISCONNECT", 9, 0, false, handOff(store.Remove, 0), false},
 		{"ends with its connection, no answer", 9, 0, true, silent, true},
 	} {
 		for _, announced := range []bool{false, true} {
@@ -293,62 +301,63 @@ func TestWillAtTakeover(t *testing.T) {
 			t.Run(fmt.Sprint(c.name, ", announced ", announced), func(t *testing.T) {
 				w := newWorld(t, 2)
 				a, b := w.nodes[0], w.nodes[1]
-				w.withWill(a, willOf(1, c.delay), c.expiry)
-				a.deaf = true
-				to := &answer{}
+				w.connectWithWill(a, willOf(1, c.delay), c.expiry)
+				a.paused = true
+				to := &connectResult{}
 				if announced {
 					b.c.Announce("c", "p")
 				} else {
 					to = b.connect("c", store.Change{Expiry: 1000, Clean: c.clean, Will: willOf(2, 0)})
 				}
 				w.settle()
-				if got := b.owed(); got != nil {
-					t.Errorf("%v are owed before it was said", got)
+				if got := b.pendingWills(); got != nil {
+					t.Errorf("wills %v are pending before the handoff", got)
 				}
 				c.then(w, a)
-				a.deaf = false
+				a.paused = false
 				w.settle()
 				if c.want {
-					w.wantOwed(1)
+					w.wantPending(1)
 				} else {
-					w.wantOwed()
+					w.wantPending()
 				}
-				if !announced && (!to.told || to.err != nil) {
-					t.Errorf("told %+v", to)
+				if !announced && (!to.done || to.err != nil) {
+					t.Errorf("connect result: %+v", to)
 				}
 				if resumes := !c.clean && c.expiry > 0; resumes != (to.old != nil) {
-					t.Errorf("the session is %+v", to.old)
+					t.Errorf("session = %+v", to.old)
 				}
 				if old := to.old; old != nil && len(old.Cursor) > 0 && old.Cursor[0].Offset != 1 {
-					t.Errorf("the session is %+v", to.old)
+					t.Errorf("session = %+v", to.old)
 				}
 			})
 		}
 	}
 }
 
-// What the former owner says of its session does not become a part of the one that began since.
+// The previous owner's final record must not change a session that has started since.
 func TestFinalOfAnotherSession(t *testing.T) {
 	w := newWorld(t, 2)
 	a, b := w.nodes[0], w.nodes[1]
-	w.withWill(a, willOf(1, 0), 1000)
+	w.connectWithWill(a, willOf(1, 0), 1000)
 	to := b.connect("c", store.Change{Expiry: 1000, Clean: true})
 	w.settle()
 	a.change(detach("c", 77))
 	w.settle()
-	if s, err := b.c.Load("c"); !to.told || to.err != nil || err != nil || len(s.Cursor) != 0 || s.Torn || s.SentUpTo != nil {
-		t.Errorf("told %+v; the session is %+v, %v", to, s, err)
+	if s, err := b.c.Load("c"); !to.done || to.err != nil || err != nil || len(s.Cursor) != 0 || s.Torn || s.SentUpTo != nil {
+		t.Errorf("connect result: %+v; session = %+v, %v", to, s, err)
 	}
 }
 
-// The will of a connection that is over is owed when its session is removed; of one that goes on it is not.
+// Removing a session makes its will due if the connection has already ended, but not if the client
+// is still connected.
 func TestWillOfASessionThatIsRemoved(t *testing.T) {
-	for _, over := range []bool{true, false} {
+	for _, disconnected := range []bool{true, false} {
 		w := newWorld(t, 2)
 		a, b := w.nodes[0], w.nodes[1]
-		w.withWill(a, willOf(1, 100), 1000)
+		w.connectWithWill(a, willOf(1, 100), 1000)
 		n := a
-		if over {
+		if disconnected {
 			end := detach("c", 1)
 			end.WillAt = w.now.Add(100 * time.Second).UnixMilli()
 			a.change(end)
@@ -357,24 +366,25 @@ func TestWillOfASessionThatIsRemoved(t *testing.T) {
 		}
 		n.change(store.Change{Kind: store.Remove, Client: "c"})
 		w.settle()
-		if over {
-			w.wantOwed(1)
+		if disconnected {
+			w.wantPending(1)
 			b.claim(1, Claim{Since: 1})
-			b.sent(1)
+			b.markSent(1)
 		}
-		w.wantOwed()
-		if h, err := b.c.headOf("c"); err != nil || !h.gone {
-			t.Errorf("of the name is left %+v, %v", h, err)
+		w.wantPending()
+		if h, err := b.c.headOf("c"); err != nil || !h.tombstone {
+			t.Errorf("head = %+v, %v; want a tombstone", h, err)
 		}
 	}
 }
 
-// A client whose CONNECT is not accepted in the end leaves the session as it was, but for a will that was owed by then.
-func TestWillIsNotGivenBack(t *testing.T) {
+// When a CONNECT fails after its record was accepted, the earlier will is restored to the session,
+// unless it had already become pending. Either way it is published once.
+func TestPendingWillIsNotRestored(t *testing.T) {
 	for _, late := range []bool{false, true} {
 		w := newWorld(t, 2)
 		a, b := w.nodes[0], w.nodes[1]
-		w.withWill(a, willOf(1, 10), 1000)
+		w.connectWithWill(a, willOf(1, 10), 1000)
 		end := detach("c", 1)
 		end.WillAt = w.now.Add(10 * time.Second).UnixMilli()
 		a.change(end)
@@ -382,24 +392,24 @@ func TestWillIsNotGivenBack(t *testing.T) {
 		if late {
 			w.now = w.now.Add(11 * time.Second)
 		}
-		w.owns(b, "c")
+		w.mustConnect(b, "c")
 		b.change(store.Change{Kind: store.Connect, Client: "c", Principal: "p", Expiry: 1000, Will: willOf(1, 10)})
 		end.WillAt = w.now.Add(5 * time.Second).UnixMilli()
 		b.change(end)
 		w.settle()
 		w.now = w.now.Add(10 * time.Second)
-		w.wantOwed(1)
+		w.wantPending(1)
 		b.claim(1, Claim{Since: 1})
-		b.sent(1)
-		w.wantOwed()
+		b.markSent(1)
+		w.wantPending()
 	}
 }
 
-// Wills that are owed are a part of what is written again of a name, and of what a start finds.
-func TestOwedWillsAreKept(t *testing.T) {
+// Pending wills and their claims survive Renew and a restart.
+func TestPendingWillsAreKept(t *testing.T) {
 	w := newWorld(t, 3)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	b := w.nodes[1]
 	claim := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
 	b.claim(1, claim)
@@ -412,71 +422,72 @@ func TestOwedWillsAreKept(t *testing.T) {
 	}
 	w.settle()
 	if got, mine, ok, err := b.c.Owing("c", 1); got != claim || !mine || !ok || err != nil {
-		t.Errorf("written again: %+v, %v, %v, %v", got, mine, ok, err)
+		t.Errorf("after Renew: %+v, %v, %v, %v", got, mine, ok, err)
 	}
-	w.sameEverywhere("c")
+	w.mustAgree("c")
 	c := w.nodes[2]
 	c.stop(t)
-	again := w.start(c.fs)
-	if got, mine, ok, err := again.c.Owing("c", 1); got != claim || mine || !ok || err != nil {
-		t.Errorf("after a start: %+v, %v, %v, %v", got, mine, ok, err)
+	restarted := w.start(c.fs)
+	if got, mine, ok, err := restarted.c.Owing("c", 1); got != claim || mine || !ok || err != nil {
+		t.Errorf("after a restart: %+v, %v, %v, %v", got, mine, ok, err)
 	}
-	w.dies(b)
-	if got := again.owed(); !slices.Equal(got, []uint64{1}) {
-		t.Errorf("after a start it is to publish %v", got)
+	w.kill(b)
+	if got := restarted.pendingWills(); !slices.Equal(got, []uint64{1}) {
+		t.Errorf("pending wills after a restart = %v, want [1]", got)
 	}
 }
 
-// More wills of one client than may wait are dropped, the oldest first, and counted.
+// When a client has too many pending wills, the oldest are dropped and counted.
 func TestTooManyWills(t *testing.T) {
 	w := newWorld(t, 1)
 	n := w.nodes[0]
-	for id := range uint64(owedMost + 2) {
-		w.withWill(n, willOf(id+1, 0), 1000)
+	for id := range uint64(maxPendingWills + 2) {
+		w.connectWithWill(n, willOf(id+1, 0), 1000)
 		end := detach("c", 1)
 		end.WillAt = store.AtOnce
 		n.change(end)
 		w.settle()
 	}
-	if got := n.owed(); len(got) != owedMost || got[0] != 3 || n.c.Stats().WillsDropped.Load() != 2 {
-		t.Errorf("owed are %v, dropped %d", got, n.c.Stats().WillsDropped.Load())
+	if got := n.pendingWills(); len(got) != maxPendingWills || got[0] != 3 || n.c.Stats().WillsDropped.Load() != 2 {
+		t.Errorf("pending wills = %v, dropped %d", got, n.c.Stats().WillsDropped.Load())
 	}
 }
 
-// A will whose claim is the first thing that a node has written, before it dies, is published by another one.
-func TestWillClaimedByANodeThatWasNotHeardOf(t *testing.T) {
+// If a node claims a will in its very first record and then dies, another node publishes the will.
+func TestWillClaimedBeforeFirstHeartbeat(t *testing.T) {
 	w := newWorld(t, 3)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	late := w.start(vfs.NewMem())
 	if !late.claim(1, Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}) {
-		t.Fatal("it was not claimed")
+		t.Fatal("the claim failed")
 	}
-	w.wantOwed(1)
-	w.dies(late)
-	w.wantOwed(1)
+	w.wantPending(1)
+	w.kill(late)
+	w.wantPending(1)
 	if !w.nodes[1].claim(1, Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}) {
-		t.Error("no other node gets it")
+		t.Error("no other node could take over the claim")
 	}
 }
 
-// A will that a node has claimed which died so long ago that it is not remembered is published.
-func TestWillClaimedByANodeThatIsForgotten(t *testing.T) {
+// A will is still published if its claimant died so long ago that it has been removed from the node
+// table.
+func TestWillClaimedByForgottenNode(t *testing.T) {
 	w := newWorld(t, 3)
-	w.withWill(w.nodes[0], willOf(1, 0), 1000)
-	w.dies(w.nodes[0])
+	w.connectWithWill(w.nodes[0], willOf(1, 0), 1000)
+	w.kill(w.nodes[0])
 	b, c := w.nodes[1], w.nodes[2]
-	place := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
-	b.claim(1, place)
-	w.dies(b)
+	claim := Claim{At: store.Position{Queue: 9, Offset: 7}, Since: 5}
+	b.claim(1, claim)
+	w.kill(b)
 	c.stop(t)
 	w.now = w.now.Add(25 * time.Hour)
-	again := w.start(c.fs)
-	w.run()
-	w.wantOwed(1)
-	if !again.claim(1, place) {
-		t.Error("it was not claimed")
+	restarted := w.start(c.fs)
+	w.tick()
+	w.wantPending(1)
+	if !restarted.claim(1, claim) {
+		t.Error("the claim failed")
 	}
-	w.start(vfs.NewMem()) // has read all that happened
-	w.wantOwed(1)
+	w.start(vfs.NewMem()) // this node reads the whole history
+	w.wantPending(1)
 }

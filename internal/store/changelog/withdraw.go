@@ -18,16 +18,16 @@ import (
 // version validates that record in the same way, and the base rule decides a race with a node that
 // is about to publish the will.
 //
-// A refused CONNECT may also have cancelled the delayed will of the connection before it. That will
+// A refused CONNECT may also have canceled the delayed will of the connection before it. That will
 // is restored before this node gives up the client ID, since the client may never return.
 
 // willOutcome is what a record did to the will of the previous connection. It is not stored, and no
 // record is validated against it.
 type willOutcome struct {
-	cancelled    *store.Will // the will that the client's return cancelled
-	disconnected bool        // the former owner reported that its connection left no will
+	canceled     *store.Will // the will that was canceled by the client's return
+	disconnected bool        // the previous owner reported that its connection left no will
 	lost         []uint64    // wills that are due because their node did not hand the session off
-	lostBy       peer        // that node
+	lostBy       peer        // the node that failed to hand it off
 }
 
 func (o *willOutcome) noteLost(id uint64, by *peer) {
@@ -36,36 +36,37 @@ func (o *willOutcome) noteLost(id uint64, by *peer) {
 	}
 }
 
-// withdrawWillOf withdraws the will of an abandoned connect that was accepted.
-func (ch *chain) withdrawWillOf(j *join) {
-	if j.will != 0 {
-		ch.withdraw, j.will = append(ch.withdraw, j.will), 0
+// withdrawWillOf schedules the withdrawal of the will of an abandoned connect record that was
+// accepted.
+func (ch *chain) withdrawWillOf(j *connectRequest) {
+	if j.willID != 0 {
+		ch.withdraw, j.willID = append(ch.withdraw, j.willID), 0
 	}
 }
 
-// noteWills decides what to withdraw or restore after this node's record f was read back. mu is
-// held.
-func (c *Changelog) noteWills(ch *chain, f *flight, o *outcome) {
+// noteWills decides which wills to withdraw or restore after this node's record f has been read
+// back. mu must be held.
+func (c *Changelog) noteWills(ch *chain, f *inFlightRecord, o *outcome) {
 	if f.withdraws {
-		// A rejected record is sent again if another one came first. After a handoff, the wills
-		// that it did not cover are still to be withdrawn.
-		if o.valid && f.kind == kindWill || !o.valid && f.base == ch.head.last {
+		// A rejected record is retried if another record came first. After a final record, the
+		// wills that it did not cover must still be withdrawn.
+		if o.accepted && f.kind == kindWill || !o.accepted && f.base == ch.head.last {
 			ch.withdraw = nil
 		}
 		return
 	}
-	if !o.valid {
+	if !o.accepted {
 		return
 	}
-	if f.join != nil && f.join.abandoned {
-		ch.withdrawWillOf(f.join)
+	if f.request != nil && f.request.abandoned {
+		ch.withdrawWillOf(f.request)
 	}
-	j := ch.join
+	j := ch.request
 	if j == nil {
 		return
 	}
-	if o.cancelled != nil {
-		ch.restore = &store.Change{Kind: store.Connect, Client: ch.name, Principal: j.principal, Expiry: j.expiry, Will: o.cancelled}
+	if o.canceled != nil {
+		ch.restore = &store.Change{Kind: store.Connect, Client: ch.key, Principal: j.principal, Expiry: j.expiry, Will: o.canceled}
 	}
 	if len(o.lost) > 0 && !j.abandoned && c.isInGraceLocked(ch.q, &o.lostBy, ch.head.time) {
 		ch.withdraw = append(ch.withdraw, o.lost...)
@@ -76,15 +77,16 @@ func (c *Changelog) noteWills(ch *chain, f *flight, o *outcome) {
 func (c *Changelog) sendWithdrawal(ch *chain, e *effects) bool {
 	var steps []byte
 	for _, id := range ch.withdraw {
-		i := slices.IndexFunc(ch.head.owed, func(w owedWill) bool { return w.will.ID == id })
+		i := slices.IndexFunc(ch.head.wills, func(w pendingWill) bool { return w.will.ID == id })
 		switch {
-		case i < 0 || !ch.head.owed[i].asks && ch.head.owed[i].by == 0:
+		case i < 0 || !ch.head.wills[i].undecided && ch.head.wills[i].claimant == 0:
 			steps = (&willStep{op: willClaim, id: id}).append(steps)
 			steps = (&willStep{op: willSent, id: id}).append(steps)
-		case ch.head.owed[i].asks && ch.head.former == c.nodes[ch.q]:
-			// The client has reached another node, which asks this one whether the will is due.
-			c.send(ch, kindFinal, view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: ch.name}), nil, e)
-			ch.under.withdraws = true
+		case ch.head.wills[i].undecided && ch.head.prevOwner == c.nodes[ch.q]:
+			// The client has connected to another node, which is waiting for this one to decide
+			// whether the will is due.
+			c.send(ch, kindFinal, view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: ch.key}), nil, e)
+			ch.inFlight.withdraws = true
 			return true
 		}
 	}
@@ -93,7 +95,7 @@ func (c *Changelog) sendWithdrawal(ch *chain, e *effects) bool {
 		return false
 	}
 	c.send(ch, kindWill, steps, nil, e)
-	ch.under.withdraws = true
+	ch.inFlight.withdraws = true
 	return true
 }
 
@@ -108,12 +110,12 @@ func (c *Changelog) sendRestore(ch *chain, e *effects) bool {
 	return true
 }
 
-// isInGraceLocked reports whether at now (Unix milliseconds) the clients of a silent node may still
-// return without their wills being published. A node that has just started gives them the full
-// grace, because they may have had no node to return to. mu is held.
+// isInGraceLocked reports whether, at now (in Unix milliseconds), the clients of a silent node may
+// still reconnect without their wills being published. A node that has just started allows the full
+// grace period, because the clients may have had no node to reconnect to. mu must be held.
 func (c *Changelog) isInGraceLocked(q int, silent *peer, now int64) bool {
 	heartbeat := silent.time
-	if silent.fenced { // time is that of the fence
+	if silent.fenced { // silent.time is the time of the fence
 		heartbeat -= c.opts.FenceAfter.Milliseconds()
 	}
 	grace := c.opts.WillGrace
@@ -122,18 +124,18 @@ func (c *Changelog) isInGraceLocked(q int, silent *peer, now int64) bool {
 
 // awaitsClient reports whether a session lost its node so recently that neither its will nor its
 // expiry is due yet.
-func (c *Changelog) awaitsClient(name string, now int64) (bool, error) {
+func (c *Changelog) awaitsClient(key string, now int64) (bool, error) {
 	if c.opts.WillGrace == 0 {
 		return false, nil
 	}
-	session, err := view.HeadOf(c.db, name)
+	session, err := view.HeadOf(c.db, key)
 	if err != nil || session == nil || !session.Connected || session.WillDue == 0 {
 		return false, err
 	}
-	q := c.queueOf(name)
+	q := c.queueOf(key)
 	qu := &c.queues[q]
-	qu.reading.Lock()
-	defer qu.reading.Unlock()
+	qu.readMu.Lock()
+	defer qu.readMu.Unlock()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	p := qu.peers[uint64(session.Run)]
@@ -142,9 +144,9 @@ func (c *Changelog) awaitsClient(name string, now int64) (bool, error) {
 
 // isSettlingWills reports whether a CONNECT on this node is about to withdraw or publish the wills
 // of a client.
-func (c *Changelog) isSettlingWills(name string) bool {
+func (c *Changelog) isSettlingWills(key string) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	ch := c.chains[name]
-	return ch != nil && (ch.join != nil || len(ch.withdraw) > 0)
+	ch := c.chains[key]
+	return ch != nil && (ch.request != nil || len(ch.withdraw) > 0)
 }

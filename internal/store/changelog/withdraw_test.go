@@ -7,59 +7,60 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// passes lets n seconds pass.
-func (w *world) passes(seconds int) {
+// advance runs the world for the given number of seconds.
+func (w *world) advance(seconds int) {
 	for end := w.now.Add(time.Duration(seconds) * time.Second); w.now.Before(end); {
-		w.run()
+		w.tick()
 	}
 }
 
-// A CONNECT that was refused because the log was slow has no will, whatever follows [MQTT-3.1.2-8].
+// The will of a CONNECT that was refused because the log was slow is never published, whatever the
+// client does next [MQTT-3.1.2-8].
 func TestNoWillOfAnAbandonedConnect(t *testing.T) {
 	for name, then := range map[string]func(a, b *node){
-		"nothing":                     func(_, _ *node) {},
-		"a retry at the same node":    func(a, _ *node) { a.connect("c", store.Change{Expiry: 1000, Will: willOf(2, 0)}) },
-		"a retry at another node":     func(_, b *node) { b.connect("c", store.Change{Expiry: 1000, Will: willOf(2, 0)}) },
-		"a clean one at another node": func(_, b *node) { b.c.Announce("c", "p") },
+		"nothing":                       func(_, _ *node) {},
+		"retry on the same node":        func(a, _ *node) { a.connect("c", store.Change{Expiry: 1000, Will: willOf(2, 0)}) },
+		"retry on another node":         func(_, b *node) { b.connect("c", store.Change{Expiry: 1000, Will: willOf(2, 0)}) },
+		"clean session on another node": func(_, b *node) { b.c.Announce("c", "p") },
 	} {
 		for _, expiry := range []uint32{0, 1000} {
 			t.Run(name, func(t *testing.T) {
 				w := newWorld(t, 2)
 				a, b := w.nodes[0], w.nodes[1]
-				a.deaf = true
+				a.paused = true
 				a.connect("c", store.Change{Expiry: expiry, Will: willOf(1, 0)})
 				a.c.Abandon("c")
 				w.settle()
 				then(a, b)
 				w.settle()
-				a.deaf = false
-				w.passes(7)
-				w.wantOwed()
+				a.paused = false
+				w.advance(7)
+				w.wantPending()
 			})
 		}
 	}
 }
 
-// The delayed will that an abandoned CONNECT cancelled is published after all.
+// The delayed will that an abandoned CONNECT canceled is published after all.
 func TestAbandonedConnectRestoresTheEarlierWill(t *testing.T) {
 	w := newWorld(t, 2)
 	a := w.nodes[0]
-	w.withWill(a, willOf(1, 5), 1000)
+	w.connectWithWill(a, willOf(1, 5), 1000)
 	end := detach("c", 1)
 	end.WillAt = w.now.Add(5 * time.Second).UnixMilli()
-	a.change(end).is(w).must(t)
-	a.deaf = true
+	a.change(end).settled(w).mustSucceed(t)
+	a.paused = true
 	a.connect("c", store.Change{Expiry: 1000, Will: willOf(2, 0)})
 	a.c.Abandon("c")
-	a.deaf = false
+	a.paused = false
 	w.settle()
-	w.wantOwed()
-	w.passes(6)
-	w.wantOwed(1)
+	w.wantPending()
+	w.advance(6)
+	w.wantPending(1)
 }
 
-// After a crash, a client that returns within WillGrace of its node's last heartbeat has no will,
-// whether the node has been fenced yet or not.
+// After a node crashes, a client that reconnects within WillGrace of the node's last heartbeat
+// cancels its will, whether or not the node has been fenced yet.
 func TestWillGraceAfterACrash(t *testing.T) {
 	for _, c := range []struct {
 		name         string
@@ -80,18 +81,18 @@ func TestWillGraceAfterACrash(t *testing.T) {
 				w := newWorld(t, 2)
 				a, b := w.nodes[0], w.nodes[1]
 				b.c.opts.WillGrace = time.Duration(c.grace) * time.Second
-				w.passes(c.grace) // a node that has just started waits for longer
-				w.withWill(a, willOf(1, 0), expiry)
+				w.advance(c.grace) // a node that has just started would extend the grace period
+				w.connectWithWill(a, willOf(1, 0), expiry)
 				a.stop(t)
-				w.passes(c.after)
+				w.advance(c.after)
 				if expired, err := b.c.Expired(w.now, 10); err != nil || len(expired) > 0 && c.want == nil {
-					t.Errorf("the session expires, which makes its will due: %v", err)
+					t.Errorf("the session expired during the grace period, which would make its will due (error: %v)", err)
 				}
 				if c.returns {
 					b.connect("c", store.Change{Expiry: expiry, Will: willOf(2, 0)})
-					w.passes(3)
+					w.advance(3)
 				}
-				w.wantOwed(c.want...)
+				w.wantPending(c.want...)
 			})
 		}
 	}

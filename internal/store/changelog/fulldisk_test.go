@@ -13,13 +13,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// dropped is a log that keeps nothing.
-type dropped struct{}
+// droppingLog is a Log that discards every record.
+type droppingLog struct{}
 
-func (dropped) Append(int, []byte) {}
-func (dropped) Away(int) error     { return nil }
+func (droppingLog) Append(int, []byte) {}
+func (droppingLog) Away(int) error     { return nil }
 
-// A disk that is full ends the view, and says so once; what is read then counts no longer, and closing ends.
+// A full disk fails the view and is reported once. Later reads return the error, and Close does not
+// hang.
 func TestFullDisk(t *testing.T) {
 	var full atomic.Bool
 	fs := errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -28,13 +29,13 @@ func TestFullDisk(t *testing.T) {
 		}
 		return nil
 	}))
-	told := make(chan error, 2)
-	c, err := Open(Options{Dir: "view", FS: fs, Queues: 1, Log: dropped{}, Failed: func(err error) { told <- err }})
+	failures := make(chan error, 2)
+	c, err := Open(Options{Dir: "view", FS: fs, Queues: 1, Log: droppingLog{}, Failed: func(err error) { failures <- err }})
 	if err != nil {
 		t.Fatal(err)
 	}
 	connect := func(offset int64, client string) error {
-		r := record{kind: kindConnect, node: 7, seq: uint64(offset), base: none, name: client}
+		r := record{kind: kindConnect, node: 7, seq: uint64(offset), base: none, key: client}
 		r.body = view.AppendChange(nil, &store.Change{Kind: store.Connect, Client: client, Expiry: 60})
 		return c.Read(0, []Entry{{Offset: offset, Time: 1, Data: r.append(nil)}}, offset+1, nil)
 	}
@@ -45,21 +46,21 @@ func TestFullDisk(t *testing.T) {
 	if err := c.Flush(); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("flush: %v", err)
 	}
-	if err := <-told; !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("told of %v", err)
+	if err := <-failures; !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("Failed was called with %v, want ENOSPC", err)
 	}
 	if err := connect(1, "after"); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("what is read then is answered with %v", err)
+		t.Errorf("Read after the failure returned %v, want ENOSPC", err)
 	}
 	if err := c.Close(); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("close: %v", err)
 	}
 	select {
-	case err := <-told:
-		t.Errorf("told again: %v", err)
+	case err := <-failures:
+		t.Errorf("Failed was called a second time: %v", err)
 	default:
 	}
 	if _, err := c.Load("before"); !errors.Is(err, store.ErrClosed) {
-		t.Errorf("closed, and load answers %v", err)
+		t.Errorf("Load after Close returned %v, want ErrClosed", err)
 	}
 }

@@ -1,0 +1,52 @@
+package changelog
+
+import "github.com/rocketmqtt/rocketmqtt/internal/store"
+
+// checkpointBuffer delays checkpoints until it is safe to publish them in one queue's heartbeats. A
+// checkpoint (store.Checkpoint) is the position of all of this node's sessions that are caught up.
+// It depends on the changes made before it, because they record the in-flight messages that it
+// passes. It must therefore not be published until those changes have been read back.
+//
+// Changes are counted in two alternating generations, so that a steady stream of new changes cannot
+// delay a checkpoint forever. Changelog.mu guards the buffer.
+type checkpointBuffer struct {
+	current []store.Position // the checkpoint that heartbeats may publish
+	// becomes current when the previous generation has been read back; may be nil
+	next   []store.Position
+	latest []store.Position // the newest checkpoint, which follows next; may be nil
+
+	generation int    // the generation of new changes, 0 or 1
+	pending    [2]int // number of changes that have not been read back, by generation
+}
+
+// set schedules the checkpoint p for publication. The caller must not modify p afterwards.
+func (v *checkpointBuffer) set(p []store.Position) {
+	v.latest = p
+	v.advance()
+}
+
+// addChange counts a new change and returns its generation.
+func (v *checkpointBuffer) addChange() (generation int) {
+	v.pending[v.generation]++
+	return v.generation
+}
+
+// finishChange is called when a change of the given generation has been read back or abandoned.
+func (v *checkpointBuffer) finishChange(generation int) {
+	v.pending[generation]--
+	v.advance()
+}
+
+func (v *checkpointBuffer) advance() {
+	for {
+		if v.next != nil && v.pending[1-v.generation] == 0 {
+			v.current, v.next = v.next, nil
+		}
+		if v.next != nil || v.latest == nil {
+			return
+		}
+		v.next, v.latest = v.latest, nil
+		// that generation has no pending changes, because the previous checkpoint became current
+		v.generation = 1 - v.generation
+	}
+}

@@ -1,0 +1,362 @@
+package changelog
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// Connect makes this node the owner of ch.Client. ch must be a store.Connect change. The node must
+// not already own the client ID or have another caller waiting for it.
+//
+// done is called once, when the connect record has been accepted and the previous owner has handed
+// off the session or timed out. It receives the session as it was left, or nil if there was none or
+// ch.Clean is set. The error is store.ErrPrincipal if the client ID belongs to another principal,
+// and store.ErrTaken if another node has requested it in the meantime.
+func (c *Changelog) Connect(ch *store.Change, done func(old *store.Session, err error)) {
+	if err := c.whyUnavailable(c.queueOf(ch.Client)); err != nil {
+		done(nil, fmt.Errorf("%w: %w", store.ErrAway, err))
+		return
+	}
+	c.requestOwnership(ch, done)
+}
+
+var errNoSnapshot = errors.New("this node is waiting for a snapshot of the session log")
+
+func (c *Changelog) whyUnavailable(q int) error {
+	if c.AwaitsSnapshot(q) {
+		return errNoSnapshot
+	}
+	return c.opts.Log.Away(q)
+}
+
+// Announce is like Connect for a session that ends with its connection, except that the caller does
+// not wait for the result. Options.Taken is called on the node that owned the client ID before. It
+// is called on this node if another node takes the client ID later, or if the ID belongs to another
+// principal. A store.Remove change ends the ownership.
+func (c *Changelog) Announce(client, principal string) {
+	c.requestOwnership(&store.Change{Kind: store.Connect, Client: client, Principal: principal, Clean: true}, nil)
+}
+
+func (c *Changelog) requestOwnership(ch *store.Change, done func(*store.Session, error)) {
+	j := &connectRequest{body: view.AppendChange(nil, ch), principal: ch.Principal, expiry: ch.Expiry, clean: ch.Clean, done: done}
+	if ch.Will != nil {
+		j.willID = ch.Will.ID
+	}
+	if len(j.body) > maxChange {
+		j.fail(fmt.Errorf("CONNECT of %d bytes exceeds the limit of %d: %w", len(j.body), maxChange, store.ErrTooLarge))
+		return
+	}
+	c.submitConnect(ch.Client, j)
+}
+
+func (j *connectRequest) fail(err error) {
+	if j.done != nil {
+		j.done(nil, err)
+	}
+}
+
+// submitConnect starts to acquire a client ID. The request replaces an earlier one for which no
+// caller is waiting, such as one from Announce. If the previous connection still has to hand off
+// its session to another node, the request is deferred until that is done.
+func (c *Changelog) submitConnect(client string, j *connectRequest) {
+	chain, err := c.lockChain(client)
+	if err != nil {
+		j.fail(err)
+		return
+	}
+	waited := chain.request != nil && chain.request.done != nil && !chain.request.abandoned
+	if chain.role == roleHandingOff {
+		waited = chain.nextRequest != nil && chain.nextRequest.done != nil
+	}
+	if waited { // the caller broke the contract of Connect; keep the earlier request
+		c.mu.Unlock()
+		j.fail(fmt.Errorf("client %.200q: its previous connection has not ended yet: %w", client, store.ErrAway))
+		return
+	}
+	if chain.role == roleHandingOff {
+		chain.nextRequest = j
+		c.mu.Unlock()
+		return
+	}
+	var e effects
+	chain.awaitingState = 0
+	delete(c.waiting, chain)
+	// these changes would end the session that is about to start or resume
+	c.rejectQueued(chain, (*queuedChange).endsConnection, &e)
+	chain.role, chain.request = roleConnecting, j
+	c.advance(chain, &e)
+	c.mu.Unlock()
+	e.run(c)
+}
+
+// submitNextConnect submits the request that was deferred until the previous connection's handoff,
+// if there is one.
+func (c *Changelog) submitNextConnect(ch *chain, e *effects) {
+	if j := ch.nextRequest; j != nil {
+		ch.nextRequest = nil
+		e.call(func() { c.submitConnect(ch.key, j) })
+	}
+}
+
+// rejectQueued completes the queued changes that match which with store.ErrTaken, without sending
+// them.
+func (c *Changelog) rejectQueued(ch *chain, which func(it *queuedChange) bool, e *effects) {
+	n := 0
+	for i := range ch.queued {
+		if it := ch.queued[i]; which(&it) {
+			c.completeChange(&it, false, ch.key, e)
+		} else {
+			ch.queued[n] = it
+			n++
+		}
+	}
+	ch.queued = ch.queued[:n:n]
+}
+
+// Abandon tells the Changelog that the caller of Connect has stopped waiting. If the connect record
+// is accepted anyway, this node withdraws its will and releases the client ID. Abandon returns
+// false if it is too late, because done has been called or is about to be.
+func (c *Changelog) Abandon(client string) bool {
+	var e effects
+	defer e.run(c)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	ch := c.chains[client]
+	if ch != nil && ch.nextRequest != nil {
+		ch.nextRequest = nil
+		return true
+	}
+	if ch == nil || ch.request == nil {
+		return false
+	}
+	ch.request.done = nil
+	ch.request.abandoned = true
+	if ch.role == roleWaiting {
+		ch.withdrawWillOf(ch.request)
+		c.advance(ch, &e)
+	}
+	return true
+}
+
+// onConnectReadBack is called when this node's connect record has been read back.
+func (c *Changelog) onConnectReadBack(ch *chain, o *outcome, e *effects) {
+	j := ch.request
+	switch {
+	case o.refused:
+		c.failConnect(ch, store.ErrPrincipal, e)
+	case !o.accepted && j.abandoned:
+		ch.request, ch.role = nil, roleOutsider
+	case !o.accepted && ch.head.isUnknown():
+		c.awaitStateLocked(ch)
+	case !o.accepted && j.superseded && ch.hasEnded():
+		ch.request, ch.role = nil, roleOutsider
+		c.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
+	case !o.accepted: // advance retries it, based on the record that came first
+		j.rejected = true
+	case ch.head.owner != c.nodes[ch.q]: // the queue was reread and contains a later connect record
+		c.yieldConnect(ch, e)
+	case ch.head.prevOwner != 0:
+		j.sessionPresent = o.sessionPresent
+		ch.role, ch.deadline = roleWaiting, c.opts.Now().Add(c.opts.Handover)
+		c.waiting[ch] = struct{}{}
+	default:
+		j.sessionPresent = o.sessionPresent
+		c.completeConnect(ch, e)
+	}
+}
+
+// noteRival is called when another node's connect record is accepted while this node's own has not
+// been accepted yet.
+//
+// An announced connection is served immediately, so it may end before its connect record is
+// accepted. For example, a client clears its session on node A, disconnects, and connects to node
+// B. If A retried its rejected connect record, that would end the connection and the session on B.
+// A therefore gives up if B's record comes after its own first attempt. If B's record comes before
+// it, B's connection may be the older one, so A continues if there is a session to clear.
+func (j *connectRequest) noteRival(o *outcome) { j.superseded = j.rejected || o.transient }
+
+// hasEnded reports whether an announced connection has ended before its connect record was
+// accepted.
+func (ch *chain) hasEnded() bool {
+	return ch.request.done == nil && slices.ContainsFunc(ch.queued, func(it queuedChange) bool { return it.endsConnection() })
+}
+
+// completeConnect makes this node the owner and notifies the caller of Connect.
+func (c *Changelog) completeConnect(ch *chain, e *effects) {
+	j := ch.request
+	ch.request, ch.role = nil, roleOwner
+	delete(c.waiting, ch)
+	if j.abandoned {
+		ch.role = roleReleasing
+		ch.withdrawWillOf(j)
+		return
+	}
+	ch.restore = nil
+	switch {
+	case j.done == nil:
+	case !j.sessionPresent:
+		e.call(func() { j.done(nil, nil) })
+	default:
+		e.call(func() { j.done(c.Load(ch.key)) })
+	}
+}
+
+// onAccepted is called for every accepted record whose key has a chain on this node, after ch.head
+// has been updated.
+func (c *Changelog) onAccepted(ch *chain, rec *readRecord, e *effects) {
+	r, me := &rec.record, c.nodes[ch.q]
+	if ch.awaitingState != 0 && r.kind == kindState {
+		c.onRequestedStateLocked(ch, r, e)
+	}
+	if rec.disconnected || r.kind == kindConnect && !rec.mine {
+		ch.restore = nil
+	}
+	switch {
+	// a final or take record has ended the wait
+	case ch.role == roleWaiting && ch.head.owner == me && ch.head.prevOwner == 0:
+		c.completeConnect(ch, e)
+	case r.kind == kindConnect && !rec.mine:
+		if ch.role == roleConnecting {
+			ch.request.noteRival(&rec.outcome)
+		}
+		c.loseOwnership(ch, e)
+	case r.kind == kindState && ch.inFlight == nil:
+		c.reconcile(ch, e)
+	}
+	c.advance(ch, e)
+}
+
+// loseOwnership is called when this node loses a client ID or fails to get it, because another node
+// has requested it or this node was fenced.
+func (c *Changelog) loseOwnership(ch *chain, e *effects) {
+	switch ch.role {
+	case roleWaiting:
+		c.yieldConnect(ch, e)
+	case roleOwner:
+		c.stats.Taken.Add(1)
+		c.discardForHandoff(ch, e)
+		ch.role = roleHandingOff
+		e.call(func() { c.opts.Taken(ch.key) })
+	// the record that was in flight has been invalidated without being read back
+	case roleHandingOff:
+		c.discardForHandoff(ch, e)
+	// changes left by an earlier local connection predate the other node's connection
+	case roleOutsider, roleConnecting:
+		if ch.inFlight != nil {
+			ch.inFlight.stale = true
+		}
+		c.rejectQueued(ch, func(it *queuedChange) bool { return ch.role == roleOutsider || !it.endsConnection() }, e)
+	}
+}
+
+// reconcile brings the chain's role in line with its head. The two can differ after records were
+// lost or rewritten.
+func (c *Changelog) reconcile(ch *chain, e *effects) {
+	mine, handedOff := ch.head.owner == c.nodes[ch.q], ch.head.prevOwner == 0
+	// the other node's connect record was lost
+	if ch.role == roleHandingOff && mine && !ch.refused {
+		ch.role = roleOwner
+		if ch.final != nil {
+			c.queueChange(ch, *ch.final)
+			ch.final = nil
+		}
+	}
+	switch {
+	case ch.role == roleWaiting && !mine:
+		c.yieldConnect(ch, e)
+	case ch.role == roleWaiting && handedOff:
+		c.completeConnect(ch, e)
+	case ch.role == roleOwner && !mine:
+		c.loseOwnership(ch, e)
+	case ch.role == roleOwner && !handedOff: // the final or take record was lost
+		c.send(ch, kindTake, nil, nil, e)
+	case ch.role == roleHandingOff:
+		c.discardForHandoff(ch, e)
+	case ch.role == roleReleasing && !mine:
+		ch.role = roleOutsider
+	case ch.role == roleOutsider && mine:
+		ch.role = roleReleasing
+	}
+}
+
+// yieldConnect fails the chain's connect request because another node has taken over the client ID
+// in the meantime [MQTT-3.1.4-3].
+func (c *Changelog) yieldConnect(ch *chain, e *effects) {
+	delete(c.waiting, ch)
+	c.failConnect(ch, store.ErrTaken, e)
+}
+
+// failConnect fails the chain's connect request with err. For an announced connection, the chain
+// then waits for the connection's last change, so that this change cannot end a session that
+// belongs to another connection.
+func (c *Changelog) failConnect(ch *chain, err error, e *effects) {
+	j := ch.request
+	ch.request, ch.role = nil, roleOutsider
+	switch {
+	case j.done != nil:
+		e.call(func() { j.done(nil, fmt.Errorf("client %.200q: %w", ch.key, err)) })
+	case !j.abandoned:
+		ch.role, ch.refused = roleHandingOff, errors.Is(err, store.ErrPrincipal)
+		c.discardForHandoff(ch, e)
+		e.call(func() { c.opts.Taken(ch.key) })
+	}
+}
+
+// discardForHandoff rejects the queued changes of a node that has lost the client ID. It keeps the
+// change that ends the connection, which carries the session's position for the new owner.
+func (c *Changelog) discardForHandoff(ch *chain, e *effects) {
+	for i := range ch.queued {
+		if it := &ch.queued[i]; it.endsConnection() {
+			c.untrackPending(ch.q, it)
+			ch.final = it
+		} else {
+			c.completeChange(it, false, ch.key, e)
+		}
+	}
+	ch.queued = nil
+}
+
+// forceTakeovers appends a take record for each session whose previous owner has not handed it off
+// in time. It also fails the connect requests whose state request has timed out.
+func (c *Changelog) forceTakeovers() {
+	var e effects
+	c.mu.Lock()
+	now := c.opts.Now()
+	var overdue []*chain
+	for ch := range c.waiting {
+		if ch.inFlight == nil && c.ready[ch.q] && !now.Before(ch.deadline) {
+			overdue = append(overdue, ch)
+		}
+	}
+	for _, ch := range sortByKey(overdue) {
+		if ch.awaitingState != 0 {
+			c.stopAwaitingState(ch)
+			c.failConnect(ch, store.ErrAway, &e)
+			c.advance(ch, &e)
+			continue
+		}
+		c.stats.Waited.Add(1)
+		c.log.Info("the previous node did not hand off a session in time; taking it over", "client", ch.key)
+		c.send(ch, kindTake, nil, nil, &e)
+	}
+	c.mu.Unlock()
+	e.run(c)
+}
+
+// releaseStray releases a client ID that this node owns although no local connection uses it. That
+// happens when a late duplicate of a connect record is accepted, or when the log has lost the
+// record that ended the ownership.
+func (c *Changelog) releaseStray(key string, h *head, e *effects) {
+	ch := c.chains[key]
+	if ch == nil {
+		ch = c.newChainLocked(key, c.queueOf(key), h)
+	}
+	if ch.role == roleOutsider {
+		ch.role = roleReleasing
+	}
+	c.advance(ch, e)
+}
