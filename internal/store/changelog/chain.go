@@ -171,8 +171,8 @@ func (c *Changelog) setCheckpoint(v []store.Position) {
 	v = slices.Clone(v)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for q := range c.checkpoints {
-		c.checkpoints[q].set(v)
+	for q := range c.local {
+		c.local[q].checkpoint.set(v)
 	}
 }
 
@@ -186,13 +186,13 @@ func (c *Changelog) queueChange(ch *chain, it queuedChange) {
 // checkpoints.
 func (c *Changelog) trackPending(ch *chain, it *queuedChange) {
 	c.pendingBytes += int64(len(it.body))
-	it.generation = c.checkpoints[ch.q].addChange()
+	it.generation = c.local[ch.q].checkpoint.addChange()
 }
 
 // untrackPending reverses trackPending for a change that is no longer queued or in flight.
 func (c *Changelog) untrackPending(q int, it *queuedChange) {
 	c.pendingBytes -= int64(len(it.body))
-	c.checkpoints[q].finishChange(it.generation)
+	c.local[q].checkpoint.finishChange(it.generation)
 }
 
 func (c *Changelog) enqueue(client string, it queuedChange) error {
@@ -278,7 +278,7 @@ func (c *Changelog) advance(ch *chain, e *effects) {
 	if ch.role != roleHandingOff {
 		c.submitNextConnect(ch, e)
 	}
-	if ch.inFlight != nil || !c.ready[ch.q] {
+	if ch.inFlight != nil || !c.local[ch.q].ready {
 		return
 	}
 	if ch.lostState != nil {
@@ -330,7 +330,7 @@ func (c *Changelog) sendFinal(ch *chain, e *effects) {
 	if ch.final == nil {
 		return // the connection has not reported its last change yet
 	}
-	if ch.head.prevOwner == c.nodes[ch.q] && !ch.refused {
+	if ch.head.prevOwner == c.local[ch.q].nodeID && !ch.refused {
 		c.send(ch, kindFinal, ch.final.finalBody(), nil, e)
 		return
 	}
@@ -345,7 +345,7 @@ func (c *Changelog) finishHandoff(ch *chain, e *effects) {
 	ch.final, ch.role, ch.refused = nil, roleOutsider, false
 	switch {
 	// through an abandoned connect record, or an accepted duplicate of a refused one
-	case ch.head.owner == c.nodes[ch.q]:
+	case ch.head.owner == c.local[ch.q].nodeID:
 		ch.role = roleReleasing
 		c.advance(ch, e)
 		return
@@ -378,12 +378,12 @@ func (c *Changelog) sendChanges(ch *chain, e *effects) {
 // send appends a record based on the chain's head and marks it as in flight.
 func (c *Changelog) send(ch *chain, k kind, body []byte, items []queuedChange, e *effects) {
 	c.seq++
-	f := &inFlightRecord{record: record{kind: k, node: c.nodes[ch.q], seq: c.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body}, items: items}
+	f := &inFlightRecord{record: record{kind: k, node: c.local[ch.q].nodeID, seq: c.seq, base: ch.head.last, baseTime: ch.head.time, key: ch.key, body: body}, items: items}
 	if f.base == none {
-		f.baseTime = c.begins[ch.q]
+		f.baseTime = c.local[ch.q].originTime
 	}
 	ch.inFlight = f
-	c.sent[ch.q] = append(c.sent[ch.q], sentRecord{ch, f})
+	c.local[ch.q].sent = append(c.local[ch.q].sent, sentRecord{ch, f})
 	f.appendTo(ch.q, e)
 }
 
@@ -396,7 +396,7 @@ func (f *inFlightRecord) appendTo(q int, e *effects) {
 // truncation also removes records that no node has read yet. Such records are appended again
 // unchanged, so at most one of the duplicates is accepted.
 func (c *Changelog) resendOvertaken(q int, seq uint64, e *effects) {
-	list := c.sent[q]
+	list := c.local[q].sent
 	var inFlight []sentRecord
 	n := 0
 	for ; n < len(list) && list[n].f.seq < seq; n++ {
@@ -405,7 +405,7 @@ func (c *Changelog) resendOvertaken(q int, seq uint64, e *effects) {
 			inFlight = append(inFlight, s)
 		}
 	}
-	c.sent[q] = append(inFlight, list[n:]...)
+	c.local[q].sent = append(inFlight, list[n:]...)
 }
 
 // onReadBack is called when the chain's in-flight record has been read back with outcome o.
@@ -428,7 +428,7 @@ func (c *Changelog) onReadBack(ch *chain, o *outcome, e *effects) {
 	case f.kind == kindWill:
 		c.onWillsReadBack(ch, f, o.accepted, e)
 	case f.kind == kindFinal:
-		if ch.role == roleHandingOff && (o.accepted || ch.head.prevOwner != c.nodes[ch.q]) {
+		if ch.role == roleHandingOff && (o.accepted || ch.head.prevOwner != c.local[ch.q].nodeID) {
 			c.finishHandoff(ch, e)
 			return
 		}
@@ -492,7 +492,7 @@ func (c *Changelog) failChanges(items []queuedChange, err error, e *effects) {
 func (c *Changelog) mayChange(ch *chain) bool {
 	switch ch.role {
 	case roleOwner:
-		return ch.head.owner == c.nodes[ch.q]
+		return ch.head.owner == c.local[ch.q].nodeID
 	case roleOutsider:
 		return ch.head.owner == 0
 	}

@@ -126,26 +126,33 @@ type Changelog struct {
 	sessions     atomic.Int64
 	snapshotTurn atomic.Uint32 // see continueSnapshots
 
-	mu        sync.Mutex
-	chains    map[string]*chain
-	waiting   map[*chain]struct{} // chains that are waiting for a handoff or a requested state
-	nodes     []uint64            // by queue: this node's ID, replaced whenever it is fenced
-	processID uint64              // the process ID for node IDs generated from now on (process.go)
-	processes []uint64            // by queue: the process ID of the node ID
-	begins    []int64             // by queue: see queue.originTimeLocked
-	// by queue: it has been read to its end, and chains react to new records
-	ready []bool
-	// by queue: it has been read to its end, and this node is waiting for a snapshot
-	waits   []bool
-	readyAt []time.Time // by queue: when it became ready
-	// by queue: chain records that may be in flight, by sequence number
-	sent         [][]sentRecord
-	due          []view.Due // by queue: the last argument of SetRetention, or nil
-	seq          uint64
-	pendingBytes int64              // total size of the changes that have not been read back
-	checkpoints  []checkpointBuffer // by queue
-	leaving      bool               // see Leave
+	mu      sync.Mutex // guards the fields below
+	chains  map[string]*chain
+	waiting map[*chain]struct{} // chains that are waiting for a handoff or a requested state
+	local   []localQueue        // by queue
+	// the process ID for node IDs generated from now on (process.go)
+	processID    uint64
+	seq          uint64 // sequence number of the last record that this node created
+	pendingBytes int64  // total size of the changes that have not been read back
+	leaving      bool   // see Leave
 	closed       bool
+}
+
+// localQueue holds the per-queue state that this node needs to append records. It is separate from
+// queue because Changelog.mu guards it, so chains can use it without waiting for a Read to finish.
+type localQueue struct {
+	nodeID     uint64 // this node's ID in the queue, replaced whenever it is fenced
+	processID  uint64 // the process ID that nodeID belongs to (process.go)
+	originTime int64  // see queue.originTimeLocked
+
+	ready          bool      // the queue has been read to its end, and chains react to new records
+	readyAt        time.Time // when ready last became true
+	awaitsSnapshot bool      // the queue has been read to its end without a usable snapshot
+
+	sent       []sentRecord // chain records that may be in flight, in the order they were sent
+	checkpoint checkpointBuffer
+	retention  *view.Due // set by SetRetention; nil until then
+	repair     repairProgress
 }
 
 // queue holds this node's read progress in one queue, and what it knows about the nodes that write
@@ -172,7 +179,6 @@ type queue struct {
 	legacy       legacyQueue
 
 	sessions int64
-	repair   repairProgress // guarded by mu
 }
 
 // Open opens the view in o.Dir, creating it if necessary. The caller must then drive the Changelog
@@ -182,10 +188,9 @@ func Open(o Options) (*Changelog, error) {
 	c := &Changelog{
 		opts: o, log: throttle.New(o.Logger, time.Second, o.Now), chains: map[string]*chain{}, waiting: map[*chain]struct{}{},
 		groupWatch: newGroupWatch(), lastHeartbeats: lastHeartbeats{byQueue: make([]lastHeartbeat, o.Queues)},
-		queues: make([]queue, o.Queues), nodes: make([]uint64, o.Queues), processes: make([]uint64, o.Queues), checkpoints: make([]checkpointBuffer, o.Queues), begins: make([]int64, o.Queues),
-		ready: make([]bool, o.Queues), waits: make([]bool, o.Queues), readyAt: make([]time.Time, o.Queues), sent: make([][]sentRecord, o.Queues),
+		queues: make([]queue, o.Queues), local: make([]localQueue, o.Queues),
 	}
-	for q := range c.nodes {
+	for q := range c.local {
 		c.renewIDLocked(q)
 	}
 	if err := c.openView(); err != nil {

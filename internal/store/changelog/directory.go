@@ -21,7 +21,10 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 	}
 	defer done()
 	c.mu.Lock()
-	self := slices.Clone(c.nodes)
+	self := make([]uint64, len(c.local))
+	for q := range self {
+		self[q] = c.local[q].nodeID
+	}
 	c.mu.Unlock()
 	// keys that start with a zero byte are groups, not clients (shareName)
 	first := headKey(cmp.Or(q.Prefix, "\x01"))
@@ -79,7 +82,7 @@ func (c *Changelog) Nodes() (all []Node) {
 		return nil
 	}
 	c.mu.Lock()
-	self := c.nodes[0]
+	self := c.local[0].nodeID
 	c.mu.Unlock()
 	q := &c.queues[0]
 	q.readMu.Lock()

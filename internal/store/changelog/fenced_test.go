@@ -34,7 +34,7 @@ func TestFencedWithRemoveInFlight(t *testing.T) {
 	if !x.done || x.err != nil || x.old == nil {
 		t.Fatalf("connect: done %v, session %+v, error %v", x.done, x.old, x.err)
 	}
-	if h, err := a.c.headOf("c"); err != nil || h.owner != a.c.nodes[a.c.queueOf("c")] {
+	if h, err := a.c.headOf("c"); err != nil || h.owner != a.c.local[a.c.queueOf("c")].nodeID {
 		t.Fatalf("the node does not own the client: %+v, %v", h, err)
 	}
 }

@@ -128,7 +128,7 @@ func (c *Changelog) Begin(q int) error {
 		}
 		qu.atEnd, s.heartbeatsAlone = true, 0
 		c.mu.Lock()
-		if c.waits[q] = s.status == stranded; c.waits[q] {
+		if c.local[q].awaitsSnapshot = s.status == stranded; c.local[q].awaitsSnapshot {
 			c.mu.Unlock()
 			c.log.Warn("the session log has no usable snapshot; waiting for one", "queue", q,
 				"hint", "persistent sessions in this queue are refused until it arrives, usually within seconds")
@@ -136,7 +136,7 @@ func (c *Changelog) Begin(q int) error {
 		}
 		c.startServingLocked(q)
 		s.served = true
-		c.ready[q], c.readyAt[q] = true, c.opts.Now()
+		c.local[q].ready, c.local[q].readyAt = true, c.opts.Now()
 		err := c.reopenChainsLocked(q, &e)
 		c.mu.Unlock()
 		if err != nil {
@@ -151,7 +151,7 @@ func (c *Changelog) Begin(q int) error {
 func (c *Changelog) AwaitsSnapshot(q int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.waits[q]
+	return c.local[q].awaitsSnapshot
 }
 
 // startServingLocked marks queue q as served by this node. readMu and mu must be held.
@@ -218,8 +218,8 @@ func (c *Changelog) appendHeartbeatLocked(q int, now time.Time, e *effects) {
 	}
 	c.seq++
 	b.inFlight, b.appendedAt, b.nextAt = true, now, now.Add(c.opts.Beat)
-	b.sentPositions = b.changedPositions(c.checkpoints[q].current)
-	r := record{kind: kindHeartbeat, node: c.nodes[q], seq: c.seq, base: none, baseTime: c.queues[q].announcedOrigin(now), key: nodeKey(c.processes[q])}
+	b.sentPositions = b.changedPositions(c.local[q].checkpoint.current)
+	r := record{kind: kindHeartbeat, node: c.local[q].nodeID, seq: c.seq, base: none, baseTime: c.queues[q].announcedOrigin(now), key: nodeKey(c.local[q].processID)}
 	if p := c.queues[q].peers[r.node]; p != nil {
 		r.base = p.last
 	}
@@ -240,7 +240,7 @@ func (c *Changelog) fenceSilentNodesLocked(q int, now time.Time, e *effects) {
 	}
 	for _, node := range slices.Sorted(maps.Keys(qu.peers)) {
 		p := qu.peers[node]
-		if p.fenced || node == c.nodes[q] || now.Sub(p.lastSeen) < c.opts.FenceAfter || now.Sub(p.lastFenceAttempt) < c.opts.FenceAfter {
+		if p.fenced || node == c.local[q].nodeID || now.Sub(p.lastSeen) < c.opts.FenceAfter || now.Sub(p.lastFenceAttempt) < c.opts.FenceAfter {
 			continue
 		}
 		p.lastFenceAttempt = now
@@ -251,7 +251,7 @@ func (c *Changelog) fenceSilentNodesLocked(q int, now time.Time, e *effects) {
 func (c *Changelog) appendFence(q int, node uint64, last int64, e *effects) {
 	c.stats.Fences.Add(1)
 	c.seq++
-	r := record{kind: kindFence, node: c.nodes[q], seq: c.seq, base: last, key: nodeKey(node)}
+	r := record{kind: kindFence, node: c.local[q].nodeID, seq: c.seq, base: last, key: nodeKey(node)}
 	e.appends = append(e.appends, pendingAppend{q, r.append(nil)})
 }
 
@@ -275,7 +275,7 @@ func (c *Changelog) leaveQueue(q int, e *effects) {
 	c.leaving = true
 	c.lastHeartbeats.set(q, nil, time.Time{})
 	// otherwise the node has written nothing to this queue
-	if (qu.serving || qu.peers[c.nodes[q]] != nil) && !c.closed {
-		c.appendFence(q, c.nodes[q], none, e)
+	if (qu.serving || qu.peers[c.local[q].nodeID] != nil) && !c.closed {
+		c.appendFence(q, c.local[q].nodeID, none, e)
 	}
 }

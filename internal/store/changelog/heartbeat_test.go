@@ -80,7 +80,7 @@ func TestLaggingReaderIsNotFenced(t *testing.T) {
 	}
 	a.paused = false
 	w.settle()
-	if h, err := b.c.headOf("c"); err != nil || h.owner != a.c.nodes[a.c.queueOf("c")] {
+	if h, err := b.c.headOf("c"); err != nil || h.owner != a.c.local[a.c.queueOf("c")].nodeID {
 		t.Fatalf("the lagging node no longer owns its client: %+v, %v", h, err)
 	}
 

@@ -40,7 +40,7 @@ func (p phase) after(a *announcement) phase {
 func (c *Changelog) announcePhaseLocked(q int) phase {
 	qu := &c.queues[q]
 	switch {
-	case !qu.allSupportSnapshots(c.nodes[q]):
+	case !qu.allSupportSnapshots(c.local[q].nodeID):
 		return min(qu.snapshots.phase, upgrading)
 	case c.opts.Finalize:
 		return finalized

@@ -63,7 +63,7 @@ func (c *Changelog) endForksLocked(q int, now time.Time, e *effects) error {
 	found := qu.legacy.forks.found
 	qu.legacy.forks.found = nil
 	for _, f := range found {
-		if p := qu.peers[f.writer]; f.writer != c.nodes[q] && (p == nil || p.origin <= qu.origin) {
+		if p := qu.peers[f.writer]; f.writer != c.local[q].nodeID && (p == nil || p.origin <= qu.origin) {
 			if now.Before(f.deadline) {
 				qu.legacy.forks.found = append(qu.legacy.forks.found, f)
 			}

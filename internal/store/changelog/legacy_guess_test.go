@@ -172,7 +172,7 @@ func TestNewKeyMistakenForTrimmed(t *testing.T) {
 		w.tick()
 	}
 	q := a.c.queueOf("c")
-	lost := record{kind: kindChanges, node: a.c.nodes[q], base: int64(len(w.log[q]) - 1), baseTime: w.now.UnixMilli(), key: "c"}
+	lost := record{kind: kindChanges, node: a.c.local[q].nodeID, base: int64(len(w.log[q]) - 1), baseTime: w.now.UnixMilli(), key: "c"}
 	w.append(q, lost.append(nil))
 	w.settle()
 	w.mustConnect(a, "c")
@@ -435,7 +435,7 @@ func TestOldStateNamesAFencedOwner(t *testing.T) {
 	w := newLegacyWorld(t, 2)
 	a, left := w.nodes[0], w.nodes[1]
 	q := a.c.queueOf("c")
-	prev := head{owner: left.c.nodes[q], principal: "p"}
+	prev := head{owner: left.c.local[q].nodeID, principal: "p"}
 	left.c.Leave()
 	w.settle()
 	left.stop(t)
@@ -446,7 +446,7 @@ func TestOldStateNamesAFencedOwner(t *testing.T) {
 	}
 	body, err := stateOf(b.c.db, q, "c", &prev)
 	check(t, err)
-	old := record{kind: kindState, node: b.c.nodes[q], base: none, baseTime: b.c.begins[q], key: "c", body: body}
+	old := record{kind: kindState, node: b.c.local[q].nodeID, base: none, baseTime: b.c.local[q].originTime, key: "c", body: body}
 	w.append(q, old.append(nil))
 	w.settle()
 	mustOwnNothing(t, b, "c")

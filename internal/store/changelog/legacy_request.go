@@ -34,13 +34,13 @@ func (c *Changelog) publishOriginTimeLocked(q int) {
 	originTime := c.queues[q].originTimeLocked()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begins[q] = originTime
+	c.local[q].originTime = originTime
 }
 
 // isStateRequestedLocked reports whether the record's writer needs the state of its key, and this
 // node has read more of the log than the writer. mu must be held.
 func (c *Changelog) isStateRequestedLocked(q int, rec *readRecord) bool {
-	if rec.base != none || rec.baseTime == 0 || rec.mine || c.begins[q] != 0 && c.begins[q] >= rec.baseTime {
+	if rec.base != none || rec.baseTime == 0 || rec.mine || c.local[q].originTime != 0 && c.local[q].originTime >= rec.baseTime {
 		return false
 	}
 	// The state comes from the writer's old view (repair.go), so it may name nodes whose fences the
@@ -56,7 +56,7 @@ func (c *Changelog) isStateRequestedLocked(q int, rec *readRecord) bool {
 // cannot validate. It does so for the first such record of a key, and again whenever their number
 // reaches a power of two. mu must be held.
 func (c *Changelog) requestStateLocked(q int, rec *readRecord, e *effects) {
-	if c.begins[q] == 0 || rec.mine || rec.accepted || rec.kind == kindState || rec.isStateRequest() || rec.before == nil || !rec.before.uncertain || rec.before.last != none || bits.OnesCount(uint(len(rec.before.candidates))) != 1 {
+	if c.local[q].originTime == 0 || rec.mine || rec.accepted || rec.kind == kindState || rec.isStateRequest() || rec.before == nil || !rec.before.uncertain || rec.before.last != none || bits.OnesCount(uint(len(rec.before.candidates))) != 1 {
 		return
 	}
 	c.appendStateRequest(q, rec.key, e)
@@ -64,14 +64,14 @@ func (c *Changelog) requestStateLocked(q int, rec *readRecord, e *effects) {
 
 func (c *Changelog) appendStateRequest(q int, key string, e *effects) {
 	c.seq++
-	r := record{kind: kindWill, node: c.nodes[q], seq: c.seq, base: none, baseTime: c.begins[q], key: key}
+	r := record{kind: kindWill, node: c.local[q].nodeID, seq: c.seq, base: none, baseTime: c.local[q].originTime, key: key}
 	e.appends = append(e.appends, pendingAppend{q, r.append(nil)})
 }
 
 // requestAllStatesLocked requests the states of the unknown keys that were read before the end of
 // the queue was reached, up to maxStateRequests. readMu and mu must be held.
 func (c *Changelog) requestAllStatesLocked(q int, e *effects) error {
-	if c.begins[q] == 0 {
+	if c.local[q].originTime == 0 {
 		return nil
 	}
 	n := 0
@@ -112,7 +112,7 @@ const maxStateRequests = 10_000
 // is based on this node's own connect record, then that record was accepted: the node owns the
 // client ID, and there was no earlier session. mu must be held.
 func (c *Changelog) onRequestedStateLocked(ch *chain, r *record, e *effects) {
-	mine := r.base == ch.awaitingState-1 && ch.head.owner == c.nodes[ch.q]
+	mine := r.base == ch.awaitingState-1 && ch.head.owner == c.local[ch.q].nodeID
 	c.stopAwaitingState(ch)
 	if mine {
 		c.completeConnect(ch, e)

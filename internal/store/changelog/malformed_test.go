@@ -35,7 +35,7 @@ func (w *world) appendRaw(n *node, k kind, client string, body []byte) {
 		w.t.Fatal(err)
 	}
 	q := n.c.queueOf(client)
-	r := record{kind: k, node: n.c.nodes[q], seq: 1 << 40, base: h.last, baseTime: h.time, key: client, body: body}
+	r := record{kind: k, node: n.c.local[q].nodeID, seq: 1 << 40, base: h.last, baseTime: h.time, key: client, body: body}
 	w.append(q, r.append(nil))
 }
 

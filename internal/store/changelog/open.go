@@ -55,7 +55,7 @@ func (c *Changelog) load(db *pebble.DB) error {
 				qu.note = d.B
 			}
 		}
-		qu.repair = repairProgress{active: true}
+		c.local[q].repair = repairProgress{active: true}
 		c.resetLegacyLocked(q)
 		c.sessions.Add(qu.sessions)
 		if err := errors.Join(c.loadPeers(q), c.loadSnapshots(q)); err != nil {

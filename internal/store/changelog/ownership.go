@@ -157,7 +157,8 @@ func (c *Changelog) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 		c.rejectQueued(ch, func(*queuedChange) bool { return true }, e)
 	case !o.accepted: // advance retries it, based on the record that came first
 		j.rejected = true
-	case ch.head.owner != c.nodes[ch.q]: // the queue was reread and contains a later connect record
+	// the queue was reread and contains a later connect record
+	case ch.head.owner != c.local[ch.q].nodeID:
 		c.yieldConnect(ch, e)
 	case ch.head.prevOwner != 0:
 		j.sessionPresent = o.sessionPresent
@@ -208,7 +209,7 @@ func (c *Changelog) completeConnect(ch *chain, e *effects) {
 // onAccepted is called for every accepted record whose key has a chain on this node, after ch.head
 // has been updated.
 func (c *Changelog) onAccepted(ch *chain, rec *readRecord, e *effects) {
-	r, me := &rec.record, c.nodes[ch.q]
+	r, me := &rec.record, c.local[ch.q].nodeID
 	if ch.awaitingState != 0 && r.kind == kindState {
 		c.onRequestedStateLocked(ch, r, e)
 	}
@@ -256,7 +257,7 @@ func (c *Changelog) loseOwnership(ch *chain, e *effects) {
 // reconcile brings the chain's role in line with its head. The two can differ after records were
 // lost or rewritten.
 func (c *Changelog) reconcile(ch *chain, e *effects) {
-	mine, handedOff := ch.head.owner == c.nodes[ch.q], ch.head.prevOwner == 0
+	mine, handedOff := ch.head.owner == c.local[ch.q].nodeID, ch.head.prevOwner == 0
 	// the other node's connect record was lost
 	if ch.role == roleHandingOff && mine && !ch.refused {
 		ch.role = roleOwner
@@ -328,7 +329,7 @@ func (c *Changelog) forceTakeovers() {
 	now := c.opts.Now()
 	var overdue []*chain
 	for ch := range c.waiting {
-		if ch.inFlight == nil && c.ready[ch.q] && !now.Before(ch.deadline) {
+		if ch.inFlight == nil && c.local[ch.q].ready && !now.Before(ch.deadline) {
 			overdue = append(overdue, ch)
 		}
 	}

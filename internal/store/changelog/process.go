@@ -24,10 +24,10 @@ import (
 // must be held.
 func (c *Changelog) renewIDLocked(q int) {
 	id := c.opts.NewID()
-	if c.processes[q] == c.processID {
+	if c.local[q].processID == c.processID {
 		c.processID = id
 	}
-	c.nodes[q], c.processes[q] = id, c.processID
+	c.local[q].nodeID, c.local[q].processID = id, c.processID
 	// there is no point in repeating a heartbeat of the old ID
 	c.lastHeartbeats.set(q, nil, time.Time{})
 }

@@ -245,7 +245,7 @@ func (c *Changelog) commit(x *txn, qu *queue) error {
 func (c *Changelog) noteNodeLocked(qu *queue, q int, rec *readRecord) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	me := c.nodes[q]
+	me := c.local[q].nodeID
 	rec.mine = rec.node == me
 	switch {
 	case rec.kind == kindHeartbeat && rec.mine:
@@ -274,7 +274,7 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 		return
 	// The queue is being reread, and the chains catch up when it reaches the end
 	// (reopenChainsLocked).
-	case !c.ready[q]:
+	case !c.local[q].ready:
 		if ch := c.chains[rec.key]; ch != nil && rec.mine && ch.inFlight != nil && ch.inFlight.seq == rec.seq && ch.inFlight.readBack == nil {
 			ch.inFlight.readBack = &rec.outcome
 		}
@@ -307,7 +307,7 @@ func (c *Changelog) advanceChainsLocked(q int, rec *readRecord, e *effects) {
 	}
 	if own {
 		c.onReadBack(ch, &rec.outcome, e)
-	} else if h := rec.currentHead(); h != nil && h.owner == c.nodes[q] && (rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
+	} else if h := rec.currentHead(); h != nil && h.owner == c.local[q].nodeID && (rec.kind == kindConnect && rec.accepted || rec.kind == kindState) {
 		c.releaseStray(rec.key, h, e)
 	}
 	if ch != nil && rec.accepted && c.chains[rec.key] == ch {

@@ -88,7 +88,7 @@ const (
 func (c *Changelog) clearLocked(q int, from int64, keep keepMode) error {
 	qu := &c.queues[q]
 	c.mu.Lock()
-	c.ready[q], qu.repair = false, repairProgress{active: true}
+	c.local[q].ready, c.local[q].repair = false, repairProgress{active: true}
 	for _, ch := range c.chains {
 		if ch.q == q && ch.inFlight != nil {
 			ch.inFlight.readBack = nil
@@ -243,8 +243,8 @@ type repairProgress struct {
 // repairSomeLocked processes a batch of saved states. It restores those that the log lacks and
 // deletes the rest. readMu and mu must be held.
 func (c *Changelog) repairSomeLocked(q int, e *effects) error {
-	r, now := &c.queues[q].repair, c.opts.Now()
-	if !r.active || now.Before(r.nextRound) || len(c.sent[q]) >= maxRepairs {
+	r, now := &c.local[q].repair, c.opts.Now()
+	if !r.active || now.Before(r.nextRound) || len(c.local[q].sent) >= maxRepairs {
 		return nil
 	}
 	x := view.Begin(c.db)
@@ -310,7 +310,7 @@ func (c *Changelog) newChainLocked(key string, q int, h *head) *chain {
 // chain restore it before anything else. Otherwise a returning client could find its session
 // missing. mu must be held, and the database must be open.
 func (c *Changelog) findLostLocked(ch *chain) {
-	if ch.lostState = nil; !c.queues[ch.q].repair.active {
+	if ch.lostState = nil; !c.local[ch.q].repair.active {
 		return
 	}
 	r, err := c.savedStateOf(ch.q, ch.key)
@@ -344,7 +344,7 @@ func (c *Changelog) resumeInFlight(ch *chain, e *effects) {
 	case f.readBack != nil && f.readBack.accepted:
 		c.onReadBack(ch, f.readBack, e)
 	// it is either still in flight or lost
-	case f.readBack == nil && ch.head.isBase(&f.record) && f.node == c.nodes[ch.q]:
+	case f.readBack == nil && ch.head.isBase(&f.record) && f.node == c.local[ch.q].nodeID:
 		f.appendTo(ch.q, e)
 	case f.readBack == nil && f.request != nil && (f.request.done != nil || f.request.abandoned) && ch.head.versionTime() > f.baseTime:
 		// A snapshot may have skipped the record. Other records can be repeated safely, but a
@@ -362,7 +362,7 @@ func (c *Changelog) resumeInFlight(ch *chain, e *effects) {
 // releaseStraysLocked releases the client IDs in queue q that this node owns but has no chain for.
 // readMu and mu must be held.
 func (c *Changelog) releaseStraysLocked(q int, e *effects) error {
-	return kv.Each(c.db, numberKey(keyOwned, uint16(q), c.nodes[q], ""), func(dbKey, _ []byte) error {
+	return kv.Each(c.db, numberKey(keyOwned, uint16(q), c.local[q].nodeID, ""), func(dbKey, _ []byte) error {
 		_, key := splitNumber(dbKey)
 		if c.chains[key] != nil {
 			return nil

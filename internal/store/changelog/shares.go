@@ -90,7 +90,7 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	q := c.queueOf(shareName(filter))
 	defer c.lockQueues()()
 	c.mu.Lock()
-	me, ready := c.nodes[q], c.ready[q]
+	me, ready := c.local[q].nodeID, c.local[q].ready
 	c.mu.Unlock()
 	if !ready {
 		return nil, fmt.Errorf("group %.200q: the session log is still being read: %w", filter, store.ErrAway)

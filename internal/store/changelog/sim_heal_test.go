@@ -108,8 +108,8 @@ func (s *sim) checkQuiescent() {
 		switch {
 		case live == nil && h.owner != 0:
 			s.failf("%s: node ID %d owns the client but has no connection; %s", c.name, h.owner, s.describeOwner(h.owner, c))
-		case live != nil && h.owner != live.n.c.nodes[c.q]:
-			s.failf("%s: node %d (ID %d) serves the client, but ID %d owns it; %s", c.name, live.n.slot, live.n.c.nodes[c.q], h.owner, live.n.describeChain(c))
+		case live != nil && h.owner != live.n.c.local[c.q].nodeID:
+			s.failf("%s: node %d (ID %d) serves the client, but ID %d owns it; %s", c.name, live.n.slot, live.n.c.local[c.q].nodeID, h.owner, live.n.describeChain(c))
 		}
 	}
 }
@@ -120,13 +120,13 @@ func (n *simNode) describeChain(c *simClient) string {
 	if ch == nil {
 		return "no chain"
 	}
-	return fmt.Sprintf("role %d, %d changes queued, in flight %+v, final %v, head %+v, ready %v", ch.role, len(ch.queued), ch.inFlight, ch.final != nil, ch.head, n.c.ready)
+	return fmt.Sprintf("role %d, %d changes queued, in flight %+v, final %v, head %+v, ready %v", ch.role, len(ch.queued), ch.inFlight, ch.final != nil, ch.head, n.c.local[c.q].ready)
 }
 
 // describeOwner describes the node with the given ID and its chain for a client.
 func (s *sim) describeOwner(id uint64, c *simClient) string {
 	for _, n := range s.nodes {
-		if n.c.nodes[c.q] == id {
+		if n.c.local[c.q].nodeID == id {
 			return fmt.Sprintf("the ID belongs to node %d: %s", n.slot, n.describeChain(c))
 		}
 	}

@@ -174,7 +174,7 @@ func (c *Changelog) finishLoadingLocked(q int, begun attempt, lineage uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	// the snapshot has skipped the record that fenced this node
-	if p := qu.peers[c.nodes[q]]; p != nil && p.fenced {
+	if p := qu.peers[c.local[q].nodeID]; p != nil && p.fenced {
 		c.stats.Fenced.Add(1)
 		c.renewIDLocked(q)
 	}

@@ -39,7 +39,10 @@ type SnapshotLimits struct {
 func (c *Changelog) SetRetention(retention []view.Due) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.due = slices.Clone(retention)
+	for q := range c.local {
+		r := retention[q]
+		c.local[q].retention = &r
+	}
 }
 
 // beginSnapshotLocked appends a begin record if a snapshot is due and this node should write it.
@@ -52,12 +55,12 @@ func (c *Changelog) beginSnapshotLocked(q int, now time.Time, e *effects) {
 	}
 	s.progressed, s.beginning = now, true
 	c.seq++
-	r := record{kind: kindSnapshot, node: c.nodes[q], seq: c.seq, base: none, body: []byte{partBegin}}
+	r := record{kind: kindSnapshot, node: c.local[q].nodeID, seq: c.seq, base: none, body: []byte{partBegin}}
 	e.appends = append(e.appends, pendingAppend{q, r.append(nil)})
 }
 
 func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
-	qu, me := &c.queues[q], c.nodes[q]
+	qu, me := &c.queues[q], c.local[q].nodeID
 	s := &qu.snapshots
 	if now.Sub(qu.heartbeats.lastReadAt) > 2*c.opts.Beat || !qu.allSupportSnapshots(me) {
 		return false
@@ -108,7 +111,8 @@ func (c *Changelog) isSnapshotDueLocked(q int) bool {
 	if s.latest.begin != none {
 		oldest = s.latest.time
 	}
-	return s.requested || s.records > c.maxRecordsLocked(q) || c.due != nil && oldest < c.due[q].Before
+	retention := c.local[q].retention
+	return s.requested || s.records > c.maxRecordsLocked(q) || retention != nil && oldest < retention.Before
 }
 
 // maxRecordsLocked returns how many records may follow the latest snapshot, which is two fifths of
@@ -228,7 +232,7 @@ func (c *Changelog) nextSnapshotRecord(q int, now time.Time) ([]byte, error) {
 	}
 	c.mu.Lock()
 	c.seq++
-	r := record{kind: kindSnapshot, node: c.nodes[q], seq: c.seq, base: w.begin.offset, baseTime: w.begin.time}
+	r := record{kind: kindSnapshot, node: c.local[q].nodeID, seq: c.seq, base: w.begin.offset, baseTime: w.begin.time}
 	c.mu.Unlock()
 	number := w.sent
 	w.sent, w.last = w.sent+1, nil

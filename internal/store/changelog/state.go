@@ -32,7 +32,7 @@ func (c *Changelog) isResponsibleLocked(key string, h *head) bool {
 	q := c.queueOf(key)
 	qu := &c.queues[q]
 	c.mu.Lock()
-	me := c.nodes[q]
+	me := c.local[q].nodeID
 	c.mu.Unlock()
 	if !qu.serving {
 		return false
@@ -51,7 +51,7 @@ func (c *Changelog) Chosen(key string) bool {
 	qu.readMu.Lock()
 	defer qu.readMu.Unlock()
 	c.mu.Lock()
-	me := c.nodes[q]
+	me := c.local[q].nodeID
 	c.mu.Unlock()
 	return qu.serving && qu.isChosenLocked(key, me)
 }

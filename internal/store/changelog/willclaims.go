@@ -108,7 +108,7 @@ func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err erro
 func (c *Changelog) checkReady(key string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.ready[c.queueOf(key)] {
+	if !c.local[c.queueOf(key)].ready {
 		return fmt.Errorf("%w: the session log is still being read", store.ErrAway)
 	}
 	return nil
@@ -178,7 +178,7 @@ func (i *queuedChange) finalBody() []byte {
 func (c *Changelog) nodeID(q int) uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.nodes[q]
+	return c.local[q].nodeID
 }
 
 // WillStatus looks up a will that is pending or can be claimed from its session. It returns the
@@ -257,7 +257,7 @@ func (c *Changelog) sendWills(ch *chain, e *effects) {
 	ch.willSteps = nil
 	var body []byte
 	for i := range items {
-		if !ch.head.isStaleRelease(items[i].body, c.nodes[ch.q]) {
+		if !ch.head.isStaleRelease(items[i].body, c.local[ch.q].nodeID) {
 			body = append(body, items[i].body...)
 		}
 	}

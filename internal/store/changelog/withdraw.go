@@ -82,7 +82,7 @@ func (c *Changelog) sendWithdrawal(ch *chain, e *effects) bool {
 		case i < 0 || !ch.head.wills[i].undecided && ch.head.wills[i].claimant == 0:
 			steps = (&willStep{op: willClaim, id: id}).append(steps)
 			steps = (&willStep{op: willSent, id: id}).append(steps)
-		case ch.head.wills[i].undecided && ch.head.prevOwner == c.nodes[ch.q]:
+		case ch.head.wills[i].undecided && ch.head.prevOwner == c.local[ch.q].nodeID:
 			// The client has connected to another node, which is waiting for this one to decide
 			// whether the will is due.
 			c.send(ch, kindFinal, view.AppendChange(nil, &store.Change{Kind: store.Remove, Client: ch.key}), nil, e)
@@ -119,7 +119,7 @@ func (c *Changelog) isInGraceLocked(q int, silent *peer, now int64) bool {
 		heartbeat -= c.opts.FenceAfter.Milliseconds()
 	}
 	grace := c.opts.WillGrace
-	return grace > 0 && (now < heartbeat+grace.Milliseconds() || c.opts.Now().Sub(c.readyAt[q]) < grace)
+	return grace > 0 && (now < heartbeat+grace.Milliseconds() || c.opts.Now().Sub(c.local[q].readyAt) < grace)
 }
 
 // awaitsClient reports whether a session lost its node so recently that neither its will nor its
