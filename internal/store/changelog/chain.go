@@ -19,15 +19,17 @@ type chain struct {
 	head     head // the key's head as last read; head.last is none if the key is unknown
 	role     role
 	inFlight *inFlightRecord // the record that was appended but not read back yet, or nil
-	// body of a state record that restores what the log lost; sent before anything else
+	// lostState is the body of a state record that restores what the log lost. It is sent before
+	// anything else.
 	lostState []byte
 	queued    []queuedChange // changes that wait for the next record
-	// will steps to send, whichever node owns the client ID; they precede the queued changes
+	// willSteps are sent before the queued changes, regardless of which node owns the client ID.
 	willSteps []queuedChange
 	request   *connectRequest // the connection that is waiting to own the client ID, or nil
-	// a connection that starts to wait once the previous one has been handed off, or nil
+	// nextRequest is a connection that starts to wait once the previous one has been handed off, or
+	// nil.
 	nextRequest *connectRequest
-	// in roleHandingOff, the change to send to the new owner in the final record
+	// In roleHandingOff, final is the change to send to the new owner in the final record.
 	final    *queuedChange
 	deadline time.Time
 	// In roleConnecting, the offset after a connect record whose outcome depends on a state record
@@ -47,7 +49,7 @@ type chain struct {
 type role byte
 
 const (
-	// it does not own the client ID, but may change a session that has no owner
+	// roleOutsider does not own the client ID, but may change a session that has no owner.
 	roleOutsider   role = iota
 	roleConnecting      // it has appended a connect record, or is about to
 	roleWaiting         // its connect record was accepted, and it is waiting for the handoff
@@ -87,9 +89,9 @@ type connectRequest struct {
 	sessionPresent bool
 	done           func(s *store.Session, err error) // nil if no caller is waiting
 	abandoned      bool                              // the caller has stopped waiting
-	// a connect record for this request was read back and rejected
+	// rejected means that a connect record for this request was read back and rejected.
 	rejected bool
-	// the client has connected to another node since; see noteRival
+	// superseded means that the client has connected to another node since; see noteRival.
 	superseded bool
 }
 
@@ -98,8 +100,8 @@ type inFlightRecord struct {
 	record
 	items    []queuedChange
 	readBack *outcome // the record's outcome, if it was read back before the queue was ready
-	// the changes were made without ownership and another node has owned the client since, so they
-	// are not retried
+	// stale means that the changes were made without ownership and another node has owned the
+	// client since, so they are not retried.
 	stale bool
 
 	request   *connectRequest // set for a connect record

@@ -130,7 +130,7 @@ type Changelog struct {
 	chains  map[string]*chain
 	waiting map[*chain]struct{} // chains that are waiting for a handoff or a requested state
 	local   []localQueue        // by queue
-	// the process ID for node IDs generated from now on (process.go)
+	// processID is the process ID for node IDs generated from now on (process.go).
 	processID    uint64
 	seq          uint64 // sequence number of the last record that this node created
 	pendingBytes int64  // total size of the changes that have not been read back
@@ -165,7 +165,8 @@ type queue struct {
 
 	next   int64 // next offset to read
 	origin int64 // offset at which this node started to read if it is guessing, otherwise 0
-	// store time of the first record that the state derives from, in Unix milliseconds
+	// firstTime is the store time of the first record that the state derives from, in Unix
+	// milliseconds.
 	firstTime    int64
 	clock        int64     // the log's clock: the highest store time so far, in Unix milliseconds
 	lastPurge    int64     // value of clock at the last complete purge of tombstones
@@ -214,18 +215,20 @@ func (c *Changelog) Stats() *Stats { return &c.stats }
 // Stats holds the counters of a Changelog.
 type Stats struct {
 	Read, Void atomic.Int64 // records read, and how many of them were rejected
-	// records skipped in whole or in part because they are damaged or from a later version
+	// Unreadable counts the records skipped in whole or in part because they are damaged or from a
+	// later version.
 	Unreadable atomic.Int64
 	Appended   atomic.Int64 // records appended, not counting retries by the Log
 	Taken      atomic.Int64 // client ids that another node took over from this one
-	// takeovers by this node in which the previous owner did not hand off in time
+	// The number of takeovers by this node in which the previous owner did not hand off in time.
 	Waited atomic.Int64
-	// fence records that this node appended; times that other nodes fenced it
+	// Fences counts the fence records that this node appended, and Fenced the times that other
+	// nodes fenced it.
 	Fences, Fenced atomic.Int64
 	Refused        atomic.Int64 // changes refused because of Options.MaxPending
-	// sessions and groups for which this node discarded its own version
+	// Forks counts the sessions and groups for which this node discarded its own version.
 	Forks atomic.Int64
-	// queue resets, in which this node replaced its state or no node had one
+	// Resets counts the queue resets, in which this node replaced its state or no node had one.
 	Resets          atomic.Int64
 	SnapshotsLoaded atomic.Int64
 	WillsDropped    atomic.Int64 // wills dropped because their client had too many pending wills

@@ -11,7 +11,7 @@ import "github.com/rocketmqtt/rocketmqtt/internal/store"
 // delay a checkpoint forever. Changelog.mu guards the buffer.
 type checkpointBuffer struct {
 	current []store.Position // the checkpoint that heartbeats may publish
-	// becomes current when the previous generation has been read back; may be nil
+	// next becomes current when the previous generation has been read back. It may be nil.
 	next   []store.Position
 	latest []store.Position // the newest checkpoint, which follows next; may be nil
 

@@ -25,17 +25,18 @@ type head struct {
 	since     int64
 	owner     uint64 // node ID of the owner, or 0
 	prevOwner uint64 // ID of the node that still has to hand off the session, or 0
-	// an earlier connection ended without a record, so its exact progress is unknown
+	// unclean means that an earlier connection ended without a record, so its exact progress is
+	// unknown.
 	unclean bool
-	// the key has no session and no owner; the head only preserves last, until tombstoneTTL after
-	// time
+	// tombstone means that the key has no session and no owner; the head only preserves last, until
+	// tombstoneTTL after time.
 	tombstone bool
 
 	principal string           // principal of the owner's connection
 	sentUpTo  []store.Position // store.Session.SentUpTo as the previous owner left it
 
-	// the session started after prevOwner served the client, so its final record only decides the
-	// will
+	// newSession means that the session started after prevOwner served the client, so its final
+	// record only decides the will.
 	newSession bool
 	wills      []pendingWill // pending wills that have left the session, oldest first (wills.go)
 	// ID of the will that left the session most recently since the last connect record, or 0

@@ -18,9 +18,10 @@ type heartbeats struct {
 	seq        uint64    // sequence number of the in-flight heartbeat
 	appendedAt time.Time // when the in-flight heartbeat was appended
 	nextAt     time.Time // when the next heartbeat is due
-	// append time of the last heartbeat that was read back and accepted
+	// lastAccepted is the append time of the last heartbeat that was read back and accepted.
 	lastAccepted time.Time
-	// lastAccepted, updated only after the records before that heartbeat have been acted on
+	// caughtUpAt follows lastAccepted, but only after the records before that heartbeat have been
+	// acted on.
 	caughtUpAt    time.Time
 	lastReadAt    time.Time             // when the last accepted heartbeat was read back
 	published     map[store.Queue]int64 // checkpoint positions published by accepted heartbeats

@@ -18,7 +18,8 @@ import (
 
 const (
 	maxRejected = 256 // rejected records remembered per queue; the oldest is evicted first
-	// forks waiting to be ended; any further fork is detected again at its next record
+	// maxForks limits the forks waiting to be ended; any further fork is detected again at its next
+	// record.
 	maxForks = 1000
 )
 
@@ -34,7 +35,8 @@ type fork struct {
 	key          string
 	offset, time int64
 	writer       uint64
-	// how long to wait for a heartbeat showing that the writer has read less than this node
+	// deadline limits how long to wait for a heartbeat showing that the writer has read less than
+	// this node.
 	deadline time.Time
 }
 

@@ -15,7 +15,8 @@ type peer struct {
 	origin      int64  // the node has read nothing below this offset (legacy_guess.go)
 	process     uint64 // ID of the node's process, or 0 if no heartbeat has been read
 	fenced      bool
-	// version of the validation rules in its heartbeats; 0 for versions that do not announce one
+	// rules is the version of the validation rules in the node's heartbeats, or 0 if they do not
+	// announce one.
 	rules int64
 
 	// The remaining fields use this process's clock and are not persisted.

@@ -14,16 +14,16 @@ const (
 	kindHeartbeat kind = iota + 1 // shows that a node is alive, and carries its checkpoint
 	kindFence                     // declares a node dead; none of its later records are accepted
 	kindConnect                   // requests ownership of a client ID
-	// forces a takeover when the previous owner has not handed off the session
+	// kindTake forces a takeover when the previous owner has not handed off the session.
 	kindTake
-	// hands off the session's position from the previous owner to the new one
+	// kindFinal hands off the session's position from the previous owner to the new one.
 	kindFinal
-	// changes a session; written by its owner, or by any node if it has none
+	// kindChanges changes a session. It is written by the owner, or by any node if there is none.
 	kindChanges
 	kindLeft // releases a client ID that its owner has no connection for
-	// rewrites a key's full state, because its records were lost or will be trimmed
+	// kindState rewrites a key's full state, because its records were lost or will be trimmed.
 	kindState
-	// claims or releases pending wills, or marks them as sent (wills.go)
+	// kindWill claims or releases pending wills, or marks them as sent (wills.go).
 	kindWill
 	kindSnapshot // carries part of a snapshot (snapshot.go)
 	lastKind     = kindSnapshot
@@ -35,30 +35,44 @@ type record struct {
 	kind kind
 	node uint64 // ID of the node that wrote the record
 	seq  uint64 // the writer's sequence number, which is the same in duplicates of the record
-	// base is the offset of the record that this one builds on: - heartbeat: the writer's previous
-	// accepted heartbeat, or none for its first. - fence: the fenced node's last heartbeat, or none
-	// if the writer has read no heartbeat from it or is fencing itself. - snapshot: the snapshot's
-	// begin record, or none in the begin record itself. - other kinds: the last accepted record of
-	// the key that the writer had read, or none if it knew of none. A will record without a base is
-	// a state request.
+
+	// base is the offset of the record that this one builds on:
+	//
+	//   - heartbeat: the writer's previous accepted heartbeat, or none for its first.
+	//   - fence: the fenced node's last heartbeat, or none if the writer has read no heartbeat from
+	//     it or is fencing itself.
+	//   - snapshot: the snapshot's begin record, or none in the begin record itself.
+	//   - other kinds: the last accepted record of the key that the writer had read, or none if it
+	//     knew of none. A will record without a base is a state request.
 	base int64
+
 	// baseTime is normally the store time of the base, in Unix milliseconds. The offset alone does
-	// not identify the base, because a truncated log reuses offsets. The exceptions are: -
-	// heartbeat: an offset rather than a time, namely the writer's origin (queue.announcedOrigin).
-	// - fence, and the begin record of a snapshot: unused and 0. - other kinds, if base is none:
-	// the store time at the writer's origin, or 0 if the writer is not guessing
-	// (queue.originTimeLocked).
+	// not identify the base, because a truncated log reuses offsets. The exceptions are:
+	//
+	//   - heartbeat: an offset rather than a time, namely the writer's origin
+	//     (queue.announcedOrigin).
+	//   - fence, and the begin record of a snapshot: unused and 0.
+	//   - other kinds, if base is none: the store time at the writer's origin, or 0 if the writer
+	//     is not guessing (queue.originTimeLocked).
 	baseTime int64
-	// key identifies the subject of the record: - heartbeat: the writer's process ID (process.go),
-	// encoded by nodeKey. - fence: the ID of the fenced node, encoded by nodeKey. - snapshot:
-	// unused and empty. - other kinds: a client ID, or a group as encoded by shareName.
+
+	// key identifies the subject of the record:
+	//
+	//   - heartbeat: the writer's process ID (process.go), encoded by nodeKey.
+	//   - fence: the ID of the fenced node, encoded by nodeKey.
+	//   - snapshot: unused and empty.
+	//   - other kinds: a client ID, or a group as encoded by shareName.
 	key string
-	// body holds the rest of the record: - heartbeat: the changed checkpoint positions, the rules
-	// version and an announcement. - connect, final: one encoded store.Change. - changes: a list of
-	// length-prefixed changes, or of group operations (sharecodec.go). - state: the head, the
-	// session or group, and optionally a second base (legacy_fork.go). - will: a list of willStep
-	// values. - snapshot: partBegin, partChunk or partEnd, followed by the fields of that part. -
-	// fence, take, left: empty.
+
+	// body holds the rest of the record:
+	//
+	//   - heartbeat: the changed checkpoint positions, the rules version and an announcement.
+	//   - connect, final: one encoded store.Change.
+	//   - changes: a list of length-prefixed changes, or of group operations (sharecodec.go).
+	//   - state: the head, the session or group, and optionally a second base (legacy_fork.go).
+	//   - will: a list of willStep values.
+	//   - snapshot: partBegin, partChunk or partEnd, followed by the fields of that part.
+	//   - fence, take, left: empty.
 	body []byte
 }
 

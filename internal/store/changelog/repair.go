@@ -47,7 +47,7 @@ func (r *savedState) isNeeded(h *head) bool {
 
 const (
 	repairChunk = 1000 // keys written to the view per batch
-	// limit on the keys examined per call, and on the records in flight
+	// maxRepairs is the limit on the keys examined per call, and on the records in flight.
 	maxRepairs     = 5000
 	repairInterval = time.Second // delay before the restored keys are checked again
 )
@@ -79,7 +79,7 @@ const (
 	dropSaved   keepMode = iota // save nothing, and delete the states that were saved earlier
 	keepNothing                 // save nothing, but keep the states that were saved earlier
 	keepMissing                 // save every key, and restore those that the log lacks entirely
-	// save every key, and restore those that are missing or older in the log
+	// keepAll saves every key, and restores those that are missing or older in the log.
 	keepAll
 )
 

@@ -42,7 +42,7 @@ const (
 	indexEvery   = 32
 	replayNode   = 77
 	replayQueues = 8
-	// average records per message; with this many clients, many write at the same time
+	// replayRecords is the average number of records per message when many clients write at once.
 	replayRecords = 4
 	replayBegin   = 1_800_000_000_000 // Unix milliseconds
 )

@@ -45,7 +45,7 @@ type share struct {
 type shareNode struct {
 	id      uint64
 	members int64 // number of connected members
-	// messages delivered but not acknowledged, as of the node's last report
+	// outstanding lists the messages delivered but not acknowledged, as of the node's last report.
 	outstanding []store.Position
 }
 
@@ -53,7 +53,8 @@ type shareNode struct {
 // dispatches.
 type shareUnit struct {
 	holder uint64 // ID of the node that holds the unit, or 0
-	// the unit has no holder because its last holder was fenced, so cursor may be behind
+	// orphaned means that the unit has no holder because its last holder was fenced, so cursor may
+	// be behind.
 	orphaned bool
 	// Messages below cursor are done, unless they are outstanding or await redelivery. It is sorted
 	// by queue.
@@ -64,7 +65,8 @@ type shareUnit struct {
 // redelivery is a message that must be delivered again.
 type redelivery struct {
 	at store.Position
-	// offset of the record that assigned the message to the unit's current or next holder
+	// since is the offset of the record that assigned the message to the unit's current or next
+	// holder.
 	since int64
 }
 

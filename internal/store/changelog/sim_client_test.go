@@ -19,7 +19,7 @@ type simClient struct {
 	conn      *simConn // the device's current connection, or nil
 	principal int64
 	last2     int64 // offset of the last QoS 2 message received
-	// by packet ID, the offset of a received message that awaits PUBREL
+	// open holds, by packet ID, the offset of a received message that awaits PUBREL.
 	open [simIDs + 1]int64
 	pubs [simIDs + 1]simPub // by packet ID, the QoS 2 messages that the device is publishing
 	top2 int64              // highest QoS 2 offset that any node has assigned
@@ -28,7 +28,7 @@ type simClient struct {
 	regs    [simParts]register
 	tenures []*simTenure
 	seq     int64 // a node that has read up to this seq has seen every acknowledged change
-	// like seq, for acknowledged will claims, which imply nothing about ownership
+	// willSeq is like seq, for acknowledged will claims, which imply nothing about ownership.
 	willSeq       int64
 	expiresAt     time.Time
 	created       int64
@@ -55,7 +55,7 @@ type simPub struct {
 
 const (
 	simData = store.Queue(7) // the queue of QoS 1 messages
-	// the queue of QoS 2 messages, in which each client has its own offsets
+	// simData2 is the queue of QoS 2 messages, in which each client has its own offsets.
 	simData2 = store.Queue(8)
 )
 
@@ -105,7 +105,8 @@ type simConn struct {
 	online    bool // the connection has published its "online" message
 	taken     bool
 	rejected  bool // a change was rejected, so Options.Taken must follow
-	// the connection has ended, was abandoned or lost its process, so no callbacks are expected
+	// ended means that the connection has ended, was abandoned or lost its process, so no callbacks
+	// are expected.
 	ended     bool
 	principal int64
 	will      *simWill // nil if the connection has no will

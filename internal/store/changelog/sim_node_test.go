@@ -25,9 +25,9 @@ type simNode struct {
 	stopping    bool      // the node has closed its connections and accepts no new ones
 	pausedUntil time.Time // the node is paused until this time
 	unreachable [simQueues]bool
-	// records that the node has appended but the log has not stored yet
+	// net holds the records that the node has appended but the log has not stored yet.
 	net [simQueues][]simPacket
-	// the node has verified that the records it read were not truncated
+	// compared means that the node has verified that the records it read were not truncated.
 	compared [simQueues]bool
 	atEnd    [simQueues]bool
 	begun    [simQueues]bool  // the node has reached the end of the queue and serves its sessions

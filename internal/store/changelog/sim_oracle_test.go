@@ -29,8 +29,8 @@ type simWrite struct {
 	value int64
 	by    *Changelog
 	stays bool // a connect record, which may still be accepted after other writes have completed
-	// for a claim, the will that it removes from the session; the claim may be accepted as long as
-	// that will may exist
+	// For a claim, removesWill is the will that it removes from the session. The claim may be
+	// accepted as long as that will may exist.
 	removesWill int64
 	since       time.Time
 }

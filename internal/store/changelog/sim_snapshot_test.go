@@ -17,7 +17,7 @@ type simEra byte
 const (
 	simNew    simEra = iota // a new installation
 	simLegacy               // all processes run 04ad1fd
-	// each process runs either version, so nodes are upgraded and rolled back
+	// simMixed means that each process runs either version, so nodes are upgraded and rolled back.
 	simMixed
 	simUpgraded  // all processes run the current version
 	simFinalized // the operator has finalized the upgrade

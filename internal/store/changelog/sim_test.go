@@ -47,7 +47,7 @@ type sim struct {
 	ids             uint64
 	writes, numbers int64
 	pos             int64 // offset of the last QoS 1 message
-	// the key under which each QoS 2 message from a device was stored
+	// stored holds the key under which each QoS 2 message from a device was stored.
 	stored    map[int64]int64
 	wills     map[int64]*simWill
 	connects  map[simSent]int         // how many times each connect record has been stored
@@ -75,9 +75,9 @@ type simCount struct {
 // means never.
 type simOdds struct {
 	reorder, lost, unsure, twice, late, otherPrincipal, clean, announce int
-	// a process is paused just before it sends a will
+	// stopped is the chance that a process is paused just before it sends a will.
 	stopped int
-	// the weight of each entry in simActions
+	// weights holds the weight of each entry in simActions.
 	weights []int
 	sum     int
 }
@@ -94,7 +94,8 @@ type simFrequency byte
 const (
 	simOften  simFrequency = iota
 	simSeldom              // disabled for some seeds
-	// disabled for some seeds, and for all seeds in which the log must not lose data
+	// simLossy actions are disabled for some seeds, and for all seeds in which the log must not
+	// lose data.
 	simLossy
 )
 

@@ -16,15 +16,16 @@ const (
 	simTopics   = 2               // number of queues in the message log
 	simMessages = store.Queue(20) // the first of those queues
 
-	// time allowed for sending a will, counted from before its claim and excluding pauses
-	// (Options.QueueFailover)
+	// simDeadline is the time allowed for sending a will, counted from before its claim and
+	// excluding pauses (Options.QueueFailover).
 	simDeadline = 10 * time.Second
 	simSendLate = 5 * time.Second // maximum delay of a message whose sender has stopped waiting
-	// how long readers remember the key of a message that is marked as resent
+	// simLateKeys is how long readers remember the key of a message that is marked as resent.
 	simLateKeys   = 20 * time.Second
 	simClockSkew  = time.Minute
 	simPauseLimit = 3 * time.Second // a longer pause closes the gate of the outboxes
-	// time for clients to reconnect after their node shuts down (session.Options.WillGrace)
+	// simGrace is the time for clients to reconnect after their node shuts down
+	// (session.Options.WillGrace).
 	simGrace       = 4 * time.Second
 	simCrashGrace  = 10 * time.Second // Timers.WillGrace; longer than it takes to fence a node
 	simGateTimeout = 5 * time.Second  // how long the closed gate waits for an unreachable queue
@@ -54,7 +55,7 @@ type simSending struct {
 	claim    Claim
 	resend   bool          // the message may already be in the log
 	deadline time.Duration // measured by simNode.elapsed
-	// this node or an earlier claimant has sent the will, with an unknown result
+	// unsure means that this node or an earlier claimant has sent the will, with an unknown result.
 	unsure bool
 
 	pausedTotal time.Duration // value of simNode.pausedTotal before the claim

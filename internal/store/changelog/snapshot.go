@@ -19,7 +19,7 @@ import (
 // The first byte of a snapshot record's body identifies the part.
 const (
 	partBegin byte = iota + 1
-	// followed by the chunk number and a piece of the item stream (snapshot_write.go)
+	// partChunk is followed by the chunk number and a piece of the item stream (snapshot_write.go).
 	partChunk
 	partEnd // followed by the number of chunks, the lineage and the number of keys
 )
@@ -65,14 +65,15 @@ type snapshots struct {
 	// The remaining fields are not persisted.
 	limit  int64 // while seeking or loading, the offset at which to stop
 	window int64 // while seeking, how many offsets before limit are being searched
-	// offset of the begin record that the search has found, or that is being loaded
+	// found is the offset of the begin record that the search has found, or that is being loaded.
 	found int64
-	// while seeking, the window contains a heartbeat that would name a snapshot if one existed
+	// conclusive means that, while seeking, the window contains a heartbeat that would name a
+	// snapshot if one existed.
 	conclusive bool
 	prevStatus status // while superseded, the previous status
 	beginning  bool   // this node's begin record is in flight
 	partial    []byte // while loading, the start of an item that continues in the next chunk
-	// when a record of attempt was last read, or this node appended a begin record
+	// progressed is when a record of attempt was last read, or this node appended a begin record.
 	progressed      time.Time
 	requested       bool // an unsynced node has read past latest, so it needs a new snapshot
 	others          map[uint64]announcement

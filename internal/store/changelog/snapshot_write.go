@@ -136,7 +136,7 @@ type snapshotWriter struct {
 	last       []byte // the latest record produced
 	appendedAt time.Time
 
-	// held while a record is produced; no other lock is acquired while it is held
+	// mu is held while a record is produced. No other lock is acquired while it is held.
 	mu   sync.Mutex
 	view *pebble.Snapshot // nil once closed
 	// Pebble key of the next head, or nil once all items have been added to pending

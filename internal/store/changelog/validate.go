@@ -29,11 +29,11 @@ type txn struct {
 // outcome is the result of validating and applying a record.
 type outcome struct {
 	accepted bool
-	// the key's head before and after; before is nil for a new key, and after is nil for a rejected
-	// record
+	// before and after are the key's head before and after the record. before is nil for a new key,
+	// and after is nil for a rejected record.
 	before, after  *head
 	sessionPresent bool // for a connect record: an existing session is resumed
-	// for a connect record: it has no will, and its session ends with the connection
+	// transient marks a connect record that has no will and whose session ends with the connection.
 	transient bool
 	refused   bool // for a connect record: the client ID belongs to another principal
 

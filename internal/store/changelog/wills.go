@@ -56,10 +56,11 @@ type Claim struct {
 type willOp byte
 
 const (
-	// the writer claims the will, if prevSince matches the current claim
+	// willClaim claims the will for the writer, if prevSince matches the current claim.
 	willClaim willOp = iota + 1
 	willSent         // the will message is in the log
-	// the writer has not sent the will, and gives up the claim that prevSince identifies
+	// willRelease gives up the claim that prevSince identifies, because the writer has not sent the
+	// will.
 	willRelease
 )
 

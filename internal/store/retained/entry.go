@@ -30,7 +30,8 @@ const (
 type head struct {
 	offset int64 // offset of the record in the log, or lost if it must be rewritten
 	stored int64 // store time of the record, in Unix milliseconds
-	// the topic's highest position in each queue that it used earlier, most recent first
+	// before holds the topic's highest position in each queue that it used earlier, most recent
+	// first.
 	before []store.Position
 }
 

@@ -40,7 +40,8 @@ type sim struct {
 	seq   int64
 	log   [simQueues]simLog
 	nodes []*simNode
-	// offset of each topic's last message; each topic has its own queue in the message log
+	// last holds the offset of each topic's last message; each topic has its own queue in the
+	// message log.
 	last  [simTopics]int64
 	known [simTopics]simRecord // each topic's last message that has a durable record
 	seen  [simTopics]int64     // offset of each topic's last message that has had any record stored

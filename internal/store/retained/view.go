@@ -17,8 +17,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Options configure a View. Dir, Queues and Now are required. For the other fields, a zero value
-// selects the default shown in brackets.
+// Options configure a View. Dir, Queues, Now and Logger are required. For the other fields, a zero
+// value selects the default shown in brackets.
 type Options struct {
 	Dir    string // directory of the view; only one process may use it at a time
 	FS     vfs.FS // file system of the view [the operating system's]
