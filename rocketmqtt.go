@@ -46,7 +46,7 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	for key, value := range o.Set {
 		set = append(set, key+"="+value)
 	}
-	cfg, report, err := config.Load(config.Options{DataDir: o.Dir, Set: set, Environ: defaults()})
+	cfg, report, err := node.LoadConfig(config.Options{DataDir: o.Dir, Set: set, Environ: defaults()})
 	if err != nil {
 		return nil, fmt.Errorf("rocketmqtt: %w", err)
 	}
@@ -55,12 +55,12 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		log.Warn("configuration: " + w)
 	}
 	remove := func() error { return nil }
-	if cfg.DataDir == temporary {
-		if cfg.DataDir, err = os.MkdirTemp("", "rocketmqtt-"); err != nil {
+	if cfg.Store.DataDir == temporary {
+		if cfg.Store.DataDir, err = os.MkdirTemp("", "rocketmqtt-"); err != nil {
 			return nil, fmt.Errorf("rocketmqtt: %w", err)
 		}
-		cfg.SyncFlush = false // nobody reads the folder after a power loss
-		remove = func() error { return os.RemoveAll(cfg.DataDir) }
+		cfg.Store.SyncFlush = false // nobody reads the folder after a power loss
+		remove = func() error { return os.RemoveAll(cfg.Store.DataDir) }
 	}
 	b := &Broker{done: make(chan struct{})}
 	running, stop := context.WithCancel(ctx)

@@ -28,10 +28,10 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	werr := report.Write(stdout)
-	if werr == nil && err == nil && len(report.Differs) > 0 && cfg.Store == config.StoreRocketMQ {
+	if werr == nil && err == nil && len(report.Differs) > 0 && cfg.Store.Type == config.StoreRocketMQ {
 		werr = writeSurvey(stdout, cfg)
 	}
-	if werr == nil && err == nil && cfg.Store == config.StoreRocketMQ {
+	if werr == nil && err == nil && cfg.Store.Type == config.StoreRocketMQ {
 		werr = writeRetention(stdout, cfg)
 	}
 	if werr != nil {
@@ -74,7 +74,7 @@ func writeSurvey(w io.Writer, cfg *config.Config) error {
 	if err != nil {
 		lines = []string{fmt.Sprintf("RocketMQ could not be asked: %v", err)}
 	}
-	_, err = fmt.Fprintf(w, "\nWhat a switch from the Java proxies meets now, as RocketMQ at %s says:\n  %s\n", strings.Join(cfg.NamesrvAddr, ";"), strings.Join(lines, "\n  "))
+	_, err = fmt.Fprintf(w, "\nWhat a switch from the Java proxies meets now, as RocketMQ at %s says:\n  %s\n", strings.Join(cfg.RocketMQ.NameServers, ";"), strings.Join(lines, "\n  "))
 	return err
 }
 

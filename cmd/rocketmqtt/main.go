@@ -23,6 +23,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
 // Exit codes.
@@ -54,7 +55,7 @@ type source struct {
 }
 
 func (s *source) load() (*config.Config, *config.Report, error) {
-	return config.Load(config.Options{ConfDir: s.Conf, DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()})
+	return node.LoadConfig(config.Options{ConfDir: s.Conf, DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()})
 }
 
 // command is what runs; code is the process's exit code.

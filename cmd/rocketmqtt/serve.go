@@ -31,7 +31,7 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 		return exitUsage
 	}
 	var level slog.LevelVar
-	level.Set(cfg.LogLevel)
+	level.Set(cfg.Log.Level)
 	out := newOutput(stderr, func(lost int64) {
 		newLogger(stderr, cfg, &level).Warn("lines of the log were dropped: its reader did not take them", "lines", lost)
 	})
@@ -46,7 +46,7 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 
 	service := systemd.New(os.Getenv, log)
 	reload := make(chan *config.Config, 1)
-	stopping := func() { service.Stopping(cfg.DrainTime + cfg.StopTimeout + stopMargin) }
+	stopping := func() { service.Stopping(cfg.Shutdown.DrainTime + cfg.Shutdown.Timeout + stopMargin) }
 	ctx, done := untilSignal(log, stopping, func() { s.reload(log, &level, service, reload) })
 	defer done()
 	cores.AddSpareProcs()
@@ -71,7 +71,7 @@ func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *s
 		log.Warn("configuration not read again: it is refused; all stays as it is", "err", strings.ReplaceAll(err.Error(), "\n", " "))
 		return
 	}
-	level.Set(next.LogLevel)
+	level.Set(next.Log.Level)
 	service.Reloading()
 	select {
 	case to <- next:
@@ -83,11 +83,11 @@ func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *s
 func newLogger(w io.Writer, cfg *config.Config, level *slog.LevelVar) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	var h slog.Handler = slog.NewTextHandler(w, o)
-	if cfg.LogFormat == config.LogJSON {
+	if cfg.Log.Format == config.LogJSON {
 		h = slog.NewJSONHandler(w, o)
 	}
-	if cfg.LocalAddress != "" {
-		h = h.WithAttrs([]slog.Attr{slog.String("node", cfg.LocalAddress)})
+	if cfg.Cluster.LocalAddress != "" {
+		h = h.WithAttrs([]slog.Attr{slog.String("node", cfg.Cluster.LocalAddress)})
 	}
 	return slog.New(h)
 }

@@ -19,18 +19,18 @@ func (l *loader) risk(format string, args ...any) {
 // provider signs the tokens of all its applications, and often of all its customers, with one key.
 func (l *loader) checkAudience() {
 	c := l.config
-	if c.TokenKeysURL == "" {
+	if c.JWT.KeysURL == "" {
 		return
 	}
-	line := slices.Clone(c.TokenClaims)
+	line := slices.Clone(c.JWT.Claims)
 	var missing []string
 	for _, claim := range [][2]string{{"aud", "YOUR-AUDIENCE"}, {"iss", "YOUR-ISSUER-URL"}} {
-		if !pins(c.TokenClaims, claim[0]) {
+		if !pins(c.JWT.Claims, claim[0]) {
 			missing, line = append(missing, claim[0]), append(line, claim[0]+"="+claim[1])
 		}
 	}
 	remedy := "add the line jwtClaims=" + strings.Join(line, ",")
-	switch provider := sharedProvider(c.TokenKeysURL); {
+	switch provider := sharedProvider(c.JWT.KeysURL); {
 	case provider != "" && slices.Contains(missing, "aud"):
 		l.fail("%s: %s signs tokens for strangers with these keys, so anybody could connect; %s", l.where("jwtKeysUrl"), provider, remedy)
 	case missing != nil:

@@ -16,159 +16,231 @@ import (
 // ErrInvalid is what every error of Load wraps that stands for a mistake in the configuration.
 var ErrInvalid = errors.New("configuration refused")
 
-// Config is a checked configuration: each field holds what is in effect, defaults that depend on other keys included.
-// It is not changed after Load. keys.go says what each field means and which key sets it.
+// Config is a validated configuration, grouped by subject. Every field holds its effective value,
+// including defaults that depend on other keys. A Config is not modified after Load returns. The
+// key declarations (see Keys) document each field and name the key that sets it.
+//
+// File paths are absolute or relative to the working directory. An empty path means that the file
+// is not configured.
 type Config struct {
-	// Where clients connect. A listener that is not wanted is Off, TLS ones without enableTlsSever included.
-	BindAddress []string // hosts, see package listen
-	MQTTPort    Port
-	TLSPort     Port
-	WSPort      Port
-	WSSPort     Port
+	Listeners   Listeners
+	TLS         TLS
+	Metrics     Metrics
+	Console     Console
+	Connections Connections
+	Shutdown    Shutdown
+	Sessions    Sessions
+	Topics      Topics
+	Quotas      Quotas
+	Auth        Auth
+	JWT         JWT
+	ACL         ACL
+	Store       Store
+	RocketMQ    RocketMQ
+	Cluster     Cluster
+	Meta        Meta
+	Log         Log
 
-	AllowedOrigins []string       // of web pages, see server.Listener.Origins
-	Balancers      []netip.Prefix // whose connections begin with a PROXY header
-
-	ProxyCertificates bool           // the balancers report client certificates
-	Forwarders        []netip.Prefix // whose X-Forwarded-For header is trusted
-
-	OnMQTT, OnTLS, OnWS, OnWSS Listener // what holds on each port, in place of BindAddress, Logins and Balancers
-
-	// Where metrics and health are. ExporterPort is Off when they are not wanted.
-	Exporter        bool
-	ExporterAddress []string // hosts, see package listen
-	ExporterPort    Port
-
-	// Console and API.
-	ConsolePort     Port
-	ConsoleAddress  []string
-	ConsoleUsers    string // the file; empty: none
-	ConsolePassword string
-
-	// TLS. Paths are absolute or relative to the working directory.
-	TLS           bool
-	TLSCert       string // PEM, the chain
-	TLSKey        string // PEM, not encrypted
-	TLSClientCA   string // PEM; empty: client certificates are not asked for
-	TLSRevoked    string // lists of revoked client certificates; empty: none
-	TLSRSA        bool   // key exchange by RSA is offered too
-	TLSClientAuth bool   // a client certificate is demanded, not only verified when there is one
-
-	// Connections.
-	MaxConnections int
-	ConnectTimeout time.Duration // until a CONNECT is complete
-	MaxPacket      int           // bytes of a packet that a client may send
-	HighWater      int           // bytes waiting for one connection, above which it is sent no PUBLISH
-	LowWater       int           // bytes at which it is sent PUBLISH again
-	StopTimeout    time.Duration // for a graceful stop
-	DrainTime      time.Duration // before that, in which clients are sent away one after the other
-
-	ServerReference string // where clients of MQTT 5 are sent then
-
-	// What one client may use.
-	MaxKeepAlive      time.Duration // 0: no limit
-	MaxSessionExpiry  time.Duration // Never: no limit
-	ReceiveMaximum    int           // QoS 1 and 2 messages under way from a client
-	SendWindow        int           // QoS 1 and 2 messages under way to a client
-	OldSendWindow     int           // QoS 2 messages under way to a client below MQTT 5
-	TopicAliases      int
-	MaxSubscriptions  int
-	MaxSessions       int  // that outlive their connection
-	ControlCharacters bool // topics may have them
-
-	// What clients may take from the others; 0: no limit.
-	AddressConnections, AddressConnects int // at a time, and new ones a second, of one address; see ConnectionQuotas
-	UserConnections, UserConnects       int // and of one user
-	FailedLogins                        int // in a row, from one address
-	QueuedMessages                      int // for one offline session; 0: no limit
-	PendingConnects                     int // CONNECTs that use the store at a time
-	PublishRate                         int // messages a second of one client
-	PublishBytes                        int64
-
-	// Who may connect.
-	Logins           []string // names of package auth, in the order in which they are asked; see AllowAnonymous
-	PasswordFile     string   // empty: none
-	CertUser         string   // which name in a client certificate is the user's; see package auth
-	TokenSecret      string   // the file; empty: none
-	TokenKeys        string   // the file; empty: none
-	TokenKeysURL     string   // empty: none
-	TokenIn          string   // TokenInPassword or TokenInUsername
-	TokenUser        string   // the claim that is the user name
-	TokenClaims      []string // name=value, see auth.Claim
-	TokenKeysRefresh time.Duration
-	BindClientID     string // an auth.Binding
-	Username         string
-	SecretKey        string
-	AllowAnonymous   bool
-	LoopbackOnly     bool // anonymous clients are allowed from this machine only: nobody said allowAnonymous=true
-
-	// What clients may do.
-	ACLFile       string // empty: everything
-	DeniedPublish string // DeniedAcknowledge or DeniedClose
-
-	// Servers that authenticate and authorize clients. A URL is empty if there is no such server.
+	// HTTP configures the servers that authenticate and authorize clients. A URL is empty if there
+	// is no such server.
 	HTTP hook.Options
-
-	FlappingLimit   int // connections of one client ID per minute; 0: no automatic bans
-	FlappingBanTime time.Duration
 
 	// Risks are the warnings about who can connect. The console shows them.
 	Risks []string
+}
 
-	// Messages.
-	Store          string // StoreEmbedded or StoreRocketMQ
-	DataDir        string
-	SyncFlush      bool // a message is acknowledged after fsync
-	SegmentSize    int64
-	RetentionTime  time.Duration // Never: no limit
-	RetentionBytes int64         // 0: no limit
-	DiskReserve    int64         // free bytes below which publishes are refused
+// Listeners configures the ports that clients connect to.
+type Listeners struct {
+	// TCP, TLS, WS and WSS hold the effective settings of each listener.
+	TCP, TLS, WS, WSS Listener
 
-	// RocketMQ behind, with StoreRocketMQ.
-	NamesrvAddr           []string // host:port
-	RocketMQAccessKey     string   // empty: requests are not signed
-	RocketMQSecretKey     string
-	RocketMQSecurityToken string
-	RocketMQTLS           bool
-	RocketMQCA            string   // PEM; empty: the system's authorities
-	StaticFirstTopics     []string // first levels, no duplicates
-	RocketMQCluster       string   // whose brokers are used; empty: those of all
-	SystemTopicPrefix     string   // names the installation
-	DefaultTopic          string   // of first levels that have no topic of their own; empty: they are refused
-	MaxFirstTopics        int
-	TopicQueues           int // of a topic that is created, per broker
-	QueueFailover         time.Duration
-	RequireSendOK         bool
-	MaxPendingBytes       int64
-	MaxRecentBytes        int64
-	MaxIndexBytes         int64 // 0: there is no index; Auto: it depends on the store
-	MaxCatchUpBytes       int64
-	RetryTopic            string // of RocketMQ; "": none
-	LMQDispatch           string // LMQAuto, LMQAlways or LMQNever
-	MaxLMQs               int    // light queues that clients can have this node write to
+	BindAddress []string       // default for Listener.BindAddress
+	Balancers   []netip.Prefix // default for Listener.Balancers
 
-	NodeHeartbeat  time.Duration
-	NodeTimeout    time.Duration // without a heartbeat, after which a node is declared dead
-	HandoffTimeout time.Duration // for the previous owner of a session
+	AllowedOrigins    []string       // allowed WebSocket origins; see server.Listener.Origins
+	ProxyCertificates bool           // trust client certificates reported in PROXY headers
+	Forwarders        []netip.Prefix // peers whose X-Forwarded-For header is trusted
+}
 
-	FinalizeUpgrade bool // no node of 04ad1fd will join any more
+// Listener configures one MQTT port.
+type Listener struct {
+	Port        Port           // Off if disabled, or if the listener needs TLS and TLS is off
+	BindAddress []string       // hosts in the format of package listen
+	Methods     []string       // if nil, Auth.Methods and Auth.AllowAnonymous apply
+	Balancers   []netip.Prefix // peers that must begin their connections with a PROXY header
+}
 
-	ReplacedBrokers map[string]string // names of brokers that are gone for good, and of those that replace them
+// TLS configures the TLS listeners.
+type TLS struct {
+	Enabled           bool
+	CertFile          string // certificate chain in PEM format
+	KeyFile           string // unencrypted private key in PEM format
+	ClientCAFile      string // PEM; if empty, client certificates are not requested
+	CRLFile           string // revocation lists for client certificates
+	RSAKeyExchange    bool   // also offer cipher suites with RSA key exchange
+	RequireClientCert bool   // if false, a client certificate is verified only when presented
+}
 
-	P2P              bool   // clients get what is published to p2p topics of theirs without SUBSCRIBE
-	LocalAddress     string // label of this node
-	ClientEventTopic string // first level of messages about clients; empty: there are none
+// Metrics configures the HTTP port for metrics and health checks.
+type Metrics struct {
+	Enabled bool
+	Address []string // hosts in the format of package listen
+	Port    Port     // Off if Enabled is false
+}
 
-	// Retained messages and wills.
-	MetaModule       bool
-	WillGrace        time.Duration // 0: none
-	RetainFor        time.Duration // Never: no limit
-	MaxRetained      int           // topics below one first level
+// Console configures the web console and the HTTP API.
+type Console struct {
+	Port      Port
+	Address   []string // hosts in the format of package listen
+	UsersFile string
+	Password  string // password of the user admin
+}
+
+// Connections holds the limits that the network server enforces.
+type Connections struct {
+	Max            int
+	ConnectTimeout time.Duration // time allowed until CONNECT has been received in full
+	MaxPacket      int           // largest packet that a client may send, in bytes
+	HighWater      int           // queued bytes above which a connection is sent no more PUBLISH packets
+	LowWater       int           // queued bytes at which sending resumes
+}
+
+// Shutdown configures graceful shutdown.
+type Shutdown struct {
+	DrainTime       time.Duration // period over which clients are gradually disconnected
+	Timeout         time.Duration // time allowed for the shutdown after DrainTime
+	ServerReference string        // server that MQTT 5 clients are redirected to
+}
+
+// Sessions holds the protocol limits of sessions.
+type Sessions struct {
+	MaxKeepAlive     time.Duration // 0 means no limit
+	MaxExpiry        time.Duration // Never means no limit
+	ReceiveMaximum   int           // QoS 1 and 2 messages in flight from a client
+	MaxInflight      int           // QoS 1 and 2 messages in flight to a client
+	MaxInflightQoS2  int           // QoS 2 messages in flight to an MQTT 3 client
+	TopicAliases     int
+	MaxSubscriptions int
+	MaxPersistent    int // persistent sessions of all clients together
+}
+
+// Topics configures which MQTT topics get special treatment.
+type Topics struct {
+	AllowControlCharacters bool
+	P2P                    bool   // clients receive their p2p topics without subscribing
+	ClientEvents           string // first-level topic of client events; empty disables them
+}
+
+// Quotas holds the limits that protect clients from each other. A value of 0 means no limit.
+type Quotas struct {
+	AddressConnections int   // concurrent connections per address; see Config.ConnectionQuotas
+	AddressConnectRate int   // new connections per second per address
+	UserConnections    int   // concurrent connections per user; see Config.ConnectionQuotas
+	UserConnectRate    int   // new connections per second per user
+	FailedLogins       int   // consecutive authentication failures per address
+	QueuedMessages     int   // messages queued for one offline session
+	PendingConnects    int   // CONNECT packets that use the store concurrently
+	PublishRate        int   // messages per second per client
+	PublishBytes       int64 // bytes per second per client
+
+	FlappingLimit   int // connections per minute above which a client ID is banned
+	FlappingBanTime time.Duration
+}
+
+// Auth configures how clients authenticate.
+type Auth struct {
+	Methods        []string // method names from package auth, in the order in which they are tried
+	PasswordFile   string
+	CertUser       string // field of a client certificate that is used as the user name
+	Username       string // user name for signature authentication
+	SecretKey      string // key for signature authentication
+	BindClientID   string // an auth.Binding
+	AllowAnonymous bool
+	LoopbackOnly   bool // anonymous clients must be local, because allowAnonymous is not set
+}
+
+// JWT configures authentication with JSON Web Tokens.
+type JWT struct {
+	SecretFile  string
+	KeyFile     string
+	KeysURL     string
+	KeysRefresh time.Duration
+	In          string   // TokenInPassword or TokenInUsername
+	UserClaim   string   // claim that holds the user name
+	Claims      []string // required claims as name=value; see auth.Claim
+}
+
+// ACL configures which topics clients may use.
+type ACL struct {
+	File          string // if empty, no file restricts the clients
+	DeniedPublish string // DeniedAcknowledge or DeniedClose
+}
+
+// Store selects the store and configures its use of the local disk.
+type Store struct {
+	Type            string // StoreEmbedded or StoreRocketMQ
+	DataDir         string
+	SyncFlush       bool // acknowledge messages only after fsync
+	SegmentSize     int64
+	RetentionTime   time.Duration // Never means no limit
+	RetentionBytes  int64         // 0 means no limit
+	DiskReserve     int64         // free bytes below which publishes are rejected
+	MaxIndexBytes   int64         // 0 disables the topic index; Auto lets the store decide
+	MaxCatchUpBytes int64
+}
+
+// RocketMQ configures the store when Store.Type is StoreRocketMQ.
+type RocketMQ struct {
+	NameServers   []string // host:port
+	AccessKey     string   // if empty, requests are not signed
+	SecretKey     string
+	SecurityToken string
+	TLS           bool
+	CAFile        string // PEM; if empty, the system's CAs are used
+	ClusterName   string // if empty, the brokers of all clusters are used
+
+	// ReplacedBrokers maps each permanently removed broker to the broker that replaces it.
+	ReplacedBrokers map[string]string
+
+	StaticFirstTopics []string // first-level topics without duplicates
+	DefaultTopic      string   // for first-level topics without a RocketMQ topic; empty rejects them
+	MaxFirstTopics    int
+	TopicQueues       int // queues per broker in a newly created topic
+	QueueFailover     time.Duration
+	RequireSendOK     bool
+	MaxPendingBytes   int64
+	MaxRecentBytes    int64
+
+	RetryTopic  string // retry topic of the Java proxies, or empty
+	LMQDispatch string // LMQAuto, LMQAlways or LMQNever
+	MaxLMQs     int    // LMQs that clients can make this node write to
+}
+
+// Cluster configures how this node identifies itself and cooperates with other nodes.
+type Cluster struct {
+	LocalAddress      string // label of this node
+	SystemTopicPrefix string // identifies the installation
+	HeartbeatInterval time.Duration
+	NodeTimeout       time.Duration // time without a heartbeat before a node is declared dead
+	HandoffTimeout    time.Duration // time to wait for the previous owner of a session
+	FinalizeUpgrade   bool          // no node of version 04ad1fd or earlier will join again
+}
+
+// Meta configures retained messages and will messages, which the Java proxy keeps in its meta
+// module.
+type Meta struct {
+	Enabled          bool
+	WillGrace        time.Duration // 0 means no grace period
+	RetainFor        time.Duration // Never means no limit
+	MaxRetained      int           // retained messages per first-level topic
 	MaxRetainedBytes int64
+}
 
-	LogLevel      slog.Level
-	TraceEndpoint string // of OpenTelemetry; empty: none
-	LogFormat     string // LogText or LogJSON
+// Log configures logging and the export of traces.
+type Log struct {
+	Level         slog.Level
+	Format        string // LogText or LogJSON
+	TraceEndpoint string // OpenTelemetry collector, or empty
 }
 
 // Values of Config.Store and Config.LogFormat.
@@ -208,12 +280,12 @@ func (p Port) String() string {
 
 // Authenticated reports whether clients can log in, where a listener has no logins of its own.
 func (c *Config) Authenticated() bool {
-	return slices.ContainsFunc(c.Logins, func(l string) bool { return l != auth.LoginAnonymous })
+	return slices.ContainsFunc(c.Auth.Methods, func(l string) bool { return l != auth.LoginAnonymous })
 }
 
 // LocalIP is localAddress when it is an IP address; else it is not valid.
 func (c *Config) LocalIP() netip.Addr {
-	a, err := netip.ParseAddr(c.LocalAddress)
+	a, err := netip.ParseAddr(c.Cluster.LocalAddress)
 	if err != nil {
 		return netip.Addr{}
 	}
@@ -222,7 +294,7 @@ func (c *Config) LocalIP() netip.Addr {
 
 // HealthIsHidden says that clients may connect from other machines, where metrics and health cannot be asked for.
 func (c *Config) HealthIsHidden() bool {
-	return c.Exporter && c.ExporterPort != Off && onLoopback(c.ExporterAddress) && c.fromElsewhere()
+	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.fromElsewhere()
 }
 
 const (

@@ -41,15 +41,13 @@ func TestConsole(t *testing.T) {
 		{[]string{"consolePort=off", "consoleUsers=" + users}, Off, allInterfaces},
 	} {
 		got, _ := mustLoad(t, Options{Set: c.set})
-		if got.ConsolePort != c.port || !slices.Equal(got.ConsoleAddress, []string{c.host}) {
-			t.Errorf("%q: port %v of %q, want %v of %s", c.set, got.ConsolePort, got.ConsoleAddress, c.port, c.host)
+		if got.Console.Port != c.port || !slices.Equal(got.Console.Address, []string{c.host}) {
+			t.Errorf("%q: port %v of %q, want %v of %s", c.set, got.Console.Port, got.Console.Address, c.port, c.host)
 		}
 	}
 	for text, set := range map[string][]string{
-		"would have to log in":  {"consoleAddress=*"},
-		"are both 1883":         {"consolePort=1883"},
-		"users:1: the password": {"consoleUsers=" + file("bad/../users", "alice:secret:operator")},
-		"a user admin":          {"consoleUsers=" + file("admins", "admin:"+hash), "consolePassword=long-enough"},
+		"would have to log in": {"consoleAddress=*"},
+		"are both 1883":        {"consolePort=1883"},
 	} {
 		if _, _, err := Load(Options{Set: set}); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("%q: %v, want %q", set, err, text)

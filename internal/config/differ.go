@@ -42,17 +42,17 @@ func (l *loader) fromJava() bool {
 // differBeyondKeys is about ports, processes and what a Java cluster keeps.
 func (l *loader) differBeyondKeys() {
 	c := l.config
-	if onLoopback(c.BindAddress) {
-		l.differs("clients can connect from this machine only (%s=%s), there from anywhere", l.where("bindAddress"), strings.Join(c.BindAddress, ","))
+	if onLoopback(c.Listeners.BindAddress) {
+		l.differs("clients can connect from this machine only (%s=%s), there from anywhere", l.where("bindAddress"), strings.Join(c.Listeners.BindAddress, ","))
 	}
-	if c.Exporter && onLoopback(c.ExporterAddress) {
-		l.differs("metrics and health are for this machine only (%s=%s), there for all", l.where("exporterAddress"), strings.Join(c.ExporterAddress, ","))
+	if c.Metrics.Enabled && onLoopback(c.Metrics.Address) {
+		l.differs("metrics and health are for this machine only (%s=%s), there for all", l.where("exporterAddress"), strings.Join(c.Metrics.Address, ","))
 	}
-	if c.Store == StoreRocketMQ {
+	if c.Store.Type == StoreRocketMQ {
 		l.differs("RocketMQ is waited for when it is not there; topics are created, filters need not be registered, and brokers need neither enableLmq nor enableMultiDispatch")
 	}
 	l.differs("port 7001 is not opened, and no node sends another anything: each reads RocketMQ")
-	if c.MetaModule {
+	if c.Meta.Enabled {
 		l.differs("no meta process is started: retained messages and wills are kept by this one; those that a Java meta service has are not read")
 	} else {
 		l.differs("no meta process is started, and %s: retained messages and wills are refused", l.where("enableMetaModule"))

@@ -179,7 +179,7 @@ func TestShippedConfIsTheDefault(t *testing.T) {
 	}
 	for name, conf := range map[string]string{"as shipped": filepath.Join(root, "conf"), "in force": dir(t, all...)} {
 		got, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"sslServerCertFile=/x", "sslServerKeyFile=/x"}})
-		got.TLSCert, got.TLSKey = want.TLSCert, want.TLSKey // relative to the directory
+		got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile // relative to the directory
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, want)
 		}

@@ -16,8 +16,8 @@ import (
 	"github.com/magiconair/properties"
 )
 
-// maxFile bounds what is read of a conf file; the Java proxy's have a few hundred bytes.
-const maxFile = 1 << 20
+// MaxFileSize bounds what is read of a conf file; the Java proxy's have a few hundred bytes.
+const MaxFileSize = 1 << 20
 
 // setting is one value and where it was said.
 type setting struct {
@@ -37,7 +37,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 	found := 0
 	for _, name := range confFiles() {
 		path := filepath.Join(dir, name)
-		b, err := readFile(path)
+		b, err := ReadFile(path, MaxFileSize)
 		if errors.Is(err, fs.ErrNotExist) {
 			if other := misnamed(entries, name); other != "" {
 				warnings = append(warnings, fmt.Sprintf("%s is not read: its name must be %s", filepath.Join(dir, other), name))
@@ -45,7 +45,7 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 			continue
 		}
 		if err == nil {
-			if b, err = text(b); err != nil {
+			if b, err = DecodeText(b); err != nil {
 				err = fmt.Errorf("%s: %w", path, err)
 			}
 		}
@@ -86,10 +86,8 @@ func lostBackslashes(path string, b []byte) (warnings []string) {
 	return warnings
 }
 
-func readFile(path string) ([]byte, error) { return readUpTo(path, maxFile) }
-
-// readUpTo reads a file of at most that many bytes.
-func readUpTo(path string, most int64) ([]byte, error) {
+// ReadFile reads a file of at most that many bytes.
+func ReadFile(path string, most int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w%s", err, permissionHint(path))

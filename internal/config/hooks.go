@@ -136,9 +136,6 @@ func (l *loader) completeRabbitURL(key string, url *string, suffix, from, fromSu
 
 func (l *loader) checkLoginHook() {
 	o := &l.config.HTTP
-	if _, err := hook.NewLogin(*o); err != nil {
-		l.fail("%s: %w", l.where("httpLoginUrl"), err)
-	}
 	l.warnOfPlain("httpLoginUrl", o.Login.URL, "passwords can be read on the way")
 	l.warnOfPlain("httpSuperuserUrl", o.SuperuserURL, "anybody on the network path can make a client a superuser")
 	l.warnOfHeaders("httpLoginHeaders", o.Login.Headers, true)
@@ -148,9 +145,6 @@ func (l *loader) checkACLHook() {
 	o := &l.config.HTTP
 	if o.ACL.URL == "" {
 		return
-	}
-	if _, err := hook.NewPermissions(*o); err != nil {
-		l.fail("%s: %w", l.where("httpAclUrl"), err)
 	}
 	l.warnOfPlain("httpAclUrl", o.ACL.URL, "whoever is on the way can answer in its place")
 	l.warnOfHeaders("httpAclHeaders", o.ACL.Headers, false)

@@ -145,7 +145,7 @@ func TestJavaFilesAreObeyed(t *testing.T) {
 			t.Errorf("warning: %s", w)
 		}
 	}
-	if c.MaxPacket != 65536 || c.Exporter || c.RetainFor.Hours() != 72 || c.BindAddress[0] != allInterfaces {
+	if c.Connections.MaxPacket != 65536 || c.Metrics.Enabled || c.Meta.RetainFor.Hours() != 72 || c.Listeners.BindAddress[0] != allInterfaces {
 		t.Errorf("%+v", c)
 	}
 	for _, j := range javaTable() {

@@ -44,7 +44,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"equal", "emqx4", "GET",
 	}
 	set := map[string]string{
-		"LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
+		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package proxy
 	}
 	for _, k := range Keys() {

@@ -8,30 +8,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Listener is what holds on one port of MQTT.
-type Listener struct {
-	BindAddress []string       // hosts, see package listen
-	Logins      []string       // nil: Config.Logins and Config.AllowAnonymous hold
-	Balancers   []netip.Prefix // whose connections begin with a PROXY header
-}
-
 // listenerInUse is one with its port, and what the names of its keys begin with.
 type listenerInUse struct {
 	*Listener
-	key  string
-	tls  bool
-	port Port
+	key string
+	tls bool
 }
 
 // listenersInUse are those that clients can connect to.
 func (c *Config) listenersInUse() (all []listenerInUse) {
 	for _, l := range []listenerInUse{
-		{&c.OnMQTT, "mqtt", false, c.MQTTPort},
-		{&c.OnWS, "mqttWs", false, c.WSPort},
-		{&c.OnTLS, "mqttTls", true, c.TLSPort},
-		{&c.OnWSS, "mqttWss", true, c.WSSPort},
+		{&c.Listeners.TCP, "mqtt", false},
+		{&c.Listeners.WS, "mqttWs", false},
+		{&c.Listeners.TLS, "mqttTls", true},
+		{&c.Listeners.WSS, "mqttWss", true},
 	} {
-		if l.port != Off && (c.TLS || !l.tls) {
+		if l.Port != Off && (c.TLS.Enabled || !l.tls) {
 			all = append(all, l)
 		}
 	}
@@ -44,14 +36,14 @@ func listenerKeys() (all []Key) {
 		key string
 		at  func(*Config) *Listener
 	}{
-		{"mqtt", func(c *Config) *Listener { return &c.OnMQTT }},
-		{"mqttWs", func(c *Config) *Listener { return &c.OnWS }},
-		{"mqttTls", func(c *Config) *Listener { return &c.OnTLS }},
-		{"mqttWss", func(c *Config) *Listener { return &c.OnWSS }},
+		{"mqtt", func(c *Config) *Listener { return &c.Listeners.TCP }},
+		{"mqttWs", func(c *Config) *Listener { return &c.Listeners.WS }},
+		{"mqttTls", func(c *Config) *Listener { return &c.Listeners.TLS }},
+		{"mqttWss", func(c *Config) *Listener { return &c.Listeners.WSS }},
 	} {
 		port := one.key + "Port"
 		all = append(all,
-			key(ConnectConf, one.key+"Login", "", logins(), func(c *Config) *[]string { return &one.at(c).Logins },
+			key(ConnectConf, one.key+"Login", "", logins(), func(c *Config) *[]string { return &one.at(c).Methods },
 				"Ways to log in on "+port+", in place of login and allowAnonymous. See docs/security.md."),
 			key(ConnectConf, one.key+"BindAddress", "", hosts(), func(c *Config) *[]string { return &one.at(c).BindAddress },
 				"Addresses of "+port+", in place of bindAddress. Default: that; where neither is set and "+one.key+"Login=anonymous, localhost."),
@@ -88,27 +80,27 @@ func (l *loader) perListener() {
 	for _, on := range []struct {
 		*Listener
 		key string
-	}{{&c.OnMQTT, "mqtt"}, {&c.OnWS, "mqttWs"}, {&c.OnTLS, "mqttTls"}, {&c.OnWSS, "mqttWss"}} {
+	}{{&c.Listeners.TCP, "mqtt"}, {&c.Listeners.WS, "mqttWs"}, {&c.Listeners.TLS, "mqttTls"}, {&c.Listeners.WSS, "mqttWss"}} {
 		bind := on.key + "BindAddress"
 		switch {
 		case l.set(bind):
-		case l.set("bindAddress") || on.Logins == nil:
-			on.BindAddress, l.why[bind] = c.BindAddress, "default: bindAddress"
-		case slices.Equal(on.Logins, []string{auth.LoginAnonymous}):
+		case l.set("bindAddress") || on.Methods == nil:
+			on.BindAddress, l.why[bind] = c.Listeners.BindAddress, "default: bindAddress"
+		case slices.Equal(on.Methods, []string{auth.LoginAnonymous}):
 			on.BindAddress, l.why[bind] = []string{localhost}, "default: "+on.key+"Login=anonymous"
 		default:
 			on.BindAddress, l.why[bind] = []string{allInterfaces}, "default: there is a login"
 		}
 		if on.Balancers == nil {
-			on.Balancers = c.Balancers
+			on.Balancers = c.Listeners.Balancers
 		}
 	}
 	for _, on := range c.listenersInUse() {
 		bind := on.key + "BindAddress"
-		if on.Logins == nil && !c.Authenticated() && c.LoopbackOnly && l.set(bind) && !onLoopback(on.BindAddress) {
+		if on.Methods == nil && !c.Authenticated() && c.Auth.LoopbackOnly && l.set(bind) && !onLoopback(on.BindAddress) {
 			l.fail("%s=%s opens the broker to other machines, and no client would have to log in: set passwordFile, or say %sLogin=anonymous", l.where(bind), strings.Join(on.BindAddress, ","), on.key)
 		}
-		if !on.tls && !c.ProxyCertificates && slices.Equal(on.Logins, []string{auth.LoginCertificate}) {
+		if !on.tls && !c.Listeners.ProxyCertificates && slices.Equal(on.Methods, []string{auth.LoginCertificate}) {
 			l.fail("%s: there are no certificates without TLS, so nobody could log in", l.where(on.key+"Login"))
 		}
 	}
@@ -117,11 +109,11 @@ func (l *loader) perListener() {
 func (l *loader) checkProxyCertificates() {
 	c := l.config
 	switch {
-	case !c.ProxyCertificates:
+	case !c.Listeners.ProxyCertificates:
 	case len(c.AllBalancers()) == 0:
 		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.where("proxyProtocolCertificates"))
-	case c.CertUser != "" && c.CertUser != auth.CommonName:
-		l.fail("%s: a PROXY header only has the common name, but %s is %s", l.where("proxyProtocolCertificates"), l.where("certificateUser"), c.CertUser)
+	case c.Auth.CertUser != "" && c.Auth.CertUser != auth.CommonName:
+		l.fail("%s: a PROXY header only has the common name, but %s is %s", l.where("proxyProtocolCertificates"), l.where("certificateUser"), c.Auth.CertUser)
 	}
 }
 
@@ -135,19 +127,19 @@ func (c *Config) AllBalancers() (all []netip.Prefix) {
 
 // AdmitsAnonymous reports whether a client can connect to a listener without credentials.
 func (c *Config) AdmitsAnonymous(on *Listener) bool {
-	if on.Logins == nil {
-		return c.AllowAnonymous
+	if on.Methods == nil {
+		return c.Auth.AllowAnonymous
 	}
-	return slices.Contains(on.Logins, auth.LoginAnonymous)
+	return slices.Contains(on.Methods, auth.LoginAnonymous)
 }
 
 // loginNamed returns the key that names a login, of those that count; empty: none does.
 func (l *loader) loginNamed(login string) string {
-	if slices.Contains(l.config.Logins, login) {
+	if slices.Contains(l.config.Auth.Methods, login) {
 		return "login"
 	}
 	for _, on := range l.config.listenersInUse() {
-		if slices.Contains(on.Logins, login) {
+		if slices.Contains(on.Methods, login) {
 			return on.key + "Login"
 		}
 	}
@@ -156,9 +148,9 @@ func (l *loader) loginNamed(login string) string {
 
 // AllLogins are the logins of any listener, each once.
 func (c *Config) AllLogins() []string {
-	all := slices.Clone(c.Logins)
+	all := slices.Clone(c.Auth.Methods)
 	for _, on := range c.listenersInUse() {
-		for _, login := range on.Logins {
+		for _, login := range on.Methods {
 			if !slices.Contains(all, login) {
 				all = append(all, login)
 			}
@@ -180,7 +172,7 @@ func (c *Config) pagesMustLogIn() bool {
 	for _, on := range c.listenersInUse() {
 		switch {
 		case !strings.HasPrefix(on.key, "mqttWs"): // and mqttWss
-		case on.Logins != nil && !must(on.Logins), on.Logins == nil && (!must(c.Logins) || c.AllowAnonymous):
+		case on.Methods != nil && !must(on.Methods), on.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
 			return false
 		}
 	}

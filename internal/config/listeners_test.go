@@ -11,15 +11,15 @@ func TestListeners(t *testing.T) {
 	conf := dir(t, ServiceConf, "passwordFile=passwords\nproxyProtocolTrustedIPs=10.0.0.1\n", "passwords", hashedAlice)
 	c, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"mqttLogin=anonymous", "mqttWsBindAddress=127.0.0.1", "mqttWsProxyProtocolTrustedIPs=off"}})
 	for name, tt := range map[string]struct{ got, want any }{
-		"TCP is for this machine":         {strings.Join(c.OnMQTT.BindAddress, ","), localhost},
-		"TCP needs no login":              {strings.Join(c.OnMQTT.Logins, ","), "anonymous"},
-		"TCP has the balancers of all":    {len(c.OnMQTT.Balancers), 1},
-		"WebSocket has the logins of all": {len(c.OnWS.Logins), 0},
-		"WebSocket has an address":        {strings.Join(c.OnWS.BindAddress, ","), "127.0.0.1"},
-		"WebSocket has no balancers":      {len(c.OnWS.Balancers), 0},
-		"all need a login":                {strings.Join(c.Logins, ","), "file"},
+		"TCP is for this machine":         {strings.Join(c.Listeners.TCP.BindAddress, ","), localhost},
+		"TCP needs no login":              {strings.Join(c.Listeners.TCP.Methods, ","), "anonymous"},
+		"TCP has the balancers of all":    {len(c.Listeners.TCP.Balancers), 1},
+		"WebSocket has the logins of all": {len(c.Listeners.WS.Methods), 0},
+		"WebSocket has an address":        {strings.Join(c.Listeners.WS.BindAddress, ","), "127.0.0.1"},
+		"WebSocket has no balancers":      {len(c.Listeners.WS.Balancers), 0},
+		"all need a login":                {strings.Join(c.Auth.Methods, ","), "file"},
 		"health is for whoever connects":  {c.HealthIsHidden(), false},
-		"pages must log in":               {strings.Join(c.AllowedOrigins, ","), "*"},
+		"pages must log in":               {strings.Join(c.Listeners.AllowedOrigins, ","), "*"},
 	} {
 		if tt.got != tt.want {
 			t.Errorf("%s: %v, want %v", name, tt.got, tt.want)
@@ -31,12 +31,12 @@ func TestListeners(t *testing.T) {
 		}
 	}
 	c, _ = mustLoad(t, Options{ConfDir: conf, Set: []string{"mqttWsLogin=anonymous"}})
-	if slices.Contains(c.AllowedOrigins, "*") {
+	if slices.Contains(c.Listeners.AllowedOrigins, "*") {
 		t.Error("any web page may use a listener without login")
 	}
 	c, _ = mustLoad(t, Options{ConfDir: conf, Set: []string{"login=anonymous", "mqttWsLogin=file"}})
-	if !c.AnyLogin() || !slices.Equal(c.OnMQTT.BindAddress, []string{localhost}) || !slices.Equal(c.OnWS.BindAddress, []string{"*"}) {
-		t.Errorf("%+v, %+v", c.OnMQTT, c.OnWS)
+	if !c.AnyLogin() || !slices.Equal(c.Listeners.TCP.BindAddress, []string{localhost}) || !slices.Equal(c.Listeners.WS.BindAddress, []string{"*"}) {
+		t.Errorf("%+v, %+v", c.Listeners.TCP, c.Listeners.WS)
 	}
 }
 

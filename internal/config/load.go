@@ -14,6 +14,12 @@ type Options struct {
 	DataDir string   // as --set dataDir=..., and stronger
 	Set     []string // "key=value"
 	Environ []string // "NAME=value", as os.Environ
+
+	// Validate checks what can only be checked by using it, such as certificates and password files.
+	// It is called once every key has a valid value, even if the keys contradict each other, so that
+	// all errors are reported together. If it is nil, only the conf files are read. node.LoadConfig
+	// sets it.
+	Validate func(*Config) Validation
 }
 
 // Value is one key of the effective configuration.
@@ -51,6 +57,7 @@ func Load(o Options) (*Config, *Report, error) {
 	l.apply()
 	if len(l.errs) == 0 { // rules between keys say nothing useful about keys that are wrong alone
 		l.complete(o.ConfDir)
+		l.validate(o.Validate)
 		l.differ()
 	}
 	if len(l.errs) > 0 {
@@ -62,13 +69,14 @@ func Load(o Options) (*Config, *Report, error) {
 }
 
 type loader struct {
-	keys   []Key
-	index  map[string]*Key
-	config *Config
-	report *Report
-	said   map[string]setting // what holds, by Key.Name
-	why    map[string]string  // reasons for values that nobody said, by Key.Name
-	errs   []error
+	keys    []Key
+	index   map[string]*Key
+	config  *Config
+	report  *Report
+	said    map[string]setting // what holds, by Key.Name
+	why     map[string]string  // reasons for values that nobody said, by Key.Name
+	entries map[string]int     // see Validation.Entries
+	errs    []error
 }
 
 func (l *loader) fail(format string, args ...any) {

@@ -41,23 +41,43 @@ func TestDefaults(t *testing.T) {
 	c, r := mustLoad(t, Options{})
 	here := []string{"localhost"}
 	want := &Config{
-		BindAddress: []string{"localhost"}, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"}, MQTTPort: 1883, TLSPort: Off, WSPort: 8888, WSSPort: Off,
-		Exporter: true, ExporterAddress: []string{"localhost"}, ExporterPort: 9090,
-		ConsolePort: 9091, ConsoleAddress: []string{"localhost"},
-		TLSCert: "mqtt.crt", TLSKey: "mqtt.key",
-		MaxConnections: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20,
-		HighWater: 262_144, LowWater: 16_384, StopTimeout: 6 * time.Second,
-		MaxSessionExpiry: 7 * 24 * time.Hour, ReceiveMaximum: 1024, SendWindow: 1024, OldSendWindow: 20, TopicAliases: 32, MaxSubscriptions: 10_000, MaxSessions: 1_000_000,
-		AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnects: 1000, FailedLogins: 100, UserConnects: 10_000, PendingConnects: 1024, PublishRate: 1_000_000, PublishBytes: 1 << 30,
-		AllowAnonymous: true, LoopbackOnly: true, DeniedPublish: DeniedAcknowledge,
-		OnMQTT: Listener{BindAddress: here}, OnTLS: Listener{BindAddress: here}, OnWS: Listener{BindAddress: here}, OnWSS: Listener{BindAddress: here},
-		TokenIn: TokenInPassword, TokenUser: "sub", TokenKeysRefresh: 5 * time.Minute, BindClientID: "off", FlappingBanTime: 5 * time.Minute,
-		HTTP:  hook.Options{MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute}},
-		Store: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20,
-		RetentionTime: 72 * time.Hour, DiskReserve: 256 << 20,
-		DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second, MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
-		SystemTopicPrefix: "MQTT_SYS_", NodeHeartbeat: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,
-		MetaModule: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30, LogLevel: slog.LevelInfo, LogFormat: LogText,
+		Listeners: Listeners{
+			TCP: Listener{Port: 1883, BindAddress: here}, TLS: Listener{Port: Off, BindAddress: here},
+			WS: Listener{Port: 8888, BindAddress: here}, WSS: Listener{Port: Off, BindAddress: here},
+			BindAddress: here, AllowedOrigins: []string{"localhost", "127.0.0.1", "::1"},
+		},
+		TLS:         TLS{CertFile: "mqtt.crt", KeyFile: "mqtt.key"},
+		Metrics:     Metrics{Enabled: true, Address: here, Port: 9090},
+		Console:     Console{Port: 9091, Address: here},
+		Connections: Connections{Max: 100_000, ConnectTimeout: 10 * time.Second, MaxPacket: 1 << 20, HighWater: 262_144, LowWater: 16_384},
+		Shutdown:    Shutdown{Timeout: 6 * time.Second},
+		Sessions: Sessions{
+			MaxExpiry: 7 * 24 * time.Hour, ReceiveMaximum: 1024, MaxInflight: 1024, MaxInflightQoS2: 20, TopicAliases: 32,
+			MaxSubscriptions: 10_000, MaxPersistent: 1_000_000,
+		},
+		Quotas: Quotas{
+			AddressConnections: autoQuota, UserConnections: autoQuota, AddressConnectRate: 1000, UserConnectRate: 10_000,
+			FailedLogins: 100, PendingConnects: 1024, PublishRate: 1_000_000, PublishBytes: 1 << 30, FlappingBanTime: 5 * time.Minute,
+		},
+		Auth: Auth{AllowAnonymous: true, LoopbackOnly: true, BindClientID: "off"},
+		JWT:  JWT{In: TokenInPassword, UserClaim: "sub", KeysRefresh: 5 * time.Minute},
+		ACL:  ACL{DeniedPublish: DeniedAcknowledge},
+		HTTP: hook.Options{
+			MaxConnections: 256, Login: hook.Hook{Timeout: 5 * time.Second}, ACL: hook.Hook{Timeout: 5 * time.Second, Cache: time.Minute},
+		},
+		Store: Store{
+			Type: StoreEmbedded, DataDir: "data", SyncFlush: true, SegmentSize: 64 << 20, RetentionTime: 72 * time.Hour,
+			DiskReserve: 256 << 20, MaxIndexBytes: Auto, MaxCatchUpBytes: 128 << 20,
+		},
+		RocketMQ: RocketMQ{
+			DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 256, TopicQueues: 8, QueueFailover: 10 * time.Second,
+			MaxPendingBytes: 64 << 20, MaxRecentBytes: 64 << 20, LMQDispatch: LMQAuto, MaxLMQs: 20_000,
+		},
+		Cluster: Cluster{
+			SystemTopicPrefix: "MQTT_SYS_", HeartbeatInterval: time.Second, NodeTimeout: 6 * time.Second, HandoffTimeout: time.Second,
+		},
+		Meta: Meta{Enabled: true, WillGrace: 10 * time.Second, RetainFor: Never, MaxRetained: 1_000_000, MaxRetainedBytes: 1 << 30},
+		Log:  Log{Level: slog.LevelInfo, Format: LogText},
 	}
 	if !reflect.DeepEqual(c, want) {
 		t.Errorf("got  %+v\nwant %+v", c, want)
@@ -75,7 +95,7 @@ func TestPrecedence(t *testing.T) {
 		Set:     []string{"mqttPort=20", "mqttPort=21", "dataDir=elsewhere"},
 		DataDir: "here",
 	})
-	if c.MQTTPort != 21 || c.MaxConnections != 12 || c.WSPort != 3 || c.DataDir != "here" || c.HighWater != 262_144 {
+	if c.Listeners.TCP.Port != 21 || c.Connections.Max != 12 || c.Listeners.WS.Port != 3 || c.Store.DataDir != "here" || c.Connections.HighWater != 262_144 {
 		t.Errorf("%+v", c)
 	}
 	sources := map[string]string{}
@@ -96,7 +116,7 @@ func TestPrecedence(t *testing.T) {
 func TestEmptyIsDefault(t *testing.T) {
 	conf := dir(t, ServiceConf, "username=\nsecretKey=  \nlogLevel=debug\n")
 	c, _ := mustLoad(t, Options{ConfDir: conf, Set: []string{"logLevel="}})
-	if c.Username != "" || c.SecretKey != "" || c.LogLevel != slog.LevelInfo {
+	if c.Auth.Username != "" || c.Auth.SecretKey != "" || c.Log.Level != slog.LevelInfo {
 		t.Errorf("%+v", c)
 	}
 }
@@ -109,18 +129,18 @@ func TestJavaConf(t *testing.T) {
 			"eventNotifyRetryTopic=n\nclientRetryTopic=r\nmetaAddr=10.0.0.3:8081\n",
 		MetaConf, "selfAddress=10.0.0.3:8081\nmembersAddress=10.0.0.3:8081,10.0.0.4:8081\n")
 	c, r := mustLoad(t, Options{ConfDir: conf})
-	if c.Store != StoreRocketMQ || !c.MetaModule || len(c.NamesrvAddr) != 2 || len(r.Warnings) != 0 {
+	if c.Store.Type != StoreRocketMQ || !c.Meta.Enabled || len(c.RocketMQ.NameServers) != 2 || len(r.Warnings) != 0 {
 		t.Errorf("%+v, warnings %q", c, r.Warnings)
 	}
-	if len(r.Ignored) != 5 || c.RetryTopic != "r" {
+	if len(r.Ignored) != 5 || c.RocketMQ.RetryTopic != "r" {
 		t.Errorf("ignored: %q", r.Ignored)
 	}
 	c, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"store=embedded"}})
-	if c.MQTTPort != 1884 || c.MaxPacket != 1<<20 || !c.Authenticated() || !slices.Equal(c.BindAddress, []string{"*"}) || c.AllowAnonymous || c.ExporterPort != 9091 {
+	if c.Listeners.TCP.Port != 1884 || c.Connections.MaxPacket != 1<<20 || !c.Authenticated() || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || c.Auth.AllowAnonymous || c.Metrics.Port != 9091 {
 		t.Errorf("%+v", c)
 	}
-	if len(c.NamesrvAddr) != 2 || len(r.Warnings) != 1 {
-		t.Errorf("name servers %q, warnings %q", c.NamesrvAddr, r.Warnings)
+	if len(c.RocketMQ.NameServers) != 2 || len(r.Warnings) != 1 {
+		t.Errorf("name servers %q, warnings %q", c.RocketMQ.NameServers, r.Warnings)
 	}
 }
 
@@ -175,8 +195,6 @@ func TestRefused(t *testing.T) {
 		{"access key alone", "", onRocketMQ("rocketmqAccessKey=a"), "rocketmqAccessKey (--set) is set, but rocketmqSecretKey is not"},
 		{"RocketMQ's secret key alone", "", onRocketMQ("rocketmqSecretKey=s"), "rocketmqSecretKey (--set) is set, but rocketmqAccessKey is not"},
 		{"security token alone", "", onRocketMQ("rocketmqSecurityToken=s"), "set all three, or none"},
-		{"no authority of RocketMQ", "", onRocketMQ("rocketmqTls=true", "rocketmqCaCertFile=/missing"), "rocketmqCaCertFile (--set): open /missing"},
-		{"authority of RocketMQ is none", "", onRocketMQ("rocketmqTls=true", "rocketmqCaCertFile="+os.Args[0]), "rocketmqCaCertFile (--set)"},
 		{"name alone", "username=u", nil, "secretKey is not: set both"},
 		{"key alone", "secretKey=k", nil, "username is not: set both"},
 		{"open without login", "", []string{"bindAddress=0.0.0.0"}, "say allowAnonymous=true"},
@@ -186,7 +204,6 @@ func TestRefused(t *testing.T) {
 		{"same port", "", []string{"mqttWsPort=1883"}, "mqttPort (default) and mqttWsPort (--set) are both 1883"},
 		{"same port as metrics", "", []string{"mqttPort=9090"}, "mqttPort (--set) and exporterPort (default) are both 9090"},
 		{"no listener", "", []string{"mqttPort=off", "mqttWsPort=off"}, "every listener is off"},
-		{"no certificate", "", []string{"enableTlsSever=true"}, "sslServerCertFile (default): open "},
 		{"no authority", "", []string{"enableTlsSever=true", "needClientAuth=true"}, "set sslCaCertFile"},
 		{"water marks", "", []string{"lowWater=262144"}, "must be below highWater"},
 		{"packet and segment", "", []string{"segmentSize=1MB", "maxPacketSizeInByte=1000000"}, "at most half of segmentSize"},
@@ -248,8 +265,8 @@ func TestAnonymous(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			c, _ := mustLoad(t, Options{Set: tt.set})
-			if strings.Join(c.BindAddress, ",") != tt.bind || c.AllowAnonymous != tt.anonymous || c.AllowAnonymous && c.LoopbackOnly != tt.onlyOnLoopback {
-				t.Errorf("bind %s, anonymous %v, loopback only %v", c.BindAddress, c.AllowAnonymous, c.LoopbackOnly)
+			if strings.Join(c.Listeners.BindAddress, ",") != tt.bind || c.Auth.AllowAnonymous != tt.anonymous || c.Auth.AllowAnonymous && c.Auth.LoopbackOnly != tt.onlyOnLoopback {
+				t.Errorf("bind %s, anonymous %v, loopback only %v", c.Listeners.BindAddress, c.Auth.AllowAnonymous, c.Auth.LoopbackOnly)
 			}
 		})
 	}
@@ -293,7 +310,7 @@ func TestWarnings(t *testing.T) {
 
 func TestStaticFirstTopics(t *testing.T) {
 	c, _ := mustLoad(t, Options{Set: []string{"staticFirstTopics=topicA, iot/devices,/iot,t_-1,"}})
-	if got, want := c.StaticFirstTopics, []string{"topicA", "iot", "t_-1"}; !reflect.DeepEqual(got, want) {
+	if got, want := c.RocketMQ.StaticFirstTopics, []string{"topicA", "iot", "t_-1"}; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -338,8 +355,8 @@ func TestOrigins(t *testing.T) {
 		{append(login, "allowedOrigins=https://example.com, *.example.org"), "https://example.com *.example.org"},
 		{[]string{"allowedOrigins=*"}, "*"},
 	} {
-		if c, _ := mustLoad(t, Options{Set: tt.set}); strings.Join(c.AllowedOrigins, " ") != tt.want {
-			t.Errorf("%q: %q, want %q", tt.set, c.AllowedOrigins, tt.want)
+		if c, _ := mustLoad(t, Options{Set: tt.set}); strings.Join(c.Listeners.AllowedOrigins, " ") != tt.want {
+			t.Errorf("%q: %q, want %q", tt.set, c.Listeners.AllowedOrigins, tt.want)
 		}
 	}
 }
@@ -347,7 +364,7 @@ func TestOrigins(t *testing.T) {
 // A network is one whatever address of it is written.
 func TestBalancers(t *testing.T) {
 	c, _ := mustLoad(t, Options{Set: []string{"proxyProtocolTrustedIPs=10.1.2.3/8, 192.0.2.1,::1"}})
-	if got := fmt.Sprint(c.Balancers); got != "[10.0.0.0/8 192.0.2.1/32 ::1/128]" {
+	if got := fmt.Sprint(c.Listeners.Balancers); got != "[10.0.0.0/8 192.0.2.1/32 ::1/128]" {
 		t.Error(got)
 	}
 }
@@ -371,8 +388,8 @@ func TestExporter(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c, _ := mustLoad(t, Options{Set: tt.set})
-			if !slices.Equal(c.ExporterAddress, []string{tt.host}) || c.ExporterPort != tt.port {
-				t.Errorf("got %q port %v, want %q port %v", c.ExporterAddress, c.ExporterPort, tt.host, tt.port)
+			if !slices.Equal(c.Metrics.Address, []string{tt.host}) || c.Metrics.Port != tt.port {
+				t.Errorf("got %q port %v, want %q port %v", c.Metrics.Address, c.Metrics.Port, tt.host, tt.port)
 			}
 		})
 	}
@@ -387,7 +404,7 @@ func TestRetainMsgExpire(t *testing.T) {
 		switch {
 		case want == 0 && !errors.Is(err, ErrInvalid):
 			t.Errorf("%s: %v", value, err)
-		case want != 0 && (err != nil || c.RetainFor != want):
+		case want != 0 && (err != nil || c.Meta.RetainFor != want):
 			t.Errorf("%s: %v, want %v", value, err, want)
 		}
 	}
@@ -402,7 +419,7 @@ func onRocketMQ(set ...string) []string {
 func TestMetaOffOnRocketMQ(t *testing.T) {
 	conf := dir(t, ServiceConf, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=192.168.1.200:9876\n")
 	c, r := mustLoad(t, Options{ConfDir: conf})
-	if c.Store != StoreRocketMQ || c.MetaModule || !reflect.DeepEqual(c.StaticFirstTopics, []string{"topicA", "iot"}) || c.LocalIP().String() != "192.168.1.100" {
+	if c.Store.Type != StoreRocketMQ || c.Meta.Enabled || !reflect.DeepEqual(c.RocketMQ.StaticFirstTopics, []string{"topicA", "iot"}) || c.LocalIP().String() != "192.168.1.100" {
 		t.Errorf("%+v", c)
 	}
 	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "service.conf:2): iot/devices stands for its first level, iot") {
@@ -415,7 +432,7 @@ func TestLocalIP(t *testing.T) {
 	for address, want := range map[string]string{
 		"10.0.0.1": "10.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "fe80::1%eth0": "fe80::1", "node-a": "invalid IP", "10.0.0.1:1883": "invalid IP", "": "invalid IP",
 	} {
-		c := Config{LocalAddress: address}
+		c := Config{Cluster: Cluster{LocalAddress: address}}
 		if got := c.LocalIP().String(); got != want {
 			t.Errorf("%q: got %s, want %s", address, got, want)
 		}
@@ -425,8 +442,8 @@ func TestLocalIP(t *testing.T) {
 // "off" is no topic: an empty value would be the default.
 func TestDefaultTopic(t *testing.T) {
 	for value, want := range map[string]string{"": "MQTT_DEFAULT", "off": "", "fleet": "fleet"} {
-		if c, _ := mustLoad(t, Options{Set: []string{"defaultTopic=" + value}}); c.DefaultTopic != want {
-			t.Errorf("%q: got %q, want %q", value, c.DefaultTopic, want)
+		if c, _ := mustLoad(t, Options{Set: []string{"defaultTopic=" + value}}); c.RocketMQ.DefaultTopic != want {
+			t.Errorf("%q: got %q, want %q", value, c.RocketMQ.DefaultTopic, want)
 		}
 	}
 }

@@ -1,10 +1,7 @@
 package config
 
 import (
-	"io/fs"
 	"net/url"
-	"os"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -15,7 +12,7 @@ import (
 // operator says allowAnonymous=true.
 func (l *loader) login(confDir string) {
 	c := l.config
-	c.PasswordFile, c.TokenSecret, c.TokenKeys = resolve(confDir, c.PasswordFile), resolve(confDir, c.TokenSecret), resolve(confDir, c.TokenKeys)
+	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir, c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
 	l.completeHooks()
 	if !l.chooseLogins() {
 		return
@@ -25,20 +22,20 @@ func (l *loader) login(confDir string) {
 		why = "there is a login"
 	}
 	if !l.set("bindAddress") {
-		c.BindAddress, l.why["bindAddress"] = []string{localhost}, "default: "+why
+		c.Listeners.BindAddress, l.why["bindAddress"] = []string{localhost}, "default: "+why
 		if c.Authenticated() {
-			c.BindAddress = []string{allInterfaces}
+			c.Listeners.BindAddress = []string{allInterfaces}
 		}
 	}
 	l.anonymous(why)
 	switch {
-	case c.Authenticated() || c.AllowAnonymous && !c.LoopbackOnly:
-	case !c.AllowAnonymous:
+	case c.Authenticated() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
+	case !c.Auth.AllowAnonymous:
 		l.fail("%s: without a login nobody could connect: set passwordFile, or username and secretKey", l.where("allowAnonymous"))
-	case !onLoopback(c.BindAddress):
+	case !onLoopback(c.Listeners.BindAddress):
 		beside := func(key string) string { return l.beside("bindAddress", key) }
 		l.fail("%s=%s opens the broker to other machines, and no client would have to log in: set %s, or %s and %s, or say %s=true",
-			l.where("bindAddress"), strings.Join(c.BindAddress, ","), beside("passwordFile"), beside("username"), beside("secretKey"), beside("allowAnonymous"))
+			l.where("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"), beside("username"), beside("secretKey"), beside("allowAnonymous"))
 	}
 	l.checkLogins()
 }
@@ -93,7 +90,7 @@ func (l *loader) chooseLogins() (ok bool) {
 		}
 	}
 	if !l.set("login") {
-		c.Logins, l.why["login"] = ready, "default: what is set"
+		c.Auth.Methods, l.why["login"] = ready, "default: what is set"
 		return len(l.errs) == errs
 	}
 	for _, k := range unused {
@@ -120,16 +117,16 @@ func meansLogin(unknown, nearest string) bool {
 // anonymous brings allowAnonymous and the key login together.
 func (l *loader) anonymous(why string) {
 	c := l.config
-	named := slices.Contains(c.Logins, auth.LoginAnonymous)
+	named := slices.Contains(c.Auth.Methods, auth.LoginAnonymous)
 	switch {
-	case l.set("allowAnonymous") && named && !c.AllowAnonymous:
+	case l.set("allowAnonymous") && named && !c.Auth.AllowAnonymous:
 		l.fail("%s names anonymous, and %s says false: take one of them away", l.where("login"), l.where("allowAnonymous"))
 	case named:
-		c.AllowAnonymous, l.why["allowAnonymous"] = true, "login names anonymous"
+		c.Auth.AllowAnonymous, l.why["allowAnonymous"] = true, "login names anonymous"
 	case !l.set("allowAnonymous"):
-		c.AllowAnonymous, c.LoopbackOnly = !c.Authenticated(), true
+		c.Auth.AllowAnonymous, c.Auth.LoopbackOnly = !c.Authenticated(), true
 		l.why["allowAnonymous"] = "default: " + why
-		if c.AllowAnonymous {
+		if c.Auth.AllowAnonymous {
 			l.why["allowAnonymous"] = "default: from this machine only"
 		}
 	}
@@ -139,71 +136,30 @@ func (l *loader) anonymous(why string) {
 func (l *loader) checkLogins() {
 	for _, login := range l.config.AllLogins() {
 		switch login {
-		case auth.LoginFile:
-			l.checkPasswords()
 		case auth.LoginToken:
 			l.checkTokens()
 		case auth.LoginHTTP:
 			l.checkLoginHook()
 		case auth.LoginCertificate:
-			if c := l.config; !c.ProxyCertificates && (!c.TLS || c.TLSClientCA == "") {
+			if c := l.config; !c.Listeners.ProxyCertificates && (!c.TLS.Enabled || c.TLS.ClientCAFile == "") {
 				l.fail("clients cannot log in with certificates: set enableTlsSever=true, and sslCaCertFile to the authorities that sign them")
 			}
 		}
 	}
 }
 
-func (l *loader) checkPasswords() {
-	c := l.config
-	p, err := c.Passwords()
-	if err != nil {
-		l.fail("%s: %w", l.where("passwordFile"), err)
-		return
-	}
-	if p.Users() == 0 {
-		l.warn("%s: %s has no user: rocketmqtt passwd %s USER adds one", l.where("passwordFile"), c.PasswordFile, c.PasswordFile)
-	}
-	l.warnOfReaders("passwordFile", c.PasswordFile)
-}
-
 func (l *loader) checkTokens() {
 	c := l.config
-	if c.TokenKeys != "" {
-		if _, err := c.PublicKeys(); err != nil {
-			l.fail("%s: %w", l.where("jwtKeyFile"), err)
-		}
-	}
-	if c.TokenIn == TokenInUsername && strings.Contains(strings.Join(c.TokenClaims, ","), "${username}") {
+	if c.JWT.In == TokenInUsername && strings.Contains(strings.Join(c.JWT.Claims, ","), "${username}") {
 		l.fail("%s: ${username} is the token itself with jwtIn=username", l.where("jwtClaims"))
 	}
-	l.warnOfPlain("jwtKeysUrl", c.TokenKeysURL, "whoever is on the way can put keys of his own there")
+	l.warnOfPlain("jwtKeysUrl", c.JWT.KeysURL, "whoever is on the way can put keys of his own there")
 	l.checkAudience()
-	if c.TokenSecret == "" {
-		return
-	}
-	secret, err := c.tokenSecret()
-	if err != nil {
-		l.fail("%s: %w", l.where("jwtSecretFile"), err)
-		return
-	}
-	const least = 32 // bytes, of HS256 [RFC 7518, 3.2]
-	if len(secret) < least {
-		l.warn("%s: a secret of %d bytes can be found out from a token: take %d random ones or more", l.where("jwtSecretFile"), len(secret), least)
-	}
-	l.warnOfReaders("jwtSecretFile", c.TokenSecret)
 }
 
 // warnOfPlain tells of a server on another machine that is asked without TLS.
 func (l *loader) warnOfPlain(key, address, danger string) {
 	if u, err := url.Parse(address); err == nil && u.Scheme == "http" && !onLoopback([]string{u.Hostname()}) {
 		l.warn("%s: without https %s", l.where(key), danger)
-	}
-}
-
-// warnOfReaders tells of a secret file that every user of the machine can read.
-func (l *loader) warnOfReaders(key, path string) {
-	const others fs.FileMode = 0o004
-	if info, err := os.Stat(path); err == nil && info.Mode()&others != 0 && runtime.GOOS != "windows" {
-		l.warn("%s: every user of this machine may read %s: chmod 640 %s", l.where(key), path, path)
 	}
 }

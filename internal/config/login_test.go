@@ -1,8 +1,6 @@
 package config
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -29,26 +27,23 @@ func TestLogins(t *testing.T) {
 		"one of two":         {append(signature, "passwordFile=passwords", "login=file"), "file"},
 	} {
 		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		if strings.Join(c.Logins, ",") != tt.want || !c.Authenticated() || c.AllowAnonymous || !slices.Equal(c.BindAddress, []string{"*"}) || !slices.Equal(c.AllowedOrigins, []string{"*"}) {
-			t.Errorf("%s: %v, %+v", name, c.Logins, c)
+		if strings.Join(c.Auth.Methods, ",") != tt.want || !c.Authenticated() || c.Auth.AllowAnonymous || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || !slices.Equal(c.Listeners.AllowedOrigins, []string{"*"}) {
+			t.Errorf("%s: %v, %+v", name, c.Auth.Methods, c)
 		}
 	}
 	c, _ := mustLoad(t, Options{ConfDir: conf, Set: []string{"login=file,anonymous", "passwordFile=passwords"}})
-	if !c.AllowAnonymous || c.LoopbackOnly || !c.Authenticated() {
+	if !c.Auth.AllowAnonymous || c.Auth.LoopbackOnly || !c.Authenticated() {
 		t.Errorf("anonymous beside a login: %+v", c)
 	}
 }
 
 // A start without the login that somebody meant to have does not happen.
 func TestLoginsRefused(t *testing.T) {
-	const broken = "# users\n" + hashedAlice + "bob:plain\n"
-	conf := dir(t, ServiceConf, "", "passwords", hashedAlice, "broken", broken, "secret", goodSecret, "pem", "-----BEGIN PUBLIC KEY-----\n")
+	conf := dir(t, ServiceConf, "", "passwords", hashedAlice, "secret", goodSecret)
 	for want, set := range map[string][]string{
 		`no key is called "paswordFile"; did you mean passwordFile?`:    {"paswordFile=passwords"},
 		`no key is called "jwtKeysUrls"; did you mean jwtKeysUrl?`:      {"jwtKeysUrls=x"},
 		`no key is called "logins"; did you mean login?`:                {"logins=certificate", "allowAnonymous=true"},
-		"passwordFile (--set): open ":                                   {"passwordFile=missing"},
-		"broken:3: the password is not hashed":                          {"passwordFile=broken"},
 		"login (--set) names file: set passwordFile":                    {"login=file"},
 		"names jwt: set jwtSecretFile or jwtKeyFile or jwtKeysUrl":      {"login=jwt"},
 		"names signature: set username and secretKey":                   {"login=signature"},
@@ -57,11 +52,8 @@ func TestLoginsRefused(t *testing.T) {
 		"says false: take one of them away":                             {"login=file,anonymous", "passwordFile=passwords", "allowAnonymous=false"},
 		`login="file,plugin": "plugin": want file, jwt`:                 {"login=file,plugin"},
 		`"file": want file, jwt`:                                        {"login=file,file"},
-		"public keys belong into jwtKeyFile":                            {"jwtSecretFile=pem"},
-		"secret: it has no public key":                                  {"jwtKeyFile=secret"},
 		"${username} is the token itself":                               {"jwtSecretFile=secret", "jwtIn=username", "jwtClaims=sub=${username}"},
 		`"device=${x}": want name=value`:                                {"jwtSecretFile=secret", "jwtClaims=device=${x}"},
-		"${topic} is not supported":                                     {"httpLoginUrl=http://h/x?${topic}"},
 		`httpLoginUrl="ftp://h/?********": want http://host/path`:       {"httpLoginUrl=ftp://h/?key=s3cret"},
 		"Microsoft Entra ID signs tokens for strangers":                 {"jwtKeysUrl=https://login.microsoftonline.com/t1/discovery/v2.0/keys", "jwtClaims=iss=x"},
 		"add the line jwtClaims=aud=${clientid},aud=YOUR-AUDIENCE,iss=": {"jwtKeysUrl=https://www.googleapis.com/oauth2/v3/certs", "jwtClaims=aud=${clientid}"},
@@ -76,8 +68,6 @@ func TestLoginsRefused(t *testing.T) {
 		`jwtKeysUrl="********"`:                                         {"jwtKeysUrl=http://u:s3cret?x@h/x"},
 		"--set secretKey********: want key=value":                       {"secretKey:s3cret"},
 		"--set ********: want key=value":                                {"s3cret"},
-		"the path of a file that contains the secret":                   {"jwtSecretFile=s3cret"},
-		"header 1 is malformed":                                         {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},
 	} {
 		_, r, err := Load(Options{ConfDir: conf, Set: set})
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
@@ -87,14 +77,8 @@ func TestLoginsRefused(t *testing.T) {
 }
 
 func TestLoginWarnings(t *testing.T) {
-	conf := dir(t, ServiceConf, "", "passwords", hashedAlice, "empty", "# nobody\n", "short", "s3cret")
-	if err := os.Chmod(filepath.Join(conf, "passwords"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	conf := dir(t, ServiceConf, "", "empty", "# nobody\n")
 	for want, set := range map[string][]string{
-		"every user of this machine may read":              {"passwordFile=passwords"},
-		"has no user: rocketmqtt passwd":                   {"passwordFile=empty"},
-		"a secret of 6 bytes can be found out":             {"jwtSecretFile=short"},
 		"username (--set) does nothing: login":             {"login=file", "passwordFile=empty", "username=u", "secretKey=k"},
 		"passwords can be read on the way":                 {"httpLoginUrl=http://login.example/x"},
 		"put keys of his own there":                        {"jwtKeysUrl=http://login.example/x"},

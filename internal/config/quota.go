@@ -30,17 +30,17 @@ func quotas() kind[int] {
 
 // ConnectionQuotas returns how many connections one address and one user may have; 0: as many as all clients together.
 func (c *Config) ConnectionQuotas() (address, user int) {
-	auto := max(c.MaxConnections/10*9, leastAutoQuota)
-	if auto >= c.MaxConnections {
+	auto := max(c.Connections.Max/10*9, leastAutoQuota)
+	if auto >= c.Connections.Max {
 		auto = 0
 	}
-	address, user = c.AddressConnections, c.UserConnections
+	address, user = c.Quotas.AddressConnections, c.Quotas.UserConnections
 	if address == autoQuota {
 		address = auto
 	}
 	switch {
 	case user != autoQuota:
-	case c.Username != "": // the signature has one user for the whole fleet
+	case c.Auth.Username != "": // the signature has one user for the whole fleet
 		user = 0
 	default:
 		user = auto

@@ -24,7 +24,7 @@ func (c *Config) Review() (all []Exposure) {
 	for _, trusted := range []struct {
 		key      string
 		networks []netip.Prefix
-	}{{"proxyProtocolTrustedIPs", c.AllBalancers()}, {"forwardedForTrustedIPs", c.Forwarders}} {
+	}{{"proxyProtocolTrustedIPs", c.AllBalancers()}, {"forwardedForTrustedIPs", c.Listeners.Forwarders}} {
 		if slices.ContainsFunc(trusted.networks, func(p netip.Prefix) bool { return p.Bits() == 0 }) {
 			all = append(all, Exposure{
 				trusted.key + " trusts every address, so a client that reaches the port directly can claim any address",
@@ -43,13 +43,13 @@ func reach(hosts []string) string {
 }
 
 func (c *Config) reviewListener(on listenerInUse) Exposure {
-	methods := on.Logins
+	methods := on.Methods
 	if methods == nil {
-		methods = c.Logins
+		methods = c.Auth.Methods
 	}
 	methods = slices.DeleteFunc(slices.Clone(methods), func(m string) bool { return m == auth.LoginAnonymous })
 	anonymous, exposed := c.AdmitsAnonymous(on.Listener), !onLoopback(on.BindAddress)
-	needsCertificate := on.tls && c.TLSClientAuth
+	needsCertificate := on.tls && c.TLS.RequireClientCert
 	how := "with authentication by " + strings.Join(methods, ", ")
 	switch {
 	case anonymous && needsCertificate:
@@ -57,11 +57,11 @@ func (c *Config) reviewListener(on listenerInUse) Exposure {
 	case anonymous:
 		how = "without authentication"
 	}
-	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", on.key, on.port, reach(on.BindAddress), how)}
+	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", on.key, on.Port, reach(on.BindAddress), how)}
 	switch {
 	case anonymous && exposed && !needsCertificate:
 		e.Remedy = "set passwordFile, and remove allowAnonymous=true and the method anonymous; or set " + on.key + "BindAddress=localhost"
-	case anonymous && !needsCertificate && strings.HasPrefix(on.key, "mqttWs") && slices.Contains(c.AllowedOrigins, "*"):
+	case anonymous && !needsCertificate && strings.HasPrefix(on.key, "mqttWs") && slices.Contains(c.Listeners.AllowedOrigins, "*"):
 		e.Text += ", and by every web page that is opened on it"
 		e.Remedy = "list your own pages in allowedOrigins"
 	case exposed && !on.tls && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
@@ -74,7 +74,7 @@ func (c *Config) reviewListener(on listenerInUse) Exposure {
 // reviewAccess reviews what clients can do to each other.
 func (c *Config) reviewAccess() (all []Exposure) {
 	logins := c.AllLogins()
-	if c.ACLFile == "" && c.HTTP.ACL.URL == "" {
+	if c.ACL.File == "" && c.HTTP.ACL.URL == "" {
 		e := Exposure{"every client may publish to and read every topic", "set aclFile; see docs/permissions.md"}
 		if slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP) {
 			e.Text += ", unless its token or httpLoginUrl restricts it"
@@ -82,7 +82,7 @@ func (c *Config) reviewAccess() (all []Exposure) {
 		all = append(all, e)
 	}
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
-	if hasUsers && !auth.Binding(c.BindClientID).Enabled() {
+	if hasUsers && !auth.Binding(c.Auth.BindClientID).Enabled() {
 		all = append(all, Exposure{
 			"bindClientId is off, so a user can take another's client ID, with its %c topics, and delete its offline session",
 			"set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID",
@@ -92,25 +92,25 @@ func (c *Config) reviewAccess() (all []Exposure) {
 }
 
 func (c *Config) reviewOperations() (all []Exposure) {
-	if c.ConsolePort != Off {
+	if c.Console.Port != Off {
 		how := "with a password"
-		if c.ConsoleUsers == "" && c.ConsolePassword == "" {
+		if c.Console.UsersFile == "" && c.Console.Password == "" {
 			how = "without authentication"
 		}
-		e := Exposure{Text: fmt.Sprintf("consolePort %s is reachable %s, %s", c.ConsolePort, reach(c.ConsoleAddress), how)}
-		if !onLoopback(c.ConsoleAddress) {
+		e := Exposure{Text: fmt.Sprintf("consolePort %s is reachable %s, %s", c.Console.Port, reach(c.Console.Address), how)}
+		if !onLoopback(c.Console.Address) {
 			e.Text += ", without TLS"
 			e.Remedy = "put it behind a proxy with TLS, and set consoleAddress=localhost"
-		} else if how != "with a password" && (c.AnyLogin() || c.ACLFile != "" || c.HTTP.ACL.URL != "") {
+		} else if how != "with a password" && (c.AnyLogin() || c.ACL.File != "" || c.HTTP.ACL.URL != "") {
 			e.Remedy = "any local user can bypass the clients' authentication and ACL with it: set consolePassword"
 		}
 		all = append(all, e)
 	}
-	if c.ExporterPort != Off {
+	if c.Metrics.Port != Off {
 		all = append(all, Exposure{Text: fmt.Sprintf("exporterPort %s is reachable %s, without authentication; it shows counters and health",
-			c.ExporterPort, reach(c.ExporterAddress))})
+			c.Metrics.Port, reach(c.Metrics.Address))})
 	}
-	if c.Store == StoreRocketMQ && c.RocketMQAccessKey == "" {
+	if c.Store.Type == StoreRocketMQ && c.RocketMQ.AccessKey == "" {
 		all = append(all, Exposure{
 			"RocketMQ is used without credentials, so whoever reaches it can read and write all messages, sessions and bans",
 			"enable RocketMQ's ACL and set rocketmqAccessKey, or keep it on a private network",

@@ -9,11 +9,11 @@ import (
 func (l *loader) chooseStore() {
 	c := l.config
 	switch {
-	case c.Store == "" && len(c.NamesrvAddr) > 0:
-		c.Store = StoreRocketMQ
+	case c.Store.Type == "" && len(c.RocketMQ.NameServers) > 0:
+		c.Store.Type = StoreRocketMQ
 		l.why["store"] = "default: NAMESRV_ADDR is set"
-	case c.Store == "":
-		c.Store = StoreEmbedded
+	case c.Store.Type == "":
+		c.Store.Type = StoreEmbedded
 		l.why["store"] = "default: NAMESRV_ADDR is not set"
 	}
 }
@@ -21,8 +21,8 @@ func (l *loader) chooseStore() {
 // rocketmq applies what holds with one store only.
 func (l *loader) rocketmq(confDir string) {
 	c := l.config
-	c.RocketMQCA = resolve(confDir, c.RocketMQCA)
-	if c.Store != StoreRocketMQ {
+	c.RocketMQ.CAFile = resolve(confDir, c.RocketMQ.CAFile)
+	if c.Store.Type != StoreRocketMQ {
 		for _, key := range []string{"NAMESRV_ADDR", "rocketmqAccessKey"} {
 			if l.set(key) {
 				l.warn("%s is not used with store=embedded", l.where(key))
@@ -30,17 +30,17 @@ func (l *loader) rocketmq(confDir string) {
 		}
 		return
 	}
-	if len(c.NamesrvAddr) == 0 {
+	if len(c.RocketMQ.NameServers) == 0 {
 		l.fail("%s: set NAMESRV_ADDR to the name servers of that RocketMQ", l.where("store"))
 	}
-	if c.MaxPacket > brokersTake {
-		l.warn("%s=%d: brokers take messages of 4 MiB with their properties unless their maxMessageSize says more, and larger ones are refused to their publisher", l.where("maxPacketSizeInByte"), c.MaxPacket)
+	if c.Connections.MaxPacket > brokersTake {
+		l.warn("%s=%d: brokers take messages of 4 MiB with their properties unless their maxMessageSize says more, and larger ones are refused to their publisher", l.where("maxPacketSizeInByte"), c.Connections.MaxPacket)
 	}
 	l.credentials()
 	l.rocketmqTLS()
-	if least := minHeartbeats * c.NodeHeartbeat; c.NodeTimeout < least {
+	if least := minHeartbeats * c.Cluster.HeartbeatInterval; c.Cluster.NodeTimeout < least {
 		l.fail("%s is %v, less than %d times %s, so one late heartbeat would get a node declared dead: set nodeTimeout to %v or more",
-			l.where("nodeTimeout"), c.NodeTimeout, minHeartbeats, l.where("nodeHeartbeatInterval"), least)
+			l.where("nodeTimeout"), c.Cluster.NodeTimeout, minHeartbeats, l.where("nodeHeartbeatInterval"), least)
 	}
 }
 
@@ -54,32 +54,26 @@ const brokersTake = 4 << 20
 func (l *loader) credentials() {
 	c := l.config
 	switch {
-	case c.RocketMQAccessKey != "" && c.RocketMQSecretKey == "":
+	case c.RocketMQ.AccessKey != "" && c.RocketMQ.SecretKey == "":
 		l.fail("%s is set, but rocketmqSecretKey is not: set both, or neither", l.where("rocketmqAccessKey"))
-	case c.RocketMQAccessKey == "" && c.RocketMQSecretKey != "":
+	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecretKey != "":
 		l.fail("%s is set, but rocketmqAccessKey is not: set both, or neither", l.where("rocketmqSecretKey"))
-	case c.RocketMQAccessKey == "" && c.RocketMQSecurityToken != "":
+	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecurityToken != "":
 		l.fail("%s is set, but rocketmqAccessKey and rocketmqSecretKey are not: set all three, or none", l.where("rocketmqSecurityToken"))
 	}
 }
 
 func (l *loader) rocketmqTLS() {
 	c := l.config
-	if !c.RocketMQTLS {
-		if c.RocketMQCA != "" {
-			l.warn("%s does nothing: rocketmqTls is false", l.where("rocketmqCaCertFile"))
-		}
-		return
-	}
-	if _, err := c.RocketMQTLSConfig(); err != nil {
-		l.fail("%s: %w", l.where("rocketmqCaCertFile"), err)
+	if !c.RocketMQ.TLS && c.RocketMQ.CAFile != "" {
+		l.warn("%s does nothing: rocketmqTls is false", l.where("rocketmqCaCertFile"))
 	}
 }
 
 // firstTopics cuts entries down to their first level and drops duplicates.
 func (l *loader) firstTopics() {
 	var out []string
-	for _, t := range l.config.StaticFirstTopics {
+	for _, t := range l.config.RocketMQ.StaticFirstTopics {
 		first, rest, deeper := strings.Cut(strings.TrimPrefix(t, "/"), "/")
 		if deeper && rest != "" {
 			l.warn("%s: %s stands for its first level, %s", l.where("staticFirstTopics"), t, first)
@@ -88,9 +82,9 @@ func (l *loader) firstTopics() {
 			out = append(out, first)
 		}
 	}
-	l.config.StaticFirstTopics = out
-	if l.config.Store == StoreRocketMQ && len(out) > l.config.MaxFirstTopics {
-		l.fail("%s names %d first levels, more than %s=%d", l.where("staticFirstTopics"), len(out), l.where("maxFirstTopics"), l.config.MaxFirstTopics)
+	l.config.RocketMQ.StaticFirstTopics = out
+	if l.config.Store.Type == StoreRocketMQ && len(out) > l.config.RocketMQ.MaxFirstTopics {
+		l.fail("%s names %d first levels, more than %s=%d", l.where("staticFirstTopics"), len(out), l.where("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
 	}
 }
 

@@ -10,8 +10,8 @@ func TestSystemTopicPrefix(t *testing.T) {
 	longest := "MQTT_SYS_" + strings.Repeat("x", 48)
 	for _, prefix := range []string{"MQTT_SYS_", "MQTT_SYS_STAGING_", "MQTT_SYS_eu-1_", longest} {
 		c, _ := mustLoad(t, Options{Set: []string{"systemTopicPrefix=" + prefix}})
-		if c.SystemTopicPrefix != prefix {
-			t.Errorf("%q: got %q", prefix, c.SystemTopicPrefix)
+		if c.Cluster.SystemTopicPrefix != prefix {
+			t.Errorf("%q: got %q", prefix, c.Cluster.SystemTopicPrefix)
 		}
 	}
 	// Clients could publish to a topic that does not begin with MQTT_SYS_.
@@ -26,8 +26,8 @@ func TestSystemTopicPrefix(t *testing.T) {
 func TestNodeTimers(t *testing.T) {
 	with := func(set ...string) Options { return Options{Set: append(set, "NAMESRV_ADDR=127.0.0.1:9876")} }
 	c, _ := mustLoad(t, with("nodeHeartbeatInterval=250ms", "nodeTimeout=1s", "sessionHandoffTimeout=3s"))
-	if c.NodeHeartbeat != 250*time.Millisecond || c.NodeTimeout != time.Second || c.HandoffTimeout != 3*time.Second {
-		t.Errorf("got %v, %v and %v", c.NodeHeartbeat, c.NodeTimeout, c.HandoffTimeout)
+	if c.Cluster.HeartbeatInterval != 250*time.Millisecond || c.Cluster.NodeTimeout != time.Second || c.Cluster.HandoffTimeout != 3*time.Second {
+		t.Errorf("got %v, %v and %v", c.Cluster.HeartbeatInterval, c.Cluster.NodeTimeout, c.Cluster.HandoffTimeout)
 	}
 	for set, advice := range map[string]string{
 		"nodeTimeout=3s":           "set nodeTimeout to 4s or more",

@@ -9,9 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// text returns b, a file as an editor, a shell or Windows has saved it, as UTF-8 without a byte order mark. Other encodings than UTF-8 and UTF-16 are left
+// DecodeText returns b, a file as an editor, a shell or Windows has saved it, as UTF-8 without a byte order mark. Other encodings than UTF-8 and UTF-16 are left
 // as they are: which one it is cannot be known.
-func text(b []byte) ([]byte, error) {
+func DecodeText(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\xef\xbb\xbf")):
 		return b[3:], nil

@@ -2,8 +2,6 @@ package config
 
 import (
 	"encoding/binary"
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -26,7 +24,7 @@ func inUTF16(order binary.ByteOrder, mark bool, s string) string {
 func TestSavedForms(t *testing.T) {
 	const clean = "username=fleet\nsecretKey=s3cret\nenableMetaModule=false\nretentionTime=2d\nsegmentSize=32MB\nlocalAddress=Gerät 7\nmaxConn=5000\nstore=embedded\nretainMsgExpire=never\nmqttWsPort=off\n"
 	want, _ := mustLoad(t, Options{ConfDir: dir(t, ServiceConf, clean)})
-	if want.Username != "fleet" || want.LocalAddress != "Gerät 7" || want.RetentionTime != 48*time.Hour {
+	if want.Auth.Username != "fleet" || want.Cluster.LocalAddress != "Gerät 7" || want.Store.RetentionTime != 48*time.Hour {
 		t.Fatalf("%+v", want)
 	}
 	other := func(pairs ...string) string { return strings.NewReplacer(pairs...).Replace(clean) }
@@ -54,7 +52,7 @@ func TestSavedForms(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, _ := mustLoad(t, Options{ConfDir: dir(t, ServiceConf, text)})
-			got.TLSCert, got.TLSKey = want.TLSCert, want.TLSKey // in another directory
+			got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile // in another directory
 			if !reflect.DeepEqual(got, want) {
 				t.Errorf("got  %+v\nwant %+v", got, want)
 			}
@@ -68,7 +66,7 @@ func TestSaidForms(t *testing.T) {
 		Environ: []string{"ROCKETMQTT_SECRET_KEY=s3cret\n", "ROCKETMQTT_USERNAME=fleet\r\n", `ROCKETMQTT_MAX_CONN="7"`},
 		Set:     []string{"enable-meta-module=No", "SegmentSize = 32 MiB"},
 	})
-	if c.SecretKey != "s3cret" || c.Username != "fleet" || c.MaxConnections != 7 || c.MetaModule || c.SegmentSize != 32<<20 {
+	if c.Auth.SecretKey != "s3cret" || c.Auth.Username != "fleet" || c.Connections.Max != 7 || c.Meta.Enabled || c.Store.SegmentSize != 32<<20 {
 		t.Errorf("%+v", c)
 	}
 }
@@ -129,32 +127,10 @@ func TestKubernetes(t *testing.T) {
 		"ROCKETMQTT_MQTT_PORT_1883_TCP=tcp://10.96.12.7:1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_PROTO=tcp", "ROCKETMQTT_MQTT_PORT_1883_TCP_PORT=1883", "ROCKETMQTT_MQTT_PORT_1883_TCP_ADDR=10.96.12.7",
 		"ROCKETMQTT_PORT=tcp://10.96.12.8:1883", "ROCKETMQTT_SERVICE_HOST=10.96.12.8", "ROCKETMQTT_MQTT_TLS_PORT=8884", "ROCKETMQTT_MAX_CONN=7",
 	}})
-	if c.MQTTPort != 1883 || c.MaxConnections != 7 {
+	if c.Listeners.TCP.Port != 1883 || c.Connections.Max != 7 {
 		t.Errorf("%+v", c)
 	}
 	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "Kubernetes") || strings.Count(r.Warnings[0], "ROCKETMQTT_") != 10 || !strings.Contains(r.Warnings[1], "mqttTlsPort") {
 		t.Errorf("warnings %q", r.Warnings)
-	}
-}
-
-// Certificates and keys come in the same forms as conf files.
-func TestSavedPEM(t *testing.T) {
-	cert, key := pair(t)
-	for name, save := range map[string]func(string) string{
-		"mark":    func(s string) string { return "\ufeff" + s },
-		"UTF-16":  func(s string) string { return inUTF16(binary.LittleEndian, true, s) },
-		"Windows": func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
-	} {
-		conf := dir(t, ConnectConf, "enableTlsSever=true\nsslCaCertFile=ca.crt\n", "mqtt.crt", save(cert), "mqtt.key", save(key), "ca.crt", save(cert))
-		if _, _, err := Load(Options{ConfDir: conf}); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-	}
-	conf := dir(t, ConnectConf, "enableTlsSever=true\n", "mqtt.key", key)
-	if err := os.WriteFile(filepath.Join(conf, "mqtt.crt"), []byte{0x30, 0x82, 1, 0}, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, _, err := Load(Options{ConfDir: conf}); err == nil || !strings.Contains(err.Error(), "mqtt.crt is in DER form") {
-		t.Error(err)
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestEveryFieldIsUsed(t *testing.T) {
 	read := map[string]bool{}
 	var files []string
-	for _, pattern := range []string{"internal/node/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/tls.go", "internal/config/login_files.go", "internal/config/quota.go"} {
+	for _, pattern := range []string{"internal/node/*.go", "cmd/rocketmqtt/*.go", "internal/config/config.go", "internal/config/quota.go"} {
 		found, err := filepath.Glob(filepath.Join(root, pattern))
 		if err != nil {
 			t.Fatal(err)
@@ -28,15 +28,27 @@ func TestEveryFieldIsUsed(t *testing.T) {
 		ast.Inspect(f, func(n ast.Node) bool {
 			if s, ok := n.(*ast.SelectorExpr); ok {
 				read[s.Sel.Name] = true
+				if group, ok := s.X.(*ast.SelectorExpr); ok {
+					read[group.Sel.Name+"."+s.Sel.Name] = true
+				}
 			}
 			return true
 		})
 	}
 	typ := reflect.TypeFor[Config]()
+	read["Listeners.Balancers"] = true // Load copies it to each Listener
 	for i := range typ.NumField() {
-		name := typ.Field(i).Name
-		if !read[name] {
-			t.Errorf("nothing reads Config.%s", name)
+		group := typ.Field(i)
+		names := []string{group.Name}
+		if group.Type.PkgPath() == typ.PkgPath() {
+			for _, field := range reflect.VisibleFields(group.Type) {
+				names = append(names, group.Name+"."+field.Name)
+			}
+		}
+		for _, name := range names {
+			if !read[name] {
+				t.Errorf("nothing reads Config.%s", name)
+			}
 		}
 	}
 }

@@ -38,8 +38,8 @@ const socketName = "api.sock"
 func (p *Node) openConsole(ctx context.Context) error {
 	c := &p.console
 	c.started, c.history = time.Now(), admin.NewHistory()
-	if p.cfg.ConsoleUsers != "" || p.cfg.ConsolePassword != "" {
-		users, err := p.cfg.Operators()
+	if p.cfg.Console.UsersFile != "" || p.cfg.Console.Password != "" {
+		users, err := loadConsoleUsers(p.cfg)
 		if err != nil {
 			return err
 		}
@@ -47,14 +47,14 @@ func (p *Node) openConsole(ctx context.Context) error {
 	}
 	c.gate = api.NewGate(c.accounts)
 	if c.accounts != nil {
-		c.gate.Forwarders = p.cfg.Forwarders
+		c.gate.Forwarders = p.cfg.Listeners.Forwarders
 	}
 	c.server = api.NewServer(c.gate, pages.Waiting(p.isReady), throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, console"))
-	if p.cfg.ConsolePort == config.Off {
+	if p.cfg.Console.Port == config.Off {
 		return nil
 	}
 	var err error
-	c.addr, err = listen.Hosts(ctx, p.cfg.ConsoleAddress, p.cfg.ConsolePort.String(), func(addr string) (net.Addr, error) {
+	c.addr, err = listen.Hosts(ctx, p.cfg.Console.Address, p.cfg.Console.Port.String(), func(addr string) (net.Addr, error) {
 		return c.server.Listen(ctx, addr)
 	}, p.log)
 	if err != nil { // clients come first: a node that worked before there was a console goes on
@@ -67,7 +67,7 @@ func (p *Node) openConsole(ctx context.Context) error {
 func (p *Node) useConsole(ctx context.Context) {
 	c := &p.console
 	o := admin.Options{
-		Node: nodeName(p.cfg.LocalAddress), Started: c.started, Sessions: p.sessions, Store: p.store, Router: p.router, History: c.history, Follow: p.following.Follower, Locate: p.locator(),
+		Node: nodeName(p.cfg.Cluster.LocalAddress), Started: c.started, Sessions: p.sessions, Store: p.store, Router: p.router, History: c.history, Follow: p.following.Follower, Locate: p.locator(),
 		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Bans: p.bans, Warnings: p.consoleWarnings, Promise: p.describeDurability,
 	}
 	for _, v := range p.control.Settings {
@@ -84,12 +84,12 @@ func (p *Node) useConsole(ctx context.Context) {
 		return pages.New(pages.Options{Admin: c.admin, History: c.history, Gate: c.gate, Node: o.Node, Dial: p.Dial, Log: p.log})
 	}))
 	c.server.Use(mux)
-	if c.accounts != nil && p.cfg.ConsoleUsers != "" {
-		if err := watch(p.logins.files, p.cfg.ConsoleUsers, p.cfg.Operators, c.accounts.Renew); err != nil {
+	if c.accounts != nil && p.cfg.Console.UsersFile != "" {
+		if err := watch(p.logins.files, p.cfg.Console.UsersFile, p.cfg, loadConsoleUsers, c.accounts.Renew); err != nil {
 			p.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
-	if err := c.server.ListenOnSocket(ctx, filepath.Join(p.cfg.DataDir, socketName)); err != nil {
+	if err := c.server.ListenOnSocket(ctx, filepath.Join(p.cfg.Store.DataDir, socketName)); err != nil {
 		p.log.Info("commands on this machine cannot ask this node", "err", err)
 	}
 }

@@ -19,7 +19,7 @@ import (
 // runAlone has a node with an embedded store run until the test ends, and returns when it is ready.
 func runAlone(t *testing.T, set ...string) (log *output) {
 	t.Helper()
-	c, _, err := config.Load(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...)})
+	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...)})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,7 +24,10 @@ func TestDoctorReportsDiscards(t *testing.T) {
 			_, _ = fmt.Fprintf(w, "rocketmqtt_rocketmq_discarded_messages_total %s\nrocketmqtt_rocketmq_read_messages_total %s\n", c.discarded, c.read)
 		}))
 		port := config.Port(node.Listener.Addr().(*net.TCPAddr).Port)
-		found := examineDiscards(t.Context(), &config.Config{Store: config.StoreRocketMQ, Exporter: true, ExporterAddress: []string{"127.0.0.1"}, ExporterPort: port})
+		found := examineDiscards(t.Context(), &config.Config{
+			Store:   config.Store{Type: config.StoreRocketMQ},
+			Metrics: config.Metrics{Enabled: true, Address: []string{"127.0.0.1"}, Port: port},
+		})
 		node.Close()
 		if (len(found) > 0) != (c.want != "") || len(found) > 0 && !strings.Contains(found[0].Text, c.want) {
 			t.Errorf("%s of %s discarded: %+v", c.discarded, c.read, found)

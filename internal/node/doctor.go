@@ -49,8 +49,8 @@ func Examine(ctx context.Context, cfg *config.Config, login Login) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, examineTime)
 	defer cancel()
 	var looks []func(context.Context) []Finding
-	if cfg.Store == config.StoreRocketMQ {
-		for _, addr := range cfg.NamesrvAddr {
+	if cfg.Store.Type == config.StoreRocketMQ {
+		for _, addr := range cfg.RocketMQ.NameServers {
 			looks = append(looks, func(ctx context.Context) []Finding { return examineRocketMQ(ctx, *cfg, addr) })
 		}
 	}
@@ -78,7 +78,7 @@ func Examine(ctx context.Context, cfg *config.Config, login Login) []Finding {
 }
 
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
-	cfg.NamesrvAddr = []string{namesrv}
+	cfg.RocketMQ.NameServers = []string{namesrv}
 	troubles := cluster.NewTroubles(nil)
 	client, err := newClient(&cfg, troubles)
 	if err != nil {
@@ -87,7 +87,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	defer client.Close()
 	found := cluster.Examine(ctx, client, namesrv)
 	if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
-		found = append(found, cluster.ExamineRetention(ctx, client, orNever(cfg.MaxSessionExpiry))...)
+		found = append(found, cluster.ExamineRetention(ctx, client, orNever(cfg.Sessions.MaxExpiry))...)
 	}
 	for i, f := range found {
 		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {
@@ -109,7 +109,7 @@ func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
-	return cluster.ExamineRetention(ctx, client, orNever(cfg.MaxSessionExpiry))
+	return cluster.ExamineRetention(ctx, client, orNever(cfg.Sessions.MaxExpiry))
 }
 
 // accountRefused begins a line of cluster.Troubles. Other refusals there are of rights that only this look at the brokers needs.
@@ -139,7 +139,7 @@ func ExamineSecurity(cfg *config.Config) (found []Finding) {
 
 // examineCertificate says how long the certificate of TLS listeners holds.
 func examineCertificate(cfg *config.Config, now time.Time) []Finding {
-	files, err := cfg.TLSConfig()
+	files, err := loadServerTLS(cfg)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error(), Hint: "TLS listeners cannot start with these files"}}
 	}
@@ -148,12 +148,12 @@ func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	}
 	cert, err := x509.ParseCertificate(files.Certificates[0].Certificate[0])
 	if err != nil {
-		return []Finding{{Level: Broken, Text: cfg.TLSCert + ": " + err.Error()}}
+		return []Finding{{Level: Broken, Text: cfg.TLS.CertFile + ": " + err.Error()}}
 	}
-	f := Finding{Text: fmt.Sprintf("certificate %s: it holds until %s", cfg.TLSCert, cert.NotAfter.Format(time.DateOnly)), Hint: "renew it; no restart is needed"}
+	f := Finding{Text: fmt.Sprintf("certificate %s: it holds until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)), Hint: "renew it; no restart is needed"}
 	switch {
 	case now.After(cert.NotAfter):
-		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: it expired on %s", cfg.TLSCert, cert.NotAfter.Format(time.DateOnly))
+		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: it expired on %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
 	case now.Add(renewBefore).After(cert.NotAfter):
 		f.Level = Doubtful
 	default:
@@ -172,7 +172,7 @@ func examineBroker(ctx context.Context, cfg *config.Config, login Login) []Findi
 }
 
 func exporterURL(cfg *config.Config, path string) string {
-	return "http://" + net.JoinHostPort(reachable(cfg.ExporterAddress), cfg.ExporterPort.String()) + path
+	return "http://" + net.JoinHostPort(reachable(cfg.Metrics.Address), cfg.Metrics.Port.String()) + path
 }
 
 // getLines returns the status and the lines of a response. There is at least one line.
@@ -195,7 +195,7 @@ func getLines(ctx context.Context, url string) (status int, lines []string, err 
 
 // examineDiscards reports a node that reads much from RocketMQ for nothing.
 func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
-	if cfg.Store != config.StoreRocketMQ || !cfg.Exporter || cfg.ExporterPort == config.Off {
+	if cfg.Store.Type != config.StoreRocketMQ || !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil
 	}
 	_, lines, _ := getLines(ctx, exporterURL(cfg, "/metrics")) // examineHealth reports errors
@@ -222,7 +222,7 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 // examineHealth returns what the broker says of itself. ready is false only if it says that it is
 // not.
 func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, ready bool) {
-	if !cfg.Exporter || cfg.ExporterPort == config.Off {
+	if !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil, true
 	}
 	url := exporterURL(cfg, "/readyz")
@@ -253,11 +253,11 @@ func reachable(addrs []string) string {
 
 // examineMessage publishes a message at the broker that runs here, and waits until it is back.
 func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Finding {
-	if cfg.MQTTPort == config.Off {
+	if cfg.Listeners.TCP.Port == config.Off {
 		return nil
 	}
-	addr := net.JoinHostPort(reachable(cfg.OnMQTT.BindAddress), cfg.MQTTPort.String())
-	if binding := auth.Binding(cfg.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
+	addr := net.JoinHostPort(reachable(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String())
+	if binding := auth.Binding(cfg.Auth.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
 		return []Finding{{Text: fmt.Sprintf("no message was sent to %s: with bindClientId=%s that would disconnect the user's own client", addr, binding)}}
 	}
 	took, err := sendToSelf(ctx, addr, cfg, login)
@@ -269,7 +269,7 @@ func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Find
 		return []Finding{{Level: Broken, Text: fmt.Sprintf("a message to %s did not come back: %s", addr, lastCause(err.Error())), Hint: "the log of the broker says why"}}
 	case refused.Code == mqtt.BadUserNameOrPassword || refused.Code == mqtt.NotAuthorized:
 		return []Finding{{Level: Doubtful, Text: fmt.Sprintf("no message was sent to %s: %v", addr, err), Hint: adviseOnLogin(cfg, login)}}
-	case refused.Code == mqtt.TopicNameInvalid && cfg.Store == config.StoreRocketMQ && cfg.DefaultTopic == "":
+	case refused.Code == mqtt.TopicNameInvalid && cfg.Store.Type == config.StoreRocketMQ && cfg.RocketMQ.DefaultTopic == "":
 		return []Finding{{Text: fmt.Sprintf("clients are served at %s; no message was sent, since defaultTopic=off leaves no place for one of the doctor's", addr)}}
 	}
 	return []Finding{{Level: Broken, Text: fmt.Sprintf("a message to %s did not come back: %v", addr, err), Hint: "the log of the broker says why"}}
@@ -281,7 +281,7 @@ func adviseOnLogin(cfg *config.Config, login Login) string {
 	if login.User != "" {
 		hint = fmt.Sprintf("check the name and the password of %s, or give another login", login.User)
 	}
-	if cfg.ACLFile != "" {
+	if cfg.ACL.File != "" {
 		hint += ", of a user whom aclFile lets use $doctor/#"
 	}
 	return hint
@@ -294,7 +294,7 @@ func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Logi
 	if login.User == "" {
 		login = SignatureLogin(cfg, id)
 	}
-	if auth.Binding(cfg.BindClientID).Enabled() && (login.User == "" || login.User != cfg.Username) {
+	if auth.Binding(cfg.Auth.BindClientID).Enabled() && (login.User == "" || login.User != cfg.Auth.Username) {
 		id = "" // the broker assigns one that belongs to the user
 	}
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)

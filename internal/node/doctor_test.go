@@ -32,7 +32,7 @@ func ownPorts(t *testing.T, set ...string) *config.Config {
 	t.Helper()
 	_, mqttPort, _ := net.SplitHostPort(porttest.Addr(t))
 	_, healthPort, _ := net.SplitHostPort(porttest.Addr(t))
-	cfg, _, err := config.Load(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost"}, set...)})
+	cfg, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=" + mqttPort, "mqttWsPort=off", "exporterPort=" + healthPort, "bindAddress=localhost"}, set...)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -52,7 +52,7 @@ func runHere(t *testing.T, cfg *config.Config, path string) {
 		}
 	})
 	testutil.Eventually(t, "the broker answers", func() bool {
-		code, _ := get(t, net.JoinHostPort("localhost", cfg.ExporterPort.String()), path)
+		code, _ := get(t, net.JoinHostPort("localhost", cfg.Metrics.Port.String()), path)
 		return code == http.StatusOK
 	})
 }
@@ -106,11 +106,11 @@ func TestExamineSilentNameServer(t *testing.T) {
 	silent := loopbackListener(t) // its backlog accepts
 	defer func() { _ = silent.Close() }()
 	asked := *cfg
-	asked.Store, asked.NamesrvAddr = config.StoreRocketMQ, []string{silent.Addr().String(), porttest.Addr(t)}
+	asked.Store.Type, asked.RocketMQ.NameServers = config.StoreRocketMQ, []string{silent.Addr().String(), porttest.Addr(t)}
 	said := report(t, &asked, Login{})
 	for _, want := range []string{
-		"2 name server " + asked.NamesrvAddr[0] + " does not answer: timeout (check NAMESRV_ADDR",
-		"2 name server " + asked.NamesrvAddr[1] + " does not answer: connection refused (check NAMESRV_ADDR",
+		"2 name server " + asked.RocketMQ.NameServers[0] + " does not answer: timeout (check NAMESRV_ADDR",
+		"2 name server " + asked.RocketMQ.NameServers[1] + " does not answer: connection refused (check NAMESRV_ADDR",
 		"0 the broker here is ready", "0 a message to localhost:",
 	} {
 		if !strings.Contains(said, want) {

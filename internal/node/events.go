@@ -12,14 +12,14 @@ import (
 
 // openEvents begins to write messages about clients, where that is wanted.
 func (p *Node) openEvents() error {
-	first := p.cfg.ClientEventTopic
+	first := p.cfg.Topics.ClientEvents
 	switch {
 	case first == "":
 		return nil
 	case topic.Reserved(first):
 		return fmt.Errorf("clientEventTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", first)
 	}
-	p.events = events.New(events.Options{Store: p.store, Topic: first, Node: nodeName(p.cfg.LocalAddress), Log: p.log})
+	p.events = events.New(events.Options{Store: p.store, Topic: first, Node: nodeName(p.cfg.Cluster.LocalAddress), Log: p.log})
 	return nil
 }
 

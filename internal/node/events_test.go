@@ -15,7 +15,7 @@ import (
 // Messages about clients do not go where RocketMQ or this broker keeps its own.
 func TestEventTopicIsNotReserved(t *testing.T) {
 	for topic, refused := range map[string]bool{"": false, "clients": false, "MQTT_SYS_SESSION": true, "RMQ_SYS_TRACE_TOPIC": true} {
-		p := &Node{cfg: &config.Config{ClientEventTopic: topic}}
+		p := &Node{cfg: &config.Config{Topics: config.Topics{ClientEvents: topic}}}
 		err := p.openEvents()
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "clientEventTopic="+topic) {
 			t.Errorf("%q: %v", topic, err)
@@ -55,7 +55,7 @@ func (s stuck) Close() error {
 func TestStopWithEventsLeft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := new(output)
-		cfg := &config.Config{ClientEventTopic: "clients", StopTimeout: 9 * time.Second}
+		cfg := &config.Config{Topics: config.Topics{ClientEvents: "clients"}, Shutdown: config.Shutdown{Timeout: 9 * time.Second}}
 		p := &Node{cfg: cfg, log: slog.New(slog.NewTextHandler(log, nil)), store: stuck{closed: make(chan struct{})}}
 		if err := p.openEvents(); err != nil {
 			t.Fatal(err)

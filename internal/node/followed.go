@@ -19,8 +19,8 @@ func (p *Node) openFollowing() {
 	ctx, end := context.WithCancel(context.Background())
 	f := &following{end: end}
 	tell := p.logStep
-	if p.cfg.TraceEndpoint != "" {
-		spans := trace.NewSpans(p.cfg.TraceEndpoint, nodeName(p.cfg.LocalAddress), func(err error) {
+	if p.cfg.Log.TraceEndpoint != "" {
+		spans := trace.NewSpans(p.cfg.Log.TraceEndpoint, nodeName(p.cfg.Cluster.LocalAddress), func(err error) {
 			p.log.Warn("the collector does not take spans of followed messages", "err", err, "key", "otlpEndpoint")
 		})
 		f.sender.Go(func() { spans.Run(ctx) })

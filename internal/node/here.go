@@ -13,14 +13,14 @@ import (
 
 // FindNode says how this machine reaches the node that runs with cfg: at addr, over TLS unless that is nil.
 func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
-	host := reachable(cfg.BindAddress)
-	if cfg.MQTTPort != config.Off {
-		return net.JoinHostPort(host, cfg.MQTTPort.String()), nil, nil
+	host := reachable(cfg.Listeners.BindAddress)
+	if cfg.Listeners.TCP.Port != config.Off {
+		return net.JoinHostPort(host, cfg.Listeners.TCP.Port.String()), nil, nil
 	}
-	if cfg.TLSPort == config.Off {
+	if cfg.Listeners.TLS.Port == config.Off {
 		return "", nil, errors.New("the configuration has neither mqttPort nor mqttTlsPort: name an address")
 	}
-	own, err := cfg.TLSConfig()
+	own, err := loadServerTLS(cfg)
 	if err != nil {
 		return "", nil, err
 	}
@@ -33,16 +33,16 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 			return nil
 		},
 	}
-	return net.JoinHostPort(host, cfg.TLSPort.String()), secure, nil
+	return net.JoinHostPort(host, cfg.Listeners.TLS.Port.String()), secure, nil
 }
 
 // SocketPath is where the node that runs with cfg answers the commands of its user.
-func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.DataDir, socketName) }
+func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.Store.DataDir, socketName) }
 
 // SignatureLogin is the login that cfg itself offers to a client; empty: it offers none.
 func SignatureLogin(cfg *config.Config, client string) Login {
-	if cfg.Username == "" {
+	if cfg.Auth.Username == "" {
 		return Login{}
 	}
-	return Login{User: cfg.Username, Password: auth.Password(cfg.SecretKey, client)}
+	return Login{User: cfg.Auth.Username, Password: auth.Password(cfg.Auth.SecretKey, client)}
 }

@@ -43,28 +43,28 @@ func (l *logins) close() {
 
 // open builds the chains and loads their files. After an error, close releases what was opened.
 func (l *logins) open(c *config.Config, log *slog.Logger) error {
-	names := slices.Clone(c.Logins)
-	if c.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
+	names := slices.Clone(c.Auth.Methods)
+	if c.Auth.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
 		names = append(names, auth.LoginAnonymous)
 	}
-	common, err := l.inOrder(names, c.LoopbackOnly, c, log)
+	common, err := l.inOrder(names, c.Auth.LoopbackOnly, c, log)
 	if err != nil {
 		return err
 	}
 	l.chain = auth.NewChain(common...)
 	all := &auth.ByListener{Authenticator: l.chain, Own: map[string]auth.Authenticator{}}
-	for kind, on := range map[server.Kind]*config.Listener{server.TCP: &c.OnMQTT, server.TLS: &c.OnTLS, server.WS: &c.OnWS, server.WSS: &c.OnWSS} {
-		if on.Logins == nil {
+	for kind, on := range map[server.Kind]*config.Listener{server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS} {
+		if on.Methods == nil {
 			continue
 		}
-		own, err := l.inOrder(on.Logins, false, c, log)
+		own, err := l.inOrder(on.Methods, false, c, log)
 		if err != nil {
 			return err
 		}
 		all.Own[string(kind)] = l.chain.Beside(own...)
 	}
 	l.all = all
-	if c.TLS {
+	if c.TLS.Enabled {
 		l.trust = auth.NewTrust(all)
 		l.all = l.trust
 	}
@@ -82,7 +82,7 @@ func (l *logins) inOrder(names []string, loopbackOnly bool, c *config.Config, lo
 		case one != nil:
 		case name == auth.LoginSignature:
 			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
-			one = &auth.Signature{Username: c.Username, SecretKey: c.SecretKey, Others: others}
+			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, Others: others}
 		case name == auth.LoginAnonymous:
 			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, Nameless: len(names) > 1}
 		default:
@@ -101,7 +101,7 @@ func (l *logins) login(name string, c *config.Config, log *slog.Logger) (auth.Au
 	switch name {
 	case auth.LoginFile:
 		f := auth.NewPasswordFile(&auth.Passwords{})
-		return f, watch(l.files, c.PasswordFile, c.Passwords, f.Renew)
+		return f, watch(l.files, c.Auth.PasswordFile, c, loadPasswords, f.Renew)
 	case auth.LoginToken:
 		return l.tokens(c, log)
 	case auth.LoginHTTP:
@@ -109,30 +109,30 @@ func (l *logins) login(name string, c *config.Config, log *slog.Logger) (auth.Au
 		l.hook, err = hook.NewLogin(hookOptions(c, log))
 		return l.hook, err
 	}
-	return &auth.Certificate{Name: cmp.Or(c.CertUser, auth.CommonName)}, nil
+	return &auth.Certificate{Name: cmp.Or(c.Auth.CertUser, auth.CommonName)}, nil
 }
 
 func (l *logins) tokens(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
-	t := &auth.Token{InUsername: c.TokenIn == config.TokenInUsername, UserClaim: c.TokenUser}
-	for _, pair := range c.TokenClaims {
+	t := &auth.Token{InUsername: c.JWT.In == config.TokenInUsername, UserClaim: c.JWT.UserClaim}
+	for _, pair := range c.JWT.Claims {
 		name, value, _ := strings.Cut(pair, "=")
 		t.Claims = append(t.Claims, auth.Claim{Name: name, Value: value})
 	}
 	for _, f := range []struct {
 		path string
-		read func() (*auth.Keys, error)
-	}{{c.TokenSecret, c.SecretKeys}, {c.TokenKeys, c.PublicKeys}} {
+		read func(*config.Config) (*auth.Keys, error)
+	}{{c.JWT.SecretFile, loadJWTSecret}, {c.JWT.KeyFile, loadJWTKeys}} {
 		if f.path == "" {
 			continue
 		}
 		keys := auth.NewKeyFile(&auth.Keys{})
-		if err := watch(l.files, f.path, f.read, keys.Renew); err != nil {
+		if err := watch(l.files, f.path, c, f.read, keys.Renew); err != nil {
 			return nil, err
 		}
 		t.Sources = append(t.Sources, keys)
 	}
-	if c.TokenKeysURL != "" {
-		l.keySet = hook.NewKeySet(hook.KeySetOptions{URL: c.TokenKeysURL, Refresh: c.TokenKeysRefresh, Log: log, Removed: func() {
+	if c.JWT.KeysURL != "" {
+		l.keySet = hook.NewKeySet(hook.KeySetOptions{URL: c.JWT.KeysURL, Refresh: c.JWT.KeysRefresh, Log: log, Removed: func() {
 			select {
 			case l.keyRemoved <- struct{}{}:
 			default:
@@ -147,7 +147,7 @@ func hookOptions(c *config.Config, log *slog.Logger) hook.Options {
 	o := c.HTTP
 	o.Log = log
 	o.Ports = map[string]int{
-		string(server.TCP): int(c.MQTTPort), string(server.TLS): int(c.TLSPort), string(server.WS): int(c.WSPort), string(server.WSS): int(c.WSSPort),
+		string(server.TCP): int(c.Listeners.TCP.Port), string(server.TLS): int(c.Listeners.TLS.Port), string(server.WS): int(c.Listeners.WS.Port), string(server.WSS): int(c.Listeners.WSS.Port),
 	}
 	return o
 }

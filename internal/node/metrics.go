@@ -24,16 +24,16 @@ import (
 
 // export answers questions about the broker from now on, if anybody wants that.
 func (p *Node) export(ctx context.Context) error {
-	if !p.cfg.Exporter || p.cfg.ExporterPort == config.Off {
+	if !p.cfg.Metrics.Enabled || p.cfg.Metrics.Port == config.Off {
 		return nil
 	}
 	p.exporter = metrics.New(metrics.Options{
-		Snapshot: p.snapshot, Alive: p.alive, Ready: p.isReady, Warnings: p.warnings, Address: p.cfg.LocalAddress,
+		Snapshot: p.snapshot, Alive: p.alive, Ready: p.isReady, Warnings: p.warnings, Address: p.cfg.Cluster.LocalAddress,
 		Balancers: p.cfg.AllBalancers(),
 		Log:       throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
 	})
 	var err error
-	p.metrics, err = listen.Hosts(ctx, p.cfg.ExporterAddress, p.cfg.ExporterPort.String(), func(addr string) (net.Addr, error) {
+	p.metrics, err = listen.Hosts(ctx, p.cfg.Metrics.Address, p.cfg.Metrics.Port.String(), func(addr string) (net.Addr, error) {
 		return p.exporter.Listen(ctx, addr)
 	}, p.log)
 	return err

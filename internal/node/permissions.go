@@ -14,11 +14,11 @@ import (
 
 // loadRules reads the rules of aclFile, and has it read again when it changes; nil: there is none.
 func (p *Node) loadRules() (*acl.Rules, error) {
-	if p.cfg.ACLFile == "" {
+	if p.cfg.ACL.File == "" {
 		return nil, nil
 	}
 	var first *acl.Rules
-	err := watch(p.logins.files, p.cfg.ACLFile, p.cfg.Rules, func(rules *acl.Rules) {
+	err := watch(p.logins.files, p.cfg.ACL.File, p.cfg, loadACL, func(rules *acl.Rules) {
 		if p.sessions == nil {
 			first = rules
 		} else {
@@ -34,7 +34,7 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 	if err != nil || !topic.ValidFilter(filter) {
 		return nil, fmt.Errorf("%q is not a topic or topic filter", name)
 	}
-	rules, err := cfg.Rules()
+	rules, err := loadACL(cfg)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 	whole := filter != name || topic.HasWildcard(name)
 	switch {
 	case whole:
-	case !session.Publishable(name, cfg.ClientEventTopic):
+	case !session.Publishable(name, cfg.Topics.ClientEvents):
 		lines = append(lines, "publish   no, the topic is the server's")
 	default:
 		lines = append(lines, answer("publish", may.MayPublish(name)))

@@ -22,7 +22,7 @@ func TestExplainWhatAServerSays(t *testing.T) {
 		_, _ = io.WriteString(w, `{"result":"`+verdict+`"}`)
 	}))
 	defer s.Close()
-	c, _, err := config.Load(config.Options{Set: []string{"httpAclUrl=" + s.URL + "/acl?key=s3cret"}})
+	c, _, err := LoadConfig(config.Options{Set: []string{"httpAclUrl=" + s.URL + "/acl?key=s3cret"}})
 	if err != nil {
 		t.Fatal(err)
 	}

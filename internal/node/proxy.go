@@ -142,46 +142,46 @@ func (p *Node) sessionOptions() session.Options {
 		Report:   p.console.history.OnReport,
 		Sample:   p.console.history.OnPublish,
 		Follow:   p.following.Follower,
-		Reserved: c.ClientEventTopic,
-		P2P:      c.P2P,
+		Reserved: c.Topics.ClientEvents,
+		P2P:      c.Topics.P2P,
 		Locate:   p.locator(),
 
 		AwaitEvents:       p.events != nil && p.store.Clustered(),
-		ControlCharacters: c.ControlCharacters,
+		ControlCharacters: c.Topics.AllowControlCharacters,
 		Store:             p.store,
 		Router:            p.router,
 		NoLogin:           !c.AnyLogin(),
-		TokenNames:        c.TokenIn == config.TokenInUsername,
-		CloseDenied:       c.DeniedPublish == config.DeniedClose,
+		TokenNames:        c.JWT.In == config.TokenInUsername,
+		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
 		Log:               p.log,
 		// The only place that asks whether the meta module is on.
-		Capabilities: session.Capabilities{Retain: c.MetaModule, Will: c.MetaModule},
-		WillGrace:    c.WillGrace,
+		Capabilities: session.Capabilities{Retain: c.Meta.Enabled, Will: c.Meta.Enabled},
+		WillGrace:    c.Meta.WillGrace,
 
-		Binding:     auth.Binding(c.BindClientID),
+		Binding:     auth.Binding(c.Auth.BindClientID),
 		Bans:        p.bans,
-		Flapping:    ban.NewFlapping(p.bans, c.FlappingLimit, c.FlappingBanTime),
+		Flapping:    ban.NewFlapping(p.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
 		RecheckTick: recheckTick(c),
 
-		ServerReference: c.ServerReference,
+		ServerReference: c.Shutdown.ServerReference,
 		Limits: session.Limits{
-			MaxPacket:       c.MaxPacket,
-			ReceiveMaximum:  c.ReceiveMaximum,
-			SendWindow:      c.SendWindow,
-			OldSendWindow:   c.OldSendWindow,
-			TopicAliases:    cmp.Or(c.TopicAliases, -1), // none
-			Subscriptions:   c.MaxSubscriptions,
-			Sessions:        int64(c.MaxSessions),
-			SessionExpiry:   orNever(c.MaxSessionExpiry),
-			KeepAlive:       c.MaxKeepAlive,
-			Address:         session.Quota{Connections: ofAddress, ConnectRate: c.AddressConnects},
-			User:            session.Quota{Connections: ofUser, ConnectRate: c.UserConnects},
-			FailedLogins:    c.FailedLogins,
-			QueuedMessages:  c.QueuedMessages,
-			CatchUpBytes:    c.MaxCatchUpBytes,
-			PendingConnects: c.PendingConnects,
-			PublishRate:     c.PublishRate,
-			PublishBytes:    c.PublishBytes,
+			MaxPacket:       c.Connections.MaxPacket,
+			ReceiveMaximum:  c.Sessions.ReceiveMaximum,
+			SendWindow:      c.Sessions.MaxInflight,
+			OldSendWindow:   c.Sessions.MaxInflightQoS2,
+			TopicAliases:    cmp.Or(c.Sessions.TopicAliases, -1), // none
+			Subscriptions:   c.Sessions.MaxSubscriptions,
+			Sessions:        int64(c.Sessions.MaxPersistent),
+			SessionExpiry:   orNever(c.Sessions.MaxExpiry),
+			KeepAlive:       c.Sessions.MaxKeepAlive,
+			Address:         session.Quota{Connections: ofAddress, ConnectRate: c.Quotas.AddressConnectRate},
+			User:            session.Quota{Connections: ofUser, ConnectRate: c.Quotas.UserConnectRate},
+			FailedLogins:    c.Quotas.FailedLogins,
+			QueuedMessages:  c.Quotas.QueuedMessages,
+			CatchUpBytes:    c.Store.MaxCatchUpBytes,
+			PendingConnects: c.Quotas.PendingConnects,
+			PublishRate:     c.Quotas.PublishRate,
+			PublishBytes:    c.Quotas.PublishBytes,
 		},
 	}
 	if p.embedded != nil {
@@ -215,12 +215,12 @@ func (p *Node) serverOptions() server.Options {
 		Batcher:        batcher,
 		Handler:        handler{p.sessions},
 		Log:            p.log,
-		MaxConn:        c.MaxConnections,
-		ConnectTimeout: c.ConnectTimeout,
-		HighWater:      c.HighWater,
-		LowWater:       c.LowWater,
+		MaxConn:        c.Connections.Max,
+		ConnectTimeout: c.Connections.ConnectTimeout,
+		HighWater:      c.Connections.HighWater,
+		LowWater:       c.Connections.LowWater,
 		Pulse:          gate,
-		Stopping:       func(ctx context.Context) { p.sessions.Disconnect(ctx, p.cfg.DrainTime) },
+		Stopping:       func(ctx context.Context) { p.sessions.Disconnect(ctx, p.cfg.Shutdown.DrainTime) },
 	}
 }
 
@@ -252,23 +252,22 @@ func (p *Node) listen(ctx context.Context) error {
 	hostname, _ := os.Hostname() // without it, only the configured names are this machine's
 	for _, l := range []struct {
 		kind server.Kind
-		port config.Port
 		on   *config.Listener
 	}{
-		{server.TCP, p.cfg.MQTTPort, &p.cfg.OnMQTT},
-		{server.TLS, p.cfg.TLSPort, &p.cfg.OnTLS},
-		{server.WS, p.cfg.WSPort, &p.cfg.OnWS},
-		{server.WSS, p.cfg.WSSPort, &p.cfg.OnWSS},
+		{server.TCP, &p.cfg.Listeners.TCP},
+		{server.TLS, &p.cfg.Listeners.TLS},
+		{server.WS, &p.cfg.Listeners.WS},
+		{server.WSS, &p.cfg.Listeners.WSS},
 	} {
-		if l.port == config.Off {
+		if l.on.Port == config.Off {
 			continue
 		}
-		addr, err := listen.Hosts(ctx, l.on.BindAddress, l.port.String(), func(addr string) (net.Addr, error) {
+		addr, err := listen.Hosts(ctx, l.on.BindAddress, l.on.Port.String(), func(addr string) (net.Addr, error) {
 			return p.server.Listen(ctx, server.Listener{
 				Kind: l.kind, Addr: addr, TLS: tls,
-				Origins: p.cfg.AllowedOrigins, GuardRebinding: p.cfg.AdmitsAnonymous(l.on),
+				Origins: p.cfg.Listeners.AllowedOrigins, GuardRebinding: p.cfg.AdmitsAnonymous(l.on),
 				Hosts:     append([]string{hostname, hostname + ".local"}, l.on.BindAddress...),
-				Balancers: l.on.Balancers, ProxyCertificates: p.cfg.ProxyCertificates, Forwarders: p.cfg.Forwarders,
+				Balancers: l.on.Balancers, ProxyCertificates: p.cfg.Listeners.ProxyCertificates, Forwarders: p.cfg.Listeners.Forwarders,
 			})
 		}, p.log)
 		if err != nil {

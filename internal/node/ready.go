@@ -28,10 +28,10 @@ func (p *Node) ready() []any {
 		args = append(args, "console", "http://"+p.console.addr.String())
 	}
 	if p.rocketmq != nil {
-		args = append(args, "namesrv", strings.Join(p.cfg.NamesrvAddr, ";"), "systemTopicPrefix", p.cfg.SystemTopicPrefix)
+		args = append(args, "namesrv", strings.Join(p.cfg.RocketMQ.NameServers, ";"), "systemTopicPrefix", p.cfg.Cluster.SystemTopicPrefix)
 	}
 	_, promise := p.describeDurability()
-	return append(args, "data", p.cfg.DataDir, "sessions", p.store.CountSessions(), "promise", promise)
+	return append(args, "data", p.cfg.Store.DataDir, "sessions", p.store.CountSessions(), "promise", promise)
 }
 
 // describeDurability says whether an acknowledged message survives a power loss, and, in words, what it survives.
@@ -39,7 +39,7 @@ func (p *Node) describeDurability() (powerLoss bool, text string) {
 	switch {
 	case p.rocketmq != nil:
 		return p.rocketmq.Promise()
-	case p.cfg.SyncFlush:
+	case p.cfg.Store.SyncFlush:
 		return true, "acknowledged messages survive a power loss (SYNC_FLUSH)"
 	}
 	return false, "acknowledged messages survive a crash of this process, not a power loss (ASYNC_FLUSH)"

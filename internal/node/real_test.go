@@ -74,11 +74,11 @@ func TestRealRocketMQ(t *testing.T) {
 	if said := report(t, cfg, Login{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) || !strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
 		t.Errorf("a look at RocketMQ says\n%s", said)
 	}
-	cfg.RocketMQSecretKey = "another-secret"
+	cfg.RocketMQ.SecretKey = "another-secret"
 	if said := report(t, cfg, Login{}); !strings.HasPrefix(said, "2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
 		t.Errorf("with a wrong secret key a look at RocketMQ says\n%s", said)
 	}
-	cfg.RocketMQSecretKey = "secret-of-proxy"
+	cfg.RocketMQ.SecretKey = "secret-of-proxy"
 	if err := c.Broker(0).Kill(); err != nil {
 		t.Fatal(err)
 	}

@@ -14,7 +14,7 @@ type Control struct {
 	Reload     <-chan *config.Config // the configuration was read again
 	LogDropped func() int64          // lines of the log that nobody has taken
 	Settings   []config.Value        // what is in effect, for people to read
-	Ready      func(*Node)          // called when clients can connect, and after each reload
+	Ready      func(*Node)           // called when clients can connect, and after each reload
 
 	// Works is called again and again after every part of the broker has answered a question, so not while one is stuck: at least every WorksEvery, where that is set.
 	Works      func()
@@ -72,7 +72,7 @@ func (p *Node) follow(ctx context.Context, reload <-chan *config.Config) {
 // reload applies the settings that can change without a restart, and names the rest.
 func (p *Node) reload(next *config.Config) {
 	var args []any
-	if p.identity != nil && next.TLS {
+	if p.identity != nil && next.TLS.Enabled {
 		p.identity.files, p.identity.renewed = next, ""
 	}
 	p.applyFiles(p.logins.files.ReloadAll())
@@ -113,7 +113,8 @@ func (p *Node) applyFiles(results []filewatch.Result) {
 }
 
 // watch loads one file now, and again when it changes.
-func watch[T any](w *filewatch.Watcher, path string, read func() (T, error), use func(T)) error {
+func watch[T any](w *filewatch.Watcher, path string, c *config.Config, load func(*config.Config) (T, error), use func(T)) error {
+	read := func() (T, error) { return load(c) }
 	return w.Add(loader(read, use), func() []string { return []string{path} })
 }
 

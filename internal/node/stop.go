@@ -21,10 +21,10 @@ const lastMoment = time.Second
 // While RocketMQ is away, connections wait for it in the first steps. They end when the store is closed, in time: nothing is lost by it, since what they wait for was
 // acknowledged to nobody, and other nodes find out by themselves that this one is gone.
 func (p *Node) Stop() error {
-	until := time.Now().Add(p.cfg.DrainTime + p.cfg.StopTimeout)
+	until := time.Now().Add(p.cfg.Shutdown.DrainTime + p.cfg.Shutdown.Timeout)
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
-	early, cancelEarly := context.WithTimeout(ctx, p.cfg.DrainTime+p.cfg.StopTimeout*2/3) // the store gets the rest
+	early, cancelEarly := context.WithTimeout(ctx, p.cfg.Shutdown.DrainTime+p.cfg.Shutdown.Timeout*2/3) // the store gets the rest
 	defer cancelEarly()
 	p.leaveConsole()
 	left := p.closeClients(early)

@@ -41,21 +41,21 @@ type storage interface {
 
 // newClient makes the client of RocketMQ, which dials nothing yet; nil with the embedded store.
 func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, error) {
-	if c.Store != config.StoreRocketMQ {
+	if c.Store.Type != config.StoreRocketMQ {
 		return nil, nil
 	}
-	tls, err := c.RocketMQTLSConfig()
+	tls, err := loadRocketMQTLS(c)
 	if err != nil {
 		return nil, fmt.Errorf("rocketmqCaCertFile: %w", err)
 	}
 	return remoting.New(remoting.Options{
-		Namesrv: c.NamesrvAddr,
+		Namesrv: c.RocketMQ.NameServers,
 		TLS:     tls,
 		Refused: troubles.Refused,
 		Credentials: remoting.Credentials{
-			AccessKey:     c.RocketMQAccessKey,
-			SecretKey:     c.RocketMQSecretKey,
-			SecurityToken: c.RocketMQSecurityToken,
+			AccessKey:     c.RocketMQ.AccessKey,
+			SecretKey:     c.RocketMQ.SecretKey,
+			SecurityToken: c.RocketMQ.SecurityToken,
 		},
 	})
 }
@@ -68,10 +68,10 @@ func (p *Node) openStore(ctx context.Context) error {
 			return err
 		}
 	}
-	if err = claimDataDir(p.cfg.DataDir, p.cfg.Store); err != nil {
+	if err = claimDataDir(p.cfg.Store.DataDir, p.cfg.Store.Type); err != nil {
 		return err
 	}
-	if p.bans, err = ban.Open(filepath.Join(p.cfg.DataDir, bansFile), time.Now); err != nil {
+	if p.bans, err = ban.Open(filepath.Join(p.cfg.Store.DataDir, bansFile), time.Now); err != nil {
 		return fmt.Errorf("load the bans: %w", err)
 	}
 	if p.client == nil {
@@ -81,15 +81,15 @@ func (p *Node) openStore(ctx context.Context) error {
 		p.store = p.embedded
 		return nil
 	}
-	if len(p.cfg.StaticFirstTopics) == 0 {
+	if len(p.cfg.RocketMQ.StaticFirstTopics) == 0 {
 		p.log.Info("topics are followed on demand: staticFirstTopics is not set")
-		if p.cfg.P2P {
+		if p.cfg.Topics.P2P {
 			p.log.Info("p2p topics reach their clients below first levels in ALL_FIRST_TOPICS",
 				"hint", "staticFirstTopics adds others; below the rest they do while somebody on this node subscribes there")
 		}
 	}
 	if p.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, p)); err != nil {
-		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(p.cfg.NamesrvAddr, ";"), err)
+		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(p.cfg.RocketMQ.NameServers, ";"), err)
 	}
 	p.store = p.rocketmq
 	return nil
@@ -108,43 +108,43 @@ func (p *Node) closeStore(patience time.Duration) error {
 
 // mayFollow refuses names in the configuration that are no topics for clients' messages: RocketMQ's own, and those of this project's changelogs.
 func mayFollow(c *config.Config) error {
-	for _, first := range c.StaticFirstTopics {
+	for _, first := range c.RocketMQ.StaticFirstTopics {
 		if topic.Reserved(first) {
 			return fmt.Errorf("staticFirstTopics: %s is a topic of RocketMQ's own or of this broker's, which has no messages of clients; take it out", first)
 		}
 	}
-	if topic.Reserved(c.DefaultTopic) {
-		return fmt.Errorf("defaultTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", c.DefaultTopic)
+	if topic.Reserved(c.RocketMQ.DefaultTopic) {
+		return fmt.Errorf("defaultTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", c.RocketMQ.DefaultTopic)
 	}
 	return nil
 }
 
 // maxIndexBytes translates the key for the stores, in whose options 0 is the default.
 func maxIndexBytes(c *config.Config) int64 {
-	if c.MaxIndexBytes == config.Auto {
+	if c.Store.MaxIndexBytes == config.Auto {
 		return 0
 	}
-	return cmp.Or(c.MaxIndexBytes, -1)
+	return cmp.Or(c.Store.MaxIndexBytes, -1)
 }
 
 func localOptions(p *Node) local.Options {
 	c := p.cfg
 	return local.Options{
-		Dir:            c.DataDir,
-		SegmentSize:    c.SegmentSize,
-		RetentionTime:  orNever(c.RetentionTime),
-		RetentionBytes: c.RetentionBytes,
-		DiskReserve:    c.DiskReserve,
+		Dir:            c.Store.DataDir,
+		SegmentSize:    c.Store.SegmentSize,
+		RetentionTime:  orNever(c.Store.RetentionTime),
+		RetentionBytes: c.Store.RetentionBytes,
+		DiskReserve:    c.Store.DiskReserve,
 		MaxIndexBytes:  maxIndexBytes(c),
 		LendBytes:      server.CopiedPayload, // sessions keep nothing of a QoS 0 message but its topic
 
-		MaxRetained:      int64(c.MaxRetained),
-		MaxRetainedBytes: c.MaxRetainedBytes,
-		RetainFor:        max(orNever(c.RetainFor), 0),
-		LeaveRetained:    !c.MetaModule,
-		DropWills:        !c.MetaModule,
-		NoWillGrace:      c.WillGrace == 0,
-		NoSync:           !c.SyncFlush,
+		MaxRetained:      int64(c.Meta.MaxRetained),
+		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
+		RetainFor:        max(orNever(c.Meta.RetainFor), 0),
+		LeaveRetained:    !c.Meta.Enabled,
+		DropWills:        !c.Meta.Enabled,
+		NoWillGrace:      c.Meta.WillGrace == 0,
+		NoSync:           !c.Store.SyncFlush,
 		BeforeWait:       p.beforeStoreWaits,
 		Logger:           p.log,
 	}
@@ -153,43 +153,43 @@ func localOptions(p *Node) local.Options {
 func rocketmqOptions(ctx context.Context, p *Node) rocketmq.Options {
 	c := p.cfg
 	var listed func(first string) bool
-	if c.MetaModule {
+	if c.Meta.Enabled {
 		listed = router.MayPublish
 	}
 	var retained *retain.Limits
-	if c.MetaModule {
-		retained = &retain.Limits{MaxTopics: int64(c.MaxRetained), MaxBytes: c.MaxRetainedBytes, KeepFor: max(orNever(c.RetainFor), 0)}
+	if c.Meta.Enabled {
+		retained = &retain.Limits{MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, KeepFor: max(orNever(c.Meta.RetainFor), 0)}
 	}
 	return rocketmq.Options{
 		Retained: retained,
 		Bans:     p.bans,
 
 		Client:   p.client,
-		Dir:      c.DataDir,
+		Dir:      c.Store.DataDir,
 		Logger:   p.log,
 		Troubles: p.troubles,
 		Context:  ctx,
 
-		SessionExpiry: orNever(c.MaxSessionExpiry),
-		Prefix:        registry.Prefix(c.SystemTopicPrefix),
+		SessionExpiry: orNever(c.Sessions.MaxExpiry),
+		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: changelog.Timers{
-			Beat: c.NodeHeartbeat, FenceAfter: c.NodeTimeout, Handover: c.HandoffTimeout, WillGrace: c.WillGrace,
+			Beat: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout, Handover: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
 		},
-		FinalizeUpgrade: c.FinalizeUpgrade,
+		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      p.beforeStoreWaits,
 
-		StaticFirstTopics: c.StaticFirstTopics,
-		Cluster:           c.RocketMQCluster,
-		ReplacedBrokers:   c.ReplacedBrokers,
-		DefaultTopic:      c.DefaultTopic,
-		MaxFirstTopics:    c.MaxFirstTopics,
-		TopicQueues:       int32(c.TopicQueues),
-		QueueFailover:     c.QueueFailover,
-		RequireSendOK:     c.RequireSendOK,
-		MaxPendingBytes:   c.MaxPendingBytes,
-		MaxRecentBytes:    c.MaxRecentBytes,
+		StaticFirstTopics: c.RocketMQ.StaticFirstTopics,
+		Cluster:           c.RocketMQ.ClusterName,
+		ReplacedBrokers:   c.RocketMQ.ReplacedBrokers,
+		DefaultTopic:      c.RocketMQ.DefaultTopic,
+		MaxFirstTopics:    c.RocketMQ.MaxFirstTopics,
+		TopicQueues:       int32(c.RocketMQ.TopicQueues),
+		QueueFailover:     c.RocketMQ.QueueFailover,
+		RequireSendOK:     c.RocketMQ.RequireSendOK,
+		MaxPendingBytes:   c.RocketMQ.MaxPendingBytes,
+		MaxRecentBytes:    c.RocketMQ.MaxRecentBytes,
 		MaxIndexBytes:     maxIndexBytes(c),
-		Java:              java.Settings{Dispatch: java.Dispatch(c.LMQDispatch), MaxLightQueues: c.MaxLMQs, RetryTopic: c.RetryTopic, Listed: listed},
+		Java:              java.Settings{Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLightQueues: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed},
 		Address:           hostAddress(c.LocalIP()),
 	}
 }

@@ -56,7 +56,7 @@ func loopbackListener(t *testing.T) net.Listener {
 func settings(t *testing.T, namesrv, exporter string, set ...string) *config.Config {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(exporter)
-	c, _, err := config.Load(config.Options{DataDir: t.TempDir(), Set: append([]string{
+	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{
 		"NAMESRV_ADDR=" + namesrv, "enableMetaModule=false", "mqttPort=0", "mqttWsPort=0", "exporterPort=" + port, "localAddress=node-a",
 	}, set...)})
 	if err != nil {
@@ -150,7 +150,7 @@ func TestReservedTopics(t *testing.T) {
 // The embedded store is opened and closed as it was; RocketMQ's client is not made. Each port is there on both loopback addresses, where the machine has them: localhost
 // is one for some clients, and the other for others.
 func TestEmbedded(t *testing.T) {
-	c, _, err := config.Load(config.Options{DataDir: t.TempDir(), Set: []string{"mqttPort=0", "mqttWsPort=0", "exporterPort=0"}})
+	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: []string{"mqttPort=0", "mqttWsPort=0", "exporterPort=0"}})
 	if err != nil {
 		t.Fatal(err)
 	}

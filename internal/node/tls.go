@@ -22,27 +22,29 @@ type identity struct {
 // The CAs are also loaded by themselves, so that a broken server certificate or CRL cannot keep a
 // CA trusted after it was removed.
 func (p *Node) openTLS() (*tls.Config, error) {
-	if !p.cfg.TLS {
+	if !p.cfg.TLS.Enabled {
 		return nil, nil
 	}
 	id, trust, files := &identity{files: p.cfg}, p.logins.trust, p.logins.files
 	p.identity = id
-	cas := loader(func() ([]*x509.Certificate, error) { return id.files.ClientCAs() }, trust.SetCAs)
-	if err := files.Add(cas, func() []string { return []string{id.files.TLSClientCA} }); err != nil {
+	cas := loader(func() ([]*x509.Certificate, error) { return loadClientCAs(id.files) }, trust.SetCAs)
+	if err := files.Add(cas, func() []string { return []string{id.files.TLS.ClientCAFile} }); err != nil {
 		return nil, err
 	}
-	if p.cfg.TLSRevoked != "" {
+	if p.cfg.TLS.CRLFile != "" {
 		revoked := loader(func() (*auth.Revoked, error) {
 			c := *p.cfg // sslCrlFile only changes with a restart
-			c.TLSClientCA = id.files.TLSClientCA
-			return c.Revoked()
+			c.TLS.ClientCAFile = id.files.TLS.ClientCAFile
+			return loadCRLs(&c)
 		}, trust.SetRevoked)
-		if err := files.Add(revoked, func() []string { return []string{p.cfg.TLSRevoked, id.files.TLSClientCA} }); err != nil {
+		if err := files.Add(revoked, func() []string { return []string{p.cfg.TLS.CRLFile, id.files.TLS.ClientCAFile} }); err != nil {
 			return nil, err
 		}
 	}
-	listeners := loader(func() (*tls.Config, error) { return id.files.TLSConfig() }, p.useTLS)
-	if err := files.Add(listeners, func() []string { return []string{id.files.TLSCert, id.files.TLSKey, id.files.TLSClientCA} }); err != nil {
+	listeners := loader(func() (*tls.Config, error) { return loadServerTLS(id.files) }, p.useTLS)
+	if err := files.Add(listeners, func() []string {
+		return []string{id.files.TLS.CertFile, id.files.TLS.KeyFile, id.files.TLS.ClientCAFile}
+	}); err != nil {
 		return nil, err
 	}
 	return id.Config(), nil

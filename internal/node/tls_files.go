@@ -1,55 +1,48 @@
-package config
+package node
 
 import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
 	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// tlsFileError says which key named a file that cannot be used.
-type tlsFileError struct {
-	key string
-	err error
-}
-
-func (e *tlsFileError) Error() string { return e.key + ": " + e.err.Error() }
-func (e *tlsFileError) Unwrap() error { return e.err }
-
-// TLSConfig loads the certificate, its key and the authorities of client certificates. It is nil when TLS is off.
-func (c *Config) TLSConfig() (*tls.Config, error) {
-	if !c.TLS {
+// loadServerTLS loads the certificate, its key and the authorities of client certificates. It is nil when TLS is off.
+func loadServerTLS(c *config.Config) (*tls.Config, error) {
+	if !c.TLS.Enabled {
 		return nil, nil
 	}
-	chain, err := readPEM(c.TLSCert)
+	chain, err := readPEM(c.TLS.CertFile)
 	if err != nil {
-		return nil, &tlsFileError{"sslServerCertFile", err}
+		return nil, &config.KeyError{Key: "sslServerCertFile", Err: err}
 	}
-	key, err := readPEM(c.TLSKey)
+	key, err := readPEM(c.TLS.KeyFile)
 	if err != nil {
-		return nil, &tlsFileError{"sslServerKeyFile", err}
+		return nil, &config.KeyError{Key: "sslServerKeyFile", Err: err}
 	}
 	cert, err := tls.X509KeyPair(chain, key)
 	if err != nil {
-		return nil, &tlsFileError{"sslServerCertFile", fmt.Errorf("%s and the key %s do not make a pair: %w", c.TLSCert, c.TLSKey, err)}
+		return nil, &config.KeyError{Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s do not make a pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err)}
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
-	if c.TLSRSA {
+	if c.TLS.RSAKeyExchange {
 		t.CipherSuites = withRSA()
 	}
-	if c.TLSClientCA == "" {
+	if c.TLS.ClientCAFile == "" {
 		return t, nil
 	}
-	pem, err := readPEM(c.TLSClientCA)
+	pem, err := readPEM(c.TLS.ClientCAFile)
 	if err != nil {
-		return nil, &tlsFileError{"sslCaCertFile", err}
+		return nil, &config.KeyError{Key: "sslCaCertFile", Err: err}
 	}
 	t.ClientCAs = x509.NewCertPool()
 	if !t.ClientCAs.AppendCertsFromPEM(pem) {
-		return nil, &tlsFileError{"sslCaCertFile", fmt.Errorf("%s holds no certificate in PEM form", c.TLSClientCA)}
+		return nil, &config.KeyError{Key: "sslCaCertFile", Err: fmt.Errorf("%s holds no certificate in PEM form", c.TLS.ClientCAFile)}
 	}
 	t.ClientAuth = tls.VerifyClientCertIfGiven
-	if c.TLSClientAuth {
+	if c.TLS.RequireClientCert {
 		t.ClientAuth = tls.RequireAndVerifyClientCert
 	}
 	return t, nil
@@ -70,35 +63,35 @@ func withRSA() (all []uint16) {
 
 // readPEM reads a certificate or a key, as an editor or a shell has saved it.
 func readPEM(path string) ([]byte, error) {
-	b, err := readFile(path)
+	b, err := config.ReadFile(path, config.MaxFileSize)
 	if err != nil {
 		return nil, err
 	}
 	if len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 { // an ASN.1 sequence
 		return nil, fmt.Errorf("%s is in DER form, PEM is wanted: openssl x509 -inform der (a key: openssl pkey -inform der) converts it", path)
 	}
-	if b, err = text(b); err != nil {
+	if b, err = config.DecodeText(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return b, nil
 }
 
-// RocketMQTLSConfig loads the authorities that name servers and brokers are verified with. It is nil when TLS is off.
-func (c *Config) RocketMQTLSConfig() (*tls.Config, error) {
-	if !c.RocketMQTLS {
+// loadRocketMQTLS loads the authorities that name servers and brokers are verified with. It is nil when TLS is off.
+func loadRocketMQTLS(c *config.Config) (*tls.Config, error) {
+	if !c.RocketMQ.TLS {
 		return nil, nil
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.RocketMQCA == "" {
+	if c.RocketMQ.CAFile == "" {
 		return t, nil
 	}
-	pem, err := readPEM(c.RocketMQCA)
+	pem, err := readPEM(c.RocketMQ.CAFile)
 	if err != nil {
 		return nil, err
 	}
 	t.RootCAs = x509.NewCertPool()
 	if !t.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM form", c.RocketMQCA)
+		return nil, fmt.Errorf("%s holds no certificate in PEM form", c.RocketMQ.CAFile)
 	}
 	return t, nil
 }

@@ -1,4 +1,4 @@
-package config
+package node
 
 import (
 	"crypto"
@@ -8,12 +8,18 @@ import (
 	"crypto/rsa"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/binary"
 	"encoding/pem"
 	"math/big"
 	"net"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+	"unicode/utf16"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
 // pair makes a self-signed certificate and its key, in PEM form.
@@ -44,7 +50,7 @@ func selfSigned(t *testing.T, k crypto.Signer) (cert, key string) {
 // The Java proxy's file names in the conf directory are found without being named.
 func TestTLSConfig(t *testing.T) {
 	cert, key := pair(t)
-	conf := dir(t, ConnectConf, "enableTlsSever=true\nmqttWssPort=8889\n", "mqtt.crt", cert, "mqtt.key", key, "ca.crt", cert)
+	conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nmqttWssPort=8889\n", "mqtt.crt", cert, "mqtt.key", key, "ca.crt", cert)
 	tests := []struct {
 		name string
 		set  []string
@@ -56,20 +62,20 @@ func TestTLSConfig(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			c, r := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-			got, err := c.TLSConfig()
+			c, r := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
+			got, err := loadServerTLS(c)
 			if err != nil {
 				t.Fatal(err)
 			}
 			if got.ClientAuth != tt.want || got.MinVersion != tls.VersionTLS12 || len(got.Certificates) != 1 || (got.ClientCAs != nil) != (tt.set != nil) {
 				t.Errorf("%+v", got)
 			}
-			if c.TLSPort != 8883 || c.WSSPort != 8889 || len(r.Warnings) > 0 {
-				t.Errorf("ports %v %v, warnings %q", c.TLSPort, c.WSSPort, r.Warnings)
+			if c.Listeners.TLS.Port != 8883 || c.Listeners.WSS.Port != 8889 || len(r.Warnings) > 0 {
+				t.Errorf("ports %v %v, warnings %q", c.Listeners.TLS.Port, c.Listeners.WSS.Port, r.Warnings)
 			}
 		})
 	}
-	if got, err := (&Config{}).TLSConfig(); got != nil || err != nil {
+	if got, err := loadServerTLS(&config.Config{}); got != nil || err != nil {
 		t.Errorf("TLS off: %v, %v", got, err)
 	}
 }
@@ -92,8 +98,8 @@ func TestTLSFilesRefused(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			conf := dir(t, append(tt.files, ConnectConf, "enableTlsServer=true\n")...)
-			_, _, err := Load(Options{ConfDir: conf, Set: tt.set})
+			conf := confDir(t, append(tt.files, config.ConnectConf, "enableTlsServer=true\n")...)
+			_, _, err := LoadConfig(config.Options{ConfDir: conf, Set: tt.set})
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
 				t.Errorf("got %v, want %q in it", err, tt.want)
 			}
@@ -104,7 +110,7 @@ func TestTLSFilesRefused(t *testing.T) {
 // RocketMQ's certificates are verified with the authorities given, a relative path being in the conf directory, else with the system's.
 func TestRocketMQTLSConfig(t *testing.T) {
 	cert, _ := pair(t)
-	conf := dir(t, ServiceConf, strings.Join(onRocketMQ(), "\n"), "rocketmq-ca.crt", cert)
+	conf := confDir(t, config.ServiceConf, "NAMESRV_ADDR=127.0.0.1:9876\n", "rocketmq-ca.crt", cert)
 	for _, tt := range []struct {
 		set       []string
 		on, roots bool
@@ -113,8 +119,8 @@ func TestRocketMQTLSConfig(t *testing.T) {
 		{[]string{"rocketmqTls=true"}, true, false},
 		{[]string{"rocketmqTls=true", "rocketmqCaCertFile=rocketmq-ca.crt"}, true, true},
 	} {
-		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		got, err := c.RocketMQTLSConfig()
+		c, _ := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
+		got, err := loadRocketMQTLS(c)
 		if err != nil || (got != nil) != tt.on || tt.on && ((got.RootCAs != nil) != tt.roots || got.MinVersion != tls.VersionTLS12) {
 			t.Errorf("%q: %+v, %v", tt.set, got, err)
 		}
@@ -128,15 +134,15 @@ func TestRSAKeyExchange(t *testing.T) {
 		t.Fatal(err)
 	}
 	cert, key := selfSigned(t, k)
-	conf := dir(t, ConnectConf, "enableTlsSever=true\n", "mqtt.crt", cert, "mqtt.key", key)
+	conf := confDir(t, config.ConnectConf, "enableTlsSever=true\n", "mqtt.crt", cert, "mqtt.key", key)
 	modem := []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
 	for _, tt := range []struct {
 		set    []string
 		suites []uint16
 		ok     bool
 	}{{nil, modem, false}, {[]string{"tlsRsaKeyExchange=true"}, modem, true}, {nil, nil, true}, {[]string{"tlsRsaKeyExchange=true"}, nil, true}} {
-		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		server, err := c.TLSConfig()
+		c, _ := mustLoad(t, config.Options{ConfDir: conf, Set: tt.set})
+		server, err := loadServerTLS(c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -151,4 +157,35 @@ func TestRSAKeyExchange(t *testing.T) {
 		}
 		_ = near.Close()
 	}
+}
+
+// Certificates and keys come in the same forms as conf files.
+func TestSavedPEM(t *testing.T) {
+	cert, key := pair(t)
+	for name, save := range map[string]func(string) string{
+		"mark":    func(s string) string { return "\ufeff" + s },
+		"UTF-16":  toUTF16,
+		"Windows": func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
+	} {
+		conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nsslCaCertFile=ca.crt\n", "mqtt.crt", save(cert), "mqtt.key", save(key), "ca.crt", save(cert))
+		if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	conf := confDir(t, config.ConnectConf, "enableTlsSever=true\n", "mqtt.key", key)
+	if err := os.WriteFile(filepath.Join(conf, "mqtt.crt"), []byte{0x30, 0x82, 1, 0}, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err == nil || !strings.Contains(err.Error(), "mqtt.crt is in DER form") {
+		t.Error(err)
+	}
+}
+
+// toUTF16 encodes s as little-endian UTF-16 with a byte order mark.
+func toUTF16(s string) string {
+	var b []byte
+	for _, u := range utf16.Encode([]rune("\ufeff" + s)) {
+		b = binary.LittleEndian.AppendUint16(b, u)
+	}
+	return string(b)
 }

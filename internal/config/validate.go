@@ -1,0 +1,42 @@
+package config
+
+import "fmt"
+
+// KeyError is a problem with the value of a key, or with the file that the key names.
+type KeyError struct {
+	Key string
+	Err error
+}
+
+// Error implements error.
+func (e *KeyError) Error() string { return e.Key + ": " + e.Err.Error() }
+
+// Unwrap returns the underlying error.
+func (e *KeyError) Unwrap() error { return e.Err }
+
+// Validation is the result of Options.Validate.
+type Validation struct {
+	Errors   []KeyError
+	Warnings []KeyError
+
+	// Entries holds the number of users in passwordFile and of rules in aclFile, by key name.
+	Entries map[string]int
+}
+
+// validate runs Options.Validate and reports each problem together with the source of its key.
+func (l *loader) validate(validate func(*Config) Validation) {
+	if validate == nil {
+		return
+	}
+	v := validate(l.config)
+	for _, e := range v.Errors {
+		l.fail("%s: %w", l.where(e.Key), e.Err)
+	}
+	for _, w := range v.Warnings {
+		l.warn("%s: %v", l.where(w.Key), w.Err)
+	}
+	l.entries = v.Entries
+	if n, ok := v.Entries["aclFile"]; ok {
+		l.why["aclFile"] = fmt.Sprintf("%s; rules: %d", l.said["aclFile"].from, n)
+	}
+}

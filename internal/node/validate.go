@@ -1,0 +1,142 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"runtime"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+)
+
+// LoadConfig loads a configuration with config.Load, and also validates it by building everything
+// that a node would build from it: password files, keys, ACLs, TLS configurations and HTTP hook
+// clients. It opens no ports and makes no requests.
+func LoadConfig(o config.Options) (*config.Config, *config.Report, error) {
+	o.Validate = validate
+	return config.Load(o)
+}
+
+// validator collects the result of validate.
+type validator struct {
+	cfg *config.Config
+	config.Validation
+}
+
+// validate implements config.Options.Validate. It skips anything that lacks a required key, because
+// config.Load reports that itself.
+func validate(c *config.Config) config.Validation {
+	v := validator{cfg: c, Validation: config.Validation{Entries: map[string]int{}}}
+	if c.Store.Type == config.StoreRocketMQ {
+		_, err := loadRocketMQTLS(c)
+		v.check("rocketmqCaCertFile", err)
+	}
+	for _, method := range c.AllLogins() {
+		switch {
+		case method == auth.LoginFile && c.Auth.PasswordFile != "":
+			v.checkPasswords()
+		case method == auth.LoginToken:
+			v.checkJWTKeys()
+		case method == auth.LoginHTTP && c.HTTP.Login.URL != "":
+			_, err := hook.NewLogin(c.HTTP)
+			v.check("httpLoginUrl", err)
+		}
+	}
+	if rules, err := loadACL(c); v.check("aclFile", err) && rules != nil {
+		v.Entries["aclFile"] = rules.Len()
+	}
+	if c.HTTP.ACL.URL != "" {
+		_, err := hook.NewPermissions(c.HTTP)
+		v.check("httpAclUrl", err)
+	}
+	if c.Console.Port != config.Off && (c.Console.UsersFile != "" || c.Console.Password != "") {
+		v.checkConsoleUsers()
+	}
+	v.checkTLS()
+	return v.Validation
+}
+
+// check records err as an error in the given key. It reports whether err is nil.
+func (v *validator) check(key string, err error) bool {
+	if err != nil {
+		v.Errors = append(v.Errors, config.KeyError{Key: key, Err: err})
+	}
+	return err == nil
+}
+
+func (v *validator) warn(key, format string, args ...any) {
+	v.Warnings = append(v.Warnings, config.KeyError{Key: key, Err: fmt.Errorf(format, args...)})
+}
+
+func (v *validator) checkPasswords() {
+	path := v.cfg.Auth.PasswordFile
+	passwords, err := loadPasswords(v.cfg)
+	if !v.check("passwordFile", err) {
+		return
+	}
+	v.Entries["passwordFile"] = passwords.Users()
+	if passwords.Users() == 0 {
+		v.warn("passwordFile", "%s has no user: rocketmqtt passwd %s USER adds one", path, path)
+	}
+	v.warnIfWorldReadable("passwordFile", path)
+}
+
+func (v *validator) checkJWTKeys() {
+	c := v.cfg
+	if c.JWT.KeyFile != "" {
+		_, err := loadJWTKeys(c)
+		v.check("jwtKeyFile", err)
+	}
+	if c.JWT.SecretFile == "" {
+		return
+	}
+	secret, err := readJWTSecret(c)
+	if !v.check("jwtSecretFile", err) {
+		return
+	}
+	const minBytes = 32 // for HS256 [RFC 7518, 3.2]
+	if len(secret) < minBytes {
+		v.warn("jwtSecretFile", "a secret of %d bytes can be found out from a token: take %d random ones or more", len(secret), minBytes)
+	}
+	v.warnIfWorldReadable("jwtSecretFile", c.JWT.SecretFile)
+}
+
+func (v *validator) checkConsoleUsers() {
+	path := v.cfg.Console.UsersFile
+	users, err := loadConsoleUsers(v.cfg)
+	if !v.check("consoleUsers", err) {
+		return
+	}
+	if users.Count() == 0 {
+		v.warn("consoleUsers", "%s has no user: rocketmqtt passwd --role operator %s USER adds one", path, path)
+	}
+	v.warnIfWorldReadable("consoleUsers", path)
+}
+
+func (v *validator) checkTLS() {
+	c := v.cfg
+	if _, err := loadServerTLS(c); err != nil {
+		failure := &config.KeyError{Key: "enableTlsSever", Err: err}
+		errors.As(err, &failure) // prefer the key of the file that failed to load
+		v.Errors = append(v.Errors, *failure)
+		return
+	}
+	if c.TLS.ClientCAFile == "" {
+		return
+	}
+	if crls, err := loadCRLs(c); v.check("sslCrlFile", err) && crls != nil && crls.Expired(time.Now()) {
+		v.warn("sslCrlFile", "a list in %s has expired: fetch a new one; what it says counts all the same", c.TLS.CRLFile)
+	}
+}
+
+// warnIfWorldReadable warns if every user of the machine can read a file that holds secrets.
+func (v *validator) warnIfWorldReadable(key, path string) {
+	const others fs.FileMode = 0o004
+	if info, err := os.Stat(path); err == nil && info.Mode()&others != 0 && runtime.GOOS != "windows" {
+		v.warn(key, "every user of this machine may read %s: chmod 640 %s", path, path)
+	}
+}
