@@ -1,61 +1,67 @@
 package config
 
-// complete applies the rules between keys: it fills in defaults that depend on other keys, and refuses what cannot work
-// or is not safe.
+// complete applies the rules that involve several keys. It fills in defaults that depend on other
+// keys, and rejects combinations that cannot work or are unsafe.
 func (l *loader) complete(confDir string) {
 	l.chooseStore()
-	l.p2p()
-	l.rocketmq(confDir)
-	l.firstTopics()
-	l.events()
-	l.login(confDir)
+	l.completeP2P()
+	l.completeRocketMQ(confDir)
+	l.completeFirstTopics()
+	l.checkEventTopic()
+	l.completeAuth(confDir)
 	l.config.ACL.File = resolve(confDir, l.config.ACL.File)
 	l.checkACLHook()
-	l.perListener()
+	l.completeListeners()
 	l.checkProxyCertificates()
-	l.origins()
-	l.listeners()
-	l.console(confDir)
-	l.transport(confDir)
-	l.sizes()
+	l.completeOrigins()
+	l.completePorts()
+	l.completeConsole(confDir)
+	l.completeTLS(confDir)
+	l.checkSizes()
 }
 
-// p2p: who has a RocketMQ may come from the Java proxy, which always delivers them.
-func (l *loader) p2p() {
-	if c := l.config; !l.set("p2p") {
+// completeP2P enables p2p topics by default on RocketMQ, because the installation may be migrating
+// from the Java proxy, which always delivers them.
+func (l *loader) completeP2P() {
+	if c := l.config; !l.isSet("p2p") {
 		c.Topics.P2P = c.Store.Type == StoreRocketMQ
-		l.why["p2p"] = "default: store=" + c.Store.Type
+		l.reasons["p2p"] = "default: store=" + c.Store.Type
 	}
 }
 
-// events keeps the messages about clients apart from what clients publish.
-func (l *loader) events() {
+// checkEventTopic ensures that client events do not share a RocketMQ topic with the messages that
+// clients publish.
+func (l *loader) checkEventTopic() {
 	c := l.config
 	if c.Topics.ClientEvents != "" && c.Topics.ClientEvents == c.RocketMQ.DefaultTopic {
-		l.fail("%s and %s are both %s: clients may not publish to the first, and what they publish is in the second", l.where("clientEventTopic"), l.where("defaultTopic"), c.RocketMQ.DefaultTopic)
+		l.fail("%s and %s are both %s: client events and client messages need separate topics", l.withSource("clientEventTopic"), l.withSource("defaultTopic"), c.RocketMQ.DefaultTopic)
 	}
 }
 
-// origins: a page that has to know a name and a password is no danger, wherever it comes from. A client's certificate is no such login, since browsers show it by themselves.
-func (l *loader) origins() {
-	if c := l.config; !l.set("allowedOrigins") && c.pagesMustLogIn() {
-		c.Listeners.AllowedOrigins, l.why["allowedOrigins"] = []string{"*"}, "default: clients have to log in"
+// completeOrigins allows all origins by default if WebSocket clients must authenticate, because a
+// page that does not know the credentials can do no harm. Client certificates do not qualify,
+// because browsers present them automatically.
+func (l *loader) completeOrigins() {
+	if c := l.config; !l.isSet("allowedOrigins") && c.webSocketsNeedPassword() {
+		c.Listeners.AllowedOrigins, l.reasons["allowedOrigins"] = []string{"*"}, "default: clients must authenticate"
 	}
 }
 
-func (l *loader) listeners() {
+// completePorts turns off the ports of disabled features, and checks that no port is used twice and
+// that at least one listener is on.
+func (l *loader) completePorts() {
 	c := l.config
 	if !c.TLS.Enabled {
 		for _, k := range []string{"mqttTlsPort", "mqttWssPort", "mqttTlsLogin", "mqttWssLogin", "mqttTlsBindAddress", "mqttWssBindAddress", "needClientAuth", "sslServerCertFile", "sslServerKeyFile", "sslCaCertFile", "sslCrlFile"} {
-			if l.set(k) {
-				l.warn("%s does nothing: enableTlsSever is false", l.where(k))
+			if l.isSet(k) {
+				l.warn("%s has no effect because enableTlsSever is false", l.withSource(k))
 			}
 		}
 		c.Listeners.TLS.Port, c.Listeners.WSS.Port = Off, Off
-		l.why["mqttTlsPort"], l.why["mqttWssPort"] = "enableTlsSever is false", "enableTlsSever is false"
+		l.reasons["mqttTlsPort"], l.reasons["mqttWssPort"] = "enableTlsSever is false", "enableTlsSever is false"
 	}
 	if !c.Metrics.Enabled {
-		c.Metrics.Port, l.why["exporterPort"] = Off, "enablePrometheus is false"
+		c.Metrics.Port, l.reasons["exporterPort"] = Off, "enablePrometheus is false"
 	}
 	used := map[Port]string{}
 	for _, p := range []struct {
@@ -72,17 +78,18 @@ func (l *loader) listeners() {
 			continue
 		}
 		if other, taken := used[p.port]; taken && p.port != 0 {
-			l.fail("%s and %s are both %s", l.where(other), l.where(p.key), p.port)
+			l.fail("%s and %s are both %s", l.withSource(other), l.withSource(p.key), p.port)
 		}
 		used[p.port] = p.key
 	}
 	if c.Listeners.TCP.Port == Off && c.Listeners.TLS.Port == Off && c.Listeners.WS.Port == Off && c.Listeners.WSS.Port == Off {
-		l.fail("every listener is off: set mqttPort, mqttWsPort, or enableTlsSever=true")
+		l.fail("all listeners are off: set mqttPort, mqttWsPort or enableTlsServer=true")
 	}
 }
 
-// transport resolves the paths of the TLS files and checks that the keys that need a CA have one.
-func (l *loader) transport(confDir string) {
+// completeTLS resolves the paths of the TLS files, and checks that sslCaCertFile is set if another
+// key needs it.
+func (l *loader) completeTLS(confDir string) {
 	c := l.config
 	c.TLS.CertFile, c.TLS.KeyFile, c.TLS.ClientCAFile = resolve(confDir, c.TLS.CertFile), resolve(confDir, c.TLS.KeyFile), resolve(confDir, c.TLS.ClientCAFile)
 	c.TLS.CRLFile = resolve(confDir, c.TLS.CRLFile)
@@ -90,23 +97,23 @@ func (l *loader) transport(confDir string) {
 		return
 	}
 	if c.TLS.RequireClientCert && c.TLS.ClientCAFile == "" {
-		l.fail("%s: set sslCaCertFile to the authorities whose certificates clients may show", l.where("needClientAuth"))
+		l.fail("%s: set sslCaCertFile to the CAs that issue client certificates", l.withSource("needClientAuth"))
 		return
 	}
 	if c.TLS.CRLFile != "" && c.TLS.ClientCAFile == "" {
-		l.fail("%s: set sslCaCertFile to the authorities whose certificates clients may show", l.where("sslCrlFile"))
+		l.fail("%s: set sslCaCertFile to the CAs that issue client certificates", l.withSource("sslCrlFile"))
 	}
 }
 
-func (l *loader) sizes() {
+func (l *loader) checkSizes() {
 	c := l.config
 	if c.Connections.LowWater >= c.Connections.HighWater {
-		l.fail("%s=%d must be below %s=%d", l.where("lowWater"), c.Connections.LowWater, l.where("highWater"), c.Connections.HighWater)
+		l.fail("%s=%d must be less than %s=%d", l.withSource("lowWater"), c.Connections.LowWater, l.withSource("highWater"), c.Connections.HighWater)
 	}
 	if int64(c.Connections.MaxPacket) > c.Store.SegmentSize/2 {
-		l.fail("%s=%d must be at most half of %s=%d", l.where("maxPacketSizeInByte"), c.Connections.MaxPacket, l.where("segmentSize"), c.Store.SegmentSize)
+		l.fail("%s=%d must be at most half of %s=%d", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket, l.withSource("segmentSize"), c.Store.SegmentSize)
 	}
 	if c.Store.RetentionBytes > 0 && c.Store.RetentionBytes < 2*c.Store.SegmentSize {
-		l.fail("%s=%d must be 0 or at least twice %s=%d: the log shrinks by whole files", l.where("retentionBytes"), c.Store.RetentionBytes, l.where("segmentSize"), c.Store.SegmentSize)
+		l.fail("%s=%d must be 0 or at least twice %s=%d, because the log is deleted one segment at a time", l.withSource("retentionBytes"), c.Store.RetentionBytes, l.withSource("segmentSize"), c.Store.SegmentSize)
 	}
 }

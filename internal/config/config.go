@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
-// ErrInvalid is what every error of Load wraps that stands for a mistake in the configuration.
-var ErrInvalid = errors.New("configuration refused")
+// ErrInvalid is wrapped by every error that Load returns for an invalid configuration.
+var ErrInvalid = errors.New("invalid configuration")
 
 // Config is a validated configuration, grouped by subject. Every field holds its effective value,
 // including defaults that depend on other keys. A Config is not modified after Load returns. The
@@ -101,8 +101,9 @@ type Connections struct {
 	Max            int
 	ConnectTimeout time.Duration // time allowed until CONNECT has been received in full
 	MaxPacket      int           // largest packet that a client may send, in bytes
-	HighWater      int           // queued bytes above which a connection is sent no more PUBLISH packets
-	LowWater       int           // queued bytes at which sending resumes
+	// queued bytes above which a connection is sent no more PUBLISH packets
+	HighWater int
+	LowWater  int // queued bytes at which sending resumes
 }
 
 // Shutdown configures graceful shutdown.
@@ -203,13 +204,14 @@ type RocketMQ struct {
 	ReplacedBrokers map[string]string
 
 	StaticFirstTopics []string // first-level topics without duplicates
-	DefaultTopic      string   // for first-level topics without a RocketMQ topic; empty rejects them
-	MaxFirstTopics    int
-	TopicQueues       int // queues per broker in a newly created topic
-	QueueFailover     time.Duration
-	RequireSendOK     bool
-	MaxPendingBytes   int64
-	MaxRecentBytes    int64
+	// for first-level topics without a RocketMQ topic; empty rejects them
+	DefaultTopic    string
+	MaxFirstTopics  int
+	TopicQueues     int // queues per broker in a newly created topic
+	QueueFailover   time.Duration
+	RequireSendOK   bool
+	MaxPendingBytes int64
+	MaxRecentBytes  int64
 
 	RetryTopic  string // retry topic of the Java proxies, or empty
 	LMQDispatch string // LMQAuto, LMQAlways or LMQNever
@@ -243,7 +245,7 @@ type Log struct {
 	TraceEndpoint string // OpenTelemetry collector, or empty
 }
 
-// Values of Config.Store and Config.LogFormat.
+// Values of the fields that select one of several options.
 const (
 	StoreEmbedded = "embedded"
 	StoreRocketMQ = "rocketmq"
@@ -261,13 +263,13 @@ const (
 	DeniedClose       = "close"
 )
 
-// Never stands for a duration without end.
+// Never represents an infinite duration.
 const Never = time.Duration(1<<63 - 1)
 
-// Port is a TCP port. 0 means any free one, Off none.
+// Port is a TCP port number. 0 selects any free port, and Off disables the listener.
 type Port int
 
-// Off is the port of a listener that is not wanted.
+// Off is the port of a disabled listener.
 const Off Port = -1
 
 // String returns the port as it is written in a conf file.
@@ -278,12 +280,13 @@ func (p Port) String() string {
 	return strconv.Itoa(int(p))
 }
 
-// Authenticated reports whether clients can log in, where a listener has no logins of its own.
+// HasAuthMethod reports whether an authentication method other than anonymous is configured for the
+// listeners that do not have their own list of methods.
 func (c *Config) Authenticated() bool {
 	return slices.ContainsFunc(c.Auth.Methods, func(l string) bool { return l != auth.LoginAnonymous })
 }
 
-// LocalIP is localAddress when it is an IP address; else it is not valid.
+// LocalIP returns localAddress as an IP address, or the zero Addr if it is not one.
 func (c *Config) LocalIP() netip.Addr {
 	a, err := netip.ParseAddr(c.Cluster.LocalAddress)
 	if err != nil {
@@ -292,9 +295,10 @@ func (c *Config) LocalIP() netip.Addr {
 	return a.Unmap().WithZone("")
 }
 
-// HealthIsHidden says that clients may connect from other machines, where metrics and health cannot be asked for.
+// HealthIsLocalOnly reports whether clients can connect from other machines while metrics and
+// health checks are only reachable from this one.
 func (c *Config) HealthIsHidden() bool {
-	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.fromElsewhere()
+	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.acceptsRemoteClients()
 }
 
 const (
@@ -302,7 +306,8 @@ const (
 	localhost     = "localhost" // both loopback addresses
 )
 
-// onLoopback reports whether hosts, a valid bindAddress, can be reached from this machine only. Other names than localhost are not asked for.
+// onLoopback reports whether all hosts of a valid bind address are reachable only from this
+// machine. Host names are not resolved, so localhost is the only name that qualifies.
 func onLoopback(hosts []string) bool {
 	return !slices.ContainsFunc(hosts, func(host string) bool {
 		a, err := netip.ParseAddr(host)

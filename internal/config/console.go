@@ -4,58 +4,60 @@ import (
 	"strings"
 )
 
-// consoleKeys are about the console and the API.
+// consoleKeys returns the keys of the web console and the HTTP API.
 func consoleKeys() []Key {
 	return []Key{
 		key(ConnectConf, "consolePort", "9091", ports(), func(c *Config) *Port { return &c.Console.Port },
-			"Console for browsers, and API for programs: see docs/console.md. When another program has the port, the node runs without a console, and the log says so. Default: off where clients have to log in or aclFile is set, unless there is a consoleUsers or consolePassword."),
+			"Port of the web console and the HTTP API; see docs/console.md. If the port is in use, the node logs a warning and runs without a console. If clients must authenticate or aclFile is set, the default is off unless consoleUsers or consolePassword is set."),
 		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.Console.Address },
-			"Addresses that consolePort listens on. Other machines need consoleUsers or consolePassword. Default: all interfaces when there is one of these, else localhost, where nobody has to log in."),
+			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. Default: all interfaces if one of them is set, otherwise localhost without authentication."),
 		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.Console.UsersFile },
-			"Who may use the console and the API: lines of name:hash:role. rocketmqtt passwd --role operator FILE USER writes it. Roles are viewer, operator and publisher. A change takes effect within a second. A relative path starts at the conf directory."),
+			"File that lists the users of the console and the API, one name:hash:role per line. Edit it with rocketmqtt passwd --role operator FILE USER. The roles are viewer, operator and publisher. Changes take effect within a second. A relative path starts at the conf directory."),
 		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
-			"Password of the user admin, an operator: enough for a container, without a file.", exact, secret),
+			"Password of the console user admin, which has the operator role. Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
 	}
 }
 
-// console decides who reaches the console: without users only this machine, and not where its users would get around the login of clients. An update must not end a node
-// that worked before, so a port that nobody has asked for gives way to other keys.
-func (l *loader) console(confDir string) {
+// completeConsole decides who can reach the console. Without console users it listens only on
+// loopback, and it is off by default if it would let local users bypass client authentication or
+// the ACL. The default port yields to any other key that uses the same port, so that a valid
+// configuration never fails because of a port that it does not mention.
+func (l *loader) completeConsole(confDir string) {
 	c := l.config
 	c.Console.UsersFile = resolve(confDir, c.Console.UsersFile)
-	login := l.set("consoleUsers", "consolePassword")
-	if !l.set("consoleAddress") {
-		c.Console.Address, l.why["consoleAddress"] = []string{localhost}, "default: there is no consoleUsers"
+	login := l.isSet("consoleUsers", "consolePassword")
+	if !l.isSet("consoleAddress") {
+		c.Console.Address, l.reasons["consoleAddress"] = []string{localhost}, "default: the console has no users"
 		if login {
-			c.Console.Address, l.why["consoleAddress"] = []string{allInterfaces}, "default: there is a login"
+			c.Console.Address, l.reasons["consoleAddress"] = []string{allInterfaces}, "default: the console requires a password"
 		}
 	}
-	if !l.set("consolePort") {
-		other := l.portOf(c.Console.Port)
+	if !l.isSet("consolePort") {
+		other := l.keyUsingPort(c.Console.Port)
 		switch {
 		case !login && (c.Authenticated() || c.ACL.File != ""):
-			c.Console.Port, l.why["consolePort"] = Off, "default: there is neither consoleUsers nor consolePassword, and clients may not do everything"
+			c.Console.Port, l.reasons["consolePort"] = Off, "default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
-			c.Console.Port, l.why["consolePort"] = Off, "default: "+other+" has the port"
+			c.Console.Port, l.reasons["consolePort"] = Off, "default: "+other+" uses the port"
 		}
 	}
 	if c.Console.Port == Off {
 		return
 	}
 	if !login && !onLoopback(c.Console.Address) {
-		l.fail("%s=%s opens the console to other machines, and nobody would have to log in: set consoleUsers or consolePassword", l.where("consoleAddress"), strings.Join(c.Console.Address, ","))
+		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword", l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
 	}
-	if other := l.portOf(c.Console.Port); other != "" {
-		l.fail("%s and %s are both %s", l.where(other), l.where("consolePort"), c.Console.Port)
+	if other := l.keyUsingPort(c.Console.Port); other != "" {
+		l.fail("%s and %s are both %s", l.withSource(other), l.withSource("consolePort"), c.Console.Port)
 	}
-	const short = 8
-	if n := len(c.Console.Password); n > 0 && n < short {
-		l.warn("%s: a password of %d characters can be guessed", l.where("consolePassword"), n)
+	const minPasswordLength = 8
+	if n := len(c.Console.Password); n > 0 && n < minPasswordLength {
+		l.warn("%s: a password of %d characters is easy to guess", l.withSource("consolePassword"), n)
 	}
 }
 
-// portOf names the listener that has a port; empty: none has.
-func (l *loader) portOf(port Port) string {
+// keyUsingPort returns the key of the listener that uses port, or "" if there is none.
+func (l *loader) keyUsingPort(port Port) string {
 	c := l.config
 	for _, p := range []struct {
 		key  string

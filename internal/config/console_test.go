@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Without users the console is for this machine alone, and not where clients may not do everything.
+// Without console users, the console listens only on loopback, and it is off by default if clients
+// are restricted.
 func TestConsole(t *testing.T) {
 	hash, err := auth.HashPassword("secret", 1)
 	if err != nil {
@@ -37,17 +38,17 @@ func TestConsole(t *testing.T) {
 		{[]string{"passwordFile=" + passwords, "consoleUsers=" + users}, 9091, allInterfaces},
 		{[]string{"consolePassword=long-enough"}, 9091, allInterfaces},
 		{[]string{"consolePassword=long-enough", "consoleAddress=127.0.0.1"}, 9091, "127.0.0.1"},
-		{[]string{"exporterPort=9091"}, Off, localhost}, // it was there first
+		{[]string{"exporterPort=9091"}, Off, localhost}, // the explicit key wins
 		{[]string{"consolePort=off", "consoleUsers=" + users}, Off, allInterfaces},
 	} {
 		got, _ := mustLoad(t, Options{Set: c.set})
 		if got.Console.Port != c.port || !slices.Equal(got.Console.Address, []string{c.host}) {
-			t.Errorf("%q: port %v of %q, want %v of %s", c.set, got.Console.Port, got.Console.Address, c.port, c.host)
+			t.Errorf("%q: got port %v on %q, want %v on %s", c.set, got.Console.Port, got.Console.Address, c.port, c.host)
 		}
 	}
 	for text, set := range map[string][]string{
-		"would have to log in": {"consoleAddress=*"},
-		"are both 1883":        {"consolePort=1883"},
+		"to other machines without authentication": {"consoleAddress=*"},
+		"are both 1883": {"consolePort=1883"},
 	} {
 		if _, _, err := Load(Options{Set: set}); err == nil || !strings.Contains(err.Error(), text) {
 			t.Errorf("%q: %v, want %q", set, err, text)

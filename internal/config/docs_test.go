@@ -17,7 +17,7 @@ const root = "../.."
 // table renders the keys for docs/configuration.md.
 func table(keys []Key) string {
 	var b strings.Builder
-	b.WriteString("| Key | Default | Meaning | Values |\n| --- | --- | --- | --- |\n")
+	b.WriteString("| Key | Default | Description | Allowed values |\n| --- | --- | --- | --- |\n")
 	file := ""
 	for _, k := range keys {
 		if k.Nothing != "" {
@@ -42,10 +42,10 @@ func table(keys []Key) string {
 
 func cell(s string) string { return strings.ReplaceAll(s, "|", `\|`) }
 
-// ignoredTable renders the keys without meaning, those with one reason on one line.
+// ignoredTable renders the ignored keys. Adjacent keys with the same reason share a row.
 func ignoredTable(keys []Key) string {
 	var b strings.Builder
-	b.WriteString("| Keys | Why they do nothing here |\n| --- | --- |\n")
+	b.WriteString("| Keys | Why they are ignored |\n| --- | --- |\n")
 	for i := 0; i < len(keys); {
 		if keys[i].Nothing == "" {
 			i++
@@ -60,10 +60,10 @@ func ignoredTable(keys []Key) string {
 	return b.String()
 }
 
-// differingTable renders the keys that the Java proxy has with another meaning or default.
+// differingTable renders the keys whose effect or default differs from the Java proxy.
 func differingTable(keys []Key) string {
 	var b strings.Builder
-	b.WriteString("| Key | Default there | Default here | What it does here and not there |\n| --- | --- | --- | --- |\n")
+	b.WriteString("| Key | Java proxy's default | Our default | Difference |\n| --- | --- | --- | --- |\n")
 	for _, k := range keys {
 		if k.Differs == "" && k.There == "" {
 			continue
@@ -77,23 +77,23 @@ func differingTable(keys []Key) string {
 	return b.String()
 }
 
-// confFile renders a conf file in which every key stands with its default, commented out.
+// confFile renders a conf file that lists every key with its default, commented out.
 func confFile(file string, keys []Key) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "# %s: Java properties, as the Java proxy reads them. Every key stands here with its default;\n"+
-		"# take the # away to change it. docs/configuration.md has the table of all keys.\n", file)
+	fmt.Fprintf(&b, "# %s uses the Java properties format, like the Java proxy. Every key is listed with its\n"+
+		"# default. Remove the # to change a value. See docs/configuration.md for a table of all keys.\n", file)
 	for _, k := range keys {
 		if k.File == file && k.Nothing == "" {
-			fmt.Fprintf(&b, "\n%s#%s=%s\n", wrap(k.Doc+" Value: "+k.Allowed+".", 110), k.Name, k.Default)
+			fmt.Fprintf(&b, "\n%s#%s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
 		}
 	}
 	if file == MetaConf {
-		b.WriteString("\n# The Java proxy's meta service has no counterpart here: its keys are accepted and do nothing.\n")
+		b.WriteString("\n# There is no meta service. The Java proxy's keys for it are accepted and ignored.\n")
 	}
 	return b.String()
 }
 
-// wrap breaks text into comment lines of at most width letters.
+// wrap breaks text into comment lines of at most width characters.
 func wrap(text string, width int) string {
 	var b strings.Builder
 	line := "#"
@@ -107,19 +107,19 @@ func wrap(text string, width int) string {
 	return b.String() + line + "\n"
 }
 
-// between replaces what stands between the markers of name in a document.
-func between(t *testing.T, doc, name, text string) string {
+// replaceSection replaces the text between the named markers in doc.
+func replaceSection(t *testing.T, doc, name, text string) string {
 	t.Helper()
 	begin, end := "<!-- "+name+" -->\n", "<!-- /"+name+" -->"
 	head, rest, ok := strings.Cut(doc, begin)
 	_, tail, ok2 := strings.Cut(rest, end)
 	if !ok || !ok2 {
-		t.Fatalf("the document lacks the markers of %s", name)
+		t.Fatalf("the document has no markers for %s", name)
 	}
 	return head + begin + text + end + tail
 }
 
-// golden compares a file of the repository with what the declarations say, or rewrites it.
+// golden compares a file in the repository with want. With -update, it rewrites the file instead.
 func golden(t *testing.T, path, want string) {
 	t.Helper()
 	path = filepath.Join(root, path)
@@ -133,7 +133,7 @@ func golden(t *testing.T, path, want string) {
 		}
 		return
 	}
-	t.Errorf("%s is not what the keys in internal/config declare (%v); run: go test ./internal/config -update", path, err)
+	t.Errorf("%s does not match the keys declared in internal/config (%v); run: go test ./internal/config -update", path, err)
 }
 
 func TestConfigurationPage(t *testing.T) {
@@ -141,8 +141,8 @@ func TestConfigurationPage(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	doc := between(t, string(b), "keys", table(Keys()))
-	golden(t, "docs/configuration.md", between(t, doc, "ignored keys", ignoredTable(Keys())))
+	doc := replaceSection(t, string(b), "keys", table(Keys()))
+	golden(t, "docs/configuration.md", replaceSection(t, doc, "ignored keys", ignoredTable(Keys())))
 }
 
 func TestFromJava(t *testing.T) {
@@ -150,7 +150,7 @@ func TestFromJava(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	golden(t, "docs/from-java.md", between(t, string(b), "differing keys", differingTable(Keys())))
+	golden(t, "docs/from-java.md", replaceSection(t, string(b), "differing keys", differingTable(Keys())))
 }
 
 func TestConfFiles(t *testing.T) {
@@ -159,7 +159,7 @@ func TestConfFiles(t *testing.T) {
 	}
 }
 
-// The files as shipped change nothing, and neither do they with every line in force.
+// The shipped conf files yield the defaults, even with every key uncommented.
 func TestShippedConfIsTheDefault(t *testing.T) {
 	want, _ := mustLoad(t, Options{})
 	all := make([]string, 0, 6)
@@ -177,14 +177,15 @@ func TestShippedConfIsTheDefault(t *testing.T) {
 		}
 		all = append(all, f, strings.Join(lines, ""))
 	}
-	for name, conf := range map[string]string{"as shipped": filepath.Join(root, "conf"), "in force": dir(t, all...)} {
+	for name, conf := range map[string]string{"as shipped": filepath.Join(root, "conf"), "uncommented": confDir(t, all...)} {
 		got, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"sslServerCertFile=/x", "sslServerKeyFile=/x"}})
-		got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile // relative to the directory
+		// these paths depend on the conf directory
+		got.TLS.CertFile, got.TLS.KeyFile = want.TLS.CertFile, want.TLS.KeyFile
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%s: got %+v\nwant %+v", name, got, want)
 		}
 		for _, w := range r.Warnings {
-			if !strings.Contains(w, "enableTlsSever is false") && !strings.Contains(w, "was said before") {
+			if !strings.Contains(w, "enableTlsSever is false") && !strings.Contains(w, "was already set") {
 				t.Errorf("%s: %s", name, w)
 			}
 		}

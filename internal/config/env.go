@@ -9,7 +9,8 @@ import (
 
 const envPrefix = "ROCKETMQTT_"
 
-// envName writes a key in capitals, its words split by "_": maxPacketSizeInByte is MAX_PACKET_SIZE_IN_BYTE.
+// envName converts a key to upper snake case. For example, maxPacketSizeInByte becomes
+// MAX_PACKET_SIZE_IN_BYTE.
 func envName(key string) string {
 	if strings.Contains(key, "_") {
 		return strings.ToUpper(key)
@@ -26,12 +27,13 @@ func envName(key string) string {
 	return b.String()
 }
 
-// readEnv takes the settings out of environ ("NAME=value", as os.Environ). Underscores do not count, so
-// ROCKETMQTT_MQTTPORT works too. ROCKETMQTT_CONF and ROCKETMQTT_DOCTOR_PASSWORD are the command line's.
+// readEnv extracts the settings from environ, which has the format of os.Environ. Underscores in a
+// key are ignored, so ROCKETMQTT_MQTTPORT works too. ROCKETMQTT_CONF and ROCKETMQTT_DOCTOR_PASSWORD
+// are skipped because they set command-line flags.
 func readEnv(environ []string, keys []Key) []setting {
 	names := make(map[string]string, len(keys))
 	for n, k := range index(keys) {
-		names[squeeze(envName(n))] = k.Name
+		names[normalizeKey(envName(n))] = k.Name
 	}
 	var out []setting
 	for _, e := range slices.Sorted(slices.Values(environ)) {
@@ -40,7 +42,7 @@ func readEnv(environ []string, keys []Key) []setting {
 		if !ours || rest == "CONF" || rest == "DOCTOR_PASSWORD" {
 			continue
 		}
-		key, known := names[squeeze(rest)]
+		key, known := names[normalizeKey(rest)]
 		if !known {
 			key = rest
 		}
@@ -49,21 +51,24 @@ func readEnv(environ []string, keys []Key) []setting {
 	return out
 }
 
-// squeeze is what names of one key have in common, however they are written.
-func squeeze(s string) string {
+// normalizeKey removes separators and letter case, so that all spellings of a key compare equal.
+func normalizeKey(s string) string {
 	return strings.Map(func(r rune) rune {
-		if unicode.IsSpace(r) || strings.ContainsRune("_-.\u200b\ufeff", r) { // web pages have blanks that are none to Java properties
+		// text copied from web pages can contain invisible characters
+		if unicode.IsSpace(r) || strings.ContainsRune("_-.\u200b\ufeff", r) {
 			return -1
 		}
 		return unicode.ToUpper(r)
 	}, s)
 }
 
-// serviceVariable is the name of a variable that Kubernetes sets for each Service of the namespace, in the form of Docker's links: a Service called
-// rocketmqtt-mqtt makes ROCKETMQTT_MQTT_PORT=tcp://10.96.12.7:1883.
+// serviceVariable matches the environment variables that Kubernetes sets for each Service in the
+// namespace, in the style of Docker links. For example, a Service named rocketmqtt-mqtt produces
+// ROCKETMQTT_MQTT_PORT=tcp://10.96.12.7:1883.
 var serviceVariable = regexp.MustCompile(`(^|_)(SERVICE_HOST|SERVICE_PORT(_\w+)?|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?)$`)
 
-// withoutServices takes these out of environ, and names them.
+// withoutServices removes the variables of Kubernetes Services from environ. It also returns their
+// names.
 func withoutServices(environ []string) (rest, services []string) {
 	for _, e := range environ {
 		name, value, _ := strings.Cut(e, "=")

@@ -16,19 +16,20 @@ import (
 	"github.com/magiconair/properties"
 )
 
-// MaxFileSize bounds what is read of a conf file; the Java proxy's have a few hundred bytes.
+// MaxFileSize is the size limit for conf files and other small files, in bytes. The Java proxy's
+// conf files have a few hundred bytes.
 const MaxFileSize = 1 << 20
 
-// setting is one value and where it was said.
+// setting is one key-value pair together with its source.
 type setting struct {
 	key   string
 	value string
 	from  string // "conf/connect.conf:12", "ROCKETMQTT_MQTT_PORT", "--set"
-	file  string // base name of the conf file, else empty
+	file  string // base name of the conf file; empty for other sources
 }
 
-// readDir reads the conf files of dir. A missing one is as good as an empty one, but one of them must be there: a
-// directory without any is a mistyped one.
+// readDir reads the conf files in dir. A missing file is treated as empty, but it is an error if
+// all are missing, because the directory name is then probably mistyped.
 func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -39,8 +40,8 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 		path := filepath.Join(dir, name)
 		b, err := ReadFile(path, MaxFileSize)
 		if errors.Is(err, fs.ErrNotExist) {
-			if other := misnamed(entries, name); other != "" {
-				warnings = append(warnings, fmt.Sprintf("%s is not read: its name must be %s", filepath.Join(dir, other), name))
+			if other := findMisnamed(entries, name); other != "" {
+				warnings = append(warnings, fmt.Sprintf("%s is ignored: rename it to %s", filepath.Join(dir, other), name))
 			}
 			continue
 		}
@@ -61,13 +62,15 @@ func readDir(dir string) (settings []setting, warnings []string, errs []error) {
 		errs = append(errs, es...)
 	}
 	if found == 0 {
-		errs = append(errs, fmt.Errorf("conf directory %s: it has none of connect.conf, service.conf and meta.conf", dir))
+		errs = append(errs, fmt.Errorf("conf directory %s does not contain connect.conf, service.conf or meta.conf", dir))
 	}
 	return settings, warnings, errs
 }
 
-// misnamed is the entry that was meant to be name: Windows hides what is behind the last dot, and tells no case; empty: there is none.
-func misnamed(entries []os.DirEntry, name string) string {
+// findMisnamed returns the entry that differs from name only in letter case or by a .txt suffix, or
+// "" if there is none. Both mistakes are common on Windows, which hides extensions and ignores
+// case.
+func findMisnamed(entries []os.DirEntry, name string) string {
 	for _, e := range entries {
 		if strings.TrimSuffix(strings.ToLower(e.Name()), ".txt") == name {
 			return e.Name()
@@ -76,18 +79,19 @@ func misnamed(entries []os.DirEntry, name string) string {
 	return ""
 }
 
-// lostBackslashes says where a value loses one.
+// lostBackslashes returns a warning for each entry from which parsing drops a backslash.
 func lostBackslashes(path string, b []byte) (warnings []string) {
 	for _, l := range logicalLines(b) {
-		if m := dropped.FindSubmatch(l.text); m != nil {
-			warnings = append(warnings, fmt.Sprintf("%s:%d: the backslash before %q is left out: double the backslash to keep it", path, l.number, m[1]))
+		if m := droppedBackslash.FindSubmatch(l.text); m != nil {
+			warnings = append(warnings, fmt.Sprintf("%s:%d: the backslash before %q is dropped: double it to keep it", path, l.number, m[1]))
 		}
 	}
 	return warnings
 }
 
-// ReadFile reads a file of at most that many bytes.
-func ReadFile(path string, most int64) ([]byte, error) {
+// ReadFile reads a file, and fails if it is larger than maxBytes. A permission error includes the
+// command that fixes it.
+func ReadFile(path string, maxBytes int64) ([]byte, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrPermission) {
 		return nil, fmt.Errorf("%w%s", err, permissionHint(path))
@@ -95,13 +99,13 @@ func ReadFile(path string, most int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close() //nolint:errcheck // read only
-	b, err := io.ReadAll(io.LimitReader(f, most+1))
+	defer f.Close() //nolint:errcheck // the file is only read
+	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if err != nil {
 		return nil, err
 	}
-	if int64(len(b)) > most {
-		return nil, fmt.Errorf("%s: larger than %d bytes, which no such file is", path, most)
+	if int64(len(b)) > maxBytes {
+		return nil, fmt.Errorf("%s: file is larger than the limit of %d bytes", path, maxBytes)
 	}
 	return b, nil
 }
@@ -118,22 +122,23 @@ func permissionHint(path string) string {
 	return fmt.Sprintf("; run as root: chgrp %s %q && chmod g+r %[2]q", group, path)
 }
 
-// parseFile reads Java properties. Values are not expanded: "${" is text, as in Java. The text is UTF-8; the Java proxy
-// read ISO-8859-1, which differs only beyond ASCII, and both understand \uXXXX.
+// parseFile parses Java properties. As in Java, "${" is plain text and is not expanded. The input
+// is UTF-8, whereas the Java proxy reads ISO-8859-1. The two agree on ASCII, and both parsers
+// understand \uXXXX.
 func parseFile(path string, b []byte) (settings []setting, errs []error) {
 	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 	for _, l := range logicalLines(b) {
 		from := fmt.Sprintf("%s:%d", path, l.number)
 		if !utf8.Valid(l.text) {
-			errs = append(errs, fmt.Errorf("%s: not UTF-8, but in the code page of some machine: save the file as UTF-8, or write what is beyond ASCII as \\uXXXX", from))
+			errs = append(errs, fmt.Errorf("%s: not valid UTF-8: save the file as UTF-8, or write non-ASCII characters as \\uXXXX", from))
 			continue
 		}
 		p, err := loader.LoadBytes(l.text)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: not a line of Java properties: %w", from, err))
+			errs = append(errs, fmt.Errorf("%s: invalid Java properties syntax: %w", from, err))
 			continue
 		}
-		for _, k := range p.Keys() { // one, or none of a line of white space
+		for _, k := range p.Keys() { // one key, or none if the line is only whitespace
 			v, _ := p.Get(k)
 			settings = append(settings, setting{key: k, value: v, from: from, file: filepath.Base(path)})
 		}
@@ -142,17 +147,17 @@ func parseFile(path string, b []byte) (settings []setting, errs []error) {
 }
 
 type logicalLine struct {
-	number int // of its first line, from 1
+	number int // 1-based number of the first physical line
 	text   []byte
 }
 
-// logicalLines splits Java properties into their entries, so that each can be parsed alone and errors can name the line:
-// the library does not tell it. An entry is a line that is neither blank nor a comment, with the lines that a backslash
-// at the end joins to it.
+// logicalLines splits Java properties into entries. Each entry is then parsed separately so that
+// errors can include the line number, which the library does not report. An entry is a line that is
+// neither blank nor a comment, plus any lines joined to it by a trailing backslash.
 func logicalLines(b []byte) []logicalLine {
 	b = bytes.TrimPrefix(b, []byte("\ufeff"))
 	var out []logicalLine
-	joined := false // the line before ended in a backslash
+	joined := false // the previous line ended in a backslash
 	for number := 1; len(b) > 0; number++ {
 		line, end := cutLine(b)
 		b = b[end:]
@@ -160,7 +165,7 @@ func logicalLines(b []byte) []logicalLine {
 		switch {
 		case joined:
 			last := &out[len(out)-1].text
-			*last = (*last)[:len(*last)+end] // lines follow each other in memory
+			*last = (*last)[:len(*last)+end] // the lines are contiguous in memory
 		case len(body) == 0 || body[0] == '#' || body[0] == '!':
 			continue
 		default:
@@ -171,7 +176,7 @@ func logicalLines(b []byte) []logicalLine {
 	return out
 }
 
-// cutLine returns the first line of b without its end, and where the next one begins.
+// cutLine returns the first line of b without its terminator, and the offset of the next line.
 func cutLine(b []byte) (line []byte, next int) {
 	i := bytes.IndexAny(b, "\r\n")
 	switch {

@@ -9,13 +9,14 @@ import (
 
 func TestParseFile(t *testing.T) {
 	text := "\ufeff# comment\r\n" + // 1
-		"! comment \\\r\n" + // 2: a comment does not go on
+		"! comment \\\r\n" + // 2: a backslash does not continue a comment
 		"a=1\r\n" + // 3
 		"  b : 2 \n" + // 4
 		"\n \t\n" + // 5, 6
 		"c 3\r" + // 7
 		"d=x,\\\n" + // 8
-		"   # y\\\\\n" + // 9: no comment: line 8 goes on; two backslashes end it
+		// 9: continues line 8, so it is not a comment; the escaped backslash ends the entry
+		"   # y\\\\\n" +
 		"e=${a}\n" + // 10
 		`f\ g=\u0041\=` + "\n" + // 11
 		"h\n" + // 12
@@ -36,7 +37,7 @@ func TestParseFile(t *testing.T) {
 	}
 }
 
-// FuzzParseFile compares our split into lines with the library's reading of the whole file.
+// FuzzParseFile compares parsing entry by entry with the library's parse of the whole file.
 func FuzzParseFile(f *testing.F) {
 	for _, s := range []string{"a=1\nb=2", "a=\\\n  b\\\n", "#\\\na", "a\\\\\nb", "\\\n\\\n#c=d", "a=\\u12\n", "\r\r\na\f=b", "\\"} {
 		f.Add([]byte(s))
@@ -46,14 +47,14 @@ func FuzzParseFile(f *testing.F) {
 		loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
 		p, err := loader.LoadBytes(b)
 		if err != nil || len(errs) > 0 {
-			return // which line is wrong is the difference that is wanted
+			return // errors are meant to differ, because ours include the line number
 		}
 		ours := map[string]string{}
 		for _, s := range got {
 			ours[s.key] = s.value
 		}
 		if theirs := p.Map(); !reflect.DeepEqual(ours, theirs) {
-			t.Errorf("got %q, the library %q", ours, theirs)
+			t.Errorf("got %q, the library returns %q", ours, theirs)
 		}
 	})
 }

@@ -10,86 +10,93 @@ import (
 
 // javaKey is a key that the Java proxy reads.
 type javaKey struct {
-	file, name string
-	there      string // its default; empty: none, or one that depends on the machine
-	here       string // ours, when it is another one; nothing: it is only accepted
+	file, name  string
+	javaDefault string // empty if there is no default or it depends on the machine
+	// empty if it equals the Java proxy's default; isIgnored if the key has no effect
+	ourDefault string
 }
 
-const without = "without meaning" // javaKey.here
+const isIgnored = "ignored" // special value of javaKey.ourDefault
 
-// javaTable is every key that its main branch reads (org.apache.rocketmq.mqtt.cs.config.ConnectConf, ...common.config, ...ds.config.ServiceConf,
-// ...meta.config.MetaConf), then those of its branches develop and develop_mqtt5.0.
+// javaTable returns every key that the Java proxy reads. The keys of its main branch come first
+// (from cs.config.ConnectConf, common.config, ds.config.ServiceConf and meta.config.MetaConf in
+// org.apache.rocketmq.mqtt), followed by those of the develop and develop_mqtt5.0 branches.
 func javaTable() []javaKey {
 	return []javaKey{
-		{ConnectConf, "nettySelectorThreadNum", "1", without},
-		{ConnectConf, "nettyWorkerThreadNum", "", without},
+		{ConnectConf, "nettySelectorThreadNum", "1", isIgnored},
+		{ConnectConf, "nettyWorkerThreadNum", "", isIgnored},
 		{ConnectConf, "mqttPort", "1883", ""},
 		{ConnectConf, "mqttTlsPort", "8883", ""},
 		{ConnectConf, "mqttWsPort", "8888", ""},
 		{ConnectConf, "enableTlsSever", "false", ""},
 		{ConnectConf, "needClientAuth", "false", ""},
-		{ConnectConf, "maxPacketSizeInByte", "65536", "1048576"}, // a payload of 64 KiB does not fit there; what fitted still does
+		// 65536 is too small for a 64 KiB payload, and a higher limit breaks no client
+		{ConnectConf, "maxPacketSizeInByte", "65536", "1048576"},
 		{ConnectConf, "highWater", "262144", ""},
 		{ConnectConf, "lowWater", "16384", ""},
 		{ConnectConf, "maxConn", "100000", ""},
-		{ConnectConf, "order", "false", without},
-		{ConnectConf, "maxRetryTime", "15", without},
-		{ConnectConf, "sizeOfNotRollWhenAckSlow", "32", without},
-		{ConnectConf, "queueCacheSize", "128", without},
-		{ConnectConf, "pullBatchSize", "32", without},
-		{ConnectConf, "rpcListenPort", "7001", without},
-		{ConnectConf, "retryIntervalSeconds", "3", without},
+		{ConnectConf, "order", "false", isIgnored},
+		{ConnectConf, "maxRetryTime", "15", isIgnored},
+		{ConnectConf, "sizeOfNotRollWhenAckSlow", "32", isIgnored},
+		{ConnectConf, "queueCacheSize", "128", isIgnored},
+		{ConnectConf, "pullBatchSize", "32", isIgnored},
+		{ConnectConf, "rpcListenPort", "7001", isIgnored},
+		{ConnectConf, "retryIntervalSeconds", "3", isIgnored},
 		{ConnectConf, "exporterPort", "9090", ""},
-		{ConnectConf, "enablePrometheus", "false", "true"}, // as the files there say
-		{ConnectConf, "exportJvmInfo", "true", without},
+		// matches the conf files that the Java proxy ships with
+		{ConnectConf, "enablePrometheus", "false", "true"},
+		{ConnectConf, "exportJvmInfo", "true", isIgnored},
 
 		{ServiceConf, "NAMESRV_ADDR", "", ""},
 		{ServiceConf, "username", "", ""},
 		{ServiceConf, "secretKey", "", ""},
-		{ServiceConf, "eventNotifyRetryTopic", "", without},
-		{ServiceConf, "clientRetryTopic", "", "off"}, // without it the Java proxy does not start
-		{ServiceConf, "metaAddr", "", without},
-		{ServiceConf, "clientP2pTopic", "", without},
-		{ServiceConf, "authThreadNum", "32", without},
-		{ServiceConf, "csRpcPort", "7001", without},
-		{ServiceConf, "eventNotifyRetryMaxTime", "3", without},
-		{ServiceConf, "retainMsgExpire", "259200000", "never"}, // the specification has retained messages stay
-		{ServiceConf, "threadNum", "", without},
-		{ServiceConf, "pullBatch", "64", without},
+		{ServiceConf, "eventNotifyRetryTopic", "", isIgnored},
+		{ServiceConf, "clientRetryTopic", "", "off"}, // the Java proxy does not start without it
+		{ServiceConf, "metaAddr", "", isIgnored},
+		{ServiceConf, "clientP2pTopic", "", isIgnored},
+		{ServiceConf, "authThreadNum", "32", isIgnored},
+		{ServiceConf, "csRpcPort", "7001", isIgnored},
+		{ServiceConf, "eventNotifyRetryMaxTime", "3", isIgnored},
+		// the specification does not let retained messages expire by default
+		{ServiceConf, "retainMsgExpire", "259200000", "never"},
+		{ServiceConf, "threadNum", "", isIgnored},
+		{ServiceConf, "pullBatch", "64", isIgnored},
 
-		{MetaConf, "selfAddress", "", without},
-		{MetaConf, "membersAddress", "", without},
-		{MetaConf, "raftNodePort", "8081", without},
+		{MetaConf, "selfAddress", "", isIgnored},
+		{MetaConf, "membersAddress", "", isIgnored},
+		{MetaConf, "raftNodePort", "8081", isIgnored},
 		{MetaConf, "maxRetainedTopicNum", "10000", "1000000"},
-		{MetaConf, "electionTimeoutMs", "1000", without},
-		{MetaConf, "snapshotIntervalSecs", "60000", without},
-		{MetaConf, "scanNum", "10000", without},
-		{MetaConf, "raftServiceName", "", without},
-		{MetaConf, "allNodeAddress", "", without},
-		{MetaConf, "metaPort", "25000", without},
+		{MetaConf, "electionTimeoutMs", "1000", isIgnored},
+		{MetaConf, "snapshotIntervalSecs", "60000", isIgnored},
+		{MetaConf, "scanNum", "10000", isIgnored},
+		{MetaConf, "raftServiceName", "", isIgnored},
+		{MetaConf, "allNodeAddress", "", isIgnored},
+		{MetaConf, "metaPort", "25000", isIgnored},
 
-		// develop
-		{ConnectConf, "quicPort", "14567", without},
-		{ConnectConf, "enableQuic", "false", without},
+		// The develop branch.
+		{ConnectConf, "quicPort", "14567", isIgnored},
+		{ConnectConf, "enableQuic", "false", isIgnored},
 		{ConnectConf, "sslCaCertFile", "", ""},
-		{ConnectConf, "sslServerCertFile", "", "mqtt.crt"}, // which the main branch has on its class path
+		// the main branch loads this file from its class path
+		{ConnectConf, "sslServerCertFile", "", "mqtt.crt"},
 		{ConnectConf, "sslServerKeyFile", "", "mqtt.key"},
-		{ConnectConf, "sslServerKeyPassword", "", without},
-		{ConnectConf, "maxTransferCountOnMessageInDisk", "8", without},
-		{ConnectConf, "enableCoapConnect", "", without},
-		{ConnectConf, "coapPort", "", without},
-		{ConnectConf, "coapSessionTimeout", "", without},
+		{ConnectConf, "sslServerKeyPassword", "", isIgnored},
+		{ConnectConf, "maxTransferCountOnMessageInDisk", "8", isIgnored},
+		{ConnectConf, "enableCoapConnect", "", isIgnored},
+		{ConnectConf, "coapPort", "", isIgnored},
+		{ConnectConf, "coapSessionTimeout", "", isIgnored},
 
-		// develop_mqtt5.0
-		{ConnectConf, "enableSharedSubscription", "false", without},
-		{ConnectConf, "enableRetain", "false", without},
-		{ConnectConf, "enableSubscriptionIdentifier", "false", without},
+		// The develop_mqtt5.0 branch.
+		{ConnectConf, "enableSharedSubscription", "false", isIgnored},
+		{ConnectConf, "enableRetain", "false", isIgnored},
+		{ConnectConf, "enableSubscriptionIdentifier", "false", isIgnored},
 		{ConnectConf, "topicAliasMaximum", "10", "32"},
-		{ConnectConf, "serverReceiveMaximum", "32767", "1024"}, // a bound on memory per client
+		{ConnectConf, "serverReceiveMaximum", "32767", "1024"}, // limits the memory per client
 	}
 }
 
-// Every key of the Java proxy is declared, in its file, with its default or a reason for another one; and no other key says that it is one.
+// Every Java proxy key is declared in the right file and with the expected default, and no other
+// key is marked as a Java proxy key.
 func TestJavaKeys(t *testing.T) {
 	ours := map[string]Key{}
 	for _, k := range Keys() {
@@ -97,7 +104,7 @@ func TestJavaKeys(t *testing.T) {
 		case k.Java:
 			ours[k.Name] = k
 		case k.There != "" || k.Differs != "":
-			t.Errorf("%s is no key of the Java proxy, and cannot differ from it", k.Name)
+			t.Errorf("%s is not a Java proxy key, so it cannot differ from the Java proxy", k.Name)
 		}
 	}
 	for _, j := range javaTable() {
@@ -108,25 +115,25 @@ func TestJavaKeys(t *testing.T) {
 			t.Errorf("%s is not declared as a key of the Java proxy", j.name)
 		case k.File != j.file:
 			t.Errorf("%s belongs in %s, want %s", j.name, k.File, j.file)
-		case (k.Nothing != "") != (j.here == without):
-			t.Errorf("%s: without meaning because of %q, want %q", j.name, k.Nothing, j.here)
-		case j.here == "" && k.Default != j.there, j.here != "" && j.here != without && k.Default != j.here:
-			t.Errorf("%s: default %q, want %q or %q", j.name, k.Default, j.there, j.here)
-		case k.There != "" && k.There != j.there:
-			t.Errorf("%s: the default there is said to be %q, want %q", j.name, k.There, j.there)
+		case (k.Nothing != "") != (j.ourDefault == isIgnored):
+			t.Errorf("%s: reason for ignoring is %q, want %q", j.name, k.Nothing, j.ourDefault)
+		case j.ourDefault == "" && k.Default != j.javaDefault, j.ourDefault != "" && j.ourDefault != isIgnored && k.Default != j.ourDefault:
+			t.Errorf("%s: default %q, want %q or %q", j.name, k.Default, j.javaDefault, j.ourDefault)
+		case k.There != "" && k.There != j.javaDefault:
+			t.Errorf("%s: the declared Java proxy default is %q, want %q", j.name, k.There, j.javaDefault)
 		}
 	}
 	for name := range ours {
-		t.Errorf("%s is said to be a key of the Java proxy, and is none", name)
+		t.Errorf("%s is marked as a Java proxy key, but is not one", name)
 	}
 }
 
-// Files that set every key of the Java proxy to its default there are obeyed: nothing is unknown, misplaced or refused, and every key is either in
-// force or named with the reason.
-func TestJavaFilesAreObeyed(t *testing.T) {
+// Conf files that set every Java proxy key to the Java proxy's default are accepted. No key is
+// unknown, misplaced or rejected, and each one either takes effect or is reported as ignored.
+func TestJavaFilesAreAccepted(t *testing.T) {
 	files := map[string]*strings.Builder{ConnectConf: {}, ServiceConf: {}, MetaConf: {}}
 	for _, j := range javaTable() {
-		value := j.there
+		value := j.javaDefault
 		switch j.name {
 		case "NAMESRV_ADDR", "selfAddress":
 			value = "10.0.0.1:9876"
@@ -138,7 +145,7 @@ func TestJavaFilesAreObeyed(t *testing.T) {
 		}
 		fmt.Fprintf(files[j.file], "%s=%s\n", j.name, value)
 	}
-	conf := dir(t, ConnectConf, files[ConnectConf].String(), ServiceConf, files[ServiceConf].String(), MetaConf, files[MetaConf].String())
+	conf := confDir(t, ConnectConf, files[ConnectConf].String(), ServiceConf, files[ServiceConf].String(), MetaConf, files[MetaConf].String())
 	c, r := mustLoad(t, Options{ConfDir: conf, Set: []string{"enableMetaModule=false"}})
 	for _, w := range r.Warnings {
 		if !strings.Contains(w, "enableTlsSever is false") {
@@ -150,46 +157,47 @@ func TestJavaFilesAreObeyed(t *testing.T) {
 	}
 	for _, j := range javaTable() {
 		named := slices.ContainsFunc(r.Ignored, func(s string) bool { return strings.HasPrefix(s, j.name+" ("+filepath.Join(conf, j.file)) })
-		if named != (j.here == without) {
-			t.Errorf("%s is named as ignored: %v", j.name, named)
+		if named != (j.ourDefault == isIgnored) {
+			t.Errorf("%s is reported as ignored: %v", j.name, named)
 		}
 	}
 }
 
-// What differs is said of a conf directory of the Java proxy's, and of no other one; only what that directory sets is told apart.
-func TestDiffers(t *testing.T) {
-	says := func(r *Report, text string) bool {
+// Differences are reported only for conf files written for the Java proxy, and a key's difference
+// is reported only if those files set the key.
+func TestJavaDifferences(t *testing.T) {
+	reports := func(r *Report, text string) bool {
 		return slices.ContainsFunc(r.Differs, func(s string) bool { return strings.Contains(s, text) })
 	}
-	_, r := mustLoad(t, Options{ConfDir: dir(t, ConnectConf, "mqttPort=1\nhighWater=300000\nmaxConn=5\n"), Set: []string{"metaAddr=x"}})
+	_, r := mustLoad(t, Options{ConfDir: confDir(t, ConnectConf, "mqttPort=1\nhighWater=300000\nmaxConn=5\n"), Set: []string{"metaAddr=x"}})
 	if len(r.Differs) != 0 {
-		t.Errorf("a conf directory of ours differs: %q", r.Differs)
+		t.Errorf("got differences for files that were not written for the Java proxy: %q", r.Differs)
 	}
-	conf := dir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\nmaxConn=7\n")
+	conf := confDir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\nmaxConn=7\n")
 	_, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"exporterPort=1"}})
 	for text, want := range map[string]bool{
-		"highWater (" + filepath.Join(conf, ConnectConf) + ":1) holds QoS 1 and 2": true,
-		"maxConn (" + filepath.Join(conf, ServiceConf) + ":2) has":                 true,
-		"exporterPort (": false, // nobody said it there
-		"maxPacketSizeInByte is not set: 1048576 here":    true,
-		"bindAddress (default)=localhost":                 true,
-		"exporterAddress (default)=localhost":             true,
-		"those that a Java meta service has are not read": true,
-		"RocketMQ is waited for":                          false,
-		"refused":                                         false,
-		"port 7001":                                       true,
+		"highWater (" + filepath.Join(conf, ConnectConf) + ":1) delays QoS 1 and 2": true,
+		"maxConn (" + filepath.Join(conf, ServiceConf) + ":2) refuses":              true,
+		"exporterPort (": false, // set with --set, not in the files
+		"maxPacketSizeInByte is not set: the default is 1048576": true,
+		"bindAddress (default)=localhost":                        true,
+		"exporterAddress (default)=localhost":                    true,
+		"does not import those of a Java meta service":           true,
+		"startup waits until RocketMQ":                           false,
+		"rejected":                                               false,
+		"port 7001":                                              true,
 	} {
-		if says(r, text) != want {
-			t.Errorf("says %q: %v, want %v; all of it: %q", text, !want, want, r.Differs)
+		if reports(r, text) != want {
+			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.Differs)
 		}
 	}
 	login := []string{"username=u", "secretKey=s", "exporterAddress=*", "enableMetaModule=false", "NAMESRV_ADDR=h:1"}
 	_, r = mustLoad(t, Options{ConfDir: conf, Set: login})
 	for text, want := range map[string]bool{
-		"bindAddress": false, "exporterAddress": false, "enableMetaModule (--set): retained messages and wills are refused": true, "RocketMQ is waited for": true,
+		"bindAddress": false, "exporterAddress": false, "enableMetaModule (--set) is false: retained messages and wills are rejected": true, "startup waits until RocketMQ": true,
 	} {
-		if says(r, text) != want {
-			t.Errorf("says %q: %v, want %v; all of it: %q", text, !want, want, r.Differs)
+		if reports(r, text) != want {
+			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.Differs)
 		}
 	}
 }

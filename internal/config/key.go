@@ -18,35 +18,37 @@ func confFiles() []string { return []string{ConnectConf, ServiceConf, MetaConf} 
 // Key declares one configuration key.
 type Key struct {
 	Name    string
-	Aliases []string            // other names for it
-	File    string              // where it belongs; it is read from the others too
-	Default string              // as one would write it; empty: see Doc
-	Allowed string              // which values it takes
-	Doc     string              // what it does, one sentence
-	Java    bool                // the Java proxy has it, under this name
-	Nothing string              // why it means nothing here, for a key of the Java proxy that is only accepted
-	Differs string              // what it does here that it does not do there, for a key of the Java proxy; empty: the same
-	There   string              // the Java proxy's default, where ours is another one
-	Secret  bool                // its value is never shown
-	Hide    func(string) string // what is shown of a value that may have a secret in it; nil: all of it
-	Exact   bool                // spaces around its value count
-	Text    bool                // its value may be anything, quotes included
-	Live    bool                // a change counts when the files are read again, without a restart
+	Aliases []string // alternative names
+	// conf file that the key belongs in; the other files are accepted too
+	File    string
+	Default string // in conf file syntax; if empty, Doc explains the default
+	Allowed string // description of the accepted values
+	Doc     string // description for the documentation and the conf files
+	Java    bool   // the Java proxy has a key with this name
+	// if set, this Java proxy key is accepted but ignored for this reason
+	Nothing string
+	Differs string              // how the key's effect differs from the Java proxy, if it does
+	There   string              // the Java proxy's default, if it differs from ours
+	Secret  bool                // the value is never displayed
+	Hide    func(string) string // masks the secret parts of a value; may be nil
+	Exact   bool                // leading and trailing whitespace is part of the value
+	Text    bool                // the value may be any text, including quotes
+	Live    bool                // a change takes effect on SIGHUP, without a restart
 
 	set func(*Config, string) error
 	get func(*Config) string
 }
 
-// value shows what is in effect.
+// value returns the key's effective value in c, with secrets masked.
 func (k *Key) value(c *Config) string {
 	if k.get == nil {
 		return ""
 	}
-	return k.show(k.get(c))
+	return k.mask(k.get(c))
 }
 
-// show is a value as people may see it.
-func (k *Key) show(v string) string {
+// mask returns v with any secrets masked.
+func (k *Key) mask(v string) string {
 	switch {
 	case k.Secret && v != "":
 		return hidden
@@ -56,10 +58,10 @@ func (k *Key) show(v string) string {
 	return v
 }
 
-// hidden stands for a secret.
+// hidden is displayed in place of a secret.
 const hidden = "********"
 
-// Keys returns all keys, in the order of the files and the tables.
+// Keys returns all keys in the order in which the conf files and the documentation list them.
 func Keys() []Key {
 	var all []Key
 	for _, group := range [][]Key{listenKeys(), listenerKeys(), exporterKeys(), consoleKeys(), connectionKeys(), clientKeys(), quotaKeys(), authKeys(), permissionKeys(), hookKeys(), storeKeys(), rocketmqKeys(), eventKeys(), logKeys(), metaKeys(), javaKeys()} {
@@ -70,23 +72,25 @@ func Keys() []Key {
 
 type option func(*Key)
 
-// java marks a key that the Java proxy has.
+// java marks a key that the Java proxy also has.
 func java(k *Key) { k.Java = true }
 
-// differs says what a key of the Java proxy does here and not there.
+// differs records how a key's effect differs from the Java proxy. The text follows the key's name,
+// so it starts with a verb.
 func differs(how string) option { return func(k *Key) { k.Differs = how } }
 
-// there is the Java proxy's default, which is not ours.
-func there(def string) option { return func(k *Key) { k.There = def } }
+// javaDefault records the Java proxy's default for a key whose default is different here.
+func javaDefault(def string) option { return func(k *Key) { k.There = def } }
 
 func secret(k *Key) { k.Secret = true }
 
-// secretQuery is for URLs: what stands behind the question mark may be a secret.
+// secretQuery marks a key whose value is a URL. Its query is masked because it may contain a
+// secret.
 func secretQuery(k *Key) {
 	k.Hide = func(v string) string {
 		base, query, _ := strings.Cut(v, "?")
 		if strings.Contains(base, "@") || query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@") {
-			return hidden // a password in the URL, which may itself contain a question mark
+			return hidden // the URL has a password, which may itself contain a question mark
 		}
 		if query == "" {
 			return v
@@ -95,18 +99,19 @@ func secretQuery(k *Key) {
 	}
 }
 
-// exact is for what two sides must spell alike: the Java proxy does not trim values either.
-func exact(k *Key) { k.Exact = true }
+// keepSpaces marks a key whose value must match another system's byte for byte. The Java proxy does
+// not trim values either.
+func keepSpaces(k *Key) { k.Exact = true }
 
-// live is for what the proxy applies on SIGHUP.
-func live(k *Key) { k.Live = true }
+// reloadable marks a key that the node applies on SIGHUP.
+func reloadable(k *Key) { k.Live = true }
 
 func alias(names ...string) option { return func(k *Key) { k.Aliases = names } }
 
-// key declares a key whose values are of kind t and are kept in the field of Config that field points at.
+// key declares a key whose value is parsed by t and stored in the Config field that field returns.
 func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc string, opts ...option) Key {
 	k := Key{
-		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, Text: t.any,
+		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, Text: t.freeText,
 		set: func(c *Config, s string) error {
 			v, err := t.parse(s)
 			var entry *entryError
@@ -127,8 +132,9 @@ func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc s
 	return k
 }
 
-// nothing declares keys of the Java proxy that are accepted with any value and do nothing, for one reason.
-func nothing(file, why string, names ...string) []Key {
+// ignored declares Java proxy keys that accept any value and have no effect, all for the same
+// reason.
+func ignored(file, why string, names ...string) []Key {
 	keys := make([]Key, len(names))
 	for i, n := range names {
 		keys[i] = Key{Name: n, File: file, Java: true, Nothing: why, Secret: strings.Contains(strings.ToLower(n), "password")}
@@ -136,7 +142,8 @@ func nothing(file, why string, names ...string) []Key {
 	return keys
 }
 
-// Changed names the keys whose values differ and count after a restart only.
+// Changed returns the names of the keys that differ between old and next and that require a restart
+// to take effect.
 func Changed(old, next *Config) (names []string) {
 	for _, k := range Keys() {
 		if k.get != nil && !k.Live && k.get(old) != k.get(next) {
@@ -146,7 +153,7 @@ func Changed(old, next *Config) (names []string) {
 	return names
 }
 
-// index finds keys by name and alias.
+// index maps every name and alias to its key.
 func index(keys []Key) map[string]*Key {
 	m := make(map[string]*Key, len(keys))
 	for i := range keys {

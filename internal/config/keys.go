@@ -10,273 +10,274 @@ import (
 func listenKeys() []Key {
 	return []Key{
 		key(ConnectConf, "bindAddress", "", hosts(), func(c *Config) *[]string { return &c.Listeners.BindAddress },
-			"Addresses that clients connect to. Default: all interfaces when clients have a login (as the Java proxy), else localhost, which is 127.0.0.1 and ::1. Other machines without any login need allowAnonymous=true."),
+			"Addresses that the MQTT listeners bind to. Default: all interfaces if an authentication method is configured (like the Java proxy), otherwise localhost, which means 127.0.0.1 and ::1. To accept other machines without authentication, also set allowAnonymous=true."),
 		key(ConnectConf, "mqttPort", "1883", ports(), func(c *Config) *Port { return &c.Listeners.TCP.Port },
-			"MQTT over TCP.", java),
+			"Port for MQTT over TCP.", java),
 		key(ConnectConf, "mqttWsPort", "8888", ports(), func(c *Config) *Port { return &c.Listeners.WS.Port },
-			"MQTT over WebSocket, on any path, with the sub-protocol mqtt. TLS is not accepted on it: see mqttWssPort.", java,
-			differs("answers without TLS, which has mqttWssPort; there TLS is on the same port")),
+			"Port for MQTT over WebSocket, on any path, with the subprotocol mqtt. It does not accept TLS; use mqttWssPort for that.", java,
+			differs("does not accept TLS, which uses mqttWssPort; the Java proxy serves TLS on the same port")),
 		key(ConnectConf, "allowedOrigins", "localhost,127.0.0.1,::1", origins(), func(c *Config) *[]string { return &c.Listeners.AllowedOrigins },
-			"Web pages that may connect over WebSocket, by where they come from; so may those of the broker's own host and port, unless DNS rebinding could have produced that name. Default: * when all clients have to log in, else pages that this machine serves: without a login, any page that somebody visits could use a broker in his network."),
+			"Origins of the web pages that may connect over WebSocket. Pages from the broker's own host and port are also allowed, unless the host name could be the result of DNS rebinding. Default: * if all clients must authenticate, otherwise only pages served by this machine, because any website could otherwise use a broker on its visitor's network."),
 		key(ConnectConf, "proxyProtocolTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Balancers },
-			"Load balancers that send the PROXY protocol, version 1 or 2 (HAProxy: send-proxy-v2). All their connections, on every port of MQTT, have to begin with its header, and the client's address is the one in it. From anybody else a header is refused."),
+			"Load balancers that send the PROXY protocol, version 1 or 2 (HAProxy: send-proxy-v2). Each of their connections to an MQTT port must begin with a PROXY header, which supplies the client's address. A header from any other peer is rejected."),
 		key(ConnectConf, "proxyProtocolCertificates", "false", bools(), func(c *Config) *bool { return &c.Listeners.ProxyCertificates },
-			"Trust the client certificate that a load balancer has verified and names in its PROXY header (HAProxy: send-proxy-v2-ssl-cn). "+
-				"Its common name is then the user name for login=certificate."),
+			"Trust the client certificate that a load balancer has verified and reports in its PROXY header (HAProxy: send-proxy-v2-ssl-cn). "+
+				"The certificate's common name is then the user name for login=certificate."),
 		key(ConnectConf, "forwardedForTrustedIPs", "", prefixes(), func(c *Config) *[]netip.Prefix { return &c.Listeners.Forwarders },
-			"HTTP proxies whose X-Forwarded-For header gives the client's address, on the WebSocket ports and the console. The header of any other peer is ignored."),
+			"HTTP proxies whose X-Forwarded-For header is trusted as the client's address on the WebSocket ports and the console. The header is ignored if any other peer sends it."),
 		key(ConnectConf, "enableTlsSever", "false", bools(), func(c *Config) *bool { return &c.TLS.Enabled },
-			"Listen on mqttTlsPort and mqttWssPort too. The Java proxy's spelling; enableTlsServer is understood.", java, alias("enableTlsServer"),
-			differs("turns TLS on; the main branch there has no way to turn it on from a file")),
+			"Enables the TLS listeners, mqttTlsPort and mqttWssPort. The misspelling comes from the Java proxy; enableTlsServer works too.", java, alias("enableTlsServer"),
+			differs("enables TLS; the Java proxy's main branch cannot enable it from a conf file")),
 		key(ConnectConf, "mqttTlsPort", "8883", ports(), func(c *Config) *Port { return &c.Listeners.TLS.Port },
-			"MQTT over TLS 1.2 or 1.3, when enableTlsSever=true.", java),
+			"Port for MQTT over TLS 1.2 or 1.3. Requires enableTlsServer=true.", java),
 		key(ConnectConf, "mqttWssPort", "off", ports(), func(c *Config) *Port { return &c.Listeners.WSS.Port },
-			"MQTT over WebSocket over TLS, when enableTlsSever=true."),
+			"Port for MQTT over WebSocket with TLS. Requires enableTlsServer=true."),
 		key(ConnectConf, "sslServerCertFile", "mqtt.crt", files(), func(c *Config) *string { return &c.TLS.CertFile },
-			"Certificate chain, PEM. A relative path starts at the conf directory.", java, live),
+			"Server certificate chain in PEM format. A relative path starts at the conf directory.", java, reloadable),
 		key(ConnectConf, "sslServerKeyFile", "mqtt.key", files(), func(c *Config) *string { return &c.TLS.KeyFile },
-			"Private key of the certificate, PEM, not encrypted.", java,
-			differs("must not be encrypted"), live),
+			"Private key of the server certificate, in unencrypted PEM format.", java,
+			differs("must not be encrypted"), reloadable),
 		key(ConnectConf, "sslCaCertFile", "", files(), func(c *Config) *string { return &c.TLS.ClientCAFile },
-			"Authorities that sign client certificates, PEM. Set, a certificate that a client shows is verified.", java, live),
+			"CAs that issue client certificates, in PEM format. If this is set, any certificate that a client presents is verified.", java, reloadable),
 		key(ConnectConf, "sslCrlFile", "", files(), func(c *Config) *string { return &c.TLS.CRLFile },
-			"Lists of revoked client certificates (CRL), PEM or DER, signed by authorities in sslCaCertFile. Clients with such a certificate are refused, and disconnected when it comes into the file."),
+			"Certificate revocation lists (CRLs) in PEM or DER format, signed by the CAs in sslCaCertFile. A client with a revoked certificate is refused, and a connected client is disconnected when its certificate is added to the file."),
 		key(ConnectConf, "needClientAuth", "false", bools(), func(c *Config) *bool { return &c.TLS.RequireClientCert },
-			"TLS clients must show a certificate signed by sslCaCertFile.", java,
-			differs("is obeyed; the main branch there cannot read it from a file"), live),
+			"Require TLS clients to present a certificate issued by a CA in sslCaCertFile.", java,
+			differs("takes effect; the Java proxy's main branch cannot read it from a conf file"), reloadable),
 		key(ConnectConf, "tlsRsaKeyExchange", "false", bools(), func(c *Config) *bool { return &c.TLS.RSAKeyExchange },
-			"Offer cipher suites with RSA key exchange too, for old modems that have no other. Who gets hold of the private key can read what such clients sent before. The certificate must have an RSA key."),
+			"Also offer cipher suites with RSA key exchange, for old modems that support nothing else. They lack forward secrecy, so anyone who obtains the private key can decrypt the recorded traffic of such clients. The certificate must have an RSA key."),
 	}
 }
 
 func exporterKeys() []Key {
 	return []Key{
 		key(ConnectConf, "exporterPort", "9090", ports(), func(c *Config) *Port { return &c.Metrics.Port },
-			"Metrics for Prometheus and health, over HTTP: /metrics, /healthz, /readyz. See docs/metrics.md.", java,
-			differs("has metrics of other names, on the path /metrics alone (docs/metrics.md); /-/healthy is answered as there")),
+			"HTTP port for Prometheus metrics (/metrics) and health checks (/healthz and /readyz). See docs/metrics.md.", java,
+			differs("serves metrics under different names, and only at /metrics (docs/metrics.md); /-/healthy works as in the Java proxy")),
 		key(ConnectConf, "exporterAddress", localhost, hosts(), func(c *Config) *[]string { return &c.Metrics.Address },
-			"Addresses that exporterPort listens on, whatever bindAddress is: there is no login on it. The Java proxy listens on all interfaces."),
+			"Addresses that exporterPort listens on. It is independent of bindAddress because the port has no authentication. The Java proxy listens on all interfaces."),
 		key(ConnectConf, "enablePrometheus", "true", bools(), func(c *Config) *bool { return &c.Metrics.Enabled },
-			"false closes exporterPort, as exporterPort=off does. The Java proxy's default is false, but the files it ships with say true.", java, there("false")),
+			"Enables exporterPort; false is equivalent to exporterPort=off. The Java proxy defaults to false, but ships with conf files that set it to true.", java, javaDefault("false")),
 	}
 }
 
 func connectionKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConn", "100000", ints(1, 10_000_000), func(c *Config) *int { return &c.Connections.Max },
-			"Connections at a time, all listeners together. One more is answered with a CONNACK code and closed.", java,
-			differs("has one more told so in CONNACK (0x89; 3 in MQTT 3) before it is closed, there it is closed")),
+			"Maximum number of concurrent connections across all listeners. Further connections receive a CONNACK with an error code and are closed.", java,
+			differs("refuses excess connections with a CONNACK (0x89; 3 in MQTT 3); the Java proxy closes them without one")),
 		key(ConnectConf, "connectTimeout", "10s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Connections.ConnectTimeout },
-			"Time for the TLS and WebSocket handshakes and the CONNECT packet together."),
+			"Total time allowed for the TLS handshake, the WebSocket handshake and the CONNECT packet."),
 		key(ConnectConf, "maxPacketSizeInByte", "1048576", sizeInts(1024, 1<<28-1), func(c *Config) *int { return &c.Connections.MaxPacket },
-			"Largest packet that a client may send, in bytes. A larger one is answered with 0x95 and closed. The Java proxy's default is 65536.", java, there("65536"),
-			differs("closes the connection of who sends a larger packet, in MQTT 5 with 0x95; there it stays open and hears nothing more")),
+			"Maximum size of a packet from a client, in bytes. A client that sends a larger packet is disconnected with 0x95. The Java proxy's default is 65536.", java, javaDefault("65536"),
+			differs("disconnects a client that sends a larger packet (0x95 in MQTT 5); the Java proxy leaves the connection open but stops responding")),
 		key(ConnectConf, "highWater", "262144", sizeInts(1024, 1<<30), func(c *Config) *int { return &c.Connections.HighWater },
-			"Bytes waiting to be written to one client above which it is sent no PUBLISH.", java,
-			differs("holds QoS 1 and 2 messages back until the client has read on, and drops and counts those of QoS 0; there pushes are skipped")),
+			"Size of a client's write buffer, in bytes, above which the broker stops sending it PUBLISH packets.", java,
+			differs("delays QoS 1 and 2 messages until the client has read more, and drops and counts QoS 0 messages; the Java proxy skips pushes")),
 		key(ConnectConf, "lowWater", "16384", sizeInts(1, 1<<30), func(c *Config) *int { return &c.Connections.LowWater },
-			"Bytes waiting at which it is sent PUBLISH again.", java),
+			"Size of a client's write buffer, in bytes, at which the broker resumes sending it PUBLISH packets.", java),
 		key(ConnectConf, "stopTimeout", "6s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Shutdown.Timeout },
-			"Longest that a stop waits for clients and for RocketMQ. Docker kills after 10 s."),
+			"Maximum time that a shutdown waits for clients and for RocketMQ. Docker kills the process after 10 s."),
 		key(ConnectConf, "drainTime", "0", durations(0, time.Hour, false), func(c *Config) *time.Duration { return &c.Shutdown.DrainTime },
-			"Time over which a node that stops sends its clients away, so that the other nodes do not get all of them at once. It comes before stopTimeout. 0: all at once."),
+			"Period over which a node disconnects its clients at shutdown, so that they do not all reconnect to the other nodes at once. stopTimeout starts after it. 0 disconnects all clients at once."),
 		key(ConnectConf, "serverReference", "", texts(), func(c *Config) *string { return &c.Shutdown.ServerReference },
-			"Where a node that stops sends clients of MQTT 5: they are told 0x9C with this Server Reference, such as mqtt.example.com:1883, in place of 0x8B."),
+			"Server that MQTT 5 clients are redirected to at shutdown, such as mqtt.example.com:1883. If this is set, they are disconnected with 0x9C and this Server Reference instead of 0x8B."),
 	}
 }
 
 func clientKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxKeepAlive", "0", durations(0, math.MaxUint16*time.Second, false), func(c *Config) *time.Duration { return &c.Sessions.MaxKeepAlive },
-			"Longest keep-alive; an MQTT 5 client that asks for more is told this one. 0: no limit."),
+			"Maximum keep-alive interval. An MQTT 5 client that requests more is assigned this value. 0 means no limit."),
 		key(ConnectConf, "maxSessionExpiry", "7d", durations(time.Second, (math.MaxUint32-1)*time.Second, true), func(c *Config) *time.Duration { return &c.Sessions.MaxExpiry },
-			"Longest time that a session outlives its connection, MQTT 3 sessions with clean=0 included."),
+			"Maximum time that a session is kept after its client disconnects. It also applies to MQTT 3 sessions with clean=0."),
 		key(ConnectConf, "serverReceiveMaximum", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.ReceiveMaximum },
-			"QoS 1 and 2 messages that a client may send before they are acknowledged.", java),
+			"Maximum number of unacknowledged QoS 1 and 2 messages that a client may send.", java),
 		key(ConnectConf, "maxInflight", "1024", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflight },
-			"QoS 1 and 2 messages sent to a client before it acknowledges them; its own Receive Maximum may be lower. For QoS 2 and clients below MQTT 5 see maxInflightQoS2."),
+			"Maximum number of unacknowledged QoS 1 and 2 messages sent to a client. The client's Receive Maximum applies if it is lower. For QoS 2 messages to MQTT 3 clients, see maxInflightQoS2."),
 		key(ConnectConf, "maxInflightQoS2", "20", ints(1, math.MaxUint16), func(c *Config) *int { return &c.Sessions.MaxInflightQoS2 },
-			"QoS 2 messages that a client below MQTT 5 gets at a time. Old ones lose what is beyond 20: raise it when yours are newer and get much by QoS 2."),
+			"Maximum number of QoS 2 messages in flight to an MQTT 3 client. Some old clients lose messages beyond 20. Raise it if your clients are newer and receive many QoS 2 messages."),
 		key(ConnectConf, "topicAliasMaximum", "32", ints(0, math.MaxUint16), func(c *Config) *int { return &c.Sessions.TopicAliases },
-			"Topic aliases of an MQTT 5 client, in each direction. 0: none, for clients that have trouble with them.", java),
+			"Maximum number of topic aliases per MQTT 5 client, in each direction. 0 disables aliases, for clients that mishandle them.", java),
 		key(ConnectConf, "maxSubscriptions", "10000", ints(1, 1_000_000), func(c *Config) *int { return &c.Sessions.MaxSubscriptions },
-			"Topic filters of one client. One more is answered with 0x97."),
+			"Maximum number of topic filters per client. Further subscriptions are rejected with 0x97."),
 		key(ConnectConf, "allowControlCharacters", "false", bools(), func(c *Config) *bool { return &c.Topics.AllowControlCharacters },
-			"Let clients publish to topics with control characters. Some subscribers do not survive them: Paho for Java loses its connection, again and again. Else they are refused with 0x90; in MQTT 3 the connection is closed."),
+			"Allow clients to publish to topics that contain control characters. Some subscribers cannot handle them: Paho for Java loses its connection repeatedly. If false, such messages are rejected with 0x90, and MQTT 3 clients are disconnected."),
 		key(ConnectConf, "maxSessions", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Sessions.MaxPersistent },
-			"Sessions that outlive their connection, of all clients. A client that would begin one more is refused with 0x97 (3 in MQTT 3); those that exist go on."),
+			"Maximum total number of persistent sessions. A client that would create another one is refused with 0x97 (3 in MQTT 3). Existing sessions can still be resumed."),
 	}
 }
 
-// quotaKeys are those that protect clients from each other.
+// quotaKeys returns the keys of the limits that protect clients from each other.
 func quotaKeys() []Key {
 	return []Key{
 		key(ConnectConf, "maxConnectRatePerAddress", "1000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.AddressConnectRate },
-			"Connects a second from one address, on average over 100 s: 100000 may come at once. One more is refused with 0x9F (3 in MQTT 3). 0: any number."),
+			"Maximum new connections per second from one address, averaged over 100 s, so the default allows a burst of 100000. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerAddress", "auto", quotas(), func(c *Config) *int { return &c.Quotas.AddressConnections },
-			"Connections of one address at a time, of IPv6 of one /64 network. One more is refused with 0x97 (3 in MQTT 3). auto: nine tenths of maxConn, at least 90000. 0: as many as maxConn. "+
-				"Behind a load balancer all clients have its address, unless proxyProtocolTrustedIPs is set."),
+			"Maximum concurrent connections from one address, or from one /64 network for IPv6. Further connections are refused with 0x97 (3 in MQTT 3). auto means 90% of maxConn, but at least 90000. 0 means that only maxConn applies. "+
+				"Behind a load balancer, all clients share its address unless proxyProtocolTrustedIPs is set."),
 		key(ConnectConf, "maxConnectRatePerUser", "10000", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.UserConnectRate },
-			"Connects a second of one user that has logged in, on average over 100 s. One more is refused with 0x9F (3 in MQTT 3). 0: any number."),
+			"Maximum new connections per second for one authenticated user, averaged over 100 s. Further connections are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "maxConnPerUser", "auto", quotas(), func(c *Config) *int { return &c.Quotas.UserConnections },
-			"Connections of one user at a time. auto: nine tenths of maxConn, at least 90000; as many as maxConn when username is set, since a whole fleet has that user. 0: as many as maxConn."),
+			"Maximum concurrent connections for one user. 0 means that only maxConn applies. auto means 90% of maxConn, but at least 90000. If username is set, auto is the same as 0, because a whole fleet shares that user."),
 		key(ConnectConf, "maxFailedLogins", "100", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FailedLogins },
-			"Logins from one address that may fail one after the other. Then ten a second are looked at, until one succeeds; the others are refused with 0x9F (3 in MQTT 3). 0: any number."),
+			"Consecutive authentication failures from one address after which it is throttled. Until an attempt succeeds, only ten attempts per second are checked, and the rest are refused with 0x9F (3 in MQTT 3). 0 means no limit."),
 		key(ConnectConf, "flappingLimit", "0", ints(0, 1_000_000), func(c *Config) *int { return &c.Quotas.FlappingLimit },
-			"Connections of one client ID to one node per minute, above which the ID is banned for flappingBanTime. 0: no automatic bans."),
+			"Number of connections per minute to one node above which a client ID is banned for flappingBanTime. 0 disables automatic bans."),
 		key(ConnectConf, "flappingBanTime", "5m", durations(time.Second, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Quotas.FlappingBanTime },
 			"How long an automatic ban lasts."),
 		key(ConnectConf, "maxQueuedMessages", "0", ints(0, 1_000_000_000), func(c *Config) *int { return &c.Quotas.QueuedMessages },
-			"QoS 1 and 2 messages that a returning session receives of those that arrived while it was offline, like mosquitto's max_queued_messages. The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0: no limit."),
+			"Maximum number of QoS 1 and 2 messages queued for an offline session, like mosquitto's max_queued_messages. The oldest are delivered and the rest are dropped. Shared subscriptions are not limited. 0 means no limit."),
 		key(ConnectConf, "maxPendingConnects", "1024", ints(1, 1_000_000), func(c *Config) *int { return &c.Quotas.PendingConnects },
-			"CONNECTs with a persistent session or a will that are processed at a time. Up to 32 times as many wait for their turn, for at most 5 s. The rest are refused with 0x89 (3 in MQTT 3), so that their clients retry."),
+			"Maximum number of CONNECT packets with a persistent session or a will that are processed concurrently. Up to 32 times as many can wait, for at most 5 s. The rest are refused with 0x89 (3 in MQTT 3) so that their clients retry."),
 		key(ConnectConf, "maxPublishRate", "1000000", ints(0, 100_000_000), func(c *Config) *int { return &c.Quotas.PublishRate },
-			"Messages a second that one client may publish. A client that sends more is throttled: its messages wait in a buffer of 1 MB, and then in its socket. 0: any number."),
+			"Maximum messages per second that one client may publish. A faster client is throttled: its messages wait in a 1 MB buffer, and then in its socket. 0 means no limit."),
 		key(ConnectConf, "maxPublishBytes", "1GB", sizes(0, 1<<40), func(c *Config) *int64 { return &c.Quotas.PublishBytes },
-			"Bytes a second that one client may publish, in the same way. 0: any number."),
+			"Maximum bytes per second that one client may publish. A faster client is throttled as for maxPublishRate. 0 means no limit."),
 	}
 }
 
 func storeKeys() []Key {
 	return []Key{
 		key(ServiceConf, "store", "", oneOf(StoreEmbedded, StoreRocketMQ), func(c *Config) *string { return &c.Store.Type },
-			"Where messages are kept. Default: rocketmq when NAMESRV_ADDR is set, else embedded."),
+			"Where messages are stored. Default: rocketmq if NAMESRV_ADDR is set, otherwise embedded."),
 		key(ServiceConf, "dataDir", "data", files(), func(c *Config) *string { return &c.Store.DataDir },
-			"Directory of the embedded store, created when missing; also --data-dir. A relative path starts at the working directory. With store=rocketmq it has what this node has read of the sessions of all nodes, and is built again when it is gone; each node needs its own."),
+			"Data directory, which is created if it is missing. --data-dir also sets it. A relative path starts at the working directory. Standalone, it holds the embedded store. On RocketMQ, it holds this node's copy of the sessions of all nodes, which is rebuilt if it is lost. Each node needs its own directory."),
 		key(ServiceConf, "flushDiskType", "SYNC_FLUSH", flushTypes(), func(c *Config) *bool { return &c.Store.SyncFlush },
-			"SYNC_FLUSH: a message is acknowledged once it survives a power loss. ASYNC_FLUSH: once it survives a crash of this process. With store=rocketmq the brokers' own flushDiskType decides."),
+			"With SYNC_FLUSH, a message is acknowledged once it would survive a power loss. With ASYNC_FLUSH, it is acknowledged once it would survive a crash of this process. On RocketMQ, the brokers' own flushDiskType applies instead."),
 		key(ServiceConf, "segmentSize", "64MB", sizes(1<<20, 1<<30), func(c *Config) *int64 { return &c.Store.SegmentSize },
-			"Size of one file of the embedded log; the log shrinks by whole files. With store=rocketmq this and the next three keys mean nothing."),
+			"Size of one segment file of the embedded log. The log is deleted one segment at a time. On RocketMQ, this key, retentionTime, retentionBytes and diskReserve have no effect."),
 		key(ServiceConf, "retentionTime", "3d", durations(time.Minute, 3650*24*time.Hour, true), func(c *Config) *time.Duration { return &c.Store.RetentionTime },
-			"Messages older than this are deleted, unless they are pending for a session: those stay until they expire, the session ends or the disk is nearly full. With store=rocketmq the brokers' fileReservedTime decides."),
+			"Age at which messages are deleted. Messages that are pending for a session are kept until they expire, the session ends or the disk is nearly full. On RocketMQ, the brokers' fileReservedTime applies instead."),
 		key(ServiceConf, "retentionBytes", "0", sizes(0, 1<<50), func(c *Config) *int64 { return &c.Store.RetentionBytes },
-			"The oldest messages are deleted when the log is larger than this, first those that no session waits for. 0: no limit."),
+			"Log size above which the oldest messages are deleted, starting with those that are not pending for any session. 0 means no limit."),
 		key(ServiceConf, "diskReserve", "256MB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Store.DiskReserve },
-			"Free space that is left on the disk. Before it is reached, the oldest messages that no session waits for are deleted. When that gives too little, publishes are refused with 0x97 until there is room again."),
+			"Disk space to keep free. As free space approaches this value, the oldest messages that are not pending for any session are deleted. If that frees too little, publishes are rejected with 0x97 until space is available."),
 		key(ServiceConf, "maxIndexBytes", "auto", sizesOrAuto(0, 1<<50), func(c *Config) *int64 { return &c.Store.MaxIndexBytes },
-			"Disk space in dataDir for the topic index, which lets a returning session read only its own messages. At the limit the oldest part is dropped, "+
-				"and sessions scan that part of the log. auto: 1GB on RocketMQ; standalone, the index shrinks with the log. 0: no index."),
+			"Disk space in dataDir for the topic index, which lets a resumed session read only its own messages. At the limit, the oldest part of the index is dropped, "+
+				"and sessions scan that part of the log instead. auto means 1GB on RocketMQ; standalone, the index shrinks with the log. 0 disables the index."),
 		key(ServiceConf, "maxCatchUpBytes", "128MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.Store.MaxCatchUpBytes },
-			"Memory for payloads of 4KB or more that were read from the log and wait for slow clients. Sessions that receive the same message share it. "+
-				"At the limit, other sessions wait with their large messages."),
+			"Memory for payloads of 4KB or more that were read from the log and are waiting for slow clients. Sessions that receive the same message share one copy. "+
+				"At the limit, other sessions wait before they read more large messages."),
 	}
 }
 
 func eventKeys() []Key {
 	return []Key{
 		key(ServiceConf, "p2p", "", bools(), func(c *Config) *bool { return &c.Topics.P2P },
-			"Whether a client gets what is published to first/p2p/client id, and below that, without SUBSCRIBE. With store=rocketmq that holds for first levels in staticFirstTopics and ALL_FIRST_TOPICS (the same on all nodes). Default: true with store=rocketmq, else false."),
+			"Deliver messages published to FIRST-LEVEL/p2p/CLIENT-ID, and to topics below it, to that client without a subscription. On RocketMQ, this applies to the first-level topics in staticFirstTopics and ALL_FIRST_TOPICS, which must be the same on all nodes. Default: true on RocketMQ, otherwise false."),
 		key(ServiceConf, "clientEventTopic", "off", topicNames(), func(c *Config) *string { return &c.Topics.ClientEvents },
-			"First topic level, and RocketMQ topic, of messages about clients: connected, disconnected and why. The MQTT topic is this, a slash and the client id. Clients may subscribe to it, not publish. See docs/client-events.md."),
+			"First-level topic, and RocketMQ topic, for the events that report when clients connect and disconnect, and why. Each event is published to this name followed by a slash and the client ID. Clients may subscribe to it but not publish to it. See docs/client-events.md."),
 	}
 }
 
 func rocketmqKeys() []Key {
 	return []Key{
 		key(ServiceConf, "NAMESRV_ADDR", "", hostPorts(), func(c *Config) *[]string { return &c.RocketMQ.NameServers },
-			"Name servers of the RocketMQ to use. They and the brokers need not run yet: the start waits for them.", java),
+			"Addresses of the RocketMQ name servers. If the name servers or brokers are not running yet, startup waits for them.", java),
 		key(ServiceConf, "rocketmqAccessKey", "", texts(), func(c *Config) *string { return &c.RocketMQ.AccessKey },
-			"Access key of RocketMQ's ACL, with rocketmqSecretKey. Neither: requests are not signed.", exact),
+			"Access key for RocketMQ's ACL. Requires rocketmqSecretKey. If neither is set, requests are not signed.", keepSpaces),
 		key(ServiceConf, "rocketmqSecretKey", "", texts(), func(c *Config) *string { return &c.RocketMQ.SecretKey },
-			"Secret key of RocketMQ's ACL.", exact, secret),
+			"Secret key for RocketMQ's ACL.", keepSpaces, secret),
 		key(ServiceConf, "rocketmqSecurityToken", "", texts(), func(c *Config) *string { return &c.RocketMQ.SecurityToken },
-			"Security token of RocketMQ's ACL, for access keys that come with one.", exact, secret),
+			"Security token for RocketMQ's ACL, if the access key comes with one.", keepSpaces, secret),
 		key(ServiceConf, "rocketmqTls", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.TLS },
-			"Speak TLS with name servers and brokers. Their certificates must be for the hosts in NAMESRV_ADDR and in the brokers' brokerIP1."),
+			"Use TLS for connections to name servers and brokers. Their certificates must be valid for the hosts in NAMESRV_ADDR and in each broker's brokerIP1."),
 		key(ServiceConf, "rocketmqCaCertFile", "", files(), func(c *Config) *string { return &c.RocketMQ.CAFile },
-			"Authorities that sign the certificates of name servers and brokers, PEM. A relative path starts at the conf directory. Default: those of the system."),
+			"CAs that issue the certificates of the name servers and brokers, in PEM format. A relative path starts at the conf directory. Default: the system's CAs."),
 		key(ServiceConf, "rocketmqCluster", "", texts(), func(c *Config) *string { return &c.RocketMQ.ClusterName },
-			"The RocketMQ cluster to use (brokerClusterName), when the name servers know several. Default: the brokers of all are used as one cluster.", exact),
+			"RocketMQ cluster to use (brokerClusterName) if the name servers know several. Default: all brokers are treated as one cluster.", keepSpaces),
 		key(ServiceConf, "replacedBrokers", "", replacements(), func(c *Config) *map[string]string { return &c.RocketMQ.ReplacedBrokers },
-			"RocketMQ brokers that are gone for good, each with the broker that takes over its part of the sessions and retained messages: broker-b:broker-a. Set the same on all nodes, and keep it."),
+			"RocketMQ brokers that were permanently removed, each paired with the broker that takes over its share of the sessions and retained messages, such as broker-b:broker-a. Use the same value on all nodes, and do not remove entries."),
 		key(ServiceConf, "staticFirstTopics", "", firstTopics(), func(c *Config) *[]string { return &c.RocketMQ.StaticFirstTopics },
-			"First topic levels that are followed from the start, before clients are accepted. Others are followed once somebody subscribes: nothing has to be listed. The embedded store follows every topic."),
+			"First-level topics that the node consumes from startup, before it accepts clients. The list is optional, because other topics are consumed as soon as a client subscribes to them. The embedded store always covers every topic."),
 		key(ServiceConf, "localAddress", "", texts(), func(c *Config) *string { return &c.Cluster.LocalAddress },
-			"Label of this node in log and metrics. An IP address also goes into the ids of messages. The node needs no address: conf files may be the same on every host."),
+			"Label of this node in logs and metrics. If it is an IP address, it is also used in message IDs. A node does not need an address, so all hosts can share the same conf files."),
 		key(ServiceConf, "systemTopicPrefix", systemPrefix, systemTopicPrefixes(), func(c *Config) *string { return &c.Cluster.SystemTopicPrefix },
 			"Prefix of the RocketMQ topics that hold sessions, retained messages and topic names. Nodes with the same prefix form one cluster. "+
 				"To run two installations on one RocketMQ, give each its own prefix, such as MQTT_SYS_STAGING_."),
 		key(ServiceConf, "defaultTopic", "MQTT_DEFAULT", topicNames(), func(c *Config) *string { return &c.RocketMQ.DefaultTopic },
-			"RocketMQ topic of messages whose first level is none: no legal name of one, not among the first maxFirstTopics, or not to be created. off: such messages and subscriptions are refused."),
+			"RocketMQ topic for messages whose first-level topic cannot have its own RocketMQ topic because the name is not valid in RocketMQ, maxFirstTopics is reached, or the topic cannot be created. With off, such messages and subscriptions are rejected."),
 		key(ServiceConf, "maxFirstTopics", "256", ints(1, 100_000), func(c *Config) *int { return &c.RocketMQ.MaxFirstTopics },
-			"First levels that get a RocketMQ topic of their own. Later ones go to defaultTopic."),
+			"Maximum number of first-level topics that get their own RocketMQ topic. Any further ones use defaultTopic."),
 		key(ServiceConf, "topicQueueNums", "8", ints(1, 1024), func(c *Config) *int { return &c.RocketMQ.TopicQueues },
-			"Queues per broker of a RocketMQ topic that is created. A topic that exists is never changed."),
+			"Number of queues per broker in a newly created RocketMQ topic. Existing topics are never changed."),
 		key(ServiceConf, "queueFailover", "10s", durations(time.Second, 5*time.Minute, false), func(c *Config) *time.Duration { return &c.RocketMQ.QueueFailover },
-			"How long publishes wait for a broker that does not answer. Then its topics move to another broker, in a new order from there on; without another the publishes are refused."),
+			"How long publishes wait for an unresponsive broker. After that, its topics move to another broker, and message order is not guaranteed across the move. If there is no other broker, the publishes are rejected."),
 		key(ServiceConf, "nodeHeartbeatInterval", "1s", durations(200*time.Millisecond, 10*time.Second, false), func(c *Config) *time.Duration { return &c.Cluster.HeartbeatInterval },
-			"Interval at which a node writes a heartbeat to each queue of the session log. Set it the same on all nodes."),
+			"Interval at which a node writes a heartbeat to each queue of the session log. Use the same value on all nodes."),
 		key(ServiceConf, "nodeTimeout", "6s", durations(time.Second, 10*time.Minute, false), func(c *Config) *time.Duration { return &c.Cluster.NodeTimeout },
 			"Time without a heartbeat after which the other nodes declare a node dead, publish its clients' wills and take over its shared subscriptions. "+
-				"At least four times nodeHeartbeatInterval. Set it the same on all nodes."),
+				"It must be at least four times nodeHeartbeatInterval. Use the same value on all nodes."),
 		key(ServiceConf, "sessionHandoffTimeout", "1s", durations(100*time.Millisecond, time.Minute, false), func(c *Config) *time.Duration { return &c.Cluster.HandoffTimeout },
-			"How long a CONNECT waits for the node that had the session to hand it off. Then the session is taken over by force, and QoS 1 messages may be delivered again."),
+			"How long a CONNECT waits for the session's previous node to hand it off. After that, the session is taken over by force, and QoS 1 messages may be redelivered."),
 		key(ServiceConf, "finalizeUpgrade", "false", bools(), func(c *Config) *bool { return &c.Cluster.FinalizeUpgrade },
-			"true: no node will be rolled back to version 04ad1fd or earlier, so nodes stop rewriting every session for such a version. "+
-				"It takes effect on all nodes once none of that version runs. A new installation does not need it."),
+			"Set to true once you are sure that no node will be rolled back to version 04ad1fd or earlier. Nodes then stop rewriting every session for those versions. "+
+				"It takes effect on all nodes once no such version is running. A new installation does not need it."),
 		key(ServiceConf, "requireSendOk", "false", bools(), func(c *Config) *bool { return &c.RocketMQ.RequireSendOK },
-			"true: a message that a broker has, but not as safe as its settings ask for (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT, SLAVE_NOT_AVAILABLE), is refused to its publisher, who may send it again. false: it is acknowledged and counted."),
+			"Decides what happens when a broker stores a message less durably than it is configured to (FLUSH_DISK_TIMEOUT, FLUSH_SLAVE_TIMEOUT or SLAVE_NOT_AVAILABLE). If true, the publish is rejected so that the client can retry. If false, it is acknowledged and counted in the metrics."),
 		key(ServiceConf, "maxPendingBytes", "64MB", sizes(8<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxPendingBytes },
-			"Memory of messages that RocketMQ has not acknowledged. At the limit publishers wait."),
+			"Memory for messages that RocketMQ has not acknowledged yet. At the limit, publishers wait."),
 		key(ServiceConf, "maxRecentBytes", "64MB", sizes(1<<20, 1<<40), func(c *Config) *int64 { return &c.RocketMQ.MaxRecentBytes },
-			"Memory of the newest messages, kept for clients that were slow for a moment: they need not read them from RocketMQ again."),
+			"Memory for caching the newest messages, so that clients that briefly fall behind do not cause them to be read from RocketMQ again."),
 		key(ServiceConf, "lmqDispatch", LMQAuto, oneOf(LMQAuto, LMQAlways, LMQNever), func(c *Config) *string { return &c.RocketMQ.LMQDispatch },
-			"Whether messages go to the light queues (LMQ) that clients of Java proxies read; they are sent one by one then, not in batches. auto: while there are Java proxies on the same RocketMQ, and 3 days longer, for their clients that come here or go back."),
+			"Whether messages are also written to the LMQs that the clients of Java proxies read. Such messages are sent individually instead of in batches. auto does so while Java proxies use the same RocketMQ and for 3 days afterward, so that clients can move in either direction."),
 		key(ServiceConf, "clientRetryTopic", "off", topicNames(), func(c *Config) *string { return &c.RocketMQ.RetryTopic },
-			"RocketMQ topic in which Java proxies keep what their clients have not acknowledged. A client that comes from one gets that first. Nothing is written to it.", java),
+			"RocketMQ topic in which Java proxies store the messages that their clients have not acknowledged. A client that moves here from a Java proxy receives those messages first. This broker never writes to the topic.", java),
 		key(ServiceConf, "maxLmqQueues", "20000", ints(1, 10_000_000), func(c *Config) *int { return &c.RocketMQ.MaxLMQs },
-			"Light queues of topics and of clients that this node writes to within 3 to 6 days. Each takes a file descriptor of a broker, so clients that make up topics could stop it. Messages beyond are not in a light queue of their own."),
+			"Maximum number of per-topic and per-client LMQs that this node writes to within 3 to 6 days. Each LMQ uses a file descriptor on a broker, so clients that invent topics could otherwise exhaust them. Beyond the limit, messages do not get their own LMQ."),
 	}
 }
 
 func metaKeys() []Key {
 	return []Key{
 		key(ServiceConf, "enableMetaModule", "true", bools(), func(c *Config) *bool { return &c.Meta.Enabled },
-			"Retained messages and wills, and the first topics that the name servers list (ALL_FIRST_TOPICS) are followed. false: both are refused, and nothing of them is kept; the list is not read."),
+			"Enables retained messages and wills, and consumes the first-level topics that the name servers list in ALL_FIRST_TOPICS. If false, retained messages and wills are rejected and not stored, and the list is not read."),
 		key(ServiceConf, "willGrace", "10s", durations(0, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.Meta.WillGrace },
-			"Time that clients have to come back after their broker stopped, before their wills are published. It begins with the stop where other nodes run, else with the next start. 0: their wills are published at once."),
+			"Time that clients have to reconnect after their node stops before their wills are published. It starts at the shutdown if other nodes are running, and otherwise at the next startup. With 0, the wills are published immediately."),
 		key(ServiceConf, "retainMsgExpire", "never", milliseconds(time.Second, 3650*24*time.Hour, true), func(c *Config) *time.Duration { return &c.Meta.RetainFor },
-			"How long a retained message is kept at most. The Java proxy's default is 259200000 (3 days).", java, there("259200000")),
+			"Maximum time that a retained message is kept. The Java proxy's default is 259200000 (3 days).", java, javaDefault("259200000")),
 		key(MetaConf, "maxRetainedTopicNum", "1000000", ints(1, 100_000_000), func(c *Config) *int { return &c.Meta.MaxRetained },
-			"Topics with a retained message below one first level. Messages of one more are delivered, but not retained. maxRetainedBytes protects the machine.", java, there("10000"),
-			differs("is a limit; messages beyond it are delivered, but not retained")),
+			"Maximum number of retained messages per first-level topic. Messages to further topics are delivered but not retained. Use maxRetainedBytes to limit the total size.", java, javaDefault("10000"),
+			differs("is enforced; messages beyond the limit are delivered but not retained")),
 		key(MetaConf, "maxRetainedBytes", "1GB", sizes(1<<20, 1<<50), func(c *Config) *int64 { return &c.Meta.MaxRetainedBytes },
-			"Size of all retained messages together. What exceeds it is delivered, but not retained."),
+			"Maximum total size of all retained messages. Messages beyond the limit are delivered but not retained."),
 	}
 }
 
 func logKeys() []Key {
 	return []Key{
 		key(ServiceConf, "logLevel", "info", levels(), func(c *Config) *slog.Level { return &c.Log.Level },
-			"Least severe lines that are logged, to standard error.", live),
+			"Minimum level of the messages that are logged to standard error.", reloadable),
 		key(ServiceConf, "otlpEndpoint", "", urls(), func(c *Config) *string { return &c.Log.TraceEndpoint },
-			"Collector of OpenTelemetry that gets spans of messages which somebody follows, by OTLP over HTTP: http://localhost:4318.", secretQuery),
+			"OpenTelemetry collector that receives the spans of traced messages through OTLP over HTTP, such as http://localhost:4318.", secretQuery),
 		key(ServiceConf, "logFormat", LogText, oneOf(LogText, LogJSON), func(c *Config) *string { return &c.Log.Format },
-			"Form of a log line."),
+			"Format of log lines."),
 	}
 }
 
-// javaKeys are accepted so that a conf directory of the Java proxy works as it is.
+// javaKeys returns the keys that have no effect here. They are accepted so that a conf directory
+// written for the Java proxy works unchanged.
 func javaKeys() []Key {
 	var all []Key
 	add := func(keys []Key) { all = append(all, keys...) }
-	add(nothing(ConnectConf, "threads are not configured: the Go runtime uses all processors", "nettySelectorThreadNum", "nettyWorkerThreadNum"))
-	add(nothing(ConnectConf, "order per publisher and topic is always kept", "order"))
-	add(nothing(ConnectConf, "a message is sent again when the client reconnects, as the MQTT specification demands, and is never given up", "maxRetryTime", "retryIntervalSeconds"))
-	add(nothing(ConnectConf, "a session's place in the log moves on when messages are acknowledged, never before", "sizeOfNotRollWhenAckSlow"))
-	add(nothing(ConnectConf, "messages are not cached per queue: all clients share the end of the log", "queueCacheSize", "pullBatchSize", "maxTransferCountOnMessageInDisk"))
-	add(nothing(ConnectConf, "nodes send each other no events", "rpcListenPort"))
-	add(nothing(ConnectConf, "there is no JVM", "exportJvmInfo"))
-	add(nothing(ConnectConf, "encrypted keys are not read: decrypt it once with openssl pkey", "sslServerKeyPassword"))
-	add(nothing(ConnectConf, "QUIC and CoAP are not spoken", "enableQuic", "quicPort", "enableCoapConnect", "coapPort", "coapSessionTimeout"))
-	add(nothing(ConnectConf, "always on", "enableSharedSubscription", "enableSubscriptionIdentifier"))
-	add(nothing(ConnectConf, "enableMetaModule decides", "enableRetain"))
-	add(nothing(ServiceConf, "nodes send each other no events", "eventNotifyRetryTopic", "eventNotifyRetryMaxTime", "csRpcPort"))
-	add(nothing(ServiceConf, "there are no p2p queues: a session's place in the log says what it has not got", "clientP2pTopic"))
-	add(nothing(ServiceConf, "there is no meta service", "metaAddr"))
-	add(nothing(ServiceConf, "the Java proxy does not use it either", "authThreadNum"))
-	add(nothing(ServiceConf, "there is no consumer of this kind", "threadNum", "pullBatch"))
-	add(nothing(MetaConf, "there is no meta service", "selfAddress", "membersAddress", "allNodeAddress", "raftNodePort", "metaPort",
+	add(ignored(ConnectConf, "thread counts are not configurable; the Go runtime uses all CPUs", "nettySelectorThreadNum", "nettyWorkerThreadNum"))
+	add(ignored(ConnectConf, "order is always preserved per publisher and topic", "order"))
+	add(ignored(ConnectConf, "messages are redelivered when the client reconnects, as the MQTT specification requires, with no retry limit", "maxRetryTime", "retryIntervalSeconds"))
+	add(ignored(ConnectConf, "a session's offset advances only when messages are acknowledged", "sizeOfNotRollWhenAckSlow"))
+	add(ignored(ConnectConf, "there is no cache per queue; all clients share the tail of the log", "queueCacheSize", "pullBatchSize", "maxTransferCountOnMessageInDisk"))
+	add(ignored(ConnectConf, "nodes do not send events to each other", "rpcListenPort"))
+	add(ignored(ConnectConf, "there is no JVM", "exportJvmInfo"))
+	add(ignored(ConnectConf, "encrypted keys are not supported; decrypt the key once with openssl pkey", "sslServerKeyPassword"))
+	add(ignored(ConnectConf, "QUIC and CoAP are not supported", "enableQuic", "quicPort", "enableCoapConnect", "coapPort", "coapSessionTimeout"))
+	add(ignored(ConnectConf, "always enabled", "enableSharedSubscription", "enableSubscriptionIdentifier"))
+	add(ignored(ConnectConf, "controlled by enableMetaModule", "enableRetain"))
+	add(ignored(ServiceConf, "nodes do not send events to each other", "eventNotifyRetryTopic", "eventNotifyRetryMaxTime", "csRpcPort"))
+	add(ignored(ServiceConf, "there are no p2p queues; a session's offset determines its pending messages", "clientP2pTopic"))
+	add(ignored(ServiceConf, "there is no meta service", "metaAddr"))
+	add(ignored(ServiceConf, "the Java proxy does not use it either", "authThreadNum"))
+	add(ignored(ServiceConf, "the Java proxy's consumer has no equivalent here", "threadNum", "pullBatch"))
+	add(ignored(MetaConf, "there is no meta service", "selfAddress", "membersAddress", "allNodeAddress", "raftNodePort", "metaPort",
 		"electionTimeoutMs", "snapshotIntervalSecs", "raftServiceName", "scanNum"))
 	return all
 }

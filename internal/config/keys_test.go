@@ -7,20 +7,20 @@ import (
 	"testing"
 )
 
-// Names must be told apart by people and by the environment's spelling of them.
+// Key names must stay distinct after normalization, including as environment variables.
 func TestKeysAreUnique(t *testing.T) {
 	seen := map[string]string{}
 	for _, k := range Keys() {
 		for _, n := range append([]string{k.Name}, k.Aliases...) {
-			if other, ok := seen[squeeze(envName(n))]; ok {
-				t.Errorf("%s and %s cannot be told apart in the environment", other, n)
+			if other, ok := seen[normalizeKey(envName(n))]; ok {
+				t.Errorf("%s and %s map to the same environment variable", other, n)
 			}
-			seen[squeeze(envName(n))] = n
+			seen[normalizeKey(envName(n))] = n
 		}
 	}
 }
 
-// A default is written as it is shown, so that the tables and `check` agree.
+// Defaults are declared in canonical form, so that the documentation and `check` agree.
 func TestDefaultsAreCanonical(t *testing.T) {
 	for _, k := range Keys() {
 		if k.Default == "" {
@@ -37,7 +37,7 @@ func TestDefaultsAreCanonical(t *testing.T) {
 	}
 }
 
-// Every field of Config is set by a key, and every key that means something sets a field of its own.
+// Every Config field is set by a key, and every key that has an effect sets a different field.
 func TestKeysAndFieldsMatch(t *testing.T) {
 	samples := []string{
 		"7", "true", "SYNC_FLUSH", "128MB", "2m", "error", "json", "rocketmq", "::1", "h:1", "text", "never", "file", "http://h:1/x", "a=b", "dns", "username", "status", "close", "1s", "MQTT_SYS_A_",
@@ -45,7 +45,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 	}
 	set := map[string]string{
 		"Auth.LoopbackOnly": "allowAnonymous", "Risks": "several", // derived in complete
-		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package proxy
+		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
 	}
 	for _, k := range Keys() {
 		if k.Nothing != "" {
@@ -64,7 +64,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 			}
 		}
 		if other, taken := set[changed]; changed == "" || taken {
-			t.Errorf("%s sets field %q, which %q sets", k.Name, changed, other)
+			t.Errorf("%s sets field %q, which is also set by %q", k.Name, changed, other)
 		}
 		set[changed] = k.Name
 	}
@@ -75,7 +75,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 	}
 }
 
-// fieldsOf has the fields of a struct by name, those of a Listener as OnTLS.Logins.
+// fieldsOf returns the leaf fields of a struct by their dotted path, such as Listeners.TLS.Methods.
 func fieldsOf(v reflect.Value, prefix string) map[string]reflect.Value {
 	all := map[string]reflect.Value{}
 	for i := range v.NumField() {
@@ -113,13 +113,13 @@ func TestDistance(t *testing.T) {
 		{"kitten", "sitting", 3},
 		{"abcd", "badc", 2},
 	} {
-		if got := distance(tt.a, tt.b); got != tt.want {
+		if got := editDistance(tt.a, tt.b); got != tt.want {
 			t.Errorf("%s to %s: got %d, want %d", tt.a, tt.b, got, tt.want)
 		}
 	}
 }
 
-// Sentences of the tables end with a full stop and fit a Markdown table.
+// Key descriptions end with a period and can be placed in a Markdown table.
 func TestDocs(t *testing.T) {
 	for _, k := range Keys() {
 		if k.Nothing == "" && (!strings.HasSuffix(k.Doc, ".") || strings.ContainsAny(k.Doc, "|\n")) {

@@ -15,15 +15,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// kind is a type of value: how it is written, what is allowed, and back.
+// kind describes a type of value: which values are allowed, and how they are parsed and formatted.
 type kind[T any] struct {
-	allowed string // completes "want ..."
-	parse   func(string) (T, error)
-	format  func(T) string
-	any     bool // nothing is refused
+	allowed  string // follows "want" in error messages
+	parse    func(string) (T, error)
+	format   func(T) string
+	freeText bool // every value is accepted
 }
 
-var errNotAllowed = errors.New("not allowed") // a parser's answer when kind.allowed says all there is to say
+// returned by parsers; the user sees kind.allowed instead
+var errNotAllowed = errors.New("not allowed")
 
 func ports() kind[Port] {
 	return kind[Port]{
@@ -69,19 +70,19 @@ func bools() kind[bool] {
 	}
 }
 
-// texts takes anything. It may not be set from a value with spaces around it: parsing has cut them off.
+// texts accepts any text. The loader trims surrounding whitespace first, unless the key keeps it.
 func texts() kind[string] {
 	return kind[string]{
-		allowed: "text", any: true,
+		allowed: "text", freeText: true,
 		parse:  func(s string) (string, error) { return s, nil },
 		format: func(s string) string { return s },
 	}
 }
 
-// files takes a path; relative ones in conf files start at the conf directory (resolve does that).
+// files accepts a file path. The loader later resolves relative paths against the conf directory.
 func files() kind[string] {
 	k := texts()
-	k.allowed = "the path of a file"
+	k.allowed = "a file path"
 	return k
 }
 
@@ -107,7 +108,7 @@ func oneOf(values ...string) kind[string] {
 	}
 }
 
-// flushTypes are RocketMQ's words for "acknowledge after fsync" (true) and before.
+// flushTypes parses RocketMQ's names for acknowledging after fsync (true) and before it (false).
 func flushTypes() kind[bool] {
 	words := oneOf("SYNC_FLUSH", "ASYNC_FLUSH")
 	return kind[bool]{
@@ -142,9 +143,9 @@ func levels() kind[slog.Level] {
 	}
 }
 
-// hosts takes addresses and names to listen on, see package listen.
+// hosts parses a list of addresses and host names to listen on. See package listen.
 func hosts() kind[[]string] {
-	k := list(", ;", "IP addresses or host names, several separated by commas, or * for all interfaces (0.0.0.0: IPv4 only)", func(s string) error {
+	k := list(", ;", "comma-separated IP addresses or host names, or * for all interfaces (0.0.0.0 is IPv4 only)", func(s string) error {
 		if s == allInterfaces || isAddress(plainHost(s)) || isHostName(s) {
 			return nil
 		}
@@ -159,7 +160,8 @@ func hosts() kind[[]string] {
 		switch {
 		case err == nil && len(v) == 0:
 			return nil, errNotAllowed
-		case slices.Contains(v, allInterfaces), slices.Contains(v, "0.0.0.0") && slices.Contains(v, "::"): // two listeners would be in each other's way
+		// separate listeners would conflict
+		case slices.Contains(v, allInterfaces), slices.Contains(v, "0.0.0.0") && slices.Contains(v, "::"):
 			return []string{allInterfaces}, err
 		}
 		return v, err
@@ -167,7 +169,8 @@ func hosts() kind[[]string] {
 	return k
 }
 
-// plainHost is an address without the brackets that it has in a URL, in its usual form; what is none stays as it is.
+// plainHost returns an IP address in canonical form, without the brackets used in URLs. Any other
+// string is returned unchanged.
 func plainHost(s string) string {
 	a, err := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(s, "["), "]"))
 	if err != nil {
@@ -178,14 +181,15 @@ func plainHost(s string) string {
 
 func isAddress(s string) bool { _, err := netip.ParseAddr(s); return err == nil }
 
-// isHostName is false for what can only be an address that is mistyped: 192.168.1.
+// isHostName reports whether s looks like a host name. It rejects mistyped IP addresses such as
+// "192.168.1".
 func isHostName(s string) bool {
 	const letters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	last := s[strings.LastIndexByte(strings.TrimSuffix(s, "."), '.')+1:]
 	return strings.Trim(s, letters+"0123456789.-_") == "" && strings.ContainsAny(last, letters)
 }
 
-// prefixes takes addresses and networks.
+// prefixes parses a list of IP addresses and networks.
 func prefixes() kind[[]netip.Prefix] {
 	one := func(s string) (netip.Prefix, error) {
 		if a, err := netip.ParseAddr(s); err == nil {
@@ -193,7 +197,7 @@ func prefixes() kind[[]netip.Prefix] {
 		}
 		return netip.ParsePrefix(s)
 	}
-	texts := list(", ;", "IP addresses or networks such as 10.0.0.0/8, several separated by commas", func(s string) error {
+	texts := list(", ;", "comma-separated IP addresses or networks such as 10.0.0.0/8", func(s string) error {
 		_, err := one(s)
 		return err
 	})
@@ -202,7 +206,7 @@ func prefixes() kind[[]netip.Prefix] {
 		parse: func(s string) (all []netip.Prefix, err error) {
 			v, err := texts.parse(s)
 			for _, s := range v {
-				p, _ := one(s) // checked
+				p, _ := one(s) // already validated
 				all = append(all, p.Masked())
 			}
 			return all, err
@@ -221,9 +225,9 @@ func prefixes() kind[[]netip.Prefix] {
 	}
 }
 
-// origins takes what server.Listener.Origins does.
+// origins parses a list in the format of server.Listener.Origins.
 func origins() kind[[]string] {
-	return list(", ", "* for all, or origins such as https://example.com, host names such as *.example.com, and null for files, several separated by commas", func(s string) error {
+	return list(", ", "* for all, or a comma-separated list of origins such as https://example.com, host names such as *.example.com, and null for local files", func(s string) error {
 		_, host, isURL := strings.Cut(s, "://")
 		if !isURL {
 			host = s
@@ -235,12 +239,12 @@ func origins() kind[[]string] {
 	})
 }
 
-// entryError says which of several values is not allowed.
+// entryError identifies the invalid entry in a list.
 type entryError struct{ value string }
 
 func (e *entryError) Error() string { return e.value + " is not allowed" }
 
-// list takes values separated by any of seps; empty ones are left out.
+// list parses values separated by any character in seps. Empty values are skipped.
 func list(seps, allowed string, check func(string) error) kind[[]string] {
 	return kind[[]string]{
 		allowed: allowed,
@@ -263,15 +267,16 @@ func list(seps, allowed string, check func(string) error) kind[[]string] {
 }
 
 func hostPorts() kind[[]string] {
-	return list(";,", "host:port, several separated by ;", func(s string) error {
+	return list(";,", "host:port addresses separated by semicolons", func(s string) error {
 		_, err := remoting.HostPort(s)
 		return err
 	})
 }
 
-// replacements takes pairs of names, old:new, each old one once. Nobody that is replaced replaces another.
+// replacements parses old:new pairs of broker names. Each old name may appear only once, and must
+// not also appear as a new name.
 func replacements() kind[map[string]string] {
-	pairs := list(";,", "old:new, several separated by ;", func(s string) error {
+	pairs := list(";,", "old:new pairs separated by semicolons", func(s string) error {
 		old, by, ok := strings.Cut(s, ":")
 		if !ok || old == "" || by == "" || strings.Contains(by, ":") {
 			return errNotAllowed
@@ -310,11 +315,11 @@ func replacements() kind[map[string]string] {
 	}
 }
 
-// unit is one of sizes or durations.
+// unit is a unit of size or time.
 type unit struct {
-	name string
-	n    int64
-	also string // other names, each between spaces
+	name    string
+	n       int64
+	aliases string // alternative names, each surrounded by spaces
 }
 
 func sizeUnits() []unit {
@@ -331,8 +336,9 @@ func timeUnits() []unit {
 	}
 }
 
-// scaled parses a whole number followed by one of units, in one of its names; it reports a number without unit as bare.
-func scaled(s string, units []unit) (n int64, bare bool, err error) {
+// parseWithUnit parses a whole number followed by any name of one of the units. bare reports
+// whether the unit was omitted.
+func parseWithUnit(s string, units []unit) (n int64, bare bool, err error) {
 	digits := strings.TrimRight(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ ")
 	word := strings.TrimSpace(s[len(digits):])
 	u, err := strconv.ParseUint(digits, 10, 63)
@@ -344,7 +350,7 @@ func scaled(s string, units []unit) (n int64, bare bool, err error) {
 		return n, true, nil
 	}
 	for _, u := range units {
-		if !strings.EqualFold(word, u.name) && !strings.Contains(u.also, " "+strings.ToLower(word)+" ") {
+		if !strings.EqualFold(word, u.name) && !strings.Contains(u.aliases, " "+strings.ToLower(word)+" ") {
 			continue
 		}
 		if n > (1<<63-1)/u.n {
@@ -355,8 +361,8 @@ func scaled(s string, units []unit) (n int64, bare bool, err error) {
 	return 0, false, errNotAllowed
 }
 
-// unscaled writes n with the largest unit that it is a multiple of.
-func unscaled(n int64, units []unit) string {
+// formatWithUnit formats n using the largest unit that divides it evenly.
+func formatWithUnit(n int64, units []unit) string {
 	for _, u := range units {
 		if n != 0 && n%u.n == 0 {
 			return strconv.FormatInt(n/u.n, 10) + u.name
@@ -365,13 +371,13 @@ func unscaled(n int64, units []unit) string {
 	return strconv.FormatInt(n, 10)
 }
 
-// sizes takes bytes, from low to high.
+// sizes parses a number of bytes between low and high.
 func sizes(low, high int64) kind[int64] {
-	show := func(n int64) string { return unscaled(n, sizeUnits()) }
+	show := func(n int64) string { return formatWithUnit(n, sizeUnits()) }
 	return kind[int64]{
-		allowed: fmt.Sprintf("bytes from %s to %s, as a number or with KB, MB or GB (of 1024)", show(low), show(high)),
+		allowed: fmt.Sprintf("bytes from %s to %s, as a number or with KB, MB or GB (1KB = 1024)", show(low), show(high)),
 		parse: func(s string) (int64, error) {
-			n, _, err := scaled(s, sizeUnits())
+			n, _, err := parseWithUnit(s, sizeUnits())
 			if err == nil && (n < low || n > high) {
 				err = errNotAllowed
 			}
@@ -381,10 +387,10 @@ func sizes(low, high int64) kind[int64] {
 	}
 }
 
-// Auto is the value of a size that depends on other keys.
+// Auto represents the value auto of a size key, which derives the size from other keys.
 const Auto = -1
 
-// sizesOrAuto is sizes with the additional value Auto.
+// sizesOrAuto is like sizes, but also accepts auto.
 func sizesOrAuto(low, high int64) kind[int64] {
 	k := sizes(low, high)
 	return kind[int64]{
@@ -404,30 +410,30 @@ func sizesOrAuto(low, high int64) kind[int64] {
 	}
 }
 
-// sizeInts is sizes for values that are ints in Config.
+// sizeInts is like sizes, for Config fields of type int.
 func sizeInts(low, high int) kind[int] {
 	k := sizes(int64(low), int64(high))
 	return kind[int]{
 		allowed: k.allowed,
 		parse:   func(s string) (int, error) { n, err := k.parse(s); return int(n), err },
-		format:  strconv.Itoa, // as the Java proxy writes these keys
+		format:  strconv.Itoa, // plain numbers, as the Java proxy writes these keys
 	}
 }
 
-// durations takes a time from low to high; endless allows "never" beside.
-func durations(low, high time.Duration, endless bool) kind[time.Duration] {
-	show := func(d time.Duration) string { return unscaled(int64(d), timeUnits()) }
-	allowed := fmt.Sprintf("a time from %s to %s, with ms, s, m, h or d", show(low), show(high))
-	if endless {
+// durations parses a duration between low and high. If allowNever is set, it also accepts never.
+func durations(low, high time.Duration, allowNever bool) kind[time.Duration] {
+	show := func(d time.Duration) string { return formatWithUnit(int64(d), timeUnits()) }
+	allowed := fmt.Sprintf("a duration from %s to %s, with unit ms, s, m, h or d", show(low), show(high))
+	if allowNever {
 		allowed += ", or never"
 	}
 	return kind[time.Duration]{
 		allowed: allowed,
 		parse: func(s string) (time.Duration, error) {
-			if endless && strings.EqualFold(s, "never") {
+			if allowNever && strings.EqualFold(s, "never") {
 				return Never, nil
 			}
-			n, bare, err := scaled(s, timeUnits())
+			n, bare, err := parseWithUnit(s, timeUnits())
 			d := time.Duration(n)
 			if err == nil && (bare && n != 0 || d < low || d > high) {
 				err = errNotAllowed
@@ -443,10 +449,11 @@ func durations(low, high time.Duration, endless bool) kind[time.Duration] {
 	}
 }
 
-// milliseconds is durations for a key of the Java proxy, whose values have no unit.
-func milliseconds(low, high time.Duration, endless bool) kind[time.Duration] {
-	k := durations(low, high, endless)
-	k.allowed += "; without unit in milliseconds"
+// milliseconds is like durations, but treats a number without a unit as milliseconds, as the Java
+// proxy does.
+func milliseconds(low, high time.Duration, allowNever bool) kind[time.Duration] {
+	k := durations(low, high, allowNever)
+	k.allowed += "; a plain number means milliseconds"
 	withUnit := k.parse
 	k.parse = func(s string) (time.Duration, error) {
 		if s != "" && strings.Trim(s, "0123456789") == "" {

@@ -8,14 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// listenerInUse is one with its port, and what the names of its keys begin with.
+// listenerInUse is an enabled Listener together with the prefix of its keys.
 type listenerInUse struct {
 	*Listener
 	key string
 	tls bool
 }
 
-// listenersInUse are those that clients can connect to.
+// listenersInUse returns the listeners that clients can connect to.
 func (c *Config) listenersInUse() (all []listenerInUse) {
 	for _, l := range []listenerInUse{
 		{&c.Listeners.TCP, "mqtt", false},
@@ -30,7 +30,7 @@ func (c *Config) listenersInUse() (all []listenerInUse) {
 	return all
 }
 
-// listenerKeys take the place of a key for all listeners on one of them.
+// listenerKeys returns the keys that override a global setting for one listener.
 func listenerKeys() (all []Key) {
 	for _, one := range []struct {
 		key string
@@ -43,18 +43,19 @@ func listenerKeys() (all []Key) {
 	} {
 		port := one.key + "Port"
 		all = append(all,
-			key(ConnectConf, one.key+"Login", "", logins(), func(c *Config) *[]string { return &one.at(c).Methods },
-				"Ways to log in on "+port+", in place of login and allowAnonymous. See docs/security.md."),
+			key(ConnectConf, one.key+"Login", "", methodLists(), func(c *Config) *[]string { return &one.at(c).Methods },
+				"Authentication methods for "+port+". Overrides login and allowAnonymous. See docs/security.md."),
 			key(ConnectConf, one.key+"BindAddress", "", hosts(), func(c *Config) *[]string { return &one.at(c).BindAddress },
-				"Addresses of "+port+", in place of bindAddress. Default: that; where neither is set and "+one.key+"Login=anonymous, localhost."),
+				"Bind addresses for "+port+". Default: bindAddress, or localhost if bindAddress is not set and "+one.key+"Login=anonymous."),
 			key(ConnectConf, one.key+"ProxyProtocolTrustedIPs", "", prefixesOrOff(), func(c *Config) *[]netip.Prefix { return &one.at(c).Balancers },
-				"Load balancers that send the PROXY protocol to "+port+", in place of proxyProtocolTrustedIPs. off: none does."),
+				"Load balancers that send the PROXY protocol to "+port+". Overrides proxyProtocolTrustedIPs. off means none."),
 		)
 	}
 	return all
 }
 
-// prefixesOrOff tells no addresses at all from a value that was not set.
+// prefixesOrOff is like prefixes, but also accepts off. That yields an empty list, whereas an unset
+// key yields nil.
 func prefixesOrOff() kind[[]netip.Prefix] {
 	k := prefixes()
 	parse, format := k.parse, k.format
@@ -74,34 +75,36 @@ func prefixesOrOff() kind[[]netip.Prefix] {
 	return k
 }
 
-// perListener fills in what a listener has no setting of its own for, and sees that its clients have to log in unless somebody said that they need not.
-func (l *loader) perListener() {
+// completeListeners fills in each listener's missing settings from the global ones. It also rejects
+// a listener that other machines could use without authentication, unless the operator allowed that
+// explicitly.
+func (l *loader) completeListeners() {
 	c := l.config
-	for _, on := range []struct {
+	for _, listener := range []struct {
 		*Listener
 		key string
 	}{{&c.Listeners.TCP, "mqtt"}, {&c.Listeners.WS, "mqttWs"}, {&c.Listeners.TLS, "mqttTls"}, {&c.Listeners.WSS, "mqttWss"}} {
-		bind := on.key + "BindAddress"
+		bind := listener.key + "BindAddress"
 		switch {
-		case l.set(bind):
-		case l.set("bindAddress") || on.Methods == nil:
-			on.BindAddress, l.why[bind] = c.Listeners.BindAddress, "default: bindAddress"
-		case slices.Equal(on.Methods, []string{auth.LoginAnonymous}):
-			on.BindAddress, l.why[bind] = []string{localhost}, "default: "+on.key+"Login=anonymous"
+		case l.isSet(bind):
+		case l.isSet("bindAddress") || listener.Methods == nil:
+			listener.BindAddress, l.reasons[bind] = c.Listeners.BindAddress, "default: bindAddress"
+		case slices.Equal(listener.Methods, []string{auth.LoginAnonymous}):
+			listener.BindAddress, l.reasons[bind] = []string{localhost}, "default: "+listener.key+"Login=anonymous"
 		default:
-			on.BindAddress, l.why[bind] = []string{allInterfaces}, "default: there is a login"
+			listener.BindAddress, l.reasons[bind] = []string{allInterfaces}, "default: clients must authenticate"
 		}
-		if on.Balancers == nil {
-			on.Balancers = c.Listeners.Balancers
+		if listener.Balancers == nil {
+			listener.Balancers = c.Listeners.Balancers
 		}
 	}
-	for _, on := range c.listenersInUse() {
-		bind := on.key + "BindAddress"
-		if on.Methods == nil && !c.Authenticated() && c.Auth.LoopbackOnly && l.set(bind) && !onLoopback(on.BindAddress) {
-			l.fail("%s=%s opens the broker to other machines, and no client would have to log in: set passwordFile, or say %sLogin=anonymous", l.where(bind), strings.Join(on.BindAddress, ","), on.key)
+	for _, listener := range c.listenersInUse() {
+		bind := listener.key + "BindAddress"
+		if listener.Methods == nil && !c.Authenticated() && c.Auth.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
+			l.fail("%s=%s exposes the broker to other machines without authentication: set passwordFile, or allow this with %sLogin=anonymous", l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.key)
 		}
-		if !on.tls && !c.Listeners.ProxyCertificates && slices.Equal(on.Methods, []string{auth.LoginCertificate}) {
-			l.fail("%s: there are no certificates without TLS, so nobody could log in", l.where(on.key+"Login"))
+		if !listener.tls && !c.Listeners.ProxyCertificates && slices.Equal(listener.Methods, []string{auth.LoginCertificate}) {
+			l.fail("%s: client certificates require TLS, so no client could authenticate", l.withSource(listener.key+"Login"))
 		}
 	}
 }
@@ -111,46 +114,47 @@ func (l *loader) checkProxyCertificates() {
 	switch {
 	case !c.Listeners.ProxyCertificates:
 	case len(c.AllBalancers()) == 0:
-		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.where("proxyProtocolCertificates"))
+		l.fail("%s: set proxyProtocolTrustedIPs to the load balancers that verify the certificates", l.withSource("proxyProtocolCertificates"))
 	case c.Auth.CertUser != "" && c.Auth.CertUser != auth.CommonName:
-		l.fail("%s: a PROXY header only has the common name, but %s is %s", l.where("proxyProtocolCertificates"), l.where("certificateUser"), c.Auth.CertUser)
+		l.fail("%s: a PROXY header carries only the common name, but %s is %s", l.withSource("proxyProtocolCertificates"), l.withSource("certificateUser"), c.Auth.CertUser)
 	}
 }
 
 // AllBalancers returns the load balancers of all listeners.
 func (c *Config) AllBalancers() (all []netip.Prefix) {
-	for _, on := range c.listenersInUse() {
-		all = append(all, on.Balancers...)
+	for _, listener := range c.listenersInUse() {
+		all = append(all, listener.Balancers...)
 	}
 	return all
 }
 
 // AdmitsAnonymous reports whether a client can connect to a listener without credentials.
-func (c *Config) AdmitsAnonymous(on *Listener) bool {
-	if on.Methods == nil {
+func (c *Config) AdmitsAnonymous(listener *Listener) bool {
+	if listener.Methods == nil {
 		return c.Auth.AllowAnonymous
 	}
-	return slices.Contains(on.Methods, auth.LoginAnonymous)
+	return slices.Contains(listener.Methods, auth.LoginAnonymous)
 }
 
-// loginNamed returns the key that names a login, of those that count; empty: none does.
-func (l *loader) loginNamed(login string) string {
+// keyListingMethod returns the key that lists an authentication method, or "" if none does. The
+// keys of disabled listeners are ignored.
+func (l *loader) keyListingMethod(login string) string {
 	if slices.Contains(l.config.Auth.Methods, login) {
 		return "login"
 	}
-	for _, on := range l.config.listenersInUse() {
-		if slices.Contains(on.Methods, login) {
-			return on.key + "Login"
+	for _, listener := range l.config.listenersInUse() {
+		if slices.Contains(listener.Methods, login) {
+			return listener.key + "Login"
 		}
 	}
 	return ""
 }
 
-// AllLogins are the logins of any listener, each once.
+// AllMethods returns the authentication methods used by any listener, without duplicates.
 func (c *Config) AllLogins() []string {
 	all := slices.Clone(c.Auth.Methods)
-	for _, on := range c.listenersInUse() {
-		for _, login := range on.Methods {
+	for _, listener := range c.listenersInUse() {
+		for _, login := range listener.Methods {
 			if !slices.Contains(all, login) {
 				all = append(all, login)
 			}
@@ -159,27 +163,29 @@ func (c *Config) AllLogins() []string {
 	return all
 }
 
-// AnyLogin reports whether clients can log in anywhere.
+// AnyListenerAuthenticates reports whether any listener has an authentication method other than
+// anonymous.
 func (c *Config) AnyLogin() bool {
 	return slices.ContainsFunc(c.AllLogins(), func(l string) bool { return l != auth.LoginAnonymous })
 }
 
-// pagesMustLogIn reports whether every client over WebSocket has to know a name and a password.
-func (c *Config) pagesMustLogIn() bool {
+// webSocketsNeedPassword reports whether every WebSocket client must supply a user name and
+// password.
+func (c *Config) webSocketsNeedPassword() bool {
 	must := func(logins []string) bool {
 		return len(logins) > 0 && !slices.Contains(logins, auth.LoginAnonymous) && !slices.Contains(logins, auth.LoginCertificate)
 	}
-	for _, on := range c.listenersInUse() {
+	for _, listener := range c.listenersInUse() {
 		switch {
-		case !strings.HasPrefix(on.key, "mqttWs"): // and mqttWss
-		case on.Methods != nil && !must(on.Methods), on.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
+		case !strings.HasPrefix(listener.key, "mqttWs"): // also matches mqttWss
+		case listener.Methods != nil && !must(listener.Methods), listener.Methods == nil && (!must(c.Auth.Methods) || c.Auth.AllowAnonymous):
 			return false
 		}
 	}
 	return c.AnyLogin()
 }
 
-// fromElsewhere reports whether other machines can connect.
-func (c *Config) fromElsewhere() bool {
-	return slices.ContainsFunc(c.listenersInUse(), func(on listenerInUse) bool { return !onLoopback(on.BindAddress) })
+// acceptsRemoteClients reports whether clients on other machines can connect.
+func (c *Config) acceptsRemoteClients() bool {
+	return slices.ContainsFunc(c.listenersInUse(), func(listener listenerInUse) bool { return !onLoopback(listener.BindAddress) })
 }

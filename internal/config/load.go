@@ -8,17 +8,17 @@ import (
 	"unicode"
 )
 
-// Options say where a configuration comes from. The zero value gives the defaults.
+// Options lists the sources of a configuration. The zero value yields the defaults.
 type Options struct {
-	ConfDir string   // directory of the conf files; empty: none are read
-	DataDir string   // as --set dataDir=..., and stronger
+	ConfDir string   // directory of the conf files; if empty, none are read
+	DataDir string   // like --set dataDir=..., but takes precedence over it
 	Set     []string // "key=value"
-	Environ []string // "NAME=value", as os.Environ
+	Environ []string // "NAME=value", as returned by os.Environ
 
-	// Validate checks what can only be checked by using it, such as certificates and password files.
-	// It is called once every key has a valid value, even if the keys contradict each other, so that
-	// all errors are reported together. If it is nil, only the conf files are read. node.LoadConfig
-	// sets it.
+	// Validate checks what can only be checked by using it, such as certificates and password
+	// files. It is called once every key has a valid value, even if the keys contradict each other,
+	// so that all errors are reported together. If it is nil, only the conf files are read.
+	// node.LoadConfig sets it.
 	Validate func(*Config) Validation
 }
 
@@ -26,57 +26,58 @@ type Options struct {
 type Value struct {
 	Key    string
 	Value  string // masked when the key is a secret
-	Source string // where it was said, or why it is what it is
+	Source string // where the key was set, or the reason for its default
 }
 
-// Report says what Load found, for people to read.
+// Report is a human-readable description of the result of Load.
 type Report struct {
-	Values   []Value  // every key that does something, in the order of Keys
-	Access   []string // who gets in where
-	Limits   []string // what clients may use
-	Ignored  []string // keys of the Java proxy that were set and mean nothing here, each with the reason
-	Differs  []string // what will not be as with the Java proxy, when the conf directory is one of its; else none
-	Warnings []string // probably mistakes
+	Values   []Value  // every key that has an effect, in the order of Keys
+	Access   []string // who can connect to each port
+	Limits   []string // limits that apply to clients
+	Ignored  []string // Java proxy keys that were set but have no effect, with the reasons
+	Differs  []string // differences from the Java proxy, if the files were written for it
+	Warnings []string // likely mistakes
 }
 
-// Load reads, checks and completes a configuration. The Report is never nil. The error lists every mistake, one on a
-// line, and wraps ErrInvalid; with an error the Config is nil.
+// Load reads, validates and completes a configuration. The Report is never nil. If the
+// configuration is invalid, the Config is nil and the error wraps ErrInvalid and lists every
+// problem, one per line.
 func Load(o Options) (*Config, *Report, error) {
 	l := &loader{
-		keys:   Keys(),
-		config: &Config{},
-		report: &Report{},
-		said:   map[string]setting{},
-		why:    map[string]string{},
+		keys:     Keys(),
+		config:   &Config{},
+		report:   &Report{},
+		settings: map[string]setting{},
+		reasons:  map[string]string{},
 	}
 	l.index = index(l.keys)
-	l.defaults()
+	l.applyDefaults()
 	for _, layer := range l.layers(o) {
 		l.applyLayer(layer)
 	}
 	l.apply()
-	if len(l.errs) == 0 { // rules between keys say nothing useful about keys that are wrong alone
+	if len(l.errs) == 0 { // checking keys against each other is pointless if one is invalid
 		l.complete(o.ConfDir)
 		l.validate(o.Validate)
-		l.differ()
+		l.reportDifferences()
 	}
 	if len(l.errs) > 0 {
 		return nil, l.report, fmt.Errorf("%w:\n%w", ErrInvalid, errors.Join(l.errs...))
 	}
-	l.describe()
+	l.reportValues()
 	l.report.Access, l.report.Limits = l.summary()
 	return l.config, l.report, nil
 }
 
 type loader struct {
-	keys    []Key
-	index   map[string]*Key
-	config  *Config
-	report  *Report
-	said    map[string]setting // what holds, by Key.Name
-	why     map[string]string  // reasons for values that nobody said, by Key.Name
-	entries map[string]int     // see Validation.Entries
-	errs    []error
+	keys     []Key
+	index    map[string]*Key
+	config   *Config
+	report   *Report
+	settings map[string]setting // the winning setting for each Key.Name
+	reasons  map[string]string  // explanation of each derived value, by Key.Name
+	entries  map[string]int     // see Validation.Entries
+	errs     []error
 }
 
 func (l *loader) fail(format string, args ...any) {
@@ -87,7 +88,7 @@ func (l *loader) warn(format string, args ...any) {
 	l.report.Warnings = append(l.report.Warnings, fmt.Sprintf(format, args...))
 }
 
-func (l *loader) defaults() {
+func (l *loader) applyDefaults() {
 	for i := range l.keys {
 		k := &l.keys[i]
 		if k.Default == "" {
@@ -99,7 +100,7 @@ func (l *loader) defaults() {
 	}
 }
 
-// layers returns the settings of each source, the weakest first.
+// layers returns the settings of each source, from lowest to highest precedence.
 func (l *loader) layers(o Options) [][]setting {
 	var files, set []setting
 	if o.ConfDir != "" {
@@ -117,7 +118,7 @@ func (l *loader) layers(o Options) [][]setting {
 	}
 	environ, services := withoutServices(o.Environ)
 	if len(services) > 0 {
-		l.warn("left out, since Kubernetes has set them for Services: %s (enableServiceLinks: false ends that)", strings.Join(services, ", "))
+		l.warn("ignoring variables that Kubernetes set for Services: %s (set enableServiceLinks: false to remove them)", strings.Join(services, ", "))
 	}
 	layers := [][]setting{files, readEnv(environ, l.keys), set}
 	if o.DataDir != "" {
@@ -126,34 +127,35 @@ func (l *loader) layers(o Options) [][]setting {
 	return layers
 }
 
-// applyLayer lets the settings of one source replace what weaker ones said.
+// applyLayer overrides the settings collected so far with those of one source.
 func (l *loader) applyLayer(layer []setting) {
 	here := map[string]string{}
 	for _, s := range layer {
 		k := l.find(s.key)
 		if k == nil {
-			l.unknown(s)
+			l.reportUnknown(s)
 			continue
 		}
 		if s.file != "" && s.file != k.File {
-			l.warn("%s: %s belongs in %s; it counts all the same", s.from, s.key, k.File)
+			l.warn("%s: %s belongs in %s, but is applied anyway", s.from, s.key, k.File)
 		}
 		if before, twice := here[k.Name]; twice {
-			l.warn("%s: %s was said before (%s); this one counts", s.from, s.key, before)
+			l.warn("%s: %s was already set (%s); using this value", s.from, s.key, before)
 		}
 		here[k.Name] = s.from
-		l.said[k.Name] = s
+		l.settings[k.Name] = s
 	}
 }
 
-// find returns the key called name, in whatever case and with whatever between its words; nil: there is none.
+// find returns the key with the given name, ignoring letter case and word separators. It returns
+// nil if there is no such key.
 func (l *loader) find(name string) *Key {
 	if k := l.index[name]; k != nil {
 		return k
 	}
 	for i := range l.keys {
 		for _, n := range append([]string{l.keys[i].Name}, l.keys[i].Aliases...) {
-			if squeeze(n) == squeeze(name) {
+			if normalizeKey(n) == normalizeKey(name) {
 				return &l.keys[i]
 			}
 		}
@@ -161,7 +163,10 @@ func (l *loader) find(name string) *Key {
 	return nil
 }
 
-func (l *loader) unknown(s setting) {
+// reportUnknown reports a setting whose key does not exist, and suggests the most similar key. This
+// is a warning, unless the setting comes from a conf file or --set and looks like a misspelled
+// security key.
+func (l *loader) reportUnknown(s setting) {
 	hint := ""
 	if env, ok := strings.CutPrefix(s.from, envPrefix); ok {
 		names := make([]string, len(l.keys))
@@ -171,7 +176,7 @@ func (l *loader) unknown(s setting) {
 		if n := nearest(env, names); n != "" {
 			hint = "; did you mean " + envPrefix + n + "?"
 		}
-		l.warn("%s: no such key%s", s.from, hint)
+		l.warn("%s: unknown key%s", s.from, hint)
 		return
 	}
 	names := make([]string, len(l.keys))
@@ -180,20 +185,21 @@ func (l *loader) unknown(s setting) {
 	}
 	if n := nearest(s.key, names); n != "" {
 		hint = "; did you mean " + n + "?"
-		if meansLogin(s.key, n) { // else everybody could connect who should log in
-			l.fail("%s: no key is called %q%s", s.from, s.key, hint)
+		if isSecurityTypo(s.key, n) { // a warning would leave the broker unprotected
+			l.fail("%s: unknown key %q%s", s.from, s.key, hint)
 			return
 		}
 	}
 	// A secret that was wrapped onto a line of its own parses as a key without a value. Base64
-	// padding leaves one of equals signs.
+	// padding turns into a value that consists only of equals signs.
 	if hint == "" && strings.Trim(s.value, "= \t") == "" {
 		s.key = hidden
 	}
-	l.warn("%s: no key is called %q%s", s.from, s.key, hint)
+	l.warn("%s: unknown key %q%s", s.from, s.key, hint)
 }
 
-// showKey returns the key that text begins with. The rest, or text without a key, may be a secret.
+// showKey returns the key at the start of text and masks the rest, which may be a secret. If text
+// does not start with a key, all of it is masked.
 func (l *loader) showKey(text string) string {
 	end := strings.IndexFunc(text+" ", func(r rune) bool { return !unicode.IsLetter(r) })
 	switch {
@@ -205,19 +211,20 @@ func (l *loader) showKey(text string) string {
 	return text
 }
 
-// apply puts what was said into the Config.
+// apply parses the collected settings into the Config.
 func (l *loader) apply() {
 	for i := range l.keys {
 		k := &l.keys[i]
-		s, ok := l.said[k.Name]
+		s, ok := l.settings[k.Name]
 		if !ok {
 			continue
 		}
-		s.value = strings.TrimRight(s.value, "\r\n") // what files of secrets end with
+		// secrets read from files often end with a newline
+		s.value = strings.TrimRight(s.value, "\r\n")
 		value := strings.TrimSpace(s.value)
 		if value == "" {
-			delete(l.said, k.Name)
-			l.why[k.Name] = "default (empty in " + s.from + ")"
+			delete(l.settings, k.Name)
+			l.reasons[k.Name] = "default (empty in " + s.from + ")"
 			continue
 		}
 		if k.Nothing != "" {
@@ -225,64 +232,67 @@ func (l *loader) apply() {
 			continue
 		}
 		if k.Exact && value != s.value {
-			l.warn("%s: %s begins or ends with white space, which counts", s.from, k.Name)
+			l.warn("%s: %s has leading or trailing whitespace, which is part of the value", s.from, k.Name)
 			value = s.value
 		}
 		if !k.Text {
 			value = unquoted(value)
-		} else if why := doubt(value); why != "" {
+		} else if why := likelyMistake(value); why != "" {
 			l.warn("%s: %s %s", s.from, k.Name, why)
 		}
 		if err := k.set(l.config, value); err != nil {
-			l.fail("%s: %s=%s: %w", s.from, k.Name, shown(k, value), err)
+			l.fail("%s: %s=%s: %w", s.from, k.Name, quoteValue(k, value), err)
 		}
 	}
 }
 
-// shown is a refused value as an error quotes it: short, on one line, and never a secret.
-func shown(k *Key, value string) string {
-	const most = 80
+// quoteValue formats an invalid value for an error message. The result is short, fits on one line
+// and contains no secret.
+func quoteValue(k *Key, value string) string {
+	const maxBytes = 80
 	if k.Secret {
 		return hidden
 	}
-	value = k.show(value)
-	if len(value) > most {
-		value = value[:most] + "..."
+	value = k.mask(value)
+	if len(value) > maxBytes {
+		value = value[:maxBytes] + "..."
 	}
 	return fmt.Sprintf("%q", value)
 }
 
-// where says where key was set, for messages about several keys.
-func (l *loader) where(key string) string {
-	if s, ok := l.said[key]; ok {
+// withSource returns the key's name followed by its source in parentheses.
+func (l *loader) withSource(key string) string {
+	if s, ok := l.settings[key]; ok {
 		return fmt.Sprintf("%s (%s)", key, s.from)
 	}
 	return key + " (default)"
 }
 
-// beside is key as it is written where said was set: in a container that is the environment.
-func (l *loader) beside(said, key string) string {
-	if strings.HasPrefix(l.said[said].from, envPrefix) {
+// spelledLike returns key as an environment variable if other was set through the environment,
+// which is typical in containers. Otherwise it returns key unchanged.
+func (l *loader) spelledLike(said, key string) string {
+	if strings.HasPrefix(l.settings[said].from, envPrefix) {
 		return envPrefix + envName(key)
 	}
 	return key
 }
 
-func (l *loader) set(keys ...string) bool {
-	return slices.ContainsFunc(keys, func(k string) bool { _, ok := l.said[k]; return ok })
+// isSet reports whether any of the keys has a non-empty value from any source.
+func (l *loader) isSet(keys ...string) bool {
+	return slices.ContainsFunc(keys, func(k string) bool { _, ok := l.settings[k]; return ok })
 }
 
-func (l *loader) describe() {
+func (l *loader) reportValues() {
 	for i := range l.keys {
 		k := &l.keys[i]
 		if k.Nothing != "" {
 			continue
 		}
 		source := "default"
-		if s, ok := l.said[k.Name]; ok {
+		if s, ok := l.settings[k.Name]; ok {
 			source = s.from
 		}
-		if why, ok := l.why[k.Name]; ok {
+		if why, ok := l.reasons[k.Name]; ok {
 			source = why
 		}
 		l.report.Values = append(l.report.Values, Value{k.Name, k.value(l.config), source})

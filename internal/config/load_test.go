@@ -15,8 +15,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
 )
 
-// dir writes conf files and returns their directory. files alternates names and contents.
-func dir(t *testing.T, files ...string) string {
+// confDir writes files to a temporary directory and returns its path. The arguments alternate
+// between file names and contents.
+func confDir(t *testing.T, files ...string) string {
 	t.Helper()
 	d := t.TempDir()
 	for i := 0; i < len(files); i += 2 {
@@ -36,7 +37,7 @@ func mustLoad(t *testing.T, o Options) (*Config, *Report) {
 	return c, r
 }
 
-// What a broker without any configuration does is a promise; every field is spelled out.
+// Users rely on the defaults, so this test spells out every field.
 func TestDefaults(t *testing.T) {
 	c, r := mustLoad(t, Options{})
 	here := []string{"localhost"}
@@ -88,7 +89,7 @@ func TestDefaults(t *testing.T) {
 }
 
 func TestPrecedence(t *testing.T) {
-	conf := dir(t, ConnectConf, "mqttPort=1\nmaxConn=2\nmqttWsPort=3\n")
+	conf := confDir(t, ConnectConf, "mqttPort=1\nmaxConn=2\nmqttWsPort=3\n")
 	c, r := mustLoad(t, Options{
 		ConfDir: conf,
 		Environ: []string{"ROCKETMQTT_MQTT_PORT=11", "ROCKETMQTT_MAXCONN=12", "ROCKETMQTT_CONF=x", "PATH=/bin"},
@@ -112,18 +113,19 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// An empty value asks for the default, also where a weaker source says something else.
+// An empty value selects the default, even if a source with lower precedence sets the key.
 func TestEmptyIsDefault(t *testing.T) {
-	conf := dir(t, ServiceConf, "username=\nsecretKey=  \nlogLevel=debug\n")
+	conf := confDir(t, ServiceConf, "username=\nsecretKey=  \nlogLevel=debug\n")
 	c, _ := mustLoad(t, Options{ConfDir: conf, Set: []string{"logLevel="}})
 	if c.Auth.Username != "" || c.Auth.SecretKey != "" || c.Log.Level != slog.LevelInfo {
 		t.Errorf("%+v", c)
 	}
 }
 
-// The files of the Java distribution, its sample values included, are understood but for retained messages and wills.
+// The conf files of the Java distribution are accepted with their sample values. Keys for the meta
+// service are ignored.
 func TestJavaConf(t *testing.T) {
-	conf := dir(t,
+	conf := confDir(t,
 		ConnectConf, "mqttPort=1884\nmaxPacketSizeInByte=1048576\nnettyWorkerThreadNum=8\nenablePrometheus=true\nexporterPort=9091\n",
 		ServiceConf, "username=rocketmq\nsecretKey=12345678\nNAMESRV_ADDR=10.0.0.1:9876;10.0.0.2:9876\n"+
 			"eventNotifyRetryTopic=n\nclientRetryTopic=r\nmetaAddr=10.0.0.3:8081\n",
@@ -144,78 +146,79 @@ func TestJavaConf(t *testing.T) {
 	}
 }
 
-// In a container all is said by the environment, so what to add is written in its way.
-func TestAdviceForContainers(t *testing.T) {
+// Containers are configured through the environment, so the error suggests environment variables
+// instead of keys.
+func TestErrorSuggestsEnvironmentVariables(t *testing.T) {
 	_, _, err := Load(Options{Environ: []string{"ROCKETMQTT_BIND_ADDRESS=*"}})
-	if want := "or ROCKETMQTT_USERNAME and ROCKETMQTT_SECRET_KEY, or say ROCKETMQTT_ALLOW_ANONYMOUS=true"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "or ROCKETMQTT_USERNAME and ROCKETMQTT_SECRET_KEY, or allow this with ROCKETMQTT_ALLOW_ANONYMOUS=true"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}
 }
 
-func TestRefused(t *testing.T) {
+func TestInvalidConfig(t *testing.T) {
 	tests := []struct {
 		name string
-		conf string   // service.conf
-		set  []string // beside it
-		want string   // in the error
+		conf string   // contents of service.conf
+		set  []string // --set arguments
+		want string   // substring of the error
 	}{
-		{"events among messages", "", []string{"clientEventTopic=MQTT_DEFAULT"}, "clientEventTopic (--set) and defaultTopic (default) are both MQTT_DEFAULT"},
-		{"events are no topic", "", []string{"clientEventTopic=a/b"}, "want a topic name of letters"},
+		{"event topic equals default topic", "", []string{"clientEventTopic=MQTT_DEFAULT"}, "clientEventTopic (--set) and defaultTopic (default) are both MQTT_DEFAULT"},
+		{"invalid event topic", "", []string{"clientEventTopic=a/b"}, "want a topic name of up to 127 letters"},
 		{"number", "", []string{"maxConn=many"}, `--set: maxConn="many": want a whole number from 1 to 10000000`},
 		{"file and line", "\n# c\nmqttPort=65536", nil, `service.conf:3: mqttPort="65536": want a port from 1 to 65535, 0 for any free one, or off`},
 		{"bool", "", []string{"enableTlsSever=maybe"}, "want true or false"},
 		{"size", "", []string{"segmentSize=64 ZB"}, "want bytes from 1MB to 1GB, as a number or with KB, MB or GB"},
-		{"size beyond", "", []string{"segmentSize=2GB"}, "want bytes from 1MB to 1GB"},
+		{"size too large", "", []string{"segmentSize=2GB"}, "want bytes from 1MB to 1GB"},
 		{"size overflow", "", []string{"diskReserve=9999999999999GB"}, "want bytes"},
-		{"time without unit", "", []string{"connectTimeout=10"}, "want a time from 1s to 10m, with ms, s, m, h or d"},
-		{"time not endless", "", []string{"connectTimeout=never"}, "want a time"},
-		{"word", "", []string{"flushDiskType=FLUSH"}, "want SYNC_FLUSH or ASYNC_FLUSH"},
+		{"duration without unit", "", []string{"connectTimeout=10"}, "want a duration from 1s to 10m, with unit ms, s, m, h or d"},
+		{"duration cannot be never", "", []string{"connectTimeout=never"}, "want a duration"},
+		{"enumeration", "", []string{"flushDiskType=FLUSH"}, "want SYNC_FLUSH or ASYNC_FLUSH"},
 		{"level", "", []string{"logLevel=trace"}, "want debug, info, warn or error"},
-		{"address", "", []string{"bindAddress=192.168.1"}, `"192.168.1": want IP addresses or host names`},
-		{"address with a port", "", []string{"bindAddress=localhost:1883"}, `"localhost:1883": want IP addresses`},
+		{"address", "", []string{"bindAddress=192.168.1"}, `"192.168.1": want comma-separated IP addresses or host names`},
+		{"address with a port", "", []string{"bindAddress=localhost:1883"}, `"localhost:1883": want comma-separated IP addresses`},
 		{"origin with a path", "", []string{"allowedOrigins=https://example.com/x"}, `"https://example.com/x": want * for all`},
-		{"balancer without an address", "", []string{"proxyProtocolTrustedIPs=10.0.0.0/8,haproxy"}, `"haproxy": want IP addresses or networks`},
-		{"no address", "", []string{"exporterAddress=,"}, "want IP addresses"},
-		{"one of two addresses is open", "", []string{"bindAddress=127.0.0.1,10.0.0.1"}, "opens the broker to other machines"},
-		{"a name is open", "", []string{"bindAddress=broker.example.com"}, "opens the broker to other machines"},
+		{"balancer given by name", "", []string{"proxyProtocolTrustedIPs=10.0.0.0/8,haproxy"}, `"haproxy": want comma-separated IP addresses or networks`},
+		{"no address", "", []string{"exporterAddress=,"}, "want comma-separated IP addresses"},
+		{"one of two addresses is exposed", "", []string{"bindAddress=127.0.0.1,10.0.0.1"}, "exposes the broker to other machines"},
+		{"host name is exposed", "", []string{"bindAddress=broker.example.com"}, "exposes the broker to other machines"},
 		{"name server", "", []string{"NAMESRV_ADDR=10.0.0.1"}, "want host:port"},
 		{"name server without a port", "", []string{"NAMESRV_ADDR=2001:db8::1"}, "want host:port"},
 		{"no replacement", "", []string{"replacedBrokers=broker-a"}, "want old:new"},
 		{"replaced twice", "", []string{"replacedBrokers=a:b;a:c"}, `"a:c": want old:new`},
-		{"replaced by who is replaced", "", []string{"replacedBrokers=a:b;b:c"}, `"a:b": want old:new`},
-		{"first topic", "", []string{"staticFirstTopics=a,#"}, `"#": want topic names`},
-		{"first topic in Unicode", "staticFirstTopics=a,größe,b", nil, `"größe": want topic names`},
-		{"first topic with a percent sign", "", []string{"staticFirstTopics=%RETRY%g"}, `"%RETRY%g": want topic names`},
-		{"first topic too long", "", []string{"staticFirstTopics=a," + strings.Repeat("x", 128)}, "want topic names"},
-		{"more first topics than may be", "", onRocketMQ("maxFirstTopics=1", "staticFirstTopics=a,b/c"), "staticFirstTopics (--set) names 2 first levels, more than maxFirstTopics (--set)=1"},
+		{"replacement is itself replaced", "", []string{"replacedBrokers=a:b;b:c"}, `"a:b": want old:new`},
+		{"first-level topic", "", []string{"staticFirstTopics=a,#"}, `"#": want comma-separated topic names`},
+		{"first-level topic in Unicode", "staticFirstTopics=a,größe,b", nil, `"größe": want comma-separated topic names`},
+		{"first-level topic with a percent sign", "", []string{"staticFirstTopics=%RETRY%g"}, `"%RETRY%g": want comma-separated topic names`},
+		{"first-level topic too long", "", []string{"staticFirstTopics=a," + strings.Repeat("x", 128)}, "want comma-separated topic names"},
+		{"too many first-level topics", "", onRocketMQ("maxFirstTopics=1", "staticFirstTopics=a,b/c"), "staticFirstTopics (--set) lists 2 first-level topics, more than maxFirstTopics (--set)=1"},
 		{"default topic", "", []string{"defaultTopic=a/b"}, "want a topic name"},
-		{"reserved first topic", "", []string{"staticFirstTopics=$SYS"}, "want topic names"},
+		{"reserved first-level topic", "", []string{"staticFirstTopics=$SYS"}, "want comma-separated topic names"},
 		{"no equals sign", "", []string{"mqttPort"}, "--set mqttPort: want key=value"},
 		{"no name server", "", []string{"store=rocketmq", "enableMetaModule=false"}, "store (--set): set NAMESRV_ADDR"},
-		{"access key alone", "", onRocketMQ("rocketmqAccessKey=a"), "rocketmqAccessKey (--set) is set, but rocketmqSecretKey is not"},
-		{"RocketMQ's secret key alone", "", onRocketMQ("rocketmqSecretKey=s"), "rocketmqSecretKey (--set) is set, but rocketmqAccessKey is not"},
-		{"security token alone", "", onRocketMQ("rocketmqSecurityToken=s"), "set all three, or none"},
-		{"name alone", "username=u", nil, "secretKey is not: set both"},
-		{"key alone", "secretKey=k", nil, "username is not: set both"},
-		{"open without login", "", []string{"bindAddress=0.0.0.0"}, "say allowAnonymous=true"},
-		{"open IPv6 without login", "", []string{"bindAddress=::"}, "say allowAnonymous=true"},
-		{"open on one interface", "", []string{"bindAddress=192.0.2.1"}, "say allowAnonymous=true"},
-		{"nobody can log in", "", []string{"allowAnonymous=false"}, "nobody could connect"},
+		{"only an access key", "", onRocketMQ("rocketmqAccessKey=a"), "rocketmqAccessKey (--set) is set, but rocketmqSecretKey is not"},
+		{"only a RocketMQ secret key", "", onRocketMQ("rocketmqSecretKey=s"), "rocketmqSecretKey (--set) is set, but rocketmqAccessKey is not"},
+		{"only a security token", "", onRocketMQ("rocketmqSecurityToken=s"), "set all three, or none"},
+		{"username without secretKey", "username=u", nil, "secretKey is not: set both"},
+		{"secretKey without username", "secretKey=k", nil, "username is not: set both"},
+		{"exposed without authentication", "", []string{"bindAddress=0.0.0.0"}, "allow this with allowAnonymous=true"},
+		{"exposed on IPv6 without authentication", "", []string{"bindAddress=::"}, "allow this with allowAnonymous=true"},
+		{"exposed on one interface", "", []string{"bindAddress=192.0.2.1"}, "allow this with allowAnonymous=true"},
+		{"no client can connect", "", []string{"allowAnonymous=false"}, "no client could connect"},
 		{"same port", "", []string{"mqttWsPort=1883"}, "mqttPort (default) and mqttWsPort (--set) are both 1883"},
 		{"same port as metrics", "", []string{"mqttPort=9090"}, "mqttPort (--set) and exporterPort (default) are both 9090"},
-		{"no listener", "", []string{"mqttPort=off", "mqttWsPort=off"}, "every listener is off"},
-		{"no authority", "", []string{"enableTlsSever=true", "needClientAuth=true"}, "set sslCaCertFile"},
-		{"water marks", "", []string{"lowWater=262144"}, "must be below highWater"},
+		{"no listener", "", []string{"mqttPort=off", "mqttWsPort=off"}, "all listeners are off"},
+		{"no client CA", "", []string{"enableTlsSever=true", "needClientAuth=true"}, "set sslCaCertFile"},
+		{"watermarks", "", []string{"lowWater=262144"}, "must be less than highWater"},
 		{"packet and segment", "", []string{"segmentSize=1MB", "maxPacketSizeInByte=1000000"}, "at most half of segmentSize"},
 		{"retention and segment", "", []string{"retentionBytes=64MB"}, "at least twice segmentSize"},
-		{"escape", `mqttPort=\u00zz`, nil, "service.conf:1: not a line of Java properties"},
-		{"encoding", "localAddress=\xff", nil, "service.conf:1: not UTF-8"},
+		{"escape", `mqttPort=\u00zz`, nil, "service.conf:1: invalid Java properties syntax"},
+		{"encoding", "localAddress=\xff", nil, "service.conf:1: not valid UTF-8"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			c, r, err := Load(Options{ConfDir: dir(t, ServiceConf, tt.conf), Set: tt.set})
+			c, r, err := Load(Options{ConfDir: confDir(t, ServiceConf, tt.conf), Set: tt.set})
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("got %v, want %q in it", err, tt.want)
+				t.Errorf("got %v, want an error containing %q", err, tt.want)
 			}
 			if !errors.Is(err, ErrInvalid) || c != nil || r == nil {
 				t.Errorf("ErrInvalid %v, Config %v, Report %v", errors.Is(err, ErrInvalid), c, r)
@@ -232,8 +235,8 @@ func TestConfDirRefused(t *testing.T) {
 	}
 }
 
-// Every mistake is told at once.
-func TestAllMistakes(t *testing.T) {
+// All errors are reported at once.
+func TestAllErrorsReported(t *testing.T) {
 	_, _, err := Load(Options{Set: []string{"maxConn=x", "logLevel=y", "z"}})
 	if n := strings.Count(err.Error(), "\n"); n != 3 {
 		t.Errorf("%d lines in %v", n, err)
@@ -249,18 +252,18 @@ func TestAnonymous(t *testing.T) {
 		anonymous      bool
 		onlyOnLoopback bool
 	}{
-		{"nothing said", nil, "localhost", true, true},
+		{"defaults", nil, "localhost", true, true},
 		{"IPv6 loopback", []string{"bindAddress=::1"}, "::1", true, true},
 		{"mapped loopback", []string{"bindAddress=::ffff:127.0.0.1"}, "::ffff:127.0.0.1", true, true},
 		{"both loopbacks", []string{"bindAddress=127.0.0.1, [::1]"}, "127.0.0.1,::1", true, true},
-		{"names", append(login, "bindAddress=localhost broker.example.com"), "localhost,broker.example.com", false, true},
-		{"all and one", append(login, "bindAddress=10.0.0.1;*"), "*", false, true},
-		{"all of both kinds", append(login, "bindAddress=0.0.0.0,::"), "*", false, true},
-		{"said", []string{"allowAnonymous=true"}, "localhost", true, false},
-		{"open and said", []string{"bindAddress=*", "allowAnonymous=true"}, "*", true, false},
-		{"login", login, "*", false, true},
-		{"login on loopback", append(login, "bindAddress=127.0.0.1"), "127.0.0.1", false, true},
-		{"login and anonymous", append(login, "allowAnonymous=true"), "*", true, false},
+		{"host names", append(login, "bindAddress=localhost broker.example.com"), "localhost,broker.example.com", false, true},
+		{"wildcard and one address", append(login, "bindAddress=10.0.0.1;*"), "*", false, true},
+		{"IPv4 and IPv6 wildcards", append(login, "bindAddress=0.0.0.0,::"), "*", false, true},
+		{"explicit", []string{"allowAnonymous=true"}, "localhost", true, false},
+		{"exposed explicitly", []string{"bindAddress=*", "allowAnonymous=true"}, "*", true, false},
+		{"authentication", login, "*", false, true},
+		{"authentication on loopback", append(login, "bindAddress=127.0.0.1"), "127.0.0.1", false, true},
+		{"authentication and anonymous", append(login, "allowAnonymous=true"), "*", true, false},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -278,20 +281,20 @@ func TestWarnings(t *testing.T) {
 		o    Options
 		want string
 	}{
-		{"near", Options{Set: []string{"mqtPort=1"}}, `--set: no key is called "mqtPort"; did you mean mqttPort?`},
-		{"quotes", Options{Set: []string{`username="u"`, "secretKey=k"}}, "--set: username is in quotes, which count: take them off"},
-		{"comment", Options{Set: []string{"username=u # of the site", "secretKey=k"}}, "--set: username has what looks like a comment, and counts"},
-		{"near a key without meaning", Options{Set: []string{"metaAdr=1"}}, "did you mean metaAddr?"},
-		{"far", Options{Set: []string{"completelyDifferent=1"}}, `no key is called "completelyDifferent"`},
-		{"environment", Options{Environ: []string{"ROCKETMQTT_MQTT_PROT=1"}}, "ROCKETMQTT_MQTT_PROT: no such key; did you mean ROCKETMQTT_MQTT_PORT?"},
-		{"twice", Options{Set: []string{"maxConn=1", "maxConn=2"}}, "maxConn was said before (--set)"},
-		{"TLS off", Options{Set: []string{"mqttTlsPort=1"}}, "mqttTlsPort (--set) does nothing: enableTlsSever is false"},
-		{"deep first topic", Options{Set: []string{"staticFirstTopics=a,iot/devices"}}, "iot/devices stands for its first level, iot"},
-		{"name servers for nothing", Options{Set: []string{"store=embedded", "NAMESRV_ADDR=h:1"}}, "NAMESRV_ADDR (--set) is not used with store=embedded"},
-		{"access key for nothing", Options{Set: []string{"rocketmqAccessKey=a"}}, "rocketmqAccessKey (--set) is not used with store=embedded"},
-		{"authority for nothing", Options{Set: onRocketMQ("rocketmqCaCertFile=x")}, "rocketmqCaCertFile (--set) does nothing: rocketmqTls is false"},
-		{"larger than brokers take", Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")}, "unless their maxMessageSize says more"},
-		{"space in secret", Options{Set: []string{"username=u", "secretKey=k "}}, "secretKey begins or ends with white space"},
+		{"misspelled key", Options{Set: []string{"mqtPort=1"}}, `--set: unknown key "mqtPort"; did you mean mqttPort?`},
+		{"quotes", Options{Set: []string{`username="u"`, "secretKey=k"}}, "--set: username is enclosed in quotes, which are part of the value: remove them"},
+		{"comment", Options{Set: []string{"username=u # of the site", "secretKey=k"}}, "--set: username ends in what looks like a comment, which is part of the value"},
+		{"misspelled ignored key", Options{Set: []string{"metaAdr=1"}}, "did you mean metaAddr?"},
+		{"no similar key", Options{Set: []string{"completelyDifferent=1"}}, `unknown key "completelyDifferent"`},
+		{"environment", Options{Environ: []string{"ROCKETMQTT_MQTT_PROT=1"}}, "ROCKETMQTT_MQTT_PROT: unknown key; did you mean ROCKETMQTT_MQTT_PORT?"},
+		{"set twice", Options{Set: []string{"maxConn=1", "maxConn=2"}}, "maxConn was already set (--set)"},
+		{"TLS off", Options{Set: []string{"mqttTlsPort=1"}}, "mqttTlsPort (--set) has no effect because enableTlsSever is false"},
+		{"topic with several levels", Options{Set: []string{"staticFirstTopics=a,iot/devices"}}, "iot/devices is treated as its first-level topic, iot"},
+		{"unused name servers", Options{Set: []string{"store=embedded", "NAMESRV_ADDR=h:1"}}, "NAMESRV_ADDR (--set) has no effect with store=embedded"},
+		{"unused access key", Options{Set: []string{"rocketmqAccessKey=a"}}, "rocketmqAccessKey (--set) has no effect with store=embedded"},
+		{"unused CA", Options{Set: onRocketMQ("rocketmqCaCertFile=x")}, "rocketmqCaCertFile (--set) has no effect because rocketmqTls is false"},
+		{"packet size above the brokers' limit", Options{Set: onRocketMQ("maxPacketSizeInByte=16MB")}, "unless their maxMessageSize is raised"},
+		{"space in secret", Options{Set: []string{"username=u", "secretKey=k "}}, "secretKey has leading or trailing whitespace"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -301,9 +304,9 @@ func TestWarnings(t *testing.T) {
 			}
 		})
 	}
-	conf := dir(t, ConnectConf, "store=embedded\n", ServiceConf, "store=embedded\n")
+	conf := confDir(t, ConnectConf, "store=embedded\n", ServiceConf, "store=embedded\n")
 	_, r := mustLoad(t, Options{ConfDir: conf})
-	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "store belongs in service.conf") || !strings.Contains(r.Warnings[1], "connect.conf:1); this one counts") {
+	if len(r.Warnings) != 2 || !strings.Contains(r.Warnings[0], "store belongs in service.conf") || !strings.Contains(r.Warnings[1], "connect.conf:1); using this value") {
 		t.Errorf("key in the wrong file: %q", r.Warnings)
 	}
 }
@@ -315,7 +318,8 @@ func TestStaticFirstTopics(t *testing.T) {
 	}
 }
 
-// A secret is in no error, no warning and no report, wherever it was said and however wrong it was.
+// Secrets never appear in errors, warnings or the report, regardless of their source and of whether
+// they are valid.
 func TestSecretsAreNotShown(t *testing.T) {
 	const canary = "canary-7f3a"
 	for _, o := range []Options{
@@ -323,7 +327,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 		{Set: []string{"username=u", "secretKey= " + canary, "secretKey=" + canary}},
 		{Set: []string{"secretKey=" + canary}},
 		{Environ: []string{"ROCKETMQTT_SECRET_KEY=" + canary}},
-		{ConfDir: dir(t, ServiceConf, "secretKey="+canary+"\n"), Set: []string{"maxConn=x"}},
+		{ConfDir: confDir(t, ServiceConf, "secretKey="+canary+"\n"), Set: []string{"maxConn=x"}},
 		{Set: []string{"sslServerKeyPassword=" + canary}},
 		{Set: onRocketMQ("rocketmqAccessKey=a", "rocketmqSecretKey="+canary, "rocketmqSecurityToken="+canary)},
 		{Set: onRocketMQ("rocketmqSecretKey=" + canary)},
@@ -342,7 +346,7 @@ func TestSecretsAreNotShown(t *testing.T) {
 	}
 }
 
-// A page from elsewhere needs a login, or to be listed.
+// Pages from other origins are allowed only if clients must authenticate or the origin is listed.
 func TestOrigins(t *testing.T) {
 	login := []string{"username=u", "secretKey=k"}
 	for _, tt := range []struct {
@@ -361,7 +365,7 @@ func TestOrigins(t *testing.T) {
 	}
 }
 
-// A network is one whatever address of it is written.
+// The host bits of a network address are masked off.
 func TestBalancers(t *testing.T) {
 	c, _ := mustLoad(t, Options{Set: []string{"proxyProtocolTrustedIPs=10.1.2.3/8, 192.0.2.1,::1"}})
 	if got := fmt.Sprint(c.Listeners.Balancers); got != "[10.0.0.0/8 192.0.2.1/32 ::1/128]" {
@@ -369,7 +373,7 @@ func TestBalancers(t *testing.T) {
 	}
 }
 
-// Metrics have no login: who else can read them does not follow from who can connect.
+// The metrics port has no authentication, so exposing the broker to clients does not expose it.
 func TestExporter(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -378,13 +382,13 @@ func TestExporter(t *testing.T) {
 		port Port
 	}{
 		{"default", nil, "localhost", 9090},
-		{"open to clients", []string{"username=u", "secretKey=k"}, "localhost", 9090},
-		{"open to clients, said", []string{"bindAddress=*", "allowAnonymous=true"}, "localhost", 9090},
-		{"open", []string{"exporterAddress=*"}, "*", 9090},
-		{"elsewhere", []string{"exporterAddress=::1", "exporterPort=0"}, "::1", 0},
+		{"broker exposed with authentication", []string{"username=u", "secretKey=k"}, "localhost", 9090},
+		{"broker exposed anonymously", []string{"bindAddress=*", "allowAnonymous=true"}, "localhost", 9090},
+		{"all interfaces", []string{"exporterAddress=*"}, "*", 9090},
+		{"custom address and port", []string{"exporterAddress=::1", "exporterPort=0"}, "::1", 0},
 		{"off", []string{"exporterPort=off"}, "localhost", Off},
-		{"Java's way", []string{"enablePrometheus=false"}, "localhost", Off},
-		{"Java's way, and an MQTT port that is free thereby", []string{"enablePrometheus=false", "mqttPort=9090"}, "localhost", Off},
+		{"enablePrometheus=false", []string{"enablePrometheus=false"}, "localhost", Off},
+		{"enablePrometheus=false frees the port", []string{"enablePrometheus=false", "mqttPort=9090"}, "localhost", Off},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c, _ := mustLoad(t, Options{Set: tt.set})
@@ -395,7 +399,8 @@ func TestExporter(t *testing.T) {
 	}
 }
 
-// The Java proxy's retainMsgExpire is a number of milliseconds; with a unit it is as every other time.
+// As in the Java proxy, a plain number for retainMsgExpire means milliseconds. Units work as for
+// any other duration.
 func TestRetainMsgExpire(t *testing.T) {
 	for value, want := range map[string]time.Duration{
 		"259200000": 72 * time.Hour, "1h": time.Hour, "never": Never, "5000ms": 5 * time.Second, "0": 0, "-5": 0, "soon": 0, "10": 0,
@@ -410,24 +415,24 @@ func TestRetainMsgExpire(t *testing.T) {
 	}
 }
 
-// onRocketMQ is what store=rocketmq needs, and set beside it.
+// onRocketMQ returns the settings that select the RocketMQ store, followed by set.
 func onRocketMQ(set ...string) []string {
 	return append([]string{"NAMESRV_ADDR=127.0.0.1:9876", "enableMetaModule=false"}, set...)
 }
 
-// The file of the request that RocketMQ without a meta module begins with.
+// A typical service.conf for running on RocketMQ without the meta module is accepted.
 func TestMetaOffOnRocketMQ(t *testing.T) {
-	conf := dir(t, ServiceConf, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=192.168.1.200:9876\n")
+	conf := confDir(t, ServiceConf, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=192.168.1.200:9876\n")
 	c, r := mustLoad(t, Options{ConfDir: conf})
 	if c.Store.Type != StoreRocketMQ || c.Meta.Enabled || !reflect.DeepEqual(c.RocketMQ.StaticFirstTopics, []string{"topicA", "iot"}) || c.LocalIP().String() != "192.168.1.100" {
 		t.Errorf("%+v", c)
 	}
-	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "service.conf:2): iot/devices stands for its first level, iot") {
+	if len(r.Warnings) != 1 || !strings.Contains(r.Warnings[0], "service.conf:2): iot/devices is treated as its first-level topic, iot") {
 		t.Errorf("warnings %q", r.Warnings)
 	}
 }
 
-// What localAddress is when it is an address; any other text is a label only.
+// LocalIP parses localAddress if it is an IP address. Any other text is only a label.
 func TestLocalIP(t *testing.T) {
 	for address, want := range map[string]string{
 		"10.0.0.1": "10.0.0.1", "::ffff:10.0.0.1": "10.0.0.1", "fe80::1%eth0": "fe80::1", "node-a": "invalid IP", "10.0.0.1:1883": "invalid IP", "": "invalid IP",
@@ -439,7 +444,7 @@ func TestLocalIP(t *testing.T) {
 	}
 }
 
-// "off" is no topic: an empty value would be the default.
+// "off" disables the default topic. An empty value cannot do that, because it selects the default.
 func TestDefaultTopic(t *testing.T) {
 	for value, want := range map[string]string{"": "MQTT_DEFAULT", "off": "", "fleet": "fleet"} {
 		if c, _ := mustLoad(t, Options{Set: []string{"defaultTopic=" + value}}); c.RocketMQ.DefaultTopic != want {
@@ -448,9 +453,10 @@ func TestDefaultTopic(t *testing.T) {
 	}
 }
 
-// Variables that commands read are no keys, and no typing errors either.
-func TestVariablesOfCommands(t *testing.T) {
+// Environment variables that set command-line flags are not treated as keys, so they cause no
+// warning.
+func TestFlagVariablesAreNotKeys(t *testing.T) {
 	if got := readEnv([]string{"ROCKETMQTT_CONF=x", "ROCKETMQTT_DOCTOR_PASSWORD=y"}, nil); len(got) != 0 {
-		t.Errorf("taken for settings: %v", got)
+		t.Errorf("treated as settings: %v", got)
 	}
 }

@@ -1,11 +1,11 @@
 package config
 
-// permissionKeys are about what clients may publish and read.
+// permissionKeys returns the keys that control what clients may publish and read.
 func permissionKeys() []Key {
 	return []Key{
 		key(ServiceConf, "aclFile", "", files(), func(c *Config) *string { return &c.ACL.File },
-			"What clients may publish and read, as mosquitto's acl_file has it; a change takes effect within a second. A relative path starts at the conf directory. Default: everybody may use every topic. See docs/permissions.md."),
+			"File of rules for what clients may publish and read, in the format of mosquitto's acl_file. Changes take effect within a second. A relative path starts at the conf directory. Default: every client may use every topic. See docs/permissions.md."),
 		key(ServiceConf, "deniedPublish", DeniedAcknowledge, oneOf(DeniedAcknowledge, DeniedClose), func(c *Config) *string { return &c.ACL.DeniedPublish },
-			"What an MQTT 3 client hears that publishes to a topic where it may not: acknowledge, as if the message were taken, or close, the end of its connection. An MQTT 5 client is told 0x87."),
+			"How to respond when an MQTT 3 client publishes to a forbidden topic. acknowledge drops the message but acknowledges it, and close disconnects the client. MQTT 5 clients always receive 0x87."),
 	}
 }

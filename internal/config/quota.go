@@ -2,13 +2,15 @@ package config
 
 import "strings"
 
-// autoQuota is the value of maxConnPerAddress and maxConnPerUser that follows maxConn.
+// autoQuota represents the value auto of maxConnPerAddress and maxConnPerUser, which derives the
+// quota from maxConn.
 const autoQuota = -1
 
-// leastAutoQuota keeps auto away from small installations: there one balancer or one user may well have all of maxConn.
-const leastAutoQuota = 90_000
+// minAutoQuota is the lowest automatic quota. It exempts small installations, where one load
+// balancer or one user may legitimately use all of maxConn.
+const minAutoQuota = 90_000
 
-// quotas are numbers of connections, or auto.
+// quotas parses a number of connections or auto.
 func quotas() kind[int] {
 	number := ints(0, 100_000_000)
 	return kind[int]{
@@ -28,9 +30,10 @@ func quotas() kind[int] {
 	}
 }
 
-// ConnectionQuotas returns how many connections one address and one user may have; 0: as many as all clients together.
+// ConnectionQuotas returns the maximum number of connections per address and per user. 0 means that
+// only maxConn applies.
 func (c *Config) ConnectionQuotas() (address, user int) {
-	auto := max(c.Connections.Max/10*9, leastAutoQuota)
+	auto := max(c.Connections.Max/10*9, minAutoQuota)
 	if auto >= c.Connections.Max {
 		auto = 0
 	}
@@ -40,7 +43,7 @@ func (c *Config) ConnectionQuotas() (address, user int) {
 	}
 	switch {
 	case user != autoQuota:
-	case c.Auth.Username != "": // the signature has one user for the whole fleet
+	case c.Auth.Username != "": // with signature authentication, the whole fleet shares one user
 		user = 0
 	default:
 		user = auto

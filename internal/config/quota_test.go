@@ -2,7 +2,8 @@ package config
 
 import "testing"
 
-// By default one address or user leaves a tenth of maxConn to the others. A small installation, and a fleet with the signature's one user, may have all of it.
+// By default, one address or user must leave 10% of maxConn for the others. Small installations are
+// exempt, and so is the single user of signature authentication.
 func TestConnectionQuotas(t *testing.T) {
 	for _, tc := range []struct {
 		set           []string
@@ -17,7 +18,7 @@ func TestConnectionQuotas(t *testing.T) {
 	} {
 		c, _ := mustLoad(t, Options{Set: tc.set})
 		if address, user := c.ConnectionQuotas(); address != tc.address || user != tc.user {
-			t.Errorf("%v: %d of an address, %d of a user; want %d and %d", tc.set, address, user, tc.address, tc.user)
+			t.Errorf("%v: got %d per address and %d per user, want %d and %d", tc.set, address, user, tc.address, tc.user)
 		}
 	}
 }

@@ -7,11 +7,12 @@ import (
 	"text/tabwriter"
 )
 
-// Write prints the effective configuration, then who gets in and what he may use, what was ignored, what differs from the Java proxy, and the warnings. Secrets are masked.
+// Write prints the effective configuration, followed by who can connect, the client limits, the
+// ignored keys, the differences from the Java proxy and the warnings. Secrets are masked.
 func (r *Report) Write(w io.Writer) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, v := range r.Values {
-		fmt.Fprintf(t, "%s\t= %s\t# %s\n", v.Key, v.Value, v.Source) //nolint:errcheck // Flush tells
+		fmt.Fprintf(t, "%s\t= %s\t# %s\n", v.Key, v.Value, v.Source) //nolint:errcheck // Flush returns the error
 	}
 	if err := t.Flush(); err != nil {
 		return err
@@ -26,10 +27,10 @@ func (r *Report) Write(w io.Writer) error {
 			b.WriteString("  " + l + "\n")
 		}
 	}
-	section("Clients get in, by port:", r.Access)
-	section("They may use:", r.Limits)
-	section("Accepted, but without meaning here:", r.Ignored)
-	section("What differs from the Java proxy, which these files were written for (docs/from-java.md has the rest):", r.Differs)
+	section("Client access by port:", r.Access)
+	section("Client limits:", r.Limits)
+	section("Java proxy keys that are ignored:", r.Ignored)
+	section("These files were written for the Java proxy. Differences (see docs/from-java.md for more):", r.Differs)
 	section("Warnings:", r.Warnings)
 	_, err := io.WriteString(w, b.String())
 	return err

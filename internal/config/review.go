@@ -9,16 +9,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
 )
 
-// Exposure says what can be reached from where. Remedy is empty if there is nothing to change.
+// Exposure is one finding of the security review. Remedy is empty if nothing needs to change.
 type Exposure struct{ Text, Remedy string }
 
-// Review returns the security section of doctor. It only knows the configuration, and not the
-// firewalls around the node.
+// Review returns the security section of `rocketmqtt doctor`. It is based only on the
+// configuration, so it cannot take firewalls into account.
 func (c *Config) Review() (all []Exposure) {
-	for _, on := range c.listenersInUse() {
-		all = append(all, c.reviewListener(on))
+	for _, listener := range c.listenersInUse() {
+		all = append(all, c.reviewListener(listener))
 	}
-	if c.fromElsewhere() {
+	if c.acceptsRemoteClients() {
 		all = append(all, c.reviewAccess()...)
 	}
 	for _, trusted := range []struct {
@@ -35,43 +35,43 @@ func (c *Config) Review() (all []Exposure) {
 	return append(all, c.reviewOperations()...)
 }
 
-func reach(hosts []string) string {
+func describeReach(hosts []string) string {
 	if onLoopback(hosts) {
 		return "from this machine only"
 	}
 	return "from the network (" + strings.ReplaceAll(strings.Join(hosts, ","), allInterfaces, "all interfaces") + ")"
 }
 
-func (c *Config) reviewListener(on listenerInUse) Exposure {
-	methods := on.Methods
+func (c *Config) reviewListener(listener listenerInUse) Exposure {
+	methods := listener.Methods
 	if methods == nil {
 		methods = c.Auth.Methods
 	}
 	methods = slices.DeleteFunc(slices.Clone(methods), func(m string) bool { return m == auth.LoginAnonymous })
-	anonymous, exposed := c.AdmitsAnonymous(on.Listener), !onLoopback(on.BindAddress)
-	needsCertificate := on.tls && c.TLS.RequireClientCert
+	anonymous, exposed := c.AdmitsAnonymous(listener.Listener), !onLoopback(listener.BindAddress)
+	needsCertificate := listener.tls && c.TLS.RequireClientCert
 	how := "with authentication by " + strings.Join(methods, ", ")
 	switch {
 	case anonymous && needsCertificate:
-		how = "with any client certificate of sslCaCertFile"
+		how = "with any client certificate issued by a CA in sslCaCertFile"
 	case anonymous:
 		how = "without authentication"
 	}
-	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", on.key, on.Port, reach(on.BindAddress), how)}
+	e := Exposure{Text: fmt.Sprintf("%sPort %s is reachable %s, %s", listener.key, listener.Port, describeReach(listener.BindAddress), how)}
 	switch {
 	case anonymous && exposed && !needsCertificate:
-		e.Remedy = "set passwordFile, and remove allowAnonymous=true and the method anonymous; or set " + on.key + "BindAddress=localhost"
-	case anonymous && !needsCertificate && strings.HasPrefix(on.key, "mqttWs") && slices.Contains(c.Listeners.AllowedOrigins, "*"):
-		e.Text += ", and by every web page that is opened on it"
+		e.Remedy = "set passwordFile and remove allowAnonymous=true and the anonymous method, or set " + listener.key + "BindAddress=localhost"
+	case anonymous && !needsCertificate && strings.HasPrefix(listener.key, "mqttWs") && slices.Contains(c.Listeners.AllowedOrigins, "*"):
+		e.Text += ", including by any web page that is opened on this machine"
 		e.Remedy = "list your own pages in allowedOrigins"
-	case exposed && !on.tls && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
+	case exposed && !listener.tls && slices.ContainsFunc(methods, func(m string) bool { return m != auth.LoginCertificate }):
 		e.Text += ", without TLS"
-		e.Remedy = "unless a load balancer terminates TLS, credentials can be read on the way: set enableTlsServer=true and " + on.key + "Port=off"
+		e.Remedy = "unless a load balancer terminates TLS, credentials can be intercepted: set enableTlsServer=true and " + listener.key + "Port=off"
 	}
 	return e
 }
 
-// reviewAccess reviews what clients can do to each other.
+// reviewAccess reports the ways in which clients can interfere with each other.
 func (c *Config) reviewAccess() (all []Exposure) {
 	logins := c.AllLogins()
 	if c.ACL.File == "" && c.HTTP.ACL.URL == "" {
@@ -84,7 +84,7 @@ func (c *Config) reviewAccess() (all []Exposure) {
 	hasUsers := slices.ContainsFunc(logins, func(m string) bool { return m != auth.LoginAnonymous && m != auth.LoginSignature })
 	if hasUsers && !auth.Binding(c.Auth.BindClientID).Enabled() {
 		all = append(all, Exposure{
-			"bindClientId is off, so a user can take another's client ID, with its %c topics, and delete its offline session",
+			"bindClientId is off, so a user can take another user's client ID, access that client's %c topics and delete its offline session",
 			"set bindClientId=equal or prefix, unless your tokens or httpLoginUrl check the client ID",
 		})
 	}
@@ -97,22 +97,22 @@ func (c *Config) reviewOperations() (all []Exposure) {
 		if c.Console.UsersFile == "" && c.Console.Password == "" {
 			how = "without authentication"
 		}
-		e := Exposure{Text: fmt.Sprintf("consolePort %s is reachable %s, %s", c.Console.Port, reach(c.Console.Address), how)}
+		e := Exposure{Text: fmt.Sprintf("consolePort %s is reachable %s, %s", c.Console.Port, describeReach(c.Console.Address), how)}
 		if !onLoopback(c.Console.Address) {
 			e.Text += ", without TLS"
-			e.Remedy = "put it behind a proxy with TLS, and set consoleAddress=localhost"
+			e.Remedy = "put it behind a TLS reverse proxy and set consoleAddress=localhost"
 		} else if how != "with a password" && (c.AnyLogin() || c.ACL.File != "" || c.HTTP.ACL.URL != "") {
-			e.Remedy = "any local user can bypass the clients' authentication and ACL with it: set consolePassword"
+			e.Remedy = "any local user can use it to bypass client authentication and the ACL: set consolePassword"
 		}
 		all = append(all, e)
 	}
 	if c.Metrics.Port != Off {
-		all = append(all, Exposure{Text: fmt.Sprintf("exporterPort %s is reachable %s, without authentication; it shows counters and health",
-			c.Metrics.Port, reach(c.Metrics.Address))})
+		all = append(all, Exposure{Text: fmt.Sprintf("exporterPort %s is reachable %s, without authentication; it serves metrics and health checks",
+			c.Metrics.Port, describeReach(c.Metrics.Address))})
 	}
 	if c.Store.Type == StoreRocketMQ && c.RocketMQ.AccessKey == "" {
 		all = append(all, Exposure{
-			"RocketMQ is used without credentials, so whoever reaches it can read and write all messages, sessions and bans",
+			"RocketMQ is used without credentials, so anyone who can reach it can read and write all messages, sessions and bans",
 			"enable RocketMQ's ACL and set rocketmqAccessKey, or keep it on a private network",
 		})
 	}

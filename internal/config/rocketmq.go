@@ -11,72 +11,74 @@ func (l *loader) chooseStore() {
 	switch {
 	case c.Store.Type == "" && len(c.RocketMQ.NameServers) > 0:
 		c.Store.Type = StoreRocketMQ
-		l.why["store"] = "default: NAMESRV_ADDR is set"
+		l.reasons["store"] = "default: NAMESRV_ADDR is set"
 	case c.Store.Type == "":
 		c.Store.Type = StoreEmbedded
-		l.why["store"] = "default: NAMESRV_ADDR is not set"
+		l.reasons["store"] = "default: NAMESRV_ADDR is not set"
 	}
 }
 
-// rocketmq applies what holds with one store only.
-func (l *loader) rocketmq(confDir string) {
+// completeRocketMQ checks the keys that apply only on RocketMQ, and warns if they are set for the
+// embedded store.
+func (l *loader) completeRocketMQ(confDir string) {
 	c := l.config
 	c.RocketMQ.CAFile = resolve(confDir, c.RocketMQ.CAFile)
 	if c.Store.Type != StoreRocketMQ {
 		for _, key := range []string{"NAMESRV_ADDR", "rocketmqAccessKey"} {
-			if l.set(key) {
-				l.warn("%s is not used with store=embedded", l.where(key))
+			if l.isSet(key) {
+				l.warn("%s has no effect with store=embedded", l.withSource(key))
 			}
 		}
 		return
 	}
 	if len(c.RocketMQ.NameServers) == 0 {
-		l.fail("%s: set NAMESRV_ADDR to the name servers of that RocketMQ", l.where("store"))
+		l.fail("%s: set NAMESRV_ADDR to the addresses of the RocketMQ name servers", l.withSource("store"))
 	}
-	if c.Connections.MaxPacket > brokersTake {
-		l.warn("%s=%d: brokers take messages of 4 MiB with their properties unless their maxMessageSize says more, and larger ones are refused to their publisher", l.where("maxPacketSizeInByte"), c.Connections.MaxPacket)
+	if c.Connections.MaxPacket > defaultMaxMessageSize {
+		l.warn("%s=%d: RocketMQ brokers reject messages larger than 4 MiB, including properties, unless their maxMessageSize is raised", l.withSource("maxPacketSizeInByte"), c.Connections.MaxPacket)
 	}
-	l.credentials()
-	l.rocketmqTLS()
-	if least := minHeartbeats * c.Cluster.HeartbeatInterval; c.Cluster.NodeTimeout < least {
-		l.fail("%s is %v, less than %d times %s, so one late heartbeat would get a node declared dead: set nodeTimeout to %v or more",
-			l.where("nodeTimeout"), c.Cluster.NodeTimeout, minHeartbeats, l.where("nodeHeartbeatInterval"), least)
+	l.checkRocketMQCredentials()
+	l.checkRocketMQTLS()
+	if minimum := minHeartbeats * c.Cluster.HeartbeatInterval; c.Cluster.NodeTimeout < minimum {
+		l.fail("%s is %v, less than %d times %s, so a node could be declared dead after one late heartbeat: set nodeTimeout to %v or more",
+			l.withSource("nodeTimeout"), c.Cluster.NodeTimeout, minHeartbeats, l.withSource("nodeHeartbeatInterval"), minimum)
 	}
 }
 
-// minHeartbeats is the least number of heartbeat intervals in nodeTimeout. A busy node repeats its
-// heartbeat after up to three intervals (changelog.RepeatBeats).
+// minHeartbeats is the minimum number of heartbeat intervals in nodeTimeout. A busy node may take
+// up to three intervals to repeat its heartbeat; see package changelog.
 const minHeartbeats = 4
 
-// brokersTake is the default of RocketMQ's maxMessageSize, bytes.
-const brokersTake = 4 << 20
+// defaultMaxMessageSize is the default of RocketMQ's maxMessageSize, in bytes.
+const defaultMaxMessageSize = 4 << 20
 
-func (l *loader) credentials() {
+func (l *loader) checkRocketMQCredentials() {
 	c := l.config
 	switch {
 	case c.RocketMQ.AccessKey != "" && c.RocketMQ.SecretKey == "":
-		l.fail("%s is set, but rocketmqSecretKey is not: set both, or neither", l.where("rocketmqAccessKey"))
+		l.fail("%s is set, but rocketmqSecretKey is not: set both, or neither", l.withSource("rocketmqAccessKey"))
 	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecretKey != "":
-		l.fail("%s is set, but rocketmqAccessKey is not: set both, or neither", l.where("rocketmqSecretKey"))
+		l.fail("%s is set, but rocketmqAccessKey is not: set both, or neither", l.withSource("rocketmqSecretKey"))
 	case c.RocketMQ.AccessKey == "" && c.RocketMQ.SecurityToken != "":
-		l.fail("%s is set, but rocketmqAccessKey and rocketmqSecretKey are not: set all three, or none", l.where("rocketmqSecurityToken"))
+		l.fail("%s is set, but rocketmqAccessKey and rocketmqSecretKey are not: set all three, or none", l.withSource("rocketmqSecurityToken"))
 	}
 }
 
-func (l *loader) rocketmqTLS() {
+func (l *loader) checkRocketMQTLS() {
 	c := l.config
 	if !c.RocketMQ.TLS && c.RocketMQ.CAFile != "" {
-		l.warn("%s does nothing: rocketmqTls is false", l.where("rocketmqCaCertFile"))
+		l.warn("%s has no effect because rocketmqTls is false", l.withSource("rocketmqCaCertFile"))
 	}
 }
 
-// firstTopics cuts entries down to their first level and drops duplicates.
-func (l *loader) firstTopics() {
+// completeFirstTopics reduces each entry of staticFirstTopics to its first level and removes
+// duplicates.
+func (l *loader) completeFirstTopics() {
 	var out []string
 	for _, t := range l.config.RocketMQ.StaticFirstTopics {
 		first, rest, deeper := strings.Cut(strings.TrimPrefix(t, "/"), "/")
 		if deeper && rest != "" {
-			l.warn("%s: %s stands for its first level, %s", l.where("staticFirstTopics"), t, first)
+			l.warn("%s: %s is treated as its first-level topic, %s", l.withSource("staticFirstTopics"), t, first)
 		}
 		if !slices.Contains(out, first) {
 			out = append(out, first)
@@ -84,21 +86,22 @@ func (l *loader) firstTopics() {
 	}
 	l.config.RocketMQ.StaticFirstTopics = out
 	if l.config.Store.Type == StoreRocketMQ && len(out) > l.config.RocketMQ.MaxFirstTopics {
-		l.fail("%s names %d first levels, more than %s=%d", l.where("staticFirstTopics"), len(out), l.where("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
+		l.fail("%s lists %d first-level topics, more than %s=%d", l.withSource("staticFirstTopics"), len(out), l.withSource("maxFirstTopics"), l.config.RocketMQ.MaxFirstTopics)
 	}
 }
 
-// What both an MQTT first level and the name of a RocketMQ topic can be. RocketMQ would take % and | as well, which the store does not: they
-// begin and divide the names of RocketMQ's own queues.
+// topicName matches names that are valid both as an MQTT first-level topic and as a RocketMQ topic.
+// RocketMQ also allows % and |, but the store does not, because RocketMQ uses them as a prefix and
+// a separator in its internal names.
 const topicName = `[a-zA-Z0-9_-]{1,127}`
 
 var (
-	firstTopic = regexp.MustCompile(`^/?` + topicName + `(/.*)?$`)
-	wholeTopic = regexp.MustCompile(`^` + topicName + `$`)
+	firstTopic     = regexp.MustCompile(`^/?` + topicName + `(/.*)?$`)
+	exactTopicName = regexp.MustCompile(`^` + topicName + `$`)
 )
 
 func firstTopics() kind[[]string] {
-	return list(",", "topic names of letters, digits, _ and -, at most 127 long, separated by commas", func(s string) error {
+	return list(",", "comma-separated topic names of up to 127 letters, digits, _ and -", func(s string) error {
 		if !firstTopic.MatchString(s) {
 			return errNotAllowed
 		}
@@ -106,15 +109,15 @@ func firstTopics() kind[[]string] {
 	})
 }
 
-// topicNames takes the name of a RocketMQ topic, or off, which is no topic.
+// topicNames parses a RocketMQ topic name. The value off yields the empty string.
 func topicNames() kind[string] {
 	return kind[string]{
-		allowed: "a topic name of letters, digits, _ and -, at most 127 long, or off",
+		allowed: "a topic name of up to 127 letters, digits, _ and -, or off",
 		parse: func(s string) (string, error) {
 			switch {
 			case s == "off":
 				return "", nil
-			case !wholeTopic.MatchString(s):
+			case !exactTopicName.MatchString(s):
 				return "", errNotAllowed
 			}
 			return s, nil
@@ -128,11 +131,12 @@ func topicNames() kind[string] {
 	}
 }
 
-// systemPrefix begins every systemTopicPrefix, because all versions keep clients away from the
-// topics whose names begin with it.
+// systemPrefix is the required start of every systemTopicPrefix, because all versions of the broker
+// deny clients access to topics that start with it.
 const systemPrefix = "MQTT_SYS_"
 
-// The length limit leaves room for the rest of a topic's name, and for the name of a replaced broker.
+// The length limit leaves room for the rest of a topic's name, and for the name of a replaced
+// broker.
 var systemTopicPrefix = regexp.MustCompile(`^` + systemPrefix + `[a-zA-Z0-9_-]{0,48}$`)
 
 func systemTopicPrefixes() kind[string] {

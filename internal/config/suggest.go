@@ -2,19 +2,21 @@ package config
 
 import "strings"
 
-// nearest returns the candidate that looks most like name, or "" when none does. Letter case does not count.
+// nearest returns the candidate that is most similar to name, ignoring case, or "" if none is
+// similar enough.
 func nearest(name string, candidates []string) string {
-	best, least := "", max(2, len(name)/3)+1
+	best, minimum := "", max(2, len(name)/3)+1
 	for _, c := range candidates {
-		if d := distance(strings.ToLower(name), strings.ToLower(c)); d < least {
-			best, least = c, d
+		if d := editDistance(strings.ToLower(name), strings.ToLower(c)); d < minimum {
+			best, minimum = c, d
 		}
 	}
 	return best
 }
 
-// distance counts the letters to insert, delete, replace or swap with their neighbour to make b of a.
-func distance(a, b string) int {
+// editDistance returns the number of insertions, deletions, substitutions and swaps of adjacent
+// letters that turn a into b.
+func editDistance(a, b string) int {
 	before := make([]int, len(b)+1) // rows i-2, i-1 and i of the table
 	last := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)

@@ -9,54 +9,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
 )
 
-// summary says who gets in where, and what he may use, as people ask for it. It has no secret.
+// summary describes who can connect to each port and which limits apply. It contains no secrets.
 func (l *loader) summary() (access, limits []string) {
 	c := l.config
 	protocols := map[string]string{"mqtt": "MQTT", "mqttWs": "WebSocket", "mqttTls": "MQTT, TLS", "mqttWss": "WebSocket, TLS"}
-	for _, on := range c.listenersInUse() {
-		line := fmt.Sprintf("%-6s%-16s%-17s%s", on.Port, protocols[on.key], strings.ReplaceAll(strings.Join(on.BindAddress, ","), allInterfaces, "all interfaces"), strings.Join(l.waysIn(on.Methods), "; "))
-		if len(on.Balancers) > 0 {
-			line += "; load balancers: " + prefixes().format(on.Balancers)
+	for _, listener := range c.listenersInUse() {
+		line := fmt.Sprintf("%-6s%-16s%-17s%s", listener.Port, protocols[listener.key], strings.ReplaceAll(strings.Join(listener.BindAddress, ","), allInterfaces, "all interfaces"), strings.Join(l.describeMethods(listener.Methods), "; "))
+		if len(listener.Balancers) > 0 {
+			line += "; load balancers: " + prefixes().format(listener.Balancers)
 		}
 		access = append(access, line)
 	}
-	may := "everything"
+	topics := "all topics"
 	switch {
 	case c.ACL.File != "" && c.HTTP.ACL.URL != "":
-		may = "what " + c.ACL.File + " and the server of httpAclUrl both allow"
+		topics = "the topics that " + c.ACL.File + " and the httpAclUrl server both allow"
 	case c.ACL.File != "":
-		may = "what " + c.ACL.File + " allows"
+		topics = "the topics that " + c.ACL.File + " allows"
 	case c.HTTP.ACL.URL != "":
-		may = "what the server of httpAclUrl allows"
+		topics = "the topics that the httpAclUrl server allows"
 	}
-	access = append(access, "They may publish and read "+may+".")
+	access = append(access, "Clients may publish to and read "+topics+".")
 
-	upTo := func(n int64) string {
+	formatLimit := func(n int64) string {
 		if n == 0 {
-			return "any number"
+			return "unlimited"
 		}
 		return strconv.FormatInt(n, 10)
 	}
 	row := func(what, all, address, user string) {
 		limits = append(limits, fmt.Sprintf("%-24s%-14s%-18s%s", what, all, address, user))
 	}
-	row("", "all clients", "of one address", "of one user")
-	ofAddress, ofUser := c.ConnectionQuotas()
-	row("connections", upTo(int64(c.Connections.Max)), upTo(int64(ofAddress)), upTo(int64(ofUser)))
-	row("connects a second", "any number", upTo(int64(c.Quotas.AddressConnectRate)), upTo(int64(c.Quotas.UserConnectRate)))
-	row("failed logins in a row", "any number", upTo(int64(c.Quotas.FailedLogins)), "any number")
-	bytes := "any number"
+	row("", "all clients", "per address", "per user")
+	perAddress, perUser := c.ConnectionQuotas()
+	row("connections", formatLimit(int64(c.Connections.Max)), formatLimit(int64(perAddress)), formatLimit(int64(perUser)))
+	row("connects per second", "unlimited", formatLimit(int64(c.Quotas.AddressConnectRate)), formatLimit(int64(c.Quotas.UserConnectRate)))
+	row("failed logins in a row", "unlimited", formatLimit(int64(c.Quotas.FailedLogins)), "unlimited")
+	bytes := "unlimited"
 	if c.Quotas.PublishBytes != 0 {
 		bytes = sizes(0, c.Quotas.PublishBytes).format(c.Quotas.PublishBytes)
 	}
 	limits = append(limits,
-		fmt.Sprintf("What a client may publish in a second: messages %s, bytes %s. A packet has up to %d bytes.", upTo(int64(c.Quotas.PublishRate)), bytes, c.Connections.MaxPacket),
-		fmt.Sprintf("It subscribes to up to %d topic filters. %d sessions outlive their connections.", c.Sessions.MaxSubscriptions, c.Sessions.MaxPersistent))
+		fmt.Sprintf("Messages per second per client: %s. Bytes per second per client: %s. Packet size: %d bytes.", formatLimit(int64(c.Quotas.PublishRate)), bytes, c.Connections.MaxPacket),
+		fmt.Sprintf("Topic filters per client: %d. Persistent sessions: %d.", c.Sessions.MaxSubscriptions, c.Sessions.MaxPersistent))
 	return access, limits
 }
 
-// waysIn says how clients log in: by own, or where that is nil, as everywhere.
-func (l *loader) waysIn(own []string) (all []string) {
+// describeMethods describes a listener's authentication methods. If own is nil, the listener uses
+// the global methods.
+func (l *loader) describeMethods(own []string) (all []string) {
 	c := l.config
 	names, here := own, false
 	if own == nil {
@@ -77,16 +78,16 @@ func (l *loader) waysIn(own []string) (all []string) {
 			all = append(all, "token (JWT)")
 		case auth.LoginHTTP:
 			base := redact.URL(c.HTTP.Login.URL)
-			all = append(all, "as "+base+" decides")
+			all = append(all, "HTTP server "+base)
 		case auth.LoginSignature:
 			all = append(all, "signature, as user "+c.Auth.Username)
 		case auth.LoginCertificate:
 			all = append(all, "client certificate")
 		case auth.LoginAnonymous:
 			if here {
-				all = append(all, "without login, from this machine")
+				all = append(all, "anonymous, from this machine only")
 			} else {
-				all = append(all, "without login")
+				all = append(all, "anonymous")
 			}
 		}
 	}

@@ -9,8 +9,9 @@ import (
 	"unicode/utf16"
 )
 
-// DecodeText returns b, a file as an editor, a shell or Windows has saved it, as UTF-8 without a byte order mark. Other encodings than UTF-8 and UTF-16 are left
-// as they are: which one it is cannot be known.
+// DecodeText converts the contents of a text file to UTF-8 without a byte order mark. It recognizes
+// UTF-8 and UTF-16, which some Windows editors and shells produce. Other encodings cannot be
+// detected reliably, so they are returned unchanged.
 func DecodeText(b []byte) ([]byte, error) {
 	switch {
 	case bytes.HasPrefix(b, []byte("\xef\xbb\xbf")):
@@ -22,7 +23,8 @@ func DecodeText(b []byte) ([]byte, error) {
 	case bytes.IndexByte(b, 0) < 0:
 		return b, nil
 	}
-	// No text has zero bytes but in UTF-16: every second one, where letters are Latin.
+	// Only UTF-16 text contains zero bytes. For Latin letters every second byte is zero, so their
+	// position reveals the byte order.
 	zeros := [2]int{}
 	for i, c := range b {
 		if c == 0 {
@@ -35,7 +37,7 @@ func DecodeText(b []byte) ([]byte, error) {
 	return fromUTF16(b, binary.BigEndian)
 }
 
-var errNoText = errors.New("not a text file, or damaged: save it as UTF-8")
+var errNoText = errors.New("not a text file, or corrupted: save it as UTF-8")
 
 func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 	if len(b)%2 != 0 {
@@ -53,39 +55,42 @@ func fromUTF16(b []byte, order binary.ByteOrder) ([]byte, error) {
 }
 
 var (
-	// windowsPath is a key that names a file, with a path as Windows shows it. In Java properties its backslashes would have to be doubled.
+	// windowsPath matches a file key whose value is an unescaped Windows path. Java properties
+	// would require its backslashes to be doubled.
 	windowsPath = regexp.MustCompile(`(?im)^([ \t\f]*\w+File[ \t]*[=: \t][ \t]*)((?:[a-z]:|\\)\\[^\\\r\n][^\r\n]*)`)
-	// dropped is a backslash that Java properties take away: before a letter that it does not make anything else of.
-	dropped = regexp.MustCompile(`^(?:[^\\]|\\[^a-zA-Z]|\\[tnrfu])*\\([a-eg-mo-qsv-zA-Z])`)
-	// comment is what people take for one behind a value.
-	comment = regexp.MustCompile(`\s[#!]`)
+	// droppedBackslash matches a backslash before a letter with which it does not form an escape
+	// sequence. Java properties silently drop such a backslash.
+	droppedBackslash = regexp.MustCompile(`^(?:[^\\]|\\[^a-zA-Z]|\\[tnrfu])*\\([a-eg-mo-qsv-zA-Z])`)
+	// trailingComment matches text after a value that looks like a comment.
+	trailingComment = regexp.MustCompile(`\s[#!]`)
 )
 
-// keepBackslashes doubles those of paths that were written as Windows shows them.
+// keepBackslashes doubles the backslashes in unescaped Windows paths.
 func keepBackslashes(b []byte) []byte {
 	return windowsPath.ReplaceAllFunc(b, func(line []byte) []byte {
 		m := windowsPath.FindSubmatch(line)
 		if bytes.Contains(m[2][2:], []byte(`\\`)) {
-			return line // they are doubled
+			return line // already doubled
 		}
 		return append(bytes.Clone(m[1]), bytes.ReplaceAll(m[2], []byte(`\`), []byte(`\\`))...)
 	})
 }
 
-// doubt says of a value that is taken as it stands what its author may not have meant; empty: nothing.
-func doubt(value string) string {
+// likelyMistake returns a warning if a free-text value contains something that its author probably
+// did not mean literally. Otherwise it returns "".
+func likelyMistake(value string) string {
 	value = strings.TrimSpace(value)
 	quoted := len(value) > 1 && strings.ContainsRune(`"'`, rune(value[0])) && value[0] == value[len(value)-1]
 	switch {
 	case quoted:
-		return "is in quotes, which count: take them off"
-	case comment.MatchString(value):
-		return "has what looks like a comment, and counts: comments have lines of their own"
+		return "is enclosed in quotes, which are part of the value: remove them"
+	case trailingComment.MatchString(value):
+		return "ends in what looks like a comment, which is part of the value: put comments on their own line"
 	}
 	return ""
 }
 
-// unquoted is for values that no quotes can belong to.
+// unquoted strips surrounding quotes. It is used for values that cannot contain quotes.
 func unquoted(value string) string {
 	if len(value) > 1 && (value[0] == '"' || value[0] == '\'') && value[0] == value[len(value)-1] {
 		return strings.TrimSpace(value[1 : len(value)-1])

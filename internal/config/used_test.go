@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// A key that nothing reads is a lie. What is read by name in the code that is configured counts.
+// A key whose field is never read silently does nothing. A field counts as read if the code that
+// consumes the configuration selects it by name.
 func TestEveryFieldIsUsed(t *testing.T) {
 	read := map[string]bool{}
 	var files []string

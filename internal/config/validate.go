@@ -30,13 +30,13 @@ func (l *loader) validate(validate func(*Config) Validation) {
 	}
 	v := validate(l.config)
 	for _, e := range v.Errors {
-		l.fail("%s: %w", l.where(e.Key), e.Err)
+		l.fail("%s: %w", l.withSource(e.Key), e.Err)
 	}
 	for _, w := range v.Warnings {
-		l.warn("%s: %v", l.where(w.Key), w.Err)
+		l.warn("%s: %v", l.withSource(w.Key), w.Err)
 	}
 	l.entries = v.Entries
 	if n, ok := v.Entries["aclFile"]; ok {
-		l.why["aclFile"] = fmt.Sprintf("%s; rules: %d", l.said["aclFile"].from, n)
+		l.reasons["aclFile"] = fmt.Sprintf("%s; rules: %d", l.settings["aclFile"].from, n)
 	}
 }

@@ -1,0 +1,167 @@
+package config
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+)
+
+// completeAuth decides who may connect and from where. Without an authentication method, the broker
+// is reachable only from this machine unless the operator sets allowAnonymous=true.
+func (l *loader) completeAuth(confDir string) {
+	c := l.config
+	c.Auth.PasswordFile, c.JWT.SecretFile, c.JWT.KeyFile = resolve(confDir, c.Auth.PasswordFile), resolve(confDir, c.JWT.SecretFile), resolve(confDir, c.JWT.KeyFile)
+	l.completeHooks()
+	if !l.chooseMethods() {
+		return
+	}
+	why := "no authentication is configured"
+	if c.Authenticated() {
+		why = "authentication is configured"
+	}
+	if !l.isSet("bindAddress") {
+		c.Listeners.BindAddress, l.reasons["bindAddress"] = []string{localhost}, "default: "+why
+		if c.Authenticated() {
+			c.Listeners.BindAddress = []string{allInterfaces}
+		}
+	}
+	l.completeAnonymous(why)
+	switch {
+	case c.Authenticated() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
+	case !c.Auth.AllowAnonymous:
+		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey", l.withSource("allowAnonymous"))
+	case !onLoopback(c.Listeners.BindAddress):
+		beside := func(key string) string { return l.spelledLike("bindAddress", key) }
+		l.fail("%s=%s exposes the broker to other machines without authentication: set %s, or %s and %s, or allow this with %s=true",
+			l.withSource("bindAddress"), strings.Join(c.Listeners.BindAddress, ","), beside("passwordFile"), beside("username"), beside("secretKey"), beside("allowAnonymous"))
+	}
+	l.checkMethods()
+}
+
+// authMethod lists the keys that an authentication method requires.
+type authMethod struct {
+	name     string
+	keys     []string
+	anyKey   bool // any one of the keys is enough
+	optional bool // the keys are not required, but setting one enables the method
+}
+
+// authMethods returns the methods in the order in which they are tried if the login key is not set.
+func authMethods() []authMethod {
+	return []authMethod{
+		{name: auth.LoginFile, keys: []string{"passwordFile"}},
+		{name: auth.LoginToken, keys: []string{"jwtSecretFile", "jwtKeyFile", "jwtKeysUrl"}, anyKey: true},
+		{name: auth.LoginHTTP, keys: []string{"httpLoginUrl"}},
+		{name: auth.LoginSignature, keys: []string{"username", "secretKey"}},
+		{name: auth.LoginCertificate, keys: []string{"certificateUser"}, optional: true},
+	}
+}
+
+// chooseMethods derives the login key if it is not set, and checks that each method has the keys it
+// requires. Setting a method's key shows that clients are meant to authenticate, so it is an error
+// if the login key then lists no method other than anonymous. It reports whether all checks passed.
+func (l *loader) chooseMethods() (ok bool) {
+	c, errs := l.config, len(l.errs)
+	var ready, unused []string
+	for _, n := range authMethods() {
+		var present, missing []string
+		for _, k := range n.keys {
+			if l.isSet(k) {
+				present = append(present, k)
+			} else {
+				missing = append(missing, k)
+			}
+		}
+		if n.anyKey && len(present) > 0 || n.optional {
+			missing = nil
+		}
+		named := l.keyListingMethod(n.name)
+		switch {
+		case len(present) > 0 && len(missing) > 0:
+			l.fail("%s is set, but %s is not: set both, or neither", l.withSource(present[0]), missing[0])
+		case len(missing) > 0 && named != "":
+			l.fail("%s lists %s: set %s", l.withSource(named), n.name, strings.Join(missing, map[bool]string{true: " or ", false: " and "}[n.anyKey]))
+		case len(present) > 0:
+			ready = append(ready, n.name)
+			if named == "" {
+				unused = append(unused, present[0])
+			}
+		}
+	}
+	if !l.isSet("login") {
+		c.Auth.Methods, l.reasons["login"] = ready, "default: the methods whose keys are set"
+		return len(l.errs) == errs
+	}
+	for _, k := range unused {
+		if c.Authenticated() {
+			l.warn("%s has no effect because %s does not list its method", l.withSource(k), l.withSource("login"))
+		} else {
+			l.fail("%s is set, but %s accepts clients without authentication: add the method to login, or remove the key", l.withSource(k), l.withSource("login"))
+		}
+	}
+	return len(l.errs) == errs
+}
+
+// isSecurityTypo reports whether an unknown key is probably a misspelling of a key that controls
+// authentication or authorization. nearest is the most similar existing key.
+func isSecurityTypo(unknown, nearest string) bool {
+	switch nearest {
+	case "allowAnonymous":
+		return false
+	case "login": // unrelated words such as "plugin" are also similar to it
+		return editDistance(strings.ToLower(unknown), nearest) == 1
+	}
+	return slices.ContainsFunc(slices.Concat(authKeys(), permissionKeys(), hookKeys(), listenerKeys()), func(k Key) bool { return k.Name == nearest })
+}
+
+// completeAnonymous reconciles allowAnonymous with the login key.
+func (l *loader) completeAnonymous(why string) {
+	c := l.config
+	named := slices.Contains(c.Auth.Methods, auth.LoginAnonymous)
+	switch {
+	case l.isSet("allowAnonymous") && named && !c.Auth.AllowAnonymous:
+		l.fail("%s lists anonymous, but %s is false: remove one of them", l.withSource("login"), l.withSource("allowAnonymous"))
+	case named:
+		c.Auth.AllowAnonymous, l.reasons["allowAnonymous"] = true, "login lists anonymous"
+	case !l.isSet("allowAnonymous"):
+		c.Auth.AllowAnonymous, c.Auth.LoopbackOnly = !c.Authenticated(), true
+		l.reasons["allowAnonymous"] = "default: " + why
+		if c.Auth.AllowAnonymous {
+			l.reasons["allowAnonymous"] = "default: from this machine only"
+		}
+	}
+}
+
+// checkMethods checks the keys of each authentication method that is in use.
+func (l *loader) checkMethods() {
+	for _, login := range l.config.AllLogins() {
+		switch login {
+		case auth.LoginToken:
+			l.checkTokens()
+		case auth.LoginHTTP:
+			l.checkLoginHook()
+		case auth.LoginCertificate:
+			if c := l.config; !c.Listeners.ProxyCertificates && (!c.TLS.Enabled || c.TLS.ClientCAFile == "") {
+				l.fail("certificate authentication requires TLS: set enableTlsServer=true, and set sslCaCertFile to the CAs that issue client certificates")
+			}
+		}
+	}
+}
+
+func (l *loader) checkTokens() {
+	c := l.config
+	if c.JWT.In == TokenInUsername && strings.Contains(strings.Join(c.JWT.Claims, ","), "${username}") {
+		l.fail("%s: with jwtIn=username, ${username} is the token itself", l.withSource("jwtClaims"))
+	}
+	l.warnIfPlainHTTP("jwtKeysUrl", c.JWT.KeysURL, "anyone on the network path can substitute their own keys")
+	l.checkAudience()
+}
+
+// warnIfPlainHTTP warns if a server on another machine is contacted without TLS.
+func (l *loader) warnIfPlainHTTP(key, address, danger string) {
+	if u, err := url.Parse(address); err == nil && u.Scheme == "http" && !onLoopback([]string{u.Hostname()}) {
+		l.warn("%s: without https, %s", l.withSource(key), danger)
+	}
+}

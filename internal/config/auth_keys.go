@@ -1,0 +1,97 @@
+package config
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/redact"
+)
+
+// authKeys returns the keys that control who may connect. Misspelling one of them is an error
+// rather than a warning; see loader.reportUnknown.
+func authKeys() []Key {
+	return []Key{
+		key(ServiceConf, "login", "", methodLists(), func(c *Config) *[]string { return &c.Auth.Methods },
+			"Authentication methods, in the order in which they are tried. The first method that recognizes the client decides. Default: the methods whose keys are set, in the order of the allowed values. See docs/security.md."),
+		key(ServiceConf, "passwordFile", "", files(), func(c *Config) *string { return &c.Auth.PasswordFile },
+			"File of client user names and password hashes, in the format of mosquitto's password_file. Edit it with rocketmqtt passwd FILE USER. Changes take effect within a second. A relative path starts at the conf directory."),
+		key(ServiceConf, "jwtSecretFile", "", files(), func(c *Config) *string { return &c.JWT.SecretFile },
+			"File that contains the secret for JSON Web Tokens signed with HS256, HS384 or HS512. The whole file is the secret, except for trailing newlines. A relative path starts at the conf directory."),
+		key(ServiceConf, "jwtKeyFile", "", files(), func(c *Config) *string { return &c.JWT.KeyFile },
+			"File that contains the public keys for JSON Web Tokens signed with RSA, ECDSA or Ed25519, as PEM or as a JSON Web Key Set. A relative path starts at the conf directory."),
+		key(ServiceConf, "jwtKeysUrl", "", urls(), func(c *Config) *string { return &c.JWT.KeysURL },
+			"URL of an identity provider's JSON Web Key Set. It is fetched every jwtKeysRefresh, and whenever a token refers to an unknown key. Also set aud and iss in jwtClaims.", secretQuery),
+		key(ServiceConf, "jwtKeysRefresh", "5m", durations(time.Second, 24*time.Hour, false), func(c *Config) *time.Duration { return &c.JWT.KeysRefresh },
+			"How often jwtKeysUrl is fetched. Clients whose signing key is no longer in the set are then disconnected."),
+		key(ServiceConf, "jwtIn", TokenInPassword, oneOf(TokenInPassword, TokenInUsername), func(c *Config) *string { return &c.JWT.In },
+			"The CONNECT field in which clients send the token."),
+		key(ServiceConf, "jwtUserClaim", "sub", texts(), func(c *Config) *string { return &c.JWT.UserClaim },
+			"Token claim that holds the user name, as a string or a number. Use dots to select a nested claim."),
+		key(ServiceConf, "jwtClaims", "", claims(), func(c *Config) *[]string { return &c.JWT.Claims },
+			"Claims that a token must have, such as aud=mqtt,realm_access.roles=device,serial=${clientid}. "+
+				"If a claim is a list or a scope, it must contain the value. ${clientid} and ${username} stand for the values that the client sends."),
+		key(ServiceConf, "certificateUser", "", oneOf(auth.CommonName, auth.DNSName, auth.URIName, auth.EmailName), func(c *Config) *string { return &c.Auth.CertUser },
+			"Field of a client certificate that is used as the user name: commonName, or the first subject alternative name of the given type. If this is set or login lists certificate, clients that present a certificate need no password. Default: commonName."),
+		key(ServiceConf, "username", "", texts(), func(c *Config) *string { return &c.Auth.Username },
+			"User name for signature authentication.", java, keepSpaces,
+			differs("is required before any other packet from a client is processed; a session belongs to the user that created it")),
+		key(ServiceConf, "secretKey", "", texts(), func(c *Config) *string { return &c.Auth.SecretKey },
+			"Key for signature authentication. A client's password is Base64(HMAC-SHA1(secretKey, client ID)).", java, keepSpaces, secret),
+		key(ServiceConf, "bindClientId", string(auth.BindOff), oneOf(string(auth.BindOff), string(auth.BindEqual), string(auth.BindPrefix), string(auth.BindReplace)),
+			func(c *Config) *string { return &c.Auth.BindClientID },
+			"Ties the client ID to the authenticated user. With equal, the ID must be the user name. With prefix, it must be the user name or user:anything. "+
+				"With replace, the user name becomes the client ID, like mosquitto's use_username_as_clientid. Unless this is off, anonymous clients must send an empty client ID."),
+		key(ServiceConf, "allowAnonymous", "", bools(), func(c *Config) *bool { return &c.Auth.AllowAnonymous },
+			"Accept clients without authentication. If an authentication method is also configured, this applies only to clients that send neither a user name nor a password. Default: only from this machine, and only if no method is configured."),
+	}
+}
+
+// methodLists parses a list of authentication methods and rejects duplicates.
+func methodLists() kind[[]string] {
+	known := oneOf(auth.LoginFile, auth.LoginToken, auth.LoginHTTP, auth.LoginSignature, auth.LoginCertificate, auth.LoginAnonymous)
+	k := list(", ", "a comma-separated list of file, jwt, http, signature, certificate or anonymous", func(s string) error {
+		_, err := known.parse(s)
+		return err
+	})
+	split := k.parse
+	k.parse = func(s string) ([]string, error) {
+		v, err := split(s)
+		seen := map[string]bool{}
+		for i := range v {
+			v[i], _ = known.parse(v[i]) // already validated
+			if seen[v[i]] {
+				return nil, &entryError{v[i]}
+			}
+			seen[v[i]] = true
+		}
+		return v, err
+	}
+	return k
+}
+
+// urls accepts the URLs that package hook can send requests to.
+func urls() kind[string] {
+	return kind[string]{
+		allowed: "http://host/path or https://host/path, without credentials",
+		parse: func(s string) (string, error) {
+			base := redact.URL(s)
+			return s, hook.CheckURL(base)
+		},
+		format: func(s string) string { return s },
+	}
+}
+
+// claims parses a list of name=value pairs.
+func claims() kind[[]string] {
+	known := strings.NewReplacer("${clientid}", "", "${username}", "")
+	return list(",", "comma-separated name=value pairs, which may contain ${clientid} and ${username}", func(s string) error {
+		name, value, ok := strings.Cut(s, "=")
+		if !ok || name == "" || value == "" || strings.Contains(known.Replace(value), "${") {
+			return errors.New("invalid claim")
+		}
+		return nil
+	})
+}
