@@ -20,26 +20,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// console is what people and programs ask about this node.
+// console holds the node's web console and HTTP API.
 type console struct {
 	started  time.Time
 	history  *admin.History
-	accounts *operator.Accounts // nil: nobody has to log in
+	accounts *operator.Accounts // nil if the console requires no authentication
 	gate     *api.Gate
 	server   *api.Server
-	addr     net.Addr // nil: there is no port
+	addr     net.Addr // nil if no port is open
 	admin    *admin.Admin
 }
 
-// socketName is that of the socket in dataDir for commands on this machine.
+// socketName is the name of the Unix socket in dataDir that local commands connect to.
 const socketName = "api.sock"
 
-// openConsole opens the port of the console, before the node serves anybody: whoever starts it may see there what it waits for.
-func (p *Node) openConsole(ctx context.Context) error {
-	c := &p.console
+// openConsole opens the console port. It runs before the node accepts clients, so that an operator
+// can see there what startup is waiting for.
+func (n *Node) openConsole(ctx context.Context) error {
+	c := &n.console
 	c.started, c.history = time.Now(), admin.NewHistory()
-	if p.cfg.Console.UsersFile != "" || p.cfg.Console.Password != "" {
-		users, err := loadConsoleUsers(p.cfg)
+	if n.cfg.Console.UsersFile != "" || n.cfg.Console.Password != "" {
+		users, err := loadConsoleUsers(n.cfg)
 		if err != nil {
 			return err
 		}
@@ -47,74 +48,77 @@ func (p *Node) openConsole(ctx context.Context) error {
 	}
 	c.gate = api.NewGate(c.accounts)
 	if c.accounts != nil {
-		c.gate.Forwarders = p.cfg.Listeners.Forwarders
+		c.gate.Forwarders = n.cfg.Listeners.Forwarders
 	}
-	c.server = api.NewServer(c.gate, pages.Waiting(p.isReady), throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, console"))
-	if p.cfg.Console.Port == config.Off {
+	c.server = api.NewServer(c.gate, pages.Waiting(n.checkReadiness), throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, console"))
+	if n.cfg.Console.Port == config.Off {
 		return nil
 	}
 	var err error
-	c.addr, err = listen.Hosts(ctx, p.cfg.Console.Address, p.cfg.Console.Port.String(), func(addr string) (net.Addr, error) {
+	c.addr, err = listen.Hosts(ctx, n.cfg.Console.Address, n.cfg.Console.Port.String(), func(addr string) (net.Addr, error) {
 		return c.server.Listen(ctx, addr)
-	}, p.log)
-	if err != nil { // clients come first: a node that worked before there was a console goes on
-		p.log.Warn("there is no console: its port cannot be used", "err", err, "hint", "set consolePort to a free port, or to off")
+	}, n.log)
+	if err != nil { // serving clients matters more, so a busy console port is not fatal
+		n.log.Warn("failed to open the console port; running without a console", "err", err, "hint", "set consolePort to a free port, or to off")
 	}
 	return nil
 }
 
-// useConsole has questions answered from now on: all parts of the node are there.
-func (p *Node) useConsole(ctx context.Context) {
-	c := &p.console
+// activateConsole replaces the startup page with the real console and API. It must be called after
+// all other components have started.
+func (n *Node) activateConsole(ctx context.Context) {
+	c := &n.console
 	o := admin.Options{
-		Node: nodeName(p.cfg.Cluster.LocalAddress), Started: c.started, Sessions: p.sessions, Store: p.store, Router: p.router, History: c.history, Follow: p.following.Follower, Locate: p.locator(),
-		Snapshot: p.snapshot, Ready: p.isReady, Accepting: p.store.Accepting, Bans: p.bans, Warnings: p.consoleWarnings, Promise: p.describeDurability,
+		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store, Router: n.router, History: c.history, Follow: n.tracing.Follower, Locate: n.locator(),
+		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans, Warnings: n.consoleWarnings, Promise: n.describeDurability,
 	}
-	for _, v := range p.control.Settings {
+	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}
-	if p.rocketmq != nil {
-		o.Brokers, o.Queues, o.Others = p.brokers, p.queues, p.otherNodes
-		o.ShareBans = p.rocketmq.ShareBans
+	if n.rocketmq != nil {
+		o.Brokers, o.Queues, o.Others = n.brokers, n.queues, n.otherNodes
+		o.ShareBans = n.rocketmq.ShareBans
 	}
 	c.admin = admin.New(o)
 	mux := http.NewServeMux()
-	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, p.log) }))
+	mux.Handle(api.Prefix+"/", makeHandlerOnDemand(func() http.Handler { return api.New(c.admin, c.history, n.log) }))
 	mux.Handle("/", makeHandlerOnDemand(func() http.Handler {
-		return pages.New(pages.Options{Admin: c.admin, History: c.history, Gate: c.gate, Node: o.Node, Dial: p.Dial, Log: p.log})
+		return pages.New(pages.Options{Admin: c.admin, History: c.history, Gate: c.gate, Node: o.Node, Dial: n.Dial, Log: n.log})
 	}))
 	c.server.Use(mux)
-	if c.accounts != nil && p.cfg.Console.UsersFile != "" {
-		if err := watch(p.logins.files, p.cfg.Console.UsersFile, p.cfg, loadConsoleUsers, c.accounts.Renew); err != nil {
-			p.applyFiles([]filewatch.Result{{Err: err}})
+	if c.accounts != nil && n.cfg.Console.UsersFile != "" {
+		if err := watch(n.auth.files, n.cfg.Console.UsersFile, n.cfg, loadConsoleUsers, c.accounts.Renew); err != nil {
+			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
-	if err := c.server.ListenOnSocket(ctx, filepath.Join(p.cfg.Store.DataDir, socketName)); err != nil {
-		p.log.Info("commands on this machine cannot ask this node", "err", err)
+	if err := c.server.ListenOnSocket(ctx, filepath.Join(n.cfg.Store.DataDir, socketName)); err != nil {
+		n.log.Info("failed to open the API socket; local commands cannot query this node", "err", err)
 	}
 }
 
-// consoleWarnings adds to warnings those about security, which /readyz must not tell strangers.
-func (p *Node) consoleWarnings() []string {
-	all := append(p.warnings(), p.cfg.Risks...)
-	if keys := p.logins.keySet; keys != nil {
+// consoleWarnings returns the node's warnings plus the security warnings, which the unauthenticated
+// /readyz endpoint must not reveal.
+func (n *Node) consoleWarnings() []string {
+	all := append(n.warnings(), n.cfg.Risks...)
+	if keys := n.auth.keySet; keys != nil {
 		if err := keys.Err(); err != nil {
-			all = append(all, "jwtKeysUrl cannot be fetched: "+err.Error()+"; until it can, a key that the provider has withdrawn stays valid")
+			all = append(all, "failed to fetch jwtKeysUrl: "+err.Error()+"; until a fetch succeeds, keys that the provider has withdrawn remain valid")
 		}
 	}
 	return all
 }
 
-// makeHandlerOnDemand returns a handler that is made for its first request. Templates and schemas are three quarters of a fresh node's heap, and the garbage collector would go
-// through them again and again while messages pass.
+// makeHandlerOnDemand defers creating a handler until its first request. Templates and schemas
+// would make up three quarters of a new node's heap, and the garbage collector would scan them in
+// every cycle while messages flow.
 func makeHandlerOnDemand(newHandler func() http.Handler) http.Handler {
 	handler := sync.OnceValue(newHandler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { handler().ServeHTTP(w, r) })
 }
 
-func (p *Node) brokers() []admin.Broker {
+func (n *Node) brokers() []admin.Broker {
 	all := []admin.Broker{}
-	for _, b := range p.rocketmq.Brokers() {
+	for _, b := range n.rocketmq.Brokers() {
 		state := "takes messages"
 		switch {
 		case b.Full:
@@ -127,34 +131,34 @@ func (p *Node) brokers() []admin.Broker {
 	return all
 }
 
-// queues lists those of the topics that this node reads.
-func (p *Node) queues() (all []admin.Queue) {
-	for _, q := range p.rocketmq.Queues("#") {
-		if at, known := p.rocketmq.Locate(store.Position{Queue: q, Offset: p.rocketmq.Next(q)}); known {
+// queues lists the queues of the topics that this node consumes.
+func (n *Node) queues() (all []admin.Queue) {
+	for _, q := range n.rocketmq.Queues("#") {
+		if at, known := n.rocketmq.Locate(store.Position{Queue: q, Offset: n.rocketmq.Next(q)}); known {
 			all = append(all, admin.Queue{Topic: at.Topic, Broker: at.Broker, Queue: int(at.Queue), Offset: at.Offset})
 		}
 	}
 	return all
 }
 
-func (p *Node) otherNodes() (all []admin.Node) {
-	for _, n := range p.rocketmq.Nodes() {
-		all = append(all, admin.Node{Name: strconv.FormatUint(n.ID, 16), Seen: &n.Seen})
+func (n *Node) otherNodes() (all []admin.Node) {
+	for _, other := range n.rocketmq.Nodes() {
+		all = append(all, admin.Node{Name: strconv.FormatUint(other.ID, 16), Seen: &other.Seen})
 	}
 	return all
 }
 
-// leaveConsole ends what the console has to do with the parts that are about to be closed.
-func (p *Node) leaveConsole() {
-	if p.console.admin != nil {
-		p.console.server.Use(pages.Waiting(p.isReady))
-		p.console.admin.Close()
+// deactivateConsole disconnects the console from the components that are about to be closed.
+func (n *Node) deactivateConsole() {
+	if n.console.admin != nil {
+		n.console.server.Use(pages.Waiting(n.checkReadiness))
+		n.console.admin.Close()
 	}
 }
 
-func (p *Node) closeConsole(ctx context.Context) error {
-	if p.console.server == nil {
+func (n *Node) closeConsole(ctx context.Context) error {
+	if n.console.server == nil {
 		return nil
 	}
-	return p.console.server.Shutdown(ctx)
+	return n.console.server.Shutdown(ctx)
 }

@@ -16,14 +16,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// runAlone has a node with an embedded store run until the test ends, and returns when it is ready.
-func runAlone(t *testing.T, set ...string) (log *output) {
+// runStandalone runs a standalone node until the test ends. It returns once the node is ready.
+func runStandalone(t *testing.T, set ...string) (log *logBuffer) {
 	t.Helper()
 	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{"mqttPort=0", "mqttWsPort=off", "exporterPort=off", "bindAddress=127.0.0.1"}, set...)})
 	if err != nil {
 		t.Fatal(err)
 	}
-	log = &output{}
+	log = &logBuffer{}
 	ctx, stop := context.WithCancel(context.Background())
 	ready, done := make(chan struct{}), make(chan error, 1)
 	go func() {
@@ -39,13 +39,13 @@ func runAlone(t *testing.T, set ...string) (log *output) {
 	case <-ready:
 	case err := <-done:
 		done <- err
-		t.Fatalf("it ended: %v\n%s", err, log)
+		t.Fatalf("the node stopped: %v\n%s", err, log)
 	}
 	return log
 }
 
-// as asks the API with a name and a password.
-func as(t *testing.T, addr, name, password string) (code int) {
+// getOverviewAs sends an API request with the given credentials and returns the status code.
+func getOverviewAs(t *testing.T, addr, name, password string) (code int) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+addr+"/api/v1/overview", http.NoBody)
 	if err != nil {
@@ -61,7 +61,7 @@ func as(t *testing.T, addr, name, password string) (code int) {
 	return resp.StatusCode
 }
 
-// Who is in the file of users may come in, as soon as he is there.
+// Changes to the console's user file take effect without a restart.
 func TestConsoleUsers(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	write := func(name string) {
@@ -76,24 +76,24 @@ func TestConsoleUsers(t *testing.T) {
 	write("alice")
 	addr := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(addr)
-	runAlone(t, "consolePort="+port, "consoleAddress=127.0.0.1", "consoleUsers="+file)
-	if code := as(t, addr, "alice", "alice"); code != http.StatusOK {
+	runStandalone(t, "consolePort="+port, "consoleAddress=127.0.0.1", "consoleUsers="+file)
+	if code := getOverviewAs(t, addr, "alice", "alice"); code != http.StatusOK {
 		t.Errorf("alice: %d", code)
 	}
 	write("bob")
-	testutil.Eventually(t, "bob is known", func() bool { return as(t, addr, "bob", "bob") == http.StatusOK })
-	if code := as(t, addr, "alice", "alice"); code != http.StatusUnauthorized {
-		t.Errorf("alice, who is gone: %d", code)
+	testutil.Eventually(t, "bob can authenticate", func() bool { return getOverviewAs(t, addr, "bob", "bob") == http.StatusOK })
+	if code := getOverviewAs(t, addr, "alice", "alice"); code != http.StatusUnauthorized {
+		t.Errorf("alice got status %d after being removed", code)
 	}
 }
 
-// A port that another program has costs the console, not the node.
+// If the console port is in use, the node runs without a console.
 func TestConsolePortIsTaken(t *testing.T) {
 	l := loopbackListener(t)
 	defer func() { _ = l.Close() }()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	log := runAlone(t, "consolePort="+port, "consoleAddress=127.0.0.1")
-	if !strings.Contains(log.String(), "there is no console") || strings.Contains(log.String(), "console=http") {
-		t.Errorf("the log says\n%s", log)
+	log := runStandalone(t, "consolePort="+port, "consoleAddress=127.0.0.1")
+	if !strings.Contains(log.String(), "running without a console") || strings.Contains(log.String(), "console=http") {
+		t.Errorf("unexpected log:\n%s", log)
 	}
 }

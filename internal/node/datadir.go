@@ -9,19 +9,21 @@ import (
 	"strings"
 )
 
-// useFile says what a data directory is used for: with the embedded store it has messages and sessions, with RocketMQ the sessions of this node, whose places are in RocketMQ's
-// queues. Neither can go on with the other's.
-const useFile = "store"
+// storeTypeFile is the file that records which store a data directory belongs to. The embedded
+// store keeps messages and sessions in the directory. On RocketMQ, it holds only sessions, whose
+// positions refer to RocketMQ queues. Neither store can use the other's data.
+const storeTypeFile = "store"
 
-// claimDataDir refuses a data directory that was begun with another store, and notes what it is used for.
+// claimDataDir records which store uses dir. It fails if dir already belongs to the other store.
 func claimDataDir(dir, use string) error {
-	path := filepath.Join(dir, useFile)
-	text, err := os.ReadFile(path) //nolint:gosec // it is the operator's own directory
+	path := filepath.Join(dir, storeTypeFile)
+	text, err := os.ReadFile(path) //nolint:gosec // the operator chose the path
 	switch was := strings.Trim(string(text), "\x00 \r\n"); {
 	case was == use:
 		return nil
-	case was != "": // else it is missing, or a power loss has left nothing or zeros of it
-		return fmt.Errorf("dataDir %s was begun with store=%s and cannot be used with store=%s; give each its own directory", dir, was, use)
+	// empty means that the file is missing, or was truncated or zeroed by a power loss
+	case was != "":
+		return fmt.Errorf("dataDir %s was created with store=%s and cannot be used with store=%s; use a separate directory for each store", dir, was, use)
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("dataDir: %w", err)
 	}

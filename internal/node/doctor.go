@@ -24,47 +24,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Finding is what a look at one thing has shown.
+// Finding is the result of one diagnostic check.
 type Finding = cluster.Finding
 
-// How bad a Finding is.
+// Severity levels of a Finding.
 const (
 	Fine     = cluster.Fine
 	Doubtful = cluster.Doubtful
 	Broken   = cluster.Broken
 )
 
-// Login is with what the message of Examine is published.
+// Credentials holds the user name and password that a client connects with.
 type Login struct{ User, Password string }
 
 const (
-	examineTime = 4500 * time.Millisecond
-	healthTime  = 3 * time.Second     // of it, for the broker's own words; one that starts asks the name servers first
-	renewBefore = 30 * 24 * time.Hour // that a certificate should still hold
+	examineTimeout = 4500 * time.Millisecond
+	// part of examineTimeout; a starting node queries the name servers before it responds
+	healthTimeout = 3 * time.Second
+	renewBefore   = 30 * 24 * time.Hour // warn if a certificate expires within this time
 )
 
-// Examine looks at all that keeps messages from arriving: RocketMQ as it is registered, certificates, the broker that runs here, and one message that goes there and back. It looks at
-// everything at the same time, and takes less than 5 s.
+// Examine checks for problems that prevent message delivery. It checks the RocketMQ name servers
+// and their registered brokers, the TLS certificate and the health of the local node, and it sends
+// one test message through that node. The checks run concurrently and take less than 5 s in total.
 func Examine(ctx context.Context, cfg *config.Config, login Login) []Finding {
-	ctx, cancel := context.WithTimeout(ctx, examineTime)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
-	var looks []func(context.Context) []Finding
+	var checks []func(context.Context) []Finding
 	if cfg.Store.Type == config.StoreRocketMQ {
 		for _, addr := range cfg.RocketMQ.NameServers {
-			looks = append(looks, func(ctx context.Context) []Finding { return examineRocketMQ(ctx, *cfg, addr) })
+			checks = append(checks, func(ctx context.Context) []Finding { return examineRocketMQ(ctx, *cfg, addr) })
 		}
 	}
-	looks = append(looks,
+	checks = append(checks,
 		func(context.Context) []Finding { return examineCertificate(cfg, time.Now()) },
 		func(ctx context.Context) []Finding { return examineBroker(ctx, cfg, login) })
-	found := make([][]Finding, len(looks))
+	found := make([][]Finding, len(checks))
 	var all sync.WaitGroup
-	for i, look := range looks {
-		all.Go(func() { found[i] = look(ctx) })
+	for i, check := range checks {
+		all.Go(func() { found[i] = check(ctx) })
 	}
 	all.Wait()
 	var list []Finding
-	seen := map[string]bool{} // several name servers know the same brokers
+	// removes duplicates, because several name servers list the same brokers
+	seen := map[string]bool{}
 	for _, some := range found {
 		for _, f := range some {
 			what, _, _ := strings.Cut(f.Text, ": ")
@@ -87,14 +90,14 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 	defer client.Close()
 	found := cluster.Examine(ctx, client, namesrv)
 	if !slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken }) {
-		found = append(found, cluster.ExamineRetention(ctx, client, orNever(cfg.Sessions.MaxExpiry))...)
+		found = append(found, cluster.ExamineRetention(ctx, client, negativeIfNever(cfg.Sessions.MaxExpiry))...)
 	}
 	for i, f := range found {
 		if before, why, silent := strings.Cut(f.Text, " does not answer: "); silent {
 			found[i].Text = before + " does not answer: " + lastCause(why)
 		}
 	}
-	for _, line := range troubles.Lines() { // what RocketMQ has refused meanwhile
+	for _, line := range troubles.Lines() { // requests that RocketMQ rejected during the check
 		if p := admin.ProblemOf(line); strings.HasPrefix(p.Text, accountRefused) {
 			return append([]Finding{{Level: Broken, Text: p.Text, Hint: p.Hint}}, found...)
 		}
@@ -109,13 +112,15 @@ func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
 	defer client.Close()
-	return cluster.ExamineRetention(ctx, client, orNever(cfg.Sessions.MaxExpiry))
+	return cluster.ExamineRetention(ctx, client, negativeIfNever(cfg.Sessions.MaxExpiry))
 }
 
-// accountRefused begins a line of cluster.Troubles. Other refusals there are of rights that only this look at the brokers needs.
+// accountRefused is the prefix of a line from cluster.Troubles. The other rejections reported there
+// concern permissions that only this check needs, so they are ignored.
 const accountRefused = "RocketMQ does not accept the account"
 
-// lastCause returns the end of a chain of errors: findings say themselves what was tried.
+// lastCause returns the innermost error of a formatted error chain. The outer errors are redundant,
+// because each finding already says what was attempted.
 func lastCause(chain string) string {
 	links := strings.Split(chain, ": ")
 	last := links[len(links)-1]
@@ -125,7 +130,7 @@ func lastCause(chain string) string {
 	return last
 }
 
-// ExamineSecurity returns what is reachable from where, and what to change.
+// ExamineSecurity reports which ports are reachable from where, and how to fix unsafe settings.
 func ExamineSecurity(cfg *config.Config) (found []Finding) {
 	for _, e := range cfg.Review() {
 		f := Finding{Text: "security: " + e.Text, Hint: e.Remedy}
@@ -137,7 +142,7 @@ func ExamineSecurity(cfg *config.Config) (found []Finding) {
 	return found
 }
 
-// examineCertificate says how long the certificate of TLS listeners holds.
+// examineCertificate reports when the certificate of the TLS listeners expires.
 func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	files, err := loadServerTLS(cfg)
 	if err != nil {
@@ -150,10 +155,10 @@ func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	if err != nil {
 		return []Finding{{Level: Broken, Text: cfg.TLS.CertFile + ": " + err.Error()}}
 	}
-	f := Finding{Text: fmt.Sprintf("certificate %s: it holds until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)), Hint: "renew it; no restart is needed"}
+	f := Finding{Text: fmt.Sprintf("certificate %s: valid until %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly)), Hint: "renew it; no restart is needed"}
 	switch {
 	case now.After(cert.NotAfter):
-		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: it expired on %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
+		f.Level, f.Text = Broken, fmt.Sprintf("certificate %s: expired on %s", cfg.TLS.CertFile, cert.NotAfter.Format(time.DateOnly))
 	case now.Add(renewBefore).After(cert.NotAfter):
 		f.Level = Doubtful
 	default:
@@ -162,7 +167,8 @@ func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 	return []Finding{f}
 }
 
-// examineBroker asks the broker that runs with this configuration how it is, and sends it a message, unless it says that it takes none.
+// examineBroker checks the health of the node that runs with cfg. Unless the node reports that it
+// is not ready, it also sends a test message.
 func examineBroker(ctx context.Context, cfg *config.Config, login Login) []Finding {
 	found, ready := examineHealth(ctx, cfg)
 	if !ready {
@@ -172,12 +178,13 @@ func examineBroker(ctx context.Context, cfg *config.Config, login Login) []Findi
 }
 
 func exporterURL(cfg *config.Config, path string) string {
-	return "http://" + net.JoinHostPort(reachable(cfg.Metrics.Address), cfg.Metrics.Port.String()) + path
+	return "http://" + net.JoinHostPort(dialHost(cfg.Metrics.Address), cfg.Metrics.Port.String()) + path
 }
 
-// getLines returns the status and the lines of a response. There is at least one line.
+// getLines sends a GET request and returns the status and the lines of the response. On success
+// there is at least one line.
 func getLines(ctx context.Context, url string) (status int, lines []string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, healthTime)
+	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
 	if err != nil {
@@ -187,13 +194,13 @@ func getLines(ctx context.Context, url string) (status int, lines []string, err 
 	if err != nil {
 		return 0, nil, err
 	}
-	defer func() { _ = resp.Body.Close() }() // it was read
+	defer func() { _ = resp.Body.Close() }()
 	const maxBody = 1 << 20
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	return resp.StatusCode, strings.Split(strings.TrimSpace(string(body)), "\n"), err
 }
 
-// examineDiscards reports a node that reads much from RocketMQ for nothing.
+// examineDiscards warns if the node discards most of the messages that it reads from RocketMQ.
 func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 	if cfg.Store.Type != config.StoreRocketMQ || !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil
@@ -208,19 +215,19 @@ func examineDiscards(ctx context.Context, cfg *config.Config) []Finding {
 			discarded, _ = strconv.ParseFloat(value, 64)
 		}
 	}
-	const minDiscarded = 10_000 // fewer cost nothing worth a warning
+	const minDiscarded = 10_000 // fewer are too cheap to warn about
 	if discarded < minDiscarded || discarded <= read/2 {
 		return nil
 	}
 	return []Finding{{
 		Level: Doubtful,
 		Text:  fmt.Sprintf("this node discarded %.0f%% of the %.0f messages that it read from RocketMQ since startup", 100*discarded/read, read),
-		Hint:  "a node reads every message of a first-level topic that it needs: put commands under their own first level (docs/scaling.md)",
+		Hint:  "a node reads every message of each first-level topic that it needs: move commands to their own first-level topic (docs/scaling.md)",
 	}}
 }
 
-// examineHealth returns what the broker says of itself. ready is false only if it says that it is
-// not.
+// examineHealth queries the node's readiness endpoint. ready is false only if the node responds
+// that it is not ready.
 func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, ready bool) {
 	if !cfg.Metrics.Enabled || cfg.Metrics.Port == config.Off {
 		return nil, true
@@ -228,14 +235,15 @@ func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, re
 	url := exporterURL(cfg, "/readyz")
 	status, lines, err := getLines(ctx, url)
 	if err != nil {
-		return []Finding{{Level: Broken, Text: fmt.Sprintf("no broker answers questions about its health at %s", url), Hint: "start it: rocketmqtt serve, with the same configuration"}}, true
+		return []Finding{{Level: Broken, Text: fmt.Sprintf("no broker responds to the health check at %s", url), Hint: "start it with rocketmqtt serve and the same configuration"}}, true
 	}
 	if status != http.StatusOK {
 		p := admin.ProblemOf(lines[0])
-		text, _, _ := strings.Cut(p.Text, " err=") // the findings about RocketMQ say it in short
-		return []Finding{{Level: Broken, Text: "the broker here is not ready: " + text, Hint: p.Hint}}, false
+		// the RocketMQ findings report the error more concisely
+		text, _, _ := strings.Cut(p.Text, " err=")
+		return []Finding{{Level: Broken, Text: "the local broker is not ready: " + text, Hint: p.Hint}}, false
 	}
-	found = []Finding{{Text: "the broker here is ready: " + url}}
+	found = []Finding{{Text: "the local broker is ready: " + url}}
 	for _, l := range lines[1:] {
 		p := admin.ProblemOf(l)
 		found = append(found, Finding{Level: Doubtful, Text: p.Text, Hint: p.Hint})
@@ -243,51 +251,53 @@ func examineHealth(ctx context.Context, cfg *config.Config) (found []Finding, re
 	return found, true
 }
 
-// reachable is an address at which this machine reaches what listens on addrs.
-func reachable(addrs []string) string {
+// dialHost returns a host through which this machine can reach a listener bound to addrs.
+func dialHost(addrs []string) string {
 	if len(addrs) == 0 || addrs[0] == "*" || addrs[0] == "0.0.0.0" || addrs[0] == "::" {
 		return "localhost"
 	}
 	return addrs[0]
 }
 
-// examineMessage publishes a message at the broker that runs here, and waits until it is back.
+// examineMessage publishes a test message to the local broker and waits to receive it.
 func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Finding {
 	if cfg.Listeners.TCP.Port == config.Off {
 		return nil
 	}
-	addr := net.JoinHostPort(reachable(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String())
+	addr := net.JoinHostPort(dialHost(cfg.Listeners.TCP.BindAddress), cfg.Listeners.TCP.Port.String())
 	if binding := auth.Binding(cfg.Auth.BindClientID); login.User != "" && (binding == auth.BindEqual || binding == auth.BindReplace) {
-		return []Finding{{Text: fmt.Sprintf("no message was sent to %s: with bindClientId=%s that would disconnect the user's own client", addr, binding)}}
+		return []Finding{{Text: fmt.Sprintf("no test message was sent to %s: with bindClientId=%s, connecting would disconnect the user's own client", addr, binding)}}
 	}
 	took, err := sendToSelf(ctx, addr, cfg, login)
 	var refused *mqtt.Error
 	switch {
 	case err == nil:
-		return []Finding{{Text: fmt.Sprintf("a message to %s and back: %v", addr, took.Round(100*time.Microsecond))}}
+		return []Finding{{Text: fmt.Sprintf("a test message was delivered through %s: round trip %v", addr, took.Round(100*time.Microsecond))}}
 	case !errors.As(err, &refused):
-		return []Finding{{Level: Broken, Text: fmt.Sprintf("a message to %s did not come back: %s", addr, lastCause(err.Error())), Hint: "the log of the broker says why"}}
+		return []Finding{{Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %s", addr, lastCause(err.Error())), Hint: "check the broker's log for the cause"}}
 	case refused.Code == mqtt.BadUserNameOrPassword || refused.Code == mqtt.NotAuthorized:
-		return []Finding{{Level: Doubtful, Text: fmt.Sprintf("no message was sent to %s: %v", addr, err), Hint: adviseOnLogin(cfg, login)}}
+		return []Finding{{Level: Doubtful, Text: fmt.Sprintf("no test message was sent to %s: %v", addr, err), Hint: credentialsHint(cfg, login)}}
 	case refused.Code == mqtt.TopicNameInvalid && cfg.Store.Type == config.StoreRocketMQ && cfg.RocketMQ.DefaultTopic == "":
-		return []Finding{{Text: fmt.Sprintf("clients are served at %s; no message was sent, since defaultTopic=off leaves no place for one of the doctor's", addr)}}
+		return []Finding{{Text: fmt.Sprintf("the broker accepts clients at %s; no test message was sent, because defaultTopic=off leaves no topic for it", addr)}}
 	}
-	return []Finding{{Level: Broken, Text: fmt.Sprintf("a message to %s did not come back: %v", addr, err), Hint: "the log of the broker says why"}}
+	return []Finding{{Level: Broken, Text: fmt.Sprintf("a test message was not delivered through %s: %v", addr, err), Hint: "check the broker's log for the cause"}}
 }
 
-// adviseOnLogin says what to change when the doctor's client may not log in, or may not use its topic.
-func adviseOnLogin(cfg *config.Config, login Login) string {
-	hint := "give a login with --user and --password"
+// credentialsHint returns advice for when the test client fails to authenticate or is denied access
+// to its topic.
+func credentialsHint(cfg *config.Config, login Login) string {
+	hint := "pass credentials with --user and --password"
 	if login.User != "" {
-		hint = fmt.Sprintf("check the name and the password of %s, or give another login", login.User)
+		hint = fmt.Sprintf("check the user name and password of %s, or try a different user", login.User)
 	}
 	if cfg.ACL.File != "" {
-		hint += ", of a user whom aclFile lets use $doctor/#"
+		hint += "; aclFile must allow the user to use $doctor/#"
 	}
 	return hint
 }
 
-// sendToSelf subscribes to a topic of its own and publishes to it. No wildcard of other clients matches the topic.
+// sendToSelf subscribes to a unique topic, publishes to it and returns the round-trip time. The
+// topic starts with $, so other clients' wildcard filters do not match it.
 func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Login) (time.Duration, error) {
 	id := "doctor-" + rand.Text()
 	topic := []byte("$doctor/" + id)
@@ -295,19 +305,19 @@ func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Logi
 		login = SignatureLogin(cfg, id)
 	}
 	if auth.Binding(cfg.Auth.BindClientID).Enabled() && (login.User == "" || login.User != cfg.Auth.Username) {
-		id = "" // the broker assigns one that belongs to the user
+		id = "" // the broker assigns a client ID that belongs to the user
 	}
 	nc, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return 0, err
 	}
 	c := wire.New(nc, mqtt.V5)
-	defer func() { _ = c.Close() }() // it was of use until then
-	hello := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte(id), ReceiveMaximum: 10, RequestProblem: true}
+	defer func() { _ = c.Close() }()
+	connect := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte(id), ReceiveMaximum: 10, RequestProblem: true}
 	if login.User != "" {
-		hello.HasUsername, hello.Username, hello.HasPassword, hello.Password = true, []byte(login.User), true, []byte(login.Password)
+		connect.HasUsername, connect.Username, connect.HasPassword, connect.Password = true, []byte(login.User), true, []byte(login.Password)
 	}
-	if err := c.Send(hello); err != nil {
+	if err := c.Send(connect); err != nil {
 		return 0, err
 	}
 	var began time.Time
@@ -320,23 +330,23 @@ func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Logi
 		switch p := p.(type) {
 		case *mqtt.Connack:
 			if p.Code != mqtt.Success {
-				return 0, &mqtt.Error{Code: p.Code, Reason: "the client was refused: " + cmp.Or(p.Reason, p.Code.String())}
+				return 0, &mqtt.Error{Code: p.Code, Reason: "the connection was refused: " + cmp.Or(p.Reason, p.Code.String())}
 			}
 			err = c.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: topic, QoS: 1}}})
 		case *mqtt.Suback:
 			if p.Codes[0] > 2 {
-				return 0, &mqtt.Error{Code: p.Codes[0], Reason: "the subscription was refused: " + cmp.Or(p.Reason, p.Codes[0].String())}
+				return 0, &mqtt.Error{Code: p.Codes[0], Reason: "the subscription was rejected: " + cmp.Or(p.Reason, p.Codes[0].String())}
 			}
 			began = time.Now()
 			err = c.Send(&mqtt.Publish{PacketID: 2, QoS: 1, Topic: topic, Payload: []byte("hello")})
 		case *mqtt.Ack:
 			if p.Code >= mqtt.UnspecifiedError {
-				return 0, &mqtt.Error{Code: p.Code, Reason: "the message was refused: " + cmp.Or(p.Reason, p.Code.String())}
+				return 0, &mqtt.Error{Code: p.Code, Reason: "the message was rejected: " + cmp.Or(p.Reason, p.Code.String())}
 			}
 		case *mqtt.Publish:
 			return time.Since(began), c.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}, &mqtt.Disconnect{})
 		case *mqtt.Disconnect:
-			return 0, &mqtt.Error{Code: p.Code, Reason: "the broker ended the connection: " + cmp.Or(p.Reason, p.Code.String())}
+			return 0, &mqtt.Error{Code: p.Code, Reason: "the broker closed the connection: " + cmp.Or(p.Reason, p.Code.String())}
 		}
 		if err != nil {
 			return 0, err

@@ -18,8 +18,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// expired writes a certificate that held until yesterday, and its key.
-func expired(t *testing.T) (set []string) {
+// expiredCertificate writes a certificate that expired yesterday and its key. It returns the
+// settings that use them.
+func expiredCertificate(t *testing.T) (set []string) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -44,26 +45,26 @@ func expired(t *testing.T) (set []string) {
 	return []string{"enableTlsSever=true", "mqttTlsPort=0", "sslServerCertFile=" + filepath.Join(dir, "crt"), "sslServerKeyFile=" + filepath.Join(dir, "key")}
 }
 
-// An installation that is broken in one way: one line of the doctor names the cause, and the next what to do.
+// For an installation with a single fault, doctor names the cause and gives a hint.
 func TestExamineNamesTheCause(t *testing.T) {
 	nobody := porttest.Addr(t)
 	for name, c := range map[string]struct {
 		set  []string
-		off  bool // the broker cannot start so
+		off  bool // the broker cannot start with these settings
 		want string
 	}{
-		"a wrong name server":   {[]string{"NAMESRV_ADDR=" + nobody}, true, "name server " + nobody},
-		"a certificate is over": {expired(t), false, "it expired on"},
-		"the disk is full":      {[]string{"diskReserve=1048576GB"}, false, "the disk is full: "},
+		"wrong name server":   {[]string{"NAMESRV_ADDR=" + nobody}, true, "name server " + nobody},
+		"expired certificate": {expiredCertificate(t), false, ": expired on"},
+		"full disk":           {[]string{"diskReserve=1048576GB"}, false, "the disk is full: "},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := ownPorts(t, c.set...)
+			cfg := configWithFreePorts(t, c.set...)
 			if !c.off {
-				runHere(t, cfg, "/healthz")
+				runUntilHealthy(t, cfg, "/healthz")
 			}
 			var found []Finding
-			testutil.Eventually(t, "the cause is named: "+c.want, func() bool {
+			testutil.Eventually(t, "doctor reports "+c.want, func() bool {
 				found = Examine(t.Context(), cfg, Login{})
 				return slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken && strings.Contains(f.Text, c.want) && f.Hint != "" })
 			})

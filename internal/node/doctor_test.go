@@ -17,8 +17,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// report has a line for each finding, with its level.
-func report(t *testing.T, cfg *config.Config, login Login) string {
+// doctorReport runs Examine and returns one line per finding, starting with its level.
+func doctorReport(t *testing.T, cfg *config.Config, login Login) string {
 	t.Helper()
 	var b strings.Builder
 	for _, f := range Examine(t.Context(), cfg, login) {
@@ -27,8 +27,8 @@ func report(t *testing.T, cfg *config.Config, login Login) string {
 	return b.String()
 }
 
-// ownPorts is a configuration for a broker of this test alone.
-func ownPorts(t *testing.T, set ...string) *config.Config {
+// configWithFreePorts returns a configuration whose ports are reserved for this test.
+func configWithFreePorts(t *testing.T, set ...string) *config.Config {
 	t.Helper()
 	_, mqttPort, _ := net.SplitHostPort(porttest.Addr(t))
 	_, healthPort, _ := net.SplitHostPort(porttest.Addr(t))
@@ -39,8 +39,9 @@ func ownPorts(t *testing.T, set ...string) *config.Config {
 	return cfg
 }
 
-// runHere runs a broker until the test ends, and returns when its port for health says yes to path.
-func runHere(t *testing.T, cfg *config.Config, path string) {
+// runUntilHealthy runs a broker until the test ends. It returns once the health endpoint at path
+// responds with 200.
+func runUntilHealthy(t *testing.T, cfg *config.Config, path string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -51,13 +52,13 @@ func runHere(t *testing.T, cfg *config.Config, path string) {
 			t.Error(err)
 		}
 	})
-	testutil.Eventually(t, "the broker answers", func() bool {
+	testutil.Eventually(t, "the health check succeeds", func() bool {
 		code, _ := get(t, net.JoinHostPort("localhost", cfg.Metrics.Port.String()), path)
 		return code == http.StatusOK
 	})
 }
 
-// What is wrong is named, with what to change; nothing else is.
+// Examine reports exactly the expected findings.
 func TestExamine(t *testing.T) {
 	hash, err := auth.HashPassword("open", 1000)
 	if err != nil {
@@ -71,22 +72,22 @@ func TestExamine(t *testing.T) {
 		set   []string
 		login Login
 		off   bool
-		want  []string // parts of the lines
+		want  []string // prefix of each line
 	}{
-		"all is well":          {want: []string{"0 the broker here is ready", "0 a message to localhost:"}},
-		"the signature login":  {set: []string{"username=fleet", "secretKey=s3cret"}, want: []string{"0 the broker", "0 a message"}},
-		"a password":           {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "open"}, want: []string{"0 the broker", "0 a message"}},
-		"no password is given": {set: []string{"passwordFile=" + passwords}, want: []string{"0 the broker", "1 no message was sent"}},
-		"a wrong password":     {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "shut"}, want: []string{"0 the broker", "1 no message was sent"}},
-		"nothing runs":         {off: true, want: []string{"2 no broker answers questions about its health at http://localhost:", "2 a message to localhost:"}},
+		"healthy":                  {want: []string{"0 the local broker is ready", "0 a test message was delivered through localhost:"}},
+		"signature authentication": {set: []string{"username=fleet", "secretKey=s3cret"}, want: []string{"0 the local broker", "0 a test message"}},
+		"password":                 {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "open"}, want: []string{"0 the local broker", "0 a test message"}},
+		"missing password":         {set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent"}},
+		"wrong password":           {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "shut"}, want: []string{"0 the local broker", "1 no test message was sent"}},
+		"broker not running":       {off: true, want: []string{"2 no broker responds to the health check at http://localhost:", "2 a test message was not delivered through localhost:"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := ownPorts(t, c.set...)
+			cfg := configWithFreePorts(t, c.set...)
 			if !c.off {
-				runHere(t, cfg, "/readyz")
+				runUntilHealthy(t, cfg, "/readyz")
 			}
-			lines := strings.Split(strings.TrimSpace(report(t, cfg, c.login)), "\n")
+			lines := strings.Split(strings.TrimSpace(doctorReport(t, cfg, c.login)), "\n")
 			if len(lines) != len(c.want) {
 				t.Fatalf("%q", lines)
 			}
@@ -99,19 +100,19 @@ func TestExamine(t *testing.T) {
 	}
 }
 
-// An address that takes connections and says nothing holds up no other answer.
+// A name server that accepts connections but never responds does not block the other checks.
 func TestExamineSilentNameServer(t *testing.T) {
-	cfg := ownPorts(t)
-	runHere(t, cfg, "/readyz")
-	silent := loopbackListener(t) // its backlog accepts
+	cfg := configWithFreePorts(t)
+	runUntilHealthy(t, cfg, "/readyz")
+	silent := loopbackListener(t) // the kernel completes connections without Accept
 	defer func() { _ = silent.Close() }()
 	asked := *cfg
 	asked.Store.Type, asked.RocketMQ.NameServers = config.StoreRocketMQ, []string{silent.Addr().String(), porttest.Addr(t)}
-	said := report(t, &asked, Login{})
+	said := doctorReport(t, &asked, Login{})
 	for _, want := range []string{
 		"2 name server " + asked.RocketMQ.NameServers[0] + " does not answer: timeout (check NAMESRV_ADDR",
 		"2 name server " + asked.RocketMQ.NameServers[1] + " does not answer: connection refused (check NAMESRV_ADDR",
-		"0 the broker here is ready", "0 a message to localhost:",
+		"0 the local broker is ready", "0 a test message was delivered through localhost:",
 	} {
 		if !strings.Contains(said, want) {
 			t.Errorf("%q is not in\n%s", want, said)

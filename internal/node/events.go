@@ -10,38 +10,40 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
 )
 
-// openEvents begins to write messages about clients, where that is wanted.
-func (p *Node) openEvents() error {
-	first := p.cfg.Topics.ClientEvents
+// openEvents starts publishing client events if clientEventTopic is set.
+func (n *Node) openEvents() error {
+	first := n.cfg.Topics.ClientEvents
 	switch {
 	case first == "":
 		return nil
 	case topic.Reserved(first):
-		return fmt.Errorf("clientEventTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", first)
+		return fmt.Errorf("clientEventTopic=%s is reserved by RocketMQ or by this broker; choose a different name", first)
 	}
-	p.events = events.New(events.Options{Store: p.store, Topic: first, Node: nodeName(p.cfg.Cluster.LocalAddress), Log: p.log})
+	n.events = events.New(events.Options{Store: n.store, Topic: first, Node: nodeName(n.cfg.Cluster.LocalAddress), Log: n.log})
 	return nil
 }
 
-// onClientEvent is told what happens to clients.
-func (p *Node) onClientEvent(e *session.Event) {
-	p.console.history.OnEvent(e)
-	if p.events != nil {
-		p.events.Tell(e)
+// onClientEvent forwards a client event to the console's history and to the event log.
+func (n *Node) onClientEvent(e *session.Event) {
+	n.console.history.OnEvent(e)
+	if n.events != nil {
+		n.events.Tell(e)
 	}
 }
 
-// closeEvents hands the store what is left to tell of clients, until ctx ends. What is dropped then is no failure of the stop.
-func (p *Node) closeEvents(ctx context.Context) {
-	if p.events == nil {
+// closeEvents flushes the remaining client events to the store until ctx is done. Events that are
+// dropped at that point are logged, but do not make the shutdown fail.
+func (n *Node) closeEvents(ctx context.Context) {
+	if n.events == nil {
 		return
 	}
-	if err := p.events.Close(ctx); err != nil {
-		p.log.Warn("client events are dropped", "error", err)
+	if err := n.events.Close(ctx); err != nil {
+		n.log.Warn("dropped client events at shutdown", "error", err)
 	}
 }
 
-// nodeName is the label of this node, or the name of its host: events come from several nodes, and have to say from which.
+// nodeName returns label, or the host name if label is empty. Events come from several nodes, so
+// each event must identify its node.
 func nodeName(label string) string {
 	if label != "" {
 		return label

@@ -12,67 +12,68 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Messages about clients do not go where RocketMQ or this broker keeps its own.
+// Client events cannot be written to a topic that RocketMQ or this broker reserves.
 func TestEventTopicIsNotReserved(t *testing.T) {
 	for topic, refused := range map[string]bool{"": false, "clients": false, "MQTT_SYS_SESSION": true, "RMQ_SYS_TRACE_TOPIC": true} {
-		p := &Node{cfg: &config.Config{Topics: config.Topics{ClientEvents: topic}}}
-		err := p.openEvents()
+		n := &Node{cfg: &config.Config{Topics: config.Topics{ClientEvents: topic}}}
+		err := n.openEvents()
 		if (err != nil) != refused || refused && !strings.Contains(err.Error(), "clientEventTopic="+topic) {
 			t.Errorf("%q: %v", topic, err)
 		}
-		if (p.events != nil) != (topic == "clients") {
-			t.Errorf("%q: events %v", topic, p.events)
+		if (n.events != nil) != (topic == "clients") {
+			t.Errorf("%q: events %v", topic, n.events)
 		}
 	}
 }
 
-// Who reads events can tell the nodes apart, whether or not they have labels.
+// Every node has a name in its events, even if it has no label.
 func TestNodeName(t *testing.T) {
 	if nodeName("a") != "a" || nodeName("") == "" {
 		t.Errorf("%q and %q", nodeName("a"), nodeName(""))
 	}
 }
 
-// stuck is a store that takes nothing until it is closed.
-type stuck struct {
+// blockingStore is a store whose Append blocks until the store is closed.
+type blockingStore struct {
 	storage
 	closed chan struct{}
 }
 
 // Append implements store.Store.
-func (s stuck) Append(_ *store.Message, done store.Completion, token uint64) {
+func (s blockingStore) Append(_ *store.Message, done store.Completion, token uint64) {
 	<-s.closed
 	done.Appended(token, store.Position{}, store.ErrClosed)
 }
 
 // Close implements store.Store.
-func (s stuck) Close() error {
+func (s blockingStore) Close() error {
 	close(s.closed)
 	return nil
 }
 
-// A store that takes no events does not hold up a stop beyond two thirds of its time, nor make it fail.
-func TestStopWithEventsLeft(t *testing.T) {
+// A store that does not accept events delays shutdown by at most two thirds of stopTimeout, and
+// does not make it fail.
+func TestStopWithPendingEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := new(output)
+		log := new(logBuffer)
 		cfg := &config.Config{Topics: config.Topics{ClientEvents: "clients"}, Shutdown: config.Shutdown{Timeout: 9 * time.Second}}
-		p := &Node{cfg: cfg, log: slog.New(slog.NewTextHandler(log, nil)), store: stuck{closed: make(chan struct{})}}
-		if err := p.openEvents(); err != nil {
+		n := &Node{cfg: cfg, log: slog.New(slog.NewTextHandler(log, nil)), store: blockingStore{closed: make(chan struct{})}}
+		if err := n.openEvents(); err != nil {
 			t.Fatal(err)
 		}
 		for range 3 {
-			p.events.Tell(&session.Event{Client: "c"})
+			n.events.Tell(&session.Event{Client: "c"})
 		}
-		synctest.Wait() // the store has one in its hands
+		synctest.Wait() // the first event is now blocked in Append
 		begun := time.Now()
-		if err := p.Stop(); err != nil {
+		if err := n.Stop(); err != nil {
 			t.Error(err)
 		}
 		if took := time.Since(begun); took != 6*time.Second {
-			t.Errorf("the stop took %v", took)
+			t.Errorf("shutdown took %v", took)
 		}
-		if !strings.Contains(log.String(), "2 client events were not stored") || p.events.Stats().Refused.Load() != 3 {
-			t.Errorf("%d lost; log: %s", p.events.Stats().Refused.Load(), log)
+		if !strings.Contains(log.String(), "2 client events were not stored") || n.events.Stats().Refused.Load() != 3 {
+			t.Errorf("%d lost; log: %s", n.events.Stats().Refused.Load(), log)
 		}
 	})
 }

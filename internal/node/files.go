@@ -15,12 +15,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// mostPasswords bounds a password file, and a list of revoked certificates, in bytes: a user has about 150.
-const mostPasswords = 256 << 20
+// maxPasswordFileSize is the size limit for password files and CRL files, in bytes. One user takes
+// about 150 bytes.
+const maxPasswordFileSize = 256 << 20
 
-// loadPasswords reads the password file. An error names it, and the line.
+// loadPasswords reads passwordFile. A syntax error includes the file name and line number.
 func loadPasswords(c *config.Config) (*auth.Passwords, error) {
-	b, err := config.ReadFile(c.Auth.PasswordFile, mostPasswords)
+	b, err := config.ReadFile(c.Auth.PasswordFile, maxPasswordFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +36,7 @@ func loadPasswords(c *config.Config) (*auth.Passwords, error) {
 	return p, err
 }
 
-// loadJWTKeys reads those of tokens.
+// loadJWTKeys reads the public keys in jwtKeyFile.
 func loadJWTKeys(c *config.Config) (*auth.Keys, error) {
 	b, err := config.ReadFile(c.JWT.KeyFile, config.MaxFileSize)
 	if err != nil {
@@ -48,7 +49,7 @@ func loadJWTKeys(c *config.Config) (*auth.Keys, error) {
 	return keys, nil
 }
 
-// loadJWTSecret reads the secret of tokens.
+// loadJWTSecret reads the HMAC key in jwtSecretFile.
 func loadJWTSecret(c *config.Config) (*auth.Keys, error) {
 	secret, err := readJWTSecret(c)
 	if err != nil {
@@ -59,8 +60,9 @@ func loadJWTSecret(c *config.Config) (*auth.Keys, error) {
 
 func readJWTSecret(c *config.Config) ([]byte, error) {
 	b, err := config.ReadFile(c.JWT.SecretFile, config.MaxFileSize)
-	if errors.Is(err, fs.ErrNotExist) { // the value may be the secret itself
-		return nil, errors.New("there is no such file: the value is the path of a file that contains the secret")
+	// omit the path, because the operator may have set the key to the secret itself
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.New("no such file: the value must be the path of a file that contains the secret")
 	}
 	b = bytes.TrimRight(b, "\r\n")
 	switch {
@@ -68,18 +70,20 @@ func readJWTSecret(c *config.Config) ([]byte, error) {
 		return nil, err
 	case len(b) == 0:
 		return nil, fmt.Errorf("%s is empty", c.JWT.SecretFile)
-	case bytes.HasPrefix(b, []byte("-----BEGIN")): // everybody may know a public key, and could sign with it
-		return nil, fmt.Errorf("%s has a key in PEM, not a secret: public keys belong into jwtKeyFile", c.JWT.SecretFile)
+	// anyone who knows a public key could use it as the secret to sign tokens
+	case bytes.HasPrefix(b, []byte("-----BEGIN")):
+		return nil, fmt.Errorf("%s contains a PEM key, not a secret: public keys belong in jwtKeyFile", c.JWT.SecretFile)
 	}
 	return b, nil
 }
 
-// loadCRLs reads the lists of revoked client certificates; nil: there are none.
+// loadCRLs reads the revocation lists for client certificates. It returns nil if none are
+// configured.
 func loadCRLs(c *config.Config) (*auth.Revoked, error) {
 	if c.TLS.CRLFile == "" || !c.TLS.Enabled {
 		return nil, nil
 	}
-	b, err := config.ReadFile(c.TLS.CRLFile, mostPasswords)
+	b, err := config.ReadFile(c.TLS.CRLFile, maxPasswordFileSize)
 	if err != nil {
 		return nil, err
 	}
@@ -94,7 +98,7 @@ func loadCRLs(c *config.Config) (*auth.Revoked, error) {
 	return r, nil
 }
 
-// loadClientCAs reads the CAs of client certificates.
+// loadClientCAs reads the CAs that issue client certificates.
 func loadClientCAs(c *config.Config) (cas []*x509.Certificate, err error) {
 	if c.TLS.ClientCAFile == "" {
 		return nil, nil
@@ -108,13 +112,14 @@ func loadClientCAs(c *config.Config) (cas []*x509.Certificate, err error) {
 			cas = append(cas, ca)
 		}
 	}
-	if cas == nil && len(bytes.TrimSpace(b)) > 0 { // an empty file withdraws the last CA
-		return nil, fmt.Errorf("%s holds no certificate in PEM form", c.TLS.ClientCAFile)
+	// an empty file is valid, and removes the last CA
+	if cas == nil && len(bytes.TrimSpace(b)) > 0 {
+		return nil, fmt.Errorf("%s contains no PEM certificate", c.TLS.ClientCAFile)
 	}
 	return cas, nil
 }
 
-// loadConsoleUsers reads who may use the console, of ConsoleUsers and ConsolePassword.
+// loadConsoleUsers returns the console users from consoleUsers and consolePassword.
 func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	var b []byte
 	var err error
@@ -139,15 +144,16 @@ func loadConsoleUsers(c *config.Config) (*operator.Users, error) {
 	return u, err
 }
 
-// mostRules bounds a file with rules, in bytes: a rule has about 40.
-const mostRules = 64 << 20
+// maxACLFileSize is the size limit for ACL files, in bytes. One rule takes about 40 bytes.
+const maxACLFileSize = 64 << 20
 
-// loadACL reads aclFile; nil: there is none. An error names it, and the line.
+// loadACL reads aclFile, and returns nil if that key is not set. A syntax error includes the file
+// name and line number.
 func loadACL(c *config.Config) (*acl.Rules, error) {
 	if c.ACL.File == "" {
 		return nil, nil
 	}
-	b, err := config.ReadFile(c.ACL.File, mostRules)
+	b, err := config.ReadFile(c.ACL.File, maxACLFileSize)
 	if err != nil {
 		return nil, err
 	}

@@ -7,18 +7,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// locator is session.Options.Locate: in front of RocketMQ a message's place has the names that RocketMQ's tools and consumers know.
-func (p *Node) locator() func(store.Position) []mqtt.UserProperty {
-	if p.rocketmq == nil {
+// locator returns session.Options.Locate. On RocketMQ, it describes a message's position with the
+// names that RocketMQ's tools and consumers use. For the embedded store it returns nil.
+func (n *Node) locator() func(store.Position) []mqtt.UserProperty {
+	if n.rocketmq == nil {
 		return nil
 	}
 	return func(at store.Position) (all []mqtt.UserProperty) {
-		place, known := p.rocketmq.Locate(at)
+		location, known := n.rocketmq.Locate(at)
 		if !known {
 			return nil
 		}
 		for _, u := range [...][2]string{
-			{"topic", place.Topic}, {"broker", place.Broker}, {"queue", strconv.Itoa(int(place.Queue))}, {"offset", strconv.FormatInt(place.Offset, 10)},
+			{"topic", location.Topic}, {"broker", location.Broker}, {"queue", strconv.Itoa(int(location.Queue))}, {"offset", strconv.FormatInt(location.Offset, 10)},
 		} {
 			all = append(all, mqtt.UserProperty{Key: []byte(u[0]), Value: []byte(u[1])})
 		}

@@ -22,60 +22,60 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
 
-// export answers questions about the broker from now on, if anybody wants that.
-func (p *Node) export(ctx context.Context) error {
-	if !p.cfg.Metrics.Enabled || p.cfg.Metrics.Port == config.Off {
+// openExporter starts serving metrics and health checks, unless they are disabled.
+func (n *Node) openExporter(ctx context.Context) error {
+	if !n.cfg.Metrics.Enabled || n.cfg.Metrics.Port == config.Off {
 		return nil
 	}
-	p.exporter = metrics.New(metrics.Options{
-		Snapshot: p.snapshot, Alive: p.alive, Ready: p.isReady, Warnings: p.warnings, Address: p.cfg.Cluster.LocalAddress,
-		Balancers: p.cfg.AllBalancers(),
-		Log:       throttle.New(p.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
+	n.exporter = metrics.New(metrics.Options{
+		Snapshot: n.snapshot, Alive: n.checkLiveness, Ready: n.checkReadiness, Warnings: n.warnings, Address: n.cfg.Cluster.LocalAddress,
+		Balancers: n.cfg.AllBalancers(),
+		Log:       throttle.New(n.log, 10*time.Second, time.Now).Handler("HTTP, metrics"),
 	})
 	var err error
-	p.metrics, err = listen.Hosts(ctx, p.cfg.Metrics.Address, p.cfg.Metrics.Port.String(), func(addr string) (net.Addr, error) {
-		return p.exporter.Listen(ctx, addr)
-	}, p.log)
+	n.metrics, err = listen.Hosts(ctx, n.cfg.Metrics.Address, n.cfg.Metrics.Port.String(), func(addr string) (net.Addr, error) {
+		return n.exporter.Listen(ctx, addr)
+	}, n.log)
 	return err
 }
 
-// snapshot gathers what every part says of itself; nil before they are there.
-func (p *Node) snapshot() *metrics.Snapshot {
-	if !p.complete.Load() {
+// snapshot collects the statistics of all components. It returns nil until startup is complete.
+func (n *Node) snapshot() *metrics.Snapshot {
+	if !n.started.Load() {
 		return nil
 	}
 	s := &metrics.Snapshot{}
-	if p.control.LogDropped != nil {
-		s.LogDropped = p.control.LogDropped()
+	if n.control.LogDropped != nil {
+		s.LogDropped = n.control.LogDropped()
 	}
-	fillServer(s, p.server.Stats())
-	fillSessions(s, p.sessions.Stats(), p.sessions.Snapshot())
-	fillLogins(&s.Logins, p.logins.chain.Stats())
-	if p.judge != nil {
-		fillAnswers(&s.Permissions, p.judge.Stats())
+	fillServer(s, n.server.Stats())
+	fillSessions(s, n.sessions.Stats(), n.sessions.Snapshot())
+	fillLogins(&s.Logins, n.auth.chain.Stats())
+	if n.authorizer != nil {
+		fillAnswers(&s.Permissions, n.authorizer.Stats())
 	}
-	if p.embedded != nil {
-		fillStore(s, p.embedded.Stats())
+	if n.embedded != nil {
+		fillStore(s, n.embedded.Stats())
 	}
-	s.Bans = int64(p.bans.Count())
-	s.Sessions.Stored = p.store.CountSessions()
-	s.Sessions.CatchUpBytes = p.sessions.CatchUpBytes()
-	s.Sessions.Filters = int64(p.router.Filters())
-	s.SurvivesPowerLoss, _ = p.describeDurability()
-	s.Failed = p.store.Err() != nil
-	if p.events != nil {
+	s.Bans = int64(n.bans.Count())
+	s.Sessions.Stored = n.store.CountSessions()
+	s.Sessions.CatchUpBytes = n.sessions.CatchUpBytes()
+	s.Sessions.Filters = int64(n.router.Filters())
+	s.SurvivesPowerLoss, _ = n.describeDurability()
+	s.Failed = n.store.Err() != nil
+	if n.events != nil {
 		s.Events = &metrics.Events{}
-		fillEvents(s.Events, p.events.Stats())
+		fillEvents(s.Events, n.events.Stats())
 	}
-	if p.rocketmq != nil {
+	if n.rocketmq != nil {
 		s.RocketMQ = &metrics.RocketMQ{}
-		fillRocketMQ(s.RocketMQ, p.rocketmq.Stats())
-		fillChangelog(&s.RocketMQ.Sessions, p.rocketmq.ChangelogStats())
-		fillRetained(&s.RocketMQ.Retained, p.rocketmq.RetainedStats())
-		fillClient(s.RocketMQ, p.client.Stats())
-		s.RocketMQ.Discarded = p.router.Unmatched()
-		s.RocketMQ.IndexBytes = p.rocketmq.IndexBytes()
-		s.RocketMQ.Unavailable = p.rocketmq.Accepting() != nil
+		fillRocketMQ(s.RocketMQ, n.rocketmq.Stats())
+		fillChangelog(&s.RocketMQ.Sessions, n.rocketmq.ChangelogStats())
+		fillRetained(&s.RocketMQ.Retained, n.rocketmq.RetainedStats())
+		fillClient(s.RocketMQ, n.client.Stats())
+		s.RocketMQ.Discarded = n.router.Unmatched()
+		s.RocketMQ.IndexBytes = n.rocketmq.IndexBytes()
+		s.RocketMQ.Unavailable = n.rocketmq.Accepting() != nil
 	}
 	return s
 }
@@ -197,7 +197,7 @@ func fillChangelog(to *metrics.Changelog, from *changelog.Stats) {
 	to.Fences, to.Fenced = from.Fences.Load(), from.Fenced.Load()
 }
 
-// fillRetained fills in nothing when from is nil: no retained messages are kept.
+// fillRetained does nothing if from is nil, which means that retained messages are disabled.
 func fillRetained(to *metrics.Retained, from *retained.Stats) {
 	if from == nil {
 		return

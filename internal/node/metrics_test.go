@@ -19,8 +19,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 )
 
-// number gives every number in v another value, from *n on, and calls each with what it is.
-func number(v reflect.Value, path string, n *int64, each func(path string, n int64)) {
+// assignUnique sets every number in v to a unique value by incrementing *n. It calls each with the
+// field's path and the value.
+func assignUnique(v reflect.Value, path string, n *int64, each func(path string, n int64)) {
 	next := func() int64 { *n++; each(path, *n); return *n }
 	switch at := v.Addr().Interface().(type) {
 	case *atomic.Int64:
@@ -37,16 +38,17 @@ func number(v reflect.Value, path string, n *int64, each func(path string, n int
 	case reflect.Struct:
 		for i := range v.NumField() {
 			f, field := v.Type().Field(i), v.Field(i)
-			if f.Anonymous { // its name may be none that others can use; its fields are
+			// an embedded struct may be unexported even though its fields are exported
+			if f.Anonymous {
 				field = reflect.NewAt(f.Type, field.Addr().UnsafePointer()).Elem()
 			}
 			if f.Name != "_" {
-				number(field, path+"."+f.Name, n, each)
+				assignUnique(field, path+"."+f.Name, n, each)
 			}
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			number(v.Index(i), path, n, each)
+			assignUnique(v.Index(i), path, n, each)
 		}
 	case reflect.Int, reflect.Int64:
 		v.SetInt(next())
@@ -59,8 +61,8 @@ func number(v reflect.Value, path string, n *int64, each func(path string, n int
 	}
 }
 
-// found calls each with every number in v.
-func found(v reflect.Value, each func(n int64)) {
+// visitNumbers calls each with every number in v.
+func visitNumbers(v reflect.Value, each func(n int64)) {
 	switch at := v.Interface().(type) {
 	case time.Time:
 		each(at.Unix())
@@ -72,23 +74,24 @@ func found(v reflect.Value, each func(n int64)) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			found(v.Field(i), each)
+			visitNumbers(v.Field(i), each)
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			found(v.Index(i), each)
+			visitNumbers(v.Index(i), each)
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {
-			found(v.Elem(), each)
+			visitNumbers(v.Elem(), each)
 		}
 	case reflect.Int, reflect.Int64:
 		each(v.Int())
 	}
 }
 
-// Whatever the packages count is shown, each in its own place: a counter that is added to them is not forgotten here.
-func TestEveryCounterIsShown(t *testing.T) {
+// Every counter of every component appears exactly once in the snapshot. This catches a new counter
+// that is not exported as a metric.
+func TestEveryCounterIsExported(t *testing.T) {
 	var (
 		n    int64
 		srv  server.Stats
@@ -105,17 +108,17 @@ func TestEveryCounterIsShown(t *testing.T) {
 		want = map[int64]string{}
 		note = func(path string, n int64) { want[n] = path }
 	)
-	number(reflect.ValueOf(&srv).Elem(), "server.Stats", &n, note)
-	number(reflect.ValueOf(&ses).Elem(), "session.Stats", &n, note)
-	number(reflect.ValueOf(&now).Elem(), "session.Survey", &n, note)
-	number(reflect.ValueOf(&st).Elem(), "local.Stats", &n, note)
-	number(reflect.ValueOf(&rmq).Elem(), "rocketmq.Stats", &n, note)
-	number(reflect.ValueOf(&chg).Elem(), "changelog.Stats", &n, note)
-	number(reflect.ValueOf(&ret).Elem(), "retained.Stats", &n, note)
-	number(reflect.ValueOf(&rmt).Elem(), "remoting.Stats", &n, note)
-	number(reflect.ValueOf(&evt).Elem(), "events.Stats", &n, note)
-	number(reflect.ValueOf(&lgn).Elem(), "auth.Stats", &n, note)
-	number(reflect.ValueOf(&ask).Elem(), "hook.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&srv).Elem(), "server.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&ses).Elem(), "session.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&now).Elem(), "session.Survey", &n, note)
+	assignUnique(reflect.ValueOf(&st).Elem(), "local.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&rmq).Elem(), "rocketmq.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&chg).Elem(), "changelog.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&ret).Elem(), "retained.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&rmt).Elem(), "remoting.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&evt).Elem(), "events.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&lgn).Elem(), "auth.Stats", &n, note)
+	assignUnique(reflect.ValueOf(&ask).Elem(), "hook.Stats", &n, note)
 
 	var s metrics.Snapshot
 	fillServer(&s, srv)
@@ -131,21 +134,21 @@ func TestEveryCounterIsShown(t *testing.T) {
 	fillLogins(&s.Logins, &lgn)
 	fillAnswers(&s.Permissions, &ask)
 	times := map[int64]int{}
-	found(reflect.ValueOf(s), func(n int64) { times[n]++ })
+	visitNumbers(reflect.ValueOf(s), func(n int64) { times[n]++ })
 	for n, path := range want {
 		if times[n] != 1 {
 			t.Errorf("%s is in the snapshot %d times", path, times[n])
 		}
 	}
 	if !s.Store.Full {
-		t.Error("it is not full")
+		t.Error("Store.Full was not copied")
 	}
 }
 
-// Before everything is there the process is alive and not ready, and has nothing to show.
+// During startup the node is alive but not ready, and has no snapshot.
 func TestStarting(t *testing.T) {
-	p := &Node{}
-	if err := p.isReady(); err == nil || p.alive() != nil || p.snapshot() != nil {
-		t.Errorf("ready %v, alive %v, snapshot %v", err, p.alive(), p.snapshot())
+	n := &Node{}
+	if err := n.checkReadiness(); err == nil || n.checkLiveness() != nil || n.snapshot() != nil {
+		t.Errorf("ready %v, alive %v, snapshot %v", err, n.checkLiveness(), n.snapshot())
 	}
 }

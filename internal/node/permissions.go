@@ -12,33 +12,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// loadRules reads the rules of aclFile, and has it read again when it changes; nil: there is none.
-func (p *Node) loadRules() (*acl.Rules, error) {
-	if p.cfg.ACL.File == "" {
+// watchACL loads aclFile and reloads it whenever it changes. It returns nil if that key is not set.
+func (n *Node) watchACL() (*acl.Rules, error) {
+	if n.cfg.ACL.File == "" {
 		return nil, nil
 	}
 	var first *acl.Rules
-	err := watch(p.logins.files, p.cfg.ACL.File, p.cfg, loadACL, func(rules *acl.Rules) {
-		if p.sessions == nil {
+	err := watch(n.auth.files, n.cfg.ACL.File, n.cfg, loadACL, func(rules *acl.Rules) {
+		if n.sessions == nil {
 			first = rules
 		} else {
-			p.sessions.SetRules(rules)
+			n.sessions.SetRules(rules)
 		}
 	})
 	return first, err
 }
 
-// ExplainPermissions says what a client of user (empty: nobody has logged in) may do with a topic, or with a topic filter, and which rule says so.
+// ExplainPermissions describes what a client may do with a topic or topic filter, and which rule
+// decides each action. An empty user means an anonymous client.
 func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string, error) {
 	_, filter, _, err := topic.ParseShare(name)
 	if err != nil || !topic.ValidFilter(filter) {
-		return nil, fmt.Errorf("%q is not a topic or topic filter", name)
+		return nil, fmt.Errorf("%q is not a valid topic or topic filter", name)
 	}
 	rules, err := loadACL(cfg)
 	if err != nil {
 		return nil, err
 	}
-	may := rules.For(client, user, nil)
+	permissions := rules.For(client, user, nil)
 	answer := func(what string, d acl.Decision) string {
 		yes := "no"
 		if d.Allowed {
@@ -48,31 +49,32 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 		case d.Where != "":
 			return fmt.Sprintf("%-10s%s, %s", what, yes, d.Where)
 		case rules == nil:
-			return fmt.Sprintf("%-10s%s, since aclFile is not set", what, yes)
+			return fmt.Sprintf("%-10s%s, because aclFile is not set", what, yes)
 		}
-		return fmt.Sprintf("%-10s%s, since no rule matches", what, yes)
+		return fmt.Sprintf("%-10s%s, because no rule matches", what, yes)
 	}
-	d, only := may.MaySubscribe(filter)
+	d, only := permissions.MaySubscribe(filter)
 	lines := []string{answer("subscribe", d)}
 	if only != nil {
-		lines[0] += "; it gets the topics that it may read"
+		lines[0] += "; it receives only the topics that it may read"
 	}
-	whole := filter != name || topic.HasWildcard(name)
+	filterOnly := filter != name || topic.HasWildcard(name)
 	switch {
-	case whole:
+	case filterOnly:
 	case !session.Publishable(name, cfg.Topics.ClientEvents):
-		lines = append(lines, "publish   no, the topic is the server's")
+		lines = append(lines, "publish   no, the topic is reserved for the server")
 	default:
-		lines = append(lines, answer("publish", may.MayPublish(name)))
+		lines = append(lines, answer("publish", permissions.MayPublish(name)))
 	}
-	if !whole {
-		lines = append(lines, answer("receive", may.MayRead(name)))
+	if !filterOnly {
+		lines = append(lines, answer("receive", permissions.MayRead(name)))
 	}
-	return askServer(cfg, &auth.Request{ClientID: client, HasUsername: user != "", Username: user}, filter, whole, lines)
+	return appendServerDecisions(cfg, &auth.Request{ClientID: client, HasUsername: user != "", Username: user}, filter, filterOnly, lines)
 }
 
-// askServer adds to lines what the server of httpAclUrl says, if there is one. filterOnly: nobody can publish to it.
-func askServer(cfg *config.Config, client *auth.Request, filter string, filterOnly bool, lines []string) ([]string, error) {
+// appendServerDecisions appends the decisions of the httpAclUrl server to lines, if that key is
+// set. filterOnly means that filter is not a topic name, so publishing to it is not checked.
+func appendServerDecisions(cfg *config.Config, client *auth.Request, filter string, filterOnly bool, lines []string) ([]string, error) {
 	if cfg.HTTP.ACL.URL == "" {
 		return lines, nil
 	}
@@ -90,17 +92,17 @@ func askServer(cfg *config.Config, client *auth.Request, filter string, filterOn
 			break
 		}
 		o, err := server.Judge(context.Background(), &auth.Question{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
-		says := "no"
+		decision := "no"
 		switch {
 		case err != nil:
-			lines = append(lines, fmt.Sprintf("%-10sno, since the server of httpAclUrl cannot be asked: %v", one.what, err))
+			lines = append(lines, fmt.Sprintf("%-10sno, because the request to httpAclUrl failed: %v", one.what, err))
 			continue
 		case o.Silent:
-			says = "as above, or no without aclFile"
+			decision = "as above (no if aclFile is not set)"
 		case o.Allowed:
-			says = "yes"
+			decision = "yes"
 		}
-		lines = append(lines, fmt.Sprintf("%-10s%s, says %s", one.what, says, server.Name()))
+		lines = append(lines, fmt.Sprintf("%-10s%s, according to %s", one.what, decision, server.Name()))
 	}
 	return lines, nil
 }

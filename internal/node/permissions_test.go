@@ -11,15 +11,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// Whoever asks what a client may do hears what the server of httpAclUrl says too, or that it is away.
-func TestExplainWhatAServerSays(t *testing.T) {
+// ExplainPermissions includes the decisions of the httpAclUrl server, or reports that the server is
+// unavailable.
+func TestExplainIncludesServerDecisions(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		b, _ := io.ReadAll(r.Body)
-		verdict := "deny"
+		decision := "deny"
 		if strings.Contains(string(b), `"username":"ann","action":"publish"`) {
-			verdict = "allow"
+			decision = "allow"
 		}
-		_, _ = io.WriteString(w, `{"result":"`+verdict+`"}`)
+		_, _ = io.WriteString(w, `{"result":"`+decision+`"}`)
 	}))
 	defer s.Close()
 	c, _, err := LoadConfig(config.Options{Set: []string{"httpAclUrl=" + s.URL + "/acl?key=s3cret"}})
@@ -27,13 +28,13 @@ func TestExplainWhatAServerSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines, err := ExplainPermissions(c, "c", "ann", "a")
-	want := []string{"subscribe no, says " + s.URL + "/acl", "publish   yes, says " + s.URL + "/acl"}
+	want := []string{"subscribe no, according to " + s.URL + "/acl", "publish   yes, according to " + s.URL + "/acl"}
 	if err != nil || len(lines) != 5 || !slices.Equal(lines[3:], want) {
 		t.Errorf("%v, %q", err, lines)
 	}
 	s.Close()
 	lines, err = ExplainPermissions(c, "c", "ann", "a/#")
-	if err != nil || len(lines) != 2 || !strings.Contains(lines[1], "no, since the server of httpAclUrl cannot be asked") || strings.Contains(lines[1], "s3cret") {
+	if err != nil || len(lines) != 2 || !strings.Contains(lines[1], "no, because the request to httpAclUrl failed") || strings.Contains(lines[1], "s3cret") {
 		t.Errorf("%v, %q", err, lines)
 	}
 }

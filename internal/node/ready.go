@@ -10,86 +10,89 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
-// ready describes the broker in one log line, for people and for scripts that wait for it.
-func (p *Node) ready() []any {
+// readyAttrs returns the fields of the "ready" log line, which both people and scripts read.
+func (n *Node) readyAttrs() []any {
 	var args []any
 	for _, k := range []server.Kind{server.TCP, server.TLS, server.WS, server.WSS} {
-		if a := p.addrs[k]; a != nil {
+		if a := n.addrs[k]; a != nil {
 			args = append(args, string(k), a.String())
 		}
 	}
-	if p.metrics != nil {
-		args = append(args, "metrics", p.metrics.String())
-		if p.cfg.HealthIsHidden() {
-			args = append(args, "hint", "clients may come from elsewhere, questions about health may not: exporterAddress=* lets them")
+	if n.metrics != nil {
+		args = append(args, "metrics", n.metrics.String())
+		if n.cfg.HealthIsHidden() {
+			args = append(args, "hint", "health checks are only reachable from this machine; set exporterAddress=* to expose them")
 		}
 	}
-	if p.console.addr != nil {
-		args = append(args, "console", "http://"+p.console.addr.String())
+	if n.console.addr != nil {
+		args = append(args, "console", "http://"+n.console.addr.String())
 	}
-	if p.rocketmq != nil {
-		args = append(args, "namesrv", strings.Join(p.cfg.RocketMQ.NameServers, ";"), "systemTopicPrefix", p.cfg.Cluster.SystemTopicPrefix)
+	if n.rocketmq != nil {
+		args = append(args, "namesrv", strings.Join(n.cfg.RocketMQ.NameServers, ";"), "systemTopicPrefix", n.cfg.Cluster.SystemTopicPrefix)
 	}
-	_, promise := p.describeDurability()
-	return append(args, "data", p.cfg.Store.DataDir, "sessions", p.store.CountSessions(), "promise", promise)
+	_, promise := n.describeDurability()
+	return append(args, "data", n.cfg.Store.DataDir, "sessions", n.store.CountSessions(), "promise", promise)
 }
 
-// describeDurability says whether an acknowledged message survives a power loss, and, in words, what it survives.
-func (p *Node) describeDurability() (powerLoss bool, text string) {
+// describeDurability reports whether an acknowledged message survives a power loss, and describes
+// the guarantee in words.
+func (n *Node) describeDurability() (powerLoss bool, text string) {
 	switch {
-	case p.rocketmq != nil:
-		return p.rocketmq.Promise()
-	case p.cfg.Store.SyncFlush:
+	case n.rocketmq != nil:
+		return n.rocketmq.Promise()
+	case n.cfg.Store.SyncFlush:
 		return true, "acknowledged messages survive a power loss (SYNC_FLUSH)"
 	}
-	return false, "acknowledged messages survive a crash of this process, not a power loss (ASYNC_FLUSH)"
+	return false, "acknowledged messages survive a process crash but not a power loss (ASYNC_FLUSH)"
 }
 
-// alive says why the process should be replaced; nil while it should not.
-func (p *Node) alive() error {
-	if !p.complete.Load() {
+// checkLiveness returns an error if the process should be restarted.
+func (n *Node) checkLiveness() error {
+	if !n.started.Load() {
 		return nil
 	}
-	return p.store.Err()
+	return n.store.Err()
 }
 
-// isReady says why no client should come now; nil while they should.
-func (p *Node) isReady() error {
-	if !p.complete.Load() {
-		return p.starting()
+// checkReadiness returns an error if load balancers should not send clients to this node.
+func (n *Node) checkReadiness() error {
+	if !n.started.Load() {
+		return n.startupStatus()
 	}
-	if err := p.server.Ready(); err != nil {
+	if err := n.server.Ready(); err != nil {
 		return err
 	}
-	if err := p.store.Accepting(); err != nil {
-		return fmt.Errorf("no messages are taken: %w", err)
+	if err := n.store.Accepting(); err != nil {
+		return fmt.Errorf("not accepting messages: %w", err)
 	}
 	return nil
 }
 
-// warnings says what an operator should put right though clients are served.
-func (p *Node) warnings() []string {
-	all := p.troubles.Lines()
-	if p.complete.Load() {
-		all = append(all, p.server.Warnings()...)
+// warnings returns the problems that an operator should fix but that do not prevent serving
+// clients.
+func (n *Node) warnings() []string {
+	all := n.troubles.Lines()
+	if n.started.Load() {
+		all = append(all, n.server.Warnings()...)
 	}
 	return all
 }
 
-const askTime = 2 * time.Second // for a question to the name servers
+const nameServerTimeout = 2 * time.Second
 
-// starting says what the start waits for. When nothing is known to be wrong yet, it asks the name servers itself.
-func (p *Node) starting() error {
-	if p.client == nil {
-		return errors.New("starting: the store is being opened")
+// startupStatus returns an error that describes what startup is waiting for. If no problem is known
+// yet, it queries the name servers itself.
+func (n *Node) startupStatus() error {
+	if n.client == nil {
+		return errors.New("starting: opening the store")
 	}
-	if wrong := p.troubles.Lines(); len(wrong) > 0 {
-		return fmt.Errorf("starting: waiting for RocketMQ: %s", strings.Join(wrong, "\n"))
+	if problems := n.troubles.Lines(); len(problems) > 0 {
+		return fmt.Errorf("starting: waiting for RocketMQ: %s", strings.Join(problems, "\n"))
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), askTime)
+	ctx, cancel := context.WithTimeout(context.Background(), nameServerTimeout)
 	defer cancel()
-	if _, err := p.client.ClusterInfo(ctx); err != nil {
+	if _, err := n.client.ClusterInfo(ctx); err != nil {
 		return fmt.Errorf("starting: waiting for RocketMQ: %w", err)
 	}
-	return errors.New("starting: the name servers of RocketMQ answer; the log says what else is waited for")
+	return errors.New("starting: the RocketMQ name servers are reachable; see the log for what startup is waiting for")
 }

@@ -9,106 +9,111 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// Control is what the process does with a running broker. The zero value does nothing.
+// Control connects a running broker to the process that hosts it. All fields are optional.
 type Control struct {
-	Reload     <-chan *config.Config // the configuration was read again
-	LogDropped func() int64          // lines of the log that nobody has taken
-	Settings   []config.Value        // what is in effect, for people to read
+	Reload     <-chan *config.Config // delivers each reloaded configuration
+	LogDropped func() int64          // returns the number of dropped log lines
+	Settings   []config.Value        // effective configuration, for display in the console
 	Ready      func(*Node)           // called when clients can connect, and after each reload
 
-	// Works is called again and again after every part of the broker has answered a question, so not while one is stuck: at least every WorksEvery, where that is set.
+	// Watchdog is called periodically, each time after every component has returned its statistics.
+	// It is therefore not called while a component is stuck. If WatchdogInterval is set, it is the
+	// longest interval between calls.
 	Works      func()
 	WorksEvery time.Duration
 }
 
-func (c *Control) ready(p *Node) {
+func (c *Control) ready(n *Node) {
 	if c.Ready != nil {
-		c.Ready(p)
+		c.Ready(n)
 	}
 }
 
-// follow applies changes until ctx ends or the store fails.
-func (p *Node) follow(ctx context.Context, reload <-chan *config.Config) {
+// maintain handles reloads, file changes, bans and periodic tasks until ctx is done or the store
+// fails.
+func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	every := statusInterval
-	if e := p.control.WorksEvery; e > 0 {
+	if e := n.control.WorksEvery; e > 0 {
 		every = min(every, e)
 	}
 	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(banPurgeInterval)
 	defer status.Stop()
 	defer poll.Stop()
 	defer purge.Stop()
-	banned := p.bans.Changed()
+	banned := n.bans.Changed()
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.store.Failed():
+		case <-n.store.Failed():
 			return
 		case next := <-reload:
-			p.reload(next)
-			p.control.ready(p)
+			n.reload(next)
+			n.control.ready(n)
 		case <-status.C:
-			p.status.publishValues(p)
-			if p.control.Works != nil {
-				p.control.Works()
+			n.status.publishValues(n)
+			if n.control.Works != nil {
+				n.control.Works()
 			}
 		case now := <-poll.C:
-			p.applyFiles(p.logins.files.Poll(now))
-			p.sessions.ExpireLogins(now)
-			banned = p.bans.Changed()
-		case <-p.logins.keyRemoved:
-			p.sessions.RecheckLogins()
+			n.applyFiles(n.auth.files.Poll(now))
+			n.sessions.ExpireLogins(now)
+			banned = n.bans.Changed()
+		case <-n.auth.keyRemoved:
+			n.sessions.RecheckLogins()
 		case <-banned:
-			p.sessions.DisconnectBanned()
-			banned = nil // until the next poll, so that many bans cost one pass over the clients
+			n.sessions.DisconnectBanned()
+			// Ignore further changes until the next poll, so that many bans cause only one scan.
+			banned = nil
 		case <-purge.C:
-			if err := p.bans.Purge(); err != nil {
-				p.log.Warn("failed to compact the list of bans", "err", err)
+			if err := n.bans.Purge(); err != nil {
+				n.log.Warn("failed to compact the list of bans", "err", err)
 			}
 		}
 	}
 }
 
-// reload applies the settings that can change without a restart, and names the rest.
-func (p *Node) reload(next *config.Config) {
+// reload applies the settings that can change without a restart, and logs the changed keys that
+// require one.
+func (n *Node) reload(next *config.Config) {
 	var args []any
-	if p.identity != nil && next.TLS.Enabled {
-		p.identity.files, p.identity.renewed = next, ""
+	if n.identity != nil && next.TLS.Enabled {
+		n.identity.files, n.identity.renewed = next, ""
 	}
-	p.applyFiles(p.logins.files.ReloadAll())
-	if p.identity != nil && p.identity.renewed != "" {
-		args = append(args, "renewed", p.identity.renewed)
+	n.applyFiles(n.auth.files.ReloadAll())
+	if n.identity != nil && n.identity.renewed != "" {
+		args = append(args, "renewed", n.identity.renewed)
 	}
-	if p.judge != nil {
-		p.judge.Forget()
-		p.sessions.JudgeNow()
+	if n.authorizer != nil {
+		n.authorizer.Forget()
+		n.sessions.JudgeNow()
 	}
-	if p.logins.hook != nil {
-		p.logins.hook.Forget()
-		p.sessions.RecheckNow()
+	if n.auth.hook != nil {
+		n.auth.hook.Forget()
+		n.sessions.RecheckNow()
 	}
-	if p.logins.keySet != nil {
-		p.logins.keySet.Fetch()
+	if n.auth.keySet != nil {
+		n.auth.keySet.Fetch()
 	}
-	if keys := config.Changed(p.cfg, next); len(keys) > 0 {
+	if keys := config.Changed(n.cfg, next); len(keys) > 0 {
 		args = append(args, "needRestart", strings.Join(keys, ","))
 	}
-	p.log.Info("configuration read again", args...)
+	n.log.Info("configuration reloaded", args...)
 }
 
 // applyFiles logs the files that were reloaded, and disconnects the clients that have lost access.
-func (p *Node) applyFiles(results []filewatch.Result) {
+func (n *Node) applyFiles(results []filewatch.Result) {
 	changed := false
 	for _, r := range results {
 		if r.Err != nil {
-			p.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err, "hint", "correct it, and it is reloaded")
+			n.log.Warn("failed to reload a file; keeping the previous version", "err", r.Err, "hint", "fix the file and it will be reloaded")
 			continue
 		}
-		p.log.Info("file read again", "file", r.Path)
+		n.log.Info("file reloaded", "file", r.Path)
 		changed = true
 	}
 	if changed {
-		p.sessions.RecheckLogins()
+		n.sessions.RecheckLogins()
 	}
 }
 
@@ -118,6 +123,7 @@ func watch[T any](w *filewatch.Watcher, path string, c *config.Config, load func
 	return w.Add(loader(read, use), func() []string { return []string{path} })
 }
 
+// loader combines a function that reads a value with one that applies it into a filewatch.Load.
 func loader[T any](read func() (T, error), use func(T)) filewatch.Load {
 	return func() (apply func(), err error) {
 		value, err := read()

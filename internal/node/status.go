@@ -9,52 +9,54 @@ import (
 	exporter "github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
 )
 
-// status is what this node says of itself below $SYS/broker, in the names and forms of mosquitto, which dashboards and health checks know.
+// status computes the node's $SYS/broker topics. They use mosquitto's names and formats, because
+// existing dashboards and health checks expect them.
 type status struct {
 	began, last time.Time
-	most        int64 // clients that were connected at once
+	peakClients int64 // peak number of connected clients
 	heap        uint64
-	loads       map[string]*load
+	loads       map[string]*loadAverage
 }
 
 const statusInterval = 10 * time.Second
 
-// load is how much a counter grows in a minute: averages that fade over 1, 5 and 15 minutes.
-type load struct {
-	before   int64
+// loadAverage tracks a counter's increase per minute, as exponential moving averages over 1, 5 and
+// 15 minutes.
+type loadAverage struct {
+	previous int64
 	averages [3]float64
 }
 
 var loadMinutes = [3]float64{1, 5, 15}
 
-func (l *load) add(count int64, since time.Duration) {
+func (l *loadAverage) add(count int64, since time.Duration) {
 	minutes := since.Minutes()
 	for i, over := range loadMinutes {
 		fade := math.Exp(-minutes / over)
-		l.averages[i] = l.averages[i]*fade + (1-fade)*float64(count-l.before)/minutes
+		l.averages[i] = l.averages[i]*fade + (1-fade)*float64(count-l.previous)/minutes
 	}
-	l.before = count
+	l.previous = count
 }
 
-// publishValues hands the values of now to the sessions, which publish them.
-func (st *status) publishValues(p *Node) {
-	s, now := p.snapshot(), time.Now()
+// publishValues passes the current values to the session manager, which publishes them.
+func (st *status) publishValues(n *Node) {
+	s, now := n.snapshot(), time.Now()
 	if s == nil {
 		return
 	}
-	p.console.history.Record(s, now)
+	n.console.history.Record(s, now)
 	if st.began.IsZero() {
-		st.began, st.last, st.loads = now, now, map[string]*load{}
+		st.began, st.last, st.loads = now, now, map[string]*loadAverage{}
 	}
 	values := st.values(s, now)
 	st.addLoads(values, s, now)
-	p.sessions.SetStatus(values)
+	n.sessions.SetStatus(values)
 }
 
 func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string {
 	connected := s.Sessions.Connected
 	total := max(connected, s.Sessions.Stored)
-	st.most = max(st.most, connected)
+	st.peakClients = max(st.peakClients, connected)
 	heap := heapBytes()
 	st.heap = max(st.heap, heap)
 	v := map[string]string{
@@ -62,7 +64,7 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 		"$SYS/broker/uptime":  fmt.Sprintf("%d seconds", int64(now.Sub(st.began).Seconds())),
 	}
 	for name, n := range map[string]int64{
-		"clients/connected": connected, "clients/active": connected, "clients/maximum": st.most, "clients/total": total,
+		"clients/connected": connected, "clients/active": connected, "clients/maximum": st.peakClients, "clients/total": total,
 		"clients/disconnected": total - connected, "clients/inactive": total - connected,
 		"messages/received": s.In.Packets, "messages/sent": s.Out.Packets, "messages/inflight": s.Sessions.Sending,
 		"publish/messages/received": sum(s.In.Messages), "publish/messages/sent": sum(s.Out.Messages), "publish/messages/dropped": dropped(s),
@@ -74,7 +76,7 @@ func (st *status) values(s *exporter.Snapshot, now time.Time) map[string]string 
 	} {
 		v["$SYS/broker/"+name] = fmt.Sprint(n)
 	}
-	if s.Store != nil { // what RocketMQ stores is not this node's
+	if s.Store != nil { // only the embedded store belongs to this node
 		v["$SYS/broker/store/messages/count"] = fmt.Sprint(s.Store.NextOffset - s.Store.FirstOffset)
 		v["$SYS/broker/store/messages/bytes"] = fmt.Sprint(s.Store.Bytes)
 	}
@@ -90,7 +92,7 @@ func (st *status) addLoads(to map[string]string, s *exporter.Snapshot, now time.
 	} {
 		l := st.loads[name]
 		if l == nil {
-			l = &load{}
+			l = &loadAverage{}
 			st.loads[name] = l
 		}
 		if since > 0 {
@@ -116,7 +118,7 @@ func retainedCount(s *exporter.Snapshot) int64 {
 	return s.RocketMQ.Retained.Messages
 }
 
-// heapBytes is what the objects of this process take.
+// heapBytes returns the memory occupied by heap objects.
 func heapBytes() uint64 {
 	sample := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(sample)

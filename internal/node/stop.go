@@ -6,74 +6,78 @@ import (
 	"time"
 )
 
-// lastMoment is for connections that waited for a store which is closed by now.
-const lastMoment = time.Second
+// finalWait is how long connections get to finish after the store that blocked them has closed.
+const finalWait = time.Second
 
-// Stop ends what runs, or has begun to, in this order:
+// Stop shuts down every component that has started, in this order:
 //
-//  1. Nothing new is accepted. Clients are sent away (0x8B), over drainTime: each is told when the end of its session is written.
-//  2. What is queued for them is written, and the ends that took too long.
-//  3. What is to be told of them is handed to the store.
-//  4. The store is closed: RocketMQ's waits for the messages under way, and closes the changelog of sessions.
-//  5. The connections to RocketMQ.
-//  6. Metrics and health: until now they say that the broker stops.
+//  1. The listeners stop accepting connections. Clients are disconnected with 0x8B over the course
+//     of drainTime, each after the end of its session has been written.
+//  2. Data queued for the clients is flushed, and session ends that took too long are written.
+//  3. The remaining client events are passed to the store.
+//  4. The store is closed. On RocketMQ, it waits for messages in flight and closes the session log.
+//  5. The connections to RocketMQ are closed.
+//  6. The metrics port is closed. Until then, health checks report that the broker is stopping.
 //
-// While RocketMQ is away, connections wait for it in the first steps. They end when the store is closed, in time: nothing is lost by it, since what they wait for was
-// acknowledged to nobody, and other nodes find out by themselves that this one is gone.
-func (p *Node) Stop() error {
-	until := time.Now().Add(p.cfg.Shutdown.DrainTime + p.cfg.Shutdown.Timeout)
+// If RocketMQ is unavailable, connections block on it during the first steps. Closing the store
+// releases them before the deadline. This loses nothing, because the writes that they were waiting
+// for were never acknowledged, and the other nodes detect on their own that this node is gone.
+func (n *Node) Stop() error {
+	until := time.Now().Add(n.cfg.Shutdown.DrainTime + n.cfg.Shutdown.Timeout)
 	ctx, cancel := context.WithDeadline(context.Background(), until)
 	defer cancel()
-	early, cancelEarly := context.WithTimeout(ctx, p.cfg.Shutdown.DrainTime+p.cfg.Shutdown.Timeout*2/3) // the store gets the rest
+	// the remaining third is reserved for the store
+	early, cancelEarly := context.WithTimeout(ctx, n.cfg.Shutdown.DrainTime+n.cfg.Shutdown.Timeout*2/3)
 	defer cancelEarly()
-	p.leaveConsole()
-	left := p.closeClients(early)
-	p.closeEvents(early)
-	closed := p.closeStore(time.Until(until))
-	if p.client != nil {
-		p.client.Close()
+	n.deactivateConsole()
+	clientsErr := n.closeClients(early)
+	n.closeEvents(early)
+	closed := n.closeStore(time.Until(until))
+	if n.client != nil {
+		n.client.Close()
 	}
-	if p.logins != nil {
-		p.logins.close()
+	if n.auth != nil {
+		n.auth.close()
 	}
-	if p.bans != nil {
-		closed = errors.Join(closed, p.bans.Close())
+	if n.bans != nil {
+		closed = errors.Join(closed, n.bans.Close())
 	}
-	if p.judge != nil {
-		p.judge.Close()
+	if n.authorizer != nil {
+		n.authorizer.Close()
 	}
-	if p.events != nil {
-		p.events.Wait()
+	if n.events != nil {
+		n.events.Wait()
 	}
-	if p.following != nil {
-		p.following.close()
+	if n.tracing != nil {
+		n.tracing.close()
 	}
-	if left != nil && p.server != nil {
-		left = p.awaitConnections()
+	if clientsErr != nil && n.server != nil {
+		clientsErr = n.awaitConnections()
 	}
-	errs := []error{left, closed, p.closeConsole(ctx)}
-	if p.exporter != nil {
-		errs = append(errs, p.exporter.Shutdown(ctx))
+	errs := []error{clientsErr, closed, n.closeConsole(ctx)}
+	if n.exporter != nil {
+		errs = append(errs, n.exporter.Shutdown(ctx))
 	}
 	return errors.Join(errs...)
 }
 
-// closeClients ends the connections and their sessions. An error: some are left, or what there is to write of them.
-func (p *Node) closeClients(ctx context.Context) error {
+// closeClients closes the connections and their sessions. It returns an error if connections remain
+// or their session state was not written in time.
+func (n *Node) closeClients(ctx context.Context) error {
 	var errs []error
-	if p.server != nil {
-		errs = append(errs, p.server.Shutdown(ctx))
+	if n.server != nil {
+		errs = append(errs, n.server.Shutdown(ctx))
 	}
-	if p.sessions != nil {
-		errs = append(errs, p.sessions.Close(ctx))
+	if n.sessions != nil {
+		errs = append(errs, n.sessions.Close(ctx))
 	}
 	return errors.Join(errs...)
 }
 
-// awaitConnections waits for connections that had to wait for the store.
-func (p *Node) awaitConnections() error {
-	p.log.Warn("connections ended while they waited for the store", "hint", "clients publish again what was not acknowledged")
-	ctx, cancel := context.WithTimeout(context.Background(), lastMoment)
+// awaitConnections waits for the connections that were blocked on the store.
+func (n *Node) awaitConnections() error {
+	n.log.Warn("closed connections that were still waiting for the store", "hint", "clients will resend unacknowledged messages")
+	ctx, cancel := context.WithTimeout(context.Background(), finalWait)
 	defer cancel()
-	return p.server.Shutdown(ctx)
+	return n.server.Shutdown(ctx)
 }

@@ -31,15 +31,16 @@ const (
 	banPurgeInterval = time.Minute
 )
 
-// storage is what is asked of either store, beside the contract.
+// storage is the interface that the node needs from either store.
 type storage interface {
 	store.Store
 	store.Directory
-	// Accepting is nil while messages are taken; else it says why they are not.
+	// Accepting returns nil if the store accepts messages, and otherwise the reason why it does
+	// not.
 	Accepting() error
 }
 
-// newClient makes the client of RocketMQ, which dials nothing yet; nil with the embedded store.
+// newClient creates the RocketMQ client without connecting. It returns nil for the embedded store.
 func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, error) {
 	if c.Store.Type != config.StoreRocketMQ {
 		return nil, nil
@@ -60,66 +61,68 @@ func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, 
 	})
 }
 
-// openStore opens the embedded log, or RocketMQ, for which it waits until ctx ends.
-func (p *Node) openStore(ctx context.Context) error {
+// openStore opens the embedded log or the RocketMQ store. It waits for RocketMQ until ctx is done.
+func (n *Node) openStore(ctx context.Context) error {
 	var err error
-	if p.client != nil {
-		if err = mayFollow(p.cfg); err != nil {
+	if n.client != nil {
+		if err = checkReservedTopics(n.cfg); err != nil {
 			return err
 		}
 	}
-	if err = claimDataDir(p.cfg.Store.DataDir, p.cfg.Store.Type); err != nil {
+	if err = claimDataDir(n.cfg.Store.DataDir, n.cfg.Store.Type); err != nil {
 		return err
 	}
-	if p.bans, err = ban.Open(filepath.Join(p.cfg.Store.DataDir, bansFile), time.Now); err != nil {
-		return fmt.Errorf("load the bans: %w", err)
+	if n.bans, err = ban.Open(filepath.Join(n.cfg.Store.DataDir, bansFile), time.Now); err != nil {
+		return fmt.Errorf("load bans: %w", err)
 	}
-	if p.client == nil {
-		if p.embedded, err = local.Open(localOptions(p)); err != nil {
+	if n.client == nil {
+		if n.embedded, err = local.Open(localOptions(n)); err != nil {
 			return err
 		}
-		p.store = p.embedded
+		n.store = n.embedded
 		return nil
 	}
-	if len(p.cfg.RocketMQ.StaticFirstTopics) == 0 {
-		p.log.Info("topics are followed on demand: staticFirstTopics is not set")
-		if p.cfg.Topics.P2P {
-			p.log.Info("p2p topics reach their clients below first levels in ALL_FIRST_TOPICS",
-				"hint", "staticFirstTopics adds others; below the rest they do while somebody on this node subscribes there")
+	if len(n.cfg.RocketMQ.StaticFirstTopics) == 0 {
+		n.log.Info("staticFirstTopics is not set; topics are consumed on demand")
+		if n.cfg.Topics.P2P {
+			n.log.Info("p2p delivery covers the first-level topics in ALL_FIRST_TOPICS",
+				"hint", "add others to staticFirstTopics; unlisted topics are covered only while they have a subscriber on this node")
 		}
 	}
-	if p.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, p)); err != nil {
-		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(p.cfg.RocketMQ.NameServers, ";"), err)
+	if n.rocketmq, err = rocketmq.Open(rocketmqOptions(ctx, n)); err != nil {
+		return fmt.Errorf("RocketMQ at %s: %w", strings.Join(n.cfg.RocketMQ.NameServers, ";"), err)
 	}
-	p.store = p.rocketmq
+	n.store = n.rocketmq
 	return nil
 }
 
 // closeStore closes the store, if it was opened.
-func (p *Node) closeStore(patience time.Duration) error {
+func (n *Node) closeStore(timeout time.Duration) error {
 	switch {
-	case p.store == nil:
+	case n.store == nil:
 		return nil
-	case p.rocketmq != nil:
-		return p.rocketmq.CloseWithin(patience)
+	case n.rocketmq != nil:
+		return n.rocketmq.CloseWithin(timeout)
 	}
-	return p.store.Close()
+	return n.store.Close()
 }
 
-// mayFollow refuses names in the configuration that are no topics for clients' messages: RocketMQ's own, and those of this project's changelogs.
-func mayFollow(c *config.Config) error {
+// checkReservedTopics rejects configured topic names that are reserved by RocketMQ or for this
+// broker's internal logs.
+func checkReservedTopics(c *config.Config) error {
 	for _, first := range c.RocketMQ.StaticFirstTopics {
 		if topic.Reserved(first) {
-			return fmt.Errorf("staticFirstTopics: %s is a topic of RocketMQ's own or of this broker's, which has no messages of clients; take it out", first)
+			return fmt.Errorf("staticFirstTopics: %s is reserved by RocketMQ or by this broker and carries no client messages; remove it", first)
 		}
 	}
 	if topic.Reserved(c.RocketMQ.DefaultTopic) {
-		return fmt.Errorf("defaultTopic=%s is a topic of RocketMQ's own or of this broker's; choose another name", c.RocketMQ.DefaultTopic)
+		return fmt.Errorf("defaultTopic=%s is reserved by RocketMQ or by this broker; choose a different name", c.RocketMQ.DefaultTopic)
 	}
 	return nil
 }
 
-// maxIndexBytes translates the key for the stores, in whose options 0 is the default.
+// maxIndexBytes converts the key to the stores' convention, in which 0 selects the default and -1
+// disables the index.
 func maxIndexBytes(c *config.Config) int64 {
 	if c.Store.MaxIndexBytes == config.Auto {
 		return 0
@@ -127,56 +130,56 @@ func maxIndexBytes(c *config.Config) int64 {
 	return cmp.Or(c.Store.MaxIndexBytes, -1)
 }
 
-func localOptions(p *Node) local.Options {
-	c := p.cfg
+func localOptions(n *Node) local.Options {
+	c := n.cfg
 	return local.Options{
 		Dir:            c.Store.DataDir,
 		SegmentSize:    c.Store.SegmentSize,
-		RetentionTime:  orNever(c.Store.RetentionTime),
+		RetentionTime:  negativeIfNever(c.Store.RetentionTime),
 		RetentionBytes: c.Store.RetentionBytes,
 		DiskReserve:    c.Store.DiskReserve,
 		MaxIndexBytes:  maxIndexBytes(c),
-		LendBytes:      server.CopiedPayload, // sessions keep nothing of a QoS 0 message but its topic
+		LendBytes:      server.CopiedPayload, // sessions keep only the topic of a QoS 0 message
 
 		MaxRetained:      int64(c.Meta.MaxRetained),
 		MaxRetainedBytes: c.Meta.MaxRetainedBytes,
-		RetainFor:        max(orNever(c.Meta.RetainFor), 0),
+		RetainFor:        max(negativeIfNever(c.Meta.RetainFor), 0),
 		LeaveRetained:    !c.Meta.Enabled,
 		DropWills:        !c.Meta.Enabled,
 		NoWillGrace:      c.Meta.WillGrace == 0,
 		NoSync:           !c.Store.SyncFlush,
-		BeforeWait:       p.beforeStoreWaits,
-		Logger:           p.log,
+		BeforeWait:       n.beforeStoreWaits,
+		Logger:           n.log,
 	}
 }
 
-func rocketmqOptions(ctx context.Context, p *Node) rocketmq.Options {
-	c := p.cfg
+func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
+	c := n.cfg
 	var listed func(first string) bool
 	if c.Meta.Enabled {
 		listed = router.MayPublish
 	}
 	var retained *retain.Limits
 	if c.Meta.Enabled {
-		retained = &retain.Limits{MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, KeepFor: max(orNever(c.Meta.RetainFor), 0)}
+		retained = &retain.Limits{MaxTopics: int64(c.Meta.MaxRetained), MaxBytes: c.Meta.MaxRetainedBytes, KeepFor: max(negativeIfNever(c.Meta.RetainFor), 0)}
 	}
 	return rocketmq.Options{
 		Retained: retained,
-		Bans:     p.bans,
+		Bans:     n.bans,
 
-		Client:   p.client,
+		Client:   n.client,
 		Dir:      c.Store.DataDir,
-		Logger:   p.log,
-		Troubles: p.troubles,
+		Logger:   n.log,
+		Troubles: n.troubles,
 		Context:  ctx,
 
-		SessionExpiry: orNever(c.Sessions.MaxExpiry),
+		SessionExpiry: negativeIfNever(c.Sessions.MaxExpiry),
 		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: changelog.Timers{
 			Beat: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout, Handover: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
-		BeforeWait:      p.beforeStoreWaits,
+		BeforeWait:      n.beforeStoreWaits,
 
 		StaticFirstTopics: c.RocketMQ.StaticFirstTopics,
 		Cluster:           c.RocketMQ.ClusterName,
@@ -194,8 +197,8 @@ func rocketmqOptions(ctx context.Context, p *Node) rocketmq.Options {
 	}
 }
 
-// hostAddress is said, when it is an address, else the first of this machine's that others may know, IPv4 before IPv6. Not valid: there is
-// none.
+// hostAddress returns configured if it is valid. Otherwise it returns the first global unicast
+// address of this machine, preferring IPv4, or the zero Addr if there is none.
 func hostAddress(said netip.Addr) netip.Addr {
 	if said.IsValid() {
 		return said
@@ -208,17 +211,17 @@ func hostAddress(said netip.Addr) netip.Addr {
 }
 
 func firstAddress(all []net.Addr) netip.Addr {
-	var six netip.Addr
+	var ipv6 netip.Addr
 	for _, a := range all {
 		prefix, err := netip.ParsePrefix(a.String())
 		ip := prefix.Addr().Unmap()
 		switch {
-		case err != nil || !ip.IsGlobalUnicast(): // loopback and link-local ones are not
+		case err != nil || !ip.IsGlobalUnicast(): // skips loopback and link-local addresses
 		case ip.Is4():
 			return ip
-		case !six.IsValid():
-			six = ip
+		case !ipv6.IsValid():
+			ipv6 = ip
 		}
 	}
-	return six
+	return ipv6
 }

@@ -24,19 +24,19 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// output is what was logged so far.
-type output struct {
+// logBuffer collects log output. It is safe for concurrent use.
+type logBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (o *output) Write(b []byte) (int, error) {
+func (o *logBuffer) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.buf.Write(b)
 }
 
-func (o *output) String() string {
+func (o *logBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.buf.String()
@@ -52,8 +52,9 @@ func loopbackListener(t *testing.T) net.Listener {
 	return l
 }
 
-// settings is a configuration with RocketMQ's name server at namesrv and metrics at exporter.
-func settings(t *testing.T, namesrv, exporter string, set ...string) *config.Config {
+// rocketmqConfig returns a configuration with the name server at namesrv and the metrics port at
+// exporter.
+func rocketmqConfig(t *testing.T, namesrv, exporter string, set ...string) *config.Config {
 	t.Helper()
 	_, port, _ := net.SplitHostPort(exporter)
 	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: append([]string{
@@ -65,7 +66,7 @@ func settings(t *testing.T, namesrv, exporter string, set ...string) *config.Con
 	return c
 }
 
-// get asks the metrics port; 0 when nobody answers.
+// get sends a request to the metrics port. The code is 0 if the request fails.
 func get(t *testing.T, addr, path string) (code int, body string) {
 	t.Helper()
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -81,80 +82,82 @@ func get(t *testing.T, addr, path string) (code int, body string) {
 	return r.StatusCode, string(all)
 }
 
-// While RocketMQ cannot be reached, or says nothing, the broker waits, is alive and not ready, and says why, in the log and to whom asks. Told to stop
-// it stops at once, and that is no failure.
-func TestRocketMQIsAway(t *testing.T) {
+// While RocketMQ is unreachable or unresponsive, the node keeps waiting. It is alive but not ready,
+// and gives the reason in the log and at /readyz. A shutdown during that time is immediate and is
+// not an error.
+func TestRocketMQUnavailable(t *testing.T) {
 	for name, peer := range map[string]func(t *testing.T) (addr, why string){
 		"refused": func(t *testing.T) (string, string) { return porttest.Addr(t), "connection refused" },
 		"silent": func(t *testing.T) (string, string) {
-			l := loopbackListener(t) // its backlog accepts
+			l := loopbackListener(t) // the kernel completes connections without Accept
 			t.Cleanup(func() { _ = l.Close() })
 			return l.Addr().String(), "starting: waiting for RocketMQ: "
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			namesrv, why := peer(t)
-			exporter, log := porttest.Addr(t), new(output)
+			exporter, log := porttest.Addr(t), new(logBuffer)
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			ended := make(chan error, 1)
 			go func() {
-				ended <- Run(ctx, settings(t, namesrv, exporter), slog.New(slog.NewTextHandler(log, nil)), Control{})
+				ended <- Run(ctx, rocketmqConfig(t, namesrv, exporter), slog.New(slog.NewTextHandler(log, nil)), Control{})
 			}()
-			testutil.Eventually(t, "/readyz says why", func() bool {
+			testutil.Eventually(t, "/readyz gives the reason", func() bool {
 				code, body := get(t, exporter, "/readyz")
 				return code == http.StatusServiceUnavailable && strings.HasPrefix(body, "starting: waiting for RocketMQ") && strings.Contains(body, why)
 			})
-			testutil.Eventually(t, "the log says so", func() bool { return strings.Contains(log.String(), "waiting for RocketMQ") })
+			testutil.Eventually(t, "the log mentions the wait", func() bool { return strings.Contains(log.String(), "waiting for RocketMQ") })
 			if code, body := get(t, exporter, "/healthz"); code != http.StatusOK {
 				t.Errorf("/healthz: %d %s", code, body)
 			}
 			if code, body := get(t, exporter, "/metrics"); code != http.StatusOK || !strings.Contains(body, `rocketmqtt_node_info{address="node-a"} 1`) {
 				t.Errorf("/metrics: %d %s", code, body)
 			}
-			told := time.Now()
+			canceledAt := time.Now()
 			cancel()
 			select {
 			case err := <-ended:
 				if err != nil {
-					t.Errorf("an error of a stop that was asked for: %v", err)
+					t.Errorf("a requested shutdown failed: %v", err)
 				}
 			case <-time.After(testutil.Timeout):
-				t.Fatal("it does not stop")
+				t.Fatal("the node did not stop")
 			}
-			if d := time.Since(told); d > 2*time.Second {
-				t.Errorf("the stop took %v", d)
+			if d := time.Since(canceledAt); d > 2*time.Second {
+				t.Errorf("shutdown took %v", d)
 			}
-			if out := log.String(); strings.Contains(out, "msg=ready") || !strings.Contains(out, "topics are followed on demand") ||
-				!strings.Contains(out, "asked to stop before it was ready") {
+			if out := log.String(); strings.Contains(out, "msg=ready") || !strings.Contains(out, "topics are consumed on demand") ||
+				!strings.Contains(out, "shutdown requested during startup") {
 				t.Errorf("log:\n%s", out)
 			}
 		})
 	}
 }
 
-// Topics that clients cannot use are refused before anything is opened, by name.
+// Reserved topic names are rejected before the store is opened, and the error names the topic.
 func TestReservedTopics(t *testing.T) {
 	for set, want := range map[string]string{
 		"staticFirstTopics=a,TBW102":    "staticFirstTopics: TBW102 is",
 		"staticFirstTopics=MQTT_SYS_x":  "staticFirstTopics: MQTT_SYS_x is",
 		"defaultTopic=RMQ_SYS_anything": "defaultTopic=RMQ_SYS_anything is",
 	} {
-		err := Run(t.Context(), settings(t, porttest.Addr(t), porttest.Addr(t), set), slog.New(slog.DiscardHandler), Control{})
+		err := Run(t.Context(), rocketmqConfig(t, porttest.Addr(t), porttest.Addr(t), set), slog.New(slog.DiscardHandler), Control{})
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %q in it", set, err, want)
+			t.Errorf("%s: got %v, want an error containing %q", set, err, want)
 		}
 	}
 }
 
-// The embedded store is opened and closed as it was; RocketMQ's client is not made. Each port is there on both loopback addresses, where the machine has them: localhost
-// is one for some clients, and the other for others.
+// A standalone node starts and stops without involving RocketMQ. Each port listens on every
+// loopback address of the machine, because clients differ in whether they resolve localhost to IPv4
+// or IPv6.
 func TestEmbedded(t *testing.T) {
 	c, _, err := LoadConfig(config.Options{DataDir: t.TempDir(), Set: []string{"mqttPort=0", "mqttWsPort=0", "exporterPort=0"}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	log := new(output)
+	log := new(logBuffer)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	ended := make(chan error, 1)
@@ -180,7 +183,7 @@ func TestEmbedded(t *testing.T) {
 	}
 }
 
-// loopbacks are the loopback addresses of this machine.
+// loopbacks returns the loopback addresses of this machine.
 func loopbacks(t *testing.T) (all []string) {
 	t.Helper()
 	addrs, err := net.InterfaceAddrs()
@@ -200,7 +203,8 @@ type address string
 func (a address) Network() string { return "ip+net" }
 func (a address) String() string  { return string(a) }
 
-// What the operator says counts; else an address that others may know, IPv4 before IPv6.
+// A configured address takes precedence. Otherwise a global unicast address is chosen, preferring
+// IPv4.
 func TestHostAddress(t *testing.T) {
 	for _, tt := range []struct {
 		all  []net.Addr

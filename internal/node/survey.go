@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 )
 
-// SurveyJava says what a switch from the Java proxies of the configured RocketMQ meets now.
+// SurveyJava inspects the configured RocketMQ, and describes what a migration from its Java proxies
+// would currently involve.
 func SurveyJava(ctx context.Context, cfg *config.Config) ([]string, error) {
 	client, err := newClient(cfg, cluster.NewTroubles(slog.New(slog.DiscardHandler)))
 	if err != nil {

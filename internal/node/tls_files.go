@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// loadServerTLS loads the certificate, its key and the authorities of client certificates. It is nil when TLS is off.
+// loadServerTLS loads the server certificate, its key and the client CAs. It returns nil if TLS is
+// off. Every error is a *config.KeyError.
 func loadServerTLS(c *config.Config) (*tls.Config, error) {
 	if !c.TLS.Enabled {
 		return nil, nil
@@ -24,11 +25,11 @@ func loadServerTLS(c *config.Config) (*tls.Config, error) {
 	}
 	cert, err := tls.X509KeyPair(chain, key)
 	if err != nil {
-		return nil, &config.KeyError{Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s do not make a pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err)}
+		return nil, &config.KeyError{Key: "sslServerCertFile", Err: fmt.Errorf("%s and the key %s are not a valid pair: %w", c.TLS.CertFile, c.TLS.KeyFile, err)}
 	}
 	t := &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{cert}}
 	if c.TLS.RSAKeyExchange {
-		t.CipherSuites = withRSA()
+		t.CipherSuites = cipherSuitesWithRSA()
 	}
 	if c.TLS.ClientCAFile == "" {
 		return t, nil
@@ -39,7 +40,7 @@ func loadServerTLS(c *config.Config) (*tls.Config, error) {
 	}
 	t.ClientCAs = x509.NewCertPool()
 	if !t.ClientCAs.AppendCertsFromPEM(pem) {
-		return nil, &config.KeyError{Key: "sslCaCertFile", Err: fmt.Errorf("%s holds no certificate in PEM form", c.TLS.ClientCAFile)}
+		return nil, &config.KeyError{Key: "sslCaCertFile", Err: fmt.Errorf("%s contains no PEM certificate", c.TLS.ClientCAFile)}
 	}
 	t.ClientAuth = tls.VerifyClientCertIfGiven
 	if c.TLS.RequireClientCert {
@@ -48,8 +49,9 @@ func loadServerTLS(c *config.Config) (*tls.Config, error) {
 	return t, nil
 }
 
-// withRSA are the cipher suites that are offered by default, and those with RSA key exchange and AES.
-func withRSA() (all []uint16) {
+// cipherSuitesWithRSA returns the default cipher suites plus those that use RSA key exchange and
+// AES.
+func cipherSuitesWithRSA() (all []uint16) {
 	for _, s := range tls.CipherSuites() {
 		all = append(all, s.ID)
 	}
@@ -61,14 +63,14 @@ func withRSA() (all []uint16) {
 	return all
 }
 
-// readPEM reads a certificate or a key, as an editor or a shell has saved it.
+// readPEM reads a PEM file in any encoding that config.DecodeText recognizes.
 func readPEM(path string) ([]byte, error) {
 	b, err := config.ReadFile(path, config.MaxFileSize)
 	if err != nil {
 		return nil, err
 	}
 	if len(b) > 1 && b[0] == 0x30 && b[1] >= 0x80 { // an ASN.1 sequence
-		return nil, fmt.Errorf("%s is in DER form, PEM is wanted: openssl x509 -inform der (a key: openssl pkey -inform der) converts it", path)
+		return nil, fmt.Errorf("%s is in DER format, but PEM is required: convert it with openssl x509 -inform der (for a key, openssl pkey -inform der)", path)
 	}
 	if b, err = config.DecodeText(b); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -76,7 +78,8 @@ func readPEM(path string) ([]byte, error) {
 	return b, nil
 }
 
-// loadRocketMQTLS loads the authorities that name servers and brokers are verified with. It is nil when TLS is off.
+// loadRocketMQTLS returns the TLS configuration for connections to name servers and brokers. It
+// returns nil if rocketmqTls is false.
 func loadRocketMQTLS(c *config.Config) (*tls.Config, error) {
 	if !c.RocketMQ.TLS {
 		return nil, nil
@@ -91,7 +94,7 @@ func loadRocketMQTLS(c *config.Config) (*tls.Config, error) {
 	}
 	t.RootCAs = x509.NewCertPool()
 	if !t.RootCAs.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("%s holds no certificate in PEM form", c.RocketMQ.CAFile)
+		return nil, fmt.Errorf("%s contains no PEM certificate", c.RocketMQ.CAFile)
 	}
 	return t, nil
 }

@@ -22,8 +22,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// pair makes a self-signed certificate and its key, in PEM form.
-func pair(t *testing.T) (cert, key string) {
+// newKeyPair returns a self-signed certificate and its key in PEM format.
+func newKeyPair(t *testing.T) (cert, key string) {
 	t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -47,9 +47,10 @@ func selfSigned(t *testing.T, k crypto.Signer) (cert, key string) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
 }
 
-// The Java proxy's file names in the conf directory are found without being named.
+// Files with the Java proxy's default names are found in the conf directory without being
+// configured.
 func TestTLSConfig(t *testing.T) {
-	cert, key := pair(t)
+	cert, key := newKeyPair(t)
 	conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nmqttWssPort=8889\n", "mqtt.crt", cert, "mqtt.key", key, "ca.crt", cert)
 	tests := []struct {
 		name string
@@ -58,7 +59,7 @@ func TestTLSConfig(t *testing.T) {
 	}{
 		{"server only", nil, tls.NoClientCert},
 		{"client certificates verified", []string{"sslCaCertFile=ca.crt"}, tls.VerifyClientCertIfGiven},
-		{"client certificates demanded", []string{"sslCaCertFile=ca.crt", "needClientAuth=true"}, tls.RequireAndVerifyClientCert},
+		{"client certificates required", []string{"sslCaCertFile=ca.crt", "needClientAuth=true"}, tls.RequireAndVerifyClientCert},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -80,10 +81,10 @@ func TestTLSConfig(t *testing.T) {
 	}
 }
 
-// Each error names the key of the file that is wrong.
+// Each error names the key of the invalid file.
 func TestTLSFilesRefused(t *testing.T) {
-	cert, key := pair(t)
-	_, otherKey := pair(t)
+	cert, key := newKeyPair(t)
+	_, otherKey := newKeyPair(t)
 	tests := []struct {
 		name  string
 		files []string
@@ -92,24 +93,25 @@ func TestTLSFilesRefused(t *testing.T) {
 	}{
 		{"no certificate", []string{"mqtt.key", key}, nil, "sslServerCertFile (default): open "},
 		{"no key", []string{"mqtt.crt", cert}, nil, "sslServerKeyFile (default): open "},
-		{"another key", []string{"mqtt.crt", cert, "mqtt.key", otherKey}, nil, "do not make a pair"},
-		{"no authorities", []string{"mqtt.crt", cert, "mqtt.key", key}, []string{"sslCaCertFile=ca.crt"}, "sslCaCertFile (--set): open "},
-		{"authorities without certificate", []string{"mqtt.crt", cert, "mqtt.key", key, "ca.crt", "x"}, []string{"sslCaCertFile=ca.crt"}, "holds no certificate"},
+		{"mismatched key", []string{"mqtt.crt", cert, "mqtt.key", otherKey}, nil, "are not a valid pair"},
+		{"missing CA file", []string{"mqtt.crt", cert, "mqtt.key", key}, []string{"sslCaCertFile=ca.crt"}, "sslCaCertFile (--set): open "},
+		{"CA file without a certificate", []string{"mqtt.crt", cert, "mqtt.key", key, "ca.crt", "x"}, []string{"sslCaCertFile=ca.crt"}, "contains no PEM certificate"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			conf := confDir(t, append(tt.files, config.ConnectConf, "enableTlsServer=true\n")...)
 			_, _, err := LoadConfig(config.Options{ConfDir: conf, Set: tt.set})
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("got %v, want %q in it", err, tt.want)
+				t.Errorf("got %v, want an error containing %q", err, tt.want)
 			}
 		})
 	}
 }
 
-// RocketMQ's certificates are verified with the authorities given, a relative path being in the conf directory, else with the system's.
+// RocketMQ's certificates are verified with the configured CAs, or else with the system's. A
+// relative path starts at the conf directory.
 func TestRocketMQTLSConfig(t *testing.T) {
-	cert, _ := pair(t)
+	cert, _ := newKeyPair(t)
 	conf := confDir(t, config.ServiceConf, "NAMESRV_ADDR=127.0.0.1:9876\n", "rocketmq-ca.crt", cert)
 	for _, tt := range []struct {
 		set       []string
@@ -127,7 +129,8 @@ func TestRocketMQTLSConfig(t *testing.T) {
 	}
 }
 
-// Clients that have nothing but RSA key exchange get in with the key, and without it they do not; others always do.
+// Clients that support only RSA key exchange can connect only with tlsRsaKeyExchange=true. Other
+// clients can always connect, and use ECDHE.
 func TestRSAKeyExchange(t *testing.T) {
 	k, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -153,19 +156,19 @@ func TestRSAKeyExchange(t *testing.T) {
 			t.Errorf("%q, suites %v: %v", tt.set, tt.suites, err)
 		}
 		if tt.ok && tt.suites == nil && !strings.Contains(tls.CipherSuiteName(client.ConnectionState().CipherSuite), "ECDHE") {
-			t.Errorf("%q: a new client gets %s", tt.set, tls.CipherSuiteName(client.ConnectionState().CipherSuite))
+			t.Errorf("%q: a modern client negotiated %s", tt.set, tls.CipherSuiteName(client.ConnectionState().CipherSuite))
 		}
 		_ = near.Close()
 	}
 }
 
-// Certificates and keys come in the same forms as conf files.
-func TestSavedPEM(t *testing.T) {
-	cert, key := pair(t)
+// Certificates and keys are accepted in the same encodings as conf files.
+func TestPEMEncodings(t *testing.T) {
+	cert, key := newKeyPair(t)
 	for name, save := range map[string]func(string) string{
-		"mark":    func(s string) string { return "\ufeff" + s },
-		"UTF-16":  toUTF16,
-		"Windows": func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
+		"byte order mark": func(s string) string { return "\ufeff" + s },
+		"UTF-16":          toUTF16,
+		"Windows":         func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
 	} {
 		conf := confDir(t, config.ConnectConf, "enableTlsSever=true\nsslCaCertFile=ca.crt\n", "mqtt.crt", save(cert), "mqtt.key", save(key), "ca.crt", save(cert))
 		if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err != nil {
@@ -176,7 +179,7 @@ func TestSavedPEM(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(conf, "mqtt.crt"), []byte{0x30, 0x82, 1, 0}, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err == nil || !strings.Contains(err.Error(), "mqtt.crt is in DER form") {
+	if _, _, err := LoadConfig(config.Options{ConfDir: conf}); err == nil || !strings.Contains(err.Error(), "mqtt.crt is in DER format") {
 		t.Error(err)
 	}
 }

@@ -80,7 +80,7 @@ func (v *validator) checkPasswords() {
 	}
 	v.Entries["passwordFile"] = passwords.Users()
 	if passwords.Users() == 0 {
-		v.warn("passwordFile", "%s has no user: rocketmqtt passwd %s USER adds one", path, path)
+		v.warn("passwordFile", "%s has no users: add one with rocketmqtt passwd %s USER", path, path)
 	}
 	v.warnIfWorldReadable("passwordFile", path)
 }
@@ -100,7 +100,7 @@ func (v *validator) checkJWTKeys() {
 	}
 	const minBytes = 32 // for HS256 [RFC 7518, 3.2]
 	if len(secret) < minBytes {
-		v.warn("jwtSecretFile", "a secret of %d bytes can be found out from a token: take %d random ones or more", len(secret), minBytes)
+		v.warn("jwtSecretFile", "a secret of %d bytes can be brute-forced from a token: use at least %d random bytes", len(secret), minBytes)
 	}
 	v.warnIfWorldReadable("jwtSecretFile", c.JWT.SecretFile)
 }
@@ -112,7 +112,7 @@ func (v *validator) checkConsoleUsers() {
 		return
 	}
 	if users.Count() == 0 {
-		v.warn("consoleUsers", "%s has no user: rocketmqtt passwd --role operator %s USER adds one", path, path)
+		v.warn("consoleUsers", "%s has no users: add one with rocketmqtt passwd --role operator %s USER", path, path)
 	}
 	v.warnIfWorldReadable("consoleUsers", path)
 }
@@ -129,7 +129,7 @@ func (v *validator) checkTLS() {
 		return
 	}
 	if crls, err := loadCRLs(c); v.check("sslCrlFile", err) && crls != nil && crls.Expired(time.Now()) {
-		v.warn("sslCrlFile", "a list in %s has expired: fetch a new one; what it says counts all the same", c.TLS.CRLFile)
+		v.warn("sslCrlFile", "a CRL in %s has expired: fetch a new one; its revocations still apply", c.TLS.CRLFile)
 	}
 }
 
@@ -137,6 +137,6 @@ func (v *validator) checkTLS() {
 func (v *validator) warnIfWorldReadable(key, path string) {
 	const others fs.FileMode = 0o004
 	if info, err := os.Stat(path); err == nil && info.Mode()&others != 0 && runtime.GOOS != "windows" {
-		v.warn(key, "every user of this machine may read %s: chmod 640 %s", path, path)
+		v.warn(key, "every user of this machine can read %s: run chmod 640 %s", path, path)
 	}
 }

@@ -13,7 +13,8 @@ import (
 
 const hashedAlice = "alice:$7$101$AAECAwQFBgcICQoL$IpgH3VQ91wmfiqnHyCcv5LkCSTVCZJR4RN98JP+Z86mYpyKLciwvQFATmKYSP1f5GH3TSr/yHeGj1Fz1SoMhag==\n"
 
-// confDir writes conf files and returns their directory. files alternates names and contents.
+// confDir writes files to a temporary directory and returns its path. The arguments alternate
+// between file names and contents.
 func confDir(t *testing.T, files ...string) string {
 	t.Helper()
 	d := t.TempDir()
@@ -46,7 +47,7 @@ func TestValidationErrors(t *testing.T) {
 	for want, set := range map[string][]string{
 		"passwordFile (--set): open ":                 {"passwordFile=missing"},
 		"broken:3: the password is not hashed":        {"passwordFile=broken"},
-		"public keys belong into jwtKeyFile":          {"jwtSecretFile=pem"},
+		"public keys belong in jwtKeyFile":            {"jwtSecretFile=pem"},
 		"secret: it has no public key":                {"jwtKeyFile=secret"},
 		"${topic} is not supported":                   {"httpLoginUrl=http://h/x?${topic}"},
 		"the path of a file that contains the secret": {"jwtSecretFile=s3cret"},
@@ -85,9 +86,9 @@ func TestValidationWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	for want, set := range map[string][]string{
-		"every user of this machine may read":  {"passwordFile=passwords"},
-		"has no user: rocketmqtt passwd":       {"passwordFile=empty"},
-		"a secret of 6 bytes can be found out": {"jwtSecretFile=short"},
+		"every user of this machine can read":          {"passwordFile=passwords"},
+		"has no users: add one with rocketmqtt passwd": {"passwordFile=empty"},
+		"a secret of 6 bytes can be brute-forced":      {"jwtSecretFile=short"},
 	} {
 		_, r := mustLoad(t, config.Options{ConfDir: conf, Set: set})
 		if !slices.ContainsFunc(r.Warnings, func(w string) bool { return strings.Contains(w, want) }) {
@@ -96,7 +97,8 @@ func TestValidationWarnings(t *testing.T) {
 	}
 }
 
-// A file with rules is found beside the conf file that names it, and its mistakes are told with their lines. check says how many rules it has.
+// A relative aclFile is resolved against the conf directory. Errors include their line numbers, and
+// the report shows the number of rules.
 func TestACLFile(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -126,6 +128,6 @@ func TestACLFile(t *testing.T) {
 		}
 	}
 	if _, _, err := LoadConfig(config.Options{Set: []string{"aclFile=" + filepath.Join(dir, "none")}}); err == nil {
-		t.Error("a file that is not there is no mistake")
+		t.Error("a missing ACL file was accepted")
 	}
 }

@@ -14,24 +14,24 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
 )
 
-// logins is the authentication of clients.
-type logins struct {
-	chain  *auth.Chain                   // of listeners that have none of their own
-	all    auth.Authenticator            // asks the chain of each listener
-	made   map[string]auth.Authenticator // methods that several chains may share, by name
+// authenticators holds everything that authenticates clients.
+type authenticators struct {
+	chain  *auth.Chain                   // for listeners without their own methods
+	all    auth.Authenticator            // dispatches to the chain of the client's listener
+	shared map[string]auth.Authenticator // methods that several chains may share, by name
 	trust  *auth.Trust                   // wraps all; nil without TLS
 	files  *filewatch.Watcher
 	hook   *hook.Login  // nil without httpLoginUrl
 	keySet *hook.KeySet // nil without jwtKeysUrl
 
-	keyRemoved chan struct{} // a key has left keySet
+	keyRemoved chan struct{} // signaled when a key disappears from keySet
 }
 
-func newLogins() *logins {
-	return &logins{made: map[string]auth.Authenticator{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1)}
+func newAuthenticators() *authenticators {
+	return &authenticators{shared: map[string]auth.Authenticator{}, files: filewatch.New(), keyRemoved: make(chan struct{}, 1)}
 }
 
-func (l *logins) close() {
+func (l *authenticators) close() {
 	l.files.Close()
 	if l.hook != nil {
 		l.hook.Close()
@@ -42,22 +42,22 @@ func (l *logins) close() {
 }
 
 // open builds the chains and loads their files. After an error, close releases what was opened.
-func (l *logins) open(c *config.Config, log *slog.Logger) error {
+func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 	names := slices.Clone(c.Auth.Methods)
 	if c.Auth.AllowAnonymous && !slices.Contains(names, auth.LoginAnonymous) {
 		names = append(names, auth.LoginAnonymous)
 	}
-	common, err := l.inOrder(names, c.Auth.LoopbackOnly, c, log)
+	common, err := l.buildChain(names, c.Auth.LoopbackOnly, c, log)
 	if err != nil {
 		return err
 	}
 	l.chain = auth.NewChain(common...)
 	all := &auth.ByListener{Authenticator: l.chain, Own: map[string]auth.Authenticator{}}
-	for kind, on := range map[server.Kind]*config.Listener{server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS} {
-		if on.Methods == nil {
+	for kind, listener := range map[server.Kind]*config.Listener{server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS} {
+		if listener.Methods == nil {
 			continue
 		}
-		own, err := l.inOrder(on.Methods, false, c, log)
+		own, err := l.buildChain(listener.Methods, false, c, log)
 		if err != nil {
 			return err
 		}
@@ -71,13 +71,16 @@ func (l *logins) open(c *config.Config, log *slog.Logger) error {
 	return nil
 }
 
-// inOrder makes the logins of a chain. loopbackOnly: anonymous clients come from this machine.
-func (l *logins) inOrder(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Login, err error) {
-	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) { // whoever gives a name is the signature's then, and hears what it has to say
+// buildChain creates the named authentication methods in order. If loopbackOnly is set, anonymous
+// clients must connect from this machine.
+func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Login, err error) {
+	// with the signature method last, it decides every client that sends a user name, so such a
+	// client gets its specific error
+	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) {
 		names = []string{auth.LoginAnonymous, auth.LoginSignature}
 	}
 	for _, name := range names {
-		one := l.made[name]
+		one := l.shared[name]
 		switch {
 		case one != nil:
 		case name == auth.LoginSignature:
@@ -86,24 +89,24 @@ func (l *logins) inOrder(names []string, loopbackOnly bool, c *config.Config, lo
 		case name == auth.LoginAnonymous:
 			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, Nameless: len(names) > 1}
 		default:
-			if one, err = l.login(name, c, log); err != nil {
+			if one, err = l.newSharedMethod(name, c, log); err != nil {
 				return nil, err
 			}
-			l.made[name] = one
+			l.shared[name] = one
 		}
 		all = append(all, auth.Login{Name: name, Authenticator: one})
 	}
 	return all, nil
 }
 
-// login makes the one of that name, which is the same on all listeners.
-func (l *logins) login(name string, c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
+// newSharedMethod creates an authentication method whose behavior is the same on all listeners.
+func (l *authenticators) newSharedMethod(name string, c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
 	switch name {
 	case auth.LoginFile:
 		f := auth.NewPasswordFile(&auth.Passwords{})
 		return f, watch(l.files, c.Auth.PasswordFile, c, loadPasswords, f.Renew)
 	case auth.LoginToken:
-		return l.tokens(c, log)
+		return l.newTokenMethod(c, log)
 	case auth.LoginHTTP:
 		var err error
 		l.hook, err = hook.NewLogin(hookOptions(c, log))
@@ -112,7 +115,7 @@ func (l *logins) login(name string, c *config.Config, log *slog.Logger) (auth.Au
 	return &auth.Certificate{Name: cmp.Or(c.Auth.CertUser, auth.CommonName)}, nil
 }
 
-func (l *logins) tokens(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
+func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (auth.Authenticator, error) {
 	t := &auth.Token{InUsername: c.JWT.In == config.TokenInUsername, UserClaim: c.JWT.UserClaim}
 	for _, pair := range c.JWT.Claims {
 		name, value, _ := strings.Cut(pair, "=")

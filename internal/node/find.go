@@ -11,24 +11,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/config"
 )
 
-// FindNode says how this machine reaches the node that runs with cfg: at addr, over TLS unless that is nil.
+// FindNode returns the address at which this machine can reach the node that runs with cfg. secure
+// is nil if the connection does not use TLS.
 func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
-	host := reachable(cfg.Listeners.BindAddress)
+	host := dialHost(cfg.Listeners.BindAddress)
 	if cfg.Listeners.TCP.Port != config.Off {
 		return net.JoinHostPort(host, cfg.Listeners.TCP.Port.String()), nil, nil
 	}
 	if cfg.Listeners.TLS.Port == config.Off {
-		return "", nil, errors.New("the configuration has neither mqttPort nor mqttTlsPort: name an address")
+		return "", nil, errors.New("both mqttPort and mqttTlsPort are off: specify the broker's address")
 	}
 	own, err := loadServerTLS(cfg)
 	if err != nil {
 		return "", nil, err
 	}
 	secure = &tls.Config{
-		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection knows the one certificate that is right, whatever its names
+		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection pins the certificate
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if !bytes.Equal(s.PeerCertificates[0].Raw, own.Certificates[0].Certificate[0]) {
-				return errors.New("this is not the certificate in sslServerCertFile")
+				return errors.New("the server's certificate does not match sslServerCertFile")
 			}
 			return nil
 		},
@@ -36,10 +37,12 @@ func FindNode(cfg *config.Config) (addr string, secure *tls.Config, err error) {
 	return net.JoinHostPort(host, cfg.Listeners.TLS.Port.String()), secure, nil
 }
 
-// SocketPath is where the node that runs with cfg answers the commands of its user.
+// SocketPath returns the path of the Unix socket on which the node that runs with cfg serves local
+// commands.
 func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.Store.DataDir, socketName) }
 
-// SignatureLogin is the login that cfg itself offers to a client; empty: it offers none.
+// SignatureCredentials returns the credentials with which the given client ID passes signature
+// authentication. They are empty if cfg does not use that method.
 func SignatureLogin(cfg *config.Config, client string) Login {
 	if cfg.Auth.Username == "" {
 		return Login{}

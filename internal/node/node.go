@@ -1,0 +1,286 @@
+// Package node assembles a broker from its components: the store, the router, the sessions and the
+// listeners. It loads the files that the configuration refers to, and defines the order of startup
+// and shutdown. It also implements the checks of `rocketmqtt check` and `rocketmqtt doctor`.
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"sync/atomic"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/ban"
+	"github.com/rocketmqtt/rocketmqtt/internal/access/hook"
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/config"
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/metrics"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/listen"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/server"
+	"github.com/rocketmqtt/rocketmqtt/internal/session"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/events"
+	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+)
+
+// Node is a running broker.
+type Node struct {
+	cfg        *config.Config
+	log        *slog.Logger
+	control    Control
+	status     status
+	identity   *identity // nil if TLS is off
+	auth       *authenticators
+	bans       *ban.List
+	authorizer *hook.Permissions // nil unless httpAclUrl is set
+	client     *remoting.Client  // RocketMQ client; nil when standalone
+	embedded   *local.Store      // nil on RocketMQ
+	rocketmq   *rocketmq.Store   // nil when standalone
+	troubles   *cluster.Troubles
+	store      storage     // either embedded or rocketmq
+	events     *events.Log // nil if client events are disabled
+	tracing    *tracing
+	router     *router.Router
+	sessions   *session.Manager
+	server     *server.Server
+	serving    atomic.Pointer[server.Server] // server, for use by the store, which starts earlier
+	exporter   *metrics.Server               // nil if metrics are disabled
+	console    console
+	addrs      map[server.Kind]net.Addr
+	metrics    net.Addr    // address of the exporter
+	started    atomic.Bool // all fields above are set and no longer change
+}
+
+// Run serves clients until ctx is done, and then shuts down gracefully. It returns an error if the
+// broker fails to start or the store fails. Canceling ctx while startup is waiting for RocketMQ is
+// not an error.
+func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Control) error {
+	n := &Node{cfg: cfg, log: log, control: control, auth: newAuthenticators(), addrs: map[server.Kind]net.Addr{}}
+	err := n.start(ctx)
+	switch {
+	case err != nil && ctx.Err() != nil && errors.Is(err, ctx.Err()):
+		log.Info("shutdown requested during startup", "error", err)
+		return n.Stop()
+	case err != nil:
+		return errors.Join(err, n.Stop())
+	}
+	log.Info("ready", n.readyAttrs()...)
+	control.ready(n)
+	n.maintain(ctx, control.Reload)
+	var failed error
+	if ctx.Err() == nil {
+		failed = fmt.Errorf("the store failed and no longer accepts messages: %w", n.store.Err())
+	}
+	return errors.Join(failed, n.Stop())
+}
+
+// start opens the store, binds all listeners and starts serving. The metrics port opens first, so
+// that a supervisor can check the node's health while it recovers a long log or waits for RocketMQ.
+// That wait lasts until ctx is done. After an error, the caller must call Stop to release whatever
+// has started.
+func (n *Node) start(ctx context.Context) (err error) {
+	n.troubles = cluster.NewTroubles(n.log)
+	if n.client, err = newClient(n.cfg, n.troubles); err != nil {
+		return err
+	}
+	if err := n.openExporter(ctx); err != nil {
+		return err
+	}
+	if err := n.openConsole(ctx); err != nil {
+		return err
+	}
+	if err := n.openStore(ctx); err != nil {
+		return err
+	}
+	if err := n.openEvents(); err != nil {
+		return err
+	}
+	if err := n.auth.open(n.cfg, n.log); err != nil {
+		return err
+	}
+	n.openTracing()
+	n.router = router.New()
+	options := n.sessionOptions()
+	options.Auth = n.auth.all
+	if options.Rules, err = n.watchACL(); err != nil {
+		return err
+	}
+	if n.cfg.HTTP.ACL.URL != "" {
+		if n.authorizer, err = hook.NewPermissions(hookOptions(n.cfg, n.log)); err != nil {
+			return err
+		}
+		options.Judge, options.JudgeAgain, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache, n.authorizer.ChecksDeliveries()
+	}
+	if n.sessions, err = session.New(options); err != nil {
+		return fmt.Errorf("load sessions: %w", err)
+	}
+	if n.server, err = server.New(n.serverOptions()); err != nil {
+		return err
+	}
+	n.serving.Store(n.server)
+	if err := n.listen(ctx); err != nil {
+		return err
+	}
+	if err := n.server.Start(); err != nil {
+		return err
+	}
+	n.started.Store(true)
+	n.status.publishValues(n)
+	n.activateConsole(ctx)
+	return nil
+}
+
+func (n *Node) sessionOptions() session.Options {
+	c := n.cfg
+	perAddress, perUser := c.ConnectionQuotas()
+	o := session.Options{
+		Event:    n.onClientEvent,
+		Report:   n.console.history.OnReport,
+		Sample:   n.console.history.OnPublish,
+		Follow:   n.tracing.Follower,
+		Reserved: c.Topics.ClientEvents,
+		P2P:      c.Topics.P2P,
+		Locate:   n.locator(),
+
+		AwaitEvents:       n.events != nil && n.store.Clustered(),
+		ControlCharacters: c.Topics.AllowControlCharacters,
+		Store:             n.store,
+		Router:            n.router,
+		NoLogin:           !c.AnyLogin(),
+		TokenNames:        c.JWT.In == config.TokenInUsername,
+		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
+		Log:               n.log,
+		// Sessions learn whether the meta module is enabled only through Capabilities.
+		Capabilities: session.Capabilities{Retain: c.Meta.Enabled, Will: c.Meta.Enabled},
+		WillGrace:    c.Meta.WillGrace,
+
+		Binding:     auth.Binding(c.Auth.BindClientID),
+		Bans:        n.bans,
+		Flapping:    ban.NewFlapping(n.bans, c.Quotas.FlappingLimit, c.Quotas.FlappingBanTime),
+		RecheckTick: recheckTick(c),
+
+		ServerReference: c.Shutdown.ServerReference,
+		Limits: session.Limits{
+			MaxPacket:       c.Connections.MaxPacket,
+			ReceiveMaximum:  c.Sessions.ReceiveMaximum,
+			SendWindow:      c.Sessions.MaxInflight,
+			OldSendWindow:   c.Sessions.MaxInflightQoS2,
+			TopicAliases:    cmp.Or(c.Sessions.TopicAliases, -1), // -1 disables aliases
+			Subscriptions:   c.Sessions.MaxSubscriptions,
+			Sessions:        int64(c.Sessions.MaxPersistent),
+			SessionExpiry:   negativeIfNever(c.Sessions.MaxExpiry),
+			KeepAlive:       c.Sessions.MaxKeepAlive,
+			Address:         session.Quota{Connections: perAddress, ConnectRate: c.Quotas.AddressConnectRate},
+			User:            session.Quota{Connections: perUser, ConnectRate: c.Quotas.UserConnectRate},
+			FailedLogins:    c.Quotas.FailedLogins,
+			QueuedMessages:  c.Quotas.QueuedMessages,
+			CatchUpBytes:    c.Store.MaxCatchUpBytes,
+			PendingConnects: c.Quotas.PendingConnects,
+			PublishRate:     c.Quotas.PublishRate,
+			PublishBytes:    c.Quotas.PublishBytes,
+		},
+	}
+	if n.embedded != nil {
+		o.Now, o.Wall = n.embedded.Now, time.Now
+	}
+	if n.rocketmq != nil { // clients can move between this node and Java proxies
+		proxies := n.rocketmq.Java()
+		o.Missed, o.Unacknowledged, o.Left = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets
+	}
+	return o
+}
+
+// negativeIfNever converts config.Never to -1, which is how the other packages represent "no
+// limit".
+func negativeIfNever(d time.Duration) time.Duration {
+	if d == config.Never {
+		return -1
+	}
+	return d
+}
+
+func (n *Node) serverOptions() server.Options {
+	c := n.cfg
+	var batcher server.Batcher
+	// nil when standalone, because no other node can take over the clients during a pause
+	var gate *pulse.Pulse
+	if n.rocketmq != nil {
+		gate = n.rocketmq.Pulse()
+	} else {
+		batcher = n.embedded
+	}
+	return server.Options{
+		Batcher:        batcher,
+		Handler:        handler{n.sessions},
+		Log:            n.log,
+		MaxConn:        c.Connections.Max,
+		ConnectTimeout: c.Connections.ConnectTimeout,
+		HighWater:      c.Connections.HighWater,
+		LowWater:       c.Connections.LowWater,
+		Pulse:          gate,
+		Stopping:       func(ctx context.Context) { n.sessions.Disconnect(ctx, n.cfg.Shutdown.DrainTime) },
+	}
+}
+
+func (n *Node) beforeStoreWaits() {
+	if s := n.serving.Load(); s != nil {
+		s.BeforeWait()
+	}
+}
+
+// handler adapts a session.Manager to server.Handler.
+type handler struct{ m *session.Manager }
+
+// Accept implements server.Handler.
+func (h handler) Accept(conn session.Conn, peer session.Peer) server.Client {
+	return h.m.Accept(conn, peer)
+}
+
+// Addr returns the address of the plain TCP listener, or nil if it is off. It is valid after
+// startup.
+func (n *Node) Addr() net.Addr { return n.addrs[server.TCP] }
+
+// Dial returns an in-memory client connection. See server.Server.Dial.
+func (n *Node) Dial() (net.Conn, error) { return n.server.Dial() }
+
+func (n *Node) listen(ctx context.Context) error {
+	tls, err := n.openTLS()
+	if err != nil {
+		return err
+	}
+	hostname, _ := os.Hostname() // on error, only the configured names identify this machine
+	for _, l := range []struct {
+		kind server.Kind
+		on   *config.Listener
+	}{
+		{server.TCP, &n.cfg.Listeners.TCP},
+		{server.TLS, &n.cfg.Listeners.TLS},
+		{server.WS, &n.cfg.Listeners.WS},
+		{server.WSS, &n.cfg.Listeners.WSS},
+	} {
+		if l.on.Port == config.Off {
+			continue
+		}
+		addr, err := listen.Hosts(ctx, l.on.BindAddress, l.on.Port.String(), func(addr string) (net.Addr, error) {
+			return n.server.Listen(ctx, server.Listener{
+				Kind: l.kind, Addr: addr, TLS: tls,
+				Origins: n.cfg.Listeners.AllowedOrigins, GuardRebinding: n.cfg.AdmitsAnonymous(l.on),
+				Hosts:     append([]string{hostname, hostname + ".local"}, l.on.BindAddress...),
+				Balancers: l.on.Balancers, ProxyCertificates: n.cfg.Listeners.ProxyCertificates, Forwarders: n.cfg.Listeners.Forwarders,
+			})
+		}, n.log)
+		if err != nil {
+			return err
+		}
+		n.addrs[l.kind] = addr
+	}
+	return nil
+}

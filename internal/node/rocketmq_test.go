@@ -1,0 +1,101 @@
+//go:build long
+
+package node
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
+)
+
+// testNode is a node that runs on RocketMQ.
+type testNode struct {
+	exporter string
+	log      *logBuffer
+}
+
+// startOnRocketMQ starts a node. At the end of the test it stops the node and checks that the
+// shutdown succeeds.
+func startOnRocketMQ(t *testing.T, namesrv string, set ...string) testNode {
+	t.Helper()
+	r := testNode{exporter: porttest.Addr(t), log: new(logBuffer)}
+	cfg := rocketmqConfig(t, namesrv, r.exporter, set...)
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- Run(ctx, cfg, slog.New(slog.NewTextHandler(r.log, nil)), Control{}) }()
+	t.Cleanup(func() {
+		cancel()
+		if err := <-ended; err != nil {
+			t.Errorf("shutdown failed: %v", err)
+		}
+		if t.Failed() {
+			t.Logf("log:\n%s", r.log)
+		}
+	})
+	return r
+}
+
+func (r testNode) responds(t *testing.T, path string, code int, text string) bool {
+	t.Helper()
+	c, body := get(t, r.exporter, path)
+	return c == code && strings.Contains(body, text)
+}
+
+// The RocketMQ settings take effect: TLS with the configured CA, the credentials and the static
+// first-level topics. The brokers' durability appears in the ready line and in the metrics. The
+// node is not ready while the RocketMQ broker is unavailable. Without TLS, the name server closes
+// the connection and the node keeps waiting for it.
+func TestRealRocketMQ(t *testing.T) {
+	c := rocketmqtest.Start(t, rocketmqtest.Options{
+		SyncFlush: true, TLS: rocketmqtest.TLSEnforcing, ACL: &rocketmqtest.ACL{AccessKey: "proxy", SecretKey: "secret-of-proxy"},
+	})
+	secure := []string{"rocketmqTls=true", "rocketmqCaCertFile=" + c.CA(), "rocketmqAccessKey=proxy", "staticFirstTopics=topicA,iot/devices"}
+
+	r := startOnRocketMQ(t, c.Namesrv(), append(secure, "rocketmqSecretKey=secret-of-proxy")...)
+	testutil.Eventually(t, "ready", func() bool { return r.responds(t, "/readyz", http.StatusOK, "ok") })
+	for _, want := range []string{"namesrv=" + c.Namesrv(), "flushDiskType=SYNC_FLUSH on all brokers"} {
+		testutil.Eventually(t, "the log contains "+want, func() bool { return strings.Contains(r.log.String(), want) })
+	}
+	if strings.Contains(r.log.String(), "on demand") {
+		t.Error("the log says that topics are consumed on demand, although staticFirstTopics is set")
+	}
+	if !r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_store_survives_power_loss 1\n") {
+		t.Error("the metrics do not report that messages survive a power loss")
+	}
+	if !r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 0\n") {
+		t.Error("the metrics do not report RocketMQ as available")
+	}
+
+	cfg := rocketmqConfig(t, c.Namesrv()+";127.0.0.1:1", r.exporter, append(secure, "rocketmqSecretKey=secret-of-proxy")...)
+	if said := doctorReport(t, cfg, Login{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) || !strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
+		t.Errorf("unexpected doctor report:\n%s", said)
+	}
+	cfg.RocketMQ.SecretKey = "another-secret"
+	if said := doctorReport(t, cfg, Login{}); !strings.HasPrefix(said, "2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
+		t.Errorf("unexpected doctor report with a wrong secret key:\n%s", said)
+	}
+	cfg.RocketMQ.SecretKey = "secret-of-proxy"
+	if err := c.Broker(0).Kill(); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Eventually(t, "doctor reports the missing RocketMQ broker", func() bool { return strings.Contains(doctorReport(t, cfg, Login{}), "2 no broker is registered") })
+	testutil.Eventually(t, "not ready while the RocketMQ broker is unavailable", func() bool {
+		return r.responds(t, "/readyz", http.StatusServiceUnavailable, "not accepting messages: no broker") &&
+			r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 1\n")
+	})
+	if err := c.Broker(0).Start(); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Eventually(t, "ready again", func() bool { return r.responds(t, "/readyz", http.StatusOK, "ok") })
+
+	plain := startOnRocketMQ(t, c.Namesrv())
+	testutil.Eventually(t, "the node without TLS keeps waiting", func() bool {
+		return plain.responds(t, "/readyz", http.StatusServiceUnavailable, "starting: waiting for RocketMQ") && strings.Contains(plain.log.String(), "waiting for RocketMQ")
+	})
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/ops/trace"
+)
+
+// tracing records the steps of traced messages, and forwards them to the log and to OpenTelemetry.
+type tracing struct {
+	*trace.Follower
+	cancel context.CancelFunc
+	sender sync.WaitGroup // goroutine that exports spans
+}
+
+func (n *Node) openTracing() {
+	ctx, end := context.WithCancel(context.Background())
+	f := &tracing{cancel: end}
+	onStep := n.logStep
+	if n.cfg.Log.TraceEndpoint != "" {
+		spans := trace.NewSpans(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), func(err error) {
+			n.log.Warn("failed to export spans to the OpenTelemetry collector", "err", err, "key", "otlpEndpoint")
+		})
+		f.sender.Go(func() { spans.Run(ctx) })
+		onStep = func(s *trace.Step) {
+			n.logStep(s)
+			spans.Tell(s)
+		}
+	}
+	f.Follower = trace.New(time.Now, onStep)
+	n.tracing = f
+}
+
+func (f *tracing) close() {
+	f.cancel()
+	f.sender.Wait()
+}
+
+// logStep logs one step of a traced message.
+func (n *Node) logStep(s *trace.Step) {
+	args := []any{"station", string(s.Station), "client", s.Client, "qos", s.QoS}
+	if s.Topic != "" {
+		args = append(args, "topic", s.Topic)
+	}
+	if s.At.Offset >= 0 {
+		args = append(args, "queue", uint64(s.At.Queue), "offset", s.At.Offset)
+	}
+	if s.Detail != "" {
+		args = append(args, "detail", s.Detail)
+	}
+	n.log.Info("message traced", args...)
+}
