@@ -1,4 +1,5 @@
-// Package systemd tells systemd how a service of Type=notify is, as sd_notify(3) describes. Started by anything else it tells nobody.
+// Package systemd reports the state of a Type=notify service to systemd, as described in
+// sd_notify(3). It does nothing if the process was not started by systemd.
 package systemd
 
 import (
@@ -11,17 +12,18 @@ import (
 	"time"
 )
 
-// Service is this process, as systemd sees it. Its methods may be called on any goroutine.
+// Service sends this process's state to systemd. It is safe for concurrent use.
 type Service struct {
 	log    *slog.Logger
-	socket string // empty: systemd does not ask
+	socket string // empty if systemd does not expect notifications
 	ready  atomic.Bool
 
-	// Patience is how long systemd waits for the next Works before it restarts the service (WatchdogSec); 0: for ever.
+	// WatchdogTimeout is how long systemd waits for the next PingWatchdog before it restarts the
+	// service (WatchdogSec). It is 0 if the watchdog is disabled.
 	Patience time.Duration
 }
 
-// New reads what systemd has put into the environment.
+// New returns a Service that is configured from the environment variables that systemd sets.
 func New(getenv func(string) string, log *slog.Logger) *Service {
 	s := &Service{log: log, socket: getenv("NOTIFY_SOCKET")}
 	micros, err := strconv.ParseInt(getenv("WATCHDOG_USEC"), 10, 64)
@@ -31,27 +33,29 @@ func New(getenv func(string) string, log *slog.Logger) *Service {
 	return s
 }
 
-// Ready says that the service has started, or has read its configuration again.
+// Ready reports that the service has finished starting or reloading its configuration.
 func (s *Service) Ready() {
 	s.ready.Store(true)
 	s.notifySystemd("READY=1")
 }
 
-// Reloading says that the configuration is being read again: Ready follows. During the start it says nothing.
+// Reloading reports that the configuration is being reloaded, and must be followed by Ready. It
+// does nothing during startup.
 func (s *Service) Reloading() {
 	if s.ready.Load() {
 		s.notifySystemd("RELOADING=1")
 	}
 }
 
-// Works says that the service is not stuck.
+// PingWatchdog reports that the service is not stuck.
 func (s *Service) Works() {
 	if s.Patience > 0 {
 		s.notifySystemd("WATCHDOG=1")
 	}
 }
 
-// Stopping says that the service ends, and within which time; else systemd would kill it after TimeoutStopSec.
+// Stopping reports that the service is shutting down and how long that may take. Without this,
+// systemd would kill it after TimeoutStopSec.
 func (s *Service) Stopping(within time.Duration) {
 	s.notifySystemd(fmt.Sprintf("STOPPING=1\nEXTEND_TIMEOUT_USEC=%d", within.Microseconds()))
 }
@@ -60,12 +64,13 @@ func (s *Service) notifySystemd(state string) {
 	if s.socket == "" {
 		return
 	}
-	c, err := net.Dial("unixgram", s.socket) // one that begins with @ is an abstract one, for package net too
+	// package net also treats a leading @ as an abstract socket
+	c, err := net.Dial("unixgram", s.socket)
 	if err == nil {
 		_, err = c.Write([]byte(state))
 		_ = c.Close()
 	}
 	if err != nil {
-		s.log.Warn("systemd cannot be told how the service is", "state", state, "err", err, "hint", "RestrictAddressFamilies needs AF_UNIX")
+		s.log.Warn("failed to notify systemd", "state", state, "err", err, "hint", "RestrictAddressFamilies must include AF_UNIX")
 	}
 }

@@ -1,4 +1,5 @@
-// Package client is the MQTT client of the command line: one connection, with acknowledgements and keep-alive. Whoever wants to be connected again dials again.
+// Package client is the MQTT client behind the command-line tools. It handles acknowledgments and
+// keep-alive for a single connection. It does not reconnect, so the caller must dial again.
 package client
 
 import (
@@ -19,58 +20,60 @@ import (
 )
 
 const (
-	answerTime  = 10 * time.Second // for CONNACK
-	goodbyeTime = time.Second      // for the broker to close after DISCONNECT
-	forever     = 365 * 24 * time.Hour
-	maxAcks     = 64 // that are sent at once
+	connectTimeout    = 10 * time.Second
+	disconnectTimeout = time.Second // wait for the broker to close the connection after DISCONNECT
+	forever           = 365 * 24 * time.Hour
+	maxAcks           = 64 // maximum number of acknowledgments per write
 )
 
-// Options say where a Client connects, and as whom.
+// Options specifies where a Client connects and which CONNECT packet it sends.
 type Options struct {
 	Addr      string      // host:port
-	TLS       *tls.Config // nil: none
-	WebSocket string      // the URL's path; empty: MQTT without WebSocket
+	TLS       *tls.Config // nil disables TLS
+	WebSocket string      // URL path; empty disables WebSocket
 	Connect   mqtt.Connect
-	Window    int // QoS 1 and 2 messages under way to the broker; its Receive Maximum may be lower. 0: 20
+	// maximum QoS 1 and 2 messages in flight, capped by the broker's Receive Maximum; 0 means 20
+	Window int
 
-	// Message is told of each message, on one goroutine. The message is acknowledged when it returns. Without more the Client says goodbye, and takes no message after this one. It must not
-	// wait for the Client.
+	// Message is called for each incoming message, always on the same goroutine. The message is
+	// acknowledged after the call returns. If it returns false, the Client disconnects and accepts
+	// no further messages. It must not call methods that wait for the Client.
 	Message func(*mqtt.Publish) (more bool)
 }
 
-// Client is one connection. Its methods may be called on any goroutine.
+// Client is one MQTT connection. It is safe for concurrent use.
 type Client struct {
 	Connack mqtt.Connack
 
 	conn    *wire.Conn
 	version mqtt.Version
 	message func(*mqtt.Publish) (more bool)
-	slots   chan struct{} // one for each message in open
+	slots   chan struct{} // semaphore with one entry per message in flight
 	ended   chan struct{} // closed when err is set
 	reading sync.WaitGroup
 
 	mu      sync.Mutex
 	err     error // why the connection ended
-	leaving bool  // by Close
+	closing bool  // the client has started to disconnect
 	lastID  uint16
-	open    map[uint16]*exchange
+	pending map[uint16]*exchange
 
-	// The reading goroutine's.
-	received map[uint16]bool // QoS 2 messages that the broker has not released
-	enough   bool            // Message wants no more
+	// Only the reader goroutine uses these fields.
+	received      map[uint16]bool // packet IDs of QoS 2 messages that await PUBREL
+	stopReceiving bool            // Message has returned false
 }
 
-// exchange is a PUBLISH, SUBSCRIBE or UNSUBSCRIBE that is not answered yet.
+// exchange is a PUBLISH, SUBSCRIBE or UNSUBSCRIBE that has not been acknowledged yet.
 type exchange struct {
 	done       func(answer any, err error)
-	properties []mqtt.UserProperty // of PUBREC
+	properties []mqtt.UserProperty // user properties from PUBREC
 }
 
-// Refusal is a packet of the broker that says no.
+// Refusal is the error for a packet from the broker that carries a failure reason code.
 type Refusal struct {
-	What   string // that was refused
+	What   string // describes what was refused
 	Code   mqtt.ReasonCode
-	Reason string // in the broker's words; may be empty
+	Reason string // the broker's Reason String, if any
 }
 
 // Error implements error.
@@ -82,9 +85,9 @@ func (r *Refusal) Error() string {
 	return text
 }
 
-// Dial connects and logs in.
+// Dial connects to the broker and waits for a successful CONNACK.
 func Dial(ctx context.Context, o *Options) (*Client, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	nc, err := dial(ctx, o)
 	if err != nil {
@@ -92,12 +95,12 @@ func Dial(ctx context.Context, o *Options) (*Client, error) {
 	}
 	c := &Client{
 		conn: wire.New(nc, o.Connect.Version), version: o.Connect.Version, message: o.Message,
-		ended: make(chan struct{}), open: map[uint16]*exchange{}, received: map[uint16]bool{},
+		ended: make(chan struct{}), pending: map[uint16]*exchange{}, received: map[uint16]bool{},
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.Close() })
-	err = c.login(o)
+	err = c.handshake(o)
 	if !stop() && ctx.Err() != nil {
-		err = fmt.Errorf("%s did not answer CONNECT: %w", o.Addr, ctx.Err())
+		err = fmt.Errorf("%s did not respond to CONNECT: %w", o.Addr, ctx.Err())
 	}
 	if err != nil {
 		_ = nc.Close()
@@ -134,24 +137,24 @@ func dialWebSocket(ctx context.Context, o *Options) (net.Conn, error) {
 		}
 		return nil, err
 	}
-	ws.SetReadLimit(-1) // what the broker sends is what was asked for
+	ws.SetReadLimit(-1) // subscribed messages may have any size
 	return websocket.NetConn(context.Background(), ws, websocket.MessageBinary), nil
 }
 
-func (c *Client) login(o *Options) error {
+func (c *Client) handshake(o *Options) error {
 	if err := c.conn.Send(&o.Connect); err != nil {
 		return err
 	}
-	p, err := c.conn.Read(answerTime)
+	p, err := c.conn.Read(connectTimeout)
 	if errors.Is(err, io.EOF) {
-		return fmt.Errorf("%s closed the connection instead of answering CONNECT: it may speak TLS, or no MQTT", o.Addr)
+		return fmt.Errorf("%s closed the connection without a CONNACK: it may require TLS, or may not be an MQTT broker", o.Addr)
 	}
 	if err != nil {
 		return err
 	}
 	ack, ok := p.(*mqtt.Connack)
 	if !ok {
-		return fmt.Errorf("%s answered CONNECT with %T", o.Addr, p)
+		return fmt.Errorf("%s responded to CONNECT with %T", o.Addr, p)
 	}
 	if ack.Code != mqtt.Success {
 		return &Refusal{"the broker refused the connection", ack.Code, ack.Reason}
@@ -190,17 +193,18 @@ func (c *Client) ping(every time.Duration) {
 	}
 }
 
-// Ended is closed when the connection has ended; Err says why.
+// Done returns a channel that is closed when the connection has ended. Err then returns the reason.
 func (c *Client) Ended() <-chan struct{} { return c.ended }
 
-// Err is why the connection has ended; nil: it has not, or Close ended it.
+// Err returns the error that ended the connection. It returns nil while the connection is open and
+// after a clean Close.
 func (c *Client) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.err
 }
 
-// end closes the connection, and tells whoever waits for an answer. The first reason counts.
+// end closes the connection and fails all pending exchanges. Only the first call has an effect.
 func (c *Client) end(err error) {
 	c.mu.Lock()
 	select {
@@ -209,14 +213,14 @@ func (c *Client) end(err error) {
 		return
 	default:
 	}
-	if c.leaving && (errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed)) {
+	if c.closing && (errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed)) {
 		err = nil
 	} else if errors.Is(err, io.EOF) {
 		err = errors.New("the broker closed the connection")
 	}
 	c.err = err
-	left := c.open
-	c.open = map[uint16]*exchange{}
+	left := c.pending
+	c.pending = map[uint16]*exchange{}
 	close(c.ended)
 	c.mu.Unlock()
 	_ = c.conn.Close()
@@ -228,13 +232,14 @@ func (c *Client) end(err error) {
 	}
 }
 
-// Close says goodbye and waits until the broker has read all that was sent. What it returns is what the broker had against the last packets.
+// Close sends DISCONNECT and waits for the broker to close the connection, which shows that it has
+// read everything. It returns an error if the broker rejected one of the last packets.
 func (c *Client) Close() error {
-	said := c.leave()
-	if said || c.conn.Send(&mqtt.Disconnect{}) == nil {
+	wasClosing := c.markClosing()
+	if wasClosing || c.conn.Send(&mqtt.Disconnect{}) == nil {
 		select {
 		case <-c.ended:
-		case <-time.After(goodbyeTime):
+		case <-time.After(disconnectTimeout):
 		}
 	}
 	c.end(io.EOF)
@@ -242,16 +247,17 @@ func (c *Client) Close() error {
 	return c.Err()
 }
 
-// leave notes that the end of the connection is no failure; said: so it was already, and DISCONNECT is sent.
-func (c *Client) leave() (said bool) {
+// markClosing records that the connection is expected to end. It reports whether that was already
+// the case, which means that DISCONNECT has been sent.
+func (c *Client) markClosing() (wasClosing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	said, c.leaving = c.leaving, true
-	return said
+	wasClosing, c.closing = c.closing, true
+	return wasClosing
 }
 
-func (c *Client) isLeaving() bool {
+func (c *Client) isClosing() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.leaving
+	return c.closing
 }

@@ -17,19 +17,20 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-const patience = 30 * time.Second
+const testTimeout = 30 * time.Second
 
-// broker is the other end of one connection; a test says what it does.
+// broker is a fake broker for one connection, scripted by the test.
 type broker struct {
 	t  *testing.T
 	nc net.Conn
 	in *bufio.Reader
 }
 
-// await reads until a packet of this type comes, and returns its body.
+// await reads until it receives a packet of the given type, and returns the packet's body.
 func (b *broker) await(want mqtt.Type) []byte {
 	for {
-		first, err := b.in.Peek(2) // the header of a packet below 128 bytes
+		// the whole fixed header, because all packets are under 128 bytes
+		first, err := b.in.Peek(2)
 		if err != nil {
 			b.t.Errorf("the client sent no %v: %v", want, err)
 			return nil
@@ -48,13 +49,13 @@ func (b *broker) await(want mqtt.Type) []byte {
 			return packet[n:]
 		}
 		if h.Type == mqtt.DISCONNECT {
-			b.t.Errorf("the client left without %v", want)
+			b.t.Errorf("the client disconnected without sending %v", want)
 			return nil
 		}
 	}
 }
 
-func (b *broker) say(packets ...interface {
+func (b *broker) send(packets ...interface {
 	Append(dst []byte, v mqtt.Version) []byte
 },
 ) {
@@ -67,8 +68,9 @@ func (b *broker) say(packets ...interface {
 	}
 }
 
-// serve has a broker that greets one client and then does what it is told; it closes at the end.
-func serve(t *testing.T, then func(b *broker)) *Options {
+// serve starts a fake broker that accepts one client, reads its CONNECT, runs script and closes the
+// connection. It returns the options for connecting to that broker.
+func serve(t *testing.T, script func(b *broker)) *Options {
 	t.Helper()
 	l, err := net.Listen("tcp", "localhost:0")
 	if err != nil {
@@ -84,10 +86,10 @@ func serve(t *testing.T, then func(b *broker)) *Options {
 		defer nc.Close()
 		b := &broker{t, nc, bufio.NewReader(nc)}
 		b.await(mqtt.CONNECT)
-		then(b)
+		script(b)
 	}()
 	t.Cleanup(func() {
-		_ = l.Close() // the client may never have come
+		_ = l.Close() // unblocks Accept if the client never connected
 		<-ended
 	})
 	return &Options{Addr: l.Addr().String(), Connect: mqtt.Connect{Version: mqtt.V5, ClientID: []byte("c"), ReceiveMaximum: 10}}
@@ -95,50 +97,51 @@ func serve(t *testing.T, then func(b *broker)) *Options {
 
 func connect(t *testing.T, o *Options) *Client {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	c, err := Dial(ctx, o)
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = c.Close() }) // it may have ended
+	t.Cleanup(func() { _ = c.Close() }) // the connection may have ended already
 	return c
 }
 
-// Who waits for an answer when the connection ends is told that none comes.
+// Publishes in flight fail with an error when the connection is lost.
 func TestLostConnection(t *testing.T) {
 	c := connect(t, serve(t, func(b *broker) {
-		b.say(&mqtt.Connack{})
+		b.send(&mqtt.Connack{})
 		b.await(mqtt.PUBLISH)
 		b.await(mqtt.PUBLISH)
 	}))
-	told := make(chan error, 2)
+	onDone := make(chan error, 2)
 	for range 2 {
-		if err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1}, func(_ *mqtt.Ack, err error) { told <- err }); err != nil {
+		if err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1}, func(_ *mqtt.Ack, err error) { onDone <- err }); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for range 2 {
-		if err := <-told; err == nil || !strings.Contains(err.Error(), "the broker closed the connection") {
-			t.Errorf("it was told %v", err)
+		if err := <-onDone; err == nil || !strings.Contains(err.Error(), "the broker closed the connection") {
+			t.Errorf("the callback got %v", err)
 		}
 	}
 	if err := c.Flush(t.Context()); err != nil {
 		t.Error(err)
 	}
 	if err := c.Publish(t.Context(), &mqtt.Publish{Topic: []byte("a"), QoS: 1}, nil); err == nil {
-		t.Error("a message is taken after the end")
+		t.Error("Publish succeeded after the connection ended")
 	}
 }
 
-// A message that is one too many is not acknowledged, so a session has it for the next connection.
+// Messages that arrive after Message returns false are not acknowledged, so a persistent session
+// keeps them for the next connection.
 func TestNoMoreMessages(t *testing.T) {
 	acked := make(chan []byte, 1)
 	o := serve(t, func(b *broker) {
-		b.say(&mqtt.Connack{}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 1}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 2})
+		b.send(&mqtt.Connack{}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 1}, &mqtt.Publish{Topic: []byte("a"), QoS: 1, PacketID: 2})
 		acked <- b.await(mqtt.PUBACK)
 		if left := b.await(mqtt.DISCONNECT); len(left) > 0 {
-			t.Errorf("it left with % x", left)
+			t.Errorf("unexpected DISCONNECT body % x", left)
 		}
 	})
 	got := 0
@@ -153,16 +156,16 @@ func TestNoMoreMessages(t *testing.T) {
 	}
 }
 
-// A message of QoS 2 that comes again before it is released is the same one.
-func TestQoS2ComesOnce(t *testing.T) {
+// A QoS 2 message that is resent before its PUBREL is delivered only once.
+func TestQoS2IsDeliveredOnce(t *testing.T) {
 	o := serve(t, func(b *broker) {
 		p := &mqtt.Publish{Topic: []byte("a"), QoS: 2, PacketID: 1}
-		b.say(&mqtt.Connack{}, p)
+		b.send(&mqtt.Connack{}, p)
 		b.await(mqtt.PUBREC)
 		p.Dup = true
-		b.say(p)
+		b.send(p)
 		b.await(mqtt.PUBREC)
-		b.say(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: 1})
+		b.send(&mqtt.Ack{Type: mqtt.PUBREL, PacketID: 1})
 		b.await(mqtt.PUBCOMP)
 	})
 	got := 0
@@ -170,25 +173,26 @@ func TestQoS2ComesOnce(t *testing.T) {
 	c := connect(t, o)
 	<-c.Ended()
 	if got != 1 {
-		t.Errorf("it came %d times", got)
+		t.Errorf("the message was delivered %d times", got)
 	}
 }
 
-// The keep-alive that the broker asks for holds.
+// The client uses the Server Keep Alive from the CONNACK.
 func TestKeepAlive(t *testing.T) {
 	asked := make(chan struct{})
 	connect(t, serve(t, func(b *broker) {
 		second := uint16(1)
-		b.say(&mqtt.Connack{ServerKeepAlive: &second})
+		b.send(&mqtt.Connack{ServerKeepAlive: &second})
 		b.await(mqtt.PINGREQ)
 		close(asked)
 	}))
 	<-asked
 }
 
-// A broker that refuses is quoted, and one that says nothing is not waited for longer than the caller wants.
+// Dial returns the broker's reason for a refusal, and honors the caller's deadline if the broker
+// does not respond.
 func TestRefused(t *testing.T) {
-	_, err := Dial(t.Context(), serve(t, func(b *broker) { b.say(&mqtt.Connack{Code: mqtt.Banned, Reason: "go away"}) }))
+	_, err := Dial(t.Context(), serve(t, func(b *broker) { b.send(&mqtt.Connack{Code: mqtt.Banned, Reason: "go away"}) }))
 	var refused *Refusal
 	if !errors.As(err, &refused) || refused.Code != mqtt.Banned || !strings.Contains(err.Error(), `"go away"`) {
 		t.Errorf("%v", err)

@@ -8,8 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
-// Publish sends p, whose packet id it sets. It waits while the window is full. done is told how a message of QoS 1 or 2 was taken, with the last packet about it and the user properties of all of them; it must not
-// block. After an error it is not called.
+// Publish assigns a packet ID to p and sends it, blocking while the send window is full.
+//
+// For QoS 1 and 2, done is called with the outcome. It receives the final acknowledgment, which
+// carries the user properties of all acknowledgments for the message. done must not block, and it
+// is not called if Publish returns an error.
 func (c *Client) Publish(ctx context.Context, p *mqtt.Publish, done func(*mqtt.Ack, error)) error {
 	if p.QoS == 0 {
 		return c.send(p)
@@ -17,31 +20,31 @@ func (c *Client) Publish(ctx context.Context, p *mqtt.Publish, done func(*mqtt.A
 	select {
 	case c.slots <- struct{}{}:
 	case <-c.ended:
-		return c.lost()
+		return c.closedError()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	told := func(answer any, err error) {
+	onDone := func(answer any, err error) {
 		<-c.slots
 		ack, _ := answer.(*mqtt.Ack)
 		if ack != nil && ack.Code >= mqtt.UnspecifiedError {
-			err = &Refusal{"the broker refused the message", ack.Code, ack.Reason}
+			err = &Refusal{"the broker rejected the message", ack.Code, ack.Reason}
 		}
 		done(ack, err)
 	}
-	id, err := c.assignPacketID(&exchange{done: told})
+	id, err := c.assignPacketID(&exchange{done: onDone})
 	if err != nil {
 		<-c.slots
 		return err
 	}
 	p.PacketID = id
 	if err := c.conn.Send(p); err != nil {
-		c.end(err) // done is told
+		c.end(err) // calls done with the error
 	}
 	return nil
 }
 
-// Flush waits until all messages are acknowledged that were published before.
+// Flush waits until all previously published messages are acknowledged.
 func (c *Client) Flush(ctx context.Context) error {
 	for taken := range cap(c.slots) {
 		select {
@@ -59,7 +62,8 @@ func (c *Client) Flush(ctx context.Context) error {
 	return nil
 }
 
-// Subscribe sends s, whose packet id it sets, and waits for the answer. An error names the first filter that was refused.
+// Subscribe assigns a packet ID to s, sends it and waits for the SUBACK. If the broker rejects any
+// filter, the error names the first one.
 func (c *Client) Subscribe(ctx context.Context, s *mqtt.Subscribe) (*mqtt.Suback, error) {
 	type result struct {
 		ack *mqtt.Suback
@@ -91,35 +95,35 @@ func (c *Client) Subscribe(ctx context.Context, s *mqtt.Subscribe) (*mqtt.Suback
 func refusedFilter(s *mqtt.Subscribe, ack *mqtt.Suback) error {
 	for i, code := range ack.Codes {
 		if code >= mqtt.UnspecifiedError && i < len(s.Filters) {
-			return &Refusal{fmt.Sprintf("the broker refused the subscription to %q", s.Filters[i].Filter), code, ack.Reason}
+			return &Refusal{fmt.Sprintf("the broker rejected the subscription to %q", s.Filters[i].Filter), code, ack.Reason}
 		}
 	}
 	return nil
 }
 
-// send sends a packet that nothing answers, or whose answer is waited for elsewhere.
+// send sends a packet without waiting for a response.
 func (c *Client) send(p wire.Packet) error {
 	select {
 	case <-c.ended:
-		return c.lost()
+		return c.closedError()
 	default:
 	}
 	if err := c.conn.Send(p); err != nil {
 		c.end(err)
-		return c.lost()
+		return c.closedError()
 	}
 	return nil
 }
 
-// lost is Err for who cannot go on.
-func (c *Client) lost() error {
+// closedError is like Err, but returns a non-nil error after a clean Close too.
+func (c *Client) closedError() error {
 	if err := c.Err(); err != nil {
 		return err
 	}
 	return fmt.Errorf("the connection is closed")
 }
 
-// assignPacketID gives an exchange a packet id.
+// assignPacketID registers an exchange under an unused packet ID and returns that ID.
 func (c *Client) assignPacketID(e *exchange) (uint16, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -128,13 +132,14 @@ func (c *Client) assignPacketID(e *exchange) (uint16, error) {
 		return 0, fmt.Errorf("the connection has ended: %w", c.err)
 	default:
 	}
-	for c.lastID++; c.lastID == 0 || c.open[c.lastID] != nil; c.lastID++ {
+	for c.lastID++; c.lastID == 0 || c.pending[c.lastID] != nil; c.lastID++ {
 	}
-	c.open[c.lastID] = e
+	c.pending[c.lastID] = e
 	return c.lastID, nil
 }
 
-// read handles what comes, and sends acknowledgements when nothing more has come yet.
+// read handles incoming packets. It batches acknowledgments, and sends them once no more input is
+// buffered.
 func (c *Client) read() {
 	var acks []wire.Packet
 	for {
@@ -144,17 +149,17 @@ func (c *Client) read() {
 			return
 		}
 		if d, ok := p.(*mqtt.Disconnect); ok {
-			c.end(&Refusal{"the broker ended the connection", d.Code, d.Reason})
+			c.end(&Refusal{"the broker closed the connection", d.Code, d.Reason})
 			return
 		}
 		if ack := c.handle(p); ack != nil {
 			acks = append(acks, ack)
 		}
-		if c.enough && !c.isLeaving() {
+		if c.stopReceiving && !c.isClosing() {
 			acks = append(acks, &mqtt.Disconnect{})
-			c.leave()
+			c.markClosing()
 		}
-		if len(acks) > 0 && (c.conn.Buffered() == 0 || len(acks) >= maxAcks || c.enough) {
+		if len(acks) > 0 && (c.conn.Buffered() == 0 || len(acks) >= maxAcks || c.stopReceiving) {
 			if err := c.conn.Send(acks...); err != nil {
 				c.end(err)
 				return
@@ -164,7 +169,7 @@ func (c *Client) read() {
 	}
 }
 
-// handle returns what is to be answered; nil: nothing.
+// handle processes a packet and returns the response to send, or nil if there is none.
 func (c *Client) handle(p any) wire.Packet {
 	switch p := p.(type) {
 	case *mqtt.Publish:
@@ -185,19 +190,20 @@ func (c *Client) handle(p any) wire.Packet {
 	return nil
 }
 
-// keepProperties keeps what PUBREC says of a message for its publisher, who is told with PUBCOMP.
+// keepProperties saves the user properties of a PUBREC, so that the publisher receives them with
+// the PUBCOMP.
 func (c *Client) keepProperties(p *mqtt.Ack) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if e := c.open[p.PacketID]; e != nil {
+	if e := c.pending[p.PacketID]; e != nil {
 		e.properties = p.User
 	}
 }
 
 func (c *Client) finish(id uint16, answer any) {
 	c.mu.Lock()
-	e := c.open[id]
-	delete(c.open, id)
+	e := c.pending[id]
+	delete(c.pending, id)
 	c.mu.Unlock()
 	if e != nil {
 		if ack, is := answer.(*mqtt.Ack); is {
@@ -208,11 +214,11 @@ func (c *Client) finish(id uint16, answer any) {
 }
 
 func (c *Client) receive(p *mqtt.Publish) wire.Packet {
-	if c.enough {
-		return nil // it is not taken: a session gets it again
+	if c.stopReceiving {
+		return nil // left unacknowledged, so a persistent session receives it again
 	}
 	if !c.received[p.PacketID] && c.message != nil {
-		c.enough = !c.message(p)
+		c.stopReceiving = !c.message(p)
 	}
 	switch p.QoS {
 	case 1:

@@ -1,5 +1,6 @@
-// Package wire is a raw MQTT client: it sends and receives single packets and keeps no state of the protocol. Tests decide each packet with it, and see
-// each one; rocketmqtt doctor sends one message.
+// Package wire is a raw MQTT client that sends and receives individual packets and keeps no
+// protocol state. Tests use it to control and inspect every packet, and `rocketmqtt doctor` uses it
+// to send a test message.
 package wire
 
 import (
@@ -13,17 +14,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// Conn is one connection. Send may be called on any goroutine, Read on one at a time.
+// Conn is one connection. Send is safe for concurrent use, but only one goroutine may call Read at
+// a time.
 type Conn struct {
 	nc      net.Conn
 	in      *bufio.Reader
 	version mqtt.Version
 
-	mu  sync.Mutex // guards out and orders writes
+	mu  sync.Mutex // guards out and serializes writes
 	out []byte
 }
 
-// Packet can be sent; the packets of package mqtt can.
+// Packet is a packet that can be sent. The packet types of package mqtt implement it.
 type Packet interface {
 	Append(dst []byte, v mqtt.Version) []byte
 }
@@ -37,10 +39,10 @@ func (Ping) Append(dst []byte, _ mqtt.Version) []byte { return mqtt.AppendPingre
 const (
 	dialTimeout  = 5 * time.Second
 	writeTimeout = 30 * time.Second
-	bufferSize   = 2048 // bytes; larger packets are read around it
+	bufferSize   = 2048 // in bytes; larger packets bypass the buffer
 )
 
-// Dial connects to addr, host:port. Nothing is sent.
+// Dial opens a TCP connection to addr (host:port). It does not send CONNECT.
 func Dial(addr string, v mqtt.Version) (*Conn, error) {
 	nc, err := net.DialTimeout("tcp", addr, dialTimeout)
 	if err != nil {
@@ -49,12 +51,12 @@ func Dial(addr string, v mqtt.Version) (*Conn, error) {
 	return New(nc, v), nil
 }
 
-// New takes over nc.
+// New returns a Conn that takes ownership of nc.
 func New(nc net.Conn, v mqtt.Version) *Conn {
 	return &Conn{nc: nc, in: bufio.NewReaderSize(nc, bufferSize), version: v}
 }
 
-// Send writes the packets at once.
+// Send sends the packets in a single write.
 func (c *Conn) Send(packets ...Packet) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -69,8 +71,9 @@ func (c *Conn) Send(packets ...Packet) error {
 	return err
 }
 
-// Read returns the next packet: *mqtt.Connack, *mqtt.Publish, *mqtt.Ack, *mqtt.Suback, *mqtt.Disconnect, *mqtt.Auth
-// or Ping. It is the caller's for good. After an error, a timeout included, the connection is of no more use.
+// Read returns the next packet, which is a *mqtt.Connack, *mqtt.Publish, *mqtt.Ack, *mqtt.Suback,
+// *mqtt.Disconnect, *mqtt.Auth or Ping. The caller owns the packet and may keep it. After any
+// error, including a timeout, the connection is unusable.
 func (c *Conn) Read(timeout time.Duration) (any, error) {
 	if err := c.nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
@@ -130,16 +133,17 @@ func decode(h mqtt.Header, v mqtt.Version, body []byte) (any, error) {
 	case mqtt.PINGRESP:
 		return Ping{}, nil
 	default:
-		return nil, fmt.Errorf("a server does not send %s", h.Type)
+		return nil, fmt.Errorf("a server must not send %s", h.Type)
 	}
 	return p, p.Decode(v, h.Flags, body)
 }
 
-// Buffered is the number of bytes that have come and were not read: with 0, Read waits for the network. The reading goroutine's.
+// Buffered returns the number of bytes that were received but not yet read. If it is 0, the next
+// Read waits for the network. Only the goroutine that calls Read may call it.
 func (c *Conn) Buffered() int { return c.in.Buffered() }
 
-// Net is the connection below, for a test that writes bytes of its own or sets socket options.
+// Net returns the underlying connection, so that tests can write raw bytes or set socket options.
 func (c *Conn) Net() net.Conn { return c.nc }
 
-// Close ends the connection without a DISCONNECT.
+// Close closes the connection without sending DISCONNECT.
 func (c *Conn) Close() error { return c.nc.Close() }
