@@ -1,4 +1,4 @@
-// Package rocketmqtt runs the MQTT broker inside of a Go program, such as a test.
+// Package rocketmqtt runs the MQTT broker inside a Go program, such as a test.
 package rocketmqtt
 
 import (
@@ -14,33 +14,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
-// Options describe a broker. The zero value is one for tests: on a free port of this machine, with its data in a temporary folder, without login.
+// Options configures a broker. The zero value is suitable for tests. It listens on a free loopback
+// port, keeps its data in a temporary directory and requires no authentication.
 type Options struct {
-	// Dir keeps messages and sessions from one start to the next. Empty: they are in a temporary folder, which is removed when the broker ends.
+	// Dir is the data directory, which keeps messages and sessions across restarts. If it is empty,
+	// the broker uses a temporary directory and removes it at shutdown.
 	Dir string
-	// Set has keys of the configuration, as docs/configuration.md lists them: {"mqttPort": "1883"}. Neither conf files nor the environment are read.
+	// Set holds configuration keys as listed in docs/configuration.md, such as {"mqttPort":
+	// "1883"}. Conf files and environment variables are not read.
 	Set map[string]string
-	// Log gets what the broker logs; nil: nobody does.
+	// Log receives the broker's log. If it is nil, the log is discarded.
 	Log *slog.Logger
 }
 
-// Broker is a running broker. Its methods may be called on any goroutine.
+// Broker is a running broker. It is safe for concurrent use.
 type Broker struct {
-	proxy *node.Node
-	stop  context.CancelFunc
-	done  chan struct{}
-	err   error // set before done is closed
+	node *node.Node
+	stop context.CancelFunc
+	done chan struct{}
+	err  error // set before done is closed
 }
 
-// temporary stands for the data directory that nobody has named.
-const temporary = "a temporary folder"
+// tempDirPlaceholder is the value of dataDir if the caller has not set one.
+const tempDirPlaceholder = "a temporary directory"
 
-// defaults are those of a broker that shares its machine with others. They stand in for the environment, so Options.Set is stronger.
+// defaults returns settings that avoid conflicts with other programs on the machine. They are
+// passed as the environment, so Options.Set overrides them.
 func defaults() []string {
-	return []string{"ROCKETMQTT_MQTT_PORT=0", "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + temporary}
+	return []string{"ROCKETMQTT_MQTT_PORT=0", "ROCKETMQTT_MQTT_WS_PORT=off", "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + tempDirPlaceholder}
 }
 
-// Start returns when clients can connect. The broker runs until Close, or until ctx ends.
+// Start starts a broker and returns once clients can connect. The broker runs until Close is called
+// or ctx is done.
 func Start(ctx context.Context, o Options) (*Broker, error) {
 	var set []string
 	for key, value := range o.Set {
@@ -55,11 +60,11 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 		log.Warn("configuration: " + w)
 	}
 	remove := func() error { return nil }
-	if cfg.Store.DataDir == temporary {
+	if cfg.Store.DataDir == tempDirPlaceholder {
 		if cfg.Store.DataDir, err = os.MkdirTemp("", "rocketmqtt-"); err != nil {
 			return nil, fmt.Errorf("rocketmqtt: %w", err)
 		}
-		cfg.Store.SyncFlush = false // nobody reads the folder after a power loss
+		cfg.Store.SyncFlush = false // the data does not need to survive a power loss
 		remove = func() error { return os.RemoveAll(cfg.Store.DataDir) }
 	}
 	b := &Broker{done: make(chan struct{})}
@@ -69,32 +74,36 @@ func Start(ctx context.Context, o Options) (*Broker, error) {
 	go func() {
 		defer close(b.done)
 		defer stop()
-		err := node.Run(running, cfg, log, node.Control{Settings: report.Values, Ready: func(p *node.Node) { ready <- p }})
+		err := node.Run(running, cfg, log, node.Control{Settings: report.Values, Ready: func(n *node.Node) { ready <- n }})
 		b.err = errors.Join(err, remove())
 	}()
 	select {
-	case b.proxy = <-ready:
+	case b.node = <-ready:
 		return b, nil
 	case <-b.done:
 		return nil, fmt.Errorf("rocketmqtt: start: %w", cmp.Or(b.err, ctx.Err()))
 	}
 }
 
-// Addr is the host and port that clients connect to, such as 127.0.0.1:40123; empty with mqttPort=off.
+// Addr returns the host and port that clients connect to, such as 127.0.0.1:40123. It returns "" if
+// mqttPort is off.
 func (b *Broker) Addr() string {
-	if a := b.proxy.Addr(); a != nil {
+	if a := b.node.Addr(); a != nil {
 		return a.String()
 	}
 	return ""
 }
 
-// Dial connects a client without a socket. The connection speaks MQTT as one over TCP does, and has no buffer: a client has to read while it writes.
-func (b *Broker) Dial() (net.Conn, error) { return b.proxy.Dial() }
+// Dial returns an in-memory connection to the broker, which carries MQTT just like a TCP
+// connection. It is unbuffered, so the client must keep reading while it writes.
+func (b *Broker) Dial() (net.Conn, error) { return b.node.Dial() }
 
-// Done is closed when the broker has ended, by Close, with its context, or since its store failed.
+// Done returns a channel that is closed once the broker has stopped, because Close was called, its
+// context is done or its store failed.
 func (b *Broker) Done() <-chan struct{} { return b.done }
 
-// Err says why the broker ended; nil while it runs, and when it was asked to end.
+// Err returns the error that stopped the broker. It returns nil while the broker is running and
+// after a clean shutdown.
 func (b *Broker) Err() error {
 	select {
 	case <-b.done:
@@ -104,7 +113,8 @@ func (b *Broker) Err() error {
 	}
 }
 
-// Close stops the broker as SIGTERM does, and returns Err when nothing is left of it. It may be called again.
+// Close shuts the broker down gracefully, as SIGTERM does. It waits until all resources are
+// released, and returns the same error as Err. It may be called more than once.
 func (b *Broker) Close() error {
 	b.stop()
 	<-b.done

@@ -24,13 +24,13 @@ func start(t testing.TB, o rocketmqtt.Options) *rocketmqtt.Broker {
 	}
 	t.Cleanup(func() {
 		if err := b.Close(); err != nil {
-			t.Errorf("closed with %v", err)
+			t.Errorf("Close returned %v", err)
 		}
 	})
 	return b
 }
 
-// connect logs the client a in, with MQTT 3.1.1, and returns the code of CONNACK.
+// connect sends an MQTT 3.1.1 CONNECT with the client ID "a" and returns the CONNACK code.
 func connect(t *testing.T, c net.Conn, err error) byte {
 	t.Helper()
 	if err != nil {
@@ -47,8 +47,9 @@ func connect(t *testing.T, c net.Conn, err error) byte {
 	return ack[3]
 }
 
-// Brokers run side by side, take clients with a socket and without, and leave no goroutine and no file.
-func TestNothingIsLeft(t *testing.T) {
+// Several brokers can run at once and accept both TCP and in-memory clients. After Close, no
+// goroutines or files remain.
+func TestCloseReleasesEverything(t *testing.T) {
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
 	before := goleak.IgnoreCurrent()
@@ -59,16 +60,16 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 	c, err = other.Dial()
 	if code := connect(t, c, err); code != 0 {
-		t.Errorf("refused with %d without a socket", code)
+		t.Errorf("in-memory client refused with %d", code)
 	}
 	if err := errors.Join(b.Err(), b.Close(), other.Close(), b.Close()); err != nil {
 		t.Error(err)
 	}
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("the client without a socket hears %v", err)
+		t.Errorf("the in-memory client got %v, want EOF", err)
 	}
 	if _, err := b.Dial(); err == nil {
-		t.Error("a broker that has ended takes a client")
+		t.Error("a stopped broker accepted a client")
 	}
 	goleak.VerifyNone(t, before)
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
@@ -76,7 +77,7 @@ func TestNothingIsLeft(t *testing.T) {
 	}
 }
 
-// The end of its context ends a broker too; what is in Dir stays, and is found again.
+// Canceling the context also stops the broker. The data in Dir is kept and can be reopened.
 func TestDir(t *testing.T) {
 	dir := t.TempDir()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -95,15 +96,15 @@ func TestDir(t *testing.T) {
 	start(t, rocketmqtt.Options{Dir: dir})
 }
 
-// Keys hold as in conf files. A broker that cannot start says why.
+// Options.Set works like the conf files, and Start returns the reason if the broker cannot start.
 func TestSet(t *testing.T) {
 	b := start(t, rocketmqtt.Options{Set: map[string]string{"username": "fleet", "secretKey": "s3cret", "mqttPort": "off", "mqttWsPort": "0"}})
 	if a := b.Addr(); a != "" {
-		t.Errorf("it listens on %s", a)
+		t.Errorf("listening on %s although mqttPort is off", a)
 	}
 	c, err := b.Dial()
 	if code := connect(t, c, err); code != 5 && code != 4 {
-		t.Errorf("a client without login is answered %d", code)
+		t.Errorf("a client without credentials got CONNACK code %d", code)
 	}
 	_, err = rocketmqtt.Start(t.Context(), rocketmqtt.Options{Set: map[string]string{"maxConn": "x"}})
 	if err == nil || !strings.Contains(err.Error(), `maxConn="x": want a whole number`) {
@@ -114,7 +115,7 @@ func TestSet(t *testing.T) {
 	}
 }
 
-// The example runs in somebody else's module, with no other dependencies than those of this one.
+// The example builds and runs in a separate module that has only this module's dependencies.
 func TestFromAnotherModule(t *testing.T) {
 	here, err := os.Getwd()
 	if err != nil {
@@ -136,7 +137,8 @@ func TestFromAnotherModule(t *testing.T) {
 	}
 	cmd := exec.CommandContext(t.Context(), "go", "test", "-v", ".")
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOFLAGS=-trimpath", "CGO_ENABLED=0") // as a release, whose build is cached
+	// same settings as a release build, to reuse the build cache
+	cmd.Env = append(os.Environ(), "GOWORK=off", "GOPROXY=off", "GOFLAGS=-trimpath", "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	if err != nil || !strings.Contains(string(out), "--- PASS: Example") {
 		t.Errorf("%v\n%s", err, out)

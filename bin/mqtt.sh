@@ -1,13 +1,18 @@
 #!/bin/sh
-# Runs rocketmqtt in the background on the conf files in conf/, as the Java proxy's mqtt.sh does.
+# Runs rocketmqtt in the background with the files in conf/, like the Java proxy's mqtt.sh.
 #
 #   bin/mqtt.sh start [flags of "rocketmqtt serve"]
 #   bin/mqtt.sh stop | restart [flags] | status
 #
-# ROCKETMQ_MQTT_HOME is the directory that holds bin/ and conf/ (default: the parent of this script's). The log goes
-# to logs/rocketmqtt.log there, the process id to logs/rocketmqtt.pid, the data to data/.
-# start returns when clients can connect, or after ROCKETMQ_MQTT_START_WAIT seconds (10): the process goes on waiting for RocketMQ.
-# Exit codes: 0 done (status: it runs), 1 failed, 2 bad usage, 3 status: it does not run.
+# ROCKETMQ_MQTT_HOME is the directory that contains bin/ and conf/. It defaults to the parent of
+# this script's directory. The log is written to logs/rocketmqtt.log in it, the process ID to
+# logs/rocketmqtt.pid, and the data to data/.
+#
+# start returns once clients can connect, or after ROCKETMQ_MQTT_START_WAIT seconds (default 10).
+# In the second case, the broker keeps waiting for RocketMQ in the background.
+#
+# The exit status is 0 on success, 1 on failure and 2 for invalid usage. The status command exits
+# with 0 if the broker is running and with 3 if it is not.
 set -u
 
 prg=$0
@@ -32,8 +37,8 @@ is_zombie() {
 	fi
 }
 
-# ended tells whether the process $pid is gone, or would be if somebody waited for it. kill asks last, since the shell
-# may collect the zombie while is_zombie looks at it.
+# ended reports whether process $pid has exited, even if it has not been reaped yet. The kill check
+# comes last, because the shell may reap the zombie while is_zombie is inspecting it.
 ended() { is_zombie || ! kill -0 "$pid" 2>/dev/null; }
 
 command_line() {
@@ -44,12 +49,13 @@ command_line() {
 	fi
 }
 
-# running sets pid and tells whether it is a process of ours: after a crash the number may be another program's.
+# running sets pid from the pid file and reports whether that process is our broker. After a crash,
+# the process ID may have been reused by another program.
 running() {
 	pid=$(cat "$pidfile" 2>/dev/null) && [ -n "$pid" ] && ! ended && command_line | grep -qF "$binary serve"
 }
 
-# wait_for runs a check ten times a second, for at most so many seconds.
+# wait_for SECONDS COMMAND runs the command ten times per second until it succeeds or time is up.
 wait_for() {
 	tries=$(($1 * 10))
 	shift
@@ -63,17 +69,17 @@ wait_for() {
 
 gone() { ! running; }
 
-# said looks for a pattern in what was logged since the start.
-said() { tail -c +"$((before + 1))" "$log" | grep -qE "$1"; }
+# logged reports whether a line that was logged since this start matches the pattern.
+logged() { tail -c +"$((before + 1))" "$log" | grep -qE "$1"; }
 
-ready() { said 'msg=ready|"msg":"ready"'; }
+ready() { logged 'msg=ready|"msg":"ready"'; }
 
-# settled: it accepts connections, or it has ended.
+# settled reports whether the broker is either ready or has exited.
 settled() { ended || ready; }
 
 start() {
 	if running; then
-		echo "rocketmqtt runs already, pid $pid"
+		echo "rocketmqtt is already running, pid $pid"
 		return 1
 	fi
 	if [ ! -x "$binary" ]; then
@@ -92,23 +98,23 @@ start() {
 		tail -n 5 "$log"
 		return 1
 	fi
-	if ! ready && said 'waiting for RocketMQ'; then
-		echo "rocketmqtt runs, pid $pid, and still waits for RocketMQ; until it answers no client can connect. $log ends with:"
+	if ! ready && logged 'waiting for RocketMQ'; then
+		echo "rocketmqtt is running, pid $pid, but is still waiting for RocketMQ, so clients cannot connect yet. $log ends with:"
 		tail -n 1 "$log"
 		return 0
 	fi
-	echo "rocketmqtt runs, pid $pid, log $log"
+	echo "rocketmqtt is running, pid $pid, log $log"
 }
 
 stop() {
 	if gone; then
 		rm -f "$pidfile"
-		echo "rocketmqtt does not run"
+		echo "rocketmqtt is not running"
 		return 0
 	fi
 	kill "$pid"
 	if ! wait_for 30 gone; then
-		echo "rocketmqtt does not stop; killing it"
+		echo "rocketmqtt did not stop; killing it"
 		kill -9 "$pid"
 		wait_for 5 gone || return 1
 	fi
@@ -124,9 +130,9 @@ stop) stop ;;
 restart) stop && start "$@" ;;
 status)
 	if running; then
-		echo "rocketmqtt runs, pid $pid"
+		echo "rocketmqtt is running, pid $pid"
 	else
-		echo "rocketmqtt does not run"
+		echo "rocketmqtt is not running"
 		exit 3
 	fi
 	;;

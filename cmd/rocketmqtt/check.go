@@ -14,13 +14,14 @@ import (
 
 type checkCommand struct {
 	source
-	Client string `placeholder:"ID" help:"With --topic: the client id that is asked about."`
-	User   string `placeholder:"NAME" help:"With --topic: the user name that the client has logged in with; without it, nobody has."`
-	Topic  string `placeholder:"TOPIC" help:"Say what a client may do with this topic or topic filter, and which rule says so."`
+	Client string `placeholder:"ID" help:"With --topic: the client ID to check."`
+	User   string `placeholder:"NAME" help:"With --topic: the authenticated user name. Default: an anonymous client."`
+	Topic  string `placeholder:"TOPIC" help:"Show what a client may do with this topic or topic filter, and which rule decides."`
 }
 
-// surveyPatience is for RocketMQ, which need not run when a configuration is checked.
-const surveyPatience = 5 * time.Second
+// surveyTimeout limits the wait for RocketMQ, which need not be running when a configuration is
+// checked.
+const surveyTimeout = 5 * time.Second
 
 func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 	cfg, report, err := c.load()
@@ -35,46 +36,47 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		werr = writeRetention(stdout, cfg)
 	}
 	if werr != nil {
-		complain(stderr, werr)
+		printError(stderr, werr)
 		return exitFailed
 	}
 	if err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitUsage
 	}
-	return exitStopped
+	return exitOK
 }
 
-// explain says what the client may do. wrong is what is wrong with the configuration.
-func (c *checkCommand) explain(cfg *config.Config, wrong error, stdout, stderr io.Writer) (code int) {
+// explain prints what the client may do with the topic. err is the error from loading the
+// configuration, if any.
+func (c *checkCommand) explain(cfg *config.Config, err error, stdout, stderr io.Writer) (code int) {
 	var lines []string
 	switch {
-	case wrong != nil:
+	case err != nil:
 	case c.Topic == "":
-		wrong = errors.New("--client and --user need a --topic to ask about")
+		err = errors.New("--client and --user require --topic")
 	default:
-		lines, wrong = node.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
+		lines, err = node.ExplainPermissions(cfg, c.Client, c.User, c.Topic)
 	}
-	if wrong != nil {
-		complain(stderr, wrong)
+	if err != nil {
+		printError(stderr, err)
 		return exitUsage
 	}
 	if _, err := fmt.Fprintln(stdout, strings.Join(lines, "\n")); err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitFailed
 	}
-	return exitStopped
+	return exitOK
 }
 
-// writeSurvey prints what a switch from Java proxies would meet.
+// writeSurvey prints what a migration from the Java proxies would involve.
 func writeSurvey(w io.Writer, cfg *config.Config) error {
-	ctx, cancel := context.WithTimeout(context.Background(), surveyPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), surveyTimeout)
 	defer cancel()
 	lines, err := node.SurveyJava(ctx, cfg)
 	if err != nil {
-		lines = []string{fmt.Sprintf("RocketMQ could not be asked: %v", err)}
+		lines = []string{fmt.Sprintf("failed to query RocketMQ: %v", err)}
 	}
-	_, err = fmt.Fprintf(w, "\nWhat a switch from the Java proxies meets now, as RocketMQ at %s says:\n  %s\n", strings.Join(cfg.RocketMQ.NameServers, ";"), strings.Join(lines, "\n  "))
+	_, err = fmt.Fprintf(w, "\nMigration from the Java proxies, based on the current state of RocketMQ at %s:\n  %s\n", strings.Join(cfg.RocketMQ.NameServers, ";"), strings.Join(lines, "\n  "))
 	return err
 }
 

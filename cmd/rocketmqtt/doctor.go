@@ -10,19 +10,19 @@ import (
 
 type doctorCommand struct {
 	source
-	User     string `help:"User name for the message that is sent. The signature login needs none."`
-	Password string `env:"ROCKETMQTT_DOCTOR_PASSWORD" help:"Its password."`
+	User     string `help:"User name for sending the test message. Not needed with signature authentication."`
+	Password string `env:"ROCKETMQTT_DOCTOR_PASSWORD" help:"Password for --user."`
 }
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*doctorCommand) Help() string {
-	return "It changes nothing, and takes less than 5 seconds. Exit code 1: something keeps messages from arriving."
+	return "It changes nothing and takes less than 5 seconds. Exits with status 1 if something prevents message delivery."
 }
 
 func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 	cfg, report, err := d.load()
 	if err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitUsage
 	}
 	findings := make([]node.Finding, 0, len(report.Warnings))
@@ -40,7 +40,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 			_, err = fmt.Fprintf(stdout, "      %s\n", f.Hint)
 		}
 		if err != nil {
-			complain(stderr, err)
+			printError(stderr, err)
 			return exitFailed
 		}
 	}

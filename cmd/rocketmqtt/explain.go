@@ -17,57 +17,58 @@ import (
 type explainCommand struct {
 	nodeFlags
 	Topic  string `arg:"" optional:"" help:"Topic of the messages, without wildcards."`
-	Client string `placeholder:"ID" help:"Client that should get them."`
+	Client string `placeholder:"ID" help:"ID of the client that should receive the messages."`
 }
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*explainCommand) Help() string {
-	return "It asks the running node. With --client alone it says how that client is. Exit code 1: something stops the messages. Example: rocketmqtt explain fleet/7/set --client 7"
+	return "Queries the running node. With only --client, it reports that client's state. Exits with status 1 if something blocks the messages. Example: rocketmqtt explain fleet/7/set --client 7"
 }
 
 func (e *explainCommand) run(stdout, stderr io.Writer) (code int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if e.Topic == "" && e.Client == "" {
-		return failure(stderr, misuse("name a topic, a client with --client, or both"))
+		return reportError(stderr, usageError("specify a topic, a client with --client, or both"))
 	}
 	a, err := e.connect()
 	if err != nil {
-		return failure(stderr, err)
+		return reportError(stderr, err)
 	}
 	var found admin.Explanation
 	if err := a.get(ctx, "/explain", url.Values{"topic": {e.Topic}, "client": {e.Client}}, &found); err != nil {
-		return failure(stderr, err)
+		return reportError(stderr, err)
 	}
 	if e.JSON {
 		err = json.NewEncoder(stdout).Encode(&found)
 	} else {
-		_, err = io.WriteString(stdout, describe(&found))
+		_, err = io.WriteString(stdout, formatExplanation(&found))
 	}
 	if err != nil {
-		return failure(stderr, err)
+		return reportError(stderr, err)
 	}
 	if found.Cause != "" {
 		return exitFailed
 	}
-	return exitStopped
+	return exitOK
 }
 
-// describe writes an explanation for people.
-func describe(found *admin.Explanation) string {
+// formatExplanation formats an explanation for the terminal.
+func formatExplanation(found *admin.Explanation) string {
 	var b strings.Builder
 	for _, s := range found.Steps {
 		fmt.Fprintf(&b, "%-9s %s\n", s.About, plainText(s.Text))
 	}
 	if found.Cause == "" {
-		b.WriteString("ok        nothing stops it here\n")
+		b.WriteString("ok        nothing on this node blocks delivery\n")
 		return b.String()
 	}
 	fmt.Fprintf(&b, "%-9s %s\n%-9s %s\n", "CAUSE", plainText(found.Cause), "", plainText(found.Remedy))
 	return b.String()
 }
 
-// plainText has codes for characters that would steer a terminal: clients choose their names.
+// plainText returns s as one line with terminal control characters escaped, because it may contain
+// names that clients chose.
 func plainText(s string) string {
 	return strings.ReplaceAll(string((&printer{terminal: true}).text([]byte(s))), "\n", " ")
 }

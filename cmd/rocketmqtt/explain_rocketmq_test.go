@@ -9,19 +9,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// In front of RocketMQ, a first level beyond the limit is named as the cause; one below it has nothing against it.
-func TestExplainFirstLevelBeyondLimit(t *testing.T) {
+// On RocketMQ, explain reports maxFirstTopics as the cause for a first-level topic beyond that
+// limit, and finds no problem for a topic within it.
+func TestExplainTopicBeyondMaxFirstTopics(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	data := filepath.Join(t.TempDir(), "data")
 	to := startBrokerIn(t, data, map[string]string{"NAMESRV_ADDR": c.Namesrv(), "store": "rocketmq", "localAddress": "127.0.0.1", "maxFirstTopics": "1", "defaultTopic": "off", "consolePort": "off"})
 	publish := func(topic string, want int) {
 		t.Helper()
-		if code, _, complaint := run(t, append([]string{"pub", "-t", topic, "-m", "x", "-q", "1"}, to...)...); code != want {
-			t.Fatalf("pub -t %s ends with %d: %s", topic, code, complaint)
+		if code, _, stderr := run(t, append([]string{"pub", "-t", topic, "-m", "x", "-q", "1"}, to...)...); code != want {
+			t.Fatalf("pub -t %s exited with status %d: %s", topic, code, stderr)
 		}
 	}
 	publish("one/a", 0)
 	publish("/two/a", exitFailed)
-	poll(t, "nothing stops it here", 0, "explain", "one/a", "--data-dir", data)
+	poll(t, "nothing on this node blocks delivery", 0, "explain", "one/a", "--data-dir", data)
 	poll(t, "CAUSE     first level \"two\" gets no topic in RocketMQ: it is beyond the limit, maxFirstTopics=1, ", 1, "explain", "/two/a", "--data-dir", data)
 }

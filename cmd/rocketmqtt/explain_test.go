@@ -11,18 +11,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// poll repeats a command until its output has want.
+// poll repeats a command until it exits with code and its output contains want.
 func poll(t *testing.T, want string, code int, args ...string) {
 	t.Helper()
 	var got int
-	var out, complaint string
+	var out, stderr string
 	testutil.Eventually(t, fmt.Sprintf("%q exits with status %d and prints %q", args, code, want), func() bool {
-		got, out, complaint = run(t, args...)
-		return got == code && strings.Contains(out+complaint, want)
-	}, func() string { return fmt.Sprintf("exit status %d\n%s%s", got, out, complaint) })
+		got, out, stderr = run(t, args...)
+		return got == code && strings.Contains(out+stderr, want)
+	}, func() string { return fmt.Sprintf("exit status %d\n%s%s", got, out, stderr) })
 }
 
-// Commands on the machine of a node ask it without a password: why a message does not arrive, in one line with the remedy in the next.
+// Local commands query the node without a password. explain prints the cause on one line and the
+// remedy on the next.
 func TestExplainAndTop(t *testing.T) {
 	dir := t.TempDir()
 	acl := filepath.Join(dir, "acl.conf")
@@ -39,14 +40,14 @@ func TestExplainAndTop(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() {
-			_ = cmd.Process.Kill() // it may have ended
+			_ = cmd.Process.Kill() // it may have exited already
 			_ = cmd.Wait()
 		})
 	}
 	background("sub", "-t", "fleet/+/temp", "-i", "7", "-q", "1")
 	poll(t, "client    online", 0, append([]string{"explain", "--client", "7"}, at...)...)
-	if code, _, complaint := run(t, append([]string{"pub", "-t", "fleet/7/set", "-m", "on", "-q", "1"}, to...)...); code != 0 {
-		t.Fatal(complaint)
+	if code, _, stderr := run(t, append([]string{"pub", "-t", "fleet/7/set", "-m", "on", "-q", "1"}, to...)...); code != 0 {
+		t.Fatal(stderr)
 	}
 	poll(t, "CAUSE     none of its filters matches: fleet/+/temp (level 3 is \"set\", not \"temp\")\n          subscribe to fleet/7/set\n", 1, append([]string{"explain", "fleet/7/set", "--client", "7"}, at...)...)
 	run(t, append([]string{"pub", "-t", "secret", "-m", "x", "-q", "1", "-i", "8"}, to...)...)
@@ -54,10 +55,10 @@ func TestExplainAndTop(t *testing.T) {
 
 	poll(t, "clients", 0, append([]string{"top", "--once"}, at...)...)
 	_, out, _ := run(t, append([]string{"top", "--json", "--sort", "out"}, at...)...)
-	var top topAnswer
+	var top topStats
 	if err := json.Unmarshal([]byte(out), &top); err != nil || len(top.Nodes) != 1 || top.Overview.Clients == 0 {
 		t.Errorf("%v: %s", err, out)
 	}
-	poll(t, "no node answers at", 1, "top", "--data-dir", dir)
-	poll(t, "name a topic, a client", 2, append([]string{"explain"}, at...)...)
+	poll(t, "cannot connect to a node at", 1, "top", "--data-dir", dir)
+	poll(t, "specify a topic, a client", 2, append([]string{"explain"}, at...)...)
 }

@@ -18,12 +18,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// printer prints messages as the flags of sub say.
+// printer prints messages in the format that the flags of sub select.
 type printer struct {
-	command  *subCommand
-	to       io.Writer
-	terminal bool          // what a message says must not steer it
-	came     chan struct{} // a message did
+	command *subCommand
+	to      io.Writer
+	// escape control characters, so that messages cannot control the terminal
+	terminal bool
+	arrived  chan struct{} // signaled when a message arrives
 	printed  int
 
 	mu   sync.Mutex
@@ -31,14 +32,14 @@ type printer struct {
 	err  error
 }
 
-// ended reports whether the printer has all messages, or why it cannot print more.
-func (p *printer) ended() (done bool, err error) {
+// result reports whether the printer has finished, and returns the write error if one stopped it.
+func (p *printer) result() (done bool, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.done, p.err
 }
 
-// message is client.Options.Message.
+// message implements client.Options.Message.
 func (p *printer) message(m *mqtt.Publish) (more bool) {
 	more, err := p.print(m)
 	p.mu.Lock()
@@ -50,7 +51,7 @@ func (p *printer) message(m *mqtt.Publish) (more bool) {
 func (p *printer) print(m *mqtt.Publish) (more bool, err error) {
 	s := p.command
 	select {
-	case p.came <- struct{}{}:
+	case p.arrived <- struct{}{}:
 	default:
 	}
 	switch {
@@ -87,15 +88,16 @@ func (p *printer) line(m *mqtt.Publish) []byte {
 	return line
 }
 
-// text is b as it came, or, on a terminal, with codes for the characters that would steer it.
+// text returns b with control characters escaped if the output is a terminal, and unchanged
+// otherwise.
 func (p *printer) text(b []byte) []byte {
-	if !p.terminal || !bytes.ContainsFunc(b, steers) {
+	if !p.terminal || !bytes.ContainsFunc(b, isTerminalControl) {
 		return b
 	}
 	var out []byte
 	for len(b) > 0 {
 		r, n := utf8.DecodeRune(b)
-		if steers(r) {
+		if isTerminalControl(r) {
 			out = fmt.Appendf(out, `\x%02x`, b[:n])
 		} else {
 			out = append(out, b[:n]...)
@@ -105,13 +107,14 @@ func (p *printer) text(b []byte) []byte {
 	return out
 }
 
-func steers(r rune) bool {
+func isTerminalControl(r rune) bool {
 	return r == utf8.RuneError || unicode.IsControl(r) && r != '\n' && r != '\t' || unicode.Is(unicode.Bidi_Control, r)
 }
 
 const conversions = "%ACDEFIJlmpPqrRStUxXj"
 
-// checkFormat finds a mistake before there is a message.
+// checkFormat validates the -F format, so that a mistake is reported before the first message
+// arrives.
 func checkFormat(format string) error {
 	for i := 0; i < len(format); i++ {
 		if format[i] != '%' {
@@ -119,7 +122,7 @@ func checkFormat(format string) error {
 		}
 		i++
 		if i == len(format) || !strings.Contains(conversions, format[i:i+1]) {
-			return misuse("-F: %%%s is not known; these are: %s", format[i:min(i+1, len(format))], conversions)
+			return usageError("-F: unknown conversion %%%s; the supported ones are: %s", format[i:min(i+1, len(format))], conversions)
 		}
 	}
 	return nil
@@ -127,7 +130,7 @@ func checkFormat(format string) error {
 
 var escapes = strings.NewReplacer(`\\`, `\`, `\n`, "\n", `\t`, "\t", `\r`, "\r", `\0`, "\x00", `\e`, "\x1b", `\a`, "\a")
 
-// format has the conversions of mosquitto_sub's -F.
+// format expands the conversions of mosquitto_sub's -F option.
 func (p *printer) format(format string, m *mqtt.Publish, now time.Time) []byte {
 	format = escapes.Replace(format)
 	var out []byte
@@ -153,7 +156,7 @@ func (p *printer) convert(what byte, m *mqtt.Publish, now time.Time) []byte {
 	case 'U':
 		return fmt.Appendf(nil, "%d.%09d", now.Unix(), now.Nanosecond())
 	case 'J', 'j':
-		return jsonOf(m, now, what == 'J')
+		return formatJSON(m, now, what == 'J')
 	case 'P':
 		var all [][]byte
 		for _, u := range m.User {
@@ -202,8 +205,9 @@ func numberOf(what byte, m *mqtt.Publish) uint64 {
 	return 0
 }
 
-// jsonOf has the names of mosquitto_sub. A payload that is JSON stands in it as that when embed is set.
-func jsonOf(m *mqtt.Publish, now time.Time, embed bool) []byte {
+// formatJSON encodes m with the same field names as mosquitto_sub. If embed is set and the payload
+// is valid JSON, the payload is embedded as JSON instead of as a string.
+func formatJSON(m *mqtt.Publish, now time.Time, embed bool) []byte {
 	type message struct {
 		Time       string         `json:"tst"`
 		Topic      string         `json:"topic"`
@@ -222,7 +226,7 @@ func jsonOf(m *mqtt.Publish, now time.Time, embed bool) []byte {
 		out.Payload = json.RawMessage(m.Payload)
 	}
 	b, err := json.Marshal(&out)
-	if err != nil { // nothing in it can fail
+	if err != nil { // cannot happen for these types
 		return []byte(err.Error())
 	}
 	return b

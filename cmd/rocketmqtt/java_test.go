@@ -11,12 +11,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/java-conf.check")
 
-// inJavaConf prepares the binary beside a copy, named conf, of testdata/java-conf: a conf directory of the Java proxy's, with the keys that its distribution
-// and its documentation set.
+// inJavaConf prepares a command that runs with a copy of testdata/java-conf as its conf directory.
+// Those files contain the keys that the Java proxy's distribution and documentation set.
 func inJavaConf(t *testing.T, command string, set ...string) *exec.Cmd {
 	t.Helper()
 	args := []string{command, "--conf", "conf"}
@@ -30,16 +32,16 @@ func inJavaConf(t *testing.T, command string, set ...string) *exec.Cmd {
 	return cmd
 }
 
-// check says of a conf directory of the Java proxy what has no meaning in it, and what differs.
+// For the Java proxy's conf files, check lists the ignored keys and the differences in behavior.
 func TestCheckOfJavaConf(t *testing.T) {
 	const golden = "testdata/java-conf.check"
 	cmd := inJavaConf(t, "check", "NAMESRV_ADDR=", "store=embedded")
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	if code := exitCode(t, cmd.Run()); code != 0 {
-		t.Fatalf("exit code %d:\n%s", code, stderr.String())
+		t.Fatalf("exit status %d:\n%s", code, stderr.String())
 	}
-	_, got, _ := strings.Cut(stdout.String(), "\n\n") // behind the effective configuration
+	_, got, _ := strings.Cut(stdout.String(), "\n\n") // skip the effective configuration
 	if *update {
 		if err := os.WriteFile(golden, []byte(got), 0o600); err != nil {
 			t.Fatal(err)
@@ -50,20 +52,21 @@ func TestCheckOfJavaConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("check prints\n%s\nwant %s\n%s\nif that is right: go test ./cmd/rocketmqtt -update", got, golden, want)
+		t.Errorf("check printed\n%s\nwant the contents of %s\n%s\nif the change is intended, run: go test ./cmd/rocketmqtt -update", got, golden, want)
 	}
 }
 
-// RocketMQ need not run when a conf directory is checked: that it was not asked is said, and no failure.
+// check succeeds even if RocketMQ is not running, and reports that the query failed.
 func TestCheckWithoutRocketMQ(t *testing.T) {
-	cmd := inJavaConf(t, "check", "NAMESRV_ADDR=127.0.0.1:1")
+	cmd := inJavaConf(t, "check", "NAMESRV_ADDR="+porttest.Addr(t))
 	out, err := cmd.Output()
-	if code := exitCode(t, err); code != 0 || !strings.Contains(string(out), "RocketMQ could not be asked") {
-		t.Errorf("exit code %d:\n%s", code, out)
+	if code := exitCode(t, err); code != 0 || !strings.Contains(string(out), "failed to query RocketMQ") {
+		t.Errorf("exit status %d:\n%s", code, out)
 	}
 }
 
-// A conf directory of the Java proxy starts a broker as it is; one line names what has no meaning, with the reasons. The ports are the test's.
+// The broker starts with the Java proxy's conf files unchanged, except that the test overrides the
+// store and the ports. One log line lists the ignored keys and the reasons.
 func TestServeOnJavaConf(t *testing.T) {
 	cmd := inJavaConf(t, "serve", "store=embedded", "bindAddress=127.0.0.1", "mqttPort=0", "mqttWsPort=0", "exporterPort=0")
 	log, err := cmd.StderrPipe()
@@ -74,14 +77,14 @@ func TestServeOnJavaConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := bufio.NewScanner(log)
-	ignored := waitFor(t, lines, "keys of the Java proxy without meaning here")
+	ignored := waitFor(t, lines, "ignoring Java proxy keys that have no effect")
 	for _, want := range []string{
-		"nettyWorkerThreadNum (conf/connect.conf:8): threads are not configured",
+		"nettyWorkerThreadNum (conf/connect.conf:8): thread counts are not configurable",
 		"metaAddr (conf/service.conf:10): there is no meta service",
 		"membersAddress (conf/meta.conf:2): there is no meta service",
 	} {
 		if !strings.Contains(ignored, want) {
-			t.Errorf("the line does not say %q: %s", want, ignored)
+			t.Errorf("the log line does not contain %q: %s", want, ignored)
 		}
 	}
 	waitFor(t, lines, "msg=ready")
@@ -93,6 +96,6 @@ func TestServeOnJavaConf(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := exitCode(t, cmd.Wait()); code != 0 {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit status %d", code)
 	}
 }

@@ -1,4 +1,5 @@
-// Command rocketmqtt is an MQTT broker in front of Apache RocketMQ, or on a durable log of its own.
+// Command rocketmqtt is an MQTT broker that runs standalone on an embedded log, or as a cluster on
+// Apache RocketMQ.
 //
 //	rocketmqtt serve [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]...
 //	rocketmqtt check [--conf DIR] [--data-dir DIR] [--set KEY=VALUE]... [--client ID] [--user NAME] [--topic TOPIC]
@@ -11,7 +12,8 @@
 //	rocketmqtt passwd [--delete] FILE USER
 //	rocketmqtt version
 //
-// Exit codes: 0 stopped as asked, 1 failed, 2 bad usage or configuration.
+// The exit status is 0 on success or after a requested shutdown, 1 on failure, and 2 if the command
+// line or the configuration is invalid.
 package main
 
 import (
@@ -26,39 +28,39 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/node"
 )
 
-// Exit codes.
+// Exit statuses.
 const (
-	exitStopped = 0
-	exitFailed  = 1
-	exitUsage   = 2
+	exitOK     = 0
+	exitFailed = 1
+	exitUsage  = 2
 )
 
-// commands is the command line, as kong reads it.
+// commands defines the command line for kong.
 type commands struct {
 	Serve   serveCommand   `cmd:"" default:"withargs" help:"Run the broker (the default)."`
 	Check   checkCommand   `cmd:"" help:"Print the effective configuration and where each value comes from."`
-	Doctor  doctorCommand  `cmd:"" help:"Find out why messages do not arrive."`
+	Doctor  doctorCommand  `cmd:"" help:"Check the broker, RocketMQ and the security settings for problems."`
 	Explain explainCommand `cmd:"" help:"Find out why messages do not reach a client."`
-	Top     topCommand     `cmd:"" help:"Show what a running node does, and its slowest clients."`
-	Pub     pubCommand     `cmd:"" help:"Publish messages, as mosquitto_pub does."`
-	Sub     subCommand     `cmd:"" help:"Print messages, as mosquitto_sub does, also those of the last hours."`
-	Bench   benchCommand   `cmd:"" help:"Measure a broker: throughput, latency, loss."`
-	Passwd  passwdCommand  `cmd:"" help:"Set or remove the password of a user in a password file."`
+	Top     topCommand     `cmd:"" help:"Show a running node's activity and its slowest clients."`
+	Pub     pubCommand     `cmd:"" help:"Publish messages, like mosquitto_pub."`
+	Sub     subCommand     `cmd:"" help:"Subscribe and print messages, like mosquitto_sub. Can also replay stored messages."`
+	Bench   benchCommand   `cmd:"" help:"Measure a broker's throughput, latency and message loss."`
+	Passwd  passwdCommand  `cmd:"" help:"Set a user's password in a password file, or remove the user."`
 	Version versionCommand `cmd:"" help:"Print the version."`
 }
 
-// source holds the flags that say where a configuration comes from.
+// source holds the flags that specify where the configuration comes from.
 type source struct {
-	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory of connect.conf, service.conf and meta.conf (Java properties)."`
-	DataDir string   `placeholder:"DIR" help:"Directory of the embedded store; short for --set dataDir=DIR."`
-	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a key of the configuration; may be repeated."`
+	Conf    string   `placeholder:"DIR" env:"ROCKETMQTT_CONF" help:"Directory that contains connect.conf, service.conf and meta.conf (Java properties)."`
+	DataDir string   `placeholder:"DIR" help:"Data directory; short for --set dataDir=DIR."`
+	Set     []string `placeholder:"KEY=VALUE" sep:"none" help:"Set a configuration key. May be repeated."`
 }
 
 func (s *source) load() (*config.Config, *config.Report, error) {
 	return node.LoadConfig(config.Options{ConfDir: s.Conf, DataDir: s.DataDir, Set: s.Set, Environ: os.Environ()})
 }
 
-// command is what runs; code is the process's exit code.
+// command is a subcommand. Its run method returns the exit status of the process.
 type command interface {
 	run(stdout, stderr io.Writer) (code int)
 }
@@ -70,28 +72,29 @@ func main() {
 func execute(args []string, stdout, stderr io.Writer) (code int) {
 	var c commands
 	parser, err := kong.New(&c, kong.Name("rocketmqtt"), kong.Writers(stdout, stderr), kong.UsageOnError(),
-		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker in front of Apache RocketMQ, or on a durable log of its own."))
+		kong.Description("An MQTT 3.1, 3.1.1 and 5 broker that runs standalone or as a cluster on Apache RocketMQ."))
 	if err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitFailed
 	}
 	if len(args) > 0 && slices.Contains([]string{"pub", "sub", "bench"}, args[0]) {
-		parser.Model.HelpFlag.Short = 0 // there -h names the host, as with mosquitto's
+		// these commands use -h for the host, like mosquitto's tools
+		parser.Model.HelpFlag.Short = 0
 	}
 	parsed, err := parser.Parse(attachPasswords(args))
 	if err != nil {
-		complain(stderr, fmt.Errorf("%s (see rocketmqtt --help)", redactUsageError(err, args)))
+		printError(stderr, fmt.Errorf("%s (see rocketmqtt --help)", redactUsageError(err, args)))
 		return exitUsage
 	}
 	chosen, ok := parsed.Selected().Target.Addr().Interface().(command)
 	if !ok {
-		complain(stderr, fmt.Errorf("no such command: %s", parsed.Command()))
+		printError(stderr, fmt.Errorf("no such command: %s", parsed.Command()))
 		return exitUsage
 	}
 	return chosen.run(stdout, stderr)
 }
 
-// complain writes err as the last word of the process. There is nobody left to tell when that fails.
-func complain(w io.Writer, err error) {
+// printError writes err to w. A write error is ignored, because there is nowhere left to report it.
+func printError(w io.Writer, err error) {
 	_, _ = fmt.Fprintf(w, "rocketmqtt: %v\n", err)
 }

@@ -17,10 +17,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// asMain makes the test binary behave as rocketmqtt, so that the tests see the real process: its exit code, its signals.
+// asMain makes the test binary run as rocketmqtt, so that tests can observe the exit status and
+// signal handling of a real process.
 const asMain = "RUN_AS_ROCKETMQTT=1"
 
 func TestMain(m *testing.M) {
@@ -31,7 +33,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// rocketmqtt prepares the binary with args, in an empty directory. It is killed at the end of the test.
+// rocketmqtt prepares a command that runs the binary with args in an empty directory. The process
+// is killed when the test ends.
 func rocketmqtt(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -73,7 +76,7 @@ func TestCommandLine(t *testing.T) {
 		args   []string
 		env    string
 		code   int
-		stdout string // part of it
+		stdout string // expected substring
 		stderr string
 	}{
 		{"version", []string{"version"}, "", 0, "rocketmqtt ", ""},
@@ -81,21 +84,21 @@ func TestCommandLine(t *testing.T) {
 		{"check", []string{"check", "--conf", conf, "--set", "mqttPort=9"}, "", 0, "= 9 ", ""},
 		{"check names the line", []string{"check", "--conf", conf}, "", 0, "connect.conf:1", ""},
 		{"check warns", []string{"check", "--conf", conf}, "", 0, "did you mean mqttPort?", ""},
-		{"check takes the directory from the environment", []string{"check"}, "ROCKETMQTT_CONF=" + conf, 0, "connect.conf:1", ""},
+		{"check reads ROCKETMQTT_CONF", []string{"check"}, "ROCKETMQTT_CONF=" + conf, 0, "connect.conf:1", ""},
 		{"check, environment", []string{"check"}, "ROCKETMQTT_MAX_CONN=8", 0, "# ROCKETMQTT_MAX_CONN", ""},
 		{"check keeps commas", []string{"check", "--set", "staticFirstTopics=a,b"}, "", 0, "= a,b ", ""},
-		{"check, RocketMQ", []string{"check", "--set", "NAMESRV_ADDR=h:1"}, "", 0, "= rocketmq ", ""},
+		{"check, RocketMQ", []string{"check", "--set", "NAMESRV_ADDR=" + porttest.Addr(t)}, "", 0, "= rocketmq ", ""},
 		{"check, data directory", []string{"check", "--data-dir", "/d"}, "", 0, "# --data-dir", ""},
-		{"check finds a mistake", []string{"check", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
-		{"check explains permissions", []string{"check", "--set", "aclFile=" + acl, "--client", "c", "--user", "ann", "--topic", "a/c"}, "", 0, "subscribe yes, acl.conf:1\npublish   no, since no rule matches\nreceive   yes, acl.conf:1\n", ""},
-		{"check explains a subscription", []string{"check", "--set", "aclFile=" + acl, "--topic", "a/#"}, "", 0, "subscribe no, since no rule matches\n", ""},
+		{"check reports an error", []string{"check", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
+		{"check explains permissions", []string{"check", "--set", "aclFile=" + acl, "--client", "c", "--user", "ann", "--topic", "a/c"}, "", 0, "subscribe yes, acl.conf:1\npublish   no, because no rule matches\nreceive   yes, acl.conf:1\n", ""},
+		{"check explains a subscription", []string{"check", "--set", "aclFile=" + acl, "--topic", "a/#"}, "", 0, "subscribe no, because no rule matches\n", ""},
 		{"check counts rules", []string{"check", "--set", "aclFile=" + acl}, "", 0, "# --set; rules: 2", ""},
-		{"check says who gets in", []string{"check", "--set", "username=fleet", "--set", "secretKey=s3cret", "--set", "mqttLogin=anonymous"}, "", 0, "\n  1883  MQTT            localhost        without login\n  8888  WebSocket       all interfaces   signature, as user fleet\n", ""},
-		{"check says what clients may use", []string{"check", "--set", "maxConnPerUser=3"}, "", 0, "\n  connections             100000        90000             3\n", ""},
-		{"check has nothing to explain", []string{"check", "--client", "c"}, "", 2, "", "need a --topic"},
-		{"serve finds a mistake", []string{"serve", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
-		{"serve refuses to be open", []string{"--set", "bindAddress=*"}, "", 2, "", "allowAnonymous=true"},
-		{"serve warns before it gives up", []string{"--conf", conf, "--set", "maxConn=x"}, "", 2, "", "did you mean mqttPort?"},
+		{"check shows client access", []string{"check", "--set", "username=fleet", "--set", "secretKey=s3cret", "--set", "mqttLogin=anonymous"}, "", 0, "\n  1883  MQTT            localhost        anonymous\n  8888  WebSocket       all interfaces   signature, as user fleet\n", ""},
+		{"check shows client limits", []string{"check", "--set", "maxConnPerUser=3"}, "", 0, "\n  connections             100000        90000             3\n", ""},
+		{"check with --client but no --topic", []string{"check", "--client", "c"}, "", 2, "", "require --topic"},
+		{"serve reports an error", []string{"serve", "--set", "maxConn=x"}, "", 2, "", `maxConn="x": want a whole number`},
+		{"serve rejects unauthenticated remote access", []string{"--set", "bindAddress=*"}, "", 2, "", "allowAnonymous=true"},
+		{"serve prints warnings before it exits", []string{"--conf", conf, "--set", "maxConn=x"}, "", 2, "", "did you mean mqttPort?"},
 		{"serve cannot use the data directory", []string{"--data-dir", "/dev/null/x", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off"}, "", 1, "", "/dev/null"},
 		{"unknown command", []string{"bogus"}, "", 2, "", "bogus"},
 		{"unknown flag", []string{"serve", "--bogus"}, "", 2, "", "--bogus"},
@@ -109,7 +112,7 @@ func TestCommandLine(t *testing.T) {
 			var stdout, stderr bytes.Buffer
 			cmd.Stdout, cmd.Stderr = &stdout, &stderr
 			if code := exitCode(t, cmd.Run()); code != tt.code {
-				t.Errorf("exit code %d, want %d", code, tt.code)
+				t.Errorf("exit status %d, want %d", code, tt.code)
 			}
 			if !strings.Contains(stdout.String(), tt.stdout) || !strings.Contains(stderr.String(), tt.stderr) {
 				t.Errorf("stdout:\n%s\nstderr:\n%s", stdout.String(), stderr.String())
@@ -118,7 +121,7 @@ func TestCommandLine(t *testing.T) {
 	}
 }
 
-// waitFor reads lines until one holds text.
+// waitFor returns the next line that contains text.
 func waitFor(t *testing.T, lines *bufio.Scanner, text string) string {
 	t.Helper()
 	for lines.Scan() {
@@ -130,7 +133,7 @@ func waitFor(t *testing.T, lines *bufio.Scanner, text string) string {
 	return ""
 }
 
-// serve is ready, says so, and ends with 0 after either signal.
+// serve logs that it is ready, and exits with status 0 after SIGTERM or SIGINT.
 func TestServeStopsOnSignal(t *testing.T) {
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(s.String(), func(t *testing.T) {
@@ -145,7 +148,7 @@ func TestServeStopsOnSignal(t *testing.T) {
 			lines := bufio.NewScanner(log)
 			waitFor(t, lines, "metaAddr (--set)")
 			if l := waitFor(t, lines, "msg=ready"); !strings.Contains(l, "node=node-a") {
-				t.Errorf("no label of the node in %s", l)
+				t.Errorf("the node label is missing from %s", l)
 			}
 			if err := cmd.Process.Signal(s); err != nil {
 				t.Fatal(err)
@@ -155,13 +158,13 @@ func TestServeStopsOnSignal(t *testing.T) {
 				t.Fatal(err)
 			}
 			if code := exitCode(t, cmd.Wait()); code != 0 {
-				t.Errorf("exit code %d", code)
+				t.Errorf("exit status %d", code)
 			}
 		})
 	}
 }
 
-// A port for metrics that somebody else has is a reason not to start, and the message says what to change.
+// Startup fails if the metrics port is in use, and the error says which key to change.
 func TestMetricsPortIsTaken(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -172,29 +175,30 @@ func TestMetricsPortIsTaken(t *testing.T) {
 	cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort="+port)
 	out, err := cmd.CombinedOutput()
 	if code := exitCode(t, err); code != exitFailed || !strings.Contains(string(out), "set exporterPort to a free one, or to off") {
-		t.Errorf("exit code %d:\n%s", code, out)
+		t.Errorf("exit status %d:\n%s", code, out)
 	}
 	if strings.Contains(string(out), "msg=ready") {
-		t.Errorf("it served all the same:\n%s", out)
+		t.Errorf("the broker started anyway:\n%s", out)
 	}
 }
 
-// The first signal stops gracefully, its echo is not a second one, and the second one does not wait.
+// The first signal starts a graceful shutdown. Repeats within duplicateSignalWindow are ignored,
+// and a later signal exits immediately.
 func TestSecondSignal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		signals, quit := make(chan os.Signal), make(chan struct{})
 		stopped, code := 0, -1
-		o := &orders{log: slog.New(slog.DiscardHandler), stop: func() { stopped++ }, exit: func(c int) { code = c }}
-		go o.obey(signals, quit)
+		o := &signalHandler{log: slog.New(slog.DiscardHandler), stop: func() { stopped++ }, exit: func(c int) { code = c }}
+		go o.run(signals, quit)
 		for _, step := range []struct {
 			after time.Duration
 			code  int
-		}{{0, -1}, {0, -1}, {echo - time.Millisecond, -1}, {time.Millisecond, exitFailed}} {
-			<-time.After(step.after) // of the bubble's clock
+		}{{0, -1}, {0, -1}, {duplicateSignalWindow - time.Millisecond, -1}, {time.Millisecond, exitFailed}} {
+			<-time.After(step.after) // synctest's fake clock
 			signals <- syscall.SIGTERM
 			synctest.Wait()
 			if stopped != 1 || code != step.code {
-				t.Fatalf("after %v: stopped %d times, exit code %d, want %d", step.after, stopped, code, step.code)
+				t.Fatalf("after %v: stopped %d times, exit status %d, want %d", step.after, stopped, code, step.code)
 			}
 		}
 	})

@@ -9,12 +9,13 @@ import (
 	"time"
 )
 
-// What a rush of clients has left on the heap goes back to the system when nothing more is allocated.
+// Memory left over from a burst of allocations is returned to the operating system once the process
+// is idle.
 func TestUnusedMemoryIsReturned(t *testing.T) {
-	const much = 64 << 20
+	const garbageSize = 64 << 20
 	garbage := make([][]byte, 64)
 	for i := range garbage {
-		garbage[i] = make([]byte, much/len(garbage))
+		garbage[i] = make([]byte, garbageSize/len(garbage))
 		for at := 0; at < len(garbage[i]); at += 4096 {
 			garbage[i][at] = 1
 		}
@@ -24,19 +25,20 @@ func TestUnusedMemoryIsReturned(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		before := returned()
-		go returnMemory(ctx)
+		before := releasedBytes()
+		go releaseMemory(ctx)
 		time.Sleep(2 * memoryTick)
 		synctest.Wait()
-		if got := returned() - before; got < much/2 {
-			t.Errorf("%d bytes were returned, of %d that nothing uses", got, much)
+		if got := releasedBytes() - before; got < garbageSize/2 {
+			t.Errorf("released %d of %d unused bytes", got, garbageSize)
 		}
 	})
 }
 
-// While much is allocated all stays as it is: the next collection comes soon.
-func TestMemoryOfABusyProcessStays(t *testing.T) {
-	before := memory{allocated: 1000, used: 100, free: 100, live: 100}
+// No memory is released while the process allocates quickly, because the next collection will run
+// soon anyway.
+func TestBusyProcessKeepsMemory(t *testing.T) {
+	before := heapStats{allocated: 1000, used: 100, free: 100, live: 100}
 	busy, idle, tight := before, before, before
 	busy.allocated += 10
 	idle.allocated += 9
@@ -46,8 +48,8 @@ func TestMemoryOfABusyProcessStays(t *testing.T) {
 	}
 }
 
-// returned is what the system has back.
-func returned() int64 {
+// releasedBytes returns the heap memory that has been returned to the operating system.
+func releasedBytes() int64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/released:bytes"}}
 	metrics.Read(s)
 	return int64(s[0].Value.Uint64())

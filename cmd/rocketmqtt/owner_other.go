@@ -10,12 +10,12 @@ import (
 	"time"
 )
 
-// keepOwner has nothing to do where the directory decides.
+// keepOwner does nothing on systems where files inherit their permissions from the directory.
 func keepOwner(*os.File, fs.FileInfo) error { return nil }
 
 func shareWithService(*os.File) error { return nil }
 
-// lockForUpdate waits until no other process is updating the file. The lock is a file of its own.
+// lockForUpdate waits until no other process is updating the file. It uses a separate lock file.
 func lockForUpdate(path string) (unlock func(), err error) {
 	lock := path + ".lock"
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {

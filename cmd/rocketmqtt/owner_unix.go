@@ -12,7 +12,8 @@ import (
 	"syscall"
 )
 
-// keepOwner gives f the owner and the group of old: root may change a file that only the broker's user can read.
+// keepOwner gives f the owner and group of old, so that the broker can still read a file after root
+// has changed it.
 func keepOwner(f *os.File, old fs.FileInfo) error {
 	was, ok := old.Sys().(*syscall.Stat_t)
 	now, err := f.Stat()
@@ -28,8 +29,8 @@ func keepOwner(f *os.File, old fs.FileInfo) error {
 // serviceGroup is the group of the service that the deb and rpm packages install.
 const serviceGroup = "rocketmqtt"
 
-// shareWithService lets the service read a file that root creates. Any other user's new file is
-// private.
+// shareWithService makes a new file readable by the service if root creates it. Files that other
+// users create stay private.
 func shareWithService(f *os.File) error {
 	group, err := user.LookupGroup(serviceGroup)
 	if os.Geteuid() != 0 || err != nil {

@@ -20,38 +20,39 @@ import (
 
 type passwdCommand struct {
 	Delete     bool   `help:"Remove the user."`
-	Iterations int    `default:"10000" help:"What each guess costs, and each login. 101 will do for long random passwords of many devices."`
-	Scram      bool   `help:"The user may log in by SCRAM-SHA-256 (MQTT 5) too. mosquitto does not read such a line."`
-	Role       string `enum:",viewer,operator,publisher" default:"" help:"For the file of consoleUsers: what the user may do in the console, viewer, operator or publisher. Without it the user keeps his role."`
-	File       string `arg:"" help:"The password file; it is made when it is not there."`
+	Iterations int    `default:"10000" help:"Number of hash iterations. More make both guessing and authentication slower. 101 is enough for devices with long random passwords."`
+	Scram      bool   `help:"Also allow the user to authenticate with SCRAM-SHA-256 (MQTT 5). mosquitto cannot read such an entry."`
+	Role       string `enum:",viewer,operator,publisher" default:"" help:"For a consoleUsers file: the user's role, which is viewer, operator or publisher. Default: keep the current role."`
+	File       string `arg:"" help:"The password file. It is created if it does not exist."`
 	User       string `arg:"" help:"The user name."`
 }
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*passwdCommand) Help() string {
-	return "The password is asked for, or read from standard input when that is no terminal. Files of mosquitto_passwd are understood, and it understands these."
+	return "Prompts for the password, or reads it from standard input if that is not a terminal. The file format is compatible with mosquitto_passwd in both directions."
 }
 
 func (p *passwdCommand) run(stdout, stderr io.Writer) (code int) {
 	if err := auth.CheckUserName(p.User); err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitUsage
 	}
 	if err := p.change(stdout, stderr); err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitFailed
 	}
-	return exitStopped
+	return exitOK
 }
 
 func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 	path := p.File
-	if real, err := filepath.EvalSymlinks(path); err == nil { // the link stays
+	// replace the target and keep the symlink
+	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real
 	}
 	hash, done := "", "removed"
 	if !p.Delete {
-		password, err := askPassword(os.Stdin, stderr)
+		password, err := readPassword(os.Stdin, stderr)
 		if err != nil {
 			return err
 		}
@@ -64,7 +65,8 @@ func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 		}
 		done = "added"
 	}
-	unlock, err := lockForUpdate(path) // only now, so that nobody waits for a person who is typing
+	// lock after the prompt, so that typing does not block other commands
+	unlock, err := lockForUpdate(path)
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", p.File, err)
 	}
@@ -91,27 +93,28 @@ func (p *passwdCommand) change(stdout, stderr io.Writer) error {
 		_, err = operator.ParseUsers(next)
 	}
 	if err != nil {
-		complain(stderr, fmt.Errorf("warning: %s: %w; brokers refuse the file until that is corrected", p.File, err))
+		printError(stderr, fmt.Errorf("warning: %s: %w; the broker rejects the file until this is fixed", p.File, err))
 	}
 	_, err = fmt.Fprintf(stdout, "%s: user %s %s\n", p.File, p.User, done)
 	return err
 }
 
-// mostPassword is what MQTT can carry, in bytes.
-const mostPassword = 65535
+// maxPasswordLength is the longest password that MQTT can carry, in bytes.
+const maxPasswordLength = 65535
 
-// askPassword reads a password: from a terminal twice and without echo, else all that comes, without the end of its line.
-func askPassword(in *os.File, prompt io.Writer) (string, error) {
+// readPassword reads a password. On a terminal, it prompts twice without echo. Otherwise it reads
+// all input and strips the final newline.
+func readPassword(in *os.File, prompt io.Writer) (string, error) {
 	if !term.IsTerminal(int(in.Fd())) {
-		b, err := io.ReadAll(io.LimitReader(in, mostPassword+3))
+		b, err := io.ReadAll(io.LimitReader(in, maxPasswordLength+3))
 		if err != nil {
 			return "", fmt.Errorf("read the password: %w", err)
 		}
 		return checkPassword(strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r"))
 	}
 	var typed [2][]byte
-	for i, text := range []string{"Password: ", "Again: "} {
-		_, _ = io.WriteString(prompt, text) // who does not see it is still asked
+	for i, text := range []string{"Password: ", "Repeat password: "} {
+		_, _ = io.WriteString(prompt, text) // the password can be read even if the prompt fails
 		b, err := readHidden(int(in.Fd()))
 		_, _ = io.WriteString(prompt, "\n")
 		if err != nil {
@@ -120,12 +123,13 @@ func askPassword(in *os.File, prompt io.Writer) (string, error) {
 		typed[i] = b
 	}
 	if !bytes.Equal(typed[0], typed[1]) {
-		return "", errors.New("the passwords differ; nothing is changed")
+		return "", errors.New("the passwords do not match; nothing was changed")
 	}
 	return checkPassword(string(typed[0]))
 }
 
-// readHidden reads a line from a terminal without echo. Who gives up with Ctrl-C has the echo back.
+// readHidden reads a line from a terminal without echo. It restores the echo if the user presses
+// Ctrl-C.
 func readHidden(fd int) ([]byte, error) {
 	before, err := term.GetState(fd)
 	if err != nil {
@@ -139,7 +143,7 @@ func readHidden(fd int) ([]byte, error) {
 		select {
 		case <-done:
 		case <-signals:
-			_ = term.Restore(fd, before) // the process ends either way
+			_ = term.Restore(fd, before) // the process exits even if this fails
 			os.Exit(exitFailed)
 		}
 	}()
@@ -149,23 +153,23 @@ func readHidden(fd int) ([]byte, error) {
 func checkPassword(p string) (string, error) {
 	switch {
 	case p == "":
-		return "", errors.New("the password is empty; nothing is changed")
-	case len(p) > mostPassword:
-		return "", fmt.Errorf("the password is longer than the %d bytes that MQTT can carry", mostPassword)
+		return "", errors.New("the password is empty; nothing was changed")
+	case len(p) > maxPasswordLength:
+		return "", fmt.Errorf("the password is longer than the %d bytes that MQTT can carry", maxPasswordLength)
 	case strings.ContainsAny(p, "\r\n"):
-		return "", errors.New("the password has more than one line; nothing is changed")
+		return "", errors.New("the password contains a line break; nothing was changed")
 	}
 	return p, nil
 }
 
-// replaceFile writes a file so that whoever reads it has it old or new, never in part. Mode and
-// owner stay; for a new file see shareWithService.
+// replaceFile replaces a file atomically, so that readers see either the old or the new contents.
+// It preserves the mode and owner. For new files, see shareWithService.
 func replaceFile(path string, b []byte) error {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
 	if err != nil {
 		return err
 	}
-	err = fill(f, path, b)
+	err = writeReplacement(f, path, b)
 	if closed := f.Close(); err == nil {
 		err = closed
 	}
@@ -178,19 +182,19 @@ func replaceFile(path string, b []byte) error {
 	return nil
 }
 
-// fill writes b to f, which is to take the place of path.
-func fill(f *os.File, path string, b []byte) error {
+// writeReplacement gives f the owner and mode of path, and then writes b to f and syncs it.
+func writeReplacement(f *os.File, path string, b []byte) error {
 	old, err := os.Stat(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		if err := shareWithService(f); err != nil {
-			return fmt.Errorf("let the service read %s: %w", path, err)
+			return fmt.Errorf("make %s readable by the service: %w", path, err)
 		}
 	case err != nil:
 		return err
 	default:
 		if err := keepOwner(f, old); err != nil {
-			return fmt.Errorf("keep the owner of %s: %w", path, err)
+			return fmt.Errorf("preserve the owner of %s: %w", path, err)
 		}
 		if err := f.Chmod(old.Mode().Perm()); err != nil {
 			return err

@@ -22,7 +22,8 @@ func passwd(t *testing.T, password string, args ...string) (code int, out string
 	return exitCode(t, cmd.Run()), b.String()
 }
 
-// A file is made for its owner alone; later its mode, its comments and other users stay, and nobody is shown a password.
+// A new file is readable only by its owner. Later changes preserve its mode and the other users,
+// and no password is ever printed.
 func TestPasswd(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "passwords"), filepath.Join(dir, "link")
@@ -45,8 +46,8 @@ func TestPasswd(t *testing.T) {
 		{"first secret\n", []string{file, "alice"}, 0, "user alice added"},
 		{"second secret\r\n", []string{file, "bob b"}, 0, "user bob b added"},
 		{"third secret", []string{link, "alice"}, 0, "user alice changed"},
-		{"", []string{file, "carol"}, 1, "the password is empty; nothing is changed"},
-		{"a secret\nb secret\n", []string{file, "carol"}, 1, "more than one line"},
+		{"", []string{file, "carol"}, 1, "the password is empty; nothing was changed"},
+		{"a secret\nb secret\n", []string{file, "carol"}, 1, "contains a line break"},
 		{strings.Repeat("secret", 11000), []string{file, "carol"}, 1, "longer than the 65535 bytes"},
 		{"a secret", []string{file, "a:b"}, 2, "no colon"},
 		{"a secret", []string{"--iterations=0", file, "carol"}, 1, "want 1 to 1000000"},
@@ -56,11 +57,11 @@ func TestPasswd(t *testing.T) {
 	} {
 		code, out := passwd(t, step.password, step.args...)
 		if code != step.code || !strings.Contains(out, step.says) || strings.Contains(out, "secret") {
-			t.Fatalf("%q: exit code %d, %s", step.args, code, out)
+			t.Fatalf("%q: exit status %d, %s", step.args, code, out)
 		}
 		if step.password == "first secret\n" {
 			if m := mode(); m != 0o600 {
-				t.Errorf("a new file has the mode %v", m)
+				t.Errorf("the new file has mode %v", m)
 			}
 			if err := os.Chmod(file, 0o640); err != nil {
 				t.Fatal(err)
@@ -68,7 +69,7 @@ func TestPasswd(t *testing.T) {
 		}
 	}
 	if m := mode(); m != 0o640 {
-		t.Errorf("the mode is %v now", m)
+		t.Errorf("the mode changed to %v", m)
 	}
 	b, err := os.ReadFile(file)
 	if err != nil {
@@ -82,12 +83,12 @@ func TestPasswd(t *testing.T) {
 	if _, result := auth.NewPasswordFile(users).Authenticate(alice); result != auth.Allowed {
 		t.Errorf("alice: %v", result)
 	}
-	if left, _ := filepath.Glob(filepath.Join(dir, ".*")); len(left) > 0 {
-		t.Errorf("files are left: %q", left)
+	if remaining, _ := filepath.Glob(filepath.Join(dir, ".*")); len(remaining) > 0 {
+		t.Errorf("temporary files were left behind: %q", remaining)
 	}
 }
 
-// A file that brokers would refuse is said to be one, and is not made worse.
+// passwd warns about a file that the broker would reject, and leaves the invalid line unchanged.
 func TestPasswdInDamagedFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	if err := os.WriteFile(file, []byte("bob:plain\n"), 0o600); err != nil {
@@ -95,7 +96,7 @@ func TestPasswdInDamagedFile(t *testing.T) {
 	}
 	code, out := passwd(t, "x", file, "alice")
 	if code != 0 || !strings.Contains(out, "line 1: the password is not hashed") {
-		t.Errorf("exit code %d, %s", code, out)
+		t.Errorf("exit status %d, %s", code, out)
 	}
 	if b, err := os.ReadFile(file); err != nil || !strings.HasPrefix(string(b), "bob:plain\nalice:$7$") {
 		t.Errorf("%v:\n%s", err, b)
@@ -107,7 +108,7 @@ func TestConcurrentPasswd(t *testing.T) {
 	var all sync.WaitGroup
 	for i := range 10 {
 		all.Go(func() {
-			if code, out := passwd(t, "s3cret", "--iterations", "101", file, fmt.Sprint("user-", i)); code != exitStopped {
+			if code, out := passwd(t, "s3cret", "--iterations", "101", file, fmt.Sprint("user-", i)); code != exitOK {
 				t.Errorf("%d: %s", code, out)
 			}
 		})

@@ -11,13 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// property is one -D: a packet, the name of a property in it, and its value; a user property has a name of its own too.
+// property is the value of one -D flag: a packet type, a property name and a value. User properties
+// also have a key.
 type property struct{ packet, name, key, value string }
 
-// properties are all of them.
+// properties holds the values of all -D flags.
 type properties []property
 
-// Decode implements kong.MapperValue: -D takes three words, and four for a user property.
+// Decode implements kong.MapperValue. -D takes three arguments, or four for a user property.
 func (all *properties) Decode(ctx *kong.DecodeContext) error {
 	var p property
 	words := []*string{&p.packet, &p.name, &p.key, &p.value}
@@ -35,23 +36,24 @@ func (all *properties) Decode(ctx *kong.DecodeContext) error {
 		*all = append(*all, p)
 		return nil
 	}
-	return fmt.Errorf("properties of %s cannot be set: want connect, publish or subscribe", p.packet)
+	return fmt.Errorf("cannot set properties of %s: want connect, publish or subscribe", p.packet)
 }
 
-func (p *property) wrong() error {
-	return misuse("-D %s %s: there is no such property to set", p.packet, p.name)
+func (p *property) unknownError() error {
+	return usageError("-D %s %s: unknown or unsupported property", p.packet, p.name)
 }
 
-// number reads a value of at most so much.
-func (p *property) number(most uint32) (uint32, error) {
+// number parses the value as a whole number up to limit.
+func (p *property) number(limit uint32) (uint32, error) {
 	n, err := strconv.ParseUint(p.value, 10, 32)
-	if err != nil || n > uint64(most) {
-		return 0, misuse("-D %s %s %s: want a whole number up to %d", p.packet, p.name, p.value, most)
+	if err != nil || n > uint64(limit) {
+		return 0, usageError("-D %s %s %s: want a whole number up to %d", p.packet, p.name, p.value, limit)
 	}
 	return uint32(n), nil
 }
 
-// setProperties hands the properties of one kind of packet to set, but for user properties, which go to users.
+// setProperties calls set for each property of the given packet type, except for user properties,
+// which it appends to users.
 func (c *connection) setProperties(packet string, users *[]mqtt.UserProperty, set func(*property) error) error {
 	for i := range c.Property {
 		switch p := &c.Property[i]; {
@@ -69,7 +71,7 @@ func (c *connection) setProperties(packet string, users *[]mqtt.UserProperty, se
 
 func (c *connection) setConnectProperties(to *mqtt.Connect) error {
 	if len(c.Property) > 0 && to.Version != mqtt.V5 {
-		return misuse("-D needs MQTT 5")
+		return usageError("-D requires MQTT 5")
 	}
 	return c.setProperties("connect", &to.User, func(p *property) (err error) {
 		switch p.name {
@@ -78,11 +80,11 @@ func (c *connection) setConnectProperties(to *mqtt.Connect) error {
 		case "receive-maximum":
 			var n uint32
 			n, err = p.number(math.MaxUint16)
-			to.ReceiveMaximum = uint16(n) //nolint:gosec // number has looked
+			to.ReceiveMaximum = uint16(n) //nolint:gosec // number checked the range
 		case "maximum-packet-size":
 			to.MaximumPacketSize, err = p.number(math.MaxUint32)
 		default:
-			err = p.wrong()
+			err = p.unknownError()
 		}
 		return err
 	})
@@ -105,7 +107,7 @@ func (c *connection) setPublishProperties(to *mqtt.Publish) error {
 		case "correlation-data":
 			to.CorrelationData = []byte(p.value)
 		default:
-			err = p.wrong()
+			err = p.unknownError()
 		}
 		return err
 	})
@@ -114,7 +116,7 @@ func (c *connection) setPublishProperties(to *mqtt.Publish) error {
 func (c *connection) setSubscribeProperties(to *mqtt.Subscribe) error {
 	return c.setProperties("subscribe", &to.User, func(p *property) (err error) {
 		if p.name != "subscription-identifier" {
-			return p.wrong()
+			return p.unknownError()
 		}
 		to.SubscriptionID, err = p.number(mqtt.MaxLength)
 		return err

@@ -20,29 +20,29 @@ import (
 
 type pubCommand struct {
 	connection
-	Topic   string  `short:"t" help:"Topic of the messages."`
-	Message *string `short:"m" xor:"from" help:"The message."`
-	File    string  `short:"f" xor:"from" placeholder:"FILE" help:"Send what is in a file."`
-	Lines   bool    `short:"l" xor:"from" help:"Send each line of the standard input as a message."`
-	Stdin   bool    `short:"s" xor:"from" help:"Send the whole standard input as one message."`
-	Null    bool    `short:"n" xor:"from" help:"Send an empty message; with -r that ends the retained one."`
-	QoS     byte    `short:"q" name:"qos" default:"0" help:"0, 1 or 2."`
-	Retain  bool    `short:"r" help:"Have the broker retain the message."`
-	Repeat  int     `default:"1" placeholder:"N" help:"Send the message so many times."`
-	Delay   span    `name:"repeat-delay" placeholder:"TIME" help:"Time between them, in seconds or such as 500ms."`
-	Window  uint16  `short:"M" name:"max-inflight" default:"20" help:"Messages of QoS 1 and 2 that may wait for their acknowledgement."`
-	Place   bool    `help:"Print where each message of QoS 1 or 2 is stored, as far as the broker tells."`
+	Topic   string       `short:"t" help:"Topic to publish to."`
+	Message *string      `short:"m" xor:"from" help:"Message payload."`
+	File    string       `short:"f" xor:"from" placeholder:"FILE" help:"Send the contents of a file as the message."`
+	Lines   bool         `short:"l" xor:"from" help:"Send each line of standard input as a message."`
+	Stdin   bool         `short:"s" xor:"from" help:"Send all of standard input as one message."`
+	Null    bool         `short:"n" xor:"from" help:"Send an empty message. With -r, this deletes the retained message."`
+	QoS     byte         `short:"q" name:"qos" default:"0" help:"QoS level: 0, 1 or 2."`
+	Retain  bool         `short:"r" help:"Ask the broker to retain the message."`
+	Repeat  int          `default:"1" placeholder:"N" help:"Send the message N times."`
+	Delay   durationFlag `name:"repeat-delay" placeholder:"TIME" help:"Delay between repeats, in seconds or as a duration such as 500ms."`
+	Window  uint16       `short:"M" name:"max-inflight" default:"20" help:"Maximum number of unacknowledged QoS 1 and 2 messages."`
+	Place   bool         `help:"Print where each QoS 1 or 2 message is stored, if the broker reports it."`
 }
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*pubCommand) Help() string {
-	return "Flags are those of mosquitto_pub. Exit code 0: with QoS 1 and 2 the broker has acknowledged all messages. Example: rocketmqtt pub -t hello/world -q 1 -m 'first message'"
+	return "The flags match those of mosquitto_pub. With QoS 1 or 2, exit status 0 means that the broker acknowledged every message. Example: rocketmqtt pub -t hello/world -q 1 -m 'first message'"
 }
 
 func (p *pubCommand) run(stdout, stderr io.Writer) (code int) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	return failure(stderr, p.publish(ctx, os.Stdin, stdout))
+	return reportError(stderr, p.publish(ctx, os.Stdin, stdout))
 }
 
 func (p *pubCommand) publish(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
@@ -58,11 +58,11 @@ func (p *pubCommand) publish(ctx context.Context, stdin io.Reader, stdout io.Wri
 	case err != nil:
 		return err
 	case p.Topic == "":
-		return misuse("-t is missing: the topic")
+		return usageError("missing -t: specify the topic")
 	case strings.ContainsAny(p.Topic, "+#"):
-		return misuse("-t %s: + and # are for subscriptions", p.Topic)
+		return usageError("-t %s: the wildcards + and # are only allowed in subscriptions", p.Topic)
 	case p.QoS > 2:
-		return misuse("-q %d: want 0, 1 or 2", p.QoS)
+		return usageError("-q %d: want 0, 1 or 2", p.QoS)
 	}
 	o.Window = int(p.Window)
 	if p.Place {
@@ -72,19 +72,19 @@ func (p *pubCommand) publish(ctx context.Context, stdin io.Reader, stdout io.Wri
 	if err != nil {
 		return err
 	}
-	answers := &answers{stdout: stdout, place: p.Place}
-	err = p.send(ctx, c, messages, answers)
+	acks := &ackHandler{stdout: stdout, place: p.Place}
+	err = p.send(ctx, c, messages, acks)
 	if err == nil {
 		err = c.Flush(ctx)
 	}
-	left := c.Close()
+	remaining := c.Close()
 	if errors.Is(err, context.Canceled) {
 		return err
 	}
-	return cmp.Or(answers.first(), err, left)
+	return cmp.Or(acks.firstError(), err, remaining)
 }
 
-func (p *pubCommand) send(ctx context.Context, c *client.Client, messages iter.Seq2[[]byte, error], answers *answers) error {
+func (p *pubCommand) send(ctx context.Context, c *client.Client, messages iter.Seq2[[]byte, error], acks *ackHandler) error {
 	for payload, err := range messages {
 		if err != nil {
 			return err
@@ -93,17 +93,17 @@ func (p *pubCommand) send(ctx context.Context, c *client.Client, messages iter.S
 		if err := p.setPublishProperties(m); err != nil {
 			return err
 		}
-		if err := c.Publish(ctx, m, answers.add); err != nil {
+		if err := c.Publish(ctx, m, acks.add); err != nil {
 			return err
 		}
-		if answers.first() != nil {
+		if acks.firstError() != nil {
 			return nil
 		}
 	}
 	return nil
 }
 
-// messages yields the payloads that are to be sent.
+// messages returns an iterator over the payloads to send.
 func (p *pubCommand) messages(ctx context.Context, stdin io.Reader) (iter.Seq2[[]byte, error], error) {
 	var one []byte
 	var err error
@@ -117,14 +117,14 @@ func (p *pubCommand) messages(ctx context.Context, stdin io.Reader) (iter.Seq2[[
 	case p.Message != nil:
 		one = []byte(*p.Message)
 	case !p.Null:
-		return nil, misuse("nothing to send: give -m, -f, -l, -s or -n")
+		return nil, usageError("nothing to send: use -m, -f, -l, -s or -n")
 	}
 	if err != nil {
-		return nil, misuse("%w", err)
+		return nil, usageError("%w", err)
 	}
 	return func(yield func([]byte, error) bool) {
 		for i := range p.Repeat {
-			if i > 0 && !pause(ctx, time.Duration(p.Delay)) {
+			if i > 0 && !sleep(ctx, time.Duration(p.Delay)) {
 				yield(nil, ctx.Err())
 				return
 			}
@@ -135,8 +135,8 @@ func (p *pubCommand) messages(ctx context.Context, stdin io.Reader) (iter.Seq2[[
 	}, nil
 }
 
-// pause waits, and reports whether nobody has cancelled meanwhile.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep waits for d. It returns false if ctx is canceled first.
+func sleep(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
@@ -148,7 +148,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// readLines yields lines of any length without their ends.
+// readLines returns an iterator over lines of any length, without their line endings.
 func readLines(r io.Reader) iter.Seq2[[]byte, error] {
 	return func(yield func([]byte, error) bool) {
 		lines := bufio.NewReader(r)
@@ -165,8 +165,9 @@ func readLines(r io.Reader) iter.Seq2[[]byte, error] {
 	}
 }
 
-// answers keeps what the broker said of messages.
-type answers struct {
+// ackHandler handles the broker's acknowledgments. It keeps the first error, and prints each
+// message's position if --place is set.
+type ackHandler struct {
 	stdout io.Writer
 	place  bool
 
@@ -174,26 +175,26 @@ type answers struct {
 	err error
 }
 
-func (a *answers) first() error {
+func (a *ackHandler) firstError() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.err
 }
 
-func (a *answers) add(ack *mqtt.Ack, err error) {
+func (a *ackHandler) add(ack *mqtt.Ack, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.place && err == nil {
-		err = writePlace(a.stdout, ack.User)
+		err = writePosition(a.stdout, ack.User)
 	}
 	if a.err == nil {
 		a.err = err
 	}
 }
 
-func writePlace(w io.Writer, properties []mqtt.UserProperty) error {
+func writePosition(w io.Writer, properties []mqtt.UserProperty) error {
 	if len(properties) == 0 {
-		properties = []mqtt.UserProperty{{Key: []byte("place"), Value: []byte("not told by this broker")}}
+		properties = []mqtt.UserProperty{{Key: []byte("place"), Value: []byte("not reported by this broker")}}
 	}
 	parts := make([]string, 0, len(properties))
 	for _, p := range properties {

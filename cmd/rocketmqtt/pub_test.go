@@ -15,13 +15,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
-// startBroker runs a broker and returns the flags that lead there.
+// startBroker starts a broker and returns the flags that connect to it.
 func startBroker(t *testing.T, set map[string]string) (flags []string) {
 	t.Helper()
 	return startBrokerIn(t, "", set)
 }
 
-// startBrokerIn is startBroker with a data directory.
+// startBrokerIn is like startBroker, but uses the given data directory.
 func startBrokerIn(t *testing.T, dir string, set map[string]string) (flags []string) {
 	t.Helper()
 	b, err := broker.Start(t.Context(), broker.Options{Dir: dir, Set: set})
@@ -48,7 +48,7 @@ func run(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	return code, out.String(), errs.String()
 }
 
-// What pub sends, in every way of saying it, sub prints, in every form; both exit with 0.
+// sub prints what pub sends, for every input option and output format, and both exit with status 0.
 func TestPubAndSub(t *testing.T) {
 	to := startBroker(t, nil)
 	file := filepath.Join(t.TempDir(), "message")
@@ -56,7 +56,7 @@ func TestPubAndSub(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
-		topic    string // its own, so that the log has nothing else in it
+		topic    string // unique per case, so that --from replays only this case's messages
 		pub, sub []string
 		stdin    string
 		want     string
@@ -76,33 +76,33 @@ func TestPubAndSub(t *testing.T) {
 			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
 				t.Fatalf("pub: %v\n%s", err, out)
 			}
-			code, got, complaint := run(t, append(append([]string{"sub", "-t", c.topic, "--from", "beginning"}, to...), c.sub...)...)
+			code, got, stderr := run(t, append(append([]string{"sub", "-t", c.topic, "--from", "beginning"}, to...), c.sub...)...)
 			if code != 0 || !strings.Contains(got, c.want) {
-				t.Errorf("sub: exit code %d, printed %q, want %q; %s", code, got, c.want, complaint)
+				t.Errorf("sub: exit status %d, printed %q, want %q; %s", code, got, c.want, stderr)
 			}
 		})
 	}
 }
 
-// Retained messages can be printed alone; then sub stops by itself, whether there are any or not.
+// With --retained-only, sub prints the retained messages and exits, even if there are none.
 func TestSubRetained(t *testing.T) {
 	to := startBroker(t, nil)
 	sub := append([]string{"sub", "-t", "r/#", "-v", "--retained-only"}, to...)
-	if code, got, complaint := run(t, sub...); code != 0 || got != "" {
-		t.Errorf("exit code %d: %q %s", code, got, complaint)
+	if code, got, stderr := run(t, sub...); code != 0 || got != "" {
+		t.Errorf("exit status %d: %q %s", code, got, stderr)
 	}
 	for _, name := range []string{"r/1", "r/2"} {
-		if code, _, complaint := run(t, append([]string{"pub", "-t", name, "-m", "x", "-r", "-q", "1"}, to...)...); code != 0 {
-			t.Fatal(complaint)
+		if code, _, stderr := run(t, append([]string{"pub", "-t", name, "-m", "x", "-r", "-q", "1"}, to...)...); code != 0 {
+			t.Fatal(stderr)
 		}
 	}
-	if code, got, complaint := run(t, sub...); code != 0 || got != "r/1 x\nr/2 x\n" {
-		t.Errorf("exit code %d: %q %s", code, got, complaint)
+	if code, got, stderr := run(t, sub...); code != 0 || got != "r/1 x\nr/2 x\n" {
+		t.Errorf("exit status %d: %q %s", code, got, stderr)
 	}
 }
 
-// What goes wrong is said in words, with what to do, and the exit code says whose fault it is.
-func TestPubAndSubRefused(t *testing.T) {
+// Errors are explained with a hint, and the exit status distinguishes usage errors from failures.
+func TestPubAndSubErrors(t *testing.T) {
 	open := startBroker(t, nil)
 	closed := startBroker(t, map[string]string{"username": "fleet", "secretKey": "s3cret"})
 	port := porttest.Port(t)
@@ -113,60 +113,62 @@ func TestPubAndSubRefused(t *testing.T) {
 		code int
 		want []string
 	}{
-		"nobody is there":         {[]string{"pub", "-t", "a", "-m", "x"}, nobody, 1, []string{":" + port, "refused"}},
-		"no login":                {[]string{"pub", "-t", "a", "-m", "x"}, closed, 1, []string{"the broker refused the connection: 0x86 Bad User Name or Password", "-u and -P"}},
-		"a topic, QoS 0":          {[]string{"pub", "-t", "$SYS/a", "-m", "x"}, open, 1, []string{"the broker ended the connection: 0x90", "reserved"}},
-		"a topic, QoS 1":          {[]string{"pub", "-t", "$SYS/a", "-m", "x", "-q", "1"}, open, 1, []string{"the broker refused the message: 0x90", "reserved"}},
-		"a filter":                {[]string{"sub", "-t", "a/#/b"}, open, 1, []string{`the subscription to "a/#/b": 0x8F Topic Filter invalid`}},
-		"time is over":            {[]string{"sub", "-t", "a", "-W", "0.1"}, open, 27, nil},
-		"no topic":                {[]string{"sub"}, open, 2, []string{"-t is missing"}},
-		"a filter to publish":     {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"are for subscriptions"}},
-		"nothing to publish":      {[]string{"pub", "-t", "a"}, open, 2, []string{"nothing to send"}},
-		"two messages":            {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
-		"a version":               {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
-		"a format":                {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"%z is not known"}},
-		"a time":                  {[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from wants a time"}},
-		"a time, QoS 0":           {[]string{"sub", "-t", "a", "--from", "1h", "-q", "0"}, open, 2, []string{"needs -q 1 or 2"}},
-		"a URL":                   {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"mqtt://"}},
-		"a session without id":    {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"-c needs -i"}},
-		"a property":              {[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "colour", "red"}, open, 2, []string{"there is no such property"}},
-		"authorities":             {[]string{"pub", "-t", "a", "-m", "x", "--cafile", "/dev/null"}, open, 2, []string{"there is no certificate in it"}},
-		"TLS where there is none": {[]string{"pub", "-t", "a", "-m", "x", "--tls"}, open, 1, []string{"rocketmqtt: "}},
+		"connection refused":        {[]string{"pub", "-t", "a", "-m", "x"}, nobody, 1, []string{":" + port, "refused"}},
+		"no credentials":            {[]string{"pub", "-t", "a", "-m", "x"}, closed, 1, []string{"the broker refused the connection: 0x86 Bad User Name or Password", "-u and -P"}},
+		"reserved topic, QoS 0":     {[]string{"pub", "-t", "$SYS/a", "-m", "x"}, open, 1, []string{"the broker closed the connection: 0x90", "reserved"}},
+		"reserved topic, QoS 1":     {[]string{"pub", "-t", "$SYS/a", "-m", "x", "-q", "1"}, open, 1, []string{"the broker rejected the message: 0x90", "reserved"}},
+		"invalid filter":            {[]string{"sub", "-t", "a/#/b"}, open, 1, []string{`the subscription to "a/#/b": 0x8F Topic Filter invalid`}},
+		"timeout":                   {[]string{"sub", "-t", "a", "-W", "0.1"}, open, 27, nil},
+		"no topic":                  {[]string{"sub"}, open, 2, []string{"missing -t"}},
+		"wildcard in topic":         {[]string{"pub", "-t", "a/+", "-m", "x"}, open, 2, []string{"only allowed in subscriptions"}},
+		"nothing to publish":        {[]string{"pub", "-t", "a"}, open, 2, []string{"nothing to send"}},
+		"two messages":              {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
+		"unknown version":           {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
+		"unknown format":            {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"unknown conversion %z"}},
+		"invalid --from":            {[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from wants a time"}},
+		"--from with QoS 0":         {[]string{"sub", "-t", "a", "--from", "1h", "-q", "0"}, open, 2, []string{"requires -q 1 or 2"}},
+		"unknown URL scheme":        {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"mqtt://"}},
+		"session without client ID": {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"-c requires -i"}},
+		"unknown property":          {[]string{"pub", "-t", "a", "-m", "x", "-D", "publish", "color", "red"}, open, 2, []string{"unknown or unsupported property"}},
+		"empty CA file":             {[]string{"pub", "-t", "a", "-m", "x", "--cafile", "/dev/null"}, open, 2, []string{"contains no PEM certificate"}},
+		"TLS to a plain listener":   {[]string{"pub", "-t", "a", "-m", "x", "--tls"}, open, 1, []string{"rocketmqtt: "}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, _, complaint := run(t, append(c.args, c.to...)...)
+			code, _, stderr := run(t, append(c.args, c.to...)...)
 			if code != c.code {
-				t.Errorf("exit code %d, want %d", code, c.code)
+				t.Errorf("exit status %d, want %d", code, c.code)
 			}
 			for _, want := range c.want {
-				if !strings.Contains(complaint, want) {
-					t.Errorf("it says %q, want %q", complaint, want)
+				if !strings.Contains(stderr, want) {
+					t.Errorf("got %q, want %q", stderr, want)
 				}
 			}
 		})
 	}
 }
 
-// Without an address the commands find the broker that runs with the configuration, and its login.
+// Without an address, the commands take the broker's address and credentials from the
+// configuration.
 func TestPubFindsTheNode(t *testing.T) {
 	set := map[string]string{"username": "fleet", "secretKey": "s3cret"}
 	to := startBroker(t, set)
 	args := []string{"--set", "mqttPort=" + to[3], "--set", "username=fleet", "--set", "secretKey=s3cret"}
-	if code, _, complaint := run(t, append([]string{"pub", "-t", "a", "-m", "x", "-q", "1"}, args...)...); code != 0 {
-		t.Error(complaint)
+	if code, _, stderr := run(t, append([]string{"pub", "-t", "a", "-m", "x", "-q", "1"}, args...)...); code != 0 {
+		t.Error(stderr)
 	}
 }
 
-// A subscriber ends with 0 after a signal, and goes on with its session the next time: each message is printed once.
+// sub exits with status 0 on a signal. With -c it resumes its session on the next run, so each
+// message is printed once.
 func TestSubStopsOnSignal(t *testing.T) {
 	to := startBroker(t, nil)
 	sub := append([]string{"sub", "-t", "s", "-i", "me", "-c", "-q", "1"}, to...)
-	if code, _, complaint := run(t, append(sub, "-E")...); code != 0 {
-		t.Fatal(complaint)
+	if code, _, stderr := run(t, append(sub, "-E")...); code != 0 {
+		t.Fatal(stderr)
 	}
 	publish := func(text string) {
-		if code, _, complaint := run(t, append([]string{"pub", "-t", "s", "-m", text, "-q", "1"}, to...)...); code != 0 {
-			t.Fatal(complaint)
+		if code, _, stderr := run(t, append([]string{"pub", "-t", "s", "-m", text, "-q", "1"}, to...)...); code != 0 {
+			t.Fatal(stderr)
 		}
 	}
 	publish("one")
@@ -184,17 +186,17 @@ func TestSubStopsOnSignal(t *testing.T) {
 	}
 	line := make([]byte, 4)
 	if _, err := out.Read(line); err != nil || string(line) != "two\n" {
-		t.Errorf("printed %q (%v), want what the session had not got", line, err)
+		t.Errorf("printed %q (%v), want the session's pending message", line, err)
 	}
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	if code := exitCode(t, cmd.Wait()); code != 0 {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit status %d", code)
 	}
 }
 
-// What a message says cannot steer a terminal.
+// Control characters in messages are escaped on a terminal.
 func TestPrinterOnTerminal(t *testing.T) {
 	p := &printer{terminal: true}
 	if got, want := string(p.text([]byte("a\x1b[2J\tü\u202e\n\xff"))), `a\x1b[2J`+"\tü"+`\xe280ae`+"\n"+`\xff`; got != want {
@@ -202,17 +204,17 @@ func TestPrinterOnTerminal(t *testing.T) {
 	}
 }
 
-// A time is in seconds or has a unit.
-func TestSpan(t *testing.T) {
+// A duration flag accepts seconds or a value with a unit.
+func TestDurationFlag(t *testing.T) {
 	for text, want := range map[string]time.Duration{"1": time.Second, "0.5": time.Second / 2, "2m": 2 * time.Minute} {
-		var s span
+		var s durationFlag
 		if err := s.UnmarshalText([]byte(text)); err != nil || time.Duration(s) != want {
 			t.Errorf("%s: %v, %v", text, time.Duration(s), err)
 		}
 	}
 	for _, text := range []string{"x", "-1", "-1s", ""} {
-		if err := new(span).UnmarshalText([]byte(text)); err == nil {
-			t.Errorf("%q is taken", text)
+		if err := new(durationFlag).UnmarshalText([]byte(text)); err == nil {
+			t.Errorf("%q was accepted", text)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// attachPasswords joins a password with its flag. The parser would otherwise take a password that
-// begins with a dash for a flag, and print it.
+// attachPasswords joins each password that begins with a dash to its flag. The parser would
+// otherwise treat the password as a flag and print it in an error.
 func attachPasswords(args []string) (out []string) {
 	for i := 0; i < len(args); i++ {
 		if (args[i] == "-P" || args[i] == "--password") && i+1 < len(args) && strings.HasPrefix(args[i+1], "-") {
@@ -23,13 +23,15 @@ func attachPasswords(args []string) (out []string) {
 
 var quotedValue = regexp.MustCompile(`(but got|perhaps try) .*`)
 
-// redactUsageError removes from an error of the parser the text that may be a secret: a password
-// after -p instead of -P, one with a space and no quotes, or one as a third argument of passwd.
+// redactUsageError removes text that may be a secret from a parser error. This covers a password
+// passed to -p instead of -P, an unquoted password that contains a space, and a password passed as
+// a third argument to passwd.
 func redactUsageError(err error, args []string) string {
 	text := err.Error()
 	if extra, found := strings.CutPrefix(text, "unexpected argument "); found {
 		word, _, _ := strings.Cut(extra, ", did you mean")
-		if len(args) > 0 && word == args[0] && !strings.Contains(word, "=") { // a misspelled command
+		// a misspelled command
+		if len(args) > 0 && word == args[0] && !strings.Contains(word, "=") {
 			return text
 		}
 		if i := slices.Index(args, word); i >= 0 {

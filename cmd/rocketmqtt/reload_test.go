@@ -19,8 +19,8 @@ import (
 	"time"
 )
 
-// pair makes a self-signed certificate with a serial number, and its key.
-func pair(t *testing.T, serial int64) (cert, key []byte) {
+// newKeyPair returns a self-signed certificate with the given serial number, and its key.
+func newKeyPair(t *testing.T, serial int64) (cert, key []byte) {
 	t.Helper()
 	k, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -38,7 +38,8 @@ func pair(t *testing.T, serial int64) (cert, key []byte) {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
 }
 
-// After SIGHUP the broker goes on with the certificate that is there now; a pair that does not fit changes nothing, and keys that need a restart are named.
+// SIGHUP loads the new certificate. A mismatched certificate and key change nothing, and the log
+// lists the changed keys that require a restart.
 func TestReload(t *testing.T) {
 	cmd := rocketmqtt(t, "serve", "--conf", "conf", "--set", "mqttPort=off", "--set", "mqttWsPort=off", "--set", "mqttTlsPort=0", "--set", "exporterPort=off")
 	conf := filepath.Join(cmd.Dir, "conf")
@@ -51,7 +52,7 @@ func TestReload(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	cert, key := pair(t, 1)
+	cert, key := newKeyPair(t, 1)
 	write("connect.conf", []byte("enableTlsSever=true\n"))
 	write("mqtt.crt", cert)
 	write("mqtt.key", key)
@@ -68,7 +69,7 @@ func TestReload(t *testing.T) {
 	addr, _, _ = strings.Cut(addr, " ")
 	wantSerial := func(want int64) {
 		t.Helper()
-		c, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // of a test
+		c, err := tls.Dial("tcp", addr, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // the test certificate is self-signed
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -90,13 +91,13 @@ func TestReload(t *testing.T) {
 		}
 	}
 	wantSerial(1)
-	cert, key = pair(t, 2)
+	cert, key = newKeyPair(t, 2)
 	write("mqtt.crt", cert)
-	reload("level=WARN", "do not make a pair")
+	reload("level=WARN", "are not a valid pair")
 	wantSerial(1)
 	write("mqtt.key", key)
 	write("connect.conf", []byte("enableTlsSever=true\nmaxConn=7\n"))
-	reload("level=INFO", `msg="configuration read again"`, "renewed=certificate", "needRestart=maxConn")
+	reload("level=INFO", `msg="configuration reloaded"`, "renewed=certificate", "needRestart=maxConn")
 	wantSerial(2)
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -105,29 +106,29 @@ func TestReload(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code := exitCode(t, cmd.Wait()); code != 0 {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit status %d", code)
 	}
 }
 
-// Who was started from a terminal ends with it, as it always did; else SIGHUP never stops.
+// SIGHUP stops a process whose terminal has closed. Otherwise it reloads the configuration.
 func TestHangup(t *testing.T) {
-	for _, alone := range []bool{false, true} {
+	for _, terminalClosed := range []bool{false, true} {
 		signals, quit := make(chan os.Signal), make(chan struct{})
 		stopped, reloaded := make(chan struct{}, 1), make(chan struct{}, 1)
-		o := &orders{
-			log: slog.New(slog.DiscardHandler), alone: func() bool { return alone },
+		o := &signalHandler{
+			log: slog.New(slog.DiscardHandler), terminalClosed: func() bool { return terminalClosed },
 			stop: func() { stopped <- struct{}{} }, reload: func() { reloaded <- struct{}{} },
 		}
-		go o.obey(signals, quit)
+		go o.run(signals, quit)
 		signals <- syscall.SIGHUP
 		want, other := reloaded, stopped
-		if alone {
+		if terminalClosed {
 			want, other = other, want
 		}
 		<-want
 		close(quit)
 		if len(other) > 0 {
-			t.Errorf("terminal closed %v: it both stopped and went on", alone)
+			t.Errorf("terminal closed %v: SIGHUP caused both a shutdown and a reload", terminalClosed)
 		}
 	}
 }

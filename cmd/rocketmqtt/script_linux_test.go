@@ -7,9 +7,10 @@ import (
 	"testing"
 )
 
-// The broker ends while the script looks whether it has: the shell collects it, and its entry in /proc is gone.
-func TestScriptSeesABrokerEndWhileItLooks(t *testing.T) {
-	h := home(t)
+// The broker exits while the script is checking its state, so the shell reaps it and its /proc
+// entry disappears during the check.
+func TestScriptHandlesExitDuringCheck(t *testing.T) {
+	h := releaseDir(t)
 	grep, err := exec.LookPath("grep")
 	if err != nil {
 		t.Fatal(err)
@@ -19,6 +20,6 @@ func TestScriptSeesABrokerEndWhileItLooks(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("PATH", filepath.Join(h, "bin")+":"+os.Getenv("PATH"))
-	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "0") // so the script looks only once
-	script(t, h, "mqtt.sh", 1, "did not start", "start", "--set", "maxConn=x")
+	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "0") // makes the script check only once
+	runScript(t, h, "mqtt.sh", 1, "did not start", "start", "--set", "maxConn=x")
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// home lays out a directory as a release has it, with the test binary as rocketmqtt.
-func home(t *testing.T) string {
+// releaseDir creates a directory with the layout of a release, using the test binary as rocketmqtt.
+func releaseDir(t *testing.T) string {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -43,8 +43,8 @@ func home(t *testing.T) string {
 	return h
 }
 
-// script runs a script of h through a link to it and compares exit code and output.
-func script(t *testing.T, h, name string, code int, want string, args ...string) {
+// runScript runs a script from the bin directory of h and checks its exit status and output.
+func runScript(t *testing.T, h, name string, code int, want string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -52,25 +52,25 @@ func script(t *testing.T, h, name string, code int, want string, args ...string)
 	cmd.Env = append(os.Environ(), asMain)
 	out, err := cmd.CombinedOutput()
 	if got := exitCode(t, err); got != code || !strings.Contains(string(out), want) {
-		log, _ := os.ReadFile(filepath.Join(h, "logs/rocketmqtt.log")) // there may be none
-		t.Fatalf("%s %v: exit code %d, want %d with %q:\n%s\nlog:\n%s", name, args, got, code, want, out, log)
+		log, _ := os.ReadFile(filepath.Join(h, "logs/rocketmqtt.log")) // the log may not exist
+		t.Fatalf("%s %v: exit status %d, want %d with %q:\n%s\nlog:\n%s", name, args, got, code, want, out, log)
 	}
 }
 
-// mqtt.sh starts one broker on conf/, finds it again, and stops it.
+// mqtt.sh starts a single broker with the files in conf/, reports its status and stops it.
 func TestScript(t *testing.T) {
-	h := home(t)
-	t.Cleanup(func() { script(t, h, "mqtt.sh", 0, "", "stop") })
-	script(t, h, "mqtt.sh", 3, "does not run", "status")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt runs, pid ", "start")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt runs, pid ", "status")
-	script(t, h, "mqtt.sh", 1, "runs already", "start")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt runs, pid ", "restart", "--set", "localAddress=again")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt stopped", "stop")
-	script(t, h, "mqtt.sh", 3, "does not run", "status")
-	script(t, h, "mqtt.sh", 0, "does not run", "stop")
+	h := releaseDir(t)
+	t.Cleanup(func() { runScript(t, h, "mqtt.sh", 0, "", "stop") })
+	runScript(t, h, "mqtt.sh", 3, "is not running", "status")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt is running, pid ", "start")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt is running, pid ", "status")
+	runScript(t, h, "mqtt.sh", 1, "is already running", "start")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt is running, pid ", "restart", "--set", "localAddress=again")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt stopped", "stop")
+	runScript(t, h, "mqtt.sh", 3, "is not running", "status")
+	runScript(t, h, "mqtt.sh", 0, "is not running", "stop")
 	if _, err := os.Stat(filepath.Join(h, "logs/rocketmqtt.pid")); !os.IsNotExist(err) {
-		t.Errorf("pid file is still there: %v", err)
+		t.Errorf("the pid file still exists: %v", err)
 	}
 	log, err := os.ReadFile(filepath.Join(h, "logs/rocketmqtt.log"))
 	if err != nil {
@@ -81,47 +81,47 @@ func TestScript(t *testing.T) {
 	}
 }
 
-// A start that fails says why and leaves nothing behind; a pid file of a process that is not ours does not count.
+// A failed start prints the reason. A pid file that refers to an unrelated process is ignored.
 func TestScriptFailures(t *testing.T) {
-	h := home(t)
-	script(t, h, "mqtt.sh", 2, "usage")
-	script(t, h, "mqtt.sh", 1, `maxConn="x": want a whole number`, "start", "--set", "maxConn=x")
+	h := releaseDir(t)
+	runScript(t, h, "mqtt.sh", 2, "usage")
+	runScript(t, h, "mqtt.sh", 1, `maxConn="x": want a whole number`, "start", "--set", "maxConn=x")
 	if err := os.WriteFile(filepath.Join(h, "logs/rocketmqtt.pid"), []byte("1\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	script(t, h, "mqtt.sh", 3, "does not run", "status")
-	script(t, h, "mqtt.sh", 0, "does not run", "stop")
+	runScript(t, h, "mqtt.sh", 3, "is not running", "status")
+	runScript(t, h, "mqtt.sh", 0, "is not running", "stop")
 	if err := os.Remove(filepath.Join(h, "bin/rocketmqtt")); err != nil {
 		t.Fatal(err)
 	}
-	script(t, h, "mqtt.sh", 1, "build it with: make", "start")
-	script(t, h, "meta.sh", 0, "nothing to start", "start")
+	runScript(t, h, "mqtt.sh", 1, "build it with: make", "start")
+	runScript(t, h, "meta.sh", 0, "nothing to start", "start")
 }
 
-// On a conf directory with the lines that turn the meta module off in front of a RocketMQ that is not there, start says that it waits, and
-// stop ends that.
+// If the configured RocketMQ is unavailable, start reports that the broker is still waiting for it,
+// and stop ends the wait cleanly.
 func TestScriptWaitsForRocketMQ(t *testing.T) {
 	t.Setenv("ROCKETMQ_MQTT_START_WAIT", "1")
-	h := home(t)
+	h := releaseDir(t)
 	conf := "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=192.168.1.100\nNAMESRV_ADDR=" + porttest.Addr(t) + "\n"
 	if err := os.WriteFile(filepath.Join(h, "conf/service.conf"), []byte(conf), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { script(t, h, "mqtt.sh", 0, "", "stop") })
-	script(t, h, "meta.sh", 0, "nothing to start", "start")
-	script(t, h, "mqtt.sh", 0, "still waits for RocketMQ", "start")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt runs, pid ", "status")
-	script(t, h, "mqtt.sh", 0, "rocketmqtt stopped", "stop")
+	t.Cleanup(func() { runScript(t, h, "mqtt.sh", 0, "", "stop") })
+	runScript(t, h, "meta.sh", 0, "nothing to start", "start")
+	runScript(t, h, "mqtt.sh", 0, "still waiting for RocketMQ", "start")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt is running, pid ", "status")
+	runScript(t, h, "mqtt.sh", 0, "rocketmqtt stopped", "stop")
 	log, err := os.ReadFile(filepath.Join(h, "logs/rocketmqtt.log"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"iot/devices stands for its first level, iot", "node=192.168.1.100", "msg=stopped"} {
+	for _, want := range []string{"iot/devices is treated as its first-level topic, iot", "node=192.168.1.100", "msg=stopped"} {
 		if !strings.Contains(string(log), want) {
-			t.Errorf("the log does not say %q:\n%s", want, log)
+			t.Errorf("the log does not contain %q:\n%s", want, log)
 		}
 	}
 	if strings.Contains(string(log), "level=ERROR") {
-		t.Errorf("errors of a wait and a stop:\n%s", log)
+		t.Errorf("waiting and stopping logged errors:\n%s", log)
 	}
 }

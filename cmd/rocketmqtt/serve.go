@@ -18,29 +18,30 @@ type serveCommand struct {
 	source
 }
 
-// stopMargin is what a stop may take beyond the times that are configured for it.
+// stopMargin is the extra time that systemd is asked to allow for shutdown, beyond drainTime and
+// stopTimeout.
 const stopMargin = 5 * time.Second
 
 func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	cfg, report, err := s.load()
 	if err != nil {
 		for _, w := range report.Warnings {
-			complain(stderr, errors.New("warning: "+w))
+			printError(stderr, errors.New("warning: "+w))
 		}
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitUsage
 	}
 	var level slog.LevelVar
 	level.Set(cfg.Log.Level)
-	out := newOutput(stderr, func(lost int64) {
-		newLogger(stderr, cfg, &level).Warn("lines of the log were dropped: its reader did not take them", "lines", lost)
+	out := newLogWriter(stderr, func(lost int64) {
+		newLogger(stderr, cfg, &level).Warn("dropped log lines because the log's reader was blocked or gone", "lines", lost)
 	})
 	log := newLogger(out, cfg, &level)
 	for _, w := range report.Warnings {
 		log.Warn("configuration: " + w)
 	}
 	if len(report.Ignored) > 0 {
-		log.Info("keys of the Java proxy without meaning here: " + strings.Join(report.Ignored, "; "))
+		log.Info("ignoring Java proxy keys that have no effect: " + strings.Join(report.Ignored, "; "))
 	}
 	log.Info("starting", "version", version())
 
@@ -50,7 +51,7 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	ctx, done := untilSignal(log, stopping, func() { s.reload(log, &level, service, reload) })
 	defer done()
 	cores.AddSpareProcs()
-	go returnMemory(ctx)
+	go releaseMemory(ctx)
 	err = node.Run(ctx, cfg, log, node.Control{
 		Reload: reload, LogDropped: out.dropped.Load, Settings: report.Values,
 		Ready: func(*node.Node) { service.Ready() },
@@ -61,22 +62,23 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 		return exitFailed
 	}
 	log.Info("stopped")
-	return exitStopped
+	return exitOK
 }
 
-// reload reads the configuration again and hands it on. What is wrong changes nothing.
+// reload reloads the configuration and passes it to the node. An invalid configuration is logged
+// and ignored.
 func (s *serveCommand) reload(log *slog.Logger, level *slog.LevelVar, service *systemd.Service, to chan<- *config.Config) {
 	next, _, err := s.load()
 	if err != nil {
-		log.Warn("configuration not read again: it is refused; all stays as it is", "err", strings.ReplaceAll(err.Error(), "\n", " "))
+		log.Warn("configuration is invalid and was not reloaded; keeping the previous version", "err", strings.ReplaceAll(err.Error(), "\n", " "))
 		return
 	}
 	level.Set(next.Log.Level)
 	service.Reloading()
 	select {
 	case to <- next:
-	default: // the one before is not looked at yet: it is starting
-		log.Info("configuration is being read again already")
+	default: // the node is still starting and has not received the previous one
+		log.Info("a configuration reload is already pending")
 	}
 }
 

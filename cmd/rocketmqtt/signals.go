@@ -9,29 +9,34 @@ import (
 	"time"
 )
 
-// orders are what signals ask for.
-type orders struct {
+// signalHandler holds the actions that signals trigger.
+type signalHandler struct {
 	log    *slog.Logger
-	stop   func()         // gracefully
-	reload func()         // what can change
-	exit   func(code int) // at once
-	alone  func() bool    // the terminal that the process was started from is closed, and it is to end with that
+	stop   func()         // starts a graceful shutdown
+	reload func()         // reloads the configuration
+	exit   func(code int) // exits immediately
+	// reports whether the terminal that started the process has closed, in which case SIGHUP means
+	// stop
+	terminalClosed func() bool
 }
 
-// untilSignal returns a context that the first SIGINT or SIGTERM cancels. A second one ends the process: whoever asks
-// twice does not want to wait for a graceful stop, and what was acknowledged is on disk already. stopping is called before the context is cancelled, reload for SIGHUP.
-// done releases everything.
+// untilSignal returns a context that is canceled by the first SIGINT or SIGTERM. It calls stopping
+// just before that, and calls reload on SIGHUP. The caller must call done to release the signal
+// handler.
+//
+// A second signal exits the process immediately. A user who signals twice does not want to wait for
+// a graceful shutdown, and acknowledged messages are already on disk.
 func untilSignal(log *slog.Logger, stopping, reload func()) (ctx context.Context, done func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	signal.Ignore(syscall.SIGPIPE) // whoever reads the log may go away
+	signal.Ignore(syscall.SIGPIPE) // keep running if the log's reader exits
 	attached := !signal.Ignored(syscall.SIGHUP) && hasTerminal()
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	quit, ended := make(chan struct{}), make(chan struct{})
-	o := &orders{log: log, stop: func() { stopping(); cancel() }, reload: reload, exit: os.Exit, alone: func() bool { return attached && !hasTerminal() }}
+	o := &signalHandler{log: log, stop: func() { stopping(); cancel() }, reload: reload, exit: os.Exit, terminalClosed: func() bool { return attached && !hasTerminal() }}
 	go func() {
 		defer close(ended)
-		o.obey(signals, quit)
+		o.run(signals, quit)
 	}()
 	return ctx, func() {
 		signal.Stop(signals)
@@ -41,7 +46,8 @@ func untilSignal(log *slog.Logger, stopping, reload func()) (ctx context.Context
 	}
 }
 
-// hasTerminal reports whether the process belongs to a terminal that is open. Under nohup, a supervisor or a container it belongs to none.
+// hasTerminal reports whether the process has an open controlling terminal. It usually has none
+// under nohup, under a supervisor or in a container.
 func hasTerminal() bool {
 	t, err := os.Open("/dev/tty")
 	if err != nil {
@@ -51,11 +57,11 @@ func hasTerminal() bool {
 	return true
 }
 
-// echo is how long a signal may come again without being a second one: timeout(1) and other supervisors send it to the
-// process and then to its group.
-const echo = 500 * time.Millisecond
+// duplicateSignalWindow is the time during which a repeated signal is not treated as a second one.
+// timeout(1) and other supervisors signal the process first and then its process group.
+const duplicateSignalWindow = 500 * time.Millisecond
 
-func (o *orders) obey(signals <-chan os.Signal, quit <-chan struct{}) {
+func (o *signalHandler) run(signals <-chan os.Signal, quit <-chan struct{}) {
 	var first time.Time
 	for {
 		select {
@@ -63,14 +69,14 @@ func (o *orders) obey(signals <-chan os.Signal, quit <-chan struct{}) {
 			return
 		case s := <-signals:
 			switch {
-			case s == syscall.SIGHUP && !o.alone():
+			case s == syscall.SIGHUP && !o.terminalClosed():
 				o.reload()
 			case first.IsZero():
 				o.log.Info("stopping", "signal", s.String())
 				first = time.Now()
 				o.stop()
-			case time.Since(first) >= echo:
-				o.log.Warn("stopping at once", "signal", s.String())
+			case time.Since(first) >= duplicateSignalWindow:
+				o.log.Warn("received a second signal; exiting immediately", "signal", s.String())
 				o.exit(exitFailed)
 				return
 			}

@@ -20,33 +20,33 @@ import (
 
 type subCommand struct {
 	connection
-	Topics       []string `short:"t" name:"topic" sep:"none" help:"Topic filter; may be repeated."`
-	Without      []string `short:"T" name:"filter-out" sep:"none" help:"Do not print messages whose topic this filter matches; may be repeated."`
-	QoS          *byte    `short:"q" name:"qos" help:"0, 1 or 2. Default: 0, with --from 1."`
-	From         string   `placeholder:"WHEN" help:"Begin with messages that are in the log: 1h, 2026-01-31T12:00:00Z, or beginning. Messages that were published with QoS 0 do not come again."`
-	Verbose      bool     `short:"v" help:"Print the topic before each message."`
-	Format       string   `short:"F" help:"What to print, such as '%I %t %p'; see docs/commands.md."`
-	NoNewline    bool     `short:"N" name:"no-eol" help:"Do not end messages with a new line."`
-	Count        int      `short:"C" help:"Stop after so many messages."`
-	Wait         span     `short:"W" placeholder:"TIME" help:"Stop after this time, in seconds or such as 5m. Then the exit code is 27."`
-	NotRetained  bool     `short:"R" name:"no-retained" help:"Do not print retained messages that were there before."`
-	RetainedOnly bool     `help:"Print the retained messages, and stop."`
-	Subscribed   bool     `short:"E" name:"exit-after-subscribe" help:"Stop once subscribed: for a session that is to collect messages (-c)."`
-	Keep         bool     `short:"c" name:"keep-session" help:"Go on with the session of this client id (-i), and leave it behind."`
-	Expiry       *uint32  `short:"x" name:"session-expiry" placeholder:"SECONDS" help:"How long the broker keeps the session. Default: for ever with -c."`
+	Topics       []string     `short:"t" name:"topic" sep:"none" help:"Topic filter. May be repeated."`
+	Without      []string     `short:"T" name:"filter-out" sep:"none" help:"Do not print messages that match this topic filter. May be repeated."`
+	QoS          *byte        `short:"q" name:"qos" help:"QoS level: 0, 1 or 2. Default: 0, or 1 with --from."`
+	From         string       `placeholder:"WHEN" help:"Replay stored messages first, starting at a time such as 1h (ago), 2026-01-31T12:00:00Z or beginning. QoS 0 messages are not replayed."`
+	Verbose      bool         `short:"v" help:"Print the topic before each message."`
+	Format       string       `short:"F" help:"Output format, such as '%I %t %p'. See docs/commands.md."`
+	NoNewline    bool         `short:"N" name:"no-eol" help:"Do not print a newline after each message."`
+	Count        int          `short:"C" help:"Exit after this many messages."`
+	Wait         durationFlag `short:"W" placeholder:"TIME" help:"Exit with status 27 after this time, in seconds or as a duration such as 5m."`
+	NotRetained  bool         `short:"R" name:"no-retained" help:"Do not print retained messages that predate the subscription."`
+	RetainedOnly bool         `help:"Print the retained messages and exit."`
+	Subscribed   bool         `short:"E" name:"exit-after-subscribe" help:"Exit after subscribing. With -c, this creates a session that queues messages."`
+	Keep         bool         `short:"c" name:"keep-session" help:"Resume the session of the client ID given with -i, and keep it after disconnecting."`
+	Expiry       *uint32      `short:"x" name:"session-expiry" placeholder:"SECONDS" help:"How long the broker keeps the session. Default with -c: forever."`
 }
 
 const (
-	exitTimeout  = 27               // as mosquitto_sub's
-	retainedTime = time.Second      // without a message, after which no more retained ones are expected
-	longestPause = 30 * time.Second // between attempts to connect
+	exitTimeout     = 27               // same as mosquitto_sub
+	retainedTimeout = time.Second      // silence after which no more retained messages are expected
+	maxRetryDelay   = 30 * time.Second // between connection attempts
 )
 
-var errTimeout = errors.New("time is over")
+var errTimeout = errors.New("timed out")
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*subCommand) Help() string {
-	return "Flags are those of mosquitto_sub. Example: rocketmqtt sub -t 'hello/#' -v --from 1h"
+	return "The flags match those of mosquitto_sub. Example: rocketmqtt sub -t 'hello/#' -v --from 1h"
 }
 
 func (s *subCommand) run(stdout, stderr io.Writer) (code int) {
@@ -59,12 +59,12 @@ func (s *subCommand) run(stdout, stderr io.Writer) (code int) {
 	}
 	err := s.subscribe(ctx, stdout, stderr)
 	if ctx.Err() == nil {
-		return failure(stderr, err)
+		return reportError(stderr, err)
 	}
 	if errors.Is(context.Cause(ctx), errTimeout) {
 		return exitTimeout
 	}
-	return exitStopped
+	return exitOK
 }
 
 func (s *subCommand) subscribe(ctx context.Context, stdout, stderr io.Writer) error {
@@ -75,7 +75,7 @@ func (s *subCommand) subscribe(ctx context.Context, stdout, stderr io.Writer) er
 	if topic != "" {
 		s.Topics = append(s.Topics, topic)
 	}
-	wanted, err := s.packet(o.Connect.Version)
+	wanted, err := s.subscribePacket(o.Connect.Version)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func (s *subCommand) subscribe(ctx context.Context, stdout, stderr io.Writer) er
 		o.Connect.SessionExpiry = *s.Expiry
 	}
 	if s.Keep && s.ID == "" {
-		return misuse("-c needs -i: the client id whose session it is")
+		return usageError("-c requires -i, because the client ID identifies the session")
 	}
 	if s.Format != "" {
 		if err := checkFormat(s.Format); err != nil {
@@ -94,23 +94,23 @@ func (s *subCommand) subscribe(ctx context.Context, stdout, stderr io.Writer) er
 		}
 	}
 	file, _ := stdout.(*os.File)
-	p := &printer{command: s, to: stdout, came: make(chan struct{}, 1), terminal: file != nil && term.IsTerminal(int(file.Fd()))} //nolint:gosec // a descriptor fits
+	p := &printer{command: s, to: stdout, arrived: make(chan struct{}, 1), terminal: file != nil && term.IsTerminal(int(file.Fd()))} //nolint:gosec // a file descriptor fits in an int
 	o.Message = p.message
 	return s.listen(ctx, &o, wanted, p, stderr)
 }
 
-// packet is the SUBSCRIBE that the flags ask for.
-func (s *subCommand) packet(version mqtt.Version) (*mqtt.Subscribe, error) {
+// subscribePacket builds the SUBSCRIBE packet from the flags.
+func (s *subCommand) subscribePacket(version mqtt.Version) (*mqtt.Subscribe, error) {
 	if len(s.Topics) == 0 {
-		return nil, misuse("-t is missing: the topic filter")
+		return nil, usageError("missing -t: specify the topic filter")
 	}
 	wanted := &mqtt.Subscribe{}
 	if s.From != "" {
 		switch {
 		case version != mqtt.V5:
-			return nil, misuse("--from needs MQTT 5")
+			return nil, usageError("--from requires MQTT 5")
 		case s.QoS != nil && *s.QoS == 0:
-			return nil, misuse("--from needs -q 1 or 2: with QoS 0 a client gets what is published now")
+			return nil, usageError("--from requires -q 1 or 2, because a QoS 0 subscription receives only live messages")
 		}
 		wanted.User = []mqtt.UserProperty{{Key: []byte("rocketmqtt-from"), Value: []byte(s.From)}}
 	}
@@ -122,9 +122,9 @@ func (s *subCommand) packet(version mqtt.Version) (*mqtt.Subscribe, error) {
 		qos = 1
 	}
 	if qos > 2 {
-		return nil, misuse("-q %d: want 0, 1 or 2", qos)
+		return nil, usageError("-q %d: want 0, 1 or 2", qos)
 	}
-	const never = 2 // of Retain Handling
+	const never = 2 // Retain Handling option that suppresses retained messages
 	for _, t := range s.Topics {
 		f := mqtt.SubscribeFilter{Filter: []byte(t), QoS: qos}
 		if version == mqtt.V5 && (s.NotRetained || s.From != "") {
@@ -135,39 +135,41 @@ func (s *subCommand) packet(version mqtt.Version) (*mqtt.Subscribe, error) {
 	return wanted, s.setSubscribeProperties(wanted)
 }
 
-// listen prints messages until there is a reason to stop. A connection that is lost is made again.
+// listen prints messages until it is done or a permanent error occurs. It reconnects if the
+// connection is lost.
 func (s *subCommand) listen(ctx context.Context, o *client.Options, wanted *mqtt.Subscribe, p *printer, stderr io.Writer) error {
 	pause := time.Second
 	for first := true; ; first = false {
 		c, err := client.Dial(ctx, o)
 		if err == nil {
 			pause = time.Second
-			err = s.follow(ctx, c, wanted, p)
+			err = s.receive(ctx, c, wanted, p)
 		}
-		if done, failed := p.ended(); done {
-			return failed // the session may have had all messages before it could subscribe
+		if done, failed := p.result(); done {
+			return failed // a resumed session may deliver all requested messages before the SUBACK
 		}
 		var refused *client.Refusal
-		if err == nil || ctx.Err() != nil || first && c == nil || errors.Is(err, errUsage) || errors.As(err, &refused) && !passes(refused.Code) {
+		if err == nil || ctx.Err() != nil || first && c == nil || errors.Is(err, errUsage) || errors.As(err, &refused) && !isTransient(refused.Code) {
 			return err
 		}
-		complain(stderr, fmt.Errorf("%w; trying again", err))
+		printError(stderr, fmt.Errorf("%w; retrying", err))
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
 		}
-		pause = min(2*pause, longestPause)
-		wanted.User = slices.DeleteFunc(wanted.User, func(u mqtt.UserProperty) bool { return string(u.Key) == "rocketmqtt-from" }) // these were printed
+		pause = min(2*pause, maxRetryDelay)
+		// the old messages were already printed
+		wanted.User = slices.DeleteFunc(wanted.User, func(u mqtt.UserProperty) bool { return string(u.Key) == "rocketmqtt-from" })
 	}
 }
 
-// passes reports whether a broker that gave this reason may say something else soon.
-func passes(code mqtt.ReasonCode) bool {
+// isTransient reports whether a retry may succeed after the broker has sent this reason code.
+func isTransient(code mqtt.ReasonCode) bool {
 	return slices.Contains([]mqtt.ReasonCode{mqtt.ServerUnavailable, mqtt.ServerBusy, mqtt.ServerShuttingDown, mqtt.KeepAliveTimeout, mqtt.ConnectionRateExceeded, mqtt.UseAnotherServer, mqtt.UnspecifiedError}, code)
 }
 
-// follow subscribes, and returns nil when nothing more is wanted.
-func (s *subCommand) follow(ctx context.Context, c *client.Client, wanted *mqtt.Subscribe, p *printer) error {
+// receive subscribes and waits while messages are printed. It returns nil when no more are wanted.
+func (s *subCommand) receive(ctx context.Context, c *client.Client, wanted *mqtt.Subscribe, p *printer) error {
 	answer, err := c.Subscribe(ctx, wanted)
 	if err != nil {
 		_ = c.Close()
@@ -175,7 +177,7 @@ func (s *subCommand) follow(ctx context.Context, c *client.Client, wanted *mqtt.
 	}
 	if s.From != "" && !hasProperty(answer.User, "rocketmqtt-from") && hasProperty(wanted.User, "rocketmqtt-from") {
 		_ = c.Close()
-		return misuse("--from: this broker does not send messages of its log")
+		return usageError("--from: this broker does not support replaying stored messages")
 	}
 	if s.Subscribed {
 		return c.Close()
@@ -183,10 +185,10 @@ func (s *subCommand) follow(ctx context.Context, c *client.Client, wanted *mqtt.
 	var quiet <-chan time.Time
 	for {
 		if s.RetainedOnly {
-			quiet = time.After(retainedTime)
+			quiet = time.After(retainedTimeout)
 		}
 		select {
-		case <-p.came:
+		case <-p.arrived:
 		case <-quiet:
 			return c.Close()
 		case <-c.Ended():

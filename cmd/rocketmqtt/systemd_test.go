@@ -10,8 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// systemd hears when clients can connect, that the broker works, when it reads its configuration again, and that it stops.
-func TestSystemdIsTold(t *testing.T) {
+// systemd is notified when the broker is ready, is alive, reloads its configuration and stops.
+func TestSystemdNotifications(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	systemd, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
 	if err != nil {
@@ -21,8 +21,9 @@ func TestSystemdIsTold(t *testing.T) {
 	if err := systemd.SetReadDeadline(time.Now().Add(testutil.Timeout)); err != nil {
 		t.Fatal(err)
 	}
-	// hear waits for state, and fails when something else is told; that the broker works may be told at any time.
-	hear := func(state string) {
+	// expect waits for state, and fails on any other notification except for watchdog pings, which
+	// may arrive at any time.
+	expect := func(state string) {
 		t.Helper()
 		for b := make([]byte, 100); ; {
 			n, err := systemd.Read(b)
@@ -41,18 +42,18 @@ func TestSystemdIsTold(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	hear("READY=1")
-	hear("WATCHDOG=1")
+	expect("READY=1")
+	expect("WATCHDOG=1")
 	if err := cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	hear("RELOADING=1")
-	hear("READY=1")
+	expect("RELOADING=1")
+	expect("READY=1")
 	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
-	hear("STOPPING=1\nEXTEND_TIMEOUT_USEC=11000000")
+	expect("STOPPING=1\nEXTEND_TIMEOUT_USEC=11000000")
 	if code := exitCode(t, cmd.Wait()); code != 0 {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit status %d", code)
 	}
 }

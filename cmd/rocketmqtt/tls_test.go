@@ -16,8 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
-// certificate writes one for a name, which it signs itself, and its key.
-func certificate(t *testing.T, name string) (cert, key string) {
+// writeCertificate writes a self-signed certificate for name and its key, and returns their paths.
+func writeCertificate(t *testing.T, name string) (cert, key string) {
 	t.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -41,10 +41,10 @@ func certificate(t *testing.T, name string) (cert, key string) {
 	return cert, key
 }
 
-// Over TLS and WebSocket a broker is believed when its certificate is right, and else the person is told what to do.
+// Over TLS and secure WebSocket, pub accepts a valid certificate. Otherwise it fails with a hint.
 func TestPubOverTLS(t *testing.T) {
-	cert, key := certificate(t, "localhost")
-	other, _ := certificate(t, "localhost")
+	cert, key := writeCertificate(t, "localhost")
+	other, _ := writeCertificate(t, "localhost")
 	port, web := porttest.Port(t), porttest.Port(t)
 	set := map[string]string{"enableTlsSever": "true", "mqttTlsPort": port, "mqttWssPort": web, "sslServerCertFile": cert, "sslServerKeyFile": key}
 	startBroker(t, set)
@@ -54,25 +54,25 @@ func TestPubOverTLS(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		args []string
-		want string // what is said when it fails
+		want string // substring of the error; empty if pub succeeds
 	}{
-		"an authority":             {[]string{"-p", port, "--cafile", cert}, ""},
-		"another one":              {[]string{"-p", port, "--cafile", other}, "with --cafile"},
-		"the system's":             {[]string{"-p", port, "--tls"}, "with --cafile"},
-		"another name":             {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", cert}, "or use --insecure"},
-		"any name":                 {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", cert, "--insecure"}, ""},
-		"any name, another one":    {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", other, "--insecure"}, "with --cafile"},
-		"anybody":                  {[]string{"-p", port, "--insecure"}, ""},
-		"no TLS":                   {[]string{"-p", port}, "it may speak TLS"},
-		"a URL":                    {[]string{"-L", "mqtts://localhost:" + port, "--cafile", cert}, ""},
-		"WebSocket":                {[]string{"-L", "wss://localhost:" + web + "/mqtt", "--cafile", cert}, ""},
-		"WebSocket, another one":   {[]string{"-L", "wss://localhost:" + web + "/mqtt", "--cafile", other}, "with --cafile"},
-		"the node's configuration": {own, ""},
+		"trusted CA":             {[]string{"-p", port, "--cafile", cert}, ""},
+		"wrong CA":               {[]string{"-p", port, "--cafile", other}, "with --cafile"},
+		"system CAs":             {[]string{"-p", port, "--tls"}, "with --cafile"},
+		"wrong host name":        {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", cert}, "or use --insecure"},
+		"insecure, trusted CA":   {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", cert, "--insecure"}, ""},
+		"insecure, wrong CA":     {[]string{"-h", "127.0.0.1", "-p", port, "--cafile", other, "--insecure"}, "with --cafile"},
+		"insecure, no CA":        {[]string{"-p", port, "--insecure"}, ""},
+		"no TLS":                 {[]string{"-p", port}, "it may require TLS"},
+		"URL":                    {[]string{"-L", "mqtts://localhost:" + port, "--cafile", cert}, ""},
+		"WebSocket":              {[]string{"-L", "wss://localhost:" + web + "/mqtt", "--cafile", cert}, ""},
+		"WebSocket, wrong CA":    {[]string{"-L", "wss://localhost:" + web + "/mqtt", "--cafile", other}, "with --cafile"},
+		"from the configuration": {own, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			code, _, complaint := run(t, append([]string{"pub", "-t", "a", "-q", "1", "-m", "x"}, c.args...)...)
-			if (code == 0) != (c.want == "") || !strings.Contains(complaint, c.want) {
-				t.Errorf("exit code %d: %s", code, complaint)
+			code, _, stderr := run(t, append([]string{"pub", "-t", "a", "-q", "1", "-m", "x"}, c.args...)...)
+			if (code == 0) != (c.want == "") || !strings.Contains(stderr, c.want) {
+				t.Errorf("exit status %d: %s", code, stderr)
 			}
 		})
 	}

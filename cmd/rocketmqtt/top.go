@@ -20,21 +20,21 @@ import (
 
 type topCommand struct {
 	nodeFlags
-	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"What puts a client first: lag, in, out, unacked."`
-	Count int    `short:"n" default:"20" help:"How many clients are shown."`
-	Once  bool   `help:"Print once, and stop. So it is when the output is no terminal."`
+	Sort  string `enum:"lag,in,out,unacked" default:"lag" help:"Sort clients by lag, in, out or unacked."`
+	Count int    `short:"n" default:"20" help:"Number of clients to show."`
+	Once  bool   `help:"Print once and exit. This is the default if the output is not a terminal."`
 }
 
-// topEvery is the time between two looks.
-const topEvery = 2 * time.Second
+// topInterval is the time between two refreshes.
+const topInterval = 2 * time.Second
 
-// Help is printed behind the usage.
+// Help returns the text that is printed after the usage line.
 func (*topCommand) Help() string {
-	return "It asks the running node. LAG counts records of the log that a client is behind its end, UNACKED messages that it has not acknowledged."
+	return "Queries the running node. LAG is the number of log records by which a client is behind. UNACKED is the number of messages that it has not acknowledged."
 }
 
-// topAnswer is what top shows.
-type topAnswer struct {
+// topStats holds the data that top displays.
+type topStats struct {
 	Overview admin.Overview `json:"overview"`
 	Nodes    []admin.Node   `json:"nodes"`
 	Clients  []admin.Busy   `json:"clients"`
@@ -45,29 +45,29 @@ func (t *topCommand) run(stdout, stderr io.Writer) (code int) {
 	defer stop()
 	a, err := t.connect()
 	if err != nil {
-		return failure(stderr, err)
+		return reportError(stderr, err)
 	}
 	file, _ := stdout.(*os.File)
-	live := !t.Once && !t.JSON && file != nil && term.IsTerminal(int(file.Fd())) //nolint:gosec // a descriptor fits
+	live := !t.Once && !t.JSON && file != nil && term.IsTerminal(int(file.Fd())) //nolint:gosec // a file descriptor fits in an int
 	for {
-		found, err := t.fetchFigures(ctx, a)
+		found, err := t.fetchStats(ctx, a)
 		if ctx.Err() != nil {
-			return exitStopped
+			return exitOK
 		}
 		if err == nil {
 			err = t.show(stdout, found, live)
 		}
 		if err != nil {
-			return failure(stderr, err)
+			return reportError(stderr, err)
 		}
-		if !live || !pause(ctx, topEvery) {
-			return exitStopped
+		if !live || !sleep(ctx, topInterval) {
+			return exitOK
 		}
 	}
 }
 
-func (t *topCommand) fetchFigures(ctx context.Context, a *asker) (*topAnswer, error) {
-	var found topAnswer
+func (t *topCommand) fetchStats(ctx context.Context, a *apiClient) (*topStats, error) {
+	var found topStats
 	by := map[string]string{"lag": admin.ByLag, "in": admin.ByReceived, "out": admin.BySent, "unacked": admin.ByUnacknowledged}[t.Sort]
 	if err := a.get(ctx, "/overview", nil, &found.Overview); err != nil {
 		return nil, err
@@ -78,14 +78,15 @@ func (t *topCommand) fetchFigures(ctx context.Context, a *asker) (*topAnswer, er
 	if err := a.get(ctx, "/clients/top", url.Values{"by": {by}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients); err != nil || len(found.Clients) > 0 {
 		return &found, err
 	}
-	return &found, a.get(ctx, "/clients/top", url.Values{"by": {admin.BySent}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients) // nobody is behind
+	// the chosen order lists no clients, so show those that are sent the most
+	return &found, a.get(ctx, "/clients/top", url.Values{"by": {admin.BySent}, "limit": {fmt.Sprint(t.Count)}}, &found.Clients)
 }
 
-func (t *topCommand) show(stdout io.Writer, found *topAnswer, live bool) error {
+func (t *topCommand) show(stdout io.Writer, found *topStats, live bool) error {
 	if t.JSON {
 		return json.NewEncoder(stdout).Encode(found)
 	}
-	const home = "\x1b[H\x1b[J" // to the first line, and nothing below it
+	const home = "\x1b[H\x1b[J" // moves the cursor to the top and clears the screen
 	text := found.String()
 	if live {
 		text = home + text
@@ -94,8 +95,8 @@ func (t *topCommand) show(stdout io.Writer, found *topAnswer, live bool) error {
 	return err
 }
 
-// String is a screen.
-func (f *topAnswer) String() string {
+// String renders one screen.
+func (f *topStats) String() string {
 	var b strings.Builder
 	o := &f.Overview
 	fmt.Fprintf(&b, "%s  %s clients  in %s/s  out %s/s  lag %s  unacked %s", plural(len(f.Nodes), "node"), thousands(o.Clients),
@@ -109,7 +110,8 @@ func (f *topAnswer) String() string {
 	}
 	table := tabwriter.NewWriter(&b, 0, 0, 2, ' ', tabwriter.AlignRight)
 	if len(f.Clients) > 0 {
-		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t  CLIENT") // b takes all
+		// writes to a strings.Builder cannot fail
+		_, _ = fmt.Fprintln(table, "IN/s\tOUT/s\tLAG\tUNACKED\t  CLIENT")
 	}
 	for _, c := range f.Clients {
 		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%s\t  %s\n", thousands(int64(c.Received)), thousands(int64(c.Sent)), thousands(c.Lag), thousands(int64(c.Unacknowledged)), plainText(c.ID))

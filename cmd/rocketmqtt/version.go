@@ -11,13 +11,14 @@ type versionCommand struct{}
 
 func (*versionCommand) run(stdout, stderr io.Writer) (code int) {
 	if _, err := fmt.Fprintf(stdout, "rocketmqtt %s %s %s/%s\n", version(), runtime.Version(), runtime.GOOS, runtime.GOARCH); err != nil {
-		complain(stderr, err)
+		printError(stderr, err)
 		return exitFailed
 	}
-	return exitStopped
+	return exitOK
 }
 
-// version is what the Go tool stamped into the binary: the tag, or a pseudo-version of the commit.
+// version returns the version that the Go tool embedded in the binary, which is either a tag or the
+// commit's pseudo-version.
 func version() string {
 	b, ok := debug.ReadBuildInfo()
 	if !ok || b.Main.Version == "" {

@@ -14,17 +14,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// taker is who reads the log; nil: it is gone.
-type taker struct{ take func(b []byte) (int, error) }
+// funcWriter is an io.Writer whose behavior the test can replace.
+type funcWriter struct{ write func(b []byte) (int, error) }
 
-func (t *taker) Write(b []byte) (int, error) { return t.take(b) }
+func (t *funcWriter) Write(b []byte) (int, error) { return t.write(b) }
 
-// Lines are out when Write returns; while nobody takes them they are dropped and counted, which is said when they are taken again.
-func TestOutput(t *testing.T) {
+// A line has been written by the time Write returns. While the destination fails or blocks, lines
+// are dropped and counted, and the count is reported once it recovers.
+func TestLogWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got strings.Builder
-		w, lost := &taker{take: got.Write}, int64(0)
-		o := newOutput(w, func(n int64) { lost += n })
+		w, lost := &funcWriter{write: got.Write}, int64(0)
+		o := newLogWriter(w, func(n int64) { lost += n })
 		defer close(o.lines)
 		write := func() {
 			if n, err := o.Write([]byte("line\n")); n != 5 || err != nil {
@@ -33,39 +34,40 @@ func TestOutput(t *testing.T) {
 		}
 		write()
 		if got.String() != "line\n" {
-			t.Errorf("when Write returned it had written %q", got.String())
+			t.Errorf("after Write returned, the output was %q", got.String())
 		}
-		w.take = func([]byte) (int, error) { return 0, errors.New("gone") }
+		w.write = func([]byte) (int, error) { return 0, errors.New("gone") }
 		write()
 		write()
-		w.take = got.Write
+		w.write = got.Write
 		write()
 		if got.String() != "line\nline\n" || lost != 2 {
-			t.Errorf("written %q, %d said to be lost, want 2", got.String(), lost)
+			t.Errorf("wrote %q and reported %d dropped lines, want 2", got.String(), lost)
 		}
 
 		again := make(chan struct{})
-		w.take = func(b []byte) (int, error) { <-again; return got.Write(b) }
+		w.write = func(b []byte) (int, error) { <-again; return got.Write(b) }
 		began := time.Now()
-		for range waitingLines + 10 {
+		for range maxQueuedLines + 10 {
 			write()
 		}
-		if waited := time.Since(began); waited > linePatience { // of the bubble's clock
-			t.Errorf("who logs has waited for %v", waited)
+		if waited := time.Since(began); waited > writeTimeout { // measured on synctest's fake clock
+			t.Errorf("logging blocked for %v", waited)
 		}
 		close(again)
 		synctest.Wait()
-		if n := strings.Count(got.String(), "\n"); int64(n)+lost != 4+waitingLines+10 || lost <= 2 {
-			t.Errorf("%d lines were written, %d are said to be lost", n, lost)
+		if n := strings.Count(got.String(), "\n"); int64(n)+lost != 4+maxQueuedLines+10 || lost <= 2 {
+			t.Errorf("wrote %d lines and reported %d as dropped", n, lost)
 		}
 	})
 }
 
-// The broker goes on when the reader of its log goes away, and when that stops reading; it stops when it is asked to.
+// The broker keeps running if the reader of its log exits or stops reading, and it still shuts down
+// cleanly.
 func TestLogWithoutReader(t *testing.T) {
 	for name, leave := range map[string]func(io.Closer) error{
-		"gone":     io.Closer.Close,
-		"does not": func(io.Closer) error { return nil },
+		"gone":    io.Closer.Close,
+		"stalled": func(io.Closer) error { return nil },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=off", "--set", "exporterPort=off", "--set", "logLevel=debug")
@@ -82,7 +84,7 @@ func TestLogWithoutReader(t *testing.T) {
 			}
 			_, addr, _ := strings.Cut(ready, "tcp=")
 			addr, _, _ = strings.Cut(addr, " ")
-			for range 400 { // more than a pipe holds
+			for range 400 { // logs more than fits in a pipe
 				c, err := net.Dial("tcp", addr)
 				if err != nil {
 					t.Fatal(err)
