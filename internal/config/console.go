@@ -1,115 +1,68 @@
 package config
 
 import (
-	"errors"
-	"fmt"
-	"os"
 	"strings"
-
-	"github.com/rocketmqtt/rocketmqtt/internal/access/auth"
-	"github.com/rocketmqtt/rocketmqtt/internal/access/operator"
 )
 
-// consoleKeys are about the console and the API.
+// consoleKeys returns the keys of the web console and the HTTP API.
 func consoleKeys() []Key {
 	return []Key{
-		key(ConnectConf, "consolePort", "9091", ports(), func(c *Config) *Port { return &c.ConsolePort },
-			"Console for browsers, and API for programs: see docs/console.md. When another program has the port, the node runs without a console, and the log says so. Default: off where clients have to log in or aclFile is set, unless there is a consoleUsers or consolePassword."),
-		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.ConsoleAddress },
-			"Addresses that consolePort listens on. Other machines need consoleUsers or consolePassword. Default: all interfaces when there is one of these, else localhost, where nobody has to log in."),
-		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.ConsoleUsers },
-			"Who may use the console and the API: lines of name:hash:role. rocketmqtt passwd --role operator FILE USER writes it. Roles are viewer, operator and publisher. A change takes effect within a second. A relative path starts at the conf directory."),
-		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.ConsolePassword },
-			"Password of the user admin, an operator: enough for a container, without a file.", exact, secret),
+		key(ConnectConf, "consolePort", "9091", ports(), func(c *Config) *Port { return &c.Console.Port },
+			"Port of the web console and the HTTP API; see docs/console.md. If the port is in use, the node logs a warning and runs without a console. If clients must authenticate or aclFile is set, the default is off unless consoleUsers or consolePassword is set."),
+		key(ConnectConf, "consoleAddress", "", hosts(), func(c *Config) *[]string { return &c.Console.Address },
+			"Addresses that consolePort listens on. Access from other machines requires consoleUsers or consolePassword. Default: all interfaces if one of them is set, otherwise localhost without authentication."),
+		key(ConnectConf, "consoleUsers", "", files(), func(c *Config) *string { return &c.Console.UsersFile },
+			"File that lists the users of the console and the API, one name:hash:role per line. Edit it with rocketmqtt passwd --role operator FILE USER. The roles are viewer, operator and publisher. Changes take effect within a second. A relative path starts at the conf directory."),
+		key(ConnectConf, "consolePassword", "", texts(), func(c *Config) *string { return &c.Console.Password },
+			"Password of the console user admin, which has the operator role. Use it instead of consoleUsers where a file is inconvenient, such as in a container.", keepSpaces, secret),
 	}
 }
 
-// Operators reads who may use the console, of ConsoleUsers and ConsolePassword.
-func (c *Config) Operators() (*operator.Users, error) {
-	var b []byte
-	var err error
-	if c.ConsoleUsers != "" {
-		if b, err = readFile(c.ConsoleUsers); err != nil {
-			return nil, err
-		}
-		if b, err = text(b); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.ConsoleUsers, err)
-		}
-	}
-	if c.ConsolePassword != "" {
-		if b, err = operator.WithAdmin(b, c.ConsolePassword); err != nil {
-			return nil, fmt.Errorf("%s: %w", c.ConsoleUsers, err)
-		}
-	}
-	u, err := operator.ParseUsers(b)
-	var at *auth.LineError
-	if errors.As(err, &at) {
-		return nil, fmt.Errorf("%s:%d: %w", c.ConsoleUsers, at.Line, at.Err)
-	}
-	return u, err
-}
-
-// console decides who reaches the console: without users only this machine, and not where its users would get around the login of clients. An update must not end a node
-// that worked before, so a port that nobody has asked for gives way to other keys.
-func (l *loader) console(confDir string) {
+// completeConsole decides who can reach the console. Without console users it listens only on
+// loopback, and it is off by default if it would let local users bypass client authentication or
+// the ACL. The default port yields to any other key that uses the same port, so that a valid
+// configuration never fails because of a port that it does not mention.
+func (l *loader) completeConsole(confDir string) {
 	c := l.config
-	c.ConsoleUsers = resolve(confDir, c.ConsoleUsers)
-	login := l.set("consoleUsers", "consolePassword")
-	if !l.set("consoleAddress") {
-		c.ConsoleAddress, l.why["consoleAddress"] = []string{localhost}, "default: there is no consoleUsers"
+	c.Console.UsersFile = resolve(confDir, c.Console.UsersFile)
+	login := l.isSet("consoleUsers", "consolePassword")
+	if !l.isSet("consoleAddress") {
+		c.Console.Address, l.reasons["consoleAddress"] = []string{localhost}, "default: the console has no users"
 		if login {
-			c.ConsoleAddress, l.why["consoleAddress"] = []string{allInterfaces}, "default: there is a login"
+			c.Console.Address, l.reasons["consoleAddress"] = []string{allInterfaces}, "default: the console requires a password"
 		}
 	}
-	if !l.set("consolePort") {
-		other := l.portOf(c.ConsolePort)
+	if !l.isSet("consolePort") {
+		other := l.keyUsingPort(c.Console.Port)
 		switch {
-		case !login && (c.Authenticated() || c.ACLFile != ""):
-			c.ConsolePort, l.why["consolePort"] = Off, "default: there is neither consoleUsers nor consolePassword, and clients may not do everything"
+		case !login && (c.Authenticated() || c.ACL.File != ""):
+			c.Console.Port, l.reasons["consolePort"] = Off, "default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
-			c.ConsolePort, l.why["consolePort"] = Off, "default: "+other+" has the port"
+			c.Console.Port, l.reasons["consolePort"] = Off, "default: "+other+" uses the port"
 		}
 	}
-	if c.ConsolePort == Off {
+	if c.Console.Port == Off {
 		return
 	}
-	if !login && !onLoopback(c.ConsoleAddress) {
-		l.fail("%s=%s opens the console to other machines, and nobody would have to log in: set consoleUsers or consolePassword", l.where("consoleAddress"), strings.Join(c.ConsoleAddress, ","))
+	if !login && !onLoopback(c.Console.Address) {
+		l.fail("%s=%s exposes the console to other machines without authentication: set consoleUsers or consolePassword", l.withSource("consoleAddress"), strings.Join(c.Console.Address, ","))
 	}
-	if other := l.portOf(c.ConsolePort); other != "" {
-		l.fail("%s and %s are both %s", l.where(other), l.where("consolePort"), c.ConsolePort)
+	if other := l.keyUsingPort(c.Console.Port); other != "" {
+		l.fail("%s and %s are both %s", l.withSource(other), l.withSource("consolePort"), c.Console.Port)
 	}
-	if login {
-		l.checkOperators()
+	const minPasswordLength = 8
+	if n := len(c.Console.Password); n > 0 && n < minPasswordLength {
+		l.warn("%s: a password of %d characters is easy to guess", l.withSource("consolePassword"), n)
 	}
 }
 
-func (l *loader) checkOperators() {
-	c := l.config
-	u, err := c.Operators()
-	if err != nil {
-		l.fail("%s: %w", l.where("consoleUsers"), err)
-		return
-	}
-	if u.Count() == 0 {
-		l.warn("%s: %s has no user: rocketmqtt passwd --role operator %s USER adds one", l.where("consoleUsers"), c.ConsoleUsers, c.ConsoleUsers)
-	}
-	const short = 8
-	if n := len(c.ConsolePassword); n > 0 && n < short {
-		l.warn("%s: a password of %d characters can be guessed", l.where("consolePassword"), n)
-	}
-	if _, err := os.Stat(c.ConsoleUsers); err == nil {
-		l.warnOfReaders("consoleUsers", c.ConsoleUsers)
-	}
-}
-
-// portOf names the listener that has a port; empty: none has.
-func (l *loader) portOf(port Port) string {
+// keyUsingPort returns the key of the listener that uses port, or "" if there is none.
+func (l *loader) keyUsingPort(port Port) string {
 	c := l.config
 	for _, p := range []struct {
 		key  string
 		port Port
-	}{{"mqttPort", c.MQTTPort}, {"mqttTlsPort", c.TLSPort}, {"mqttWsPort", c.WSPort}, {"mqttWssPort", c.WSSPort}, {"exporterPort", c.ExporterPort}} {
+	}{{"mqttPort", c.Listeners.TCP.Port}, {"mqttTlsPort", c.Listeners.TLS.Port}, {"mqttWsPort", c.Listeners.WS.Port}, {"mqttWssPort", c.Listeners.WSS.Port}, {"exporterPort", c.Metrics.Port}} {
 		if p.port == port && port > 0 {
 			return p.key
 		}
