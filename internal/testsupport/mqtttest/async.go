@@ -12,9 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Async is a connection that a goroutine of its own reads. It acknowledges each message at once and
-// puts it into the Inbox, and it completes the exchanges of its own publishes. Its methods may be
-// called on any goroutine.
+// Async is a connection that is read by a background goroutine, which acknowledges each message
+// immediately, stores it in the Inbox, and completes the QoS handshakes of outgoing publishes. Its
+// methods may be called from any goroutine.
 type Async struct {
 	Inbox          *Inbox
 	SessionPresent bool
@@ -27,7 +27,7 @@ type Async struct {
 
 	conn *wire.Conn
 
-	handling sync.Mutex // held from a packet's arrival until it is answered
+	handling sync.Mutex // held from a packet's arrival until its reply is sent
 
 	mu      sync.Mutex
 	lastID  uint16
@@ -35,14 +35,15 @@ type Async struct {
 	err     error                  // why the connection ended
 }
 
-// Result is the broker's answer to a packet.
+// Result is the broker's response to a packet.
 type Result struct {
-	Code   mqtt.ReasonCode // of a SUBACK or UNSUBACK, the highest
+	Code   mqtt.ReasonCode // for SUBACK and UNSUBACK, the highest code
 	Reason string
-	Err    error // set if the connection ended first
+	Err    error // set if the connection ended before the response
 }
 
-// Check returns nil if the broker accepted the packet. A refusal is a *RefusedError.
+// Check returns nil if the broker accepted the packet, and a *RefusedError if the broker refused
+// it.
 func (r Result) Check() error {
 	if r.Err == nil && r.Code >= mqtt.UnspecifiedError {
 		return &RefusedError{r.Code, r.Reason}
@@ -50,7 +51,7 @@ func (r Result) Check() error {
 	return r.Err
 }
 
-// Wait waits for a result and checks it. what describes the request in the error.
+// Wait waits for a result and checks it. The argument what describes the request in error messages.
 func Wait(result <-chan Result, what string) error {
 	select {
 	case r := <-result:
@@ -59,12 +60,12 @@ func Wait(result <-chan Result, what string) error {
 		}
 		return nil
 	case <-time.After(testutil.Timeout):
-		return fmt.Errorf("%.200s: no answer within %v", what, testutil.Timeout)
+		return fmt.Errorf("%.200s: no response within %v", what, testutil.Timeout)
 	}
 }
 
-// OpenAsync connects. inbox holds the messages of this client ID, across its connections. The
-// caller closes the connection.
+// OpenAsync connects to addr. The inbox collects the messages of this client ID across all of its
+// connections. The caller must close the connection.
 func OpenAsync(addr, id string, inbox *Inbox, options ...Option) (*Async, error) {
 	conn, ack, err := Open(addr, Hello(id, options...))
 	if err != nil {
@@ -78,7 +79,8 @@ func OpenAsync(addr, id string, inbox *Inbox, options ...Option) (*Async, error)
 	return c, nil
 }
 
-// ConnectAsync is OpenAsync for the test's goroutine. The connection is closed when the test ends.
+// ConnectAsync is like OpenAsync, but fails the test on error, so it must be called on the test's
+// goroutine. The connection is closed when the test ends.
 func ConnectAsync(t testing.TB, addr, id string, inbox *Inbox, options ...Option) *Async {
 	t.Helper()
 	c, err := OpenAsync(addr, id, inbox, options...)
@@ -87,8 +89,8 @@ func ConnectAsync(t testing.TB, addr, id string, inbox *Inbox, options ...Option
 	return c
 }
 
-// ResumeAsync is ConnectAsync with a persistent session, for a broker that is recovering from an
-// outage. It tries again until it is accepted.
+// ResumeAsync is like ConnectAsync, but uses a persistent session and retries until the connection
+// is accepted. Use it for a broker that is recovering from an outage.
 func ResumeAsync(t testing.TB, addr, id string, inbox *Inbox) *Async {
 	t.Helper()
 	var c *Async
@@ -101,9 +103,9 @@ func ResumeAsync(t testing.TB, addr, id string, inbox *Inbox) *Async {
 	return c
 }
 
-// Close drops the connection without a DISCONNECT. The broker notices that some time later.
+// Close drops the connection without a DISCONNECT. It does not wait for the broker to notice.
 func (c *Async) Close() {
-	c.awaitAcknowledgement()
+	c.awaitAcknowledgment()
 	_ = c.conn.Close()
 	<-c.Ended
 }
@@ -111,12 +113,12 @@ func (c *Async) Close() {
 // Disconnect sends DISCONNECT and waits until the broker has read it. Every message that the test
 // has seen in the Inbox is acknowledged first, so the broker does not send it again.
 func (c *Async) Disconnect() {
-	c.awaitAcknowledgement()
+	c.awaitAcknowledgment()
 	Disconnect(c.conn, c.Ended)
 }
 
-// awaitAcknowledgement waits until the packet that is being handled has been answered.
-func (c *Async) awaitAcknowledgement() {
+// awaitAcknowledgment waits until the reader goroutine has replied to the packet it is handling.
+func (c *Async) awaitAcknowledgment() {
 	c.handling.Lock()
 	defer c.handling.Unlock()
 }
@@ -136,7 +138,7 @@ func (c *Async) read() {
 	}
 }
 
-// fail answers all pending requests with the end of the connection.
+// fail completes all pending requests with the error that ended the connection.
 func (c *Async) fail(err error) {
 	err = fmt.Errorf("the connection ended: %w (%v %s)", err, c.DisconnectCode, c.DisconnectReason)
 	_ = c.conn.Close()
@@ -192,8 +194,8 @@ func (c *Async) complete(id uint16, r Result) {
 	}
 }
 
-// request sends the packet that build makes for a free packet identifier. The channel always
-// receives exactly one result.
+// request calls build with a free packet identifier and sends the resulting packet. The returned
+// channel always receives exactly one result.
 func (c *Async) request(build func(id uint16) wire.Packet) <-chan Result {
 	result := make(chan Result, 1)
 	c.mu.Lock()
@@ -208,7 +210,7 @@ func (c *Async) request(build func(id uint16) wire.Packet) <-chan Result {
 	id := c.lastID
 	c.pending[id] = result
 	c.mu.Unlock()
-	_ = c.conn.Send(build(id)) // the reader reports a broken connection
+	_ = c.conn.Send(build(id)) // the reader goroutine reports a broken connection
 	return result
 }
 
@@ -223,7 +225,7 @@ func (c *Async) Send(p *mqtt.Publish) <-chan Result {
 	return c.request(func(id uint16) wire.Packet { p.PacketID = id; return p })
 }
 
-// Publish publishes a message and waits for the end of its exchange.
+// Publish publishes a message and waits for its QoS handshake to complete.
 func (c *Async) Publish(topic, payload string, qos byte) error {
 	return Wait(c.Send(&mqtt.Publish{QoS: qos, Topic: []byte(topic), Payload: []byte(payload)}), "publish to "+topic)
 }
@@ -233,7 +235,7 @@ func (c *Async) Retain(topic, payload string, qos byte) <-chan Result {
 	return c.Send(&mqtt.Publish{QoS: qos, Retain: true, Topic: []byte(topic), Payload: []byte(payload)})
 }
 
-// MustRetain is Retain for the test's goroutine. It waits, and the message must be accepted.
+// MustRetain is like Retain, but waits and fails the test unless the message is accepted.
 func (c *Async) MustRetain(t testing.TB, topic, payload string, qos byte) {
 	t.Helper()
 	testutil.Must(t, Wait(c.Retain(topic, payload, qos), "retain "+topic))
@@ -245,7 +247,8 @@ func (c *Async) Subscribe(qos byte, filters ...string) error {
 	return Wait(result, fmt.Sprintf("subscribe to %.100q", filters))
 }
 
-// SubscribeRetrying subscribes again while the node refuses, which it does when RocketMQ is slow.
+// SubscribeRetrying is like Subscribe, but retries while the node refuses the subscription, which
+// happens when RocketMQ is slow.
 func (c *Async) SubscribeRetrying(qos byte, filter string) (err error) {
 	testutil.Within(testutil.Timeout, func() bool {
 		var refused *RefusedError
@@ -255,7 +258,7 @@ func (c *Async) SubscribeRetrying(qos byte, filter string) (err error) {
 	return err
 }
 
-// Unsubscribe ends a subscription.
+// Unsubscribe unsubscribes from a filter and waits for the UNSUBACK.
 func (c *Async) Unsubscribe(filter string) error {
 	result := c.request(func(id uint16) wire.Packet {
 		return &mqtt.Unsubscribe{PacketID: id, Filters: [][]byte{[]byte(filter)}}

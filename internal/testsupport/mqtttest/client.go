@@ -14,14 +14,14 @@ import (
 type Client struct {
 	*wire.Conn
 
-	// LastID is the packet identifier that was used last.
+	// LastID is the most recently used packet identifier.
 	LastID uint16
-	// Lenient lets other packets arrive before the acknowledgement of a publish, as they do for a
-	// client that subscribes to its own topics.
+	// Lenient allows other packets to arrive before the acknowledgment of a publish, which happens
+	// when a client subscribes to its own topics.
 	Lenient bool
 
 	t      testing.TB
-	queued []any // packets that arrived while the client waited for another one
+	queued []any // packets that arrived while the client was waiting for a specific reply
 }
 
 // Reader is a Client, or a type that embeds one.
@@ -103,7 +103,7 @@ func (c *Client) read() any {
 	return p
 }
 
-// Expect returns the next packet, which must be a P.
+// Expect returns the next packet, which must be of type P.
 func Expect[P any](r Reader) *P {
 	c := r.client()
 	c.t.Helper()
@@ -115,7 +115,7 @@ func Expect[P any](r Reader) *P {
 	return p
 }
 
-// Await returns the next packet that is a P. It discards the packets before it.
+// Await returns the next packet of type P, discarding any packets before it.
 func Await[P any](r Reader) *P {
 	c := r.client()
 	c.t.Helper()
@@ -126,7 +126,8 @@ func Await[P any](r Reader) *P {
 	}
 }
 
-// awaitReply reads until a P arrives that matches, and queues the other packets for Next.
+// awaitReply reads until a matching packet of type P arrives, and queues the other packets for
+// Next.
 func awaitReply[P any](c *Client, matches func(*P) bool) *P {
 	c.t.Helper()
 	for {
@@ -148,8 +149,8 @@ func (c *Client) Ping() {
 	}
 }
 
-// Disconnect sends DISCONNECT and waits until the broker has closed the connection. That is the
-// only sign that the broker has read it.
+// Disconnect sends DISCONNECT and waits until the broker closes the connection, which is the only
+// sign that the broker has read the packet.
 func (c *Client) Disconnect() {
 	c.t.Helper()
 	c.MustSend(&mqtt.Disconnect{})

@@ -1,9 +1,9 @@
-// Package mqtttest is the MQTT client of the tests. It works on single packets (package wire), so a
-// test can send and see exactly what it wants to.
+// Package mqtttest is the MQTT client used by the tests. It works on individual packets (see
+// package wire), so a test controls exactly which packets are sent and sees every packet received.
 //
-// The functions in connect.go return errors and may be called on any goroutine. Two types build on
-// them. A Client goes through an exchange step by step on the test's goroutine, and fails the test
-// on any surprise. An Async acknowledges messages in the background and collects them in an Inbox.
+// The functions in connect.go return errors and may be called from any goroutine. Two types build
+// on them. Client steps through an exchange on the test's goroutine and fails the test on any
+// unexpected packet. Async acknowledges messages in the background and collects them in an Inbox.
 package mqtttest
 
 import (
@@ -42,7 +42,7 @@ func Persistent(p *mqtt.Connect) {
 // V311 selects MQTT 3.1.1.
 func V311(p *mqtt.Connect) { p.Version = mqtt.V311 }
 
-// RefusedError is a reason code with which the broker refused a packet.
+// RefusedError holds the reason code with which the broker refused a packet.
 type RefusedError struct {
 	Code   mqtt.ReasonCode
 	Reason string
@@ -56,8 +56,8 @@ func IsRefused(err error, code mqtt.ReasonCode) bool {
 	return errors.As(err, &refused) && refused.Code == code
 }
 
-// IsClosed reports whether err means that a connection was closed, and not that a read timed out or
-// a packet was malformed.
+// IsClosed reports whether err means that the connection was closed, as opposed to a read timeout
+// or a malformed packet.
 func IsClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
 }
@@ -76,8 +76,8 @@ func Open(addr string, p *mqtt.Connect) (*wire.Conn, *mqtt.Connack, error) {
 	return conn, ack, nil
 }
 
-// OpenRetrying is Open for a node that may be waiting for RocketMQ. Like a real device, it tries
-// again while the answer is "server unavailable".
+// OpenRetrying is like Open, for a node that may be waiting for RocketMQ. Like a real device, it
+// retries while the broker responds with "server unavailable".
 func OpenRetrying(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Connack, err error) {
 	testutil.Within(testutil.Timeout, func() bool {
 		conn, ack, err = Open(addr, p)
@@ -86,7 +86,7 @@ func OpenRetrying(addr string, p *mqtt.Connect) (conn *wire.Conn, ack *mqtt.Conn
 	return conn, ack, err
 }
 
-// Handshake sends CONNECT and reads CONNACK. A refusal is a *RefusedError.
+// Handshake sends CONNECT and reads CONNACK. It returns a *RefusedError if the broker refuses.
 func Handshake(conn *wire.Conn, p *mqtt.Connect) (*mqtt.Connack, error) {
 	ack, err := Call[mqtt.Connack](conn, p)
 	if err != nil {
@@ -98,7 +98,7 @@ func Handshake(conn *wire.Conn, p *mqtt.Connect) (*mqtt.Connack, error) {
 	return ack, nil
 }
 
-// Call sends a packet and reads the next one, which must be a P.
+// Call sends a packet and reads the next packet, which must be of type P.
 func Call[P any](conn *wire.Conn, request wire.Packet) (*P, error) {
 	if err := conn.Send(request); err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func Call[P any](conn *wire.Conn, request wire.Packet) (*P, error) {
 	return Read[P](conn)
 }
 
-// Read reads the next packet, which must be a P.
+// Read reads the next packet, which must be of type P.
 func Read[P any](conn *wire.Conn) (*P, error) {
 	packet, err := conn.Read(testutil.Timeout)
 	if err != nil {
@@ -119,7 +119,7 @@ func Read[P any](conn *wire.Conn) (*P, error) {
 	return p, nil
 }
 
-// Subscription returns a SUBSCRIBE for filters at one QoS.
+// Subscription returns a SUBSCRIBE packet that requests the same QoS for all filters.
 func Subscription(id uint16, qos byte, filters ...string) *mqtt.Subscribe {
 	p := &mqtt.Subscribe{PacketID: id}
 	for _, f := range filters {
@@ -128,11 +128,12 @@ func Subscription(id uint16, qos byte, filters ...string) *mqtt.Subscribe {
 	return p
 }
 
-// Disconnect sends DISCONNECT and waits until the broker has closed the connection. ended is closed
-// by the goroutine that reads conn when its read fails.
+// Disconnect sends DISCONNECT and waits until the broker has closed the connection. The goroutine
+// that reads conn must close ended when its read fails.
 //
-// MQTT does not answer a DISCONNECT, so the close is the only sign that the broker has read it. A
-// test that goes on before that races with the broker, which still delivers to the client.
+// MQTT has no reply to DISCONNECT, so the close is the only sign that the broker has read it. A
+// test that continues earlier races with the broker, which may still deliver messages to the
+// client.
 func Disconnect(conn *wire.Conn, ended <-chan struct{}) {
 	_ = conn.Send(&mqtt.Disconnect{}) // fails only if the connection has already ended
 	select {

@@ -43,7 +43,7 @@ func (c *Client) AwaitSuback(typ mqtt.Type, id uint16) []mqtt.ReasonCode {
 	c.t.Helper()
 	a := awaitReply(c, func(*mqtt.Suback) bool { return true })
 	if a.Type != typ || a.PacketID != id {
-		c.t.Fatalf("read %s of %d, want %s of %d", a.Type, a.PacketID, typ, id)
+		c.t.Fatalf("read %s for packet ID %d, want %s for packet ID %d", a.Type, a.PacketID, typ, id)
 	}
 	return a.Codes
 }
@@ -57,13 +57,13 @@ func (c *Client) Message(topic, payload string, qos byte) *mqtt.Publish {
 	return p
 }
 
-// Publish publishes a message and completes its exchange.
+// Publish publishes a message and completes its QoS handshake.
 func (c *Client) Publish(topic, payload string, qos byte) {
 	c.t.Helper()
 	c.PublishPacket(c.Message(topic, payload, qos))
 }
 
-// PublishRetained is Publish with the RETAIN flag.
+// PublishRetained is like Publish, but sets the RETAIN flag.
 func (c *Client) PublishRetained(topic, payload string, qos byte) {
 	c.t.Helper()
 	p := c.Message(topic, payload, qos)
@@ -71,7 +71,7 @@ func (c *Client) PublishRetained(topic, payload string, qos byte) {
 	c.PublishPacket(p)
 }
 
-// PublishPacket sends a PUBLISH and completes its exchange. Every step must succeed.
+// PublishPacket sends a PUBLISH and completes its QoS handshake. Every step must succeed.
 func (c *Client) PublishPacket(p *mqtt.Publish) {
 	c.t.Helper()
 	c.MustSend(p)
@@ -102,17 +102,17 @@ func (c *Client) SendAck(typ mqtt.Type, id uint16) {
 	c.MustSend(&mqtt.Ack{Type: typ, PacketID: id})
 }
 
-// ExpectAck returns the next packet, which must be the given acknowledgement.
+// ExpectAck returns the next packet, which must be the given acknowledgment.
 func (c *Client) ExpectAck(typ mqtt.Type, id uint16) *mqtt.Ack {
 	c.t.Helper()
 	a := Expect[mqtt.Ack](c)
 	if a.Type != typ || a.PacketID != id {
-		c.t.Fatalf("read %s of %d, want %s of %d", a.Type, a.PacketID, typ, id)
+		c.t.Fatalf("read %s for packet ID %d, want %s for packet ID %d", a.Type, a.PacketID, typ, id)
 	}
 	return a
 }
 
-// ExpectCode reads the next packet, which must be an acknowledgement with the given reason code.
+// ExpectCode reads the next packet, which must be an acknowledgment with the given reason code.
 func (c *Client) ExpectCode(typ mqtt.Type, code mqtt.ReasonCode) {
 	c.t.Helper()
 	if a := Expect[mqtt.Ack](c); a.Type != typ || a.Code != code {
@@ -125,7 +125,7 @@ func (c *Client) awaitAck(typ mqtt.Type, id uint16) *mqtt.Ack {
 	return awaitReply(c, func(a *mqtt.Ack) bool { return a.Type == typ && a.PacketID == id })
 }
 
-// ExpectMessage returns the next packet, which must be the given message. It does not acknowledge.
+// ExpectMessage returns the next packet, which must be the given message, without acknowledging it.
 func (c *Client) ExpectMessage(topic, payload string, qos byte) *mqtt.Publish {
 	c.t.Helper()
 	p := Expect[mqtt.Publish](c)
@@ -151,8 +151,8 @@ func (c *Client) Receive() *mqtt.Publish {
 	return p
 }
 
-// Acknowledge completes the exchange of a message that has arrived. Other packets may arrive before
-// PUBREL.
+// Acknowledge completes the QoS handshake of a received message. Other packets may arrive before
+// the PUBREL.
 func (c *Client) Acknowledge(p *mqtt.Publish) {
 	c.t.Helper()
 	switch p.QoS {

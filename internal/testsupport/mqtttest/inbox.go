@@ -33,7 +33,7 @@ type Inbox struct {
 	all        []Delivery
 	byPayload  map[string][]*mqtt.Publish
 	unreleased map[uint16]bool // QoS 2 packet identifiers
-	changed    chan struct{}   // closed at the next delivery; nil if nobody waits
+	changed    chan struct{}   // closed on the next delivery; nil if there are no waiters
 	lastEnd    error
 }
 
@@ -44,7 +44,7 @@ func (b *Inbox) put(p *mqtt.Publish) {
 		b.byPayload, b.unreleased = map[string][]*mqtt.Publish{}, map[uint16]bool{}
 	}
 	if p.QoS == 2 {
-		if b.unreleased[p.PacketID] { // the same message again [MQTT-4.3.3-10]
+		if b.unreleased[p.PacketID] { // a retransmission [MQTT-4.3.3-10]
 			return
 		}
 		b.unreleased[p.PacketID] = true
@@ -70,7 +70,7 @@ func (b *Inbox) connectionEnded(err error) {
 	b.lastEnd = fmt.Errorf("%w at %s", err, time.Now().Format("15:04:05.000"))
 }
 
-// State describes the inbox for the message of a failed test.
+// State describes the inbox, for use in test failure messages.
 func (b *Inbox) State() string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -91,17 +91,17 @@ func (b *Inbox) Len() int {
 	return len(b.all)
 }
 
-// Count returns how often a payload has arrived.
+// Count returns the number of messages received with the given payload.
 func (b *Inbox) Count(payload string) int { return len(b.Packets(payload)) }
 
-// Packets returns the packets in which a payload has arrived.
+// Packets returns the received packets that have the given payload.
 func (b *Inbox) Packets(payload string) []*mqtt.Publish {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clip(b.byPayload[payload])
 }
 
-// Latest returns the last payload of each topic, unless that payload is empty.
+// Latest returns the last payload of each topic, omitting topics whose last payload is empty.
 func (b *Inbox) Latest() map[string]string {
 	latest := map[string]string{}
 	for _, d := range b.Deliveries() {
@@ -111,7 +111,7 @@ func (b *Inbox) Latest() map[string]string {
 	return latest
 }
 
-// Await waits for the first message with a payload.
+// Await waits for the first message with the given payload.
 func (b *Inbox) Await(payload string) (Delivery, error) {
 	p, err := b.AwaitPacket(payload)
 	if err != nil {
@@ -120,7 +120,7 @@ func (b *Inbox) Await(payload string) (Delivery, error) {
 	return deliveryOf(p), nil
 }
 
-// AwaitPacket is Await, but returns the whole packet.
+// AwaitPacket is like Await, but returns the whole packet.
 func (b *Inbox) AwaitPacket(payload string) (*mqtt.Publish, error) {
 	timeout := time.After(testutil.Timeout)
 	for {

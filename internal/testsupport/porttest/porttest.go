@@ -1,7 +1,8 @@
-// Package porttest gives ports to tests that start a server, or that need an address where nobody listens.
+// Package porttest allocates ports for tests that start a server or need an address with no
+// listener.
 //
-// A port stays reserved while nobody listens on it: before the server has started, and after it was killed. Tests of all
-// processes on the machine respect that.
+// A port stays reserved even while nothing listens on it, such as before the server starts or after
+// it is killed. Reservations apply across all test processes on the machine.
 package porttest
 
 import (
@@ -12,23 +13,25 @@ import (
 	"testing"
 )
 
-// Ports lie above RocketMQ's default ones, and below those that the kernel gives to outgoing connections (32768 and up on Linux).
-// All have five digits, so a relay can put its address in place of a broker's without changing the length of a frame.
+// Ports are taken from above RocketMQ's default ports and below the kernel's ephemeral range (32768
+// and up on Linux). They all have five digits, so a relay can substitute its own address for a
+// broker's without changing the length of a frame.
 const (
 	firstPort = 11_000
 	lastPort  = 32_000
 	tries     = 400
 )
 
-// Row is TCP ports in a row that are reserved until Close.
+// Range is a range of consecutive TCP ports that are reserved until Close.
 type Row struct {
 	First int
 
-	// A UDP socket with the number of each port is its lock. It is not in the server's way, and ends with the process.
+	// Each port is locked by binding the UDP port with the same number. That does not conflict with
+	// a TCP server, and the lock is released when the process exits.
 	locks []net.PacketConn
 }
 
-// Reserve finds n ports in a row that are free and not reserved.
+// Reserve reserves n consecutive ports that are neither in use nor already reserved.
 func Reserve(n int) (*Row, error) {
 	var err error
 	for range tries {
@@ -38,7 +41,7 @@ func Reserve(n int) (*Row, error) {
 		}
 		r.Close()
 	}
-	return nil, fmt.Errorf("no %d free ports in a row after %d tries: %w", n, tries, err)
+	return nil, fmt.Errorf("found no %d consecutive free ports in %d attempts: %w", n, tries, err)
 }
 
 func (r *Row) lock(n int) error {
@@ -57,7 +60,7 @@ func (r *Row) lock(n int) error {
 	return nil
 }
 
-// Close gives the ports back.
+// Close releases the ports.
 func (r *Row) Close() {
 	for _, lock := range r.locks {
 		_ = lock.Close()

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestReservedPortIsGivenToNobodyElse(t *testing.T) {
+func TestPortIsNotReservedTwice(t *testing.T) {
 	r, err := Reserve(4)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestServerListensOnItsReservedPort(t *testing.T) {
 	_ = l.Close()
 }
 
-func TestPortOfAServerIsNotReserved(t *testing.T) {
+func TestPortInUseIsNotReserved(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -40,6 +40,6 @@ func TestPortOfAServerIsNotReserved(t *testing.T) {
 	r.First, _ = strconv.Atoi(port)
 	defer r.Close()
 	if r.lock(1) == nil {
-		t.Errorf("port %s was reserved, although a server listens there", port)
+		t.Errorf("port %s was reserved although a server is listening on it", port)
 	}
 }

@@ -12,20 +12,24 @@ import (
 	"slices"
 )
 
-// ACL is an account that may do everything; whoever signs with another or not at all may do nothing (but see Cluster.Account). 4.9.7 and 5.1.4 keep it in
-// conf/plain_acl.yml (aclEnable=true) and answer others with code 1 (SYSTEM_ERROR); 5.4.0 and 5.5.0 in their store (authenticationEnabled=true), and
-// answer with code 16 (NO_PERMISSION). Secrets shorter than seven characters are refused by 4.9.7 and 5.1.4.
+// ACL holds the credentials of an admin account. Brokers reject requests that are unsigned or
+// signed with other credentials, unless those belong to an account from Cluster.CreateAccount.
+//
+// Versions 4.9.7 and 5.1.4 keep the account in conf/plain_acl.yml (aclEnable=true), reject requests
+// with code 1 (SYSTEM_ERROR), and refuse secrets shorter than seven characters. Versions 5.4.0 and
+// 5.5.0 keep it in their store (authenticationEnabled=true) and reject requests with code 16
+// (NO_PERMISSION).
 type ACL struct {
 	AccessKey, SecretKey string
 }
 
 const (
-	plainACL = "conf/plain_acl.yml" // below rocketmq.home.dir
-	authImpl = "org.apache.rocketmq.auth.authentication.provider."
-	mayImpl  = "org.apache.rocketmq.auth.authorization.provider."
+	plainACL              = "conf/plain_acl.yml" // relative to rocketmq.home.dir
+	authenticationPackage = "org.apache.rocketmq.auth.authentication.provider."
+	authorizationPackage  = "org.apache.rocketmq.auth.authorization.provider."
 )
 
-// plainACL reports whether this version has the older kind.
+// plainACL reports whether this version uses the older, file-based ACL.
 func (c *Cluster) plainACL() bool { return c.opts.Version == V497 || c.opts.Version == V514 }
 
 func (b *Broker) configureACL() error {
@@ -45,11 +49,11 @@ func (b *Broker) configureACL() error {
 		return err
 	}
 	b.Conf("authenticationEnabled", "true")
-	b.Conf("authenticationProvider", authImpl+"DefaultAuthenticationProvider")
-	b.Conf("authenticationMetadataProvider", authImpl+"LocalAuthenticationMetadataProvider")
+	b.Conf("authenticationProvider", authenticationPackage+"DefaultAuthenticationProvider")
+	b.Conf("authenticationMetadataProvider", authenticationPackage+"LocalAuthenticationMetadataProvider")
 	b.Conf("authorizationEnabled", "true")
-	b.Conf("authorizationProvider", mayImpl+"DefaultAuthorizationProvider")
-	b.Conf("authorizationMetadataProvider", mayImpl+"LocalAuthorizationMetadataProvider")
+	b.Conf("authorizationProvider", authorizationPackage+"DefaultAuthorizationProvider")
+	b.Conf("authorizationMetadataProvider", authorizationPackage+"LocalAuthorizationMetadataProvider")
 	b.Conf("initAuthenticationUser", string(user))
 	b.Conf("innerClientAuthenticationCredentials", string(inner))
 	return nil
@@ -61,10 +65,11 @@ func (b *Broker) configurePlainACL(a *ACL) error {
 	return os.WriteFile(filepath.Join(b.dir, plainACL), []byte(yml), 0o600)
 }
 
-// signed adds what AclClientRPCHook adds: the HMAC of all values, in order of their names, and the body.
-func signed(fields map[string]string, body []byte, by *ACL) {
-	fields["AccessKey"] = by.AccessKey
-	mac := hmac.New(sha1.New, []byte(by.SecretKey))
+// signRequest adds the same fields as AclClientRPCHook: the access key, and an HMAC over all field
+// values, sorted by field name, followed by the body.
+func signRequest(fields map[string]string, body []byte, account *ACL) {
+	fields["AccessKey"] = account.AccessKey
+	mac := hmac.New(sha1.New, []byte(account.SecretKey))
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		mac.Write([]byte(fields[name]))
 	}

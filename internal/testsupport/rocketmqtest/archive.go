@@ -10,14 +10,16 @@ import (
 	"sync"
 )
 
-const archivesDir = "archives" // beside lib, in the directory of a version
+const archivesDir = "archives" // next to lib in each version's directory
 
-// archives is the directory with the archives of a version, lib being that of its jars, for the JDK that java is of, by the release that this says it is; it need not be
-// there. It is "" for a JDK that says nothing.
+// archivesPath returns the directory for the class archives of one RocketMQ version and one JDK.
+// lib is the version's jar directory, and java is the JDK's executable. The directory may not exist
+// yet. The JDK is identified by its "release" file, and the result is "" if it has none.
 //
-// An archive has the classes that a server loads as its JVM has them in memory (class data sharing). A start that maps it costs a quarter less. The JVM
-// looks whether an archive is of itself and of the same jars, and does without one otherwise.
-func archives(lib, java string) string {
+// An archive holds the classes that a server loads, in the JVM's in-memory format (class data
+// sharing). Mapping it makes startup 25% cheaper. The JVM ignores an archive that was made by a
+// different JVM or from different jars.
+func archivesPath(lib, java string) string {
 	java, err := filepath.EvalSymlinks(java)
 	if err != nil {
 		return ""
@@ -29,10 +31,11 @@ func archives(lib, java string) string {
 	return filepath.Join(filepath.Dir(lib), archivesDir, fmt.Sprintf("%.6x", sha256.Sum256(append(release, java...))))
 }
 
-// archived is what a server's JVM is told about its archive: to write one when it ends, or to use the one that is there.
-func (s *Server) archived(java string) []string {
-	quiet := "-Xlog:cds*=off" // tests read what a server prints
-	dir := archives(s.c.lib, java)
+// archiveFlags returns the JVM flags that make a server either write a class archive on exit or use
+// the existing archive.
+func (s *Server) archiveFlags(java string) []string {
+	quiet := "-Xlog:cds*=off" // tests parse the server's output
+	dir := archivesPath(s.c.lib, java)
 	switch {
 	case s.c.opts.Measuring || dir == "":
 		return nil
@@ -48,8 +51,10 @@ func (s *Server) archived(java string) []string {
 
 func (s *Server) archiveName() string { return s.main + ".jsa" }
 
-// Archive fetches the versions and makes the archives that their later starts use, unless they are there: by starting and stopping the servers of each, side by
-// side. Those of another JDK are removed. A JDK that cannot make any (before 13) is no error.
+// Archive fetches the given versions and creates any missing class archives, which speed up later
+// starts. It does so by starting and stopping a cluster of each version, in parallel. Archives made
+// by a different JDK are removed. It is not an error if the JDK cannot create archives (before JDK
+// 13).
 func Archive(ctx context.Context, versions ...string) error {
 	java, err := Java()
 	if err != nil {
@@ -63,7 +68,7 @@ func Archive(ctx context.Context, versions ...string) error {
 		}
 		libs = append(libs, lib)
 	}
-	dir, err := cache()
+	dir, err := cacheDir()
 	if err != nil {
 		return err
 	}
@@ -73,28 +78,29 @@ func Archive(ctx context.Context, versions ...string) error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Close() }() // gives the lock back too
+	defer func() { _ = lock.Close() }() // also releases the lock
 	errs := make([]error, len(versions))
 	var wg sync.WaitGroup
 	for i, v := range versions {
-		wg.Go(func() { errs[i] = makeArchivesLocked(v, archives(libs[i], java)) })
+		wg.Go(func() { errs[i] = makeArchivesLocked(v, archivesPath(libs[i], java)) })
 	}
 	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// makeArchivesLocked makes them in a directory beside their place and renames it when they are whole.
-func makeArchivesLocked(version, place string) error {
-	if _, err := os.Stat(place); err == nil || place == "" {
+// makeArchivesLocked creates the archives in a temporary directory and renames it to dest once they
+// are complete.
+func makeArchivesLocked(version, dest string) error {
+	if _, err := os.Stat(dest); err == nil || dest == "" {
 		return nil
 	}
-	if err := os.RemoveAll(filepath.Dir(place)); err != nil {
+	if err := os.RemoveAll(filepath.Dir(dest)); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(place), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Dir(dest), 0o755); err != nil {
 		return err
 	}
-	tmp, err := os.MkdirTemp(filepath.Dir(place), half)
+	tmp, err := os.MkdirTemp(filepath.Dir(dest), partialPrefix)
 	if err != nil {
 		return err
 	}
@@ -107,5 +113,5 @@ func makeArchivesLocked(version, place string) error {
 	if err := errors.Join(stopped, c.namesrv.Stop(), c.Close()); err != nil {
 		return err
 	}
-	return os.Rename(tmp, place)
+	return os.Rename(tmp, dest)
 }

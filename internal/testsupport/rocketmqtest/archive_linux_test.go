@@ -13,17 +13,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Servers that start after Archive use what it made.
+// Servers started after Archive use the archives that it created.
 func TestArchive(t *testing.T) {
-	Need(t, quick)
+	Need(t, fastestVersion)
 	java, err := Java()
 	testutil.Must(t, err)
 	if err := exec.CommandContext(t.Context(), java, "-XX:ArchiveClassesAtExit="+filepath.Join(t.TempDir(), "a.jsa"), "-version").Run(); err != nil {
-		t.Log("this JDK makes no archives:", err)
+		t.Log("this JDK cannot create class archives:", err)
 		return
 	}
-	testutil.Must(t, Archive(t.Context(), quick))
-	c := Start(t, Options{Version: quick})
+	testutil.Must(t, Archive(t.Context(), fastestVersion))
+	c := Start(t, Options{Version: fastestVersion})
 	for _, s := range []*Server{c.NameServer(), c.Broker(0).Server} {
 		maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", s.PID()))
 		testutil.Must(t, err)

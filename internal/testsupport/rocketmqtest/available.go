@@ -9,8 +9,9 @@ import (
 	"testing"
 )
 
-// Available says what is missing to run these versions, or all when none is named: a JDK, or Maven to fetch what is not in the
-// cache. It fetches nothing.
+// Available returns an error if a tool needed to run the given versions is missing: a JDK, or Maven
+// if a version is not cached yet. With no arguments it checks all versions. It does not download
+// anything.
 func Available(versions ...string) error {
 	if len(versions) == 0 {
 		versions = Versions()
@@ -25,10 +26,10 @@ func Available(versions ...string) error {
 	return err
 }
 
-// Java is the path of the program java: JAVA_HOME's, or that on PATH.
+// Java returns the path of the java executable, from JAVA_HOME or else from PATH.
 func Java() (string, error) { return program("java", "JAVA_HOME") }
 
-// Maven is the path of the program mvn: MAVEN_HOME's, or that on PATH.
+// Maven returns the path of the mvn executable, from MAVEN_HOME or else from PATH.
 func Maven() (string, error) { return program("mvn", "MAVEN_HOME") }
 
 func program(name, home string) (string, error) {
@@ -44,10 +45,11 @@ func program(name, home string) (string, error) {
 	return path, nil
 }
 
-// Need fails the test if these versions cannot be run, or all when none is named.
+// Need fails the test if the given versions cannot be run. With no arguments it checks all
+// versions.
 func Need(t testing.TB, versions ...string) {
 	t.Helper()
 	if err := Available(versions...); err != nil {
-		t.Fatalf("RocketMQ cannot be run: %v", err)
+		t.Fatalf("cannot run RocketMQ: %v", err)
 	}
 }

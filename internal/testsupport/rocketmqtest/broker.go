@@ -11,20 +11,20 @@ import (
 	"time"
 )
 
-// commitLogFile is the size of a file of the commit log in bytes, unless somebody measures; 1 GB out of the box. Messages of maxMessageSize (4 MB)
-// fit.
-const commitLogFile = 64 << 20
+// commitLogFileSize is the size of a commit log file in bytes, except with Options.Benchmark, which
+// keeps RocketMQ's default of 1 GB. It is large enough for messages of maxMessageSize (4 MB).
+const commitLogFileSize = 64 << 20
 
-// Broker is a broker: a Server with a store.
+// Broker is a RocketMQ broker, which is a Server with a store.
 type Broker struct {
 	*Server
 
-	told time.Time // when it was last told to register; only Start looks at it
+	lastRegisterRequest time.Time // when it was last asked to register; used only during Start
 }
 
 func brokerName(i int) string { return "broker-" + string(rune('a'+i)) }
 
-// newBroker is the i-th broker, not started.
+// newBroker adds the i-th broker to the cluster without starting it.
 func (c *Cluster) newBroker(i int) error {
 	name := brokerName(i)
 	heap := []string{"-Xms128m", "-Xmx768m", "-XX:MaxDirectMemorySize=512m"}
@@ -51,12 +51,14 @@ func (b *Broker) configure() {
 		"brokerId":          "0",
 		"namesrvAddr":       b.c.Namesrv(),
 		"storePathRootDir":  b.store(),
-		// Not derived from the root by all versions.
+		// Not all versions derive this path from the root directory.
 		"storePathCommitLog":      filepath.Join(b.store(), "commitlog"),
-		"mappedFileSizeCommitLog": strconv.Itoa(commitLogFile),
+		"mappedFileSizeCommitLog": strconv.Itoa(commitLogFileSize),
 		"flushDiskType":           "ASYNC_FLUSH",
-		"cleanFileForciblyEnable": "false", // else messages are dropped when the disk is 85 % full
-		// In ms, the least there is; 30 s out of the box. So long a name server that was started again does not know it.
+		// otherwise messages are deleted when the disk is 85% full
+		"cleanFileForciblyEnable": "false",
+		// The minimum, in milliseconds; the default is 30 s. A restarted name server does not know
+		// the broker for up to this long.
 		"registerNameServerPeriod": "10000",
 	} {
 		b.conf[key] = value
@@ -67,28 +69,32 @@ func (b *Broker) configure() {
 	if b.c.opts.Measuring {
 		delete(b.conf, "mappedFileSizeCommitLog")
 	} else {
-		b.rest()
+		b.reduceIdleCPU()
 	}
 	for key, value := range b.c.opts.BrokerConf {
 		b.conf[key] = value
 	}
 }
 
-// rest keeps an idle broker of 5.x from using a processor: by 4 % instead of 47 % of one core in the first seconds.
-//   - TransactionMetricsFlushService (5.4.0, 5.5.0) spins until the first transactionMetricFlushInterval is over, 10 s out of the box. It writes a small file
-//     at its end, so a shorter one costs as well.
-//   - TimerFlushService (TimerMessageStore) compares all 37 MB of the timer wheel byte by byte, every second out of the box. Timers
-//     work all the same.
-//   - Six threads look for timers that are due, 100 times a second each. Two do, too.
-func (b *Broker) rest() {
+// reduceIdleCPU lowers the CPU usage of an idle 5.x broker from 47% to 4% of one core during its
+// first seconds.
+//   - TransactionMetricsFlushService (5.4.0, 5.5.0) spins until the first
+//     transactionMetricFlushInterval has passed, which is 10 s by default. It writes a small file
+//     after each interval, so a very short interval is expensive too.
+//   - TimerFlushService (TimerMessageStore) compares all 37 MB of the timer wheel byte by byte,
+//     every second by default. Timers still work with a longer interval.
+//   - By default six threads each poll for expired timers 100 times per second. Two threads are
+//     enough.
+func (b *Broker) reduceIdleCPU() {
 	b.conf["transactionMetricFlushInterval"] = "250"
 	b.conf["timerFlushIntervalMs"] = "600000"
 	b.conf["timerPutMessageThreadNum"] = "1"
 	b.conf["timerGetMessageThreadNum"] = "1"
 }
 
-// Start is Server.Start. Files of queues that have nothing in them are removed before: a kill may have come between the moment when one was made and when it got its size,
-// and a broker of 4.9.7 does not start then ("length not matched message store config value").
+// Start is like Server.Start, but first removes empty consume queue files. A kill can leave one
+// behind if it comes after the file is created but before it is sized, and a 4.9.7 broker then
+// refuses to start ("length not matched message store config value").
 func (b *Broker) Start() error {
 	if err := removeEmpty(filepath.Join(b.store(), "consumequeue")); err != nil {
 		return err
@@ -96,22 +102,23 @@ func (b *Broker) Start() error {
 	return b.Server.Start()
 }
 
-// Move gives a broker that does not run another address, as a pod that is started again has, or a slave that becomes the master. Its name and its store stay.
+// Move gives a stopped broker a new address, as happens when a pod is restarted or a slave becomes
+// the master. The broker keeps its name and its store.
 func (b *Broker) Move() error {
 	if b.Running() {
-		return fmt.Errorf("move %s: it runs", b.Name)
+		return fmt.Errorf("move %s: still running", b.Name)
 	}
-	p, err := takePorts()
+	p, err := reservePorts()
 	if err != nil {
 		return err
 	}
-	b.left = append(b.left, b.ports)
+	b.oldPorts = append(b.oldPorts, b.ports)
 	b.ports, b.Addr = p, p.addr(b.c.opts.host())
 	b.Conf("listenPort", strconv.Itoa(p.listen()))
 	return nil
 }
 
-// removeEmpty removes the empty files below dir, which need not be there.
+// removeEmpty removes the empty files under dir. It is not an error if dir does not exist.
 func removeEmpty(dir string) error {
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || !d.Type().IsRegular() {

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// childEnv makes this test binary a process that starts a cluster and waits.
+// childEnv makes this test binary start a cluster and wait, instead of running tests.
 const childEnv = "ROCKETMQTEST_CHILD"
 
 func TestMain(m *testing.M) {
@@ -25,19 +25,19 @@ func TestMain(m *testing.M) {
 }
 
 func child() int {
-	c, err := Launch(Options{Version: quick})
+	c, err := Launch(Options{Version: fastestVersion})
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
 	fmt.Println(c.dir, c.NameServer().PID(), c.Broker(0).PID())
-	_, _ = os.Stdin.Read(make([]byte, 1)) // never: it is killed
+	_, _ = os.Stdin.Read(make([]byte, 1)) // blocks until the parent kills this process
 	return 0
 }
 
-// No server outlives a test process that is killed.
+// The servers exit when the test process is killed.
 func TestServersDieWithTheTest(t *testing.T) {
-	Need(t, quick)
+	Need(t, fastestVersion)
 	exe, err := os.Executable()
 	testutil.Must(t, err)
 	cmd := exec.CommandContext(t.Context(), exe)
@@ -60,7 +60,7 @@ func TestServersDieWithTheTest(t *testing.T) {
 		t.Fatalf("%q: %v", line, err)
 	}
 	for _, pid := range pids {
-		testutil.Eventually(t, fmt.Sprintf("server %d ends with its test", pid), func() bool { return syscall.Kill(pid, 0) != nil })
+		testutil.Eventually(t, fmt.Sprintf("server %d exits with its test", pid), func() bool { return syscall.Kill(pid, 0) != nil })
 	}
 	testutil.Must(t, os.RemoveAll(dir))
 }

@@ -4,5 +4,6 @@ package rocketmqtest
 
 import "syscall"
 
-// dieWithTest leaves children in the test's process group, so that an interrupt from the terminal ends them too.
+// dieWithTest leaves child processes in the test's process group, so that an interrupt from the
+// terminal stops them too.
 func dieWithTest() *syscall.SysProcAttr { return nil }

@@ -14,22 +14,26 @@ import (
 // Cluster is a name server and its brokers.
 type Cluster struct {
 	opts    Options
-	lib     string // directory of the jars
-	dir     string // of all that it writes; ends with Close
+	lib     string // directory that holds the jars
+	dir     string // holds all files of the cluster; removed by Close
 	tls     *certificates
 	namesrv *Server
 	brokers []*Broker
-	archive string // directory into which its servers write archives when they end; "": they use those that are there
+	// directory where the servers write class archives on exit; if "", they use the existing
+	// archives
+	archive string
 	closed  atomic.Bool
 
-	prefix string      // of one test's system topics; set only by Shared
-	owner  *rpc.Client // the process that runs the servers; nil if it is this one
+	prefix string      // prefix of one test's system topics; set only by Shared
+	owner  *rpc.Client // the process that runs the servers; nil if this process runs them
 }
 
-// Launch fetches the version if it is not there, starts a cluster and returns when the name server knows all brokers. The caller closes it.
+// Launch fetches the version if necessary, starts a cluster, and returns once all brokers have
+// registered with the name server. The caller must close the cluster.
 func Launch(o Options) (*Cluster, error) { return launch(o, "") }
 
-// launch is Launch of a cluster that makes archives, unless archive is "".
+// launch implements Launch. If archive is not "", the servers write class archives to that
+// directory.
 func launch(o Options, archive string) (*Cluster, error) {
 	if err := o.validate(); err != nil {
 		return nil, err
@@ -76,7 +80,7 @@ func (c *Cluster) launch() error {
 	return err
 }
 
-// each does the same with all brokers side by side.
+// each calls do for all brokers in parallel.
 func (c *Cluster) each(do func(*Broker) error) error {
 	errs := make([]error, len(c.brokers))
 	var wg sync.WaitGroup
@@ -87,7 +91,7 @@ func (c *Cluster) each(do func(*Broker) error) error {
 	return errors.Join(errs...)
 }
 
-// Close kills what runs and removes what it wrote. Only the first call does something.
+// Close kills the running servers and removes their files. Later calls do nothing.
 func (c *Cluster) Close() error {
 	if c.closed.Swap(true) {
 		return nil
@@ -101,32 +105,32 @@ func (c *Cluster) Close() error {
 	return os.RemoveAll(c.dir)
 }
 
-// Namesrv is the address of the name server, host:port.
+// Namesrv returns the host:port address of the name server.
 func (c *Cluster) Namesrv() string { return c.namesrv.Addr }
 
-// NameServer is the name server, to end and to start again. It begins with an empty route: brokers that run register within 10 s
-// (registerNameServerPeriod).
+// NameServer returns the name server, so that a test can stop and restart it. It restarts with an
+// empty route table, and running brokers register again within 10 s (registerNameServerPeriod).
 func (c *Cluster) NameServer() *Server { return c.namesrv }
 
-// Broker is the i-th broker, from 0.
+// Broker returns the i-th broker, counting from 0.
 func (c *Cluster) Broker(i int) *Broker { return c.brokers[i] }
 
-// Brokers is how many there are.
+// Brokers returns the number of brokers.
 func (c *Cluster) Brokers() int { return len(c.brokers) }
 
-// Version is the version of RocketMQ that runs.
+// Version returns the cluster's RocketMQ version.
 func (c *Cluster) Version() string { return c.opts.Version }
 
-// IPv6 says that its servers are at ::1.
+// IPv6 reports whether the servers listen on ::1.
 func (c *Cluster) IPv6() bool { return c.opts.IPv6 }
 
-// newServer makes the directory and takes the ports of a server that is then started.
+// newServer creates a server's directory and reserves its ports, without starting it.
 func (c *Cluster) newServer(name, main string, heap ...string) (*Server, error) {
 	dir := filepath.Join(c.dir, name)
 	if err := writeLogConf(dir); err != nil {
 		return nil, err
 	}
-	p, err := takePorts()
+	p, err := reservePorts()
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +140,7 @@ func (c *Cluster) newServer(name, main string, heap ...string) (*Server, error) 
 		props: c.tlsProperties(),
 		conf: map[string]string{
 			"listenPort":  fmt.Sprint(p.listen()),
-			"bindAddress": c.opts.host(), // of 5.x; 4.9.7 listens everywhere
+			"bindAddress": c.opts.host(), // 5.x only; 4.9.7 listens on all addresses
 		},
 	}
 	return s, nil
@@ -150,8 +154,8 @@ func (c *Cluster) newNamesrv() error {
 		return err
 	}
 	s.ready = func(ctx context.Context) (bool, error) {
-		_, err := c.registered(ctx, "")
-		return err == nil, nil // asked again
+		_, err := c.isRegistered(ctx, "")
+		return err == nil, nil // keep polling after an error
 	}
 	c.namesrv = s
 	return nil

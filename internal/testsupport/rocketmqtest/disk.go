@@ -2,32 +2,37 @@ package rocketmqtest
 
 import "fmt"
 
-// mostDisk is how full a disk may be, in percent: above it brokers take no messages, and no setting of 5.x raises that.
-const mostDisk = 90
+// maxDiskUsage is the disk usage, in percent, above which brokers reject messages. No 5.x setting
+// raises this limit.
+const maxDiskUsage = 90
 
-// checkDisk returns an error when brokers would take no messages on the disk that dir is on.
+// checkDisk returns an error if the disk that holds dir is too full for brokers to accept messages.
 func checkDisk(dir string) error {
 	used, err := usedDisk(dir)
 	if err != nil {
-		return fmt.Errorf("disk of %s: %w", dir, err)
+		return fmt.Errorf("get disk usage of %s: %w", dir, err)
 	}
-	if used >= mostDisk {
-		return fmt.Errorf("the disk of %s is %d %% full, and RocketMQ takes no messages from %d %% on: free some space", dir, used, mostDisk)
+	if used >= maxDiskUsage {
+		return fmt.Errorf("the disk of %s is %d%% full, and RocketMQ rejects messages at %d%% or more; free some space", dir, used, maxDiskUsage)
 	}
 	return nil
 }
 
-// anyPath makes a broker find none in the paths of its commit log: it is the regular expression that separates them.
+// anyPath is a separator regexp that matches the whole list of commit log paths, so that splitting
+// the list yields no paths.
 const anyPath = ".+"
 
-// DiskFull makes the broker refuse writes for want of disk space from its next Start on, or accept them again. It answers sends with code 14
-// (SERVICE_NOT_AVAILABLE), and goes on serving reads.
+// DiskFull sets whether the broker behaves as if its disk were full, starting with its next Start.
+// Such a broker rejects sends with code 14 (SERVICE_NOT_AVAILABLE) and continues to serve reads.
 //
-// 4.9.7 looks at its disk a second after it has started; 5.x only a minute after, and until then takes messages.
+// Version 4.9.7 checks its disk one second after startup. Version 5.x checks only after a minute,
+// and accepts messages until then.
 //
-// CleanCommitLogService (DefaultMessageStore) takes the least of the ratios of disk in use of all paths of the commit log, starting from
-// 100, and compares it with diskSpaceWarningLevelRatio, which 5.x does not let fall below 0.35: on a disk that is emptier nothing
-// makes that ratio true. But without a path the 100 stays. The file queue looks for the separator as a plain string, and finds one path.
+// CleanCommitLogService (DefaultMessageStore) computes the minimum disk usage ratio over all commit
+// log paths, starting from 100, and compares it with diskSpaceWarningLevelRatio. 5.x does not allow
+// that threshold to be below 0.35, so lowering it does not work on an emptier disk. Instead,
+// DiskFull makes the list of paths empty, which leaves the minimum at 100. The mapped file queue is
+// not affected, because it treats the separator as a plain string and so still finds one path.
 func (b *Broker) DiskFull(full bool) {
 	splitter := ""
 	if full {

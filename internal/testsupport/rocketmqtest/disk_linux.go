@@ -2,7 +2,7 @@ package rocketmqtest
 
 import "syscall"
 
-// usedDisk returns how full the disk of a directory is, in percent, as brokers count.
+// usedDisk returns the usage of the disk that holds dir, in percent, computed as brokers do.
 func usedDisk(dir string) (percent uint64, err error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {

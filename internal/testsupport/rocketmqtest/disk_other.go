@@ -2,5 +2,5 @@
 
 package rocketmqtest
 
-// usedDisk is not known here.
+// usedDisk always returns 0, because disk usage is measured only on Linux.
 func usedDisk(string) (percent uint64, err error) { return 0, nil }

@@ -1,7 +1,8 @@
-// Package rocketmqtest runs real RocketMQ servers for tests: a name server and brokers, each a JVM of its own, on ports of
-// 127.0.0.1 and with a store in a temporary directory. They can be stopped, killed, paused, and started again on the same store and ports.
+// Package rocketmqtest runs real RocketMQ servers for tests. The name server and each broker run in
+// separate JVMs, listen on 127.0.0.1, and keep their store in a temporary directory. They can be
+// stopped, killed, paused, and restarted with the same store and ports.
 //
-// Tests share one cluster, because it takes seconds and most of a core to start:
+// Tests share one cluster, because starting one takes several seconds and most of a core:
 //
 //	func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 //
@@ -10,16 +11,26 @@
 //		send(t, c.Namesrv(), c.SystemTopicPrefix())
 //	}
 //
-// A test that needs another version or other settings, or that stops servers, gets its own cluster
-// from Start and belongs to "make test-long". Launch and Close are for programs.
+// A test that needs a different version or different settings, or that stops servers, gets its own
+// cluster from Start and belongs in "make test-long". Launch and Close are for programs other than
+// tests.
 //
-// The servers run as they are installed, with these differences: TLS is off unless asked for, since the certificates that
-// they make up at every start take 1.5 s each; the JIT compiler stops at its first tier, bytecode is not verified, and the collector is the serial one; files of the
-// commit log have 64 MB; what keeps a broker of 5.x busy that has nothing to do is done less often (Broker.rest); a broker is told to register when it starts
-// (Broker.register), and does so every 10 s. So nothing here says how fast RocketMQ is, but with Options.Measuring.
+// The servers differ from a default installation in these ways:
+//   - TLS is off unless requested, because generating a certificate takes each server 1.5 s at
+//     every startup.
+//   - The JVM uses only the first JIT tier, skips bytecode verification, and uses the serial
+//     garbage collector.
+//   - Commit log files are 64 MB.
+//   - Background tasks that keep an idle 5.x broker busy run less often (Broker.reduceIdleCPU).
+//   - A broker is asked to register at startup (Broker.register), and registers every 10 s.
 //
-// The jars come from Maven Central, through mvn, into the user's cache directory, once for all test processes; see Fetch. Beside them are archives of
-// classes that make a start cheaper, after make tools; see Archive.
+// As a result, the servers are not representative of RocketMQ's performance unless
+// Options.Benchmark is set.
 //
-// On Linux the servers end with the test process, however that ends; elsewhere only with Close.
+// Fetch downloads the jars from Maven Central with mvn into the user's cache directory, which all
+// test processes share. "make tools" also creates class archives there, which make startup cheaper;
+// see Archive.
+//
+// On Linux the servers exit with the test process, even if it is killed. On other systems only
+// Close stops them.
 package rocketmqtest

@@ -10,31 +10,36 @@ import (
 	"time"
 )
 
-// Group says how the brokers of a cluster stand to each other.
+// Group is the replication mode of a cluster's brokers.
 type Group int
 
-// What there is. In all but Masters the brokers have one broker name, GroupName, and one of them is the master.
+// The replication modes. In every mode except Masters, the brokers share the broker name GroupName
+// and one of them is the master.
 const (
-	Masters    Group = iota // each broker has queues of its own
-	Replicas                // the first broker is the master for good, the others copy from it
-	DLedger                 // they elect a leader, which is the master (enableDLegerCommitLog)
-	Controlled              // a controller in the name server names the master; from 5.0 on
+	Masters Group = iota // no replication; each broker has its own queues
+	// the first broker is the permanent master, and the others replicate from it
+	Replicas
+	DLedger // the brokers elect the master (enableDLegerCommitLog)
+	// a controller in the name server chooses the master; requires 5.0 or newer
+	Controlled
 )
 
-// GroupName is the broker name that all brokers of a group have.
+// GroupName is the broker name shared by all brokers of a group.
 const GroupName = "broker-group"
 
-// free is the address at the one of a server's four ports that RocketMQ does not take by itself: of a broker for DLedger, of a name server for its controller.
-func (p ports) free() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.listen()-1)) }
+// spareAddr returns the address of the one port, out of a server's four, that RocketMQ does not use
+// by default. A broker uses it for DLedger, and a name server for its controller.
+func (p ports) spareAddr() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(p.listen()-1)) }
 
-// joinGroups tells the brokers of each other. They have their ports, and do not run.
+// joinGroups configures the brokers for the cluster's replication mode. It must be called after
+// their ports are reserved and before they start.
 func (c *Cluster) joinGroups() {
 	if c.opts.OtherCluster {
 		c.brokers[len(c.brokers)-1].Conf("brokerClusterName", "OtherCluster")
 	}
 	var peers []string
 	for i, b := range c.brokers {
-		peers = append(peers, fmt.Sprintf("n%d-%s", i, b.ports.free()))
+		peers = append(peers, fmt.Sprintf("n%d-%s", i, b.ports.spareAddr()))
 	}
 	for i, b := range c.brokers {
 		if c.opts.Group == Masters {
@@ -49,7 +54,9 @@ func (c *Cluster) joinGroups() {
 			}
 		case DLedger:
 			b.Conf("enableDLegerCommitLog", "true")
-			b.Conf("brokerRole", "SLAVE") // until it is elected: a master would take messages before it knows where its queues end, and lose some
+			// A broker stays a slave until it is elected. As a master it would accept messages
+			// before it knows where its queues end, and lose some of them.
+			b.Conf("brokerRole", "SLAVE")
 			b.Conf("brokerId", "1")
 			b.Conf("dLegerGroup", GroupName)
 			b.Conf("dLegerPeers", strings.Join(peers, ";"))
@@ -57,14 +64,16 @@ func (c *Cluster) joinGroups() {
 		case Controlled:
 			b.Conf("enableControllerMode", "true")
 			b.Conf("controllerAddr", c.controller())
-			b.Conf("brokerId", "") // the controller gives them
+			b.Conf("brokerId", "") // the controller assigns broker IDs
 		}
 	}
 }
 
-func (c *Cluster) controller() string { return c.namesrv.ports.free() }
+func (c *Cluster) controller() string { return c.namesrv.ports.spareAddr() }
 
-// configureNamesrv has the name server know what its brokers are: slaves may act as master when they have enableSlaveActingMaster, and of Controlled ones it is the controller too.
+// configureNamesrv configures the name server for the cluster's replication mode. With Replicas, it
+// lets slaves that have enableSlaveActingMaster act as the master. With Controlled, it also runs
+// the controller.
 func (c *Cluster) configureNamesrv() {
 	if c.opts.Group == Replicas {
 		c.namesrv.Conf("supportActingMaster", "true")
@@ -79,22 +88,24 @@ func (c *Cluster) configureNamesrv() {
 	c.namesrv.Conf("controllerStorePath", c.dir+"/controller")
 }
 
-// masterAddr finds the broker with id 0 in the list of all brokers; names of numbers are not quoted there.
+// masterAddr matches the address of the broker with ID 0 in the cluster info, whose JSON does not
+// always quote numeric keys.
 var masterAddr = regexp.MustCompile(`[{,]"?0"?:"([^"]+)"`)
 
-// Master waits for the name server to name a master of the group that runs, and returns it. A controller gives the role to nobody who lacks messages, so until all have them is
-// waited for too.
+// Master waits until the name server lists a running master for the group, and returns it. With
+// Controlled, it also waits until all replicas are in sync, because the controller never promotes a
+// replica that is missing messages.
 func (c *Cluster) Master() (*Broker, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
 	var master *Broker
 	err := poll(ctx, func() (bool, error) {
-		a, err := c.ask(ctx, c.Namesrv(), clusterInfo, nil, nil)
+		a, err := c.request(ctx, c.Namesrv(), clusterInfo, nil, nil)
 		if err != nil {
-			return false, nil // asked again
+			return false, nil // keep polling after an error
 		}
 		if addr := masterAddr.FindSubmatch(a.body); addr != nil {
-			master = c.running(string(addr[1]))
+			master = c.runningBroker(string(addr[1]))
 		}
 		return master != nil && (c.opts.Group != Controlled || c.inSync(ctx) && c.knowsSlaves(ctx, master)), nil
 	})
@@ -109,21 +120,23 @@ const (
 	getSyncState = 1006 // RequestCode.CONTROLLER_GET_SYNC_STATE_DATA
 )
 
-// inSync reports whether the controller knows no broker of the group that lacks messages of the master.
+// inSync reports whether the controller considers all brokers of the group to be in sync with the
+// master.
 func (c *Cluster) inSync(ctx context.Context) bool {
-	a, err := c.ask(ctx, c.controller(), getSyncState, nil, []byte(`["`+GroupName+`"]`))
+	a, err := c.request(ctx, c.controller(), getSyncState, nil, []byte(`["`+GroupName+`"]`))
 	return err == nil && strings.Contains(string(a.body), `"notInSyncReplicas":[]`)
 }
 
-// knowsSlaves reports whether the master counts all other brokers as in sync. It learns that after the controller does. As long as it counts none, it
-// shows messages that no slave has (CommitLog.getConfirmOffset).
+// knowsSlaves reports whether the master considers all other brokers to be in sync, which it learns
+// later than the controller does. While it has no in-sync slaves, the master lets consumers read
+// messages that are not yet replicated (CommitLog.getConfirmOffset).
 func (c *Cluster) knowsSlaves(ctx context.Context, master *Broker) bool {
-	a, err := c.ask(ctx, master.Addr, getHAStatus, nil, nil)
+	a, err := c.request(ctx, master.Addr, getHAStatus, nil, nil)
 	return err == nil && strings.Contains(string(a.body), fmt.Sprintf(`"inSyncSlaveNums":%d`, len(c.brokers)-1))
 }
 
-// running is the broker with this address, if it runs.
-func (c *Cluster) running(addr string) *Broker {
+// runningBroker returns the running broker at addr, or nil if there is none.
+func (c *Cluster) runningBroker(addr string) *Broker {
 	for _, b := range c.brokers {
 		if b.Addr == addr && b.Running() {
 			return b

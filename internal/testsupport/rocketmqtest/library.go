@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	fetchTimeout = 10 * time.Minute // some 90 MB a version, behind a slow line
-	half         = "fetch-"         // begins the name of a directory that is being fetched
-	copyGoal     = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
+	fetchTimeout  = 10 * time.Minute // enough for about 90 MB per version on a slow connection
+	partialPrefix = "fetch-"         // prefix of directories that are still being filled
+	copyGoal      = "org.apache.maven.plugins:maven-dependency-plugin:3.6.1:copy-dependencies"
 )
 
-// pom names what a name server, a broker and mqadmin need; Maven adds what those need in turn.
+// pom lists the artifacts for a name server, a broker and mqadmin. Maven adds their dependencies.
 const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>rocketmqtt</groupId><artifactId>rocketmqtest</artifactId><version>1</version><packaging>pom</packaging>
@@ -32,9 +32,10 @@ const pom = `<project xmlns="http://maven.apache.org/POM/4.0.0">
 </project>
 `
 
-// cache is the directory that has version/lib for every version fetched. It is the user's, not the checkout's: a version never changes,
-// all of them are 440 MB with their archives, and with several checkouts each of them would need its own. XDG_CACHE_HOME moves it.
-func cache() (string, error) {
+// cacheDir returns the directory that holds version/lib for each fetched version. It is per user
+// instead of per checkout, because a version never changes and all versions take 440 MB with their
+// archives. Set XDG_CACHE_HOME to move it.
+func cacheDir() (string, error) {
 	dir, err := os.UserCacheDir()
 	if err != nil {
 		return "", err
@@ -42,59 +43,63 @@ func cache() (string, error) {
 	return filepath.Join(dir, "rocketmqtt", "rocketmq"), nil
 }
 
-// Cached is the directory with the jars of a version, or why there is none. It is there whole or not at all.
+// Cached returns the jar directory of a version, or an error if the version has not been fetched.
+// The directory is created atomically, so it is never incomplete.
 func Cached(version string) (string, error) {
 	if !slices.Contains(Versions(), version) {
-		return "", fmt.Errorf("version %q of RocketMQ is not one of %v", version, Versions())
+		return "", fmt.Errorf("RocketMQ version %q is not one of %v", version, Versions())
 	}
-	dir, err := cache()
+	dir, err := cacheDir()
 	if err != nil {
 		return "", err
 	}
 	lib := filepath.Join(dir, version, "lib")
 	if _, err := os.Stat(lib); err != nil {
-		return "", fmt.Errorf("RocketMQ %s is not fetched: %w", version, err)
+		return "", fmt.Errorf("RocketMQ %s has not been fetched: %w", version, err)
 	}
 	return lib, nil
 }
 
-// Fetch fetches a version unless it is there, and returns the directory with its jars. Test processes may do so side by side: one fetches
-// and the others wait for it. Maven takes from its own repository (~/.m2) what is there, and settings.xml's mirrors count.
+// Fetch downloads a version unless it is cached, and returns its jar directory. Several test
+// processes may call it concurrently, in which case one downloads and the others wait. Maven reuses
+// the artifacts in its local repository (~/.m2) and honors the mirrors in settings.xml.
 func Fetch(ctx context.Context, version string) (string, error) {
 	if lib, err := Cached(version); err == nil || !slices.Contains(Versions(), version) {
 		return lib, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	dir, err := cache()
+	dir, err := cacheDir()
 	if err != nil {
 		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	// One lock for all versions: Maven 3 does not expect another one in its repository.
+	// All versions share one lock, because Maven 3 does not support concurrent access to its
+	// repository.
 	lock, err := lockFile(ctx, filepath.Join(dir, "lock"))
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = lock.Close() }() // gives the lock back too
+	defer func() { _ = lock.Close() }() // also releases the lock
 	if lib, err := Cached(version); err == nil {
-		return lib, nil // by whom we waited for
+		return lib, nil // another process fetched it while we waited for the lock
 	}
-	if err := removeHalvesLocked(dir); err != nil {
+	if err := removePartialLocked(dir); err != nil {
 		return "", err
 	}
 	return fetch(ctx, dir, version)
 }
 
-// fetch has Maven copy the jars into a directory beside their place and renames it when it is whole.
+// fetch runs Maven to copy the jars into a temporary directory, and renames the directory into
+// place once it is complete.
 func fetch(ctx context.Context, dir, version string) (string, error) {
 	maven, err := Maven()
 	if err != nil {
 		return "", err
 	}
-	tmp, err := os.MkdirTemp(dir, half)
+	tmp, err := os.MkdirTemp(dir, partialPrefix)
 	if err != nil {
 		return "", err
 	}
@@ -103,30 +108,31 @@ func fetch(ctx context.Context, dir, version string) (string, error) {
 	if err := os.WriteFile(project, []byte(strings.Replace(pom, "VERSION", version, 1)), 0o600); err != nil {
 		return "", err
 	}
-	whole := filepath.Join(tmp, version)
+	staged := filepath.Join(tmp, version)
 	cmd := exec.CommandContext(ctx, maven, "--batch-mode", "--quiet", "--strict-checksums", "--file", project, copyGoal,
-		"-DincludeScope=runtime", "-DoutputDirectory="+filepath.Join(whole, "lib"))
+		"-DincludeScope=runtime", "-DoutputDirectory="+filepath.Join(staged, "lib"))
 	cmd.SysProcAttr = dieWithTest()
-	cmd.WaitDelay = time.Second // for what it started and left behind with our pipe
+	cmd.WaitDelay = time.Second // in case Maven leaves a child process that holds our pipe open
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("fetch RocketMQ %s with Maven: %w\n%s", version, err, out)
 	}
-	if err := os.Rename(whole, filepath.Join(dir, version)); err != nil {
+	if err := os.Rename(staged, filepath.Join(dir, version)); err != nil {
 		return "", err
 	}
 	return Cached(version)
 }
 
-// removeHalvesLocked removes what processes left that were killed while they fetched.
-func removeHalvesLocked(dir string) error {
-	halves, err := filepath.Glob(filepath.Join(dir, half+"*"))
-	for _, name := range halves {
+// removePartialLocked removes the incomplete downloads of processes that were killed.
+func removePartialLocked(dir string) error {
+	partial, err := filepath.Glob(filepath.Join(dir, partialPrefix+"*"))
+	for _, name := range partial {
 		err = errors.Join(err, os.RemoveAll(name))
 	}
 	return err
 }
 
-// lockFile takes the lock of a file, which is made when it is not there; who closes the file gives it back.
+// lockFile takes an exclusive lock on a file, creating it if necessary. Closing the file releases
+// the lock.
 func lockFile(ctx context.Context, name string) (*os.File, error) {
 	f, err := os.OpenFile(name, os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {

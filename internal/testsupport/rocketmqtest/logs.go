@@ -16,7 +16,8 @@ const (
 	tailBytes = 64 << 10
 )
 
-// logConf is what 4.9.7 has to find in conf/; 5.x brings its own.
+// logConf is the logback configuration that 4.9.7 requires in conf/. Version 5.x has a built-in
+// one.
 const logConf = `<configuration>
   <appender name="main" class="ch.qos.logback.core.FileAppender">
     <file>${user.home}/logs/rocketmqlogs/%s.log</file>
@@ -31,7 +32,7 @@ const logConf = `<configuration>
 </configuration>
 `
 
-// writeLogConf makes a server's directory.
+// writeLogConf creates a server's directory and writes its logback configuration.
 func writeLogConf(dir string) error {
 	conf := filepath.Join(dir, "conf")
 	if err := os.MkdirAll(conf, 0o700); err != nil {
@@ -45,7 +46,7 @@ func writeLogConf(dir string) error {
 	return nil
 }
 
-// Log is the ends of what it has printed and logged in all its lives.
+// Log returns the last lines of the server's output and log files, which span restarts.
 func (s *Server) Log() string {
 	var all strings.Builder
 	logs := filepath.Join(s.dir, "logs", "rocketmqlogs")
@@ -62,7 +63,7 @@ func (s *Server) Log() string {
 	return all.String()
 }
 
-// Logs is that of all servers.
+// Logs returns the concatenated Log of all servers.
 func (c *Cluster) Logs() string {
 	all := c.namesrv.Log()
 	for _, b := range c.brokers {
@@ -71,7 +72,7 @@ func (c *Cluster) Logs() string {
 	return all
 }
 
-// LogsOnFailure makes the ends of the servers' logs a part of the test's, when that fails.
+// LogsOnFailure adds the last lines of the servers' logs to the test log if the test fails.
 func (c *Cluster) LogsOnFailure(t testing.TB) {
 	t.Helper()
 	t.Cleanup(func() {
@@ -81,7 +82,7 @@ func (c *Cluster) LogsOnFailure(t testing.TB) {
 	})
 }
 
-// tail is the last lines of a file, of which it reads no more than tailBytes.
+// tail returns the last lines of a file, reading at most tailBytes.
 func tail(name string) (string, error) {
 	f, err := os.Open(name)
 	if err != nil {

@@ -9,42 +9,50 @@ import (
 
 const maxBrokers = 8
 
-// Options of a cluster. The zero value is one broker of version Default.
+// Options configures a cluster. The zero value means one broker of version Default.
 type Options struct {
 	Version string
-	Brokers int // 0: one; broker-a, broker-b and so on, all masters of one cluster, unless Group says else
+	// Brokers is the number of brokers, where 0 means one. They are named broker-a, broker-b and so
+	// on, and are all masters in one cluster unless Group says otherwise.
+	Brokers int
 	Group   Group
 
-	// OtherCluster has the last broker be in a cluster of its own, which is called OtherCluster. The others are in DefaultCluster.
+	// OtherCluster puts the last broker in a separate cluster named OtherCluster. The other brokers
+	// are in DefaultCluster.
 	OtherCluster bool
 
-	// BrokerConf are further lines of every broker.conf, for example enableLmq and enableMultiDispatch. Names, ports and paths are the kit's.
+	// BrokerConf holds additional settings for every broker.conf, such as enableLmq and
+	// enableMultiDispatch. Names, ports and paths are set by this package and cannot be overridden.
 	BrokerConf map[string]string
 
-	// SyncFlush makes brokers answer a send when it is on disk (flushDiskType=SYNC_FLUSH), not before.
+	// SyncFlush makes brokers acknowledge a send only after the message is on disk
+	// (flushDiskType=SYNC_FLUSH).
 	SyncFlush bool
 
-	// ACL makes brokers want signed requests; nil: they take all.
+	// ACL makes brokers require signed requests. If it is nil, they accept all requests.
 	ACL *ACL
 
 	TLS TLS
 
-	// IPv6 has all servers at ::1. Brokers register it as people write brokerIP1, without brackets.
+	// IPv6 makes all servers listen on ::1. Brokers register that address without brackets, which
+	// is how brokerIP1 is usually written.
 	IPv6 bool
 
-	// BrokerIP is the address that brokers register (brokerIP1) [where they are].
+	// BrokerIP is the address that brokers register (brokerIP1). It defaults to the address they
+	// listen on.
 	BrokerIP string
 
-	// Measuring is for whoever measures how fast RocketMQ is: with both JIT compilers, G1, a heap of 2 GB, and files of the commit log of
-	// 1 GB, as they are out of the box. Starts take longer.
+	// Benchmark configures the servers for performance measurements: both JIT compilers, the G1
+	// collector, a 2 GB heap, and the default commit log file size of 1 GB. Startup takes longer.
 	Measuring bool
 
-	// Dir is where the cluster's directory is made; "": the system's place for temporary files.
+	// Dir is the parent of the cluster's directory. It defaults to the system's temporary
+	// directory.
 	Dir string
 }
 
-// confOfKit is what Options.BrokerConf may not say.
-func confOfKit() []string {
+// reservedConfKeys returns the keys that Options.BrokerConf must not set.
+func reservedConfKeys() []string {
 	return []string{
 		"listenPort", "fastListenPort", "haListenPort", "bindAddress", "brokerIP1", "brokerIP2", "brokerName", "brokerId", "brokerClusterName",
 		"namesrvAddr", "storePathRootDir", "storePathCommitLog", "flushDiskType",
@@ -65,14 +73,14 @@ func (o *Options) validate() error {
 		return fmt.Errorf("Options.Brokers: %d is not between 1 and %d", o.Brokers, maxBrokers)
 	}
 	for key := range o.BrokerConf {
-		if slices.Contains(confOfKit(), key) {
-			return fmt.Errorf("Options.BrokerConf: %s is set by the kit", key)
+		if slices.Contains(reservedConfKeys(), key) {
+			return fmt.Errorf("Options.BrokerConf: %s is set by rocketmqtest", key)
 		}
 	}
 	return nil
 }
 
-// properties renders a file of key=value lines, in order of the keys.
+// properties formats conf as key=value lines, sorted by key.
 func properties(conf map[string]string) []byte {
 	var b strings.Builder
 	for _, key := range slices.Sorted(maps.Keys(conf)) {
@@ -81,7 +89,7 @@ func properties(conf map[string]string) []byte {
 	return []byte(b.String())
 }
 
-// host is the address of all servers.
+// host returns the IP address that the servers listen on.
 func (o *Options) host() string {
 	if o.IPv6 {
 		return "::1"

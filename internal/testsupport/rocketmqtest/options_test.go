@@ -16,14 +16,15 @@ func TestOptions(t *testing.T) {
 		{BrokerConf: map[string]string{"listenPort": "10911"}},
 	} {
 		if c, err := Launch(o); err == nil {
-			t.Errorf("%+v is accepted", o)
+			t.Errorf("invalid options %+v were accepted", o)
 			_ = c.Close()
 		}
 	}
 }
 
-// What a kill has left of a file that was being made does not keep a broker from starting; what has something in it stays.
-func TestEmptyFilesOfQueues(t *testing.T) {
+// removeEmpty deletes the empty files that a kill can leave behind, which would prevent a broker
+// from starting, and keeps the other files.
+func TestRemoveEmpty(t *testing.T) {
 	dir := t.TempDir()
 	testutil.Must(t, removeEmpty(filepath.Join(dir, "not there")))
 	for name, size := range map[string]int{"empty": 0, "full": 1} {
@@ -34,6 +35,6 @@ func TestEmptyFilesOfQueues(t *testing.T) {
 	left, err := filepath.Glob(filepath.Join(dir, "*", "*", "*"))
 	testutil.Must(t, err)
 	if len(left) != 1 || filepath.Base(left[0]) != "full" {
-		t.Errorf("%v are left", left)
+		t.Errorf("remaining files are %v, want only the non-empty file", left)
 	}
 }

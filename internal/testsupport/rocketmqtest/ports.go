@@ -7,7 +7,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/porttest"
 )
 
-// Where in its four ports a server listens: a broker also uses listenPort-2 (fast) and listenPort+1 (HA).
+// Each server reserves portsEach ports and listens at index listenPort within them, because a
+// broker also uses listenPort-2 (fast port) and listenPort+1 (HA port).
 const (
 	portsEach  = 4
 	listenPort = 2
@@ -16,9 +17,9 @@ const (
 // ports are the ports of one server.
 type ports struct{ *porttest.Row }
 
-func takePorts() (ports, error) {
-	row, err := porttest.Reserve(portsEach)
-	return ports{row}, err
+func reservePorts() (ports, error) {
+	reserved, err := porttest.Reserve(portsEach)
+	return ports{reserved}, err
 }
 
 func (p ports) listen() int { return p.First + listenPort }

@@ -11,8 +11,10 @@ import (
 	"time"
 )
 
-// Program is a Java program, one source file or the name of a class, with the jars of a version on its class path: an application of RocketMQ that uses its own
-// client. It is not started; it ends with ctx, and on Linux with the test process. dir is the home directory that it sees: the client logs there.
+// Program returns an unstarted command that runs a Java program with the jars of a RocketMQ version
+// on its class path, typically an application that uses RocketMQ's own client. source is a single
+// source file or a class name. dir becomes the program's home directory, where the client writes
+// its logs. The process is killed when ctx is done and, on Linux, when the test process exits.
 func Program(ctx context.Context, version, source, dir string, args ...string) (*exec.Cmd, error) {
 	lib, err := Fetch(ctx, version)
 	if err != nil {
@@ -30,11 +32,13 @@ func Program(ctx context.Context, version, source, dir string, args ...string) (
 	return cmd, nil
 }
 
-// adminTries is how often mqadmin is run while its requests time out. Their limit of 5 s cannot be set, and the first one loads Netty and the JSON
-// parser within it, which takes longer on a busy machine.
+// adminTries is the maximum number of times mqadmin is run if its requests time out. The 5 s
+// timeout is not configurable, and the first request must load Netty and the JSON parser within it,
+// which can take longer on a busy machine.
 const adminTries = 5
 
-// Admin runs mqadmin, RocketMQ's own tool, on the cluster. What it prints is in the error, when it fails or says so.
+// Admin runs mqadmin, RocketMQ's administration tool, against the cluster. If mqadmin fails or
+// prints an exception, the error includes its output.
 func (c *Cluster) Admin(ctx context.Context, command string, args ...string) error {
 	for try := 1; ; try++ {
 		err := c.runAdmin(ctx, command, args)
@@ -55,7 +59,7 @@ func (c *Cluster) runAdmin(ctx context.Context, command string, args []string) e
 	cmd.Env = append(cmd.Environ(), "ROCKETMQ_HOME="+c.namesrv.dir)
 	out, err := cmd.CombinedOutput()
 	if err == nil && bytes.Contains(out, []byte("Exception")) {
-		err = errors.New("it failed")
+		err = errors.New("printed an exception")
 	}
 	if err != nil {
 		return fmt.Errorf("mqadmin %s: %w\n%s", command, err, out)

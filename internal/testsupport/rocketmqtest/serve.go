@@ -29,7 +29,7 @@ func (c *Cluster) Serve() (env string, _ io.Closer, err error) {
 		for {
 			conn, err := l.Accept()
 			if err != nil {
-				return // closed
+				return // the listener was closed
 			}
 			go server.ServeConn(conn)
 		}
@@ -37,8 +37,8 @@ func (c *Cluster) Serve() (env string, _ io.Closer, err error) {
 	return ClusterEnv + "=" + c.dir, l, nil
 }
 
-// owner answers the test processes. Only the parent of the servers can restart one, because a
-// server dies with the process that started it.
+// owner handles the RPCs of the test processes. Only the servers' parent process can restart a
+// server, because a server dies with the process that started it.
 type owner struct{ c *Cluster }
 
 // Addrs returns the addresses of the servers by name.

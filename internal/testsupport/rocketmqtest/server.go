@@ -15,43 +15,48 @@ import (
 )
 
 const (
-	startTimeout = 5 * time.Minute  // a broker that was killed recovers its store first: over 90 s on a slow, busy machine
+	// a killed broker first recovers its store, which can take over 90 s on a slow, busy machine
+	startTimeout = 5 * time.Minute
 	stopTimeout  = 60 * time.Second // brokers take up to 20 s
 )
 
-// Server is a name server or a broker: a process that can be ended and started again on the same ports and directories. Its methods that
-// change it are for one goroutine at a time; PID and Log are for any.
+// Server is a name server or broker process that can be stopped and restarted with the same ports
+// and directories. Methods that modify it must not be called concurrently, but PID and Log may be
+// called from any goroutine.
 type Server struct {
-	Addr string // host:port, the same in every life until Move
+	Addr string // host:port; unchanged by restarts, changed only by Move
 	Name string
 
 	c     *Cluster
-	dir   string // its rocketmq.home.dir and user.home
-	main  string // class
+	dir   string // used as rocketmq.home.dir and user.home
+	main  string // Java main class
 	heap  []string
-	props map[string]string // -D
+	props map[string]string // system properties (-D)
 	conf  map[string]string
 	ports ports
-	left  []ports                                 // that it had before Move, and keeps: nobody is to answer there
-	ready func(ctx context.Context) (bool, error) // beyond what stdout says
-	life  atomic.Pointer[life]                    // nil when it was stopped or killed
+	// ports used before Move, which stay reserved so that nothing else listens on them
+	oldPorts []ports
+	// readiness check, run once the server has printed that it booted
+	ready   func(ctx context.Context) (bool, error)
+	current atomic.Pointer[run] // nil after Stop or Kill
 }
 
-// life is one run of the process.
-type life struct {
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when the process is gone; state may be read then
-	state  *os.ProcessState
-	from   int64 // size of the output when it began
+// run is one lifetime of the server process.
+type run struct {
+	cmd          *exec.Cmd
+	exited       chan struct{} // closed when the process has exited, after which state may be read
+	state        *os.ProcessState
+	outputOffset int64 // size of the output file when this run began
 }
 
 func (s *Server) output() string { return filepath.Join(s.dir, "stdout.log") }
 
-// Start starts it again after Stop or Kill, and returns when it serves; a broker is then known to the name server. What does not
-// come up within startTimeout is killed, and the error has the end of its logs.
+// Start restarts the server after Stop or Kill, and returns once it is serving and, for a broker,
+// registered with the name server. A server that is not ready within startTimeout is killed, and
+// the error includes the last lines of its logs.
 func (s *Server) Start() error {
-	if s.life.Load() != nil {
-		return fmt.Errorf("start %s: it runs", s.Name)
+	if s.current.Load() != nil {
+		return fmt.Errorf("start %s: already running", s.Name)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
@@ -59,13 +64,13 @@ func (s *Server) Start() error {
 		return fmt.Errorf("start %s: %w", s.Name, err)
 	}
 	if err := s.awaitReady(ctx); err != nil {
-		_ = s.Kill() // it may have ended by itself
+		_ = s.Kill() // it may have exited already
 		return fmt.Errorf("start %s: %w\n%s", s.Name, err, s.Log())
 	}
 	return nil
 }
 
-// launch starts the process and waits for nothing.
+// launch starts the process without waiting for it to become ready.
 func (s *Server) launch() error {
 	cmd, err := s.command()
 	if err != nil {
@@ -75,7 +80,7 @@ func (s *Server) launch() error {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = out.Close() }() // the process has its own copy
+	defer func() { _ = out.Close() }() // the child has its own file descriptor
 	info, err := out.Stat()
 	if err != nil {
 		return err
@@ -85,13 +90,13 @@ func (s *Server) launch() error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	l := &life{cmd: cmd, exited: make(chan struct{}), from: info.Size()}
-	go func() { // Kill and Stop wait for it; every cluster is closed
-		_ = cmd.Wait() // its result is the state
+	l := &run{cmd: cmd, exited: make(chan struct{}), outputOffset: info.Size()}
+	go func() { // Kill and Stop wait for this goroutine, and closing the cluster calls Kill.
+		_ = cmd.Wait() // the result is in ProcessState
 		l.state = cmd.ProcessState
 		close(l.exited)
 	}()
-	s.life.Store(l)
+	s.current.Store(l)
 	return nil
 }
 
@@ -104,7 +109,7 @@ func (s *Server) command() (*exec.Cmd, error) {
 	if err := os.WriteFile(conf, properties(s.conf), 0o600); err != nil {
 		return nil, err
 	}
-	args := append(jvmFlags(s.c.opts.Measuring), s.archived(java)...)
+	args := append(jvmFlags(s.c.opts.Measuring), s.archiveFlags(java)...)
 	args = append(args, s.heap...)
 	for _, name := range slices.Sorted(maps.Keys(s.props)) {
 		args = append(args, "-D"+name+"="+s.props[name])
@@ -112,7 +117,7 @@ func (s *Server) command() (*exec.Cmd, error) {
 	args = append(args, "-Drocketmq.home.dir="+s.dir, "-Duser.home="+s.dir, "-cp", filepath.Join(s.c.lib, "*"), s.main, "-c", conf)
 	cmd := exec.CommandContext(context.Background(), java, args...)
 	cmd.Dir = s.dir
-	// What the environment says for installed servers must not reach these.
+	// Environment variables meant for an installed RocketMQ must not affect the test servers.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool {
 		name, _, _ := strings.Cut(v, "=")
 		return name == "NAMESRV_ADDR" || name == "ROCKETMQ_HOME" || name == "CLASSPATH"
@@ -120,9 +125,11 @@ func (s *Server) command() (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// jvmFlags are those of RocketMQ's own scripts for JDK 9 and newer, and what makes a start quick or, measuring, what comes after it. A quick start
-// takes the jars' bytecode as it is: to verify it is a fifth of what a start costs. A later JDK may know no such flag, and is not to mind.
-func jvmFlags(measuring bool) []string {
+// jvmFlags returns the flags that RocketMQ's own scripts use for JDK 9 and newer, plus flags that
+// favor fast startup or, if benchmark is set, steady-state performance. Fast startup skips bytecode
+// verification, which accounts for a fifth of the startup cost. A later JDK may drop that flag, so
+// the JVM is told to ignore unknown flags.
+func jvmFlags(benchmark bool) []string {
 	flags := []string{
 		"--add-exports", "java.base/jdk.internal.ref=ALL-UNNAMED",
 		"--add-exports", "java.base/sun.nio.ch=ALL-UNNAMED",
@@ -130,7 +137,7 @@ func jvmFlags(measuring bool) []string {
 		"--add-opens", "java.base/sun.nio.ch=ALL-UNNAMED",
 		"-Xshare:auto", "-XX:-UsePerfData",
 	}
-	if measuring {
+	if benchmark {
 		return append(flags, "-XX:+UseG1GC")
 	}
 	return append(flags, quickJVM()...)
@@ -144,14 +151,14 @@ func quickJVM() []string {
 }
 
 func (s *Server) awaitReady(ctx context.Context) error {
-	l := s.life.Load()
+	l := s.current.Load()
 	err := poll(ctx, func() (bool, error) {
 		select {
 		case <-l.exited:
-			return false, fmt.Errorf("it ended: %s", l.state)
+			return false, fmt.Errorf("process exited: %s", l.state)
 		default:
 		}
-		if booted, err := l.said(s.output(), "boot success"); !booted || err != nil {
+		if booted, err := l.hasPrinted(s.output(), "boot success"); !booted || err != nil {
 			return false, err
 		}
 		return s.ready(ctx)
@@ -162,83 +169,86 @@ func (s *Server) awaitReady(ctx context.Context) error {
 	return err
 }
 
-// said reports whether this life has printed it.
-func (l *life) said(output, what string) (bool, error) {
+// hasPrinted reports whether text appears in the output that this run has written.
+func (l *run) hasPrinted(output, what string) (bool, error) {
 	b, err := os.ReadFile(output)
-	return err == nil && strings.Contains(string(b[min(l.from, int64(len(b))):]), what), err
+	return err == nil && strings.Contains(string(b[min(l.outputOffset, int64(len(b))):]), what), err
 }
 
-// Kill ends it with SIGKILL and waits until it is gone. That it had ended by itself is an error.
+// Kill sends SIGKILL and waits for the process to exit. It returns an error if the process had
+// already exited.
 func (s *Server) Kill() error {
-	l := s.life.Swap(nil)
+	l := s.current.Swap(nil)
 	if l == nil {
-		return fmt.Errorf("kill %s: it does not run", s.Name)
+		return fmt.Errorf("kill %s: not running", s.Name)
 	}
 	err := l.cmd.Process.Kill()
 	<-l.exited
 	if err != nil {
-		return fmt.Errorf("kill %s: it had ended by itself: %s", s.Name, l.state)
+		return fmt.Errorf("kill %s: process had already exited: %s", s.Name, l.state)
 	}
 	return nil
 }
 
-// Stop asks it to end with SIGTERM and waits until it is gone: a broker then has written all it knows, which takes 7 s (4.9.7) to 20 s. One that
-// does not end in a minute is killed, which is an error.
+// Stop sends SIGTERM and waits for the process to exit. A broker first flushes all of its state,
+// which takes between 7 s (4.9.7) and 20 s. If the process does not exit within a minute, Stop
+// kills it and returns an error.
 func (s *Server) Stop() error {
-	l := s.life.Swap(nil)
+	l := s.current.Swap(nil)
 	if l == nil {
-		return fmt.Errorf("stop %s: it does not run", s.Name)
+		return fmt.Errorf("stop %s: not running", s.Name)
 	}
 	err := l.cmd.Process.Signal(syscall.SIGTERM)
 	if err != nil {
 		<-l.exited
-		return fmt.Errorf("stop %s: it had ended by itself: %s", s.Name, l.state)
+		return fmt.Errorf("stop %s: process had already exited: %s", s.Name, l.state)
 	}
-	_ = l.cmd.Process.Signal(syscall.SIGCONT) // it may be paused
-	late := time.NewTimer(stopTimeout)
-	defer late.Stop()
+	_ = l.cmd.Process.Signal(syscall.SIGCONT) // in case it is paused
+	timeout := time.NewTimer(stopTimeout)
+	defer timeout.Stop()
 	select {
 	case <-l.exited:
 		return nil
-	case <-late.C:
+	case <-timeout.C:
 		_ = l.cmd.Process.Kill()
 		<-l.exited
-		return fmt.Errorf("stop %s: it runs %s after SIGTERM, and was killed", s.Name, stopTimeout)
+		return fmt.Errorf("stop %s: killed because it was still running %s after SIGTERM", s.Name, stopTimeout)
 	}
 }
 
-// Pause halts it (SIGSTOP): its connections stay, and nothing is answered until Resume.
+// Pause suspends the process with SIGSTOP. Its connections stay open, but it does not respond until
+// Resume.
 func (s *Server) Pause() error { return s.signal(syscall.SIGSTOP) }
 
-// Resume lets it go on after Pause.
+// Resume continues the process after Pause.
 func (s *Server) Resume() error { return s.signal(syscall.SIGCONT) }
 
 func (s *Server) signal(sig syscall.Signal) error {
-	l := s.life.Load()
+	l := s.current.Load()
 	if l == nil {
-		return fmt.Errorf("%s to %s: it does not run", sig, s.Name)
+		return fmt.Errorf("send %s to %s: not running", sig, s.Name)
 	}
 	if err := l.cmd.Process.Signal(sig); err != nil {
-		return fmt.Errorf("%s to %s: %w", sig, s.Name, err)
+		return fmt.Errorf("send %s to %s: %w", sig, s.Name, err)
 	}
 	return nil
 }
 
-// Running reports whether it was started and neither stopped nor killed since.
-func (s *Server) Running() bool { return s.life.Load() != nil }
+// Running reports whether the server was started and has not been stopped or killed since.
+func (s *Server) Running() bool { return s.current.Load() != nil }
 
-// PID is the process id, or 0 when it does not run.
+// PID returns the process ID, or 0 if the server is not running.
 func (s *Server) PID() int {
-	if l := s.life.Load(); l != nil {
+	if l := s.current.Load(); l != nil {
 		return l.cmd.Process.Pid
 	}
 	return 0
 }
 
-// Property sets a system property (-D) for the next Start; an empty value takes it away.
+// Property sets a system property (-D) for the next Start. An empty value removes the property.
 func (s *Server) Property(name, value string) { set(s.props, name, value) }
 
-// Conf sets a line of the configuration file for the next Start; an empty value takes it away.
+// Conf sets a key in the configuration file for the next Start. An empty value removes the key.
 func (s *Server) Conf(key, value string) { set(s.conf, key, value) }
 
 func set(m map[string]string, key, value string) {
@@ -249,12 +259,12 @@ func set(m map[string]string, key, value string) {
 	m[key] = value
 }
 
-// close ends it, and gives its ports back.
+// close kills the server and releases its ports.
 func (s *Server) close() {
 	if s.Running() {
 		_ = s.Kill()
 	}
-	for _, p := range append(s.left, s.ports) {
+	for _, p := range append(s.oldPorts, s.ports) {
 		p.Close()
 	}
 }

@@ -14,25 +14,25 @@ import (
 var process struct {
 	sync.Mutex
 	shared  *Cluster
-	users   int  // tests that are using shared
+	users   int  // number of tests using the shared cluster
 	private bool // a cluster from Start is running
-	count   int  // calls of Shared
+	count   int  // number of calls to Shared
 }
 
-// Shared returns the cluster that tests share: one broker of version Default with stock settings.
-// Under "make test" that is the cluster of the whole run (see Serve). Otherwise the first call
-// starts it, and Main stops it.
+// Shared returns the cluster that tests share, which is one broker of version Default with stock
+// settings. Under "make test" it is the cluster of the whole test run (see Serve). Otherwise the
+// first call starts it, and Main stops it.
 //
-// Each call returns a new SystemTopicPrefix, so the nodes of one test neither read nor see the
-// sessions of another one. Topics of messages are common to all. A test must leave the servers
-// alone, except that one that is not parallel may call RestartBroker.
+// Each call returns a new SystemTopicPrefix, so the nodes of one test do not see the sessions of
+// another test. Message topics are shared by all tests. A test must not modify the servers, except
+// that a non-parallel test may call RestartBroker.
 func Shared(t testing.TB) *Cluster {
 	t.Helper()
 	Need(t, Default)
 	process.Lock()
 	defer process.Unlock()
 	if process.private {
-		t.Fatal("a test with a cluster of its own is running; such a test must not be parallel")
+		t.Fatal("a test with its own cluster is running; such a test must not be parallel")
 	}
 	if process.shared == nil {
 		var err error

@@ -35,12 +35,13 @@ func Start(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-// claimProcess makes way for a private cluster. The next call of Shared starts the shared one again.
+// claimProcess closes the shared cluster to make room for a private one. The next call to Shared
+// starts the shared cluster again.
 func claimProcess() error {
 	process.Lock()
 	defer process.Unlock()
 	if process.private || process.users > 0 {
-		return errors.New("another cluster is in use; a test with a cluster of its own must not be parallel")
+		return errors.New("another cluster is in use; a test with its own cluster must not be parallel")
 	}
 	err := closeSharedLocked()
 	process.private = err == nil

@@ -10,15 +10,15 @@ import (
 	"path/filepath"
 )
 
-// Snapshot is a copy of a broker's store. It is there until its cluster is closed.
+// Snapshot is a copy of a broker's store. It is deleted when its cluster is closed.
 type Snapshot struct {
 	dir string
 }
 
-// SnapshotStore copies the store of a broker that does not run.
+// SnapshotStore copies the store of a stopped broker.
 func (b *Broker) SnapshotStore() (*Snapshot, error) {
 	if b.Running() {
-		return nil, fmt.Errorf("copy the store of %s: it runs", b.Name)
+		return nil, fmt.Errorf("copy the store of %s: still running", b.Name)
 	}
 	dir, err := os.MkdirTemp(b.c.dir, "snapshot-")
 	if err != nil {
@@ -30,11 +30,12 @@ func (b *Broker) SnapshotStore() (*Snapshot, error) {
 	return &Snapshot{dir}, nil
 }
 
-// RestoreStore gives a broker that does not run the store of a snapshot, of its own or of another one: what was written since is gone, as with a
-// disk that lost it or a backup that was played back. A snapshot may be restored any number of times.
+// RestoreStore replaces the store of a stopped broker with a snapshot, which may come from a
+// different broker. Everything written since the snapshot is lost, as after a disk failure or a
+// restore from backup. A snapshot can be restored any number of times.
 func (b *Broker) RestoreStore(s *Snapshot) error {
 	if b.Running() {
-		return fmt.Errorf("restore the store of %s: it runs", b.Name)
+		return fmt.Errorf("restore the store of %s: still running", b.Name)
 	}
 	err := os.RemoveAll(b.store())
 	if err == nil {
@@ -46,15 +47,15 @@ func (b *Broker) RestoreStore(s *Snapshot) error {
 	return nil
 }
 
-// LoseStore takes all that a broker that does not run has stored: topics, messages, offsets.
+// LoseStore deletes the entire store of a stopped broker: topics, messages and offsets.
 func (b *Broker) LoseStore() error {
 	if b.Running() {
-		return fmt.Errorf("remove the store of %s: it runs", b.Name)
+		return fmt.Errorf("remove the store of %s: still running", b.Name)
 	}
 	return os.RemoveAll(b.store())
 }
 
-// StoreDir is storePathRootDir, for a test that damages files in it.
+// StoreDir returns storePathRootDir, for tests that corrupt the files in it.
 func (b *Broker) StoreDir() string { return b.store() }
 
 func copyTree(to, from string) error {
@@ -77,7 +78,8 @@ func copyTree(to, from string) error {
 	})
 }
 
-// copyFile leaves holes for zeros: RocketMQ makes files of hundreds of megabytes of which it uses a little.
+// copyFile makes a sparse copy, because RocketMQ preallocates files of hundreds of megabytes and
+// uses only a small part of them.
 func copyFile(to, from string) (err error) {
 	in, err := os.Open(from)
 	if err != nil {

@@ -16,25 +16,28 @@ import (
 	"time"
 )
 
-// TLS is what the servers' ports speak (tls.server.mode).
+// TLS is the TLS mode of the servers' ports (tls.server.mode).
 type TLS int
 
-// What there is. Clients need no certificate.
+// The TLS modes. None of them requires a client certificate.
 const (
-	TLSOff        TLS = iota // disabled: plain only. Out of the box servers are permissive, with a certificate made up at the start.
-	TLSPermissive            // plain and TLS on the same port
-	TLSEnforcing             // TLS only, also between a broker and the name server
+	// TLSOff accepts only plaintext. RocketMQ's own default is permissive, with a certificate
+	// generated at startup.
+	TLSOff        TLS = iota
+	TLSPermissive     // plaintext and TLS on the same port
+	TLSEnforcing      // TLS only, including between brokers and the name server
 )
 
 func (m TLS) mode() string { return [...]string{"disabled", "permissive", "enforcing"}[m] }
 
-// certificates are of all servers of a cluster, for 127.0.0.1 and localhost.
+// certificates holds the certificate that all servers of a cluster use. It is valid for 127.0.0.1
+// and localhost.
 type certificates struct {
-	cert, key string // PEM files; the key in PKCS #8, which Netty wants
+	cert, key string // paths of PEM files; Netty requires the key in PKCS #8
 	pool      *x509.CertPool
 }
 
-// CA is the PEM file of the certificate that clients have to trust, or "" when TLS is off.
+// CA returns the path of the PEM certificate that clients must trust, or "" if TLS is off.
 func (c *Cluster) CA() string {
 	if c.tls == nil {
 		return ""
@@ -42,7 +45,7 @@ func (c *Cluster) CA() string {
 	return c.tls.cert
 }
 
-// ClientTLS is the configuration for a client of these servers; nil when TLS is off.
+// ClientTLS returns a TLS configuration for connecting to the servers, or nil if TLS is off.
 func (c *Cluster) ClientTLS() *tls.Config {
 	if c.tls == nil {
 		return nil
@@ -50,19 +53,21 @@ func (c *Cluster) ClientTLS() *tls.Config {
 	return &tls.Config{RootCAs: c.tls.pool, MinVersion: tls.VersionTLS12}
 }
 
-// tlsProperties are a server's, read by org.apache.rocketmq.remoting.netty.TlsSystemConfig.
+// tlsProperties returns a server's system properties for TLS, which are read by
+// org.apache.rocketmq.remoting.netty.TlsSystemConfig.
 func (c *Cluster) tlsProperties() map[string]string {
 	props := map[string]string{
 		"tls.server.mode": c.opts.TLS.mode(),
-		"tls.config.file": filepath.Join(c.dir, "none"), // else /etc/rocketmq/tls.properties, if there is one
+		// prevents loading /etc/rocketmq/tls.properties
+		"tls.config.file": filepath.Join(c.dir, "none"),
 	}
 	if c.tls != nil {
-		props["tls.test.mode.enable"] = "false" // true: a certificate of its own
+		props["tls.test.mode.enable"] = "false" // test mode generates its own certificate
 		props["tls.server.certPath"] = c.tls.cert
 		props["tls.server.keyPath"] = c.tls.key
 	}
 	if c.opts.TLS == TLSEnforcing {
-		props["tls.enable"] = "true" // as a client, of the name server
+		props["tls.enable"] = "true" // use TLS to connect to the name server
 		props["tls.client.authServer"] = "true"
 		props["tls.client.trustCertPath"] = c.tls.cert
 	}
@@ -98,7 +103,7 @@ func (c *Cluster) makeCertificates() error {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(cert) {
-		return fmt.Errorf("the certificate made for the servers is not one")
+		return fmt.Errorf("cannot parse the certificate generated for the servers")
 	}
 	c.tls = &certificates{cert: filepath.Join(c.dir, "cert.pem"), key: filepath.Join(c.dir, "key.pem"), pool: pool}
 	if err := os.WriteFile(c.tls.cert, cert, 0o600); err != nil {

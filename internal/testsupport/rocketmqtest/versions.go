@@ -1,6 +1,6 @@
 package rocketmqtest
 
-// The versions of RocketMQ that are run, and Default, which is run when a test does not say.
+// The RocketMQ versions that the tests run. Default is used when a test does not specify one.
 const (
 	V497 = "4.9.7"
 	V514 = "5.1.4"
@@ -10,5 +10,5 @@ const (
 	Default = V540
 )
 
-// Versions are all of them, oldest first.
+// Versions returns all versions that the tests run, oldest first.
 func Versions() []string { return []string{V497, V514, V540, V550} }

@@ -9,40 +9,41 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// ends are the first and the last version: those between them start, send and are guarded in the tests of other packages.
-func ends() []string { return []string{Versions()[0], Versions()[len(Versions())-1]} }
+// oldestAndNewest returns the first and last version. The tests of other packages cover startup,
+// sending, TLS and ACLs on the versions in between.
+func oldestAndNewest() []string { return []string{Versions()[0], Versions()[len(Versions())-1]} }
 
-// A version starts, takes messages, keeps them when it is killed, and stops.
+// Each version starts, accepts messages, keeps them across a kill, and stops.
 func TestVersions(t *testing.T) {
-	for _, v := range ends() {
+	for _, v := range oldestAndNewest() {
 		t.Run(v, func(t *testing.T) {
-			b := lives(t, v)
+			b := startAndCheckRestart(t, v)
 			began := time.Now()
 			testutil.Must(t, b.Stop())
 			t.Logf("stopped in %s", time.Since(began).Round(time.Millisecond))
-			refuses(t, b.Addr)
+			expectNoListener(t, b.Addr)
 		})
 	}
 }
 
-func lives(t *testing.T, version string) *Broker {
+func startAndCheckRestart(t *testing.T, version string) *Broker {
 	began := time.Now()
 	c := Start(t, Options{Version: version})
 	t.Logf("started in %s", time.Since(began).Round(time.Millisecond))
 	b := c.Broker(0)
-	sends(t, b, nil)
-	holds(t, b, 1)
+	mustSend(t, b, nil)
+	awaitMessageCount(t, b, 1)
 	testutil.Must(t, b.Kill())
-	refuses(t, b.Addr)
-	testutil.Must(t, b.Start()) // returns when the name server knows it
-	holds(t, b, 1)
+	expectNoListener(t, b.Addr)
+	testutil.Must(t, b.Start()) // returns once the broker has registered
+	awaitMessageCount(t, b, 1)
 	return b
 }
 
-// A version with what guards it: TLS only, and signed requests only.
-func TestGuarded(t *testing.T) {
+// Each version can require TLS and signed requests.
+func TestTLSAndACL(t *testing.T) {
 	account := &ACL{AccessKey: "rocketmqtt", SecretKey: "a-long-secret"}
-	for _, v := range ends() {
+	for _, v := range oldestAndNewest() {
 		t.Run(v, func(t *testing.T) {
 			c := Start(t, Options{Version: v, ACL: account, TLS: TLSEnforcing})
 			b := c.Broker(0)
@@ -50,13 +51,13 @@ func TestGuarded(t *testing.T) {
 			if b.c.plainACL() {
 				refusal = systemError
 			}
-			refusesSend(t, b, nil, refusal)
-			refusesSend(t, b, &ACL{AccessKey: account.AccessKey, SecretKey: "another-secret"}, refusal)
-			sends(t, b, account)
+			expectSendRejected(t, b, nil, refusal)
+			expectSendRejected(t, b, &ACL{AccessKey: account.AccessKey, SecretKey: "another-secret"}, refusal)
+			mustSend(t, b, account)
 			testutil.Must(t, b.register(t.Context()))
 			plain := &Cluster{}
-			if _, err := plain.ask(t.Context(), b.Addr, getMaxOffset, nil, nil); err == nil {
-				t.Error("a broker that wants TLS answers without")
+			if _, err := plain.request(t.Context(), b.Addr, getMaxOffset, nil, nil); err == nil {
+				t.Error("a broker that requires TLS responded over plaintext")
 			}
 		})
 	}

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// The environment variables that change what the tests do.
+// Environment variables that control the tests.
 const (
 	// ScaleEnv multiplies the size of every workload: clients, messages, kills, seeds.
 	ScaleEnv = "ROCKETMQTT_TEST_SCALE"
@@ -16,8 +16,8 @@ const (
 	SeedEnv = "ROCKETMQTT_TEST_SEED"
 )
 
-// Size returns the size of a workload: quick in "make test" and long in "make test-long", times the
-// scale factor.
+// Size returns the size of a workload: the argument quick under "make test" or long under "make
+// test-long", multiplied by the scale factor.
 func Size(t testing.TB, quick, long int) int {
 	t.Helper()
 	if Long {
@@ -40,8 +40,8 @@ func Scale(t testing.TB, n int) int {
 	return int(math.Ceil(float64(n) * factor))
 }
 
-// Seed returns the seed of a randomized test: the one in SeedEnv, else a new one in
-// "make test-long", else 1. If the test fails, its log says how to run it again.
+// Seed returns the seed for a randomized test. It is the value of SeedEnv if set, a random number
+// under "make test-long", and 1 otherwise. If the test fails, the log shows how to reproduce it.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed, chosen := chosenSeed(t)
@@ -56,8 +56,9 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// Seeds returns consecutive seeds that begin like Seed, as many as Size says. If SeedEnv is set, it
-// returns only that seed. The caller names the seed that fails.
+// Seeds returns Size(t, quick, long) consecutive seeds, of which the first is chosen as in Seed. If
+// SeedEnv is set, it returns only that seed. The caller is responsible for reporting which seed
+// failed.
 func Seeds(t testing.TB, quick, long int) []uint64 {
 	t.Helper()
 	if seed, chosen := chosenSeed(t); chosen {
@@ -87,7 +88,7 @@ func chosenSeed(t testing.TB) (seed uint64, ok bool) {
 	}
 	seed, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		t.Fatalf("%s=%q: want a whole number", SeedEnv, text)
+		t.Fatalf("%s=%q: want a non-negative integer", SeedEnv, text)
 	}
 	return seed, true
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// recorder keeps the message of a failure instead of failing the test.
+// recorder records a failure message instead of failing the test.
 type recorder struct {
 	testing.TB
 	failure string
@@ -22,11 +22,11 @@ func TestEventually(t *testing.T) {
 		start := time.Now()
 		Eventually(r, "half the timeout passes", func() bool { return time.Since(start) > Timeout/2 })
 		if r.failure != "" {
-			t.Errorf("a condition that became true: %s", r.failure)
+			t.Errorf("Eventually failed although the condition became true: %s", r.failure)
 		}
 		Eventually(r, "never", func() bool { return false }, func() string { return "the state" })
 		if !strings.HasSuffix(r.failure, "never\nthe state") {
-			t.Errorf("a condition that stayed false: %q", r.failure)
+			t.Errorf("wrong failure message for a condition that stayed false: %q", r.failure)
 		}
 	})
 }
@@ -42,7 +42,7 @@ func TestScale(t *testing.T) {
 		t.Setenv(ScaleEnv, text)
 		r := &recorder{TB: t}
 		if Scale(r, 10); !strings.Contains(r.failure, ScaleEnv) {
-			t.Errorf("%q is accepted", text)
+			t.Errorf("invalid scale %q was accepted", text)
 		}
 	}
 }

@@ -9,18 +9,18 @@ import (
 )
 
 // Timeout is how long a test waits for something that must happen. It is generous, because tests
-// assert that something happens and never how soon.
+// assert that something happens, not how quickly.
 const Timeout = 60 * time.Second
 
-// Polling starts fast for conditions inside the process, and slows down for those that cost a
-// request.
+// Polling starts fast, which suits in-process conditions, and backs off, which suits conditions
+// that need a request.
 const (
 	firstInterval = time.Millisecond
 	maxInterval   = 16 * time.Millisecond
 )
 
-// Eventually polls until ok returns true. After Timeout it fails the test, and adds the results of
-// state to the message. It must be called on the test's goroutine.
+// Eventually polls until ok returns true. After Timeout it fails the test with a message that
+// includes the results of the state functions. It must be called on the test's goroutine.
 func Eventually(t testing.TB, what string, ok func() bool, state ...func() string) {
 	t.Helper()
 	if Within(Timeout, ok) {
@@ -51,8 +51,8 @@ func Poll(ctx context.Context, ok func() bool) bool {
 	return true
 }
 
-// WaitUntil returns at a point in time. It is for tests in which the passing of time is itself the
-// subject, such as an expiry or the length of an outage. Wait for anything else with Eventually.
+// WaitUntil sleeps until the given time. It is for tests that are about elapsed time, such as an
+// expiry or the length of an outage. Use Eventually to wait for anything else.
 func WaitUntil(at time.Time) { <-time.After(time.Until(at)) }
 
 // Must fails the test if err is not nil. It must be called on the test's goroutine.

@@ -10,16 +10,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// ConsoleAt returns the setting that opens the console on the port of addr.
+// ConsoleAt returns the setting that serves the console on the port of addr.
 func ConsoleAt(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)
 	return "consolePort=" + port
 }
 
-// Call sends a request to the API of the console at addr, and waits while the node is starting.
+// Call sends a request to the console API at addr, retrying while the node is starting.
 func Call(t testing.TB, addr, method, path, body string) (status int, answer string) {
 	t.Helper()
-	testutil.Eventually(t, "the API answers", func() bool {
+	testutil.Eventually(t, "the API responds", func() bool {
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+"/api/v1"+path, strings.NewReader(body))
 		testutil.Must(t, err)
 		r.Close = true
@@ -34,7 +34,7 @@ func Call(t testing.TB, addr, method, path, body string) (status int, answer str
 	return status, answer
 }
 
-// MustCall is Call for a request that must succeed.
+// MustCall is like Call, but fails the test unless the status is 200.
 func MustCall(t testing.TB, addr, method, path, body string) string {
 	t.Helper()
 	status, answer := Call(t, addr, method, path, body)

@@ -1,7 +1,9 @@
-// Package broker runs a broker as a process of its own for tests: the rocketmqtt of this repository, or mosquitto to
-// compare with. It can be stopped, killed, and started again on the same data directory and the same ports.
+// Package broker runs an MQTT broker as a separate process for tests. The broker is either this
+// repository's rocketmqtt or, for comparison, mosquitto. It can be stopped, killed, and restarted
+// with the same data directory and ports.
 //
-// Its methods end the test when they fail and so belong on the test's goroutine; RSS, PID and Log may be called on any.
+// Methods fail the test on error, so they must be called on the test's goroutine. RSS, PID and Log
+// may be called from any goroutine.
 package broker
 
 import (
@@ -20,21 +22,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// Kind is the program that runs.
+// Kind identifies a broker implementation.
 type Kind string
 
-// The brokers there are.
+// The supported brokers.
 const (
 	Rocketmqtt Kind = "rocketmqtt"
 	Mosquitto  Kind = "mosquitto"
 )
 
-// KindEnv names the environment variable that makes Start run another broker than rocketmqtt: with "mosquitto"
-// a new test can be tried against an independent broker first.
+// KindEnv names the environment variable that selects the broker that Start runs. Set it to
+// "mosquitto" to validate a new test against an independent broker.
 const KindEnv = "ROCKETMQTT_TEST_BROKER"
 
-// NamesrvEnv names the environment variable that puts every rocketmqtt of any suite in front of a RocketMQ: the address of its name server.
-// Tests of retained messages, wills, the embedded log and quotas of it fail then.
+// NamesrvEnv names the environment variable that holds the address of a RocketMQ name server. If it
+// is set, every rocketmqtt in every suite runs on that RocketMQ. Tests of retained messages, will
+// messages, the embedded log and its quotas fail in that mode.
 const NamesrvEnv = "ROCKETMQTT_TEST_NAMESRV"
 
 const (
@@ -44,39 +47,44 @@ const (
 	tailLines    = 40
 )
 
-// Options of a broker. The zero value runs rocketmqtt, or what KindEnv says, on a directory that goes with the test.
+// Options configures a broker. The zero value runs rocketmqtt, or the broker named in KindEnv, in a
+// temporary directory that is removed when the test ends.
 type Options struct {
 	Kind Kind
-	Set  []string // --set key=value of rocketmqtt
-	Conf []string // further lines of mosquitto.conf
+	Set  []string // key=value pairs for rocketmqtt's --set flag
+	Conf []string // additional lines for mosquitto.conf
 	Dir  string   // data directory
 
-	// Cluster is the RocketMQ that the node runs on, with the meta module off unless Set turns it on.
-	// If it is nil, the node uses the RocketMQ in NamesrvEnv, or else the embedded log.
+	// Cluster is the RocketMQ cluster that the node runs on. The meta module is disabled unless Set
+	// enables it. If Cluster is nil, the node uses the RocketMQ in NamesrvEnv, or else the embedded
+	// log.
 	Cluster *rocketmqtest.Cluster
 	// Namesrv replaces the address of the cluster's name server, for a node behind a relay.
 	Namesrv string
-	// Timers are those of failure detection on RocketMQ. nil stands for the production defaults.
+	// Timers configures failure detection on RocketMQ. If it is nil, the production defaults apply.
 	Timers Timers
 
-	// Descriptors is how many the process may have; 0: as many as the test.
+	// MaxOpenFiles limits the process's file descriptors. If it is 0, the test's limit is
+	// inherited.
 	Descriptors int
 
-	// Program is the path of another rocketmqtt than that of this working tree; see Released.
+	// Program is the path of a rocketmqtt binary to run instead of the one built from this working
+	// tree; see Released.
 	Program string
 
-	// NoRace takes a program without the race detector even when the test has it: for figures, and where a node reads much.
+	// NoRace runs a binary without the race detector even if the test has it. Use it for
+	// measurements and for nodes that read a lot of data.
 	NoRace bool
 
-	// Exporter asks for metrics and health, at Broker.Exporter.
+	// Exporter enables the metrics and health endpoints at Broker.Exporter.
 	Exporter bool
 
-	// Errors is for a test that asks for what the broker logs as an error.
+	// AllowErrors is for tests that deliberately make the broker log errors.
 	Errors bool
 }
 
-// Broker is a broker process. TCP and WS are its addresses, host:port, the same after every Start. Exporter is where its metrics
-// are, when Options asks for them.
+// Broker is a broker process. TCP and WS are its host:port addresses, which do not change across
+// restarts. Exporter is the address of its metrics endpoint if Options.Exporter is set.
 type Broker struct {
 	TCP, WS, Exporter string
 
@@ -86,16 +94,17 @@ type Broker struct {
 	run     atomic.Pointer[run]
 }
 
-// run is one life of the process.
+// run is one lifetime of the broker process.
 type run struct {
-	cmd    *exec.Cmd
-	exited chan struct{} // closed when the process is gone; state may be read then
-	state  *os.ProcessState
-	from   int64 // size of the log file when it began
+	cmd       *exec.Cmd
+	exited    chan struct{} // closed when the process has exited, after which state may be read
+	state     *os.ProcessState
+	logOffset int64 // size of the log file when this run began
 }
 
-// Start starts a broker and returns when it accepts connections. When the test ends the broker is stopped; that it
-// stops with 0, has logged no error and, with the race detector, has no race is a part of every test.
+// Start starts a broker and returns once it accepts connections. When the test ends, the broker is
+// stopped, and the test fails if the broker exits with a non-zero status, has logged an error, or
+// has reported a data race.
 func Start(t testing.TB, o Options) *Broker {
 	t.Helper()
 	if o.Kind == "" {
@@ -119,13 +128,13 @@ func Start(t testing.TB, o Options) *Broker {
 	return b
 }
 
-// Kind is the program that runs.
+// Kind returns which broker implementation is running.
 func (b *Broker) Kind() Kind { return b.opts.Kind }
 
-// WSURL is the address for WebSocket clients.
+// WSURL returns the URL for WebSocket clients.
 func (b *Broker) WSURL() string { return "ws://" + b.WS + "/mqtt" }
 
-// Start starts it again after Stop or Kill.
+// Start restarts the broker after Stop or Kill.
 func (b *Broker) Start() {
 	b.t.Helper()
 	cmd, err := b.command()
@@ -136,7 +145,7 @@ func (b *Broker) Start() {
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	defer func() { _ = log.Close() }() // the process has its own copy
+	defer func() { _ = log.Close() }() // the child has its own file descriptor
 	info, err := log.Stat()
 	if err != nil {
 		b.t.Fatal(err)
@@ -146,9 +155,9 @@ func (b *Broker) Start() {
 	if err := cmd.Start(); err != nil {
 		b.t.Fatalf("start %s: %v", b.opts.Kind, err)
 	}
-	r := &run{cmd: cmd, exited: make(chan struct{}), from: info.Size()}
+	r := &run{cmd: cmd, exited: make(chan struct{}), logOffset: info.Size()}
 	go func() {
-		_ = cmd.Wait() // its result is the state
+		_ = cmd.Wait() // the result is in ProcessState
 		r.state = cmd.ProcessState
 		close(r.exited)
 	}()
@@ -164,7 +173,7 @@ func (b *Broker) awaitReady(r *run) {
 	for {
 		select {
 		case <-r.exited:
-			b.t.Fatalf("%s ended before it was ready: %s\n%s", b.opts.Kind, r.state, b.Log())
+			b.t.Fatalf("%s exited before it was ready: %s\n%s", b.opts.Kind, r.state, b.Log())
 		case <-deadline:
 			b.t.Fatalf("%s is not ready after %s\n%s", b.opts.Kind, startTimeout, b.Log())
 		case <-tick.C:
@@ -178,7 +187,7 @@ func (b *Broker) awaitReady(r *run) {
 func (b *Broker) ready(r *run) bool {
 	if b.opts.Kind == Rocketmqtt {
 		log, err := os.ReadFile(b.logPath)
-		return err == nil && strings.Contains(string(log[min(r.from, int64(len(log))):]), "msg=ready")
+		return err == nil && strings.Contains(string(log[min(r.logOffset, int64(len(log))):]), "msg=ready")
 	}
 	for _, addr := range []string{b.TCP, b.WS} {
 		nc, err := net.DialTimeout("tcp", addr, time.Second)
@@ -190,7 +199,8 @@ func (b *Broker) ready(r *run) bool {
 	return true
 }
 
-// Stop asks it to stop with SIGTERM, waits until it is gone, and fails the test when it did not end with 0.
+// Stop sends SIGTERM and waits for the broker to exit. It fails the test unless the exit status is
+// 0.
 func (b *Broker) Stop() {
 	b.t.Helper()
 	if err := b.stop(); err != nil {
@@ -203,23 +213,23 @@ func (b *Broker) stop() error {
 	if r == nil {
 		return nil
 	}
-	_ = r.cmd.Process.Signal(syscall.SIGCONT) // it may be paused
+	_ = r.cmd.Process.Signal(syscall.SIGCONT) // in case it is paused
 	if err := r.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		<-r.exited
-		return fmt.Errorf("%s was gone before it was stopped: %s", b.opts.Kind, r.state)
+		return fmt.Errorf("%s had already exited before it was stopped: %s", b.opts.Kind, r.state)
 	}
-	_ = r.cmd.Process.Signal(syscall.SIGCONT) // it may be paused
+	_ = r.cmd.Process.Signal(syscall.SIGCONT) // in case it is paused
 	select {
 	case <-r.exited:
 	case <-time.After(stopTimeout):
-		_ = r.cmd.Process.Signal(syscall.SIGQUIT) // a Go program then writes its goroutines
+		_ = r.cmd.Process.Signal(syscall.SIGQUIT) // makes a Go program dump its goroutines
 		select {
 		case <-r.exited:
 		case <-time.After(time.Second):
 			_ = r.cmd.Process.Kill()
 			<-r.exited
 		}
-		return fmt.Errorf("%s does not stop within %s", b.opts.Kind, stopTimeout)
+		return fmt.Errorf("%s did not stop within %s", b.opts.Kind, stopTimeout)
 	}
 	if code := r.state.ExitCode(); code != 0 {
 		return fmt.Errorf("%s stopped with %s", b.opts.Kind, r.state)
@@ -227,21 +237,23 @@ func (b *Broker) stop() error {
 	return nil
 }
 
-// Kill ends it with SIGKILL, and fails the test when it had ended by itself.
+// Kill sends SIGKILL and waits for the broker to exit. It fails the test if the broker had already
+// exited.
 func (b *Broker) Kill() {
 	b.t.Helper()
 	r := b.run.Swap(nil)
 	if r == nil {
-		b.t.Fatalf("%s does not run", b.opts.Kind)
+		b.t.Fatalf("%s is not running", b.opts.Kind)
 	}
 	err := r.cmd.Process.Kill()
 	<-r.exited
 	if err != nil {
-		b.t.Fatalf("%s had ended by itself: %s\n%s", b.opts.Kind, r.state, b.Log())
+		b.t.Fatalf("%s had already exited: %s\n%s", b.opts.Kind, r.state, b.Log())
 	}
 }
 
-// Pause halts it (SIGSTOP) and returns when it is halted: its connections stay, and take what clients send, but nothing is answered until Resume.
+// Pause sends SIGSTOP and returns once the process is suspended. Its connections stay open and
+// clients can still write to them, but the broker does not respond until Resume.
 func (b *Broker) Pause() {
 	b.t.Helper()
 	b.signal(syscall.SIGSTOP)
@@ -249,22 +261,22 @@ func (b *Broker) Pause() {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
-		halted, err := b.halted()
+		paused, err := b.isPaused()
 		if err != nil {
 			b.t.Fatal(err)
 		}
-		if halted {
+		if paused {
 			return
 		}
 		select {
 		case <-deadline:
-			b.t.Fatalf("%s is not halted %s after SIGSTOP", b.opts.Kind, stopTimeout)
+			b.t.Fatalf("%s is still running %s after SIGSTOP", b.opts.Kind, stopTimeout)
 		case <-tick.C:
 		}
 	}
 }
 
-// Resume lets it go on after Pause.
+// Resume continues the process after Pause.
 func (b *Broker) Resume() {
 	b.t.Helper()
 	b.signal(syscall.SIGCONT)
@@ -273,16 +285,16 @@ func (b *Broker) Resume() {
 func (b *Broker) signal(sig syscall.Signal) {
 	b.t.Helper()
 	if r := b.run.Load(); r == nil {
-		b.t.Fatalf("%s does not run", b.opts.Kind)
+		b.t.Fatalf("%s is not running", b.opts.Kind)
 	} else if err := r.cmd.Process.Signal(sig); err != nil {
-		b.t.Fatalf("%v to %s: %v", sig, b.opts.Kind, err)
+		b.t.Fatalf("send %v to %s: %v", sig, b.opts.Kind, err)
 	}
 }
 
-// Dir is its data directory.
+// Dir returns the broker's data directory.
 func (b *Broker) Dir() string { return b.opts.Dir }
 
-// PID is the process id, or 0 when it does not run.
+// PID returns the process ID, or 0 if the broker is not running.
 func (b *Broker) PID() int {
 	if r := b.run.Load(); r != nil {
 		return r.cmd.Process.Pid
@@ -290,7 +302,7 @@ func (b *Broker) PID() int {
 	return 0
 }
 
-// Log is the end of what it has logged in all its lives.
+// Log returns the last lines of the broker's log, which spans restarts.
 func (b *Broker) Log() string {
 	log, err := os.ReadFile(b.logPath)
 	if err != nil {
@@ -300,8 +312,8 @@ func (b *Broker) Log() string {
 	return strings.Join(lines[max(0, len(lines)-tailLines):], "")
 }
 
-// faults are what the test may not find in rocketmqtt's log.
-func (b *Broker) faults() []string {
+// forbiddenLogTexts returns the strings that fail the test if they appear in rocketmqtt's log.
+func (b *Broker) forbiddenLogTexts() []string {
 	all := []string{"DATA RACE", "panic:", "fatal error:"}
 	if !b.opts.Errors {
 		all = append(all, "level=ERROR")
@@ -318,13 +330,13 @@ func (b *Broker) cleanup() {
 		b.t.Error(err)
 	}
 	if b.opts.Kind == Rocketmqtt {
-		for _, fault := range b.faults() {
+		for _, fault := range b.forbiddenLogTexts() {
 			if at := strings.Index(string(log), fault); at >= 0 {
 				b.t.Errorf("the broker logged %q:\n%s", fault, log[max(0, at-300):min(len(log), at+4000)])
 			}
 		}
 	}
 	if b.t.Failed() {
-		b.t.Logf("end of the log of %s:\n%s", b.opts.Kind, b.Log())
+		b.t.Logf("last lines of the %s log:\n%s", b.opts.Kind, b.Log())
 	}
 }

@@ -18,19 +18,22 @@ var (
 	buildRace  = sync.OnceValues(func() (string, error) { return build(true) })
 )
 
-// ReleaseEnv and ReleaseFlag have go build compile as for a release (Makefile, build). Most tests need such a program, and what is compiled once is taken from Go's cache.
+// ReleaseEnv and ReleaseFlag make go build compile the same way as the Makefile's release build.
+// Most tests need such a binary, and using identical settings lets them share Go's build cache.
 const (
 	ReleaseEnv  = "CGO_ENABLED=0"
 	ReleaseFlag = "-trimpath"
 )
 
-// raceFlagsEnv names the environment variable in which make test passes on what tests/raceflags has printed.
+// raceFlagsEnv names the environment variable in which "make test" passes the output of
+// tests/raceflags.
 const raceFlagsEnv = "RACEFLAGS"
 
-// Binary is the path of a rocketmqtt as it is released, for tests that start it by themselves.
+// Binary returns the path of a release build of rocketmqtt, for tests that start the process
+// themselves.
 func Binary() (string, error) { return buildPlain() }
 
-// binary is the path of the rocketmqtt of this repository, built once per test process.
+// binary returns the path of this repository's rocketmqtt, which is built once per test process.
 func binary(race bool) (string, error) {
 	if race {
 		return buildRace()
@@ -38,8 +41,9 @@ func binary(race bool) (string, error) {
 	return buildPlain()
 }
 
-// build puts it where the next test process finds it, so that the linker runs only after a change. The packages'
-// tests run side by side and take turns here.
+// build builds the binary into tests/.bin, where later test processes find it, so that the linker
+// runs only after a change. A file lock serializes the builds of packages that are tested in
+// parallel.
 func build(race bool) (string, error) {
 	root, err := Root()
 	if err != nil {
@@ -53,7 +57,7 @@ func build(race bool) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	defer func() { _ = lock.Close() }() // gives the lock back too
+	defer func() { _ = lock.Close() }() // also releases the lock
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
@@ -73,7 +77,7 @@ func build(race bool) (string, error) {
 	return out, nil
 }
 
-// Root is the directory of the repository.
+// Root returns the root directory of the repository.
 func Root() (string, error) {
 	dir, err := os.Getwd()
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"strings"
 )
 
-// Settings returns the key=value pairs of a rocketmqtt. A later pair overrides an earlier one.
+// Settings returns the key=value settings for rocketmqtt. A later pair overrides an earlier one.
 func (o Options) Settings() []string {
 	var set []string
 	if o.Cluster != nil {
@@ -26,7 +26,7 @@ func (o Options) Settings() []string {
 	return append(set, o.Set...)
 }
 
-// command is what to run for one life.
+// command returns the command for one run of the broker.
 func (b *Broker) command() (*exec.Cmd, error) {
 	if b.opts.Kind == Mosquitto {
 		return b.mosquitto()
@@ -40,7 +40,7 @@ func (b *Broker) command() (*exec.Cmd, error) {
 	}
 	_, tcp, _ := net.SplitHostPort(b.TCP)
 	_, ws, _ := net.SplitHostPort(b.WS)
-	exporter := "off" // brokers run side by side
+	exporter := "off" // parallel brokers cannot share the default port
 	if b.opts.Exporter {
 		_, exporter, _ = net.SplitHostPort(b.Exporter)
 	}
@@ -53,8 +53,10 @@ func (b *Broker) command() (*exec.Cmd, error) {
 		bin = "/bin/sh"
 	}
 	cmd := exec.CommandContext(context.Background(), bin, args...)
-	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ROCKETMQTT_") }) // those are for tests
-	cmd.Env = append(cmd.Env, "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))                                    // by default it sleeps a second
+	// these variables are meant for the tests
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ROCKETMQTT_") })
+	// by default the race detector sleeps for a second at exit
+	cmd.Env = append(cmd.Env, "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
 	return cmd, nil
 }
 
@@ -68,7 +70,9 @@ func (b *Broker) mosquitto() (*exec.Cmd, error) {
 	lines := []string{
 		"per_listener_settings false",
 		"allow_anonymous true",
-		"user root", // only looked at when started by root: it would change to a user who may not write here
+		// When started as root, mosquitto would otherwise switch to a user that cannot write to the
+		// data directory.
+		"user root",
 		"persistence true",
 		"persistence_location " + b.opts.Dir + "/",
 		"log_dest stderr",
@@ -86,7 +90,8 @@ func (b *Broker) mosquitto() (*exec.Cmd, error) {
 	return exec.CommandContext(context.Background(), path, "-c", conf), nil
 }
 
-// findMosquitto finds the mosquitto broker. Debian keeps it where only root's PATH looks.
+// findMosquitto returns the path of the mosquitto broker. Debian installs it in a directory that is
+// only in root's PATH.
 func findMosquitto() (string, error) {
 	if path, err := exec.LookPath("mosquitto"); err == nil {
 		return path, nil

@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// DieWithTest makes a process of a test end when the test process ends without stopping it.
+// DieWithTest makes a child process exit if the test process exits without stopping it.
 func DieWithTest() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
 
-// RSS is the process's resident memory in bytes.
+// RSS returns the resident memory of the process in bytes.
 func (b *Broker) RSS() (int64, error) { return b.memory("VmRSS:") }
 
-// PeakRSS is the most that RSS has been.
+// PeakRSS returns the highest RSS that the process has reached.
 func (b *Broker) PeakRSS() (int64, error) { return b.memory("VmHWM:") }
 
 func (b *Broker) memory(field string) (int64, error) {
@@ -31,12 +31,12 @@ func (b *Broker) memory(field string) (int64, error) {
 	return 0, fmt.Errorf("no %s in the status of process %d", field, b.PID())
 }
 
-// halted reports whether SIGSTOP has reached all of the process.
-func (b *Broker) halted() (bool, error) {
+// isPaused reports whether SIGSTOP has suspended the process.
+func (b *Broker) isPaused() (bool, error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.PID()))
 	if err != nil {
 		return false, err
 	}
-	_, state, found := strings.Cut(string(stat), ") ") // behind the name of the program
+	_, state, found := strings.Cut(string(stat), ") ") // the state follows the program name
 	return found && strings.HasPrefix(state, "T"), nil
 }

@@ -9,10 +9,11 @@ import (
 	"syscall"
 )
 
-// DieWithTest leaves a process of a test as it is: only a test that ends in order stops it.
+// DieWithTest does nothing on this platform, so a child process is stopped only if the test ends
+// normally.
 func DieWithTest() *syscall.SysProcAttr { return nil }
 
-// RSS is the process's resident memory in bytes.
+// RSS returns the resident memory of the process in bytes.
 func (b *Broker) RSS() (int64, error) {
 	out, err := exec.Command("ps", "-o", "rss=", "-p", strconv.Itoa(b.PID())).Output()
 	if err != nil {
@@ -22,11 +23,11 @@ func (b *Broker) RSS() (int64, error) {
 	return kb << 10, err
 }
 
-// PeakRSS is RSS, because ps does not report the peak.
+// PeakRSS returns the current RSS, because ps does not report the peak.
 func (b *Broker) PeakRSS() (int64, error) { return b.RSS() }
 
-// halted reports whether SIGSTOP has reached the process.
-func (b *Broker) halted() (bool, error) {
+// isPaused reports whether SIGSTOP has suspended the process.
+func (b *Broker) isPaused() (bool, error) {
 	out, err := exec.Command("ps", "-o", "state=", "-p", strconv.Itoa(b.PID())).Output()
 	return strings.HasPrefix(string(out), "T"), err
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Released builds the rocketmqtt of an earlier commit and returns its path. The clone must have that
-// commit.
+// Released builds rocketmqtt from an earlier commit and returns the path of the binary. The clone
+// must contain that commit.
 func Released(t testing.TB, commit string) string {
 	t.Helper()
 	root, err := Root()

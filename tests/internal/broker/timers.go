@@ -6,14 +6,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Timers are settings of failure detection. All nodes of a test must have the same ones.
+// Timers holds the failure detection settings. All nodes of a test must use the same ones.
 type Timers []string
 
-// NoFailover is for a test in which no node fails. However busy the machine is, no node is declared
-// dead and no session is taken over by force.
+// NoFailover returns timers for a test in which no node fails. However busy the machine is, no node
+// is declared dead and there are no forced takeovers.
 func NoFailover() Timers { return Timers{"nodeTimeout=5m", "sessionHandoffTimeout=15s"} }
 
-// Failover is for a test that waits until a node is declared dead, which takes NodeTimeout.
+// Failover returns timers for a test that waits for a node to be declared dead, which takes
+// NodeTimeout.
 func Failover() Timers {
 	return Timers{"nodeHeartbeatInterval=" + (NodeTimeout() / 6).String(), "nodeTimeout=" + NodeTimeout().String()}
 }

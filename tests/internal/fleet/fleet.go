@@ -1,5 +1,6 @@
-// Package fleet simulates devices that have wills. When its connection ends, a device either
-// reconnects or dies. The fleet checks that exactly the wills of the dead devices are published.
+// Package fleet simulates devices that have will messages. When its connection ends, a device
+// either reconnects or dies. The fleet checks that the wills of the dead devices, and no others,
+// are published.
 package fleet
 
 import (
@@ -17,21 +18,22 @@ import (
 
 const (
 	retryInterval = 50 * time.Millisecond
-	quietTime     = 3 * time.Second // after the last expected will, in which no other one may arrive
-	maxDialing    = 100             // devices that connect at the same time
+	// how long to watch for unexpected wills after the last expected one
+	quietTime  = 3 * time.Second
+	maxDialing = 100 // maximum number of devices connecting at the same time
 )
 
-// Fleet is Size devices, of which every tenth dies when its connection ends. Their client IDs and
-// topics begin with Name.
+// Fleet is a set of Size devices, of which every tenth dies when its connection ends. Their client
+// IDs and topics begin with Name.
 type Fleet struct {
 	Name string
 	Size int
-	Home string   // the address that they connect to first
-	Then []string // the addresses that they try in turn when they reconnect
+	Home string   // the address that the devices connect to first
+	Then []string // the addresses that the devices try in turn when reconnecting
 
 	t       testing.TB
 	dialing chan struct{}
-	back    sync.WaitGroup // done when every device has reconnected or died
+	settled sync.WaitGroup // done when every device has reconnected or died
 	wills   mqtttest.Inbox // the payload of a will is the client ID
 }
 
@@ -42,7 +44,7 @@ func (f *Fleet) Start(t testing.TB) {
 	var connected sync.WaitGroup
 	for i := range f.Size {
 		connected.Add(1)
-		f.back.Go(func() {
+		f.settled.Go(func() {
 			conn := f.connect(i, []string{f.Home})
 			connected.Done()
 			if conn == nil {
@@ -63,7 +65,8 @@ func dies(i int) bool { return i%10 == 0 }
 
 func (f *Fleet) id(i int) string { return fmt.Sprintf("%s-%04d", f.Name, i) }
 
-// hello returns the CONNECT of a device. The fleet mixes MQTT versions, kinds of session and QoS.
+// hello returns the CONNECT of a device. The fleet mixes MQTT versions, session types and QoS
+// levels.
 func (f *Fleet) hello(i int) *mqtt.Connect {
 	p := mqtttest.Hello(f.id(i))
 	p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(f.Name + "/" + f.id(i)), Payload: []byte(f.id(i)), QoS: byte(i / 10 % 3)}
@@ -78,8 +81,8 @@ func (f *Fleet) hello(i int) *mqtt.Connect {
 	return p
 }
 
-// connect tries the addresses in turn until one accepts the device. It returns nil after it has
-// failed the test.
+// connect tries the addresses in turn until one accepts the device. On timeout it fails the test
+// and returns nil.
 func (f *Fleet) connect(i int, addrs []string) *wire.Conn {
 	deadline := time.Now().Add(testutil.Timeout)
 	for n := i; ; n++ {
@@ -94,11 +97,11 @@ func (f *Fleet) connect(i int, addrs []string) *wire.Conn {
 			f.t.Error(err)
 			return nil
 		}
-		time.Sleep(retryInterval) // the backoff of a device
+		time.Sleep(retryInterval) // simulates a device's backoff
 	}
 }
 
-// drain returns when the connection has ended.
+// drain discards packets until the connection ends.
 func drain(conn *wire.Conn) {
 	for {
 		if _, err := conn.Read(time.Hour); err != nil {
@@ -116,15 +119,15 @@ func (f *Fleet) Watch(addr string) {
 	testutil.Must(f.t, watcher.Subscribe(1, f.Name+"/#"))
 }
 
-// CheckWills waits until the surviving devices are back and the wills of the others have arrived.
-// It fails the test if a will arrives twice, or for any device that came back. since is only used
-// to log how long that took.
+// CheckWills waits until the surviving devices have reconnected and the wills of the dead devices
+// have arrived. It fails the test if a will arrives twice or belongs to a surviving device. The
+// argument since is used only to log how long recovery took.
 func (f *Fleet) CheckWills(since time.Time) {
 	f.t.Helper()
-	f.back.Wait()
-	f.t.Logf("all devices were back after %v", time.Since(since).Round(time.Millisecond))
+	f.settled.Wait()
+	f.t.Logf("all surviving devices had reconnected after %v", time.Since(since).Round(time.Millisecond))
 	testutil.Eventually(f.t, "the wills of the dead devices arrive", func() bool { return f.missing() == "" }, f.missing)
-	f.t.Logf("their wills had arrived after %v", time.Since(since).Round(time.Millisecond))
+	f.t.Logf("the wills of the dead devices had arrived after %v", time.Since(since).Round(time.Millisecond))
 	testutil.WaitUntil(time.Now().Add(quietTime))
 	for i := range f.Size {
 		want := 0

@@ -15,35 +15,36 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Presence is a fleet with the presence pattern: a retained will "offline", and a retained "online"
-// right after connecting, on one topic per device. Both payloads end with the number of the
-// CONNECT. A device reconnects whenever its connection ends, except that every tenth one never
-// returns. The fleet mixes MQTT versions, kinds of session, will delays, and the QoS of will and
-// birth.
+// Presence is a fleet that uses the presence pattern. Each device has its own topic, with a
+// retained will message "offline" and a retained birth message "online" that it publishes right
+// after connecting. Both payloads end with the sequence number of the CONNECT. A device reconnects
+// whenever its connection ends, except that every tenth device never returns. The fleet mixes MQTT
+// versions, session types, will delays, and the QoS of will and birth messages.
 type Presence struct {
-	Name string // first level of the topics, and prefix of the client IDs
+	Name string // first topic level, and prefix of the client IDs
 	Size int
 
 	t       testing.TB
 	devices []*device
-	addrs   atomic.Pointer[[]string] // where devices connect, in turn
+	addrs   atomic.Pointer[[]string] // the addresses that devices try in turn
 	dialing chan struct{}
 	live    mqtttest.Inbox
 	running sync.WaitGroup
 }
 
 type device struct {
-	index  int
-	move   chan struct{}
-	online atomic.Int64 // the number of its CONNECT once the birth is sent; 0 between connections
+	index int
+	move  chan struct{}
+	// number of the current CONNECT once the birth message is sent; 0 between connections
+	online atomic.Int64
 	dead   atomic.Bool
-	// refused has the numbers of the CONNECTs that the broker refused.
+	// refused holds the numbers of the CONNECTs that the broker refused.
 	refused sync.Map
 }
 
-// Start connects the devices to home, and returns when all are retained as online. They reconnect
-// to the addresses in then.
-func (p *Presence) Start(t testing.TB, home string, then ...string) {
+// Start connects the devices to home, and returns once the retained messages show all of them as
+// online. When they reconnect, they use the addresses in fallbacks.
+func (p *Presence) Start(t testing.TB, home string, fallbacks ...string) {
 	t.Helper()
 	p.t, p.dialing = t, make(chan struct{}, 2000)
 	p.addrs.Store(&[]string{home})
@@ -54,7 +55,7 @@ func (p *Presence) Start(t testing.TB, home string, then ...string) {
 		p.running.Go(func() { p.run(d) })
 	}
 	p.awaitRetained(home, func(*device) bool { return false })
-	p.addrs.Store(&then)
+	p.addrs.Store(&fallbacks)
 }
 
 // Watch subscribes at addr with a persistent QoS 2 session, to check the order of live deliveries.
@@ -88,7 +89,8 @@ func (p *Presence) run(d *device) {
 		}
 		conn, err := p.connect(d, n)
 		if err != nil && !last {
-			time.Sleep(time.Duration(200+d.index%800) * time.Millisecond) // the backoff of a device
+			// simulates a device's backoff
+			time.Sleep(time.Duration(200+d.index%800) * time.Millisecond)
 			continue
 		}
 		closeConn(old)
@@ -114,7 +116,8 @@ func closeConn(conn *wire.Conn) {
 	}
 }
 
-// connect makes a device's nth attempt, and completes the exchange of its birth message.
+// connect makes a device's nth connection attempt, and completes the QoS handshake of its birth
+// message.
 func (p *Presence) connect(d *device, n int) (*wire.Conn, error) {
 	p.dialing <- struct{}{}
 	defer func() { <-p.dialing }()
@@ -133,7 +136,7 @@ func (p *Presence) connect(d *device, n int) (*wire.Conn, error) {
 	}
 	birth := &mqtt.Publish{Topic: topic, Payload: fmt.Append(nil, "online ", n), QoS: byte(kind / 3 % 3), Retain: true}
 	if birth.QoS > 0 {
-		birth.PacketID = uint16(n) // a resumed session may remember the previous one
+		birth.PacketID = uint16(n) // a resumed session may still hold the previous packet ID
 	}
 	addrs := *p.addrs.Load()
 	conn, err := wire.Dial(addrs[(d.index+n)%len(addrs)], hello.Version)
@@ -181,10 +184,10 @@ func (p *Presence) handshake(d *device, n int, conn *wire.Conn, hello *mqtt.Conn
 	return conn.Send(after...)
 }
 
-// Check waits until a subscriber at addr finds the surviving devices online and the others offline,
-// and checks that this stays so. It also fails the test if the subscriber of Watch received a will
-// after a later birth, or the will of a refused CONNECT. It returns the number of wills of
-// surviving devices that this subscriber received.
+// Check waits until a subscriber at addr sees the surviving devices as online and the others as
+// offline, and checks that this state is stable. It also fails the test if the Watch subscriber
+// received a will after the birth message of a later connection, or received the will of a refused
+// CONNECT. It returns the number of wills that the Watch subscriber received for surviving devices.
 func (p *Presence) Check(addr string) (survivorWills int) {
 	p.t.Helper()
 	began := time.Now()
@@ -194,7 +197,7 @@ func (p *Presence) Check(addr string) (survivorWills int) {
 	testutil.WaitUntil(time.Now().Add(quietTime))
 	p.awaitRetained(addr, isDead)
 
-	born, refusals := make([]int, p.Size), 0
+	lastBirth, refusals := make([]int, p.Size), 0
 	seen := map[mqtttest.Delivery]bool{}
 	for _, m := range p.live.Deliveries() {
 		if seen[m] && m.QoS == 1 { // redelivered, because the subscriber lost its connection
@@ -211,9 +214,9 @@ func (p *Presence) Check(addr string) (survivorWills int) {
 		}
 		switch {
 		case state == "online":
-			born[i] = max(born[i], n)
-		case n < born[i]:
-			p.t.Errorf("%s: %q arrived after \"online %d\"", m.Topic, m.Payload, born[i])
+			lastBirth[i] = max(lastBirth[i], n)
+		case n < lastBirth[i]:
+			p.t.Errorf("%s: %q arrived after \"online %d\"", m.Topic, m.Payload, lastBirth[i])
 		case !dies(i):
 			survivorWills++
 		}
@@ -221,16 +224,19 @@ func (p *Presence) Check(addr string) (survivorWills int) {
 	for _, d := range p.devices {
 		d.refused.Range(func(_, _ any) bool { refusals++; return true })
 	}
-	p.t.Logf("%d devices: presence was right after %v, with %d refused CONNECTs and %d wills of surviving devices",
+	p.t.Logf("%d devices: presence was correct after %v, with %d refused CONNECTs and %d wills of surviving devices",
 		p.Size, took.Round(100*time.Millisecond), refusals, survivorWills)
 	return survivorWills
 }
 
-// awaitRetained subscribes at addr, and waits until the last message of every device is right.
+// awaitRetained subscribes at addr, and waits until the latest message of every device matches its
+// actual state.
 func (p *Presence) awaitRetained(addr string, isDead func(*device) bool) {
 	p.t.Helper()
 	var wrong []string
-	describe := func() string { return fmt.Sprintf("%d are wrong: %v", len(wrong), wrong[:min(len(wrong), 10)]) }
+	describe := func() string {
+		return fmt.Sprintf("%d devices are in the wrong state: %v", len(wrong), wrong[:min(len(wrong), 10)])
+	}
 	check := func(isRight func(*device) (bool, string)) bool {
 		wrong = wrong[:0]
 		for _, d := range p.devices {
@@ -250,7 +256,7 @@ func (p *Presence) awaitRetained(addr string, isDead func(*device) bool) {
 	reader := mqtttest.ConnectAsync(p.t, addr, p.Name+"-reader", &inbox)
 	defer reader.Disconnect()
 	testutil.Must(p.t, reader.SubscribeRetrying(1, p.Name+"/#"))
-	testutil.Eventually(p.t, "the retained messages show who is connected", func() bool {
+	testutil.Eventually(p.t, "the retained messages show which devices are connected", func() bool {
 		if inbox.Len() < p.Size {
 			return false
 		}

@@ -8,8 +8,8 @@ import (
 	"slices"
 )
 
-// frame is one frame of RocketMQ's remoting protocol (class RemotingCommand). A node's requests have
-// a binary header, and responses have either a binary or a JSON header:
+// frame is one frame of RocketMQ's remoting protocol (class RemotingCommand). A node's requests
+// have a binary header, and responses have either a binary or a JSON header:
 //
 //	length(4) type(1) header length(3) code(2) language(1) version(2) id(4) ...
 //	length(4) type(1) header length(3) {"code":...,"opaque":id,...}

@@ -61,7 +61,7 @@ func New(t testing.TB, c *rocketmqtest.Cluster) *Relay {
 	return r
 }
 
-// filter returns what is to be forwarded in place of a frame, or nil to drop it.
+// filter returns the frame to forward in place of the given one, or nil to drop it.
 type filter func(*link, frame) frame
 
 func (r *Relay) listen(t testing.TB, addr, to string, responses filter) {
@@ -73,7 +73,7 @@ func (r *Relay) listen(t testing.TB, addr, to string, responses filter) {
 		for {
 			node, err := l.Accept()
 			if err != nil {
-				return // closed
+				return // the listener was closed
 			}
 			r.running.Go(func() { r.serve(node, to, responses) })
 		}
@@ -100,7 +100,7 @@ func (r *Relay) serve(node net.Conn, to string, responses filter) {
 	r.forward(l, server, node, responses)
 }
 
-// add registers a link, unless the network is cut.
+// add registers a link, and reports whether it may be used, which is false after Cut.
 func (r *Relay) add(l *link) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -151,7 +151,7 @@ func (r *Relay) waitForNetwork(response bool) {
 	}
 }
 
-// Cut closes all connections, and all new ones until Heal.
+// Cut closes all connections, and closes new ones immediately until Heal is called.
 func (r *Relay) Cut() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -164,7 +164,8 @@ func (r *Relay) Cut() {
 // Stall stops the traffic in both directions. The connections stay open.
 func (r *Relay) Stall() { r.stall(false) }
 
-// Mute stops the responses and lets requests through. A Cut before Heal loses those responses.
+// Mute stalls the responses but lets requests through. Calling Cut before Heal loses the stalled
+// responses.
 func (r *Relay) Mute() { r.stall(true) }
 
 func (r *Relay) stall(responsesOnly bool) {
@@ -182,8 +183,8 @@ func (r *Relay) Delay(d time.Duration) {
 	r.delay = d
 }
 
-// Heal ends all faults and forwards the stalled traffic. Requests that HoldSends has caught stay
-// where they are.
+// Heal ends all faults and forwards the stalled traffic. Requests captured by HoldSends remain
+// held.
 func (r *Relay) Heal() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

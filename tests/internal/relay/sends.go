@@ -23,12 +23,13 @@ const (
 	dropSendResponses
 )
 
-// HoldSends keeps send requests from reaching RocketMQ until Heal. Like bytes on the wire, they
-// outlive the node: see DeliverHeld and DiscardHeld. The channel is closed when one is held.
+// HoldSends keeps send requests from reaching RocketMQ until Heal. Like bytes in transit, the held
+// requests outlive the node; see DeliverHeld and DiscardHeld. The returned channel is closed when
+// the first request is held.
 func (r *Relay) HoldSends() <-chan struct{} { return r.setSendMode(holdSends) }
 
-// DropSendResponses lets RocketMQ store messages and drops its responses until Heal. The channel is
-// closed when one is dropped.
+// DropSendResponses lets RocketMQ store messages but drops its responses until Heal. The returned
+// channel is closed when the first response is dropped.
 func (r *Relay) DropSendResponses() <-chan struct{} { return r.setSendMode(dropSendResponses) }
 
 func (r *Relay) setSendMode(mode sendMode) <-chan struct{} {
@@ -96,14 +97,15 @@ func (r *Relay) takeHeld() map[*link][]byte {
 	return all
 }
 
-// DiscardHeld loses the held requests.
+// DiscardHeld drops the held requests and closes their connections.
 func (r *Relay) DiscardHeld() {
 	for l := range r.takeHeld() {
 		l.close()
 	}
 }
 
-// DeliverHeld forwards the held requests of a node that has died, and waits for RocketMQ's answer.
+// DeliverHeld forwards the held requests of a node that has died, and waits for RocketMQ's
+// response.
 func (r *Relay) DeliverHeld() error {
 	held := r.takeHeld()
 	if len(held) != 1 {

@@ -1,5 +1,6 @@
-// Command fetch downloads RocketMQ into the user's cache directory and prepares it for a fast start.
-// It fetches the default version, or with the argument "all" every version that the tests run.
+// Command fetch downloads RocketMQ into the user's cache directory and prepares it for a fast
+// start. It fetches the default version, or with the argument "all" every version that the tests
+// run.
 package main
 
 import (

@@ -13,13 +13,13 @@ import (
 )
 
 const (
-	askTimeout  = 10 * time.Second // for an answer that takes milliseconds, on a machine that is busy
-	maxAnswer   = 1 << 20
-	clusterInfo = 106 // RequestCode.GET_BROKER_CLUSTER_INFO
+	requestTimeout  = 10 * time.Second // responses take milliseconds, but the machine may be busy
+	maxResponseSize = 1 << 20
+	clusterInfo     = 106 // RequestCode.GET_BROKER_CLUSTER_INFO
 )
 
-// answer is what a server says to a request.
-type answer struct {
+// response is a server's response to a request.
+type response struct {
 	Code   int               `json:"code"`
 	Remark string            `json:"remark"`
 	Fields map[string]string `json:"extFields"`
@@ -27,19 +27,21 @@ type answer struct {
 	body []byte
 }
 
-// registered asks the name server whether it knows a broker of that address; with "" just whether it answers.
-func (c *Cluster) registered(ctx context.Context, addr string) (bool, error) {
-	a, err := c.ask(ctx, c.Namesrv(), clusterInfo, nil, nil)
+// isRegistered reports whether the name server knows a broker at addr. Pass "" and look only at the
+// error to check that the name server responds.
+func (c *Cluster) isRegistered(ctx context.Context, addr string) (bool, error) {
+	a, err := c.request(ctx, c.Namesrv(), clusterInfo, nil, nil)
 	if err != nil {
 		return false, err
 	}
 	return a.Code == 0 && strings.Contains(string(a.body), `"`+addr+`"`), nil
 }
 
-// ask sends one request on a connection of its own. The kit has this much of RocketMQ's protocol (RemotingCommand, with the header in JSON) so
-// that it does not depend on what it is to test.
-func (c *Cluster) ask(ctx context.Context, addr string, code int, fields map[string]string, body []byte) (*answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// request sends one request on a new connection. This package has its own minimal implementation of
+// RocketMQ's protocol (RemotingCommand with a JSON header), so that it does not depend on the code
+// under test.
+func (c *Cluster) request(ctx context.Context, addr string, code int, fields map[string]string, body []byte) (*response, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	nc, err := c.dial(ctx, addr)
 	if err != nil {
@@ -57,21 +59,22 @@ func (c *Cluster) ask(ctx context.Context, addr string, code int, fields map[str
 		return nil, err
 	}
 	frame := binary.BigEndian.AppendUint32(nil, uint32(4+len(header)+len(body)))
-	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header))) // high byte 0: JSON
+	// a high byte of 0 selects JSON
+	frame = binary.BigEndian.AppendUint32(frame, uint32(len(header)))
 	if _, err := nc.Write(append(append(frame, header...), body...)); err != nil {
 		return nil, err
 	}
-	return readAnswer(nc)
+	return readResponse(nc)
 }
 
-func readAnswer(r io.Reader) (*answer, error) {
+func readResponse(r io.Reader) (*response, error) {
 	var size [4]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
 		return nil, err
 	}
 	total := binary.BigEndian.Uint32(size[:])
-	if total < 4 || total > maxAnswer {
-		return nil, fmt.Errorf("an answer of %d bytes", total)
+	if total < 4 || total > maxResponseSize {
+		return nil, fmt.Errorf("invalid response size of %d bytes", total)
 	}
 	frame := make([]byte, total)
 	if _, err := io.ReadFull(r, frame); err != nil {
@@ -79,13 +82,13 @@ func readAnswer(r io.Reader) (*answer, error) {
 	}
 	end := 4 + binary.BigEndian.Uint32(frame)&0xff_ffff
 	if end > total {
-		return nil, fmt.Errorf("a header of %d bytes in an answer of %d", end-4, total)
+		return nil, fmt.Errorf("header of %d bytes does not fit in a response of %d bytes", end-4, total)
 	}
-	a := &answer{body: frame[end:]}
+	a := &response{body: frame[end:]}
 	return a, json.Unmarshal(frame[4:end], a)
 }
 
-// dial connects as the servers want it.
+// dial connects to a server, using TLS if the servers require it.
 func (c *Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if c.opts.TLS == TLSEnforcing {
 		d := tls.Dialer{Config: c.ClientTLS()}
@@ -95,9 +98,9 @@ func (c *Cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 	return d.DialContext(ctx, "tcp", addr)
 }
 
-// accepts reports whether somebody listens.
-func accepts(ctx context.Context, addr string) bool {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+// isListening reports whether addr accepts TCP connections.
+func isListening(ctx context.Context, addr string) bool {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	var d net.Dialer
 	nc, err := d.DialContext(ctx, "tcp", addr)
