@@ -14,7 +14,7 @@ func authTests() []test {
 		{"", "4.12.0-7", authRefused},
 		{"", "3.15.2-1 4.12.0-2 4.12.0-5", scramLogin},
 		{"", "4.12.0-4", scramRefused},
-		{"", "4.12.1-1 4.12.1-2", scramAgainRefused},
+		{"", "4.12.1-1 4.12.1-2", scramReauthRefused},
 	}
 }
 
@@ -34,7 +34,7 @@ func methodRefused(r *run) {
 func noMethod(r *run) {
 	_, a := r.connack("")
 	if a.AuthMethod != nil || a.AuthData != nil {
-		r.Errorf("CONNACK has the method %q and data %q", a.AuthMethod, a.AuthData)
+		r.Errorf("CONNACK has authentication method %q and data %q, want neither", a.AuthMethod, a.AuthData)
 	}
 }
 
@@ -42,61 +42,61 @@ func authRefused(r *run) {
 	for _, code := range []mqtt.ReasonCode{mqtt.ContinueAuthentication, mqtt.ReAuthenticate} {
 		c := r.connect("")
 		c.MustSend(&mqtt.Auth{Code: code, Method: []byte("X")})
-		c.thrownOut(mqtt.ProtocolError)
+		c.expectDisconnect(mqtt.ProtocolError)
 	}
 }
 
-// scramTalk begins a login by SCRAM, and returns its first message.
-func (r *run) scramTalk(password string) (talk *scram.ClientConversation, first []byte) {
+// startScram starts a SCRAM conversation and returns it with the client's first message.
+func (r *run) startScram(password string) (conversation *scram.ClientConversation, first []byte) {
 	c, err := scram.SHA256.NewClient(scramUser, password, "")
 	if err != nil {
 		r.Fatal(err)
 	}
-	talk = c.NewConversation()
-	return talk, r.scramStep(talk, nil)
+	conversation = c.NewConversation()
+	return conversation, r.scramStep(conversation, nil)
 }
 
-func (r *run) scramStep(talk *scram.ClientConversation, heard []byte) []byte {
+func (r *run) scramStep(conversation *scram.ClientConversation, challenge []byte) []byte {
 	r.Helper()
-	say, err := talk.Step(string(heard))
+	response, err := conversation.Step(string(challenge))
 	if err != nil {
 		r.Fatal(err)
 	}
-	return []byte(say)
+	return []byte(response)
 }
 
-// prove answers the challenge that comes next.
-func (c *client) prove(talk *scram.ClientConversation) {
+// answerChallenge reads the server's challenge and replies with the client's proof.
+func (c *client) answerChallenge(conversation *scram.ClientConversation) {
 	c.r.Helper()
-	a, ok := c.Next().(*mqtt.Auth) // decoding it has checked that its code is one of AUTH's
+	a, ok := c.Next().(*mqtt.Auth) // the decoder has checked that the code is valid for AUTH
 	if !ok || a.Code != mqtt.ContinueAuthentication || string(a.Method) != auth.ScramSHA256 {
 		c.r.Fatalf("read %+v, want AUTH 0x18", a)
 	}
-	c.MustSend(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: a.Method, Data: c.r.scramStep(talk, a.Data)})
+	c.MustSend(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: a.Method, Data: c.r.scramStep(conversation, a.Data)})
 }
 
-// scramConnect has a client log in by SCRAM up to CONNACK.
+// scramConnect runs a SCRAM authentication up to, but not including, the CONNACK.
 func (r *run) scramConnect(password string) (*client, *scram.ClientConversation) {
 	r.Helper()
 	c := r.dialTo(r.login)
-	talk, first := r.scramTalk(password)
+	conversation, first := r.startScram(password)
 	c.MustSend(r.hello("scram", func(p *mqtt.Connect) {
 		p.HasAuthMethod, p.AuthMethod, p.AuthData = true, []byte(auth.ScramSHA256), first
 	}))
-	c.prove(talk)
-	return c, talk
+	c.answerChallenge(conversation)
+	return c, conversation
 }
 
 func scramLogin(r *run) {
-	c, talk := r.scramConnect(secretKey)
+	c, conversation := r.scramConnect(secretKey)
 	a, ok := c.Next().(*mqtt.Connack)
 	if !ok || a.Code != mqtt.Success || string(a.AuthMethod) != auth.ScramSHA256 {
 		r.Fatalf("read %+v, want CONNACK with the method", a)
 	}
-	r.scramStep(talk, a.AuthData)
-	talk, first := r.scramTalk(secretKey)
+	r.scramStep(conversation, a.AuthData)
+	conversation, first := r.startScram(secretKey)
 	c.MustSend(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(auth.ScramSHA256), Data: first})
-	c.prove(talk)
+	c.answerChallenge(conversation)
 	if a, ok := c.Next().(*mqtt.Auth); !ok || a.Code != mqtt.Success || string(a.Method) != auth.ScramSHA256 {
 		r.Fatalf("read %+v, want AUTH 0", a)
 	}
@@ -110,17 +110,17 @@ func scramRefused(r *run) {
 	}
 }
 
-func scramAgainRefused(r *run) {
+func scramReauthRefused(r *run) {
 	for method, want := range map[string]mqtt.ReasonCode{auth.ScramSHA256: mqtt.NotAuthorized, "X": mqtt.BadAuthMethod} {
 		c, _ := r.scramConnect(secretKey)
 		if a, ok := c.Next().(*mqtt.Connack); !ok || a.Code != mqtt.Success {
-			r.Fatalf("read %+v", a)
+			r.Fatalf("read %+v, want a successful CONNACK", a)
 		}
-		talk, first := r.scramTalk("wrong")
+		conversation, first := r.startScram("wrong")
 		c.MustSend(&mqtt.Auth{Code: mqtt.ReAuthenticate, Method: []byte(method), Data: first})
 		if method != "X" {
-			c.prove(talk)
+			c.answerChallenge(conversation)
 		}
-		c.thrownOut(want)
+		c.expectDisconnect(want)
 	}
 }

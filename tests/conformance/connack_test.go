@@ -28,12 +28,12 @@ func connackTests() []test {
 func accepted(r *run) {
 	for _, edits := range [][]edit{{}, {mqtttest.Persistent}, {noClientID}} {
 		if _, a := r.connack("", edits...); a.Code != mqtt.Success {
-			r.Errorf("CONNACK has %s", a.Code)
+			r.Errorf("CONNACK has reason code %s", a.Code)
 		}
 	}
 }
 
-// What comes in the same breath as a CONNECT that is refused is not done.
+// Packets that arrive in the same write as a refused CONNECT are not processed.
 func nothingAfterRefusal(r *run) {
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic, 1)
@@ -46,13 +46,13 @@ func nothingAfterRefusal(r *run) {
 	c.MustSend(refused, c.Message(r.topic, "0", 0), c.Message(r.topic, "1", 1), wire.Ping{})
 	got := c.ReadToEnd()
 	if len(got) != 1 || got[0].(*mqtt.Connack).Code < mqtt.UnspecifiedError {
-		r.Errorf("read %+v, want a CONNACK that refuses", got)
+		r.Errorf("read %+v, want a CONNACK with an error code", got)
 	}
 	r.connect("pub").Publish(r.topic, "end", 1)
 	sub.ReceiveMessage(r.topic, "end", 1)
 }
 
-// Requests that come with CONNECT, and messages that wait, are answered and sent after it.
+// CONNACK precedes both the responses to requests sent along with CONNECT and any pending messages.
 func connackFirst(r *run) {
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 1)
@@ -65,7 +65,7 @@ func connackFirst(r *run) {
 	}
 	for range 3 { // PINGRESP, SUBACK and the message
 		if p, ok := sub.Next().(*mqtt.Connack); ok {
-			r.Errorf("another CONNACK: %+v", p)
+			r.Errorf("unexpected second CONNACK: %+v", p)
 		}
 	}
 }
@@ -75,14 +75,14 @@ func acknowledgeFlags(r *run) {
 		c := r.rawClient()
 		c.MustSend(r.hello("", mqtttest.Persistent))
 		if first, body := c.frame(); first != 0x20 || body[0] != want || body[1] != 0 {
-			r.Errorf("CONNACK is %#x % x, want the flags %d", first, body, want)
+			r.Errorf("CONNACK is %#x % x, want flags %d", first, body, want)
 		}
 		c.MustSend(&mqtt.Disconnect{})
-		c.end()
+		c.expectClosed()
 	}
 }
 
-// The client has a session, so that session present could be 1.
+// The client first creates a session, so that the broker could wrongly set Session Present.
 func badLogin(r *run) {
 	c := r.dialTo(r.login)
 	c.MustSend(r.hello("", login, mqtttest.Persistent))
@@ -97,10 +97,10 @@ func badLogin(r *run) {
 	if first, body := raw.frame(); first != 0x20 || !bytes.HasPrefix(body, want) {
 		r.Errorf("CONNACK is %#x % x, want % x", first, body, want)
 	}
-	raw.end()
+	raw.expectClosed()
 }
 
-// The decoder takes the codes of the table only.
+// The decoder rejects any reason code that is not in the specification's table for CONNACK.
 func connackCodes(r *run) {
 	for _, e := range []edit{
 		func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") },
@@ -111,7 +111,7 @@ func connackCodes(r *run) {
 		c := r.dial()
 		c.MustSend(r.hello("", e))
 		if got := c.ReadToEnd(); len(got) != 1 || got[0].(*mqtt.Connack).Code < mqtt.UnspecifiedError {
-			r.Errorf("read %+v, want a CONNACK that refuses", got)
+			r.Errorf("read %+v, want a CONNACK with an error code", got)
 		}
 	}
 	r.connect("")
@@ -130,7 +130,7 @@ func everyQoS(r *run) {
 }
 
 func willRetainRefused(r *run) {
-	c := r.dialTo(r.bare)
+	c := r.dialTo(r.noMeta)
 	c.MustSend(r.hello("", func(p *mqtt.Connect) {
 		p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(r.topic), Retain: true}
 	}))
@@ -141,13 +141,13 @@ func willRetainRefused(r *run) {
 }
 
 func retainRefused(r *run) {
-	c := r.dialTo(r.bare)
+	c := r.dialTo(r.noMeta)
 	c.MustSend(r.hello(""))
 	if a := mqtttest.Expect[mqtt.Connack](c); a.RetainAvailable == nil || *a.RetainAvailable {
 		r.Errorf("CONNACK is %+v, want Retain Available 0", a)
 	}
 	c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), Retain: true})
-	c.thrownOut(mqtt.RetainNotSupported)
+	c.expectDisconnect(mqtt.RetainNotSupported)
 }
 
 func packetTooLarge(r *run) {
@@ -156,27 +156,28 @@ func packetTooLarge(r *run) {
 		r.Fatal("CONNACK has no Maximum Packet Size")
 	}
 	c.SendBytes(packet(0x30, str(r.topic), r.props(), make([]byte, *a.MaximumPacketSize))[:64])
-	c.thrownOut(mqtt.PacketTooLarge)
+	c.expectDisconnect(mqtt.PacketTooLarge)
 }
 
-// A refusal with its reason would be too large: it comes without.
+// The CONNACK omits the reason string if it would exceed the client's Maximum Packet Size.
 func connackFits(r *run) {
-	const most = 12
+	const limit = 12
 	c := r.rawClient()
-	c.MustSend(r.hello("", packetSize(most), func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") }))
+	c.MustSend(r.hello("", packetSize(limit), func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") }))
 	if first, body := c.frame(); first != 0x20 || !bytes.Equal(body, []byte{0, byte(mqtt.BadAuthMethod), 0}) {
 		r.Errorf("CONNACK is %#x % x", first, body)
 	}
 }
 
-// A client that has no room for the CONNACK of an accepted connection is refused: nothing else may be sent before it.
+// A client whose Maximum Packet Size is too small for a successful CONNACK is refused, because no
+// other packet may be sent before CONNACK.
 func noRoomForConnack(r *run) {
-	for most := uint32(1); most <= 8; most++ {
+	for limit := uint32(1); limit <= 8; limit++ {
 		c := r.dial()
-		c.MustSend(r.hello("", packetSize(most)), wire.Ping{})
+		c.MustSend(r.hello("", packetSize(limit)), wire.Ping{})
 		for _, p := range c.ReadToEnd() {
-			if a, ok := p.(*mqtt.Connack); !ok || a.Code != mqtt.PacketTooLarge || most < 5 {
-				r.Errorf("Maximum Packet Size %d: read %T: %+v", most, p, p)
+			if a, ok := p.(*mqtt.Connack); !ok || a.Code != mqtt.PacketTooLarge || limit < 5 {
+				r.Errorf("Maximum Packet Size %d: read %T: %+v", limit, p, p)
 			}
 		}
 	}

@@ -42,12 +42,12 @@ func connectTests() []test {
 	}
 }
 
-// connectBytes is a CONNECT with the given flags and payload.
+// connectBytes encodes a CONNECT with the given flags and payload.
 func (r *run) connectBytes(flags byte, payload ...[]byte) []byte {
 	return packet(0x10, str("MQTT"), []byte{byte(r.v), flags, 0, 0}, r.props(), bytes.Join(payload, nil))
 }
 
-// Nothing is answered to a connection that does not begin with CONNECT.
+// The broker sends nothing on a connection whose first packet is not CONNECT.
 func firstPacket(r *run) {
 	for _, b := range [][]byte{
 		packet(0x30, str(r.topic), r.props(), []byte("early")),
@@ -66,12 +66,12 @@ func firstPacket(r *run) {
 func secondConnect(r *run) {
 	c := r.connect("")
 	c.MustSend(r.hello(""))
-	c.thrownOut(mqtt.ProtocolError)
+	c.expectDisconnect(mqtt.ProtocolError)
 }
 
 func protocolName(r *run) {
 	for _, name := range []string{"MQTx", "mqtt", "MQT", "MQTTT", "", "HTTP"} {
-		r.turnsAway(packet(0x10, str(name), []byte{byte(r.v), 2, 0, 0}, r.props(), str(r.topic)))
+		r.expectEachRefused(packet(0x10, str(name), []byte{byte(r.v), 2, 0, 0}, r.props(), str(r.topic)))
 	}
 }
 
@@ -87,41 +87,41 @@ func protocolLevel(r *run) {
 		if first != want[0] || !bytes.HasPrefix(body, want[2:]) {
 			r.Errorf("level %d was answered with %#x % x", level, first, body)
 		}
-		c.end()
+		c.expectClosed()
 	}
 }
 
 func reservedConnectFlag(r *run) {
-	r.turnsAway(r.connectBytes(0x03, str(r.topic)), r.connectBytes(0x01, str(r.topic)))
+	r.expectEachRefused(r.connectBytes(0x03, str(r.topic)), r.connectBytes(0x01, str(r.topic)))
 }
 
 func willFieldsMissing(r *run) {
-	const flags = 0x06 // a will, and a clean session
+	const flags = 0x06 // Will Flag and Clean Session
 	fields := [][]byte{str(r.topic), r.props(), str("will"), str("payload")}
 	for n := 1; n < len(fields); n++ {
-		r.turnsAway(r.connectBytes(flags, fields[:n]...))
+		r.expectEachRefused(r.connectBytes(flags, fields[:n]...))
 	}
 }
 
 func willFlagsWithoutWill(r *run) {
 	for _, flags := range []byte{0x0A, 0x12, 0x1A, 0x22} {
-		r.turnsAway(r.connectBytes(flags, str(r.topic)))
+		r.expectEachRefused(r.connectBytes(flags, str(r.topic)))
 	}
 }
 
 func willFieldsWithoutWill(r *run) {
-	r.turnsAway(r.connectBytes(0x02, str(r.topic), str("will"), str("payload")))
+	r.expectEachRefused(r.connectBytes(0x02, str(r.topic), str("will"), str("payload")))
 }
 
 func willWithQoS3(r *run) {
-	r.turnsAway(
+	r.expectEachRefused(
 		r.connectBytes(0x1E, str(r.topic), r.props(), str("will"), str("payload")),
 		r.connectBytes(0x1A, str(r.topic)),
 	)
 }
 
 func loginWithoutFlags(r *run) {
-	r.turnsAway(
+	r.expectEachRefused(
 		r.connectBytes(0x02, str(r.topic), str("name")),
 		r.connectBytes(0x02, str(r.topic), str("name"), str("password")),
 		r.connectBytes(0x82, str(r.topic), str("name"), str("password")),
@@ -129,17 +129,17 @@ func loginWithoutFlags(r *run) {
 }
 
 func loginMissing(r *run) {
-	r.turnsAway(
+	r.expectEachRefused(
 		r.connectBytes(0x82, str(r.topic)),
 		r.connectBytes(0xC2, str(r.topic), str("name")),
 	)
 }
 
 func passwordWithoutUserName(r *run) {
-	r.turnsAway(r.connectBytes(0x42, str(r.topic), str("password")))
+	r.expectEachRefused(r.connectBytes(0x42, str(r.topic), str("password")))
 }
 
-// The end comes after one and a half times the keep-alive, and not before.
+// The broker closes an idle connection after one and a half times the keep-alive, and not earlier.
 func keepAlive(r *run) {
 	c, a := r.connack("", func(p *mqtt.Connect) { p.KeepAlive = 1 })
 	if a.ServerKeepAlive != nil {
@@ -147,18 +147,19 @@ func keepAlive(r *run) {
 	}
 	c.Ping()
 	silent := time.Now()
-	c.thrownOut(mqtt.KeepAliveTimeout)
+	c.expectDisconnect(mqtt.KeepAliveTimeout)
 	if d := time.Since(silent); d < 1500*time.Millisecond {
 		r.Errorf("closed after %s", d)
 	}
 }
 
-// The password is a signature of the client identifier: a login succeeds only where all three were read right.
+// The password is a signature of the client identifier, so authentication succeeds only if the
+// broker parses the client identifier, user name and password correctly.
 func payloadOrder(r *run) {
 	c := r.dialTo(r.login)
 	c.MustSend(r.hello("", login))
 	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
-		r.Errorf("CONNACK has %s", a.Code)
+		r.Errorf("CONNACK has reason code %s", a.Code)
 	}
 }
 
@@ -175,26 +176,27 @@ func identity(r *run) {
 	one.Disconnect()
 	other, a := r.connack("other", mqtttest.Persistent)
 	if a.SessionPresent {
-		r.Error("another client identifier found the session")
+		r.Error("a different client identifier resumed the session")
 	}
 	other.Publish(r.topic, "for one", 1)
 	other.Ping()
 	one, a = r.connack("one", mqtttest.Persistent)
 	if !a.SessionPresent {
-		r.Error("the client identifier did not find its session")
+		r.Error("the original client identifier did not resume its session")
 	}
 	one.ReceiveMessage(r.topic, "for one", 1)
 }
 
 func clientIDMissing(r *run) {
-	r.turnsAway(r.connectBytes(0x02), r.connectBytes(0x00))
+	r.expectEachRefused(r.connectBytes(0x02), r.connectBytes(0x00))
 }
 
 func clientIDIllFormed(r *run) {
-	r.turnsAway(r.connectBytes(0x02, str("\xff")), r.connectBytes(0x02, str("\xed\xa0\x80")), r.connectBytes(0x02, str("a\x00")))
+	r.expectEachRefused(r.connectBytes(0x02, str("\xff")), r.connectBytes(0x02, str("\xed\xa0\x80")), r.connectBytes(0x02, str("a\x00")))
 }
 
-// Every length and every character, all at a time. The versions take other identifiers, for they run side by side.
+// The identifiers cover every required length and, between them, every required character. Each
+// MQTT version uses different identifiers, because the versions run in parallel.
 func clientIDs(r *run) {
 	const all = "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ"
 	at := 0
@@ -213,7 +215,8 @@ func clientIDs(r *run) {
 
 func noClientID(p *mqtt.Connect) { p.ClientID = nil }
 
-// Two that give no identifier are two clients. In MQTT 5 they learn theirs, and it is theirs: who comes with it takes the place.
+// Two clients with empty identifiers get separate sessions. In MQTT 5 each client is told its
+// assigned identifier, and connecting with that identifier takes over the session.
 func clientIDAssigned(r *run) {
 	one, first := r.connack("", noClientID)
 	other, second := r.connack("", noClientID)
@@ -225,55 +228,61 @@ func clientIDAssigned(r *run) {
 		return
 	}
 	if first.AssignedClientID == "" || second.AssignedClientID == "" || first.AssignedClientID == second.AssignedClientID {
-		r.Errorf("assigned are %q and %q", first.AssignedClientID, second.AssignedClientID)
+		r.Errorf("assigned identifiers are %q and %q, want two different non-empty ones", first.AssignedClientID, second.AssignedClientID)
 	}
 	_, again := r.connack("", func(p *mqtt.Connect) { p.ClientID = []byte(first.AssignedClientID) })
 	if again.AssignedClientID != "" {
-		r.Errorf("assigned %q to a client that gave an identifier", again.AssignedClientID)
+		r.Errorf("assigned %q to a client that provided an identifier", again.AssignedClientID)
 	}
-	one.thrownOut(mqtt.SessionTakenOver)
+	one.expectDisconnect(mqtt.SessionTakenOver)
 }
 
 func clientIDRejected(r *run) {
 	c := r.rawClient()
 	c.MustSend(r.hello("", noClientID, mqtttest.Persistent))
 	if first, body := c.frame(); first != 0x20 || !bytes.Equal(body, []byte{0, 2}) {
-		r.Errorf("answered with %#x % x", first, body)
+		r.Errorf("read %#x % x, want a CONNACK with return code 2", first, body)
 	}
-	c.end()
+	c.expectClosed()
 }
 
 func willTopicIllFormed(r *run) {
 	for _, topic := range []string{"\xff", "a\x00", "\xed\xa0\x80"} {
-		r.turnsAway(r.connectBytes(0x06, str(r.topic), r.props(), str(topic), str("payload")))
+		r.expectEachRefused(r.connectBytes(0x06, str(r.topic), r.props(), str(topic), str("payload")))
 	}
 }
 
 func userNameIllFormed(r *run) {
 	for _, name := range []string{"\xff", "a\x00", "\xed\xa0\x80"} {
-		r.turnsAway(r.connectBytes(0x82, str(r.topic), str(name)))
+		r.expectEachRefused(r.connectBytes(0x82, str(r.topic), str(name)))
 	}
 }
 
 func malformedConnect(r *run) {
-	whole := r.connectBytes(0x02, str(r.topic))
-	r.turnsAway(
+	valid := r.connectBytes(0x02, str(r.topic))
+	r.expectEachRefused(
 		packet(0x10),
 		packet(0x10, str("MQTT")),
 		packet(0x10, str("MQTT"), []byte{byte(r.v)}),
 		packet(0x10, str("MQTT"), []byte{byte(r.v), 2, 0}),
-		packet(0x10, whole[2:], []byte("more")),
-		packet(0x10, whole[2:len(whole)-1]),
-		packet(0x10, whole[2:len(whole)-len(r.topic)-2], []byte{0xFF, 0xFF}, []byte(r.topic)),
+		packet(0x10, valid[2:], []byte("more")),
+		packet(0x10, valid[2:len(valid)-1]),
+		packet(0x10, valid[2:len(valid)-len(r.topic)-2], []byte{0xFF, 0xFF}, []byte(r.topic)),
 	)
 	if r.isV5() {
-		r.turnsAway(
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, []byte{9}, str(r.topic)),                               // length of the properties
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x21, 0, 0}), str(r.topic)),             // Receive Maximum 0
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x27, 0, 0, 0, 0}), str(r.topic)),       // Maximum Packet Size 0
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x17, 2}), str(r.topic)),                // Request Problem Information 2
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x22, 0, 1, 0x22, 0, 1}), str(r.topic)), // twice
-			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x01, 0}), str(r.topic)),                // a property of PUBLISH
+		r.expectEachRefused(
+			// wrong property length
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, []byte{9}, str(r.topic)),
+			// Receive Maximum 0
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x21, 0, 0}), str(r.topic)),
+			// Maximum Packet Size 0
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x27, 0, 0, 0, 0}), str(r.topic)),
+			// Request Problem Information 2
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x17, 2}), str(r.topic)),
+			// duplicate property
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x22, 0, 1, 0x22, 0, 1}), str(r.topic)),
+			// a PUBLISH property
+			packet(0x10, str("MQTT"), []byte{5, 2, 0, 0}, r.props([]byte{0x01, 0}), str(r.topic)),
 		)
 	}
 }
@@ -282,6 +291,6 @@ func takeover(r *run) {
 	old := r.connect("same")
 	old.Ping()
 	now := r.connect("same")
-	old.thrownOut(mqtt.SessionTakenOver)
+	old.expectDisconnect(mqtt.SessionTakenOver)
 	now.Ping()
 }

@@ -17,7 +17,8 @@ func disconnectTests() []test {
 	}
 }
 
-// Connections that are refused with CONNACK, and some that end without.
+// The cases include connections that are refused with a CONNACK and connections that are closed
+// without one.
 func noDisconnectBeforeConnack(r *run) {
 	for _, b := range [][]byte{
 		{0xC0, 0},
@@ -38,7 +39,8 @@ func noDisconnectBeforeConnack(r *run) {
 	}
 }
 
-// serverDisconnects makes the broker send DISCONNECT with each code it has for what a client can do.
+// serverDisconnects makes the broker send a DISCONNECT for each kind of client misbehavior, and
+// returns those packets.
 func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 	r.Helper()
 	var all []*mqtt.Disconnect
@@ -50,7 +52,7 @@ func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 		}
 		d, ok := got[0].(*mqtt.Disconnect)
 		if !ok || d.Code < mqtt.UnspecifiedError {
-			r.Fatalf("read %+v, want a DISCONNECT that says what is wrong", got[0])
+			r.Fatalf("read %+v, want a DISCONNECT with an error code", got[0])
 		}
 		all = append(all, d)
 	}
@@ -73,14 +75,14 @@ func (r *run) serverDisconnects(edits ...edit) []*mqtt.Disconnect {
 	return all
 }
 
-// The decoder takes the codes of the table only.
+// The decoder rejects any reason code that is not in the specification's table for DISCONNECT.
 func disconnectCodes(r *run) {
 	codes := map[mqtt.ReasonCode]bool{}
 	for _, d := range r.serverDisconnects() {
 		codes[d.Code] = true
 	}
 	if len(codes) < 5 {
-		r.Errorf("only %v came", codes)
+		r.Errorf("got only the codes %v, want at least 5 different ones", codes)
 	}
 }
 
@@ -103,11 +105,11 @@ func disconnectFits(r *run) {
 		some = some || d.Reason != ""
 	}
 	if !some {
-		r.Error("no DISCONNECT has a reason, with room for it")
+		r.Error("no DISCONNECT has a reason string although there is room for one")
 	}
 }
 
-// A flow of messages to a client stops with its DISCONNECT.
+// The broker sends no more messages to a client after sending it DISCONNECT.
 func nothingAfterDisconnect(r *run) {
 	c, pub := r.connect(""), r.connect("pub")
 	c.Subscribe(r.topic, 0)
@@ -126,7 +128,8 @@ func nothingAfterDisconnect(r *run) {
 	}
 }
 
-// Packets that only a server sends, a request that does not fit the exchange, and what no packet is.
+// The cases are packets that only a server may send, malformed packets, and an acknowledgment that
+// does not match the message's QoS.
 func protocolViolations(r *run) {
 	violations := [][]byte{
 		packet(0x20, []byte{0, 0}, r.props()),
@@ -134,16 +137,16 @@ func protocolViolations(r *run) {
 		packet(0xB0, []byte{0, 1}, r.props()),
 		packet(0xD0),
 	}
-	r.throwsOut(mqtt.ProtocolError, violations...)
-	r.throwsOut(mqtt.MalformedPacket, packet(0x00), []byte{0xC0, 0x80, 0x80, 0x80, 0x80, 0x01}, packet(0x40, []byte{0}))
+	r.expectEachDisconnects(mqtt.ProtocolError, violations...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, packet(0x00), []byte{0xC0, 0x80, 0x80, 0x80, 0x80, 0x01}, packet(0x40, []byte{0}))
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 1)
 	pub.Publish(r.topic, "m", 1)
 	sub.SendAck(mqtt.PUBREC, sub.ExpectMessage(r.topic, "m", 1).PacketID)
-	sub.thrownOut(mqtt.ProtocolError)
+	sub.expectDisconnect(mqtt.ProtocolError)
 }
 
-// There is no room for the message: MQTT 3.1.1 can say that in no other way.
+// The store has no room for the message. MQTT 3.1.1 can report that only by closing the connection.
 func transientError(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
 		c := r.dialTo(r.full)
@@ -151,6 +154,6 @@ func transientError(r *run) {
 		mqtttest.Expect[mqtt.Connack](c)
 		c.Ping()
 		c.MustSend(c.Message(r.topic, "m", qos))
-		c.thrownOut()
+		c.expectDisconnect()
 	}
 }

@@ -29,14 +29,14 @@ const document = "CONFORMANCE.md"
 
 // statement is one line of statements.tsv.
 type statement struct {
-	version string // as mqtt.Version.String
-	id      string // without "MQTT-"
-	binds   string // client, server or both
-	text    string
-	note    string // "", "none: why there is no test", or "see: directory TestA, TestB"
+	version   string // in the format of mqtt.Version.String
+	id        string // without the "MQTT-" prefix
+	appliesTo string // client, server or both
+	text      string
+	note      string // "", "none: reason for having no test", or "see: directory TestA, TestB"
 }
 
-// statements reads the table. The numbers are those of Appendix B of either specification.
+// statements parses statements.tsv. The IDs come from Appendix B of each specification.
 func statements(t *testing.T) []statement {
 	t.Helper()
 	lines := strings.Split(strings.TrimSuffix(table, "\n"), "\n")
@@ -44,9 +44,9 @@ func statements(t *testing.T) []statement {
 	for i, line := range lines[1:] {
 		f := strings.Split(line, "\t")
 		if len(f) < 4 || len(f) > 5 || !slices.Contains([]string{"client", "server", "both"}, f[2]) || f[3] == "" {
-			t.Fatalf("statements.tsv:%d: not a statement: %q", i+2, line)
+			t.Fatalf("statements.tsv:%d: invalid statement: %q", i+2, line)
 		}
-		s := statement{version: f[0], id: f[1], binds: f[2], text: f[3]}
+		s := statement{version: f[0], id: f[1], appliesTo: f[2], text: f[3]}
 		if len(f) == 5 {
 			s.note = f[4]
 		}
@@ -55,19 +55,19 @@ func statements(t *testing.T) []statement {
 	return out
 }
 
-// showing is a test as it shows one statement.
-type showing struct {
+// coverage links a test to one of the statements that it verifies.
+type coverage struct {
 	id   string
-	name string // of the function
+	name string // name of the test function
 	file string
 	run  func(r *run)
 
 	outcome *outcome
 }
 
-// shown are the tests of a version, one for each statement that a test lists.
-func shown(tests []test, v mqtt.Version) []showing {
-	var out []showing
+// coverageOf returns one entry for each statement of version v that each test lists.
+func coverageOf(tests []test, v mqtt.Version) []coverage {
+	var out []coverage
 	for _, c := range tests {
 		ids := c.v311
 		if v == mqtt.V5 {
@@ -77,20 +77,20 @@ func shown(tests []test, v mqtt.Version) []showing {
 		file, _ := f.FileLine(f.Entry())
 		same := new(outcome)
 		for id := range strings.FieldsSeq(ids) {
-			out = append(out, showing{id: id, name: c.name(), file: filepath.Base(file), run: c.run, outcome: same})
+			out = append(out, coverage{id: id, name: c.name(), file: filepath.Base(file), run: c.run, outcome: same})
 		}
 	}
 	return out
 }
 
-// name is that of its function.
+// name returns the name of the test's function.
 func (c *test) name() string {
 	name := runtime.FuncForPC(reflect.ValueOf(c.run).Pointer()).Name()
 	return name[strings.LastIndexByte(name, '.')+1:]
 }
 
-// The table has every statement of Appendix B: 141 of MQTT 3.1.1 and 251 of MQTT 5.0. In each section they are numbered from
-// 1 on; 2.2.1 of MQTT 5.0 begins with 2.
+// The table has every statement of Appendix B: 141 for MQTT 3.1.1 and 251 for MQTT 5.0. Statements
+// are numbered from 1 within each section, except that section 2.2.1 of MQTT 5.0 starts at 2.
 func TestStatements(t *testing.T) {
 	count, last := map[string]int{}, ""
 	number := 0
@@ -104,16 +104,16 @@ func TestStatements(t *testing.T) {
 			}
 		}
 		if number++; n != strconv.Itoa(number) {
-			t.Errorf("MQTT %s: %s stands where %s-%d should", s.version, s.id, section, number)
+			t.Errorf("MQTT %s: found %s, want %s-%d", s.version, s.id, section, number)
 		}
 	}
 	if count["3.1.1"] != 141 || count["5.0"] != 251 || len(count) != 2 {
-		t.Errorf("statements by version: %v", count)
+		t.Errorf("wrong number of statements per version: %v", count)
 	}
 }
 
-// CONFORMANCE.md says what the table and the tests say; every statement that binds a server has a test or a reason, and
-// every number that a test lists exists.
+// CONFORMANCE.md matches statements.tsv and the tests. Every statement that applies to a server has
+// a test or a reason for having none, and every ID that a test lists exists.
 func TestDocument(t *testing.T) {
 	root, err := broker.Root()
 	if err != nil {
@@ -132,75 +132,77 @@ func TestDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(have) != want {
-		t.Errorf("%s is not what the tests say; run: go test ./tests/conformance -update", document)
+		t.Errorf("%s is out of date; run: go test ./tests/conformance -update", document)
 	}
 }
 
-// row is a statement with what shows it.
+// row is a statement together with the tests that verify it.
 type row struct {
 	statement
-	shown string // as it stands in the document
-	kind  string // tested, client, none
+	tests string // Markdown for the "Tested by" column
+	kind  string // "tested", "client" or "none"
 }
 
 func rowsOf(t *testing.T, root string) []row {
 	t.Helper()
 	var rows []row
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
-		known, tests := map[string]bool{}, byID(shown(catalogue(), v))
+		known, tests := map[string]bool{}, byID(coverageOf(catalog(), v))
 		for _, s := range statements(t) {
 			if s.version != v.String() {
 				continue
 			}
 			known[s.id] = true
 			r := row{statement: s}
-			r.kind, r.shown = shownBy(t, root, &s, tests[s.id])
+			r.kind, r.tests = testedBy(t, root, &s, tests[s.id])
 			rows = append(rows, r)
 		}
 		for id, by := range tests {
 			if !known[id] {
-				t.Errorf("%s shows MQTT-%s, which MQTT %s does not have", by[0].name, id, v)
+				t.Errorf("%s lists MQTT-%s, which does not exist in MQTT %s", by[0].name, id, v)
 			}
 		}
 	}
 	return rows
 }
 
-func byID(list []showing) map[string][]showing {
-	m := map[string][]showing{}
+func byID(list []coverage) map[string][]coverage {
+	m := map[string][]coverage{}
 	for _, s := range list {
 		m[s.id] = append(m[s.id], s)
 	}
 	return m
 }
 
-// shownBy says what shows a statement, or why nothing does.
-func shownBy(t *testing.T, root string, s *statement, tests []showing) (kind, text string) {
+// testedBy returns the kind of a statement's row, and either links to its tests or the reason why
+// it has none.
+func testedBy(t *testing.T, root string, s *statement, tests []coverage) (kind, text string) {
 	t.Helper()
 	var by []string
 	for _, c := range tests {
 		by = append(by, fmt.Sprintf("[%s](tests/conformance/%s)", c.name, c.file))
 	}
 	if where, ok := strings.CutPrefix(s.note, "see: "); ok {
-		by = append(by, elsewhere(t, root, where)...)
+		by = append(by, externalTests(t, root, where)...)
 	}
 	reason, none := strings.CutPrefix(s.note, "none: ")
 	switch {
 	case none && len(by) > 0:
-		t.Errorf("MQTT %s, %s has a test and a reason for having none", s.version, s.id)
+		t.Errorf("MQTT %s, %s has both a test and a reason for having no test", s.version, s.id)
 	case none:
 		return "none", "no test: " + reason
 	case len(by) > 0:
 		return "tested", strings.Join(by, ", ")
-	case s.binds == "client":
-		return "client", "binds the client only"
+	case s.appliesTo == "client":
+		return "client", "applies only to clients"
 	}
-	t.Errorf("MQTT %s, %s binds the server and has neither a test nor a reason: %s", s.version, s.id, s.text)
+	t.Errorf("MQTT %s, %s applies to the server but has neither a test nor a reason: %s", s.version, s.id, s.text)
 	return "none", ""
 }
 
-// elsewhere checks that the tests of "directory TestA, TestB" are there, and links to their files.
-func elsewhere(t *testing.T, root, where string) []string {
+// externalTests checks that the tests in a note of the form "directory TestA, TestB" exist, and
+// returns links to their files.
+func externalTests(t *testing.T, root, where string) []string {
 	t.Helper()
 	dir, names, _ := strings.Cut(where, " ")
 	files, err := filepath.Glob(filepath.Join(root, dir, "*_test.go"))
@@ -215,7 +217,7 @@ func elsewhere(t *testing.T, root, where string) []string {
 			return err == nil && is.Match(src)
 		})
 		if i < 0 {
-			t.Errorf("statements.tsv names %s of %s, which is not there", name, dir)
+			t.Errorf("statements.tsv refers to %s in %s, which does not exist", name, dir)
 			continue
 		}
 		out = append(out, fmt.Sprintf("[%s](%s/%s)", name, dir, filepath.Base(files[i])))
@@ -226,12 +228,12 @@ func elsewhere(t *testing.T, root, where string) []string {
 func render(rows []row) string {
 	var b strings.Builder
 	b.WriteString("# Conformance\n\n" +
-		"Every normative statement of MQTT 3.1.1 and MQTT 5.0 in words of our own, and the test that shows it or the reason why there is none. " +
-		"The tests run against a broker process, with raw packets: `go test ./tests/conformance -run TestMQTT/5.0/MQTT-3.1.0-1`. " +
-		"What binds the client is tested where the server has to notice a breach.\n\n" +
-		"TestRocketMQ runs the same tests with messages in RocketMQ " + rocketmqtest.V540 + ", but for those listed at the end.\n\n" +
-		"This file is written by `go test ./tests/conformance -update`.\n\n" +
-		"| | statements | tested | bind the client only | no test, with a reason |\n| --- | --- | --- | --- | --- |\n")
+		"This page paraphrases every normative statement of MQTT 3.1.1 and MQTT 5.0, and lists the tests\nthat verify it or the reason why there are none. Statements that apply to clients are tested\n" +
+		"where the server must detect a violation.\n\nThe tests send raw packets to a broker process. To run the tests for one statement:\n\n" +
+		"```sh\ngo test ./tests/conformance -run TestMQTT/5.0/MQTT-3.1.0-1\n```\n\n" +
+		"TestRocketMQ runs the same tests on RocketMQ " + rocketmqtest.V540 + ", except for those listed at the end.\n\n" +
+		"This file is generated by `go test ./tests/conformance -update`.\n\n" +
+		"| | Statements | Tested | Client only | Not tested, with a reason |\n| --- | --- | --- | --- | --- |\n")
 	for _, v := range []string{"3.1.1", "5.0"} {
 		n := map[string]int{}
 		for _, r := range rows {
@@ -246,12 +248,12 @@ func render(rows []row) string {
 	for _, r := range rows {
 		if r.version != version {
 			version = r.version
-			fmt.Fprintf(&b, "\n## MQTT %s\n\n| Statement | Binds | In short | Shown by |\n| --- | --- | --- | --- |\n", version)
+			fmt.Fprintf(&b, "\n## MQTT %s\n\n| Statement | Applies to | Summary | Tested by |\n| --- | --- | --- | --- |\n", version)
 		}
-		fmt.Fprintf(&b, "| MQTT-%s | %s | %s | %s |\n", r.id, r.binds, r.text, r.shown)
+		fmt.Fprintf(&b, "| MQTT-%s | %s | %s | %s |\n", r.id, r.appliesTo, r.text, r.tests)
 	}
-	b.WriteString("\n## Not run on RocketMQ\n\n| Test | Why |\n| --- | --- |\n")
-	reasons := leftOut()
+	b.WriteString("\n## Not run on RocketMQ\n\n| Test | Reason |\n| --- | --- |\n")
+	reasons := skippedOnRocketMQ()
 	for _, name := range slices.Sorted(maps.Keys(reasons)) {
 		fmt.Fprintf(&b, "| %s | %s |\n", name, reasons[name])
 	}

@@ -26,13 +26,13 @@ func encodingTests() []test {
 		{"2.3.1-1", "2.2.1-3", identifierZero},
 		{"2.3.1-4", "2.2.1-4 4.3.2-1 4.3.3-1", identifiersOfServer},
 		{"2.3.1-5", "2.2.1-2", noIdentifierAtQoS0},
-		{"2.3.1-6", "2.2.1-5", identifiersOfAcknowledgements},
-		{"2.3.1-7", "2.2.1-6", identifiersOfAnswers},
+		{"2.3.1-6", "2.2.1-5", identifiersOfAcknowledgments},
+		{"2.3.1-7", "2.2.1-6", identifiersOfSubacks},
 		{"", "2.2.2-1", emptyProperties},
 	}
 }
 
-// badStrings are in every place where a client sends a string.
+// badStrings returns packets that carry the invalid string as a topic name or topic filter.
 func (r *run) badStrings(bad string) [][]byte {
 	return [][]byte{
 		packet(0x30, str(bad), r.props(), []byte("payload")),
@@ -45,13 +45,13 @@ func (r *run) badStrings(bad string) [][]byte {
 
 func illFormedStrings(r *run) {
 	for _, bad := range []string{"\xff", "a\xc0\x80", "\xed\xa0\x80", "x\xed\xbf\xbf", "\xf4\x90\x80\x80", "\xe2\x82"} {
-		r.throwsOut(mqtt.MalformedPacket, r.badStrings(bad)...)
+		r.expectEachDisconnects(mqtt.MalformedPacket, r.badStrings(bad)...)
 	}
 }
 
 func nullCharacter(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, r.badStrings("a\x00b")...)
-	r.throwsOut(mqtt.MalformedPacket, r.badStrings("\x00")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.badStrings("a\x00b")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.badStrings("\x00")...)
 }
 
 func byteOrderMark(r *run) {
@@ -66,10 +66,11 @@ func byteOrderMark(r *run) {
 	without.ReceiveMessage(r.topic+"/end", "end", 1)
 }
 
-// A Property Length, a Subscription Identifier and a Remaining Length that take a byte too many; what the broker sends is read
-// by a decoder that insists too, at the sizes where the length grows.
+// The broker rejects a Remaining Length, Property Length or Subscription Identifier that is encoded
+// with an extra byte. Its own packets are checked by an equally strict decoder, at sizes around
+// which the length encoding grows.
 func longLengths(r *run) {
-	r.throwsOut(mqtt.MalformedPacket,
+	r.expectEachDisconnects(mqtt.MalformedPacket,
 		[]byte{0xC0, 0x80, 0x00},
 		packet(0x30, str(r.topic), []byte{0x80, 0x00}),
 		packet(0x82, []byte{0, 1}, []byte{3, 0x0B, 0x81, 0x00}, str(r.topic), []byte{0}),
@@ -86,7 +87,7 @@ func longLengths(r *run) {
 func illFormedPairs(r *run) {
 	for _, pair := range [][2]string{{"\xff", "v"}, {"k", "\xff"}, {"k\x00", "v"}, {"k", "\xed\xa0\x80"}} {
 		user := r.props([]byte{0x26}, str(pair[0]), str(pair[1]))
-		r.throwsOut(mqtt.MalformedPacket,
+		r.expectEachDisconnects(mqtt.MalformedPacket,
 			packet(0x30, str(r.topic), user),
 			packet(0x82, []byte{0, 1}, user, str(r.topic), []byte{0}),
 		)
@@ -96,11 +97,13 @@ func illFormedPairs(r *run) {
 func sentFlags(r *run) {
 	c := r.rawClient()
 	var got []byte
-	for _, step := range []struct{ send, want []byte }{ // want: the first bytes of packets that have come then
+	// want holds the first byte of each packet that the broker must have sent after this step.
+	for _, step := range []struct{ send, want []byte }{
 		{r.hello("").Append(nil, r.v), []byte{0x20}},
 		{packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{2}), []byte{0x90}},
 		{packet(0x34, str(r.topic), []byte{0, 9}, r.props()), []byte{0x50}},
-		{packet(0x62, []byte{0, 9}), []byte{0x70, 0x34}}, // the message has identifier 1
+		// the delivered message has packet identifier 1
+		{packet(0x62, []byte{0, 9}), []byte{0x70, 0x34}},
 		{packet(0x50, []byte{0, 1}), []byte{0x62}},
 		{packet(0x70, []byte{0, 1}), nil},
 		{packet(0x32, str(r.topic), []byte{0, 9}, r.props()), []byte{0x40, 0x32}},
@@ -117,12 +120,12 @@ func sentFlags(r *run) {
 		}
 	}
 	if len(got) != 11 {
-		r.Errorf("%d packets came, want 11: % x", len(got), got)
+		r.Errorf("received %d packets, want 11: % x", len(got), got)
 	}
 }
 
 func wrongFlags(r *run) {
-	r.throwsOut(mqtt.MalformedPacket,
+	r.expectEachDisconnects(mqtt.MalformedPacket,
 		[]byte{0xC1, 0}, []byte{0xC8, 0},
 		packet(0x41, []byte{0, 1}), packet(0x52, []byte{0, 1}), packet(0x72, []byte{0, 1}),
 		packet(0x11, str("MQTT"), []byte{byte(r.v), 2, 0, 0}, r.props(), str(r.topic)),
@@ -130,7 +133,7 @@ func wrongFlags(r *run) {
 	)
 }
 
-// withFlags is every one of the 16 packets but that with the right flags.
+// withFlags returns the packet with each of the 15 flag combinations other than the valid one.
 func withFlags(typ mqtt.Type, right byte, parts ...[]byte) [][]byte {
 	var all [][]byte
 	for flags := range byte(16) {
@@ -142,30 +145,30 @@ func withFlags(typ mqtt.Type, right byte, parts ...[]byte) [][]byte {
 }
 
 func wrongFlagsOfPubrel(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, withFlags(mqtt.PUBREL, 2, []byte{0, 1})...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, withFlags(mqtt.PUBREL, 2, []byte{0, 1})...)
 }
 
 func wrongFlagsOfSubscribe(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, withFlags(mqtt.SUBSCRIBE, 2, []byte{0, 1}, r.props(), str(r.topic), []byte{0})...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, withFlags(mqtt.SUBSCRIBE, 2, []byte{0, 1}, r.props(), str(r.topic), []byte{0})...)
 }
 
 func wrongFlagsOfUnsubscribe(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, withFlags(mqtt.UNSUBSCRIBE, 2, []byte{0, 1}, r.props(), str(r.topic))...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, withFlags(mqtt.UNSUBSCRIBE, 2, []byte{0, 1}, r.props(), str(r.topic))...)
 }
 
 func wrongFlagsOfDisconnect(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, withFlags(mqtt.DISCONNECT, 0)...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, withFlags(mqtt.DISCONNECT, 0)...)
 }
 
 func wrongFlagsOfAuth(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, withFlags(mqtt.AUTH, 0)...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, withFlags(mqtt.AUTH, 0)...)
 }
 
-// refusedIdentifier is what MQTT 5 says of an identifier 0.
+// refusedIdentifier is the MQTT 5 reason code for a packet identifier of 0.
 const refusedIdentifier = mqtt.ProtocolError
 
 func identifierZero(r *run) {
-	r.throwsOut(refusedIdentifier,
+	r.expectEachDisconnects(refusedIdentifier,
 		packet(0x32, str(r.topic), []byte{0, 0}, r.props()),
 		packet(0x34, str(r.topic), []byte{0, 0}, r.props()),
 		packet(0x82, []byte{0, 0}, r.props(), str(r.topic), []byte{0}),
@@ -173,7 +176,8 @@ func identifierZero(r *run) {
 	)
 }
 
-// Many messages are under way at a time, then as many again.
+// Several messages are in flight at once and must have distinct identifiers. A second round follows
+// once they are acknowledged.
 func identifiersOfServer(r *run) {
 	const n = 8
 	sub, pub := r.connect("sub"), r.connect("pub")
@@ -188,7 +192,7 @@ func identifiersOfServer(r *run) {
 		for range n {
 			p := mqtttest.Expect[mqtt.Publish](sub)
 			if p.PacketID == 0 || used[p.PacketID] {
-				r.Fatalf("a new message has identifier %d; in use are %v", p.PacketID, used)
+				r.Fatalf("a new message has identifier %d; identifiers in use: %v", p.PacketID, used)
 			}
 			used[p.PacketID] = true
 			got = append(got, p)
@@ -202,7 +206,7 @@ func identifiersOfServer(r *run) {
 func noIdentifierAtQoS0(r *run) {
 	sub, pub := r.connectRaw("sub"), r.connect("pub")
 	sub.SendBytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{2}))
-	sub.firsts(0x90)
+	sub.readUntil(0x90)
 	pub.Publish(r.topic, "payload", 0)
 	first, body := sub.frame()
 	want := bytes.Join([][]byte{str(r.topic), r.props(), []byte("payload")}, nil)
@@ -211,7 +215,7 @@ func noIdentifierAtQoS0(r *run) {
 	}
 }
 
-func identifiersOfAcknowledgements(r *run) {
+func identifiersOfAcknowledgments(r *run) {
 	c := r.connect("")
 	for _, id := range []uint16{1, 0x1234, 0xFFFF} {
 		c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: id})
@@ -224,10 +228,11 @@ func identifiersOfAcknowledgements(r *run) {
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic+"/out", 2)
 	c.Publish(r.topic+"/out", "out", 2)
-	sub.ReceiveMessage(r.topic+"/out", "out", 2) // PUBREL with the identifier of the PUBLISH
+	// checks that PUBREL has the identifier of the PUBLISH
+	sub.ReceiveMessage(r.topic+"/out", "out", 2)
 }
 
-func identifiersOfAnswers(r *run) {
+func identifiersOfSubacks(r *run) {
 	c := r.connect("")
 	for _, id := range []uint16{1, 0x1234, 0xFFFF} {
 		c.SubscribePacket(&mqtt.Subscribe{PacketID: id, Filters: []mqtt.SubscribeFilter{filter(r.topic, 0)}})

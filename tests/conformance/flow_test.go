@@ -10,10 +10,10 @@ import (
 func flowTests() []test {
 	return []test{
 		{"", "3.3.4-7", receiveMaximumExceeded},
-		{"", "3.3.4-9 4.9.0-1 4.9.0-2", receiveMaximumKept},
-		{"", "3.3.4-10 4.9.0-3", otherPacketsGoOn},
-		{"", "3.4.2-1 3.5.2-1 3.6.2-1 3.7.2-1", acknowledgementCodes},
-		{"", "3.4.2-2 3.5.2-2 3.6.2-2 3.7.2-2", acknowledgementsFit},
+		{"", "3.3.4-9 4.9.0-1 4.9.0-2", receiveMaximumHonored},
+		{"", "3.3.4-10 4.9.0-3", otherPacketsNotBlocked},
+		{"", "3.4.2-1 3.5.2-1 3.6.2-1 3.7.2-1", acknowledgmentCodes},
+		{"", "3.4.2-2 3.5.2-2 3.6.2-2 3.7.2-2", acknowledgmentsFit},
 	}
 }
 
@@ -30,11 +30,12 @@ func receiveMaximumExceeded(r *run) {
 	}
 	c.Ping()
 	c.MustSend(c.Message(r.topic, "", 2))
-	c.thrownOut(mqtt.ReceiveMaximumExceeded)
+	c.expectDisconnect(mqtt.ReceiveMaximumExceeded)
 }
 
-// window fills the window of a subscriber and returns what it was sent.
-func (r *run) window(sub *client, size int) []*mqtt.Publish {
+// fillWindow publishes more messages than fit in a subscriber's receive window, and returns the
+// ones that were delivered.
+func (r *run) fillWindow(sub *client, size int) []*mqtt.Publish {
 	r.Helper()
 	pub := r.connect("pub")
 	for i := range size + 4 {
@@ -47,15 +48,16 @@ func (r *run) window(sub *client, size int) []*mqtt.Publish {
 	return got
 }
 
-// The next message comes after PUBACK, PUBCOMP or a PUBREC that refuses, and not before; of QoS 0 they come at any time.
-func receiveMaximumKept(r *run) {
+// When the window is full, the next message is sent only after a PUBACK, a PUBCOMP, or a PUBREC
+// with an error code. QoS 0 messages are sent at any time.
+func receiveMaximumHonored(r *run) {
 	for _, size := range []int{1, 2, 5} {
 		sub := r.connect("sub", receiveMaximum(uint16(size)))
 		sub.Subscribe(r.topic, 2)
-		open := r.window(sub, size)
+		open := r.fillWindow(sub, size)
 		for range 4 {
 			r.connect("pub").Publish(r.topic, "0", 0)
-			sub.ExpectMessage(r.topic, "0", 0) // and nothing before it
+			sub.ExpectMessage(r.topic, "0", 0) // no other message may precede it
 			p := open[0]
 			open = open[1:]
 			switch p.QoS {
@@ -72,10 +74,10 @@ func receiveMaximumKept(r *run) {
 	}
 }
 
-func otherPacketsGoOn(r *run) {
+func otherPacketsNotBlocked(r *run) {
 	sub := r.connect("sub", receiveMaximum(1))
 	sub.Subscribe(r.topic, 2)
-	r.window(sub, 1)
+	r.fillWindow(sub, 1)
 	sub.Ping()
 	sub.Subscribe(r.topic+"/other", 1)
 	sub.Unsubscribe(r.topic + "/other")
@@ -84,7 +86,8 @@ func otherPacketsGoOn(r *run) {
 	}
 }
 
-// refusals makes the broker send each acknowledgement with a code that refuses; the decoder takes those of the tables only.
+// refusals makes the broker send each type of acknowledgment with an error code. The decoder
+// rejects any code that is not in the specification's tables.
 func (r *run) refusals(c *client) map[mqtt.Type]*mqtt.Ack {
 	r.Helper()
 	all := map[mqtt.Type]*mqtt.Ack{}
@@ -99,13 +102,13 @@ func (r *run) refusals(c *client) map[mqtt.Type]*mqtt.Ack {
 	all[mqtt.PUBCOMP] = c.ExpectAck(mqtt.PUBCOMP, 78)
 	for typ, a := range all {
 		if a.Code < mqtt.UnspecifiedError {
-			r.Errorf("%s has %s", typ, a.Code)
+			r.Errorf("%s has reason code %s, want an error code", typ, a.Code)
 		}
 	}
 	return all
 }
 
-func acknowledgementCodes(r *run) {
+func acknowledgmentCodes(r *run) {
 	c := r.connect("")
 	r.refusals(c)
 	c.Subscribe(r.topic, 2)
@@ -115,8 +118,8 @@ func acknowledgementCodes(r *run) {
 	c.ReceiveMessage(r.topic, "m", 2)
 }
 
-// With its reason each would be too large: they come without. Where there is room they have one.
-func acknowledgementsFit(r *run) {
+// Acknowledgments include a reason string, unless it would exceed the client's Maximum Packet Size.
+func acknowledgmentsFit(r *run) {
 	for typ, a := range r.refusals(r.connect("small", packetSize(32))) {
 		if a.Reason != "" || len(a.User) != 0 {
 			r.Errorf("%s has the reason %q", typ, a.Reason)
@@ -124,7 +127,7 @@ func acknowledgementsFit(r *run) {
 	}
 	for typ, a := range r.refusals(r.connect("large")) {
 		if a.Reason == "" {
-			r.Errorf("%s has no reason", typ)
+			r.Errorf("%s has no reason string", typ)
 		}
 	}
 }

@@ -10,39 +10,39 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// brokers are the processes that the tests share.
+// brokers holds the broker processes that the tests share.
 type brokers struct {
-	open  *broker.Broker // as it comes: nobody has to log in
-	login *broker.Broker // asks for a login
-	bare  *broker.Broker // without retained messages and wills
-	full  *broker.Broker // has no room for a message; nil with RocketMQ
+	open   *broker.Broker // default settings, no authentication
+	login  *broker.Broker // requires authentication
+	noMeta *broker.Broker // retained messages and wills are disabled
+	full   *broker.Broker // has no disk space for messages; nil on RocketMQ
 
-	level string // what topics begin with
+	topicPrefix string // prefix of all topics
 }
 
-// run is one test as it shows one statement, in one version of MQTT.
+// run is one execution of a test with one MQTT version.
 type run struct {
 	*testing.T
 	*brokers
 	v     mqtt.Version
-	topic string // nobody else's; the test's other topics and client identifiers begin with it
+	topic string // unique to this run; also the prefix of its other topics and client identifiers
 }
 
 var runs atomic.Int64
 
 func newRun(t *testing.T, v mqtt.Version, b *brokers) *run {
-	return &run{T: t, brokers: b, v: v, topic: fmt.Sprint(b.level, "t", runs.Add(1))}
+	return &run{T: t, brokers: b, v: v, topic: fmt.Sprint(b.topicPrefix, "t", runs.Add(1))}
 }
 
 func (r *run) isV5() bool { return r.v == mqtt.V5 }
 
-// client is a connection of a run.
+// client is a connection that belongs to a run.
 type client struct {
 	*mqtttest.Client
 	r *run
 }
 
-// dial opens a connection to the open broker. Nothing is sent.
+// dial opens a connection to the broker without authentication. It sends nothing.
 func (r *run) dial() *client { return r.dialTo(r.open) }
 
 func (r *run) dialTo(b *broker.Broker) *client {
@@ -50,10 +50,10 @@ func (r *run) dialTo(b *broker.Broker) *client {
 	return &client{mqtttest.Dial(r, b.TCP, r.v), r}
 }
 
-// edit changes a CONNECT.
+// edit modifies a CONNECT packet.
 type edit func(p *mqtt.Connect)
 
-// hello is a CONNECT of a session that ends with its connection.
+// hello returns a CONNECT for a session that ends with its connection.
 func (r *run) hello(name string, edits ...edit) *mqtt.Connect {
 	p := &mqtt.Connect{Version: r.v, ClientID: []byte(r.topic + "-" + name), CleanStart: true, RequestProblem: true}
 	for _, e := range edits {
@@ -66,7 +66,7 @@ func receiveMaximum(n uint16) edit { return func(p *mqtt.Connect) { p.ReceiveMax
 
 func packetSize(n uint32) edit { return func(p *mqtt.Connect) { p.MaximumPacketSize = n } }
 
-// connect is a client whose CONNECT was accepted; name is the end of its client identifier.
+// connect returns a client whose CONNECT was accepted. Its client identifier ends in name.
 func (r *run) connect(name string, edits ...edit) *client {
 	r.Helper()
 	c, _ := r.connack(name, edits...)
@@ -79,7 +79,7 @@ func (r *run) connack(name string, edits ...edit) (*client, *mqtt.Connack) {
 	return c, c.Handshake(r.hello(name, edits...))
 }
 
-// filter is a topic filter with its QoS.
+// filter returns a topic filter with the given QoS.
 func filter(name string, qos byte) mqtt.SubscribeFilter {
 	return mqtt.SubscribeFilter{Filter: []byte(name), QoS: qos}
 }

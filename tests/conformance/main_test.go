@@ -1,10 +1,13 @@
-// Package conformance shows, statement by statement, that the broker does what MQTT 3.1.1 and 5.0 demand of a server.
+// Package conformance verifies, statement by statement, that the broker meets the server
+// requirements of MQTT 3.1.1 and 5.0.
 //
-// The statements stand in statements.tsv, with their numbers and in words of our own; where there can be no test, a note says
-// why. The tests are functions in the tables of catalogue, each with the numbers that it shows; TestMQTT runs them
-// against broker processes, with raw packets, as TestMQTT/version/MQTT-number/function, and TestRocketMQ against processes that keep
-// messages in RocketMQ. CONFORMANCE.md is made of statements and tests: go test ./tests/conformance -update writes it, TestDocument fails when it is not
-// up to date.
+// statements.tsv lists the normative statements by ID, paraphrased, with a note for each one that
+// cannot be tested. The tests are the functions in catalog, each listed with the IDs that it
+// verifies. TestMQTT runs them with raw packets against standalone broker processes, as
+// TestMQTT/version/MQTT-ID/function. TestRocketMQ runs them against nodes on RocketMQ.
+//
+// CONFORMANCE.md is generated from the statements and the tests by "go test ./tests/conformance
+// -update". TestDocument fails if it is out of date.
 package conformance
 
 import (
@@ -20,7 +23,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// parallel is the number of subtests at a time: most of them wait for packets, a few for a timer of the protocol.
+// parallel is the default number of concurrent subtests. It is high because most subtests wait for
+// packets, and a few wait for a protocol timer.
 const parallel = "32"
 
 func TestMain(m *testing.M) {
@@ -28,19 +32,21 @@ func TestMain(m *testing.M) {
 	set := false
 	flag.Visit(func(f *flag.Flag) { set = set || f.Name == "test.parallel" })
 	if !set {
-		_ = flag.Set("test.parallel", parallel) // it is a flag of package testing, and takes a number
+		// cannot fail: the flag exists and the value is a number
+		_ = flag.Set("test.parallel", parallel)
 	}
 	os.Exit(rocketmqtest.Main(m))
 }
 
-// test shows the statements of each version that it lists, by number and separated by spaces.
+// test is a test function with the space-separated IDs of the statements that it verifies in each
+// version.
 type test struct {
 	v311, v5 string
 	run      func(r *run)
 }
 
-// catalogue is every test of this package.
-func catalogue() []test {
+// catalog returns all tests of this package.
+func catalog() []test {
 	var all []test
 	for _, part := range [][]test{
 		encodingTests(), connectTests(), connackTests(), sessionTests(), publishTests(), propertyTests(), qosTests(),
@@ -52,19 +58,19 @@ func catalogue() []test {
 	return all
 }
 
-// What the broker that asks for a login is configured with.
+// Credentials of the broker that requires authentication.
 const (
 	username  = "rocket"
-	secretKey = "conformance" // and the password of scramUser
+	secretKey = "conformance" // also the password of scramUser
 	scramUser = "user"
 )
 
 func TestMQTT(t *testing.T) {
-	runAll(t, catalogue(), &brokers{
-		open:  broker.Start(t, broker.Options{}),
-		login: broker.Start(t, broker.Options{Set: loginSet(t)}),
-		bare:  broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true}),
-		full:  broker.Start(t, broker.Options{Set: []string{"diskReserve=1048576GB"}, Errors: true}),
+	runAll(t, catalog(), &brokers{
+		open:   broker.Start(t, broker.Options{}),
+		login:  broker.Start(t, broker.Options{Set: loginSet(t)}),
+		noMeta: broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true}),
+		full:   broker.Start(t, broker.Options{Set: []string{"diskReserve=1048576GB"}, Errors: true}),
 	})
 }
 
@@ -81,11 +87,11 @@ func loginSet(t *testing.T) []string {
 	return []string{"username=" + username, "secretKey=" + secretKey, "passwordFile=" + file, "bindAddress=127.0.0.1"}
 }
 
-// runAll runs the tests as they show each statement of each version.
+// runAll runs one subtest for each combination of version, statement and test.
 func runAll(t *testing.T, tests []test, b *brokers) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		t.Run(v.String(), func(t *testing.T) {
-			for _, s := range shown(tests, v) {
+			for _, s := range coverageOf(tests, v) {
 				t.Run("MQTT-"+s.id+"/"+s.name, func(t *testing.T) {
 					t.Parallel()
 					s.outcome.of(t, func() { s.run(newRun(t, v, b)) })
@@ -95,7 +101,8 @@ func runAll(t *testing.T, tests []test, b *brokers) {
 	}
 }
 
-// outcome is that of a test that shows several statements: it runs once, and what it found holds for all of them.
+// outcome is the shared result of a test that verifies several statements. The test runs only once,
+// and its result applies to all of them.
 type outcome struct {
 	once   sync.Once
 	by     string
@@ -105,7 +112,7 @@ type outcome struct {
 func (o *outcome) of(t *testing.T, run func()) {
 	o.once.Do(func() {
 		o.by = t.Name()
-		defer func() { o.failed = t.Failed() }() // also when the test ended itself
+		defer func() { o.failed = t.Failed() }() // deferred, so that it also runs after t.Fatal
 		run()
 	})
 	if o.failed && o.by != t.Name() {

@@ -11,15 +11,16 @@ import (
 
 func orderTests() []test {
 	return []test{
-		{"4.6.0-1", "", orderOfRepetitions},
-		{"4.6.0-2 4.6.0-3", "", orderOfAcknowledgements},
+		{"4.6.0-1", "", orderOfRedeliveries},
+		{"4.6.0-2 4.6.0-3", "", orderOfAcknowledgments},
 		{"4.6.0-4", "", orderOfPubrels},
 		{"4.6.0-5 4.6.0-6", "4.6.0-5 4.6.0-6", orderOfMessages},
 	}
 }
 
-// numbers reads n messages and returns what they say, those of each QoS by themselves.
-func numbers(sub *client, n int, dup bool) (by [3][]int, got []*mqtt.Publish) {
+// readNumbers reads n messages, and returns their numeric payloads grouped by QoS along with the
+// packets.
+func readNumbers(sub *client, n int, dup bool) (by [3][]int, got []*mqtt.Publish) {
 	sub.r.Helper()
 	for range n {
 		p := mqtttest.Expect[mqtt.Publish](sub)
@@ -33,7 +34,7 @@ func numbers(sub *client, n int, dup bool) (by [3][]int, got []*mqtt.Publish) {
 	return by, got
 }
 
-func orderOfRepetitions(r *run) {
+func orderOfRedeliveries(r *run) {
 	const n = 16
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 2)
@@ -41,10 +42,10 @@ func orderOfRepetitions(r *run) {
 	for i := range n {
 		pub.Publish(r.topic, strconv.Itoa(i), byte(1+i%2))
 	}
-	first, _ := numbers(sub, n, false)
+	first, _ := readNumbers(sub, n, false)
 	sub.Disconnect()
 	sub = r.connect("sub", mqtttest.Persistent)
-	again, _ := numbers(sub, n, true)
+	again, _ := readNumbers(sub, n, true)
 	for qos := range first {
 		if !slices.Equal(first[qos], again[qos]) || !slices.IsSorted(first[qos]) {
 			r.Errorf("QoS %d: first %v, then %v", qos, first[qos], again[qos])
@@ -52,8 +53,8 @@ func orderOfRepetitions(r *run) {
 	}
 }
 
-// All are sent before the first answer is read.
-func orderOfAcknowledgements(r *run) {
+// All publishes are sent before the first acknowledgment is read.
+func orderOfAcknowledgments(r *run) {
 	const n = 50
 	c := r.connect("", mqtttest.Persistent)
 	for i := range n {
@@ -66,12 +67,13 @@ func orderOfAcknowledgements(r *run) {
 	}
 	for typ, ids := range by {
 		if len(ids) != n/2 || !slices.IsSorted(ids) {
-			r.Errorf("%s of %v", typ, ids)
+			r.Errorf("%s packets have identifiers %v, want all of them in order", typ, ids)
 		}
 	}
 }
 
-// PUBREC is sent in an order of the client's own, in a session that ends and in one that is kept.
+// The client sends its PUBRECs in a shuffled order, which the PUBRELs must follow. The test covers
+// both clean and persistent sessions.
 func orderOfPubrels(r *run) {
 	const n = 20
 	for _, e := range []edit{clean, mqtttest.Persistent} {
@@ -80,7 +82,7 @@ func orderOfPubrels(r *run) {
 		for i := range n {
 			pub.Publish(r.topic, strconv.Itoa(i), 2)
 		}
-		_, got := numbers(sub, n, false)
+		_, got := readNumbers(sub, n, false)
 		slices.Reverse(got)
 		got[3], got[n-4] = got[n-4], got[3]
 		for _, p := range got {
@@ -92,7 +94,8 @@ func orderOfPubrels(r *run) {
 	}
 }
 
-// Two clients publish, with every QoS and without waiting, to two topics; one subscriber is connected and one comes later.
+// Two clients publish to two topics at every QoS without waiting for acknowledgments. One
+// subscriber is online, and the other reconnects afterward.
 func orderOfMessages(r *run) {
 	const n = 60
 	live, late := r.connect("live"), r.connect("late", mqtttest.Persistent)
@@ -127,7 +130,7 @@ func orderOfMessages(r *run) {
 			_, _ = fmt.Sscan(string(p.Payload), &c, &i)
 			of := fmt.Sprint(c, " ", string(p.Topic), " ", p.QoS)
 			if at, before := last[of]; before && i <= at {
-				r.Errorf("client, topic and QoS %s: %d came after %d", of, i, at)
+				r.Errorf("client, topic and QoS %s: %d arrived after %d", of, i, at)
 			}
 			last[of] = i
 			switch p.QoS {

@@ -13,14 +13,14 @@ import (
 
 func propertyTests() []test {
 	return []test{
-		{"", "3.3.2-4 3.3.2-15 3.3.2-16 3.3.2-17 3.3.2-18 3.3.2-20", propertiesPassedOn},
+		{"", "3.3.2-4 3.3.2-15 3.3.2-16 3.3.2-17 3.3.2-18 3.3.2-20", propertiesForwarded},
 		{"", "3.3.2-5", expiredBeforeDelivery},
-		{"", "3.3.2-6", expiryThatIsLeft},
+		{"", "3.3.2-6", remainingExpiry},
 		{"", "3.3.2-7", aliasesEndWithConnection},
 		{"", "3.3.2-8", aliasZero},
 		{"", "3.2.2-17 3.3.2-9", aliasTooHigh},
 		{"", "3.1.2-26 3.3.2-8 3.3.2-11", aliasesOfServer},
-		{"", "3.1.2-27", noAliasesUnasked},
+		{"", "3.1.2-27", noAliasesUnlessRequested},
 		{"", "3.3.2-12", everyAlias},
 		{"", "3.3.2-13", responseTopicIllFormed},
 		{"", "3.3.2-14", responseTopicWithWildcard},
@@ -39,8 +39,9 @@ func user(pairs ...string) []mqtt.UserProperty {
 	return all
 }
 
-// Live and from the store, at every QoS, with and without each property; the values include empty and odd ones.
-func propertiesPassedOn(r *run) {
+// The test covers live delivery and catch-up, every QoS, and messages with and without each
+// property, including empty and unusual values.
+func propertiesForwarded(r *run) {
 	sub, pub := r.connect("sub", mqtttest.Persistent), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
 	sent := []mqtt.Publish{
@@ -90,7 +91,7 @@ func propertiesPassedOn(r *run) {
 	sub.Disconnect()
 	publish()
 	sub = r.connect("sub", mqtttest.Persistent)
-	check(2 * len(sent)) // QoS 0 is not kept
+	check(2 * len(sent)) // QoS 0 messages are not kept for offline sessions
 }
 
 func expiring(p *mqtt.Publish, seconds uint32) *mqtt.Publish {
@@ -98,12 +99,13 @@ func expiring(p *mqtt.Publish, seconds uint32) *mqtt.Publish {
 	return p
 }
 
-// Expired is what waits for a session without connection, and what waits for a client with a full window.
+// A message expires both while it waits for an offline session and while it waits for room in a
+// client's receive window.
 func expiredBeforeDelivery(r *run) {
-	away, full, pub := r.connect("away", mqtttest.Persistent), r.connect("full", receiveMaximum(1)), r.connect("pub")
-	away.Subscribe(r.topic, 1)
+	offline, full, pub := r.connect("away", mqtttest.Persistent), r.connect("full", receiveMaximum(1)), r.connect("pub")
+	offline.Subscribe(r.topic, 1)
 	full.Subscribe(r.topic, 1)
-	away.Disconnect()
+	offline.Disconnect()
 	pub.Publish(r.topic, "first", 1)
 	pub.PublishPacket(expiring(pub.Message(r.topic, "expires", 1), 1))
 	expires := time.Now().Add(1200 * time.Millisecond)
@@ -112,28 +114,28 @@ func expiredBeforeDelivery(r *run) {
 	testutil.WaitUntil(expires)
 	full.Acknowledge(first)
 	full.ReceiveMessage(r.topic, "end", 1)
-	away = r.connect("away", mqtttest.Persistent)
-	away.ReceiveMessage(r.topic, "first", 1)
-	away.ReceiveMessage(r.topic, "end", 1)
+	offline = r.connect("away", mqtttest.Persistent)
+	offline.ReceiveMessage(r.topic, "first", 1)
+	offline.ReceiveMessage(r.topic, "end", 1)
 }
 
-func expiryThatIsLeft(r *run) {
-	away, live, pub := r.connect("away", mqtttest.Persistent), r.connect("live"), r.connect("pub")
-	away.Subscribe(r.topic, 1)
+func remainingExpiry(r *run) {
+	offline, live, pub := r.connect("away", mqtttest.Persistent), r.connect("live"), r.connect("pub")
+	offline.Subscribe(r.topic, 1)
 	live.Subscribe(r.topic, 1)
-	away.Disconnect()
+	offline.Disconnect()
 	pub.PublishPacket(expiring(pub.Message(r.topic, "m", 1), 100))
 	if p := live.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
-		r.Errorf("at once: %d s are left", p.MessageExpiry)
+		r.Errorf("remaining expiry on immediate delivery is %d s", p.MessageExpiry)
 	}
 	testutil.WaitUntil(time.Now().Add(1200 * time.Millisecond))
-	away = r.connect("away", mqtttest.Persistent)
-	if p := away.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
-		r.Errorf("after more than a second: %d s are left", p.MessageExpiry)
+	offline = r.connect("away", mqtttest.Persistent)
+	if p := offline.ReceiveMessage(r.topic, "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
+		r.Errorf("remaining expiry after more than a second is %d s", p.MessageExpiry)
 	}
 	pub.Publish(r.topic, "for ever", 1)
 	if p := live.ReceiveMessage(r.topic, "for ever", 1); p.HasMessageExpiry {
-		r.Errorf("%d s are left of no expiry", p.MessageExpiry)
+		r.Errorf("a message without an expiry was delivered with an expiry of %d s", p.MessageExpiry)
 	}
 }
 
@@ -142,26 +144,26 @@ func aliased(p *mqtt.Publish, alias uint16) *mqtt.Publish {
 	return p
 }
 
-func aliases(most uint16) edit { return func(p *mqtt.Connect) { p.TopicAliasMaximum = most } }
+func aliases(limit uint16) edit { return func(p *mqtt.Connect) { p.TopicAliasMaximum = limit } }
 
-// In both directions, for a session that goes on.
+// Topic aliases in both directions are reset on reconnect, even if the session is resumed.
 func aliasesEndWithConnection(r *run) {
 	c := r.connect("", mqtttest.Persistent, aliases(5))
 	c.Subscribe(r.topic, 1)
 	c.PublishPacket(aliased(c.Message(r.topic, "m", 0), 1))
 	c.ExpectMessage(r.topic, "m", 0)
 	c.PublishPacket(aliased(c.Message("", "m", 0), 1))
-	c.ExpectMessage("", "m", 0) // by the alias that the broker chose
+	c.ExpectMessage("", "m", 0) // delivered using the broker's alias
 	c.Disconnect()
 	c = r.connect("", mqtttest.Persistent, aliases(5))
 	c.Publish(r.topic, "n", 0)
 	c.ExpectMessage(r.topic, "n", 0)
 	c.PublishPacket(aliased(c.Message("", "m", 0), 1))
-	c.thrownOut(mqtt.ProtocolError)
+	c.expectDisconnect(mqtt.ProtocolError)
 }
 
 func aliasZero(r *run) {
-	r.throwsOut(mqtt.TopicAliasInvalid,
+	r.expectEachDisconnects(mqtt.TopicAliasInvalid,
 		packet(0x30, str(r.topic), r.props([]byte{0x23, 0, 0})),
 		packet(0x32, str(r.topic), []byte{0, 1}, r.props([]byte{0x23, 0, 0})),
 	)
@@ -173,12 +175,12 @@ func aliasTooHigh(r *run) {
 		r.Fatal("CONNACK has no Topic Alias Maximum")
 	}
 	c.PublishPacket(aliased(c.Message(r.topic, "m", 0), *a.TopicAliasMaximum+1))
-	c.thrownOut(mqtt.TopicAliasInvalid)
+	c.expectDisconnect(mqtt.TopicAliasInvalid)
 }
 
 func aliasesOfServer(r *run) {
-	const most = 2
-	sub, pub := r.connect("sub", aliases(most)), r.connect("pub")
+	const limit = 2
+	sub, pub := r.connect("sub", aliases(limit)), r.connect("pub")
 	sub.Subscribe(r.topic+"/#", 1)
 	known := map[uint16]string{}
 	for i := range 20 {
@@ -188,8 +190,8 @@ func aliasesOfServer(r *run) {
 	for range 20 {
 		p := mqtttest.Expect[mqtt.Publish](sub)
 		sub.Acknowledge(p)
-		if p.TopicAlias > most {
-			r.Errorf("topic alias %d", p.TopicAlias)
+		if p.TopicAlias > limit {
+			r.Errorf("topic alias %d exceeds the client's maximum", p.TopicAlias)
 		}
 		name := string(p.Topic)
 		if name == "" {
@@ -200,70 +202,72 @@ func aliasesOfServer(r *run) {
 		var i int
 		_, _ = fmt.Sscan(string(p.Payload), &i)
 		if want := fmt.Sprint(r.topic, "/", i%4); name != want {
-			r.Errorf("message %d came with %q and alias %d, which means %q, want %q", i, p.Topic, p.TopicAlias, name, want)
+			r.Errorf("message %d arrived with topic %q and alias %d, which resolves to %q, want %q", i, p.Topic, p.TopicAlias, name, want)
 		}
 	}
 }
 
-func noAliasesUnasked(r *run) {
+func noAliasesUnlessRequested(r *run) {
 	for _, e := range []edit{func(*mqtt.Connect) {}, aliases(0)} {
 		c := r.connect("", e)
 		c.Subscribe(r.topic, 1)
 		for range 3 {
 			c.Publish(r.topic, "m", 0)
 			if p := c.ExpectMessage(r.topic, "m", 0); p.TopicAlias != 0 {
-				r.Errorf("topic alias %d", p.TopicAlias)
+				r.Errorf("unexpected topic alias %d", p.TopicAlias)
 			}
 		}
 	}
 }
 
-// Each alias is set, used, set anew and used again.
+// Each alias is set, used, remapped to another topic, and used again.
 func everyAlias(r *run) {
 	c, a := r.connack("")
 	c.Subscribe(r.topic+"/#", 0)
-	most := *a.TopicAliasMaximum
+	limit := *a.TopicAliasMaximum
 	for round := range 2 {
-		for i := uint16(1); i <= most; i++ {
+		for i := uint16(1); i <= limit; i++ {
 			name := fmt.Sprint(r.topic, "/", round, "/", i)
 			c.PublishPacket(aliased(c.Message(name, "set", 0), i))
 			c.ExpectMessage(name, "set", 0)
 		}
-		for i := uint16(1); i <= most; i++ {
+		for i := uint16(1); i <= limit; i++ {
 			c.PublishPacket(aliased(c.Message("", "used", 0), i))
 			c.ExpectMessage(fmt.Sprint(r.topic, "/", round, "/", i), "used", 0)
 		}
 	}
 }
 
-// inPublish is a PUBLISH of QoS 0 and one of QoS 1 with a property of one string.
-func (r *run) inPublish(id byte, value string) [][]byte {
+// publishesWith returns a QoS 0 and a QoS 1 PUBLISH that have the given string property.
+func (r *run) publishesWith(id byte, value string) [][]byte {
 	p := r.props([]byte{id}, str(value))
 	return [][]byte{packet(0x30, str(r.topic), p), packet(0x32, str(r.topic), []byte{0, 1}, p)}
 }
 
 func responseTopicIllFormed(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, r.inPublish(0x08, "\xff")...)
-	r.throwsOut(mqtt.MalformedPacket, r.inPublish(0x08, "a\x00")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.publishesWith(0x08, "\xff")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.publishesWith(0x08, "a\x00")...)
 }
 
 func responseTopicWithWildcard(r *run) {
-	r.throwsOut(mqtt.ProtocolError, r.inPublish(0x08, "a/#")...)
-	r.throwsOut(mqtt.ProtocolError, r.inPublish(0x08, "+/a")...)
+	r.expectEachDisconnects(mqtt.ProtocolError, r.publishesWith(0x08, "a/#")...)
+	r.expectEachDisconnects(mqtt.ProtocolError, r.publishesWith(0x08, "+/a")...)
 }
 
 func contentTypeIllFormed(r *run) {
-	r.throwsOut(mqtt.MalformedPacket, r.inPublish(0x03, "\xff")...)
-	r.throwsOut(mqtt.MalformedPacket, r.inPublish(0x03, "a\x00")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.publishesWith(0x03, "\xff")...)
+	r.expectEachDisconnects(mqtt.MalformedPacket, r.publishesWith(0x03, "a\x00")...)
 }
 
-// A message that is one byte too large is left out and takes no place in the window; the one that just fits comes. Nor is
-// it sent when the session goes on.
+// A message that is one byte too large is skipped and does not occupy the receive window, while one
+// that fits exactly is delivered. The skipped message is not sent when the session is resumed
+// either.
 func messageTooLarge(r *run) {
-	const most = 100
-	sub, pub := r.connect("sub", mqtttest.Persistent, packetSize(most), receiveMaximum(1)), r.connect("pub")
+	const limit = 100
+	sub, pub := r.connect("sub", mqtttest.Persistent, packetSize(limit), receiveMaximum(1)), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
-	fits := most - 2 - len(r.topic) - 2 - 2 - 1 // headers, identifier and no properties
+	// fixed header, topic, packet identifier, and empty properties
+	fits := limit - 2 - len(r.topic) - 2 - 2 - 1
 	for qos := byte(1); qos <= 2; qos++ {
 		pub.Publish(r.topic, strings.Repeat("x", fits+1), qos)
 		pub.Publish(r.topic, strings.Repeat("y", fits), qos)
@@ -284,7 +288,8 @@ func noResponseInformation(r *run) {
 	}
 }
 
-// Everything that can be refused by a packet other than CONNACK and DISCONNECT.
+// The test triggers an error in every packet type that can report one, other than CONNACK and
+// DISCONNECT.
 func noProblemInformation(r *run) {
 	c := r.connect("", func(p *mqtt.Connect) { p.RequestProblem = false })
 	bare := func(typ mqtt.Type, code mqtt.ReasonCode, reason string, users []mqtt.UserProperty) {

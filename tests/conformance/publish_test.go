@@ -13,33 +13,33 @@ func publishTests() []test {
 	return []test{
 		{"3.3.1-1 3.3.1-3", "3.3.1-1 3.3.1-3", redelivered},
 		{"3.3.1-2", "3.3.1-2", dupAtQoS0},
-		{"3.3.1-3", "3.3.1-3", dupIsNotPassedOn},
+		{"3.3.1-3", "3.3.1-3", dupIsNotForwarded},
 		{"3.3.1-4", "3.3.1-4", qos3},
 		{"3.3.2-1", "3.3.2-1", topicFirst},
 		{"3.3.2-2 4.7.1-1", "3.3.2-2 4.7.0-1", wildcardInName},
 		{"3.3.2-3", "3.3.2-3", topicMatches},
-		{"3.3.4-1", "3.3.4-1", answersByQoS},
+		{"3.3.4-1", "3.3.4-1", acknowledgedByQoS},
 		{"3.3.5-1", "3.3.4-2", highestQoS},
 		{"3.3.5-2", "", notAuthorized},
 		{"", "3.3.4-3 3.3.4-4", subscriptionIdentifiers},
-		{"", "3.3.4-5", subscriptionIdentifiersOfCopies},
+		{"", "3.3.4-5", subscriptionIdentifiersPerDelivery},
 		{"", "3.3.4-6", subscriptionIdentifierFromClient},
 	}
 }
 
-// The first time without DUP, the second time with it.
+// The first delivery has DUP clear, and the redelivery has DUP set.
 func redelivered(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
 		sub := r.connect("sub", mqtttest.Persistent)
 		sub.Subscribe(r.topic, 2)
 		r.connect("pub").Publish(r.topic, "m", qos)
 		if p := sub.ExpectMessage(r.topic, "m", qos); p.Dup {
-			r.Errorf("QoS %d: DUP at first", qos)
+			r.Errorf("QoS %d: DUP is set on the first delivery", qos)
 		}
 		sub.Disconnect()
 		sub = r.connect("sub", mqtttest.Persistent)
 		if p := sub.ReceiveMessage(r.topic, "m", qos); !p.Dup {
-			r.Errorf("QoS %d: no DUP at the second time", qos)
+			r.Errorf("QoS %d: DUP is not set on the redelivery", qos)
 		}
 		sub.Disconnect()
 	}
@@ -56,10 +56,10 @@ func dupAtQoS0(r *run) {
 			r.Errorf("published with QoS %d: DUP is set", qos)
 		}
 	}
-	r.throwsOut(mqtt.MalformedPacket, packet(0x38, str(r.topic), r.props()))
+	r.expectEachDisconnects(mqtt.MalformedPacket, packet(0x38, str(r.topic), r.props()))
 }
 
-func dupIsNotPassedOn(r *run) {
+func dupIsNotForwarded(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
 	for qos := byte(1); qos <= 2; qos++ {
@@ -73,28 +73,29 @@ func dupIsNotPassedOn(r *run) {
 }
 
 func qos3(r *run) {
-	r.throwsOut(mqtt.MalformedPacket,
+	r.expectEachDisconnects(mqtt.MalformedPacket,
 		packet(0x36, str(r.topic), []byte{0, 1}, r.props()), packet(0x3E, str(r.topic), []byte{0, 1}, r.props()))
 }
 
 func topicFirst(r *run) {
 	sub := r.connectRaw("sub")
 	sub.SendBytes(packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{0}))
-	sub.firsts(0x90)
+	sub.readUntil(0x90)
 	r.connect("pub").Publish(r.topic, "m", 1)
 	if _, body := sub.frame(); !bytes.HasPrefix(body, str(r.topic)) {
 		r.Errorf("PUBLISH is % x", body)
 	}
-	r.throwsOut(mqtt.MalformedPacket, packet(0x30), packet(0x30, []byte{0}), packet(0x30, []byte{0, 9}, []byte("short")))
+	r.expectEachDisconnects(mqtt.MalformedPacket, packet(0x30), packet(0x30, []byte{0}), packet(0x30, []byte{0, 9}, []byte("short")))
 }
 
 func wildcardInName(r *run) {
 	for _, name := range []string{"#", "+", r.topic + "/#", r.topic + "/+/x", r.topic + "/a#", r.topic + "+"} {
-		r.throwsOut(mqtt.TopicNameInvalid, packet(0x30, str(name), r.props()), packet(0x34, str(name), []byte{0, 1}, r.props()))
+		r.expectEachDisconnects(mqtt.TopicNameInvalid, packet(0x30, str(name), r.props()), packet(0x34, str(name), []byte{0, 1}, r.props()))
 	}
 }
 
-// The topics are each filter's own: a message of QoS 0 may still be on its way when the next filter is subscribed to.
+// Each filter uses its own topics, because a QoS 0 message may still be in transit when the next
+// filter is subscribed.
 func topicMatches(r *run) {
 	pub := r.connect("pub")
 	for i, c := range []struct {
@@ -116,7 +117,7 @@ func topicMatches(r *run) {
 			pub.Publish(topic+name, "m", 0)
 		}
 		got := map[string]bool{}
-		for range c.wanted { // the order of topics is open
+		for range c.wanted { // the order across topics is unspecified
 			p := mqtttest.Expect[mqtt.Publish](sub)
 			got[strings.TrimPrefix(string(p.Topic), topic)] = true
 		}
@@ -131,7 +132,7 @@ func topicMatches(r *run) {
 	}
 }
 
-func answersByQoS(r *run) {
+func acknowledgedByQoS(r *run) {
 	c := r.connect("")
 	c.Publish(r.topic, "m", 0)
 	c.Ping()
@@ -141,7 +142,8 @@ func answersByQoS(r *run) {
 	c.Ping()
 }
 
-// One copy comes, with the highest QoS of all, bounded by that of the message.
+// With overlapping subscriptions, the message is delivered once, with the highest granted QoS
+// capped at the message's QoS.
 func highestQoS(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic+"/a", 0)
@@ -155,16 +157,16 @@ func highestQoS(r *run) {
 	}
 }
 
-// A topic that nobody may use stands for one that this client may not.
+// A $SYS topic, to which no client may publish, serves as the unauthorized topic.
 func notAuthorized(r *run) {
 	for qos := range byte(3) {
 		c := r.connect("")
 		c.MustSend(c.Message("$SYS/"+r.topic, "m", qos))
-		c.thrownOut()
+		c.expectDisconnect()
 	}
 }
 
-func identified(id uint32) func(p *mqtt.Subscribe) {
+func subscriptionID(id uint32) func(p *mqtt.Subscribe) {
 	return func(p *mqtt.Subscribe) { p.SubscriptionID = id }
 }
 
@@ -186,10 +188,10 @@ func wantIDs(r *run, p *mqtt.Publish, ids ...uint32) {
 
 func subscriptionIdentifiers(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
-	sub.Subscribe(r.topic+"/a", 0, identified(1))
-	sub.Subscribe(r.topic+"/#", 2, identified(268_435_455))
+	sub.Subscribe(r.topic+"/a", 0, subscriptionID(1))
+	sub.Subscribe(r.topic+"/#", 2, subscriptionID(268_435_455))
 	sub.Subscribe(r.topic+"/+", 1)
-	sub.Subscribe(r.topic+"/b", 1, identified(3))
+	sub.Subscribe(r.topic+"/b", 1, subscriptionID(3))
 	for qos := range byte(3) {
 		pub.Publish(r.topic+"/a", "m", qos)
 		wantIDs(r, sub.ReceiveMessage(r.topic+"/a", "m", qos), 1, 268_435_455)
@@ -200,11 +202,12 @@ func subscriptionIdentifiers(r *run) {
 	}
 }
 
-// What a client is sent through a shared subscription comes as a copy of its own.
-func subscriptionIdentifiersOfCopies(r *run) {
+// A message that also matches a shared subscription is delivered separately for it, with only that
+// subscription's identifier.
+func subscriptionIdentifiersPerDelivery(r *run) {
 	sub := r.connect("sub")
-	sub.Subscribe(r.topic, 1, identified(1))
-	sub.Subscribe("$share/g/"+r.topic, 1, identified(2))
+	sub.Subscribe(r.topic, 1, subscriptionID(1))
+	sub.Subscribe("$share/g/"+r.topic, 1, subscriptionID(2))
 	r.connect("pub").Publish(r.topic, "m", 1)
 	got := map[uint32]bool{}
 	for range 2 {
@@ -220,7 +223,7 @@ func subscriptionIdentifiersOfCopies(r *run) {
 }
 
 func subscriptionIdentifierFromClient(r *run) {
-	r.throwsOut(mqtt.ProtocolError,
+	r.expectEachDisconnects(mqtt.ProtocolError,
 		packet(0x30, str(r.topic), r.props([]byte{0x0B, 1})),
 		packet(0x32, str(r.topic), []byte{0, 1}, r.props([]byte{0x0B, 1})),
 		packet(0x34, str(r.topic), []byte{0, 1}, r.props([]byte{0x0B, 1})),

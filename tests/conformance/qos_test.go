@@ -12,20 +12,20 @@ import (
 func qosTests() []test {
 	return []test{
 		{"4.3.1-1", "4.3.1-1", sentAtQoS0},
-		{"4.3.2-1 4.3.3-1", "4.3.2-2 4.3.3-2", sentAtFirst},
+		{"4.3.2-1 4.3.3-1", "4.3.2-2 4.3.3-2", firstDelivery},
 		{"4.3.2-1", "4.3.2-3", unacknowledgedQoS1},
-		{"4.3.2-2", "4.3.2-4", takenAtQoS1},
+		{"4.3.2-2", "4.3.2-4", acceptedAtQoS1},
 		{"4.3.2-2", "4.3.2-5", identifierAfterPuback},
 		{"4.3.3-1", "4.3.3-3", unacknowledgedQoS2},
 		{"4.3.3-1", "4.3.3-4", pubrelAfterPubrec},
 		{"4.3.3-1 4.4.0-1", "4.3.3-5 4.3.3-6 4.4.0-1", unacknowledgedPubrel},
 		{"", "4.3.3-7", sentBeforeExpiry},
-		{"4.3.3-2", "4.3.3-8", takenAtQoS2},
+		{"4.3.3-2", "4.3.3-8", acceptedAtQoS2},
 		{"", "4.3.3-9", identifierAfterRefusal},
 		{"4.3.3-2", "4.3.3-10", repeatedBeforePubrel},
 		{"4.3.3-2", "4.3.3-11 4.3.3-12", identifierAfterPubcomp},
 		{"", "4.3.3-13", expiredBeforePubrel},
-		{"4.4.0-1", "4.4.0-1", sentAgain},
+		{"4.4.0-1", "4.4.0-1", resentOnReconnect},
 		{"", "4.4.0-2", refusedBySubscriber},
 	}
 }
@@ -41,7 +41,7 @@ func sentAtQoS0(r *run) {
 	}
 }
 
-func sentAtFirst(r *run) {
+func firstDelivery(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
 	for qos := byte(1); qos <= 2; qos++ {
@@ -52,8 +52,9 @@ func sentAtFirst(r *run) {
 	}
 }
 
-// away is a client with a session that has been sent one message and has not answered, and is away.
-func (r *run) away(qos byte) (id uint16) {
+// disconnectUnacked creates a persistent session that receives one message and disconnects without
+// acknowledging it. It returns the message's packet identifier.
+func (r *run) disconnectUnacked(qos byte) (id uint16) {
 	r.Helper()
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 2)
@@ -63,8 +64,9 @@ func (r *run) away(qos byte) (id uint16) {
 	return p.PacketID
 }
 
-// quiet says that nothing is owed to the client any more: what is published now comes first. Then the client leaves.
-func (r *run) quiet(sub *client) {
+// expectNothingPending checks that no messages are pending for the client, by verifying that newly
+// published messages arrive first. Then it disconnects the client.
+func (r *run) expectNothingPending(sub *client) {
 	r.Helper()
 	pub := r.connect("pub")
 	for qos := byte(1); qos <= 2; qos++ {
@@ -74,9 +76,9 @@ func (r *run) quiet(sub *client) {
 	sub.Disconnect()
 }
 
-// The message comes in each connection until it was acknowledged, then no more; and once in each.
+// The message is sent exactly once per connection until it is acknowledged, and never afterward.
 func unacknowledgedQoS1(r *run) {
-	id := r.away(1)
+	id := r.disconnectUnacked(1)
 	for range 2 {
 		sub := r.connect("sub", mqtttest.Persistent)
 		if p := sub.ExpectMessage(r.topic, "m", 1); p.PacketID != id || !p.Dup {
@@ -88,10 +90,10 @@ func unacknowledgedQoS1(r *run) {
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.ReceiveMessage(r.topic, "m", 1)
 	sub.Disconnect()
-	r.quiet(r.connect("sub", mqtttest.Persistent))
+	r.expectNothingPending(r.connect("sub", mqtttest.Persistent))
 }
 
-func takenAtQoS1(r *run) {
+func acceptedAtQoS1(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 1)
 	pub.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 1, PacketID: 300, Payload: []byte("m")})
@@ -110,7 +112,7 @@ func identifierAfterPuback(r *run) {
 }
 
 func unacknowledgedQoS2(r *run) {
-	id := r.away(2)
+	id := r.disconnectUnacked(2)
 	for range 2 {
 		sub := r.connect("sub", mqtttest.Persistent)
 		if p := sub.ExpectMessage(r.topic, "m", 2); p.PacketID != id || !p.Dup {
@@ -122,7 +124,7 @@ func unacknowledgedQoS2(r *run) {
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.ReceiveMessage(r.topic, "m", 2)
 	sub.Disconnect()
-	r.quiet(r.connect("sub", mqtttest.Persistent))
+	r.expectNothingPending(r.connect("sub", mqtttest.Persistent))
 }
 
 func pubrelAfterPubrec(r *run) {
@@ -139,9 +141,10 @@ func pubrelAfterPubrec(r *run) {
 	sub.Ping()
 }
 
-// After PUBREC, PUBREL comes in each connection until PUBCOMP, and the PUBLISH in none.
+// After PUBREC, the broker sends PUBREL on every connection until it gets PUBCOMP, and never
+// resends the PUBLISH.
 func unacknowledgedPubrel(r *run) {
-	id := r.away(2)
+	id := r.disconnectUnacked(2)
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.ExpectMessage(r.topic, "m", 2)
 	sub.SendAck(mqtt.PUBREC, id)
@@ -157,7 +160,7 @@ func unacknowledgedPubrel(r *run) {
 	sub.ExpectAck(mqtt.PUBREL, id)
 	sub.SendAck(mqtt.PUBCOMP, id)
 	sub.Disconnect()
-	r.quiet(r.connect("sub", mqtttest.Persistent))
+	r.expectNothingPending(r.connect("sub", mqtttest.Persistent))
 }
 
 func sentBeforeExpiry(r *run) {
@@ -174,24 +177,25 @@ func sentBeforeExpiry(r *run) {
 	}
 }
 
-func takenAtQoS2(r *run) {
+func acceptedAtQoS2(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
 	pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
 	sub.ReceiveMessage(r.topic, "m", 2)
 }
 
-// The topic is refused, or there is no room; the identifier is not: it stands for the next message at once.
+// After a publish is refused, because of its topic or because the store is full, its packet
+// identifier can be reused immediately for a new message.
 func identifierAfterRefusal(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic, 2)
 	pub.MustSend(&mqtt.Publish{Topic: []byte("$SYS/" + r.topic), QoS: 2, PacketID: 300, Payload: []byte("refused")})
 	if a := pub.ExpectAck(mqtt.PUBREC, 300); a.Code < mqtt.UnspecifiedError {
-		r.Fatalf("PUBREC has %s", a.Code)
+		r.Fatalf("PUBREC has reason code %s, want an error code", a.Code)
 	}
 	pub.PublishPacket(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300, Payload: []byte("m")})
 	sub.ReceiveMessage(r.topic, "m", 2)
-	if r.full == nil { // see leftOut: there the store is never without room
+	if r.full == nil { // there is no full store on RocketMQ; see skippedOnRocketMQ
 		return
 	}
 	pub = r.dialTo(r.full)
@@ -200,12 +204,12 @@ func identifierAfterRefusal(r *run) {
 	for range 2 {
 		pub.MustSend(&mqtt.Publish{Topic: []byte(r.topic), QoS: 2, PacketID: 300})
 		if a := pub.ExpectAck(mqtt.PUBREC, 300); a.Code != mqtt.QuotaExceeded {
-			r.Errorf("no room: PUBREC has %s", a.Code)
+			r.Errorf("full store: PUBREC has reason code %s, want Quota Exceeded", a.Code)
 		}
 	}
 }
 
-// In the same connection and in the next one of the session.
+// The PUBLISH is retransmitted both on the same connection and on later connections of the session.
 func repeatedBeforePubrel(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 2)
@@ -253,8 +257,9 @@ func expiredBeforePubrel(r *run) {
 	pub.ExpectAck(mqtt.PUBCOMP, p.PacketID)
 }
 
-// Several of both QoS are sent again with their identifiers, after a connection that broke; without one they are not.
-func sentAgain(r *run) {
+// After a broken connection, QoS 1 and QoS 2 messages are resent with their original identifiers.
+// They are not resent while the connection is intact.
+func resentOnReconnect(r *run) {
 	sub := r.connect("sub", mqtttest.Persistent)
 	sub.Subscribe(r.topic, 2)
 	pub := r.connect("pub")
@@ -277,17 +282,17 @@ func sentAgain(r *run) {
 		}
 		sub.Acknowledge(p)
 	}
-	r.quiet(sub)
+	r.expectNothingPending(sub)
 }
 
 func refusedBySubscriber(r *run) {
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
-		id := r.away(qos)
+		id := r.disconnectUnacked(qos)
 		sub := r.connect("sub", mqtttest.Persistent)
 		sub.ExpectMessage(r.topic, "m", qos)
 		sub.MustSend(&mqtt.Ack{Type: typ, PacketID: id, Code: mqtt.QuotaExceeded})
 		sub.Ping()
 		sub.Disconnect()
-		r.quiet(r.connect("sub", mqtttest.Persistent))
+		r.expectNothingPending(r.connect("sub", mqtttest.Persistent))
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// raw is a client that sees bytes.
+// raw is a client that reads undecoded bytes.
 type raw struct {
 	*client
 	in *bufio.Reader
@@ -24,7 +24,7 @@ func (r *run) rawTo(b *broker.Broker) *raw {
 	return &raw{client: c, in: bufio.NewReader(c.Net())}
 }
 
-// connectRaw is a raw client that is connected and whose packets after CONNACK are not read yet.
+// connectRaw returns a connected raw client that has read the CONNACK and nothing else.
 func (r *run) connectRaw(name string, edits ...edit) *raw {
 	r.Helper()
 	c := r.rawClient()
@@ -35,7 +35,7 @@ func (r *run) connectRaw(name string, edits ...edit) *raw {
 	return c
 }
 
-// frame reads one packet: its first byte, and what follows the remaining length.
+// frame reads one packet, and returns its first byte and the bytes after the Remaining Length.
 func (c *raw) frame() (first byte, body []byte) {
 	c.r.Helper()
 	_ = c.Net().SetReadDeadline(time.Now().Add(testutil.Timeout))
@@ -59,8 +59,8 @@ func (c *raw) frame() (first byte, body []byte) {
 	return first, body
 }
 
-// firsts reads packets until one begins with last, and returns their first bytes.
-func (c *raw) firsts(last byte) []byte {
+// readUntil reads packets until one has the first byte last, and returns the first byte of each.
+func (c *raw) readUntil(last byte) []byte {
 	c.r.Helper()
 	var all []byte
 	for {
@@ -71,16 +71,17 @@ func (c *raw) firsts(last byte) []byte {
 	}
 }
 
-// end says that the broker has closed and nothing more came.
-func (c *raw) end() {
+// expectClosed checks that the broker closes the connection without sending anything more.
+func (c *raw) expectClosed() {
 	c.r.Helper()
 	_ = c.Net().SetReadDeadline(time.Now().Add(testutil.Timeout))
 	if b, err := c.in.ReadByte(); !mqtttest.IsClosed(err) {
-		c.r.Errorf("read %#x, %v; want the end", b, err)
+		c.r.Errorf("read %#x, %v; want a closed connection", b, err)
 	}
 }
 
-// packet is a whole packet: its first byte, the length, and the parts.
+// packet encodes a packet from its first byte and the parts of its body, adding the Remaining
+// Length.
 func packet(first byte, parts ...[]byte) []byte {
 	body := slices.Concat(parts...)
 	b := []byte{first}
@@ -91,10 +92,11 @@ func packet(first byte, parts ...[]byte) []byte {
 	return append(append(b, byte(n)), body...)
 }
 
-// str is a string with its length.
+// str encodes a length-prefixed string.
 func str(s string) []byte { return append([]byte{byte(len(s) >> 8), byte(len(s))}, s...) }
 
-// props is a block of properties, which only MQTT 5 has.
+// props encodes a property block. It returns nil for versions before MQTT 5, which have no
+// properties.
 func (r *run) props(parts ...[]byte) []byte {
 	if !r.isV5() {
 		return nil

@@ -32,8 +32,9 @@ func retainedTests() []test {
 	}
 }
 
-// retain publishes a retained message; an empty one removes what is retained. It has happened when retain returns: nobody is told that of QoS 0, which a
-// subscriber has to see.
+// retain publishes a retained message, or removes the retained message if the payload is empty. It
+// returns once the broker has applied the change. QoS 0 has no acknowledgment, so in that case it
+// waits until a subscriber sees the message.
 func (c *client) retain(name, payload string, qos byte) {
 	c.r.Helper()
 	p := c.Message(name, payload, qos)
@@ -53,26 +54,29 @@ func (c *client) retain(name, payload string, qos byte) {
 	seen.Disconnect()
 }
 
-// handling sets the Retain Handling of a subscription; below MQTT 5 there is none, and it is as 0.
-func handling(how byte) func(p *mqtt.Subscribe) {
+// retainHandling sets the Retain Handling option of a subscription. Versions before MQTT 5 always
+// behave as if it were 0.
+func retainHandling(how byte) func(p *mqtt.Subscribe) {
 	return func(p *mqtt.Subscribe) { p.Filters[0].RetainHandling = how }
 }
 
-// takeRetained is take of a message that is sent because of a new subscription.
-func (c *client) takeRetained(name, payload string, qos byte) {
+// receiveRetained is like ReceiveMessage, but requires the RETAIN flag that marks a message sent
+// for a new subscription.
+func (c *client) receiveRetained(name, payload string, qos byte) {
 	c.r.Helper()
 	if p := c.ReceiveMessage(name, payload, qos); !p.Retain {
-		c.r.Errorf("message %q of %q has RETAIN 0", payload, name)
+		c.r.Errorf("message %q on %q has RETAIN 0", payload, name)
 	}
 }
 
-// noRetained says that no retained message is on its way to c: that of a subscription made now comes first.
-func (r *run) noRetained(c *client) {
+// expectNoRetained checks that no retained message is pending for c, by verifying that the retained
+// message of a new subscription arrives first.
+func (r *run) expectNoRetained(c *client) {
 	r.Helper()
 	mark := r.topic + "-mark"
 	r.connect("mark").retain(mark, "mark", 1)
 	c.Subscribe(mark, 1)
-	c.takeRetained(mark, "mark", 1)
+	c.receiveRetained(mark, "mark", 1)
 	c.Unsubscribe(mark)
 }
 
@@ -84,11 +88,12 @@ func retainedOutlivesSession(r *run) {
 		r.connect("pub", clean).Disconnect()
 		sub := r.connect("sub")
 		sub.Subscribe(r.topic, 1)
-		sub.takeRetained(r.topic, "m", 1)
+		sub.receiveRetained(r.topic, "m", 1)
 	}
 }
 
-// Each topic that matches has its message, with the lower QoS, by a filter with wildcards and by a plain one.
+// A new subscription, with or without wildcards, receives the retained message of each matching
+// topic at the lower of the two QoS levels.
 func retainedForNewSubscription(r *run) {
 	pub := r.connect("pub")
 	for qos := range byte(3) {
@@ -107,7 +112,7 @@ func retainedForNewSubscription(r *run) {
 		for range want {
 			p := mqtttest.Expect[mqtt.Publish](sub)
 			if !p.Retain {
-				r.Errorf("message of %q has RETAIN 0", p.Topic)
+				r.Errorf("message on %q has RETAIN 0", p.Topic)
 			}
 			got[fmt.Sprintf("%s %s", p.Topic, p.Payload)] = p.QoS
 			sub.Acknowledge(p)
@@ -115,9 +120,9 @@ func retainedForNewSubscription(r *run) {
 		if !reflect.DeepEqual(got, want) {
 			r.Errorf("granted %d: read %v, want %v", granted, got, want)
 		}
-		r.noRetained(sub)
+		r.expectNoRetained(sub)
 		sub.Subscribe(r.topic+"/1", granted)
-		sub.takeRetained(r.topic+"/1", "1", min(granted, 1))
+		sub.receiveRetained(r.topic+"/1", "1", min(granted, 1))
 	}
 }
 
@@ -128,20 +133,21 @@ func retainedIsReplaced(r *run) {
 		pub.retain(r.topic, fmt.Sprint(i), qos)
 		sub := r.connect("sub")
 		sub.Subscribe(r.topic, 2)
-		sub.takeRetained(r.topic, fmt.Sprint(i), qos)
-		r.noRetained(sub)
+		sub.receiveRetained(r.topic, fmt.Sprint(i), qos)
+		r.expectNoRetained(sub)
 	}
 }
 
-// What was retained before is gone. That the new message is retained is a SHOULD, and this broker does it.
+// A retained QoS 0 message discards the previously retained one. The specification says that the
+// server SHOULD store the new message, and this broker does.
 func retainedAtQoS0(r *run) {
 	pub := r.connect("pub")
 	pub.retain(r.topic, "before", 2)
 	pub.retain(r.topic, "after", 0)
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic, 2)
-	sub.takeRetained(r.topic, "after", 0)
-	r.noRetained(sub)
+	sub.receiveRetained(r.topic, "after", 0)
+	r.expectNoRetained(sub)
 }
 
 func retainClearedWhenForwarded(r *run) {
@@ -170,7 +176,8 @@ func retainAsPublished(r *run) {
 	}
 }
 
-// Those who have subscribed get the empty message; it is not kept, and nothing else is any more.
+// Existing subscribers receive the empty message. It is not retained, and it removes the previously
+// retained message.
 func retainedIsRemoved(r *run) {
 	live, pub := r.connect("live"), r.connect("pub")
 	live.Subscribe(r.topic, 2)
@@ -181,7 +188,7 @@ func retainedIsRemoved(r *run) {
 		live.ReceiveMessage(r.topic, "", qos)
 		sub := r.connect("sub")
 		sub.Subscribe(r.topic, 2)
-		r.noRetained(sub)
+		r.expectNoRetained(sub)
 	}
 }
 
@@ -195,36 +202,36 @@ func notRetained(r *run) {
 	}
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic+"/#", 2)
-	sub.takeRetained(r.topic+"/some", "first", 1)
-	r.noRetained(sub)
+	sub.receiveRetained(r.topic+"/some", "first", 1)
+	r.expectNoRetained(sub)
 }
 
 func retainHandling1(r *run) {
 	r.connect("pub").retain(r.topic, "m", 1)
 	sub := r.connect("sub", mqtttest.Persistent)
-	sub.Subscribe(r.topic, 1, handling(1))
-	sub.takeRetained(r.topic, "m", 1)
-	sub.Subscribe(r.topic, 1, handling(1))
-	r.noRetained(sub)
+	sub.Subscribe(r.topic, 1, retainHandling(1))
+	sub.receiveRetained(r.topic, "m", 1)
+	sub.Subscribe(r.topic, 1, retainHandling(1))
+	r.expectNoRetained(sub)
 	sub.Disconnect()
 	sub = r.connect("sub", mqtttest.Persistent)
-	sub.Subscribe(r.topic, 1, handling(1))
-	r.noRetained(sub)
+	sub.Subscribe(r.topic, 1, retainHandling(1))
+	r.expectNoRetained(sub)
 	sub.Unsubscribe(r.topic)
-	sub.Subscribe(r.topic, 1, handling(1))
-	sub.takeRetained(r.topic, "m", 1)
+	sub.Subscribe(r.topic, 1, retainHandling(1))
+	sub.receiveRetained(r.topic, "m", 1)
 }
 
 func retainHandling2(r *run) {
 	r.connect("pub").retain(r.topic, "m", 1)
 	sub := r.connect("sub")
-	sub.Subscribe(r.topic, 1, handling(2))
-	r.noRetained(sub)
-	sub.Subscribe(r.topic, 1, handling(2))
-	r.noRetained(sub)
+	sub.Subscribe(r.topic, 1, retainHandling(2))
+	r.expectNoRetained(sub)
+	sub.Subscribe(r.topic, 1, retainHandling(2))
+	r.expectNoRetained(sub)
 }
 
-// The retained message comes with every SUBSCRIBE, and those that are published meanwhile come all.
+// Every SUBSCRIBE resends the retained message, and no message published in between is lost.
 func retainedSentAgain(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	pub.retain(r.topic, "retained", 1)
@@ -255,9 +262,9 @@ func retainedExpires(r *run) {
 	sub := r.connect("sub")
 	sub.Subscribe(r.topic+"/#", 1)
 	if p := sub.ReceiveMessage(r.topic+"/long", "m", 1); !p.HasMessageExpiry || p.MessageExpiry > 99 || p.MessageExpiry < 99-uint32(testutil.Timeout/time.Second) {
-		r.Errorf("after more than a second: %d s are left", p.MessageExpiry)
+		r.Errorf("remaining expiry after more than a second is %d s", p.MessageExpiry)
 	}
-	r.noRetained(sub)
+	r.expectNoRetained(sub)
 }
 
 func retainedProperties(r *run) {
@@ -275,7 +282,7 @@ func retainedProperties(r *run) {
 		pub.PublishPacket(&p)
 		pub.Publish(r.topic+"-after", "", 1)
 		sub := r.connect("sub")
-		sub.Subscribe(r.topic, 2, identified(7))
+		sub.Subscribe(r.topic, 2, subscriptionID(7))
 		got := sub.ReceiveMessage(r.topic, "m", qos)
 		wantIDs(r, got, 7)
 		got = &mqtt.Publish{
@@ -294,11 +301,11 @@ func retainedTooLarge(r *run) {
 	pub.retain(r.topic+"/b", "small", 1)
 	sub := r.connect("sub", packetSize(100), receiveMaximum(1))
 	sub.Subscribe(r.topic+"/#", 1)
-	sub.takeRetained(r.topic+"/b", "small", 1)
-	r.noRetained(sub)
+	sub.receiveRetained(r.topic+"/b", "small", 1)
+	r.expectNoRetained(sub)
 }
 
-// One at a time, and no more than one of each.
+// With a Receive Maximum of 1, retained messages arrive one at a time, and each arrives only once.
 func retainedInWindow(r *run) {
 	const n = 12
 	pub := r.connect("pub")
@@ -312,17 +319,18 @@ func retainedInWindow(r *run) {
 		p := mqtttest.Expect[mqtt.Publish](sub)
 		sub.Ping()
 		if got[string(p.Topic)] = true; !p.Retain {
-			r.Errorf("message of %q has RETAIN 0", p.Topic)
+			r.Errorf("message on %q has RETAIN 0", p.Topic)
 		}
 		sub.Acknowledge(p)
 	}
 	if len(got) != n {
-		r.Errorf("%d of %d came: %v", len(got), n, got)
+		r.Errorf("received %d of %d messages: %v", len(got), n, got)
 	}
-	r.noRetained(sub)
+	r.expectNoRetained(sub)
 }
 
-// What was sent because of a subscription and not acknowledged is owed to the session as any message is.
+// An unacknowledged retained message is redelivered when the session resumes, like any other
+// message.
 func retainedRedelivered(r *run) {
 	pub := r.connect("other")
 	for qos := byte(1); qos <= 2; qos++ {
@@ -336,6 +344,6 @@ func retainedRedelivered(r *run) {
 		if p := sub.ReceiveMessage(r.topic, "m", qos); !p.Dup || p.PacketID != id {
 			r.Errorf("QoS %d: identifier %d, DUP %t, want %d with DUP", qos, p.PacketID, p.Dup, id)
 		}
-		r.quiet(sub)
+		r.expectNothingPending(sub)
 	}
 }

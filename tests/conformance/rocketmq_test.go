@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The statements hold with messages in RocketMQ as well. All topics are below one first level, as a fleet would have them: a RocketMQ topic for each
-// test would show nothing more, and take longer.
+// The statements also hold on RocketMQ. All topics share one first-level topic, as a fleet's topics
+// would. A separate RocketMQ topic for each test would take longer without verifying anything more.
 func TestRocketMQ(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	on := func(o broker.Options) *broker.Broker {
@@ -17,25 +17,25 @@ func TestRocketMQ(t *testing.T) {
 		return broker.Start(t, o)
 	}
 	runAll(t, onRocketMQ(t), &brokers{
-		open:  on(broker.Options{Set: []string{"enableMetaModule=true"}}),
-		login: on(broker.Options{Set: append(loginSet(t), "enableMetaModule=true")}),
-		bare:  on(broker.Options{Errors: true}),
-		level: "conf/",
+		open:        on(broker.Options{Set: []string{"enableMetaModule=true"}}),
+		login:       on(broker.Options{Set: append(loginSet(t), "enableMetaModule=true")}),
+		noMeta:      on(broker.Options{Errors: true}),
+		topicPrefix: "conf/",
 	})
 }
 
-// leftOut are the tests that are not run on RocketMQ, with the reasons.
-func leftOut() map[string]string {
+// skippedOnRocketMQ returns the names of the tests that are not run on RocketMQ, with the reasons.
+func skippedOnRocketMQ() map[string]string {
 	return map[string]string{
-		"transientError": "needs a store without room, which is the embedded log's; what RocketMQ refuses is shown in internal/store/rocketmq",
+		"transientError": "It needs a full store, which only the embedded log can simulate. The tests in internal/store/rocketmq cover sends that RocketMQ refuses.",
 	}
 }
 
-// onRocketMQ is the catalogue without what is left out.
+// onRocketMQ returns the catalog without the skipped tests.
 func onRocketMQ(t *testing.T) []test {
 	t.Helper()
-	reasons, out := leftOut(), 0
-	tests := slices.DeleteFunc(catalogue(), func(c test) bool {
+	reasons, out := skippedOnRocketMQ(), 0
+	tests := slices.DeleteFunc(catalog(), func(c test) bool {
 		_, left := reasons[c.name()]
 		if left {
 			out++
@@ -43,7 +43,7 @@ func onRocketMQ(t *testing.T) []test {
 		return left
 	})
 	if out != len(reasons) {
-		t.Errorf("%d tests are left out, but there are reasons for %d", out, len(reasons))
+		t.Errorf("%d tests were skipped, but skippedOnRocketMQ lists %d", out, len(reasons))
 	}
 	return tests
 }

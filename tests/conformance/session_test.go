@@ -10,7 +10,7 @@ import (
 
 func sessionTests() []test {
 	return []test{
-		{"3.1.2-4 3.2.2-2", "3.1.2-5 3.1.2-23 3.2.2-3", sessionGoesOn},
+		{"3.1.2-4 3.2.2-2", "3.1.2-5 3.1.2-23 3.2.2-3", sessionResumed},
 		{"3.1.2-4 3.2.2-3", "3.1.2-6 3.2.2-3", newSession},
 		{"3.1.2-6 3.1.4-3 3.2.2-1", "3.1.2-4 3.1.4-4 3.2.2-2", cleanSession},
 		{"3.1.2-6", "", cleanSessionEnds},
@@ -20,13 +20,13 @@ func sessionTests() []test {
 	}
 }
 
-func sessionGoesOn(r *run) {
+func sessionResumed(r *run) {
 	c := r.connect("", mqtttest.Persistent)
 	c.Subscribe(r.topic, 1)
 	c.Disconnect()
 	c, a := r.connack("", mqtttest.Persistent)
 	if !a.SessionPresent {
-		r.Error("no session present")
+		r.Error("Session Present is 0, want 1")
 	}
 	r.connect("pub").Publish(r.topic, "m", 1)
 	c.ReceiveMessage(r.topic, "m", 1)
@@ -34,13 +34,14 @@ func sessionGoesOn(r *run) {
 
 func newSession(r *run) {
 	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent {
-		r.Error("session present")
+		r.Error("Session Present is 1, want 0")
 	}
 }
 
 func clean(p *mqtt.Connect) { p.CleanStart = true }
 
-// The session was kept, and in MQTT 5 the new one is to be kept too: Clean Start says how it begins, not how it ends.
+// The old session is persistent. In MQTT 5 the new one is persistent too, because Clean Start
+// controls only how a session begins, not when it ends.
 func cleanSession(r *run) {
 	c := r.connect("", mqtttest.Persistent)
 	c.Subscribe(r.topic, 1)
@@ -49,7 +50,7 @@ func cleanSession(r *run) {
 	pub.Publish(r.topic, "before", 1)
 	c, a := r.connack("", mqtttest.Persistent, clean)
 	if a.SessionPresent {
-		r.Error("session present")
+		r.Error("Session Present is 1, want 0")
 	}
 	c.Subscribe(r.topic+"/end", 1)
 	pub.Publish(r.topic, "after", 1)
@@ -57,7 +58,7 @@ func cleanSession(r *run) {
 	c.ReceiveMessage(r.topic+"/end", "end", 1)
 	c.Disconnect()
 	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent != r.isV5() {
-		r.Errorf("session present is %t", a.SessionPresent)
+		r.Errorf("Session Present is %t", a.SessionPresent)
 	}
 }
 
@@ -66,11 +67,12 @@ func cleanSessionEnds(r *run) {
 	c.Subscribe(r.topic, 1)
 	c.Disconnect()
 	if _, a := r.connack("", mqtttest.Persistent); a.SessionPresent {
-		r.Error("session present")
+		r.Error("Session Present is 1, want 0")
 	}
 }
 
-// Messages of QoS 1 and 2 wait for a session whose connection ended with and without DISCONNECT.
+// QoS 1 and QoS 2 messages are kept for an offline session, whether or not its connection ended
+// with DISCONNECT.
 func messagesAreKept(r *run) {
 	pub := r.connect("pub")
 	sub := r.connect("sub", mqtttest.Persistent)
@@ -87,12 +89,12 @@ func messagesAreKept(r *run) {
 			sub.Acknowledge(p)
 		}
 		if got["one"] != 1 || got["two"] != 2 {
-			r.Errorf("read %v", got)
+			r.Errorf("read payloads with QoS %v", got)
 		}
 	}
 }
 
-// The session would expire after a second without its connection.
+// The session expiry is one second, but it does not apply while the client is connected.
 func sessionLastsWithConnection(r *run) {
 	c := r.connect("", mqtttest.Persistent, expiry(1))
 	c.Subscribe(r.topic, 1)
@@ -109,17 +111,18 @@ func expiry(seconds uint32) edit {
 	}
 }
 
-// When a client finds that its session is still there it has begun it anew, and must be away again, longer.
+// If the session is still present, reconnecting has restarted its expiry timer, so the client
+// disconnects again and waits longer.
 func sessionExpires(r *run) {
 	c := r.connect("", mqtttest.Persistent, expiry(1))
 	c.Subscribe(r.topic, 1)
-	for away := 1200 * time.Millisecond; away < testutil.Timeout; away *= 2 {
+	for offline := 1200 * time.Millisecond; offline < testutil.Timeout; offline *= 2 {
 		c.Disconnect()
-		testutil.WaitUntil(time.Now().Add(away))
+		testutil.WaitUntil(time.Now().Add(offline))
 		var a *mqtt.Connack
 		if c, a = r.connack("", mqtttest.Persistent, expiry(1)); !a.SessionPresent {
 			return
 		}
 	}
-	r.Error("the session does not expire")
+	r.Error("the session did not expire")
 }

@@ -20,11 +20,11 @@ func sharedTests() []test {
 }
 
 func sharedNoLocal(r *run) {
-	r.throwsOut(mqtt.ProtocolError, packet(0x82, []byte{0, 1}, r.props(), str("$share/g/"+r.topic), []byte{0x04}))
+	r.expectEachDisconnects(mqtt.ProtocolError, packet(0x82, []byte{0, 1}, r.props(), str("$share/g/"+r.topic), []byte{0x04}))
 }
 
 func sharedFilters(r *run) {
-	r.filters(
+	r.checkFilters(
 		[]string{
 			"$share", "$share/", "$share/g", "$share/g/", "$share//" + r.topic, "$share/g+/" + r.topic, "$share/g#/" + r.topic,
 			"$share/+/" + r.topic, "$share/#", "$share/g/" + r.topic + "#",
@@ -49,9 +49,10 @@ func sharedQoS(r *run) {
 	}
 }
 
-// begun is a group of two whose first member was sent a message of QoS 2, has not answered and has gone; the second has been
-// connected since before that.
-func (r *run) begun(leaves func(first *client)) (second *client) {
+// startUnackedShare creates a group of two members, and returns the second. The first member
+// receives a QoS 2 message and leaves without acknowledging it. The second joins before the first
+// leaves.
+func (r *run) startUnackedShare(leaves func(first *client)) (second *client) {
 	r.Helper()
 	filter := "$share/g/" + r.topic
 	first := r.connect("first", mqtttest.Persistent)
@@ -64,8 +65,8 @@ func (r *run) begun(leaves func(first *client)) (second *client) {
 	return second
 }
 
-// alone says that the member is sent what is published now, and nothing before it.
-func (r *run) alone(member *client) {
+// expectOnlyNew checks that the member receives newly published messages and nothing before them.
+func (r *run) expectOnlyNew(member *client) {
 	r.Helper()
 	for qos := byte(1); qos <= 2; qos++ {
 		r.connect("pub").Publish(r.topic, "end", qos)
@@ -74,28 +75,28 @@ func (r *run) alone(member *client) {
 }
 
 func sharedCompleted(r *run) {
-	second := r.begun((*client).Disconnect)
-	r.alone(second)
+	second := r.startUnackedShare((*client).Disconnect)
+	r.expectOnlyNew(second)
 	first := r.connect("first", mqtttest.Persistent)
 	if p := first.ReceiveMessage(r.topic, "m", 2); !p.Dup {
-		r.Error("no DUP")
+		r.Error("DUP is not set on the redelivery")
 	}
 	second.Ping()
 }
 
 func sharedSessionEnds(r *run) {
-	second := r.begun(func(first *client) {
+	second := r.startUnackedShare(func(first *client) {
 		first.MustSend(&mqtt.Disconnect{HasSessionExpiry: true})
 		first.ReadToEnd()
 	})
-	r.alone(second)
+	r.expectOnlyNew(second)
 	if _, a := r.connack("first", mqtttest.Persistent); a.SessionPresent {
 		r.Error("the session did not end")
 	}
-	r.alone(second)
+	r.expectOnlyNew(second)
 }
 
-// The member that refused leaves, so that the message could go to the other only.
+// The member that refused the message leaves, so a redelivery could only go to the other member.
 func sharedRefused(r *run) {
 	for qos, typ := range map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC} {
 		filter := "$share/g/" + r.topic
@@ -108,7 +109,7 @@ func sharedRefused(r *run) {
 		first.MustSend(&mqtt.Ack{Type: typ, PacketID: p.PacketID, Code: mqtt.UnspecifiedError})
 		first.Ping()
 		first.Disconnect()
-		r.alone(second)
+		r.expectOnlyNew(second)
 		second.Disconnect()
 	}
 }

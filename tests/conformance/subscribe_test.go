@@ -25,7 +25,7 @@ func subscribeTests() []test {
 		{"3.10.4-2", "3.10.4-2", unsubscribeStops},
 		{"3.10.4-3", "3.10.4-3", unsubscribeCompletes},
 		{"3.10.4-4", "3.10.4-4", unsubscribeIsAnswered},
-		{"3.10.4-5", "3.10.4-5", unsubscribeOfNothing},
+		{"3.10.4-5", "3.10.4-5", unsubscribeUnknownFilter},
 		{"3.10.4-6", "3.10.4-6", unsubscribeSeveral},
 		{"", "3.11.3-1 3.11.3-2", unsubackCodes},
 		{"3.12.4-1", "3.12.4-1", pingIsAnswered},
@@ -40,32 +40,33 @@ func wildcardsGranted(r *run) {
 }
 
 func noFilter(r *run) {
-	r.throwsOut(mqtt.ProtocolError,
+	r.expectEachDisconnects(mqtt.ProtocolError,
 		packet(0x82, []byte{0, 1}, r.props()), packet(0xA2, []byte{0, 1}, r.props()))
-	r.throwsOut(mqtt.MalformedPacket,
+	r.expectEachDisconnects(mqtt.MalformedPacket,
 		packet(0x82), packet(0xA2), packet(0x82, []byte{0, 1}, r.props(), str(r.topic)))
 }
 
-// Below MQTT 5 all bits but those of the QoS are reserved.
+// Before MQTT 5, all bits except the QoS bits are reserved.
 func reservedOptions(r *run) {
 	bad := []byte{0x04, 0x08, 0x10, 0x20, 0x40, 0x80, 0x03}
 	if r.isV5() {
 		bad = []byte{0x40, 0x80, 0xC1}
 	}
 	for _, options := range bad {
-		r.throwsOut(mqtt.MalformedPacket,
+		r.expectEachDisconnects(mqtt.MalformedPacket,
 			packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{options}),
 			packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{0}, str(r.topic), []byte{options}),
 		)
 	}
 	if r.isV5() { // QoS 3 and Retain Handling 3
 		for _, options := range []byte{0x03, 0x30} {
-			r.throwsOut(mqtt.ProtocolError, packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{options}))
+			r.expectEachDisconnects(mqtt.ProtocolError, packet(0x82, []byte{0, 1}, r.props(), str(r.topic), []byte{options}))
 		}
 	}
 }
 
-// Not even over the next connection of the same client identifier.
+// A client does not receive its own messages, even on a later connection with the same client
+// identifier.
 func noLocal(r *run) {
 	c, other, watch := r.connect("", mqtttest.Persistent), r.connect("other"), r.connect("watch")
 	c.Subscribe(r.topic, 2, func(p *mqtt.Subscribe) { p.Filters[0].NoLocal = true })
@@ -95,11 +96,12 @@ func subscribeIsAnswered(r *run) {
 	}
 }
 
-// The new subscription takes the place of the old: its QoS, its identifier, and one copy.
+// The new subscription replaces the old one, so messages are delivered once, with the new QoS and
+// subscription identifier.
 func subscriptionReplaced(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	for i, qos := range []byte{2, 0, 1} {
-		sub.Subscribe(r.topic, qos, identified(uint32(i+1)))
+		sub.Subscribe(r.topic, qos, subscriptionID(uint32(i+1)))
 		pub.Publish(r.topic, "m", 2)
 		pub.Publish(r.topic, "end", 2)
 		for _, payload := range []string{"m", "end"} {
@@ -115,7 +117,7 @@ func subscriptionReplaced(r *run) {
 	sub.ReceiveMessage(r.topic+"/end", "end", 2)
 }
 
-// Messages are published all the while a subscriber subscribes again and again: each comes once.
+// Each message is delivered exactly once while the subscriber repeatedly resubscribes.
 func nothingLostByReplacing(r *run) {
 	const n = 200
 	sub, pub := r.connect("sub"), r.connect("pub")
@@ -125,7 +127,7 @@ func nothingLostByReplacing(r *run) {
 		defer close(again)
 		for i := range n {
 			if sub.Send(&mqtt.Subscribe{PacketID: uint16(10_000 + i), Filters: []mqtt.SubscribeFilter{filter(r.topic, 1)}}) != nil {
-				return // the reader will notice
+				return // the test's goroutine sees the broken connection
 			}
 		}
 	}()
@@ -139,7 +141,7 @@ func nothingLostByReplacing(r *run) {
 			acks++
 		case *mqtt.Publish:
 			if string(p.Payload) != strconv.Itoa(next) {
-				r.Fatalf("message %s came, want %d", p.Payload, next)
+				r.Fatalf("received message %s, want %d", p.Payload, next)
 			}
 			next++
 			sub.Acknowledge(p)
@@ -148,7 +150,8 @@ func nothingLostByReplacing(r *run) {
 	<-again
 }
 
-// Three filters in one packet, one of them twice: as if one had come after the other.
+// A SUBSCRIBE with three filters, one of them listed twice, behaves like a sequence of separate
+// SUBSCRIBEs.
 func severalFilters(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	codes := sub.SubscribePacket(&mqtt.Subscribe{PacketID: 9, Filters: []mqtt.SubscribeFilter{
@@ -189,7 +192,7 @@ func lowerQoS(r *run) {
 	}
 }
 
-// Filters that mean the same, or almost, or match the same, are others.
+// UNSUBSCRIBE removes only an identical filter, not one that is similar or matches the same topics.
 func unsubscribeExactly(r *run) {
 	sub, pub := r.connect("sub"), r.connect("pub")
 	sub.Subscribe(r.topic+"/a", 1)
@@ -221,7 +224,8 @@ func unsubscribeStops(r *run) {
 	}
 }
 
-// What was sent is completed; in MQTT 5 the next connection of the session is sent it again as well.
+// A delivery that began before UNSUBSCRIBE is completed, including its redelivery on the session's
+// next connection.
 func unsubscribeCompletes(r *run) {
 	for qos := byte(1); qos <= 2; qos++ {
 		sub := r.connect("sub", mqtttest.Persistent)
@@ -232,7 +236,7 @@ func unsubscribeCompletes(r *run) {
 		sub.Disconnect()
 		sub = r.connect("sub", mqtttest.Persistent)
 		if again := sub.ReceiveMessage(r.topic, "m", qos); again.PacketID != p.PacketID {
-			r.Errorf("identifier %d, then %d", p.PacketID, again.PacketID)
+			r.Errorf("identifier changed from %d to %d on redelivery", p.PacketID, again.PacketID)
 		}
 		sub.Disconnect()
 	}
@@ -247,7 +251,7 @@ func unsubscribeIsAnswered(r *run) {
 	}
 }
 
-func unsubscribeOfNothing(r *run) {
+func unsubscribeUnknownFilter(r *run) {
 	c := r.connect("")
 	c.Unsubscribe(r.topic)
 	c.Unsubscribe(r.topic+"/a", r.topic+"/#", "a#")

@@ -16,8 +16,9 @@ func topicTests() []test {
 	}
 }
 
-// filters says which are refused and which are granted; those refused do not end the connection.
-func (r *run) filters(bad, good []string) {
+// checkFilters checks that the bad filters are refused and the good ones are granted. A refusal
+// must not close the connection.
+func (r *run) checkFilters(bad, good []string) {
 	r.Helper()
 	c := r.connect("")
 	for i, names := range [][]string{bad, good} {
@@ -31,14 +32,14 @@ func (r *run) filters(bad, good []string) {
 }
 
 func multiLevelWildcard(r *run) {
-	r.filters(
+	r.checkFilters(
 		[]string{r.topic + "#", "#" + r.topic, r.topic + "/#/a", "#/", "##", r.topic + "/a#", r.topic + "/#a", r.topic + "/+#"},
 		[]string{r.topic + "/#", r.topic + "/+/#", r.topic + "//#"},
 	)
 }
 
 func singleLevelWildcard(r *run) {
-	r.filters(
+	r.checkFilters(
 		[]string{r.topic + "+", "+" + r.topic, r.topic + "/a+/b", r.topic + "/++", r.topic + "/+a", r.topic + "/a+"},
 		[]string{"+/" + r.topic, r.topic + "/+", r.topic + "/+/a", r.topic + "/+/+", "+/" + r.topic + "/+"},
 	)
@@ -57,7 +58,7 @@ func wildcardsAndDollar(r *run) {
 }
 
 func emptyTopic(r *run) {
-	r.throwsOut(mqtt.ProtocolError,
+	r.expectEachDisconnects(mqtt.ProtocolError,
 		packet(0x30, str(""), r.props(), []byte("m")),
 		packet(0x32, str(""), []byte{0, 1}, r.props(), []byte("m")),
 		packet(0x82, []byte{0, 1}, r.props(), str(""), []byte{0}),
@@ -69,8 +70,9 @@ func emptyTopic(r *run) {
 	c.ExpectMessage(r.topic+"/", "a level may be empty", 0)
 }
 
-// Names that look alike, each of which is its own: composed and decomposed, upper and lower case, spaces, separators,
-// characters that nobody knows. The topics are each subscriber's own: a message of QoS 0 may still be on its way when the next one subscribes.
+// Topic names that look alike are still distinct. The cases cover composed and decomposed
+// characters, letter case, spaces, separators, and unusual code points. Each subscriber uses its
+// own topics, because a QoS 0 message may still be in transit when the next one subscribes.
 func nothingNormalized(r *run) {
 	names := []string{
 		"/\u00e9", "/e\u0301", "/E\u0301", "/\u00c9", "/a", "/A", "/ a", "/a ", "/a/", "//a", "/a//", "/\ufb01", "/fi", "/\u212b", "/\u00c5",

@@ -22,7 +22,7 @@ func transportTests() []test {
 	}
 }
 
-// dialWS connects to the open broker over WebSocket.
+// dialWS opens a WebSocket connection to the broker without authentication.
 func (r *run) dialWS(protocols ...string) *websocket.Conn {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -45,7 +45,7 @@ func (r *run) write(ws *websocket.Conn, kind websocket.MessageType, b []byte) {
 	}
 }
 
-// readWS reads n bytes of binary frames.
+// readWS reads binary frames until it has at least n bytes.
 func (r *run) readWS(ws *websocket.Conn, n int) []byte {
 	r.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
@@ -54,14 +54,15 @@ func (r *run) readWS(ws *websocket.Conn, n int) []byte {
 	for len(got) < n {
 		kind, b, err := ws.Read(ctx)
 		if err != nil || kind != websocket.MessageBinary {
-			r.Fatalf("read a frame of kind %v: %v", kind, err)
+			r.Fatalf("read a frame of type %v: %v", kind, err)
 		}
 		got = append(got, b...)
 	}
 	return got
 }
 
-// What is sent comes in binary frames; a text frame ends the connection, before CONNECT and after.
+// The broker sends binary frames, and closes the connection on a text frame, both before and after
+// CONNECT.
 func binaryFrames(r *run) {
 	hello := r.hello("").Append(nil, r.v)
 	for _, before := range [][]byte{nil, hello} {
@@ -86,7 +87,8 @@ func binaryFrames(r *run) {
 	}
 }
 
-// Packets in frames of one byte, of a few, and all in one.
+// The same packets are split into frames of various sizes, from one byte per frame to all packets
+// in one frame.
 func framesAndPackets(r *run) {
 	for _, size := range []int{1, 2, 5, 100, 1000} {
 		packets := slices.Concat(
@@ -99,7 +101,8 @@ func framesAndPackets(r *run) {
 		for piece := range slices.Chunk(packets, size) {
 			r.write(ws, websocket.MessageBinary, piece)
 		}
-		// CONNACK is the first; the message comes before or after PINGRESP, for it goes through the store.
+		// CONNACK comes first. The message may arrive before or after PINGRESP, because it goes
+		// through the store.
 		got := r.readWS(ws, 300)
 		for !bytes.Contains(got, []byte{0xD0, 0}) || !bytes.Contains(got, bytes.Repeat([]byte("x"), 300)) {
 			got = append(got, r.readWS(ws, 1)...)
@@ -113,12 +116,12 @@ func framesAndPackets(r *run) {
 func subProtocol(r *run) {
 	for _, offered := range [][]string{{"mqtt"}, {"chat", "mqtt"}} {
 		if got := r.dialWS(offered...).Subprotocol(); got != "mqtt" {
-			r.Errorf("of %v the broker chose %q", offered, got)
+			r.Errorf("offered %v, and the broker chose %q", offered, got)
 		}
 	}
 }
 
-// A large message goes through unharmed, in both directions, over TCP and over WebSocket.
+// A large message arrives intact in both directions, over both TCP and WebSocket.
 func transports(r *run) {
 	payload := make([]byte, 300_000)
 	for i := range payload {
@@ -136,7 +139,7 @@ func transports(r *run) {
 		c.MustSend(&mqtt.Publish{Topic: []byte(r.topic), Payload: payload, QoS: 0})
 		for _, sub := range []*client{over, tcp} {
 			if p := mqtttest.Expect[mqtt.Publish](sub); !bytes.Equal(p.Payload, payload) {
-				r.Errorf("%d bytes came, not those that were sent", len(p.Payload))
+				r.Errorf("received %d bytes that differ from the payload sent", len(p.Payload))
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func willTests() []test {
 		{"3.1.2-16", "3.1.2-14", willNotRetained},
 		{"3.1.2-17", "3.1.2-15", willRetained},
 		{"3.1.3-1", "3.1.3-1", payloadOrderWithWill},
-		{"", "3.1.3-9", willOfClientThatCameBack},
+		{"", "3.1.3-9", willCanceledByReconnect},
 		{"", "3.1.3-10 3.3.2-4 3.3.2-6 3.3.2-15 3.3.2-16 3.3.2-20", willProperties},
 		{"3.1.4-2", "3.1.4-3", willAtTakeover},
 	}
@@ -39,14 +39,15 @@ func will(name, payload string, qos byte, edits ...func(w *mqtt.Will)) edit {
 
 func delayed(seconds uint32) func(w *mqtt.Will) { return func(w *mqtt.Will) { w.Delay = seconds } }
 
-// noWill says that no will is on its way to sub, which has subscribed to r.topic: that of a client that goes now comes first.
-func (r *run) noWill(sub *client) {
+// expectNoWill checks that no will is pending for sub, which must be subscribed to r.topic. It
+// drops a new client and verifies that its will arrives first.
+func (r *run) expectNoWill(sub *client) {
 	r.Helper()
 	r.connect("mark", will(r.topic, "mark", 1)).Drop()
 	sub.ReceiveMessage(r.topic, "mark", 1)
 }
 
-// watch is a subscriber of the run's topic.
+// watch returns a client that is subscribed to the run's topic.
 func (r *run) watch() *client {
 	r.Helper()
 	c := r.connect("watch")
@@ -54,7 +55,8 @@ func (r *run) watch() *client {
 	return c
 }
 
-// Of every QoS, empty too, for a session that ends with its connection and for one that goes on; not before the end.
+// The will is published when the connection ends, and not earlier. The test covers every QoS, empty
+// payloads, and both clean and persistent sessions.
 func willPublished(r *run) {
 	sub := r.watch()
 	for qos := range byte(3) {
@@ -77,21 +79,21 @@ func willAfterDelay(r *run) {
 	c.Drop()
 	sub.ReceiveMessage(r.topic, "will", 1)
 	if d := time.Since(gone); d < 950*time.Millisecond {
-		r.Errorf("the will came after %s", d)
+		r.Errorf("the will arrived after only %s", d)
 	}
 }
 
-// The delay is longer than the session.
+// The will is published when the session ends, even if the will delay has not passed.
 func willAtEndOfSession(r *run) {
 	sub := r.watch()
 	r.connect("", will(r.topic, "ends with its connection", 1, delayed(3600))).Drop()
 	sub.ReceiveMessage(r.topic, "ends with its connection", 1)
 	r.connect("", mqtttest.Persistent, expiry(1), will(r.topic, "expires", 1, delayed(3600))).Drop()
 	sub.ReceiveMessage(r.topic, "expires", 1)
-	c := r.connect("", mqtttest.Persistent, will(r.topic, "is begun anew", 1, delayed(3600)))
+	c := r.connect("", mqtttest.Persistent, will(r.topic, "clean start", 1, delayed(3600)))
 	c.Drop()
 	r.connect("")
-	sub.ReceiveMessage(r.topic, "is begun anew", 1)
+	sub.ReceiveMessage(r.topic, "clean start", 1)
 }
 
 func willAfterOtherDisconnects(r *run) {
@@ -104,17 +106,17 @@ func willAfterOtherDisconnects(r *run) {
 	sub.ReceiveMessage(r.topic, "broke the protocol", 1)
 	c = r.connect("", will(r.topic, "was silent", 1), func(p *mqtt.Connect) { p.KeepAlive = 1 })
 	sub.ReceiveMessage(r.topic, "was silent", 1)
-	c.thrownOut(mqtt.KeepAliveTimeout)
+	c.expectDisconnect(mqtt.KeepAliveTimeout)
 }
 
-// The next connection of the session has no will, and none comes at its end.
+// The session's next connection has no will, so nothing is published when it ends.
 func willPublishedOnce(r *run) {
 	sub := r.watch()
 	r.connect("", mqtttest.Persistent, will(r.topic, "will", 2)).Drop()
 	sub.ReceiveMessage(r.topic, "will", 2)
 	for range 2 {
 		r.connect("", mqtttest.Persistent).Drop()
-		r.noWill(sub)
+		r.expectNoWill(sub)
 	}
 }
 
@@ -122,16 +124,16 @@ func willDiscarded(r *run) {
 	sub := r.watch()
 	for _, e := range []edit{clean, mqtttest.Persistent} {
 		r.connect("", e, will(r.topic, "will", 1)).Disconnect()
-		r.noWill(sub)
+		r.expectNoWill(sub)
 		r.connect("", e).Drop()
-		r.noWill(sub)
+		r.expectNoWill(sub)
 	}
 }
 
 func noWillWithoutFlag(r *run) {
 	sub := r.watch()
 	r.connect("").Drop()
-	r.noWill(sub)
+	r.expectNoWill(sub)
 }
 
 func willNotRetained(r *run) {
@@ -142,7 +144,7 @@ func willNotRetained(r *run) {
 	}
 	late := r.connect("late")
 	late.Subscribe(r.topic, 1)
-	r.noRetained(late)
+	r.expectNoRetained(late)
 }
 
 func willRetained(r *run) {
@@ -151,10 +153,11 @@ func willRetained(r *run) {
 	sub.ReceiveMessage(r.topic, "will", 1)
 	late := r.connect("late")
 	late.Subscribe(r.topic, 1)
-	late.takeRetained(r.topic, "will", 1)
+	late.receiveRetained(r.topic, "will", 1)
 }
 
-// The login is a signature of the client identifier, and the will says itself whether it was read right.
+// The password is a signature of the client identifier, so successful authentication shows that
+// those fields were parsed correctly. The delivered will shows the same for the will fields.
 func payloadOrderWithWill(r *run) {
 	sub := r.dialTo(r.login)
 	sub.MustSend(r.hello("sub", login))
@@ -163,24 +166,25 @@ func payloadOrderWithWill(r *run) {
 	c := r.dialTo(r.login)
 	c.MustSend(r.hello("", will(r.topic, "will", 1), login))
 	if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.Success {
-		r.Fatalf("CONNACK has %s", a.Code)
+		r.Fatalf("CONNACK has reason code %s", a.Code)
 	}
 	c.Drop()
 	sub.ReceiveMessage(r.topic, "will", 1)
 }
 
-// Twice before the delay has passed, the second time without a will.
-func willOfClientThatCameBack(r *run) {
+// The client reconnects twice before the will delay has passed, the second time without a will.
+func willCanceledByReconnect(r *run) {
 	sub := r.watch()
 	r.connect("", mqtttest.Persistent, will(r.topic, "first", 1, delayed(2))).Drop()
 	r.connect("", mqtttest.Persistent, will(r.topic, "second", 1, delayed(2))).Drop()
 	c := r.connect("", mqtttest.Persistent)
 	testutil.WaitUntil(time.Now().Add(2500 * time.Millisecond))
-	r.noWill(sub)
+	r.expectNoWill(sub)
 	c.Ping()
 }
 
-// Those of the message travel with it; its expiry begins when it is published.
+// The will's message properties are delivered with it, and its expiry interval starts when it is
+// published.
 func willProperties(r *run) {
 	sub := r.watch()
 	want := user("b", "2", "a", "1", "b", "1", "b", "1")
@@ -196,19 +200,19 @@ func willProperties(r *run) {
 		r.Errorf("user properties are %q, want %q", p.User, want)
 	}
 	if !p.HasPayloadFormat || p.PayloadFormat != 1 || string(p.ContentType) != "c" || string(p.ResponseTopic) != "r" || string(p.CorrelationData) != "d" {
-		r.Errorf("read %+v", p)
+		r.Errorf("the will has the wrong properties: %+v", p)
 	}
 	if !p.HasMessageExpiry || p.MessageExpiry > 100 || p.MessageExpiry < 100-uint32(testutil.Timeout/time.Second) {
-		r.Errorf("%d s are left of 100", p.MessageExpiry)
+		r.Errorf("remaining expiry is %d s, want about 100", p.MessageExpiry)
 	}
 }
 
-// Who takes over without going on with the session ends it, and so its will is sent.
+// A takeover with Clean Start ends the old session, so its will is published.
 func willAtTakeover(r *run) {
 	sub := r.watch()
 	old := r.connect("", will(r.topic, "will", 1))
 	r.connect("")
-	old.thrownOut(mqtt.SessionTakenOver)
+	old.expectDisconnect(mqtt.SessionTakenOver)
 	sub.ReceiveMessage(r.topic, "will", 1)
-	r.noWill(sub)
+	r.expectNoWill(sub)
 }
