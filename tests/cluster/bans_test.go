@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A ban applies to running nodes and to new ones, and a node that was down does not bring back one
-// that was lifted.
+// A ban applies to running nodes and to new ones, and a node that was down does not restore a ban
+// that was lifted in the meantime.
 func TestBans(t *testing.T) {
 	t.Parallel()
 	c, console := rocketmqtest.Shared(t), porttest.Addr(t)

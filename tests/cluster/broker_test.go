@@ -13,45 +13,46 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The broker is killed and started again while sessions are published to and move; it loses nothing, because its files are
-// mapped into memory.
+// The RocketMQ broker is killed and restarted while sessions receive messages and move between
+// nodes. The broker loses no data, because its files are memory-mapped.
 func TestBrokerKilled(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.NoFailover(), "queueFailover=2m")
 	o.Errors = true
-	c := newCrowd(t, addresses(startNodes(t, 3, o)))
+	c := newWorkload(t, addresses(startNodes(t, 3, o)))
 	c.populate("broker", 4, 4)
-	c.publish(steady, 1<<30)
-	c.progress("at first", 10)
-	settle := c.restless(time.Second, c.roamers)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
+	stopMoving := c.moveRandomly(time.Second, c.roamers)
 	for i := range testutil.Size(t, 1, 2) {
 		testutil.Must(t, cluster.RestartBroker())
-		c.progress(fmt.Sprint("back after kill ", i), 10)
+		c.awaitProgress(fmt.Sprint("recovery from kill ", i), 10)
 	}
-	settle()
-	c.quiet()
-	c.unrefused()
+	stopMoving()
+	c.drain()
+	c.checkNoRefusals()
 	c.report()
 }
 
-// restless has sessions move once in about pace until the function that it returns is called.
-func (c *crowd) restless(pace time.Duration, some []*roamer) (settle func()) {
+// moveRandomly moves each of the given sessions to a random other node about once per interval,
+// until the returned function is called.
+func (c *workload) moveRandomly(interval time.Duration, selected []*roamer) (stopMoving func()) {
 	ctx, stop := context.WithCancel(c.ctx)
 	var moving sync.WaitGroup
-	for i, r := range some {
-		dice := rand.New(rand.NewPCG(2, uint64(i)))
+	for i, r := range selected {
+		rng := rand.New(rand.NewPCG(2, uint64(i)))
 		moving.Go(func() {
 			for {
-				timer := time.NewTimer(time.Duration(dice.Int64N(2 * int64(pace))))
+				timer := time.NewTimer(time.Duration(rng.Int64N(2 * int64(interval))))
 				select {
 				case <-timer.C:
 				case <-ctx.Done():
 					timer.Stop()
 					return
 				}
-				to := (r.node() + 1 + dice.IntN(len(c.addrs)-1)) % len(c.addrs)
-				if err := c.order(r, to, part(dice.IntN(int(parts)))); err != nil {
-					return // roam says why
+				to := (r.node() + 1 + rng.IntN(len(c.addrs)-1)) % len(c.addrs)
+				if err := c.moveTo(r, to, leaveMode(rng.IntN(int(numLeaveModes)))); err != nil {
+					return // roam reports the error
 				}
 			}
 		})

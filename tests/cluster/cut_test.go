@@ -12,24 +12,24 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// The connections of one node to RocketMQ are slow, cut, and held up, for a moment or until other nodes take it for dead. Some of its clients go on
-// elsewhere, others wait.
+// One node's connections to RocketMQ are delayed, closed or stalled, either briefly or until the
+// other nodes declare it dead. Some of its clients move to other nodes, and the rest wait.
 func TestCut(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	cut := relay.New(t, cluster)
 	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
 	o.Errors = true // the node logs that it was declared dead
-	nodes := startBehind(t, cut, o)
-	c := newCrowd(t, addresses(nodes))
+	nodes := startWithRelay(t, cut, o)
+	c := newWorkload(t, addresses(nodes))
 	c.populate("cut", 4, 4)
-	c.publish(steady, 1<<30)
-	c.progress("at first", 10)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
 
 	cut.Delay(100 * time.Millisecond)
-	c.progress("slow", 10)
-	c.spread(1)
-	c.spread(0)
-	c.progress("slow, and back", 10)
+	c.awaitProgress("slow", 10)
+	c.moveHalfTo(1)
+	c.moveHalfTo(0)
+	c.awaitProgress("slow, after the clients returned", 10)
 	cut.Heal()
 
 	for _, is := range []struct {
@@ -37,32 +37,33 @@ func TestCut(t *testing.T) {
 		cut  func()
 		d    time.Duration
 	}{
-		{"cut for a moment", cut.Cut, time.Second},
+		{"cut briefly", cut.Cut, time.Second},
 		{"cut", cut.Cut, broker.NodeTimeout() + time.Second},
-		{"held up", cut.Stall, broker.NodeTimeout() + time.Second},
+		{"stalled", cut.Stall, broker.NodeTimeout() + time.Second},
 	} {
 		is.cut()
 		began := time.Now()
-		c.flee(0)
-		c.progress(is.what, 10)
+		c.evacuate(0)
+		c.awaitProgress(is.what, 10)
 		testutil.WaitUntil(began.Add(is.d))
 		cut.Heal()
-		c.progress(is.what+", and mended", 10)
-		c.spread(0)
-		c.progress(is.what+", and back", 10)
+		c.awaitProgress(is.what+", after the network healed", 10)
+		c.moveHalfTo(0)
+		c.awaitProgress(is.what+", after the clients returned", 10)
 	}
-	c.quiet()
-	c.unrefused()
+	c.drain()
+	c.checkNoRefusals()
 	c.report()
 }
 
-// flee has the writers at a node and every second reader go elsewhere, leaving their connections as they are.
-func (c *crowd) flee(from int) {
+// evacuate moves a node's writers and every second reader to the other nodes, without closing their
+// old connections.
+func (c *workload) evacuate(from int) {
 	c.t.Helper()
-	var some []*roamer
+	var selected []*roamer
 	for i, r := range c.roamers {
 		if _, reads := r.role.(*reader); r.node() == from && (!reads || i%2 == 0) {
-			some = append(some, r)
+			selected = append(selected, r)
 		}
 	}
 	var to []int
@@ -71,5 +72,5 @@ func (c *crowd) flee(from int) {
 			to = append(to, i)
 		}
 	}
-	c.goAll(some, to)
+	c.moveAll(selected, to)
 }

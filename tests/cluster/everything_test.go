@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	writersOfAll = 10
-	stepTime     = 3 * time.Second // that publishing goes on while one thing is down
+	outageWriters = 10
+	stepTime      = 3 * time.Second // how long publishing continues during each outage
 )
 
-// Everything is down in turn, each node and then the broker, while many sessions are published to.
+// Each node and then the broker goes down in turn, while many sessions receive messages.
 func TestEverythingDown(t *testing.T) {
 	sessions, messages := testutil.Scale(t, 100), testutil.Scale(t, 20)
 	began := time.Now()
@@ -26,23 +26,23 @@ func TestEverythingDown(t *testing.T) {
 	o.Errors = true
 	o.NoRace = sessions > 100
 	nodes := startNodes(t, 3, o)
-	c := newCrowd(t, addresses(nodes))
+	c := newWorkload(t, addresses(nodes))
 	var streams []*stream
-	for i := range writersOfAll {
+	for i := range outageWriters {
 		streams = append(streams, c.stream(fmt.Sprint("down/", i), byte(1+i%2)))
 	}
-	c.readMany(sessions, func(i int) *reader {
-		s := streams[i%writersOfAll]
+	c.addReaders(sessions, func(i int) *reader {
+		s := streams[i%outageWriters]
 		return newReader(fmt.Sprint("down-reader-", i), version(i/2), 2, s.topic, []*stream{s})
 	}, func(i int) int { return i % len(nodes) })
 	for i, s := range streams {
-		c.write(newWriter(fmt.Sprint("down-writer-", i), version(i/2), s), i)
+		c.addWriter(newWriter(fmt.Sprint("down-writer-", i), version(i/2), s), i)
 	}
 	steps := []func(){func() {}}
 	for i, n := range nodes {
 		steps = append(steps, func() {
 			n.Kill()
-			c.leftNode(i)
+			c.awaitNodeEmpty(i)
 			n.Start()
 		})
 	}
@@ -54,24 +54,24 @@ func TestEverythingDown(t *testing.T) {
 		upTo := messages * (i + 1) / len(steps)
 		c.publish(stepTime*time.Duration(len(steps))/time.Duration(messages), upTo)
 		down()
-		c.takes(fmt.Sprint("step ", i), upTo)
+		c.awaitAcked(fmt.Sprint("step ", i), upTo)
 	}
-	c.quiet()
-	c.unrefused()
+	c.drain()
+	c.checkNoRefusals()
 	c.report()
 	t.Logf("%d sessions with %d messages each: %v", sessions, messages, time.Since(began).Round(time.Second))
 }
 
-// takes waits until so many messages of each stream are taken.
-func (c *crowd) takes(what string, n int) {
+// awaitAcked waits until n messages of each stream are acknowledged.
+func (c *workload) awaitAcked(what string, n int) {
 	c.t.Helper()
-	testutil.Eventually(c.t, what+": all is taken", func() bool {
+	testutil.Eventually(c.t, what+": all publishes are acknowledged", func() bool {
 		for _, s := range c.streams {
-			if _, taken, _ := s.count(); taken < n {
-				return c.broken()
+			if _, acked, _ := s.count(); acked < n {
+				return c.aborted()
 			}
 		}
 		return true
 	}, c.state)
-	c.checked(what)
+	c.checkNoFaults(what)
 }

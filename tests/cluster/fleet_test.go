@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/fleet"
 )
 
-// Of three nodes one is stopped in good order. Its clients move to the others, but for a tenth that dies: their wills come, once, and no others.
+// One of three nodes shuts down gracefully. Its clients move to the other nodes, except for a tenth
+// that die. Only the wills of the dead clients are published, once each.
 func TestFleetOfAStoppedNode(t *testing.T) {
 	nodes := startNodes(t, 3, fleetOptions(t))
 	f := &fleet.Fleet{Name: "fleet-stopped", Size: testutil.Scale(t, 1000), Home: nodes[0].TCP, Then: []string{nodes[1].TCP, nodes[2].TCP}}
@@ -18,12 +19,13 @@ func TestFleetOfAStoppedNode(t *testing.T) {
 	f.Watch(nodes[2].TCP)
 	began := time.Now()
 	nodes[0].Stop()
-	t.Logf("the stop took %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("shutdown took %v", time.Since(began).Round(time.Millisecond))
 	f.CheckWills(began)
 }
 
-// A node that is alone is stopped for longer than its clients have to come back (willGrace): the time begins with its next start.
-func TestFleetOfANodeAlone(t *testing.T) {
+// The only node is down for longer than willGrace, the time that clients have to reconnect. The
+// grace period does not begin until the node starts again.
+func TestFleetOfASingleNode(t *testing.T) {
 	t.Parallel()
 	node := startNodes(t, 1, fleetOptions(t, "willGrace="+willGrace.String()))[0]
 	f := &fleet.Fleet{Name: "fleet-alone", Size: testutil.Scale(t, 200), Home: node.TCP, Then: []string{node.TCP}}
@@ -38,8 +40,8 @@ func TestFleetOfANodeAlone(t *testing.T) {
 	f.CheckWills(began)
 }
 
-// fleetOptions leaves out the race detector, under which a node is too slow to take a whole fleet
-// back within willGrace.
+// fleetOptions disables the race detector, because it makes a node too slow to accept a whole
+// reconnecting fleet within willGrace.
 func fleetOptions(t *testing.T, set ...string) broker.Options {
 	t.Helper()
 	o := willOptions(rocketmqtest.Shared(t), broker.NoFailover(), set...)

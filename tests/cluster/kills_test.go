@@ -11,8 +11,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Nodes are killed by turns while their clients publish and receive: these go on at the others. The node comes back on its data directory, or on an
-// empty one. Then each is stopped in good order and started again, as in an update.
+// Nodes are killed one at a time while their clients publish and receive, and the clients continue
+// on the other nodes. A killed node restarts with either its old data directory or an empty one.
+// Finally, the nodes go through a rolling restart, as in an upgrade.
 func TestKills(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	kills := testutil.Size(t, 2, 6)
@@ -20,60 +21,65 @@ func TestKills(t *testing.T) {
 	var dirs []string
 	for range 3 {
 		o := nodeOptions(cluster, broker.Failover(), "drainTime=500ms")
-		o.NoRace = true // who comes back reads what the others wrote meanwhile: that takes 15 times as long under the race detector
+		// A restarted node reads everything that the others wrote in the meantime, which takes 15
+		// times as long under the race detector.
+		o.NoRace = true
 		o.Dir = t.TempDir()
 		nodes, dirs = append(nodes, broker.Start(t, o)), append(dirs, o.Dir)
 	}
-	c := newCrowd(t, addresses(nodes))
+	c := newWorkload(t, addresses(nodes))
 	c.populate("kills", 4, 4)
-	c.publish(steady, 1<<30)
-	c.progress("at first", 10)
-	c.killInTurns(nodes, dirs, kills)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
+	c.killInTurn(nodes, dirs, kills)
 	c.report()
-	c.update(nodes)
-	c.quiet()
-	c.unrefused()
+	c.rollingRestart(nodes)
+	c.drain()
+	c.checkNoRefusals()
 	c.report()
 }
 
-// killInTurns kills and restarts one node after the other. Every second one loses its data directory.
-func (c *crowd) killInTurns(nodes []*broker.Broker, dirs []string, kills int) {
+// killInTurn kills and restarts the nodes one after another. Every second kill also wipes the
+// node's data directory.
+func (c *workload) killInTurn(nodes []*broker.Broker, dirs []string, kills int) {
 	c.t.Helper()
 	for i := range kills {
 		at := i % len(nodes)
 		nodes[at].Kill()
-		c.leftNode(at)
-		c.progress(fmt.Sprint("kill ", i), 10)
+		c.awaitNodeEmpty(at)
+		c.awaitProgress(fmt.Sprint("kill ", i), 10)
 		if i%2 == 1 {
-			testutil.Must(c.t, empty(dirs[at]))
+			testutil.Must(c.t, emptyDir(dirs[at]))
 		}
 		nodes[at].Start()
-		c.spread(at)
-		c.progress(fmt.Sprint("back after kill ", i), 5)
+		c.moveHalfTo(at)
+		c.awaitProgress(fmt.Sprint("recovery from kill ", i), 5)
 	}
 }
 
-// leftNode waits until no session is at a node, and all are connected.
-func (c *crowd) leftNode(at int) {
+// awaitNodeEmpty waits until all sessions are connected to nodes other than the given one.
+func (c *workload) awaitNodeEmpty(at int) {
 	c.t.Helper()
-	testutil.Eventually(c.t, fmt.Sprintf("all have left node %d", at), func() bool {
+	testutil.Eventually(c.t, fmt.Sprintf("all sessions have left node %d", at), func() bool {
 		for _, r := range c.roamers {
 			if r.current() == nil || r.node() == at {
-				return c.broken()
+				return c.aborted()
 			}
 		}
 		return true
 	}, c.state)
 }
 
-// spread has every second session go to a node: in order, without a word, and by being taken over, by turns. A node that refuses a session is asked again.
-func (c *crowd) spread(to int) {
+// moveHalfTo moves every second session to a node. The sessions alternate between sending
+// DISCONNECT, dropping the old connection, and leaving it open to be taken over. A session that the
+// node refuses tries again.
+func (c *workload) moveHalfTo(to int) {
 	c.t.Helper()
 	for i, r := range c.roamers {
 		if i%2 == 0 {
 			testutil.Eventually(c.t, fmt.Sprintf("%s is at node %d", r.id, to), func() bool {
 				if r.node() != to {
-					testutil.Must(c.t, c.order(r, to, part(i/2%int(parts))))
+					testutil.Must(c.t, c.moveTo(r, to, leaveMode(i/2%int(numLeaveModes))))
 				}
 				return r.node() == to
 			}, c.state)
@@ -81,26 +87,26 @@ func (c *crowd) spread(to int) {
 	}
 }
 
-// update stops one node after the other in good order, and starts it again.
-func (c *crowd) update(nodes []*broker.Broker) {
+// rollingRestart gracefully stops and restarts the nodes one after another.
+func (c *workload) rollingRestart(nodes []*broker.Broker) {
 	c.t.Helper()
-	for _, r := range c.roamers { // report tells of the update alone
-		r.forgetTimes()
+	for _, r := range c.roamers { // so that report covers only the rolling restart
+		r.resetTimings()
 		r.mu.Lock()
-		r.aways, r.takeover = nil, nil
+		r.offline, r.takeover = nil, nil
 		r.mu.Unlock()
 	}
 	for at, n := range nodes {
 		n.Stop()
-		c.leftNode(at)
-		c.progress(fmt.Sprint("node ", at, " was stopped"), 10)
+		c.awaitNodeEmpty(at)
+		c.awaitProgress(fmt.Sprint("node ", at, " was stopped"), 10)
 		n.Start()
-		c.spread(at)
+		c.moveHalfTo(at)
 	}
 }
 
-// empty removes all that is in a directory.
-func empty(dir string) error {
+// emptyDir removes the contents of a directory.
+func emptyDir(dir string) error {
 	all, err := os.ReadDir(dir)
 	if err != nil {
 		return err

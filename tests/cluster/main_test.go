@@ -1,8 +1,13 @@
-// Package cluster runs several processes of the broker in front of one RocketMQ, mostly with the meta module off: a session that outlives its connections goes on at whatever node
-// its client comes to, whatever becomes of nodes, of their connections to RocketMQ, and of its brokers meanwhile.
+// Package cluster runs several nodes on one RocketMQ cluster, mostly with the meta module off. It
+// tests that a persistent session continues on whichever node its client connects to, despite
+// failures of nodes, of their connections to RocketMQ, and of RocketMQ brokers.
 //
-// What is checked everywhere: nothing that was acknowledged is lost; QoS 2 comes once; first deliveries come in order of publisher, topic and QoS; what
-// comes again says so (DUP); and session present is true.
+// The tests check these invariants:
+//   - No acknowledged message is lost.
+//   - QoS 2 messages are delivered exactly once.
+//   - First deliveries are in order per publisher, topic and QoS.
+//   - Redeliveries have DUP set.
+//   - Session Present is true on every reconnect.
 package cluster
 
 import (
@@ -15,32 +20,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// connectPatience is how long a client tries to connect. A broker that was killed may take minutes to start on a busy machine, and nobody is served meanwhile.
-const connectPatience = 6 * time.Minute
+// connectTimeout is how long a client keeps trying to connect. A killed broker can take minutes to
+// restart on a busy machine, and no client is served in the meantime.
+const connectTimeout = 6 * time.Minute
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-// nodeOptions are those of a node with the meta module off.
+// nodeOptions returns the options for a node with the meta module off.
 func nodeOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) broker.Options {
 	set = append([]string{"localAddress=127.0.0.1"}, set...)
 	return broker.Options{Kind: broker.Rocketmqtt, Cluster: c, Timers: timers, Set: set}
 }
 
-// startNodes starts n nodes side by side.
+// startNodes starts n nodes with the same options.
 func startNodes(t *testing.T, n int, o broker.Options) []*broker.Broker {
 	t.Helper()
 	var all []*broker.Broker
 	for range n {
-		o.Dir = "" // its own
+		o.Dir = "" // each node gets its own directory
 		all = append(all, broker.Start(t, o))
 	}
 	return all
 }
 
-// startBehind starts three nodes. The first one reaches RocketMQ through the relay.
-func startBehind(t *testing.T, r *relay.Relay, o broker.Options) []*broker.Broker {
+// startWithRelay starts three nodes, of which the first reaches RocketMQ through the relay.
+func startWithRelay(t *testing.T, r *relay.Relay, o broker.Options) []*broker.Broker {
 	t.Helper()
-	behind := o
-	behind.Namesrv = r.Namesrv
-	return append(startNodes(t, 1, behind), startNodes(t, 2, o)...)
+	relayed := o
+	relayed.Namesrv = r.Namesrv
+	return append(startNodes(t, 1, relayed), startNodes(t, 2, o)...)
 }

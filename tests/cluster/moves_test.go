@@ -13,8 +13,10 @@ import (
 
 const (
 
-	// Every step of a QoS 2 delivery is read by all nodes, and one that begins with nothing reads all that there was: that is much under the race detector.
-	steady = 50 * time.Millisecond
+	// publishInterval keeps the message rate low. Every node reads every step of a QoS 2 delivery
+	// from the session log, and a node that starts with an empty directory reads the whole log,
+	// which is slow under the race detector.
+	publishInterval = 50 * time.Millisecond
 )
 
 func addresses(nodes []*broker.Broker) (all []string) {
@@ -24,32 +26,33 @@ func addresses(nodes []*broker.Broker) (all []string) {
 	return all
 }
 
-// Sessions move among three nodes while their topics are published to, those of the publishers too: in order, without a word, and while they are still
-// connected elsewhere.
+// Subscriber and publisher sessions move between three nodes while messages are published. A
+// session leaves its old node with a DISCONNECT, by dropping the connection, or by connecting
+// elsewhere while still connected.
 func TestMoves(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
-	c := newCrowd(t, addresses(startNodes(t, 3, nodeOptions(cluster, broker.NoFailover()))))
+	c := newWorkload(t, addresses(startNodes(t, 3, nodeOptions(cluster, broker.NoFailover()))))
 	c.stable = true
 	c.populate("moves", 4, 4)
-	c.publish(steady, 1<<30)
-	c.progress("at first", 10)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
 	c.moveAround(testutil.Size(t, 10, 25))
-	c.checked("after the moves")
-	c.progress("in the end", 10)
-	c.quiet()
-	c.unrefused()
+	c.checkNoFaults("after the moves")
+	c.awaitProgress("after the sessions settled", 10)
+	c.drain()
+	c.checkNoRefusals()
 	c.report()
 }
 
-// moveAround moves every session to another node that many times.
-func (c *crowd) moveAround(moves int) {
+// moveAround moves every session to a random other node, the given number of times.
+func (c *workload) moveAround(moves int) {
 	var moving sync.WaitGroup
 	for i, r := range c.roamers {
-		dice := rand.New(rand.NewPCG(1, uint64(i)))
+		rng := rand.New(rand.NewPCG(1, uint64(i)))
 		moving.Go(func() {
 			for range moves {
-				to := (r.node() + 1 + dice.IntN(len(c.addrs)-1)) % len(c.addrs)
-				if err := c.order(r, to, part(dice.IntN(int(parts)))); err != nil {
+				to := (r.node() + 1 + rng.IntN(len(c.addrs)-1)) % len(c.addrs)
+				if err := c.moveTo(r, to, leaveMode(rng.IntN(int(numLeaveModes)))); err != nil {
 					c.t.Error(err)
 					return
 				}

@@ -22,14 +22,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A broker with a quarter of a core lets a whole fleet in that connects at once. The test logs the
-// rate, beside that of the same broker with 20 CONNECTs in flight.
+// A broker limited to a quarter of a core accepts a whole fleet that connects at once. The test
+// logs the connect rate, along with the rate of the same broker with only 20 CONNECTs in flight.
 func TestConnectStorm(t *testing.T) {
 	t.Setenv("GOMAXPROCS", "1")
 	const users = 1000
 	var file []byte
 	for i := range users {
-		hash, err := auth.HashPassword(fmt.Sprint("secret-", i), 10_000) // the default of "rocketmqtt passwd"
+		// the default of "rocketmqtt passwd"
+		hash, err := auth.HashPassword(fmt.Sprint("secret-", i), 10_000)
 		testutil.Must(t, err)
 		file = fmt.Appendf(file, "device-%d:%s\n", i, hash)
 	}
@@ -59,7 +60,7 @@ func TestConnectStorm(t *testing.T) {
 			})
 		}
 		if len(rates) == 2 {
-			t.Logf("%s: at once, %.0f %% of the paced rate", c.name, 100*rates[1]/rates[0])
+			t.Logf("%s: connecting all at once reached %.0f%% of the throttled rate", c.name, 100*rates[1]/rates[0])
 		}
 	}
 }
@@ -93,12 +94,13 @@ func connectFleet(t *testing.T, addr string, devices, inFlight int) float64 {
 			hello := mqtttest.Hello(fmt.Sprint("device-", i), mqtttest.Persistent)
 			hello.HasUsername, hello.Username, hello.HasPassword, hello.Password = true, hello.ClientID, true, fmt.Append(nil, "secret-", i)
 			for err := tryConnect(t, addr, hello); err != nil; err = tryConnect(t, addr, hello) {
-				if time.Since(began) > connectPatience {
-					t.Errorf("%s did not get in: %v", hello.ClientID, err)
+				if time.Since(began) > connectTimeout {
+					t.Errorf("%s could not connect: %v", hello.ClientID, err)
 					return
 				}
 				retries.Add(1)
-				time.Sleep(time.Duration(500+i%1000) * time.Millisecond) // the backoff of a device
+				// simulates a device's backoff
+				time.Sleep(time.Duration(500+i%1000) * time.Millisecond)
 			}
 		})
 	}
@@ -118,14 +120,14 @@ func tryConnect(t *testing.T, addr string, hello *mqtt.Connect) error {
 		answer, err = conn.Read(10 * time.Second)
 	}
 	if ack, ok := answer.(*mqtt.Connack); !ok || ack.Code != mqtt.Success {
-		return errors.Join(fmt.Errorf("the answer is %+v", answer), err, conn.Close())
+		return errors.Join(fmt.Errorf("unexpected response %+v", answer), err, conn.Close())
 	}
 	t.Cleanup(func() { _ = conn.Close() })
 	return nil
 }
 
-// During a burst of telemetry no persistent CONNECT is refused. The test logs how late a message of
-// another topic was at most, and the rate at which the burst became readable.
+// No CONNECT for a persistent session is refused during a burst of telemetry. The test logs the
+// maximum latency of messages on another topic, and the rate at which the burst became readable.
 func TestBurst(t *testing.T) {
 	const publishers, window = 4, 1000
 	each := testutil.Scale(t, 2_000_000) / publishers
@@ -136,15 +138,15 @@ func TestBurst(t *testing.T) {
 	watcher := mqtttest.Connect(t, node.TCP, mqtttest.Hello("watcher"))
 	watcher.Subscribe("burst-probe/t", 1)
 	probe.Publish("burst/t", "creates the topic", 1)
-	var latest time.Duration
+	var maxLatency time.Duration
 	measure := func() {
 		sent := time.Now()
 		probe.Publish("burst-probe/t", "probe", 1)
 		watcher.Receive()
-		latest = max(latest, time.Since(sent))
+		maxLatency = max(maxLatency, time.Since(sent))
 	}
 	measure()
-	latest = 0
+	maxLatency = 0
 
 	began, done := time.Now(), make(chan struct{})
 	var publishing, connecting sync.WaitGroup
@@ -168,12 +170,12 @@ func TestBurst(t *testing.T) {
 			running = false
 		case <-time.After(100 * time.Millisecond):
 		}
-		measure() // the last probe is readable only once all of the burst is
+		measure() // the last probe is readable only after the whole burst is
 	}
 	took := time.Since(began)
 	connecting.Wait()
-	t.Logf("%d messages at %.0f per second, %d CONNECTs, live delivery at most %v late",
-		each*publishers, float64(each*publishers)/took.Seconds(), connects, latest.Round(time.Millisecond))
+	t.Logf("%d messages at %.0f per second, %d CONNECTs, maximum live delivery latency %v",
+		each*publishers, float64(each*publishers)/took.Seconds(), connects, maxLatency.Round(time.Millisecond))
 }
 
 // publishBurst publishes n QoS 1 messages to many topics, with up to window of them in flight.

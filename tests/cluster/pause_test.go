@@ -13,54 +13,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A node is halted, for a moment or until it is taken for dead, and its clients go on at others. When it wakes up it knows nothing of that; what was sent to it meanwhile it
-// must not acknowledge, nor act on.
+// A node is paused, either briefly or until it is declared dead, and its clients move to other
+// nodes. When the node resumes it is unaware of this, but it must not acknowledge or act on the
+// packets that were sent to it during the pause.
 func TestPause(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.Failover())
-	o.Errors = true // it says that it was taken for dead
+	o.Errors = true // the node logs that it was declared dead
 	nodes := startNodes(t, 3, o)
 	t.Run("short", func(t *testing.T) { pause(t, nodes, "pause-short", broker.NodeTimeout()/2) })
 	t.Run("long", func(t *testing.T) { pause(t, nodes, "pause-long", 2*broker.NodeTimeout()) })
 }
 
-func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) {
-	c := newCrowd(t, addresses(nodes))
-	c.populate(first, 6, 6)
-	hand := newHand(t, c, first)
-	c.publish(steady, 1<<30)
-	c.progress("at first", 10)
+func pause(t *testing.T, nodes []*broker.Broker, firstLevel string, d time.Duration) {
+	c := newWorkload(t, addresses(nodes))
+	c.populate(firstLevel, 6, 6)
+	manual := newManualClient(t, c, firstLevel)
+	c.publish(publishInterval, 1<<30)
+	c.awaitProgress("initially", 10)
 
 	nodes[0].Pause()
 	began := time.Now()
 	defer nodes[0].Resume()
-	hand.sendToHalted()
+	manual.sendWhilePaused()
 	var here []*roamer
 	for _, r := range c.roamers {
 		if r.node() == 0 {
 			here = append(here, r)
 		}
 	}
-	testutil.Eventually(t, "those who publish to the halted node wait", func() bool {
+	testutil.Eventually(t, "the writers on the paused node are blocked", func() bool {
 		for _, w := range c.writers {
-			if c.where(w.session) == 0 && !w.full() {
-				return c.broken()
+			if c.nodeOf(w.session) == 0 && !w.full() {
+				return c.aborted()
 			}
 		}
 		return true
 	}, c.state)
 	unanswered := c.idsSince(began)
-	c.goAll(here, []int{1, 2})
-	c.progress("served by others", 10)
-	hand.goOn()
+	c.moveAll(here, []int{1, 2})
+	c.awaitProgress("after moving to other nodes", 10)
+	manual.resumeElsewhere()
 	testutil.WaitUntil(began.Add(d))
 
 	nodes[0].Resume()
-	c.progress("the node is awake", 10)
+	c.awaitProgress("after the node resumed", 10)
 	tally := map[string]int{}
 	for _, r := range here {
-		for _, l := range r.left {
-			testutil.Eventually(t, "the node ends what is another's by now", func() bool { return isClosed(l.ended) })
+		for _, l := range r.abandoned {
+			testutil.Eventually(t, "the node closes the connections of sessions that have moved", func() bool { return isClosed(l.ended) })
 			r.mu.Lock()
 			for _, p := range l.late {
 				c.checkLateLocked(r, unanswered[r.session], p, tally)
@@ -68,30 +69,32 @@ func pause(t *testing.T, nodes []*broker.Broker, first string, d time.Duration) 
 			r.mu.Unlock()
 		}
 	}
-	hand.checkOld()
-	t.Logf("on the connections that were left, after the node was awake: %v", tally)
+	manual.checkOld()
+	t.Logf("packets received on abandoned connections after the node resumed: %v", tally)
 	for i := range here {
-		testutil.Must(t, c.order(here[i], 0, part(i%int(parts))))
+		testutil.Must(t, c.moveTo(here[i], 0, leaveMode(i%int(numLeaveModes))))
 	}
-	c.progress("back at the node", 10)
-	c.quiet()
-	hand.check()
+	c.awaitProgress("after returning to the node", 10)
+	c.drain()
+	manual.check()
 	c.report()
 }
 
-// idsSince are the packet ids of each writer that are under way; true: sent first after t.
-func (c *crowd) idsSince(t time.Time) map[*session]map[uint16]bool {
+// idsSince returns the in-flight packet IDs of each writer. An ID maps to true if its message was
+// first sent after t.
+func (c *workload) idsSince(t time.Time) map[*session]map[uint16]bool {
 	all := map[*session]map[uint16]bool{}
 	for _, w := range c.writers {
-		all[w.session] = w.since(t)
+		all[w.session] = w.idsSince(t)
 	}
 	return all
 }
 
-// checkLateLocked looks at what a node sent over a connection whose client has gone on. session.mu is held.
-func (c *crowd) checkLateLocked(r *roamer, ids map[uint16]bool, p any, tally map[string]int) {
+// checkLateLocked checks a packet that a node sent on a connection whose client has since moved to
+// another node. The caller must hold session.mu.
+func (c *workload) checkLateLocked(r *roamer, ids map[uint16]bool, p any, tally map[string]int) {
 	if m, ok := p.(*mqtt.Publish); ok {
-		tally[fmt.Sprint("PUBLISH of QoS ", m.QoS)]++
+		tally[fmt.Sprint("PUBLISH with QoS ", m.QoS)]++
 		return
 	}
 	a, ok := p.(*mqtt.Ack)
@@ -101,7 +104,7 @@ func (c *crowd) checkLateLocked(r *roamer, ids map[uint16]bool, p any, tally map
 	}
 	tally[a.Type.String()]++
 	if ids[a.PacketID] && a.Type != mqtt.PUBREL {
-		c.t.Errorf("%s: %s of packet id %d, which was sent to the node while it was halted and its client had gone on elsewhere", r.id, a.Type, a.PacketID)
+		c.t.Errorf("%s: got %s for packet ID %d, which was sent while the node was paused, although the session has moved", r.id, a.Type, a.PacketID)
 	}
 }
 
@@ -114,38 +117,39 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// hand is a client whose packets the test chooses one by one, with a connection to a node that is halted, and a reader elsewhere of what it publishes.
-type hand struct {
-	t        *testing.T
-	c        *crowd
-	id       string
-	topic    string
-	old, now *wire.Conn
-	reader   *reader
-	stream   *stream
+// manualClient is a client whose packets the test sends one by one. It is connected to the node
+// that gets paused, and a reader on another node receives the messages that it publishes.
+type manualClient struct {
+	t            *testing.T
+	c            *workload
+	id           string
+	topic        string
+	old, current *wire.Conn
+	reader       *reader
+	stream       *stream
 }
 
-// Packet ids of a hand.
+// Packet IDs used by a manualClient.
 const (
-	received = iota + 7 // QoS 2, and PUBREC came before the node was halted
-	once                // QoS 1
-	twice               // QoS 2
-	wanted              // SUBSCRIBE
+	idReceived  = iota + 7 // QoS 2 publish whose PUBREC arrived before the pause
+	idQoS1                 // QoS 1 publish
+	idQoS2                 // QoS 2 publish
+	idSubscribe            // SUBSCRIBE
 )
 
-func newHand(t *testing.T, c *crowd, first string) *hand {
+func newManualClient(t *testing.T, c *workload, firstLevel string) *manualClient {
 	t.Helper()
-	h := &hand{t: t, c: c, id: first + "-hand", topic: first + "-by-hand"}
+	h := &manualClient{t: t, c: c, id: firstLevel + "-hand", topic: firstLevel + "-by-hand"}
 	h.stream = &stream{topic: h.topic, name: h.topic, qos: 2}
-	h.reader = newReader(first+"-hand-reader", mqtt.V5, 2, h.topic, []*stream{h.stream})
-	c.read(h.reader, 1)
+	h.reader = newReader(firstLevel+"-hand-reader", mqtt.V5, 2, h.topic, []*stream{h.stream})
+	c.addReader(h.reader, 1)
 	h.old = h.connect(0, false)
-	h.send(h.old, h.publish(received, 2, false))
-	h.want(h.old, mqtt.PUBREC, received)
+	h.send(h.old, h.publish(idReceived, 2, false))
+	h.expectAck(h.old, mqtt.PUBREC, idReceived)
 	return h
 }
 
-func (h *hand) connect(at int, present bool) *wire.Conn {
+func (h *manualClient) connect(at int, present bool) *wire.Conn {
 	h.t.Helper()
 	conn, ack, err := mqtttest.OpenRetrying(h.c.addrs[at], &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(h.id), SessionExpiry: forever, RequestProblem: true, ReceiveMaximum: 10})
 	testutil.Must(h.t, err)
@@ -156,13 +160,13 @@ func (h *hand) connect(at int, present bool) *wire.Conn {
 	return conn
 }
 
-func (h *hand) send(conn *wire.Conn, packets ...wire.Packet) {
+func (h *manualClient) send(conn *wire.Conn, packets ...wire.Packet) {
 	h.t.Helper()
 	testutil.Must(h.t, conn.Send(packets...))
 }
 
-// publish is a message whose number is its packet id.
-func (h *hand) publish(id uint16, qos byte, dup bool) *mqtt.Publish {
+// publish returns a PUBLISH whose sequence number is its packet ID.
+func (h *manualClient) publish(id uint16, qos byte, dup bool) *mqtt.Publish {
 	topic := h.topic
 	if qos == 1 {
 		topic += "/once"
@@ -170,38 +174,38 @@ func (h *hand) publish(id uint16, qos byte, dup bool) *mqtt.Publish {
 	return &mqtt.Publish{QoS: qos, Dup: dup, Topic: []byte(topic), PacketID: id, Payload: h.stream.payload(int(id))}
 }
 
-func (h *hand) want(conn *wire.Conn, what mqtt.Type, id uint16) {
+func (h *manualClient) expectAck(conn *wire.Conn, what mqtt.Type, id uint16) {
 	h.t.Helper()
-	p, err := conn.Read(answer)
+	p, err := conn.Read(replyTimeout)
 	testutil.Must(h.t, err)
 	if a, ok := p.(*mqtt.Ack); !ok || a.Type != what || a.PacketID != id || a.Code >= mqtt.UnspecifiedError {
-		h.t.Fatalf("%s: %T %+v, want %s %d", h.id, p, p, what, id)
+		h.t.Fatalf("%s: got %T %+v, want %s %d", h.id, p, p, what, id)
 	}
 }
 
-// sendToHalted sends what must not be answered any more by the node that is halted.
-func (h *hand) sendToHalted() {
+// sendWhilePaused sends packets to the paused node, which must never acknowledge them.
+func (h *manualClient) sendWhilePaused() {
 	h.t.Helper()
-	h.send(h.old, pubrel(received), h.publish(once, 1, false), h.publish(twice, 2, false),
-		&mqtt.Subscribe{PacketID: wanted, Filters: []mqtt.SubscribeFilter{{Filter: []byte(h.topic + "/none"), QoS: 1}}})
+	h.send(h.old, pubrel(idReceived), h.publish(idQoS1, 1, false), h.publish(idQoS2, 2, false),
+		&mqtt.Subscribe{PacketID: idSubscribe, Filters: []mqtt.SubscribeFilter{{Filter: []byte(h.topic + "/none"), QoS: 1}}})
 }
 
-// goOn is what a client does at another node.
-func (h *hand) goOn() {
+// resumeElsewhere resumes the session on another node and retransmits the unacknowledged packets.
+func (h *manualClient) resumeElsewhere() {
 	h.t.Helper()
-	h.now = h.connect(2, true)
-	h.send(h.now, pubrel(received))
-	h.want(h.now, mqtt.PUBCOMP, received)
-	h.send(h.now, h.publish(once, 1, true))
-	h.want(h.now, mqtt.PUBACK, once)
-	h.send(h.now, h.publish(twice, 2, true))
-	h.want(h.now, mqtt.PUBREC, twice)
-	h.send(h.now, pubrel(twice))
-	h.want(h.now, mqtt.PUBCOMP, twice)
+	h.current = h.connect(2, true)
+	h.send(h.current, pubrel(idReceived))
+	h.expectAck(h.current, mqtt.PUBCOMP, idReceived)
+	h.send(h.current, h.publish(idQoS1, 1, true))
+	h.expectAck(h.current, mqtt.PUBACK, idQoS1)
+	h.send(h.current, h.publish(idQoS2, 2, true))
+	h.expectAck(h.current, mqtt.PUBREC, idQoS2)
+	h.send(h.current, pubrel(idQoS2))
+	h.expectAck(h.current, mqtt.PUBCOMP, idQoS2)
 }
 
-// checkOld reads what the node that was halted says to its connection. That it ends it is all that it may do.
-func (h *hand) checkOld() {
+// checkOld reads the old connection after the node has resumed. The node may only disconnect it.
+func (h *manualClient) checkOld() {
 	h.t.Helper()
 	for {
 		p, err := h.old.Read(testutil.Timeout)
@@ -209,18 +213,18 @@ func (h *hand) checkOld() {
 			return
 		}
 		if bye, ok := p.(*mqtt.Disconnect); !ok {
-			h.t.Errorf("%s: the node that was halted sent %T %+v", h.id, p, p)
+			h.t.Errorf("%s: the node that was paused sent %T %+v", h.id, p, p)
 		} else {
-			h.t.Logf("the node that was halted ends the connection with %s: %s", bye.Code, bye.Reason)
+			h.t.Logf("the node that was paused closed the connection with %s: %s", bye.Code, bye.Reason)
 		}
 	}
 }
 
-// check looks at what its reader got.
-func (h *hand) check() {
+// check verifies the messages that the reader received.
+func (h *manualClient) check() {
 	h.t.Helper()
-	testutil.Eventually(h.t, "what was published by hand arrives", func() bool { return h.reader.arrived() == 2 })
-	for _, fault := range h.reader.wrong() {
+	testutil.Eventually(h.t, "the manual client's messages arrive", func() bool { return h.reader.arrived() == 2 })
+	for _, fault := range h.reader.recordedFaults() {
 		h.t.Error(fault)
 	}
 }

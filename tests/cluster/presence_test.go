@@ -11,10 +11,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// rocketMQPause outlasts the 5 s for which a CONNECT waits for RocketMQ.
+// rocketMQPause is longer than the 5 s that a CONNECT waits for RocketMQ.
 const rocketMQPause = 7 * time.Second
 
-// The retained messages show who is connected, however the devices came to reconnect.
+// The retained messages show which devices are connected, regardless of why the devices
+// reconnected.
 func TestPresence(t *testing.T) {
 	graces := []string{"10s"}
 	if testutil.Long {
@@ -76,8 +77,9 @@ func presenceAfterRollingRestart(t *testing.T, p *fleet.Presence, o broker.Optio
 	p.Check(nodes[1].TCP)
 }
 
-// The devices reconnect while RocketMQ does not answer, so that their CONNECTs are refused and
-// reach the log afterwards. In "make test" other tests share the broker, so a relay stalls instead.
+// The devices reconnect while RocketMQ is unresponsive, so their CONNECTs are refused but still
+// reach the session log later. Under "make test" other tests share the broker, so the test stalls a
+// relay instead of pausing the broker.
 func presenceAfterPause(t *testing.T, p *fleet.Presence, o broker.Options) {
 	server := o.Cluster.Broker(0)
 	pause, resume := func() { testutil.Must(t, server.Pause()) }, func() { testutil.Must(t, server.Resume()) }

@@ -8,59 +8,60 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// reader subscribes to one filter and looks at all that comes. session.mu guards its state.
+// reader subscribes to one filter and validates every message it receives. session.mu guards its
+// state.
 type reader struct {
 	*session
 	qos     byte
 	filter  string
-	streams map[string]*stream // that it gets, by name
+	streams map[string]*stream // the streams it expects, by name
 	ordered bool
 
-	got    map[*stream]*account
-	open   map[uint16]*receipt // QoS 2 packet ids that are not released
-	again  int                 // deliveries that were not the first
-	suback chan *mqtt.Suback
+	got        map[*stream]*streamStats
+	unreleased map[uint16]*receipt // QoS 2 packet IDs awaiting PUBREL
+	repeats    int                 // number of repeated deliveries
+	suback     chan *mqtt.Suback
 }
 
-// account is what came of one stream.
-type account struct {
-	times map[int]int // by number
-	plain map[int]int // deliveries again without DUP
-	last  int
+// streamStats records the deliveries of one stream.
+type streamStats struct {
+	times      map[int]int // delivery count by sequence number
+	withoutDup map[int]int // repeated deliveries without DUP, by sequence number
+	last       int
 }
 
-// receipt is a QoS 2 message whose packet id is not released.
+// receipt is a received QoS 2 message that is awaiting PUBREL.
 type receipt struct {
 	payload string
-	conn    int // number of the connection that it came by last
+	conn    int // number of the connection on which it last arrived
 }
 
 func newReader(id string, v mqtt.Version, qos byte, filter string, streams []*stream) *reader {
 	r := &reader{
 		qos: qos, filter: filter, streams: map[string]*stream{}, ordered: true,
-		got: map[*stream]*account{}, open: map[uint16]*receipt{}, suback: make(chan *mqtt.Suback, 1),
+		got: map[*stream]*streamStats{}, unreleased: map[uint16]*receipt{}, suback: make(chan *mqtt.Suback, 1),
 	}
 	for _, s := range streams {
 		r.streams[s.name] = s
-		r.got[s] = &account{times: map[int]int{}, plain: map[int]int{}, last: -1}
+		r.got[s] = &streamStats{times: map[int]int{}, withoutDup: map[int]int{}, last: -1}
 	}
 	r.session = newSession(id, v, r)
 	return r
 }
 
-// subscribe subscribes over the connection that there is.
+// subscribe subscribes on the current connection and waits for the SUBACK.
 func (r *reader) subscribe() error {
 	r.current().send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(r.filter), QoS: r.qos}}})
-	timeout := time.NewTimer(answer)
+	timeout := time.NewTimer(replyTimeout)
 	defer timeout.Stop()
 	select {
 	case a := <-r.suback:
 		if len(a.Codes) != 1 || byte(a.Codes[0]) != r.qos {
-			return fmt.Errorf("SUBACK of %s says %v %s", r.filter, a.Codes, a.Reason)
+			return fmt.Errorf("SUBACK for %s has codes %v %s", r.filter, a.Codes, a.Reason)
 		}
 		return nil
 	case <-timeout.C:
-		return fmt.Errorf("no SUBACK of %s within %v", r.filter, answer)
+		return fmt.Errorf("no SUBACK for %s within %v", r.filter, replyTimeout)
 	}
 }
 
@@ -69,97 +70,102 @@ func (r *reader) resume(*link) {}
 func (r *reader) packet(l *link, p any) {
 	switch p := p.(type) {
 	case *mqtt.Publish:
-		r.publication(l, p)
+		r.handlePublish(l, p)
 		return
 	case *mqtt.Suback:
 		r.suback <- p
 		return
 	case *mqtt.Ack:
 		if p.Type == mqtt.PUBREL && p.Code == mqtt.Success {
-			r.released(l, p.PacketID)
+			r.handlePubrel(l, p.PacketID)
 			return
 		}
 	}
-	r.noteFaultLocked("a packet that has no place here: %T %+v", p, p)
+	r.noteFaultLocked("unexpected packet %T %+v", p, p)
 }
 
-func (r *reader) publication(l *link, p *mqtt.Publish) {
+func (r *reader) handlePublish(l *link, p *mqtt.Publish) {
 	name, n, err := parse(p.Payload)
 	s := r.streams[name]
 	switch {
 	case err != nil || s == nil || s.topic != string(p.Topic):
-		r.noteFaultLocked("%q came on %s", p.Payload, p.Topic)
+		r.noteFaultLocked("unexpected payload %q on %s", p.Payload, p.Topic)
 	case p.QoS != min(s.qos, r.qos):
-		r.noteFaultLocked("%s came with QoS %d", p.Payload, p.QoS)
+		r.noteFaultLocked("%s arrived with QoS %d", p.Payload, p.QoS)
 	case p.QoS == 1:
-		r.take(s, n, p)
+		r.record(s, n, p)
 		l.send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID})
 	case p.QoS == 2:
-		r.publication2(l, s, n, p)
+		r.handleQoS2(l, s, n, p)
 	}
 }
 
-// publication2: under a packet id that is not released it is the same message again [MQTT-4.3.3-10], else a delivery.
-func (r *reader) publication2(l *link, s *stream, n int, p *mqtt.Publish) {
-	is := r.open[p.PacketID]
+// handleQoS2 handles a QoS 2 PUBLISH. If its packet ID is still awaiting PUBREL, it is a
+// retransmission [MQTT-4.3.3-10]. Otherwise it is a new delivery.
+func (r *reader) handleQoS2(l *link, s *stream, n int, p *mqtt.Publish) {
+	is := r.unreleased[p.PacketID]
 	switch {
 	case is == nil:
-		r.take(s, n, p)
+		r.record(s, n, p)
 		is = &receipt{payload: string(p.Payload)}
-		r.open[p.PacketID] = is
+		r.unreleased[p.PacketID] = is
 	case is.payload != string(p.Payload):
-		r.noteFaultLocked("%s came under packet id %d of %s, which is not released", p.Payload, p.PacketID, is.payload)
+		r.noteFaultLocked("%s arrived with packet ID %d, which %s still uses", p.Payload, p.PacketID, is.payload)
 	case is.conn == l.number:
-		r.noteFaultLocked("%s came twice over one connection", p.Payload) // [MQTT-4.4.0-1]
+		r.noteFaultLocked("%s arrived twice on one connection", p.Payload) // [MQTT-4.4.0-1]
 	case !p.Dup:
-		r.noteFaultLocked("%s came again without DUP", p.Payload) // [MQTT-3.3.1-1]
+		r.noteFaultLocked("%s was retransmitted without DUP", p.Payload) // [MQTT-3.3.1-1]
 	}
 	is.conn = l.number
 	l.send(&mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID})
 }
 
-func (r *reader) released(l *link, id uint16) {
-	delete(r.open, id)
+func (r *reader) handlePubrel(l *link, id uint16) {
+	delete(r.unreleased, id)
 	l.send(&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})
 }
 
-// take enters a delivery. What the publisher sent again is a message of its own for the server at QoS 1; else what comes again has to say so.
-func (r *reader) take(s *stream, n int, p *mqtt.Publish) {
+// record records a delivery and checks its order. At QoS 1 the server treats each retransmission by
+// the publisher as a new message, so a message may arrive without DUP as many times as it was sent.
+// Any further delivery must have DUP set.
+func (r *reader) record(s *stream, n int, p *mqtt.Publish) {
 	a := r.got[s]
 	a.times[n]++
 	switch {
 	case a.times[n] == 1 && n < a.last && r.ordered:
-		r.noteFaultLocked("%s came after number %d", p.Payload, a.last)
+		r.noteFaultLocked("%s arrived after number %d", p.Payload, a.last)
 	case a.times[n] == 1:
 		a.last = max(a.last, n)
 	case p.QoS == 2:
-		r.noteFaultLocked("%s came %d times at QoS 2, DUP %t", p.Payload, a.times[n], p.Dup)
+		r.noteFaultLocked("%s arrived %d times at QoS 2, DUP %t", p.Payload, a.times[n], p.Dup)
 	default:
-		r.again++
+		r.repeats++
 		if p.Dup {
 			return
 		}
-		if a.plain[n]++; a.plain[n] >= s.attempts(n) {
-			r.noteFaultLocked("%s came %d times without DUP, and was sent %d times", p.Payload, a.plain[n]+1, s.attempts(n)) // [MQTT-3.3.1-1]
+		if a.withoutDup[n]++; a.withoutDup[n] >= s.attempts(n) {
+			// [MQTT-3.3.1-1]
+			r.noteFaultLocked("%s arrived %d times without DUP, but was sent %d times", p.Payload, a.withoutDup[n]+1, s.attempts(n))
 		}
 	}
 }
 
-// missing says what was acknowledged and did not come; "": nothing.
+// missing describes the acknowledged messages that have not arrived, or returns "" if there are
+// none.
 func (r *reader) missing() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var b strings.Builder
 	for _, s := range r.streams {
-		if n := s.lacks(r.got[s].times); n >= 0 {
-			begun, taken, _ := s.count()
-			fmt.Fprintf(&b, "%s: %s %d did not come; %d of %d did, last %d, %d begun; %d open\n", r.id, s.name, n, len(r.got[s].times), taken, r.got[s].last, begun, len(r.open))
+		if n := s.firstMissing(r.got[s].times); n >= 0 {
+			begun, acked, _ := s.count()
+			fmt.Fprintf(&b, "%s: %s %d is missing; received %d of %d acknowledged, last %d, %d sent; %d awaiting PUBREL\n", r.id, s.name, n, len(r.got[s].times), acked, r.got[s].last, begun, len(r.unreleased))
 		}
 	}
 	return b.String()
 }
 
-// arrived is how many messages came.
+// arrived returns the number of distinct messages received.
 func (r *reader) arrived() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

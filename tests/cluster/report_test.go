@@ -6,30 +6,30 @@ import (
 	"time"
 )
 
-// report logs what happened.
-func (c *crowd) report() {
+// report logs statistics about deliveries and connections.
+func (c *workload) report() {
 	c.t.Helper()
-	var connects, takeovers, aways []time.Duration
+	var connects, takeovers, offline []time.Duration
 	messages, again, conns := 0, 0, 0
 	refused := map[string]int{}
 	for _, r := range c.roamers {
 		r.mu.Lock()
-		connects, takeovers, aways = append(connects, r.waits...), append(takeovers, r.takeover...), append(aways, r.aways...)
+		connects, takeovers, offline = append(connects, r.connectLatencies...), append(takeovers, r.takeover...), append(offline, r.offline...)
 		conns += r.conns
-		for why, n := range r.refused {
-			refused[why] += n
+		for reason, n := range r.refused {
+			refused[reason] += n
 		}
 		r.mu.Unlock()
 	}
 	for _, r := range c.readers {
 		messages += r.arrived()
-		again += r.again
+		again += r.repeats
 	}
-	c.t.Logf("%d deliveries, %d again; %d connections; CONNECT to CONNACK %s; from CONNECT to the end of the connection that was taken over %s; without a connection %s; CONNECTs refused: %v",
-		messages, again, conns, quantiles(connects), quantiles(takeovers), quantiles(aways), refused)
+	c.t.Logf("%d deliveries, %d repeated; %d connections; CONNECT to CONNACK %s; takeover time %s; time offline %s; refused CONNECTs: %v",
+		messages, again, conns, quantiles(connects), quantiles(takeovers), quantiles(offline), refused)
 }
 
-// quantiles says how long something took.
+// quantiles formats the median, 99th percentile and maximum of d.
 func quantiles(d []time.Duration) string {
 	if len(d) == 0 {
 		return "-"

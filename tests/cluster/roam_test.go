@@ -11,44 +11,46 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// part is how a client ends the connection that it leaves for another one.
-type part int
+// leaveMode is how a client ends its old connection when it moves to another node.
+type leaveMode int
 
 const (
-	orderly  part = iota // DISCONNECT
-	silently             // the connection just ends
-	never                // it does not: the server is to end it
-	parts
+	leaveDisconnect leaveMode = iota // send DISCONNECT
+	leaveDrop                        // close without DISCONNECT
+	leaveOpen                        // leave it open, and wait for the server to close it
+	numLeaveModes
 
-	forgotten // as never, and nobody waits for that: see roamer.left
+	leaveAbandoned // like leaveOpen, but without waiting; see roamer.abandoned
 )
 
-// roamer keeps a session connected: where it is told, and when a connection ends, at the next node that takes it.
+// roamer keeps a session connected. It moves the session on request, and when a connection ends
+// unexpectedly, it reconnects to the next node that accepts it.
 type roamer struct {
 	*session
-	addrs  []string // of the nodes
-	at     int      // the node where it is; guarded by session.mu
-	orders chan order
-	stable bool // connections end when they are told to, and every CONNECT is accepted
+	addrs  []string // addresses of the nodes
+	at     int      // index of the current node; guarded by session.mu
+	moves  chan moveRequest
+	stable bool // an unexpected disconnect or a refused CONNECT is a fault
 
 	// Guarded by session.mu.
-	refused  map[string]int // CONNECTs, by why
-	takeover []time.Duration
-	aways    []time.Duration // from the end of a connection that nobody ordered, to CONNACK
-	left     []*link         // connections that were forgotten
+	refused   map[string]int // number of failed CONNECTs, by reason
+	takeover  []time.Duration
+	offline   []time.Duration // from an unexpected disconnect to the next CONNACK
+	abandoned []*link         // connections left open by leaveAbandoned
 }
 
-type order struct {
+type moveRequest struct {
 	to   int
-	part part
+	mode leaveMode
 	done chan<- error
 }
 
 func newRoamer(s *session, addrs []string, at int) *roamer {
-	return &roamer{session: s, addrs: addrs, at: at, orders: make(chan order), refused: map[string]int{}}
+	return &roamer{session: s, addrs: addrs, at: at, moves: make(chan moveRequest), refused: map[string]int{}}
 }
 
-// roam goes on until ctx ends, and then leaves in order. It returns what ended it early.
+// roam runs until ctx is done, and then disconnects cleanly. It returns an error if it has to stop
+// earlier.
 func (r *roamer) roam(ctx context.Context, l *link) error {
 	for {
 		select {
@@ -59,18 +61,18 @@ func (r *roamer) roam(ctx context.Context, l *link) error {
 			began := time.Now()
 			if r.stable {
 				r.mu.Lock()
-				r.noteFaultLocked("the connection ended: %v, DISCONNECT %+v", l.err, l.bye)
+				r.noteFaultLocked("the connection ended: %v, DISCONNECT %+v", l.err, l.disconnect)
 				r.mu.Unlock()
 			}
-			next, err := r.come(ctx, r.node()+1)
+			next, err := r.connectAny(ctx, r.node()+1)
 			if err != nil {
 				return err
 			}
 			l = next
 			r.mu.Lock()
-			r.aways = append(r.aways, time.Since(began))
+			r.offline = append(r.offline, time.Since(began))
 			r.mu.Unlock()
-		case o := <-r.orders:
+		case o := <-r.moves:
 			next, err := r.move(ctx, l, o)
 			o.done <- err
 			if err != nil {
@@ -87,25 +89,25 @@ func (r *roamer) node() int {
 	return r.at
 }
 
-// come connects to the node at, or to one of those after it, whichever accepts first.
-func (r *roamer) come(ctx context.Context, at int) (*link, error) {
+// connectAny tries the nodes in turn, starting at index at, until one accepts the connection.
+func (r *roamer) connectAny(ctx context.Context, at int) (*link, error) {
 	var (
 		l   *link
 		err error
 	)
-	ctx, cancel := context.WithTimeout(ctx, connectPatience)
+	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	done := testutil.Poll(ctx, func() bool {
 		at %= len(r.addrs)
 		if l, err = r.connect(r.addrs[at]); err == nil {
 			return true
 		}
-		r.refusedWith(err)
+		r.noteRefusal(err)
 		at++
 		return false
 	})
 	if !done {
-		return nil, fmt.Errorf("%s was not served within %v: %w", r.id, connectPatience, err)
+		return nil, fmt.Errorf("%s could not connect within %v: %w", r.id, connectTimeout, err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -113,35 +115,35 @@ func (r *roamer) come(ctx context.Context, at int) (*link, error) {
 	return l, nil
 }
 
-func (r *roamer) refusedWith(err error) {
+func (r *roamer) noteRefusal(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	why := "no answer"
+	reason := "no response"
 	if is := new(mqtttest.RefusedError); errors.As(err, &is) {
-		why = is.Error()
+		reason = is.Error()
 	}
-	r.refused[why]++
+	r.refused[reason]++
 	if r.stable {
 		r.noteFaultLocked("a CONNECT failed: %v", err)
 	}
 }
 
-// move goes to another node.
-func (r *roamer) move(ctx context.Context, l *link, o order) (*link, error) {
-	switch o.part {
-	case orderly:
+// move moves the session to another node.
+func (r *roamer) move(ctx context.Context, l *link, o moveRequest) (*link, error) {
+	switch o.mode {
+	case leaveDisconnect:
 		r.leave(l)
-	case silently:
+	case leaveDrop:
 		r.drop(l)
 	}
 	began := time.Now()
-	next, err := r.come(ctx, o.to)
-	if o.part == forgotten {
+	next, err := r.connectAny(ctx, o.to)
+	if o.mode == leaveAbandoned {
 		r.mu.Lock()
-		r.left = append(r.left, l)
+		r.abandoned = append(r.abandoned, l)
 		r.mu.Unlock()
 	}
-	if err != nil || o.part != never {
+	if err != nil || o.mode != leaveOpen {
 		return next, err
 	}
 	timeout := time.NewTimer(testutil.Timeout)
@@ -150,13 +152,13 @@ func (r *roamer) move(ctx context.Context, l *link, o order) (*link, error) {
 	case <-l.ended:
 	case <-timeout.C:
 		_ = l.conn.Close()
-		return next, fmt.Errorf("%s: the connection that was taken over lasts for %v", r.id, testutil.Timeout)
+		return next, fmt.Errorf("%s: the connection that was taken over is still open after %v", r.id, testutil.Timeout)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.takeover = append(r.takeover, time.Since(began))
-	if r.version == mqtt.V5 && (l.bye == nil || l.bye.Code != mqtt.SessionTakenOver) && r.stable {
-		r.noteFaultLocked("the connection that was taken over ended with %+v: %v", l.bye, l.err)
+	if r.version == mqtt.V5 && (l.disconnect == nil || l.disconnect.Code != mqtt.SessionTakenOver) && r.stable {
+		r.noteFaultLocked("the connection that was taken over ended with %+v: %v", l.disconnect, l.err)
 	}
 	return next, nil
 }

@@ -12,59 +12,63 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/mqtttest"
 )
 
-// session is a client id whose session outlives its connections. One goroutine at a time connects it and ends its connections.
+// session is a client with a persistent session. Only one goroutine at a time may connect or
+// disconnect it.
 type session struct {
 	id      string
 	version mqtt.Version
 	role    role
 
-	user, password string // "": it logs in as nobody
+	user, password string // empty for an anonymous client
 
-	mu     sync.Mutex // guards what follows, and the state of role
-	link   *link      // the connection that counts; nil: none
-	conns  int
-	tried  bool // a CONNECT was sent
-	begun  bool // and one was accepted
-	faults []string
-	waits  []time.Duration // from CONNECT to CONNACK, of those that were accepted
+	mu               sync.Mutex // guards the fields below and the state of role
+	link             *link      // the current connection, or nil
+	conns            int
+	tried            bool // a CONNECT was sent
+	accepted         bool // a CONNECT was accepted
+	faults           []string
+	connectLatencies []time.Duration // from CONNECT to CONNACK, for accepted connections
 }
 
-// role is what a session is for. Its methods are called with session.mu held.
+// role is the behavior of a session, either reader or writer. Its methods are called with
+// session.mu held.
 type role interface {
-	resume(l *link) // after CONNACK
+	resume(l *link) // called after CONNACK
 	packet(l *link, p any)
 }
 
-// link is one connection. conn is for any goroutine, ended to be waited for, and the rest is guarded by session.mu.
+// link is one connection of a session. Any goroutine may use conn and wait on ended. The other
+// fields are guarded by session.mu.
 type link struct {
 	conn   *wire.Conn
-	number int // of the session's connections, from 1 on
+	number int // position among the session's connections, starting at 1
 	ended  chan struct{}
 	err    error // why it ended
 
-	over bool  // its client has gone on: what comes counts for nothing
-	late []any // and is kept here
-	bye  *mqtt.Disconnect
+	abandoned  bool  // the client has moved on and ignores further packets
+	late       []any // packets received after it was abandoned
+	disconnect *mqtt.Disconnect
 }
 
 const (
-	forever = 1 << 31         // seconds; a session that is never over in a test
-	silence = 5 * time.Minute // longer than a connection lasts without a packet
-	answer  = 20 * time.Second
+	forever      = 1 << 31         // a session expiry, in seconds, that no test reaches
+	idleTimeout  = 5 * time.Minute // longer than any connection stays idle
+	replyTimeout = 20 * time.Second
 )
 
 func newSession(id string, v mqtt.Version, r role) *session {
 	return &session{id: id, version: v, role: r}
 }
 
-// noteFaultLocked notes what is wrong.
+// noteFaultLocked records a violation that will fail the test.
 func (s *session) noteFaultLocked(format string, args ...any) {
 	if len(s.faults) < 10 {
 		s.faults = append(s.faults, fmt.Sprintf("%s %s (MQTT %d, connection %d): %s", time.Now().Format("15:04:05.000"), s.id, s.version, s.conns, fmt.Sprintf(format, args...)))
 	}
 }
 
-// connect begins a connection to the node at addr. From then on what comes over the one before counts for nothing; that one is not closed.
+// connect opens a connection to the node at addr. The previous connection is abandoned but not
+// closed.
 func (s *session) connect(addr string) (*link, error) {
 	conn, err := wire.Dial(addr, s.version)
 	if err != nil {
@@ -82,15 +86,15 @@ func (s *session) connect(addr string) (*link, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits = append(s.waits, time.Since(began))
+	s.connectLatencies = append(s.connectLatencies, time.Since(began))
 	s.conns++
-	if s.begun && !ack.SessionPresent {
-		s.noteFaultLocked("its session is gone")
+	if s.accepted && !ack.SessionPresent {
+		s.noteFaultLocked("the session was lost")
 	}
 	if !tried && ack.SessionPresent {
-		s.noteFaultLocked("there is a session that it never began")
+		s.noteFaultLocked("session present is set on the first CONNECT")
 	}
-	s.begun = true
+	s.accepted = true
 	l := &link{conn: conn, number: s.conns, ended: make(chan struct{})}
 	s.link = l
 	s.role.resume(l)
@@ -105,26 +109,26 @@ func (s *session) hello() *mqtt.Connect {
 	}
 }
 
-// abandon has the connection not count any longer.
+// abandon makes the session ignore further packets on its current connection.
 func (s *session) abandon() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.link != nil {
-		s.link.over = true
+		s.link.abandoned = true
 		s.link = nil
 	}
 }
 
-// read takes packets until the connection ends.
+// read handles incoming packets until the connection ends.
 func (s *session) read(l *link) {
 	defer close(l.ended)
 	for {
-		p, err := l.conn.Read(silence)
+		p, err := l.conn.Read(idleTimeout)
 		s.mu.Lock()
 		if err != nil {
 			l.err = err
 			if bad := new(mqtt.Error); errors.As(err, &bad) {
-				s.noteFaultLocked("the node sent what is no packet: %v", err)
+				s.noteFaultLocked("the node sent a malformed packet: %v", err)
 			}
 			if s.link == l {
 				s.link = nil
@@ -135,8 +139,8 @@ func (s *session) read(l *link) {
 		}
 		switch bye, isBye := p.(*mqtt.Disconnect); {
 		case isBye:
-			l.bye = bye
-		case l.over:
+			l.disconnect = bye
+		case l.abandoned:
 			l.late = append(l.late, p)
 		default:
 			s.role.packet(l, p)
@@ -145,41 +149,42 @@ func (s *session) read(l *link) {
 	}
 }
 
-// drop ends a connection without a word.
+// drop closes a connection without sending DISCONNECT.
 func (s *session) drop(l *link) {
 	s.abandon()
-	_ = l.conn.Close() // what it could say is of no interest any more
+	_ = l.conn.Close() // the error no longer matters
 	<-l.ended
 }
 
-// leave ends it in order.
+// leave closes a connection cleanly, with DISCONNECT.
 func (s *session) leave(l *link) {
 	s.abandon()
 	mqtttest.Disconnect(l.conn, l.ended)
 }
 
-// current is the connection that counts; nil: none.
+// current returns the current connection, or nil if there is none.
 func (s *session) current() *link {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.link
 }
 
-// connectedTimes is how often it was connected.
+// connectedTimes returns the number of accepted connections so far.
 func (s *session) connectedTimes() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.conns
 }
 
-// wrong is what was wrong so far.
-func (s *session) wrong() []string {
+// recordedFaults returns the faults recorded so far.
+func (s *session) recordedFaults() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.faults)
 }
 
-// send sends packets; when that fails, whoever reads sees the end of the connection.
+// send sends packets. It ignores errors, because the reading goroutine also sees a broken
+// connection.
 func (l *link) send(packets ...wire.Packet) {
 	if len(packets) > 0 {
 		_ = l.conn.Send(packets...)

@@ -18,15 +18,18 @@ import (
 
 const (
 	shareMessages = 1000
-	shareHeld     = 5 // messages that members at the node that leaves have and do not acknowledge yet
+	// number of messages that each member on the stopping node leaves unacknowledged
+	shareHeld = 5
 )
 
-// A node with two of the four members of a shared subscription is told to leave while messages come, as in an update. One member goes on at another node, one never comes back: what it had not
-// acknowledged the others get. So the group has acknowledged every message in the end.
-func TestShareOfANodeThatLeaves(t *testing.T) {
+// A node with two of the four members of a shared subscription group shuts down while messages are
+// published, as in an upgrade. One of its members resumes on another node. The other never returns,
+// so its unacknowledged messages go to the remaining members. In the end the group has acknowledged
+// every message.
+func TestSharedSubscriptionOnShutdown(t *testing.T) {
 	t.Parallel()
 	nodes := startNodes(t, 3, nodeOptions(rocketmqtest.Shared(t), broker.NoFailover(), "drainTime=1s"))
-	g := &group{t: t, done: make([]int, shareMessages)}
+	g := &group{t: t, acks: make([]int, shareMessages)}
 	ctx, end := context.WithCancel(t.Context())
 	var members, joined sync.WaitGroup
 	t.Cleanup(func() { end(); members.Wait() })
@@ -59,26 +62,27 @@ func TestShareOfANodeThatLeaves(t *testing.T) {
 	testutil.Eventually(t, "every message is acknowledged", func() bool { return len(g.missing()) == 0 }, func() string { return fmt.Sprint("missing: ", g.missing()) })
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	t.Logf("%d messages, %d acknowledged again; without a message for %v at most", shareMessages, g.again, g.longest.Round(time.Millisecond))
+	t.Logf("%d messages, %d acknowledged more than once; longest gap between messages %v", shareMessages, g.repeats, g.longest.Round(time.Millisecond))
 }
 
-// group is what the members of a shared subscription have acknowledged.
+// group records which messages the members of a shared subscription group have acknowledged.
 type group struct {
 	t testing.TB
 
 	mu      sync.Mutex
-	done    []int // times, by message
-	again   int
+	acks    []int // acknowledgment count per message
+	repeats int
 	last    time.Time
-	longest time.Duration // between two messages
+	longest time.Duration // longest gap between two messages
 }
 
-// member is one of the group, at the first address and then at the next one, until there is none.
+// member runs one member of the group. It connects to each address in turn, moving to the next one
+// when its connection ends.
 func (g *group) member(ctx context.Context, id string, addrs []string, held int, joined func()) {
 	for len(addrs) > 0 && ctx.Err() == nil {
 		p := &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), ReceiveMaximum: 100}
 		if len(addrs) > 1 {
-			p.SessionExpiry = 3600 // it comes back
+			p.SessionExpiry = 3600 // the member will reconnect
 		}
 		conn, _, err := mqtttest.OpenRetrying(addrs[0], p)
 		if err != nil {
@@ -86,21 +90,22 @@ func (g *group) member(ctx context.Context, id string, addrs []string, held int,
 			return
 		}
 		stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
-		g.take(conn, held, joined)
+		g.consume(conn, held, joined)
 		stop()
 		_ = conn.Close()
 		addrs, held = addrs[1:], 0
 	}
 }
 
-// take subscribes, and acknowledges messages until the connection ends, but for so many at a time.
-func (g *group) take(conn *wire.Conn, held int, joined func()) {
+// consume subscribes and acknowledges messages until the connection ends, always leaving the latest
+// held messages unacknowledged.
+func (g *group) consume(conn *wire.Conn, held int, joined func()) {
 	if conn.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$share/g/share-leaves/#"), QoS: 1}}}) != nil {
 		return
 	}
 	var has []*mqtt.Publish
 	for {
-		p, err := conn.Read(silence)
+		p, err := conn.Read(idleTimeout)
 		if err != nil {
 			return
 		}
@@ -123,7 +128,7 @@ func (g *group) take(conn *wire.Conn, held int, joined func()) {
 func (g *group) note(p *mqtt.Publish) {
 	n, err := strconv.Atoi(string(p.Payload))
 	if err != nil || n >= shareMessages {
-		g.t.Errorf("a message that nobody sent: %q", p.Payload)
+		g.t.Errorf("received a message that was never sent: %q", p.Payload)
 		return
 	}
 	g.mu.Lock()
@@ -133,17 +138,17 @@ func (g *group) note(p *mqtt.Publish) {
 		g.longest = max(g.longest, now.Sub(g.last))
 	}
 	g.last = now
-	if g.done[n]++; g.done[n] > 1 {
-		g.again++
+	if g.acks[n]++; g.acks[n] > 1 {
+		g.repeats++
 	}
 }
 
-// missing lists messages that nobody has acknowledged.
+// missing returns the messages that no member has acknowledged.
 func (g *group) missing() []int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var all []int
-	for n, times := range g.done {
+	for n, times := range g.acks {
 		if times == 0 {
 			all = append(all, n)
 		}

@@ -12,36 +12,37 @@ import (
 )
 
 const (
-	together = 32 // that connect side by side at first
+	connectConcurrency = 32 // number of clients that connect concurrently during setup
 )
 
-// All clients of a node that is killed come to the others at once, and are served.
+// All clients of a killed node reconnect to the other nodes at once, and are served.
 func TestStorm(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.Failover())
-	o.NoRace = true // times are logged
+	o.NoRace = true // the test logs timings
 	nodes := startNodes(t, 3, o)
-	c := newCrowd(t, addresses(nodes))
+	c := newWorkload(t, addresses(nodes))
 	s := c.stream("storm", 1)
-	c.write(newWriter("storm-writer", version(0), s), 1)
-	c.readMany(testutil.Size(t, 200, 500), func(i int) *reader {
+	c.addWriter(newWriter("storm-writer", version(0), s), 1)
+	c.addReaders(testutil.Size(t, 200, 500), func(i int) *reader {
 		return newReader(fmt.Sprint("storm-", i), version(i), 1, "storm", []*stream{s})
 	}, func(int) int { return 0 })
 	c.writers[0].publishOne()
-	testutil.Eventually(t, "all get a message", func() bool { return c.missing() == "" }, c.missing)
+	testutil.Eventually(t, "all readers receive a message", func() bool { return c.missing() == "" }, c.missing)
 
 	began := time.Now()
 	nodes[0].Kill()
-	c.leftNode(0)
+	c.awaitNodeEmpty(0)
 	t.Logf("%d clients are served by other nodes %v after their node was killed", len(c.readers), time.Since(began).Round(time.Millisecond))
 	c.writers[0].publishOne()
-	c.quiet()
+	c.drain()
 	c.report()
 	nodes[0].Start()
 }
 
-// readMany has many readers subscribe, some side by side. A node that is too busy refuses some of them: they try the next, as any client does.
-func (c *crowd) readMany(n int, make_ func(i int) *reader, at func(i int) int) {
+// addReaders connects and subscribes n readers, several at a time. If a busy node refuses a reader,
+// the reader tries the next node, as a real client would.
+func (c *workload) addReaders(n int, newClient func(i int) *reader, at func(i int) int) {
 	c.t.Helper()
 	type one struct {
 		r  *reader
@@ -51,12 +52,12 @@ func (c *crowd) readMany(n int, make_ func(i int) *reader, at func(i int) int) {
 	all := make([]one, n)
 	var wg sync.WaitGroup
 	next := make(chan int)
-	for range together {
+	for range connectConcurrency {
 		wg.Go(func() {
 			for i := range next {
-				r := make_(i)
+				r := newClient(i)
 				ro := newRoamer(r.session, c.addrs, at(i))
-				l, err := ro.come(c.t.Context(), at(i))
+				l, err := ro.connectAny(c.t.Context(), at(i))
 				if err == nil {
 					err = r.subscribe()
 				}
@@ -79,14 +80,14 @@ func (c *crowd) readMany(n int, make_ func(i int) *reader, at func(i int) int) {
 	for _, o := range all {
 		c.readers = append(c.readers, o.r)
 		c.roamers = append(c.roamers, o.ro)
-		o.r.forgetTimes()
-		c.keep(o.l)
+		o.r.resetTimings()
+		c.startRoaming(o.l)
 	}
 }
 
-// forgetTimes has the times of connections count from now on.
-func (s *session) forgetTimes() {
+// resetTimings discards the connect latencies recorded so far.
+func (s *session) resetTimings() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.waits = nil
+	s.connectLatencies = nil
 }

@@ -9,20 +9,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// stream is what one publisher sends to one topic at one QoS: payloads "name n", n from 0 on. Its methods are for any goroutine.
+// stream is the sequence of messages that one publisher sends to one topic at one QoS. Payloads
+// have the form "name n", where n counts from 0. Its methods are safe for concurrent use.
 type stream struct {
 	topic, name string
 	qos         byte
 
-	mu      sync.Mutex
-	sent    []int // by number: how often it was
-	acked   []bool
-	taken   int // numbers that are acknowledged
-	refused int
-	refusal mqtt.ReasonCode // the last one
+	mu       sync.Mutex
+	sent     []int // number of transmissions of each message
+	acked    []bool
+	numAcked int // number of acknowledged messages
+	refused  int
+	refusal  mqtt.ReasonCode // code of the last refusal
 }
 
-// next begins a message.
+// next allocates the sequence number of a new message.
 func (s *stream) next() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -42,7 +43,7 @@ func (s *stream) attempts(n int) int {
 	return s.sent[n]
 }
 
-// answered notes that the server has the message n, or has refused it, and with which code.
+// answered records that the server accepted or refused message n with the given code.
 func (s *stream) answered(n int, code mqtt.ReasonCode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -52,18 +53,18 @@ func (s *stream) answered(n int, code mqtt.ReasonCode) {
 		s.refusal = code
 	case !s.acked[n]:
 		s.acked[n] = true
-		s.taken++
+		s.numAcked++
 	}
 }
 
-func (s *stream) count() (begun, taken, refused int) {
+func (s *stream) count() (begun, acked, refused int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.sent), s.taken, s.refused
+	return len(s.sent), s.numAcked, s.refused
 }
 
-// lacks is the first number that is acknowledged and not in seen; -1: none.
-func (s *stream) lacks(seen map[int]int) int {
+// firstMissing returns the first acknowledged sequence number that is not in seen, or -1.
+func (s *stream) firstMissing(seen map[int]int) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for n, acked := range s.acked {
@@ -76,14 +77,14 @@ func (s *stream) lacks(seen map[int]int) int {
 
 func (s *stream) payload(n int) []byte { return fmt.Append(nil, s.name, " ", n) }
 
-// parse takes a payload apart.
+// parse splits a payload into its stream name and sequence number.
 func parse(payload []byte) (name string, n int, err error) {
 	name, number, ok := strings.Cut(string(payload), " ")
 	if ok {
 		n, err = strconv.Atoi(number)
 	}
 	if !ok || err != nil {
-		return "", 0, fmt.Errorf("%.100q is no payload of a stream", payload)
+		return "", 0, fmt.Errorf("%.100q is not a valid stream payload", payload)
 	}
 	return name, n, nil
 }

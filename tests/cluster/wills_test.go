@@ -17,73 +17,78 @@ import (
 )
 
 const (
-	willGrace = 6 * time.Second // for clients to come back after a shutdown
-	noMore    = 5 * time.Second // in which no will comes that is not owed
+	willGrace = 6 * time.Second // time that clients have to reconnect after a shutdown
+	quietTime = 5 * time.Second // how long to watch for unexpected wills
 )
 
-// willKind is what becomes of a client with a will whose node dies.
+// willKind describes a client with a will message, and whether the will is expected when its node
+// dies.
 type willKind struct {
-	name   string
-	v      mqtt.Version
-	kept   bool
-	qos    byte
-	delay  uint32
-	then   string // what the client does after that: "" nothing; "resumes", "begins" anew at another node; "left" with DISCONNECT before
-	wanted bool
+	name       string
+	v          mqtt.Version
+	persistent bool
+	qos        byte
+	delay      uint32
+	// then is the client's action: "" does nothing, "resumes" resumes the session on another node,
+	// "begins" starts a clean session on another node, and "left" sends DISCONNECT before the node
+	// dies.
+	then     string
+	expected bool
 }
 
 func willKinds() []willKind {
 	return []willKind{
-		{name: "clean", v: mqtt.V5, qos: 1, wanted: true},
-		{name: "clean3", v: mqtt.V311, qos: 1, wanted: true},
-		{name: "qos0", v: mqtt.V5, wanted: true},
-		{name: "kept", v: mqtt.V5, kept: true, qos: 2, wanted: true},
-		{name: "delayed", v: mqtt.V5, kept: true, qos: 1, delay: 1, wanted: true},
-		{name: "later", v: mqtt.V5, kept: true, qos: 1, delay: 3600},
-		{name: "left", v: mqtt.V5, kept: true, qos: 1, then: "left"},
-		{name: "in-time", v: mqtt.V5, kept: true, qos: 1, delay: 3600, then: "resumes"},
-		{name: "resumes", v: mqtt.V5, kept: true, qos: 2, then: "resumes", wanted: true},
-		{name: "begins", v: mqtt.V5, kept: true, qos: 1, delay: 3600, then: "begins", wanted: true},
-		{name: "clean-begins", v: mqtt.V311, qos: 1, then: "begins", wanted: true},
+		{name: "clean", v: mqtt.V5, qos: 1, expected: true},
+		{name: "clean3", v: mqtt.V311, qos: 1, expected: true},
+		{name: "qos0", v: mqtt.V5, expected: true},
+		{name: "kept", v: mqtt.V5, persistent: true, qos: 2, expected: true},
+		{name: "delayed", v: mqtt.V5, persistent: true, qos: 1, delay: 1, expected: true},
+		{name: "later", v: mqtt.V5, persistent: true, qos: 1, delay: 3600},
+		{name: "left", v: mqtt.V5, persistent: true, qos: 1, then: "left"},
+		{name: "in-time", v: mqtt.V5, persistent: true, qos: 1, delay: 3600, then: "resumes"},
+		{name: "resumes", v: mqtt.V5, persistent: true, qos: 2, then: "resumes", expected: true},
+		{name: "begins", v: mqtt.V5, persistent: true, qos: 1, delay: 3600, then: "begins", expected: true},
+		{name: "clean-begins", v: mqtt.V311, qos: 1, then: "begins", expected: true},
 	}
 }
 
-// willClient is one of that kind.
+// willClient is a connected client of one willKind.
 type willClient struct {
 	willKind
 	id   string
 	conn *wire.Conn
 }
 
-// mourning is clients with wills, and who is subscribed to these.
-type mourning struct {
-	t      *testing.T
-	first  string // level of the topics
-	all    []*willClient
-	spares bool // clients that come back within willGrace have no will
+// willScenario is a set of clients with will messages, and a subscriber that counts the wills.
+type willScenario struct {
+	t          *testing.T
+	firstLevel string // first level of the will topics
+	all        []*willClient
+	hasGrace   bool // the wills of clients that reconnect within willGrace are not published
 
 	mu   sync.Mutex
-	got  map[string]int // by client id
-	last time.Time      // when the last one came
+	got  map[string]int // number of wills received, by client ID
+	last time.Time      // when the last will arrived
 }
 
-// mourn connects clients to the node at addr, and a subscriber to the one at watch.
-func mourn(t *testing.T, first, addr, watch string) *mourning {
+// newWillScenario connects the clients to the node at addr, and the subscriber to the node at
+// watch.
+func newWillScenario(t *testing.T, firstLevel, addr, watch string) *willScenario {
 	t.Helper()
-	m := &mourning{t: t, first: first, got: map[string]int{}}
-	w := m.open(watch, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(first + "-watch"), CleanStart: true, ReceiveMaximum: 65535})
-	testutil.Must(t, w.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(first + "/#"), QoS: 2}}}))
-	if p, err := w.Read(answer); err != nil {
+	m := &willScenario{t: t, firstLevel: firstLevel, got: map[string]int{}}
+	w := m.open(watch, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(firstLevel + "-watch"), CleanStart: true, ReceiveMaximum: 65535})
+	testutil.Must(t, w.Send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(firstLevel + "/#"), QoS: 2}}}))
+	if p, err := w.Read(replyTimeout); err != nil {
 		t.Fatalf("no SUBACK: %T, %v", p, err)
 	}
 	go m.read(w)
 	for _, k := range willKinds() {
 		for i := range testutil.Scale(t, 5) {
-			c := &willClient{willKind: k, id: fmt.Sprint(first, "-", k.name, "-", i)}
-			c.conn = m.open(addr, c.hello(first))
+			c := &willClient{willKind: k, id: fmt.Sprint(firstLevel, "-", k.name, "-", i)}
+			c.conn = m.open(addr, c.hello(firstLevel))
 			if c.then == "left" {
 				testutil.Must(t, c.conn.Send(&mqtt.Disconnect{}))
-				_, _ = c.conn.Read(answer) // it is closed
+				_, _ = c.conn.Read(replyTimeout) // wait for the node to close the connection
 			}
 			m.all = append(m.all, c)
 		}
@@ -91,19 +96,19 @@ func mourn(t *testing.T, first, addr, watch string) *mourning {
 	return m
 }
 
-func (c *willClient) hello(first string) *mqtt.Connect {
+func (c *willClient) hello(firstLevel string) *mqtt.Connect {
 	p := &mqtt.Connect{
-		Version: c.v, ClientID: []byte(c.id), CleanStart: !c.kept, ReceiveMaximum: 65535, HasWill: true,
-		Will: mqtt.Will{Topic: []byte(first + "/" + c.id), Payload: []byte("gone"), QoS: c.qos, Delay: c.delay},
+		Version: c.v, ClientID: []byte(c.id), CleanStart: !c.persistent, ReceiveMaximum: 65535, HasWill: true,
+		Will: mqtt.Will{Topic: []byte(firstLevel + "/" + c.id), Payload: []byte("gone"), QoS: c.qos, Delay: c.delay},
 	}
-	if c.kept {
+	if c.persistent {
 		p.SessionExpiry = forever
 	}
 	return p
 }
 
-// open connects a client; the connection ends with the test.
-func (m *mourning) open(addr string, p *mqtt.Connect) *wire.Conn {
+// open connects a client. The connection is closed when the test ends.
+func (m *willScenario) open(addr string, p *mqtt.Connect) *wire.Conn {
 	m.t.Helper()
 	conn, _, err := mqtttest.OpenRetrying(addr, p)
 	testutil.Must(m.t, err)
@@ -111,10 +116,10 @@ func (m *mourning) open(addr string, p *mqtt.Connect) *wire.Conn {
 	return conn
 }
 
-// read counts the wills that come, until the connection ends.
-func (m *mourning) read(w *wire.Conn) {
+// read counts the incoming wills until the connection ends.
+func (m *willScenario) read(w *wire.Conn) {
 	for {
-		p, err := w.Read(silence)
+		p, err := w.Read(idleTimeout)
 		if err != nil {
 			return
 		}
@@ -122,7 +127,7 @@ func (m *mourning) read(w *wire.Conn) {
 		switch p := p.(type) {
 		case *mqtt.Publish:
 			m.mu.Lock()
-			m.got[strings.TrimPrefix(string(p.Topic), m.first+"/")]++
+			m.got[strings.TrimPrefix(string(p.Topic), m.firstLevel+"/")]++
 			m.last = time.Now()
 			m.mu.Unlock()
 			if ack = (&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}); p.QoS == 2 {
@@ -139,8 +144,9 @@ func (m *mourning) read(w *wire.Conn) {
 	}
 }
 
-// goOn has clients go to the node at addr that do, side by side: the node that they were at does not answer.
-func (m *mourning) goOn(addr string) {
+// reconnect connects the clients that resume or restart their session to the node at addr. They
+// connect concurrently, because each may have to wait for its unresponsive previous node.
+func (m *willScenario) reconnect(addr string) {
 	m.t.Helper()
 	var going sync.WaitGroup
 	for _, c := range m.all {
@@ -148,7 +154,7 @@ func (m *mourning) goOn(addr string) {
 			continue
 		}
 		going.Go(func() {
-			p := c.hello(m.first)
+			p := c.hello(m.firstLevel)
 			p.HasWill, p.CleanStart = false, c.then == "begins"
 			conn, _, err := mqtttest.OpenRetrying(addr, p)
 			if err != nil {
@@ -161,65 +167,69 @@ func (m *mourning) goOn(addr string) {
 	going.Wait()
 }
 
-// wants says whether the will of a client is to come.
-func (m *mourning) wants(c *willClient) bool { return c.wanted && (!m.spares || c.then == "") }
+// expectsWill reports whether the will of a client should be published.
+func (m *willScenario) expectsWill(c *willClient) bool {
+	return c.expected && (!m.hasGrace || c.then == "")
+}
 
-// missing tells what has not come.
-func (m *mourning) missing() string {
+// missing lists the clients whose expected will has not arrived.
+func (m *willScenario) missing() string {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	var list []string
 	for _, c := range m.all {
-		if m.wants(c) && m.got[c.id] == 0 {
+		if m.expectsWill(c) && m.got[c.id] == 0 {
 			list = append(list, c.id)
 		}
 	}
 	return strings.Join(list, " ")
 }
 
-// came waits until all wills that are wanted have come, and tells when the last one did.
-func (m *mourning) came(since time.Time) {
+// awaitWills waits until all expected wills have arrived, and logs how long after since the last
+// one did.
+func (m *willScenario) awaitWills(since time.Time) {
 	m.t.Helper()
-	testutil.Eventually(m.t, "all wills come", func() bool { return m.missing() == "" }, m.missing)
+	testutil.Eventually(m.t, "all expected wills arrive", func() bool { return m.missing() == "" }, m.missing)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.t.Logf("all wills have come %v after that", m.last.Sub(since).Round(time.Millisecond))
+	m.t.Logf("the last will arrived after %v", m.last.Sub(since).Round(time.Millisecond))
 }
 
-// once fails when something has come twice, or that was not wanted, and waits a while for it.
-func (m *mourning) once() {
+// checkExactlyOnce waits for a while, and then fails the test if any will arrived twice or was not
+// expected.
+func (m *willScenario) checkExactlyOnce() {
 	m.t.Helper()
 	began := time.Now()
-	testutil.WaitUntil(began.Add(noMore))
+	testutil.WaitUntil(began.Add(quietTime))
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, c := range m.all {
 		want := 0
-		if m.wants(c) {
+		if m.expectsWill(c) {
 			want = 1
 		}
 		if n := m.got[c.id]; n != want {
-			m.t.Errorf("the will of %s came %d times, want %d", c.id, n, want)
+			m.t.Errorf("the will of %s arrived %d times, want %d", c.id, n, want)
 		}
 	}
 }
 
-// willOptions are those of nodes with the meta module.
+// willOptions returns the options for nodes with the meta module on.
 func willOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) broker.Options {
 	o := nodeOptions(c, timers, append(set, "enableMetaModule=true")...)
-	o.Errors = true // a node says that it was taken for dead
+	o.Errors = true // a node logs that it was declared dead
 	return o
 }
 
 func TestWills(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]func(*testing.T, *rocketmqtest.Cluster){
-		"of a killed node":          willsOfAKilledNode,
-		"of two killed nodes":       willsOfTwoKilledNodes,
-		"of a halted node":          willsOfAHaltedNode,
-		"of a node that is cut off": willsOfANodeThatIsCutOff,
-		"of a node that stops":      willsOfANodeThatStops,
-		"without meta on one node":  willsWithoutMetaOnOneNode,
+		"killed node":                 willsOfAKilledNode,
+		"two killed nodes":            willsOfTwoKilledNodes,
+		"paused node":                 willsOfAPausedNode,
+		"partitioned node":            willsOfAPartitionedNode,
+		"stopped node":                willsOfAStoppedNode,
+		"meta module off on one node": willsWithoutMetaOnOneNode,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -228,48 +238,48 @@ func TestWills(t *testing.T) {
 	}
 }
 
-// The wills of the clients of a node that is killed come once, except for clients that are back in
-// time.
+// When a node is killed, the will of each of its clients is published once, unless the client
+// reconnects in time.
 func willsOfAKilledNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=10s"))
-	m := mourn(t, "wills-killed", nodes[0].TCP, nodes[2].TCP)
-	m.spares = true
+	m := newWillScenario(t, "wills-killed", nodes[0].TCP, nodes[2].TCP)
+	m.hasGrace = true
 	began := time.Now()
 	nodes[0].Kill()
-	m.goOn(nodes[1].TCP)
-	m.came(began)
-	m.once()
+	m.reconnect(nodes[1].TCP)
+	m.awaitWills(began)
+	m.checkExactlyOnce()
 }
 
-// And when a node that publishes them is killed while it does.
+// Each will is published once even if a second node is killed while it is publishing them.
 func willsOfTwoKilledNodes(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=0"))
-	m := mourn(t, "wills-two", nodes[0].TCP, nodes[2].TCP)
+	m := newWillScenario(t, "wills-two", nodes[0].TCP, nodes[2].TCP)
 	nodes[0].Kill()
-	m.goOn(nodes[1].TCP)
-	owed := strings.Count(m.missing(), " ")
-	testutil.Eventually(t, "some wills come", func() bool { return strings.Count(m.missing(), " ") < owed-owed/2 }, m.missing)
+	m.reconnect(nodes[1].TCP)
+	pending := strings.Count(m.missing(), " ")
+	testutil.Eventually(t, "some wills arrive", func() bool { return strings.Count(m.missing(), " ") < pending-pending/2 }, m.missing)
 	began := time.Now()
 	nodes[1].Kill()
-	m.came(began)
-	m.once()
+	m.awaitWills(began)
+	m.checkExactlyOnce()
 }
 
-// A node that is halted until it is taken for dead publishes none again when it goes on.
-func willsOfAHaltedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
+// A node that is paused until it is declared dead does not publish the wills again when it resumes.
+func willsOfAPausedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes := startNodes(t, 3, willOptions(cluster, broker.Failover(), "willGrace=0"))
-	m := mourn(t, "wills-halted", nodes[0].TCP, nodes[2].TCP)
+	m := newWillScenario(t, "wills-halted", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	nodes[0].Pause()
-	m.goOn(nodes[1].TCP)
-	m.came(began)
+	m.reconnect(nodes[1].TCP)
+	m.awaitWills(began)
 	nodes[0].Resume()
-	m.thrownOut()
-	m.once()
+	m.awaitDisconnected()
+	m.checkExactlyOnce()
 }
 
-// thrownOut waits until the first node has ended its connections.
-func (m *mourning) thrownOut() {
+// awaitDisconnected waits until the first node has closed the clients' connections.
+func (m *willScenario) awaitDisconnected() {
 	m.t.Helper()
 	for _, c := range m.all {
 		for {
@@ -280,45 +290,47 @@ func (m *mourning) thrownOut() {
 	}
 }
 
-// Nor does one that could not reach RocketMQ.
-func willsOfANodeThatIsCutOff(t *testing.T, cluster *rocketmqtest.Cluster) {
+// A node that could not reach RocketMQ does not publish the wills again when the network heals.
+func willsOfAPartitionedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	cut := relay.New(t, cluster)
-	nodes := startBehind(t, cut, willOptions(cluster, broker.Failover(), "willGrace=0"))
-	m := mourn(t, "wills-cut", nodes[0].TCP, nodes[2].TCP)
+	nodes := startWithRelay(t, cut, willOptions(cluster, broker.Failover(), "willGrace=0"))
+	m := newWillScenario(t, "wills-cut", nodes[0].TCP, nodes[2].TCP)
 	began := time.Now()
 	cut.Cut()
-	m.goOn(nodes[1].TCP)
-	m.came(began)
+	m.reconnect(nodes[1].TCP)
+	m.awaitWills(began)
 	cut.Heal()
-	m.thrownOut()
-	m.once()
+	m.awaitDisconnected()
+	m.checkExactlyOnce()
 }
 
-// The wills of the clients of a node that is stopped come from others, but for those of clients that are back in time.
-func willsOfANodeThatStops(t *testing.T, cluster *rocketmqtest.Cluster) {
+// When a node shuts down, other nodes publish the wills of its clients, except for clients that
+// reconnect in time.
+func willsOfAStoppedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	nodes := startNodes(t, 3, willOptions(cluster, broker.NoFailover(), "willGrace="+willGrace.String()))
-	m := mourn(t, "wills-stopped", nodes[0].TCP, nodes[2].TCP)
-	m.spares = true
+	m := newWillScenario(t, "wills-stopped", nodes[0].TCP, nodes[2].TCP)
+	m.hasGrace = true
 	began := time.Now()
 	nodes[0].Stop()
-	m.goOn(nodes[1].TCP)
-	m.came(began)
-	m.once()
+	m.reconnect(nodes[1].TCP)
+	m.awaitWills(began)
+	m.checkExactlyOnce()
 }
 
-// Nodes with and without the meta module side by side, as while it is switched on or off: one without has no wills of its own clients, and leaves those of others to
-// the nodes that have it, whoever's the sessions are by then.
+// Nodes with and without the meta module run together, as they do while the setting is being
+// changed. A node without the module does not accept wills from its own clients. It leaves the
+// wills from other nodes to the nodes that have the module, even if it owns the sessions by then.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	off := nodeOptions(cluster, broker.Failover(), "willGrace=0")
-	off.Errors = true // it refuses a will
+	off.Errors = true // it logs an error when it refuses a will
 	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover(), "willGrace=0")), startNodes(t, 1, off)...)
-	m := mourn(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
+	m := newWillScenario(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
 	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {
-		t.Errorf("a will is answered with %v", err)
+		t.Errorf("CONNECT with a will returned %v, want Implementation Specific Error", err)
 	}
 	began := time.Now()
 	nodes[0].Kill()
-	m.goOn(nodes[2].TCP)
-	m.came(began)
-	m.once()
+	m.reconnect(nodes[2].TCP)
+	m.awaitWills(began)
+	m.checkExactlyOnce()
 }

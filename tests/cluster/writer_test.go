@@ -8,24 +8,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
-const unanswered = 20 // messages that a writer has under way at most
+const maxInFlight = 20 // maximum number of unacknowledged messages per writer
 
-// writer publishes one stream. Over a new connection it sends again what was not acknowledged, in order, under the same packet ids: PUBLISH with DUP, or
-// PUBREL where PUBREC had come [MQTT-4.4.0-1]. session.mu guards its state.
+// writer publishes one stream. On a new connection it retransmits the unacknowledged packets in
+// order and with the same packet IDs: PUBLISH with DUP, or PUBREL if PUBREC had arrived
+// [MQTT-4.4.0-1]. session.mu guards its state.
 type writer struct {
 	*session
 	*stream
 
-	flight []*sending // in the order of sending
-	lastID uint16
+	inFlight []*outgoing // in the order sent
+	lastID   uint16
 }
 
-// sending is a message under way to the server.
-type sending struct {
+// outgoing is a message in flight to the server.
+type outgoing struct {
 	n        int
 	id       uint16
-	received bool      // PUBREC came
-	at       time.Time // when it was sent first
+	received bool      // PUBREC has arrived
+	at       time.Time // when it was first sent
 }
 
 func newWriter(id string, v mqtt.Version, s *stream) *writer {
@@ -34,16 +35,16 @@ func newWriter(id string, v mqtt.Version, s *stream) *writer {
 	return w
 }
 
-// publish sends a message every pace, most altogether, until stop is closed.
-func (w *writer) publish(stop <-chan struct{}, pace time.Duration, most int) {
-	tick := time.NewTicker(pace)
+// publish sends one message per interval, until stop is closed or limit messages have been sent.
+func (w *writer) publish(stop <-chan struct{}, interval time.Duration, limit int) {
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-stop:
 			return
 		case <-tick.C:
-			if begun, _, _ := w.count(); begun >= most {
+			if begun, _, _ := w.count(); begun >= limit {
 				return
 			}
 			w.publishOne()
@@ -51,44 +52,44 @@ func (w *writer) publish(stop <-chan struct{}, pace time.Duration, most int) {
 	}
 }
 
-// publishOne sends a message if there is room.
+// publishOne sends a message if the writer is connected and its window has room.
 func (w *writer) publishOne() {
 	w.session.mu.Lock()
 	defer w.session.mu.Unlock()
-	if w.link == nil || len(w.flight) >= unanswered {
+	if w.link == nil || len(w.inFlight) >= maxInFlight {
 		return
 	}
-	s := &sending{n: w.next(), id: w.freeID(), at: time.Now()}
-	w.flight = append(w.flight, s)
-	w.link.send(w.publication(s, false))
+	s := &outgoing{n: w.next(), id: w.freeID(), at: time.Now()}
+	w.inFlight = append(w.inFlight, s)
+	w.link.send(w.publishPacket(s, false))
 }
 
-// freeID is a packet id that is not under way [MQTT-2.2.1-3].
+// freeID returns a packet ID that is not in flight [MQTT-2.2.1-3].
 func (w *writer) freeID() uint16 {
 	for {
-		if w.lastID++; w.lastID != 0 && w.under(w.lastID) < 0 {
+		if w.lastID++; w.lastID != 0 && w.indexOf(w.lastID) < 0 {
 			return w.lastID
 		}
 	}
 }
 
-func (w *writer) under(id uint16) int {
-	return slices.IndexFunc(w.flight, func(s *sending) bool { return s.id == id })
+func (w *writer) indexOf(id uint16) int {
+	return slices.IndexFunc(w.inFlight, func(s *outgoing) bool { return s.id == id })
 }
 
-func (w *writer) publication(s *sending, dup bool) *mqtt.Publish {
+func (w *writer) publishPacket(s *outgoing, dup bool) *mqtt.Publish {
 	return &mqtt.Publish{Dup: dup, QoS: w.qos, Topic: []byte(w.topic), PacketID: s.id, Payload: w.payload(s.n)}
 }
 
 func (w *writer) resume(l *link) {
 	var packets []wire.Packet
-	for _, s := range w.flight {
+	for _, s := range w.inFlight {
 		if s.received {
 			packets = append(packets, pubrel(s.id))
 			continue
 		}
 		w.sentAgain(s.n)
-		packets = append(packets, w.publication(s, true))
+		packets = append(packets, w.publishPacket(s, true))
 	}
 	l.send(packets...)
 }
@@ -98,15 +99,15 @@ func pubrel(id uint16) *mqtt.Ack { return &mqtt.Ack{Type: mqtt.PUBREL, PacketID:
 func (w *writer) packet(l *link, p any) {
 	a, ok := p.(*mqtt.Ack)
 	if !ok {
-		w.noteFaultLocked("a packet that has no place here: %T %+v", p, p)
+		w.noteFaultLocked("unexpected packet %T %+v", p, p)
 		return
 	}
-	i := w.under(a.PacketID)
+	i := w.indexOf(a.PacketID)
 	if i < 0 {
-		w.noteFaultLocked("%s of packet id %d, which is not under way", a.Type, a.PacketID)
+		w.noteFaultLocked("%s for packet ID %d, which is not in flight", a.Type, a.PacketID)
 		return
 	}
-	s := w.flight[i]
+	s := w.inFlight[i]
 	refused := a.Code >= mqtt.UnspecifiedError
 	switch {
 	case a.Type == mqtt.PUBREC && w.qos == 2 && !refused:
@@ -114,37 +115,39 @@ func (w *writer) packet(l *link, p any) {
 		w.answered(s.n, a.Code)
 		l.send(pubrel(a.PacketID))
 		return
-	case a.Type == mqtt.PUBCOMP && s.received && (!refused || a.Code == mqtt.PacketIDNotFound): // it was over before
+	// The server may already have completed the handshake on an earlier connection.
+	case a.Type == mqtt.PUBCOMP && s.received && (!refused || a.Code == mqtt.PacketIDNotFound):
 	case a.Type == mqtt.PUBACK && w.qos == 1, a.Type == mqtt.PUBREC && w.qos == 2:
 		w.answered(s.n, a.Code)
 	default:
-		w.noteFaultLocked("%s with %s of packet id %d", a.Type, a.Code, a.PacketID)
+		w.noteFaultLocked("unexpected %s with %s for packet ID %d", a.Type, a.Code, a.PacketID)
 		return
 	}
-	w.flight = slices.Delete(w.flight, i, i+1)
+	w.inFlight = slices.Delete(w.inFlight, i, i+1)
 }
 
-// since are the packet ids under way that were first sent after t.
-func (w *writer) since(t time.Time) map[uint16]bool {
+// idsSince returns the in-flight packet IDs. An ID maps to true if its message was first sent after
+// t.
+func (w *writer) idsSince(t time.Time) map[uint16]bool {
 	w.session.mu.Lock()
 	defer w.session.mu.Unlock()
 	ids := map[uint16]bool{}
-	for _, s := range w.flight {
+	for _, s := range w.inFlight {
 		ids[s.id] = s.at.After(t)
 	}
 	return ids
 }
 
-// full reports that it waits for acknowledgements.
+// full reports whether the writer is blocked waiting for acknowledgments.
 func (w *writer) full() bool {
 	w.session.mu.Lock()
 	defer w.session.mu.Unlock()
-	return len(w.flight) == unanswered
+	return len(w.inFlight) == maxInFlight
 }
 
-// idle reports that nothing is under way.
+// idle reports whether no messages are in flight.
 func (w *writer) idle() bool {
 	w.session.mu.Lock()
 	defer w.session.mu.Unlock()
-	return len(w.flight) == 0
+	return len(w.inFlight) == 0
 }

@@ -20,7 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// With access control and TLS the right keys and authority are all that is needed; with wrong ones the process says what to change, and serves nobody.
+// With access control and TLS enabled, a node needs only the right credentials and CA certificate.
+// With wrong ones it logs which setting to change and serves no clients.
 func TestAccess(t *testing.T) {
 	acl := &rocketmqtest.ACL{AccessKey: "rocketmqtt", SecretKey: "12345678"}
 	for _, o := range []rocketmqtest.Options{
@@ -42,7 +43,7 @@ func access(t *testing.T, o rocketmqtest.Options) {
 	}
 	with := func(secret string) []string { return as(o.ACL.AccessKey, secret) }
 	if o.Version != rocketmqtest.V497 {
-		rights(t, c, as)
+		checkPermissions(t, c, as)
 	}
 	right := with(o.ACL.SecretKey)
 	a, b := node(t, c, right...), node(t, c, right...)
@@ -58,15 +59,16 @@ func access(t *testing.T, o rocketmqtest.Options) {
 
 	path, err := broker.Binary()
 	testutil.Must(t, err)
-	unready(t, path, nodeOptions(c, with("wrong-key")...).Settings(), "rocketmqAccessKey")
+	expectNotReady(t, path, nodeOptions(c, with("wrong-key")...).Settings(), "rocketmqAccessKey")
 	if o.TLS != rocketmqtest.TLSOff {
-		unready(t, path, nodeOptions(c, "rocketmqTls=true").Settings(), "certificate")
+		expectNotReady(t, path, nodeOptions(c, "rocketmqTls=true").Settings(), "certificate")
 	}
 }
 
-// rights has accounts with the rights that docs/rocketmq.md demands, and less. What is missing stands in the log; with all of it everything is served, and nothing
-// is refused.
-func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret string) []string) {
+// checkPermissions starts nodes whose accounts have the permissions that docs/rocketmq.md requires,
+// or fewer. A missing permission is named in the log. With all permissions, every feature works and
+// RocketMQ refuses nothing.
+func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret string) []string) {
 	t.Helper()
 	const secret = "12345678"
 	path, err := broker.Binary()
@@ -79,13 +81,14 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 		return append(as(name, secret), "enableMetaModule=true")
 	}
 	sub := []string{"Sub"}
-	unready(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings(), "right=Create")
-	unready(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
+	expectNotReady(t, path, nodeOptions(c, account("no-create", []string{"Pub", "Sub", "Get"}, sub)...).Settings(), "right=Create")
+	expectNotReady(t, path, nodeOptions(c, account("no-get", []string{"Pub", "Sub", "Create"}, sub)...).Settings(), "right=Get")
 
 	names, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, TLS: c.ClientTLS()})
 	testutil.Must(t, err)
 	defer names.Close()
-	testutil.Must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102")) // so the brokers are asked when Java proxies were here
+	// Simulate past Java proxies, so that the node also queries the brokers about them.
+	testutil.Must(t, names.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "TBW102"))
 	n := node(t, c, account("documented", []string{"Pub", "Sub", "Get", "Create"}, sub)...)
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, "rights", &box, mqtttest.Persistent)
@@ -99,11 +102,11 @@ func rights(t *testing.T, c *rocketmqtest.Cluster, as func(account, secret strin
 		testutil.Must(t, err)
 	}
 	if code, body := readyz(t, n); code != http.StatusOK || body != "ok\n" {
-		t.Errorf("/readyz says %d %s", code, body)
+		t.Errorf("/readyz returned %d %s", code, body)
 	}
 }
 
-// readyz is what a node answers there.
+// readyz returns a node's response to /readyz.
 func readyz(t testing.TB, n *broker.Broker) (code int, body string) {
 	t.Helper()
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}
@@ -115,8 +118,9 @@ func readyz(t testing.TB, n *broker.Broker) (code int, body string) {
 	return r.StatusCode, string(all)
 }
 
-// unready starts a node that cannot serve, and waits until its log says what to change.
-func unready(t *testing.T, path string, set []string, want string) {
+// expectNotReady starts a node that cannot serve, and waits until its log names the setting to
+// change.
+func expectNotReady(t *testing.T, path string, set []string, want string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	args := []string{"serve", "--data-dir", t.TempDir(), "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort=off", "--set", "consolePort=off"}
@@ -131,13 +135,13 @@ func unready(t *testing.T, path string, set []string, want string) {
 		cancel()
 		_ = cmd.Wait() // it was killed
 	}()
-	testutil.Eventually(t, "the log names "+want, func() bool { return strings.Contains(log.String(), want) }, log.String)
+	testutil.Eventually(t, "the log mentions "+want, func() bool { return strings.Contains(log.String(), want) }, log.String)
 	if strings.Contains(log.String(), "msg=ready") {
-		t.Errorf("a node that cannot serve says that it is ready:\n%s", log.String())
+		t.Errorf("a node that cannot serve reported that it is ready:\n%s", log.String())
 	}
 }
 
-// output is what a process has written.
+// output collects the output of a process.
 type output struct {
 	mu sync.Mutex
 	b  bytes.Buffer

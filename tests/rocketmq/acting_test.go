@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A slave acts as master while that is away, and lacks the last messages: nobody takes these for lost. Later it becomes the master.
+// A slave that is missing the latest messages acts as master while the master is down. The node
+// must not conclude that those messages are lost. Later the slave is promoted to master.
 func TestActingMaster(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{
 		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Replicas,
@@ -20,9 +21,9 @@ func TestActingMaster(t *testing.T) {
 	})
 	master, slave := c.Broker(0), c.Broker(1)
 	n := node(t, c, "queueFailover=2m")
-	var live, away mqtttest.Inbox
+	var live, offline mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "acting-live", &live).Subscribe(2, "acting/#"))
-	gone := mqtttest.ConnectAsync(t, n.TCP, "acting-away", &away, mqtttest.Persistent)
+	gone := mqtttest.ConnectAsync(t, n.TCP, "acting-away", &offline, mqtttest.Persistent)
 	testutil.Must(t, gone.Subscribe(1, "acting/#"))
 	gone.Disconnect()
 	publisher := mqtttest.ConnectAsync(t, n.TCP, "acting-publisher", &mqtttest.Inbox{})
@@ -44,7 +45,7 @@ func TestActingMaster(t *testing.T) {
 	arrives(&live, "copied")
 	copied := func() {
 		t.Helper()
-		testutil.Eventually(t, "the slave has the messages", func() bool { return messages(t, c, 1, "acting") == messages(t, c, 0, "acting") })
+		testutil.Eventually(t, "the slave has the messages", func() bool { return countMessages(t, c, 1, "acting") == countMessages(t, c, 0, "acting") })
 	}
 	copied()
 	testutil.Must(t, slave.Pause())
@@ -52,31 +53,32 @@ func TestActingMaster(t *testing.T) {
 	arrives(&live, "not copied")
 	testutil.Must(t, master.Kill())
 	testutil.Must(t, slave.Resume())
-	testutil.Eventually(t, "the slave is asked", func() bool {
-		_, err := mqtttest.OpenAsync(n.TCP, "acting-away", &away, mqtttest.Persistent) // it would have to write
+	testutil.Eventually(t, "the node contacts the slave", func() bool {
+		// fails, because it needs to write
+		_, err := mqtttest.OpenAsync(n.TCP, "acting-away", &offline, mqtttest.Persistent)
 		return err != nil && strings.Contains(n.Log(), slave.Addr)
 	}, n.Log)
 
 	testutil.Must(t, master.Start())
-	mqtttest.ResumeAsync(t, n.TCP, "acting-away", &away)
+	mqtttest.ResumeAsync(t, n.TCP, "acting-away", &offline)
 	publish("at last")
-	for _, b := range []*mqtttest.Inbox{&live, &away} {
+	for _, b := range []*mqtttest.Inbox{&live, &offline} {
 		arrives(b, "copied")
 		arrives(b, "not copied")
 		arrives(b, "at last")
 	}
 	if back := metric(t, n, "rocketmq_log_went_back_total"); back != 0 {
-		t.Errorf("%v queues are taken for truncated:\n%s", back, n.Log())
+		t.Errorf("%v queues were wrongly considered truncated:\n%s", back, n.Log())
 	}
 
 	copied()
-	testutil.Must(t, master.Kill()) // for good
+	testutil.Must(t, master.Kill()) // permanently
 	testutil.Must(t, slave.Kill())
 	slave.Conf("brokerRole", "")
 	slave.Conf("brokerId", "0")
 	testutil.Must(t, slave.Start())
 	publish("from the new master")
 	arrives(&live, "from the new master")
-	arrives(&away, "from the new master")
-	testutil.Must(t, once(&live))
+	arrives(&offline, "from the new master")
+	testutil.Must(t, checkOnce(&live))
 }

@@ -16,18 +16,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Topics are spread over the brokers. When one is killed its topics move, after queueFailover; what is in its queues arrives when it is back, and so do the
-// sessions that stand there.
+// Topics are spread over the brokers. When a broker is killed, its topics move to the other one
+// after queueFailover. The messages in its queues and the sessions stored on it become available
+// again when it restarts.
 func TestBrokers(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, SyncFlush: true})
 	o := nodeOptions(c, "queueFailover=3s")
-	o.Errors = true // what was under way to the killed broker is refused, since it may be there
+	// Messages in flight to the killed broker are refused, because it may have stored them.
+	o.Errors = true
 	nodes := []*broker.Broker{broker.Start(t, o), broker.Start(t, o)}
-	var live, away [2]mqtttest.Inbox
-	ids := []string{standsOn(0), standsOn(1)} // brokers
+	var live, offline [2]mqtttest.Inbox
+	ids := []string{idOnBroker(0), idOnBroker(1)} // one session on each broker
 	for i, n := range nodes {
 		testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("brokers-", i), &live[i]).Subscribe(2, "spread/#"))
-		c := mqtttest.ConnectAsync(t, n.TCP, ids[i], &away[i], mqtttest.Persistent)
+		c := mqtttest.ConnectAsync(t, n.TCP, ids[i], &offline[i], mqtttest.Persistent)
 		testutil.Must(t, c.Subscribe(2, "spread/#"))
 		c.Disconnect()
 	}
@@ -36,46 +38,47 @@ func TestBrokers(t *testing.T) {
 	for i := range 12 {
 		name := fmt.Sprint("spread-", i)
 		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}),
-			&stream{topic: "spread/" + name, name: name, qos: byte(1 + i%2), pace: 20 * time.Millisecond})
+			&stream{topic: "spread/" + name, name: name, qos: byte(1 + i%2), interval: 20 * time.Millisecond})
 	}
-	l.progress(t, "at first", 20)
+	l.awaitProgress(t, "initially", 20)
 	for i := range 2 {
-		if n := messages(t, c, i, "spread"); n == 0 {
-			t.Errorf("%s has no message", c.Broker(i).Name)
+		if n := countMessages(t, c, i, "spread"); n == 0 {
+			t.Errorf("%s has no messages", c.Broker(i).Name)
 		}
 	}
 
 	testutil.Must(t, c.Broker(1).Kill())
-	l.stalls(t, "a broker is gone", time.Second)
-	l.progress(t, "its topics have moved", 20)
-	mqtttest.ConnectAsync(t, nodes[0].TCP, ids[0], &away[0], mqtttest.Persistent) // what the killed broker has stays owed to it
-	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &away[1], mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
-		t.Errorf("a session that stands on the killed broker begins with %v", err)
+	l.awaitStall(t, "a broker is down", time.Second)
+	l.awaitProgress(t, "its topics have failed over", 20)
+	// its messages on the killed broker remain pending
+	mqtttest.ConnectAsync(t, nodes[0].TCP, ids[0], &offline[0], mqtttest.Persistent)
+	if _, err := mqtttest.OpenAsync(nodes[1].TCP, ids[1], &offline[1], mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
+		t.Errorf("resuming a session stored on the killed broker returned %v", err)
 	}
-	l.progress(t, "with one broker", 20)
+	l.awaitProgress(t, "with one broker", 20)
 	testutil.Must(t, c.Broker(1).Start())
-	before := messages(t, c, 1, "spread")
-	testutil.Eventually(t, "the broker is used again", func() bool { return messages(t, c, 1, "spread") > before })
-	mqtttest.ResumeAsync(t, nodes[1].TCP, ids[1], &away[1])
-	l.progress(t, "with both", 20)
+	before := countMessages(t, c, 1, "spread")
+	testutil.Eventually(t, "the broker is used again", func() bool { return countMessages(t, c, 1, "spread") > before })
+	mqtttest.ResumeAsync(t, nodes[1].TCP, ids[1], &offline[1])
+	l.awaitProgress(t, "with both brokers", 20)
 	l.end()
 	for i := range nodes {
-		l.arrives(t, fmt.Sprint("the subscriber on node ", i), &live[i], 2, false)
-		l.arrives(t, fmt.Sprint("the persistent session on node ", i), &away[i], 2, false)
+		l.awaitDelivery(t, fmt.Sprint("the subscriber on node ", i), &live[i], 2, false)
+		l.awaitDelivery(t, fmt.Sprint("the persistent session on node ", i), &offline[i], 2, false)
 	}
 	refused := 0
 	for _, s := range l.streams {
 		refused += len(s.refusals())
 	}
-	t.Logf("%d messages were refused while their topics moved", refused)
+	t.Logf("%d messages were refused while their topics failed over", refused)
 	for _, n := range nodes {
 		n.Stop()
 	}
-	brokerReplaced(t, c)
+	checkBrokerReplaced(t, c)
 }
 
-// messages is how many a broker has in a topic.
-func messages(t *testing.T, c *rocketmqtest.Cluster, i int, topic string) (sum int64) {
+// countMessages returns the number of messages that broker i has in a topic.
+func countMessages(t *testing.T, c *rocketmqtest.Cluster, i int, topic string) (sum int64) {
 	t.Helper()
 	rmq, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
@@ -88,8 +91,9 @@ func messages(t *testing.T, c *rocketmqtest.Cluster, i int, topic string) (sum i
 	return sum
 }
 
-// standsOn is a client id whose session stands on a broker: of two, each has eight queues of the sessions' changelog, the first one's come first.
-func standsOn(broker int) string {
+// idOnBroker returns a client ID whose session is stored on the given broker. Each of the two
+// brokers has eight queues of the session log, and the first broker's queues come first.
+func idOnBroker(broker int) string {
 	for i := 0; ; i++ {
 		if id := fmt.Sprint("brokers-away-", i); changelog.QueueOf(id, 16)/8 == broker {
 			return id

@@ -11,8 +11,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Topics that begin with $, as firmware made for a cloud has them, are ordinary ones, live, retained, in wills and in shared subscriptions, but
-// a filter that begins with a wildcard does not match them [MQTT-4.7.2-1].
+// Topics that begin with $, which firmware built for some cloud services uses, work like any other
+// topic for live delivery, retained messages, wills and shared subscriptions. The only difference
+// is that a filter that begins with a wildcard does not match them [MQTT-4.7.2-1].
 func TestDollarTopics(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -31,29 +32,30 @@ func TestDollarTopics(t *testing.T) {
 		_, err := box.Await("retained")
 		testutil.Must(t, err)
 	}
-	retains(t, "a topic that begins with $", "$oc/#", map[string]string{"$oc/devices/7": "retained"}, a, b)
+	expectRetained(t, "a topic that begins with $", "$oc/#", map[string]string{"$oc/devices/7": "retained"}, a, b)
 	device.MustRetain(t, "$oc/devices/7", "", 1)
 	device.Close()
 	_, err := exact.Await("gone")
 	testutil.Must(t, err)
 
-	// Each node says what it is.
+	// Each node publishes its own status under $SYS.
 	for _, n := range []*broker.Broker{a, b} {
 		var own mqtttest.Inbox
 		testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "dollar-status", &own).Subscribe(1, "$SYS/broker/#"))
-		testutil.Eventually(t, "the node's own values", func() bool {
+		testutil.Eventually(t, "the node publishes its $SYS values", func() bool {
 			return slices.ContainsFunc(own.Deliveries(), func(d mqtttest.Delivery) bool { return d.Topic == "$SYS/broker/uptime" })
 		})
 	}
 
-	// What is in the same topic of RocketMQ behind them comes to the others, and nothing that was before.
+	// The wildcard subscribers receive a later message from the same RocketMQ topic, and none of
+	// the earlier $ messages.
 	testutil.Must(t, mqtttest.ConnectAsync(t, a.TCP, "dollar-publisher", &mqtttest.Inbox{}).Publish("größe/devices/7", "end", 1))
 	for _, box := range []*mqtttest.Inbox{&wild, &wildGroup} {
 		_, err := box.Await("end")
 		testutil.Must(t, err)
 		for _, d := range box.Deliveries() {
 			if d.Topic[0] == '$' {
-				t.Errorf("%s came to a filter that begins with a wildcard", d.Topic)
+				t.Errorf("%s was delivered to a filter that begins with a wildcard", d.Topic)
 			}
 		}
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A broker drops all of its log but the newest file, as when its disk is nearly full: what a node that runs knows is written again, and a new node has it.
+// A broker deletes all of its commit log except the newest file, as it does when its disk is nearly
+// full. A running node rewrites the state that it knows, so a new node still gets that state.
 func TestLogIsDropped(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, BrokerConf: map[string]string{
 		"fileReservedTime": "1", "mappedFileSizeCommitLog": "4194304", "cleanResourceInterval": "1000",
@@ -27,9 +28,9 @@ func TestLogIsDropped(t *testing.T) {
 	const sessions = 10
 	boxes, kept := make([]mqtttest.Inbox, sessions), map[string]string{}
 	for i := range boxes {
-		away := mqtttest.ConnectAsync(t, old.TCP, fmt.Sprint("dropped-away-", i), &boxes[i], mqtttest.Persistent)
-		testutil.Must(t, away.Subscribe(1, fmt.Sprintf("dropped-%d/#", i)))
-		away.Disconnect()
+		offline := mqtttest.ConnectAsync(t, old.TCP, fmt.Sprint("dropped-away-", i), &boxes[i], mqtttest.Persistent)
+		testutil.Must(t, offline.Subscribe(1, fmt.Sprintf("dropped-%d/#", i)))
+		offline.Disconnect()
 		topic := fmt.Sprintf("dropped-%d/kept", i)
 		device.MustRetain(t, topic, "kept", 1)
 		kept[topic] = "kept"
@@ -44,24 +45,27 @@ func TestLogIsDropped(t *testing.T) {
 		testutil.Must(t, device.Publish(fmt.Sprintf("dropped-%d/new", i), fmt.Sprint("new ", i), 1))
 		back := mqtttest.ResumeAsync(t, fresh.TCP, fmt.Sprint("dropped-away-", i), &boxes[i])
 		if !back.SessionPresent {
-			t.Errorf("session %d is gone", i)
+			t.Errorf("session %d was lost", i)
 		}
 		_, err := boxes[i].Await(fmt.Sprint("new ", i))
 		testutil.Must(t, err)
 	}
 	_, err := first.Await("new 0")
 	testutil.Must(t, err)
-	retains(t, "dropped", "+/kept", kept, fresh)
-	for i := range boxes { // the names of topics are there once the other node has written them again
+	expectRetained(t, "dropped", "+/kept", kept, fresh)
+	// The new node learns the topic names once the old node has rewritten them.
+	for i := range boxes {
 		later := fmt.Sprint("later ", i)
-		testutil.Eventually(t, fmt.Sprintf("+ finds dropped-%d", i), func() bool {
+		testutil.Eventually(t, fmt.Sprintf("a + filter matches dropped-%d", i), func() bool {
 			testutil.Must(t, device.Publish(fmt.Sprintf("dropped-%d/later", i), later, 1))
 			return all.Count(later) > 0
 		})
 	}
 }
 
-// dropLog has the broker of c drop all that it has by now: it is made old, since brokers go by the time of a file. Brokers look first when they have run for a minute.
+// dropLog makes the broker delete everything that it has stored so far. Brokers expire files by
+// modification time, so it backdates them. A broker first checks for expired files one minute after
+// startup.
 func dropLog(t *testing.T, c *rocketmqtest.Cluster, device *mqtttest.Async) {
 	t.Helper()
 	rmq := admin(t, c)
@@ -78,13 +82,13 @@ func dropLog(t *testing.T, c *rocketmqtest.Cluster, device *mqtttest.Async) {
 		ends[topic] = end
 	}
 	filler := string(make([]byte, 512<<10))
-	for range 10 { // the rest of this file, and some of the next one
+	for range 10 { // fill the current commit log file and start the next one
 		testutil.Must(t, device.Publish("dropped-filler", filler, 1))
 	}
 	files, err := filepath.Glob(filepath.Join(c.Broker(0).StoreDir(), "commitlog", "*"))
 	testutil.Must(t, err)
 	slices.Sort(files)
-	testutil.Eventually(t, "what was written is dropped", func() bool {
+	testutil.Eventually(t, "the broker deletes the old files", func() bool {
 		for _, file := range files[:len(files)-1] {
 			long := time.Now().Add(-2 * time.Hour)
 			if err := os.Chtimes(file, long, long); err != nil && !os.IsNotExist(err) {

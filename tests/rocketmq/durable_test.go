@@ -12,12 +12,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// What a persistent session has subscribed to waits for it while its client is away, and while its node is stopped or was killed; and for
-// one of the members of a group.
+// Messages for a persistent session are kept while its client is offline, and while its node is
+// stopped or killed. The same holds for a member of a shared subscription group.
 func TestDurable(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
-	home, other := mortalNode(t, c), mortalNode(t, c)
+	home, other := failoverNode(t, c), failoverNode(t, c)
 	const first = "durable"
 	var one, two, group mqtttest.Inbox
 	join := func() (clients []*mqtttest.Async) {
@@ -34,7 +34,7 @@ func TestDurable(t *testing.T) {
 			had := s.box.Len() > 0
 			c := mqtttest.ConnectAsync(t, home.TCP, s.id, s.box, mqtttest.Persistent)
 			if had && !c.SessionPresent {
-				t.Errorf("the session of %s is gone", s.id)
+				t.Errorf("the session of %s was lost", s.id)
 			}
 			if !had {
 				testutil.Must(t, c.Subscribe(s.qos, s.filter))
@@ -48,52 +48,53 @@ func TestDurable(t *testing.T) {
 	clients := join()
 	for i := range 4 {
 		name := fmt.Sprint("durable-", i)
-		l.start(mqtttest.ConnectAsync(t, other.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), pace: steady})
+		l.start(mqtttest.ConnectAsync(t, other.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: first + "/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
 	}
 	all := func(what string) {
 		t.Helper()
-		l.progress(t, what, 30)
-		l.arrives(t, what+": QoS 1", &one, 1, true)
-		l.arrives(t, what+": QoS 2", &two, 2, true)
-		l.arrives(t, what+": the group", &group, 2, false)
+		l.awaitProgress(t, what, 30)
+		l.awaitDelivery(t, what+": QoS 1", &one, 1, true)
+		l.awaitDelivery(t, what+": QoS 2", &two, 2, true)
+		l.awaitDelivery(t, what+": the group", &group, 2, false)
 	}
 	all("connected")
 	for _, c := range clients {
 		c.Disconnect()
 	}
-	l.progress(t, "away", 100)
+	l.awaitProgress(t, "away", 100)
 	join()
-	all("the clients were away")
+	all("after the clients were offline")
 	home.Stop()
-	l.progress(t, "node stopped", 100)
+	l.awaitProgress(t, "node stopped", 100)
 	home.Start()
 	join()
-	all("their node was stopped")
+	all("after their node was stopped")
 	home.Kill()
-	l.progress(t, "node killed", 100)
+	l.awaitProgress(t, "node killed", 100)
 	home.Start()
 	join()
-	all("their node was killed")
+	all("after their node was killed")
 	l.end()
-	l.unrefused(t)
-	testutil.Must(t, once(&two))
-	testutil.Must(t, once(&group))
+	l.checkNoRefusals(t)
+	testutil.Must(t, checkOnce(&two))
+	testutil.Must(t, checkOnce(&group))
 }
 
-// steady is a pace that subscribers of QoS 2 on a busy machine keep up with, under the race detector too: what they missed has to come while the streams
-// go on.
-const steady = 50 * time.Millisecond
+// steadyInterval is a publish interval that QoS 2 subscribers can keep up with on a busy machine,
+// even under the race detector. They have to catch up while the streams continue.
+const steadyInterval = 50 * time.Millisecond
 
-// A session that has missed much, among more that it does not want, gets all of it, in order.
+// A session that missed many messages, interleaved with messages it is not subscribed to, receives
+// all of them in order.
 func TestManyMissed(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	home, other := node(t, c), node(t, c)
 	const missed, writers = 20_000, 4
 	var box mqtttest.Inbox
-	away := mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
-	testutil.Must(t, away.Subscribe(1, "many/+/wanted"))
-	away.Disconnect()
+	offline := mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
+	testutil.Must(t, offline.Subscribe(1, "many/+/wanted"))
+	offline.Disconnect()
 
 	var wg sync.WaitGroup
 	errs := make([]error, writers)
@@ -107,21 +108,22 @@ func TestManyMissed(t *testing.T) {
 	}
 	began := time.Now()
 	mqtttest.ConnectAsync(t, home.TCP, "many", &box, mqtttest.Persistent)
-	testutil.Eventually(t, "all that was missed arrives", func() bool { return box.Len() >= missed }, func() string { return fmt.Sprint(box.Len()) })
-	t.Logf("%d missed messages came in %v", missed, time.Since(began).Round(time.Millisecond))
+	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= missed }, func() string { return fmt.Sprint(box.Len()) })
+	t.Logf("%d missed messages arrived in %v", missed, time.Since(began).Round(time.Millisecond))
 	next := make([]int, writers)
 	for _, d := range box.Deliveries() {
 		var w, n int
 		if _, err := fmt.Sscanf(d.Payload, "%d %d", &w, &n); err != nil || n != next[w] {
-			t.Fatalf("%q came, not number %d: %v", d.Payload, next[w], err)
+			t.Fatalf("received %q, want number %d: %v", d.Payload, next[w], err)
 		}
 		next[w]++
 	}
 }
 
-// flood publishes n messages to the topic of writer w that is wanted, and half as many to another one.
+// flood publishes n messages to the subscribed topic of writer w, and half as many to another
+// topic.
 func flood(c *mqtttest.Async, w, n int) error {
-	const together = 200
+	const concurrency = 200
 	var waits []<-chan mqtttest.Result
 	put := func(topic, payload string) {
 		waits = append(waits, c.Send(&mqtt.Publish{QoS: 1, Topic: []byte(topic), Payload: []byte(payload)}))
@@ -131,7 +133,7 @@ func flood(c *mqtttest.Async, w, n int) error {
 		if i%2 == 0 {
 			put(fmt.Sprintf("many/%d/other", w), "not wanted")
 		}
-		for len(waits) > together {
+		for len(waits) > concurrency {
 			if err := mqtttest.Wait(waits[0], "publish"); err != nil {
 				return err
 			}

@@ -17,15 +17,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// RocketMQ applications and MQTT clients reach each other.
+// RocketMQ applications and MQTT clients can exchange messages in both directions.
 func TestForeign(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
-	foreign(t, c, node(t, c))
+	checkForeign(t, c, node(t, c))
 }
 
-// foreign has a producer of RocketMQ, which knows nothing of MQTT, write to clients of n, and a consumer read what they publish.
-func foreign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
+// checkForeign checks that a plain RocketMQ producer can send to the clients of n, and that a
+// RocketMQ consumer can read the messages they publish.
+func checkForeign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	t.Helper()
 	const topic = "orders"
 	rmq := admin(t, c)
@@ -48,22 +49,22 @@ func foreign(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 		d, err := box.Await(p.body)
 		testutil.Must(t, err)
 		if d.Topic != p.want {
-			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.Topic, p.want)
+			t.Errorf("the message produced as %q arrived on %q, want %q", p.body, d.Topic, p.want)
 		}
 	}
 
 	testutil.Must(t, client.Publish("orders/by/mqtt", "to RocketMQ", 1))
-	consumed(t, rmq, addr, topic, "to RocketMQ", map[string]string{
+	checkConsumed(t, rmq, addr, topic, "to RocketMQ", map[string]string{
 		"TAGS": "MQTT_COMMON", "originMqttTopic": "orders/by/mqtt", "qosLevel": "1", "IS_EMPTY_MSG": "false", "retryTimes": "0",
 		"extData": `{"qosLevel":"1"}`,
 	})
 }
 
-// produced is a message as an application's producer sends it.
+// produced is a message sent by a RocketMQ application's producer.
 type produced struct {
 	body, props string
 	compress    bool
-	want        string // topic that it reaches clients with
+	want        string // the MQTT topic on which clients must receive it
 }
 
 func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, queue int32) {
@@ -77,10 +78,11 @@ func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, q
 		testutil.Must(t, z.Close())
 		r.Body, r.SysFlag = b.Bytes(), int32(message.Compressed)
 	}
-	testutil.Eventually(t, "the broker takes the message", func() bool {
+	testutil.Eventually(t, "the broker accepts the message", func() bool {
 		_, err := rmq.SendSync(t.Context(), addr, r)
 		var refused *remoting.ResponseError
-		if errors.As(err, &refused) && refused.Outcome() == remoting.Busy { // nothing was appended
+		// nothing was appended, so it is safe to retry
+		if errors.As(err, &refused) && refused.Outcome() == remoting.Busy {
 			return false
 		}
 		testutil.Must(t, err)
@@ -88,11 +90,12 @@ func (p produced) send(t *testing.T, rmq *remoting.Client, addr, topic string, q
 	})
 }
 
-// consumed pulls a message as a consumer that subscribes to the tag, and looks at its properties.
-func consumed(t *testing.T, rmq *remoting.Client, addr, topic, body string, want map[string]string) {
+// checkConsumed pulls a message like a consumer that subscribes to the MQTT tag, and checks its
+// properties.
+func checkConsumed(t *testing.T, rmq *remoting.Client, addr, topic, body string, want map[string]string) {
 	t.Helper()
 	var found *message.Message
-	testutil.Eventually(t, "a consumer finds what was published", func() bool {
+	testutil.Eventually(t, "a consumer finds the published message", func() bool {
 		for queue := range int32(4) {
 			if found == nil {
 				found = pull(t.Context(), rmq, addr, topic, queue, body)
@@ -102,7 +105,7 @@ func consumed(t *testing.T, rmq *remoting.Client, addr, topic, body string, want
 	})
 	for name, value := range want {
 		if got, _ := message.Property(found.Properties, name); string(got) != value {
-			t.Errorf("the consumer sees %s=%q, not %q", name, got, value)
+			t.Errorf("the consumer sees %s=%q, want %q", name, got, value)
 		}
 	}
 	if key, _ := message.Property(found.Properties, "UNIQ_KEY"); len(key) == 0 {
@@ -110,7 +113,7 @@ func consumed(t *testing.T, rmq *remoting.Client, addr, topic, body string, want
 	}
 }
 
-// pull looks for a body in a queue, among the messages with the tag of all MQTT messages.
+// pull searches a queue for a message with the given body and the tag that all MQTT messages have.
 func pull(ctx context.Context, rmq *remoting.Client, addr, topic string, queue int32, body string) *message.Message {
 	for offset := int64(0); ; {
 		res, err := rmq.PullSync(ctx, addr, &remoting.PullRequest{Topic: topic, QueueID: queue, Offset: offset, MaxMsgs: 32, SubscriptionExpr: "MQTT_COMMON"})
@@ -120,7 +123,7 @@ func pull(ctx context.Context, rmq *remoting.Client, addr, topic string, queue i
 		for rest := res.Body; len(rest) > 0; {
 			m, more, err := message.Decode(rest)
 			if err != nil {
-				panic(fmt.Sprintf("a message that does not decode: %v", err))
+				panic(fmt.Sprintf("cannot decode a pulled message: %v", err))
 			}
 			if string(m.Body) == body {
 				return &m

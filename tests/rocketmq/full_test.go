@@ -14,16 +14,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// full has the broker's disk full: publishes are refused, with a reason, once queueFailover is over, and so is who wants a session that is kept; reading goes
-// on; when there is room again all of it does, and nothing has to be started again.
-func (s *site) full() {
+// checkDiskFull simulates a full disk on the broker. Once queueFailover has passed, publishes are
+// refused with a reason, and so are connections with a persistent session. Reads keep working. When
+// space is available again, everything recovers without a node restart.
+func (s *site) checkDiskFull() {
 	t := s.t
 	o := nodeOptions(s.c, "queueFailover=2s")
-	o.Errors = true // a refusal is logged as one
+	o.Errors = true // refusals are logged as errors
 	n := broker.Start(t, o)
-	var box, away, late mqtttest.Inbox
+	var box, offline, late mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "full", &box).Subscribe(1, "full/#"))
-	c := mqtttest.ConnectAsync(t, n.TCP, "full-away", &away, mqtttest.Persistent)
+	c := mqtttest.ConnectAsync(t, n.TCP, "full-away", &offline, mqtttest.Persistent)
 	testutil.Must(t, c.Subscribe(1, "full/#"))
 	c.Disconnect()
 	publisher := mqtttest.ConnectAsync(t, n.TCP, "full-publisher", &mqtttest.Inbox{})
@@ -42,27 +43,27 @@ func (s *site) full() {
 		a := publish(fmt.Sprint("while full ", tries))
 		return a.Err == nil && a.Code >= mqtt.UnspecifiedError
 	})
-	testutil.Eventually(t, "/readyz says why", func() bool {
+	testutil.Eventually(t, "/readyz reports the full disk", func() bool {
 		code, body := readyz(t, n)
 		return code == http.StatusServiceUnavailable && strings.Contains(body, "its disk is full") && strings.Contains(body, b.Addr)
 	})
 	began := time.Now()
 	if a := publish("refused"); a.Err != nil || a.Code < mqtt.UnspecifiedError || a.Reason == "" {
-		t.Errorf("a publish while the disk is full is answered with %v %q: %v", a.Code, a.Reason, a.Err)
+		t.Errorf("a publish while the disk is full returned %v %q: %v", a.Code, a.Reason, a.Err)
 	}
 	if took := time.Since(began); took < time.Second {
-		t.Errorf("refused after %v, queueFailover is 2s", took)
+		t.Errorf("refused after only %v, although queueFailover is 2s", took)
 	}
-	if _, err := mqtttest.OpenAsync(n.TCP, "full-away", &away, mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
-		t.Errorf("a session that is kept begins with %v", err)
+	if _, err := mqtttest.OpenAsync(n.TCP, "full-away", &offline, mqtttest.Persistent); err == nil || !strings.Contains(err.Error(), "Server unavailable") {
+		t.Errorf("resuming a persistent session returned %v, want Server unavailable", err)
 	}
-	reader := mqtttest.ConnectAsync(t, n.TCP, "full-late", &late) // nothing is kept of it
+	reader := mqtttest.ConnectAsync(t, n.TCP, "full-late", &late) // a clean session needs no writes
 	testutil.Must(t, reader.Subscribe(1, "full/#"))
 
 	testutil.Must(t, b.Kill())
 	b.DiskFull(false)
 	testutil.Must(t, b.Start())
-	testutil.Eventually(t, "publishes are taken again", func() bool {
+	testutil.Eventually(t, "publishes are accepted again", func() bool {
 		tries++
 		a := publish(fmt.Sprint("after ", tries))
 		return a.Check() == nil
@@ -71,7 +72,7 @@ func (s *site) full() {
 		_, err := b.Await(fmt.Sprint("after ", tries))
 		testutil.Must(t, err)
 	}
-	mqtttest.ResumeAsync(t, n.TCP, "full-away", &away)
-	_, err := away.Await("before")
+	mqtttest.ResumeAsync(t, n.TCP, "full-away", &offline)
+	_, err := offline.Await("before")
 	testutil.Must(t, err)
 }

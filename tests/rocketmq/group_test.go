@@ -13,27 +13,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Brokers that elect their master lose it again and again. From 5.2 on they lose messages by that, see dledger5 of internal/store/rocketmq.
+// Brokers that elect their master with DLedger lose the master repeatedly. The test uses 4.9.7,
+// because 5.2 and later lose messages in this scenario; see internal/store/rocketmq/cluster.
 func TestDLedger(t *testing.T) {
-	mastersKilled(t, rocketmqtest.Options{Version: rocketmqtest.V497, Brokers: 3, Group: rocketmqtest.DLedger})
+	killMasters(t, rocketmqtest.Options{Version: rocketmqtest.V497, Brokers: 3, Group: rocketmqtest.DLedger})
 }
 
-// A controller gives the role of the master to another broker. What is acknowledged is with all of them by their settings.
+// A controller promotes another broker to master. With allAckInSyncStateSet, every acknowledged
+// message is on all brokers.
 func TestController(t *testing.T) {
-	mastersKilled(t, rocketmqtest.Options{
+	killMasters(t, rocketmqtest.Options{
 		Version: rocketmqtest.V540, Brokers: 2, Group: rocketmqtest.Controlled, BrokerConf: map[string]string{"allAckInSyncStateSet": "true"},
 	})
 }
 
-// mastersKilled kills the masters of a group under load: what was acknowledged arrives, in order and of QoS 2 once, and nobody is refused. The first kill comes before
-// the others know the topics.
-func mastersKilled(t *testing.T, o rocketmqtest.Options) {
+// killMasters repeatedly kills the master of a group under load. Every acknowledged message must
+// arrive in order, QoS 2 messages exactly once, and no publish may be refused. The first kill comes
+// before the other brokers know the topics.
+func killMasters(t *testing.T, o rocketmqtest.Options) {
 	c := rocketmqtest.Start(t, o)
 	nodes := []*broker.Broker{node(t, c, "queueFailover=2m"), node(t, c, "queueFailover=2m")}
-	var live, away [2]mqtttest.Inbox
+	var live, offline [2]mqtttest.Inbox
 	for i, n := range nodes {
 		testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("group-live-", i), &live[i]).Subscribe(2, "group/#"))
-		c := mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("group-away-", i), &away[i], mqtttest.Persistent)
+		c := mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("group-away-", i), &offline[i], mqtttest.Persistent)
 		testutil.Must(t, c.Subscribe(2, "group/#"))
 		c.Disconnect()
 	}
@@ -41,29 +44,32 @@ func mastersKilled(t *testing.T, o rocketmqtest.Options) {
 	defer l.end()
 	for i := range 4 {
 		name := fmt.Sprint("group-", i)
-		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "group/" + name, name: name, qos: byte(1 + i/2), pace: steady})
+		l.start(mqtttest.ConnectAsync(t, nodes[i%2].TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "group/" + name, name: name, qos: byte(1 + i/2), interval: steadyInterval})
 	}
-	l.progress(t, "at first", 20)
+	l.awaitProgress(t, "initially", 20)
 	for i := range testutil.Scale(t, 2) {
 		master, err := c.Master()
 		testutil.Must(t, err)
-		// An acknowledgement from now on says that the slaves have every message that the master showed while it was alone.
-		l.progress(t, fmt.Sprint("all brokers in sync before kill ", i), 2)
+		// Any acknowledgment from now on implies that the slaves have every message that the master
+		// made readable while it had no replicas.
+		l.awaitProgress(t, fmt.Sprint("all brokers in sync before kill ", i), 2)
 		testutil.Must(t, master.Kill())
-		testutil.Must(t, master.Start()) // at once: two of three DLedger brokers can wait for the third for ever
-		l.progress(t, fmt.Sprint("another master after kill ", i), 20)
+		// Restart it immediately, because two of three DLedger brokers can wait forever for the
+		// third.
+		testutil.Must(t, master.Start())
+		l.awaitProgress(t, fmt.Sprint("new master after kill ", i), 20)
 		if back := metric(t, nodes[0], "rocketmq_log_went_back_total"); back != 0 {
-			t.Fatalf("after kill %d %v queues are taken for truncated:\n%s", i, back, nodes[0].Log())
+			t.Fatalf("after kill %d, %v queues were wrongly considered truncated:\n%s", i, back, nodes[0].Log())
 		}
 	}
 	l.end()
-	l.unrefused(t)
+	l.checkNoRefusals(t)
 	for _, s := range l.streams {
-		t.Logf("%s: %d messages, longest wait %v", s.name, s.taken(), s.longest.Round(time.Millisecond))
+		t.Logf("%s: %d messages, longest wait %v", s.name, s.numAcked(), s.longest.Round(time.Millisecond))
 	}
 	for i, n := range nodes {
-		mqtttest.ResumeAsync(t, n.TCP, fmt.Sprint("group-away-", i), &away[i])
-		l.arrives(t, fmt.Sprint("the session that was away, on node ", i), &away[i], 2, true)
-		l.arrives(t, fmt.Sprint("the subscriber on node ", i), &live[i], 2, true)
+		mqtttest.ResumeAsync(t, n.TCP, fmt.Sprint("group-away-", i), &offline[i])
+		l.awaitDelivery(t, fmt.Sprint("the offline session on node ", i), &offline[i], 2, true)
+		l.awaitDelivery(t, fmt.Sprint("the subscriber on node ", i), &live[i], 2, true)
 	}
 }

@@ -22,8 +22,10 @@ func user(key, value string) []mqtt.UserProperty {
 	return []mqtt.UserProperty{{Key: []byte(key), Value: []byte(value)}}
 }
 
-// history publishes at one node, below a first level that is there, which tells where in RocketMQ each message is, and has a client that comes later get all of them at the other node.
-func (s *site) history() {
+// checkHistory publishes to an existing first-level topic on one node, whose acknowledgments report
+// the position of each message in RocketMQ. A client that subscribes later on the other node
+// requests the history and receives all of the messages.
+func (s *site) checkHistory() {
 	t := s.t
 	hello := mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("history-publisher"), RequestProblem: true, ReceiveMaximum: 100, User: user("rocketmqtt-place", "1")}
 	pub, err := mqttclient.Dial(t.Context(), &mqttclient.Options{Addr: s.a.TCP, Connect: hello})
@@ -32,7 +34,7 @@ func (s *site) history() {
 	var want []string
 	for i := range 20 {
 		want = append(want, fmt.Sprint("old ", i))
-		place := make(chan map[string]string, 1)
+		position := make(chan map[string]string, 1)
 		testutil.Must(t, pub.Publish(t.Context(), &mqtt.Publish{Topic: []byte("across/history"), Payload: []byte(want[i]), QoS: byte(1 + i%2)}, func(ack *mqtt.Ack, err error) {
 			at := map[string]string{}
 			if err == nil {
@@ -40,15 +42,16 @@ func (s *site) history() {
 					at[string(u.Key)] = string(u.Value)
 				}
 			}
-			place <- at
+			position <- at
 		}))
-		at := <-place
+		at := <-position
 		queue, err := strconv.Atoi(at["queue"])
 		testutil.Must(t, err)
 		if at["topic"] != "across" || at["broker"] == "" {
-			t.Errorf("message %d is at %v", i, at)
+			t.Errorf("message %d has the wrong position %v", i, at)
 		}
-		testutil.Eventually(t, "the message ends its queue", func() bool { // which a broker extends a moment after it has acknowledged
+		// A broker extends the queue shortly after it acknowledges the message.
+		testutil.Eventually(t, "the message is the last in its queue", func() bool {
 			end, err := rmq.MaxOffset(t.Context(), s.c.Broker(0).Addr, "across", int32(queue))
 			return err == nil && at["offset"] == fmt.Sprint(end-1)
 		}, func() string { return fmt.Sprint(at) })
@@ -64,8 +67,8 @@ func (s *site) history() {
 	testutil.Must(t, err)
 	_, err = sub.Subscribe(t.Context(), &mqtt.Subscribe{Filters: []mqtt.SubscribeFilter{{Filter: []byte("across/history/#"), QoS: 1}}, User: user("rocketmqtt-from", "1h")})
 	testutil.Must(t, err)
-	testutil.Eventually(t, "the log has reached the client", func() bool { return len(got) == cap(got) }, func() string { return fmt.Sprint(len(got)) })
-	testutil.Eventually(t, "the node tells that it has read all of them", func() bool {
+	testutil.Eventually(t, "the client receives the history", func() bool { return len(got) == cap(got) }, func() string { return fmt.Sprint(len(got)) })
+	testutil.Eventually(t, "the node reports that it has read all messages", func() bool {
 		read := int64(0)
 		for _, q := range queuesRead(t, s.b.Dir(), "across") {
 			read += q.Offset
@@ -81,11 +84,12 @@ func (s *site) history() {
 			}
 		}
 	}); !slices.Equal(all, want) {
-		t.Errorf("got %q", all)
+		t.Errorf("got the wrong history: %q", all)
 	}
 }
 
-// queuesRead asks a node, by the socket in its data directory, how far it has read the queues of a RocketMQ topic.
+// queuesRead asks a node, through the socket in its data directory, how far it has read each queue
+// of a RocketMQ topic.
 func queuesRead(t *testing.T, dir, topic string) (all []struct{ Offset int64 }) {
 	t.Helper()
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

@@ -8,8 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Two installations with different values of systemTopicPrefix share the messages of a RocketMQ,
-// and nothing else.
+// Two installations with different values of systemTopicPrefix share the messages on a RocketMQ
+// cluster, and nothing else.
 func TestTwoInstallations(t *testing.T) {
 	t.Parallel()
 	one, two := rocketmqtest.Shared(t), rocketmqtest.Shared(t)
@@ -38,8 +38,8 @@ func TestTwoInstallations(t *testing.T) {
 			testutil.Must(t, err)
 		}
 	}
-	retains(t, "the first installation", "installations/#", map[string]string{"installations/a": "from a"}, a)
-	retains(t, "the second installation", "installations/#", map[string]string{"installations/b": "from b"}, b)
+	expectRetained(t, "the first installation", "installations/#", map[string]string{"installations/a": "from a"}, a)
+	expectRetained(t, "the second installation", "installations/#", map[string]string{"installations/b": "from b"}, b)
 
 	// A client that publishes to the name of the other installation's session log reaches only
 	// MQTT subscribers: the message is stored in the default topic.

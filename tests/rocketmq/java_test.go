@@ -22,22 +22,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Java proxies and nodes on one RocketMQ, on each version that has light queues.
+// Java proxies and nodes share one RocketMQ cluster. The test runs on each version that supports
+// LMQs.
 func TestJavaProxies(t *testing.T) {
 	versions := []string{rocketmqtest.V540, rocketmqtest.V514, rocketmqtest.V497}
 	for _, v := range versions {
 		t.Run(v, func(t *testing.T) {
 			s := newLMQSite(t, v)
-			s.never()
-			s.poison()
-			s.read()
-			s.golden()
-			s.mixed(s.readers())
+			s.checkNeverDispatch()
+			s.checkPoison()
+			s.checkJavaFormats()
+			s.checkGolden()
+			s.checkMixed(s.checkJavaReaders())
 		})
 	}
 }
 
-// lmqSite is a cluster with light queues.
+// lmqSite is a cluster with LMQs enabled.
 type lmqSite struct {
 	t    *testing.T
 	c    *rocketmqtest.Cluster
@@ -51,23 +52,24 @@ func newLMQSite(t *testing.T, version string) *lmqSite {
 	return &lmqSite{t: t, c: c, rmq: admin(t, c), addr: c.Broker(0).Addr}
 }
 
-// node starts a node whose publishes wait as long as the test does. Messages for light queues are sent one by one, so on a slow machine the broker
-// says for longer than the default of queueFailover that it is busy.
+// node starts a node whose publishes wait as long as the test's timeout. Messages for LMQs are sent
+// one at a time, so on a slow machine the broker can report that it is busy for longer than the
+// default queueFailover.
 func (s *lmqSite) node(set ...string) *broker.Broker {
 	s.t.Helper()
 	return node(s.t, s.c, append(set, "queueFailover=60s")...)
 }
 
-// max is the end of a light queue; 0 also when there is none.
-func (s *lmqSite) max(lmq string) int64 {
+// maxOffset returns the end offset of an LMQ, or 0 if the LMQ does not exist.
+func (s *lmqSite) maxOffset(lmq string) int64 {
 	s.t.Helper()
 	n, err := s.rmq.MaxOffset(s.t.Context(), s.addr, lmq, 0)
 	testutil.Must(s.t, err)
 	return n
 }
 
-// never has nothing in light queues.
-func (s *lmqSite) never() {
+// checkNeverDispatch checks that lmqDispatch=never writes nothing to LMQs.
+func (s *lmqSite) checkNeverDispatch() {
 	t := s.t
 	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "never", "never/+"))
 	n := s.node("lmqDispatch=never")
@@ -80,15 +82,17 @@ func (s *lmqSite) never() {
 	_, err := box.Await("never 19")
 	testutil.Must(t, err)
 	for _, lmq := range []string{"%LMQ%never%0%", "%LMQ%never%+%"} {
-		if n := s.max(lmq); n != 0 {
+		if n := s.maxOffset(lmq); n != 0 {
 			t.Errorf("lmqDispatch=never: %s has %d entries", lmq, n)
 		}
 	}
 	n.Stop()
 }
 
-// poison publishes all that could stop the broker's dispatch, always with light queues, and kills it: whatever came, what is published later comes.
-func (s *lmqSite) poison() {
+// checkPoison publishes, with lmqDispatch=always, every kind of message that could stall the
+// broker's dispatch to queues, and then kills the broker. After each step, newly published messages
+// must still be delivered.
+func (s *lmqSite) checkPoison() {
 	t := s.t
 	filters := manyFilters()
 	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "poison", "poison/ok/+,poison/ok/+/,poison/a,b/#,poison/#,"+strings.Join(filters, ",")))
@@ -105,36 +109,37 @@ func (s *lmqSite) poison() {
 		_, err := box.Await(payload)
 		testutil.Must(t, err)
 		for _, lmq := range []string{"%LMQ%poison%ok%x%", "%LMQ%poison%ok%+%"} {
-			testutil.Eventually(t, lmq+" has what was published after "+after, func() bool { return s.max(lmq) > at })
+			testutil.Eventually(t, lmq+" has the message published after "+after, func() bool { return s.maxOffset(lmq) > at })
 		}
-		at = s.max("%LMQ%poison%ok%x%")
+		at = s.maxOffset("%LMQ%poison%ok%x%")
 	}
-	alive("the start")
+	alive("startup")
 	long := strings.Repeat("x", 300)
 	for _, topic := range []string{
 		"poison/a,b", "poison/a,b,%LMQ%poison%ok%x%", "poison/,", "poison/" + long, "poison/" + strings.Repeat("é", 150), "poison/a\x01b\x02c", "poison/\x0a\x1b\x7f\u0085",
 		"poison/p2p/a,b", "poison/p2p/" + long, "/p2p/x", "/retry/x", "poison/p2p//", "poison/p2p", "/poison//", "poison/ok/x/", "poison/.", "poison/..", "poison/%",
 		"poison/größe/\u4e2d\u6587/\U0001F680", "poison/中", "poison/文",
-		"poison" + strings.Repeat("/a", 10), // in the light queues of 600 filters
+		"poison" + strings.Repeat("/a", 10), // matches the LMQs of 600 filters
 	} {
 		testutil.Must(t, client.Publish(topic, "poison", 1))
 		alive(fmt.Sprintf("%.40q", topic))
 	}
-	s.large(client)
+	s.publishLargeProperties(client)
 	alive("32 KB of user properties")
 	b := s.c.Broker(0)
 	testutil.Must(t, b.Kill())
 	testutil.Must(t, b.Start())
-	testutil.Eventually(t, "publishes are taken again", func() bool { return client.Publish("poison/ok/y", "again", 1) == nil })
+	testutil.Eventually(t, "publishes are accepted again", func() bool { return client.Publish("poison/ok/y", "again", 1) == nil })
 	alive("kill -9")
-	if n := s.max("%LMQ%poison%#%"); n == 0 {
-		t.Error("nothing is in the light queue of poison/#")
+	if n := s.maxOffset("%LMQ%poison%#%"); n == 0 {
+		t.Error("the LMQ of poison/# is empty")
 	}
 	n.Stop()
 }
 
-// large publishes user properties up to what is taken, many at once.
-func (s *lmqSite) large(client *mqtttest.Async) {
+// publishLargeProperties publishes many messages at once, with user properties close to the size
+// limit.
+func (s *lmqSite) publishLargeProperties(client *mqtttest.Async) {
 	s.t.Helper()
 	var waits []<-chan mqtttest.Result
 	for i := range 40 {
@@ -147,7 +152,7 @@ func (s *lmqSite) large(client *mqtttest.Async) {
 	}
 }
 
-// manyFilters is 600 filters that match poison/a/a/a/a/a/a/a/a/a/a.
+// manyFilters returns 600 filters that match poison/a/a/a/a/a/a/a/a/a/a.
 func manyFilters() []string {
 	var filters []string
 	for i := 1; len(filters) < 600; i++ {
@@ -160,8 +165,9 @@ func manyFilters() []string {
 	return filters
 }
 
-// read has clients of ours get what a RocketMQ application wrote for clients of Java proxies, and what these proxies wrote.
-func (s *lmqSite) read() {
+// checkJavaFormats checks that a node's clients receive the messages that a RocketMQ application
+// wrote for clients of Java proxies, and the messages that Java proxies wrote.
+func (s *lmqSite) checkJavaFormats() {
 	t := s.t
 	n := s.node()
 	testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: "rmq", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
@@ -180,18 +186,19 @@ func (s *lmqSite) read() {
 		d, err := box.Await(p.body)
 		testutil.Must(t, err)
 		if d.Topic != p.want {
-			t.Errorf("what was produced as %q came on %q, not %q", p.body, d.Topic, p.want)
+			t.Errorf("the message produced as %q arrived on %q, want %q", p.body, d.Topic, p.want)
 		}
 		if want := byte(1); p.body == "of a Java proxy" && d.QoS != 0 || p.body != "of a Java proxy" && d.QoS != want {
-			t.Errorf("%q came at QoS %d", p.body, d.QoS)
+			t.Errorf("%q arrived at QoS %d", p.body, d.QoS)
 		}
 	}
 	n.Stop()
 }
 
-// golden looks at what a message is like in RocketMQ, byte for byte: what a Java proxy would have stored (section 2 of its contract), and ours beside it; and
-// at what Java proxies make of it: its place in each light queue, and the topic that they notify each other of (sections 3 and 7).
-func (s *lmqSite) golden() {
+// checkGolden compares stored messages byte for byte with those that a Java proxy would store,
+// apart from rocketmqtt's additional properties. It also checks the fields that Java proxies rely
+// on: the offset in each LMQ, and the topic that they use to notify each other.
+func (s *lmqSite) checkGolden() {
 	t := s.t
 	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "golden", "golden/+,golden/#"))
 	n := s.node("lmqDispatch=always")
@@ -211,7 +218,8 @@ func (s *lmqSite) golden() {
 			m := s.message(lmq, at)
 			props := properties(m)
 			id := props["UNIQ_KEY"]
-			for _, name := range []string{"UNIQ_KEY", "mqttNode", "mqttFrom", "CLUSTER", "MSG_REGION", "TRACE_ON", "WAIT"} { // the ids, ours, and the broker's
+			// the message ID, rocketmqtt's own properties, and those that the broker adds
+			for _, name := range []string{"UNIQ_KEY", "mqttNode", "mqttFrom", "CLUSTER", "MSG_REGION", "TRACE_ON", "WAIT"} {
 				delete(props, name)
 			}
 			golden := map[string]string{
@@ -226,10 +234,10 @@ func (s *lmqSite) golden() {
 	n.Stop()
 }
 
-// message waits for the one at an offset of a light queue.
+// message waits for the message at an offset of an LMQ and returns it.
 func (s *lmqSite) message(lmq string, at int64) *message.Message {
 	s.t.Helper()
-	testutil.Eventually(s.t, fmt.Sprint(lmq, " has ", at+1), func() bool { return s.max(lmq) > at })
+	testutil.Eventually(s.t, fmt.Sprint(lmq, " has ", at+1), func() bool { return s.maxOffset(lmq) > at })
 	res, err := s.rmq.PullSync(s.t.Context(), s.addr, &remoting.PullRequest{Topic: lmq, Offset: at, MaxMsgs: 1})
 	testutil.Must(s.t, err)
 	m, _, err := message.Decode(res.Body)
@@ -245,9 +253,10 @@ func properties(m *message.Message) map[string]string {
 	return all
 }
 
-// readers has RocketMQ's own client in Java read light queues of what many publish here: it must have everything, in order. The node begins with
-// light queues when that client comes, as a Java proxy would.
-func (s *lmqSite) readers() *javaNode {
+// checkJavaReaders uses RocketMQ's Java client to read the LMQs while many clients publish through
+// the nodes. It must receive every message in order. The nodes start writing to LMQs when they
+// detect that client, as they would for a Java proxy.
+func (s *lmqSite) checkJavaReaders() *javaNode {
 	const publishers, messages = 64, 64 * 32
 	t := s.t
 	testutil.Must(t, s.rmq.PutKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS", "java"))
@@ -259,12 +268,12 @@ func (s *lmqSite) readers() *javaNode {
 		reader.do("read", lmq)
 	}
 	for _, n := range nodes {
-		testutil.Eventually(t, "the node notices the Java proxy", func() bool { return strings.Contains(n.Log(), "Java proxies share this RocketMQ") },
+		testutil.Eventually(t, "the node detects the Java proxy", func() bool { return strings.Contains(n.Log(), "Java proxies share this RocketMQ") },
 			func() string { return n.Log() })
 	}
 	began := time.Now()
 	testutil.Must(t, publishAll(nodes, publishers, messages))
-	t.Logf("%s: %d messages of %d publishers, one by one, in %v", s.c.Version(), messages, publishers, time.Since(began).Round(time.Millisecond))
+	t.Logf("%s: %d messages from %d publishers, sent one at a time, in %v", s.c.Version(), messages, publishers, time.Since(began).Round(time.Millisecond))
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[1].TCP, "to-device", &mqtttest.Inbox{}).Publish("java/p2p/device", "p2p", 1))
 	first := make([]string, messages/publishers)
 	for i := range first {
@@ -281,8 +290,9 @@ func (s *lmqSite) readers() *javaNode {
 	return reader
 }
 
-// publishAll has as many publishers, each with a topic of its own, publish so many messages in all, without waiting for answers in between. They are clients
-// of different nodes.
+// publishAll publishes a total of messages from the given number of publishers, without waiting for
+// acknowledgments in between. Each publisher has its own topic, and the publishers are spread over
+// the nodes.
 func publishAll(nodes []*broker.Broker, publishers, messages int) error {
 	var wg sync.WaitGroup
 	errs := make([]error, publishers)

@@ -16,21 +16,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// javaNode stands for a Java proxy: RocketMQ's own client, which does with it what one does (testdata/JavaNode.java).
+// javaNode simulates a Java proxy. It runs testdata/JavaNode.java, which uses RocketMQ's Java
+// client in the same way as the Java proxy does.
 type javaNode struct {
 	t    *testing.T
 	in   io.Writer
-	stop func() // as kill -9 does; idempotent
+	stop func() // kills the process, like kill -9; idempotent
 
-	mu    sync.Mutex
-	read  map[string][]string // bodies, by light queue, or by client and filter, as they came
-	said  []string            // the last lines of what else it said
-	ready bool
-	done  int // commands
-	asked int
+	mu        sync.Mutex
+	read      map[string][]string // bodies in order of arrival, by LMQ or by client and filter
+	output    []string            // the last lines of its other output
+	ready     bool
+	done      int // number of completed commands
+	requested int
 }
 
-// startJava starts one that knows first topics, which must exist.
+// startJava starts a javaNode for the given first-level topics, which must exist.
 func startJava(t *testing.T, c *rocketmqtest.Cluster, topics ...string) *javaNode {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
@@ -64,20 +65,20 @@ func (j *javaNode) scan(out io.Reader) {
 			j.ready = true
 		case part[0] == "done":
 			j.done++
-		case !strings.Contains(part[0], "|-INFO in "): // of the start of its log
-			j.said = append(j.said[max(len(j.said)-50, 0):], lines.Text())
+		case !strings.Contains(part[0], "|-INFO in "): // skip the startup messages of its logger
+			j.output = append(j.output[max(len(j.output)-50, 0):], lines.Text())
 		}
 		j.mu.Unlock()
 	}
 }
 
-// do has it carry out a command.
+// do runs one command and waits for it to complete.
 func (j *javaNode) do(part ...string) {
 	j.t.Helper()
 	j.doAll([][]string{part})
 }
 
-// doAll has it carry out commands.
+// doAll runs several commands and waits for them to complete.
 func (j *javaNode) doAll(commands [][]string) {
 	j.t.Helper()
 	var lines strings.Builder
@@ -86,42 +87,43 @@ func (j *javaNode) doAll(commands [][]string) {
 	}
 	_, err := io.WriteString(j.in, lines.String())
 	testutil.Must(j.t, err)
-	j.asked += len(commands)
-	testutil.Eventually(j.t, fmt.Sprintf("%d commands are done, the last one is %q", len(commands), commands[len(commands)-1]), func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.asked }, j.state)
+	j.requested += len(commands)
+	testutil.Eventually(j.t, fmt.Sprintf("%d commands complete, of which the last is %q", len(commands), commands[len(commands)-1]), func() bool { j.mu.Lock(); defer j.mu.Unlock(); return j.done == j.requested }, j.state)
 }
 
 func (j *javaNode) state() string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	s := strings.Join(j.said, "\n") + "\n"
+	s := strings.Join(j.output, "\n") + "\n"
 	for from, read := range j.read {
 		s += fmt.Sprintf("%s: %d messages\n", from, len(read))
 	}
 	return s
 }
 
-// of is what it has read of a light queue, or for a client's filter.
-func (j *javaNode) of(from string) []string {
+// received returns the bodies read from an LMQ, or for a client's filter.
+func (j *javaNode) received(from string) []string {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	return slices.Clone(j.read[from])
 }
 
-// await waits until it has these messages, and no others.
+// await waits until exactly the given messages have been read.
 func (j *javaNode) await(from string, want []string) {
 	j.t.Helper()
-	testutil.Eventually(j.t, from+" is read", func() bool { return len(j.of(from)) >= len(want) }, j.state)
-	if got := j.of(from); !slices.Equal(got, want) {
-		j.t.Errorf("%s has %d messages, %.400q, not %.400q", from, len(got), got, want)
+	testutil.Eventually(j.t, from+" is read", func() bool { return len(j.received(from)) >= len(want) }, j.state)
+	if got := j.received(from); !slices.Equal(got, want) {
+		j.t.Errorf("%s has %d messages, %.400q, want %.400q", from, len(got), got, want)
 	}
 }
 
-// awaitAll waits until a light queue has all messages of all publishers, each one's in order.
+// awaitAll waits until an LMQ has all messages of all publishers, and checks the order per
+// publisher.
 func (j *javaNode) awaitAll(lmq string, publishers, each int) {
 	j.t.Helper()
 	count := func() int {
 		n := 0
-		for _, body := range j.of(lmq) {
+		for _, body := range j.received(lmq) {
 			if strings.HasPrefix(body, "p") && body != "p2p" {
 				n++
 			}
@@ -132,19 +134,19 @@ func (j *javaNode) awaitAll(lmq string, publishers, each int) {
 	defer cancel()
 	testutil.Poll(ctx, func() bool { return count() >= publishers*each })
 	next := make([]int, publishers)
-	for _, body := range j.of(lmq) {
+	for _, body := range j.received(lmq) {
 		var p, i int
 		if _, err := fmt.Sscanf(body, "p%d %d", &p, &i); err != nil {
 			continue
 		}
 		if i != next[p] {
-			j.t.Fatalf("%s: message %d of publisher %d came, not %d", lmq, i, p, next[p])
+			j.t.Fatalf("%s: received message %d of publisher %d, want %d", lmq, i, p, next[p])
 		}
 		next[p]++
 	}
 	for p, n := range next {
 		if n != each {
-			j.t.Errorf("%s: %d of %d messages of publisher %d", lmq, n, each, p)
+			j.t.Errorf("%s: received %d of %d messages from publisher %d", lmq, n, each, p)
 		}
 	}
 }

@@ -12,41 +12,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// legal publishes what MQTT allows and RocketMQ may choke on. Each passes through as it is, or is refused; the broker goes on dispatching, and has
-// what was acknowledged after it was killed.
-func (s *site) legal() {
+// checkLegalMessages publishes messages that are valid in MQTT but may cause problems for RocketMQ.
+// Each must be either delivered unchanged or refused. The broker must keep dispatching, and must
+// still have every acknowledged message after it is killed.
+func (s *site) checkLegalMessages() {
 	t := s.t
-	var live, away mqtttest.Inbox
+	var live, offline mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, s.b.TCP, "legal-live", &live).Subscribe(1, "#"))
-	absent := mqtttest.ConnectAsync(t, s.a.TCP, "legal-away", &away, mqtttest.Persistent)
+	absent := mqtttest.ConnectAsync(t, s.a.TCP, "legal-away", &offline, mqtttest.Persistent)
 	testutil.Must(t, absent.Subscribe(1, "#"))
 	absent.Disconnect()
 
-	taken := append(s.topics(&live), s.users(&live)...)
-	taken = append(taken, s.devices()...)
-	for _, w := range taken {
-		s.came(&live, w)
+	accepted := append(s.publishUnusualTopics(&live), s.publishUserProperties(&live)...)
+	accepted = append(accepted, s.publishDeviceTopics()...)
+	for _, w := range accepted {
+		s.expectDelivery(&live, w)
 	}
 	testutil.Must(t, s.c.Broker(0).Kill())
 	testutil.Must(t, s.c.Broker(0).Start())
-	mqtttest.ResumeAsync(t, s.a.TCP, "legal-away", &away)
-	for _, w := range taken {
-		s.came(&away, w)
+	mqtttest.ResumeAsync(t, s.a.TCP, "legal-away", &offline)
+	for _, w := range accepted {
+		s.expectDelivery(&offline, w)
 	}
 	s.canary(&live, "after the kill")
 }
 
-// came waits for a message and compares it.
-func (s *site) came(b *mqtttest.Inbox, want mqtttest.Delivery) {
+// expectDelivery waits for a message and compares it with want.
+func (s *site) expectDelivery(b *mqtttest.Inbox, want mqtttest.Delivery) {
 	s.t.Helper()
 	d, err := b.Await(want.Payload)
 	testutil.Must(s.t, err)
 	if d != want {
-		s.t.Errorf("%.50q came as %.100q with %d bytes of user properties, not as %.100q with %d", d.Payload, d.Topic, d.UserBytes, want.Topic, want.UserBytes)
+		s.t.Errorf("%.50q arrived on %.100q with %d bytes of user properties, want %.100q with %d", d.Payload, d.Topic, d.UserBytes, want.Topic, want.UserBytes)
 	}
 }
 
-// canary shows that the broker dispatches: a message on another topic arrives.
+// canary checks that the broker is still dispatching, by sending a message on another topic.
 func (s *site) canary(b *mqtttest.Inbox, after string) {
 	s.t.Helper()
 	payload := "canary " + after
@@ -55,7 +56,8 @@ func (s *site) canary(b *mqtttest.Inbox, after string) {
 	testutil.Must(s.t, err)
 }
 
-// try publishes p on a connection of its own, and reports whether it was taken. A refusal has a reason code, or ends the connection.
+// try publishes p on a new connection, and reports whether it was accepted. In MQTT 5 a refusal
+// must have a reason code, in either the PUBACK or a DISCONNECT.
 func (s *site) try(p *mqtt.Publish, change ...func(*mqtt.Connect)) bool {
 	s.t.Helper()
 	c := mqtttest.ConnectAsync(s.t, s.a.TCP, "legal", &mqtttest.Inbox{}, change...)
@@ -70,9 +72,10 @@ func (s *site) try(p *mqtt.Publish, change ...func(*mqtt.Connect)) bool {
 	return false
 }
 
-func (s *site) topics(live *mqtttest.Inbox) (taken []mqtttest.Delivery) {
+func (s *site) publishUnusualTopics(live *mqtttest.Inbox) (accepted []mqtttest.Delivery) {
 	long := func(n int) string { return "l/" + strings.Repeat("x", n-2) }
-	// For the longest topic RocketMQ has no room. All others must pass, RocketMQ's own names among them.
+	// Only the longest topic is too large for RocketMQ. All others must be accepted, including
+	// RocketMQ's reserved names.
 	refusable := map[string]bool{long(65_535): true}
 	for i, topic := range []string{
 		"legal/a,b", "a,b/c", ",", "legal/%LMQ%", "%RETRY%legal/x", "%", "TBW102", "broker-a/x", "DefaultCluster", "MQTT_SYS_SESSION/x", "legal/\u0001/\u0002", "legal/\u001f\u007f", "/legal/x", "//", "/",
@@ -81,18 +84,19 @@ func (s *site) topics(live *mqtttest.Inbox) (taken []mqtttest.Delivery) {
 	} {
 		payload := fmt.Sprint("topic ", i)
 		if s.try(&mqtt.Publish{Topic: []byte(topic), Payload: []byte(payload)}) {
-			taken = append(taken, mqtttest.Delivery{Topic: topic, Payload: payload, QoS: 1})
+			accepted = append(accepted, mqtttest.Delivery{Topic: topic, Payload: payload, QoS: 1})
 		} else if !refusable[topic] {
-			s.t.Errorf("a publish to %.80q is refused", topic)
+			s.t.Errorf("a publish to %.80q was refused", topic)
 		}
 	}
 	s.try(&mqtt.Publish{Topic: []byte(long(65_535)), Payload: []byte("3.1.1")}, mqtttest.V311)
 	s.canary(live, "topics")
-	return taken
+	return accepted
 }
 
-// users publishes MQTT 5 user properties around and above what RocketMQ has room for.
-func (s *site) users(live *mqtttest.Inbox) (taken []mqtttest.Delivery) {
+// publishUserProperties publishes MQTT 5 user properties with sizes around and above RocketMQ's
+// limit.
+func (s *site) publishUserProperties(live *mqtttest.Inbox) (accepted []mqtttest.Delivery) {
 	for _, size := range []int{31_000, 32_700, 32_764, 32_767, 32_768, 33_000, 40_000, 50_000, 65_000} {
 		for _, pairs := range []int{1, 100} {
 			payload := fmt.Sprintf("users %d in %d", size, pairs)
@@ -101,21 +105,22 @@ func (s *site) users(live *mqtttest.Inbox) (taken []mqtttest.Delivery) {
 				p.User = append(p.User, mqtt.UserProperty{Key: []byte("DELAY"), Value: []byte(strings.Repeat("v", size/pairs-len("DELAY")))})
 			}
 			if s.try(p) {
-				taken = append(taken, mqtttest.Delivery{Topic: "legal/users", Payload: payload, QoS: 1, UserBytes: size / pairs * pairs})
+				accepted = append(accepted, mqtttest.Delivery{Topic: "legal/users", Payload: payload, QoS: 1, UserBytes: size / pairs * pairs})
 			}
-			// A neighbour in the same batch is not harmed.
+			// Another message in the same batch must not be affected.
 			s.canary(live, payload)
 		}
 	}
-	return taken
+	return accepted
 }
 
-// devices publishes to a thousand first levels, as fleets do whose topics begin with the device's id.
-func (s *site) devices() (taken []mqtttest.Delivery) {
-	const many, together = 1000, 8
+// publishDeviceTopics publishes to a thousand first-level topics, like a fleet whose topics begin
+// with the device ID.
+func (s *site) publishDeviceTopics() (accepted []mqtttest.Delivery) {
+	const many, concurrency = 1000, 8
 	var wg sync.WaitGroup
-	failed := make(chan error, together)
-	for w := range together {
+	failed := make(chan error, concurrency)
+	for w := range concurrency {
 		wg.Go(func() {
 			c, err := mqtttest.OpenAsync(s.a.TCP, fmt.Sprint("devices-", w), &mqtttest.Inbox{})
 			if err != nil {
@@ -123,7 +128,7 @@ func (s *site) devices() (taken []mqtttest.Delivery) {
 				return
 			}
 			defer c.Close()
-			for n := w; n < many && err == nil; n += together {
+			for n := w; n < many && err == nil; n += concurrency {
 				err = c.Publish(fmt.Sprintf("device-%d/state", n), fmt.Sprint("device ", n), 1)
 			}
 			if err != nil {
@@ -138,14 +143,14 @@ func (s *site) devices() (taken []mqtttest.Delivery) {
 	default:
 	}
 	for n := range many {
-		taken = append(taken, mqtttest.Delivery{Topic: fmt.Sprintf("device-%d/state", n), Payload: fmt.Sprint("device ", n), QoS: 1})
+		accepted = append(accepted, mqtttest.Delivery{Topic: fmt.Sprintf("device-%d/state", n), Payload: fmt.Sprint("device ", n), QoS: 1})
 	}
-	s.counted()
-	return taken
+	s.checkTopicCount()
+	return accepted
 }
 
-// counted counts the topics that were made.
-func (s *site) counted() {
+// checkTopicCount checks that the number of RocketMQ topics created is within maxFirstTopics.
+func (s *site) checkTopicCount() {
 	all, err := admin(s.t, s.c).TopicConfigs(s.t.Context(), s.c.Broker(0).Addr)
 	testutil.Must(s.t, err)
 	made := 0
@@ -154,7 +159,7 @@ func (s *site) counted() {
 			made++
 		}
 	}
-	if made == 0 || made > firstLevels {
-		s.t.Errorf("%d topics were made for devices, maxFirstTopics is %d", made, firstLevels)
+	if made == 0 || made > maxFirstTopics {
+		s.t.Errorf("%d topics were created for devices, but maxFirstTopics is %d", made, maxFirstTopics)
 	}
 }

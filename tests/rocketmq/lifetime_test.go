@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Startup, check and doctor warn if sessions can outlive the broker's fileReservedTime, and only
-// then.
+// Startup, check and doctor print a warning if and only if sessions can outlive the broker's
+// fileReservedTime.
 func TestRetentionWarning(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -42,7 +42,7 @@ func TestRetentionWarning(t *testing.T) {
 	}
 }
 
-// A node whose data directory is deleted fails, and says why.
+// A node whose data directory is deleted fails with an error that names the cause.
 func TestDataDirectoryDeleted(t *testing.T) {
 	t.Parallel()
 	c, dir := rocketmqtest.Shared(t), t.TempDir()+"/data"
@@ -50,10 +50,10 @@ func TestDataDirectoryDeleted(t *testing.T) {
 		Client: admin(t, c), Dir: dir, Logger: testkit.Logger(), Prefix: registry.Prefix(c.SystemTopicPrefix()), MaxFirstTopics: 1,
 	})
 	testutil.Must(t, err)
-	defer func() { _ = s.Close() }() // it has failed
+	defer func() { _ = s.Close() }() // the store has failed, so Close returns an error
 	testutil.Must(t, os.Rename(dir, dir+".removed"))
 	testutil.Eventually(t, "the store fails", func() bool { return s.Err() != nil })
 	if !strings.Contains(s.Err().Error(), "was deleted, moved or replaced") {
-		t.Errorf("the error is %v", s.Err())
+		t.Errorf("unexpected error: %v", s.Err())
 	}
 }

@@ -17,28 +17,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// fleet is devices at three nodes whose RocketMQ loses its data: each node has a subscriber that stays connected, and one with a session that is away.
+// fleet is a set of devices on three nodes whose RocketMQ cluster loses its data. Each node has one
+// subscriber that stays connected and one with an offline session.
 type fleet struct {
 	t       *testing.T
 	c       *rocketmqtest.Cluster
 	nodes   []*broker.Broker
-	devices []*mqtttest.Async // one that publishes, at each node
-	live    []*mqtttest.Inbox // of subscribers that stay connected: at each node one with a session, and at the first one of #
-	away    []*mqtttest.Inbox
-	kept    map[string]string // retained messages
+	devices []*mqtttest.Async // one publisher per node
+	// Inboxes of the connected subscribers: one persistent session per node, and a subscriber to #
+	// on the first node.
+	live     []*mqtttest.Inbox
+	offline  []*mqtttest.Inbox
+	retained map[string]string // the expected retained messages
 }
 
-// RocketMQ's data is dropped under nodes that run, and then put back to what it was before: every client is served again, and nobody has to start a node again.
+// RocketMQ's data is deleted while nodes are running, and later restored from an old backup. In
+// both cases every client is served again without a node restart.
 func TestDataIsLost(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
-	f := &fleet{t: t, c: c, kept: map[string]string{}}
+	f := &fleet{t: t, c: c, retained: map[string]string{}}
 	console := porttest.Addr(t)
 	for _, setting := range []string{broker.ConsoleAt(console), "consolePort=off", "consolePort=off"} {
 		f.nodes = append(f.nodes, broker.Start(t, nodeOptions(c, "enableMetaModule=true", setting)))
 	}
 	broker.MustCall(t, console, http.MethodPost, "/bans", `{"kind":"client","value":"stolen"}`)
-	f.begin()
-	f.isServed("at first")
+	f.connectAll()
+	f.checkServed("initially")
 
 	server := c.Broker(0)
 	testutil.Must(t, server.Kill())
@@ -46,13 +50,13 @@ func TestDataIsLost(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, server.Start())
 	f.retain("today")
-	f.isServed("today")
+	f.checkServed("today")
 
 	testutil.Must(t, server.Kill())
 	testutil.Must(t, server.LoseStore())
 	testutil.Must(t, server.Start())
-	f.isServed("dropped")
-	f.isTold()
+	f.checkServed("dropped")
+	f.checkLossLogged()
 	f.retain("anew")
 	fresh := broker.Start(t, nodeOptions(c))
 	testutil.Eventually(t, "a new node gets the ban that RocketMQ had lost", func() bool {
@@ -67,18 +71,18 @@ func TestDataIsLost(t *testing.T) {
 	testutil.Must(t, server.Kill())
 	testutil.Must(t, server.RestoreStore(yesterday))
 	testutil.Must(t, server.Start())
-	f.isServed("restored")
-	f.isTold()
+	f.checkServed("restored")
+	f.checkLossLogged()
 }
 
-// begin has all devices connect.
-func (f *fleet) begin() {
+// connectAll connects all devices.
+func (f *fleet) connectAll() {
 	for i, n := range f.nodes {
 		f.devices = append(f.devices, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-device-", i), &mqtttest.Inbox{}))
 		f.live = append(f.live, &mqtttest.Inbox{})
 		testutil.Must(f.t, mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-live-", i), f.live[i], mqtttest.Persistent).Subscribe(2, "lost/#"))
-		f.away = append(f.away, &mqtttest.Inbox{})
-		c := mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-away-", i), f.away[i], mqtttest.Persistent)
+		f.offline = append(f.offline, &mqtttest.Inbox{})
+		c := mqtttest.ConnectAsync(f.t, n.TCP, fmt.Sprint("lost-away-", i), f.offline[i], mqtttest.Persistent)
 		testutil.Must(f.t, c.Subscribe(1, "lost/#"))
 		c.Disconnect()
 	}
@@ -87,41 +91,44 @@ func (f *fleet) begin() {
 	f.retain("yesterday")
 }
 
-// retain has each node retain a message.
+// retain publishes a retained message through each node.
 func (f *fleet) retain(what string) {
 	f.t.Helper()
 	for i, d := range f.devices {
 		topic := fmt.Sprint("lost/kept/", what, "/", i)
-		f.soon("retain "+topic, func() error { return mqtttest.Wait(d.Retain(topic, what, 1), topic) })
-		f.kept[topic] = what
+		f.retry("retain "+topic, func() error { return mqtttest.Wait(d.Retain(topic, what, 1), topic) })
+		f.retained[topic] = what
 	}
-	retains(f.t, what, "lost/kept/#", f.kept, f.nodes...) // what no node has read is lost with the broker's store
+	// Wait until the nodes have read the messages, because any that no node has read are lost with
+	// the broker's store.
+	expectRetained(f.t, what, "lost/kept/#", f.retained, f.nodes...)
 }
 
-// soon tries until it works, as devices do.
-func (f *fleet) soon(what string, do func() error) {
+// retry calls do until it succeeds, as a device would.
+func (f *fleet) retry(what string, do func() error) {
 	f.t.Helper()
 	var err error
 	testutil.Eventually(f.t, what, func() bool { err = do(); return err == nil }, func() string { return fmt.Sprint(err) })
 }
 
-// isTold demands that the log of each node says what happened.
-func (f *fleet) isTold() {
+// checkLossLogged checks that every node logs the data loss.
+func (f *fleet) checkLossLogged() {
 	f.t.Helper()
 	for i, n := range f.nodes {
 		if !strings.Contains(n.Log(), "RocketMQ lost data") {
-			f.t.Errorf("node %d does not say that RocketMQ lost data:\n%s", i, n.Log())
+			f.t.Errorf("node %d did not log that RocketMQ lost data:\n%s", i, n.Log())
 		}
 	}
 }
 
-// isServed demands that everybody is served: who is connected, who comes back to another node, who is new, and who comes to a node that begins with nothing.
-func (f *fleet) isServed(what string) {
+// checkServed checks that all clients are served: connected clients, clients that resume on another
+// node, new clients, and clients of a node that starts with an empty data directory.
+func (f *fleet) checkServed(what string) {
 	f.t.Helper()
 	began := time.Now()
 	payload := func(i int) string { return fmt.Sprint(what, " ", i) }
 	for i, d := range f.devices {
-		f.soon("publish at node "+fmt.Sprint(i), func() error { return d.Publish(fmt.Sprint("lost/", i), payload(i), byte(1+i%2)) })
+		f.retry("publish at node "+fmt.Sprint(i), func() error { return d.Publish(fmt.Sprint("lost/", i), payload(i), byte(1+i%2)) })
 	}
 	arrive := func(b *mqtttest.Inbox) {
 		f.t.Helper()
@@ -133,27 +140,27 @@ func (f *fleet) isServed(what string) {
 	for _, b := range f.live {
 		arrive(b)
 	}
-	f.t.Logf("%s: those who are connected are served after %v", what, time.Since(began).Round(time.Millisecond))
+	f.t.Logf("%s: connected clients were served after %v", what, time.Since(began).Round(time.Millisecond))
 	nodes := append([]*broker.Broker{broker.Start(f.t, nodeOptions(f.c, "enableMetaModule=true"))}, f.nodes...)
-	for i, box := range f.away {
+	for i, box := range f.offline {
 		c := mqtttest.ResumeAsync(f.t, nodes[i].TCP, fmt.Sprint("lost-away-", i), box)
 		if !c.SessionPresent {
-			f.t.Errorf("%s: the session of lost-away-%d is gone", what, i)
+			f.t.Errorf("%s: the session of lost-away-%d was lost", what, i)
 		}
 		arrive(box)
 		c.Disconnect()
 	}
-	f.t.Logf("%s: those who come back are served after %v", what, time.Since(began).Round(time.Millisecond))
+	f.t.Logf("%s: returning clients were served after %v", what, time.Since(began).Round(time.Millisecond))
 	for i, n := range nodes {
 		box := &mqtttest.Inbox{}
 		c := mqtttest.ResumeAsync(f.t, n.TCP, fmt.Sprint("lost-new-", what, i), box)
 		testutil.Must(f.t, c.Subscribe(1, "+/new"))
-		f.soon("publish", func() error { return f.devices[0].Publish("lost/new", payload(i), 1) })
+		f.retry("publish", func() error { return f.devices[0].Publish("lost/new", payload(i), 1) })
 		_, err := box.Await(payload(i))
 		testutil.Must(f.t, err)
 		c.Disconnect()
 	}
-	retains(f.t, what, "lost/kept/#", f.kept, nodes...)
+	expectRetained(f.t, what, "lost/kept/#", f.retained, nodes...)
 	nodes[0].Stop()
-	f.t.Logf("%s: all are served after %v", what, time.Since(began).Round(time.Millisecond))
+	f.t.Logf("%s: all clients were served after %v", what, time.Since(began).Round(time.Millisecond))
 }

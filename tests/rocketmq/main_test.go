@@ -1,5 +1,6 @@
-// Package rocketmq runs processes of the broker in front of real RocketMQ servers, meta module off: what a client of one node publishes
-// must reach those of all, whatever becomes of brokers, name servers and nodes meanwhile.
+// Package rocketmq runs nodes on real RocketMQ servers, with the meta module off by default. It
+// tests that a message published on one node reaches the subscribers on all nodes, despite failures
+// of brokers, name servers and nodes.
 package rocketmq
 
 import (
@@ -20,8 +21,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-// node starts a node that does not fail. On a cluster of the test's own it has the production
-// timers, because such a test is about failures of RocketMQ.
+// node starts a node for a test in which no node fails. On a private cluster it uses the production
+// timers, because such tests are about RocketMQ failures.
 func node(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
 	t.Helper()
 	o := nodeOptions(c, set...)
@@ -31,22 +32,22 @@ func node(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
 	return broker.Start(t, o)
 }
 
-// mortalNode starts a node for a test in which some node is killed or paused.
-func mortalNode(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
+// failoverNode starts a node for a test in which some node is killed or paused.
+func failoverNode(t *testing.T, c *rocketmqtest.Cluster, set ...string) *broker.Broker {
 	t.Helper()
 	o := nodeOptions(c, set...)
 	o.Timers = broker.Failover()
 	return broker.Start(t, o)
 }
 
-// nodeOptions are those of a node with the meta module off and the production timers.
+// nodeOptions returns the options for a node with the meta module off and the production timers.
 func nodeOptions(c *rocketmqtest.Cluster, set ...string) broker.Options {
-	// Control characters: RocketMQ has to bear every topic that MQTT allows.
+	// Allow control characters, because RocketMQ must handle every topic that MQTT allows.
 	set = append([]string{"localAddress=127.0.0.1", "allowControlCharacters=true"}, set...)
 	return broker.Options{Kind: broker.Rocketmqtt, Cluster: c, Set: set, Exporter: true}
 }
 
-// admin is a client of RocketMQ itself.
+// admin returns a client that talks to RocketMQ directly.
 func admin(t *testing.T, c *rocketmqtest.Cluster) *remoting.Client {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
@@ -55,7 +56,7 @@ func admin(t *testing.T, c *rocketmqtest.Cluster) *remoting.Client {
 	return client
 }
 
-// metric reads one number of a node's /metrics, by its name without the prefix of all.
+// metric returns the value of one of a node's metrics. name omits the "rocketmqtt_" prefix.
 func metric(t testing.TB, b *broker.Broker, name string) float64 {
 	t.Helper()
 	client := http.Client{Timeout: testutil.Timeout, Transport: &http.Transport{DisableKeepAlives: true}}

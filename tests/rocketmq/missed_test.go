@@ -17,17 +17,18 @@ import (
 )
 
 const (
-	workers   = 12  // clients side by side, on each node
-	newTopics = 100 // tries at most that make a RocketMQ topic
+	workers   = 12  // number of concurrent clients on each node
+	newTopics = 100 // maximum number of attempts that create a RocketMQ topic
 )
 
-// Whoever has been told that a subscription is there gets what is published from then on, at whatever node: to filters never seen before, in
-// topics that exist, that do not yet, and in the one for all others. RocketMQ is as it is installed.
+// After SUBACK, a subscriber receives every matching message that is published on any node. The
+// test uses filters that were never seen before, on existing RocketMQ topics, on topics that do not
+// exist yet, and on the default topic. RocketMQ has its stock configuration.
 func TestNoneMissed(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
-	stock(t, c)
-	tr := &tries{t: t, total: testutil.Size(t, 300, 1500), seed: testutil.Seed(t)}
+	checkStockConfig(t, c)
+	tr := &attempts{t: t, total: testutil.Size(t, 300, 1500), seed: testutil.Seed(t)}
 	for range 3 {
 		tr.nodes = append(tr.nodes, node(t, c))
 	}
@@ -37,38 +38,38 @@ func TestNoneMissed(t *testing.T) {
 		wg.Go(func() { tr.work(w) })
 	}
 	wg.Wait()
-	t.Logf("%d tries, %d with a new topic, in %v; longest from SUBACK to the message %v", tr.total, min(tr.made.Load(), tr.newMost()),
+	t.Logf("%d attempts, %d with a new topic, in %v; longest time from SUBACK to delivery %v", tr.total, min(tr.made.Load(), tr.maxNewTopics()),
 		time.Since(began).Round(time.Millisecond), time.Duration(tr.longest.Load()).Round(time.Millisecond))
 }
 
-// stock makes sure that the brokers know nothing of light queues.
-func stock(t *testing.T, c *rocketmqtest.Cluster) {
+// checkStockConfig checks that LMQs are disabled on the broker.
+func checkStockConfig(t *testing.T, c *rocketmqtest.Cluster) {
 	t.Helper()
 	conf, err := admin(t, c).BrokerConfig(t.Context(), c.Broker(0).Addr)
 	testutil.Must(t, err)
 	for _, key := range []string{"enableLmq", "enableMultiDispatch"} {
 		if conf[key] != "false" {
-			t.Fatalf("the broker has %s=%q, not false", key, conf[key])
+			t.Fatalf("the broker has %s=%q, want false", key, conf[key])
 		}
 	}
 }
 
-type tries struct {
+type attempts struct {
 	t     *testing.T
 	nodes []*broker.Broker
 	total int
 	seed  uint64
 
-	taken   atomic.Int64 // tries that were begun
-	made    atomic.Int64 // topics asked for
-	longest atomic.Int64 // ns from SUBACK to delivery
+	started atomic.Int64 // number of attempts started
+	made    atomic.Int64 // number of new topics requested
+	longest atomic.Int64 // longest time from SUBACK to delivery, in nanoseconds
 }
 
-// newMost is how many tries may make a topic.
-func (tr *tries) newMost() int64 { return min(newTopics, int64(tr.total/25)) }
+// maxNewTopics returns how many attempts may create a topic.
+func (tr *attempts) maxNewTopics() int64 { return min(newTopics, int64(tr.total/25)) }
 
-// work has one client on each node, and tries until all tries are done, or one has failed.
-func (tr *tries) work(w int) {
+// work connects one client to each node, and runs attempts until all are done or one has failed.
+func (tr *attempts) work(w int) {
 	boxes := make([]*mqtttest.Inbox, len(tr.nodes))
 	clients := make([]*mqtttest.Async, len(tr.nodes))
 	for i, n := range tr.nodes {
@@ -86,7 +87,7 @@ func (tr *tries) work(w int) {
 		clients[i] = c
 	}
 	for !tr.t.Failed() {
-		i := int(tr.taken.Add(1) - 1)
+		i := int(tr.started.Add(1) - 1)
 		if i >= tr.total {
 			break
 		}
@@ -95,39 +96,40 @@ func (tr *tries) work(w int) {
 		}
 	}
 	for i, b := range boxes {
-		if err := once(b); err != nil {
+		if err := checkOnce(b); err != nil {
 			tr.t.Errorf("client on node %d: %v", i, err)
 		}
 	}
 }
 
-// once finds what came twice at QoS 2.
-func once(b *mqtttest.Inbox) error {
+// checkOnce returns an error if a QoS 2 message arrived twice.
+func checkOnce(b *mqtttest.Inbox) error {
 	seen := map[string]bool{}
 	for _, d := range b.Deliveries() {
 		if d.QoS == 2 && seen[d.Payload] {
-			return fmt.Errorf("QoS 2 came twice: %s on %.200q", d.Payload, d.Topic)
+			return fmt.Errorf("a QoS 2 message arrived twice: %s on %.200q", d.Payload, d.Topic)
 		}
 		seen[d.Payload] = seen[d.Payload] || d.QoS == 2
 	}
 	return nil
 }
 
-// aim is a subscription and a topic that it matches.
-type aim struct{ filter, topic string }
+// target is a topic filter and a topic that it matches.
+type target struct{ filter, topic string }
 
-// try subscribes on one node or more, and publishes on another one.
-func (tr *tries) try(i int, clients []*mqtttest.Async) error {
+// try subscribes on one or more nodes, and publishes on another node.
+func (tr *attempts) try(i int, clients []*mqtttest.Async) error {
 	r := rand.New(rand.NewPCG(tr.seed, uint64(i)))
-	a := tr.aim(i, r)
+	a := tr.randomTarget(i, r)
 	nodes := r.Perm(len(clients))
 	subscribers := nodes[:1]
-	if r.IntN(4) == 0 && !strings.HasPrefix(a.filter, "$share/") { // of a group one gets it
-		subscribers = nodes // the publisher's node, and the third one too
+	// only one member of a group would receive the message
+	if r.IntN(4) == 0 && !strings.HasPrefix(a.filter, "$share/") {
+		subscribers = nodes // all nodes, including the publisher's
 	}
 	publisher := clients[nodes[1]]
 	granted, qos := byte(r.IntN(3)), byte(r.IntN(3))
-	what := fmt.Sprintf("try %d: subscribed at QoS %d to %q on %v, published at QoS %d to %q on %d", i, granted, a.filter, subscribers, qos, a.topic, nodes[1])
+	what := fmt.Sprintf("attempt %d: subscribed at QoS %d to %q on %v, published at QoS %d to %q on %d", i, granted, a.filter, subscribers, qos, a.topic, nodes[1])
 
 	for _, s := range subscribers {
 		if err := clients[s].SubscribeRetrying(granted, a.filter); err != nil {
@@ -142,7 +144,7 @@ func (tr *tries) try(i int, clients []*mqtttest.Async) error {
 			return fmt.Errorf("%s: node %d: %w", what, s, err)
 		}
 	}
-	tr.took(time.Since(began))
+	tr.recordLatency(time.Since(began))
 	if err := mqtttest.Wait(put, "publish"); err != nil {
 		return fmt.Errorf("%s: %w", what, err)
 	}
@@ -154,18 +156,18 @@ func (tr *tries) try(i int, clients []*mqtttest.Async) error {
 	return nil
 }
 
-func (tr *tries) arrived(c *mqtttest.Async, a aim, payload string, qos byte) error {
+func (tr *attempts) arrived(c *mqtttest.Async, a target, payload string, qos byte) error {
 	d, err := c.Inbox.Await(payload)
 	switch {
 	case err != nil:
 		return err
 	case d.Topic != a.topic || d.QoS != qos:
-		return fmt.Errorf("came as %.200q at QoS %d, not %d", d.Topic, d.QoS, qos)
+		return fmt.Errorf("arrived on %.200q at QoS %d, want QoS %d", d.Topic, d.QoS, qos)
 	}
 	return nil
 }
 
-func (tr *tries) took(d time.Duration) {
+func (tr *attempts) recordLatency(d time.Duration) {
 	for {
 		old := tr.longest.Load()
 		if int64(d) <= old || tr.longest.CompareAndSwap(old, int64(d)) {
@@ -174,42 +176,45 @@ func (tr *tries) took(d time.Duration) {
 	}
 }
 
-// first is a first level: one that exists, mostly, or one that does not, or one that can have no topic of its own.
-func (tr *tries) first(i int, r *rand.Rand) string {
+// firstLevel picks a first-level topic. It is usually an existing one, and otherwise a new one or
+// one that is not a valid RocketMQ topic name.
+func (tr *attempts) firstLevel(i int, r *rand.Rand) string {
 	switch n := r.IntN(20); {
-	case n == 0 && tr.made.Add(1) <= tr.newMost():
+	case n == 0 && tr.made.Add(1) <= tr.maxNewTopics():
 		return fmt.Sprint("new-", i)
 	case n < 6:
-		return fmt.Sprintf("gerät.%d", i) // in MQTT_DEFAULT
+		return fmt.Sprintf("gerät.%d", i) // stored in MQTT_DEFAULT
 	}
 	return fmt.Sprint("pool-", r.IntN(6))
 }
 
-// aim makes up a filter that nobody has used, but for "#".
-func (tr *tries) aim(i int, r *rand.Rand) aim {
-	f := tr.first(i, r)
+// randomTarget generates a filter that has never been used before, except that it sometimes returns
+// "#".
+func (tr *attempts) randomTarget(i int, r *rand.Rand) target {
+	f := tr.firstLevel(i, r)
 	switch r.IntN(10) {
 	case 0:
-		return aim{fmt.Sprintf("%s/+/p%d", f, i), fmt.Sprintf("%s/any/p%d", f, i)}
+		return target{fmt.Sprintf("%s/+/p%d", f, i), fmt.Sprintf("%s/any/p%d", f, i)}
 	case 1:
-		return aim{fmt.Sprintf("%s/h%d/#", f, i), fmt.Sprintf("%s/h%d/a/b", f, i)}
+		return target{fmt.Sprintf("%s/h%d/#", f, i), fmt.Sprintf("%s/h%d/a/b", f, i)}
 	case 2:
-		return aim{fmt.Sprintf("%s/l%d/#", f, i), fmt.Sprintf("%s/l%d", f, i)} // the level above, too
+		// # also matches the parent level
+		return target{fmt.Sprintf("%s/l%d/#", f, i), fmt.Sprintf("%s/l%d", f, i)}
 	case 3:
-		return aim{fmt.Sprintf("+/w%d/#", i), fmt.Sprintf("%s/w%d/x", f, i)}
+		return target{fmt.Sprintf("+/w%d/#", i), fmt.Sprintf("%s/w%d/x", f, i)}
 	case 4:
-		return aim{fmt.Sprintf("$share/g%d/%s/s%d/+", i, f, i), fmt.Sprintf("%s/s%d/x", f, i)}
+		return target{fmt.Sprintf("$share/g%d/%s/s%d/+", i, f, i), fmt.Sprintf("%s/s%d/x", f, i)}
 	case 5:
-		return aim{fmt.Sprintf("/%s/%d", f, i), fmt.Sprintf("/%s/%d", f, i)}
+		return target{fmt.Sprintf("/%s/%d", f, i), fmt.Sprintf("/%s/%d", f, i)}
 	case 6:
-		return aim{fmt.Sprintf("/+/%d", i), fmt.Sprintf("/%s/%d", f, i)}
+		return target{fmt.Sprintf("/+/%d", i), fmt.Sprintf("/%s/%d", f, i)}
 	case 7:
 		deep := strings.Repeat("/d", 60)
-		return aim{fmt.Sprintf("%s%s/%d", f, deep, i), fmt.Sprintf("%s%s/%d", f, deep, i)}
+		return target{fmt.Sprintf("%s%s/%d", f, deep, i), fmt.Sprintf("%s%s/%d", f, deep, i)}
 	case 8:
 		if r.IntN(5) == 0 {
-			return aim{"#", fmt.Sprintf("%s/n%d", f, i)}
+			return target{"#", fmt.Sprintf("%s/n%d", f, i)}
 		}
 	}
-	return aim{fmt.Sprintf("%s/e/%d", f, i), fmt.Sprintf("%s/e/%d", f, i)}
+	return target{fmt.Sprintf("%s/e/%d", f, i), fmt.Sprintf("%s/e/%d", f, i)}
 }

@@ -20,8 +20,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// mixed has a Java proxy and nodes serve clients at the same time: whoever publishes, at either side, subscribers at both have it once. And clients move.
-func (s *lmqSite) mixed(java *javaNode) {
+// checkMixed runs a Java proxy and nodes at the same time. A message published on either side
+// reaches the subscribers on both sides exactly once, and clients can move between the sides.
+func (s *lmqSite) checkMixed(java *javaNode) {
 	t := s.t
 	for _, topic := range []string{"mixed", "mqtt_client_retry"} {
 		testutil.Must(t, s.rmq.CreateTopic(t.Context(), s.addr, remoting.TopicConfig{Topic: topic, ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead | remoting.PermWrite}))
@@ -31,57 +32,59 @@ func (s *lmqSite) mixed(java *javaNode) {
 	set := []string{"staticFirstTopics=mixed", "clientRetryTopic=mqtt_client_retry"}
 	m := &mixedSite{lmqSite: s, java: java, nodes: [2]*broker.Broker{s.node(set...), s.node(set...)}}
 	m.pub = mqtttest.ConnectAsync(t, m.nodes[1].TCP, "mixed-pub", &mqtttest.Inbox{})
-	m.live()
-	m.stranger()
-	m.moves("mover", "mixed/m", "%LMQ%mixed%m%")
-	m.moves("wild", "mixed/+", "%LMQ%mixed%+%")
-	m.spelled()
-	m.surveyed("Java proxies run (", "clients with places in light queues: ")
+	m.checkLive()
+	m.checkNewClient()
+	m.checkMove("mover", "mixed/m", "%LMQ%mixed%m%")
+	m.checkMove("wild", "mixed/+", "%LMQ%mixed%+%")
+	m.checkTrailingSlash()
+	m.checkSurvey("Java proxies run (", "clients with places in light queues: ")
 	for _, n := range m.nodes {
 		n.Stop()
 	}
-	m.switched(set)
+	m.checkMigration(set)
 }
 
-// surveyed looks at what rocketmqtt check says of the Java proxies.
-func (m *mixedSite) surveyed(want ...string) {
+// checkSurvey checks what "rocketmqtt check" reports about the Java proxies.
+func (m *mixedSite) checkSurvey(want ...string) {
 	m.t.Helper()
 	lines, err := survey.Survey(m.t.Context(), m.rmq)
 	testutil.Must(m.t, err)
 	said := strings.Join(lines, "\n")
 	for _, w := range want {
 		if !strings.Contains(said, w) {
-			m.t.Errorf("the survey says\n%s\nand not %q", said, w)
+			m.t.Errorf("the survey reports\n%s\nwhich does not contain %q", said, w)
 		}
 	}
 	if lost := strings.Contains(said, "loses entries"); lost != (m.c.Version() == rocketmqtest.V514) {
-		m.t.Errorf("of RocketMQ %s the survey says\n%s", m.c.Version(), said)
+		m.t.Errorf("wrong warning about lost entries for RocketMQ %s:\n%s", m.c.Version(), said)
 	}
 }
 
-// spelled has a client go from the Java proxy to a node and back whose topic ends in a slash: there that is the topic without one too, here it is not. What it has not had here it has
-// when it is back.
-func (m *mixedSite) spelled() {
+// checkTrailingSlash moves a client whose topic ends in a slash from the Java proxy to a node and
+// back. The Java proxy ignores the trailing slash, but a node treats the two spellings as different
+// topics. Back on the Java proxy, the client receives the messages that the node did not deliver.
+func (m *mixedSite) checkTrailingSlash() {
 	const id, filter = "speller", "mixed/s/"
 	m.java.do("subscribe", id, filter)
-	had := m.says(filter, 2)
+	had := m.publish(filter, 2)
 	m.java.await(id+" "+filter, had)
 	m.java.do("disconnect", id)
 	var box mqtttest.Inbox
 	c := mqtttest.ConnectAsync(m.t, m.nodes[0].TCP, id, &box, mqtttest.Persistent)
 	testutil.Must(m.t, c.Subscribe(1, filter))
-	here := m.says(filter, 2)
-	there := m.says("mixed/s", 3)
-	hasOnce(m.t, &box, append(here, m.says(filter, 2)...))
-	testutil.Must(m.t, c.Publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
+	here := m.publish(filter, 2)
+	there := m.publish("mixed/s", 3)
+	expectExactly(m.t, &box, append(here, m.publish(filter, 2)...))
+	// This round trip ensures that the node has read all earlier acknowledgments.
+	testutil.Must(m.t, c.Publish("mixed/p2p/nobody", "", 1))
 	c.Disconnect()
-	testutil.Eventually(m.t, "its offset has followed it", func() bool {
+	testutil.Eventually(m.t, "the client's LMQ offset is updated", func() bool {
 		at, err := m.rmq.ConsumerOffset(m.t.Context(), m.addr, "%LMQ%"+id, "%LMQ%mixed%s%", 0)
 		return err == nil && at == 4
 	})
 	m.java.do("subscribe", id, filter)
-	testutil.Eventually(m.t, "it has what it had not here", func() bool {
-		got := m.java.of(id + " " + filter)
+	testutil.Eventually(m.t, "the client receives the messages that the node did not deliver", func() bool {
+		got := m.java.received(id + " " + filter)
 		return !slices.ContainsFunc(there, func(payload string) bool { return !slices.Contains(got, payload) })
 	}, m.java.state)
 	m.java.do("disconnect", id)
@@ -96,8 +99,9 @@ type mixedSite struct {
 	n     int
 }
 
-// says has n messages published to a topic, at either side by turns, and returns them.
-func (m *mixedSite) says(topic string, n int) []string {
+// publish publishes n messages to a topic, alternating between a node and the Java proxy, and
+// returns their payloads.
+func (m *mixedSite) publish(topic string, n int) []string {
 	m.t.Helper()
 	var said []string
 	for range n {
@@ -113,92 +117,97 @@ func (m *mixedSite) says(topic string, n int) []string {
 	return said
 }
 
-// live has both sides subscribe to a topic, a filter, and what is addressed to a client.
-func (m *mixedSite) live() {
+// checkLive checks live delivery on both sides, for an exact topic, a wildcard filter and P2P
+// messages.
+func (m *mixedSite) checkLive() {
 	m.java.do("subscribe", "jc", "mixed/a")
 	m.java.do("subscribe", "jc", "mixed/+")
 	var boxes [2]mqtttest.Inbox
 	for i, n := range m.nodes {
 		testutil.Must(m.t, mqtttest.ConnectAsync(m.t, n.TCP, fmt.Sprint("gc", i), &boxes[i]).Subscribe(2, []string{"mixed/a", "mixed/+"}[i]))
 	}
-	said := m.says("mixed/a", 12)
+	said := m.publish("mixed/a", 12)
 	m.java.await("jc mixed/a", said)
 	m.java.await("jc mixed/+", said)
-	m.java.await("jc /p2p/jc/", m.says("mixed/p2p/jc", 4))
+	m.java.await("jc /p2p/jc/", m.publish("mixed/p2p/jc", 4))
 	for i := range boxes {
-		hasOnce(m.t, &boxes[i], slices.Concat(said, m.says(fmt.Sprint("mixed/p2p/gc", i), 4)))
+		expectExactly(m.t, &boxes[i], slices.Concat(said, m.publish(fmt.Sprint("mixed/p2p/gc", i), 4)))
 	}
 	m.java.do("disconnect", "jc")
 }
 
-// stranger subscribes at a node, and was never at a Java proxy: it gets nothing that is older, and brokers have nothing new because of it.
-func (m *mixedSite) stranger() {
+// checkNewClient subscribes on a node with a client that never used a Java proxy. The client
+// receives no old messages, and no LMQs or offsets are created for it on the broker.
+func (m *mixedSite) checkNewClient() {
 	t := m.t
 	var box mqtttest.Inbox
 	c := mqtttest.ConnectAsync(t, m.nodes[0].TCP, "stranger", &box, mqtttest.Persistent)
 	testutil.Must(t, c.Subscribe(1, "mixed/a", "mixed/silent"))
-	hasOnce(t, &box, m.says("mixed/a", 2))
+	expectExactly(t, &box, m.publish("mixed/a", 2))
 	for _, lmq := range []string{"%LMQ%mixed%silent%", "%LMQ%%p2p%stranger%", "%LMQ%%retry%stranger%"} {
 		if _, err := os.Stat(filepath.Join(m.c.Broker(0).StoreDir(), "consumequeue", lmq)); !errors.Is(err, fs.ErrNotExist) {
-			t.Errorf("%s: %v, want that it is not there", lmq, err)
+			t.Errorf("%s: %v, want it not to exist", lmq, err)
 		}
 		if at, err := m.rmq.ConsumerOffset(t.Context(), m.addr, "%LMQ%stranger", lmq, 0); at != 0 || err != nil && !errors.Is(err, remoting.ErrNoOffset) {
 			t.Errorf("%s: offset %d, %v", lmq, at, err)
 		}
 	}
 	if _, err := os.Stat(filepath.Join(m.c.Broker(0).StoreDir(), "consumequeue", "%LMQ%mixed%a%")); err != nil {
-		t.Errorf("light queues are somewhere else: %v", err)
+		t.Errorf("LMQs are not in the expected directory: %v", err)
 	}
 }
 
-// moves has a client go from the Java proxy to a node and back. At each it gets what it has not had at the other, once, and then what is new; so with what is
-// addressed to it, and with what it has not acknowledged.
-func (m *mixedSite) moves(id, filter, lmq string) {
+// checkMove moves a client from the Java proxy to a node and back. On each side the client first
+// receives, exactly once, the messages that it did not get on the other side, and then new ones.
+// The same applies to its P2P messages and to messages that it left unacknowledged.
+func (m *mixedSite) checkMove(id, filter, lmq string) {
 	t := m.t
 	own, p2p := "mixed/m", "mixed/p2p/"+id
 	m.java.do("subscribe", id, filter)
-	had := m.says(own, 6)
-	testutil.Eventually(t, "it has had the first ones", func() bool { return slices.Contains(m.java.of(id+" "+filter), had[5]) })
-	m.java.await(id+" /p2p/"+id+"/", m.says(p2p, 3))
+	had := m.publish(own, 6)
+	testutil.Eventually(t, "the client receives the first messages", func() bool { return slices.Contains(m.java.received(id+" "+filter), had[5]) })
+	m.java.await(id+" /p2p/"+id+"/", m.publish(p2p, 3))
 	m.java.do("park", id, own, "acknowledged there")
 	m.java.await(id+" /retry/"+id+"/", []string{"acknowledged there"})
 	m.java.do("disconnect", id)
 	m.java.do("park", id, own, id+" has not acknowledged it")
-	missed := slices.Concat([]string{id + " has not acknowledged it"}, m.says(p2p, 5), m.says(own, 70))
+	missed := slices.Concat([]string{id + " has not acknowledged it"}, m.publish(p2p, 5), m.publish(own, 70))
 
 	var box mqtttest.Inbox
 	c := mqtttest.ConnectAsync(t, m.nodes[0].TCP, id, &box, mqtttest.Persistent)
 	testutil.Must(t, c.Subscribe(2, filter))
-	hasOnce(t, &box, missed)
-	news := slices.Concat(m.says(own, 4), m.says(p2p, 2))
-	hasOnce(t, &box, slices.Concat(missed, news))
+	expectExactly(t, &box, missed)
+	news := slices.Concat(m.publish(own, 4), m.publish(p2p, 2))
+	expectExactly(t, &box, slices.Concat(missed, news))
 	if all := box.Deliveries(); len(all) > len(missed) && !slices.Contains(news, all[len(missed)].Payload) || all[0].Payload != missed[0] {
-		t.Errorf("%q came first, and %q behind what was new", all[0].Payload, all[len(missed)].Payload)
+		t.Errorf("wrong order: %q arrived first, and %q arrived where the new messages should begin", all[0].Payload, all[len(missed)].Payload)
 	}
-	testutil.Must(t, c.Publish("mixed/p2p/nobody", "", 1)) // before the answer it has acknowledged all that came
+	// This round trip ensures that the node has read all earlier acknowledgments.
+	testutil.Must(t, c.Publish("mixed/p2p/nobody", "", 1))
 	c.Disconnect()
 	for _, name := range []string{lmq, "%LMQ%%p2p%" + id + "%", "%LMQ%%retry%" + id + "%"} {
-		testutil.Eventually(t, "its offset has followed it", func() bool {
+		testutil.Eventually(t, "the client's LMQ offset is updated", func() bool {
 			at, err := m.rmq.ConsumerOffset(t.Context(), m.addr, "%LMQ%"+id, name, 0)
-			return err == nil && at == m.max(name)
+			return err == nil && at == m.maxOffset(name)
 		})
 	}
 
-	before := len(m.java.of(id + " " + filter))
-	back := m.says(own, 6)
+	before := len(m.java.received(id + " " + filter))
+	back := m.publish(own, 6)
 	m.java.do("subscribe", id, filter)
-	back = append(back, m.says(own, 2)...)
-	testutil.Eventually(t, "it has what came meanwhile", func() bool { return len(m.java.of(id+" "+filter)) >= before+8 }, m.java.state)
-	if got := m.java.of(id + " " + filter)[before:]; !slices.Equal(got, back) {
-		t.Errorf("back at the Java proxy it got %q, want %q", got, back)
+	back = append(back, m.publish(own, 2)...)
+	testutil.Eventually(t, "the client receives the messages published while it was offline", func() bool { return len(m.java.received(id+" "+filter)) >= before+8 }, m.java.state)
+	if got := m.java.received(id + " " + filter)[before:]; !slices.Equal(got, back) {
+		t.Errorf("back on the Java proxy, the client got %q, want %q", got, back)
 	}
 	m.java.do("disconnect", id)
 }
 
-// hasOnce waits until an inbox has these messages: each once, and no others.
-func hasOnce(t *testing.T, box *mqtttest.Inbox, want []string) {
+// expectExactly waits until an inbox has the given messages, and checks that it has each once and
+// no others.
+func expectExactly(t *testing.T, box *mqtttest.Inbox, want []string) {
 	t.Helper()
-	testutil.Eventually(t, fmt.Sprint(len(want), " messages come"), func() bool {
+	testutil.Eventually(t, fmt.Sprint(len(want), " messages arrive"), func() bool {
 		return !slices.ContainsFunc(want, func(payload string) bool { return box.Count(payload) == 0 })
 	}, box.State)
 	var got []string
@@ -208,6 +217,6 @@ func hasOnce(t *testing.T, box *mqtttest.Inbox, want []string) {
 	slices.Sort(got)
 	want = slices.Sorted(slices.Values(want))
 	if !slices.Equal(got, want) {
-		t.Errorf("%d messages came, %q, want %d, %q", len(got), got, len(want), want)
+		t.Errorf("received %d messages, %q, want %d, %q", len(got), got, len(want), want)
 	}
 }

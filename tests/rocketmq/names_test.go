@@ -19,35 +19,37 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Clients come and go, each with a new client ID, topic and filter, and some with a session. With
-// lmqDispatch=never, a broker that has light queues holds no more names afterwards than before.
+// Many clients connect and disconnect, each with a new client ID, topic and filter, and some with a
+// persistent session. With lmqDispatch=never, this does not increase the number of queues or
+// metadata entries on a broker that has LMQs enabled.
 func TestManyNames(t *testing.T) {
 	s := newLMQSite(t, rocketmqtest.V540)
 	n := s.node("lmqDispatch=never")
 	many := testutil.Scale(t, 500)
-	s.pass(n, 0, many/4)
-	before := s.names()
+	s.churnClients(n, 0, many/4)
+	before := s.countNames()
 	began := time.Now()
-	s.pass(n, many/4, many)
-	after := s.names()
-	t.Logf("%d clients came and went in %v; what the broker has by name before and after: %v, %v", many, time.Since(began), before, after)
+	s.churnClients(n, many/4, many)
+	after := s.countNames()
+	t.Logf("%d clients connected and disconnected in %v; the broker's queues and metadata entries before and after: %v, %v", many, time.Since(began), before, after)
 	if after != before {
-		t.Errorf("the broker has %+v by name, and before the last %d clients it had %+v", after, many-many/4, before)
+		t.Errorf("the broker has %+v queues and metadata entries, but before the last %d clients it had %+v", after, many-many/4, before)
 	}
 }
 
-// pass has clients from to below to come and go.
-func (s *lmqSite) pass(n *broker.Broker, from, to int) {
-	const together = 32
+// churnClients runs the clients numbered from to to-1.
+func (s *lmqSite) churnClients(n *broker.Broker, from, to int) {
+	const concurrency = 32
 	ids := make(chan int)
 	var wg sync.WaitGroup
-	for range together {
+	for range concurrency {
 		wg.Go(func() {
 			again := time.NewTicker(100 * time.Millisecond)
 			defer again.Stop()
 			for i := range ids {
-				err := comeAndGo(n.TCP, i)
-				for end := time.Now().Add(testutil.Timeout); err != nil && time.Now().Before(end); err = comeAndGo(n.TCP, i) { // a broker that was started again is used after a moment
+				err := runClient(n.TCP, i)
+				// Retry, because a node needs a moment to start using a restarted broker.
+				for end := time.Now().Add(testutil.Timeout); err != nil && time.Now().Before(end); err = runClient(n.TCP, i) {
 					<-again.C
 				}
 				if err != nil {
@@ -63,8 +65,8 @@ func (s *lmqSite) pass(n *broker.Broker, from, to int) {
 	wg.Wait()
 }
 
-// comeAndGo is one client that sends itself a message.
-func comeAndGo(addr string, i int) error {
+// runClient connects one client, which sends itself a message and disconnects.
+func runClient(addr string, i int) error {
 	var box mqtttest.Inbox
 	session := func(c *mqtt.Connect) {
 		if i%10 == 0 {
@@ -87,14 +89,14 @@ func comeAndGo(addr string, i int) error {
 	return err
 }
 
-// named counts what a broker has by name.
-type named struct {
-	queues int // directories of queues, light ones too
-	config int // values in its tables: topics, groups, offsets
+// nameCounts is the number of named objects that a broker holds.
+type nameCounts struct {
+	queues int // queue directories, including LMQs
+	config int // entries in its metadata files: topics, groups and offsets
 }
 
-// names counts, in what an orderly stop leaves.
-func (s *lmqSite) names() (n named) {
+// countNames stops the broker gracefully, counts the named objects in its store, and restarts it.
+func (s *lmqSite) countNames() (n nameCounts) {
 	b := s.c.Broker(0)
 	testutil.Must(s.t, b.Stop())
 	defer func() { testutil.Must(s.t, b.Start()) }()
@@ -115,7 +117,8 @@ func (s *lmqSite) names() (n named) {
 	for _, file := range files {
 		b, err := os.ReadFile(file)
 		testutil.Must(s.t, err)
-		n.config += strings.Count(string(b), ":") // of each key with its value; keys may be numbers, which is no JSON
+		// Count one colon per entry, because the files have numeric keys and so are not valid JSON.
+		n.config += strings.Count(string(b), ":")
 	}
 	return n
 }

@@ -9,8 +9,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// What is published to first/p2p/client id reaches that client without SUBSCRIBE: at any node, and later when its session was away; from MQTT clients and from
-// RocketMQ's producers. The first level is a static one, or one that the name servers list for Java proxies.
+// A message published to FIRST/p2p/CLIENT-ID reaches that client without a SUBSCRIBE, on any node,
+// and is kept while its session is offline. The sender can be an MQTT client or a RocketMQ
+// producer. FIRST is either a static first-level topic or one that the name servers list for Java
+// proxies.
 func TestP2P(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -26,7 +28,7 @@ func TestP2P(t *testing.T) {
 	device := mqtttest.ConnectAsync(t, a.TCP, "p2p-kept", &kept, mqtttest.Persistent)
 	pub := mqtttest.ConnectAsync(t, b.TCP, "p2p-pub", &mqtttest.Inbox{})
 	sent := map[*mqtttest.Inbox]int{}
-	says := func(box *mqtttest.Inbox, id, how string) {
+	sendP2P := func(box *mqtttest.Inbox, id, how string) {
 		t.Helper()
 		for i, p := range []produced{
 			{body: how + " from MQTT", want: topic + "/p2p/" + id},
@@ -42,37 +44,37 @@ func TestP2P(t *testing.T) {
 			if how == "offline" {
 				continue
 			}
-			came(t, box, p)
+			expectProduced(t, box, p)
 		}
 	}
-	says(&live, "p2p-live", "live")
-	says(&kept, "p2p-kept", "live")
+	sendP2P(&live, "p2p-live", "live")
+	sendP2P(&kept, "p2p-kept", "live")
 	device.Disconnect()
-	says(&kept, "p2p-kept", "offline")
+	sendP2P(&kept, "p2p-kept", "offline")
 	device = mqtttest.ConnectAsync(t, b.TCP, "p2p-kept", &kept, mqtttest.Persistent)
 	if !device.SessionPresent {
-		t.Error("the session is gone")
+		t.Error("the session was lost")
 	}
-	came(t, &kept, produced{body: "offline from MQTT", want: topic + "/p2p/p2p-kept"})
-	came(t, &kept, produced{body: "offline by its topic", want: topic + "/p2p/p2p-kept/x"})
-	came(t, &kept, produced{body: "offline by its light queue", want: "/p2p/p2p-kept/"})
-	says(&kept, "p2p-kept", "moved")
+	expectProduced(t, &kept, produced{body: "offline from MQTT", want: topic + "/p2p/p2p-kept"})
+	expectProduced(t, &kept, produced{body: "offline by its topic", want: topic + "/p2p/p2p-kept/x"})
+	expectProduced(t, &kept, produced{body: "offline by its light queue", want: "/p2p/p2p-kept/"})
+	sendP2P(&kept, "p2p-kept", "moved")
 	device.Disconnect()
 	mqtttest.ConnectAsync(t, a.TCP, "p2p-kept", &kept, mqtttest.Persistent)
-	says(&kept, "p2p-kept", "back")
+	sendP2P(&kept, "p2p-kept", "back")
 	for box, n := range sent {
 		if box.Len() != n {
-			t.Errorf("%d messages came, not %d: %v", box.Len(), n, box.Deliveries())
+			t.Errorf("received %d messages, want %d: %v", box.Len(), n, box.Deliveries())
 		}
 	}
 }
 
-// came waits for what was produced, on its topic.
-func came(t *testing.T, box *mqtttest.Inbox, p produced) {
+// expectProduced waits for a produced message and checks its topic.
+func expectProduced(t *testing.T, box *mqtttest.Inbox, p produced) {
 	t.Helper()
 	d, err := box.Await(p.body)
 	testutil.Must(t, err)
 	if d.Topic != p.want {
-		t.Errorf("%q came on %q, not %q", p.body, d.Topic, p.want)
+		t.Errorf("%q arrived on %q, want %q", p.body, d.Topic, p.want)
 	}
 }

@@ -15,13 +15,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A node is stopped for 12 s. Meanwhile its client goes to another node, and the other one takes the first for dead. What the client's old connection holds then is
-// neither acknowledged nor stored when the first node goes on, at any QoS; and that node serves whoever connects to it.
-func TestStoppedNode(t *testing.T) {
+// A node is paused for 12 s. In the meantime its client moves to another node, which declares the
+// first one dead. When the first node resumes, it neither acknowledges nor stores the messages
+// waiting on the client's old connection, at any QoS. It then serves new clients normally.
+func TestPausedNode(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	o := nodeOptions(c)
-	o.Errors = true // that it was taken for dead
+	o.Errors = true // the node logs that it was declared dead
 	a, b := broker.Start(t, o), broker.Start(t, nodeOptions(c))
 	var got, left, right mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "stopped-watch", &got).Subscribe(2, "stopped/#"))
@@ -34,11 +35,11 @@ func TestStoppedNode(t *testing.T) {
 	for i := range late {
 		testutil.Must(t, old.Send(&mqtt.Publish{QoS: byte(i % 3), PacketID: uint16(i%3) * uint16(i+2), Topic: []byte("stopped/a"), Payload: fmt.Append(nil, "late ", i)}))
 	}
-	new_ := mqtttest.ConnectAsync(t, b.TCP, "stopped-wanderer", &right, mqtttest.Persistent)
-	if !new_.SessionPresent {
-		t.Error("the other node has not found the session")
+	moved := mqtttest.ConnectAsync(t, b.TCP, "stopped-wanderer", &right, mqtttest.Persistent)
+	if !moved.SessionPresent {
+		t.Error("the other node did not find the session")
 	}
-	testutil.Must(t, new_.Publish("stopped/a", "meanwhile", 1))
+	testutil.Must(t, moved.Publish("stopped/a", "meanwhile", 1))
 	testutil.WaitUntil(stopped.Add(12 * time.Second))
 	a.Resume()
 
@@ -51,9 +52,10 @@ func TestStoppedNode(t *testing.T) {
 	testutil.Must(t, other.Subscribe(1, "stopped/#"))
 	for i := range 10 {
 		testutil.Must(t, other.Publish("stopped/a", fmt.Sprint("after ", i), byte(i%3)))
-		testutil.Must(t, new_.Publish("stopped/a", fmt.Sprint("there ", i), byte(i%3)))
+		testutil.Must(t, moved.Publish("stopped/a", fmt.Sprint("there ", i), byte(i%3)))
 	}
-	testutil.Must(t, other.Publish("stopped/a", "last", 1)) // behind all that this node has sent to that queue
+	// ordered after everything that this node has sent to that queue
+	testutil.Must(t, other.Publish("stopped/a", "last", 1))
 	for _, box := range []*mqtttest.Inbox{&got, &left} {
 		for _, want := range []string{"last", "after 9", "there 9"} {
 			_, err := box.Await(want)
@@ -62,15 +64,15 @@ func TestStoppedNode(t *testing.T) {
 	}
 	for _, d := range got.Deliveries() {
 		if strings.HasPrefix(d.Payload, "late") {
-			t.Errorf("%q, which the stopped node held, came to a subscriber", d.Payload)
+			t.Errorf("%q, which was sent to the paused node, reached a subscriber", d.Payload)
 		}
 	}
-	testutil.Must(t, once(&got))
-	testutil.Eventually(t, "the node says that it was taken for dead", func() bool { return metric(t, a, "rocketmq_node_lost_total") > 0 })
+	testutil.Must(t, checkOnce(&got))
+	testutil.Eventually(t, "the node reports that it was declared dead", func() bool { return metric(t, a, "rocketmq_node_lost_total") > 0 })
 	if n := metric(t, a, "rocketmq_node_paused_total"); n == 0 {
-		t.Error("the node does not say that it was stopped")
+		t.Error("the node did not report that it was paused")
 	}
 	if n := metric(t, a, "rocketmq_brokers_failed_total"); n != 0 {
-		t.Errorf("the node took %v brokers for failed", n)
+		t.Errorf("the node wrongly considered %v brokers failed", n)
 	}
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// brokerReplaced takes the second broker away for good. A node that is told so serves the sessions that stood there, and the retained messages.
-func brokerReplaced(t *testing.T, c *rocketmqtest.Cluster) {
+// checkBrokerReplaced removes the second broker permanently. A node that is configured with
+// replacedBrokers still serves the sessions and retained messages that were stored on it.
+func checkBrokerReplaced(t *testing.T, c *rocketmqtest.Cluster) {
 	const topics = 8
 	o := nodeOptions(c, "queueFailover=3s", "enableMetaModule=true")
 	o.Dir = t.TempDir()
 	n := broker.Start(t, o)
-	id := standsOn(1)
+	id := idOnBroker(1)
 	var box mqtttest.Inbox
 	client := mqtttest.ConnectAsync(t, n.TCP, id, &box, mqtttest.Persistent)
 	testutil.Must(t, client.Subscribe(1, "replaced/live"))
@@ -35,7 +36,7 @@ func brokerReplaced(t *testing.T, c *rocketmqtest.Cluster) {
 	n = broker.Start(t, o)
 	client = mqtttest.ResumeAsync(t, n.TCP, id, &box)
 	if !client.SessionPresent {
-		t.Error("the session is gone")
+		t.Error("the session was lost")
 	}
 	testutil.Must(t, client.Publish("replaced/live", "goes on", 1))
 	_, err := box.Await("goes on")

@@ -12,7 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Many retained messages: a "#" gets all of them, at a node that was there and at one that starts then. How long that takes is logged.
+// A "#" subscription receives all of a large number of retained messages, both on a node that was
+// running when they were published and on one that starts afterward. The test logs how long this
+// takes.
 func TestRetainedMany(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -41,10 +43,10 @@ func TestRetainedMany(t *testing.T) {
 		began := time.Now()
 		sub := mqtttest.ConnectAsync(t, n, fmt.Sprint("many-", i), box)
 		testutil.Must(t, sub.Subscribe(0, "retained-many/#"))
-		testutil.Eventually(t, "all come", func() bool { return box.Count(payload) >= many }, box.State)
-		t.Logf("all came within %v at node %d", time.Since(began), i)
+		testutil.Eventually(t, "all retained messages arrive", func() bool { return box.Count(payload) >= many }, box.State)
+		t.Logf("all retained messages arrived within %v on node %d", time.Since(began), i)
 		if n := len(box.Latest()); n != many || box.Count(payload) != many {
-			t.Errorf("%d topics came in %d messages", n, box.Count(payload))
+			t.Errorf("received %d topics in %d messages", n, box.Count(payload))
 		}
 		sub.Disconnect()
 	}

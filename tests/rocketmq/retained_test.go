@@ -19,33 +19,35 @@ import (
 
 var metaOn = []string{"enableMetaModule=true"}
 
-var subscribers atomic.Int64 // of retains: each has a client id of its own
+var subscribers atomic.Int64 // gives each subscriber a unique client ID
 
-// retains demands that a new subscription at each node begins with want.
-func retains(t *testing.T, what, filter string, want map[string]string, nodes ...*broker.Broker) {
+// expectRetained checks that a new subscription on each node receives the retained messages in
+// want.
+func expectRetained(t *testing.T, what, filter string, want map[string]string, nodes ...*broker.Broker) {
 	t.Helper()
 	for i, n := range nodes {
 		box := &mqtttest.Inbox{}
 		c := mqtttest.ConnectAsync(t, n.TCP, fmt.Sprint("retained-", subscribers.Add(1)), box)
 		testutil.Must(t, c.Subscribe(1, filter))
-		testutil.Eventually(t, fmt.Sprintf("%s: node %d has what is retained", what, i), func() bool { return maps.Equal(box.Latest(), want) },
+		testutil.Eventually(t, fmt.Sprintf("%s: node %d has the retained messages", what, i), func() bool { return maps.Equal(box.Latest(), want) },
 			func() string { return fmt.Sprintf("%v, want %v; %s", box.Latest(), want, box.State()) })
 		c.Disconnect()
 	}
 }
 
-// race is writers at several nodes that retain the same topics, and a subscriber that sees the order in which they came.
+// race is a set of writers on several nodes that publish retained messages to the same topics, and
+// a subscriber that observes their order.
 type race struct {
 	t       *testing.T
 	name    string
-	box     *mqtttest.Inbox // of a subscriber that was there from the start
+	box     *mqtttest.Inbox // inbox of a subscriber that has been connected from the start
 	writers []*mqtttest.Async
 }
 
 const raceTopics = 8
 
-// write has all writers retain all topics, at QoS 1 and 2 in turn, n times each and without waiting for one another. What a writer is refused since its node is
-// gone ends it.
+// write makes each writer publish n retained messages across all topics, concurrently and at both
+// QoS 1 and QoS 2. A writer stops at its first failed publish, which happens when its node is down.
 func (r *race) write(n int) {
 	var wg sync.WaitGroup
 	for w, c := range r.writers {
@@ -61,14 +63,15 @@ func (r *race) write(n int) {
 	wg.Wait()
 }
 
-// settled waits until what the subscriber was sent stays as it is, as a last message of each topic shows that all before it came.
+// settled publishes a marker to each topic and waits for the markers, which shows that all earlier
+// messages have arrived. It returns the last message before the marker on each topic.
 func (r *race) settled(by *mqtttest.Async) map[string]string {
 	r.t.Helper()
 	end := fmt.Sprint("end ", time.Now().UnixNano())
 	for i := range raceTopics {
 		testutil.Must(r.t, by.Publish(fmt.Sprint(r.name, "/", i), end, 1))
 	}
-	testutil.Eventually(r.t, "all came", func() bool {
+	testutil.Eventually(r.t, "all markers arrive", func() bool {
 		for _, payload := range r.box.Latest() {
 			if payload != end {
 				return false
@@ -85,21 +88,22 @@ func (r *race) settled(by *mqtttest.Async) map[string]string {
 	return last
 }
 
-// agree waits until all nodes have the same: what was on its way in the node that was harmed may come late, and then counts for all.
+// agree waits until all nodes have the same retained messages. A message that was in flight on the
+// disrupted node may be stored late, and then applies on all nodes.
 func (r *race) agree(what string, nodes []*broker.Broker) {
 	r.t.Helper()
 	var all []map[string]string
-	testutil.Eventually(r.t, what+": all nodes have the same", func() bool {
+	testutil.Eventually(r.t, what+": all nodes have the same retained messages", func() bool {
 		all = nil
 		for _, n := range nodes {
-			all = append(all, r.first(n))
+			all = append(all, r.retainedAt(n))
 		}
 		return !slices.ContainsFunc(all, func(is map[string]string) bool { return !maps.Equal(is, all[0]) })
 	}, func() string { return fmt.Sprint(all) })
 }
 
-// first is what a new subscription at a node begins with.
-func (r *race) first(n *broker.Broker) map[string]string {
+// retainedAt returns the retained messages that a new subscription on a node receives.
+func (r *race) retainedAt(n *broker.Broker) map[string]string {
 	r.t.Helper()
 	box := &mqtttest.Inbox{}
 	c := mqtttest.ConnectAsync(r.t, n.TCP, fmt.Sprint("retained-", subscribers.Add(1)), box)
@@ -109,30 +113,32 @@ func (r *race) first(n *broker.Broker) map[string]string {
 	return box.Latest()
 }
 
-// Writers at all nodes retain the same topics at once: all nodes, one that starts later too, end with the last message in the log. When one is
-// halted, cut off from the log, or killed in the middle of it they end with the same: what was in the log and never acknowledged may be not retained. What is retained
-// after that is so everywhere, and ends everywhere.
+// Writers on all nodes concurrently publish retained messages to the same topics. Every node,
+// including one that starts later, ends up with the last message in the log. If a node is paused,
+// partitioned from RocketMQ or killed in the meantime, the nodes still agree, although a message
+// that was stored but never acknowledged may not be retained. Later updates and deletions apply on
+// all nodes.
 func TestRetainedIsTheSameEverywhere(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
-	cutOff := nodeOptions(c, metaOn...)
-	cutOff.Namesrv, cutOff.Timers, cutOff.Errors = cut.Namesrv, broker.Failover(), true
-	nodes := []*broker.Broker{mortalNode(t, c, metaOn...), broker.Start(t, cutOff), mortalNode(t, c, metaOn...)}
+	relayed := nodeOptions(c, metaOn...)
+	relayed.Namesrv, relayed.Timers, relayed.Errors = cut.Namesrv, broker.Failover(), true
+	nodes := []*broker.Broker{failoverNode(t, c, metaOn...), broker.Start(t, relayed), failoverNode(t, c, metaOn...)}
 	r := &race{t: t, name: "race", box: &mqtttest.Inbox{}}
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[2].TCP, "race-all", r.box).Subscribe(1, r.name+"/#"))
 	steady := mqtttest.ConnectAsync(t, nodes[0].TCP, "race-0", &mqtttest.Inbox{}, mqtttest.Persistent)
 	r.writers = []*mqtttest.Async{steady, mqtttest.ConnectAsync(t, nodes[1].TCP, "race-1", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, nodes[2].TCP, "race-2", &mqtttest.Inbox{})}
 
 	r.write(40 * raceTopics)
-	retains(t, "at once", "race/#", r.settled(steady), nodes...)
-	retains(t, "a fresh node", "race/#", r.settled(steady), mortalNode(t, c, metaOn...))
+	expectRetained(t, "concurrent writers", "race/#", r.settled(steady), nodes...)
+	expectRetained(t, "a fresh node", "race/#", r.settled(steady), failoverNode(t, c, metaOn...))
 
 	for _, is := range []struct {
-		what       string
-		harm, mend func()
+		what          string
+		disrupt, heal func()
 	}{
-		{"halted", nodes[1].Pause, nodes[1].Resume},
+		{"paused", nodes[1].Pause, nodes[1].Resume},
 		{"cut", cut.Cut, cut.Heal},
 		{"killed", nodes[1].Kill, nodes[1].Start},
 	} {
@@ -142,11 +148,11 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 			defer close(done)
 			r.write(10 * raceTopics)
 		}()
-		is.harm()
+		is.disrupt()
 		began := time.Now()
 		steady.MustRetain(t, "race/0", "while one is "+is.what, 1)
 		testutil.WaitUntil(began.Add(broker.NodeTimeout() + time.Second))
-		is.mend()
+		is.heal()
 		<-done
 		r.agree(is.what, nodes)
 		want := map[string]string{}
@@ -155,39 +161,42 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 			steady.MustRetain(t, topic, payload, 1)
 			want[topic] = payload
 		}
-		retains(t, "after it was "+is.what, "race/#", want, nodes...)
+		expectRetained(t, "after it was "+is.what, "race/#", want, nodes...)
 	}
 
 	for i := range raceTopics {
 		steady.MustRetain(t, fmt.Sprint("race/", i), "", 1)
 	}
-	retains(t, "ended", "race/#", map[string]string{}, nodes...)
-	testutil.Eventually(t, "none is counted in the end", func() bool { return metric(t, nodes[0], "rocketmq_retained_messages") == 0 })
+	expectRetained(t, "ended", "race/#", map[string]string{}, nodes...)
+	testutil.Eventually(t, "the retained message count drops to zero", func() bool { return metric(t, nodes[0], "rocketmq_retained_messages") == 0 })
 }
 
-// A message whose first copy reached RocketMQ, but not the answer, is sent again. It counts where its first copy stands, as it does to who is subscribed: what was retained between
-// the two is what stays, and who has subscribed between the two gets it.
+// A message reaches RocketMQ but the response is lost, so the node sends it again. Both for
+// retention and for subscribers, the message counts at the position of its first send. A message
+// retained between the two sends therefore wins, and a client that subscribes between them receives
+// the winner.
 func TestRetainedSentTwice(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
 	o := nodeOptions(c, metaOn...)
 	o.Namesrv, o.Timers, o.Errors = cut.Namesrv, broker.NoFailover(), true
-	behind := broker.Start(t, o)
+	relayed := broker.Start(t, o)
 	other := node(t, c, metaOn...)
-	pub, steady := mqtttest.ConnectAsync(t, behind.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})
+	pub, steady := mqtttest.ConnectAsync(t, relayed.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})
 	seen := &mqtttest.Inbox{}
 	testutil.Must(t, mqtttest.ConnectAsync(t, other.TCP, "twice-seen", seen).Subscribe(1, "twice/#"))
-	for _, by := range []*mqtttest.Async{steady, pub} { // both nodes know where the topics stand
+	// so that both nodes know where the topics are stored
+	for _, by := range []*mqtttest.Async{steady, pub} {
 		by.MustRetain(t, "twice/begin", "x", 1)
 	}
 
 	for i, between := range []bool{true, false} {
 		topic, first := fmt.Sprint("twice/", i), fmt.Sprint("first ", i)
-		resent := metric(t, behind, "rocketmq_resends_total")
+		resent := metric(t, relayed, "rocketmq_resends_total")
 		cut.Mute()
 		acked := pub.Retain(topic, first, 1)
-		testutil.Eventually(t, "its first copy is there", func() bool { return seen.Count(first) == 1 }, seen.State)
+		testutil.Eventually(t, "the first send is delivered", func() bool { return seen.Count(first) == 1 }, seen.State)
 		want := first
 		if between {
 			want = fmt.Sprint("between ", i)
@@ -198,19 +207,20 @@ func TestRetainedSentTwice(t *testing.T) {
 		cut.Cut()
 		cut.Heal()
 		testutil.Must(t, mqtttest.Wait(acked, topic))
-		if metric(t, behind, "rocketmq_resends_total") == resent {
-			t.Error("it was not sent again")
+		if metric(t, relayed, "rocketmq_resends_total") == resent {
+			t.Error("the message was not resent")
 		}
-		testutil.Eventually(t, want+" is what the subscription begins with", func() bool { return box.Latest()[topic] == want }, box.State)
-		retains(t, want, topic, map[string]string{topic: want}, behind, other)
+		testutil.Eventually(t, want+" is the subscription's retained message", func() bool { return box.Latest()[topic] == want }, box.State)
+		expectRetained(t, want, topic, map[string]string{topic: want}, relayed, other)
 		if between && box.Count(first) != 0 || seen.Count(first) != 1 {
-			t.Errorf("what was replaced came again: %s; %s", box.State(), seen.State())
+			t.Errorf("the replaced message was delivered again: %s; %s", box.State(), seen.State())
 		}
 	}
 }
 
-// What is retained and acknowledged at one node is what a subscription at another begins with, or comes right after it: one of both, whenever SUBSCRIBE comes.
-func TestRetainedReachesWhoeverSubscribesMeanwhile(t *testing.T) {
+// A retained message is published on one node while a client subscribes on another. Whatever the
+// timing, the client receives the message exactly once, either as a retained message or live.
+func TestRetainedDuringSubscribe(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	here, there := node(t, c, metaOn...), node(t, c, metaOn...)
@@ -223,16 +233,17 @@ func TestRetainedReachesWhoeverSubscribesMeanwhile(t *testing.T) {
 		acked := pub.Retain(topic, want, 1)
 		testutil.Must(t, sub.Subscribe(1, topic))
 		testutil.Must(t, mqtttest.Wait(acked, topic))
-		testutil.Eventually(t, "number "+want+" comes", func() bool { return box.Latest()[topic] == want }, box.State)
+		testutil.Eventually(t, "number "+want+" arrives", func() bool { return box.Latest()[topic] == want }, box.State)
 		if n := box.Count(want); n != 1 {
-			t.Errorf("number %d came %d times", i, n)
+			t.Errorf("number %d arrived %d times", i, n)
 		}
 		sub.Disconnect()
 	}
 	t.Logf("%v of %d were late", metric(t, there, "rocketmq_retained_late_total"), tries)
 }
 
-// The first message that is ever published below a first level, retained, right after SUBACK, comes once: it is new to the subscription, at whichever node.
+// A retained message is the first message ever under its first-level topic, and is published right
+// after SUBACK. On either node it is delivered once, as a live message.
 func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -245,7 +256,7 @@ func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
 		testutil.Must(t, sub.Subscribe(1, first+"/#"))
 		pub.MustRetain(t, first+"/x", first, 1)
 		testutil.Must(t, pub.Publish(first+"/x", "end "+first, 1))
-		testutil.Eventually(t, "both come", func() bool { return box.Count(first) > 0 && box.Count("end "+first) == 1 }, box.State)
+		testutil.Eventually(t, "both messages arrive", func() bool { return box.Count(first) > 0 && box.Count("end "+first) == 1 }, box.State)
 		pub.MustRetain(t, first+"/x", "", 1)
 		sub.Disconnect()
 	}
@@ -260,12 +271,13 @@ func TestRetainedIsTheFirstOfItsTopic(t *testing.T) {
 		}
 	}
 	if twice > 0 || retained > 0 {
-		t.Errorf("of %d messages %d came twice, %d with RETAIN", tries, twice, retained)
+		t.Errorf("of %d messages, %d arrived twice and %d with RETAIN", tries, twice, retained)
 	}
 }
 
-// A session that left right after SUBACK gets what is retained when it is back. What was retained meanwhile below a first level that nobody had used comes once.
-func TestRetainedWhileAwayInNewTopic(t *testing.T) {
+// A session that disconnects right after SUBACK receives the retained messages when it resumes. A
+// message that was retained in the meantime under a new first-level topic arrives once.
+func TestRetainedWhileOfflineInNewTopic(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	n := node(t, c, metaOn...)
@@ -279,15 +291,17 @@ func TestRetainedWhileAwayInNewTopic(t *testing.T) {
 		pub.MustRetain(t, topic, fresh, qos)
 		box := &mqtttest.Inbox{}
 		mqtttest.ConnectAsync(t, n.TCP, id, box, mqtttest.Persistent)
-		testutil.Must(t, pub.Publish(topic, "end", qos)) // comes behind it, however that comes: order holds per QoS
-		testutil.Eventually(t, "all comes", func() bool { return box.Count("end") == 1 && box.Count("before") >= 2 }, box.State)
+		// Order is guaranteed per QoS, so this marker arrives after the retained message.
+		testutil.Must(t, pub.Publish(topic, "end", qos))
+		testutil.Eventually(t, "all messages arrive", func() bool { return box.Count("end") == 1 && box.Count("before") >= 2 }, box.State)
 		if n := box.Count(fresh); n != 1 || box.Packets(fresh)[0].Retain {
-			t.Errorf("QoS %d: what was retained meanwhile came %d times: %s", qos, n, box.State())
+			t.Errorf("QoS %d: the message retained while offline arrived %d times: %s", qos, n, box.State())
 		}
 	}
 }
 
-// subscribeAndLeave leaves a session that is owed retained messages: it has room for one, and there are more.
+// subscribeAndLeave creates an offline session with pending retained messages. Its Receive Maximum
+// is 1, and more than one message matches.
 func subscribeAndLeave(t *testing.T, addr, id, filter string) {
 	t.Helper()
 	c := mqtttest.Connect(t, addr, &mqtt.Connect{Version: mqtt.V5, ClientID: []byte(id), SessionExpiry: 3600, ReceiveMaximum: 1})
@@ -295,7 +309,7 @@ func subscribeAndLeave(t *testing.T, addr, id, filter string) {
 	c.Disconnect()
 }
 
-// A message beyond the quota is delivered, and not retained.
+// A message over the quota is delivered but not retained.
 func TestRetainedQuota(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
@@ -306,15 +320,15 @@ func TestRetainedQuota(t *testing.T) {
 	for i := range 3 {
 		pub.MustRetain(t, fmt.Sprint("quota-retained/", i), "x", 1)
 	}
-	testutil.Eventually(t, "they are known", func() bool { return box.Count("x") == 3 && metric(t, n, "rocketmq_retained_messages") >= 3 })
+	testutil.Eventually(t, "the node has the three retained messages", func() bool { return box.Count("x") == 3 && metric(t, n, "rocketmq_retained_messages") >= 3 })
 	pub.MustRetain(t, "quota-retained/more", "delivered only", 1)
-	pub.MustRetain(t, "quota-retained/0", "", 1) // makes room at once
+	pub.MustRetain(t, "quota-retained/0", "", 1) // frees a slot immediately
 	pub.MustRetain(t, "quota-retained/more", "retained", 1)
 	testutil.Eventually(t, "both are delivered", func() bool { return box.Count("delivered only") == 1 && box.Count("retained") == 1 })
 	late := &mqtttest.Inbox{}
 	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "quota-late", late).Subscribe(1, "quota-retained/#"))
 	testutil.Eventually(t, "three are retained", func() bool { return late.Count("x") == 2 && late.Count("retained") == 1 })
 	if late.Count("delivered only") != 0 {
-		t.Error("the message beyond the quota is retained")
+		t.Error("the message over the quota was retained")
 	}
 }

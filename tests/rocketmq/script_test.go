@@ -18,15 +18,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The request that the meta module can be turned off, as its example has it: a conf directory with three more lines, and only mqtt.sh is started.
+// The meta module can be turned off with three additional lines in the conf directory, after which
+// only mqtt.sh needs to be started.
 func TestMetaOff(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	h := release(t, "enableMetaModule=false\nstaticFirstTopics=topicA,iot/devices\nlocalAddress=127.0.0.1\nNAMESRV_ADDR="+c.Namesrv()+"\n"+
 		"systemTopicPrefix="+c.SystemTopicPrefix()+"\n")
-	run(t, h.dir, "meta.sh", "nothing to start", "start")
-	t.Cleanup(func() { run(t, h.dir, "mqtt.sh", "", "stop") })
-	run(t, h.dir, "mqtt.sh", "rocketmqtt runs, pid ", "start")
+	runScript(t, h.dir, "meta.sh", "nothing to start", "start")
+	t.Cleanup(func() { runScript(t, h.dir, "mqtt.sh", "", "stop") })
+	runScript(t, h.dir, "mqtt.sh", "rocketmqtt runs, pid ", "start")
 	h.ready(t)
 
 	var box mqtttest.Inbox
@@ -37,25 +38,25 @@ func TestMetaOff(t *testing.T) {
 		_, err := box.Await("on " + topic)
 		testutil.Must(t, err)
 	}
-	h.refusesWill(t)
-	h.refusesRetain(t, publisher, &box)
+	h.checkWillRefused(t)
+	h.checkRetainRefused(t, publisher, &box)
 
-	run(t, h.dir, "mqtt.sh", "rocketmqtt stopped", "stop")
+	runScript(t, h.dir, "mqtt.sh", "rocketmqtt stopped", "stop")
 	log := h.log(t)
 	for _, want := range []string{"iot/devices stands for its first level, iot", "node=127.0.0.1", "client=meta-off-will", "client=meta-off-retain-0", "topicA/retained", "msg=stopped"} {
 		if !strings.Contains(log, want) {
-			t.Errorf("the log does not say %q:\n%s", want, log)
+			t.Errorf("the log does not contain %q:\n%s", want, log)
 		}
 	}
 	for _, not := range []string{"metaAddr", "raft", "panic", "DATA RACE"} {
 		if strings.Contains(log, not) {
-			t.Errorf("the log says %q:\n%s", not, log)
+			t.Errorf("the log contains %q:\n%s", not, log)
 		}
 	}
 }
 
-// refusesWill: CONNECT with a will is refused, and the connection closed.
-func (h *home) refusesWill(t *testing.T) {
+// checkWillRefused checks that a CONNECT with a will is refused and its connection is closed.
+func (h *releaseDir) checkWillRefused(t *testing.T) {
 	t.Helper()
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		c := mqtttest.Dial(t, h.tcp, v)
@@ -64,23 +65,24 @@ func (h *home) refusesWill(t *testing.T) {
 			HasWill: true, Will: mqtt.Will{Topic: []byte("topicA/will"), Payload: []byte("will")},
 		})
 		if ack := mqtttest.Expect[mqtt.Connack](c); ack.Code < mqtt.UnspecifiedError || v == mqtt.V5 && ack.Reason == "" {
-			t.Errorf("MQTT %v with a will is answered with %+v", v, ack)
+			t.Errorf("MQTT %v: CONNECT with a will returned %+v", v, ack)
 		}
 		if rest := c.ReadToEnd(); len(rest) > 0 {
-			t.Errorf("MQTT %v with a will: the connection goes on with %+v", v, rest)
+			t.Errorf("MQTT %v: received %+v after the will was refused", v, rest)
 		}
 	}
 }
 
-// refusesRetain: PUBLISH with RETAIN is refused at every QoS and the connection closed; nobody gets the message.
-func (h *home) refusesRetain(t *testing.T, old *mqtttest.Async, box *mqtttest.Inbox) {
+// checkRetainRefused checks that a PUBLISH with RETAIN closes the connection at every QoS, and is
+// not delivered.
+func (h *releaseDir) checkRetainRefused(t *testing.T, old *mqtttest.Async, box *mqtttest.Inbox) {
 	t.Helper()
 	for qos := range byte(3) {
 		c := mqtttest.ConnectAsync(t, h.tcp, fmt.Sprint("meta-off-retain-", qos), &mqtttest.Inbox{})
 		c.Send(&mqtt.Publish{QoS: qos, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
 		<-c.Ended
 		if c.DisconnectCode != mqtt.RetainNotSupported {
-			t.Errorf("RETAIN at QoS %d ends the connection with %v %s", qos, c.DisconnectCode, c.DisconnectReason)
+			t.Errorf("RETAIN at QoS %d closed the connection with %v %s", qos, c.DisconnectCode, c.DisconnectReason)
 		}
 	}
 	old.Send(&mqtt.Publish{QoS: 1, Retain: true, Topic: []byte("topicA/retained"), Payload: []byte("retained")})
@@ -89,20 +91,20 @@ func (h *home) refusesRetain(t *testing.T, old *mqtttest.Async, box *mqtttest.In
 	_, err := box.Await("next")
 	testutil.Must(t, err)
 	if box.Count("retained") != 0 {
-		t.Error("a message that was refused is delivered")
+		t.Error("a refused message was delivered")
 	}
 }
 
-// home is a directory as a release has it.
-type home struct{ dir, tcp string }
+// releaseDir is a directory with the layout of a release.
+type releaseDir struct{ dir, tcp string }
 
-func release(t *testing.T, service string) *home {
+func release(t *testing.T, service string) *releaseDir {
 	t.Helper()
 	root, err := broker.Root()
 	testutil.Must(t, err)
 	tcp, wsPort := porttest.Addr(t), porttest.Port(t)
 	_, port, _ := net.SplitHostPort(tcp)
-	h := &home{dir: t.TempDir(), tcp: tcp}
+	h := &releaseDir{dir: t.TempDir(), tcp: tcp}
 	testutil.Must(t, os.Mkdir(filepath.Join(h.dir, "bin"), 0o755))
 	testutil.Must(t, os.Mkdir(filepath.Join(h.dir, "conf"), 0o755))
 	program, err := broker.Binary()
@@ -122,22 +124,23 @@ func release(t *testing.T, service string) *home {
 	return h
 }
 
-func (h *home) log(t *testing.T) string {
+func (h *releaseDir) log(t *testing.T) string {
 	t.Helper()
 	b, err := os.ReadFile(filepath.Join(h.dir, "logs", "rocketmqtt.log"))
 	testutil.Must(t, err)
 	return string(b)
 }
 
-func (h *home) ready(t *testing.T) {
+func (h *releaseDir) ready(t *testing.T) {
 	t.Helper()
 	testutil.Eventually(t, "ready", func() bool { return strings.Contains(h.log(t), "msg=ready") }, func() string { return h.log(t) })
 }
 
-// run runs a script of a release.
-func run(t *testing.T, dir, name, want string, args ...string) {
+// runScript runs one of the release's scripts and checks that its output contains want.
+func runScript(t *testing.T, dir, name, want string, args ...string) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout) // also in a cleanup, when the test's is over
+	// Do not use t.Context, because this also runs in a cleanup, after that context is canceled.
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, filepath.Join(dir, "bin", name), args...).CombinedOutput()
 	if err != nil || !strings.Contains(string(out), want) {

@@ -14,30 +14,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// What operators set on a RocketMQ that runs, or have beside it at one name server.
+// Nodes cope with settings that operators change on a running RocketMQ cluster, and with a second
+// cluster on the same name server.
 func TestSettings(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, OtherCluster: true})
 	t.Run("clusters", func(t *testing.T) { twoClusters(t, c) })
 	both := node(t, c, "queueFailover=3s")
-	logs(t, both, "several RocketMQ clusters are used as one")
-	t.Run("permissions", func(t *testing.T) { permissions(t, c, both) })
+	awaitLog(t, both, "several RocketMQ clusters are used as one")
+	t.Run("permissions", func(t *testing.T) { revokeWritePermission(t, c, both) })
 	t.Run("static topic", func(t *testing.T) { staticTopic(t, c, both) })
 }
 
-// logs waits for a line in a node's log.
-func logs(t *testing.T, n *broker.Broker, line string) {
+// awaitLog waits for a line in a node's log.
+func awaitLog(t *testing.T, n *broker.Broker, line string) {
 	t.Helper()
-	testutil.Eventually(t, "the log says "+line, func() bool { return strings.Contains(n.Log(), line) }, n.Log)
+	testutil.Eventually(t, "the log contains "+line, func() bool { return strings.Contains(n.Log(), line) }, n.Log)
 }
 
-// twoClusters has a node in front of each cluster: neither sees, nor makes, anything in the other one.
+// twoClusters runs one node on each cluster, and checks that neither sees or creates anything in
+// the other cluster.
 func twoClusters(t *testing.T, c *rocketmqtest.Cluster) {
 	rmq := admin(t, c)
 	var boxes [2]mqtttest.Inbox
 	for i, cluster := range []string{"DefaultCluster", "OtherCluster"} {
 		client := mqtttest.ConnectAsync(t, node(t, c, "rocketmqCluster="+cluster).TCP, "clusters", &boxes[i], mqtttest.Persistent)
 		if client.SessionPresent {
-			t.Errorf("%s has the session of the other cluster", cluster)
+			t.Errorf("%s has a session from the other cluster", cluster)
 		}
 		testutil.Must(t, client.Subscribe(1, "#"))
 		testutil.Must(t, client.Publish(fmt.Sprint("clusters-", i, "/x"), "own", 1))
@@ -47,16 +49,17 @@ func twoClusters(t *testing.T, c *rocketmqtest.Cluster) {
 		_, err := boxes[i].Await([]string{"DefaultCluster", "OtherCluster"}[i])
 		testutil.Must(t, err)
 		if n := boxes[i].Len(); n != 2 {
-			t.Errorf("client %d got %d messages, not its own 2: %v", i, n, boxes[i].Deliveries())
+			t.Errorf("client %d got %d messages, want only its own 2: %v", i, n, boxes[i].Deliveries())
 		}
 		if _, err := rmq.TopicConfig(t.Context(), c.Broker(1-i).Addr, fmt.Sprint("clusters-", i)); err == nil {
-			t.Errorf("the topic of cluster %d was made in the other one", i)
+			t.Errorf("the topic of cluster %d was also created in the other cluster", i)
 		}
 	}
 }
 
-// permissions are taken away under load, and given back: publishes go elsewhere, and nothing is refused or lost.
-func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
+// revokeWritePermission revokes and restores a broker's write permission under load. Publishes move
+// to the other broker, and none is refused or lost.
+func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	rmq, b := admin(t, c), c.Broker(1)
 	var box mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "perm", &box).Subscribe(2, "perm/#"))
@@ -64,9 +67,9 @@ func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	defer l.end()
 	for i := range 8 {
 		name := fmt.Sprint("perm-", i)
-		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), pace: steady})
+		l.start(mqtttest.ConnectAsync(t, n.TCP, "p"+name, &mqtttest.Inbox{}), &stream{topic: "perm/" + name, name: name, qos: byte(1 + i%2), interval: steadyInterval})
 	}
-	l.progress(t, "at first", 10)
+	l.awaitProgress(t, "initially", 10)
 	perm := func(perm int32) error {
 		return rmq.CreateTopic(t.Context(), b.Addr, remoting.TopicConfig{Topic: "perm", ReadQueues: 8, WriteQueues: 8, Perm: perm})
 	}
@@ -80,21 +83,22 @@ func permissions(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	} {
 		testutil.Must(t, s.take())
 		still := int64(-1)
-		testutil.Eventually(t, s.what+": publishes go elsewhere", func() bool {
+		testutil.Eventually(t, s.what+": publishes move to the other broker", func() bool {
 			before := still
-			still = messages(t, c, 1, "perm")
-			l.progress(t, s.what, 5)
+			still = countMessages(t, c, 1, "perm")
+			l.awaitProgress(t, s.what, 5)
 			return before == still
 		})
 		testutil.Must(t, s.give())
-		testutil.Eventually(t, s.what+" is over: the broker is used again", func() bool { return messages(t, c, 1, "perm") > still })
+		testutil.Eventually(t, s.what+" is reverted: the broker is used again", func() bool { return countMessages(t, c, 1, "perm") > still })
 	}
 	l.end()
-	l.unrefused(t)
-	l.arrives(t, "the subscriber", &box, 2, false)
+	l.checkNoRefusals(t)
+	l.awaitDelivery(t, "the subscriber", &box, 2, false)
 }
 
-// staticTopic is a topic with logical queues: it is named in the log, and devices use the default topic instead.
+// staticTopic creates a static topic, which has logical queues. The node logs that it is
+// unsupported, and stores its messages in the default topic instead.
 func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	testutil.Must(t, c.Admin(t.Context(), "updateStaticTopic", "-t", "static", "-qn", "4", "-b", "broker-a,broker-b"))
 	var box mqtttest.Inbox
@@ -103,5 +107,5 @@ func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	testutil.Must(t, client.Publish("static/x", "by default", 1))
 	_, err := box.Await("by default")
 	testutil.Must(t, err)
-	logs(t, n, "a static topic is not supported")
+	awaitLog(t, n, "a static topic is not supported")
 }

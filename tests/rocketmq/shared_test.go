@@ -10,21 +10,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// crew is the members of a shared subscription, at several nodes.
-type crew struct {
+// shareGroup is a shared subscription group with members on several nodes.
+type shareGroup struct {
 	t       *testing.T
 	name    string
 	qos     byte
 	boxes   []*mqtttest.Inbox
-	at      []*broker.Broker // where each of them is
+	at      []*broker.Broker // the node of each member
 	clients []*mqtttest.Async
 	sent    int
 }
 
-func (c *crew) topic() string { return c.name + "/jobs" }
+func (c *shareGroup) topic() string { return c.name + "/jobs" }
 
-// join has a further member at a node.
-func (c *crew) join(n *broker.Broker) {
+// join adds a member on the given node.
+func (c *shareGroup) join(n *broker.Broker) {
 	c.t.Helper()
 	box := &mqtttest.Inbox{}
 	m := mqtttest.ConnectAsync(c.t, n.TCP, fmt.Sprint(c.name, "-", len(c.boxes)), box, mqtttest.Persistent)
@@ -32,8 +32,8 @@ func (c *crew) join(n *broker.Broker) {
 	c.boxes, c.at, c.clients = append(c.boxes, box), append(c.at, n), append(c.clients, m)
 }
 
-// publish publishes n messages more to the one topic.
-func (c *crew) publish(by *mqtttest.Async, n int) {
+// publish publishes n more messages to the group's topic.
+func (c *shareGroup) publish(by *mqtttest.Async, n int) {
 	c.t.Helper()
 	for range n {
 		testutil.Must(c.t, by.Publish(c.topic(), fmt.Sprint(c.name, " ", c.sent), c.qos))
@@ -41,8 +41,9 @@ func (c *crew) publish(by *mqtttest.Async, n int) {
 	}
 }
 
-// done waits until every message has come to a member, and returns how many have come more than once.
-func (c *crew) done(what string) (again int) {
+// awaitAll waits until every message has reached a member, and returns how many arrived more than
+// once.
+func (c *shareGroup) awaitAll(what string) (again int) {
 	c.t.Helper()
 	times := func(i int) (n int) {
 		for _, box := range c.boxes {
@@ -56,7 +57,7 @@ func (c *crew) done(what string) (again int) {
 			first++
 		}
 		return first == c.sent
-	}, func() string { return fmt.Sprintf("number %d of %d has not come; %s", first, c.sent, c.state()) })
+	}, func() string { return fmt.Sprintf("number %d of %d has not arrived; %s", first, c.sent, c.state()) })
 	for i := range c.sent {
 		if times(i) > 1 {
 			again++
@@ -65,8 +66,9 @@ func (c *crew) done(what string) (again int) {
 	return again
 }
 
-// move has the members at a node that is gone come back at another one: what had begun at QoS 2 is their sessions'.
-func (c *crew) move(from, to *broker.Broker) {
+// move reconnects the members of a stopped node to another node. This is necessary because a QoS 2
+// delivery that has started belongs to the member's session.
+func (c *shareGroup) move(from, to *broker.Broker) {
 	c.t.Helper()
 	for i, at := range c.at {
 		if at == from {
@@ -75,26 +77,28 @@ func (c *crew) move(from, to *broker.Broker) {
 	}
 }
 
-// sound fails for messages of QoS 2 that came again. Of QoS 1 those may of which an acknowledgement did not arrive, or was not yet written down.
-func (c *crew) sound(again int) {
+// checkDuplicates fails the test if a QoS 2 message arrived more than once. A QoS 1 message may do
+// so if its acknowledgment was lost or not yet persisted.
+func (c *shareGroup) checkDuplicates(again int) {
 	c.t.Helper()
-	c.t.Logf("%d of %d messages came again", again, c.sent)
+	c.t.Logf("%d of %d messages arrived more than once", again, c.sent)
 	if c.qos == 2 && again > 0 {
-		c.t.Errorf("%d messages of QoS 2 came more than once; %s", again, c.state())
+		c.t.Errorf("%d QoS 2 messages arrived more than once; %s", again, c.state())
 	}
 }
 
-func (c *crew) state() (s string) {
+func (c *shareGroup) state() (s string) {
 	for i, box := range c.boxes {
 		s += fmt.Sprintf("\nmember %d at %s: %s", i, c.at[i].TCP, box.State())
 	}
 	return s
 }
 
-// fed waits until members at every node have got something since there was so much in each box.
-func (c *crew) fed(since []int) {
+// awaitAllNodesServed waits until the members on every node have received a message. since holds
+// each inbox's earlier size.
+func (c *shareGroup) awaitAllNodesServed(since []int) {
 	c.t.Helper()
-	testutil.Eventually(c.t, "members at every node get something", func() bool {
+	testutil.Eventually(c.t, "the members on every node receive messages", func() bool {
 		got := map[*broker.Broker]int{}
 		for i, box := range c.boxes {
 			got[c.at[i]] += box.Len() - since[i]
@@ -108,65 +112,67 @@ func (c *crew) fed(since []int) {
 	}, c.state)
 }
 
-func (c *crew) sizes() (list []int) {
+func (c *shareGroup) sizes() (list []int) {
 	for _, box := range c.boxes {
 		list = append(list, box.Len())
 	}
 	return list
 }
 
-// Each message of a shared subscription goes to one member in the whole cluster, and members at all nodes are fed from one topic: while members come, and go.
+// Each message of a shared subscription goes to exactly one member in the cluster, and a single
+// topic feeds the members on all nodes. This holds while members join and leave.
 func TestSharedOneMember(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b := node(t, c), node(t, c)
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
-			w := &crew{t: t, name: fmt.Sprint("share", qos), qos: qos}
+			w := &shareGroup{t: t, name: fmt.Sprint("share", qos), qos: qos}
 			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			once := func(what string) {
 				t.Helper()
 				w.publish(publisher, 200)
-				if again := w.done(what); again > 0 {
-					t.Errorf("%s: %d messages came more than once; %s", what, again, w.state())
+				if again := w.awaitAll(what); again > 0 {
+					t.Errorf("%s: %d messages arrived more than once; %s", what, again, w.state())
 				}
 			}
 			w.join(a)
 			once("one member")
 			w.join(b)
 			w.join(a)
-			w.publish(publisher, 50) // while units move
+			w.publish(publisher, 50) // while the group is being rebalanced across the nodes
 			since := w.sizes()
-			once("members at both nodes")
+			once("members on both nodes")
 			once("later")
-			w.fed(since)
+			w.awaitAllNodesServed(since)
 			w.clients[0].Disconnect()
 			w.clients[2].Disconnect()
 			once("the members of one node have left")
 			w.clients[1].Disconnect()
 			w.publish(publisher, 50)
 			w.join(a)
-			once("all were away")
+			once("after all members were offline")
 			w.join(b)
-			once("members at both nodes again")
+			once("members on both nodes again")
 			w.publish(publisher, 50)
 			a.Stop()
 			w.publish(publisher, 50)
 			w.move(a, b)
-			w.sound(w.done("a node was stopped"))
+			w.checkDuplicates(w.awaitAll("a node was stopped"))
 			a.Start()
 		})
 	}
 }
 
-// A node that is killed takes no message with it: QoS 1 comes again where it was not acknowledged, QoS 2 once.
+// Killing a node loses no message. Unacknowledged QoS 1 messages are redelivered, and QoS 2
+// messages arrive exactly once.
 func TestSharedNodeKilled(t *testing.T) {
 	t.Parallel()
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			c := rocketmqtest.Shared(t)
-			a, b := mortalNode(t, c), mortalNode(t, c)
-			w := &crew{t: t, name: fmt.Sprint("killed", qos), qos: qos}
+			a, b := failoverNode(t, c), failoverNode(t, c)
+			w := &shareGroup{t: t, name: fmt.Sprint("killed", qos), qos: qos}
 			publisher := mqtttest.ConnectAsync(t, b.TCP, w.name+"-publisher", &mqtttest.Inbox{})
 			for range 2 {
 				w.join(a)
@@ -175,11 +181,11 @@ func TestSharedNodeKilled(t *testing.T) {
 			w.publish(publisher, 300)
 			since := w.sizes()
 			w.publish(publisher, 200)
-			w.fed(since)
+			w.awaitAllNodesServed(since)
 			a.Kill()
 			w.publish(publisher, 300)
 			w.move(a, b)
-			w.sound(w.done("the node was killed"))
+			w.checkDuplicates(w.awaitAll("the node was killed"))
 		})
 	}
 }
@@ -191,17 +197,18 @@ func TestSharedMessageCrossesDisconnect(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	a, b := node(t, c), node(t, c)
-	w := &crew{t: t, name: "crossing", qos: 2}
+	w := &shareGroup{t: t, name: "crossing", qos: 2}
 	publisher := mqtttest.ConnectAsync(t, b.TCP, "crossing-publisher", &mqtttest.Inbox{})
 	leaving := mqtttest.Connect(t, a.TCP, mqtttest.Hello("crossing-leaves", mqtttest.Persistent))
 	leaving.Subscribe("$share/g/"+w.topic(), 2)
 	testutil.Must(t, publisher.Publish(w.topic(), "crossed", 2))
-	sent := leaving.ExpectMessage(w.topic(), "crossed", 2) // a client that has closed its socket ignores it
+	// not acknowledged, as if the client had already closed its socket
+	sent := leaving.ExpectMessage(w.topic(), "crossed", 2)
 	leaving.Disconnect()
 
 	w.join(b)
 	w.publish(publisher, 20)
-	w.done("the other member receives the later messages")
+	w.awaitAll("the other member receives the later messages")
 
 	back := mqtttest.Connect(t, b.TCP, mqtttest.Hello("crossing-leaves", mqtttest.Persistent))
 	if again := back.ReceiveMessage(w.topic(), "crossed", 2); !again.Dup || again.PacketID != sent.PacketID {

@@ -11,19 +11,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// spread has a producer send each message to the next of 8 queues when the one before was acknowledged, as RocketMQ's producers do. Devices get them in that order: one that is connected, one
-// that was away, one that moves to the other node again and again, and a shared subscription with one member.
-func (s *site) spread() {
+// checkSpread sends each message to the next of 8 queues once the previous one is acknowledged, as
+// RocketMQ's producers do. Four devices must receive them in that order: one that is connected, one
+// that was offline, one that repeatedly moves between nodes, and the only member of a shared
+// subscription.
+func (s *site) checkSpread() {
 	t := s.t
 	const topic, queues = "spread", 8
 	rmq, addr, n := admin(t, s.c), s.c.Broker(0).Addr, testutil.Scale(t, 2000)
 	testutil.Must(t, rmq.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: topic, ReadQueues: queues, WriteQueues: queues, Perm: remoting.PermRead | remoting.PermWrite}))
 	testutil.Eventually(t, "the topic has a route", func() bool { _, err := rmq.Route(t.Context(), topic); return err == nil })
 
-	var there, away, moves, group mqtttest.Inbox
+	var there, offline, moves, group mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, s.a.TCP, "spread-there", &there).Subscribe(1, topic+"/#"))
 	testutil.Must(t, mqtttest.ConnectAsync(t, s.a.TCP, "spread-group", &group).Subscribe(1, "$share/g/"+topic+"/#"))
-	late := mqtttest.ConnectAsync(t, s.a.TCP, "spread-away", &away, mqtttest.Persistent)
+	late := mqtttest.ConnectAsync(t, s.a.TCP, "spread-away", &offline, mqtttest.Persistent)
 	testutil.Must(t, late.Subscribe(1, topic+"/#"))
 	late.Disconnect()
 	moving := mqtttest.ConnectAsync(t, s.a.TCP, "spread-moves", &moves, mqtttest.Persistent)
@@ -35,19 +37,20 @@ func (s *site) spread() {
 			moving = mqtttest.ConnectAsync(t, []string{s.b.TCP, s.a.TCP}[i/(n/4)%2], "spread-moves", &moves, mqtttest.Persistent)
 		}
 	}
-	late = mqtttest.ConnectAsync(t, s.b.TCP, "spread-away", &away, mqtttest.Persistent)
-	for name, box := range map[string]*mqtttest.Inbox{"is connected": &there, "was away": &away, "moves": &moves, "shares": &group} {
-		testutil.Eventually(t, "all reach the client that "+name, func() bool { return box.Count(fmt.Sprint(n-1)) > 0 && box.Len() >= n }, box.State)
-		if at, wrong := disorder(box); wrong > 0 {
-			t.Errorf("the client that %s got %d of %d messages behind later ones, the first at %d", name, wrong, n, at)
+	late = mqtttest.ConnectAsync(t, s.b.TCP, "spread-away", &offline, mqtttest.Persistent)
+	for name, box := range map[string]*mqtttest.Inbox{"is connected": &there, "was offline": &offline, "moves": &moves, "shares": &group} {
+		testutil.Eventually(t, "all messages reach the client that "+name, func() bool { return box.Count(fmt.Sprint(n-1)) > 0 && box.Len() >= n }, box.State)
+		if at, wrong := countOutOfOrder(box); wrong > 0 {
+			t.Errorf("the client that %s got %d of %d messages out of order, the first at index %d", name, wrong, n, at)
 		}
 	}
 	late.Disconnect()
 	moving.Disconnect()
 }
 
-// disorder counts the messages that came for the first time behind one with a higher number, and says where that began.
-func disorder(b *mqtttest.Inbox) (first, wrong int) {
+// countOutOfOrder counts the messages whose first delivery came after a message with a higher
+// number, and also returns the index of the first such delivery.
+func countOutOfOrder(b *mqtttest.Inbox) (first, wrong int) {
 	seen, highest := map[int]bool{}, -1
 	for i, d := range b.Deliveries() {
 		n, _ := strconv.Atoi(d.Payload)

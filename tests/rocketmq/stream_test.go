@@ -13,28 +13,31 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-const unanswered = 20 // messages that a stream has under way at most
+const maxInFlight = 20 // maximum number of unacknowledged messages per stream
 
-// stream is what one publisher sends to one topic at one QoS: payloads "name n", n from 0 on. run is for one goroutine, the rest for any.
+// stream is the sequence of messages that one publisher sends to one topic at one QoS. Payloads
+// have the form "name n", where n counts from 0. Only one goroutine may call run, and the other
+// methods are safe for concurrent use.
 type stream struct {
 	topic, name string
 	qos         byte
-	size        int           // bytes that payloads are filled up to
-	pace        time.Duration // between messages
+	size        int           // payloads are padded to this many bytes
+	interval    time.Duration // time between messages
 
 	mu       sync.Mutex
 	began    []time.Time
-	answered int               // from the first on
-	acked    []int             // numbers that the server has taken
-	refused  []mqtttest.Result // what it said of others
-	longest  time.Duration     // that an answer took
+	answered int               // number of messages with a response, which are the first ones sent
+	acked    []int             // numbers of the messages that the server accepted
+	refused  []mqtttest.Result // responses to the messages that it refused
+	longest  time.Duration     // longest time to a response
 }
 
-// run publishes until stop is closed, and then waits for all answers. It returns early when the connection ends.
+// run publishes until stop is closed, and then waits for all responses. It returns early if the
+// connection ends.
 func (s *stream) run(c *mqtttest.Async, stop <-chan struct{}) {
-	pace := time.NewTicker(s.pace)
+	pace := time.NewTicker(s.interval)
 	defer pace.Stop()
-	waits := make(chan (<-chan mqtttest.Result), unanswered)
+	waits := make(chan (<-chan mqtttest.Result), maxInFlight)
 	var answers sync.WaitGroup
 	answers.Go(func() {
 		for n := 0; ; n++ {
@@ -42,7 +45,7 @@ func (s *stream) run(c *mqtttest.Async, stop <-chan struct{}) {
 			if !more {
 				return
 			}
-			s.answer(n, <-wait)
+			s.recordResult(n, <-wait)
 		}
 	})
 	defer answers.Wait()
@@ -72,7 +75,7 @@ func (s *stream) message() *mqtt.Publish {
 	return &mqtt.Publish{QoS: s.qos, Topic: []byte(s.topic), Payload: []byte(payload)}
 }
 
-func (s *stream) answer(n int, a mqtttest.Result) {
+func (s *stream) recordResult(n int, a mqtttest.Result) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answered++
@@ -84,8 +87,8 @@ func (s *stream) answer(n int, a mqtttest.Result) {
 	}
 }
 
-// taken is how many the server has taken.
-func (s *stream) taken() int {
+// numAcked returns the number of messages that the server has accepted.
+func (s *stream) numAcked() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.acked)
@@ -97,8 +100,8 @@ func (s *stream) refusals() []mqtttest.Result {
 	return append([]mqtttest.Result(nil), s.refused...)
 }
 
-// waits is how long the oldest message without an answer has waited.
-func (s *stream) waits() time.Duration {
+// oldestWait returns how long the oldest unanswered message has been waiting.
+func (s *stream) oldestWait() time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.answered == len(s.began) {
@@ -107,11 +110,12 @@ func (s *stream) waits() time.Duration {
 	return time.Since(s.began[s.answered])
 }
 
-// check says what is wrong with what a subscriber has got of s so far: the first ones that were taken, in order unless that may have changed, and
-// nothing twice where both sides have QoS 2.
-func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, taken int) error {
+// check validates the messages of s that a subscriber has received so far. The first count
+// acknowledged messages must all be present, in order if ordered is set, and without duplicates if
+// they were delivered at QoS 2.
+func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, count int) error {
 	s.mu.Lock()
-	acked := append([]int(nil), s.acked[:taken]...)
+	acked := append([]int(nil), s.acked[:count]...)
 	s.mu.Unlock()
 	seen := map[int]bool{}
 	last := -1
@@ -121,18 +125,18 @@ func (s *stream) check(b *mqtttest.Inbox, granted byte, ordered bool, taken int)
 		case !mine:
 			continue
 		case d.Topic != s.topic || d.QoS != min(s.qos, granted):
-			return fmt.Errorf("%s %d came on %s at QoS %d", s.name, n, d.Topic, d.QoS)
+			return fmt.Errorf("%s %d arrived on %s at QoS %d", s.name, n, d.Topic, d.QoS)
 		case seen[n] && d.QoS == 2:
-			return fmt.Errorf("%s %d came twice at QoS 2", s.name, n)
+			return fmt.Errorf("%s %d arrived twice at QoS 2", s.name, n)
 		case !seen[n] && n < last && ordered:
-			return fmt.Errorf("%s %d came after %d", s.name, n, last)
+			return fmt.Errorf("%s %d arrived after %d", s.name, n, last)
 		}
 		seen[n] = true
 		last = max(last, n)
 	}
 	for _, n := range acked {
 		if !seen[n] {
-			return fmt.Errorf("%s %d was acknowledged and did not come; %d of %d did, last %d", s.name, n, len(seen), len(acked), last)
+			return fmt.Errorf("%s %d was acknowledged but did not arrive; received %d of %d, last %d", s.name, n, len(seen), len(acked), last)
 		}
 	}
 	return nil
@@ -148,7 +152,7 @@ func (s *stream) number(payload string) (int, bool) {
 	return n, err == nil
 }
 
-// load is streams under way.
+// load is a set of running streams.
 type load struct {
 	streams []*stream
 	stop    chan struct{}
@@ -156,19 +160,19 @@ type load struct {
 	once    sync.Once
 }
 
-// start runs a stream over a connection.
+// start runs a stream on a connection.
 func (l *load) start(c *mqtttest.Async, s *stream) {
 	if l.stop == nil {
 		l.stop = make(chan struct{})
 	}
-	if s.pace == 0 {
-		s.pace = 5 * time.Millisecond
+	if s.interval == 0 {
+		s.interval = 5 * time.Millisecond
 	}
 	l.streams = append(l.streams, s)
 	l.running.Go(func() { s.run(c, l.stop) })
 }
 
-// end stops publishing and waits for all answers.
+// end stops publishing and waits for all responses.
 func (l *load) end() {
 	l.once.Do(func() {
 		if l.stop != nil {
@@ -178,16 +182,17 @@ func (l *load) end() {
 	l.running.Wait()
 }
 
-// progress waits until every stream has so many more messages taken.
-func (l *load) progress(t testing.TB, what string, more int) {
+// awaitProgress waits until every stream has had the given number of additional messages
+// acknowledged.
+func (l *load) awaitProgress(t testing.TB, what string, more int) {
 	t.Helper()
 	before := make([]int, len(l.streams))
 	for i, s := range l.streams {
-		before[i] = s.taken()
+		before[i] = s.numAcked()
 	}
-	testutil.Eventually(t, what+": publishing goes on", func() bool {
+	testutil.Eventually(t, what+": publishing continues", func() bool {
 		for i, s := range l.streams {
-			if s.taken() < before[i]+more {
+			if s.numAcked() < before[i]+more {
 				return false
 			}
 		}
@@ -198,17 +203,17 @@ func (l *load) progress(t testing.TB, what string, more int) {
 func (l *load) state() string {
 	var b strings.Builder
 	for _, s := range l.streams {
-		fmt.Fprintf(&b, "%s: %d taken, %d refused, waits for %v\n", s.name, s.taken(), len(s.refusals()), s.waits())
+		fmt.Fprintf(&b, "%s: %d acknowledged, %d refused, oldest waiting for %v\n", s.name, s.numAcked(), len(s.refusals()), s.oldestWait())
 	}
 	return b.String()
 }
 
-// stalls waits until a message has waited for so long.
-func (l *load) stalls(t testing.TB, what string, d time.Duration) {
+// awaitStall waits until some message has been waiting for a response for longer than d.
+func (l *load) awaitStall(t testing.TB, what string, d time.Duration) {
 	t.Helper()
-	testutil.Eventually(t, what+": publishers wait", func() bool {
+	testutil.Eventually(t, what+": publishers are blocked", func() bool {
 		for _, s := range l.streams {
-			if s.waits() > d {
+			if s.oldestWait() > d {
 				return true
 			}
 		}
@@ -216,8 +221,8 @@ func (l *load) stalls(t testing.TB, what string, d time.Duration) {
 	}, l.state)
 }
 
-// unrefused fails when a publish was.
-func (l *load) unrefused(t testing.TB) {
+// checkNoRefusals fails the test if any publish was refused.
+func (l *load) checkNoRefusals(t testing.TB) {
 	t.Helper()
 	for _, s := range l.streams {
 		if r := s.refusals(); len(r) > 0 {
@@ -226,14 +231,15 @@ func (l *load) unrefused(t testing.TB) {
 	}
 }
 
-// arrives waits until a subscriber has all that was taken, and fails when something is wrong with it.
-func (l *load) arrives(t testing.TB, who string, b *mqtttest.Inbox, granted byte, ordered bool) {
+// awaitDelivery waits until a subscriber has received all acknowledged messages, and fails the test
+// if they are out of order or duplicated.
+func (l *load) awaitDelivery(t testing.TB, who string, b *mqtttest.Inbox, granted byte, ordered bool) {
 	t.Helper()
 	for _, s := range l.streams {
 		var err error
-		taken := s.taken() // the stream goes on
-		testutil.Eventually(t, who+" gets all", func() bool {
-			err = s.check(b, granted, ordered, taken)
+		count := s.numAcked() // fix the count, because the stream may still be running
+		testutil.Eventually(t, who+" receives all messages", func() bool {
+			err = s.check(b, granted, ordered, count)
 			return err == nil
 		}, func() string { return err.Error() + "\n" + b.State() })
 	}

@@ -14,9 +14,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// switched is the move of docs/from-java.md and its way back, with no setting changed: all Java proxies end, nodes serve their clients, and then a Java proxy does again. Of what is
-// published at any time each client gets everything, once.
-func (m *mixedSite) switched(set []string) {
+// checkMigration follows the migration in docs/from-java.md and its rollback, without changing any
+// setting. All Java proxies stop, nodes serve their clients, and then a Java proxy takes over
+// again. Each client receives every message exactly once, whenever it was published.
+func (m *mixedSite) checkMigration(set []string) {
 	t := m.t
 	fleet := make([]*switcher, testutil.Scale(t, 100))
 	for i := range fleet {
@@ -27,7 +28,7 @@ func (m *mixedSite) switched(set []string) {
 
 	m.java.doAll(subscribe)
 	m.java.doAll(commands(fleet, func(s *switcher) []string { return []string{"publish", s.topic, "1", "there"} }))
-	m.had(m.java, fleet, []string{"there"})
+	m.awaitAtJava(m.java, fleet, []string{"there"})
 	m.java.doAll(disconnect)
 	m.java.stop()
 	testutil.Eventually(t, "no Java proxy is left", func() bool {
@@ -40,21 +41,21 @@ func (m *mixedSite) switched(set []string) {
 	first.Stop()
 	second := node(t, m.c, set...)
 	late := publishToEach(t, second, fleet, "at another node", 3)
-	each(t, fleet, func(s *switcher) error { return s.visit(second, slices.Concat(early, late)) })
+	forEachClient(t, fleet, func(s *switcher) error { return s.visit(second, slices.Concat(early, late)) })
 	missed := publishToEach(t, second, fleet, "after its client has left", 2)
 	second.Stop()
 
 	java := startJava(t, m.c, "mixed")
 	java.doAll(subscribe)
-	m.had(java, fleet, missed)
+	m.awaitAtJava(java, fleet, missed)
 	java.doAll(disconnect)
 	java.stop()
-	if n := m.max("%LMQ%mixed%late0%"); n != 9 {
-		t.Errorf("the light queue has %d messages, not 9", n)
+	if n := m.maxOffset("%LMQ%mixed%late0%"); n != 9 {
+		t.Errorf("the LMQ has %d messages, want 9", n)
 	}
 }
 
-// switcher is a client with a session that goes from Java proxies to nodes and back.
+// switcher is a client with a persistent session that moves from Java proxies to nodes and back.
 type switcher struct {
 	id, topic string
 	box       mqtttest.Inbox
@@ -67,15 +68,16 @@ func commands(fleet []*switcher, of func(*switcher) []string) (all [][]string) {
 	return all
 }
 
-// had waits until each client has had these messages at a Java proxy, and no others.
-func (m *mixedSite) had(java *javaNode, fleet []*switcher, want []string) {
+// awaitAtJava waits until each client has received exactly these messages on a Java proxy.
+func (m *mixedSite) awaitAtJava(java *javaNode, fleet []*switcher, want []string) {
 	m.t.Helper()
 	for _, s := range fleet {
 		java.await(s.id+" "+s.topic, want)
 	}
 }
 
-// visit connects the client to a node, where it gets these messages, each once and in order, acknowledges them, and leaves.
+// visit connects the client to a node, checks that it receives the given messages once and in
+// order, and disconnects.
 func (s *switcher) visit(n *broker.Broker, want []string) error {
 	c, err := mqtttest.OpenAsync(n.TCP, s.id, &s.box, mqtttest.Persistent)
 	if err != nil {
@@ -88,7 +90,8 @@ func (s *switcher) visit(n *broker.Broker, want []string) error {
 	if _, err := s.box.Await(want[len(want)-1]); err != nil {
 		return fmt.Errorf("%s: %w", s.id, err)
 	}
-	if err := c.Publish("mixed/p2p/nobody", "", 1); err != nil { // before the answer it has acknowledged all that came
+	// This round trip ensures that the node has read all earlier acknowledgments.
+	if err := c.Publish("mixed/p2p/nobody", "", 1); err != nil {
 		return err
 	}
 	var got []string
@@ -119,8 +122,8 @@ func publishToEach(t *testing.T, at *broker.Broker, fleet []*switcher, what stri
 	return said
 }
 
-// each does something for all clients at a time.
-func each(t *testing.T, fleet []*switcher, do func(*switcher) error) {
+// forEachClient calls do for all clients concurrently.
+func forEachClient(t *testing.T, fleet []*switcher, do func(*switcher) error) {
 	t.Helper()
 	var all sync.WaitGroup
 	for _, s := range fleet {

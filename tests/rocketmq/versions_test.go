@@ -12,46 +12,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// firstLevels is maxFirstTopics of the nodes in front of each version.
-const firstLevels = 12
+// maxFirstTopics is the value of that setting on the nodes of TestVersions.
+const maxFirstTopics = 12
 
-// site is a cluster of one version with two nodes.
+// site is a RocketMQ cluster of one version, with two nodes.
 type site struct {
 	t    *testing.T
 	c    *rocketmqtest.Cluster
 	a, b *broker.Broker
 }
 
-// What must work on every version of RocketMQ that is supported.
+// These checks must pass on every supported RocketMQ version.
 func TestVersions(t *testing.T) {
 	for _, v := range rocketmqtest.Versions() {
 		t.Run(v, func(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{Version: v, SyncFlush: true})
-			o := nodeOptions(c, fmt.Sprint("maxFirstTopics=", firstLevels), "queueFailover=60s")
-			o.Errors = v == rocketmqtest.V497 // while its disk is full none can say that it lives, and who can first takes the others for dead
+			o := nodeOptions(c, fmt.Sprint("maxFirstTopics=", maxFirstTopics), "queueFailover=60s")
+			// While the broker's disk is full, no node can write heartbeats, and the first node to
+			// recover declares the others dead.
+			o.Errors = v == rocketmqtest.V497
 			s := &site{t: t, c: c, a: broker.Start(t, o), b: broker.Start(t, o)}
-			s.foundLate()
-			s.across()
-			s.persistent()
-			s.history()
-			foreign(t, c, s.b)
+			s.checkLateTopic()
+			s.checkAcrossNodes()
+			s.checkPersistent()
+			s.checkHistory()
+			checkForeign(t, c, s.b)
 			if v == rocketmqtest.V497 || v == rocketmqtest.V540 {
-				s.spread()
+				s.checkSpread()
 			}
 			if v == rocketmqtest.V497 {
-				wentBack(t, c, s.a, s.b)
+				checkTruncation(t, c, s.a, s.b)
 			}
-			s.legal()
+			s.checkLegalMessages()
 			if v == rocketmqtest.V497 {
-				s.full()
+				s.checkDiskFull()
 			}
 		})
 	}
 }
 
-// A filter with a wildcard as first level gets all of a topic that comes to be after it, also when somebody subscribes to the topic itself on
-// the same node before that knows of it. Nothing was registered in this cluster before, so it takes the node a while.
-func (s *site) foundLate() {
+// A filter whose first level is a wildcard receives all messages of a topic that is created after
+// the subscription. This holds even if another client on the same node subscribes to that topic
+// before the node has discovered it. No topic has been registered in this cluster yet, so discovery
+// takes a while.
+func (s *site) checkLateTopic() {
 	t := s.t
 	var all mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, s.b.TCP, "late-all", &all).Subscribe(1, "#"))
@@ -61,8 +65,8 @@ func (s *site) foundLate() {
 	testutil.Must(t, err)
 }
 
-// across publishes at each QoS on one node and receives at each on both.
-func (s *site) across() {
+// checkAcrossNodes publishes at each QoS on one node, and receives at each QoS on both nodes.
+func (s *site) checkAcrossNodes() {
 	t := s.t
 	var boxes [2][3]mqtttest.Inbox
 	for i, n := range []*broker.Broker{s.a, s.b} {
@@ -80,15 +84,15 @@ func (s *site) across() {
 				d, err := boxes[i][granted].Await(payload)
 				testutil.Must(t, err)
 				if d.QoS != min(qos, granted) || d.Topic != "across/1/x" {
-					t.Errorf("%s came on node %d as %+v", payload, i, d)
+					t.Errorf("%s arrived on node %d as %+v", payload, i, d)
 				}
 			}
 		}
 	}
 }
 
-// persistent has a session miss messages while its node is down.
-func (s *site) persistent() {
+// checkPersistent checks that a session receives the messages it missed while its node was down.
+func (s *site) checkPersistent() {
 	t := s.t
 	var box mqtttest.Inbox
 	c := mqtttest.ConnectAsync(t, s.a.TCP, "persistent", &box, mqtttest.Persistent)
@@ -105,14 +109,14 @@ func (s *site) persistent() {
 	s.a.Start()
 	c = mqtttest.ConnectAsync(t, s.a.TCP, "persistent", &box, mqtttest.Persistent)
 	if !c.SessionPresent {
-		t.Error("the session is gone")
+		t.Error("the session was lost")
 	}
-	testutil.Eventually(t, "all that was missed arrives", func() bool { return box.Len() >= 2*each }, func() string { return fmt.Sprint(box.Len()) })
-	for _, qos := range []byte{1, 2} { // order is kept among messages of one QoS
+	testutil.Eventually(t, "all missed messages arrive", func() bool { return box.Len() >= 2*each }, func() string { return fmt.Sprint(box.Len()) })
+	for _, qos := range []byte{1, 2} { // order is guaranteed only within one QoS
 		next := int(qos) - 1
 		for _, d := range box.Deliveries() {
 			if d.QoS == qos && d.Payload != fmt.Sprint("missed ", next) {
-				t.Fatalf("QoS %d: %s came, not %d", qos, d.Payload, next)
+				t.Fatalf("QoS %d: received %s, want number %d", qos, d.Payload, next)
 			} else if d.QoS == qos {
 				next += 2
 			}
