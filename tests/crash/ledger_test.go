@@ -7,34 +7,37 @@ import (
 	"sync"
 )
 
-// ledger is what a subscriber, or a group of them, has been given, and what is still to come.
+// ledger tracks which messages a subscriber or a shared subscription group has received, and which
+// are still pending.
 type ledger interface {
-	// take enters a delivery that is no retransmission known by its packet id; once says that there may be no second one.
-	take(m message, once, dup bool) error
-	// missing says what is still to come; empty: nothing.
+	// record records a delivery, excluding retransmissions that are recognized by their packet ID.
+	// If once is set, a second delivery of the message is an error.
+	record(m message, once, dup bool) error
+	// missing describes the pending messages, or returns "" if there are none.
 	missing() string
 }
 
-// account is the ledger of one session: each stream comes in order from the first number on.
-type account struct {
-	wants []*stream
-	next  map[*stream]int64
-	fresh map[message]int // deliveries again that did not say so
-	dups  int
+// sessionLedger is the ledger of one session, which must receive each stream in order from its
+// first message.
+type sessionLedger struct {
+	wants      []*stream
+	next       map[*stream]int64
+	withoutDup map[message]int // number of repeated deliveries without DUP
+	dups       int
 }
 
-func newAccount(wants []*stream) *account {
-	return &account{wants: wants, next: map[*stream]int64{}, fresh: map[message]int{}}
+func newSessionLedger(wants []*stream) *sessionLedger {
+	return &sessionLedger{wants: wants, next: map[*stream]int64{}, withoutDup: map[message]int{}}
 }
 
-func (a *account) take(m message, once, dup bool) error {
+func (a *sessionLedger) record(m message, once, dup bool) error {
 	next := a.next[m.stream]
 	switch {
 	case m.n == next:
 		a.next[m.stream]++
 		return nil
 	case m.n > next:
-		return fmt.Errorf("lost, or out of order: %s came, #%d had to come first; %s", m, next, m.state())
+		return fmt.Errorf("lost or out of order: received %s before #%d; %s", m, next, m.state())
 	case once:
 		return fmt.Errorf("delivered twice: %s", m)
 	}
@@ -42,15 +45,16 @@ func (a *account) take(m message, once, dup bool) error {
 	if dup {
 		return nil
 	}
-	// What the publisher sent again is a message of its own for the broker; else a second delivery must say that it is one [MQTT-3.3.1-1].
-	a.fresh[m]++
-	if sent := m.attempts(); a.fresh[m] >= sent {
-		return fmt.Errorf("delivered %d times without DUP: %s; the publisher sent it %d times", a.fresh[m]+1, m, sent)
+	// The broker treats each retransmission by the publisher as a new message. Any other repeated
+	// delivery must have DUP set [MQTT-3.3.1-1].
+	a.withoutDup[m]++
+	if sent := m.attempts(); a.withoutDup[m] >= sent {
+		return fmt.Errorf("delivered %d times without DUP: %s; the publisher sent it %d times", a.withoutDup[m]+1, m, sent)
 	}
 	return nil
 }
 
-func (a *account) missing() string {
+func (a *sessionLedger) missing() string {
 	return missing(a.wants, func(s *stream) int64 { return a.next[s] })
 }
 
@@ -58,30 +62,31 @@ func missing(wants []*stream, next func(*stream) int64) string {
 	var b strings.Builder
 	for _, s := range wants {
 		if n := next(s); n < s.total() {
-			fmt.Fprintf(&b, "; %s from #%d on, %s", message{s, n}, n, s.state())
+			fmt.Fprintf(&b, "; %s from #%d onward, %s", message{s, n}, n, s.state())
 		}
 	}
 	return b.String()
 }
 
-// share is the ledger of a shared subscription: each message comes to one of its members, in no order.
-type share struct {
+// groupLedger is the ledger of a shared subscription group. Each message goes to one of the
+// members, in no particular order.
+type groupLedger struct {
 	wants []*stream
 
 	mu   sync.Mutex
-	seen map[*stream]*numbers
+	seen map[*stream]*numberSet
 	dups int
 }
 
-func newShare(wants []*stream) *share {
-	s := &share{wants: wants, seen: map[*stream]*numbers{}}
+func newGroupLedger(wants []*stream) *groupLedger {
+	s := &groupLedger{wants: wants, seen: map[*stream]*numberSet{}}
 	for _, st := range wants {
-		s.seen[st] = &numbers{above: map[int64]struct{}{}}
+		s.seen[st] = &numberSet{above: map[int64]struct{}{}}
 	}
 	return s
 }
 
-func (s *share) take(m message, once, _ bool) error {
+func (s *groupLedger) record(m message, once, _ bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -94,20 +99,21 @@ func (s *share) take(m message, once, _ bool) error {
 	return nil
 }
 
-func (s *share) missing() string {
+func (s *groupLedger) missing() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return missing(s.wants, func(st *stream) int64 { return s.seen[st].below })
 }
 
-// numbers is a set: all below one, and some above.
-type numbers struct {
+// numberSet is a set of sequence numbers. It contains all numbers less than below, plus those in
+// above.
+type numberSet struct {
 	below int64
 	above map[int64]struct{}
 }
 
-// add reports whether n is new.
-func (s *numbers) add(n int64) bool {
+// add adds n to the set and reports whether it was new.
+func (s *numberSet) add(n int64) bool {
 	if _, was := s.above[n]; was || n < s.below {
 		return false
 	}
@@ -121,7 +127,7 @@ func (s *numbers) add(n int64) bool {
 	}
 }
 
-// wanted are the streams that any of some filters matches.
-func wanted(all []*stream, matches func(*stream) bool) []*stream {
+// matchingStreams returns the streams for which matches is true.
+func matchingStreams(all []*stream, matches func(*stream) bool) []*stream {
 	return slices.DeleteFunc(slices.Clone(all), func(s *stream) bool { return !matches(s) })
 }

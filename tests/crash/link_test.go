@@ -6,19 +6,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
-// link is one connection, read by a goroutine of its own so that its client can wait for something else as well.
+// link is one connection. A separate goroutine reads it, so that its client can wait for other
+// events at the same time.
 type link struct {
 	conn  *wire.Conn
-	epoch int64    // of the trial, before it began
-	in    chan any // what came; closed at the end of the connection
-	err   error    // why it ended; to be read when in is closed
+	epoch int64    // the trial's epoch just before the connection was opened
+	in    chan any // incoming packets; closed when the connection ends
+	err   error    // why the connection ended; valid once in is closed
 
 	quit, done chan struct{}
 }
 
 const (
-	readAhead = 64              // packets; a client that does not take them makes the broker wait
-	silence   = 5 * time.Minute // a connection on which nothing comes for so long has ended
+	readAhead   = 64              // in packets; a full buffer applies backpressure to the broker
+	idleTimeout = 5 * time.Minute // a connection that is idle this long is treated as closed
 )
 
 func newLink(c *wire.Conn, epoch int64) *link {
@@ -31,7 +32,7 @@ func (l *link) read() {
 	defer close(l.done)
 	defer close(l.in)
 	for {
-		packet, err := l.conn.Read(silence)
+		packet, err := l.conn.Read(idleTimeout)
 		if err != nil {
 			l.err = err
 			return
@@ -44,9 +45,10 @@ func (l *link) read() {
 	}
 }
 
-// close ends the connection, without a word, and waits for its goroutine. To be called once.
+// close closes the connection without DISCONNECT and waits for its goroutine. It must be called
+// only once.
 func (l *link) close() {
 	close(l.quit)
-	_ = l.conn.Close() // what it could say is of no interest any more
+	_ = l.conn.Close() // the error no longer matters
 	<-l.done
 }

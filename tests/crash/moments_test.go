@@ -2,7 +2,8 @@ package crash
 
 import "sync"
 
-// moment is a step of the protocol that a client took or saw: the broker is killed right after one.
+// moment is a protocol step that a client performed or observed. The broker is killed right after
+// one.
 type moment string
 
 const (
@@ -12,8 +13,8 @@ const (
 	stored2   moment = "PUBREC to a publisher"
 	releasing moment = "PUBREL from a publisher"
 	released  moment = "PUBCOMP to a publisher"
-	sent1     moment = "PUBLISH of QoS 1 to a subscriber"
-	sent2     moment = "PUBLISH of QoS 2 to a subscriber"
+	sent1     moment = "QoS 1 PUBLISH to a subscriber"
+	sent2     moment = "QoS 2 PUBLISH to a subscriber"
 	acked1    moment = "PUBACK from a subscriber"
 	received2 moment = "PUBREC from a subscriber"
 	released2 moment = "PUBREL to a subscriber"
@@ -22,14 +23,15 @@ const (
 	removed   moment = "UNSUBACK"
 )
 
-// often are the moments that come by the hundred a second, rare the others.
-func often() []moment {
+// frequent returns the moments that occur hundreds of times per second, and rare returns the
+// others.
+func frequent() []moment {
 	return []moment{published, stored1, stored2, releasing, released, sent1, sent2, acked1, received2, released2, done2}
 }
 
 func rare() []moment { return []moment{accepted, added, removed} }
 
-// moments lets one goroutine wait for the n-th time that something happens.
+// moments lets one goroutine wait for the n-th occurrence of a moment.
 type moments struct {
 	mu   sync.Mutex
 	want moment
@@ -37,7 +39,7 @@ type moments struct {
 	hit  chan struct{}
 }
 
-// await returns a channel that is closed when m has happened n times from now.
+// await returns a channel that is closed once m has occurred n more times.
 func (ms *moments) await(m moment, n int) <-chan struct{} {
 	ms.mu.Lock()
 	defer ms.mu.Unlock()

@@ -13,11 +13,12 @@ import (
 )
 
 const (
-	answerTimeout = 60 * time.Second // for an answer of a broker that is up
-	never         = 0xFFFFFFFF
+	responseTimeout = 60 * time.Second // how long to wait for a response from a running broker
+	neverExpires    = 0xFFFFFFFF
 )
 
-// belief is what a client may know of something that the broker keeps: what was asked for and not answered may have happened or not.
+// belief is a client's knowledge of a piece of broker state. A request that got no response may or
+// may not have taken effect, which makes the state uncertain.
 type belief byte
 
 const (
@@ -26,7 +27,7 @@ const (
 	maybe
 )
 
-func (b belief) asked(want belief) belief {
+func (b belief) afterRequest(want belief) belief {
 	if b == want {
 		return b
 	}
@@ -40,29 +41,29 @@ func believe(b bool) belief {
 	return no
 }
 
-// peer is one client id: what it knows of its session, and what happened to it lately.
+// peer is one client, with its knowledge of its session and a history of its recent packets.
 type peer struct {
 	tr      *trial
 	id      string
 	version mqtt.Version
 	rand    *rand.Rand
-	window  uint16 // Receive Maximum that it asks for with MQTT 5; 0: none
-	session belief // whether the broker has one
-	conns   int    // connections so far
+	window  uint16 // the Receive Maximum that it requests in MQTT 5; 0 for no limit
+	session belief // whether the broker has a session for it
+	conns   int    // number of connections so far
 	history history
 }
 
-// how says what kind of session a CONNECT asks for.
-type how struct {
+// sessionMode is the kind of session that a CONNECT requests.
+type sessionMode struct {
 	clean  bool
-	expiry uint32 // below MQTT 5: 0 with clean, never without
+	expiry uint32 // before MQTT 5, this is 0 if clean is set and neverExpires otherwise
 }
 
-func keep() how { return how{expiry: never} }
+func persistent() sessionMode { return sessionMode{expiry: neverExpires} }
 
-// connect connects, over outages, and checks that what the broker says of the session is true. present is what it knew, or
-// learned, of a session that goes on.
-func (p *peer) connect(h how) (l *link, present belief, err error) {
+// connect connects, retrying across outages, and checks that the broker's Session Present flag is
+// accurate. present reports whether an existing session was resumed, as far as the client can tell.
+func (p *peer) connect(h sessionMode) (l *link, present belief, err error) {
 	for began := time.Now(); ; {
 		epoch, err := p.tr.awaitUp()
 		if err != nil {
@@ -71,27 +72,28 @@ func (p *peer) connect(h how) (l *link, present belief, err error) {
 		l, ack, err := p.attempt(h, epoch)
 		switch {
 		case err == nil:
-			present, err := p.answered(h, ack)
+			present, err := p.checkConnack(h, ack)
 			if err != nil {
 				l.close()
 			}
 			return l, present, err
-		case mqtttest.IsRefused(err, mqtt.ServerUnavailable) && time.Since(began) < answerTimeout: // RocketMQ is slow
-			time.Sleep(retry) // as devices do
-		case p.tr.steady(epoch) || malformed(err):
+		// RocketMQ is slow
+		case mqtttest.IsRefused(err, mqtt.ServerUnavailable) && time.Since(began) < responseTimeout:
+			time.Sleep(retryInterval) // back off, as a device would
+		case p.tr.stayedUp(epoch) || malformed(err):
 			return nil, no, p.failure("cannot connect although the broker is up: %v", err)
 		}
 	}
 }
 
-func (p *peer) attempt(h how, epoch int64) (*link, *mqtt.Connack, error) {
+func (p *peer) attempt(h sessionMode, epoch int64) (*link, *mqtt.Connack, error) {
 	c, err := wire.Dial(p.tr.b.TCP, p.version)
 	if err != nil {
 		return nil, nil, err
 	}
 	p.note("-> CONNECT", 0, message{}, h.clean)
 	kept := p.session
-	p.session = kept.asked(believe(h.expiry != 0))
+	p.session = kept.afterRequest(believe(h.expiry != 0))
 	connect := &mqtt.Connect{
 		Version: p.version, ClientID: []byte(p.tr.level + "-" + p.id), CleanStart: h.clean, SessionExpiry: h.expiry, RequestProblem: true,
 		ReceiveMaximum: max(p.window, 1),
@@ -101,7 +103,7 @@ func (p *peer) attempt(h how, epoch int64) (*link, *mqtt.Connack, error) {
 	}
 	ack, err := mqtttest.Handshake(c, connect)
 	if err != nil {
-		_ = c.Close() // the error before is the one to tell
+		_ = c.Close() // the handshake error is the one to report
 		return nil, nil, err
 	}
 	p.session = kept
@@ -109,10 +111,11 @@ func (p *peer) attempt(h how, epoch int64) (*link, *mqtt.Connack, error) {
 	return newLink(c, epoch), ack, nil
 }
 
-const retry = 100 * time.Millisecond
+const retryInterval = 100 * time.Millisecond
 
-// answered checks session present [MQTT-3.2.2-2] [MQTT-3.2.2-3] and takes in what it says.
-func (p *peer) answered(h how, ack *mqtt.Connack) (belief, error) {
+// checkConnack checks Session Present [MQTT-3.2.2-2] [MQTT-3.2.2-3] and updates the client's belief
+// from it.
+func (p *peer) checkConnack(h sessionMode, ack *mqtt.Connack) (belief, error) {
 	p.note("<- CONNACK", 0, message{}, ack.SessionPresent)
 	p.tr.moments.saw(accepted)
 	want := p.session
@@ -120,48 +123,49 @@ func (p *peer) answered(h how, ack *mqtt.Connack) (belief, error) {
 		want = no
 	}
 	switch {
-	case p.version == mqtt.V31: // has no such flag
+	case p.version == mqtt.V31: // MQTT 3.1 has no Session Present flag
 		if ack.SessionPresent {
-			return no, p.failure("session present in MQTT 3.1")
+			return no, p.failure("Session Present is set in MQTT 3.1")
 		}
 	case want == maybe:
 		want = believe(ack.SessionPresent)
 	case ack.SessionPresent != (want == yes):
-		return no, p.failure("session present is %t, and is not true", ack.SessionPresent)
+		return no, p.failure("Session Present is %t, which is wrong", ack.SessionPresent)
 	}
 	p.session = believe(h.expiry != 0)
 	return want, nil
 }
 
-// ended says what was wrong with the end of a connection; nil when an outage explains it.
+// ended returns an error if a connection ended unexpectedly, or nil if an outage explains it.
 func (p *peer) ended(l *link) error {
 	p.note("connection ended", 0, message{}, false)
 	switch {
 	case malformed(l.err):
-		return p.failure("the broker sent what is no packet: %v", l.err)
-	case p.tr.steady(l.epoch):
-		return p.failure("the broker ended a connection although it was up: %v", l.err)
+		return p.failure("the broker sent a malformed packet: %v", l.err)
+	case p.tr.stayedUp(l.epoch):
+		return p.failure("the broker closed a connection although there was no outage: %v", l.err)
 	}
 	return nil
 }
 
-// other handles a packet that was not expected.
-func (p *peer) other(l *link, packet any) error {
+// unexpected handles a packet that the client was not waiting for. Only a DISCONNECT during a
+// shutdown is allowed.
+func (p *peer) unexpected(l *link, packet any) error {
 	d, ok := packet.(*mqtt.Disconnect)
 	if !ok {
-		return p.failure("a packet that has no place here: %T %+v", packet, packet)
+		return p.failure("unexpected packet %T %+v", packet, packet)
 	}
 	p.note("<- DISCONNECT", uint16(d.Code), message{}, false)
-	if d.Code != mqtt.ServerShuttingDown || p.tr.steady(l.epoch) {
+	if d.Code != mqtt.ServerShuttingDown || p.tr.stayedUp(l.epoch) {
 		return p.failure("disconnected with %s: %s", d.Code, d.Reason)
 	}
 	return nil
 }
 
-// leave sends DISCONNECT and waits until the broker has read it, or has died.
+// leave sends DISCONNECT and waits until the broker has read it or has died.
 func (p *peer) leave(l *link) {
 	p.note("-> DISCONNECT", 0, message{}, false)
-	_ = l.conn.Send(&mqtt.Disconnect{}) // when it fails the connection is gone anyway
+	_ = l.conn.Send(&mqtt.Disconnect{}) // fails only if the connection is already closed
 	for open := true; open; {
 		_, open = <-l.in
 	}
@@ -173,7 +177,7 @@ func malformed(err error) bool {
 	return errors.As(err, &bad)
 }
 
-// failure tells what went wrong, and what happened before.
+// failure returns an error that includes the client's recent history.
 func (p *peer) failure(format string, args ...any) error {
 	return fmt.Errorf("%s (MQTT %d, connection %d): %s\n%s", p.id, p.version, p.conns, fmt.Sprintf(format, args...), p.history.tail())
 }
@@ -182,7 +186,7 @@ func (p *peer) note(what string, id uint16, m message, flag bool) {
 	p.history.add(event{time.Since(p.tr.began), p.conns, what, id, m, flag})
 }
 
-// history is what a client did and saw lately.
+// history is a ring buffer of a client's recent events.
 type history struct {
 	events [80]event
 	n      int
@@ -194,7 +198,7 @@ type event struct {
 	what string
 	id   uint16
 	message
-	flag bool // DUP, clean start, session present
+	flag bool // DUP, Clean Start or Session Present, depending on the packet
 }
 
 func (h *history) add(e event) {

@@ -9,7 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/fleet"
 )
 
-// Standalone, the retained messages show who is connected after devices have reconnected.
+// On a standalone broker, the retained messages show which devices are connected after they have
+// reconnected.
 func TestPresence(t *testing.T) {
 	for _, grace := range []string{"5s", "0"} {
 		for name, restart := range map[string]func(*broker.Broker){
@@ -36,7 +37,7 @@ func TestPresence(t *testing.T) {
 	}
 }
 
-// killWhileReconnecting kills the broker again while devices are coming back.
+// killWhileReconnecting repeatedly kills the broker while the devices are reconnecting.
 func killWhileReconnecting(b *broker.Broker) {
 	for range 3 {
 		b.Kill()

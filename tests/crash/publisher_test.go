@@ -9,47 +9,51 @@ import (
 )
 
 const (
-	pace  = 10 * time.Millisecond
-	burst = 3 // messages a pace
+	tickInterval = 10 * time.Millisecond
+	burst        = 3 // messages per tick
 )
 
-// publisher sends the messages of its streams by turns, several at a time. After an outage it sends again what was not acknowledged, as the
-// specification has it: in order, under the same packet ids, PUBLISH with DUP, or PUBREL where PUBREC had come [MQTT-4.4.0-1].
+// publisher sends the messages of its streams round-robin, with several in flight. After an outage
+// it retransmits the unacknowledged packets as the specification requires, in order and with the
+// same packet IDs: PUBLISH with DUP, or PUBREL if PUBREC had arrived [MQTT-4.4.0-1].
 type publisher struct {
 	peer
-	streams  []*stream
-	lowestID bool // takes the lowest packet id that is free, so that ids are used again at once; else one after the other
-	lazy     int  // one PUBREL in so many waits for the next pace; 0: none
-	restless int  // it drops the connection at one pace in so many; 0: never
+	streams []*stream
+	// lowestID makes the publisher use the lowest free packet ID, so that IDs are reused
+	// immediately. Otherwise it uses consecutive IDs.
+	lowestID         bool
+	delayPubrelOneIn int // delays one in this many PUBRELs until the next tick; 0 for none
+	dropOneIn        int // drops the connection on one in this many ticks; 0 for never
 
-	flight []*sending // in the order of sending
-	lastID uint16
-	turn   int
-	owed   []*sending // PUBREL that waits
+	inFlight       []*outgoing // in the order sent
+	lastID         uint16
+	turn           int
+	pendingPubrels []*outgoing // messages whose PUBREL has not been sent yet
 }
 
-// sending is one message under way to the broker.
-type sending struct {
+// outgoing is a message in flight to the broker.
+type outgoing struct {
 	message
 	id       uint16
-	received bool // PUBREC came
-	resumed  bool // first sent over an earlier connection
+	received bool // PUBREC has arrived
+	resumed  bool // first sent on an earlier connection
 }
 
-// publish sends until stop is closed, most messages of each stream at most, and returns when all are acknowledged.
-func (p *publisher) publish(stop <-chan struct{}, most int64) error {
+// publish sends up to limit more messages per stream, or until stop is closed, and returns once all
+// of them are acknowledged.
+func (p *publisher) publish(stop <-chan struct{}, limit int64) error {
 	until := map[*stream]int64{}
 	for _, s := range p.streams {
-		until[s] = s.total() + most
+		until[s] = s.total() + limit
 	}
 	for {
-		l, present, err := p.connect(keep())
+		l, present, err := p.connect(persistent())
 		if err != nil {
 			return err
 		}
-		if len(p.flight) > 0 && present == no {
+		if len(p.inFlight) > 0 && present == no {
 			l.close()
-			return p.failure("its session is gone with %d messages under way", len(p.flight))
+			return p.failure("the session was lost with %d messages in flight", len(p.inFlight))
 		}
 		p.resend(l)
 		done, err := p.serve(l, stop, until)
@@ -60,9 +64,9 @@ func (p *publisher) publish(stop <-chan struct{}, most int64) error {
 }
 
 func (p *publisher) resend(l *link) {
-	p.owed = nil
+	p.pendingPubrels = nil
 	var packets []wire.Packet
-	for _, s := range p.flight {
+	for _, s := range p.inFlight {
 		s.resumed = true
 		if s.received {
 			packets = append(packets, p.pubrel(s))
@@ -74,26 +78,27 @@ func (p *publisher) resend(l *link) {
 	p.send(l, packets)
 }
 
-// send writes; when that fails, the end of the connection is seen by who reads.
+// send writes packets. It ignores errors, because the reading goroutine also sees a broken
+// connection.
 func (p *publisher) send(l *link, packets []wire.Packet) {
 	if len(packets) > 0 {
 		_ = l.conn.Send(packets...)
 	}
 }
 
-func (p *publisher) packet(s *sending, dup bool) wire.Packet {
+func (p *publisher) packet(s *outgoing, dup bool) wire.Packet {
 	p.note("-> PUBLISH", s.id, s.message, dup)
 	return &mqtt.Publish{Dup: dup, QoS: s.qos, Topic: []byte(s.topic), PacketID: s.id, Payload: s.payload()}
 }
 
-func (p *publisher) pubrel(s *sending) wire.Packet {
+func (p *publisher) pubrel(s *outgoing) wire.Packet {
 	p.note("-> PUBREL", s.id, s.message, false)
 	return &mqtt.Ack{Type: mqtt.PUBREL, PacketID: s.id}
 }
 
-// serve works with one connection until it ends, or until all is done.
+// serve runs one connection until it ends or the publisher is done.
 func (p *publisher) serve(l *link, stop <-chan struct{}, until map[*stream]int64) (done bool, err error) {
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -102,7 +107,7 @@ func (p *publisher) serve(l *link, stop <-chan struct{}, until map[*stream]int64
 				l.close()
 				return false, p.ended(l)
 			}
-			if err := p.answer(l, packet); err != nil {
+			if err := p.handleAck(l, packet); err != nil {
 				l.close()
 				return false, err
 			}
@@ -110,7 +115,7 @@ func (p *publisher) serve(l *link, stop <-chan struct{}, until map[*stream]int64
 			clear(until)
 			stop = nil
 		case <-tick.C:
-			if p.restless > 0 && p.rand.IntN(p.restless) == 0 {
+			if p.dropOneIn > 0 && p.rand.IntN(p.dropOneIn) == 0 {
 				p.note("drops the connection", 0, message{}, false)
 				l.close()
 				return false, nil
@@ -121,7 +126,7 @@ func (p *publisher) serve(l *link, stop <-chan struct{}, until map[*stream]int64
 			l.close()
 			return false, p.tr.failed()
 		}
-		if len(p.flight) == 0 && !p.more(until) {
+		if len(p.inFlight) == 0 && !p.more(until) {
 			p.leave(l)
 			return true, nil
 		}
@@ -135,14 +140,14 @@ func (p *publisher) more(until map[*stream]int64) bool {
 func (p *publisher) produce(l *link, until map[*stream]int64) {
 	var packets []wire.Packet
 	for range p.streams {
-		for len(packets) < burst && len(p.flight) < int(p.window) {
+		for len(packets) < burst && len(p.inFlight) < int(p.window) {
 			p.turn++
 			st := p.streams[p.turn%len(p.streams)]
 			if st.total() >= until[st] {
 				break
 			}
-			s := &sending{message: st.next(), id: p.freeID()}
-			p.flight = append(p.flight, s)
+			s := &outgoing{message: st.next(), id: p.freeID()}
+			p.inFlight = append(p.inFlight, s)
 			packets = append(packets, p.packet(s, false))
 		}
 	}
@@ -152,79 +157,79 @@ func (p *publisher) produce(l *link, until map[*stream]int64) {
 	}
 }
 
-// freeID is a packet id that is not under way [MQTT-2.2.1-3].
+// freeID returns a packet ID that is not in flight [MQTT-2.2.1-3].
 func (p *publisher) freeID() uint16 {
 	if p.lowestID {
 		p.lastID = 0
 	}
 	for {
 		p.lastID++
-		if p.lastID != 0 && p.under(p.lastID) < 0 {
+		if p.lastID != 0 && p.indexOf(p.lastID) < 0 {
 			return p.lastID
 		}
 	}
 }
 
-func (p *publisher) under(id uint16) int {
-	return slices.IndexFunc(p.flight, func(s *sending) bool { return s.id == id })
+func (p *publisher) indexOf(id uint16) int {
+	return slices.IndexFunc(p.inFlight, func(s *outgoing) bool { return s.id == id })
 }
 
-// release sends the PUBRELs that had to wait.
+// release sends the pending PUBRELs.
 func (p *publisher) release(l *link) {
 	var packets []wire.Packet
-	for _, s := range p.owed {
+	for _, s := range p.pendingPubrels {
 		packets = append(packets, p.pubrel(s))
 	}
-	p.owed = nil
+	p.pendingPubrels = nil
 	p.send(l, packets)
 	for range packets {
 		p.tr.moments.saw(releasing)
 	}
 }
 
-func (p *publisher) answer(l *link, packet any) error {
+func (p *publisher) handleAck(l *link, packet any) error {
 	a, ok := packet.(*mqtt.Ack)
 	if !ok {
-		return p.other(l, packet)
+		return p.unexpected(l, packet)
 	}
-	i := p.under(a.PacketID)
+	i := p.indexOf(a.PacketID)
 	if i < 0 {
-		return p.failure("%s for packet id %d, which is not under way", a.Type, a.PacketID)
+		return p.failure("%s for packet ID %d, which is not in flight", a.Type, a.PacketID)
 	}
-	s := p.flight[i]
+	s := p.inFlight[i]
 	p.note("<- "+a.Type.String(), a.PacketID, s.message, false)
 	if a.Code >= mqtt.UnspecifiedError && (a.Type != mqtt.PUBCOMP || a.Code != mqtt.PacketIDNotFound || !s.resumed) {
-		return p.failure("%s of %s says %s", a.Type, s, a.Code)
+		return p.failure("%s for %s has reason code %s", a.Type, s, a.Code)
 	}
 	switch {
 	case a.Type == mqtt.PUBACK && s.qos == 1:
-		if p.first(1) != s {
-			return p.failure("PUBACK of %s before that of %s", s, p.first(1)) // [MQTT-4.6.0-2]
+		if p.oldestUnacked(1) != s {
+			return p.failure("PUBACK for %s arrived before the one for %s", s, p.oldestUnacked(1)) // [MQTT-4.6.0-2]
 		}
 		p.settle(i)
 		p.tr.moments.saw(stored1)
 	case a.Type == mqtt.PUBREC && s.qos == 2 && !s.received:
-		if p.first(2) != s {
-			return p.failure("PUBREC of %s before that of %s", s, p.first(2)) // [MQTT-4.6.0-3]
+		if p.oldestUnacked(2) != s {
+			return p.failure("PUBREC for %s arrived before the one for %s", s, p.oldestUnacked(2)) // [MQTT-4.6.0-3]
 		}
 		s.received = true
 		p.tr.moments.saw(stored2)
-		p.owed = append(p.owed, s)
-		if p.lazy == 0 || len(p.owed) == 1 && p.rand.IntN(p.lazy) != 0 {
+		p.pendingPubrels = append(p.pendingPubrels, s)
+		if p.delayPubrelOneIn == 0 || len(p.pendingPubrels) == 1 && p.rand.IntN(p.delayPubrelOneIn) != 0 {
 			p.release(l)
 		}
 	case a.Type == mqtt.PUBCOMP && s.qos == 2 && s.received:
 		p.settle(i)
 		p.tr.moments.saw(released)
 	default:
-		return p.failure("%s for %s", a.Type, s)
+		return p.failure("unexpected %s for %s", a.Type, s)
 	}
 	return nil
 }
 
-// first is the oldest message of that QoS which is not acknowledged.
-func (p *publisher) first(qos byte) *sending {
-	for _, s := range p.flight {
+// oldestUnacked returns the oldest message with the given QoS that has no PUBACK or PUBREC yet.
+func (p *publisher) oldestUnacked(qos byte) *outgoing {
+	for _, s := range p.inFlight {
 		if s.qos == qos && !s.received {
 			return s
 		}
@@ -233,6 +238,6 @@ func (p *publisher) first(qos byte) *sending {
 }
 
 func (p *publisher) settle(i int) {
-	p.flight[i].acknowledged()
-	p.flight = slices.Delete(p.flight, i, i+1)
+	p.inFlight[i].acknowledged()
+	p.inFlight = slices.Delete(p.inFlight, i, i+1)
 }

@@ -14,13 +14,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/relay"
 )
 
-// sendPoint is where the broker is killed: after it had noted a message of QoS 2 durably and sent it, and before it was told that RocketMQ has it.
+// sendPoint describes the fate of a send to RocketMQ when the node is killed. The kill comes after
+// the node has sent the message, and for QoS 2 durably recorded it, but before it receives
+// RocketMQ's response.
 type sendPoint struct {
-	name    string
-	fault   func(*relay.Relay) <-chan struct{}
-	down    func(*relay.Relay) error // while the broker is down
-	further func(*relay.Relay) error // after the message was sent again and acknowledged
-	again   bool                     // before that the broker is killed once more, and the subscriber is there
+	name      string
+	fault     func(*relay.Relay) <-chan struct{}
+	whileDown func(*relay.Relay) error // runs while the node is down
+	// runs after the message was retransmitted and acknowledged
+	afterResend func(*relay.Relay) error
+	// before afterResend, kill the node again and connect the subscriber
+	killAgain bool
 }
 
 func sendPoints() []sendPoint {
@@ -28,28 +32,29 @@ func sendPoints() []sendPoint {
 	hold, deliver := (*relay.Relay).HoldSends, (*relay.Relay).DeliverHeld
 	return []sendPoint{
 		{"never arrives", hold, func(r *relay.Relay) error { r.DiscardHeld(); return nil }, nothing, false},
-		{"arrives while the broker is down", hold, deliver, nothing, false},
-		{"arrives after it was sent again", hold, nothing, deliver, false},
-		{"arrives after it was sent again and another kill", hold, nothing, deliver, true},
-		{"has arrived, and nobody was told", (*relay.Relay).DropSendResponses, nothing, nothing, false},
+		{"arrives while the node is down", hold, deliver, nothing, false},
+		{"arrives after the retransmission", hold, nothing, deliver, false},
+		{"arrives after the retransmission and another kill", hold, nothing, deliver, true},
+		{"arrives but the response is lost", (*relay.Relay).DropSendResponses, nothing, nothing, false},
 	}
 }
 
-// Whatever becomes of a message that was on its way to RocketMQ when the broker was killed: when its publisher has completed the exchange it is
-// delivered, in its place, and with QoS 2 once.
-func TestKillBetweenSendAndAnswer(t *testing.T) {
+// A message is in flight to RocketMQ when the node is killed. Whatever happens to that send, once
+// the publisher completes the handshake the message is delivered in order, and exactly once at QoS
+// 2.
+func TestKillBetweenSendAndResponse(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	r := relay.New(t, c)
 	tr := newTrial(t, broker.Options{Cluster: c, Namesrv: r.Namesrv})
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		for qos := byte(1); qos <= 2; qos++ {
 			for i, p := range sendPoints() {
-				if p.again && qos == 1 {
-					continue // it may be delivered again
+				if p.killAgain && qos == 1 {
+					continue // a QoS 1 message may be redelivered after the second kill
 				}
 				t.Run(fmt.Sprintf("MQTT %d QoS %d %s", v, qos, p.name), func(t *testing.T) {
 					id := fmt.Sprintf("%d-%d-%d", v, qos, i)
-					sub, pub := tr.talk(t, "s-"+id, v), tr.talk(t, "p-"+id, v)
+					sub, pub := tr.newStepClient(t, "s-"+id, v), tr.newStepClient(t, "p-"+id, v)
 					sub.subscribe()
 					sub.leave(sub.link)
 					pub.complete(qos, false, "zero")
@@ -57,26 +62,26 @@ func TestKillBetweenSendAndAnswer(t *testing.T) {
 					pub.publish(qos, 1, false, "one")
 					select {
 					case <-reached:
-					case <-time.After(answerTimeout):
-						t.Fatal("the message did not come so far")
+					case <-time.After(responseTimeout):
+						t.Fatal("the send did not reach the relay")
 					}
 					var failed error
 					pub.killAnd(func() {
 						r.Heal()
-						failed = p.down(r)
+						failed = p.whileDown(r)
 					})
 					if failed != nil {
 						t.Fatal(failed)
 					}
 					pub.publish(qos, 1, true, "one")
-					pub.want(stored(qos), 1)
+					pub.want(firstAck(qos), 1)
 					var got []string
-					if p.again {
+					if p.killAgain {
 						pub.kill()
 						sub.connect()
-						got = sub.takeUntil("one")
+						got = sub.receiveUntil("one")
 					}
-					if err := p.further(r); err != nil {
+					if err := p.afterResend(r); err != nil {
 						t.Fatal(err)
 					}
 					if qos == 2 {
@@ -84,11 +89,11 @@ func TestKillBetweenSendAndAnswer(t *testing.T) {
 					}
 					pub.complete(2, false, "two")
 					pub.leave(pub.link)
-					if !p.again {
+					if !p.killAgain {
 						sub.connect()
 					}
-					got = append(got, sub.takeUntil("two")...)
-					if qos == 1 { // it was sent twice
+					got = append(got, sub.receiveUntil("two")...)
+					if qos == 1 { // the publisher sent it twice, so it may arrive twice
 						got = slices.Compact(got)
 					}
 					if want := []string{"zero", "one", "two"}; !slices.Equal(got, want) {
@@ -101,14 +106,14 @@ func TestKillBetweenSendAndAnswer(t *testing.T) {
 	}
 }
 
-// complete publishes under packet id 1 and goes through the exchange.
-func (k *talk) complete(qos byte, dup bool, payload string) {
+// complete publishes with packet ID 1 and completes the QoS handshake.
+func (k *stepClient) complete(qos byte, dup bool, payload string) {
 	k.t.Helper()
 	k.publish(qos, 1, dup, payload)
-	k.want(stored(qos), 1)
+	k.want(firstAck(qos), 1)
 	if qos == 2 {
 		k.release(1)
 	}
 }
 
-func stored(qos byte) mqtt.Type { return map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC}[qos] }
+func firstAck(qos byte) mqtt.Type { return map[byte]mqtt.Type{1: mqtt.PUBACK, 2: mqtt.PUBREC}[qos] }

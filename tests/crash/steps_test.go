@@ -11,44 +11,46 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// step is where the broker is killed: in an exchange of id 1, whose message says "one".
+// step is a point at which the broker is killed during the handshake of a message with packet ID 1
+// and payload "one".
 type step struct {
 	name   string
-	before func(*talk) // the exchange up to the kill
-	after  func(*talk) // what is left of it
+	before func(*stepClient) // the handshake up to the kill
+	after  func(*stepClient) // the rest of the handshake
 }
 
-// fromPublisher are the steps of a publish.
+// fromPublisher returns the steps of a publish.
 func fromPublisher() []step {
 	return []step{
-		{"PUBLISH 1", func(k *talk) { k.publish(1, 1, false, "one") }, func(k *talk) { k.publish(1, 1, true, "one"); k.want(mqtt.PUBACK, 1) }},
-		{"PUBACK", func(k *talk) { k.publish(1, 1, false, "one"); k.want(mqtt.PUBACK, 1) }, func(*talk) {}},
-		{"PUBLISH 2", func(k *talk) { k.publish(2, 1, false, "one") }, func(k *talk) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) }},
+		{"PUBLISH 1", func(k *stepClient) { k.publish(1, 1, false, "one") }, func(k *stepClient) { k.publish(1, 1, true, "one"); k.want(mqtt.PUBACK, 1) }},
+		{"PUBACK", func(k *stepClient) { k.publish(1, 1, false, "one"); k.want(mqtt.PUBACK, 1) }, func(*stepClient) {}},
+		{"PUBLISH 2", func(k *stepClient) { k.publish(2, 1, false, "one") }, func(k *stepClient) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) }},
 		{
-			"PUBREC, which did not arrive",
-			func(k *talk) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1) },
-			func(k *talk) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) },
+			"PUBREC lost",
+			func(k *stepClient) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1) },
+			func(k *stepClient) { k.publish(2, 1, true, "one"); k.want(mqtt.PUBREC, 1); k.release(1) },
 		},
-		{"PUBREC", func(k *talk) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1) }, func(k *talk) { k.release(1) }},
+		{"PUBREC", func(k *stepClient) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1) }, func(k *stepClient) { k.release(1) }},
 		{
 			"PUBREL",
-			func(k *talk) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1); k.ack(mqtt.PUBREL, 1) },
-			func(k *talk) { k.release(1) },
+			func(k *stepClient) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1); k.ack(mqtt.PUBREL, 1) },
+			func(k *stepClient) { k.release(1) },
 		},
-		{"PUBCOMP", func(k *talk) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1); k.release(1) }, func(*talk) {}},
+		{"PUBCOMP", func(k *stepClient) { k.publish(2, 1, false, "one"); k.want(mqtt.PUBREC, 1); k.release(1) }, func(*stepClient) {}},
 	}
 }
 
-// A publisher completes what the kill interrupted, then uses the packet id again for another message: both are delivered, QoS 2 once.
+// A publisher completes the handshake that the kill interrupted, and then reuses the packet ID for
+// another message. Both messages are delivered, exactly once at QoS 2.
 func TestKillBetweenStepsOfPublisher(t *testing.T) { onStores(t, testKillBetweenStepsOfPublisher) }
 
 func testKillBetweenStepsOfPublisher(t *testing.T, on broker.Options) {
 	tr := newTrial(t, on)
 	forEachStep(t, fromPublisher(), func(t *testing.T, id string, v mqtt.Version, s step) {
-		sub := tr.talk(t, "s-"+id, v)
+		sub := tr.newStepClient(t, "s-"+id, v)
 		sub.subscribe()
 		sub.leave(sub.link)
-		pub := tr.talk(t, "p-"+id, v)
+		pub := tr.newStepClient(t, "p-"+id, v)
 		s.before(pub)
 		pub.kill()
 		s.after(pub)
@@ -57,8 +59,10 @@ func testKillBetweenStepsOfPublisher(t *testing.T, on broker.Options) {
 		pub.release(1)
 		pub.leave(pub.link)
 		sub.connect()
-		got := sub.takeUntil("two")
-		if s.name == "PUBLISH 1" { // the broker may have stored it, and not have known it again
+		got := sub.receiveUntil("two")
+		// The broker may have stored the first attempt, and cannot recognize a QoS 1
+		// retransmission.
+		if s.name == "PUBLISH 1" {
 			got = slices.Compact(got)
 		}
 		if want := []string{"one", "two"}; !slices.Equal(got, want) {
@@ -68,24 +72,25 @@ func testKillBetweenStepsOfPublisher(t *testing.T, on broker.Options) {
 	})
 }
 
-// fromSubscriber are the steps of a delivery, which the subscriber has received when it is killed. after must leave nothing under way.
+// fromSubscriber returns the steps of a delivery. In each, the subscriber has received the PUBLISH
+// before the kill, and the after function must leave nothing in flight.
 func fromSubscriber() []step {
 	var id uint16
-	received := func(qos byte) func(*talk) {
-		return func(k *talk) { id = k.wantPublish(qos, false).PacketID }
+	received := func(qos byte) func(*stepClient) {
+		return func(k *stepClient) { id = k.wantPublish(qos, false).PacketID }
 	}
 	return []step{
-		{"PUBLISH 1", received(1), func(k *talk) { k.ack(mqtt.PUBACK, k.wantPublish(1, true).PacketID) }},
-		{"PUBLISH 2", received(2), func(k *talk) {
+		{"PUBLISH 1", received(1), func(k *stepClient) { k.ack(mqtt.PUBACK, k.wantPublish(1, true).PacketID) }},
+		{"PUBLISH 2", received(2), func(k *stepClient) {
 			k.wantAgain(id)
 			k.ack(mqtt.PUBREC, id)
 			k.want(mqtt.PUBREL, id)
 			k.ack(mqtt.PUBCOMP, id)
 		}},
 		{
-			"PUBREC", func(k *talk) { received(2)(k); k.ack(mqtt.PUBREC, id) },
-			func(k *talk) {
-				if p, again := k.next().(*mqtt.Publish); again { // PUBREC was not stored
+			"PUBREC", func(k *stepClient) { received(2)(k); k.ack(mqtt.PUBREC, id) },
+			func(k *stepClient) {
+				if p, again := k.next().(*mqtt.Publish); again { // the PUBREC was not persisted
 					k.checkAgain(p, id)
 					k.ack(mqtt.PUBREC, id)
 					k.want(mqtt.PUBREL, id)
@@ -93,28 +98,30 @@ func fromSubscriber() []step {
 				k.ack(mqtt.PUBCOMP, id)
 			},
 		},
-		{"PUBREL", func(k *talk) { received(2)(k); k.ack(mqtt.PUBREC, id); k.want(mqtt.PUBREL, id) }, func(k *talk) { k.want(mqtt.PUBREL, id); k.ack(mqtt.PUBCOMP, id) }},
+		{"PUBREL", func(k *stepClient) { received(2)(k); k.ack(mqtt.PUBREC, id); k.want(mqtt.PUBREL, id) }, func(k *stepClient) { k.want(mqtt.PUBREL, id); k.ack(mqtt.PUBCOMP, id) }},
 		{
-			"PUBCOMP", func(k *talk) {
+			"PUBCOMP", func(k *stepClient) {
 				received(2)(k)
 				k.ack(mqtt.PUBREC, id)
 				k.want(mqtt.PUBREL, id)
 				k.ack(mqtt.PUBCOMP, id)
 			},
-			func(k *talk) { k.releases = append(k.releases, id) }, // PUBCOMP may not have been stored
+			// the PUBCOMP may not have been persisted
+			func(k *stepClient) { k.releases = append(k.releases, id) },
 		},
 	}
 }
 
-// A subscriber gets again what it had not completed, with DUP and for QoS 2 under the same packet id, and nothing that it had.
+// After a kill, incomplete deliveries are resent with DUP set and, at QoS 2, with the same packet
+// ID. Completed deliveries are not resent.
 func TestKillBetweenStepsOfSubscriber(t *testing.T) { onStores(t, testKillBetweenStepsOfSubscriber) }
 
 func testKillBetweenStepsOfSubscriber(t *testing.T, on broker.Options) {
 	tr := newTrial(t, on)
 	forEachStep(t, fromSubscriber(), func(t *testing.T, id string, v mqtt.Version, s step) {
-		sub := tr.talk(t, "s-"+id, v)
+		sub := tr.newStepClient(t, "s-"+id, v)
 		sub.subscribe()
-		pub := tr.talk(t, "p-"+id, v)
+		pub := tr.newStepClient(t, "p-"+id, v)
 		if s.name == "PUBLISH 1" {
 			pub.publish(1, 1, false, "one")
 			pub.want(mqtt.PUBACK, 1)
@@ -132,8 +139,8 @@ func testKillBetweenStepsOfSubscriber(t *testing.T, on broker.Options) {
 		pub.want(mqtt.PUBREC, 1)
 		pub.release(1)
 		pub.leave(pub.link)
-		if got, want := sub.takeUntil("two"), []string{"two"}; !slices.Equal(got, want) {
-			t.Errorf("got %v after the exchange was over, want %v", got, want)
+		if got, want := sub.receiveUntil("two"), []string{"two"}; !slices.Equal(got, want) {
+			t.Errorf("got %v after the handshake completed, want %v", got, want)
 		}
 		sub.leave(sub.link)
 	})
@@ -147,67 +154,68 @@ func forEachStep(t *testing.T, steps []step, run func(*testing.T, string, mqtt.V
 	}
 }
 
-// talk is a client that a test leads step by step.
-type talk struct {
+// stepClient is a client that a test drives step by step.
+type stepClient struct {
 	peer
 	*link
 	t        *testing.T
 	topic    string
-	releases []uint16 // packet ids of which PUBREL may come
+	releases []uint16 // packet IDs for which a PUBREL may arrive
 }
 
-func (tr *trial) talk(t *testing.T, id string, v mqtt.Version) *talk {
-	k := &talk{peer: peer{tr: tr, id: id, version: v}, t: t, topic: tr.level + "/" + id[2:]}
+func (tr *trial) newStepClient(t *testing.T, id string, v mqtt.Version) *stepClient {
+	k := &stepClient{peer: peer{tr: tr, id: id, version: v}, t: t, topic: tr.level + "/" + id[2:]}
 	k.connect()
 	return k
 }
 
-func (k *talk) connect() {
+func (k *stepClient) connect() {
 	k.t.Helper()
-	l, _, err := k.peer.connect(keep())
+	l, _, err := k.peer.connect(persistent())
 	if err != nil {
 		k.t.Fatal(err)
 	}
 	k.link = l
-	k.t.Cleanup(func() { _ = l.conn.Close() }) // its goroutine then ends; twice does no harm
+	// stops the reading goroutine; closing twice is harmless
+	k.t.Cleanup(func() { _ = l.conn.Close() })
 }
 
-// kill kills the broker and connects again.
-func (k *talk) kill() { k.t.Helper(); k.killAnd(func() {}) }
+// kill kills and restarts the broker, and reconnects.
+func (k *stepClient) kill() { k.t.Helper(); k.killAnd(func() {}) }
 
-// killAnd is kill; more is done while the broker is down.
-func (k *talk) killAnd(more func()) {
+// killAnd is like kill, but calls whileDown before the broker restarts.
+func (k *stepClient) killAnd(whileDown func()) {
 	k.t.Helper()
-	k.tr.outage(func() { k.tr.b.Kill(); more() })
+	k.tr.outage(func() { k.tr.b.Kill(); whileDown() })
 	k.close()
 	k.connect()
 }
 
-func (k *talk) send(p wire.Packet) {
+func (k *stepClient) send(p wire.Packet) {
 	k.t.Helper()
 	if err := k.conn.Send(p); err != nil {
 		k.t.Fatal(err)
 	}
 }
 
-func (k *talk) ack(t mqtt.Type, id uint16) {
+func (k *stepClient) ack(t mqtt.Type, id uint16) {
 	k.t.Helper()
 	k.send(&mqtt.Ack{Type: t, PacketID: id})
 }
 
-func (k *talk) publish(qos byte, id uint16, dup bool, payload string) {
+func (k *stepClient) publish(qos byte, id uint16, dup bool, payload string) {
 	k.t.Helper()
 	k.send(&mqtt.Publish{Dup: dup, QoS: qos, Topic: []byte(k.topic), PacketID: id, Payload: []byte(payload)})
 }
 
-// release ends the publish of a QoS 2 message.
-func (k *talk) release(id uint16) {
+// release completes a QoS 2 publish by sending PUBREL and waiting for PUBCOMP.
+func (k *stepClient) release(id uint16) {
 	k.t.Helper()
 	k.ack(mqtt.PUBREL, id)
 	k.want(mqtt.PUBCOMP, id)
 }
 
-func (k *talk) subscribe() {
+func (k *stepClient) subscribe() {
 	k.t.Helper()
 	k.send(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte(k.topic), QoS: 2}}})
 	if a, ok := k.next().(*mqtt.Suback); !ok || !slices.Equal(a.Codes, []mqtt.ReasonCode{mqtt.GrantedQoS2}) {
@@ -215,8 +223,8 @@ func (k *talk) subscribe() {
 	}
 }
 
-// next is the next packet that comes.
-func (k *talk) next() any {
+// next returns the next incoming packet.
+func (k *stepClient) next() any {
 	k.t.Helper()
 	select {
 	case p, ok := <-k.in:
@@ -224,13 +232,13 @@ func (k *talk) next() any {
 			k.t.Fatalf("the connection ended: %v", k.err)
 		}
 		return p
-	case <-time.After(answerTimeout):
-		k.t.Fatal("nothing came")
+	case <-time.After(responseTimeout):
+		k.t.Fatal("timed out waiting for a packet")
 	}
 	return nil
 }
 
-func (k *talk) want(t mqtt.Type, id uint16) {
+func (k *stepClient) want(t mqtt.Type, id uint16) {
 	k.t.Helper()
 	got := k.next()
 	a, ok := got.(*mqtt.Ack)
@@ -239,7 +247,7 @@ func (k *talk) want(t mqtt.Type, id uint16) {
 	}
 }
 
-func (k *talk) wantPublish(qos byte, dup bool) *mqtt.Publish {
+func (k *stepClient) wantPublish(qos byte, dup bool) *mqtt.Publish {
 	k.t.Helper()
 	got := k.next()
 	p, ok := got.(*mqtt.Publish)
@@ -249,20 +257,21 @@ func (k *talk) wantPublish(qos byte, dup bool) *mqtt.Publish {
 	return p
 }
 
-func (k *talk) wantAgain(id uint16) {
+func (k *stepClient) wantAgain(id uint16) {
 	k.t.Helper()
 	k.checkAgain(k.wantPublish(2, true), id)
 }
 
-func (k *talk) checkAgain(p *mqtt.Publish, id uint16) {
+func (k *stepClient) checkAgain(p *mqtt.Publish, id uint16) {
 	k.t.Helper()
 	if p.PacketID != id || !p.Dup || p.QoS != 2 {
-		k.t.Fatalf("the message came again under packet id %d with DUP %t, want %d", p.PacketID, p.Dup, id)
+		k.t.Fatalf("the message was resent with packet ID %d and DUP %t, want %d with DUP", p.PacketID, p.Dup, id)
 	}
 }
 
-// takeUntil completes deliveries up to that of last and returns what they said.
-func (k *talk) takeUntil(last string) (got []string) {
+// receiveUntil completes deliveries up to and including the one with payload last, and returns
+// their payloads.
+func (k *stepClient) receiveUntil(last string) (got []string) {
 	k.t.Helper()
 	for {
 		switch p := k.next().(type) {
@@ -274,14 +283,14 @@ func (k *talk) takeUntil(last string) (got []string) {
 			}
 		case *mqtt.Ack:
 			if p.Type != mqtt.PUBREL || !slices.Contains(k.releases, p.PacketID) {
-				k.t.Fatalf("got %+v", p)
+				k.t.Fatalf("unexpected acknowledgment %+v", p)
 			}
 			k.ack(mqtt.PUBCOMP, p.PacketID)
 			if len(got) > 0 && got[len(got)-1] == last && p.PacketID == k.releases[len(k.releases)-1] {
 				return got
 			}
 		default:
-			k.t.Fatalf("got %T %+v", p, p)
+			k.t.Fatalf("unexpected packet %T %+v", p, p)
 		}
 	}
 }

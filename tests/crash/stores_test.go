@@ -11,8 +11,8 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-// onStores runs f with the options of a broker on the embedded log and, in the long tests, with
-// those of a node on RocketMQ.
+// onStores runs f with the options for a standalone broker and, in the long tests, again with the
+// options for a node on RocketMQ.
 func onStores(t *testing.T, f func(t *testing.T, on broker.Options)) {
 	t.Helper()
 	t.Run("embedded", func(t *testing.T) { f(t, broker.Options{}) })

@@ -6,21 +6,22 @@ import (
 	"sync"
 )
 
-// stream is what one publisher sends on one topic with one QoS: numbers from 0 on. Its publisher sends each until it is acknowledged, in order, so every
-// number reaches every session that subscribed before the first, in order.
+// stream is the sequence of messages, numbered from 0, that one publisher sends to one topic at one
+// QoS. The publisher retransmits each message in order until it is acknowledged, so every message
+// must reach, in order, every session that subscribed before the first one.
 type stream struct {
 	index     int
 	publisher string
 	topic     string
 	qos       byte
 
-	mu    sync.Mutex
-	sent  int64         // numbers below were sent once at least
-	acked int64         // how many were acknowledged
-	again map[int64]int // how often a number was sent again
+	mu          sync.Mutex
+	sent        int64         // all lower numbers have been sent at least once
+	acked       int64         // number of acknowledged messages
+	retransmits map[int64]int // number of retransmissions, by sequence number
 }
 
-// message is one number of a stream.
+// message identifies one message of a stream.
 type message struct {
 	*stream
 	n int64
@@ -33,7 +34,7 @@ func (m message) String() string {
 	return fmt.Sprintf("%s %s QoS %d #%d", m.publisher, m.topic, m.qos, m.n)
 }
 
-// next takes the next number; it counts as sent from now on.
+// next allocates the next message, which counts as sent from then on.
 func (s *stream) next() message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -53,36 +54,37 @@ func (s *stream) acknowledged() {
 	s.acked++
 }
 
-// sentAgain counts one more attempt.
+// sentAgain records a retransmission.
 func (m message) sentAgain() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.again == nil {
-		m.again = map[int64]int{}
+	if m.retransmits == nil {
+		m.retransmits = map[int64]int{}
 	}
-	m.again[m.n]++
+	m.retransmits[m.n]++
 }
 
-// attempts is how often the publisher has sent it.
+// attempts returns how many times the publisher has sent the message.
 func (m message) attempts() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return 1 + m.again[m.n]
+	return 1 + m.retransmits[m.n]
 }
 
 func (s *stream) state() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return fmt.Sprintf("%d sent, %d acknowledged, %d of them sent again", s.sent, s.acked, len(s.again))
+	return fmt.Sprintf("%d sent, %d acknowledged, %d retransmitted", s.sent, s.acked, len(s.retransmits))
 }
 
 const (
-	largeEvery = 64 // one message in so many has
+	largeEvery = 64 // one in this many messages has largeBytes
 	largeBytes = 4 << 10
 	smallBytes = 64
 )
 
-// payload names the message and fills it up to a size that depends on its number.
+// payload returns a payload that identifies the message, padded to a size that depends on its
+// number.
 func (m message) payload() []byte {
 	size := smallBytes
 	if m.n%largeEvery == largeEvery-1 {
@@ -92,16 +94,16 @@ func (m message) payload() []byte {
 	return append(b, bytes.Repeat([]byte{'.'}, size-len(b))...)
 }
 
-// parse finds the message that came with this topic and payload, and checks that it came whole.
+// parse identifies the message with the given topic and payload, and checks that it arrived intact.
 func (tr *trial) parse(topic, payload []byte) (message, error) {
 	var index int
 	var n int64
 	if _, err := fmt.Sscanf(string(payload), "%d %d ", &index, &n); err != nil || index < 0 || index >= len(tr.streams) {
-		return message{}, fmt.Errorf("a payload that nobody sent: %.80q on %q", payload, topic)
+		return message{}, fmt.Errorf("received a payload that was never sent: %.80q on %q", payload, topic)
 	}
 	m := message{tr.streams[index], n}
 	if string(topic) != m.topic || !bytes.Equal(payload, m.payload()) || n >= m.total() {
-		return message{}, fmt.Errorf("a message that nobody sent: %.80q, %d bytes, on %q", payload, len(payload), topic)
+		return message{}, fmt.Errorf("received a message that was never sent: %.80q, %d bytes, on %q", payload, len(payload), topic)
 	}
 	return m, nil
 }

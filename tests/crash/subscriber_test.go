@@ -10,26 +10,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// subscriber has a persistent session and acknowledges what comes, in order, at once or late. What it has received of QoS 2 it remembers over
-// every outage, as the specification demands.
+// subscriber has a persistent session and acknowledges messages in order, either immediately or
+// after a delay. It keeps its QoS 2 state across outages, as the specification requires.
 type subscriber struct {
 	peer
-	filters  []filter
-	ledger   ledger
-	late     int // acknowledgements that it lets wait, at most until the next pace
-	restless int // it drops the connection at one packet in so many; 0: never
-	away     int // after the first few messages it stays away until the broker came back so often
+	filters        []filter
+	ledger         ledger
+	maxDelayedAcks int // number of acknowledgments that it may delay until the next tick
+	dropOneIn      int // drops the connection on one in this many packets; 0 for never
+	// number of broker restarts for which it stays offline after its first few messages
+	offlineRestarts int
 
-	open2 map[uint16]*receipt // QoS 2 messages received and not released, by packet id
-	open1 map[uint16]message  // QoS 1 messages of this connection, not acknowledged
-	over  map[uint16]int      // QoS 2 packet ids released, and in which connection
-	unack int                 // messages of this connection without their last acknowledgement
-	owed  []owed
-	asks  bool // a SUBSCRIBE was sent over this connection
-	got   int  // deliveries
+	unreleased  map[uint16]*receipt // received QoS 2 messages awaiting PUBREL, by packet ID
+	unackedQoS1 map[uint16]message  // unacknowledged QoS 1 messages of this connection
+	// the connection on which each QoS 2 packet ID was last released
+	releasedOn map[uint16]int
+	// number of this connection's messages whose final acknowledgment is not sent yet
+	inFlight     int
+	pendingAcks  []pendingAck
+	resubscribed bool // a SUBSCRIBE was sent on this connection
+	got          int  // number of deliveries
 }
 
-// filter is one subscription. With MQTT 5 its identifier is its place in the list, from 1 on.
+// filter is one subscription. In MQTT 5 its subscription identifier is its position in the list,
+// starting at 1.
 type filter struct {
 	name string
 	qos  byte
@@ -40,21 +44,22 @@ func (f filter) matches(s *stream) bool {
 	return err == nil && topic.Match(inner, s.topic)
 }
 
-// receipt is a QoS 2 message that was received and not released.
+// receipt is a received QoS 2 message that is awaiting PUBREL.
 type receipt struct {
 	message
-	conn     int  // the connection over which it came last
+	conn     int  // the connection on which it last arrived
 	answered bool // PUBREC was sent
 }
 
-// owed is an acknowledgement that waits.
-type owed struct {
+// pendingAck is an acknowledgment that has not been sent yet.
+type pendingAck struct {
 	packet *mqtt.Ack
 	message
-	last bool // of its message, which came over this connection
+	last bool // the final acknowledgment of a message that arrived on this connection
 }
 
-// granted is the QoS with which the session gets a stream, and the identifiers of the subscriptions that match.
+// granted returns the QoS at which the session receives a stream, and the identifiers of the
+// matching subscriptions.
 func (s *subscriber) granted(st *stream) (qos byte, ids []uint32) {
 	for i, f := range s.filters {
 		if f.matches(st) {
@@ -65,10 +70,10 @@ func (s *subscriber) granted(st *stream) (qos byte, ids []uint32) {
 	return qos, ids
 }
 
-// subscribe begins the session, and returns when every filter is acknowledged.
+// subscribe creates the session, and returns once every filter is acknowledged.
 func (s *subscriber) subscribe() error {
-	s.open2, s.over = map[uint16]*receipt{}, map[uint16]int{}
-	l, _, err := s.connect(keep())
+	s.unreleased, s.releasedOn = map[uint16]*receipt{}, map[uint16]int{}
+	l, _, err := s.connect(persistent())
 	if err != nil {
 		return err
 	}
@@ -86,7 +91,7 @@ func (s *subscriber) subscribeOne(l *link, i int) error {
 	_ = l.conn.Send(s.subscription(i))
 	packet, ok := <-l.in
 	if !ok {
-		return s.failure("the connection ended while it subscribed: %v", l.err)
+		return s.failure("the connection ended while subscribing: %v", l.err)
 	}
 	return s.suback(l, packet)
 }
@@ -104,43 +109,44 @@ func (s *subscriber) subscription(i int) wire.Packet {
 func (s *subscriber) suback(l *link, packet any) error {
 	a, ok := packet.(*mqtt.Suback)
 	if !ok {
-		return s.other(l, packet)
+		return s.unexpected(l, packet)
 	}
 	s.note("<- SUBACK", a.PacketID, message{}, false)
 	if a.PacketID == 0 || int(a.PacketID) > len(s.filters) || !slices.Equal(a.Codes, []mqtt.ReasonCode{mqtt.ReasonCode(s.filters[a.PacketID-1].qos)}) {
-		return s.failure("SUBACK %d says %v", a.PacketID, a.Codes)
+		return s.failure("SUBACK %d has unexpected codes %v", a.PacketID, a.Codes)
 	}
 	s.tr.moments.saw(added)
 	return nil
 }
 
-// receive takes what comes. It returns when the publishers have finished and everything was received and acknowledged.
+// receive handles incoming messages. It returns once the publishers have finished and all messages
+// are received and acknowledged.
 func (s *subscriber) receive(finished <-chan struct{}) error {
 	for {
-		l, present, err := s.connect(keep())
+		l, present, err := s.connect(persistent())
 		if err != nil {
 			return err
 		}
 		if present == no {
 			l.close()
-			return s.failure("its session is gone")
+			return s.failure("the session was lost")
 		}
-		s.open1, s.owed, s.unack, s.asks = map[uint16]message{}, nil, 0, false
+		s.unackedQoS1, s.pendingAcks, s.inFlight, s.resubscribed = map[uint16]message{}, nil, 0, false
 		done, err := s.serve(l, finished)
 		if done || err != nil {
 			return err
 		}
-		if err := s.stayAway(finished); err != nil {
+		if err := s.stayOffline(finished); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *subscriber) stayAway(finished <-chan struct{}) error {
-	if s.got < awayAfter {
+func (s *subscriber) stayOffline(finished <-chan struct{}) error {
+	if s.got < offlineAfter {
 		return nil
 	}
-	for ; s.away > 0; s.away-- {
+	for ; s.offlineRestarts > 0; s.offlineRestarts-- {
 		select {
 		case <-s.tr.nextUp():
 		case <-finished:
@@ -152,13 +158,14 @@ func (s *subscriber) stayAway(finished <-chan struct{}) error {
 }
 
 const (
-	awayAfter   = 50  // messages
-	resubscribe = 200 // one packet in so many, once in a connection, makes it subscribe again to what it has
+	offlineAfter = 50 // number of messages received before going offline
+	// one in this many messages triggers a repeated SUBSCRIBE, at most once per connection
+	resubscribeOneIn = 200
 )
 
-// serve works with one connection until it ends, or until all is done.
+// serve runs one connection until it ends or the subscriber is done.
 func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err error) {
-	tick := time.NewTicker(pace)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	deadline := time.NewTimer(testutil.Timeout)
 	defer deadline.Stop()
@@ -175,11 +182,11 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 				l.close()
 				return false, err
 			}
-			if s.drops() {
+			if s.shouldDrop() {
 				l.close()
 				return false, nil
 			}
-			if len(s.owed) > s.late {
+			if len(s.pendingAcks) > s.maxDelayedAcks {
 				s.flush(l)
 			}
 		case <-tick.C:
@@ -192,53 +199,54 @@ func (s *subscriber) serve(l *link, finished <-chan struct{}) (done bool, err er
 				continue
 			}
 			l.close()
-			return false, s.failure("nothing came for %s, still missing: %s; %d to be released", testutil.Timeout, s.ledger.missing(), len(s.open2))
+			return false, s.failure("received nothing for %s; still missing: %s; %d awaiting PUBREL", testutil.Timeout, s.ledger.missing(), len(s.unreleased))
 		case <-s.tr.ctx.Done():
 			l.close()
 			return false, s.tr.failed()
 		}
-		if last && len(s.owed) == 0 && len(s.open2) == 0 && s.ledger.missing() == "" {
+		if last && len(s.pendingAcks) == 0 && len(s.unreleased) == 0 && s.ledger.missing() == "" {
 			s.leave(l)
 			return true, nil
 		}
 	}
 }
 
-// drops reports whether it ends the connection now, without a word; what it owes is lost with it.
-func (s *subscriber) drops() bool {
-	if s.away > 0 && s.got >= awayAfter || s.restless > 0 && s.rand.IntN(s.restless) == 0 {
+// shouldDrop reports whether the subscriber should now close the connection without DISCONNECT,
+// which loses its pending acknowledgments.
+func (s *subscriber) shouldDrop() bool {
+	if s.offlineRestarts > 0 && s.got >= offlineAfter || s.dropOneIn > 0 && s.rand.IntN(s.dropOneIn) == 0 {
 		s.note("drops the connection", 0, message{}, false)
 		return true
 	}
 	return false
 }
 
-// flush sends the acknowledgements that wait.
+// flush sends the pending acknowledgments.
 func (s *subscriber) flush(l *link) {
-	if len(s.owed) == 0 {
+	if len(s.pendingAcks) == 0 {
 		return
 	}
-	packets := make([]wire.Packet, len(s.owed))
-	for i, o := range s.owed {
+	packets := make([]wire.Packet, len(s.pendingAcks))
+	for i, o := range s.pendingAcks {
 		packets[i] = o.packet
 		s.note("-> "+o.packet.Type.String(), o.packet.PacketID, o.message, false)
 		switch o.packet.Type {
 		case mqtt.PUBACK:
-			delete(s.open1, o.packet.PacketID)
+			delete(s.unackedQoS1, o.packet.PacketID)
 		case mqtt.PUBREC:
-			if r := s.open2[o.packet.PacketID]; r != nil {
+			if r := s.unreleased[o.packet.PacketID]; r != nil {
 				r.answered = true
 			}
 		}
 		if o.last {
-			s.unack--
+			s.inFlight--
 		}
 	}
-	_ = l.conn.Send(packets...) // when it fails, the end of the connection is seen by who reads
-	for _, o := range s.owed {
+	_ = l.conn.Send(packets...) // the reading goroutine also sees a broken connection
+	for _, o := range s.pendingAcks {
 		s.tr.moments.saw(sentBy[o.packet.Type])
 	}
-	s.owed = s.owed[:0]
+	s.pendingAcks = s.pendingAcks[:0]
 }
 
 var sentBy = map[mqtt.Type]moment{mqtt.PUBACK: acked1, mqtt.PUBREC: received2, mqtt.PUBCOMP: done2}
@@ -246,8 +254,8 @@ var sentBy = map[mqtt.Type]moment{mqtt.PUBACK: acked1, mqtt.PUBREC: received2, m
 func (s *subscriber) packet(l *link, packet any) error {
 	switch p := packet.(type) {
 	case *mqtt.Publish:
-		if !s.asks && s.rand.IntN(resubscribe) == 0 {
-			s.asks = true
+		if !s.resubscribed && s.rand.IntN(resubscribeOneIn) == 0 {
+			s.resubscribed = true
 			_ = l.conn.Send(s.subscription(s.rand.IntN(len(s.filters))))
 		}
 		return s.publish(p)
@@ -256,7 +264,7 @@ func (s *subscriber) packet(l *link, packet any) error {
 	case *mqtt.Suback:
 		return s.suback(l, p)
 	}
-	return s.other(l, packet)
+	return s.unexpected(l, packet)
 }
 
 func (s *subscriber) publish(p *mqtt.Publish) error {
@@ -267,66 +275,67 @@ func (s *subscriber) publish(p *mqtt.Publish) error {
 	s.note("<- PUBLISH", p.PacketID, m, p.Dup)
 	qos, ids := s.granted(m.stream)
 	if p.QoS != qos {
-		return s.failure("%s came with QoS %d, not %d", m, p.QoS, qos)
+		return s.failure("%s arrived with QoS %d, want %d", m, p.QoS, qos)
 	}
 	slices.Sort(p.SubscriptionIDs)
 	if s.version == mqtt.V5 && !slices.Equal(p.SubscriptionIDs, ids) { // [MQTT-3.3.4-3] [MQTT-3.3.4-4]
-		return s.failure("%s came with the subscription identifiers %v, not %v", m, p.SubscriptionIDs, ids)
+		return s.failure("%s arrived with subscription identifiers %v, want %v", m, p.SubscriptionIDs, ids)
 	}
-	if _, used := s.open1[p.PacketID]; used {
-		return s.failure("%s came under packet id %d, which is under way", m, p.PacketID) // [MQTT-2.2.1-4]
+	if _, used := s.unackedQoS1[p.PacketID]; used {
+		return s.failure("%s arrived with packet ID %d, which is still in flight", m, p.PacketID) // [MQTT-2.2.1-4]
 	}
 	s.got++
-	s.unack++
-	if s.window > 0 && s.unack > int(s.window) {
-		return s.failure("%s is more than the Receive Maximum of %d allows", m, s.window) // [MQTT-3.3.4-9]
+	s.inFlight++
+	if s.window > 0 && s.inFlight > int(s.window) {
+		return s.failure("%s exceeds the Receive Maximum of %d", m, s.window) // [MQTT-3.3.4-9]
 	}
 	if qos == 1 {
-		return s.publish1(p, m)
+		return s.handleQoS1(p, m)
 	}
-	return s.publish2(p, m)
+	return s.handleQoS2(p, m)
 }
 
-func (s *subscriber) publish1(p *mqtt.Publish, m message) error {
-	if r := s.open2[p.PacketID]; r != nil {
-		return s.failure("%s came under packet id %d of %s, which is not released", m, p.PacketID, r)
+func (s *subscriber) handleQoS1(p *mqtt.Publish, m message) error {
+	if r := s.unreleased[p.PacketID]; r != nil {
+		return s.failure("%s arrived with packet ID %d, which %s still uses", m, p.PacketID, r)
 	}
 	s.tr.moments.saw(sent1)
-	s.open1[p.PacketID] = m
-	s.owed = append(s.owed, owed{&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}, m, true})
-	return s.taken(m, false, p.Dup)
+	s.unackedQoS1[p.PacketID] = m
+	s.pendingAcks = append(s.pendingAcks, pendingAck{&mqtt.Ack{Type: mqtt.PUBACK, PacketID: p.PacketID}, m, true})
+	return s.record(m, false, p.Dup)
 }
 
-// publish2: under a packet id that is not released it is the same message again [MQTT-4.3.3-10], else a delivery.
-func (s *subscriber) publish2(p *mqtt.Publish, m message) error {
+// handleQoS2 handles a QoS 2 PUBLISH. If its packet ID is still awaiting PUBREL, it is a
+// retransmission [MQTT-4.3.3-10]. Otherwise it is a new delivery.
+func (s *subscriber) handleQoS2(p *mqtt.Publish, m message) error {
 	s.tr.moments.saw(sent2)
-	s.owed = append(s.owed, owed{packet: &mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID}, message: m})
-	r := s.open2[p.PacketID]
+	s.pendingAcks = append(s.pendingAcks, pendingAck{packet: &mqtt.Ack{Type: mqtt.PUBREC, PacketID: p.PacketID}, message: m})
+	r := s.unreleased[p.PacketID]
 	switch {
 	case r == nil:
-		s.open2[p.PacketID] = &receipt{message: m, conn: s.conns}
-		return s.taken(m, true, p.Dup)
+		s.unreleased[p.PacketID] = &receipt{message: m, conn: s.conns}
+		return s.record(m, true, p.Dup)
 	case r.message != m:
-		return s.failure("%s came under packet id %d of %s, which is not released", m, p.PacketID, r)
+		return s.failure("%s arrived with packet ID %d, which %s still uses", m, p.PacketID, r)
 	case r.conn == s.conns:
-		return s.failure("%s came twice over one connection", m) // [MQTT-4.4.0-1]
+		return s.failure("%s arrived twice on one connection", m) // [MQTT-4.4.0-1]
 	case !p.Dup:
-		return s.failure("%s came again without DUP", m) // [MQTT-3.3.1-1]
+		return s.failure("%s was retransmitted without DUP", m) // [MQTT-3.3.1-1]
 	}
 	r.conn = s.conns
 	return nil
 }
 
-// taken notes a message that has come; what comes again must have DUP [MQTT-3.3.1-1].
-func (s *subscriber) taken(m message, once, dup bool) error {
-	if err := s.ledger.take(m, once, dup); err != nil {
+// record adds a delivery to the ledger, which checks that redeliveries have DUP set [MQTT-3.3.1-1].
+func (s *subscriber) record(m message, once, dup bool) error {
+	if err := s.ledger.record(m, once, dup); err != nil {
 		return s.failure("%v", err)
 	}
 	return nil
 }
 
 func (s *subscriber) pubrel(a *mqtt.Ack) error {
-	r := s.open2[a.PacketID]
+	r := s.unreleased[a.PacketID]
 	var m message
 	if r != nil {
 		m = r.message
@@ -334,18 +343,18 @@ func (s *subscriber) pubrel(a *mqtt.Ack) error {
 	s.note("<- "+a.Type.String(), a.PacketID, m, false)
 	switch {
 	case a.Type != mqtt.PUBREL || a.Code != mqtt.Success:
-		return s.failure("%s with %s", a.Type, a.Code)
-	case r == nil && s.over[a.PacketID] == s.conns:
-		return s.failure("PUBREL %d twice over one connection", a.PacketID)
-	case r == nil && s.over[a.PacketID] == 0:
+		return s.failure("unexpected %s with %s", a.Type, a.Code)
+	case r == nil && s.releasedOn[a.PacketID] == s.conns:
+		return s.failure("PUBREL %d arrived twice on one connection", a.PacketID)
+	case r == nil && s.releasedOn[a.PacketID] == 0:
 		return s.failure("PUBREL %d without a PUBLISH", a.PacketID)
 	case r != nil && !r.answered:
-		return s.failure("PUBREL of %s before PUBREC", m)
+		return s.failure("PUBREL for %s arrived before PUBREC was sent", m)
 	}
 	s.tr.moments.saw(released2)
 	last := r != nil && r.conn == s.conns
-	delete(s.open2, a.PacketID)
-	s.over[a.PacketID] = s.conns
-	s.owed = append(s.owed, owed{&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: a.PacketID}, m, last})
+	delete(s.unreleased, a.PacketID)
+	s.releasedOn[a.PacketID] = s.conns
+	s.pendingAcks = append(s.pendingAcks, pendingAck{&mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: a.PacketID}, m, last})
 	return nil
 }

@@ -1,9 +1,12 @@
-// Package crash kills the broker with SIGKILL while clients work with it, starts it again on what it left, and holds it to what it had
-// acknowledged: with messages in the embedded log, and with messages in RocketMQ, which goes on meanwhile.
+// Package crash kills the broker with SIGKILL while clients are using it, restarts it on the same
+// data directory, and checks that nothing it acknowledged was lost. It tests both the standalone
+// broker and a node on RocketMQ, which keeps running during the kills.
 //
-// A trial has publishers, subscribers and wanderers (clients that begin and end sessions and subscriptions). Each is a client of raw packets that
-// keeps the state MQTT demands of it over every outage, so that QoS 2 is exactly once from end to end, and a model of what the broker owes it.
-// What comes otherwise than the model says ends the trial at once, with the last packets of the client that saw it.
+// A trial has publishers, subscribers and churners (clients that create and end sessions and
+// subscriptions). Each client works with raw packets and keeps the state that MQTT requires across
+// outages, so QoS 2 is exactly once from end to end. Each also has a model of the messages that the
+// broker must deliver to it. Any deviation from the model ends the trial immediately, and the
+// failure lists the last packets of the client that observed it.
 package crash
 
 import (
@@ -18,26 +21,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// trial is one run: a broker that goes down and comes back, and what the clients around it share.
+// trial is one test run. It holds the broker that is killed and restarted, and the state that the
+// clients share.
 type trial struct {
 	b       *broker.Broker
-	ctx     context.Context // ends with the first failure
+	ctx     context.Context // canceled by the first failure
 	fail    context.CancelCauseFunc
 	clients sync.WaitGroup
 	began   time.Time
-	level   string // first level of its topics, and the begin of its client ids: trials share a RocketMQ
+	// prefix of the trial's topics and client IDs, unique because trials share a RocketMQ cluster
+	level   string
 	moments moments
-	streams []*stream // in the order of their index
+	streams []*stream // indexed by stream.index
 
-	epoch atomic.Int64 // odd: the broker is going down, or is down
+	epoch atomic.Int64 // odd while the broker is stopping or down
 	mu    sync.Mutex
-	up    chan struct{} // closed when it is up again; then there is a new one
+	up    chan struct{} // closed and replaced each time the broker has restarted
 }
 
-// newTrial starts a broker on the store that on selects.
+// newTrial starts a broker on the store selected by the options in on.
 func newTrial(t *testing.T, on broker.Options, set ...string) *trial {
 	tr := &trial{began: time.Now(), up: make(chan struct{}), level: "crash-" + strconv.FormatUint(rand.Uint64(), 36)}
-	on.Kind, on.Set, on.Dir = broker.Rocketmqtt, set, t.ArtifactDir() // go test -artifacts keeps the directory
+	// go test -artifacts keeps the directory
+	on.Kind, on.Set, on.Dir = broker.Rocketmqtt, set, t.ArtifactDir()
 	tr.b = broker.Start(t, on)
 	tr.ctx, tr.fail = context.WithCancelCause(context.Background())
 	t.Cleanup(func() {
@@ -47,7 +53,7 @@ func newTrial(t *testing.T, on broker.Options, set ...string) *trial {
 	return tr
 }
 
-// run starts a client; when it fails, the trial does.
+// run starts a client in a goroutine. If the client fails, the trial fails.
 func (tr *trial) run(client func() error) {
 	tr.clients.Go(func() {
 		if err := client(); err != nil {
@@ -56,10 +62,10 @@ func (tr *trial) run(client func() error) {
 	})
 }
 
-// failed is the first failure.
+// failed returns the trial's first failure, or nil.
 func (tr *trial) failed() error { return context.Cause(tr.ctx) }
 
-// kill and stop take the broker down and start it again on the same data.
+// kill and stop take the broker down and restart it on the same data directory.
 func (tr *trial) kill() { tr.outage(tr.b.Kill) }
 func (tr *trial) stop() { tr.outage(tr.b.Stop) }
 
@@ -74,10 +80,12 @@ func (tr *trial) outage(down func()) {
 	tr.up = make(chan struct{})
 }
 
-// steady reports whether the broker was up all the time since epoch was read: then nothing may have gone wrong meanwhile.
-func (tr *trial) steady(epoch int64) bool { return epoch%2 == 0 && tr.epoch.Load() == epoch }
+// stayedUp reports whether the broker has been up continuously since epoch was read, in which case
+// no outage can explain an error.
+func (tr *trial) stayedUp(epoch int64) bool { return epoch%2 == 0 && tr.epoch.Load() == epoch }
 
-// nextUp is closed when the broker is back from its next outage, or from the present one.
+// nextUp returns a channel that is closed when the broker has recovered from the current outage, or
+// else from the next one.
 func (tr *trial) nextUp() <-chan struct{} {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()

@@ -10,16 +10,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// outcome is what one step made the clients get from both brokers, and what is known of the script by then.
+// outcome holds the packets that the clients received from each broker during one step, and the
+// model's state after that step.
 type outcome struct {
 	*model
 
-	i               int // of the step
+	i               int // index of the step
 	step            step
 	mosquitto, ours [clients][]packet
 }
 
-// difference is one, in packets of one kind.
+// difference is a mismatch between the two brokers in packets of one kind.
 type difference struct{ kind, text string }
 
 func texts(all []difference) string {
@@ -30,12 +31,14 @@ func texts(all []difference) string {
 	return b.String()
 }
 
-// compare says what differs. Compared are the packets of each connection: types, reason codes, session present, topic,
-// payload, QoS, DUP, RETAIN, properties, subscription identifiers, and that it ends; and their order among those of one
-// type, of PUBLISH by topic and QoS (as published and as delivered) [MQTT-4.6.0-1 to -6]. Not compared: what a broker
-// chooses, see packet, and the order between topics and between QoS.
+// compare returns the differences between the two brokers, connection by connection. It compares
+// packet types, reason codes, Session Present, topic, payload, QoS, DUP, RETAIN, properties,
+// subscription identifiers, and whether the connection closes. It also compares the order of
+// packets of the same type, and for PUBLISH the order per topic, published QoS and delivered QoS
+// [MQTT-4.6.0-1 to -6]. It ignores values that a broker is free to choose (see packet), and the
+// order across topics and QoS levels.
 //
-// used counts the rules that changed something; it may be nil.
+// If used is not nil, it counts how often each rule changed the outcome.
 func compare(o outcome, used map[string]int) (differences []difference) {
 	for _, r := range rules() {
 		if used == nil {
@@ -74,7 +77,8 @@ func ordered(all []packet) map[string][]string {
 	return by
 }
 
-// beginsWithConnack reports whether no CONNACK of a connection comes after another packet of it.
+// beginsWithConnack reports whether every CONNACK is the first packet of its connection. If not, it
+// also returns the connection.
 func beginsWithConnack(all []packet) (conn int, ok bool) {
 	seen := map[int]bool{}
 	for i := range all {

@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	pairs = 2 // of brokers, which share the scripts
-	most  = 3 // scripts that differ, of a pair; then it is enough
+	pairs       = 2 // number of broker pairs, among which the scripts are divided
+	maxFailures = 3 // a pair stops after this many scripts with differences
 )
 
 // TestSameAsMosquitto runs scripts with consecutive seeds.
@@ -21,12 +21,12 @@ func TestSameAsMosquitto(t *testing.T) {
 		t.Run(fmt.Sprintf("pair %d", i), func(t *testing.T) {
 			t.Parallel()
 			p := newPair(t)
-			for seed, failed := first+uint64(i), 0; seed < first+n && failed < most; seed += pairs {
+			for seed, failed := first+uint64(i), 0; seed < first+n && failed < maxFailures; seed += pairs {
 				if !p.same(t, generate(seed)) {
 					failed++
 				}
 			}
-			t.Logf("allowed: %v", p.used)
+			t.Logf("allowed differences: %v", p.used)
 		})
 	}
 }
@@ -35,14 +35,17 @@ func newPair(t *testing.T) *pair {
 	mosquitto := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: []string{
 		"log_type error", "log_type warning",
 		"set_tcp_nodelay true",
-		"max_inflight_messages 0",       // no limit, where the client has none
-		"allow_duplicate_messages true", // otherwise MQTT 3 clients get the QoS of any one subscription that matches
+		"max_inflight_messages 0", // no limit unless the client sets one
+		// otherwise MQTT 3 clients get the QoS of an arbitrary matching subscription
+		"allow_duplicate_messages true",
 	}})
-	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024"}}) // as mosquitto
+	// to match mosquitto
+	ours := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"maxInflightQoS2=1024"}})
 	return &pair{mosquitto: newSide(mosquitto), ours: newSide(ours), used: map[string]int{}}
 }
 
-// same fails the test when the brokers differ.
+// same runs a script and reports whether both brokers behave the same. If they differ, it fails the
+// test and logs a minimized script.
 func (p *pair) same(t *testing.T, sc script) bool {
 	r, err := p.run(&sc, testutil.Timeout)
 	if err != nil {
@@ -54,7 +57,7 @@ func (p *pair) same(t *testing.T, sc script) bool {
 	t.Errorf("seed %d differs:\n%s", sc.seed, texts(r.differences))
 	kind := r.differences[0].kind
 	small := shrink(sc, func(s *script) bool {
-		r, err := p.run(s, shrinkPatience)
+		r, err := p.run(s, shrinkTimeout)
 		if err != nil {
 			t.Fatalf("%s\n\n%v", s, err)
 		}
@@ -64,10 +67,10 @@ func (p *pair) same(t *testing.T, sc script) bool {
 	if err != nil {
 		t.Fatalf("%s\n\n%v", small, err)
 	}
-	if len(again.differences) == 0 { // not every time
+	if len(again.differences) == 0 { // the difference is not reproducible
 		t.Logf("%s\n\n%s", sc, r.transcript)
 		return false
 	}
-	t.Logf("what is left of it, %d of %d steps:\n%s\n\n%s\n%s", len(small.steps), len(sc.steps), small, texts(again.differences), again.transcript)
+	t.Logf("minimized to %d of %d steps:\n%s\n\n%s\n%s", len(small.steps), len(sc.steps), small, texts(again.differences), again.transcript)
 	return false
 }

@@ -7,23 +7,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// The size of a script. sharer is a client that has shared subscriptions only, with groups of its own: which member of a
-// larger group gets a message is the broker's choice, and copies from a share cannot be told from others.
+// These constants set the size of a script. sharer is the index of the client that has only shared
+// subscriptions, in groups with no other members. In a larger group the broker could pick any
+// member, and a client with both kinds of subscription could not tell which one a delivery came
+// from.
 const (
 	clients   = 4
 	sharer    = clients - 1
 	minSteps  = 15
 	moreSteps = 40
 	maxBurst  = 6
-	maxAlias  = 5 // mosquitto takes 10
+	maxAlias  = 5 // mosquitto allows 10
 )
 
-// generator makes a script. It knows of each client whether it is connected, and how.
+// generator builds a random script. It tracks whether each client is connected, and with which
+// options.
 type generator struct {
 	*rand.Rand
 	script
 	online  [clients]bool
-	half    [clients]bool // as session.half
+	midQoS2 [clients]bool // see session.midQoS2
 	last    [clients]connectStep
 	numbers int
 }
@@ -44,7 +47,7 @@ func generate(seed uint64) script {
 	return g.script
 }
 
-// finish makes everything come that is owed to a session.
+// finish adds steps that make the brokers deliver all pending messages.
 func (g *generator) finish() {
 	for c := range clients {
 		o := connectStep{acks: ackAll}
@@ -101,7 +104,9 @@ func (g *generator) connect(c int) {
 		if g.chance(30) {
 			o.aliasMax = uint16(1 + g.IntN(3))
 		}
-		if g.chance(25) { // a message that waits for room would be seen to depend on later subscriptions
+		// Such a client acknowledges everything, because the delivery of a message that waits for
+		// room in the window would depend on later subscriptions.
+		if g.chance(25) {
 			o.receiveMax, o.acks = uint16(1+g.IntN(3)), ackAll
 		}
 	}
@@ -111,19 +116,20 @@ func (g *generator) connect(c int) {
 func (g *generator) begin(c int, o connectStep) {
 	g.add(step{op: connect, client: c, connect: o})
 	g.online[c], g.last[c] = true, o
-	g.half[c] = o.acks == ackRec || g.half[c] && !o.clean && o.acks == ackNone
+	g.midQoS2[c] = o.acks == ackRec || g.midQoS2[c] && !o.clean && o.acks == ackNone
 }
 
-// restart comes after what lets all that is in mosquitto survive it, see rules_test.go.
+// restart adds a restart, preceded by steps that put all sessions into a state that mosquitto can
+// restore; see rules_test.go.
 func (g *generator) restart() {
 	for c := range clients {
 		o := g.last[c]
-		if c == sharer || g.half[c] || o.clean && o.expiry != 0 {
+		if c == sharer || g.midQoS2[c] || o.clean && o.expiry != 0 {
 			o.clean = c == sharer
 			if c == sharer {
 				o.expiry = 0
 			}
-			if g.half[c] {
+			if g.midQoS2[c] {
 				o.acks = ackAll
 			}
 			g.begin(c, o)
@@ -148,7 +154,7 @@ func (g *generator) subscribe(c int) {
 	for range 1 + g.IntN(3) {
 		f := mqtt.SubscribeFilter{Filter: []byte(g.filter(c)), QoS: byte(g.IntN(3))}
 		if c == sharer {
-			f.QoS = byte(len(f.Filter)) % 3 // always the same, see rules_test.go
+			f.QoS = byte(len(f.Filter)) % 3 // fixed per filter; see rules_test.go
 		}
 		if g.clients[c] == mqtt.V5 {
 			f.NoLocal = noLocal(c, string(f.Filter))
@@ -163,7 +169,8 @@ func (g *generator) subscribe(c int) {
 	g.add(s)
 }
 
-// noLocal is the same for a client and filter in all scripts, see rules_test.go.
+// noLocal returns the No Local option, which is fixed for each client and filter; see
+// rules_test.go.
 func noLocal(c int, filter string) bool {
 	return c != sharer && (len(filter)+c)%4 == 0 // [MQTT-3.8.3-4]
 }
@@ -232,6 +239,6 @@ func (g *generator) publish(c int) {
 
 func (g *generator) interrupt(c int) {
 	m := g.message(c, 2)
-	m.alias = 0 // it would mean nothing on the second connection
+	m.alias = 0 // the alias would be invalid on the second connection
 	g.add(step{op: interrupt, client: c, messages: []message{m}, lost: pick(g, lostPubrec, lostPubrel, lostPubcomp)})
 }

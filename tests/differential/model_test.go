@@ -5,23 +5,24 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// model is what the specification says of the sessions of a script, whatever the broker is: which steps can be done,
-// and which subscriptions there are.
+// model tracks the sessions of a script according to the specification, independently of any
+// broker. It determines which steps are possible and which subscriptions exist.
 type model struct {
 	sessions [clients]session
-	sentAt   map[int]int // message -> step that published it
+	sentAt   map[int]int // the step that published each message, by message number
 	messages map[int]message
 }
 
-// session is one client's.
+// session is the state of one client.
 type session struct {
 	version mqtt.Version
 	online  bool
-	half    bool        // it may have sent PUBREC and no PUBCOMP
-	options connectStep // of the last CONNECT; expiry as DISCONNECT changed it
+	midQoS2 bool        // the client may have sent a PUBREC without the PUBCOMP
+	options connectStep // from the last CONNECT, with the expiry as updated by DISCONNECT
 	filters map[string]subscription
-	changed int // step that changed filters last
-	dropped int // step that dropped the connection, when nothing else ended one since
+	changed int // the step that last changed filters
+	// the step that dropped the connection, unless a later connection has ended in another way
+	dropped int
 }
 
 type subscription struct {
@@ -38,17 +39,17 @@ func newModel(s *script) *model {
 	return m
 }
 
-const never = 1 << 30 // after all steps
+const never = 1 << 30 // a step index greater than any real one
 
-// lasts reports whether the session outlives its connection.
-func (s *session) lasts() bool {
+// isPersistent reports whether the session outlives its connection.
+func (s *session) isPersistent() bool {
 	if s.version == mqtt.V5 {
 		return s.options.expiry != 0
 	}
 	return !s.options.clean
 }
 
-// matching are the subscriptions that a topic matches.
+// matching returns the subscriptions that match a topic.
 func (s *session) matching(name string) (subs []subscription) {
 	for _, sub := range s.filters {
 		_, inner, _, err := topic.ParseShare(string(sub.Filter))
@@ -59,8 +60,9 @@ func (s *session) matching(name string) (subs []subscription) {
 	return subs
 }
 
-// begin takes in a step and returns it as it can be done; ok is false when it cannot be.
-func (m *model) begin(i int, st step) (_ step, ok bool) {
+// apply applies a step to the model, and returns the step adjusted to the current state. ok is
+// false if the step is not possible.
+func (m *model) apply(i int, st step) (_ step, ok bool) {
 	s := &m.sessions[st.client]
 	if st.op == restart && !m.survives() || st.op != connect && st.op != restart && !s.online {
 		return st, false
@@ -93,11 +95,12 @@ func (m *model) begin(i int, st step) (_ step, ok bool) {
 	return st, true
 }
 
-// survives reports whether mosquitto knows after a restart all that it should, see rules_test.go.
+// survives reports whether mosquitto would restore all sessions correctly after a restart; see
+// rules_test.go.
 func (m *model) survives() bool {
 	for c := range m.sessions {
 		s := &m.sessions[c]
-		if s.lasts() && (s.version == mqtt.V5 && s.options.clean || s.half || c == sharer && len(s.filters) > 0) {
+		if s.isPersistent() && (s.version == mqtt.V5 && s.options.clean || s.midQoS2 || c == sharer && len(s.filters) > 0) {
 			return false
 		}
 	}
@@ -112,12 +115,12 @@ func (m *model) connect(s *session, i int, o connectStep) {
 		s.forget(i)
 	}
 	s.online, s.options = true, o
-	s.half = o.acks == ackRec || s.half && o.acks == ackNone
+	s.midQoS2 = o.acks == ackRec || s.midQoS2 && o.acks == ackNone
 }
 
 func (m *model) disconnect(s *session, i int, st *step) {
 	if st.expiry != nil && s.options.expiry == 0 {
-		st.expiry = nil // [MQTT-3.14.2-2]: a protocol error
+		st.expiry = nil // this would be a protocol error [MQTT-3.14.2-2]
 	}
 	if st.expiry != nil {
 		s.options.expiry = *st.expiry
@@ -129,9 +132,11 @@ func (m *model) publish(s *session, i int, st *step) {
 	for _, msg := range st.messages {
 		m.sentAt[msg.number], m.messages[msg.number] = i, msg
 	}
-	// Without a session the second PUBLISH would be another message. And a publisher that receives its own would get it
-	// before or after its connection is lost: [MQTT 5.0, 4.3.3] leaves open when a broker delivers, at PUBLISH or at PUBREL.
-	if st.op == interrupt && (!s.lasts() || len(s.matching(st.messages[0].topic)) > 0) {
+	// Two cases cannot be interrupted. Without a persistent session, the second PUBLISH would be a
+	// new message. A publisher that is subscribed to its own message could receive it either before
+	// or after losing the connection, because [MQTT 5.0, 4.3.3] lets a broker deliver at PUBLISH or
+	// at PUBREL.
+	if st.op == interrupt && (!s.isPersistent() || len(s.matching(st.messages[0].topic)) > 0) {
 		st.op = publish
 	}
 	if st.op == interrupt {
@@ -140,12 +145,14 @@ func (m *model) publish(s *session, i int, st *step) {
 	}
 }
 
-// end is the end of a connection in step i.
+// end records that the connection ended in step i.
 func (s *session) end(i int) {
 	s.online, s.dropped = false, never
-	if !s.lasts() {
+	if !s.isPersistent() {
 		s.forget(i)
 	}
 }
 
-func (s *session) forget(i int) { s.filters, s.changed, s.half = map[string]subscription{}, i, false }
+func (s *session) forget(i int) {
+	s.filters, s.changed, s.midQoS2 = map[string]subscription{}, i, false
+}

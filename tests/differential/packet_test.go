@@ -9,28 +9,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// packet is one packet that a client got, without what a broker chooses: packet identifiers, topic aliases, its limits.
+// packet is a packet that a client received, without the values that a broker is free to choose:
+// packet identifiers, topic aliases and the broker's limits.
 type packet struct {
-	conn  int // which of the client's connections in the script
-	kind  mqtt.Type
-	order string // packets of a connection with the same order are compared in their order
-	about int    // number of the message; 0: of none
+	conn   int // number of the client's connection within the script
+	kind   mqtt.Type
+	order  string // packets with the same ordering key must arrive in the same order
+	number int    // number of the message that it refers to; 0 for none
 
 	qos  byte
 	dup  bool
 	ids  []uint32 // subscription identifiers, sorted
 	code mqtt.ReasonCode
-	text string // all the rest
+	text string // all other fields, formatted
 }
 
-// closed stands for the end of the connection.
+// closed is a pseudo packet type that marks the end of a connection.
 const closed mqtt.Type = 0
 
 func (p *packet) String() string {
 	var b strings.Builder
 	b.WriteString(kindName(p.kind))
-	if p.about != 0 {
-		fmt.Fprintf(&b, " #%d", p.about)
+	if p.number != 0 {
+		fmt.Fprintf(&b, " #%d", p.number)
 	}
 	if p.kind == mqtt.PUBLISH {
 		fmt.Fprintf(&b, " qos=%d", p.qos)
@@ -50,7 +51,7 @@ func (p *packet) String() string {
 	return b.String()
 }
 
-// orderOn is the name of an order on a connection.
+// orderOn returns the packet's full ordering key on the given connection.
 func (p *packet) orderOn(conn int) string {
 	return strings.TrimSpace(fmt.Sprintf("%d %s %s", conn, kindName(p.kind), p.order))
 }
@@ -62,20 +63,20 @@ func kindName(k mqtt.Type) string {
 	return k.String()
 }
 
-// longExpiry is the message expiry that scripts use, in seconds; what is left of it when it arrives is not compared to
-// the second.
+// longExpiry is the message expiry that scripts use, in seconds. The remaining expiry on delivery
+// may be up to expirySlack seconds lower.
 const (
-	longExpiry = 10_000
-	takesMost  = 600
+	longExpiry  = 10_000
+	expirySlack = 600
 )
 
-// properties are those of a PUBLISH that a broker passes on [MQTT-3.3.2-4 -15 -16 -18 -20], the user properties in their
-// order [MQTT-3.3.2-18].
+// properties formats the PUBLISH properties that a broker must forward [MQTT-3.3.2-4 -15 -16 -18
+// -20], with the user properties in order [MQTT-3.3.2-18].
 func properties(p *mqtt.Publish) string {
 	var all []string
 	add := func(format string, args ...any) { all = append(all, fmt.Sprintf(format, args...)) }
 	if p.HasMessageExpiry {
-		if p.MessageExpiry <= longExpiry && p.MessageExpiry > longExpiry-takesMost {
+		if p.MessageExpiry <= longExpiry && p.MessageExpiry > longExpiry-expirySlack {
 			add("expiry")
 		} else {
 			add("expiry=%d", p.MessageExpiry)
@@ -102,7 +103,7 @@ func properties(p *mqtt.Publish) string {
 func connackPacket(v mqtt.Version, p *mqtt.Connack) packet {
 	text := fmt.Sprintf("present=%t", p.SessionPresent)
 	if v == mqtt.V31 {
-		text = "" // it has no session present
+		text = "" // MQTT 3.1 has no Session Present flag
 	}
 	if p.SessionExpiry != nil {
 		text += fmt.Sprintf(" expiry=%d", *p.SessionExpiry)
@@ -116,14 +117,17 @@ func connackPacket(v mqtt.Version, p *mqtt.Connack) packet {
 	return packet{kind: mqtt.CONNACK, code: p.Code, text: text}
 }
 
-// publishPacket reads the number of the message from its payload. sent are the messages of the script.
+// publishPacket converts a received PUBLISH, reading the message number from its payload. sent
+// holds the messages of the script.
 func publishPacket(p *mqtt.Publish, name string, sent map[int]message) packet {
 	got := packet{kind: mqtt.PUBLISH, qos: p.QoS, dup: p.Dup, ids: slices.Clone(p.SubscriptionIDs)}
 	slices.Sort(got.ids)
-	got.ids = slices.Compact(got.ids)                      // one identifier may stand for several subscriptions
-	_, _ = fmt.Sscanf(string(p.Payload), "%d", &got.about) // else it is 0, which no message has
-	m := sent[got.about]
-	got.order = fmt.Sprintf("%q of QoS %d at QoS %d", name, m.qos, p.QoS)
+	// several subscriptions may share an identifier
+	got.ids = slices.Compact(got.ids)
+	// on error it stays 0, which no message has
+	_, _ = fmt.Sscanf(string(p.Payload), "%d", &got.number)
+	m := sent[got.number]
+	got.order = fmt.Sprintf("%q published at QoS %d, delivered at QoS %d", name, m.qos, p.QoS)
 	got.text = fmt.Sprintf("%q", name)
 	if p.Retain {
 		got.text += " retain"

@@ -11,54 +11,57 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/wire"
 )
 
-// peer is one client at one broker. side.mu guards all of it but the fields of the goroutine that runs the script.
+// peer is one client of one broker. side.mu guards its fields, except for link and next, which only
+// the script goroutine uses.
 type peer struct {
 	side    *side
 	id      string
 	version mqtt.Version
 
-	link *link // the script's goroutine's; nil: never connected
+	link *link // the latest connection; nil before the first
 	next uint16
 
 	got       []packet
 	conns     int
-	delivered map[uint16]int       // packet id -> number of a QoS 2 message that it stands for
-	sent      map[uint16]*exchange // what this client began and waits for
+	delivered map[uint16]int       // number of the received QoS 2 message, by packet ID
+	sent      map[uint16]*exchange // this client's requests in flight, by packet ID
 }
 
-// exchange is a PUBLISH, SUBSCRIBE or UNSUBSCRIBE that is not over.
+// exchange is a PUBLISH, SUBSCRIBE or UNSUBSCRIBE that is in flight.
 type exchange struct {
-	about int
-	hold  bool // the script sends PUBREL itself
-	rec   bool // PUBREC came
+	number int
+	hold   bool // the script sends PUBREL itself
+	rec    bool // PUBREC has arrived
 }
 
 // link is one connection.
 type link struct {
-	p       *peer
-	wire    *wire.Conn
-	n       int
-	acks    ackMode
-	aliases map[uint16]string // the broker's; the reading goroutine's
-	mine    map[uint16]string // this client's; the script's goroutine's
+	p          *peer
+	wire       *wire.Conn
+	n          int
+	acks       ackMode
+	aliases    map[uint16]string // set by the broker; used only by the reader goroutine
+	ownAliases map[uint16]string // set by this client; used only by the script goroutine
 
-	accepted, ended bool // CONNACK came; the connection is over
+	accepted, ended bool // whether CONNACK has arrived, and whether the connection has ended
 	pongs           int
 }
 
 const (
-	readTimeout = time.Hour // the test's own timeout comes first; closing the socket ends a read
-	keepAlive   = 3600      // seconds
+	// The test times out before this does. Closing the socket interrupts a read.
+	readTimeout = time.Hour
+	keepAlive   = 3600 // seconds
 )
 
-// dial connects and waits for CONNACK. An older connection ends by that [MQTT-3.1.4-3].
+// dial connects and waits for CONNACK. It also waits for the broker to close the client's previous
+// connection [MQTT-3.1.4-3].
 func (p *peer) dial(o connectStep) error {
 	w, err := wire.Dial(p.side.broker.TCP, p.version)
 	if err != nil {
 		return err
 	}
 	old := p.link
-	l := &link{p: p, wire: w, acks: o.acks, aliases: map[uint16]string{}, mine: map[uint16]string{}}
+	l := &link{p: p, wire: w, acks: o.acks, aliases: map[uint16]string{}, ownAliases: map[uint16]string{}}
 	p.side.mu.Lock()
 	p.conns++
 	l.n = p.conns
@@ -78,25 +81,26 @@ func (p *peer) dial(o connectStep) error {
 	return old.awaitEnd()
 }
 
-// half closes this client's direction, as a client that is gone, and waits until the broker has noticed.
-func (l *link) half() error {
+// halfClose closes the client's side of the connection, as if the client had vanished, and waits
+// until the broker has noticed.
+func (l *link) halfClose() error {
 	tcp, ok := l.wire.Net().(*net.TCPConn)
 	if !ok {
 		return errors.New("not TCP")
 	}
-	_ = tcp.CloseWrite() // the broker may have closed it
+	_ = tcp.CloseWrite() // the broker may have closed it already
 	return l.awaitEnd()
 }
 
 func (l *link) awaitEnd() error {
-	return l.p.side.wait("the end of the connection", func() bool { return l.ended })
+	return l.p.side.wait("connection close", func() bool { return l.ended })
 }
 
 func (l *link) read() {
 	for {
 		got, err := l.wire.Read(readTimeout)
 		if err != nil {
-			_ = l.wire.Close() // a broker that stops need not wait for this client
+			_ = l.wire.Close() // so that a stopping broker does not wait for this client
 		}
 		l.p.side.mu.Lock()
 		if err != nil {
@@ -108,12 +112,12 @@ func (l *link) read() {
 		answer := l.answerPacketLocked(got)
 		l.p.side.mu.Unlock()
 		if answer != nil {
-			_ = l.wire.Send(answer) // fails when the connection is over, which the next read says
+			_ = l.wire.Send(answer) // the next read reports a closed connection
 		}
 	}
 }
 
-// whyClosed is empty for every way in which a peer ends a connection.
+// whyClosed returns "" if err is a normal connection close, and the error text otherwise.
 func whyClosed(err error) string {
 	if errors.Is(err, io.EOF) || errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) {
 		return ""
@@ -121,7 +125,7 @@ func whyClosed(err error) string {
 	return err.Error()
 }
 
-// notePacketLocked notes a packet. side.mu is held.
+// notePacketLocked records a packet. The caller must hold side.mu.
 func (l *link) notePacketLocked(p packet) {
 	p.conn = l.n
 	p.order = p.orderOn(l.n)
@@ -129,7 +133,8 @@ func (l *link) notePacketLocked(p packet) {
 	l.p.side.wakeWaitersLocked()
 }
 
-// answerPacketLocked notes a packet and returns the answer to it, if any. side.mu is held.
+// answerPacketLocked records a packet and returns the reply to it, if any. The caller must hold
+// side.mu.
 func (l *link) answerPacketLocked(got any) wire.Packet {
 	switch got := got.(type) {
 	case wire.Ping:
@@ -139,8 +144,8 @@ func (l *link) answerPacketLocked(got any) wire.Packet {
 		l.accepted = true
 		l.notePacketLocked(connackPacket(l.p.version, got))
 	case *mqtt.Suback:
-		about := l.p.over(got.PacketID)
-		l.notePacketLocked(packet{kind: got.Type, about: about, text: codes(got)})
+		about := l.p.finish(got.PacketID)
+		l.notePacketLocked(packet{kind: got.Type, number: about, text: codes(got)})
 	case *mqtt.Disconnect:
 		l.notePacketLocked(packet{kind: mqtt.DISCONNECT, code: got.Code})
 	case *mqtt.Publish:
@@ -153,14 +158,15 @@ func (l *link) answerPacketLocked(got any) wire.Packet {
 	return nil
 }
 
-// over ends what the packet id stands for and returns its number, or -1 for an id that was not under way.
-func (p *peer) over(id uint16) int {
+// finish ends the exchange with the given packet ID and returns its message number, or -1 if the ID
+// was not in flight.
+func (p *peer) finish(id uint16) int {
 	x := p.sent[id]
 	if x == nil {
 		return -1
 	}
 	delete(p.sent, id)
-	return x.about
+	return x.number
 }
 
 func (l *link) publish(got *mqtt.Publish) wire.Packet {
@@ -175,7 +181,7 @@ func (l *link) publish(got *mqtt.Publish) wire.Packet {
 	l.notePacketLocked(p)
 	switch {
 	case got.QoS == 2:
-		l.p.delivered[got.PacketID] = p.about
+		l.p.delivered[got.PacketID] = p.number
 		if l.acks != ackNone {
 			return &mqtt.Ack{Type: mqtt.PUBREC, PacketID: got.PacketID}
 		}
@@ -190,29 +196,29 @@ func (l *link) ack(got *mqtt.Ack) wire.Packet {
 	var answer wire.Packet
 	switch got.Type {
 	case mqtt.PUBREL:
-		p.about = l.p.delivered[got.PacketID]
-		p.order = l.p.side.messages[p.about].topic
+		p.number = l.p.delivered[got.PacketID]
+		p.order = l.p.side.messages[p.number].topic
 		if l.acks == ackAll {
 			answer = &mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: got.PacketID}
 		}
 	case mqtt.PUBREC:
 		x := l.p.sent[got.PacketID]
 		if x == nil {
-			p.about = -1
+			p.number = -1
 			break
 		}
-		p.about, x.rec = x.about, true
+		p.number, x.rec = x.number, true
 		if !x.hold {
 			answer = &mqtt.Ack{Type: mqtt.PUBREL, PacketID: got.PacketID}
 		}
 	default:
-		p.about = l.p.over(got.PacketID)
+		p.number = l.p.finish(got.PacketID)
 	}
 	l.notePacketLocked(p)
 	return answer
 }
 
-// begin gives out a packet id.
+// begin registers an exchange and returns its packet ID.
 func (p *peer) begin(x exchange) uint16 {
 	p.next++
 	p.side.mu.Lock()
@@ -221,7 +227,7 @@ func (p *peer) begin(x exchange) uint16 {
 	return p.next
 }
 
-// awaitAnswers waits until all that this client began is over.
+// awaitAnswers waits until all of this client's exchanges have completed.
 func (l *link) awaitAnswers() error {
 	return l.p.side.wait("answers", func() bool { return len(l.p.sent) == 0 || l.ended })
 }

@@ -7,20 +7,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// What mosquitto 2.0.11 does wrong so that nothing after it can be compared is not in the scripts:
+// The scripts avoid these bugs of mosquitto 2.0.11, because nothing after them could be compared:
 //
-//   - A subscription that replaces one keeps the older one's No Local, against [MQTT-3.8.4-3]: noLocal is
-//     always the same for a client and filter.
-//   - A session of MQTT 5 that began with Clean Start and has an expiry does not survive a restart, nor do shared
-//     subscriptions, against (5.0, 4.1.0); and it forgets that PUBREC came, and sends PUBLISH again, against
-//     [MQTT-4.3.3-6]: model.survives, generator.restart.
+//   - A replaced subscription keeps its old No Local option, which violates [MQTT-3.8.4-3]. So
+//     noLocal always returns the same value for a given client and filter.
+//   - A restart loses shared subscriptions, and MQTT 5 sessions that began with Clean Start and
+//     have an expiry, which violates section 4.1.0 of MQTT 5.0. It also loses the fact that a
+//     PUBREC arrived, so the PUBLISH is resent, which violates [MQTT-4.3.3-6]. See model.survives
+//     and generator.restart.
 //
-// Nor is what rocketmqtt does otherwise, as it may, so that nothing after it can be compared:
-//
-//   - What is taken back from a shared subscription (see below) is sent with the QoS that the subscription has by then: the QoS
-//     of a shared filter is always the same.
+// For the same reason, the scripts avoid one permitted difference in rocketmqtt's behavior. A
+// message that is reassigned within a shared subscription (see below) is sent with the
+// subscription's current QoS, so each shared filter always uses the same QoS.
 
-// rule is one difference that is allowed: apply makes both sides the same where the reason holds, and nowhere else.
+// rule is an allowed difference between the brokers. apply removes the difference where the reason
+// in why holds, and nowhere else.
 type rule struct {
 	name  string
 	why   string
@@ -30,71 +31,72 @@ type rule struct {
 func rules() []rule {
 	return []rule{
 		{
-			"copies for overlapping subscriptions",
-			"mosquitto sends a message once for each subscription that matches, rocketmqtt once with the highest QoS and " +
-				"all identifiers; a server may do either [MQTT-3.3.4-2] [MQTT-3.3.4-3] (5.0, 3.3.4), 3.1.1: 3.3.5",
-			mergeCopies,
+			"duplicates for overlapping subscriptions",
+			"mosquitto sends a message once per matching subscription, while rocketmqtt sends it once with the highest QoS and " +
+				"all subscription identifiers. A server may do either [MQTT-3.3.4-2] [MQTT-3.3.4-3] (5.0, 3.3.4; 3.1.1, 3.3.5).",
+			mergeDuplicates,
 		},
 		{
-			"identifiers of copies that are gone",
-			"the same, later: of the copies those of QoS 0 were sent when it happened, or dropped, and only the others are sent to " +
-				"a session that comes back; rocketmqtt sends one message, with all identifiers [MQTT-3.3.4-3]",
-			goneCopies,
+			"identifiers of dropped QoS 0 duplicates",
+			"When a session resumes, mosquitto has already sent or dropped the duplicates for its QoS 0 subscriptions, " +
+				"so it sends only the others. rocketmqtt sends one message with all subscription identifiers [MQTT-3.3.4-3].",
+			droppedDuplicates,
 		},
 		{
-			"identifiers of what is sent again",
-			"when subscriptions changed since: rocketmqtt sends the identifiers of those that there are, mosquitto of those " +
-				"that there were; the specification asks for the same packet id [MQTT-4.4.0-1], and says nothing of identifiers",
+			"identifiers of redelivered messages",
+			"After the subscriptions change, rocketmqtt resends with the current subscription identifiers and mosquitto with the " +
+				"original ones. The specification requires only the same packet identifier [MQTT-4.4.0-1].",
 			resentIDs,
 		},
 		{
 			"no matching subscribers",
-			"mosquitto says so in PUBACK with 0x10; a server may use 0 instead (5.0, 3.4.2.1)",
+			"mosquitto reports this with 0x10 in PUBACK, but a server may use 0 instead (5.0, 3.4.2.1).",
 			noSubscribers,
 		},
 		{
 			"PUBREL twice",
-			"rocketmqtt says in PUBCOMP that the packet id is not known, with 0x92 (5.0, 3.7.2.1: not an error during recovery), mosquitto 0",
+			"rocketmqtt responds with PUBCOMP 0x92 (Packet Identifier not found), and mosquitto with 0. " +
+				"During recovery 0x92 is not an error (5.0, 3.7.2.1).",
 			pubrelTwice,
 		},
 		{
-			"DISCONNECT of a broker that stops",
-			"rocketmqtt sends 0x8B before it closes, mosquitto only closes; a server may do either (5.0, 3.14.2.1, 4.13.2)",
-			func(o *outcome) { toldWhy(o, restart, mqtt.ServerShuttingDown) },
+			"DISCONNECT on shutdown",
+			"rocketmqtt sends 0x8B before it closes, while mosquitto only closes. A server may do either (5.0, 3.14.2.1, 4.13.2).",
+			func(o *outcome) { requireDisconnect(o, restart, mqtt.ServerShuttingDown) },
 		},
 		{
-			"DISCONNECT of a session that is taken over",
-			"rocketmqtt sends 0x8E before it closes, mosquitto only closes, against (5.0, 3.1.4) [MQTT-3.1.4-3]",
-			func(o *outcome) { toldWhy(o, connect, mqtt.SessionTakenOver) },
+			"DISCONNECT on takeover",
+			"rocketmqtt sends 0x8E before it closes. mosquitto only closes, which violates [MQTT-3.1.4-3] (5.0, 3.1.4).",
+			func(o *outcome) { requireDisconnect(o, connect, mqtt.SessionTakenOver) },
 		},
 		{
 			"DUP after a dropped connection",
-			"what is published just after a drop may have been sent to the dead connection before the broker noticed its end; then " +
-				"the next attempt is the second one and has DUP [MQTT-3.3.1-1]",
-			sentIntoTheVoid,
+			"A message published just after a drop may be sent to the dead connection before the broker notices that it closed. " +
+				"The next delivery is then a second attempt and has DUP set [MQTT-3.3.1-1].",
+			sentToDeadConnection,
 		},
 		{
 			"order between shared subscriptions",
-			"a client with several that match gets a message from each; these are several deliveries, and order is asked for on " +
-				"subscriptions that are not shared [MQTT-4.6.0-6]",
+			"A client with several matching shared subscriptions gets a separate delivery from each, and order is required only " +
+				"for non-shared subscriptions [MQTT-4.6.0-6].",
 			betweenShares,
 		},
 		{
-			"QoS 0 of a shared subscription",
-			"while no member is connected rocketmqtt keeps the messages of QoS 1 and 2 for the group, whatever QoS the member that " +
-				"comes back will get them at; mosquitto drops what is QoS 0 for it; a server may do either (5.0, 4.1.0, Session State)",
+			"QoS 0 on a shared subscription",
+			"While no member is connected, rocketmqtt keeps QoS 1 and 2 messages for the group regardless of the granted QoS, " +
+				"while mosquitto drops those that it would deliver at QoS 0. A server may do either (5.0, 4.1.0, Session State).",
 			keptForGroup,
 		},
 		{
-			"DUP of a shared subscription",
-			"rocketmqtt takes back what a member has not acknowledged at QoS 1 when its connection ends, to give it to any member " +
-				"as a new message; mosquitto waits for that member and sends it again; a server may do either (5.0, 4.8.2)",
-			takenBack,
+			"DUP on a shared subscription",
+			"When a member disconnects, rocketmqtt reassigns its unacknowledged QoS 1 messages to any member as new messages, " +
+				"while mosquitto waits for that member and resends them. A server may do either (5.0, 4.8.2).",
+			reassigned,
 		},
 	}
 }
 
-// each calls f for every packet of a kind, which it may change.
+// each calls f for every packet of the given type. f may modify the packet.
 func each(all *[clients][]packet, kind mqtt.Type, f func(c int, p *packet)) {
 	for c := range all {
 		for i := range all[c] {
@@ -105,10 +107,11 @@ func each(all *[clients][]packet, kind mqtt.Type, f func(c int, p *packet)) {
 	}
 }
 
-// same finds mosquitto's packet for one of ours; nil: none, or several.
-func (o *outcome) same(c int, p *packet) (found *packet) {
+// counterpart returns the mosquitto packet that corresponds to p, or nil unless there is exactly
+// one.
+func (o *outcome) counterpart(c int, p *packet) (found *packet) {
 	for i := range o.mosquitto[c] {
-		if q := &o.mosquitto[c][i]; q.kind == p.kind && q.conn == p.conn && q.about == p.about {
+		if q := &o.mosquitto[c][i]; q.kind == p.kind && q.conn == p.conn && q.number == p.number {
 			if found != nil {
 				return nil
 			}
@@ -118,23 +121,24 @@ func (o *outcome) same(c int, p *packet) (found *packet) {
 	return found
 }
 
-func mergeCopies(o *outcome) {
+func mergeDuplicates(o *outcome) {
 	for c := range clients {
-		if c == sharer { // several shared subscriptions are several deliveries, at both
+		if c == sharer { // both brokers deliver once per shared subscription
 			continue
 		}
 		o.mosquitto[c] = merged(o.mosquitto[c])
 	}
 }
 
-// merged keeps of each message the first of its copies with the highest QoS, and one PUBREL.
+// merged collapses the duplicates of each message into the first one with the highest QoS, and
+// keeps one PUBREL per message.
 func merged(all []packet) (kept []packet) {
 	for _, p := range all {
 		if p.kind != mqtt.PUBLISH && p.kind != mqtt.PUBREL {
 			kept = append(kept, p)
 			continue
 		}
-		i := slices.IndexFunc(kept, func(q packet) bool { return q.kind == p.kind && q.conn == p.conn && q.about == p.about })
+		i := slices.IndexFunc(kept, func(q packet) bool { return q.kind == p.kind && q.conn == p.conn && q.number == p.number })
 		if i < 0 {
 			kept = append(kept, p)
 			continue
@@ -151,13 +155,13 @@ func merged(all []packet) (kept []packet) {
 	return kept
 }
 
-func goneCopies(o *outcome) {
+func droppedDuplicates(o *outcome) {
 	each(&o.ours, mqtt.PUBLISH, func(c int, p *packet) {
-		q := o.same(c, p)
-		if q == nil || o.sentAt[p.about] == o.i {
+		q := o.counterpart(c, p)
+		if q == nil || o.sentAt[p.number] == o.i {
 			return
 		}
-		for _, sub := range o.sessions[c].matching(o.messages[p.about].topic) {
+		for _, sub := range o.sessions[c].matching(o.messages[p.number].topic) {
 			if sub.QoS == 0 && !slices.Contains(q.ids, sub.id) {
 				p.ids = slices.DeleteFunc(slices.Clone(p.ids), func(id uint32) bool { return id == sub.id })
 			}
@@ -167,7 +171,7 @@ func goneCopies(o *outcome) {
 
 func resentIDs(o *outcome) {
 	each(&o.ours, mqtt.PUBLISH, func(c int, p *packet) {
-		if q := o.same(c, p); q != nil && p.dup && q.dup && o.sessions[c].changed > o.sentAt[p.about] {
+		if q := o.counterpart(c, p); q != nil && p.dup && q.dup && o.sessions[c].changed > o.sentAt[p.number] {
 			p.ids = q.ids
 		}
 	})
@@ -186,84 +190,87 @@ func pubrelTwice(o *outcome) {
 		return
 	}
 	each(&o.ours, mqtt.PUBCOMP, func(c int, p *packet) {
-		if q := o.same(c, p); q != nil && p.code == mqtt.PacketIDNotFound && q.code == mqtt.Success {
+		if q := o.counterpart(c, p); q != nil && p.code == mqtt.PacketIDNotFound && q.code == mqtt.Success {
 			p.code = q.code
 		}
 	})
 }
 
-// toldWhy demands of rocketmqtt a DISCONNECT with this code on every connection of MQTT 5 that the step ends.
-func toldWhy(o *outcome, op operation, code mqtt.ReasonCode) {
+// requireDisconnect requires rocketmqtt to send a DISCONNECT with the given code on every MQTT 5
+// connection that the step closes. It does so by adding that packet to mosquitto's side.
+func requireDisconnect(o *outcome, op operation, code mqtt.ReasonCode) {
 	if o.step.op != op {
 		return
 	}
 	for c := range clients {
 		for _, p := range o.mosquitto[c] {
-			told := packet{conn: p.conn, kind: mqtt.DISCONNECT, code: code}
-			if p.kind == closed && o.sessions[c].version == mqtt.V5 && o.same(c, &told) == nil {
-				told.order = told.orderOn(p.conn)
-				o.mosquitto[c] = append(o.mosquitto[c], told)
+			expected := packet{conn: p.conn, kind: mqtt.DISCONNECT, code: code}
+			if p.kind == closed && o.sessions[c].version == mqtt.V5 && o.counterpart(c, &expected) == nil {
+				expected.order = expected.orderOn(p.conn)
+				o.mosquitto[c] = append(o.mosquitto[c], expected)
 			}
 		}
 	}
 }
 
-func sentIntoTheVoid(o *outcome) {
+func sentToDeadConnection(o *outcome) {
 	each(&o.ours, mqtt.PUBLISH, func(c int, p *packet) {
 		back := o.step.op == connect && o.step.client == c
-		if q := o.same(c, p); q != nil && back && !q.dup && o.sentAt[p.about] > o.sessions[c].dropped {
+		if q := o.counterpart(c, p); q != nil && back && !q.dup && o.sentAt[p.number] > o.sessions[c].dropped {
 			p.dup = false
 		}
 	})
 }
 
-// betweenShares sorts what a topic sends to a client through several shared subscriptions.
+// betweenShares sorts the messages of each topic that a client receives through several shared
+// subscriptions.
 func betweenShares(o *outcome) {
 	for _, all := range [][]packet{o.mosquitto[sharer], o.ours[sharer]} {
-		places := map[string][]int{}
+		indexes := map[string][]int{}
 		for i := range all {
 			if p := &all[i]; p.kind == mqtt.PUBLISH || p.kind == mqtt.PUBREL {
-				places[p.order] = append(places[p.order], i)
+				indexes[p.order] = append(indexes[p.order], i)
 			}
 		}
-		for _, at := range places {
+		for _, at := range indexes {
 			o.sortShares(all, at)
 		}
 	}
 }
 
-// sortShares sorts the packets at these places, which have one topic, when several subscriptions match or did.
+// sortShares sorts the packets at the given indexes, which all belong to one topic, if several
+// subscriptions match it or used to match it.
 func (o *outcome) sortShares(all []packet, at []int) {
 	seen := map[int]bool{}
 	several := false
-	var those []packet
+	var packets []packet
 	for _, i := range at {
 		p := all[i]
-		several = several || seen[p.about] || len(o.sessions[sharer].matching(o.messages[p.about].topic)) > 1
-		seen[p.about] = true
-		those = append(those, p)
+		several = several || seen[p.number] || len(o.sessions[sharer].matching(o.messages[p.number].topic)) > 1
+		seen[p.number] = true
+		packets = append(packets, p)
 	}
 	if !several {
 		return
 	}
-	slices.SortFunc(those, func(a, b packet) int {
-		return cmp.Or(cmp.Compare(a.about, b.about), cmp.Compare(a.String(), b.String()))
+	slices.SortFunc(packets, func(a, b packet) int {
+		return cmp.Or(cmp.Compare(a.number, b.number), cmp.Compare(a.String(), b.String()))
 	})
 	for k, i := range at {
-		all[i] = those[k]
+		all[i] = packets[k]
 	}
 }
 
 func keptForGroup(o *outcome) {
 	o.ours[sharer] = slices.DeleteFunc(o.ours[sharer], func(p packet) bool {
-		return p.kind == mqtt.PUBLISH && p.qos == 0 && o.messages[p.about].qos > 0 && o.sentAt[p.about] < o.i
+		return p.kind == mqtt.PUBLISH && p.qos == 0 && o.messages[p.number].qos > 0 && o.sentAt[p.number] < o.i
 	})
 }
 
-func takenBack(o *outcome) {
+func reassigned(o *outcome) {
 	for _, all := range [][]packet{o.mosquitto[sharer], o.ours[sharer]} {
 		for i := range all {
-			if p := &all[i]; p.kind == mqtt.PUBLISH && p.qos == 1 && o.sentAt[p.about] < o.i {
+			if p := &all[i]; p.kind == mqtt.PUBLISH && p.qos == 1 && o.sentAt[p.number] < o.i {
 				p.dup = false
 			}
 		}

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// pair is the two brokers.
+// pair holds the two brokers that are compared.
 type pair struct {
 	mosquitto, ours *side
 	runs            int
-	used            map[string]int // rule -> steps in which it allowed something
+	used            map[string]int // number of steps in which each rule allowed a difference
 }
 
-// result is how a script ended: without differences all of it was run.
+// result is the result of running a script. If there are no differences, the whole script ran.
 type result struct {
 	differences []difference
 	transcript  string
 }
 
-// run runs a script up to its first step that differs. the timeout is how long to wait for what must come. An error means
-// that the brokers are of no more use.
+// run runs a script up to the first step with differences. timeout is how long to wait for expected
+// packets. After an error the brokers can no longer be used.
 func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 	p.runs++
 	p.mosquitto.reset(p.runs, sc, timeout)
@@ -30,7 +30,7 @@ func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 	var b strings.Builder
 	i := 0
 	for _, st := range sc.steps {
-		st, ok := m.begin(i, st)
+		st, ok := m.apply(i, st)
 		if !ok {
 			continue
 		}
@@ -51,16 +51,18 @@ func (p *pair) run(sc *script, timeout time.Duration) (result, error) {
 	return r, p.ours.leave()
 }
 
-// step does one step at both and lets them settle.
+// step runs one step on both brokers and waits for them to settle.
 //
-// mosquitto settles first: it has one thread, and handles what a packet causes before it reads the next. So once what
-// answers the step is here, a PINGRESP on a connection comes after all that it was going to be sent; only the clients'
-// acknowledgements can cause more, or an end of a connection that it had not read yet. Two rounds on all connections that bring
-// nothing new are its end.
+// mosquitto settles first. It is single-threaded and finishes processing a packet before it reads
+// the next. So once the responses to the step have arrived, a PINGRESP on a connection follows
+// everything that mosquitto had queued for it. Only client acknowledgments, or a connection close
+// that it has not read yet, can cause more packets. It has settled when two rounds of pings on all
+// connections bring nothing new.
 //
-// rocketmqtt works on several goroutines and has no such order. But by now it is known what must come. It has the time of
-// the timeout to send that, and is not waited for longer than it takes. What it sends too much differs now or in a
-// later step, the last of which makes everything come that is owed.
+// rocketmqtt is concurrent and gives no such ordering guarantee. By now, however, the expected
+// packets are known, so step waits only until they arrive or the timeout expires. Any extra packet
+// shows up as a difference in this step or a later one, and the script's final steps flush all
+// pending messages.
 func (p *pair) step(o *outcome) (differences []difference) {
 	theirs, mine := p.mosquitto.counts(), p.ours.counts()
 	collect := func(used map[string]int) []difference {
@@ -84,7 +86,7 @@ func (p *pair) step(o *outcome) (differences []difference) {
 	return collect(p.used)
 }
 
-// settle is for mosquitto.
+// settle pings until two consecutive rounds bring no new packets. It is valid only for mosquitto.
 func (s *side) settle() error {
 	for quiet := 0; quiet < 2; {
 		before := s.counts()
@@ -107,7 +109,7 @@ func write(b *strings.Builder, name string, all *[clients][]packet) {
 	}
 }
 
-// clone is for compare, whose rules change it.
+// clone returns a copy for compare, whose rules modify the outcome.
 func (o *outcome) clone() outcome {
 	c := *o
 	for i := range clients {

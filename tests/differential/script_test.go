@@ -1,13 +1,15 @@
-// Package differential runs random valid scripts of MQTT clients against rocketmqtt and against mosquitto side by side,
-// and compares what the clients get, packet by packet.
+// Package differential runs random, valid MQTT client scripts against both rocketmqtt and
+// mosquitto, and compares the packets that the clients receive.
 //
-// A script is made from a seed. After each step both brokers are left to settle (run_test.go says how), so that what a
-// step causes belongs to that step. compare_test.go says what is compared, rules_test.go which differences the
-// specification allows. The first step that differs ends a script; what is left of it when all steps are taken out
-// that are not needed for a difference is printed, with what both brokers sent.
+// Each script is generated from a seed. After every step both brokers are allowed to settle (see
+// run_test.go), so that each packet can be attributed to the step that caused it. compare_test.go
+// defines which fields are compared, and rules_test.go lists the differences that the specification
+// allows. A script ends at the first step with a difference. The test then removes the steps that
+// are not needed to reproduce it, and prints the minimized script with the packets from both
+// brokers.
 //
-//	ROCKETMQTT_TEST_SCALE=100 go test ./tests/differential -timeout 1h   1,000 scripts
-//	ROCKETMQTT_TEST_SEED=17 go test ./tests/differential                 begin with this one
+//	ROCKETMQTT_TEST_SCALE=100 go test ./tests/differential -timeout 1h   # 1,000 scripts
+//	ROCKETMQTT_TEST_SEED=17 go test ./tests/differential                 # start at this seed
 package differential
 
 import (
@@ -17,76 +19,77 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// script is what some clients do, one after the other.
+// script is a sequence of steps performed by several clients.
 type script struct {
 	seed    uint64
-	clients []mqtt.Version // one for each client
+	clients []mqtt.Version // the MQTT version of each client
 	steps   []step
 }
 
 type operation int
 
 const (
-	connect operation = iota // while connected it is a takeover
+	connect operation = iota // a takeover if the client is already connected
 	disconnect
 	drop // end the connection without DISCONNECT
 	subscribe
 	unsubscribe
 	publish
-	interrupt // a QoS 2 publish that loses its connection half way and is completed on the next
-	restart   // the broker stops and comes back
+	interrupt // a QoS 2 publish that loses its connection midway and completes on the next one
+	restart   // the broker stops and restarts
 )
 
-// step is one operation of one client. A step of a client that is not connected does nothing, unless it is connect: so
-// any part of a script is a valid script.
+// step is one operation of one client. For a client that is not connected, every operation except
+// connect is skipped, so any subset of a script's steps is a valid script.
 type step struct {
 	op     operation
 	client int
 
 	connect  connectStep
-	expiry   *uint32 // of disconnect: the session expiry that it changes to
+	expiry   *uint32 // for disconnect: the new session expiry
 	filters  []mqtt.SubscribeFilter
 	subID    uint32
-	names    []string // of unsubscribe
+	names    []string // for unsubscribe: the filters
 	messages []message
-	lost     string // of interrupt: lostPubrec, lostPubrel or lostPubcomp
+	lost     string // for interrupt: lostPubrec, lostPubrel or lostPubcomp
 }
 
-// What does not arrive because the connection ends. The client waits for the two answers and then acts as if it had not
-// got them: what the broker has done by then is known.
+// These name the packet that is lost when the connection ends. For PUBREC and PUBCOMP, the client
+// waits for the packet and then pretends not to have received it, so the broker's state at that
+// point is known.
 const (
-	lostPubrec  = "PUBREC"  // PUBLISH is sent again
-	lostPubrel  = "PUBREL"  // it is sent on the next connection only
-	lostPubcomp = "PUBCOMP" // PUBREL is sent again
+	lostPubrec  = "PUBREC"  // PUBLISH is resent
+	lostPubrel  = "PUBREL"  // PUBREL is sent only on the next connection
+	lostPubcomp = "PUBCOMP" // PUBREL is resent
 )
 
 type connectStep struct {
 	clean      bool
-	expiry     uint32 // MQTT 5: seconds
-	receiveMax uint16 // MQTT 5: 0 for none
-	aliasMax   uint16 // MQTT 5: aliases that the broker may use
+	expiry     uint32 // MQTT 5 only; in seconds
+	receiveMax uint16 // MQTT 5 only; 0 for no limit
+	aliasMax   uint16 // MQTT 5 only; number of aliases that the broker may use
 	acks       ackMode
 }
 
-// ackMode is how a client answers what it is sent.
+// ackMode is how a client acknowledges the messages it receives.
 type ackMode int
 
 const (
 	ackAll  ackMode = iota
-	ackRec          // no PUBCOMP
-	ackNone         // neither PUBACK nor PUBREC
+	ackRec          // sends no PUBCOMP
+	ackNone         // sends neither PUBACK nor PUBREC
 )
 
 func (m ackMode) String() string { return [...]string{"ackAll", "ackRec", "ackNone"}[m] }
 
-// message is one PUBLISH. Its payload begins with its number, which no other in the script has.
+// message is one PUBLISH. Its payload begins with its number, which is unique within the script.
 type message struct {
 	number int
 	topic  string
 	qos    byte
-	alias  uint16       // MQTT 5; 0 for none
-	props  mqtt.Publish // the properties only
-	size   int          // of the payload, filled up
+	alias  uint16       // MQTT 5 only; 0 for none
+	props  mqtt.Publish // only the properties are used
+	size   int          // the payload is padded to this size
 }
 
 func (s script) String() string {
@@ -152,7 +155,7 @@ func (m message) String() string {
 	return s
 }
 
-// payload is the number, filled up to the size with dots.
+// payload returns the message number, padded to size with dots.
 func (m message) payload() []byte {
 	p := fmt.Appendf(nil, "%d", m.number)
 	for len(p) < m.size {

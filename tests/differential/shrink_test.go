@@ -6,13 +6,16 @@ import (
 )
 
 const (
-	shrinkPatience = 3 * time.Second // shorter than a test's: what is taken out by mistake makes only another script
-	shrinkFor      = time.Minute
+	// shrinkTimeout can be shorter than the test's timeout, because wrongly removing a step only
+	// yields a different script.
+	shrinkTimeout = 3 * time.Second
+	shrinkBudget  = time.Minute
 )
 
-// shrink takes steps, then messages and filters, out of a script as long as differs still says yes, and as time is left.
+// shrink minimizes a script by removing steps, and then messages and filters, as long as differs
+// still returns true and time remains.
 func shrink(sc script, differs func(*script) bool) script {
-	deadline := time.Now().Add(shrinkFor)
+	deadline := time.Now().Add(shrinkBudget)
 	try := func(candidate script) bool {
 		if time.Now().After(deadline) || !differs(&candidate) {
 			return false
@@ -33,7 +36,7 @@ func shrink(sc script, differs func(*script) bool) script {
 	return sc
 }
 
-// shrinkStep takes messages, filters and names out of step i.
+// shrinkStep removes messages and filters from step i.
 func shrinkStep(i int, sc *script, try func(script) bool) {
 	replaced := func(st step) script {
 		steps := slices.Clone(sc.steps)

@@ -10,21 +10,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// side is one of the two brokers and the clients of a script at it.
+// side is one of the two brokers, together with the script's clients that connect to it.
 type side struct {
 	broker  *broker.Broker
-	timeout time.Duration // for what must come
+	timeout time.Duration // how long to wait for expected packets
 	readers sync.WaitGroup
 
-	mu       sync.Mutex // guards all below, and what peer says
+	mu       sync.Mutex // guards the fields below, and the peers as documented on peer
 	more     chan struct{}
-	messages map[int]message // of the script
+	messages map[int]message // the script's messages, by number
 	peers    [clients]*peer
 }
 
 func newSide(b *broker.Broker) *side { return &side{broker: b, more: make(chan struct{})} }
 
-// reset begins a script: with clients that were never here.
+// reset prepares for a new script, with client IDs that the broker has not seen before.
 func (s *side) reset(run int, sc *script, timeout time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -43,27 +43,27 @@ func (s *side) reset(run int, sc *script, timeout time.Duration) {
 	}
 }
 
-// leave ends all sessions of the script, and all its connections.
+// leave ends all sessions and connections of the script.
 func (s *side) leave() error {
 	for _, p := range s.peers {
 		if err := p.dial(connectStep{clean: true}); err != nil {
-			return fmt.Errorf("the end of %s: %w", p.id, err)
+			return fmt.Errorf("clean up %s: %w", p.id, err)
 		}
 		if err := p.disconnect(nil); err != nil {
-			return fmt.Errorf("the end of %s: %w", p.id, err)
+			return fmt.Errorf("clean up %s: %w", p.id, err)
 		}
 	}
 	s.readers.Wait()
 	return nil
 }
 
-// wakeWaitersLocked wakes who waits.
+// wakeWaitersLocked wakes the callers of waitFor.
 func (s *side) wakeWaitersLocked() {
 	close(s.more)
 	s.more = make(chan struct{})
 }
 
-// wait waits until ok, which is called with mu held.
+// wait waits until ok returns true. It calls ok with mu held.
 func (s *side) wait(what string, ok func() bool) error {
 	if s.waitFor(func() bool {
 		s.mu.Lock()
@@ -75,7 +75,7 @@ func (s *side) wait(what string, ok func() bool) error {
 	return fmt.Errorf("%s: no %s within %s", s.broker.Kind(), what, s.timeout)
 }
 
-// waitFor asks ok after every packet, and reports whether it said yes in time.
+// waitFor calls ok after every packet, and reports whether it returned true before the timeout.
 func (s *side) waitFor(ok func() bool) bool {
 	deadline := time.After(s.timeout)
 	for {
@@ -93,7 +93,7 @@ func (s *side) waitFor(ok func() bool) bool {
 	}
 }
 
-// counts are the numbers of packets that the clients have got.
+// counts returns the number of packets that each client has received.
 func (s *side) counts() (n [clients]int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +103,7 @@ func (s *side) counts() (n [clients]int) {
 	return n
 }
 
-// since returns what came after counts.
+// since returns the packets received after counts returned n.
 func (s *side) since(n [clients]int) (got [clients][]packet) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -113,7 +113,8 @@ func (s *side) since(n [clients]int) (got [clients][]packet) {
 	return got
 }
 
-// ping goes once to the broker and back on every connection: what the broker had queued for it is here then.
+// ping makes a round trip on every connection, after which all packets that the broker had queued
+// for it have arrived.
 func (s *side) ping() error {
 	var open []*link
 	var want []int
@@ -126,7 +127,8 @@ func (s *side) ping() error {
 	}
 	s.mu.Unlock()
 	for _, l := range open {
-		_ = l.wire.Send(wire.Ping{}) // if it fails the connection is ended, which is looked at next
+		// a failure means that the connection ended, which the wait below handles
+		_ = l.wire.Send(wire.Ping{})
 	}
 	for i, l := range open {
 		if err := s.wait("PINGRESP", func() bool { return l.ended || l.pongs >= want[i] }); err != nil {
@@ -136,7 +138,7 @@ func (s *side) ping() error {
 	return nil
 }
 
-// do does one step and waits for what answers it.
+// do performs one step and waits for the broker's responses.
 func (s *side) do(st step) error {
 	p := s.peers[st.client]
 	switch st.op {
@@ -145,7 +147,7 @@ func (s *side) do(st step) error {
 	case disconnect:
 		return p.disconnect(st.expiry)
 	case drop:
-		return p.link.half()
+		return p.link.halfClose()
 	case subscribe:
 		return p.subscribe(&st)
 	case unsubscribe:
@@ -157,7 +159,7 @@ func (s *side) do(st step) error {
 	case restart:
 		return s.restart()
 	}
-	panic("no such operation")
+	panic("unknown operation")
 }
 
 func (p *peer) disconnect(expiry *uint32) error {
@@ -190,7 +192,7 @@ func (p *peer) unsubscribe(st *step) error {
 	return p.link.awaitAnswers()
 }
 
-// publish sends all messages at once.
+// publish sends all messages in one write and waits for their acknowledgments.
 func (p *peer) publish(all []message) error {
 	var packets []wire.Packet
 	for i := range all {
@@ -202,28 +204,28 @@ func (p *peer) publish(all []message) error {
 	return p.link.awaitAnswers()
 }
 
-// outgoing makes a PUBLISH of m; hold leaves its PUBREL to the script.
+// outgoing builds the PUBLISH for m. If hold is set, the script sends the PUBREL itself.
 func (l *link) outgoing(m *message, hold bool) *mqtt.Publish {
 	out := m.props
 	out.QoS, out.Payload, out.Topic = m.qos, m.payload(), []byte(m.topic)
 	if m.qos > 0 {
-		out.PacketID = l.p.begin(exchange{about: m.number, hold: hold})
+		out.PacketID = l.p.begin(exchange{number: m.number, hold: hold})
 	}
 	if m.alias != 0 {
 		out.TopicAlias = m.alias
-		if l.mine[m.alias] == m.topic {
+		if l.ownAliases[m.alias] == m.topic {
 			out.Topic = nil
 		}
-		l.mine[m.alias] = m.topic
+		l.ownAliases[m.alias] = m.topic
 	}
 	return &out
 }
 
-// interrupt publishes one message of QoS 2 over two connections.
+// interrupt publishes one QoS 2 message across two connections.
 func (p *peer) interrupt(st *step) error {
 	out := p.link.outgoing(&st.messages[0], true)
 	rel := &mqtt.Ack{Type: mqtt.PUBREL, PacketID: out.PacketID}
-	if err := p.toPubrec(out); err != nil {
+	if err := p.publishUntilPubrec(out); err != nil {
 		return err
 	}
 	if st.lost == lostPubcomp {
@@ -234,18 +236,18 @@ func (p *peer) interrupt(st *step) error {
 			return err
 		}
 	}
-	if err := p.link.half(); err != nil {
+	if err := p.link.halfClose(); err != nil {
 		return err
 	}
 	if err := p.dial(st.connect); err != nil {
 		return err
 	}
 	p.side.mu.Lock()
-	p.sent[out.PacketID] = &exchange{about: st.messages[0].number, hold: true}
+	p.sent[out.PacketID] = &exchange{number: st.messages[0].number, hold: true}
 	p.side.mu.Unlock()
 	if st.lost == lostPubrec {
 		out.Dup = true // [MQTT-3.3.1-1]
-		if err := p.toPubrec(out); err != nil {
+		if err := p.publishUntilPubrec(out); err != nil {
 			return err
 		}
 	}
@@ -255,8 +257,8 @@ func (p *peer) interrupt(st *step) error {
 	return p.link.awaitAnswers()
 }
 
-// toPubrec sends a PUBLISH and waits for its PUBREC.
-func (p *peer) toPubrec(out *mqtt.Publish) error {
+// publishUntilPubrec sends a PUBLISH and waits for its PUBREC.
+func (p *peer) publishUntilPubrec(out *mqtt.Publish) error {
 	if err := p.link.wire.Send(out); err != nil {
 		return err
 	}
@@ -266,7 +268,8 @@ func (p *peer) toPubrec(out *mqtt.Publish) error {
 	})
 }
 
-// restart stops the broker in order and starts it again. What clients began is over by then.
+// restart gracefully stops and restarts the broker. The clients have no exchanges in flight at that
+// point.
 func (s *side) restart() error {
 	s.broker.Stop()
 	for _, p := range s.peers {

@@ -18,36 +18,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Whatever clients send, the broker goes on, and has no more memory, threads and descriptors afterwards than before.
+// The broker survives arbitrary input from clients, and does not leak memory or file descriptors.
 func TestGarbage(t *testing.T) {
 	const (
 		rounds = 10
-		conns  = 400 // of each round
-		seed   = 1   // every run sends the same, so that a finding can be looked into
+		conns  = 400 // per round
+		seed   = 1   // fixed, so that failures are reproducible
 		growth = 8 * mib
 	)
-	b := broker.Start(t, broker.Options{NoRace: true, Errors: true}) // a retained message is refused with an error
+	// the broker logs an error when it refuses a retained message
+	b := broker.Start(t, broker.Options{NoRace: true, Errors: true})
 	victim := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "bystander"))
-	garbage(t, b, conns, seed)
+	sendGarbage(t, b, conns, seed)
 	descriptors := openDescriptors(t, b)
-	before := settles(t, b, afterStart)
+	before := settledRSS(t, b, afterStart)
 	for round := range rounds {
-		garbage(t, b, conns, seed+uint64(round)+1)
+		sendGarbage(t, b, conns, seed+uint64(round)+1)
 		if err := ping(victim.Conn); err != nil {
-			t.Fatalf("a client that sends no garbage: %v", err)
+			t.Fatalf("ping from a well-behaved client failed: %v", err)
 		}
 	}
-	testutil.Eventually(t, "the descriptors are given back", func() bool { return openDescriptors(t, b) <= descriptors })
-	after := settles(t, b, before+growth)
+	testutil.Eventually(t, "the file descriptors are released", func() bool { return openDescriptors(t, b) <= descriptors })
+	after := settledRSS(t, b, before+growth)
 	t.Logf("%d KiB after %d connections, %d KiB after %d more", before/kib, conns, after/kib, rounds*conns)
 	if after > before+growth {
 		t.Errorf("resident memory grew by %d KiB", (after-before)/kib)
 	}
-	serves(t, b)
+	checkServing(t, b)
 }
 
-// garbage sends garbage over so many connections, each until the broker has closed it.
-func garbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
+// sendGarbage sends garbage on the given number of connections, and waits until the broker has
+// closed each.
+func sendGarbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 	t.Helper()
 	var all errgroup.Group
 	all.SetLimit(32)
@@ -59,7 +61,7 @@ func garbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 				return err
 			}
 			defer nc.Close()
-			return spill(rng, nc, input(rng))
+			return sendInPieces(rng, nc, input(rng))
 		})
 	}
 	if err := all.Wait(); err != nil {
@@ -67,7 +69,8 @@ func garbage(t *testing.T, b *broker.Broker, conns int, seed uint64) {
 	}
 }
 
-// input is what one connection sends: noise, or a valid conversation with noise at its end, or one with mistakes.
+// input returns the bytes that one connection sends: random bytes, a valid CONNECT followed by
+// random bytes, or a valid conversation with some corruptions.
 func input(rng *rand.Rand) []byte {
 	switch rng.IntN(4) {
 	case 0:
@@ -78,7 +81,7 @@ func input(rng *rand.Rand) []byte {
 	}
 	b := conversation(rng)
 	for range rng.IntN(4) {
-		b = mistake(rng, b)
+		b = corrupt(rng, b)
 	}
 	return b
 }
@@ -95,12 +98,12 @@ func version(rng *rand.Rand) mqtt.Version {
 	return []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5}[rng.IntN(3)]
 }
 
-// conversation is valid: CONNECT and some other packets.
+// conversation returns a valid CONNECT followed by other valid packets.
 func conversation(rng *rand.Rand) []byte {
 	v := version(rng)
 	c := hello(v, fmt.Sprint("garbage", rng.IntN(50)))
 	if rng.IntN(3) == 0 {
-		keep(c)
+		makePersistent(c)
 	}
 	b := c.Append(nil, v)
 	for i := range rng.IntN(30) {
@@ -129,8 +132,8 @@ func somePacket(rng *rand.Rand, id uint16) wire.Packet {
 	return p
 }
 
-// mistake changes a byte, or leaves out, repeats or inserts some.
-func mistake(rng *rand.Rand, b []byte) []byte {
+// corrupt changes one byte, or deletes, repeats or inserts a few bytes.
+func corrupt(rng *rand.Rand, b []byte) []byte {
 	if len(b) == 0 {
 		return b
 	}
@@ -148,20 +151,21 @@ func mistake(rng *rand.Rand, b []byte) []byte {
 	return slices.Insert(b, at, noise(rng, end-at)...)
 }
 
-// spill writes b in pieces, says that nothing more comes, and reads until the broker has closed.
-func spill(rng *rand.Rand, nc net.Conn, b []byte) error {
+// sendInPieces writes b in random pieces, half-closes the connection, and reads until the broker
+// closes it.
+func sendInPieces(rng *rand.Rand, nc net.Conn, b []byte) error {
 	_ = nc.SetDeadline(time.Now().Add(testutil.Timeout))
 	for len(b) > 0 {
 		n := min(len(b), 1+rng.IntN(1000))
 		if _, err := nc.Write(b[:n]); err != nil {
-			return nil // the broker has closed
+			return nil // the broker closed the connection
 		}
 		b = b[n:]
 	}
 	_ = nc.(*net.TCPConn).CloseWrite()
 	_, err := io.Copy(io.Discard, nc)
 	if ne, ok := err.(net.Error); ok && ne.Timeout() { //nolint:errorlint // net.Error is what net returns
-		return fmt.Errorf("the broker did not close a connection that its client has ended within %s", testutil.Timeout)
+		return fmt.Errorf("the broker did not close a half-closed connection within %s", testutil.Timeout)
 	}
 	return nil
 }

@@ -26,28 +26,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Sockets that never come to an accepted CONNECT cost next to nothing, are all closed in time, and hold nobody else up. All figures
-// are against the broker after start: what one kind leaves does not hide what the next one takes.
+// Sockets that never complete a CONNECT use little memory, are closed after the timeout, and do not
+// delay other clients. Every case is measured against the memory right after startup, so that
+// memory left over from one case does not hide the cost of the next.
 func TestUnfinishedConnect(t *testing.T) {
 	const sockets = 500
 	tlsAddr := porttest.Addr(t)
 	b := start(t, append(tlsKeys(t, tlsAddr), "connectTimeout=1s")...)
-	before := settles(t, b, afterStart)
+	before := settledRSS(t, b, afterStart)
 	upgrade := []byte("GET /mqtt HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n" +
 		"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Protocol: mqtt\r\nSec-WebSocket-Key: MDEyMzQ1Njc4OWFiY2RlZg==\r\n\r\n")
 	for _, c := range []struct {
 		name    string
 		addr    string
-		begin   []byte // sent at once
-		dribble bool   // and then a byte now and then
-		most    int64  // bytes that all sockets together may cost
+		begin   []byte // sent immediately
+		dribble bool   // then send a byte at intervals
+		maxCost int64  // memory limit for all sockets together, in bytes
 	}{
 		{"CONNECT claims 256 MB", b.TCP, []byte{0x10, 0xFF, 0xFF, 0xFF, 0x7F}, true, 8 * mib},
 		{"CONNECT claims 16 KB", b.TCP, []byte{0x10, 0xF0, 0x7F}, true, 12 * mib},
 		{"nothing is sent", b.TCP, nil, false, 12 * mib},
 		{"TLS: nothing is sent", tlsAddr, nil, false, 16 * mib},
-		{"TLS: half a hello", tlsAddr, []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xFC, 3, 3}, true, 16 * mib},
-		{"WebSocket: half a request", b.WS, upgrade[:len(upgrade)/2], true, 24 * mib},
+		{"TLS: partial ClientHello", tlsAddr, []byte{0x16, 3, 1, 2, 0, 1, 0, 1, 0xFC, 3, 3}, true, 16 * mib},
+		{"WebSocket: partial request", b.WS, upgrade[:len(upgrade)/2], true, 24 * mib},
 		{"WebSocket: a frame of 2^62 bytes", b.WS, append(upgrade[:len(upgrade):len(upgrade)],
 			0x82, 0xFF, 0x40, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4), true, 24 * mib},
 	} {
@@ -56,7 +57,7 @@ func TestUnfinishedConnect(t *testing.T) {
 			conns := make([]net.Conn, sockets)
 			for i := range conns {
 				conns[i] = dial(t, c.addr)
-				_, _ = conns[i].Write(c.begin) // the broker may have closed it
+				_, _ = conns[i].Write(c.begin) // the broker may have closed it already
 				open.Go(func() { _, _ = io.Copy(io.Discard, conns[i]) })
 			}
 			closed := make(chan struct{})
@@ -64,15 +65,15 @@ func TestUnfinishedConnect(t *testing.T) {
 				open.Wait()
 				close(closed)
 			}()
-			serves(t, b)
-			most := rss(t, b)
+			checkServing(t, b)
+			peak := rss(t, b)
 			testutil.Eventually(t, "every socket is closed", func() bool {
 				if c.dribble {
 					for _, nc := range conns {
 						_, _ = nc.Write([]byte{0})
 					}
 				}
-				most = max(most, rss(t, b))
+				peak = max(peak, rss(t, b))
 				select {
 				case <-closed:
 					return true
@@ -80,16 +81,17 @@ func TestUnfinishedConnect(t *testing.T) {
 					return false
 				}
 			})
-			t.Logf("%d KiB", (most-before)/kib)
-			if most-before > c.most {
-				t.Errorf("%d sockets cost %d KiB, want at most %d", sockets, (most-before)/kib, c.most/kib)
+			t.Logf("%d KiB", (peak-before)/kib)
+			if peak-before > c.maxCost {
+				t.Errorf("%d sockets cost %d KiB, want at most %d", sockets, (peak-before)/kib, c.maxCost/kib)
 			}
 		})
 	}
 }
 
-// serves fails the test unless a client connects, subscribes, publishes and gets its message.
-func serves(t *testing.T, b *broker.Broker) {
+// checkServing fails the test unless a new client can connect, subscribe, publish and receive its
+// message.
+func checkServing(t *testing.T, b *broker.Broker) {
 	t.Helper()
 	began := time.Now()
 	c := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))
@@ -98,21 +100,24 @@ func serves(t *testing.T, b *broker.Broker) {
 		t.Error(err)
 	}
 	c.MustSend(&mqtt.Disconnect{})
-	t.Logf("a good client was served in %s", time.Since(began))
+	t.Logf("a well-behaved client was served in %s", time.Since(began))
 }
 
-// What a PUBLISH claims to be long costs nothing; the broker's memory grows with what came of it.
-func TestPublishThatIsNeverWhole(t *testing.T) {
+// The broker's memory grows with the bytes of a PUBLISH that have arrived, not with the length that
+// its header claims.
+func TestIncompletePublish(t *testing.T) {
 	const (
 		clients = 200
-		each    = 16 * kib // what one may cost that dribbles
-		kept    = 4 * mib  // by the runtime, after the first clients of all
-		sent    = 16 * mib // of one that does not
-		copies  = 4        // of it: the buffer, the one that it grew from, and as much not yet collected
+		each    = 16 * kib // memory limit for a client that sends only a few bytes
+		kept    = 4 * mib  // memory that the runtime keeps after serving its first clients
+		sent    = 16 * mib // bytes sent by the one client that sends a lot
+		// Memory may be this multiple of sent: the buffer, the smaller buffer that it replaced, and
+		// as much again in uncollected garbage.
+		copies = 4
 	)
 	b := start(t, "maxPacketSizeInByte=268435455", "segmentSize=1GB")
-	before := settles(t, b, afterStart)
-	begin := []byte{0x32, 0xFF, 0xFF, 0xFF, 0x7E} // of 254 MB
+	before := settledRSS(t, b, afterStart)
+	begin := []byte{0x32, 0xFF, 0xFF, 0xFF, 0x7E} // claims 254 MB
 	conns := make([]net.Conn, clients)
 	for i := range conns {
 		conns[i] = mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "")).Net()
@@ -123,55 +128,58 @@ func TestPublishThatIsNeverWhole(t *testing.T) {
 			write(t, nc, make([]byte, 10))
 		}
 	}
-	serves(t, b)
-	if cost := (settles(t, b, before+kept+clients*each) - before - kept) / clients; cost > each {
+	checkServing(t, b)
+	if cost := (settledRSS(t, b, before+kept+clients*each) - before - kept) / clients; cost > each {
 		t.Errorf("a client that sent 1,000 bytes of 254 MB costs %d bytes, want at most %d", cost, each)
 	}
 	write(t, conns[0], make([]byte, sent))
-	most := before + kept + clients*each + copies*sent
-	if now := settles(t, b, most); now > most {
-		t.Errorf("%d KiB are resident with %d KiB of one packet, want at most %d", now/kib, sent/kib, most/kib)
+	limit := before + kept + clients*each + copies*sent
+	if now := settledRSS(t, b, limit); now > limit {
+		t.Errorf("%d KiB are resident after receiving %d KiB of one packet, want at most %d", now/kib, sent/kib, limit/kib)
 	}
-	serves(t, b)
+	checkServing(t, b)
 }
 
-// A client that sends and never reads is not listened to any more: what it is owed stays bounded.
+// The broker stops reading from a client that sends but never reads, so its pending responses stay
+// bounded.
 func TestAnswersThatAreNotRead(t *testing.T) {
 	const (
 		clients = 20
 		each    = 512 * kib
-		most    = 64 * mib // that a client may get rid of; the kernel's buffers included
+		// limit on the bytes that a client can send, including the kernel's buffers
+		limit = 64 * mib
 	)
 	b := start(t)
-	before := settles(t, b, afterStart)
+	before := settledRSS(t, b, afterStart)
 	var blocked errgroup.Group
 	for range clients {
 		nc := mqtttest.Connect(t, b.TCP, hello(mqtt.V311, "")).Net()
-		blocked.Go(func() error { return sendUntilBlocked(nc, []byte{0xC0, 0}, most) })
+		blocked.Go(func() error { return sendUntilBlocked(nc, []byte{0xC0, 0}, limit) })
 	}
 	if err := blocked.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	serves(t, b)
-	if cost := (settles(t, b, before+clients*each) - before) / clients; cost > each {
-		t.Errorf("a client that reads no answers costs %d bytes, want at most %d", cost, each)
+	checkServing(t, b)
+	if cost := (settledRSS(t, b, before+clients*each) - before) / clients; cost > each {
+		t.Errorf("a client that reads no responses costs %d bytes, want at most %d", cost, each)
 	}
 }
 
-// sendUntilBlocked sends packet again and again, and reads nothing, until nothing fits any more or the other end has closed.
-func sendUntilBlocked(nc net.Conn, packet []byte, most int) error {
+// sendUntilBlocked repeatedly sends packet without reading, until the write blocks or the broker
+// closes the connection.
+func sendUntilBlocked(nc net.Conn, packet []byte, limit int) error {
 	if err := nc.(*net.TCPConn).SetReadBuffer(4 * kib); err != nil {
 		return err
 	}
 	many := bytes.Repeat(packet, 64*kib/len(packet))
-	for sent := 0; sent <= most; {
+	for sent := 0; sent <= limit; {
 		_ = nc.SetWriteDeadline(time.Now().Add(time.Second))
 		n, err := nc.Write(many)
 		if sent += n; err != nil {
 			return nil
 		}
 	}
-	return fmt.Errorf("a client that reads nothing could send more than %d bytes", most)
+	return fmt.Errorf("a client that reads nothing could send more than %d bytes", limit)
 }
 
 func write(t *testing.T, nc net.Conn, b []byte) {
@@ -182,7 +190,7 @@ func write(t *testing.T, nc net.Conn, b []byte) {
 	}
 }
 
-// tlsKeys are settings for a TLS listener at addr.
+// tlsKeys returns the settings for a TLS listener at addr.
 func tlsKeys(t *testing.T, addr string) []string {
 	t.Helper()
 	_, port, err := net.SplitHostPort(addr)

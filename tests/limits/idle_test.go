@@ -15,46 +15,49 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-const perIdle = 6 * kib // resident, for each idle connection with one subscription
+const perIdle = 6 * kib // resident memory per idle connection with one subscription
 
-// An idle TCP connection with one subscription costs little memory, whatever it did before, and goes on working.
+// An idle TCP connection with one subscription uses little memory regardless of its earlier
+// activity, and keeps working.
 //
-// Resident is what the process has, not what is in use: what it took while the clients connected and does not need any more counts too,
-// until the runtime gives it back. The kernel's memory for the sockets does not.
+// The test measures resident memory rather than live heap, so memory that was needed only while the
+// clients connected counts until the runtime returns it to the operating system. The kernel's
+// socket memory does not count.
 func TestIdle(t *testing.T) {
 	for _, c := range []struct {
-		name string
-		keep bool  // sessions outlive their connections
-		talk int   // messages of QoS 1 that each has sent and got before
-		once int64 // bytes that the broker may take besides, once for all
+		name       string
+		persistent bool  // use persistent sessions
+		messages   int   // number of QoS 1 messages that each client sends and receives first
+		overhead   int64 // additional bytes allowed, independent of the number of clients
 	}{
 		{"new", false, 0, 0},
-		{"persistent, used", true, 2, 16 * mib}, // the end of the log is kept in memory
+		{"persistent, used", true, 2, 16 * mib}, // the tail of the log is cached in memory
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			count := idleCount(t)
 			b := start(t)
-			before := settles(t, b, afterStart)
+			before := settledRSS(t, b, afterStart)
 			if before > afterStart {
-				t.Errorf("%d KiB are resident after start; the goal is %d", before/kib, afterStart/kib)
+				t.Errorf("%d KiB are resident after startup, want at most %d", before/kib, afterStart/kib)
 			}
-			conns := idlers(t, b.TCP, count, c.keep, c.talk)
-			after := settles(t, b, before+c.once+int64(count)*perIdle)
+			conns := connectIdle(t, b.TCP, count, c.persistent, c.messages)
+			after := settledRSS(t, b, before+c.overhead+int64(count)*perIdle)
 			each := (after - before) / int64(count)
-			t.Logf("%d KiB after start, %d KiB with %d idle connections: %d bytes each", before/kib, after/kib, count, each)
-			if most := c.once + int64(count)*perIdle; after-before > most {
-				t.Errorf("%d idle connections cost %d KiB; the goal is %d", count, (after-before)/kib, most/kib)
+			t.Logf("%d KiB after startup, %d KiB with %d idle connections: %d bytes each", before/kib, after/kib, count, each)
+			if limit := c.overhead + int64(count)*perIdle; after-before > limit {
+				t.Errorf("%d idle connections cost %d KiB, want at most %d", count, (after-before)/kib, limit/kib)
 			}
 			for _, c := range []*wire.Conn{conns[0], conns[count/2], conns[count-1]} {
 				if err := ping(c); err != nil {
-					t.Errorf("a connection that was idle: %v", err)
+					t.Errorf("ping on an idle connection failed: %v", err)
 				}
 			}
 		})
 	}
 }
 
-// idleCount is how many connections to make; both ends have one descriptor for each.
+// idleCount returns the number of connections to open. The test and the broker each need one file
+// descriptor per connection.
 func idleCount(t *testing.T) int {
 	t.Helper()
 	count := testutil.Scale(t, 15_000)
@@ -64,14 +67,14 @@ func idleCount(t *testing.T) int {
 		t.Fatal(err)
 	}
 	if limit.Cur < uint64(count+others) {
-		t.Fatalf("%d connections need as many descriptors in a process and %d are allowed: raise the limit (ulimit -Hn), or set %s below 1",
+		t.Fatalf("%d connections need one file descriptor each, but the limit is %d; raise it (ulimit -Hn) or set %s below 1",
 			count, limit.Cur, testutil.ScaleEnv)
 	}
 	return count
 }
 
-// idlers connects clients, several at a time, each with a subscription to a topic of its own.
-func idlers(t *testing.T, addr string, count int, keeps bool, talk int) []*wire.Conn {
+// connectIdle connects count clients, several at a time, and subscribes each to its own topic.
+func connectIdle(t *testing.T, addr string, count int, persistent bool, messages int) []*wire.Conn {
 	t.Helper()
 	conns := make([]*wire.Conn, count)
 	t.Cleanup(func() {
@@ -86,8 +89,8 @@ func idlers(t *testing.T, addr string, count int, keeps bool, talk int) []*wire.
 	for i := range conns {
 		connecting.Go(func() (err error) {
 			p := hello(mqtt.V5, fmt.Sprintf("idle%d", i))
-			if keeps {
-				keep(p)
+			if persistent {
+				makePersistent(p)
 			}
 			if conns[i], _, err = mqtttest.Open(addr, p); err != nil {
 				return err
@@ -96,7 +99,7 @@ func idlers(t *testing.T, addr string, count int, keeps bool, talk int) []*wire.
 			if err := subscribeTo(conns[i], topic, 1); err != nil {
 				return err
 			}
-			for range talk {
+			for range messages {
 				if err := echo(conns[i], topic); err != nil {
 					return fmt.Errorf("%s: %w", topic, err)
 				}

@@ -1,8 +1,8 @@
-// Package limits asks a broker process what its limits hold: memory, quotas, descriptors, and what clients that misbehave can
-// do to it and to the others.
+// Package limits tests the resource limits of a broker process: memory, quotas, file descriptors,
+// and the effect of misbehaving clients on the broker and on other clients.
 //
-// The process is built without the race detector, which would make figures of memory mean nothing; the clients are raw sockets. The
-// tests measure a process, so none runs beside another.
+// The broker is built without the race detector, which would distort memory figures. The clients
+// use raw sockets. Because the tests measure a process, they do not run in parallel.
 package limits
 
 import (
@@ -24,19 +24,19 @@ const (
 	kib = 1 << 10
 	mib = 1 << 20
 
-	afterStart = 60 * mib // the limit of resident memory after startup
+	afterStart = 60 * mib // limit on resident memory after startup
 
-	// sample is the time between two looks at the process.
-	sample = 50 * time.Millisecond
+	// sampleInterval is the time between two measurements of the process.
+	sampleInterval = 50 * time.Millisecond
 )
 
-// start starts a broker that is fit for figures.
+// start starts a broker that is suitable for measurements.
 func start(t testing.TB, set ...string) *broker.Broker {
 	t.Helper()
 	return broker.Start(t, broker.Options{Set: set, NoRace: true})
 }
 
-// rss is the broker's resident memory in bytes.
+// rss returns the broker's resident memory in bytes.
 func rss(t testing.TB, b *broker.Broker) int64 {
 	t.Helper()
 	n, err := b.RSS()
@@ -46,12 +46,13 @@ func rss(t testing.TB, b *broker.Broker) int64 {
 	return n
 }
 
-// settles waits until the broker's resident memory is steady and at most that, and returns it. The runtime collects every two minutes,
-// also when nothing happens, and gives back what it then has too much: a bound that does not hold after that does not hold.
-func settles(t testing.TB, b *broker.Broker, most int64) int64 {
+// settledRSS waits until the broker's resident memory is stable and no more than bound, and returns
+// it. The Go runtime collects garbage every two minutes even when idle, and then releases excess
+// memory, so there is no point in waiting much longer than that.
+func settledRSS(t testing.TB, b *broker.Broker, bound int64) int64 {
 	t.Helper()
 	const (
-		steady = 1500 * time.Millisecond // for which the samples stay within 1 %
+		steady = 1500 * time.Millisecond // how long the samples must stay within 1%
 		limit  = 150 * time.Second
 	)
 	last, since := rss(t, b), time.Now()
@@ -60,7 +61,7 @@ func settles(t testing.TB, b *broker.Broker, most int64) int64 {
 		if now > last+last/100 || now < last-last/100 {
 			last, since = now, time.Now()
 		}
-		return time.Since(since) >= steady && now <= most
+		return time.Since(since) >= steady && now <= bound
 	})
 	return rss(t, b)
 }
@@ -76,13 +77,13 @@ func dial(t testing.TB, addr string) net.Conn {
 	return nc
 }
 
-// hello is a CONNECT as the tests send it: a session that ends with its connection, and no keep-alive.
+// hello returns a CONNECT without keep-alive, for a session that ends with its connection.
 func hello(v mqtt.Version, id string) *mqtt.Connect {
 	return &mqtt.Connect{Version: v, CleanStart: true, ClientID: []byte(id), RequestProblem: true}
 }
 
-// keep makes the session of c outlive its connection.
-func keep(c *mqtt.Connect) *mqtt.Connect {
+// makePersistent makes the session of c outlive its connection.
+func makePersistent(c *mqtt.Connect) *mqtt.Connect {
 	c.CleanStart, c.SessionExpiry = false, 3600
 	return c
 }
@@ -91,7 +92,7 @@ func keep(c *mqtt.Connect) *mqtt.Connect {
 func subscribeTo(c *wire.Conn, filter string, qos byte) error {
 	a, err := mqtttest.Call[mqtt.Suback](c, mqtttest.Subscription(1, qos, filter))
 	if err == nil && (len(a.Codes) != 1 || a.Codes[0] != mqtt.ReasonCode(qos)) {
-		err = fmt.Errorf("was answered with %v", a.Codes)
+		err = fmt.Errorf("SUBACK has codes %v", a.Codes)
 	}
 	if err != nil {
 		return fmt.Errorf("subscribe to %q with QoS %d: %w", filter, qos, err)
@@ -99,7 +100,7 @@ func subscribeTo(c *wire.Conn, filter string, qos byte) error {
 	return nil
 }
 
-// ping sends PINGREQ and waits for its answer, the next packet.
+// ping sends PINGREQ and checks that the next packet is PINGRESP.
 func ping(c *wire.Conn) error {
 	if err := c.Send(wire.Ping{}); err != nil {
 		return err
@@ -111,18 +112,18 @@ func ping(c *wire.Conn) error {
 	return err
 }
 
-// readEnd reads until the broker has closed and returns what came.
+// readEnd reads until the broker closes the connection, and returns the bytes received.
 func readEnd(t testing.TB, nc net.Conn) []byte {
 	t.Helper()
 	_ = nc.SetReadDeadline(time.Now().Add(testutil.Timeout))
 	b, err := io.ReadAll(nc)
 	if ne := net.Error(nil); errors.As(err, &ne) && ne.Timeout() {
-		t.Fatalf("the broker has not closed within %s; it sent % x", testutil.Timeout, b)
+		t.Fatalf("the broker did not close the connection within %s; it sent % x", testutil.Timeout, b)
 	}
 	return b
 }
 
-// echo publishes with QoS 1 what c itself is subscribed to, and takes it.
+// echo publishes a QoS 1 message to a topic that c is subscribed to, and receives it.
 func echo(c *wire.Conn, topic string) error {
 	if err := c.Send(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte(topic), Payload: make([]byte, 100)}); err != nil {
 		return err

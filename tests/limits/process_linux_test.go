@@ -18,7 +18,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// openDescriptors is how many descriptors the broker has.
+// openDescriptors returns the number of file descriptors that the broker has open.
 func openDescriptors(t testing.TB, b *broker.Broker) int {
 	t.Helper()
 	all, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", b.PID()))
@@ -28,11 +28,11 @@ func openDescriptors(t testing.TB, b *broker.Broker) int {
 	return len(all)
 }
 
-// processorTime is what the broker has used.
-func processorTime(t testing.TB, b *broker.Broker) time.Duration {
+// cpuTime returns the CPU time that the broker has used.
+func cpuTime(t testing.TB, b *broker.Broker) time.Duration {
 	t.Helper()
 	const (
-		utime, stime = 11, 12 // after the name, which is in parentheses: see proc(5)
+		utime, stime = 11, 12 // field indexes after the parenthesized name; see proc(5)
 		tick         = time.Second / 100
 	)
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", b.PID()))
@@ -51,7 +51,8 @@ func processorTime(t testing.TB, b *broker.Broker) time.Duration {
 	return sum
 }
 
-// Connections do not take the descriptors that the store needs for its next files: without them the broker would have to stop.
+// Connections cannot use up the file descriptors that the store needs for new files, without which
+// the broker would have to stop.
 func TestFewDescriptors(t *testing.T) {
 	const (
 		descriptors = 400
@@ -61,48 +62,50 @@ func TestFewDescriptors(t *testing.T) {
 		NoRace: true, Descriptors: descriptors, Set: []string{"segmentSize=1MB", "maxPacketSizeInByte=64KB"},
 	})
 	if log := b.Log(); !strings.Contains(log, "ulimit -n") {
-		t.Errorf("the log does not say that fewer can connect:\n%s", log)
+		t.Errorf("the log does not warn about the reduced connection limit:\n%s", log)
 	}
 	first := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))
 	fill(t, b)
 	for range sockets {
 		dial(t, b.TCP)
 	}
-	if err := publishOver(first.Conn, "other", 1, 0, 10*mib/payloadSize); err != nil { // ten segments of the log
+	// fills ten log segments
+	if err := publishOver(first.Conn, "other", 1, 0, 10*mib/payloadSize); err != nil {
 		t.Fatal(err)
 	}
 	if n := openDescriptors(t, b); n >= descriptors {
-		t.Errorf("%d descriptors are open", n)
+		t.Errorf("%d file descriptors are open, which reaches the limit", n)
 	}
 }
 
-// Without descriptors for new connections those that exist are served, the log says now and then what to change, no processor is
-// kept busy, and when there is room new ones are accepted.
+// When the broker runs out of file descriptors, it keeps serving existing connections, logs the fix
+// at a limited rate, and does not spin. It accepts new connections once descriptors are available.
 func TestNoDescriptors(t *testing.T) {
 	const room = 20
 	b := start(t)
-	most := uint64(openDescriptors(t, b) + room)
-	if err := unix.Prlimit(b.PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: most, Max: most}, nil); err != nil {
+	limit := uint64(openDescriptors(t, b) + room)
+	if err := unix.Prlimit(b.PID(), unix.RLIMIT_NOFILE, &unix.Rlimit{Cur: limit, Max: limit}, nil); err != nil {
 		t.Fatal(err)
 	}
 	conns := fill(t, b)
-	used := processorTime(t, b)
+	used := cpuTime(t, b)
 	const watched = 3 * time.Second
 	testutil.Within(watched, func() bool {
 		if err := echo(conns[0].Conn, "fill"); err != nil {
-			t.Fatalf("a client that is connected: %v", err)
+			t.Fatalf("an existing client was not served: %v", err)
 		}
 		return false
 	})
-	if used = processorTime(t, b) - used; used > watched/2 {
-		t.Errorf("%s of processor time in %s", used, watched)
+	if used = cpuTime(t, b) - used; used > watched/2 {
+		t.Errorf("the broker used %s of CPU time in %s", used, watched)
 	}
 	log := b.Log()
 	if !strings.Contains(log, "ulimit -n") {
-		t.Errorf("the log does not say what to change:\n%s", log)
+		t.Errorf("the log does not explain how to raise the limit:\n%s", log)
 	}
-	if lines := strings.Count(log, "ulimit -n"); lines > 12 { // ten pass at once
-		t.Errorf("%d lines in the log", lines)
+	// the rate limit allows a burst of ten
+	if lines := strings.Count(log, "ulimit -n"); lines > 12 {
+		t.Errorf("the warning was logged %d times", lines)
 	}
 	for _, c := range conns[1:] {
 		_ = c.Close()
@@ -121,7 +124,7 @@ func TestNoDescriptors(t *testing.T) {
 	})
 }
 
-// fill connects clients until no more are accepted; the first one is subscribed to "fill".
+// fill connects clients until the broker accepts no more. The first client is subscribed to "fill".
 func fill(t *testing.T, b *broker.Broker) []*mqtttest.Client {
 	t.Helper()
 	conns := []*mqtttest.Client{mqtttest.Connect(t, b.TCP, hello(mqtt.V5, ""))}
@@ -135,7 +138,7 @@ func fill(t *testing.T, b *broker.Broker) []*mqtttest.Client {
 			return conns
 		}
 		if conns = append(conns, c); len(conns) > 1000 {
-			t.Fatal("the limit of descriptors has no effect")
+			t.Fatal("the file descriptor limit has no effect")
 		}
 	}
 }

@@ -11,13 +11,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Each key that limits what a client may use is obeyed, and the client is told with the code that the specification has for it.
+// Each quota setting is enforced, and the client gets the reason code that the specification
+// defines for it.
 func TestQuotas(t *testing.T) {
 	b := start(t, "maxSessions=1", "maxSubscriptions=2", "topicAliasMaximum=3", "serverReceiveMaximum=2", "maxPacketSizeInByte=2048")
-	first := mqtttest.Connect(t, b.TCP, keep(hello(mqtt.V5, "first")))
+	first := mqtttest.Connect(t, b.TCP, makePersistent(hello(mqtt.V5, "first")))
 
 	t.Run("maxConn", func(t *testing.T) {
-		b := start(t, "maxConn=4") // its own, because the broker frees a connection some time after the client
+		// This case needs its own broker, because a connection slot is freed only some time after
+		// the client closes.
+		b := start(t, "maxConn=4")
 		var conns []*mqtttest.Client
 		for i := range 4 {
 			conns = append(conns, mqtttest.Connect(t, b.TCP, hello(mqtt.V311, fmt.Sprint("conn", i))))
@@ -35,11 +38,11 @@ func TestQuotas(t *testing.T) {
 		}
 		for _, c := range conns {
 			if err := ping(c.Conn); err != nil {
-				t.Errorf("a client that was connected: %v", err)
+				t.Errorf("ping from an existing client failed: %v", err)
 			}
 			_ = c.Close()
 		}
-		testutil.Eventually(t, "there is room again", func() bool {
+		testutil.Eventually(t, "a new connection is accepted", func() bool {
 			c, _, err := mqtttest.Open(b.TCP, hello(mqtt.V5, "more"))
 			if err == nil {
 				_ = c.Close()
@@ -49,11 +52,12 @@ func TestQuotas(t *testing.T) {
 	})
 	t.Run("maxSessions", func(t *testing.T) {
 		c := mqtttest.Dial(t, b.TCP, mqtt.V5)
-		c.MustSend(keep(hello(mqtt.V5, "second")))
+		c.MustSend(makePersistent(hello(mqtt.V5, "second")))
 		if a := mqtttest.Expect[mqtt.Connack](c); a.Code != mqtt.QuotaExceeded {
 			t.Errorf("CONNECT was answered with %s", a.Code)
 		}
-		mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "second")) // without a session that is kept there is room
+		// the quota applies only to persistent sessions
+		mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "second"))
 	})
 	t.Run("maxSubscriptions", func(t *testing.T) {
 		first.MustSend(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("a")}, {Filter: []byte("b")}, {Filter: []byte("c")}}})
@@ -68,7 +72,7 @@ func TestQuotas(t *testing.T) {
 	}
 	for _, c := range []struct {
 		name   string
-		within int // messages that are taken
+		within int // number of messages that are accepted
 		change func(*mqtt.Publish)
 		after  func(*mqtt.Publish)
 		want   mqtt.ReasonCode
@@ -94,11 +98,12 @@ func TestQuotas(t *testing.T) {
 		})
 	}
 	if err := ping(first.Conn); err != nil {
-		t.Errorf("who did nothing wrong: %v", err)
+		t.Errorf("ping from a well-behaved client failed: %v", err)
 	}
 }
 
-// Retained messages are limited in number, below each first level, and in size. A message beyond reaches those who are subscribed, and is not retained.
+// Retained messages are limited by count per first-level topic, and by total size. A message over
+// the limit is delivered to current subscribers but is not retained.
 func TestRetainedQuotas(t *testing.T) {
 	b := start(t, "maxRetainedTopicNum=2", "maxRetainedBytes=1MB")
 	live := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "live"))
@@ -109,10 +114,10 @@ func TestRetainedQuotas(t *testing.T) {
 		for _, c := range []*mqtttest.Client{three, five} {
 			c.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Retain: true, Topic: []byte(topic), Payload: make([]byte, size)})
 			if a := mqtttest.Expect[mqtt.Ack](c); a.Code != mqtt.Success {
-				t.Errorf("%d bytes to %s are answered with %s", size, topic, a.Code)
+				t.Errorf("publishing %d bytes to %s returned %s", size, topic, a.Code)
 			}
 			if p := mqtttest.Expect[mqtt.Publish](live); string(p.Topic) != topic || len(p.Payload) != size {
-				t.Errorf("the subscriber has %d bytes from %s, not %d from %s", len(p.Payload), p.Topic, size, topic)
+				t.Errorf("the subscriber received %d bytes on %s, want %d on %s", len(p.Payload), p.Topic, size, topic)
 			}
 		}
 	}
@@ -132,7 +137,7 @@ func TestRetainedQuotas(t *testing.T) {
 		}
 		five.MustSend(&mqtt.Publish{Topic: []byte("end")})
 		if p := mqtttest.Expect[mqtt.Publish](late); string(p.Topic) != "end" {
-			t.Errorf("%s is retained too", p.Topic)
+			t.Errorf("%s is unexpectedly retained", p.Topic)
 		}
 		mqtttest.Expect[mqtt.Publish](live)
 	}
@@ -140,9 +145,9 @@ func TestRetainedQuotas(t *testing.T) {
 	publish("r/2", 10)
 	publish("r/3", 10)
 	publish("other", 10)
-	publish("r/1", 20) // in place of the one before
+	publish("r/1", 20) // replaces the earlier message
 	retained("other 10", "r/1 20", "r/2 10")
-	publish("r/1", 0) // ends it
+	publish("r/1", 0) // removes the retained message
 	publish("r/3", 10)
 	publish("r/4", 10)
 	publish("large/1", 600*kib)
@@ -150,7 +155,7 @@ func TestRetainedQuotas(t *testing.T) {
 	retained("large/1 614400", "other 10", "r/2 10", "r/3 10")
 }
 
-// topicAliasMaximum=0 is no aliases, not the default.
+// topicAliasMaximum=0 disables topic aliases rather than selecting the default.
 func TestNoTopicAliases(t *testing.T) {
 	b := start(t, "topicAliasMaximum=0")
 	c := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "none"))

@@ -21,72 +21,76 @@ import (
 )
 
 const (
-	publishers  = 4
-	published   = 51_200 // messages of QoS 1 of each publisher
-	published2  = 2_000  // of the one of QoS 2
-	payloadSize = 1200
-	atOnce      = 512 // messages that a publisher sends before it waits for their acknowledgements
-	unacked     = 100 // Receive Maximum of the subscriber that does not acknowledge
+	publishers    = 4
+	published     = 51_200 // number of QoS 1 messages per publisher
+	publishedQoS2 = 2_000  // number of messages from the QoS 2 publisher
+	payloadSize   = 1200
+	batchSize     = 512 // messages that a publisher sends before it waits for their acknowledgments
+	unacked       = 100 // Receive Maximum of the subscriber that does not acknowledge
 
 	filter1, filter2 = "one/#", "two/#"
 
-	// slowBound is what the broker may take more than after start while it is sent 240 MB that four subscribers do not take: the end of
-	// the log in memory (16 MiB), batches under way, queues of 256 KiB, and as much again that is not yet collected.
+	// slowBound limits the broker's memory growth while it receives 240 MB that four subscribers do
+	// not consume. It allows for the cached tail of the log (16 MiB), batches in flight, 256 KiB
+	// send queues, and as much again in uncollected garbage.
 	slowBound = 96 * mib
 )
 
-// Subscribers that stop reading, or stop acknowledging, cost the broker bounded memory however much is published meanwhile; the others go
-// on; and nothing of QoS 1 and 2 is lost: when they go on they get all of it, in order.
+// Subscribers that stop reading or acknowledging use a bounded amount of broker memory, however
+// much is published, and other subscribers are unaffected. When they continue, they receive all QoS
+// 1 and QoS 2 messages in order.
 func TestSubscribersThatStop(t *testing.T) {
-	b := start(t, "maxInflight=8192") // more than the kernel's buffers take: the broker's queues fill up
-	before := settles(t, b, afterStart)
+	// exceeds the kernel's buffers, so the broker's queues fill up
+	b := start(t, "maxInflight=8192")
+	before := settledRSS(t, b, afterStart)
 
 	healthy := newConsumer(t, b, "healthy", filter1, 1, publishers*published)
 	stopped := newConsumer(t, b, "stopped", filter1, 1, publishers*published)
-	stopped2 := newConsumer(t, b, "stopped2", filter2, 2, published2)
+	stopped2 := newConsumer(t, b, "stopped2", filter2, 2, publishedQoS2)
 	silent := newConsumer(t, b, "silent", filter1, 1, publishers*published)
 	zero := newConsumer(t, b, "zero", filter1, 0, 0)
-	for _, c := range []*consumer{stopped, zero} { // the others are held by their windows
+	// the others are limited by their receive windows
+	for _, c := range []*consumer{stopped, zero} {
 		if err := c.conn.Net().(*net.TCPConn).SetReadBuffer(4 * kib); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	most := during(t, b, func() {
+	peak := peakRSSDuring(t, b, func() {
 		var all errgroup.Group
 		for i := range publishers {
 			all.Go(func() error { return publish(b.TCP, fmt.Sprintf("one/%d", i), 1, i, published) })
 		}
-		all.Go(func() error { return publish(b.TCP, "two/0", 2, 0, published2) })
-		all.Go(healthy.takeAll)
+		all.Go(func() error { return publish(b.TCP, "two/0", 2, 0, publishedQoS2) })
+		all.Go(healthy.receiveAll)
 		if err := all.Wait(); err != nil {
 			t.Fatal(err)
 		}
-		testutil.Eventually(t, "what was dropped of QoS 0 is told", func() bool {
+		testutil.Eventually(t, "the broker logs the dropped QoS 0 messages", func() bool {
 			return strings.Contains(b.Log(), "messages dropped")
 		})
 	})
-	t.Logf("%d KiB after start, at most %d KiB while %d MB were published", before/kib, most/kib, publishers*published*payloadSize/1_000_000)
-	if most-before > slowBound {
-		t.Errorf("resident memory grew by %d KiB, want at most %d", (most-before)/kib, slowBound/kib)
+	t.Logf("%d KiB after startup, at most %d KiB while %d MB were published", before/kib, peak/kib, publishers*published*payloadSize/1_000_000)
+	if peak-before > slowBound {
+		t.Errorf("resident memory grew by %d KiB, want at most %d", (peak-before)/kib, slowBound/kib)
 	}
 
-	silent.window(t)
+	silent.readWindow(t)
 	var rest errgroup.Group
-	rest.Go(silent.takeAll)
-	rest.Go(stopped2.takeAll)
-	closedByBroker(t, stopped.conn)
-	rest.Go(stopped.takeAll)
+	rest.Go(silent.receiveAll)
+	rest.Go(stopped2.receiveAll)
+	awaitClosedByBroker(t, stopped.conn)
+	rest.Go(stopped.receiveAll)
 	if err := rest.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	serves(t, b)
+	checkServing(t, b)
 }
 
-// during runs f and returns the most that was resident meanwhile.
-func during(t *testing.T, b *broker.Broker, f func()) int64 {
+// peakRSSDuring runs f and returns the broker's highest resident memory while it ran.
+func peakRSSDuring(t *testing.T, b *broker.Broker, f func()) int64 {
 	t.Helper()
-	var most atomic.Int64
+	var peak atomic.Int64
 	done := make(chan struct{})
 	var watching sync.WaitGroup
 	watching.Go(func() {
@@ -96,21 +100,22 @@ func during(t *testing.T, b *broker.Broker, f func()) int64 {
 				t.Error(err)
 				return
 			}
-			most.Store(max(most.Load(), now))
+			peak.Store(max(peak.Load(), now))
 			select {
 			case <-done:
 				return
-			case <-time.After(sample):
+			case <-time.After(sampleInterval):
 			}
 		}
 	})
 	defer watching.Wait()
 	defer close(done)
 	f()
-	return max(most.Load(), rss(t, b))
+	return max(peak.Load(), rss(t, b))
 }
 
-// publish sends count messages to a topic; the payload begins with the publisher's number and the message's. Each is acknowledged.
+// publish sends count messages to a topic and waits for their acknowledgments. Each payload begins
+// with the publisher's number and the message's number.
 func publish(addr, topic string, qos byte, publisher, count int) error {
 	c, _, err := mqtttest.Open(addr, hello(mqtt.V5, "publisher/"+topic))
 	if err != nil {
@@ -120,11 +125,11 @@ func publish(addr, topic string, qos byte, publisher, count int) error {
 	return publishOver(c, topic, qos, publisher, count)
 }
 
-// publishOver is publish over a connection that there is.
+// publishOver is like publish, but uses an existing connection.
 func publishOver(c *wire.Conn, topic string, qos byte, publisher, count int) error {
 	for at := 0; at < count; {
 		var batch []wire.Packet
-		for ; len(batch) < atOnce && at < count; at++ {
+		for ; len(batch) < batchSize && at < count; at++ {
 			payload := make([]byte, payloadSize)
 			binary.BigEndian.PutUint32(payload, uint32(publisher))
 			binary.BigEndian.PutUint32(payload[4:], uint32(at))
@@ -133,15 +138,15 @@ func publishOver(c *wire.Conn, topic string, qos byte, publisher, count int) err
 		if err := c.Send(batch...); err != nil {
 			return fmt.Errorf("publish to %s: %w", topic, err)
 		}
-		if err := acknowledged(c, qos, len(batch)); err != nil {
+		if err := awaitAcks(c, qos, len(batch)); err != nil {
 			return fmt.Errorf("publish to %s: %w", topic, err)
 		}
 	}
 	return nil
 }
 
-// acknowledged waits until as many messages are.
-func acknowledged(c *wire.Conn, qos byte, count int) error {
+// awaitAcks waits until count messages are acknowledged.
+func awaitAcks(c *wire.Conn, qos byte, count int) error {
 	for count > 0 {
 		a, err := mqtttest.Read[mqtt.Ack](c)
 		if err != nil {
@@ -161,24 +166,24 @@ func acknowledged(c *wire.Conn, qos byte, count int) error {
 	return nil
 }
 
-// consumer is a subscriber whose session outlives its connection; with QoS 0 it has none.
+// consumer is a subscriber. Its session is persistent unless it subscribes with QoS 0.
 type consumer struct {
 	addr  string
 	hello *mqtt.Connect
 	conn  *wire.Conn
-	want  int // messages in all
+	want  int // total number of messages expected
 
-	got     int
-	expect  [publishers]uint32 // next message of each publisher
-	holding map[uint16]bool    // QoS 2 packet ids that were not released
-	unacked []uint16           // QoS 1 packet ids that window has not acknowledged
+	got        int
+	expect     [publishers]uint32 // next expected message number of each publisher
+	unreleased map[uint16]bool    // QoS 2 packet IDs awaiting PUBREL
+	unacked    []uint16           // QoS 1 packet IDs that readWindow left unacknowledged
 }
 
 func newConsumer(t *testing.T, b *broker.Broker, id, filter string, qos byte, want int) *consumer {
 	t.Helper()
-	c := &consumer{addr: b.TCP, hello: hello(mqtt.V5, id), want: want, holding: map[uint16]bool{}}
+	c := &consumer{addr: b.TCP, hello: hello(mqtt.V5, id), want: want, unreleased: map[uint16]bool{}}
 	if qos > 0 {
-		keep(c.hello)
+		makePersistent(c.hello)
 	}
 	if id == "silent" {
 		c.hello.ReceiveMaximum = unacked
@@ -189,8 +194,9 @@ func newConsumer(t *testing.T, b *broker.Broker, id, filter string, qos byte, wa
 	return c
 }
 
-// takeAll takes and acknowledges messages until it has all. When the connection was ended it comes back.
-func (c *consumer) takeAll() error {
+// receiveAll receives and acknowledges messages until it has all of them. It reconnects if the
+// connection is closed.
+func (c *consumer) receiveAll() error {
 	if err := c.release(); err != nil {
 		return err
 	}
@@ -216,7 +222,7 @@ func (c *consumer) handle(p any) error {
 	case *mqtt.Publish:
 		return c.message(p)
 	case *mqtt.Ack: // PUBREL
-		delete(c.holding, p.PacketID)
+		delete(c.unreleased, p.PacketID)
 		c.acknowledge(mqtt.PUBCOMP, p.PacketID)
 	case *mqtt.Disconnect:
 		return fmt.Errorf("DISCONNECT with %s", p.Code)
@@ -228,16 +234,16 @@ func (c *consumer) message(p *mqtt.Publish) error {
 	publisher, number := binary.BigEndian.Uint32(p.Payload), binary.BigEndian.Uint32(p.Payload[4:])
 	again := number < c.expect[publisher]
 	switch {
-	case p.QoS == 2 && c.holding[p.PacketID]: // the same delivery once more
+	case p.QoS == 2 && c.unreleased[p.PacketID]: // a retransmission
 	case again && p.QoS == 1 && p.Dup:
 	case number != c.expect[publisher]:
-		return fmt.Errorf("message %d of publisher %d came when %d was due", number, publisher, c.expect[publisher])
+		return fmt.Errorf("received message %d of publisher %d, want %d", number, publisher, c.expect[publisher])
 	default:
 		c.expect[publisher]++
 		c.got++
 	}
 	if p.QoS == 2 {
-		c.holding[p.PacketID] = true
+		c.unreleased[p.PacketID] = true
 		c.acknowledge(mqtt.PUBREC, p.PacketID)
 	} else {
 		c.acknowledge(mqtt.PUBACK, p.PacketID)
@@ -245,12 +251,12 @@ func (c *consumer) message(p *mqtt.Publish) error {
 	return nil
 }
 
-// acknowledge may fail: then reading does too, and the client comes back.
+// acknowledge ignores errors, because the next read also fails and the client then reconnects.
 func (c *consumer) acknowledge(t mqtt.Type, id uint16) {
 	_ = c.conn.Send(&mqtt.Ack{Type: t, PacketID: id})
 }
 
-// resume connects again; the session must be there.
+// resume reconnects, and checks that the session is present.
 func (c *consumer) resume() (err error) {
 	_ = c.conn.Close()
 	if c.conn, err = wire.Dial(c.addr, mqtt.V5); err != nil {
@@ -258,13 +264,14 @@ func (c *consumer) resume() (err error) {
 	}
 	a, err := mqtttest.Call[mqtt.Connack](c.conn, c.hello)
 	if err == nil && !a.SessionPresent {
-		err = fmt.Errorf("CONNACK without session: %s", a.Code)
+		err = fmt.Errorf("CONNACK without Session Present: %s", a.Code)
 	}
 	return err
 }
 
-// window takes what was sent to a client that acknowledges nothing: as much as it allows and no more. PINGRESP comes after it.
-func (c *consumer) window(t *testing.T) {
+// readWindow reads the messages sent to a client that has acknowledged nothing, and checks that
+// their number equals its Receive Maximum. A PINGRESP marks the end of them.
+func (c *consumer) readWindow(t *testing.T) {
 	t.Helper()
 	testutil.Must(t, c.conn.Send(wire.Ping{}))
 	for {
@@ -285,7 +292,7 @@ func (c *consumer) window(t *testing.T) {
 	}
 }
 
-// release acknowledges what window took.
+// release acknowledges the messages that readWindow read.
 func (c *consumer) release() error {
 	for _, id := range c.unacked {
 		if err := c.conn.Send(&mqtt.Ack{Type: mqtt.PUBACK, PacketID: id}); err != nil {
@@ -295,10 +302,11 @@ func (c *consumer) release() error {
 	return nil
 }
 
-// closedByBroker waits until the broker has closed the connection of a client that does not read: then sending fails.
-func closedByBroker(t *testing.T, c *wire.Conn) {
+// awaitClosedByBroker waits until the broker closes the connection of a client that does not read,
+// which the client sees as a failing write.
+func awaitClosedByBroker(t *testing.T, c *wire.Conn) {
 	t.Helper()
-	const writeTimeout = 30 * time.Second // of the broker
+	const writeTimeout = 30 * time.Second // the broker's write timeout
 	if !testutil.Within(writeTimeout+testutil.Timeout, func() bool { return c.Send(wire.Ping{}) != nil }) {
 		t.Errorf("a client that does not read is still connected after %s", writeTimeout+testutil.Timeout)
 	}

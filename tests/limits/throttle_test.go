@@ -23,7 +23,7 @@ func TestThrottledClientLosesNothing(t *testing.T) {
 	}{
 		"disconnect": {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { c.MustSend(&mqtt.Disconnect{}); _ = c.Close() }, false},
 		"close":      {2 * rate, func(_ *testing.T, c *mqtttest.Client, _ *mqtt.Connect) { _ = c.Close() }, true},
-		// At the rate limit these would outlast the test.
+		// At the rate limit, these messages would take longer than the test.
 		"takeover": {100 * rate, func(t *testing.T, _ *mqtttest.Client, p *mqtt.Connect) { mqtttest.Connect(t, b.TCP, p).Disconnect() }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -33,13 +33,14 @@ func TestThrottledClientLosesNothing(t *testing.T) {
 			hello := mqtttest.Hello(name, mqtttest.V311)
 			hello.HasWill, hello.Will = true, mqtt.Will{Topic: []byte(name), Payload: []byte("will")}
 			pub := mqtttest.Connect(t, b.TCP, hello)
-			pub.Subscribe(name, 0) // writes to it fail once it has closed its socket
+			// so that the broker's writes fail once the publisher has closed its socket
+			pub.Subscribe(name, 0)
 			for i := range c.messages {
 				pub.MustSend(pub.Message(name, fmt.Sprint(i), 0))
 			}
-			testutil.Eventually(t, "it is throttled", func() bool { return strings.Contains(b.Log(), "client="+name+" ") })
+			testutil.Eventually(t, "the publisher is throttled", func() bool { return strings.Contains(b.Log(), "client="+name+" ") })
 			pub.MustSend(wire.Ping{})
-			for pub.Next() != (wire.Ping{}) { // its own messages come first
+			for pub.Next() != (wire.Ping{}) { // skip the publisher's own messages
 				continue
 			}
 			c.end(t, pub, hello)
@@ -49,7 +50,8 @@ func TestThrottledClientLosesNothing(t *testing.T) {
 			if c.will {
 				watcher.ExpectMessage(name, "will", 0)
 			}
-			mqtttest.Connect(t, b.TCP, mqtttest.Hello(name)) // waits for the old connection and its will
+			// waits for the old connection and its will
+			mqtttest.Connect(t, b.TCP, mqtttest.Hello(name))
 			watcher.Ping()
 		})
 	}
