@@ -32,7 +32,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-const withdrawn = "the login does not hold any more"
+const revokedReason = "the login does not hold any more"
 
 func startLocal(t *testing.T, set ...string) *broker.Broker {
 	t.Helper()
@@ -58,7 +58,7 @@ func wantRefused(t *testing.T, addr string, p *mqtt.Connect, code mqtt.ReasonCod
 	}
 }
 
-// An EMQX 4 server answers 200 with the body "ignore" for users that it does not know.
+// An EMQX 4 authentication server responds with status 200 and the body "ignore" for unknown users.
 func TestEMQX4Server(t *testing.T) {
 	var demoted, deleted atomic.Bool
 	url := hookServer(t, func(w http.ResponseWriter, r *http.Request) {
@@ -81,14 +81,14 @@ func TestEMQX4Server(t *testing.T) {
 			wantRefused(t, b.TCP, helloAs("c", "stranger", "any"), mqtt.BadUserNameOrPassword)
 			alice, root := connectAs(t, b.TCP, helloAs("a", "alice", "p")), connectAs(t, b.TCP, helloAs("r", "root", "p"))
 			if got := alice.TrySubscribe(1, "#"); got[0] != mqtt.NotAuthorized {
-				t.Errorf("ignore grants #: %v", got)
+				t.Errorf("a response of \"ignore\" granted a subscription to #: %v", got)
 			}
 			root.Subscribe("#", 1)
 			demoted.Store(true)
-			wantEnd(t, root, withdrawn)
+			wantDisconnect(t, root, revokedReason)
 			alice.Ping()
 			deleted.Store(true)
-			wantEnd(t, alice, withdrawn)
+			wantDisconnect(t, alice, revokedReason)
 		})
 	}
 }
@@ -113,7 +113,7 @@ func TestGoAuthServer(t *testing.T) {
 	sub.ReceiveMessage("public/x", "m", 1)
 }
 
-func TestKeyLeavesTheKeySet(t *testing.T) {
+func TestKeyRemovedFromKeySet(t *testing.T) {
 	var keys [2]ed25519.PrivateKey
 	var jwks [2]string
 	for i := range keys {
@@ -132,9 +132,9 @@ func TestKeyLeavesTheKeySet(t *testing.T) {
 		testutil.Must(t, err)
 		return helloAs(fmt.Sprint(i), "", token)
 	}
-	goes, stays := connectAs(t, b.TCP, hello(0)), connectAs(t, b.TCP, hello(1))
+	revoked, stays := connectAs(t, b.TCP, hello(0)), connectAs(t, b.TCP, hello(1))
 	first.Store(1)
-	wantEnd(t, goes, withdrawn)
+	wantDisconnect(t, revoked, revokedReason)
 	wantRefused(t, b.TCP, hello(0), mqtt.BadUserNameOrPassword)
 	stays.Ping()
 	const remedy = "jwtClaims=aud=YOUR-AUDIENCE,iss=YOUR-ISSUER-URL"
@@ -143,9 +143,9 @@ func TestKeyLeavesTheKeySet(t *testing.T) {
 	}
 }
 
-func TestCALeavesTheFile(t *testing.T) {
+func TestCARemovedFromFile(t *testing.T) {
 	kept, removed := newCertificates(t), newCertificates(t)
-	kept.make("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	kept.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	trusted := filepath.Join(t.TempDir(), "trusted.pem")
 	trust := func(cas ...*certificates) {
 		var all []byte
@@ -164,7 +164,7 @@ func TestCALeavesTheFile(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(kept.cert)
 	device := func(ca *certificates, name string) func() *mqtttest.Client {
-		cert, key := ca.make(name, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+		cert, key := ca.issue(name, &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 		config := &tls.Config{
 			RootCAs: roots, ClientSessionCache: tls.NewLRUClientSessionCache(1),
 			Certificates: []tls.Certificate{{Certificate: [][]byte{cert.Raw}, PrivateKey: key}},
@@ -178,14 +178,14 @@ func TestCALeavesTheFile(t *testing.T) {
 	dial7, dial8 := device(removed, "pump-7"), device(kept, "pump-8")
 	stays := connectOver(t, dial8(), mqtttest.Hello("pump-8"))
 	if _, err := mqtttest.Handshake(dial7().Conn, mqtttest.Hello("pump-8")); !mqtttest.IsRefused(err, mqtt.ClientIDNotValid) {
-		t.Errorf("pump-7 takes the ID pump-8: %v", err)
+		t.Errorf("pump-7 connecting with the client ID pump-8 returned %v, want a refusal", err)
 	}
-	goes := connectOver(t, dial7(), mqtttest.Hello("pump-7"))
+	revoked := connectOver(t, dial7(), mqtttest.Hello("pump-7"))
 	trust(kept)
-	wantEnd(t, goes, withdrawn)
+	wantDisconnect(t, revoked, revokedReason)
 	stays.Ping()
 	if _, err := mqtttest.Handshake(dial7().Conn, mqtttest.Hello("pump-7")); err == nil {
-		t.Error("the client of a removed CA is back")
+		t.Error("a client with a certificate from the removed CA could reconnect")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestLoadBalancers(t *testing.T) {
 	c := mqtttest.Dial(t, b.TCP, mqtt.V5)
 	c.SendBytes(raw)
 	if got := connectOver(t, c, mqtttest.Hello("pump-8")).TrySubscribe(1, "dev/pump-7/#", "dev/pump-8/#"); got[0] != 1 || got[1] != mqtt.NotAuthorized {
-		t.Errorf("the client ID is not the certificate's name: %v", got)
+		t.Errorf("the client ID was not replaced with the certificate's name: %v", got)
 	}
 
 	broker.MustCall(t, console, http.MethodPost, "/bans", `{"kind":"address","value":"198.51.100.0/24"}`)
@@ -253,7 +253,8 @@ func TestBans(t *testing.T) {
 	})
 }
 
-// No request, from any role or none, takes the broker near 256 MiB. The log has the slowest answer.
+// No API request, with any role or none, raises the broker's memory above 256 MiB. The test also
+// logs the slowest response time.
 func TestAPIMemory(t *testing.T) {
 	users, console := filepath.Join(t.TempDir(), "users"), porttest.Addr(t)
 	hash, err := auth.HashPassword("p", 101)
@@ -282,7 +283,7 @@ func TestAPIMemory(t *testing.T) {
 			r.SetBasicAuth(role, "p")
 		}
 		resp, err := http.DefaultClient.Do(r)
-		if err != nil { // the broker may answer and close while the body is still being sent
+		if err != nil { // the broker may respond and close before the whole body is sent
 			return time.Since(began)
 		}
 		defer resp.Body.Close()
@@ -305,7 +306,7 @@ func TestAPIMemory(t *testing.T) {
 	all.Wait()
 	peak, err := b.PeakRSS()
 	testutil.Must(t, err)
-	if t.Logf("slowest answer %v, peak memory %d MiB", slowest, peak>>20); peak > 256<<20 {
-		t.Errorf("peak memory %d MiB", peak>>20)
+	if t.Logf("slowest response %v, peak memory %d MiB", slowest, peak>>20); peak > 256<<20 {
+		t.Errorf("peak memory is %d MiB, want at most 256", peak>>20)
 	}
 }

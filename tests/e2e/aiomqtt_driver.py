@@ -1,4 +1,4 @@
-"""Drives aiomqtt clients for the end to end tests: the protocol of paho_driver.py."""
+"""Drives aiomqtt clients for the end-to-end tests, using the protocol of paho_driver.py."""
 
 import asyncio
 import base64
@@ -16,7 +16,7 @@ def emit(**line):
 
 
 class Client:
-    """Stays connected as aiomqtt's manual says: by a client's context in a loop."""
+    """Reconnects as the aiomqtt manual recommends, by entering the client's context in a loop."""
 
     def __init__(self, cmd):
         self.cmd = cmd
@@ -71,11 +71,11 @@ class Client:
         await self.client.publish(cmd["topic"], base64.b64decode(cmd["payload"]), qos=cmd["qos"], retain=cmd["retain"])
 
     async def disconnect(self, _cmd):
-        self.task.cancel()  # leaves the client's context
+        self.task.cancel()  # exits the client's context, which disconnects
         await asyncio.wait([self.task])
 
     async def drop(self, _cmd):
-        """Closes the connection without a DISCONNECT, for which aiomqtt has no method."""
+        """Closes the socket without a DISCONNECT. aiomqtt has no public method for this."""
         self.client._client.socket().shutdown(socket.SHUT_RDWR)
         await asyncio.wait([self.task])
 
@@ -96,7 +96,7 @@ async def execute(cmd):
 
 
 async def main():
-    running = set()  # or they might be collected
+    running = set()  # holds references so that the tasks are not garbage collected
     while line := await asyncio.to_thread(sys.stdin.readline):
         task = asyncio.create_task(execute(json.loads(line)))
         running.add(task)

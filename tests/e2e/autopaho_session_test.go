@@ -8,8 +8,8 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 )
 
-// pahoSession is Paho's session, without a race of v0.23.0: it panics when it answers a PUBREC of a connection that it has just given up.
-// Here such a packet is lost with its connection.
+// pahoSession wraps Paho's session to work around a race in v0.23.0, which panics when it replies
+// to a PUBREC from a connection that it has just abandoned. The wrapper drops such packets.
 type pahoSession struct {
 	*state.State
 

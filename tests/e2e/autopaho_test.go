@@ -34,7 +34,8 @@ func autopahoLibrary() library {
 	}
 }
 
-// autopahoClient connects again for each connect: the library has no other way to stop and go on.
+// autopahoClient creates a new connection manager for each connect, because the library cannot
+// restart one that was stopped.
 type autopahoClient struct {
 	addr  string
 	in    *inbox
@@ -52,11 +53,11 @@ func (c *autopahoClient) connect(o connectOptions) (connected, error) {
 	c.opts, c.close = o, cancel
 	first := make(chan connected, 1)
 	failed := make(chan error, 1)
-	again := false // the callbacks of one manager come one after the other
+	again := false // needs no lock, because a manager calls its callbacks sequentially
 	cfg := autopaho.ClientConfig{
 		ServerUrls:                    []*url.URL{{Scheme: "mqtt", Host: c.addr}},
 		KeepAlive:                     30,
-		CleanStartOnInitialConnection: !o.keep,
+		CleanStartOnInitialConnection: !o.persistent,
 		SessionExpiryInterval:         o.expiry(),
 		ReconnectBackoff:              autopaho.NewConstantBackoff(100 * time.Millisecond),
 		AttemptConnection:             c.dial,
@@ -100,7 +101,7 @@ func (c *autopahoClient) connect(o connectOptions) (connected, error) {
 	}
 }
 
-// refusal is the code in err when the broker refused the connection.
+// refusal converts err to the CONNACK's reason code if the broker refused the connection.
 func refusal(err error) error {
 	if ack := (*autopaho.ConnackError)(nil); errors.As(err, &ack) {
 		return refused(ack.ReasonCode)
@@ -147,13 +148,13 @@ func (c *autopahoClient) subscribe(filter string, qos byte) (byte, error) {
 	defer cancel()
 	ack, err := c.manager.Subscribe(ctx, &paho.Subscribe{Subscriptions: []paho.SubscribeOptions{{Topic: filter, QoS: qos}}})
 	if ack != nil && len(ack.Reasons) == 1 {
-		return ack.Reasons[0], nil // a code that refuses is an error too
+		return ack.Reasons[0], nil // the library also returns an error for a failure code
 	}
 	return 0, err
 }
 
-// publish waits for the acknowledgement, but of a client that connects again by itself: the library then has a queue,
-// and does not tell when a message has left it.
+// publish waits for the acknowledgment, unless the client reconnects automatically. In that mode
+// the library queues the message and does not report when it has been sent.
 func (c *autopahoClient) publish(m message) (byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
@@ -174,7 +175,7 @@ func (c *autopahoClient) publish(m message) (byte, error) {
 	}
 	ack, err := c.manager.Publish(ctx, p)
 	if ack != nil {
-		return ack.ReasonCode, nil // a code that refuses is an error too
+		return ack.ReasonCode, nil // the library also returns an error for a failure code
 	}
 	return 0, err
 }

@@ -11,8 +11,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A mosquitto that has this broker as the other end of a bridge, with default settings: each message crosses once, keeps RETAIN and does not come back,
-// also after either of them was stopped or killed. What was published on one side while the other one was away arrives, in order, and the bridge's state is told.
+// mosquitto bridges to this broker with default settings. Each message crosses the bridge once,
+// keeps its RETAIN flag and does not loop back, even after either side is stopped or killed.
+// Messages published on one side while the other is down arrive in order, and the bridge's state is
+// published.
 func TestMosquittoBridge(t *testing.T) {
 	for _, version := range []string{"mqttv31", "mqttv311", "mqttv50"} {
 		t.Run(version, func(t *testing.T) {
@@ -21,19 +23,19 @@ func TestMosquittoBridge(t *testing.T) {
 			edge := broker.Start(t, broker.Options{Kind: broker.Mosquitto, Conf: append(durable().Conf,
 				"connection cloud", "address "+cloud.TCP, "topic # both 2",
 				"bridge_protocol_version "+version,
-				"restart_timeout 1", // else it waits for up to 30 s
+				"restart_timeout 1", // otherwise mosquitto waits up to 30 s before reconnecting
 			)})
-			awaitLine(bridged(t, cloud, bridgeState), "1")
+			awaitLine(subscribeAtBridge(t, cloud, bridgeState), "1")
 			crossBridge(t, cloud, edge, "first")
 			for _, o := range outages() {
-				waitAtBridge(t, edge, cloud, o)
+				checkQueuedAtBridge(t, edge, cloud, o)
 				crossBridge(t, cloud, edge, o.name+"-cloud")
 
-				states := bridged(t, cloud, bridgeState)
+				states := subscribeAtBridge(t, cloud, bridgeState)
 				if version == "mqttv50" {
-					waitRetained(t, cloud, edge, o)
+					checkRetainedAtBridge(t, cloud, edge, o)
 				} else {
-					waitAtBridge(t, cloud, edge, o)
+					checkQueuedAtBridge(t, cloud, edge, o)
 				}
 				awaitLine(states, "0")
 				awaitLine(states, "1")
@@ -45,12 +47,13 @@ func TestMosquittoBridge(t *testing.T) {
 
 const bridgeState = "$SYS/broker/connection/+/state"
 
-// waitAtBridge publishes on one side while the other one is away. A session there has it all afterwards.
-func waitAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
+// checkQueuedAtBridge publishes on one side while the other side is down, and checks that a
+// persistent session on the other side receives all of the messages after the restart.
+func checkQueuedAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	t.Helper()
 	topic := fmt.Sprintf("away/%s/%s", o.name, to.Kind())
 	session := []string{"-c", "-i", "away-" + o.name, "-x", fmt.Sprint(sessionExpiry), "-t", topic + "/+", "-q", "2"}
-	for range 2 { // mosquitto has a subscription on disk when the next client was answered
+	for range 2 { // mosquitto has saved the subscription by the time it responds to the next client
 		mosquittoLeave(t, to, "mqttv5", session...)
 	}
 	o.down(to)
@@ -60,25 +63,28 @@ func waitAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	to.Start()
 	s, got := mosquittoSub(t, to, "mqttv5", "%t %p", session...), map[string]string{}
 	for range 6 {
-		name, payload, _ := strings.Cut(s.lines.next(t, fmt.Sprintf("line; so far %q", got)), " ")
+		name, payload, _ := strings.Cut(s.lines.next(t, fmt.Sprintf("line (received so far: %q)", got)), " ")
 		got[name] += payload
 	}
 	if want := map[string]string{topic + "/1": "abc", topic + "/2": "abc"}; !maps.Equal(got, want) {
-		t.Errorf("%s has %q, want %q", to.Kind(), got, want)
+		t.Errorf("%s received %q, want %q", to.Kind(), got, want)
 	}
 }
 
-// waitRetained is waitAtBridge for a bridge that does not ask its other end to keep a session, as that of mosquitto 2.0.11 with MQTT 5: retained messages arrive.
-func waitRetained(t *testing.T, from, to *broker.Broker, o outage) {
+// checkRetainedAtBridge is like checkQueuedAtBridge, for a bridge that does not request a
+// persistent session, such as that of mosquitto 2.0.11 with MQTT 5. Only retained messages arrive
+// in that case.
+func checkRetainedAtBridge(t *testing.T, from, to *broker.Broker, o outage) {
 	t.Helper()
 	o.down(to)
 	publishAtBridge(t, from, "retained/"+o.name, "x")
 	to.Start()
-	bridged(t, to, "retained/"+o.name).want("1 retained/" + o.name + " x")
+	subscribeAtBridge(t, to, "retained/"+o.name).want("1 retained/" + o.name + " x")
 }
 
-// bridged subscribes; lines begin with the RETAIN that messages were published with.
-func bridged(t *testing.T, b *broker.Broker, filter string) *subscriber {
+// subscribeAtBridge starts a subscriber whose output lines begin with each message's RETAIN flag as
+// published.
+func subscribeAtBridge(t *testing.T, b *broker.Broker, filter string) *subscriber {
 	t.Helper()
 	return mosquittoSub(t, b, "mqttv5", "%r %t %p", "--retain-as-published", "-q", "1", "-t", filter)
 }
@@ -88,7 +94,7 @@ func publishAtBridge(t *testing.T, b *broker.Broker, topic, payload string) {
 	mosquittoPub(t, b, "mqttv311", topic, "", "-q", "1", "-r", "-m", payload)
 }
 
-// awaitLine takes lines until one ends with this payload.
+// awaitLine reads lines until one ends with the given payload.
 func awaitLine(s *subscriber, payload string) {
 	s.t.Helper()
 	for line := ""; len(line) < 2 || line[len(line)-2:] != " "+payload; {
@@ -96,10 +102,11 @@ func awaitLine(s *subscriber, payload string) {
 	}
 }
 
-// crossBridge publishes on both sides in turn. What came twice, or back, would come before the next one.
+// crossBridge publishes on each side in turn. A duplicate or looped message would arrive before the
+// next message, and so fail the test.
 func crossBridge(t *testing.T, cloud, edge *broker.Broker, topic string) {
 	t.Helper()
-	both := []*subscriber{bridged(t, cloud, topic+"/#"), bridged(t, edge, topic+"/#")}
+	both := []*subscriber{subscribeAtBridge(t, cloud, topic+"/#"), subscribeAtBridge(t, edge, topic+"/#")}
 	for i := range 3 {
 		for _, from := range []*broker.Broker{edge, cloud} {
 			name, payload := topic+"/"+string(from.Kind()), fmt.Sprint(i)

@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// What happens to clients reaches who subscribes to it, in order, and nobody else can say such things.
+// Client events reach their subscribers in order, and clients cannot forge them by publishing to
+// the event topic.
 func TestClientEvents(t *testing.T) { onStores(t, testClientEvents) }
 
 func testClientEvents(t *testing.T, start starter) {
@@ -22,12 +23,12 @@ func testClientEvents(t *testing.T, start starter) {
 	first := mqtttest.Connect(t, b.TCP, mqtttest.Hello("device/1"))
 	first.MustSend(&mqtt.Publish{QoS: 1, PacketID: 2, Topic: []byte(topic + "/device%2F1"), Payload: []byte("forged")})
 	if a := mqtttest.Expect[mqtt.Ack](first); a.Code != mqtt.TopicNameInvalid {
-		t.Errorf("PUBACK %v", a.Code)
+		t.Errorf("a forged event got PUBACK %v, want Topic Name Invalid", a.Code)
 	}
-	second := mqtttest.Connect(t, b.TCP, mqtttest.Hello("device/1")) // takes over
+	second := mqtttest.Connect(t, b.TCP, mqtttest.Hello("device/1")) // takes over the session
 	second.MustSend(&mqtt.Disconnect{})
 	if p, err := second.Read(testutil.Timeout); err == nil {
-		t.Errorf("after DISCONNECT came %T", p)
+		t.Errorf("received %T after DISCONNECT", p)
 	}
 	third := mqtttest.Connect(t, b.TCP, mqtttest.Hello("device/1"))
 	if err := third.Close(); err != nil {

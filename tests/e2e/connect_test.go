@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A client connects, is told that there is no session, hears what it publishes itself, and goes.
+// A client connects without an existing session, receives its own message, and disconnects.
 func TestConnect(t *testing.T) { onStores(t, testConnect) }
 
 func testConnect(t *testing.T, start starter) {
@@ -16,7 +16,7 @@ func testConnect(t *testing.T, start starter) {
 		open := l.open(t, b)
 		c, topic := open(), prefix(t)+"/echo"
 		if got := mustConnect(t, c, connectOptions{version: v, id: prefix(t)}); got.present {
-			t.Error("a session is present for a client id that was never used")
+			t.Error("a session is present for a client ID that was never used")
 		}
 		mustSubscribe(t, c, topic, 1)
 		mustPublish(t, c, message{Topic: topic, QoS: 1, Payload: []byte("hello")})
@@ -25,21 +25,21 @@ func testConnect(t *testing.T, start starter) {
 	})
 }
 
-// A client without a client id is given one; with MQTT 5 it is told which.
+// The broker assigns a client ID to a client that has none, and in MQTT 5 returns it in CONNACK.
 func TestConnectWithoutClientID(t *testing.T) { onStores(t, testConnectWithoutClientID) }
 
 func testConnectWithoutClientID(t *testing.T, start starter) {
 	b := start(t, broker.Options{})
 	forEach(t, func(t *testing.T, l library, v mqtt.Version) {
 		if l.name == mqttjs().name || v == mqtt.V31 {
-			return // MQTT.js makes up an id of its own, and 3.1 knows no empty one
+			return // MQTT.js generates its own ID, and MQTT 3.1 does not allow an empty one
 		}
 		open := l.open(t, b)
 		one, two := open(), open()
 		first := mustConnect(t, one, connectOptions{version: v})
 		second := mustConnect(t, two, connectOptions{version: v})
 		if v == mqtt.V5 && (first.assigned == "" || first.assigned == second.assigned) {
-			t.Errorf("assigned client ids %q and %q, want two different ones", first.assigned, second.assigned)
+			t.Errorf("assigned client IDs %q and %q, want two different ones", first.assigned, second.assigned)
 		}
 		topic := prefix(t)
 		mustSubscribe(t, one, topic, 0)

@@ -55,19 +55,20 @@ func node(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// driver is a process that runs clients of a library of another language. Commands and answers are lines of JSON.
+// driver is a process that runs the clients of a library written in another language. Commands and
+// responses are exchanged as lines of JSON.
 type driver struct {
 	broker *broker.Broker
 	in     io.Writer
 
-	mu      sync.Mutex // guards all below, and orders lines on in
+	mu      sync.Mutex // guards the fields below, and serializes writes to in
 	nextID  int
-	waiting map[int]chan<- answer
+	waiting map[int]chan<- response
 	clients map[string]*remote
-	ended   error // set when the process has ended
+	ended   error // set when the process has exited
 }
 
-// command is what goes to the process; each operation reads its own fields.
+// command is a request to the driver process. Each operation uses only some of the fields.
 type command struct {
 	ID       int    `json:"id"`
 	Op       string `json:"op"`
@@ -91,8 +92,9 @@ type command struct {
 	WillDelay uint32   `json:"willDelay"`
 }
 
-// answer is what comes from it: a reply to the command Re, or an event of a client.
-type answer struct {
+// response is a line from the driver process: either the reply to the command with ID Re, or a
+// client event.
+type response struct {
 	message
 
 	Re       int    `json:"re"`
@@ -120,31 +122,31 @@ func startDriver(t *testing.T, b *broker.Broker, cmd *exec.Cmd) *driver {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	d := &driver{broker: b, in: in, waiting: map[int]chan<- answer{}, clients: map[string]*remote{}}
+	d := &driver{broker: b, in: in, waiting: map[int]chan<- response{}, clients: map[string]*remote{}}
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		d.end(d.read(out))
 	}()
 	t.Cleanup(func() {
-		_ = in.Close() // tells it to end; the context of the test kills it otherwise
+		_ = in.Close() // asks the driver to exit; otherwise the test's context kills it
 		<-done
 		_ = cmd.Wait()
 	})
 	return d
 }
 
-// read hands out what the process says until it ends.
+// read dispatches the driver's output until the process exits.
 func (d *driver) read(out io.Reader) error {
 	lines := bufio.NewReader(out)
 	for {
 		line, err := lines.ReadBytes('\n')
 		if err != nil {
-			return errors.New("the driver has ended")
+			return errors.New("the driver has exited")
 		}
-		var a answer
+		var a response
 		if err := json.Unmarshal(line, &a); err != nil {
-			return fmt.Errorf("line %q of the driver: %w", line, err)
+			return fmt.Errorf("parse driver output %q: %w", line, err)
 		}
 		for _, c := range a.RawCodes {
 			a.Codes = append(a.Codes, byte(c))
@@ -153,7 +155,7 @@ func (d *driver) read(out io.Reader) error {
 	}
 }
 
-func (d *driver) dispatch(a answer) {
+func (d *driver) dispatch(a response) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if a.Event == "" {
@@ -179,16 +181,16 @@ func (d *driver) end(err error) {
 	defer d.mu.Unlock()
 	d.ended = err
 	for _, w := range d.waiting {
-		w <- answer{Error: err.Error()}
+		w <- response{Error: err.Error()}
 	}
 	clear(d.waiting)
 }
 
 // do sends a command and waits for its reply.
-func (d *driver) do(c command) (answer, error) {
-	reply := make(chan answer, 1)
+func (d *driver) do(c command) (response, error) {
+	reply := make(chan response, 1)
 	if err := d.send(c, reply); err != nil {
-		return answer{}, err
+		return response{}, err
 	}
 	select {
 	case a := <-reply:
@@ -196,15 +198,15 @@ func (d *driver) do(c command) (answer, error) {
 			return a, errors.New(a.Error)
 		}
 		if len(a.Codes) != 1 {
-			return a, fmt.Errorf("%s was answered with codes %v, want one", c.Op, a.Codes)
+			return a, fmt.Errorf("%s returned codes %v, want exactly one", c.Op, a.Codes)
 		}
 		return a, nil
 	case <-time.After(testutil.Timeout):
-		return answer{}, fmt.Errorf("no answer to %s within %s", c.Op, testutil.Timeout)
+		return response{}, fmt.Errorf("no response to %s within %s", c.Op, testutil.Timeout)
 	}
 }
 
-func (d *driver) send(c command, reply chan<- answer) error {
+func (d *driver) send(c command, reply chan<- response) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.ended != nil {
@@ -221,7 +223,7 @@ func (d *driver) send(c command, reply chan<- answer) error {
 	return err
 }
 
-// remote is a client in a driver's process.
+// remote is a client that runs in a driver process.
 type remote struct {
 	d    *driver
 	name string
@@ -247,7 +249,7 @@ func (r *remote) connect(o connectOptions) (connected, error) {
 	}
 	a, err := r.d.do(command{
 		Op: "connect", Client: r.name, Host: host, Port: n, URL: r.d.broker.WSURL(), Version: int(o.version),
-		ClientID: o.id, Clean: !o.keep, Expiry: o.expiry(), Retry: o.reconnect, Will: o.will, WillDelay: o.willDelay,
+		ClientID: o.id, Clean: !o.persistent, Expiry: o.expiry(), Retry: o.reconnect, Will: o.will, WillDelay: o.willDelay,
 	})
 	if err == nil && a.Codes[0] != 0 {
 		err = refused(a.Codes[0])

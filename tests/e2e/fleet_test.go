@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/fleet"
 )
 
-// The broker is stopped in good order and started again, as for an update, and a tenth of its clients dies meanwhile: their wills come, once, and no others.
+// The broker restarts gracefully, as in an upgrade, and a tenth of its clients die in the meantime.
+// Only the wills of the dead clients are published, once each.
 func TestFleetOverRestart(t *testing.T) {
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt})
 	f := &fleet.Fleet{Name: "fleet", Size: 1000, Home: b.TCP, Then: []string{b.TCP}}
@@ -16,7 +17,7 @@ func TestFleetOverRestart(t *testing.T) {
 	f.Watch(b.TCP)
 	began := time.Now()
 	b.Stop()
-	t.Logf("the stop took %v", time.Since(began).Round(time.Millisecond))
+	t.Logf("shutdown took %v", time.Since(began).Round(time.Millisecond))
 	began = time.Now()
 	b.Start()
 	f.Watch(b.TCP)

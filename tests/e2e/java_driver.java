@@ -1,4 +1,5 @@
-// Drives clients of Java for the end to end tests: the protocol of paho_driver.py. The argument is the library, hivemq, paho3 or paho5.
+// Drives Java clients for the end-to-end tests, using the protocol of paho_driver.py. The argument
+// selects the library: hivemq, paho3 or paho5.
 
 import com.google.gson.Gson;
 import com.hivemq.client.internal.mqtt.MqttClientConnectionConfig;
@@ -28,7 +29,7 @@ import org.eclipse.paho.mqttv5.common.packet.MqttProperties;
 class JavaDriver {
   private static final Gson GSON = new Gson();
 
-  /** A line from the test; driver_test.go writes it. */
+  /** A command from the test, as written by driver_test.go. */
   static class Command {
     int id;
     String op;
@@ -45,7 +46,7 @@ class JavaDriver {
     String payload;
     int qos;
     boolean retain;
-    Command will; // topic, payload, qos and retain
+    Command will; // uses only topic, payload, qos and retain
     long willDelay;
 
     byte[] bytes() {
@@ -53,7 +54,7 @@ class JavaDriver {
     }
   }
 
-  /** A client of one library. Each method returns when the broker has answered. */
+  /** A client of one library. Each method returns once the broker has responded. */
   abstract static class Client {
     final String name;
 
@@ -61,10 +62,10 @@ class JavaDriver {
       name = cmd.c;
     }
 
-    /** Returns whether a session was there. */
+    /** Returns the Session Present flag. */
     abstract boolean connect(Command cmd) throws Exception;
 
-    /** Returns the code of SUBACK. */
+    /** Returns the SUBACK reason code. */
     abstract int subscribe(String filter, int qos) throws Exception;
 
     abstract void publish(Command cmd) throws Exception;
@@ -304,7 +305,7 @@ class JavaDriver {
     }
   }
 
-  /** Closes the socket: HiveMQ's client has no public way to go without DISCONNECT. */
+  /** Closes the socket, because HiveMQ's client has no public way to skip the DISCONNECT. */
   private static void close(Object connection) throws Exception {
     ((MqttClientConnectionConfig) connection).getChannel().close().get();
   }
@@ -320,7 +321,7 @@ class JavaDriver {
     }
   }
 
-  /** Writes a line; arguments are keys and values by turns. */
+  /** Writes one line of JSON. The arguments are alternating keys and values. */
   private static void emit(Object... fields) {
     Map<String, Object> line = new LinkedHashMap<>();
     for (int i = 0; i < fields.length; i += 2) {
@@ -364,13 +365,14 @@ class JavaDriver {
 
   public static void main(String[] args) throws Exception {
     Map<String, Client> clients = new ConcurrentHashMap<>();
-    ExecutorService threads = Executors.newCachedThreadPool(); // a command waits for the broker, the next one is for another client
+    // Run commands concurrently, so that one client waiting for the broker does not block others.
+    ExecutorService threads = Executors.newCachedThreadPool();
     BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
     for (String line = in.readLine(); line != null; line = in.readLine()) {
       Command cmd = GSON.fromJson(line, Command.class);
       Client client = clients.computeIfAbsent(cmd.c, c -> open(args[0], cmd));
       threads.execute(() -> execute(client, cmd));
     }
-    System.exit(0); // whatever threads the libraries have
+    System.exit(0); // exit even if the libraries still have threads running
   }
 }

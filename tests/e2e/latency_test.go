@@ -11,11 +11,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Paho for Python leaves Nagle's algorithm on. A client that hears its own messages acknowledges one, and then publishes the next: that must not wait for 40 ms until the kernel
-// acknowledges the PUBACK.
-func TestPahoPythonHearsItself(t *testing.T) {
+// Paho for Python leaves Nagle's algorithm on. A client that is subscribed to its own topic sends a
+// PUBACK and then the next PUBLISH, which must not wait 40 ms for the kernel's delayed ACK of the
+// PUBACK.
+func TestPahoPythonEchoLatency(t *testing.T) {
 	const (
-		begin   = 20 // rounds in which the kernel acknowledges at once in any case
+		warmup  = 20 // initial rounds, in which the kernel always acknowledges immediately
 		rounds  = 40
 		delayed = 40 * time.Millisecond
 	)
@@ -27,17 +28,17 @@ func TestPahoPythonHearsItself(t *testing.T) {
 		t.Fatal(err)
 	}
 	var took []time.Duration
-	for range begin + rounds {
+	for range warmup + rounds {
 		since := time.Now()
 		if _, err := c.publish(message{Topic: "self", Payload: []byte("x"), QoS: 1}); err != nil {
 			t.Fatal(err)
 		}
-		c.inbox().messages.next(t, "its own message")
+		c.inbox().messages.next(t, "echoed message")
 		took = append(took, time.Since(since))
 	}
-	took = took[begin:]
+	took = took[warmup:]
 	slices.Sort(took)
 	if median := took[rounds/2]; median > delayed*3/4 {
-		t.Errorf("half of the messages took %s or more", median)
+		t.Errorf("median latency is %s", median)
 	}
 }

@@ -1,5 +1,5 @@
-// Package e2e runs the clients that people use against the built broker, as they use them. Each file asks one
-// question of every client library and every version of MQTT that it speaks.
+// Package e2e runs real MQTT clients against the broker binary, the way users do. Each file tests
+// one feature with every client library and every MQTT version that the library supports.
 package e2e
 
 import (
@@ -18,46 +18,50 @@ import (
 type library struct {
 	name     string
 	versions []mqtt.Version
-	open     func(t *testing.T, b *broker.Broker) func() client // makes clients until the test ends
+	// open returns a factory for clients that live until the test ends.
+	open func(t *testing.T, b *broker.Broker) func() client
 
-	// groupsUser: it gives user properties grouped by name, and loses the order between names.
+	// groupsUser is set if the library groups user properties by name, and so loses their order
+	// across names.
 	groupsUser bool
-	// knowsRetain: it heeds Retain Available.
+	// knowsRetain is set if the library honors Retain Available.
 	knowsRetain bool
-	// hidesSession: it does not tell whether a session is present.
+	// hidesSession is set if the library does not expose Session Present.
 	hidesSession bool
 }
 
-// client is one client of a library. Its methods return when the broker has answered.
+// client is one client of a library. Its methods return once the broker has responded.
 type client interface {
 	connect(connectOptions) (connected, error)
 	subscribe(filter string, qos byte) (code byte, err error)
-	publish(message) (code byte, err error) // until PUBACK or PUBCOMP; QoS 0 until it is sent
+	// waits for PUBACK or PUBCOMP, or at QoS 0 until the message is sent
+	publish(message) (code byte, err error)
 	disconnect() error
 	drop() error // ends the connection without DISCONNECT
 	inbox() *inbox
 }
 
-// connectOptions of a client. keep is for clean=0 below MQTT 5, and for Clean Start 0 with a session expiry in it.
+// connectOptions configures a connection. persistent means Clean Session 0 before MQTT 5, and Clean
+// Start 0 with a session expiry in MQTT 5.
 type connectOptions struct {
-	version   mqtt.Version
-	id        string
-	keep      bool
-	reconnect bool // the library connects again by itself
-	will      *message
-	willDelay uint32 // seconds; MQTT 5
+	version    mqtt.Version
+	id         string
+	persistent bool
+	reconnect  bool // the library reconnects automatically
+	will       *message
+	willDelay  uint32 // in seconds; MQTT 5 only
 }
 
-// refused is the code with which the broker refused a connection, as the library has it: some turn the return codes of
-// MQTT 3 into reason codes of MQTT 5.
+// refused is the code with which the broker refused a connection, as the library reports it. Some
+// libraries convert MQTT 3 return codes into MQTT 5 reason codes.
 type refused byte
 
 func (r refused) Error() string { return fmt.Sprintf("refused with code %#x", byte(r)) }
 
-const sessionExpiry = 3600 // seconds, of sessions that are kept
+const sessionExpiry = 3600 // in seconds, for persistent sessions
 
 func (o connectOptions) expiry() uint32 {
-	if o.keep {
+	if o.persistent {
 		return sessionExpiry
 	}
 	return 0
@@ -68,10 +72,11 @@ type connected struct {
 	assigned string // Assigned Client Identifier
 }
 
-// toldPresent is what CONNACK says of a session that is there: 3.1 has no flag for it.
-func (o connectOptions) toldPresent() bool { return o.version != mqtt.V31 }
+// expectedPresent returns the Session Present flag that CONNACK has for an existing session. It is
+// false in MQTT 3.1, which has no such flag.
+func (o connectOptions) expectedPresent() bool { return o.version != mqtt.V31 }
 
-// message is a PUBLISH as an application sees it; its JSON is what the drivers speak.
+// message is a PUBLISH as an application sees it. The drivers exchange it as JSON.
 type message struct {
 	Topic   string `json:"topic"`
 	Payload []byte `json:"payload"`
@@ -86,11 +91,12 @@ type props struct {
 	ContentType   string      `json:"contentType,omitempty"`
 	ResponseTopic string      `json:"responseTopic,omitempty"`
 	Correlation   []byte      `json:"correlation,omitempty"`
-	Expiry        uint32      `json:"expiry,omitempty"` // seconds; 0: none
+	Expiry        uint32      `json:"expiry,omitempty"` // in seconds; 0 for none
 	Format        byte        `json:"format,omitempty"`
 }
 
-// libraries returns the client libraries. Only the long tests use those that need Python or Node.js.
+// libraries returns the client libraries. Only the long tests use those that need Python or
+// Node.js.
 func libraries() []library {
 	if !testutil.Long {
 		return []library{autopahoLibrary()}
@@ -98,7 +104,7 @@ func libraries() []library {
 	return []library{pahoPython(), mqttjs(), autopahoLibrary()}
 }
 
-// forEach runs f for each library and each version that it speaks, side by side.
+// forEach runs f in parallel for each library and each MQTT version that it supports.
 func forEach(t *testing.T, f func(t *testing.T, l library, v mqtt.Version)) {
 	t.Helper()
 	for _, l := range libraries() {
@@ -111,23 +117,25 @@ func forEach(t *testing.T, f func(t *testing.T, l library, v mqtt.Version)) {
 	}
 }
 
-// prefix is a topic level, and a start of client ids, that no other test uses.
+// prefix returns a string that is unique to the test, for use as a topic level and client ID
+// prefix.
 func prefix(t *testing.T) string {
 	return strings.NewReplacer("/", "-", ".", "", " ", "_", "#", "_", "+", "_").Replace(t.Name())
 }
 
-// inbox is what came to a client. It is for one reader; any goroutine may put.
+// inbox holds a client's messages and connection events. It supports one reader and any number of
+// writers.
 type inbox struct {
 	messages stream[message]
-	ups      stream[connected] // connected again by itself
-	downs    stream[byte]      // connection ended: the code of the broker's DISCONNECT, or 0
+	ups      stream[connected] // automatic reconnects
+	downs    stream[byte]      // disconnects, with the code of the broker's DISCONNECT or 0
 }
 
 func newInbox() *inbox {
 	return &inbox{messages: newStream[message](), ups: newStream[connected](), downs: newStream[byte]()}
 }
 
-// stream is an unbounded queue: a client library must never wait for the test.
+// stream is a queue that is unbounded, so that a client library never has to wait for the test.
 type stream[T any] struct {
 	state *streamState[T]
 }
@@ -135,7 +143,7 @@ type stream[T any] struct {
 type streamState[T any] struct {
 	mu      sync.Mutex
 	items   []T
-	arrived chan struct{} // capacity 1: there may be items
+	arrived chan struct{} // has capacity 1; signals that there may be items
 }
 
 func newStream[T any]() stream[T] {
@@ -179,7 +187,7 @@ func (s stream[T]) next(t *testing.T, what string) T {
 	}
 }
 
-// The helpers below are for steps of which a test needs nothing but that they succeed.
+// The helpers below perform one step and fail the test if it does not succeed.
 
 func mustConnect(t *testing.T, c client, o connectOptions) connected {
 	t.Helper()
@@ -213,7 +221,8 @@ func mustDisconnect(t *testing.T, c client) {
 	}
 }
 
-// wantText takes the next message and fails the test when it is not this text on this topic with this QoS, or is a retained one.
+// wantText fails the test unless the next message has the given topic, QoS and text, and has RETAIN
+// clear.
 func wantText(t *testing.T, c client, topic string, qos byte, text string) message {
 	t.Helper()
 	m := nextText(t, c, topic, qos, text)
@@ -223,12 +232,12 @@ func wantText(t *testing.T, c client, topic string, qos byte, text string) messa
 	return m
 }
 
-// wantRetained is wantText for a retained message.
+// wantRetained is like wantText, but requires RETAIN to be set.
 func wantRetained(t *testing.T, c client, topic string, qos byte, text string) message {
 	t.Helper()
 	m := nextText(t, c, topic, qos, text)
 	if !m.Retain {
-		t.Errorf("%q on %q has no RETAIN", text, topic)
+		t.Errorf("%q on %q does not have RETAIN set", text, topic)
 	}
 	return m
 }

@@ -38,7 +38,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// runTool runs a program that has to succeed.
+// runTool runs a program and fails the test if the program fails.
 func runTool(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.CommandContext(t.Context(), program(t, name), args...).CombinedOutput(); err != nil {
@@ -46,8 +46,9 @@ func runTool(t *testing.T, name string, args ...string) {
 	}
 }
 
-// canPublish reports whether mosquitto_pub gets in with args.
-func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) (ok bool, said string) {
+// canPublish reports whether mosquitto_pub can connect and publish with args, and returns its
+// output.
+func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) (ok bool, printed string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
 	defer cancel()
@@ -55,13 +56,13 @@ func canPublish(t *testing.T, b *broker.Broker, version string, args ...string) 
 	return err == nil, string(out)
 }
 
-// connectAs connects and keeps the connection.
+// connectAs connects with the given CONNECT and returns the open connection.
 func connectAs(t *testing.T, addr string, p *mqtt.Connect) *mqtttest.Client {
 	t.Helper()
 	return connectOver(t, mqtttest.Dial(t, addr, mqtt.V5), p)
 }
 
-// connectOver sends CONNECT on a connection that is open.
+// connectOver sends CONNECT on an already open connection.
 func connectOver(t *testing.T, c *mqtttest.Client, p *mqtt.Connect) *mqtttest.Client {
 	t.Helper()
 	p.Version, p.CleanStart, p.ReceiveMaximum, p.RequestProblem = mqtt.V5, true, 10, true
@@ -69,17 +70,18 @@ func connectOver(t *testing.T, c *mqtttest.Client, p *mqtt.Connect) *mqtttest.Cl
 	return c
 }
 
-// wantEnd waits for the connection to be ended with that reason.
-func wantEnd(t *testing.T, c *mqtttest.Client, reason string) {
+// wantDisconnect waits for a DISCONNECT with Not Authorized and the given reason string.
+func wantDisconnect(t *testing.T, c *mqtttest.Client, reason string) {
 	t.Helper()
 	got, err := c.Read(testutil.Timeout)
 	if d, ok := got.(*mqtt.Disconnect); err != nil || !ok || d.Code != mqtt.NotAuthorized || d.Reason != reason {
-		t.Fatalf("%+v, %v; want %q", got, err, reason)
+		t.Fatalf("got %+v, %v; want DISCONNECT with reason %q", got, err, reason)
 	}
 }
 
-// A password file of mosquitto_passwd, with both of its hashes, lets mosquitto's clients in. When it changes, new users come in and those who are gone are
-// disconnected; a file with a mistake changes nothing.
+// mosquitto's clients can authenticate against a password file from mosquitto_passwd, with either
+// of its hash types. When the file changes, new users can connect and removed users are
+// disconnected. An invalid file is ignored.
 func TestPasswordFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	runTool(t, "mosquitto_passwd", "-c", "-b", file, "new", "s3cret 1")
@@ -97,8 +99,8 @@ func TestPasswordFile(t *testing.T) {
 		{nil, false},
 	} {
 		for _, version := range []string{"mqttv311", "mqttv5"} {
-			if ok, said := canPublish(t, b, version, tt.args...); ok != tt.ok {
-				t.Errorf("%s %q: %v %s", version, tt.args, ok, said)
+			if ok, printed := canPublish(t, b, version, tt.args...); ok != tt.ok {
+				t.Errorf("%s %q: %v %s", version, tt.args, ok, printed)
 			}
 		}
 	}
@@ -114,26 +116,27 @@ func TestPasswordFile(t *testing.T) {
 	if err := os.WriteFile(file, append(good, "third:plain\n"...), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), file+":3: the password is not hashed") })
+	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), file+":3: the password is not hashed") })
 	if err := os.WriteFile(file, good, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	runTool(t, "mosquitto_passwd", "-D", file, "old")
 	runTool(t, "mosquitto_passwd", "-b", file, "third", "s3cret 3")
-	wantEnd(t, old, "the login does not hold any more")
-	testutil.Eventually(t, "login of the new user", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
+	wantDisconnect(t, old, "the login does not hold any more")
+	testutil.Eventually(t, "the new user can connect", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
 	if err := other.Send(wire.Ping{}); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := other.Read(testutil.Timeout); err != nil || got != (wire.Ping{}) {
-		t.Errorf("another user's connection: %+v, %v", got, err)
+		t.Errorf("ping from an unaffected user returned %+v, %v", got, err)
 	}
 	if log := b.Log(); strings.Contains(log, "s3cret") {
-		t.Errorf("the log has a password:\n%s", log)
+		t.Errorf("the log contains a password:\n%s", log)
 	}
 }
 
-// SIGHUP has a password file read at once, also when a look at the file shows no change: a user with another password now is disconnected.
+// SIGHUP reloads the password file immediately, even if its size and modification time are
+// unchanged. A user whose password changed is disconnected.
 func TestHangupReadsPasswords(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	write := func(password string) {
@@ -162,17 +165,18 @@ func TestHangupReadsPasswords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantEnd(t, c, "the login does not hold any more")
+	wantDisconnect(t, c, "the login does not hold any more")
 	t.Logf("disconnected after %v", time.Since(start))
-	if ok, said := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret 2"); !ok {
-		t.Errorf("with the new password: %s", said)
+	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret 2"); !ok {
+		t.Errorf("cannot connect with the new password: %s", printed)
 	}
 }
 
-// Each port has logins of its own: none on one, passwords on another.
+// Each listener has its own authentication methods. Here one allows anonymous clients and the other
+// requires a password.
 func TestLoginOfAListener(t *testing.T) {
 	c := newCertificates(t)
-	c.make("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	c.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
 	secure := porttest.Addr(t)
 	_, port, _ := net.SplitHostPort(secure)
@@ -185,30 +189,30 @@ func TestLoginOfAListener(t *testing.T) {
 		args []string
 		ok   bool
 	}{
-		"TCP without login":   {nil, true},
-		"TLS without login":   {secured, false},
-		"TLS with a password": {append(slices.Clone(secured), "-u", "alice", "-P", "s3cret"), true},
-		"TLS, wrong password": {append(slices.Clone(secured), "-u", "alice", "-P", "S3cret"), false},
+		"TCP without credentials":   {nil, true},
+		"TLS without credentials":   {secured, false},
+		"TLS with a password":       {append(slices.Clone(secured), "-u", "alice", "-P", "s3cret"), true},
+		"TLS with a wrong password": {append(slices.Clone(secured), "-u", "alice", "-P", "S3cret"), false},
 	} {
-		if ok, said := canPublish(t, b, "mqttv5", tt.args...); ok != tt.ok {
-			t.Errorf("%s: %v %s", name, ok, said)
+		if ok, printed := canPublish(t, b, "mqttv5", tt.args...); ok != tt.ok {
+			t.Errorf("%s: %v %s", name, ok, printed)
 		}
 	}
 }
 
-// certificates are made by an authority of the test, as PEM files in dir.
+// certificates is a test CA that writes the certificates it issues to dir as PEM files.
 type certificates struct {
-	t    *testing.T
-	dir  string
-	cert *x509.Certificate
-	key  *ecdsa.PrivateKey
-	last int64 // serial number
+	t          *testing.T
+	dir        string
+	cert       *x509.Certificate
+	key        *ecdsa.PrivateKey
+	lastSerial int64 // the last serial number issued
 }
 
 func newCertificates(t *testing.T) *certificates {
 	t.Helper()
 	c := &certificates{t: t, dir: t.TempDir()}
-	c.cert, c.key = c.make("ca", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign})
+	c.cert, c.key = c.issue("ca", &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign})
 	return c
 }
 
@@ -221,15 +225,16 @@ func (c *certificates) write(name, kind string, der []byte) {
 	}
 }
 
-// make writes name.crt and name.key, signed by the authority; the first one signs itself.
-func (c *certificates) make(name string, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
+// issue writes name.crt and name.key, signed by the CA. The first certificate is the CA's own, and
+// is self-signed.
+func (c *certificates) issue(name string, template *x509.Certificate) (*x509.Certificate, *ecdsa.PrivateKey) {
 	c.t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	c.last++
-	template.SerialNumber, template.Subject, template.NotAfter = big.NewInt(c.last), pkix.Name{CommonName: name}, time.Now().Add(time.Hour)
+	c.lastSerial++
+	template.SerialNumber, template.Subject, template.NotAfter = big.NewInt(c.lastSerial), pkix.Name{CommonName: name}, time.Now().Add(time.Hour)
 	by, with := c.cert, c.key
 	if by == nil {
 		by, with = template, key
@@ -251,7 +256,7 @@ func (c *certificates) make(name string, template *x509.Certificate) (*x509.Cert
 	return cert, key
 }
 
-// revoke writes the list of the authority.
+// revoke writes the CA's certificate revocation list.
 func (c *certificates) revoke(revoked ...*x509.Certificate) {
 	c.t.Helper()
 	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: time.Now().Add(-time.Minute), NextUpdate: time.Now().Add(time.Hour)}
@@ -265,12 +270,13 @@ func (c *certificates) revoke(revoked ...*x509.Certificate) {
 	c.write("revoked.pem", "X509 CRL", der)
 }
 
-// A device logs in with its certificate while people have passwords. Once its certificate is revoked it is disconnected, and does not come back.
+// Devices authenticate with certificates while users authenticate with passwords. When a device's
+// certificate is revoked, it is disconnected and cannot reconnect.
 func TestCertificateLogin(t *testing.T) {
 	c := newCertificates(t)
-	c.make("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
-	device, key := c.make("pump-7", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
-	c.make("pump-8", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	c.issue("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	device, key := c.issue("pump-7", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	c.issue("pump-8", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
 	c.revoke()
 	runTool(t, "mosquitto_passwd", "-c", "-b", c.path("passwords"), "alice", "s3cret")
 	secure := porttest.Addr(t)
@@ -283,15 +289,15 @@ func TestCertificateLogin(t *testing.T) {
 		return canPublish(t, b, "mqttv5", "-p", port, "--cafile", c.path("ca.crt"), "--cert", c.path(name+".crt"), "--key", c.path(name+".key"))
 	}
 	for _, name := range []string{"pump-7", "pump-8"} {
-		if ok, said := byCertificate(name); !ok {
-			t.Fatalf("%s: %s", name, said)
+		if ok, printed := byCertificate(name); !ok {
+			t.Fatalf("%s: %s", name, printed)
 		}
 	}
-	if ok, said := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); !ok {
-		t.Errorf("with a password: %s", said)
+	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); !ok {
+		t.Errorf("cannot connect with a password: %s", printed)
 	}
 	if ok, _ := canPublish(t, b, "mqttv5", "-p", port, "--cafile", c.path("ca.crt")); ok {
-		t.Error("neither certificate nor password, and it is in")
+		t.Error("a client without a certificate or password was accepted")
 	}
 
 	roots := x509.NewCertPool()
@@ -302,19 +308,19 @@ func TestCertificateLogin(t *testing.T) {
 	}
 	open := connectOver(t, mqtttest.New(t, nc, mqtt.V5), &mqtt.Connect{ClientID: []byte("pump-7")})
 	c.revoke(device)
-	wantEnd(t, open, "the login does not hold any more")
+	wantDisconnect(t, open, "the login does not hold any more")
 	if ok, _ := byCertificate("pump-7"); ok {
-		t.Error("a revoked certificate is let in")
+		t.Error("a revoked certificate was accepted")
 	}
-	if ok, said := byCertificate("pump-8"); !ok {
-		t.Errorf("another certificate: %s", said)
+	if ok, printed := byCertificate("pump-8"); !ok {
+		t.Errorf("a certificate that is not revoked was refused: %s", printed)
 	}
 	if log := b.Log(); !strings.Contains(log, `reason="its certificate was revoked"`) {
-		t.Errorf("the log does not say why:\n%s", log)
+		t.Errorf("the log does not give the reason for the refusal:\n%s", log)
 	}
 }
 
-// A token lets a client in until it ends, which ends the connection too.
+// A token authenticates a client until it expires, at which point the client is disconnected.
 func TestTokenLogin(t *testing.T) {
 	secret := []byte("0123456789abcdef0123456789abcdef")
 	file := filepath.Join(t.TempDir(), "secret")
@@ -333,19 +339,19 @@ func TestTokenLogin(t *testing.T) {
 		id, token string
 		ok        bool
 	}{{"pump-7", token("pump-7", time.Hour), true}, {"pump-8", token("pump-7", time.Hour), false}, {"pump-7", token("pump-7", -time.Hour), false}, {"pump-7", "s3cret", false}} {
-		if ok, said := canPublish(t, b, "mqttv311", "-i", tt.id, "-u", "any", "-P", tt.token); ok != tt.ok {
-			t.Errorf("%s: %v %s", tt.id, ok, said)
+		if ok, printed := canPublish(t, b, "mqttv311", "-i", tt.id, "-u", "any", "-P", tt.token); ok != tt.ok {
+			t.Errorf("%s: %v %s", tt.id, ok, printed)
 		}
 	}
-	const leeway = 30 * time.Second // that clocks may be apart
+	const leeway = 30 * time.Second // the clock skew that the broker tolerates
 	ends := connectAs(t, b.TCP, &mqtt.Connect{ClientID: []byte("c"), HasPassword: true, Password: []byte(token("c", time.Second-leeway))})
-	wantEnd(t, ends, "the login has expired")
+	wantDisconnect(t, ends, "the login has expired")
 	if strings.Contains(b.Log(), "eyJ") {
-		t.Errorf("the log has a token:\n%s", b.Log())
+		t.Errorf("the log contains a token:\n%s", b.Log())
 	}
 }
 
-// A token may say what its client may do, and nothing else is allowed then.
+// If a token lists its client's permissions, everything else is denied.
 func TestTokenPermissions(t *testing.T) {
 	secret := []byte("0123456789abcdef0123456789abcdef")
 	file := filepath.Join(t.TempDir(), "secret")
@@ -374,7 +380,8 @@ func TestTokenPermissions(t *testing.T) {
 	}
 }
 
-// A server decides over HTTP. While it is away nobody is let in, and clients hear that they may try again.
+// An HTTP server authenticates clients. While it is unavailable, all clients are refused with a
+// code that tells them to retry.
 func TestHTTPLogin(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var asked struct{ ClientID, Username, Password string }
@@ -391,21 +398,22 @@ func TestHTTPLogin(t *testing.T) {
 	defer s.Close()
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt, Set: []string{"bindAddress=127.0.0.1", "httpLoginUrl=" + s.URL}})
 	for password, want := range map[string]bool{"s3cret": true, "S3cret": false} {
-		if ok, said := canPublish(t, b, "mqttv5", "-u", "alice", "-P", password); ok != want {
-			t.Errorf("%v %s", ok, said)
+		if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", password); ok != want {
+			t.Errorf("%v %s", ok, printed)
 		}
 	}
 	s.Close()
-	if ok, said := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); ok || !strings.Contains(said, "Server unavailable") {
-		t.Errorf("without the server: %v %s", ok, said)
+	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); ok || !strings.Contains(printed, "Server unavailable") {
+		t.Errorf("with the server down, got %v %s; want Server unavailable", ok, printed)
 	}
 	if log := b.Log(); !strings.Contains(log, `reason="the login server cannot be asked"`) || strings.Contains(log, "s3cret") {
 		t.Errorf("log:\n%s", log)
 	}
 }
 
-// A fleet that comes back at once, each device with a password of its own, gets in: whom the broker has no time for is told to try again.
-// The scale factor applies to the cost of a password.
+// A whole fleet reconnects at once, each device with its own credentials, and all devices are
+// eventually accepted. Devices that the broker is too busy to authenticate are told to retry. The
+// scale factor applies to the cost of the password hash.
 func TestFleetLogsIn(t *testing.T) {
 	const devices = 1500
 	iterations := testutil.Scale(t, 101)
@@ -440,12 +448,12 @@ func TestFleetLogsIn(t *testing.T) {
 	}
 	all.Wait()
 	if ctx.Err() != nil {
-		t.Errorf("not all are in after %v", testutil.Timeout)
+		t.Errorf("not all devices connected within %v", testutil.Timeout)
 	}
-	t.Logf("%d devices logged in within %v; %d times one was told to try again", devices, time.Since(begun), busy.Load())
+	t.Logf("%d devices authenticated within %v, with %d retries after Server Busy", devices, time.Since(begun), busy.Load())
 }
 
-// logIn connects, and returns the code of CONNACK.
+// logIn connects and returns the CONNACK's reason code.
 func logIn(addr, name string) mqtt.ReasonCode {
 	c, _, err := mqtttest.Open(addr, &mqtt.Connect{
 		Version: mqtt.V5, CleanStart: true, ReceiveMaximum: 10, ClientID: []byte(name),

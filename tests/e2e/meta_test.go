@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The last retained message of a topic is there for who subscribes later, after a restart and a kill -9 as well, until an empty one ends it.
+// Later subscribers receive the last retained message of a topic, even after a restart or kill -9,
+// until an empty message removes it.
 func TestRetained(t *testing.T) {
 	for _, o := range outages() {
 		t.Run(o.name, func(t *testing.T) {
@@ -46,7 +47,8 @@ func TestRetained(t *testing.T) {
 	}
 }
 
-// forEachInTurn is forEach without running side by side: all have ended when it returns.
+// forEachInTurn is like forEach, but runs the subtests sequentially, so all of them have finished
+// when it returns.
 func forEachInTurn(t *testing.T, f func(t *testing.T, l library, v mqtt.Version)) {
 	t.Helper()
 	for _, l := range libraries() {
@@ -56,7 +58,8 @@ func forEachInTurn(t *testing.T, f func(t *testing.T, l library, v mqtt.Version)
 	}
 }
 
-// A will is published when its client is gone without a DISCONNECT, after its delay, and when the broker was killed; not after DISCONNECT.
+// A will is published, after its delay, when the connection ends without a DISCONNECT. It is not
+// published after a DISCONNECT.
 func TestWill(t *testing.T) {
 	b := broker.Start(t, broker.Options{})
 	forEach(t, func(t *testing.T, l library, v mqtt.Version) {
@@ -75,7 +78,7 @@ func TestWill(t *testing.T) {
 		}
 		wantText(t, watch, topic+"/dies", 1, "gone")
 		if v == mqtt.V5 {
-			mustConnect(t, later, connectOptions{version: v, id: topic + "-later", keep: true, will: will("later"), willDelay: 1})
+			mustConnect(t, later, connectOptions{version: v, id: topic + "-later", persistent: true, will: will("later"), willDelay: 1})
 			if err := later.drop(); err != nil {
 				t.Fatal(err)
 			}
@@ -88,7 +91,8 @@ func TestWill(t *testing.T) {
 	})
 }
 
-// The wills of all who were connected when the broker was killed, or stopped, are published when it is back, once.
+// If the broker is killed or stopped, the wills of the clients that were connected are published
+// once after it restarts.
 func TestWillOverOutage(t *testing.T) {
 	for _, o := range outages() {
 		t.Run(o.name, func(t *testing.T) {
@@ -97,7 +101,7 @@ func TestWillOverOutage(t *testing.T) {
 				options.Set = []string{"willGrace=1s"}
 				b := broker.Start(t, options)
 				open, topic := l.open(t, b), prefix(t)
-				watch := connectOptions{version: v, id: topic + "-watch", keep: true}
+				watch := connectOptions{version: v, id: topic + "-watch", persistent: true}
 				sub := open()
 				mustConnect(t, sub, watch)
 				mustSubscribe(t, sub, topic+"/#", 1)
@@ -118,8 +122,10 @@ func TestWillOverOutage(t *testing.T) {
 	}
 }
 
-// With enableMetaModule=false a will and RETAIN are refused, at every QoS, with words where the version has them; nothing is stored or
-// delivered, an older connection of the client id is left alone, and the log says who it was, what, and which key turns it on.
+// With enableMetaModule=false, will messages and RETAIN are refused at every QoS, with a reason
+// code if the MQTT version has one. Nothing is stored or delivered, and an existing connection with
+// the same client ID is unaffected. The log names the client, the topic, and the setting that
+// enables the feature.
 func TestMetaOff(t *testing.T) {
 	b := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true})
 	forEachInTurn(t, func(t *testing.T, l library, v mqtt.Version) {
@@ -139,7 +145,7 @@ func TestMetaOff(t *testing.T) {
 				}
 			}
 			if got := refused(0); !errors.As(err, &got) || !slices.Contains(want, got) {
-				t.Errorf("a will, retained %v: %v, want code %v", retain, err, want)
+				t.Errorf("CONNECT with a will (retain %v) returned %v, want one of the codes %v", retain, err, want)
 			}
 		}
 		for qos := range byte(3) {
@@ -147,35 +153,36 @@ func TestMetaOff(t *testing.T) {
 				pub := open()
 				mustConnect(t, pub, connectOptions{version: v, id: fmt.Sprintf("%s-pub%d%s", topic, qos, payload)})
 				m := message{Topic: topic + "/retained", QoS: qos, Retain: true, Payload: []byte(payload)}
-				if l.knowsRetain { // it does not even send it
+				if l.knowsRetain { // the library refuses to send it
 					if _, err := pub.publish(m); err == nil {
-						t.Errorf("QoS %d: the library published it", qos)
+						t.Errorf("QoS %d: the library published a retained message", qos)
 					}
 					continue
 				}
 				go pub.publish(m) //nolint:errcheck // it is not answered
-				code := pub.inbox().downs.next(t, "end of the publisher's connection")
+				code := pub.inbox().downs.next(t, "disconnect of the publisher")
 				if v == mqtt.V5 && code != byte(mqtt.RetainNotSupported) {
-					t.Errorf("QoS %d: the connection was ended with %#x", qos, code)
+					t.Errorf("QoS %d: disconnected with %#x, want Retain Not Supported", qos, code)
 				}
 			}
 		}
 		mustPublish(t, watch, message{Topic: topic + "/last", QoS: 1, Payload: []byte("last")})
 		wantText(t, watch, topic+"/last", 1, "last")
 	})
-	// Some libraries do not even send a retained message to this broker.
+	// Use a raw client, because some libraries refuse to send a retained message to this broker.
 	raw := mqtttest.Connect(t, b.TCP, mqtttest.Hello("raw"))
 	raw.MustSend(&mqtt.Publish{Topic: []byte("raw/retained"), Retain: true})
 	raw.ReadToEnd()
 	log := b.Log()
 	for _, want := range []string{"level=ERROR", "enableMetaModule=true", "client=", "/will", "/retained"} {
 		if !strings.Contains(log, want) {
-			t.Errorf("the log does not say %q:\n%s", want, log)
+			t.Errorf("the log does not contain %q:\n%s", want, log)
 		}
 	}
 }
 
-// mosquitto_pub and mosquitto_sub see retained messages and wills, and with meta off why there are none.
+// Retained messages and wills work with mosquitto_pub and mosquitto_sub, and are refused when the
+// meta module is off.
 func TestMosquittoMeta(t *testing.T) {
 	on := broker.Start(t, broker.Options{})
 	off := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true})
@@ -186,7 +193,8 @@ func TestMosquittoMeta(t *testing.T) {
 		s.want(topic + "/r 1 kept")
 		dying := mosquittoCommand(t.Context(), program(t, "mosquitto_sub"), on, version,
 			[]string{"-t", topic + "/nothing", "-E", "--will-topic", topic + "/w", "--will-payload", "gone", "--will-qos", "1"})
-		if out, err := dying.CombinedOutput(); err != nil { // it says DISCONNECT: no will
+		// it sends DISCONNECT, so its will is discarded
+		if out, err := dying.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		mosquittoPub(t, on, version, topic+"/last", "", "-q", "1", "-m", "x")
@@ -198,7 +206,8 @@ func TestMosquittoMeta(t *testing.T) {
 		} {
 			cmd := mosquittoCommand(t.Context(), program(t, "mosquitto_pub"), off, version, args)
 			out, err := cmd.CombinedOutput()
-			heeded := version == "mqttv5" && strings.Contains(string(out), ", r0, ") // CONNACK says Retain Available 0
+			// it cleared RETAIN because CONNACK has Retain Available 0
+			heeded := version == "mqttv5" && strings.Contains(string(out), ", r0, ")
 			if err == nil && !heeded {
 				t.Errorf("mosquitto_pub %q succeeded:\n%s", args, out)
 			}

@@ -19,7 +19,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// forMosquitto runs f for each version that mosquitto_pub and mosquitto_sub speak, as they spell it.
+// forMosquitto runs f for each MQTT version that mosquitto_pub and mosquitto_sub support, named as
+// in their -V flag.
 func forMosquitto(t *testing.T, f func(t *testing.T, version string)) {
 	t.Helper()
 	for _, v := range []string{"mqttv31", "mqttv311", "mqttv5"} {
@@ -30,7 +31,7 @@ func forMosquitto(t *testing.T, f func(t *testing.T, version string)) {
 	}
 }
 
-// mosquittoPub runs mosquitto_pub until it has published.
+// mosquittoPub runs mosquitto_pub to completion.
 func mosquittoPub(t *testing.T, b *broker.Broker, version, topic, stdin string, args ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), testutil.Timeout)
@@ -47,14 +48,15 @@ func mosquittoCommand(ctx context.Context, path string, b *broker.Broker, versio
 	return exec.CommandContext(ctx, path, append([]string{"-h", host, "-p", port, "-V", version}, args...)...)
 }
 
-// subscriber is a mosquitto_sub that runs.
+// subscriber is a running mosquitto_sub process.
 type subscriber struct {
 	t     *testing.T
 	lines stream[string]
 }
 
-// mosquittoSub starts mosquitto_sub and returns when it has subscribed: its own word for that stays in the buffer of a
-// pipe, so it is sent probes until it prints one. format is of mosquitto_sub's -F.
+// mosquittoSub starts mosquitto_sub and returns once it has subscribed. Its own confirmation stays
+// buffered when the output is a pipe, so this function publishes probes until it prints one. format
+// is passed to its -F flag.
 func mosquittoSub(t *testing.T, b *broker.Broker, version, format string, args ...string) *subscriber {
 	t.Helper()
 	probe := fmt.Sprint("probe/", rand.Uint64())
@@ -74,11 +76,11 @@ func mosquittoSub(t *testing.T, b *broker.Broker, version, format string, args .
 		defer close(done)
 		s.read(out, probe, ready)
 	}()
-	t.Cleanup(func() { // the context has ended it
+	t.Cleanup(func() { // the test's context has killed the process by now
 		<-done
 		_ = cmd.Wait()
 	})
-	testutil.Eventually(t, "probe at mosquitto_sub", func() bool {
+	testutil.Eventually(t, "mosquitto_sub prints a probe", func() bool {
 		mosquittoPub(t, b, version, probe, "", "-q", "1", "-m", "?")
 		select {
 		case <-ready:
@@ -90,7 +92,7 @@ func mosquittoSub(t *testing.T, b *broker.Broker, version, format string, args .
 	return s
 }
 
-// mosquittoLeave has mosquitto_sub subscribe and go.
+// mosquittoLeave runs mosquitto_sub to subscribe and exit immediately.
 func mosquittoLeave(t *testing.T, b *broker.Broker, version string, args ...string) {
 	t.Helper()
 	cmd := mosquittoCommand(t.Context(), program(t, "mosquitto_sub"), b, version, append(args, "-E"))
@@ -99,7 +101,8 @@ func mosquittoLeave(t *testing.T, b *broker.Broker, version string, args ...stri
 	}
 }
 
-// read keeps what it prints but the probes. The first probe closes ready.
+// read collects the subscriber's output lines, except for probes. It closes ready on the first
+// probe.
 func (s *subscriber) read(out io.Reader, probe string, ready chan<- struct{}) {
 	lines := bufio.NewScanner(out)
 	lines.Buffer(nil, 1<<20)
@@ -122,7 +125,7 @@ func (s *subscriber) want(line string) {
 	}
 }
 
-// Each QoS of mosquitto_pub meets each QoS of mosquitto_sub.
+// The test covers every combination of mosquitto_pub QoS and mosquitto_sub QoS.
 func TestMosquittoQoSMatrix(t *testing.T) { onStores(t, testMosquittoQoSMatrix) }
 
 func testMosquittoQoSMatrix(t *testing.T, start starter) {
@@ -139,7 +142,7 @@ func testMosquittoQoSMatrix(t *testing.T, start starter) {
 	})
 }
 
-// Nothing (-n) and a file of 64 KiB (-f) arrive byte for byte.
+// An empty payload (-n) and a 64 KiB file (-f) arrive intact.
 func TestMosquittoPayloads(t *testing.T) { onStores(t, testMosquittoPayloads) }
 
 func testMosquittoPayloads(t *testing.T, start starter) {
@@ -158,7 +161,8 @@ func testMosquittoPayloads(t *testing.T, start starter) {
 	})
 }
 
-// A session that mosquitto_sub -c left behind waits through a restart and a kill -9 with all that was published.
+// A persistent session created by mosquitto_sub -c survives a restart and a kill -9, along with its
+// pending messages.
 func TestMosquittoSession(t *testing.T) { onStores(t, testMosquittoSession) }
 
 func testMosquittoSession(t *testing.T, start starter) {
@@ -177,9 +181,9 @@ func testMosquittoSession(t *testing.T, start starter) {
 				o.down(b)
 				b.Start()
 				s := mosquittoSub(t, b, version, "%t %q %p", session...)
-				got := map[string]string{} // each topic's are in order
+				got := map[string]string{} // order is guaranteed only within a topic
 				for range 6 {
-					line := s.lines.next(t, fmt.Sprintf("line; so far %q", got))
+					line := s.lines.next(t, fmt.Sprintf("line (received so far: %q)", got))
 					got[line[:len(line)-1]] += line[len(line)-1:]
 				}
 				if want := map[string]string{topic + "/1 1 ": "abc", topic + "/2 2 ": "def"}; !maps.Equal(got, want) {
@@ -190,7 +194,8 @@ func testMosquittoSession(t *testing.T, start starter) {
 	}
 }
 
-// Two mosquitto_sub share a subscription: each line of mosquitto_pub -l goes to one of them.
+// Two mosquitto_sub processes share a subscription, and each line from mosquitto_pub -l goes to
+// exactly one of them.
 func TestMosquittoShared(t *testing.T) { onStores(t, testMosquittoShared) }
 
 func testMosquittoShared(t *testing.T, start starter) {
@@ -205,7 +210,7 @@ func testMosquittoShared(t *testing.T, start starter) {
 		}
 		mosquittoPub(t, b, version, prefix(t), lines.String(), "-q", "1", "-l")
 		times, shares := map[string]int{}, make([]int, len(members))
-		testutil.Eventually(t, "all messages at both members", func() bool {
+		testutil.Eventually(t, "the members receive all messages", func() bool {
 			for i, m := range members {
 				for line, ok := m.lines.take(); ok; line, ok = m.lines.take() {
 					times[line]++
@@ -215,12 +220,12 @@ func testMosquittoShared(t *testing.T, start starter) {
 			return len(times) == messages
 		})
 		if shares[0]+shares[1] != messages || shares[0] == 0 || shares[1] == 0 {
-			t.Errorf("%d messages were shared as %v", messages, shares)
+			t.Errorf("%d messages were distributed as %v", messages, shares)
 		}
 	})
 }
 
-// The properties that mosquitto_pub can set are what mosquitto_sub prints, user properties in their order.
+// mosquitto_sub receives the properties that mosquitto_pub sets, with the user properties in order.
 func TestMosquittoProperties(t *testing.T) { onStores(t, testMosquittoProperties) }
 
 func testMosquittoProperties(t *testing.T, start starter) {

@@ -1,4 +1,4 @@
-// Drives MQTT.js clients for the end to end tests: the same protocol as paho_driver.py.
+// Drives MQTT.js clients for the end-to-end tests, using the protocol of paho_driver.py.
 'use strict'
 
 const mqtt = require('mqtt')
@@ -7,8 +7,8 @@ const readline = require('node:readline')
 const clients = new Map()
 const emit = (line) => process.stdout.write(JSON.stringify(line) + '\n')
 
-// A user property may come several times: MQTT.js wants and gives {name: [values]}, which keeps the order of the
-// values of one name only.
+// A user property name may repeat. MQTT.js represents user properties as {name: [values]}, which
+// preserves their order only within each name.
 function publishProperties (wanted) {
   if (!wanted) return undefined
   const p = {}
@@ -60,7 +60,7 @@ function connect (cmd) {
   })
   clients.set(cmd.c, c)
   let connecting = true
-  let told = 0
+  let reasonCode = 0
   c.on('connect', (connack) => {
     if (connecting) {
       const assigned = connack.properties?.assignedClientIdentifier ?? ''
@@ -70,10 +70,10 @@ function connect (cmd) {
     }
     connecting = false
   })
-  c.on('disconnect', (packet) => { told = packet.reasonCode ?? 0 })
+  c.on('disconnect', (packet) => { reasonCode = packet.reasonCode ?? 0 })
   c.on('close', () => {
-    if (!connecting) emit({ event: 'down', c: cmd.c, code: told })
-    told = 0
+    if (!connecting) emit({ event: 'down', c: cmd.c, code: reasonCode })
+    reasonCode = 0
   })
   c.on('error', (err) => {
     if (connecting) emit({ re: cmd.id, codes: [err.code ?? 0x80] })

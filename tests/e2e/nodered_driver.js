@@ -1,13 +1,14 @@
-// Drives Node-RED for the end to end tests: the protocol of paho_driver.py. Each client id has a flow of its own, which stays deployed
-// while its connection comes and goes. There is no editor and no HTTP. The argument is a directory for Node-RED's files.
+// Drives Node-RED for the end-to-end tests, using the protocol of paho_driver.py. Each client ID
+// has its own flow, which stays deployed across connections. The editor and HTTP are disabled. The
+// argument is a directory for Node-RED's files.
 'use strict'
 
 const RED = require('node-red')
 const { once } = require('node:events')
 const readline = require('node:readline')
 
-const listeners = new Map() // names of the test's clients by client id
-let deployed = Promise.resolve() // when the last flow runs
+const listeners = new Map() // names of the test's clients by client ID
+let deployed = Promise.resolve() // resolves once the most recently added flow is running
 const emit = (line) => process.stdout.write(JSON.stringify(line) + '\n')
 
 const settings = {
@@ -34,7 +35,8 @@ const settings = {
   }
 }
 
-// flow is what the editor would save: mqtt in and mqtt out on one connection, and what comes of them.
+// flow returns a flow as the editor would save it: an "mqtt in" and an "mqtt out" node that share a
+// connection, and the nodes that report their messages, completions and errors.
 function flow (clientId) {
   const id = (node) => `${clientId}-${node}`
   const call = (name, more) => ({ id: id(name), type: 'function', func: `global.get('${name}')(${more}msg)`, wires: [[]] })
@@ -53,7 +55,8 @@ function flow (clientId) {
   }
 }
 
-// connection is what the node mqtt in takes with the action connect. It takes the place of a connection that is there.
+// connection returns the broker settings for the "connect" action of the "mqtt in" node. The new
+// connection replaces any existing one.
 function connection (cmd) {
   return {
     force: true,
@@ -73,7 +76,7 @@ function connection (cmd) {
   }
 }
 
-// Client is what a flow's nodes are told from outside. Connections of the same client id have the same flow.
+// Client sends commands to the nodes of a flow. Connections with the same client ID share a flow.
 class Client {
   constructor (clientId) {
     this.id = clientId
@@ -85,7 +88,8 @@ class Client {
 
   async connect (cmd) {
     listeners.set(this.id, cmd.c)
-    deployed = deployed.then(() => this.deploy()) // one at a time: addFlow returns before the nodes run
+    // Deploy one flow at a time, because addFlow returns before the nodes are running.
+    deployed = deployed.then(() => this.deploy())
     await deployed
     this.node('in').receive({ action: 'connect', broker: connection(cmd), re: cmd.id })
   }
@@ -96,7 +100,7 @@ class Client {
     while (!this.node('in')) await once(RED.events, 'flows:started')
   }
 
-  // The node mqtt in is done before the broker has answered.
+  // The "mqtt in" node completes before the broker responds, so this waits for the SUBACK itself.
   subscribe (cmd) {
     const mqtt = this.node('broker').client
     mqtt.on('packetreceive', function answered (packet) {
@@ -117,7 +121,7 @@ class Client {
     this.node('in').receive({ action: 'disconnect', re: cmd.id })
   }
 
-  // Closes the socket without a DISCONNECT, and keeps the flow from connecting again.
+  // Closes the socket without a DISCONNECT, and prevents the flow from reconnecting.
   drop (cmd) {
     const { stream } = this.node('broker').client
     stream.once('close', () => this.disconnect(cmd))

@@ -1,7 +1,8 @@
-"""Drives Paho Python clients for the end to end tests.
+"""Drives Paho Python clients for the end-to-end tests.
 
 Reads one JSON command per line from standard input, and writes replies {"re": id, ...} and events
-{"event": ..., "c": client, ...} to standard output, one per line. driver_test.go is the other end.
+{"event": ..., "c": client, ...} to standard output, one per line. driver_test.go implements the
+other side of this protocol.
 """
 
 import base64
@@ -58,25 +59,29 @@ def received_properties(p):
 
 
 class Paho(mqtt.Client):
-    """Paho, without a defect of 2.2.0: every attempt to connect resets the exchanges that are open, and the second one forgets
-    that PUBREL is owed. The message is then published again, as a new one: to be delivered twice is what that asks for."""
+    """Paho with a workaround for a bug in 2.2.0.
+
+    Every connection attempt resets the state of the messages in flight, and the second attempt
+    forgets that a PUBREL is pending. Paho then publishes the message again as a new one, so the
+    broker correctly delivers it twice.
+    """
 
     def _messages_reconnect_reset_out(self):
-        owed = [m for m in self._out_messages.values() if m.state == mqtt.mqtt_ms_resend_pubrel]
+        pending = [m for m in self._out_messages.values() if m.state == mqtt.mqtt_ms_resend_pubrel]
         super()._messages_reconnect_reset_out()
-        for m in owed:
+        for m in pending:
             m.state = mqtt.mqtt_ms_resend_pubrel
 
 
 class Client:
-    """One Paho client; replies to commands when their acknowledgement comes."""
+    """One Paho client. It replies to a command when the broker has acknowledged it."""
 
     def __init__(self, name, cmd):
         self.name = name
         self.version = cmd["version"]
         self.lock = threading.RLock()  # guards waiting and early
-        self.waiting = {}  # mid -> command id
-        self.early = {}  # acknowledged before publish or subscribe returned
+        self.waiting = {}  # command ID by Paho message ID
+        self.early = {}  # acknowledgments that arrived before publish or subscribe returned
         self.connecting = cmd["id"]
         extra = {} if self.version == 5 else {"clean_session": cmd["clean"]}
         c = Paho(
@@ -120,8 +125,8 @@ class Client:
             emit(event="up", c=self.name, present=flags.session_present)
 
     def on_disconnect(self, _client, _userdata, flags, code, _properties):
-        told = code.value if flags.is_disconnect_packet_from_server else 0
-        emit(event="down", c=self.name, code=told)
+        reason = code.value if flags.is_disconnect_packet_from_server else 0
+        emit(event="down", c=self.name, code=reason)
 
     def on_message(self, _client, _userdata, m):
         emit(
@@ -144,7 +149,7 @@ class Client:
         emit(re=command, codes=codes)
 
     def wait(self, command, send):
-        """Replies to command when what send sent is acknowledged."""
+        """Calls send, and replies to command once the packet is acknowledged."""
         with self.lock:
             mid = send()
             if mid not in self.early:

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Payloads from nothing to 64 KiB arrive byte for byte, with every QoS.
+// Payloads from 0 bytes to 64 KiB arrive intact at every QoS.
 func TestPayloads(t *testing.T) { onStores(t, testPayloads) }
 
 func testPayloads(t *testing.T, start starter) {

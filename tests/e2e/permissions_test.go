@@ -14,7 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// A change of aclFile holds for clients that are connected. A file with a mistake changes nothing, and the log has its line.
+// Changes to aclFile apply to connected clients. An invalid file is ignored, and the log reports
+// the invalid line.
 func TestACLFileChanges(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "acl.conf")
 	write := func(text string) {
@@ -39,20 +40,21 @@ func TestACLFileChanges(t *testing.T) {
 		return ack.Code
 	}
 	if code := publish(); code != mqtt.Success {
-		t.Fatalf("allowed: %v", code)
+		t.Fatalf("an allowed publish returned %v", code)
 	}
 	write("topic readwrite a/#\ntopic\n")
-	testutil.Eventually(t, "line about the mistake", func() bool { return strings.Contains(b.Log(), "acl.conf:2: no topic filter") })
+	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), "acl.conf:2: no topic filter") })
 	if code := publish(); code != mqtt.Success {
-		t.Fatalf("after a mistake: %v", code)
+		t.Fatalf("after the file became invalid, an allowed publish returned %v", code)
 	}
 	write("topic read a/#\n")
-	testutil.Eventually(t, "end of the right", func() bool { return publish() == mqtt.NotAuthorized })
+	testutil.Eventually(t, "the permission is revoked", func() bool { return publish() == mqtt.NotAuthorized })
 	write("topic readwrite a/#\n")
-	testutil.Eventually(t, "right", func() bool { return publish() == mqtt.Success })
+	testutil.Eventually(t, "the permission is restored", func() bool { return publish() == mqtt.Success })
 }
 
-// A server decides what clients may do. What it refuses, and everything while it is away, is refused; others are served meanwhile.
+// An HTTP server authorizes client actions. An action is refused if the server denies it or is
+// unavailable. A slow authorization request does not block other clients.
 func TestHTTPPermissions(t *testing.T) {
 	asked, release := make(chan struct{}, 1), make(chan struct{})
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -87,7 +89,7 @@ func TestHTTPPermissions(t *testing.T) {
 		return ack.Code
 	}
 	if own, other := publish("pump", "pump"), publish("pump", "valve"); own != mqtt.Success || other != mqtt.NotAuthorized {
-		t.Errorf("its own topic: %v, another one: %v", own, other)
+		t.Errorf("publishing to the client's own topic returned %v, and to another topic %v", own, other)
 	}
 	slow := connectAs(t, b.TCP, &mqtt.Connect{ClientID: []byte("slow")})
 	if err := slow.Send(&mqtt.Publish{Topic: []byte("slow")}); err != nil {
@@ -95,12 +97,12 @@ func TestHTTPPermissions(t *testing.T) {
 	}
 	<-asked
 	if code := publish("valve", "valve"); code != mqtt.Success {
-		t.Errorf("while another client waits: %v", code)
+		t.Errorf("while another client waits for the server, a publish returned %v", code)
 	}
 	close(release)
 	s.Close()
 	if code := publish("pump", "pump"); code != mqtt.ImplementationSpecific {
-		t.Errorf("without the server: %v", code)
+		t.Errorf("with the server down, a publish returned %v", code)
 	}
-	testutil.Eventually(t, "line of the log", func() bool { return strings.Contains(b.Log(), `reason="the permission server cannot be asked"`) })
+	testutil.Eventually(t, "the broker logs that the server is unavailable", func() bool { return strings.Contains(b.Log(), `reason="the permission server cannot be asked"`) })
 }

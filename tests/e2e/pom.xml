@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <description>The Java clients of the end to end tests, and what their driver reads JSON with</description>
+  <description>Java clients for the end-to-end tests, and the JSON library that their driver uses</description>
   <groupId>rocketmqtt</groupId><artifactId>rocketmqtt-e2e</artifactId><version>1</version><packaging>pom</packaging>
   <dependencies>
     <dependency><groupId>com.hivemq</groupId><artifactId>hivemq-mqtt-client</artifactId><version>1.4.2</version></dependency>

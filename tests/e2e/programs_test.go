@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// programs are the clients that take long to start. One process of each serves all of TestPrograms.
+// programs returns the client libraries that are slow to start. TestPrograms uses a single process
+// for each.
 func programs() []library {
 	return []library{
 		aiomqtt(),
@@ -51,25 +52,26 @@ func javaLibrary(name string, versions ...mqtt.Version) library {
 		versions: versions,
 		open: func(t *testing.T, b *broker.Broker) func() client {
 			jars := filepath.Join(installed(t, "java", "jars.sha256"), "*")
-			// The options save half of the processor time of a process that lives so briefly.
+			// These options halve the CPU time of such a short-lived process.
 			return startDriver(t, b, exec.CommandContext(t.Context(), program(t, "java"),
 				"-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", jars, "java_driver.java", name)).client
 		},
 	}
 }
 
-// user is a program that speaks one version, with the clients that meet the outages.
+// user is one program with one MQTT version, and holds the clients that are connected during the
+// outages.
 type user struct {
 	library
 	version mqtt.Version
-	topic   string // first level of its topics, and begin of its client ids
+	topic   string // first level of its topics, and prefix of its client IDs
 	new     func() client
-	stays   client // connected all the time, and again by itself
-	dies    client // has a will, and goes down with the broker
+	stays   client // stays connected, and reconnects automatically
+	dies    client // has a will, and does not reconnect after an outage
 }
 
-// TestPrograms shows for each program: what it publishes with any QoS arrives, retained messages and wills do, and its sessions last through
-// a restart and a kill -9 of the broker.
+// TestPrograms checks for each program that messages at every QoS, retained messages and wills are
+// delivered, and that its sessions survive a restart and a kill -9 of the broker.
 func TestPrograms(t *testing.T) {
 	options := durable()
 	options.Set = []string{"willGrace=1s"}
@@ -95,16 +97,17 @@ func TestPrograms(t *testing.T) {
 			t.FailNow()
 		}
 	}
-	each("talk", (*user).talk)
-	each("stay", (*user).stay)
+	each("talk", (*user).checkDelivery)
+	each("stay", (*user).connectReconnecting)
 	for i, o := range outages() {
-		each("before-"+o.name, func(u *user, t *testing.T) { u.leave(t, i) })
+		each("before-"+o.name, func(u *user, t *testing.T) { u.beforeOutage(t, i) })
 		o.down(b)
 		for _, u := range users {
-			_ = u.dies.disconnect() // there is nobody to tell; but Node-RED would connect it again
+			// The broker is down and never sees this, but it stops Node-RED from reconnecting.
+			_ = u.dies.disconnect()
 		}
 		b.Start()
-		each("after-"+o.name, func(u *user, t *testing.T) { u.comeBack(t, i) })
+		each("after-"+o.name, func(u *user, t *testing.T) { u.afterOutage(t, i) })
 	}
 }
 
@@ -116,7 +119,7 @@ func (u *user) connect(t *testing.T, id string, o connectOptions) client {
 	return c
 }
 
-func (u *user) talk(t *testing.T) {
+func (u *user) checkDelivery(t *testing.T) {
 	topic := u.topic + "/talk"
 	sub, pub := u.connect(t, "sub", connectOptions{}), u.connect(t, "pub", connectOptions{})
 	mustSubscribe(t, sub, topic+"/#", 2)
@@ -143,44 +146,46 @@ func (u *user) talk(t *testing.T) {
 	}
 }
 
-func (u *user) stay(t *testing.T) {
-	u.stays = u.connect(t, "stays", connectOptions{keep: true, reconnect: true})
+func (u *user) connectReconnecting(t *testing.T) {
+	u.stays = u.connect(t, "stays", connectOptions{persistent: true, reconnect: true})
 	mustSubscribe(t, u.stays, u.topic+"/stays/#", 2)
 }
 
-// messages of each outage, and of each QoS, to a session whose client is away
-const whileAway = 5
+// offlineMessages is the number of messages per outage and QoS that are published to an offline
+// session.
+const offlineMessages = 5
 
-func (u *user) away() pair {
+func (u *user) offlineTopics() pair {
 	return pair{{u.topic + "/away/1", 1}, {u.topic + "/away/2", 2}}
 }
 
-// leave leaves a session behind and publishes to it, and has a client with a will connected.
-func (u *user) leave(t *testing.T, outage int) {
+// beforeOutage publishes to an offline session, and connects a client with a will.
+func (u *user) beforeOutage(t *testing.T, outage int) {
 	if outage == 0 {
-		sub := u.connect(t, "away", connectOptions{keep: true})
-		for _, one := range u.away() {
+		sub := u.connect(t, "away", connectOptions{persistent: true})
+		for _, one := range u.offlineTopics() {
 			mustSubscribe(t, sub, one.topic, one.qos)
 		}
 		mustDisconnect(t, sub)
 	}
-	u.away().publish(t, u.new(), u.version, outage*whileAway, (outage+1)*whileAway)
+	u.offlineTopics().publish(t, u.new(), u.version, outage*offlineMessages, (outage+1)*offlineMessages)
 	will := &message{Topic: u.topic + "/will", QoS: 1, Retain: true, Payload: fmt.Append(nil, outage)}
 	u.dies = u.connect(t, "dies", connectOptions{will: will})
 }
 
-func (u *user) comeBack(t *testing.T, outage int) {
-	back, sub := connectOptions{version: u.version, id: u.topic + "-away", keep: true}, u.new()
-	if got := mustConnect(t, sub, back); !u.hidesSession && got.present != back.toldPresent() {
+func (u *user) afterOutage(t *testing.T, outage int) {
+	back, sub := connectOptions{version: u.version, id: u.topic + "-away", persistent: true}, u.new()
+	if got := mustConnect(t, sub, back); !u.hidesSession && got.present != back.expectedPresent() {
 		t.Errorf("session present %t after the outage", got.present)
 	}
-	u.away().want(t, sub, outage*whileAway, (outage+1)*whileAway)
+	u.offlineTopics().want(t, sub, outage*offlineMessages, (outage+1)*offlineMessages)
 	mustDisconnect(t, sub)
 
 	pub := u.connect(t, "pub", connectOptions{})
 	mustSubscribe(t, pub, u.topic+"/will", 1)
-	for will := ""; will != fmt.Sprint(outage); { // that of the outage before is retained until then
-		will = string(pub.inbox().messages.next(t, "will of the client that went down with the broker").Payload)
+	// until the new will is published, the previous outage's will is retained
+	for will := ""; will != fmt.Sprint(outage); {
+		will = string(pub.inbox().messages.next(t, "will of the client that was connected during the outage").Payload)
 	}
 	mustPublish(t, pub, message{Topic: u.topic + "/stays/last", QoS: 2, Payload: fmt.Append(nil, outage)})
 	wantText(t, u.stays, u.topic+"/stays/last", 2, fmt.Sprint(outage))

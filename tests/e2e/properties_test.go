@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The properties of a message go from each library to each, user properties in their order.
+// Message properties are preserved between every pair of libraries, with the user properties in
+// order.
 func TestProperties(t *testing.T) { onStores(t, testProperties) }
 
 func testProperties(t *testing.T, start starter) {
@@ -64,7 +65,8 @@ func roundTrip(t *testing.T, b *broker.Broker, from, to library) {
 	}
 }
 
-// The time that a message has waited is taken off its expiry, and one that has expired is not delivered.
+// The time that a message has waited is subtracted from its expiry, and an expired message is not
+// delivered.
 func TestMessageExpiry(t *testing.T) { onStores(t, testMessageExpiry) }
 
 func testMessageExpiry(t *testing.T, start starter) {
@@ -75,9 +77,9 @@ func testMessageExpiry(t *testing.T, start starter) {
 			return
 		}
 		open, topic := l.open(t, b), prefix(t)
-		away := connectOptions{version: v, id: topic + "-sub", keep: true}
+		offline := connectOptions{version: v, id: topic + "-sub", persistent: true}
 		sub, pub := open(), open()
-		mustConnect(t, sub, away)
+		mustConnect(t, sub, offline)
 		mustSubscribe(t, sub, topic, 1)
 		mustDisconnect(t, sub)
 		mustConnect(t, pub, connectOptions{version: v, id: topic + "-pub"})
@@ -87,10 +89,10 @@ func testMessageExpiry(t *testing.T, start starter) {
 		testutil.WaitUntil(published.Add(waits))
 
 		sub = open()
-		mustConnect(t, sub, away)
+		mustConnect(t, sub, offline)
 		got := wantText(t, sub, topic, 1, "long").Props.Expiry
-		if most := uint32(expiry - waits/time.Second); got > most || got < most-uint32(testutil.Timeout/time.Second) {
-			t.Errorf("message expiry %d after %s, want %d or a little less", got, waits, most)
+		if upperBound := uint32(expiry - waits/time.Second); got > upperBound || got < upperBound-uint32(testutil.Timeout/time.Second) {
+			t.Errorf("message expiry %d after %s, want %d or a little less", got, waits, upperBound)
 		}
 	})
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// Each QoS of a publish meets each QoS of a subscription: the lower of both is delivered, once.
+// For every combination of publish QoS and subscription QoS, the message is delivered once at the
+// lower of the two.
 func TestQoSMatrix(t *testing.T) { onStores(t, testQoSMatrix) }
 
 func testQoSMatrix(t *testing.T, start starter) {
@@ -31,7 +32,7 @@ func testQoSMatrix(t *testing.T, start starter) {
 			}
 			mustDisconnect(t, c)
 			if m, ok := c.inbox().messages.take(); ok {
-				t.Errorf("one message too many: %q on %q", m.Payload, m.Topic)
+				t.Errorf("unexpected extra message %q on %q", m.Payload, m.Topic)
 			}
 		}
 	})

@@ -20,17 +20,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The commands of README.md's Start section work as they stand there, and the first message is printed as it says.
-// The ports and the data directory come from the environment.
+// The quick start commands in README.md work as written, and print the message that the README says
+// they do. The test overrides the ports and the data directory through the environment.
 func TestReadme(t *testing.T) {
-	doc := readStart(t)
+	doc := readQuickStart(t)
 	root, err := broker.Root()
 	if err != nil {
 		t.Fatal(err)
 	}
 	tcp, ws := porttest.Addr(t), porttest.Addr(t)
 	program := []string{broker.ReleaseEnv, "GOFLAGS=" + broker.ReleaseFlag}
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/rocketmqtt") // a busy machine takes minutes for what go run compiles
+	// Warm the build cache, because compiling for go run can take minutes on a busy machine.
+	build := exec.CommandContext(t.Context(), "go", "build", "-o", os.DevNull, "./cmd/rocketmqtt")
 	build.Dir, build.Env = root, append(os.Environ(), program...)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -41,15 +42,15 @@ func TestReadme(t *testing.T) {
 		"ROCKETMQTT_MQTT_PORT=" + tcpPort, "ROCKETMQTT_MQTT_WS_PORT=" + wsPort, "ROCKETMQTT_EXPORTER_PORT=off", "ROCKETMQTT_CONSOLE_PORT=off", "ROCKETMQTT_DATA_DIR=" + t.TempDir(),
 	})
 	serve := startShell(t, doc.serve, root, env...)
-	testutil.Eventually(t, "msg=ready of "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
+	testutil.Eventually(t, "msg=ready from "+doc.serve, func() bool { return strings.Contains(serve.String(), "msg=ready") })
 	client := startShell(t, doc.client, root, env...)
 	testutil.Eventually(t, fmt.Sprintf("%q printed", doc.printed), func() bool { return strings.Contains(client.String(), doc.printed+"\n") })
 }
 
-type start struct{ serve, client, printed string }
+type quickStart struct{ serve, client, printed string }
 
-// readStart takes the commands out of README.md.
-func readStart(t *testing.T) start {
+// readQuickStart extracts the commands and their expected output from README.md.
+func readQuickStart(t *testing.T) quickStart {
 	t.Helper()
 	root, err := broker.Root()
 	if err != nil {
@@ -62,12 +63,12 @@ func readStart(t *testing.T) start {
 	shape := regexp.MustCompile("(?s)<!-- serve -->\n```sh\n([^`]+)\n```\n.*?```sh\n([^`]+ pub [^`]+ sub [^`]+)\n```\n+`([^`]+)` is printed")
 	m := shape.FindSubmatch(readme)
 	if m == nil {
-		t.Fatalf("README.md has no serve command followed by pub, sub and what is printed: %s", shape)
+		t.Fatalf("README.md has no serve command followed by pub and sub commands and their output: %s", shape)
 	}
-	return start{string(m[1]), string(m[2]), string(m[3])}
+	return quickStart{string(m[1]), string(m[2]), string(m[3])}
 }
 
-// output is what a command has printed so far.
+// output collects the output of a command.
 type output struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -85,7 +86,7 @@ func (o *output) String() string {
 	return o.buf.String()
 }
 
-// startShell runs script, in a process group of its own, until the test ends.
+// startShell runs script in its own process group until the test ends.
 func startShell(t *testing.T, script, dir string, env ...string) *output {
 	t.Helper()
 	out := new(output)
@@ -98,7 +99,7 @@ func startShell(t *testing.T, script, dir string, env ...string) *output {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) // what the shell started too
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) // signal the shell's children too
 		gone := make(chan struct{})
 		go func() {
 			defer close(gone)
@@ -109,7 +110,7 @@ func startShell(t *testing.T, script, dir string, env ...string) *output {
 		case <-time.After(testutil.Timeout):
 			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
 			<-gone
-			t.Errorf("%q does not stop", script)
+			t.Errorf("%q did not stop", script)
 		}
 		if t.Failed() {
 			t.Logf("output of %q:\n%s", script, out)

@@ -16,40 +16,41 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// scramHandler answers challenges as Paho for Go has programs do it.
+// scramHandler responds to SCRAM challenges through the AuthHandler interface of Paho for Go.
 type scramHandler struct {
-	t    *testing.T
-	talk *scram.ClientConversation
+	t            *testing.T
+	conversation *scram.ClientConversation
 }
 
-// begin starts a login and returns its first message.
+// begin starts an authentication exchange and returns its first message.
 func (h *scramHandler) begin(user, password string) []byte {
 	h.t.Helper()
 	c, err := scram.SHA256.NewClient(user, password, "")
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	h.talk = c.NewConversation()
+	h.conversation = c.NewConversation()
 	return h.step(nil)
 }
 
-func (h *scramHandler) step(heard []byte) []byte {
-	say, err := h.talk.Step(string(heard))
+func (h *scramHandler) step(challenge []byte) []byte {
+	reply, err := h.conversation.Step(string(challenge))
 	if err != nil {
 		h.t.Error(err)
 	}
-	return []byte(say)
+	return []byte(reply)
 }
 
-// Authenticate answers a challenge.
+// Authenticate responds to a challenge.
 func (h *scramHandler) Authenticate(a *paho.Auth) *paho.Auth {
 	return &paho.Auth{ReasonCode: byte(mqtt.ContinueAuthentication), Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.step(a.Properties.AuthData)}}
 }
 
-// Authenticated has nothing to do.
+// Authenticated does nothing.
 func (h *scramHandler) Authenticated() {}
 
-// A program with Paho for Go logs in by SCRAM-SHA-256 and again while it is connected, as a user that rocketmqtt passwd --scram has made.
+// A Paho for Go client authenticates with SCRAM-SHA-256, and re-authenticates while connected. Its
+// password entry has the format of "rocketmqtt passwd --scram".
 func TestPahoSCRAM(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "passwords")
 	hash, err := auth.HashScram("s3cret", 4096)
@@ -76,18 +77,18 @@ func TestPahoSCRAM(t *testing.T) {
 		if want != 0 {
 			continue
 		}
-		if h.step(ack.Properties.AuthData); !h.talk.Valid() {
+		if h.step(ack.Properties.AuthData); !h.conversation.Valid() {
 			t.Error("the broker has not proved that it knows the password")
 		}
 		again, err := c.Authenticate(ctx, &paho.Auth{ReasonCode: byte(mqtt.ReAuthenticate), Properties: &paho.AuthProperties{AuthMethod: auth.ScramSHA256, AuthData: h.begin("alice", "s3cret")}})
 		if err != nil || !again.Success {
-			t.Errorf("logging in again: %+v, %v", again, err)
+			t.Errorf("re-authentication failed: %+v, %v", again, err)
 		}
 		if err := c.Disconnect(&paho.Disconnect{}); err != nil {
 			t.Error(err)
 		}
 	}
-	if ok, said := canPublish(t, b, "mqttv311", "-u", "alice", "-P", "s3cret"); !ok {
-		t.Errorf("with the password itself: %s", said)
+	if ok, printed := canPublish(t, b, "mqttv311", "-u", "alice", "-P", "s3cret"); !ok {
+		t.Errorf("cannot connect with the plain password: %s", printed)
 	}
 }

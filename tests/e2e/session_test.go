@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The two ways in which a broker goes down and comes back.
+// outage is a way of taking the broker down, either a graceful stop or a kill.
 type outage struct {
 	name string
 	down func(*broker.Broker)
@@ -19,13 +19,14 @@ func outages() []outage {
 	return []outage{{"restart", (*broker.Broker).Stop}, {"kill", (*broker.Broker).Kill}}
 }
 
-// mosquitto writes its sessions when it stops; to be compared after a kill it must write them at each change.
+// durable returns options that make mosquitto save its sessions on every change. By default it
+// saves them on shutdown, so it could not be compared after a kill.
 func durable() broker.Options {
 	return broker.Options{Conf: []string{"log_type error", "autosave_on_changes true", "autosave_interval 1"}}
 }
 
-// What was published to a session while its client was away waits for it through a restart and a kill -9, in order,
-// once, and the subscriptions are still there.
+// Messages published to an offline session survive a restart and a kill -9, and are delivered once
+// and in order. The subscriptions survive too.
 func TestOfflineSession(t *testing.T) { onStores(t, testOfflineSession) }
 
 func testOfflineSession(t *testing.T, start starter) {
@@ -34,9 +35,9 @@ func testOfflineSession(t *testing.T, start starter) {
 			forEach(t, func(t *testing.T, l library, v mqtt.Version) {
 				b := start(t, durable())
 				open := l.open(t, b)
-				away := connectOptions{version: v, id: prefix(t) + "-away", keep: true}
+				offline := connectOptions{version: v, id: prefix(t) + "-away", persistent: true}
 				sub := open()
-				if got := mustConnect(t, sub, away); got.present {
+				if got := mustConnect(t, sub, offline); got.present {
 					t.Error("a session is present before the first connection")
 				}
 				one, two := prefix(t)+"-one", prefix(t)+"-two"
@@ -50,7 +51,7 @@ func testOfflineSession(t *testing.T, start starter) {
 				b.Start()
 
 				sub = open()
-				if got := mustConnect(t, sub, away); got.present != away.toldPresent() {
+				if got := mustConnect(t, sub, offline); got.present != offline.expectedPresent() {
 					t.Errorf("session present %t after the outage", got.present)
 				}
 				both.want(t, sub, 0, 5)
@@ -58,9 +59,9 @@ func testOfflineSession(t *testing.T, start starter) {
 				both.want(t, sub, 5, 6)
 				mustDisconnect(t, sub)
 				if m, ok := sub.inbox().messages.take(); ok {
-					t.Errorf("one message too many: %q on %q", m.Payload, m.Topic)
+					t.Errorf("unexpected extra message %q on %q", m.Payload, m.Topic)
 				}
-				cleanStartEnds(t, open, away)
+				checkCleanStart(t, open, offline)
 			})
 		})
 	}
@@ -72,7 +73,7 @@ type pair [2]struct {
 	qos   byte
 }
 
-// publish publishes the numbers from first to end-1 on both.
+// publish publishes the numbers from first to end-1 on both topics.
 func (p pair) publish(t *testing.T, pub client, v mqtt.Version, first, end int) {
 	t.Helper()
 	mustConnect(t, pub, connectOptions{version: v, id: prefix(t) + "-publisher"})
@@ -84,7 +85,7 @@ func (p pair) publish(t *testing.T, pub client, v mqtt.Version, first, end int) 
 	mustDisconnect(t, pub)
 }
 
-// want takes them, those of each topic in order.
+// want receives the numbers from first to end-1, in order within each topic.
 func (p pair) want(t *testing.T, sub client, first, end int) {
 	t.Helper()
 	next, qos := map[string]int{}, map[string]byte{}
@@ -92,7 +93,7 @@ func (p pair) want(t *testing.T, sub client, first, end int) {
 		next[one.topic], qos[one.topic] = first, one.qos
 	}
 	for range len(p) * (end - first) {
-		m := sub.inbox().messages.next(t, fmt.Sprintf("message; next are %v", next))
+		m := sub.inbox().messages.next(t, fmt.Sprintf("message (expected next: %v)", next))
 		if want := fmt.Sprint(next[m.Topic]); string(m.Payload) != want || m.QoS != qos[m.Topic] {
 			t.Fatalf("got %q on %s with QoS %d, want %q with QoS %d", m.Payload, m.Topic, m.QoS, want, qos[m.Topic])
 		}
@@ -100,22 +101,22 @@ func (p pair) want(t *testing.T, sub client, first, end int) {
 	}
 }
 
-// cleanStartEnds shows that a clean start ends the session.
-func cleanStartEnds(t *testing.T, open func() client, o connectOptions) {
+// checkCleanStart checks that a clean start discards the session.
+func checkCleanStart(t *testing.T, open func() client, o connectOptions) {
 	t.Helper()
 	clean := o
-	clean.keep = false
+	clean.persistent = false
 	for _, o := range []connectOptions{clean, o} {
 		c := open()
 		if got := mustConnect(t, c, o); got.present {
-			t.Errorf("keep %t: a session is present after a clean start", o.keep)
+			t.Errorf("persistent %t: a session is present after a clean start", o.persistent)
 		}
 		mustDisconnect(t, c)
 	}
 }
 
-// A publisher and a subscriber that connect again by themselves get through a restart and a kill -9 in the middle:
-// everything arrives in order, and with QoS 2 once.
+// A publisher and a subscriber that reconnect automatically survive a restart and a kill -9 in the
+// middle of a stream. All messages arrive in order, and QoS 2 messages arrive exactly once.
 func TestReconnect(t *testing.T) { onStores(t, testReconnect) }
 
 func testReconnect(t *testing.T, start starter) {
@@ -125,11 +126,13 @@ func testReconnect(t *testing.T, start starter) {
 				b := start(t, durable())
 				open := l.open(t, b)
 				pub, sub := open(), open()
-				stays := connectOptions{version: v, id: prefix(t) + "-sub", keep: true, reconnect: true}
-				mustConnect(t, pub, connectOptions{version: v, id: prefix(t) + "-pub", keep: true, reconnect: true})
+				stays := connectOptions{version: v, id: prefix(t) + "-sub", persistent: true, reconnect: true}
+				mustConnect(t, pub, connectOptions{version: v, id: prefix(t) + "-pub", persistent: true, reconnect: true})
 				mustConnect(t, sub, stays)
 				filter := prefix(t) + "/#"
-				if l.name == "autopaho" { // one library is enough: for "#" a node follows the topics of all tests on this RocketMQ
+				// Only one library uses "#", because it makes the node consume the topics of all
+				// tests on the shared RocketMQ cluster.
+				if l.name == "autopaho" {
 					filter = "#"
 				}
 				mustSubscribe(t, sub, filter, 2)
@@ -147,7 +150,7 @@ func testReconnect(t *testing.T, start starter) {
 				if err := <-failed; err != nil {
 					t.Fatal(err)
 				}
-				if up := sub.inbox().ups.next(t, "reconnection"); up.present != stays.toldPresent() {
+				if up := sub.inbox().ups.next(t, "reconnection"); up.present != stays.expectedPresent() {
 					t.Errorf("session present %t for the subscriber after the outage", up.present)
 				}
 				wantAll(t, sub, prefix(t), total)
@@ -156,14 +159,17 @@ func testReconnect(t *testing.T, start starter) {
 	}
 }
 
-// publishAll publishes the numbers up to total below a first level, QoS 1 and QoS 2 by turns, and tells each one's acknowledgement.
+// publishAll publishes the numbers from 0 to total-1 under a first-level topic, alternating between
+// QoS 1 and QoS 2. It sends each number to progress once it is acknowledged.
 func publishAll(pub client, first string, total int, progress chan<- int) error {
 	defer close(progress)
 	for i := range total {
 		qos := byte(1 + i%2)
 		m := message{Topic: fmt.Sprintf("%s/%d", first, qos), QoS: qos, Payload: fmt.Append(nil, i)}
 		code, err := pub.publish(m)
-		if qos == 2 && mqtt.ReasonCode(code) == mqtt.PacketIDNotFound { // the broker ended the exchange just before the outage: PUBCOMP to the PUBREL that is sent again
+		// The broker completed the handshake just before the outage, so it does not know the packet
+		// ID of the retransmitted PUBREL.
+		if qos == 2 && mqtt.ReasonCode(code) == mqtt.PacketIDNotFound {
 			code = 0
 		}
 		if err != nil {
@@ -177,12 +183,14 @@ func publishAll(pub client, first string, total int, progress chan<- int) error 
 	return nil
 }
 
-// wantAll takes them; what is below other first levels belongs to other brokers on the same RocketMQ.
+// wantAll receives the messages of publishAll. It skips messages under other first-level topics,
+// which come from other tests on the same RocketMQ cluster.
 func wantAll(t *testing.T, sub client, first string, total int) {
 	t.Helper()
-	highest := map[byte]int{1: -2, 2: -1} // of the numbers seen; each QoS has every second one
+	// highest number seen per QoS; each QoS gets every second number
+	highest := map[byte]int{1: -2, 2: -1}
 	for highest[1] < total-2 || highest[2] < total-1 {
-		m := sub.inbox().messages.next(t, fmt.Sprintf("message; highest of each QoS so far: %v", highest))
+		m := sub.inbox().messages.next(t, fmt.Sprintf("message (highest so far per QoS: %v)", highest))
 		if !strings.HasPrefix(m.Topic, first+"/") {
 			continue
 		}
@@ -194,10 +202,10 @@ func wantAll(t *testing.T, sub client, first string, total int) {
 		case n == highest[m.QoS]+2:
 			highest[m.QoS] = n
 		case n > highest[m.QoS]:
-			t.Errorf("QoS %d: %d came after %d", m.QoS, n, highest[m.QoS])
+			t.Errorf("QoS %d: %d arrived after %d", m.QoS, n, highest[m.QoS])
 			highest[m.QoS] = n
 		case m.QoS == 2:
-			t.Errorf("QoS 2: %d came again", n)
+			t.Errorf("QoS 2: %d arrived twice", n)
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-// The members of a shared subscription get each message once between them, all of them a part; a subscriber outside
-// of the group gets every message.
+// Each message goes to exactly one member of a shared subscription group, and every member gets
+// some. A subscriber outside the group gets every message.
 func TestSharedSubscription(t *testing.T) { onStores(t, testSharedSubscription) }
 
 func testSharedSubscription(t *testing.T, start starter) {
@@ -34,7 +34,7 @@ func testSharedSubscription(t *testing.T, start starter) {
 			mustPublish(t, outside, message{Topic: fmt.Sprintf("%s/%d", topic, i%7), QoS: 1, Payload: fmt.Append(nil, i)})
 		}
 		for range messages {
-			outside.inbox().messages.next(t, "message outside of the group")
+			outside.inbox().messages.next(t, "message for the subscriber outside the group")
 		}
 		wantShared(t, group, messages)
 	})
@@ -44,7 +44,7 @@ func wantShared(t *testing.T, group []client, messages int) {
 	t.Helper()
 	times := map[string]int{}
 	share := make([]int, len(group))
-	testutil.Eventually(t, "all messages in the group", func() bool {
+	testutil.Eventually(t, "the group receives all messages", func() bool {
 		for i, c := range group {
 			for m, ok := c.inbox().messages.take(); ok; m, ok = c.inbox().messages.take() {
 				times[string(m.Payload)]++

@@ -8,7 +8,8 @@ import (
 	"testing"
 )
 
-// program is the path of a program that tests/install gets; without it the test fails.
+// program returns the path of a program that tests/install provides. It fails the test if the
+// program is missing.
 func program(t *testing.T, name string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
@@ -18,7 +19,8 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// installed is the directory of a client that tests/install gets, of the version that the lock file names now; without it the test fails.
+// installed returns the directory of a client library that tests/install provides. It fails the
+// test if the library is missing or was installed from a different version of the lock file.
 func installed(t *testing.T, client, lock string) string {
 	t.Helper()
 	dir, err := filepath.Abs(filepath.Join(".tools", client))
@@ -31,7 +33,7 @@ func installed(t *testing.T, client, lock string) string {
 	}
 	have, err := os.ReadFile(filepath.Join(dir, "installed-from"))
 	if err != nil || !bytes.Equal(have, want) {
-		t.Fatalf("%s is not there as %s names it (%v); get it with: make tools-long", dir, lock, err)
+		t.Fatalf("%s is missing or does not match %s (%v); get it with: make tools-long", dir, lock, err)
 	}
 	return dir
 }
