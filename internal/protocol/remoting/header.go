@@ -130,7 +130,7 @@ func unmarshalHeader(b []byte) (header, error) {
 	if err := json.Unmarshal(b, &j); err != nil {
 		return header{}, fmt.Errorf("%w: %w", errHeader, err)
 	}
-	h := header{code: j.Code, opaque: j.Opaque, flag: j.Flag, ext: pairs(j.ExtFields)}
+	h := header{code: j.Code, version: j.Version, opaque: j.Opaque, flag: j.Flag, ext: pairs(j.ExtFields)}
 	if j.Remark != nil {
 		h.remark = *j.Remark
 	}
