@@ -453,7 +453,11 @@ func (c *Changelog) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, 
 	// This node cannot validate the group's records yet (legacy_guess.go), so the caller must retry
 	// later.
 	if _, isGroup := shareFilter(ch.key); isGroup && !valid && f.base == ch.head.last {
-		c.failChanges(f.items, fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrAway), e)
+		err := fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrAway)
+		for i := range f.items {
+			c.untrackPending(ch.q, &f.items[i])
+			e.call(func() { f.items[i].notifyCaller(err) })
+		}
 		return
 	}
 	// another node's record came first, but this node may still write
@@ -478,14 +482,6 @@ func (c *Changelog) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, 
 	}
 	if valid && ended && (ch.role == roleOwner || ch.role == roleHandingOff) {
 		ch.role = roleOutsider
-	}
-}
-
-// failChanges completes the given changes with err.
-func (c *Changelog) failChanges(items []queuedChange, err error, e *effects) {
-	for i := range items {
-		c.pendingBytes -= int64(len(items[i].body))
-		e.call(func() { items[i].notifyCaller(err) })
 	}
 }
 

@@ -38,6 +38,7 @@ func (s *sim) heal() {
 	s.calm(2*time.Second, true)
 	s.checkAllConnect()
 	s.checkUnitsAssigned()
+	s.checkCheckpointsAdvance()
 	s.checkAgreement()
 	s.checkFreshNode()
 	switch s.rng.IntN(4) {
@@ -242,6 +243,7 @@ func (s *sim) fillDisk() {
 	s.calm(2*time.Second, true)
 	s.awaitServing()
 	s.checkAllConnect()
+	s.noteTombstones()
 	for _, n := range s.nodes {
 		n.renew(0)
 	}
@@ -364,4 +366,15 @@ func (s *sim) describeClient(n *simNode, c *simClient) string {
 	}
 	sess.Will = nil
 	return fmt.Sprintf("%+v %+v %+v", h, sess, will)
+}
+
+// checkCheckpointsAdvance checks that no finished change still delays a node's checkpoint.
+func (s *sim) checkCheckpointsAdvance() {
+	for _, n := range s.nodes {
+		for q := range simQueues {
+			if pending := n.c.local[q].checkpoint.pending; n.c.pendingBytes == 0 && pending != [2]int{} {
+				s.failf("node %d has no pending changes, but the checkpoint of queue %d waits for %v", n.slot, q, pending)
+			}
+		}
+	}
 }

@@ -257,6 +257,7 @@ func (s *sim) trim() {
 	s.count.trimmed++
 	for range 3 {
 		s.drain()
+		s.noteTombstones()
 		for _, n := range s.nodes {
 			n.renew(simRetention / 2)
 		}
@@ -274,7 +275,9 @@ func (s *sim) trim() {
 // noteTombstones records which keys are tombstones. If a node that starts later revives such a key,
 // the key has no state record until the next Renew.
 func (s *sim) noteTombstones() {
-	s.tombstones = map[string]int64{}
+	if s.tombstones == nil {
+		s.tombstones = map[string]int64{}
+	}
 	err := kv.Each(s.nodes[0].c.db, []byte{keyHead}, func(dbKey, value []byte) error {
 		var h head
 		err := h.decode(value)

@@ -312,6 +312,8 @@ func (s *sim) compare(n *simNode, q int) {
 		n.seen[q] = int64(binary.BigEndian.Uint64(note))
 		if gone, lost := s.log[q].isGone(next, n.seen[q]); gone {
 			s.rebuild(n, q, lost, false)
+		} else if !n.legacy && next > 0 && next == s.log[q].first && next < s.log[q].end() {
+			s.rebuild(n, q, 0, false) // the record that the note describes has been trimmed
 		}
 	// without a note, there is no way to tell whether this is the same log
 	case next > 0 && next >= s.log[q].first:

@@ -241,7 +241,7 @@ func (s *sim) willsAtRecord(q int, r *record) {
 		s.noteWithdrawals(r)
 	case kindTake:
 		for _, w := range s.client(r.key).wills {
-			w.unanswered = w.unanswered || !w.nodeIDs[r.node]
+			w.unanswered = w.unanswered || !w.nodeIDs[r.node] || w.restoredBy != 0 && w.restoredBy != r.node
 		}
 	case kindFence:
 		node := binary.BigEndian.Uint64([]byte(r.key))
