@@ -8,10 +8,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/chart"
 )
 
-// chartsDir is where the charts are, beside RESULTS.md.
+// chartsDir is the directory for the charts, relative to RESULTS.md.
 const chartsDir = "charts"
 
-// group is scenarios that are shown in one chart.
+// group is a set of scenarios that share a chart.
 type group struct {
 	file      string
 	title     string
@@ -22,25 +22,25 @@ type group struct {
 
 func groups() []group {
 	return []group{
-		{"qos0.svg", "QoS 0: the more, the better", perSecond.name, value, []string{"qos0-1to1", "qos0-4to4", "fanout", "fanin-qos0", "filters", "retained"}},
-		{"qos1.svg", "QoS 1 and 2: the more, the better", perSecond.name, value, []string{"qos1-1to1", "qos1-4to4", "fanin-qos1", "qos2-1to1", "qos2-4to4", "offline"}},
-		{"tail.svg", "99th percentile of delivery: the less, the better", micros.name, quantile(latencyOf, 0.99), []string{"rate-qos0", "rate-qos1"}},
-		{"cost.svg", "Processor time of a message at that rate: the less, the better", micros.name, perMsg, []string{"rate-qos0", "rate-qos1"}},
-		{"connects.svg", "Connections and subscriptions: the more, the better", "a second", value, []string{"storm", "subscribe"}},
-		{"memory.svg", "Memory for each: the less, the better", kib.name, value, []string{"idle", "kept"}},
+		{"qos0.svg", "QoS 0 throughput (higher is better)", perSecond.name, value, []string{"qos0-1to1", "qos0-4to4", "fanout", "fanin-qos0", "filters", "retained"}},
+		{"qos1.svg", "QoS 1 and 2 throughput (higher is better)", perSecond.name, value, []string{"qos1-1to1", "qos1-4to4", "fanin-qos1", "qos2-1to1", "qos2-4to4", "offline"}},
+		{"tail.svg", "99th percentile delivery latency (lower is better)", micros.name, quantile(latencyOf, 0.99), []string{"rate-qos0", "rate-qos1"}},
+		{"cost.svg", "CPU time per message at a fixed rate (lower is better)", micros.name, perMsg, []string{"rate-qos0", "rate-qos1"}},
+		{"connects.svg", "Connect and subscribe rates (higher is better)", "per second", value, []string{"storm", "subscribe"}},
+		{"memory.svg", "Memory per connection and per retained message (lower is better)", kib.name, value, []string{"idle", "kept"}},
 	}
 }
 
-// shown are the scenarios of a group that were measured.
-func (t *table) shown(g group) []scenario {
+// measuredScenarios returns the scenarios of g that have results.
+func (t *table) measuredScenarios(g group) []scenario {
 	return slices.DeleteFunc(slices.Clone(t.scenarios), func(s scenario) bool { return !slices.Contains(g.scenarios, s.name) || len(t.outcomes[s.name]) == 0 })
 }
 
-// charts draws the groups of which something was measured.
+// charts draws a chart for each group that has results, and returns them by file name.
 func (t *table) charts() (map[string][]byte, error) {
 	all := map[string][]byte{}
 	for _, g := range groups() {
-		scenarios := t.shown(g)
+		scenarios := t.measuredScenarios(g)
 		if len(scenarios) == 0 {
 			continue
 		}
@@ -52,10 +52,12 @@ func (t *table) charts() (map[string][]byte, error) {
 			row := chart.Series{Name: k.Name, Color: i}
 			for _, s := range scenarios {
 				rounds := t.outcomes[s.name][k.Name]
-				if slices.ContainsFunc(rounds, func(o *outcome) bool { return o.short }) { // its delay grows with the length of the run, and would dwarf the other bars
+				// A broker that misses the rate gets no bar. Its latency grows with the length of
+				// the run and would dwarf the other bars.
+				if slices.ContainsFunc(rounds, func(o *outcome) bool { return o.missedRate }) {
 					rounds = nil
 				}
-				row.Values = append(row.Values, of(rounds, g.figure).Median)
+				row.Values = append(row.Values, summarize(rounds, g.figure).Median)
 			}
 			if slices.Max(row.Values) > 0 {
 				bars.Series = append(bars.Series, row)
@@ -70,10 +72,10 @@ func (t *table) charts() (map[string][]byte, error) {
 	return all, nil
 }
 
-func showCharts(b *strings.Builder, t *table) {
+func writeChartLinks(b *strings.Builder, t *table) {
 	b.WriteString("\n")
 	for _, g := range groups() {
-		if len(t.shown(g)) > 0 {
+		if len(t.measuredScenarios(g)) > 0 {
 			fmt.Fprintf(b, "![%s](%s/%s)\n", g.title, chartsDir, g.file)
 		}
 	}

@@ -10,33 +10,36 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// The sizes of the scenarios of CONNECT.
+// Sizes of the CONNECT scenarios.
 const (
-	stormClients   = 5_000
-	loneClients    = 10_000           // at most, what the descriptors allow; a fast broker has thousands in the warm-up
-	resumedClients = 2_500            // at most, that come back one after the other
-	loneUnder      = 64               // under way when the sessions are made that are resumed
-	connectTime    = 20 * time.Second // without any CONNACK, then those who wait are given up
+	stormClients = 5_000
+	// Upper bound, set by the limit on open files. A fast broker accepts thousands during the
+	// warm-up alone.
+	sequentialClients = 10_000
+	resumedClients    = 2_500 // upper bound on resumed sessions
+	setupConcurrency  = 64    // concurrent CONNECTs while creating sessions
+	// Waiting clients give up if no CONNACK arrives for this long.
+	connectTimeout = 20 * time.Second
 )
 
 var (
 	connectsPerSecond = unit{name: "connects/s"}
 
-	connectAbout = fmt.Sprintf("CONNECT with clean session 0, one after the other, %d at most with the warm-up; who is connected stays. ", loneClients) + connackTimes + " Median."
-	stormAbout   = fmt.Sprintf("%d clients connect, as fast as the generator can begin their connections. ", stormClients) + connackTimes + " The figure counts until the last one."
+	connectAbout = fmt.Sprintf("Clients connect one at a time with Clean Session 0 and stay connected, up to %d including the warm-up. ", sequentialClients) + connackTimes + " The result is its median."
+	stormAbout   = fmt.Sprintf("%d clients connect as fast as the generator can open connections. ", stormClients) + connackTimes + " The rate is measured up to the last CONNACK."
 )
 
-const connackTimes = "The times of *ack* are from the first packet of TCP to CONNACK."
+const connackTimes = "The *ack* latency runs from the first TCP packet to CONNACK."
 
 func connectScenarios() []scenario {
 	return []scenario{
 		{
-			name: "connect", title: "A lone CONNECT of a new persistent session", unit: micros, durable: true, latency: true,
-			about: connectAbout, run: func(b *bench, p *peer.Process) (*outcome, error) { return b.loneConnects(b.meter(p), p, false) },
+			name: "connect", title: "Sequential CONNECTs, new persistent sessions", unit: micros, durable: true, latency: true,
+			about: connectAbout, run: func(b *bench, p *peer.Process) (*outcome, error) { return b.sequentialConnects(b.meter(p), p, false) },
 		},
 		{
-			name: "storm", title: "5,000 CONNECTs of persistent sessions at once", unit: connectsPerSecond, durable: true, latency: true,
-			about: stormAbout + " When a broker's queue of connections is full, as mosquitto's of 100 is, the clients' kernels try again after a second.",
+			name: "storm", title: "5,000 concurrent CONNECTs, persistent sessions", unit: connectsPerSecond, durable: true, latency: true,
+			about: stormAbout + " If a broker's listen backlog is full (mosquitto's holds 100 connections), the client's kernel retries after one second.",
 			run: func(b *bench, p *peer.Process) (*outcome, error) {
 				return b.storm(b.meter(p), load.Connects{Addr: p.Addr, Clients: b.stormIDs()})
 			},
@@ -44,10 +47,10 @@ func connectScenarios() []scenario {
 	}
 }
 
-// meter reads what a broker uses.
+// meter returns a meter for the resource usage of p.
 func (b *bench) meter(p *peer.Process) *meter { return &meter{brokers: []int{p.PID()}} }
 
-// clientIDs are n of which no broker has heard.
+// clientIDs returns n client IDs that no broker has seen yet.
 func clientIDs(n int) []string {
 	mark := rand.Uint32()
 	all := make([]string, n)
@@ -59,18 +62,19 @@ func clientIDs(n int) []string {
 
 func (b *bench) stormIDs() []string { return clientIDs(b.size(stormClients)) }
 
-// loneConnects has persistent clients connect one after the other, for the usual time; resumed: they have sessions.
-func (b *bench) loneConnects(m *meter, p *peer.Process, resumed bool) (*outcome, error) {
-	s := load.Connects{Addr: p.Addr, Clients: clientIDs(loneClients), Under: loneUnder, Patience: connectTime}
+// sequentialConnects connects clients with persistent sessions one at a time, for the default
+// measurement time. If resumed is true, it creates their sessions first.
+func (b *bench) sequentialConnects(m *meter, p *peer.Process, resumed bool) (*outcome, error) {
+	s := load.Connects{Addr: p.Addr, Clients: clientIDs(sequentialClients), Under: setupConcurrency, Patience: connectTimeout}
 	if resumed {
 		s.Clients = s.Clients[:resumedClients]
 		r, err := load.Connect(s)
 		if err != nil {
-			return nil, fmt.Errorf("make sessions: %w", err)
+			return nil, fmt.Errorf("create sessions: %w", err)
 		}
 		r.Disconnect()
 		if !r.None() {
-			return nil, fmt.Errorf("make sessions: %+v", r.Faults)
+			return nil, fmt.Errorf("create sessions: %+v", r.Faults)
 		}
 		s.Present = true
 	}
@@ -82,15 +86,15 @@ func (b *bench) loneConnects(m *meter, p *peer.Process, resumed bool) (*outcome,
 	return o, err
 }
 
-// storm has clients connect all at once.
+// storm connects all clients at once.
 func (b *bench) storm(m *meter, s load.Connects) (*outcome, error) {
-	s.Under, s.Patience = len(s.Clients), connectTime
+	s.Under, s.Patience = len(s.Clients), connectTimeout
 	return b.connect(m, s, (*load.Connected).Close)
 }
 
-// connect has clients connect and reads what it costs; end ends their connections.
+// connect connects the clients of s and measures the cost. It calls end to close their connections.
 func (b *bench) connect(m *meter, s load.Connects, end func(*load.Connected)) (*outcome, error) {
-	s.Edge = m.edge
+	s.Edge = m.record
 	r, err := load.Connect(s)
 	if r != nil {
 		defer end(r)
@@ -99,7 +103,7 @@ func (b *bench) connect(m *meter, s load.Connects, end func(*load.Connected)) (*
 		return nil, err
 	}
 	if r.Done == 0 {
-		return nil, fmt.Errorf("nobody is connected after %s: %+v", r.Elapsed, r.Faults)
+		return nil, fmt.Errorf("no client connected within %s: %+v", r.Elapsed, r.Faults)
 	}
 	o := m.outcome(r.Done, r.Elapsed)
 	o.faults, o.ack = r.Faults, r.Time

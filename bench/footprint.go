@@ -10,53 +10,55 @@ import (
 )
 
 const (
-	subscribed   = 10_000  // filters that a client subscribes to
-	keptRetained = 100_000 // retained messages whose memory is measured
+	subscribeFilters  = 10_000  // filters per client in the SUBSCRIBE scenario
+	footprintRetained = 100_000 // retained messages in the memory scenario
 )
 
 var (
 	filtersPerSecond = unit{name: "filters/s"}
-	mib              = unit{name: "MiB", smaller: true}
+	mib              = unit{name: "MiB", lowerIsBetter: true}
 )
 
-// footprintScenarios are what a broker takes that has little to do.
+// footprintScenarios returns the scenarios that measure the resource usage of a lightly loaded
+// broker.
 func footprintScenarios() []scenario {
 	return []scenario{
 		{
-			name: "idle", title: "Idle memory", unit: kib, run: idleRun,
-			about: fmt.Sprintf("Resident memory per connection, %d idle connections with one subscription each.", idleConns),
+			name: "idle", title: "Memory per idle connection", unit: kib, run: idleRun,
+			about: fmt.Sprintf("Resident memory per connection, measured with %d idle connections that have one subscription each.", idleConns),
 		},
 		{
-			name: "start", title: "Memory after the start", unit: mib, run: startRun,
-			about: "Resident memory of a broker to which nobody has connected.",
+			name: "start", title: "Memory after startup", unit: mib, run: startRun,
+			about: "Resident memory of the broker before any client connects.",
 		},
 		{
-			name: "kept", title: "Memory of a retained message", unit: kib, run: keptRun,
-			about: fmt.Sprintf("By how much the resident memory grew, for each of %s retained messages.", number(keptRetained)),
+			name: "kept", title: "Memory per retained message", unit: kib, run: retainedMemoryRun,
+			about: fmt.Sprintf("Growth in resident memory per message, measured with %s retained messages.", number(footprintRetained)),
 		},
 		{
-			name: "subscribe", title: "SUBSCRIBE, 10,000 filters a client", unit: filtersPerSecond, run: subscribeRun,
-			about: fmt.Sprintf("A client subscribes to %s filters, 200 at a time, and leaves; then the next one does. Median from the first SUBSCRIBE to the last SUBACK. "+
-				"CPU is that of a filter, its end included.", number(subscribed)),
+			name: "subscribe", title: "SUBSCRIBE, 10,000 filters per client", unit: filtersPerSecond, run: subscribeRun,
+			about: fmt.Sprintf("One client at a time subscribes to %s filters, 200 per packet, and disconnects. The result is the median rate from the first SUBSCRIBE to the last SUBACK. "+
+				"*CPU* is per filter and includes removing the subscription.", number(subscribeFilters)),
 		},
 	}
 }
 
-// grown returns the resident memory of a broker, and by how much f has let it grow.
-func (b *bench) grown(p *peer.Process, f func() error) (now, by int64, err error) {
-	before, err := b.settled(p)
+// memoryGrowth runs f, and returns the broker's resident memory afterwards and how much it grew.
+func (b *bench) memoryGrowth(p *peer.Process, f func() error) (now, by int64, err error) {
+	before, err := b.settledMemory(p)
 	if err != nil {
 		return 0, 0, err
 	}
 	if err := f(); err != nil {
 		return 0, 0, err
 	}
-	now, err = b.settled(p)
+	now, err = b.settledMemory(p)
 	return now, now - before, err
 }
 
-// settled waits until a broker has given back what it only needed to set up its connections, and for at most 5 s. A quick run waits for less.
-func (b *bench) settled(p *peer.Process) (rss int64, err error) {
+// settledMemory returns the broker's resident memory once it is stable, so that memory needed only
+// to set up connections is not counted. It waits at most 5 s, or a tenth of that in a quick run.
+func (b *bench) settledMemory(p *peer.Process) (rss int64, err error) {
 	step := 500 * time.Millisecond
 	if b.quick {
 		step /= 10
@@ -79,36 +81,36 @@ func idleRun(b *bench, p *peer.Process) (*outcome, error) {
 	n := b.size(idleConns)
 	var conns []*load.Conn
 	defer func() { closeAll(conns) }()
-	now, by, err := b.grown(p, func() (err error) {
+	now, by, err := b.memoryGrowth(p, func() (err error) {
 		conns, err = load.Idle(p.Addr, n)
 		return err
 	})
-	return eachOf(n, now, by), err
+	return memoryPerItem(n, now, by), err
 }
 
-// eachOf is the outcome when the memory has grown by so much for n things.
-func eachOf(n int, now, by int64) *outcome {
+// memoryPerItem returns the outcome for n items that grew the memory by the given number of bytes.
+func memoryPerItem(n int, now, by int64) *outcome {
 	return &outcome{value: float64(by) / 1024 / float64(n), memory: now}
 }
 
 func startRun(b *bench, p *peer.Process) (*outcome, error) {
-	now, err := b.settled(p)
+	now, err := b.settledMemory(p)
 	return &outcome{value: float64(now) / (1 << 20), memory: now}, err
 }
 
-func keptRun(b *bench, p *peer.Process) (*outcome, error) {
-	n := b.size(keptRetained)
-	now, by, err := b.grown(p, func() error { return b.retain(p, n) })
-	return eachOf(n, now, by), err
+func retainedMemoryRun(b *bench, p *peer.Process) (*outcome, error) {
+	n := b.size(footprintRetained)
+	now, by, err := b.memoryGrowth(p, func() error { return b.retain(p, n) })
+	return memoryPerItem(n, now, by), err
 }
 
 func subscribeRun(b *bench, p *peer.Process) (*outcome, error) {
-	filters := make([]string, subscribed)
+	filters := make([]string, subscribeFilters)
 	for i := range filters {
 		filters[i] = fmt.Sprintf("site/%d/device/%d/state", i/1000, i%1000)
 	}
 	m := b.meter(p)
-	m.edge(true)
+	m.record(true)
 	var rates []float64
 	began := time.Now()
 	for len(rates) == 0 || time.Since(began) < b.measure {
@@ -119,7 +121,7 @@ func subscribeRun(b *bench, p *peer.Process) (*outcome, error) {
 		rates = append(rates, rate)
 	}
 	elapsed := time.Since(began)
-	m.edge(false)
+	m.record(false)
 	if m.err != nil {
 		return nil, m.err
 	}
@@ -128,7 +130,7 @@ func subscribeRun(b *bench, p *peer.Process) (*outcome, error) {
 	return o, nil
 }
 
-// subscribeOnce has a client subscribe to all filters, and returns how many a second it was granted.
+// subscribeOnce subscribes one client to all filters, and returns the filters granted per second.
 func subscribeOnce(p *peer.Process, filters []string) (rate float64, err error) {
 	c, _, err := load.Dial(p.Addr, "subscriber", true)
 	if err != nil {

@@ -8,18 +8,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// figure is one number of an outcome.
+// figure selects one value of an outcome.
 type figure struct {
-	name string // empty for the scenario's own
+	name string // empty for the scenario's main result
 	unit unit
 	of   func(*outcome) float64
 }
 
-// tail is the 99.9th percentile of delivery, in µs.
-func tail(o *outcome) float64 { return float64(o.latency.Quantile(0.999)) / float64(time.Microsecond) }
+// latencyP999 returns the 99.9th percentile of the delivery latency, in µs.
+func latencyP999(o *outcome) float64 {
+	return float64(o.latency.Quantile(0.999)) / float64(time.Microsecond)
+}
 
-// goal is what the median of one of our figures must reach: limit times that of another broker in the
-// same run, or the limit itself if there is no other.
+// goal is a target for the median of one of rocketmqtt's figures. If other names a broker, the
+// target is limit times that broker's median in the same run. Otherwise it is limit itself.
 type goal struct {
 	scenario string
 	ours     string
@@ -30,7 +32,7 @@ type goal struct {
 
 func allGoals() []goal {
 	const ours, async = peer.Ours, peer.Ours + " async"
-	own, cpu, p999 := figure{of: value}, figure{"CPU", micros, perMsg}, figure{"99.9th percentile", micros, tail}
+	own, cpu, p999 := figure{of: value}, figure{"CPU", micros, perMsg}, figure{"99.9th percentile", micros, latencyP999}
 	return []goal{
 		{"rate-qos1", async, cpu, 1.2, "mosquitto"},
 		{"rate-qos1", ours, cpu, 1.3, "floor"},
@@ -50,7 +52,7 @@ func allGoals() []goal {
 		{"offline", ours, own, 1, "NATS"},
 		{"storm", ours, own, 1.2, "mosquitto"},
 		{"subscribe", ours, own, 1.2, "mosquitto"},
-		// These were set for a machine with two cores.
+		// These absolute targets assume a machine with two cores.
 		{"rate-qos1", ours, own, 1000, ""},
 		{"rate-qos1", ours, cpu, 120, ""},
 		{"rate-qos1", async, cpu, 80, ""},
@@ -62,11 +64,11 @@ func allGoals() []goal {
 	}
 }
 
-// row returns the goal's row of the table, or "" if it was not measured.
+// row returns the goal's row in the Markdown table, or "" if the goal was not measured.
 func (g *goal) row(t *table) string {
-	median := func(broker string) float64 { return of(t.outcomes[g.scenario][broker], g.figure.of).Median }
+	median := func(broker string) float64 { return summarize(t.outcomes[g.scenario][broker], g.figure.of).Median }
 	s, _ := t.median(g.scenario, g.ours)
-	title, unit, here, wanted := s.title, s.unit, median(g.ours), g.limit
+	title, unit, result, wanted := s.title, s.unit, median(g.ours), g.limit
 	if g.ours != peer.Ours {
 		title += ", without fsync"
 	}
@@ -77,43 +79,44 @@ func (g *goal) row(t *table) string {
 		wanted *= median(g.other)
 		title += fmt.Sprintf(": %v x %s", g.limit, g.other)
 	}
-	if here == 0 || wanted == 0 {
+	if result == 0 || wanted == 0 {
 		return ""
 	}
-	side, holds := "least", here >= wanted
-	if unit.smaller {
-		side, holds = "most", here <= wanted
+	side, met := "least", result >= wanted
+	if unit.lowerIsBetter {
+		side, met = "most", result <= wanted
 	}
-	return fmt.Sprintf("| %s | at %s %s %s | %s | %s |\n", title, side, number(wanted), unit.name, number(here), yes(holds))
+	return fmt.Sprintf("| %s | at %s %s %s | %s | %s |\n", title, side, number(wanted), unit.name, number(result), yesOrNo(met))
 }
 
-// overSync is what a durable PUBACK may take beyond what the disk takes.
-const overSync = 300 * time.Microsecond
+// maxSyncOverhead is how much longer than an fdatasync a durable PUBACK may take.
+const maxSyncOverhead = 300 * time.Microsecond
 
-// goals says which hold.
-func goals(b *strings.Builder, t *table, m *machine) {
-	b.WriteString("\n## Goals\n\n| goal | wanted | here | holds |\n| --- | --- | --- | --- |\n")
+// writeGoals writes the table that shows which goals are met.
+func writeGoals(b *strings.Builder, t *table, m *machine) {
+	b.WriteString("\n## Goals\n\n| goal | target | result | met |\n| --- | --- | --- | --- |\n")
 	for _, g := range allGoals() {
 		b.WriteString(g.row(t))
 	}
 	if s, ours := t.median("puback", peer.Ours); ours > 0 {
-		most := float64(m.fsync.Quantile(0.5)+overSync) / float64(time.Microsecond)
-		fmt.Fprintf(b, "| %s: at most fdatasync and %s | %s µs | %s µs | %s |\n", s.title, overSync, number(most), number(ours), yes(ours <= most))
+		limit := float64(m.fsync.Quantile(0.5)+maxSyncOverhead) / float64(time.Microsecond)
+		fmt.Fprintf(b, "| %s: fdatasync plus %s | at most %s µs | %s µs | %s |\n", s.title, maxSyncOverhead, number(limit), number(ours), yesOrNo(ours <= limit))
 	}
 }
 
-func yes(b bool) string {
+func yesOrNo(b bool) string {
 	if b {
 		return "yes"
 	}
 	return "**no**"
 }
 
-// median is the figure of a broker; 0: it has none.
+// median returns the named scenario and the broker's median result in it, or 0 if there is no
+// result.
 func (t *table) median(name, broker string) (scenario, float64) {
 	for _, s := range t.scenarios {
 		if s.name == name {
-			return s, of(t.outcomes[name][broker], value).Median
+			return s, summarize(t.outcomes[name][broker], value).Median
 		}
 	}
 	return scenario{}, 0

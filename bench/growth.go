@@ -14,65 +14,68 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
 )
 
-// growth is how the cost of one thing grows with the number of it.
+// growth is an experiment that measures how the broker's cost grows with the number of items of one
+// kind, such as connections or filters.
 type growth struct {
-	name   string
-	things string
-	about  string
-	steps  []int
+	name  string
+	items string
+	about string
+	steps []int
 
-	// add has a broker get n of them. They last until end is called, which may be nil.
+	// add creates n items in the broker. They exist until end is called. end may be nil.
 	add func(b *bench, p *peer.Process, n int) (end func(), err error)
-	// deliver measures deliveries while they are there; nil: at a rate of 2,000 messages/s beside them.
+	// deliver measures deliveries while the items exist. If it is nil, the load is 2,000 QoS 1
+	// messages per second on unrelated topics.
 	deliver func(b *bench, p *peer.Process, n int) (*outcome, error)
-	// stays: a broker that starts again has them.
-	stays bool
-	// apart measures n of them in place of all that: they are not in one broker.
-	apart func(b *bench, n int) (*step, error)
+	// persistent is true if the items survive a restart of the broker.
+	persistent bool
+	// custom, if set, replaces the whole measurement. It is for items that do not live in a single
+	// broker.
+	custom func(b *bench, n int) (*step, error)
 }
 
-// step is what n things cost.
+// step is the measured cost of n items.
 type step struct {
-	n      int
-	memory int64         // by which the broker has grown, bytes
-	start  time.Duration // of a broker that finds them; 0: it finds none
-	beside *outcome      // deliveries beside them
+	n          int
+	memory     int64         // growth in resident memory, in bytes
+	startup    time.Duration // startup time with the items on disk; 0 if they are not persistent
+	deliveries *outcome      // deliveries measured while the items exist
 }
 
-// perClient is how many filters a client has, at most as many as the broker allows.
-const perClient = 10_000
+// filtersPerClient is the number of filters per client. It must not exceed the broker's limit.
+const filtersPerClient = 10_000
 
 func growths() []growth {
 	return []growth{
 		{
-			name: "connections", things: "idle connections", steps: []int{100, 1000, 10_000}, add: addConnections,
-			about: "Each has one subscription.",
+			name: "connections", items: "idle connections", steps: []int{100, 1000, 10_000}, add: addConnections,
+			about: "Each connection has one subscription.",
 		},
 		{
-			name: "filters", things: "topic filters", steps: []int{1000, 10_000, 100_000, 1_000_000}, add: addFilters,
-			about: fmt.Sprintf("Clients with %s filters each, of which a tenth has a wildcard.", number(perClient)),
+			name: "filters", items: "topic filters", steps: []int{1000, 10_000, 100_000, 1_000_000}, add: addFilters,
+			about: fmt.Sprintf("Each client has up to %s filters, a tenth of which contain a wildcard.", number(filtersPerClient)),
 		},
 		{
-			name: "retained", things: "retained messages", steps: []int{1000, 10_000, 100_000, 1_000_000}, stays: true,
-			about: fmt.Sprintf("Payloads of %d bytes.", payload),
+			name: "retained", items: "retained messages", steps: []int{1000, 10_000, 100_000, 1_000_000}, persistent: true,
+			about: fmt.Sprintf("Each payload is %d bytes.", payload),
 			add:   func(b *bench, p *peer.Process, n int) (func(), error) { return nil, b.retain(p, n) },
 		},
 		{
-			name: "sessions", things: "sessions that are away", steps: []int{100, 1000, 10_000, 100_000}, stays: true, add: addSessions,
-			about: "Each has one subscription, of QoS 1.",
+			name: "sessions", items: "offline sessions", steps: []int{100, 1000, 10_000, 100_000}, persistent: true, add: addSessions,
+			about: "Each session has one QoS 1 subscription.",
 		},
 		{
-			name: "fanout", things: "subscribers of one topic", steps: []int{1, 10, 100, 1000, 10_000}, add: addNothing, deliver: fanOutTo,
-			about: "One publisher sends as fast as all subscribers receive, QoS 0.",
+			name: "fanout", items: "subscribers of one topic", steps: []int{1, 10, 100, 1000, 10_000}, add: addNothing, deliver: fanOutTo,
+			about: "One publisher sends QoS 0 messages as fast as all subscribers can receive them.",
 		},
 		{
-			name: "log", things: "messages in the log", steps: []int{10_000, 100_000, 1_000_000, 10_000_000}, stays: true, add: addMessages,
-			about: fmt.Sprintf("QoS 1, payloads of %d bytes; nobody has subscribed to them.", payload),
+			name: "log", items: "messages in the log", steps: []int{10_000, 100_000, 1_000_000, 10_000_000}, persistent: true, add: addMessages,
+			about: fmt.Sprintf("The messages have QoS 1, %d-byte payloads and no subscribers.", payload),
 		},
 		{
-			name: "nodes", things: "nodes", steps: []int{1, 3, 10}, apart: growNodes,
-			about: "In front of one RocketMQ, on the same machine. Each node has one subscriber, which gets its part of the messages of one first level. " +
-				"Every node reads all these messages. Memory and CPU are the sums over all nodes.",
+			name: "nodes", items: "nodes", steps: []int{1, 3, 10}, custom: growNodes,
+			about: "The nodes share one RocketMQ, which runs on the same machine. Each node has one subscriber, which receives its share of the messages of one first-level topic. " +
+				"Every node reads all of those messages. Memory and CPU are totals over all nodes.",
 		},
 	}
 }
@@ -94,7 +97,7 @@ func addFilters(_ *bench, p *peer.Process, n int) (func(), error) {
 	var conns []*load.Conn
 	end := func() { closeAll(conns) }
 	for n > 0 {
-		filters := make([]string, min(n, perClient))
+		filters := make([]string, min(n, filtersPerClient))
 		for i := range filters {
 			filters[i] = fmt.Sprintf("site/%d/device/%d/state", len(conns), i)
 			if i%10 == 0 {
@@ -114,10 +117,11 @@ func addFilters(_ *bench, p *peer.Process, n int) (func(), error) {
 	return end, nil
 }
 
-// addSessions has clients subscribe and leave, many at a time: so their changes are synced together.
+// addSessions creates n offline sessions. Many clients subscribe concurrently, so that the broker
+// syncs their changes together.
 func addSessions(_ *bench, p *peer.Process, n int) (func(), error) {
 	var all sync.WaitGroup
-	failed := make([]error, loneUnder)
+	failed := make([]error, setupConcurrency)
 	for g := range failed {
 		all.Go(func() {
 			for i := g; i < n && failed[g] == nil; i += len(failed) {
@@ -134,24 +138,24 @@ func addMessages(b *bench, p *peer.Process, n int) (func(), error) {
 	return nil, b.publish(p, load.Spec{QoS: 1, Publishers: []load.Publisher{{Topics: []string{"logged/1", "logged/2"}}}, Window: 4 * window, Total: n})
 }
 
-// fanOutTo measures one publisher and n subscribers of its topic.
+// fanOutTo measures delivery from one publisher to n subscribers of its topic.
 func fanOutTo(b *bench, p *peer.Process, n int) (*outcome, error) {
-	s := load.Spec{Publishers: []load.Publisher{{Topics: []string{"bench/all"}}}, Credit: fanOutUnder}
+	s := load.Spec{Publishers: []load.Publisher{{Topics: []string{"bench/all"}}}, Credit: fanOutCredit}
 	for range n {
 		s.Subscribers = append(s.Subscribers, load.Subscriber{Filters: []string{"bench/all"}, Streams: 1})
 	}
 	return b.flood(p, s)
 }
 
-// growNodes measures n nodes that share the subscribers of one RocketMQ topic.
+// growNodes measures n nodes whose subscribers all read from the same RocketMQ topic.
 func growNodes(b *bench, n int) (*step, error) {
 	cluster, err := rocketmq.Start(b.base, false, false)
 	if err != nil {
 		return nil, err
 	}
-	f := newFront(b, cluster)
-	o, err := f.proxies(n, func(nodes []*peer.Process) (*outcome, error) {
-		s := load.Spec{QoS: 1, Payload: payload, Window: 1024, Rate: rate1, Measure: longer * b.measure}
+	f := newTestbed(b, cluster)
+	o, err := f.withNodes(n, func(nodes []*peer.Process) (*outcome, error) {
+		s := load.Spec{QoS: 1, Payload: payload, Window: 1024, Rate: rate1, Measure: lowRateFactor * b.measure}
 		for i, node := range nodes {
 			topics := []string{fmt.Sprintf("%s/%d", rocketmq.First, i)}
 			s.Publishers = append(s.Publishers, load.Publisher{Addr: node.Addr, Topics: topics})
@@ -162,12 +166,12 @@ func growNodes(b *bench, n int) (*step, error) {
 	if err = errors.Join(err, cluster.Close()); err != nil {
 		return nil, err
 	}
-	return &step{n: n, memory: o.memory, beside: o}, nil
+	return &step{n: n, memory: o.memory, deliveries: o}, nil
 }
 
-// grow measures every growth and writes how much machines carry.
+// grow runs every growth experiment and writes the capacity page.
 func (b *bench) grow(ctx context.Context, o options) error {
-	kinds, err := chosen(peer.Ours)
+	kinds, err := selectKinds(peer.Ours)
 	if err != nil {
 		return err
 	}
@@ -175,11 +179,11 @@ func (b *bench) grow(ctx context.Context, o options) error {
 	if err := build(o.module, b.programs, kinds); err != nil {
 		return err
 	}
-	m, err := lookAround(b.base)
+	m, err := inspectMachine(b.base)
 	if err != nil {
 		return err
 	}
-	c := &capacity{machine: m, steps: map[string][]step{}, ends: map[string]string{}, base: map[string]*outcome{}}
+	c := &capacity{machine: m, steps: map[string][]step{}, failures: map[string]string{}, base: map[string]*outcome{}}
 	for _, name := range baseScenarios() {
 		if c.base[name], err = b.try(matching(name)[0], kinds[0]); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -194,21 +198,21 @@ func (b *bench) grow(ctx context.Context, o options) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			s, err := patiently(b, func() (*step, error) { return b.growTo(g, kinds[0], n) })
-			if err != nil { // the figures of fewer things stay
-				c.ends[g.name] = fmt.Sprintf("Not measured with %s: %s", count(n), firstLine(err))
-				fmt.Fprintf(os.Stderr, "%s %s: %v\n", count(n), g.things, err)
+			s, err := retryLonger(b, func() (*step, error) { return b.growTo(g, kinds[0], n) })
+			if err != nil { // keep the results of the smaller steps
+				c.failures[g.name] = fmt.Sprintf("The measurement failed at size %s: %s", count(n), firstLine(err))
+				fmt.Fprintf(os.Stderr, "%s %s: %v\n", count(n), g.items, err)
 				break
 			}
-			fmt.Fprintf(os.Stderr, "%s %s: %s MiB more, %.1f µs CPU a delivery\n", count(n), g.things, number(float64(s.memory)/(1<<20)), s.beside.perMsg)
+			fmt.Fprintf(os.Stderr, "%s %s: memory grew by %s MiB, %.1f µs of CPU time per delivery\n", count(n), g.items, number(float64(s.memory)/(1<<20)), s.deliveries.perMsg)
 			c.steps[g.name] = append(c.steps[g.name], *s)
 		}
 	}
-	m.versions, m.after = versions(o.module, kinds), loadAverage()
+	m.versions, m.loadAfter = versions(o.module, kinds), loadAverage()
 	return c.write(o.out)
 }
 
-// steps are those of a growth; a quick run has the first two.
+// steps returns the sizes at which g is measured. A quick run uses only the first two.
 func (b *bench) steps(g growth) []int {
 	if b.quick {
 		return g.steps[:2]
@@ -216,10 +220,10 @@ func (b *bench) steps(g growth) []int {
 	return g.steps
 }
 
-// growTo has a new broker get n things.
+// growTo starts a new broker, creates n items in it and measures their cost.
 func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
-	if g.apart != nil {
-		return g.apart(b, n)
+	if g.custom != nil {
+		return g.custom(b, n)
 	}
 	p, err := peer.Start(k, b.programs, b.base)
 	if err != nil {
@@ -233,7 +237,7 @@ func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
 			end()
 		}
 	}()
-	_, s.memory, err = b.grown(p, func() (err error) { end, err = g.add(b, p, n); return err })
+	_, s.memory, err = b.memoryGrowth(p, func() (err error) { end, err = g.add(b, p, n); return err })
 	if err != nil {
 		return nil, err
 	}
@@ -241,11 +245,11 @@ func (b *bench) growTo(g growth, k peer.Kind, n int) (s *step, err error) {
 	if deliver == nil {
 		deliver = func(b *bench, p *peer.Process, _ int) (*outcome, error) { return rateScenario(1, rate1).run(b, p) }
 	}
-	if s.beside, err = deliver(b, p, n); err != nil {
+	if s.deliveries, err = deliver(b, p, n); err != nil {
 		return nil, err
 	}
-	if g.stays {
-		s.start, err = p.Restart()
+	if g.persistent {
+		s.startup, err = p.Restart()
 	}
 	return s, err
 }

@@ -14,33 +14,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// machine is what the figures are of.
+// machine describes the environment in which the benchmark ran.
 type machine struct {
-	cpu, kernel   string
-	disk          string
-	fsync         stats.Histogram
-	before, after string // load averages
-	began         time.Time
-	versions      map[string]string // by program
+	cpu, kernel           string
+	disk                  string
+	fsync                 stats.Histogram
+	loadBefore, loadAfter string // load averages
+	began                 time.Time
+	versions              map[string]string // by program
 }
 
-func lookAround(dir string) (*machine, error) {
-	m := &machine{cpu: peer.CPUModel(), before: loadAverage(), began: time.Now()}
+func inspectMachine(dir string) (*machine, error) {
+	m := &machine{cpu: peer.CPUModel(), loadBefore: loadAverage(), began: time.Now()}
 	var u unix.Utsname
 	if err := unix.Uname(&u); err != nil {
-		return nil, fmt.Errorf("ask for the kernel: %w", err)
+		return nil, fmt.Errorf("get kernel version: %w", err)
 	}
 	m.kernel = unix.ByteSliceToString(u.Sysname[:]) + " " + unix.ByteSliceToString(u.Release[:])
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
-		return nil, fmt.Errorf("ask for the file system of %s: %w", dir, err)
+		return nil, fmt.Errorf("get file system type of %s: %w", dir, err)
 	}
 	m.disk = fileSystem(fs.Type)
-	return m, m.syncs(dir)
+	return m, m.measureSyncs(dir)
 }
 
-// syncs measures what a sync of the disk takes: an appended record of the size of a message, and fdatasync.
-func (m *machine) syncs(dir string) error {
+// measureSyncs measures the latency of fdatasync after appending a message-sized record.
+func (m *machine) measureSyncs(dir string) error {
 	f, err := os.Create(filepath.Join(dir, "sync"))
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func fileSystem(magic int64) string {
 	case unix.OVERLAYFS_SUPER_MAGIC:
 		return "overlayfs"
 	case unix.TMPFS_MAGIC:
-		return "tmpfs (in memory: a sync costs nothing here, and the durable rows mean nothing; use -dir)"
+		return "tmpfs (syncs are free in memory, so the results for durable brokers are meaningless; use -dir)"
 	}
 	return fmt.Sprintf("a file system of type %#x", magic)
 }

@@ -1,15 +1,21 @@
-// Command bench compares this broker with mosquitto, FlashMQ, rumqttd, mochi-mqtt and NATS, and in front of RocketMQ with a client of RocketMQ, on this
-// machine, in one run, and writes RESULTS.md.
+// Command bench compares rocketmqtt with mosquitto, FlashMQ, rumqttd, mochi-mqtt and NATS on the
+// local machine. It also compares rocketmqtt on RocketMQ with a bare RocketMQ client. It writes the
+// results to RESULTS.md.
 //
-//	go run .                all of it, at most 40 minutes
-//	go run . -quick         the same in about 4 minutes, to standard output: for a look, not for figures; RocketMQ runs as in tests
-//	go run . -run rocketmq  scenarios whose names contain it; what the file says of RocketMQ, or without it, stays when nothing of it is run
-//	go run . -grow          how much machines carry: docs/capacity.md
-//	go run . -brokers rocketmqtt,NATS   those brokers only, and nothing in front of RocketMQ
+//	go run .                           all scenarios, up to 40 minutes
+//	go run . -quick                    a rough 4-minute run, to standard output
+//	go run . -run rocketmq             scenarios whose name contains "rocketmq"
+//	go run . -grow                     capacity measurements, to docs/capacity.md
+//	go run . -brokers rocketmqtt,NATS  only these brokers, and no RocketMQ
 //
-// In every round each scenario runs with each broker in turn, in a fresh process on an empty directory; the order moves on from
-// round to round. A RocketMQ runs for all rounds. It needs Linux, Go, mosquitto and rumqttd on the PATH, the path of a FlashMQ binary in FLASHMQ, and for RocketMQ a JDK; what is missing is left
-// out, with a line that says so.
+// Each round runs every scenario against each broker in turn, in a fresh process with an empty
+// directory. The order of the brokers rotates between rounds. RocketMQ keeps running across rounds.
+// RESULTS.md has a standalone part and a RocketMQ part, and a part is left unchanged if none of its
+// scenarios ran.
+//
+// The command needs Linux and Go. It looks for mosquitto and rumqttd on the PATH, for the path of a
+// FlashMQ binary in FLASHMQ, and for a JDK to run RocketMQ. It skips missing brokers with a
+// warning. See README.md for more.
 package main
 
 import (
@@ -45,16 +51,16 @@ type options struct {
 
 func main() {
 	var o options
-	flag.BoolVar(&o.quick, "quick", false, "one short round, to standard output")
-	flag.IntVar(&o.rounds, "rounds", 3, "rounds")
-	flag.DurationVar(&o.measure, "measure", 2*time.Second, "time that one scenario is measured with one broker")
-	flag.DurationVar(&o.budget, "budget", 25*time.Minute, "no scenario begins after this time; in front of RocketMQ it begins anew")
-	flag.StringVar(&o.filter, "run", "", "only scenarios whose name contains this, or one of several parts separated by commas")
-	flag.StringVar(&o.brokers, "brokers", "", "only these brokers, separated by commas")
-	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output; default RESULTS.md, with -quick -")
-	flag.StringVar(&o.dir, "dir", "", "directory on the disk that is to be measured; default the system's for temporary files")
-	flag.BoolVar(&o.grow, "grow", false, "how the broker's cost grows with the number of connections, filters and more, instead: docs/capacity.md")
-	flag.StringVar(&o.module, "module", ".", "directory of the bench's module")
+	flag.BoolVar(&o.quick, "quick", false, "run one short round and print the results to standard output")
+	flag.IntVar(&o.rounds, "rounds", 3, "number of rounds")
+	flag.DurationVar(&o.measure, "measure", 2*time.Second, "measurement time per scenario and broker")
+	flag.DurationVar(&o.budget, "budget", 25*time.Minute, "start no scenario after this time; the RocketMQ part has its own budget of the same length")
+	flag.StringVar(&o.filter, "run", "", "run only the scenarios whose name contains one of these comma-separated strings")
+	flag.StringVar(&o.brokers, "brokers", "", "comma-separated list of brokers to measure (default: all)")
+	flag.StringVar(&o.out, "out", "", "file to write, or - for standard output (default: RESULTS.md, or - with -quick)")
+	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
+	flag.BoolVar(&o.grow, "grow", false, "measure how cost grows with connections, filters and more, and write docs/capacity.md")
+	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
 	flag.Parse()
 	if o.quick {
 		o.rounds, o.measure = 1, min(o.measure, 500*time.Millisecond)
@@ -74,9 +80,11 @@ func main() {
 	}
 }
 
-// compare builds, measures and writes.
+// compare builds the brokers, runs the selected scenarios and writes the report.
 func compare(o options) error {
-	debug.SetGCPercent(1000) // the generator's loop makes no garbage; what it is set up from should not be collected meanwhile
+	// The generator's loop does not allocate, but garbage from its setup could trigger a collection
+	// during a measurement.
+	debug.SetGCPercent(1000)
 	module, err := filepath.Abs(o.module)
 	if err != nil {
 		return err
@@ -95,21 +103,22 @@ func compare(o options) error {
 	}
 	var r results
 	if all := matching(o.filter); len(all) > 0 {
-		if r.brokers, r.charts, err = b.brokers(ctx, all, o); err != nil {
+		if r.brokers, r.charts, err = b.compareBrokers(ctx, all, o); err != nil {
 			return err
 		}
 	}
-	if all := inFront(o); len(all) > 0 {
-		if r.front, err = b.front(ctx, all, o); err != nil {
+	if all := selectComparisons(o); len(all) > 0 {
+		if r.onRocketMQ, err = b.compareOnRocketMQ(ctx, all, o); err != nil {
 			return err
 		}
 	}
 	return r.write(o.out)
 }
 
-// brokers measures this broker and the others, and returns the report with its charts.
-func (b *bench) brokers(ctx context.Context, all []scenario, o options) (string, map[string][]byte, error) {
-	kinds, err := chosen(o.brokers)
+// compareBrokers measures standalone rocketmqtt and the other brokers, and returns the report and
+// its charts.
+func (b *bench) compareBrokers(ctx context.Context, all []scenario, o options) (string, map[string][]byte, error) {
+	kinds, err := selectKinds(o.brokers)
 	if err != nil {
 		return "", nil, err
 	}
@@ -117,19 +126,19 @@ func (b *bench) brokers(ctx context.Context, all []scenario, o options) (string,
 	if err := build(o.module, b.programs, kinds); err != nil {
 		return "", nil, err
 	}
-	m, err := lookAround(b.base)
+	m, err := inspectMachine(b.base)
 	if err != nil {
 		return "", nil, err
 	}
 	t := newTable(kinds)
 	t.finished = b.rounds(ctx, t, all, o)
 	m.versions = versions(o.module, kinds)
-	m.after = loadAverage()
+	m.loadAfter = loadAverage()
 	charts, err := t.charts()
 	return report(t, m, o), charts, err
 }
 
-func chosen(list string) ([]peer.Kind, error) {
+func selectKinds(list string) ([]peer.Kind, error) {
 	kinds := peer.Kinds()
 	if list != "" {
 		names := strings.Split(list, ",")
@@ -140,13 +149,13 @@ func chosen(list string) ([]peer.Kind, error) {
 			continue
 		}
 		if _, err := exec.LookPath(program); err != nil {
-			fmt.Fprintf(os.Stderr, "%s is left out, for it is not on the PATH: %s\n", program, install)
+			fmt.Fprintf(os.Stderr, "skipping %s because it is not on the PATH; to install it, run: %s\n", program, install)
 			kinds = slices.DeleteFunc(kinds, func(k peer.Kind) bool { return k.Program == program })
 		}
 	}
 	isFlashMQ := func(k peer.Kind) bool { return k.Program == "flashmq" }
 	if slices.ContainsFunc(kinds, isFlashMQ) && os.Getenv(peer.FlashMQEnv) == "" {
-		fmt.Fprintf(os.Stderr, "FlashMQ is left out: set %s to the path of its binary\n", peer.FlashMQEnv)
+		fmt.Fprintf(os.Stderr, "skipping FlashMQ; set %s to the path of its binary\n", peer.FlashMQEnv)
 		kinds = slices.DeleteFunc(kinds, isFlashMQ)
 	}
 	if len(kinds) > 0 {
@@ -156,7 +165,7 @@ func chosen(list string) ([]peer.Kind, error) {
 	for _, k := range peer.Kinds() {
 		known = append(known, k.Name)
 	}
-	return nil, fmt.Errorf("-brokers %q names no broker; there are %s", list, strings.Join(known, ", "))
+	return nil, fmt.Errorf("-brokers %q matches no available broker; valid names are %s", list, strings.Join(known, ", "))
 }
 
 func build(module, dir string, kinds []peer.Kind) error {
@@ -184,7 +193,8 @@ func matching(filter string) []scenario {
 	})
 }
 
-// rounds measures; false: the time was up, or the user stopped it.
+// rounds runs all rounds and reports whether it finished. It stops early if the time budget runs
+// out or the user interrupts it.
 func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options) bool {
 	end := time.Now().Add(o.budget)
 	for round := range o.rounds {
@@ -198,15 +208,16 @@ func (b *bench) rounds(ctx context.Context, t *table, all []scenario, o options)
 				if ctx.Err() != nil || time.Now().After(end) {
 					return false
 				}
-				note(t, s, k, round, func() (*outcome, error) { return b.try(s, k) })
+				runAndRecord(t, s, k, round, func() (*outcome, error) { return b.try(s, k) })
 			}
 		}
 	}
 	return true
 }
 
-// note runs a scenario with a broker once. A failure is noted, and the others go on.
-func note(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, error)) {
+// runAndRecord runs one scenario against one broker and adds the outcome to t. A failure becomes a
+// note in the report and does not stop the benchmark.
+func runAndRecord(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, error)) {
 	out, err := run()
 	if err != nil {
 		t.note(s, fmt.Sprintf("%s, round %d: %s", k.Name, round+1, firstLine(err)))
@@ -215,11 +226,11 @@ func note(t *table, s scenario, k peer.Kind, round int, run func() (*outcome, er
 	}
 	t.add(s, k, out)
 	fmt.Fprintf(os.Stderr, "%d %-12s %-16s %s %s, broker %.2f µs/delivery, p99.9 %s µs, generator %.0f %%, others %.0f %%%s\n",
-		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(tail(out)), 100*out.generator, 100*out.others, faultText(out.faults))
+		round+1, s.name, k.Name, number(out.value), s.unit.name, out.perMsg, number(latencyP999(out)), 100*out.generator, 100*out.others, faultText(out.faults))
 }
 
 func (b *bench) try(s scenario, k peer.Kind) (*outcome, error) {
-	return patiently(b, func() (_ *outcome, err error) {
+	return retryLonger(b, func() (_ *outcome, err error) {
 		p, err := peer.Start(k, b.programs, b.base)
 		if err != nil {
 			return nil, err

@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// The command as a user runs it, on the real broker: it measures, writes a table with figures, loses nothing and leaves nothing.
+// TestCompare runs the command against the real broker, as a user would. It must write tables with
+// results, lose no messages and leave no files behind.
 func TestCompare(t *testing.T) {
 	dir := t.TempDir()
 	out := filepath.Join(t.TempDir(), "RESULTS.md")
@@ -30,14 +31,14 @@ func TestCompare(t *testing.T) {
 	text := string(b)
 	row := regexp.MustCompile(`(?m)^\| rocketmqtt \| ([\d.,]+) \([\d.,]+ to [\d.,]+\) \| 1\.00 \| [\d.,-]+ \| [\d.,]+ \| [\d% -]+ \| [\d% -]+ \| none \|$`)
 	if n := len(row.FindAllString(text, -1)); n != 3 {
-		t.Errorf("%d rows of ours, want one for each QoS:\n%s", n, text)
+		t.Errorf("got %d rocketmqtt rows, want one per QoS:\n%s", n, text)
 	}
 	if n := strings.Count(text, "\n| rocketmqtt async | "); n != 3 {
-		t.Errorf("%d rows without fsync, want one among the brokers and two for QoS 1 and 2:\n%s", n, text)
+		t.Errorf("got %d async rows, want one in the broker list and one each for QoS 1 and 2:\n%s", n, text)
 	}
 	for _, must := range []string{"fdatasync", "## QoS 2, one to one", "before PUBACK", "| QoS 0, one to one | deliveries/s | "} {
 		if !strings.Contains(text, must) {
-			t.Errorf("%q is not there:\n%s", must, text)
+			t.Errorf("missing %q in:\n%s", must, text)
 		}
 	}
 	left, err := os.ReadDir(dir)
@@ -46,10 +47,10 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-// All scenarios, on the real broker, with the least that they can be run with.
+// Every scenario runs against the real broker at its smallest size.
 func TestScenarios(t *testing.T) {
 	base := t.TempDir()
-	kinds, err := chosen("rocketmqtt")
+	kinds, err := selectKinds("rocketmqtt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,8 +75,8 @@ func TestScenarios(t *testing.T) {
 }
 
 func TestBrokersAreNamed(t *testing.T) {
-	if _, err := chosen("vernemq"); err == nil || !strings.Contains(err.Error(), "NATS sync") {
-		t.Errorf("an unknown broker: %v", err)
+	if _, err := selectKinds("vernemq"); err == nil || !strings.Contains(err.Error(), "NATS sync") {
+		t.Errorf("unknown broker: got %v, want an error that lists the valid names", err)
 	}
 	for _, s := range scenarios() {
 		if len(matching(s.name)) == 0 || s.title == "" || s.about == "" || s.run == nil {
@@ -92,7 +93,7 @@ func TestGoalsNameScenarios(t *testing.T) {
 	}
 }
 
-// Half of what a goal wants is enough where less is better, and only there.
+// A result of half the target meets a goal if and only if lower is better.
 func TestGoals(t *testing.T) {
 	result := func(v float64) []*outcome {
 		o := &outcome{value: v, perMsg: v}
@@ -103,14 +104,14 @@ func TestGoals(t *testing.T) {
 		tab, s := newTable(nil), matching(g.scenario)[0]
 		tab.scenario(s)
 		if row := g.row(tab); row != "" {
-			t.Errorf("without a figure: %s", row)
+			t.Errorf("got a row for a goal without results: %s", row)
 		}
 		wanted := g.limit
 		if g.other != "" {
 			tab.outcomes[g.scenario][g.other], wanted = result(1000), 1000*g.limit
 		}
 		tab.outcomes[g.scenario][g.ours] = result(wanted / 2)
-		if row := g.row(tab); !strings.HasSuffix(row, "| "+yes(s.unit.smaller || g.figure.unit.smaller)+" |\n") {
+		if row := g.row(tab); !strings.HasSuffix(row, "| "+yesOrNo(s.unit.lowerIsBetter || g.figure.unit.lowerIsBetter)+" |\n") {
 			t.Errorf("%s: %q", g.scenario, row)
 		}
 	}
@@ -146,7 +147,7 @@ func TestRatio(t *testing.T) {
 	f(micros, 0, 1, "-")
 	f(micros, 1, 0, "-")
 	if !perSecond.better(2, 1) || perSecond.better(1, 1) || !micros.better(1, 2) || micros.better(2, 1) || micros.better(1, 1) {
-		t.Error("better")
+		t.Error("better ranks two results in the wrong order")
 	}
 }
 
@@ -158,7 +159,7 @@ func TestFaultText(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	s := scenarios()[0]
-	k, err := chosen("rocketmqtt")
+	k, err := selectKinds("rocketmqtt")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -169,7 +170,7 @@ func TestTable(t *testing.T) {
 		tab.add(s, k[0], &outcome{value: v, faults: load.Faults{Duplicates: 1}})
 	}
 	rounds := tab.outcomes[s.name][k[0].Name]
-	if got := of(rounds, value); got != (stats.Summary{Min: 1, Median: 3, Max: 5, N: 3}) || len(tab.scenarios) != 1 {
+	if got := summarize(rounds, value); got != (stats.Summary{Min: 1, Median: 3, Max: 5, N: 3}) || len(tab.scenarios) != 1 {
 		t.Errorf("%+v", got)
 	}
 	if f := faultsOf(rounds); f.Duplicates != 3 {
@@ -178,6 +179,6 @@ func TestTable(t *testing.T) {
 	tab.note(s, "x")
 	tab.note(s, "x")
 	if len(tab.notes[s.name]) != 1 {
-		t.Error("a note is there twice")
+		t.Error("the note was recorded twice")
 	}
 }

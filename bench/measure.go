@@ -12,47 +12,49 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// errNothing is what a measurement ends with that was too short for the machine.
-var errNothing = errors.New("nothing was delivered or acknowledged")
+// errNoProgress means that the measurement was too short for any message to get through.
+var errNoProgress = errors.New("nothing was delivered or acknowledged")
 
-// outcome is what one run of a scenario with one broker gave.
+// outcome is the result of one run of a scenario against one broker.
 type outcome struct {
-	value     float64 // in the scenario's unit
-	short     bool    // the rate that was asked for was not reached
-	perMsg    float64 // broker's processor time per delivery, µs; of proxies together
-	rocketmq  float64 // RocketMQ's, when there is one
-	generator float64 // share of one processor that the generator used
-	others    float64 // share of one processor that neither used
-	memory    int64   // the broker's resident memory, bytes
-	faults    load.Faults
-	latency   stats.Histogram
-	ack       stats.Histogram
-	behind    stats.Histogram
+	value      float64 // in the scenario's unit
+	missedRate bool    // the target rate was not reached
+	perMsg     float64 // CPU time per delivery in µs, summed over all nodes
+	rocketmq   float64 // RocketMQ's CPU time per delivery in µs, if it is used
+	generator  float64 // fraction of one core used by the generator
+	others     float64 // fraction of one core used by everything else
+	memory     int64   // the broker's resident memory in bytes
+	faults     load.Faults
+	latency    stats.Histogram
+	ack        stats.Histogram
+	behind     stats.Histogram
 }
 
-// bench is one command's run.
+// bench holds the settings of one invocation of the command.
 type bench struct {
-	quick    bool
-	measure  time.Duration
-	patience time.Duration // how long nothing may come until messages count as lost; 0: usualPatience
+	quick   bool
+	measure time.Duration
+	// Messages count as lost if nothing arrives for this long. Zero means defaultTimeout.
+	timeout  time.Duration
 	programs string
-	base     string // where the brokers' directories are
-	once     bool   // fetch once only; set by the scenario
+	base     string // parent of the brokers' directories
+	once     bool   // set by a scenario to make fetch run only once
 }
 
-// patiently runs a measurement, and again for longer while a busy machine has let nothing through.
-func patiently[T any](b *bench, run func() (T, error)) (T, error) {
-	defer func(usual time.Duration) { b.measure = usual }(b.measure)
+// retryLonger runs a measurement. If a busy machine let no message through, it retries with a
+// longer measurement time.
+func retryLonger[T any](b *bench, run func() (T, error)) (T, error) {
+	defer func(original time.Duration) { b.measure = original }(b.measure)
 	for {
 		result, err := run()
-		if !errors.Is(err, errNothing) || b.measure >= 2*time.Second {
+		if !errors.Is(err, errNoProgress) || b.measure >= 2*time.Second {
 			return result, err
 		}
 		b.measure *= 4
 	}
 }
 
-// size is how many there are of a thing: a tenth in a quick run.
+// size returns n, or a tenth of n in a quick run.
 func (b *bench) size(n int) int {
 	if b.quick {
 		return n / 10
@@ -61,26 +63,26 @@ func (b *bench) size(n int) int {
 }
 
 const (
-	warmup        = 300 * time.Millisecond
-	usualPatience = 2 * time.Second
+	warmup         = 300 * time.Millisecond
+	defaultTimeout = 2 * time.Second
 )
 
-// usage is what was used up to a moment.
+// usage is the cumulative CPU time at one moment.
 type usage struct {
 	at                               time.Time
 	broker, rocketmq, generator, all time.Duration
 }
 
-// meter reads what is used while a load is measured.
+// meter records resource usage at the beginning and at the end of a measurement.
 type meter struct {
-	brokers    []int // process ids
-	rocketmq   int   // 0: none
+	brokers    []int // process IDs
+	rocketmq   int   // process ID, or 0 without RocketMQ
 	begin, end usage
 	err        error
-	memory     int64 // of the brokers together
+	memory     int64 // total resident memory of the brokers
 }
 
-func (m *meter) edge(begin bool) {
+func (m *meter) record(begin bool) {
 	if begin {
 		m.begin = m.read()
 		return
@@ -113,7 +115,7 @@ func (m *meter) read() (u usage) {
 	return u
 }
 
-// outcome is what was used for so many messages in a measured time of this length.
+// outcome computes the rate and the cost per message of the measurement.
 func (m *meter) outcome(messages uint64, elapsed time.Duration) *outcome {
 	wall := m.end.at.Sub(m.begin.at)
 	broker, rocketmq := m.end.broker-m.begin.broker, m.end.rocketmq-m.begin.rocketmq
@@ -127,23 +129,24 @@ func (m *meter) outcome(messages uint64, elapsed time.Duration) *outcome {
 	}
 }
 
-// run runs one load and reads what it costs.
+// run runs a load against p and measures the cost per delivery.
 func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 	m := b.meter(p)
 	s.Addr, s.Payload = p.Addr, payload
 	return b.load(m, s, func(r *load.Result) uint64 { return r.Delivered })
 }
 
-// load runs one load, for the usual time unless it has its own; count says what of it is counted.
+// load runs s for the default measurement time, unless s sets its own. count selects the number
+// that the rate and the costs are based on.
 func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*outcome, error) {
-	s.Warmup, s.Measure, s.Patience, s.Edge = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.patience, usualPatience), m.edge
+	s.Warmup, s.Measure, s.Patience, s.Edge = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.timeout, defaultTimeout), m.record
 	r, err := load.Run(s)
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
 	}
 	n := count(r)
 	if n == 0 {
-		return nil, fmt.Errorf("%w in %s", errNothing, r.Elapsed)
+		return nil, fmt.Errorf("%w in %s", errNoProgress, r.Elapsed)
 	}
 	o := m.outcome(n, r.Elapsed)
 	o.faults, o.latency, o.ack, o.behind = r.Faults, r.Latency, r.Ack, r.Behind
@@ -152,12 +155,13 @@ func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*o
 
 func share(used, wall time.Duration) float64 { return float64(used) / float64(max(wall, 1)) }
 
-// flood measures for the usual time.
+// flood runs s for the default measurement time.
 func (b *bench) flood(p *peer.Process, s load.Spec) (*outcome, error) { return b.run(p, s) }
 
-// publish publishes what a scenario needs to begin with; all of it must be acknowledged.
+// publish publishes the messages that a scenario needs as setup. It fails unless all of them are
+// acknowledged.
 func (b *bench) publish(p *peer.Process, s load.Spec) error {
-	s.Addr, s.Payload, s.Patience = p.Addr, payload, max(b.patience, 5*time.Second)
+	s.Addr, s.Payload, s.Patience = p.Addr, payload, max(b.timeout, 5*time.Second)
 	r, err := load.Run(s)
 	if err == nil && !r.None() {
 		err = fmt.Errorf("%+v", r.Faults)
@@ -165,7 +169,8 @@ func (b *bench) publish(p *peer.Process, s load.Spec) error {
 	return err
 }
 
-// fetch measures, for the usual time, how fast a client gets what the broker keeps for it: the median of several times.
+// fetch measures how fast a client receives the messages that the broker has stored for it. It
+// repeats the fetch for the default measurement time and reports the median rate.
 func (b *bench) fetch(p *peer.Process, s load.Spec) (*outcome, error) {
 	defer func() { b.once = false }()
 	var all []*outcome
@@ -183,7 +188,8 @@ func (b *bench) fetch(p *peer.Process, s load.Spec) (*outcome, error) {
 	for _, other := range all[:len(all)-1] {
 		o.faults.Add(other.faults)
 	}
-	// The kernel counts a process's time in steps of 10 ms, which may be all that one fetch takes: so the mean of the costs.
+	// Use the mean for CPU time. The kernel accounts it in steps of 10 ms, which can be as long as
+	// a whole fetch.
 	mean := 0.0
 	for _, c := range costs {
 		mean += c / float64(len(costs))

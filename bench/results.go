@@ -9,19 +9,20 @@ import (
 	"strings"
 )
 
-// frontHeading begins the part of RESULTS.md about RocketMQ, which ends it.
-const frontHeading = "# In front of RocketMQ\n"
+// rocketmqHeading starts the RocketMQ part of RESULTS.md, which runs to the end of the file.
+const rocketmqHeading = "# On RocketMQ\n"
 
-// results are the two parts of RESULTS.md; "": nothing of it was measured.
+// results holds the two parts of RESULTS.md. A part is empty if none of its scenarios ran.
 type results struct {
-	brokers, front string
-	charts         map[string][]byte // by file name, below charts: of the brokers
+	brokers, onRocketMQ string
+	charts              map[string][]byte // charts of the standalone part, by file name
 }
 
-// write writes what was measured. In a file the other part stays as it was; - is standard output.
+// write writes the results to the named file, or to standard output if name is "-". If only one
+// part was measured, the file's other part is preserved.
 func (r results) write(name string) error {
-	if r.brokers == "" && r.front == "" {
-		return errors.New("nothing was measured: no scenario has that in its name, or all of them were left out")
+	if r.brokers == "" && r.onRocketMQ == "" {
+		return errors.New("nothing was measured: no scenario matches -run, or all matching scenarios were skipped")
 	}
 	if name == "-" {
 		_, err := fmt.Print(r)
@@ -35,8 +36,8 @@ func (r results) write(name string) error {
 	if r.brokers == "" {
 		r.brokers = was.brokers
 	}
-	if r.front == "" {
-		r.front = was.front
+	if r.onRocketMQ == "" {
+		r.onRocketMQ = was.onRocketMQ
 	}
 	if err := writeCharts(filepath.Join(filepath.Dir(name), chartsDir), r.charts); err != nil {
 		return err
@@ -44,7 +45,7 @@ func (r results) write(name string) error {
 	return os.WriteFile(name, []byte(r.String()), 0o644)
 }
 
-// writeCharts writes SVG files into a directory, which it makes.
+// writeCharts writes SVG files to dir, creating it if necessary.
 func writeCharts(dir string, charts map[string][]byte) error {
 	if len(charts) == 0 {
 		return nil
@@ -60,19 +61,19 @@ func writeCharts(dir string, charts map[string][]byte) error {
 	return nil
 }
 
-// readResults takes a file apart.
+// readResults splits the text of RESULTS.md into its two parts.
 func readResults(text string) (r results) {
-	at := strings.Index("\n"+text, "\n"+frontHeading)
+	at := strings.Index("\n"+text, "\n"+rocketmqHeading)
 	if at < 0 {
 		return results{brokers: text}
 	}
-	return results{brokers: strings.TrimSuffix(text[:at], "\n"), front: text[at:]}
+	return results{brokers: strings.TrimSuffix(text[:at], "\n"), onRocketMQ: text[at:]}
 }
 
-// String puts it together.
+// String joins the two parts.
 func (r results) String() string {
-	if r.brokers != "" && r.front != "" {
-		return r.brokers + "\n" + r.front
+	if r.brokers != "" && r.onRocketMQ != "" {
+		return r.brokers + "\n" + r.onRocketMQ
 	}
-	return r.brokers + r.front
+	return r.brokers + r.onRocketMQ
 }

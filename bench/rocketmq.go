@@ -14,37 +14,41 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
 )
 
-// comparison is a scenario in front of RocketMQ, with those that are compared: ours first.
+// comparison is a scenario on RocketMQ and the senders that it compares, starting with rocketmqtt.
 type comparison struct {
 	scenario
-	sync    bool // the broker has flushDiskType=SYNC_FLUSH
+	sync    bool // run RocketMQ with flushDiskType=SYNC_FLUSH
 	senders []sender
 }
 
-// sender is one row.
+// sender produces one row of a comparison.
 type sender struct {
 	name string
-	run  func(f *front) (*outcome, error)
+	run  func(f *testbed) (*outcome, error)
 }
 
-// front is what senders are measured in front of.
-type front struct {
+// testbed is a running RocketMQ against which senders are measured.
+type testbed struct {
 	*bench
-	cluster   *rocketmq.Cluster
-	published []rocketmq.Message // what the proxies store of the publishers' messages: the bare client sends the same
+	cluster *rocketmq.Cluster
+	// published holds the publishers' messages as a node stores them, so that the bare client can
+	// send identical ones.
+	published []rocketmq.Message
 }
 
-// frontPatience is above the 5 s for which a broker may hold a long poll that has missed its message.
-const frontPatience = 20 * time.Second
+// clusterTimeout must exceed 5 s, which is how long a broker may hold a long poll that missed the
+// notification for its message.
+const clusterTimeout = 20 * time.Second
 
-func newFront(b *bench, cluster *rocketmq.Cluster) *front {
-	patient := *b
-	patient.patience = frontPatience
-	return &front{bench: &patient, cluster: cluster}
+func newTestbed(b *bench, cluster *rocketmq.Cluster) *testbed {
+	copied := *b
+	copied.timeout = clusterTimeout
+	return &testbed{bench: &copied, cluster: cluster}
 }
 
-// inFront is what is to be run. It needs a JDK; without, a line says so.
-func inFront(o options) []comparison {
+// selectComparisons returns the comparisons that o selects. If RocketMQ cannot run, for example
+// without a JDK, it prints a warning and returns none.
+func selectComparisons(o options) []comparison {
 	if o.brokers != "" {
 		return nil
 	}
@@ -53,31 +57,32 @@ func inFront(o options) []comparison {
 		return nil
 	}
 	if err := rocketmq.Missing(); err != nil {
-		fmt.Fprintln(os.Stderr, "RocketMQ is left out:", err)
+		fmt.Fprintln(os.Stderr, "skipping RocketMQ:", err)
 		return nil
 	}
 	return all
 }
 
-// front measures in front of RocketMQ, and returns the report. Brokers that flush in different ways run one after the other.
-func (b *bench) front(ctx context.Context, all []comparison, o options) (string, error) {
-	fmt.Fprintln(os.Stderr, "building, and starting RocketMQ", rocketmq.Version)
+// compareOnRocketMQ runs the comparisons and returns the report. It starts one RocketMQ per flush
+// mode, one after the other.
+func (b *bench) compareOnRocketMQ(ctx context.Context, all []comparison, o options) (string, error) {
+	fmt.Fprintln(os.Stderr, "building and starting RocketMQ", rocketmq.Version)
 	if err := peer.Build(o.module, b.programs, "rocketmqtt"); err != nil {
 		return "", err
 	}
-	m, err := lookAround(b.base)
+	m, err := inspectMachine(b.base)
 	if err != nil {
 		return "", err
 	}
 	t := newTable(sendersOf(all))
-	t.front, t.finished = true, true
+	t.onRocketMQ, t.finished = true, true
 	end := time.Now().Add(o.budget)
 	for _, sync := range []bool{false, true} {
 		some := slices.DeleteFunc(slices.Clone(all), func(c comparison) bool { return c.sync != sync })
 		if len(some) == 0 || !t.finished {
 			continue
 		}
-		if err := b.behind(sync, func(f *front) {
+		if err := b.withRocketMQ(sync, func(f *testbed) {
 			t.properties = rocketmq.PropertyBytes(f.published)
 			t.finished = f.rounds(ctx, t, some, o.rounds, end)
 		}); err != nil {
@@ -85,11 +90,11 @@ func (b *bench) front(ctx context.Context, all []comparison, o options) (string,
 		}
 	}
 	m.versions = map[string]string{"rocketmqtt": peer.Version(o.module, "rocketmqtt")}
-	m.after = loadAverage()
-	return frontReport(t, m, o), nil
+	m.loadAfter = loadAverage()
+	return rocketmqReport(t, m, o), nil
 }
 
-// sendersOf is all of them once, for the order of the rows.
+// sendersOf returns the distinct senders of all comparisons, in row order.
 func sendersOf(all []comparison) (kinds []peer.Kind) {
 	for _, c := range all {
 		for _, s := range c.senders {
@@ -101,16 +106,16 @@ func sendersOf(all []comparison) (kinds []peer.Kind) {
 	return kinds
 }
 
-// behind runs f with a RocketMQ that is warm.
-func (b *bench) behind(sync bool, f func(*front)) (err error) {
+// withRocketMQ starts RocketMQ, warms it up, calls f and stops it.
+func (b *bench) withRocketMQ(sync bool, f func(*testbed)) (err error) {
 	cluster, err := rocketmq.Start(b.base, sync, !b.quick)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, cluster.Close()) }()
-	fr := newFront(b, cluster)
+	fr := newTestbed(b, cluster)
 	if err := fr.publishOnce(); err != nil {
-		return fmt.Errorf("see what a proxy stores: %w", err)
+		return fmt.Errorf("sample the messages that a node stores: %w", err)
 	}
 	if err := fr.warm(); err != nil {
 		return fmt.Errorf("warm up RocketMQ: %w", err)
@@ -119,23 +124,25 @@ func (b *bench) behind(sync bool, f func(*front)) (err error) {
 	return nil
 }
 
-// warm has Java compile what is going to be measured: sends of one message, of many, and pulls.
-func (f *front) warm() error {
+// warm makes the JVM compile the code paths that will be measured: single sends, batch sends and
+// pulls.
+func (f *testbed) warm() error {
 	long := min(5*f.measure, 10*time.Second)
 	for _, size := range []int{1, batchSize} {
 		if _, err := f.cluster.Flood(rocketmq.Flood{Under: 64, Batch: size, Messages: f.published, Measure: long}); err != nil {
 			return err
 		}
 	}
-	_, err := f.cluster.Tail(rocketmq.Tail{Rate: 10 * frontRate, Payload: frontPayload, Measure: long})
+	_, err := f.cluster.Tail(rocketmq.Tail{Rate: 10 * clusterRate, Payload: clusterPayload, Measure: long})
 	return err
 }
 
-// publishOnce has a proxy store one message of each publisher, and keeps what it has made of them.
-func (f *front) publishOnce() error {
-	_, err := f.proxies(1, func(p []*peer.Process) (*outcome, error) {
+// publishOnce publishes one message per publisher through a node, and saves the messages as
+// RocketMQ stored them.
+func (f *testbed) publishOnce() error {
+	_, err := f.withNodes(1, func(p []*peer.Process) (*outcome, error) {
 		s := publishers(p)
-		s.Total, s.Patience = len(s.Publishers), f.patience
+		s.Total, s.Patience = len(s.Publishers), f.timeout
 		r, err := load.Run(s)
 		if err == nil && !r.None() {
 			err = fmt.Errorf("%+v", r.Faults)
@@ -145,12 +152,13 @@ func (f *front) publishOnce() error {
 	if err != nil {
 		return err
 	}
-	f.published, err = f.cluster.Published(frontPublishers)
+	f.published, err = f.cluster.Published(clusterPublishers)
 	return err
 }
 
-// rounds measures; false: the time was up, or the user stopped it.
-func (f *front) rounds(ctx context.Context, t *table, all []comparison, rounds int, end time.Time) bool {
+// rounds runs all rounds and reports whether it finished. It stops early if the time budget runs
+// out or the user interrupts it.
+func (f *testbed) rounds(ctx context.Context, t *table, all []comparison, rounds int, end time.Time) bool {
 	for round := range rounds {
 		for _, c := range all {
 			t.scenario(c.scenario)
@@ -159,16 +167,16 @@ func (f *front) rounds(ctx context.Context, t *table, all []comparison, rounds i
 				if ctx.Err() != nil || time.Now().After(end) {
 					return false
 				}
-				note(t, c.scenario, peer.Kind{Name: s.name}, round, func() (*outcome, error) { return f.try(s) })
+				runAndRecord(t, c.scenario, peer.Kind{Name: s.name}, round, func() (*outcome, error) { return f.try(s) })
 			}
 		}
 	}
 	return true
 }
 
-func (f *front) try(s sender) (*outcome, error) {
+func (f *testbed) try(s sender) (*outcome, error) {
 	if err := f.cluster.Settle(); err != nil {
 		return nil, err
 	}
-	return patiently(f.bench, func() (*outcome, error) { return s.run(f) })
+	return retryLonger(f.bench, func() (*outcome, error) { return s.run(f) })
 }

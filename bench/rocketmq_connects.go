@@ -9,66 +9,68 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
 )
 
-// Names of rows of CONNECTs in front of RocketMQ.
+// Row names for the CONNECT comparisons on RocketMQ.
 const (
-	resumedRow   = "rocketmqtt, resumed"
-	takenRow     = "rocketmqtt, taken over by a second proxy"
-	cleanRow     = "rocketmqtt, clean"
-	cleanMoveRow = "rocketmqtt, clean, taken over by a second proxy"
+	resumedRow       = "rocketmqtt, resumed"
+	takeoverRow      = "rocketmqtt, taken over by a second node"
+	cleanRow         = "rocketmqtt, clean"
+	cleanTakeoverRow = "rocketmqtt, clean, taken over by a second node"
 )
 
-// connectComparisons are those of sessions, which all proxies keep in one topic.
+// connectComparisons returns the comparisons for CONNECT. All nodes store their sessions in one
+// RocketMQ topic.
 func connectComparisons() []comparison {
 	return []comparison{
 		{
 			scenario: scenario{
-				name: "rocketmq-connect", title: "A lone CONNECT of a persistent session", unit: micros, latency: true,
-				about: connectAbout + fmt.Sprintf(" *resumed*: of at most %d clients that have a session at this proxy and were away. "+
-					"The bare client has a long poll of each of %d queues, and sends one message when the last one was read back (*delivery*; *ack* is the answer to the send).",
+				name: "rocketmq-connect", title: "Sequential CONNECTs, persistent sessions", unit: micros, latency: true,
+				about: connectAbout + fmt.Sprintf(" In the *resumed* row, up to %d offline clients resume their sessions on the same node. "+
+					"The bare client long-polls %d queues and sends each message once it has read the previous one back. Its *delivery* latency ends at that read, and its *ack* latency at the send response.",
 					resumedClients, rocketmq.Queues),
 			},
 			senders: []sender{
-				{peer.Ours, loneConnect(false)}, {resumedRow, loneConnect(true)}, {bareClient, (*front).bareEcho},
+				{peer.Ours, sequentialConnect(false)}, {resumedRow, sequentialConnect(true)}, {bareClient, (*testbed).bareEcho},
 			},
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-storm", title: "5,000 CONNECTs at once", unit: connectsPerSecond, latency: true,
-				about: stormAbout + " Sessions are persistent and new, or end with their connection (*clean*). *taken over*: the same clients, which are connected to one proxy, connect to another one.",
+				name: "rocketmq-storm", title: "5,000 concurrent CONNECTs", unit: connectsPerSecond, latency: true,
+				about: stormAbout + " Sessions are new and persistent, except in the *clean* rows. In the *taken over* rows, clients that are still connected to one node connect to another.",
 			},
 			senders: []sender{
-				{peer.Ours, connectStorm(false)}, {takenRow, takeOver(false)}, {cleanRow, connectStorm(true)}, {cleanMoveRow, takeOver(true)},
+				{peer.Ours, connectStorm(false)}, {takeoverRow, takeOver(false)}, {cleanRow, connectStorm(true)}, {cleanTakeoverRow, takeOver(true)},
 			},
 		},
 	}
 }
 
-func loneConnect(resumed bool) func(*front) (*outcome, error) {
-	return func(f *front) (*outcome, error) {
-		return f.proxies(1, func(p []*peer.Process) (*outcome, error) { return f.loneConnects(f.meter(p...), p[0], resumed) })
+func sequentialConnect(resumed bool) func(*testbed) (*outcome, error) {
+	return func(f *testbed) (*outcome, error) {
+		return f.withNodes(1, func(p []*peer.Process) (*outcome, error) { return f.sequentialConnects(f.meter(p...), p[0], resumed) })
 	}
 }
 
-func connectStorm(clean bool) func(*front) (*outcome, error) {
-	return func(f *front) (*outcome, error) {
-		return f.proxies(1, func(p []*peer.Process) (*outcome, error) {
+func connectStorm(clean bool) func(*testbed) (*outcome, error) {
+	return func(f *testbed) (*outcome, error) {
+		return f.withNodes(1, func(p []*peer.Process) (*outcome, error) {
 			return f.storm(f.meter(p...), load.Connects{Addr: p[0].Addr, Clients: f.stormIDs(), Clean: clean})
 		})
 	}
 }
 
-// takeOver has clients that are connected to one proxy connect to another.
-func takeOver(clean bool) func(*front) (*outcome, error) {
-	return func(f *front) (*outcome, error) {
-		return f.proxies(2, func(p []*peer.Process) (*outcome, error) {
-			s := load.Connects{Addr: p[0].Addr, Clients: f.stormIDs(), Clean: clean, Under: loneUnder, Patience: connectTime}
+// takeOver measures clients that connect to a second node while they are still connected to the
+// first.
+func takeOver(clean bool) func(*testbed) (*outcome, error) {
+	return func(f *testbed) (*outcome, error) {
+		return f.withNodes(2, func(p []*peer.Process) (*outcome, error) {
+			s := load.Connects{Addr: p[0].Addr, Clients: f.stormIDs(), Clean: clean, Under: setupConcurrency, Patience: connectTimeout}
 			first, err := load.Connect(s)
 			if err != nil {
 				return nil, err
 			}
 			defer first.Close()
 			if !first.None() {
-				return nil, fmt.Errorf("connect to the first proxy: %+v", first.Faults)
+				return nil, fmt.Errorf("connect to the first node: %+v", first.Faults)
 			}
 			s.Addr, s.Present = p[1].Addr, !clean
 			return f.storm(f.meter(p...), s)
@@ -76,10 +78,11 @@ func takeOver(clean bool) func(*front) (*outcome, error) {
 	}
 }
 
-// bareEcho is what a CONNECT costs at least: one append and its read-back.
-func (f *front) bareEcho() (*outcome, error) {
+// bareEcho measures the minimum cost of a CONNECT, which is appending one message and reading it
+// back.
+func (f *testbed) bareEcho() (*outcome, error) {
 	m := f.meter()
-	r, err := f.cluster.Tail(rocketmq.Tail{Payload: frontPayload, Warmup: warmup, Measure: f.measure, Edge: m.edge})
+	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, Edge: m.record})
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
 	}

@@ -8,58 +8,59 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// The sizes of the scenarios of retained messages in front of RocketMQ.
+// Sizes of the retained message scenarios on RocketMQ.
 const (
-	frontRetained = 100_000
-	retainRate    = 10_000
-	retainClients = 10
-	retainTopics  = 1000 // of each of them
+	clusterRetained = 100_000
+	retainRate      = 10_000
+	retainClients   = 10
+	retainTopics    = 1000 // per client
 )
 
-// embedded is the name of a row.
-const embedded = "embedded store"
+// embeddedRow names the row for the standalone broker.
+const embeddedRow = "embedded store"
 
-// retainedComparisons are those of retained messages, which all proxies keep in one topic, with a view of it each.
+// retainedComparisons returns the comparisons for retained messages. All nodes store them in one
+// RocketMQ topic, and each node keeps its own view of it.
 func retainedComparisons() []comparison {
 	return []comparison{
 		{
 			scenario: scenario{
 				name: "rocketmq-retained", title: "Retained replay, 100,000 messages", unit: perSecond,
-				about: "A new client subscribes to all of them, QoS 0, again and again. From SUBSCRIBE to the last message. *embedded store*: this broker without RocketMQ, beside it on the same machine.",
+				about: "New clients subscribe to all retained messages at QoS 0, one after another. The rate is measured from SUBSCRIBE to the last message. The *embedded store* row is standalone rocketmqtt on the same machine.",
 			},
-			senders: []sender{{peer.Ours, (*front).replay}, {embedded, (*front).embeddedReplay}},
+			senders: []sender{{peer.Ours, (*testbed).replay}, {embeddedRow, (*testbed).embeddedReplay}},
 		},
 		{
 			scenario: scenario{
-				name: "rocketmq-retain-rate", title: "10,000 retained publishes a second, QoS 1", unit: micros, latency: true,
-				about: fmt.Sprintf("%d publishers with %d topics each, on a fixed schedule; nobody subscribes. Times count from when a message was to be sent. Median time to PUBACK, which comes "+
-					"when the message and its record among the retained ones are stored.", retainClients, retainTopics),
+				name: "rocketmq-retain-rate", title: "10,000 retained publishes per second, QoS 1", unit: micros, latency: true,
+				about: fmt.Sprintf("%d publishers with %d topics each publish on a fixed schedule, with no subscribers. The result is the median latency from the scheduled send time to PUBACK, which is sent "+
+					"once both the message and its record in the log of retained messages are stored.", retainClients, retainTopics),
 			},
-			senders: []sender{{peer.Ours, (*front).retainAtRate}},
+			senders: []sender{{peer.Ours, (*testbed).retainAtRate}},
 		},
 	}
 }
 
-func (f *front) replay() (*outcome, error) {
-	return f.with(peer.Retaining(f.cluster.Namesrv(), frontRetained), f.replayed)
+func (f *testbed) replay() (*outcome, error) {
+	return f.withProcess(peer.Retaining(f.cluster.Namesrv(), clusterRetained), f.measureReplay)
 }
 
-func (f *front) embeddedReplay() (*outcome, error) {
-	return f.with(peer.Embedded(frontRetained), f.replayed)
+func (f *testbed) embeddedReplay() (*outcome, error) {
+	return f.withProcess(peer.Embedded(clusterRetained), f.measureReplay)
 }
 
-func (f *front) replayed(p *peer.Process) (*outcome, error) {
-	return replayRun(f.bench, p, f.size(frontRetained))
+func (f *testbed) measureReplay(p *peer.Process) (*outcome, error) {
+	return replayRun(f.bench, p, f.size(clusterRetained))
 }
 
-// with runs f with such a broker.
-func (f *front) with(k peer.Kind, run func(*peer.Process) (*outcome, error)) (o *outcome, err error) {
-	return f.start(1, k, func(p []*peer.Process) (*outcome, error) { return run(p[0]) })
+// withProcess starts one broker of kind k, calls run and stops the broker.
+func (f *testbed) withProcess(k peer.Kind, run func(*peer.Process) (*outcome, error)) (o *outcome, err error) {
+	return f.withProcesses(1, k, func(p []*peer.Process) (*outcome, error) { return run(p[0]) })
 }
 
-func (f *front) retainAtRate() (*outcome, error) {
-	return f.with(peer.Retaining(f.cluster.Namesrv(), retainClients*retainTopics), func(p *peer.Process) (*outcome, error) {
-		s := load.Spec{Addr: p.Addr, QoS: 1, Retain: true, Payload: frontPayload, Window: 1024, Rate: retainRate, Measure: longer * f.measure}
+func (f *testbed) retainAtRate() (*outcome, error) {
+	return f.withProcess(peer.Retaining(f.cluster.Namesrv(), retainClients*retainTopics), func(p *peer.Process) (*outcome, error) {
+		s := load.Spec{Addr: p.Addr, QoS: 1, Retain: true, Payload: clusterPayload, Window: 1024, Rate: retainRate, Measure: lowRateFactor * f.measure}
 		for i := range retainClients {
 			var pub load.Publisher
 			for n := range retainTopics {
@@ -69,7 +70,7 @@ func (f *front) retainAtRate() (*outcome, error) {
 		}
 		o, err := f.load(f.meter(p), s, func(r *load.Result) uint64 { return r.Acked })
 		if o != nil {
-			o.short = o.value < 0.98*retainRate
+			o.missedRate = o.value < 0.98*retainRate
 			o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond)
 		}
 		return o, err

@@ -11,96 +11,98 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/rocketmq"
 )
 
-// The sizes of the scenarios in front of RocketMQ.
+// Sizes of the scenarios on RocketMQ.
 const (
-	frontPayload    = 256
-	frontRate       = 200
-	frontPublishers = 64
-	frontWindow     = 32
-	batchSize       = 32
-	batchesUnder    = 16
-	longer          = 3 // times as long as usual is a low rate measured, for its 99th percentile
+	clusterPayload    = 256
+	clusterRate       = 200
+	clusterPublishers = 64
+	clusterWindow     = 32
+	batchSize         = 32
+	batchesInFlight   = 16
+	// Low rates are measured this many times longer, to get enough samples for the 99th percentile.
+	lowRateFactor = 3
 )
 
-// Names of rows.
+// Row names.
 const (
-	twoProxies = "rocketmqtt, two proxies"
-	bareClient = "bare client"
-	batches    = "bare batches"
+	twoNodesRow = "rocketmqtt, two nodes"
+	bareClient  = "bare client"
+	batches     = "bare batches"
 )
 
-// singleUnder is how many single sends are under way.
-func singleUnder() []int { return []int{16, 64, 256} }
+// singleSendWindows returns the in-flight limits at which single sends are measured.
+func singleSendWindows() []int { return []int{16, 64, 256} }
 
-func singleSends(under int) string { return fmt.Sprintf("bare sends, %d under way", under) }
+func singleSends(inFlight int) string { return fmt.Sprintf("bare sends, %d in flight", inFlight) }
 
-// small is the name of a row of bare sends whose messages have no properties but an id.
-func small(row string) string { return row + ", small" }
+// smallRow returns the name of the variant of row whose messages have no property other than an ID.
+func smallRow(row string) string { return row + ", small" }
 
 var messages = unit{name: "messages/s"}
 
 func comparisons() []comparison {
 	return slices.Concat([]comparison{
-		latencyAt("rocketmq-latency", frontRate), latencyAt("rocketmq-rate", rate1),
+		latencyAt("rocketmq-latency", clusterRate), latencyAt("rocketmq-rate", rate1),
 		{
 			scenario: scenario{
 				name: "rocketmq-qos1", title: "QoS 1 publishes", unit: messages, latency: true,
-				about: fmt.Sprintf("%d publishers, each with a topic of its own and at most %d messages without PUBACK; nobody subscribes. The bare client sends what a proxy has "+
-					"stored of one message of each publisher, properties and all, each with a new id to the queue that the proxy chose among %d: "+
-					"singly, or %d of one queue in a batch with %d batches under way; its ack is that of a request. *small*: messages without properties but the id, to the queues in turn. "+
-					"flushDiskType=ASYNC_FLUSH, as it is out of the box.",
-					frontPublishers, frontWindow, rocketmq.Queues, batchSize, batchesUnder),
+				about: fmt.Sprintf("%d publishers each have their own topic and up to %d unacknowledged messages. There are no subscribers. The bare client resends one message per publisher exactly as a node "+
+					"stored it, with the same properties and the same queue (one of %d) but a new ID. "+
+					"It sends them singly, or in batches of %d for one queue with %d batches in flight. Its *ack* latency is per request. The *small* rows send messages with no property other than the ID to the queues in turn. "+
+					"RocketMQ uses its default, flushDiskType=ASYNC_FLUSH.",
+					clusterPublishers, clusterWindow, rocketmq.Queues, batchSize, batchesInFlight),
 			},
-			senders: slices.Concat([]sender{{peer.Ours, ours(1)}, {twoProxies, ours(2)}}, bareSenders(singleUnder()...), []sender{
-				{small(singleSends(256)), flood(256, 1, smallMessages)}, {small(batches), flood(batchesUnder, batchSize, smallMessages)},
+			senders: slices.Concat([]sender{{peer.Ours, floodNodes(1)}, {twoNodesRow, floodNodes(2)}}, bareSenders(singleSendWindows()...), []sender{
+				{smallRow(singleSends(256)), floodBare(256, 1, smallMessages)}, {smallRow(batches), floodBare(batchesInFlight, batchSize, smallMessages)},
 			}),
 		},
 		{
 			scenario: scenario{
 				name: "rocketmq-sync", title: "QoS 1 publishes, SYNC_FLUSH", unit: messages, latency: true,
-				about: "The same with flushDiskType=SYNC_FLUSH: RocketMQ answers when a message is on disk.",
+				about: "The same workload with flushDiskType=SYNC_FLUSH, so RocketMQ responds only once a message is on disk.",
 			},
 			sync:    true,
-			senders: append([]sender{{peer.Ours, ours(1)}}, bareSenders(singleUnder()...)...),
+			senders: append([]sender{{peer.Ours, floodNodes(1)}}, bareSenders(singleSendWindows()...)...),
 		},
 	}, connectComparisons(), returnComparisons(), retainedComparisons())
 }
 
-// latencyAt compares how long a message takes from one proxy to another, at a rate that RocketMQ carries with ease.
+// latencyAt returns a comparison of the latency from one node to another, at a rate well below
+// RocketMQ's limit.
 func latencyAt(name string, rate float64) comparison {
 	return comparison{
 		scenario: scenario{
-			name: name, title: fmt.Sprintf("Latency at %s messages/s, QoS 1, from one proxy to another", number(rate)), unit: micros, latency: true,
-			about: fmt.Sprintf("4 publishers at one proxy, 4 subscribers at a second one, 16 topics, a fixed schedule of %s messages/s in all. The bare client sends to %d queues, "+
-				"and has a long poll of each; the two take turns at the same broker. Times count from when a message was to be sent. Median of delivery.",
+			name: name, title: fmt.Sprintf("Latency at %s messages/s, QoS 1, from one node to another", number(rate)), unit: micros, latency: true,
+			about: fmt.Sprintf("4 publishers on one node send to 4 subscribers on another, over 16 topics, on a fixed schedule of %s messages/s in total. The bare client sends to %d queues "+
+				"and long-polls each of them. The nodes and the bare client take turns on the same RocketMQ broker. The result is the median delivery latency, measured from the scheduled send time.",
 				number(rate), rocketmq.Queues),
 		},
 		senders: []sender{
-			{peer.Ours, func(f *front) (*outcome, error) { return f.ourLatency(rate) }},
-			{bareClient, func(f *front) (*outcome, error) { return f.bareLatency(rate) }},
+			{peer.Ours, func(f *testbed) (*outcome, error) { return f.nodeLatency(rate) }},
+			{bareClient, func(f *testbed) (*outcome, error) { return f.bareLatency(rate) }},
 		},
 	}
 }
 
-// bareSenders send, without MQTT, what proxies store.
-func bareSenders(under ...int) (all []sender) {
-	for _, n := range under {
-		all = append(all, sender{singleSends(n), flood(n, 1, (*front).same)})
+// bareSenders returns senders that send the same messages as a node, but without MQTT.
+func bareSenders(inFlight ...int) (all []sender) {
+	for _, n := range inFlight {
+		all = append(all, sender{singleSends(n), floodBare(n, 1, (*testbed).publishedMessages)})
 	}
-	return append(all, sender{batches, flood(batchesUnder, batchSize, (*front).same)})
+	return append(all, sender{batches, floodBare(batchesInFlight, batchSize, (*testbed).publishedMessages)})
 }
 
-func (f *front) same() []rocketmq.Message { return f.published }
+func (f *testbed) publishedMessages() []rocketmq.Message { return f.published }
 
-func smallMessages(*front) []rocketmq.Message { return rocketmq.Small(frontPayload) }
+func smallMessages(*testbed) []rocketmq.Message { return rocketmq.Small(clusterPayload) }
 
-// proxies runs f with so many proxies.
-func (f *front) proxies(n int, run func([]*peer.Process) (*outcome, error)) (*outcome, error) {
-	return f.start(n, peer.Proxy(f.cluster.Namesrv()), run)
+// withNodes starts n nodes, calls run and stops them.
+func (f *testbed) withNodes(n int, run func([]*peer.Process) (*outcome, error)) (*outcome, error) {
+	return f.withProcesses(n, peer.Proxy(f.cluster.Namesrv()), run)
 }
 
-// start runs f with so many processes of one kind.
-func (f *front) start(n int, k peer.Kind, run func([]*peer.Process) (*outcome, error)) (o *outcome, err error) {
+// withProcesses starts n brokers of kind k, calls run and stops them.
+func (f *testbed) withProcesses(n int, k peer.Kind, run func([]*peer.Process) (*outcome, error)) (o *outcome, err error) {
 	var all []*peer.Process
 	defer func() {
 		for _, p := range all {
@@ -117,8 +119,8 @@ func (f *front) start(n int, k peer.Kind, run func([]*peer.Process) (*outcome, e
 	return run(all)
 }
 
-// meter reads what these proxies use, and RocketMQ.
-func (f *front) meter(all ...*peer.Process) *meter {
+// meter returns a meter for the resource usage of the given nodes and of RocketMQ.
+func (f *testbed) meter(all ...*peer.Process) *meter {
 	m := &meter{rocketmq: f.cluster.PID()}
 	for _, p := range all {
 		m.brokers = append(m.brokers, p.PID())
@@ -126,10 +128,10 @@ func (f *front) meter(all ...*peer.Process) *meter {
 	return m
 }
 
-func (f *front) ourLatency(rate float64) (*outcome, error) {
-	return f.proxies(2, func(p []*peer.Process) (*outcome, error) {
+func (f *testbed) nodeLatency(rate float64) (*outcome, error) {
+	return f.withNodes(2, func(p []*peer.Process) (*outcome, error) {
 		const clients, topics = 4, 4
-		s := load.Spec{QoS: 1, Payload: frontPayload, Window: 1024, Rate: rate, Measure: longer * f.measure}
+		s := load.Spec{QoS: 1, Payload: clusterPayload, Window: 1024, Rate: rate, Measure: lowRateFactor * f.measure}
 		for i := range clients {
 			pub := load.Publisher{Addr: p[0].Addr}
 			for n := range topics {
@@ -145,10 +147,10 @@ func (f *front) ourLatency(rate float64) (*outcome, error) {
 	})
 }
 
-func (f *front) bareLatency(rate float64) (*outcome, error) {
+func (f *testbed) bareLatency(rate float64) (*outcome, error) {
 	m := f.meter()
 	r, err := f.cluster.Tail(rocketmq.Tail{
-		Rate: rate, Payload: frontPayload, Warmup: warmup, Measure: longer * f.measure, Edge: m.edge,
+		Rate: rate, Payload: clusterPayload, Warmup: warmup, Measure: lowRateFactor * f.measure, Edge: m.record,
 	})
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
@@ -163,15 +165,16 @@ func tailOutcome(m *meter, r *rocketmq.TailResult) *outcome {
 	return o
 }
 
-// atRate makes the median time of delivery the figure, and says whether the rate was reached.
+// atRate records whether the target rate was reached, and makes the median delivery latency the
+// result.
 func atRate(o *outcome, rate float64) *outcome {
 	if o != nil {
-		o.short = o.value < 0.98*rate
+		o.missedRate = o.value < 0.98*rate
 	}
 	return medianDelivery(o)
 }
 
-// medianDelivery makes the median time of delivery the figure.
+// medianDelivery makes the median delivery latency the result.
 func medianDelivery(o *outcome) *outcome {
 	if o != nil {
 		o.value = float64(o.latency.Quantile(0.5)) / float64(time.Microsecond)
@@ -179,10 +182,10 @@ func medianDelivery(o *outcome) *outcome {
 	return o
 }
 
-// publishers are those that flood these proxies.
+// publishers returns the load that floods the given nodes.
 func publishers(p []*peer.Process) load.Spec {
-	s := load.Spec{QoS: 1, Payload: frontPayload, Window: frontWindow}
-	for i := range frontPublishers {
+	s := load.Spec{QoS: 1, Payload: clusterPayload, Window: clusterWindow}
+	for i := range clusterPublishers {
 		s.Publishers = append(s.Publishers, load.Publisher{
 			Addr: p[i%len(p)].Addr, Topics: []string{fmt.Sprintf("%s/%d/state", rocketmq.Flooded, i)},
 		})
@@ -190,21 +193,21 @@ func publishers(p []*peer.Process) load.Spec {
 	return s
 }
 
-// ours is publishers at so many proxies.
-func ours(proxies int) func(*front) (*outcome, error) {
-	return func(f *front) (*outcome, error) {
-		return f.proxies(proxies, func(p []*peer.Process) (*outcome, error) {
+// floodNodes returns a sender that spreads the publishers over the given number of nodes.
+func floodNodes(nodes int) func(*testbed) (*outcome, error) {
+	return func(f *testbed) (*outcome, error) {
+		return f.withNodes(nodes, func(p []*peer.Process) (*outcome, error) {
 			return f.load(f.meter(p...), publishers(p), func(r *load.Result) uint64 { return r.Acked })
 		})
 	}
 }
 
-// flood is bare sends.
-func flood(under, batch int, messages func(*front) []rocketmq.Message) func(*front) (*outcome, error) {
-	return func(f *front) (*outcome, error) {
+// floodBare returns a sender that floods RocketMQ with the bare client.
+func floodBare(inFlight, batch int, messages func(*testbed) []rocketmq.Message) func(*testbed) (*outcome, error) {
+	return func(f *testbed) (*outcome, error) {
 		m := f.meter()
 		r, err := f.cluster.Flood(rocketmq.Flood{
-			Under: under, Batch: batch, Messages: messages(f), Warmup: warmup, Measure: f.measure, Edge: m.edge,
+			Under: inFlight, Batch: batch, Messages: messages(f), Warmup: warmup, Measure: f.measure, Edge: m.record,
 		})
 		if err = errors.Join(err, m.err); err != nil {
 			return nil, err

@@ -9,49 +9,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// unit is what a scenario's figure counts.
+// unit is the unit of a scenario's result.
 type unit struct {
-	name    string
-	smaller bool // the smaller the better
+	name          string
+	lowerIsBetter bool
 }
 
 var (
 	perSecond = unit{name: "deliveries/s"}
-	micros    = unit{name: "µs", smaller: true}
-	kib       = unit{name: "KiB", smaller: true}
+	micros    = unit{name: "µs", lowerIsBetter: true}
+	kib       = unit{name: "KiB", lowerIsBetter: true}
 )
 
-// scenario is one thing that is measured.
+// scenario is one benchmark workload.
 type scenario struct {
 	name  string
 	title string
 	about string
 	unit  unit
 
-	durable bool // the settings of durability differ here: the variants run too
-	latency bool // show the times
+	durable bool // the result depends on durability, so the variants run too
+	latency bool // show the latency columns
 	run     func(b *bench, p *peer.Process) (*outcome, error)
 }
 
-// The sizes of the scenarios.
+// Sizes of the scenarios.
 const (
 	payload = 128
-	// credit0 is how many QoS 0 messages are under way in all. A publisher that sends without looking only measures what each broker
-	// drops, and when; this is what it can carry.
+	// credit0 limits the total number of QoS 0 messages in flight. Without flow control, the
+	// benchmark would only show when each broker starts to drop messages, not the throughput that
+	// it can sustain.
 	credit0 = 1024
-	window  = 256  // QoS 1 and 2: unacknowledged messages of one publisher
-	credit1 = 4096 // and not delivered ones of all
+	window  = 256  // unacknowledged QoS 1 or 2 messages per publisher
+	credit1 = 4096 // undelivered QoS 1 or 2 messages in total
 
-	fanOut      = 1000
-	fanOutUnder = 32
-	fanIn       = 50
-	filters     = 20_000
-	filterConns = 20
-	retained    = 10_000
-	offline     = 60_000 // mochi keeps 65,535 at most
-	idleConns   = 5_000
-	rate0       = 20_000
-	rate1       = 2_000
+	fanOut       = 1000
+	fanOutCredit = 32
+	fanIn        = 50
+	filters      = 20_000
+	filterConns  = 20
+	retained     = 10_000
+	offline      = 60_000 // mochi queues at most 65,535
+	idleConns    = 5_000
+	rate0        = 20_000
+	rate1        = 2_000
 )
 
 func scenarios() []scenario {
@@ -64,25 +65,25 @@ func scenarios() []scenario {
 	all = append(all,
 		scenario{
 			name: "fanout", title: "Fan-out 1 to 1,000, QoS 0", unit: perSecond, run: fanOutRun,
-			about: fmt.Sprintf("One publisher, %d subscribers of its topic, at most %d messages under way to all.", fanOut, fanOutUnder),
+			about: fmt.Sprintf("One publisher sends to %d subscribers of its topic, with at most %d messages in flight.", fanOut, fanOutCredit),
 		},
 		fanInScenario(0), fanInScenario(1),
 		scenario{
 			name: "filters", title: "20,000 filters, QoS 0", unit: perSecond, run: filtersRun,
-			about: fmt.Sprintf("%d filters on %d connections, every tenth with a wildcard; one publisher sends to the %d topics in turn, and each matches one filter.",
+			about: fmt.Sprintf("%d filters are spread over %d connections, and every tenth filter has a wildcard. One publisher sends to %d topics in turn, each of which matches one filter.",
 				filters, filterConns, filters),
 		},
 		scenario{
 			name: "retained", title: "Retained replay", unit: perSecond, run: retainedRun,
-			about: fmt.Sprintf("%d retained messages; a new client subscribes to all of them, QoS 0, again and again. From SUBSCRIBE to the last message.", retained),
+			about: fmt.Sprintf("New clients subscribe to all %d retained messages at QoS 0, one after another. The rate is measured from SUBSCRIBE to the last message.", retained),
 		},
 		scenario{
 			name: "offline", title: "Offline drain, QoS 1", unit: perSecond, run: offlineRun,
-			about: fmt.Sprintf("%d messages were published while the client of a persistent session was away. From its CONNECT to the last message.", offline),
+			about: fmt.Sprintf("%d messages are published while the client of a persistent session is offline. The rate is measured from its CONNECT to the last message.", offline),
 		},
 		scenario{
-			name: "puback", title: "A lone QoS 1 PUBACK", unit: micros, durable: true, latency: true, run: loneRun,
-			about: "One publisher, one subscriber, one message at a time: the next goes out when the last was acknowledged and delivered. Median time from PUBLISH to PUBACK.",
+			name: "puback", title: "PUBACK latency, one QoS 1 message at a time", unit: micros, durable: true, latency: true, run: pubackRun,
+			about: "One publisher sends to one subscriber, and waits until each message is acknowledged and delivered before it sends the next. The result is the median time from PUBLISH to PUBACK.",
 		},
 		rateScenario(0, rate0), rateScenario(1, rate1),
 	)
@@ -100,25 +101,25 @@ func pairs(n int) (pubs []load.Publisher, subs []load.Subscriber) {
 
 func pairScenario(qos byte, n int) scenario {
 	title := map[int]string{1: "one to one", 4: "4 to 4"}[n]
-	about := fmt.Sprintf("At most %d messages under way.", credit0)
+	about := fmt.Sprintf("At most %d messages are in flight.", credit0)
 	if qos > 0 {
-		about = fmt.Sprintf("At most %d unacknowledged messages a publisher.", window)
+		about = fmt.Sprintf("Each publisher has at most %d unacknowledged messages.", window)
 	}
 	if n > 1 {
-		about = fmt.Sprintf("%d publishers, each with a topic and a subscriber of its own. ", n) + about
+		about = fmt.Sprintf("%d publishers each have their own topic and subscriber. ", n) + about
 	}
 	return scenario{
 		name: fmt.Sprintf("qos%d-%dto%d", qos, n, n), title: fmt.Sprintf("QoS %d, %s", qos, title), about: about,
 		unit: perSecond, durable: qos > 0,
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(n)
-			return b.flood(p, windows(load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs}))
+			return b.flood(p, withDefaultWindows(load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs}))
 		},
 	}
 }
 
-// windows are the usual ones.
-func windows(s load.Spec) load.Spec {
+// withDefaultWindows returns s with the default flow control limits for its QoS.
+func withDefaultWindows(s load.Spec) load.Spec {
 	s.Window, s.Credit = window, credit1
 	if s.QoS == 0 {
 		s.Credit = credit0
@@ -131,7 +132,7 @@ func fanOutRun(b *bench, p *peer.Process) (*outcome, error) { return fanOutTo(b,
 func fanInScenario(qos byte) scenario {
 	return scenario{
 		name: fmt.Sprintf("fanin-qos%d", qos), title: fmt.Sprintf("Fan-in 50 to 1, QoS %d", qos), unit: perSecond, durable: qos > 0,
-		about: fmt.Sprintf("%d publishers, each with a topic of its own, one subscriber with a wildcard; at most %d messages under way in all.", fanIn, credit0),
+		about: fmt.Sprintf("%d publishers each have their own topic, and one subscriber receives them all through a wildcard. At most %d messages are in flight in total.", fanIn, credit0),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			s := load.Spec{
 				QoS: qos, Window: window, Credit: credit0,
@@ -146,7 +147,7 @@ func fanInScenario(qos byte) scenario {
 }
 
 func filtersRun(b *bench, p *peer.Process) (*outcome, error) {
-	s := windows(load.Spec{})
+	s := withDefaultWindows(load.Spec{})
 	per := filters / filterConns
 	var topics []string
 	for c := range filterConns {
@@ -167,7 +168,7 @@ func filtersRun(b *bench, p *peer.Process) (*outcome, error) {
 
 func retainedRun(b *bench, p *peer.Process) (*outcome, error) { return replayRun(b, p, retained) }
 
-// replayRun has n messages retained, and measures how fast a client gets all of them.
+// replayRun publishes n retained messages and measures how fast a new client receives all of them.
 func replayRun(b *bench, p *peer.Process, n int) (*outcome, error) {
 	if err := b.retain(p, n); err != nil {
 		return nil, err
@@ -176,7 +177,7 @@ func replayRun(b *bench, p *peer.Process, n int) (*outcome, error) {
 	return b.fetch(p, fetch)
 }
 
-// retain has n messages retained, below keep.
+// retain publishes n retained messages under keep/.
 func (b *bench) retain(p *peer.Process, n int) error {
 	topics := make([]string, n)
 	for i := range topics {
@@ -204,18 +205,18 @@ func offlineRun(b *bench, p *peer.Process) (*outcome, error) {
 	}
 	err = b.publish(p, load.Spec{QoS: 1, Publishers: []load.Publisher{{Topics: topics}}, Window: window, Total: offline})
 	if err != nil {
-		return nil, fmt.Errorf("publish while the client is away: %w", err)
+		return nil, fmt.Errorf("publish while the client is offline: %w", err)
 	}
-	b.once = true // a second time there is nothing to fetch
+	b.once = true // a second fetch would find no messages
 	return b.fetch(p, load.Spec{QoS: 1, Subscribers: []load.Subscriber{{Session: "away", Streams: len(topics)}}, Expect: offline})
 }
 
-func loneRun(b *bench, p *peer.Process) (*outcome, error) {
+func pubackRun(b *bench, p *peer.Process) (*outcome, error) {
 	pubs, subs := pairs(1)
 	o, err := b.flood(p, load.Spec{QoS: 1, Publishers: pubs, Subscribers: subs, Window: 1, Credit: 1})
 	if o != nil {
 		if o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond); o.value == 0 {
-			return nil, errNothing
+			return nil, errNoProgress
 		}
 	}
 	return o, err
@@ -224,13 +225,13 @@ func loneRun(b *bench, p *peer.Process) (*outcome, error) {
 func rateScenario(qos byte, rate int) scenario {
 	return scenario{
 		name: fmt.Sprintf("rate-qos%d", qos), title: fmt.Sprintf("Latency at %d messages/s, QoS %d", rate, qos), unit: micros, durable: qos > 0, latency: true,
-		about: fmt.Sprintf("4 publishers, 4 subscribers, a fixed schedule of %d messages/s in all. Times count from when a message was to be sent, "+
-			"so a broker that falls behind is charged for all it delays (no coordinated omission). 99th percentile of delivery.", rate),
+		about: fmt.Sprintf("4 publishers send to 4 subscribers on a fixed schedule of %d messages/s in total. The result is the 99th percentile of the delivery latency. It is measured from the scheduled send time, "+
+			"so a broker that falls behind is charged for every message that it delays (no coordinated omission).", rate),
 		run: func(b *bench, p *peer.Process) (*outcome, error) {
 			pubs, subs := pairs(4)
 			o, err := b.flood(p, load.Spec{QoS: qos, Publishers: pubs, Subscribers: subs, Window: 16384, Rate: float64(rate)})
 			if o != nil {
-				o.short = o.value < 0.98*float64(rate)
+				o.missedRate = o.value < 0.98*float64(rate)
 				o.value = float64(o.latency.Quantile(0.99)) / float64(time.Microsecond)
 			}
 			return o, err

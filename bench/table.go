@@ -12,16 +12,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// table is all that was measured.
+// table holds all results of a run.
 type table struct {
 	kinds     []peer.Kind
 	scenarios []scenario
-	outcomes  map[string]map[string][]*outcome // by scenario and broker, one a round
+	outcomes  map[string]map[string][]*outcome // by scenario and broker, one per round
 	notes     map[string][]string              // by scenario
 	finished  bool
 
-	front      bool // RocketMQ is behind it, and its processor time is shown too
-	properties int  // mean bytes of those that proxies give the messages of a flood
+	onRocketMQ bool // the tables include RocketMQ's CPU time
+	properties int  // mean property bytes that a node adds to a flood message
 }
 
 func newTable(kinds []peer.Kind) *table {
@@ -39,15 +39,15 @@ func (t *table) add(s scenario, k peer.Kind, o *outcome) {
 	t.outcomes[s.name][k.Name] = append(t.outcomes[s.name][k.Name], o)
 }
 
-// note keeps what is to be said once.
+// note adds a note to a scenario, unless it already has the same one.
 func (t *table) note(s scenario, text string) {
 	if !slices.Contains(t.notes[s.name], text) {
 		t.notes[s.name] = append(t.notes[s.name], text)
 	}
 }
 
-// of summarizes one figure over the rounds.
-func of(rounds []*outcome, f func(*outcome) float64) stats.Summary {
+// summarize summarizes one figure over all rounds.
+func summarize(rounds []*outcome, f func(*outcome) float64) stats.Summary {
 	var v []float64
 	for _, o := range rounds {
 		v = append(v, f(o))
@@ -70,7 +70,7 @@ func latencyOf(o *outcome) *stats.Histogram { return &o.latency }
 func ackOf(o *outcome) *stats.Histogram     { return &o.ack }
 func behindOf(o *outcome) *stats.Histogram  { return &o.behind }
 
-// faultsOf adds up over the rounds.
+// faultsOf returns the total faults of all rounds.
 func faultsOf(rounds []*outcome) (f load.Faults) {
 	for _, o := range rounds {
 		f.Add(o.faults)
@@ -80,23 +80,23 @@ func faultsOf(rounds []*outcome) (f load.Faults) {
 
 func faultText(f load.Faults) string {
 	var s []string
-	say := func(n uint64, what string) {
+	add := func(n uint64, what string) {
 		if n > 0 {
 			s = append(s, fmt.Sprintf("%d %s", n, what))
 		}
 	}
-	say(f.Lost, "lost")
-	say(f.Duplicates, "twice")
-	say(f.Reordered, "out of order")
-	say(f.Damaged, "wrong")
-	say(f.Unanswered, "acknowledgements wrong or missing")
+	add(f.Lost, "lost")
+	add(f.Duplicates, "duplicated")
+	add(f.Reordered, "out of order")
+	add(f.Damaged, "invalid")
+	add(f.Unanswered, "acknowledgments unexpected or missing")
 	if len(s) == 0 {
 		return ""
 	}
 	return " " + strings.Join(s, ", ")
 }
 
-// count prints how many there are.
+// count formats an integer with thousands separators.
 func count(n int) string {
 	if n < 100 {
 		return strconv.Itoa(n)
@@ -104,7 +104,7 @@ func count(n int) string {
 	return number(float64(n))
 }
 
-// number prints a figure with three digits or more, and a comma between thousands.
+// number formats v with two decimals below 10, one below 100, and thousands separators above that.
 func number(v float64) string {
 	switch {
 	case v < 10:

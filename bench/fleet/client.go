@@ -16,27 +16,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// device says how a client connects.
+// device describes how a client connects and behaves.
 type device struct {
 	id         string
 	persistent bool
-	resumes    bool          // the broker must have its session
-	filter     string        // to subscribe to; empty: none
-	stall      time.Duration // after CONNACK it reads nothing for this long, with a small socket buffer
-	busy       bool          // it gets large buffers
+	resumes    bool   // the broker must report an existing session
+	filter     string // topic filter to subscribe to, if any
+	// If stall is set, the client uses a small socket buffer and reads nothing for this long after
+	// CONNACK.
+	stall time.Duration
+	busy  bool // use large buffers
 
 	connected func()
-	// receive gets each message. Of a large one it gets only the beginning.
+	// receive is called for each message. Large payloads are truncated.
 	receive func(payload []byte)
 }
 
-// client is a connection of a device. A client of a run that has ended does nothing.
+// client is a device's connection. Once the run has ended, its methods do nothing.
 type client struct {
 	l      *lab
 	conn   net.Conn
 	in     *bufio.Reader
 	acked  atomic.Int64
-	wake   chan struct{} // an acknowledgement has come
+	wake   chan struct{} // signaled when a PUBACK arrives
 	closed atomic.Bool
 	forget func() bool
 	done   chan struct{}
@@ -44,8 +46,8 @@ type client struct {
 
 var dials atomic.Uint32
 
-// connect returns when the broker has accepted the device and its subscription. A device that is
-// refused tries again, as real ones do.
+// connect returns once the broker has accepted the device and its subscription. If the broker
+// refuses the connection, the device retries, as real devices do.
 func (l *lab) connect(n *peer.Process, d device) *client {
 	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil; l.pause(200 * time.Millisecond) {
 		c := &client{l: l, wake: make(chan struct{}, 1), done: make(chan struct{})}
@@ -65,12 +67,13 @@ func (l *lab) connect(n *peer.Process, d device) *client {
 var errNoSession = errors.New("the broker has lost the session")
 
 func (c *client) open(n *peer.Process, d *device) (err error) {
-	// One source address has too few ports for repeated storms.
+	// Rotate the source address, because a single one has too few ports for repeated storms.
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(1+dials.Add(1)%200))}, KeepAlive: -1}
 	if d.stall > 0 {
 		dialer.Control = func(_, _ string, raw syscall.RawConn) error {
 			return raw.Control(func(fd uintptr) {
-				_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 64<<10) // the default would only be faster
+				// A failure is harmless, because the default buffer only makes the client faster.
+				_ = syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 64<<10)
 			})
 		}
 	}
@@ -140,7 +143,7 @@ func (c *client) read(d *device) {
 		if err == nil && p.Kind == minimqtt.PUBLISH {
 			acks = minimqtt.AppendAck(acks, minimqtt.PUBACK, p.ID)
 		}
-		// The acknowledgement goes first, because receive may end the connection.
+		// Acknowledge first, because receive may close the connection.
 		if err == nil && len(acks) > 0 && (!d.busy || c.in.Buffered() == 0 || len(acks) > 1000) {
 			_, err = c.conn.Write(acks)
 			acks = acks[:0]
@@ -179,7 +182,7 @@ func (c *client) awaitAcks(n int) {
 		case <-c.wake:
 		case <-c.l.ctx.Done():
 		case <-time.After(timeout):
-			c.l.fail(errors.New("timeout: PUBACK"))
+			c.l.fail(errors.New("timed out waiting for PUBACK"))
 		}
 	}
 }
@@ -194,18 +197,18 @@ func (c *client) leave() {
 	}
 }
 
-// drop ends the connection without DISCONNECT.
+// drop closes the connection without sending DISCONNECT.
 func (c *client) drop() {
 	if c.conn != nil {
 		c.closed.Store(true)
 		c.forget()
-		_ = c.conn.Close() // nothing waits to be written
+		_ = c.conn.Close() // there are no pending writes
 	}
 }
 
 var epoch = time.Now()
 
-// stamp writes the time into the first 8 bytes of a payload.
+// stamp writes the current time into the first 8 bytes of payload.
 func stamp(payload []byte) []byte {
 	binary.LittleEndian.PutUint64(payload, uint64(time.Since(epoch)))
 	return payload
@@ -222,8 +225,9 @@ const (
 	payloadSize     = 100
 )
 
-// flood publishes as fast as the node acknowledges, until topic returns nil for message i. Publisher p
-// sends the messages with i%floodPublishers == p. flood returns how many were acknowledged.
+// flood publishes as fast as the node acknowledges, until topic returns nil for message i.
+// Publisher p sends the messages with i%floodPublishers == p. flood returns the number of
+// acknowledged messages.
 func (l *lab) flood(n *peer.Process, topic func(dst []byte, i int) []byte) int {
 	var total atomic.Int64
 	l.each(floodPublishers, floodPublishers, func(p int) {
@@ -256,5 +260,6 @@ func (l *lab) publishOne(n *peer.Process, topic string, size int) {
 	c.leave()
 }
 
-// createTopic makes a node create the RocketMQ topic of a first level, which subscribing does not.
+// createTopic makes a node create the RocketMQ topic for a first-level topic. It publishes a
+// message, because subscribing does not create the topic.
 func (l *lab) createTopic(n *peer.Process, first string) { l.publishOne(n, first, 0) }

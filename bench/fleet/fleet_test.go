@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Every scenario completes on every broker that can run it, and leaves nothing behind.
+// Every scenario completes on every broker that supports it, and leaves no files behind.
 func TestScenarios(t *testing.T) {
 	dir, out := t.TempDir(), filepath.Join(t.TempDir(), "FLEET.md")
 	testutil.Must(t, run(options{targets: strings.Join(allTargets, ","), out: out, dir: dir, module: "..", divide: 200, duration: time.Second}))

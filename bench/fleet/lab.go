@@ -32,7 +32,7 @@ var (
 	ourTargets = []string{standalone, onRocketMQ}
 )
 
-// bench is what all scenarios share.
+// bench holds the state that all scenarios share.
 type bench struct {
 	options
 	base    string
@@ -47,8 +47,8 @@ func (b *bench) close() (err error) {
 	return errors.Join(err, os.RemoveAll(b.base))
 }
 
-// lab is one run of a scenario on one target. The first error ends the run: every wait returns, and no
-// further row is recorded.
+// lab is one run of a scenario on one target. The first error ends the run: every wait returns, and
+// no further row is recorded.
 type lab struct {
 	*bench
 	target string
@@ -82,7 +82,7 @@ func (b *bench) runScenario(s *scenario, target string, size int) (rows []row, e
 	return l.rows, err
 }
 
-// check ends the run if err is not nil, and reports whether it goes on.
+// check ends the run if err is not nil, and reports whether the run is still active.
 func (l *lab) check(err error) bool {
 	if err != nil {
 		l.fail(err)
@@ -92,9 +92,10 @@ func (l *lab) check(err error) bool {
 
 func (l *lab) scaled(n int) int { return max(n/l.divide, 4) }
 
-// startNode returns nil if the run has ended.
+// startNode starts a broker for the run's target. It returns nil if the run has ended.
 func (l *lab) startNode(settings ...string) *peer.Process {
-	// All clients come from a few loopback addresses, which a real fleet does not.
+	// Disable the per-address rate limit because, unlike a real fleet, all clients come from a few
+	// loopback addresses.
 	settings = append(settings, "maxConnectRatePerAddress=0", "maxPacketSizeInByte=5MB")
 	if l.target == onRocketMQ {
 		settings = append(settings, "NAMESRV_ADDR="+l.cluster.Namesrv(), "systemTopicPrefix=MQTT_SYS_"+strings.ToUpper(l.first)+"_")
@@ -114,13 +115,14 @@ func (l *lab) startNode(settings ...string) *peer.Process {
 	return n
 }
 
-// crash kills a node, which then no longer counts in measurements.
+// crash kills a node and excludes it from later measurements.
 func (l *lab) crash(n *peer.Process) {
 	n.Crash()
 	l.nodes = slices.DeleteFunc(l.nodes, func(o *peer.Process) bool { return o == n })
 }
 
-// metric returns a metric of a node, without the prefix. It is 0 if the broker does not have it.
+// metric returns the value of a node's metric, or 0 if the broker does not export it. The name is
+// given without the "rocketmqtt_" prefix.
 func (l *lab) metric(n *peer.Process, name string) float64 {
 	if n.Metrics == "" {
 		return 0
@@ -133,7 +135,7 @@ func (l *lab) metric(n *peer.Process, name string) float64 {
 	if !l.check(err) {
 		return 0
 	}
-	defer func() { _ = resp.Body.Close() }() // it was read
+	defer func() { _ = resp.Body.Close() }() // the body is only read, so closing cannot lose data
 	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
 		if value, ok := strings.CutPrefix(lines.Text(), "rocketmqtt_"+name+" "); ok {
 			v, err := strconv.ParseFloat(value, 64)
@@ -151,17 +153,17 @@ func (l *lab) pause(d time.Duration) {
 	}
 }
 
-// until polls for a condition.
+// until polls until ok returns true, and fails the run on timeout.
 func (l *lab) until(what string, ok func() bool) {
 	for deadline := time.Now().Add(timeout); l.ctx.Err() == nil && !ok(); l.pause(5 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			l.fail(fmt.Errorf("timeout: %s", what))
+			l.fail(fmt.Errorf("timed out waiting until %s", what))
 		}
 	}
 }
 
-// settle waits until the nodes have finished their background work, which the next measurement would
-// pay for otherwise.
+// settle waits until the nodes have finished their background work, which would otherwise be
+// charged to the next measurement.
 func (l *lab) settle() {
 	if l.target == onRocketMQ {
 		l.check(l.cluster.Settle())
@@ -174,7 +176,7 @@ func (l *lab) settle() {
 	})
 }
 
-// each calls f for 0 to n-1 on that many goroutines.
+// each calls f(0) through f(n-1), using the given number of goroutines.
 func (l *lab) each(n, goroutines int, f func(i int)) {
 	var next atomic.Int64
 	var all sync.WaitGroup

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
 )
 
-// pace calls f for 0 to n-1, spread evenly over d.
+// pace calls f(0) through f(n-1) at even intervals over the duration d.
 func (l *lab) pace(n int, d time.Duration, f func(i int)) {
 	began := time.Now()
 	for i := 0; i < n && l.ctx.Err() == nil; i++ {
@@ -23,8 +23,8 @@ func (l *lab) pace(n int, d time.Duration, f func(i int)) {
 
 func (l *lab) pacedSeconds() int { return max(1, int(l.duration.Seconds()/6)) }
 
-// onePerSecond has each publisher send a 16-byte message per second to its own topic, and measures
-// until all are delivered. subscribe connects the receivers.
+// onePerSecond makes each publisher send one 16-byte message per second to its own topic, and
+// measures until all messages are delivered. subscribe connects the subscribers.
 func (l *lab) onePerSecond(publishers int, subscribe func(n *peer.Process, receive func([]byte))) {
 	n := l.startNode()
 	if n == nil {
@@ -51,7 +51,7 @@ func (l *lab) onePerSecond(publishers int, subscribe func(n *peer.Process, recei
 var pointToPoint = scenario{
 	name: "p2p", title: "Open MQTT Benchmark Suite: point to point", per: "message", targets: allTargets, sizes: []int{900, 9000},
 	about: "Each publisher sends one 16-byte message per second to its own topic, which has one subscriber. The\n" +
-		"suite's size is 50,000 pairs; 9,000 is what a limit of 20,000 open files allows.",
+		"suite specifies 50,000 pairs, but a limit of 20,000 open files allows only 9,000.",
 	run: func(l *lab, pairs int) {
 		l.onePerSecond(l.scaled(pairs), func(n *peer.Process, receive func([]byte)) {
 			l.each(l.scaled(pairs), 200, func(i int) {
@@ -64,7 +64,7 @@ var pointToPoint = scenario{
 var fanIn = scenario{
 	name: "fanin", title: "Open MQTT Benchmark Suite: shared fan-in", per: "message", targets: allTargets, sizes: []int{1800, 18_000},
 	about: "Each publisher sends one 16-byte message per second to its own topic. One shared subscription with\n" +
-		"a member per 100 publishers receives them all. The suite's size is 50,000 publishers.",
+		"one member per 100 publishers receives all messages. The suite specifies 50,000 publishers.",
 	run: func(l *lab, publishers int) {
 		l.onePerSecond(l.scaled(publishers), func(n *peer.Process, receive func([]byte)) {
 			l.each(l.scaled(publishers/100), 200, func(i int) {
@@ -76,9 +76,9 @@ var fanIn = scenario{
 
 var fullLoad = scenario{
 	name: "full", title: "The cost of the index at full load", per: "message", targets: ourTargets, sizes: []int{4, 1_000_000},
-	about: "Four publishers send as fast as they can to four subscribers, with the index and with\n" +
-		"`maxIndexBytes=0`. The two nodes take turns of a sixth of the time, so that both see the same machine.\n" +
-		"A turn includes the merges that it leaves. Afterwards a sleeping device shows whether the index is current.",
+	about: "Four publishers send as fast as they can to four subscribers, on one node with the topic index and on one with\n" +
+		"`maxIndexBytes=0`. The nodes alternate, six turns each, so that both run under the same conditions. The cost of\n" +
+		"a turn includes the index merges that it triggers. Afterwards, a sleeping device reconnects to check that the index is up to date.",
 	run: func(l *lab, topics int) {
 		sides := []*loadedNode{{what: "index"}, {what: "no index", settings: []string{"maxIndexBytes=0"}}}
 		for i, s := range sides {
@@ -96,7 +96,7 @@ var fullLoad = scenario{
 	},
 }
 
-// loadedNode is one side of fullLoad.
+// loadedNode is one of the two nodes that fullLoad compares.
 type loadedNode struct {
 	what     string
 	settings []string
@@ -160,7 +160,7 @@ func (s *loadedNode) report(l *lab) {
 		var woke atomic.Bool
 		l.publishOne(s.node, s.first+"/site/7/cmd", 0)
 		l.connect(s.node, device{id: s.first + "-sleeper", persistent: true, resumes: true, receive: func([]byte) { woke.Store(true) }})
-		l.until("the sleeping device has its command", woke.Load)
+		l.until("the sleeping device has received its command", woke.Load)
 		metric := func(name string) float64 {
 			return l.metric(s.node, "store_"+name) + l.metric(s.node, "rocketmq_"+name)
 		}
@@ -173,10 +173,10 @@ func (s *loadedNode) report(l *lab) {
 }
 
 var scaleOut = scenario{
-	name: "nodes", title: "One fleet on more nodes", per: "second", targets: []string{onRocketMQ}, sizes: []int{1, 3, 10},
-	about: "The same load is spread over the nodes. It checks the model in [scaling.md](../docs/scaling.md):\n" +
+	name: "nodes", title: "Scaling out with a fixed fleet", per: "second", targets: []string{onRocketMQ}, sizes: []int{1, 3, 10},
+	about: "The same load is spread over a growing number of nodes, to check the model in [scaling.md](../docs/scaling.md):\n" +
 		"2,000 telemetry messages per second from 1,000 devices, 20 commands per second, and 50 reconnects per\n" +
-		"second. Nobody subscribes to the telemetry. The latency is that of commands or of CONNACK.",
+		"second. No client subscribes to the telemetry. The latency column shows command delivery, or CONNACK for reconnects.",
 	run: func(l *lab, nodes int) {
 		for range nodes {
 			l.startNode()
@@ -201,8 +201,9 @@ var scaleOut = scenario{
 				id: f.session(group, i), persistent: true, filter: filter, receive: func(payload []byte) { received.Load().add(age(payload)) },
 			})
 		}
-		// The layout that makes nodes consume the telemetry comes last, because they go on doing so.
-		for group, layout := range []struct{ what, first string }{{"commands under their own first level", commands}, {"commands beside the telemetry", l.first}} {
+		// The layout that makes the nodes consume the telemetry runs last, because they keep
+		// consuming it afterwards.
+		for group, layout := range []struct{ what, first string }{{"commands in a separate first-level topic", commands}, {"commands in the same first-level topic as telemetry", l.first}} {
 			l.each(f.devices, 200, func(i int) { connect(group, i, fmt.Sprintf("%s/%d/cmd", layout.first, i)) })
 			l.pause(time.Second)
 			measure(layout.what, func(t *latencies) {

@@ -1,13 +1,13 @@
-// Command fleet measures what device fleets cost: devices that sleep, reconnect together, lose their
-// node, and each have their own topics. It writes FLEET.md.
+// Command fleet measures the cost of serving device fleets, in which each device has its own topics
+// and devices sleep, reconnect together or lose their node. It writes FLEET.md.
 //
-//	go run ./fleet                      everything, about 25 minutes
-//	go run ./fleet -run sleep -out -    scenarios whose name matches, to standard output
+//	go run ./fleet                      all scenarios, about 25 minutes
+//	go run ./fleet -run sleep -out -    matching scenarios, to standard output
 //	go run ./fleet -targets standalone  without mosquitto and RocketMQ
-//	go run ./fleet -divide 100 -out -   at a hundredth of the size: a check, not a measurement
+//	go run ./fleet -divide 100 -out -   a smoke test at one hundredth of the size
 //
-// Each scenario runs at one size and at ten times that. It needs Linux, 20,000 open files, mosquitto
-// on the PATH, and a JDK for RocketMQ.
+// Each scenario runs at two or three sizes. The command needs Linux, a limit of 20,000 open files,
+// mosquitto on the PATH, and a JDK for RocketMQ.
 package main
 
 import (
@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/peer"
+	"github.com/rocketmqtt/rocketmqtt/bench/internal/prose"
 )
 
 type options struct {
@@ -35,14 +36,14 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.run, "run", "", "only scenarios whose name matches this regular expression")
-	flag.StringVar(&o.targets, "targets", strings.Join(allTargets, ","), "brokers to measure")
+	flag.StringVar(&o.run, "run", "", "run only the scenarios whose name matches this regular expression")
+	flag.StringVar(&o.targets, "targets", strings.Join(allTargets, ","), "comma-separated list of brokers to measure")
 	flag.StringVar(&o.out, "out", "FLEET.md", "file to write, or - for standard output")
-	flag.StringVar(&o.dir, "dir", "", "directory on the disk to be measured; default: the temporary directory")
+	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary directory)")
 	flag.StringVar(&o.module, "module", ".", "directory of the bench module")
-	flag.StringVar(&o.binary, "binary", "", "another build of rocketmqtt to measure")
-	flag.IntVar(&o.divide, "divide", 1, "divide all sizes by this")
-	flag.DurationVar(&o.duration, "duration", time.Minute, "of the full-load scenario; the paced ones take a sixth of it")
+	flag.StringVar(&o.binary, "binary", "", "measure this rocketmqtt binary instead of building one")
+	flag.IntVar(&o.divide, "divide", 1, "divide all sizes by this number")
+	flag.DurationVar(&o.duration, "duration", time.Minute, "duration of the full-load scenario; fixed-rate scenarios run for a sixth of it")
 	flag.Parse()
 	if err := run(o); err != nil {
 		fmt.Fprintln(os.Stderr, "fleet:", err)
@@ -53,7 +54,7 @@ func main() {
 // scenario is a workload with its description for the report.
 type scenario struct {
 	name, title, about string
-	per                string // what the figures are divided by
+	per                string // the unit that CPU time is reported per, such as "device"
 	targets            []string
 	sizes              []int
 	run                func(l *lab, size int)
@@ -70,7 +71,7 @@ func run(o options) (err error) {
 	}
 	targets := strings.Split(o.targets, ",")
 	if i := slices.IndexFunc(targets, func(t string) bool { return !slices.Contains(allTargets, t) }); i >= 0 {
-		return fmt.Errorf("unknown target %q; there are %s", targets[i], strings.Join(allTargets, ", "))
+		return fmt.Errorf("unknown target %q; valid targets are %s", targets[i], strings.Join(allTargets, ", "))
 	}
 	b := &bench{options: o}
 	if b.base, err = os.MkdirTemp(o.dir, "rocketmqtt-fleet-"); err != nil {
@@ -99,9 +100,9 @@ func run(o options) (err error) {
 		writeTable(&report, &s, rows)
 	}
 	if o.out == "-" {
-		_, err = os.Stdout.WriteString(report.String())
+		_, err = os.Stdout.WriteString(prose.Wrap(report.String()))
 	} else {
-		err = os.WriteFile(o.out, []byte(report.String()), 0o600)
+		err = os.WriteFile(o.out, []byte(prose.Wrap(report.String())), 0o600)
 	}
 	return errors.Join(failures, err)
 }

@@ -19,8 +19,8 @@ var filterKinds = []struct{ name, filter string }{
 	{"wildcard at the start", "+/site/ID/cmd"},
 }
 
-// fleet is some groups of sessions for the same devices, so that one backlog serves several
-// measurements.
+// fleet is a set of devices. Each device can have one session in each of several groups, so that a
+// single backlog serves several measurements.
 type fleet struct {
 	*lab
 	devices int
@@ -28,7 +28,8 @@ type fleet struct {
 
 func (f *fleet) session(group, i int) string { return fmt.Sprintf("%s-%d-%d", f.first, group, i) }
 
-// createSessions leaves an offline session for every stride-th device. kind chooses from filterKinds.
+// createSessions creates an offline session for every stride-th device. kind returns an index into
+// filterKinds.
 func (f *fleet) createSessions(n *peer.Process, group, stride int, kind func(i int) int) {
 	f.createTopic(n, f.first)
 	f.each(f.devices/stride, 200, func(i int) {
@@ -42,7 +43,7 @@ func (f *fleet) filter(device, kind int) string {
 
 func anyKind(i int) int { return i % len(filterKinds) }
 
-// fillBacklog publishes telemetry of all devices, with one command for each spread evenly through it.
+// fillBacklog publishes telemetry for all devices, evenly interleaved with one command per device.
 func (f *fleet) fillBacklog(n *peer.Process, telemetry int) {
 	every := telemetry/f.devices + 1
 	f.flood(n, func(dst []byte, i int) []byte {
@@ -59,8 +60,8 @@ func (f *fleet) fillBacklog(n *peer.Process, telemetry int) {
 	f.settle()
 }
 
-// returnAtOnce connects all devices of a group together and waits for their commands. The latency
-// counts from CONNACK.
+// returnAtOnce connects all devices of a group concurrently and waits for their commands. Latency
+// is measured from CONNACK.
 func (f *fleet) returnAtOnce(n *peer.Process, group int, t *latencies) []*client {
 	clients := make([]*client, f.devices)
 	f.each(f.devices, f.devices, func(i int) {
@@ -71,7 +72,7 @@ func (f *fleet) returnAtOnce(n *peer.Process, group int, t *latencies) []*client
 			receive:   func([]byte) { t.add(time.Since(accepted)) },
 		})
 	})
-	f.until("all devices have their command", func() bool { return t.count() >= f.devices })
+	f.until("all devices have received their command", func() bool { return t.count() >= f.devices })
 	return clients
 }
 
@@ -82,9 +83,9 @@ func (l *lab) leaveAll(clients []*client) {
 var sleeping = scenario{
 	name: "sleep", title: "Sleeping devices return one by one", per: "device", targets: allTargets,
 	sizes: []int{100_000, 1_000_000, 10_000_000},
-	about: "10,000 devices send telemetry under the first-level topic that also has their commands. For each\n" +
-		"kind of filter, 1,000 of them connect in turn, receive their one command and disconnect. The latency\n" +
-		"counts from the start of the connection.",
+	about: "10,000 devices send telemetry under the same first-level topic that carries their commands. For each\n" +
+		"kind of filter, 1,000 of them connect in turn, receive their one command and disconnect. Latency\n" +
+		"is measured from the start of the connection.",
 	run: func(l *lab, telemetry int) {
 		const stride = 10
 		f, n := &fleet{l, l.scaled(1000) * stride}, l.startNode()
@@ -106,7 +107,7 @@ var sleeping = scenario{
 						t.add(time.Since(began))
 					case <-l.ctx.Done():
 					case <-time.After(timeout):
-						l.fail(fmt.Errorf("timeout: command of device %d", i*stride))
+						l.fail(fmt.Errorf("timed out waiting for the command of device %d", i*stride))
 					}
 					c.leave()
 				})
@@ -118,9 +119,9 @@ var sleeping = scenario{
 
 var returning = scenario{
 	name: "return", title: "Sleeping devices return at once", per: "device", targets: allTargets, sizes: []int{1000, 10_000},
-	about: "The devices use all four kinds of filter, and 200 messages of others per device were published\n" +
-		"while they slept. The time runs until the last one has its command; the latency counts from CONNACK.\n" +
-		"Without an index means a new node on RocketMQ, and a restart with the index deleted when standalone.",
+	about: "The devices use all four kinds of filter. While they slept, 200 unrelated messages per device were published.\n" +
+		"The run ends when the last device has received its command, and latency is measured from CONNACK.\n" +
+		"The case without an index uses a new node on RocketMQ, and a restart with the index deleted in standalone mode.",
 	run: func(l *lab, devices int) {
 		f, n := &fleet{l, l.scaled(devices)}, l.startNode()
 		if n == nil {
@@ -130,7 +131,8 @@ var returning = scenario{
 		f.createSessions(n, 1, 1, anyKind)
 		before := l.usage().read
 		f.fillBacklog(n, 200*f.devices)
-		// On RocketMQ the node has read each message twice: from its publisher, and from the broker.
+		// On RocketMQ the node has read each message twice: from its publisher, and from the
+		// broker.
 		backlog := l.usage().read - before - int64(201*f.devices)*publishSize
 		if l.target == standalone {
 			backlog = int64(l.metric(n, "store_log_bytes"))
@@ -160,7 +162,8 @@ var returning = scenario{
 	},
 }
 
-// publishSize is about what a node reads of a telemetry message from its publisher.
+// publishSize is roughly the number of bytes that a node reads from the publisher per telemetry
+// message.
 const publishSize = int64(payloadSize + len("fleet10/site/1234/telemetry") + 7)
 
 func (l *lab) withoutIndex(n *peer.Process) *peer.Process {
@@ -178,7 +181,7 @@ func (l *lab) withoutIndex(n *peer.Process) *peer.Process {
 
 var storm = scenario{
 	name: "storm", title: "Reconnect storm", per: "device", targets: allTargets, sizes: []int{1000, 10_000},
-	about: "All devices lose their connections and resume their sessions at once. The latency is that of CONNACK.",
+	about: "All devices lose their connections and resume their sessions at once. Latency is the time until CONNACK.",
 	run: func(l *lab, devices int) {
 		f, n := &fleet{l, l.scaled(devices)}, l.startNode()
 		if n == nil {
@@ -210,9 +213,9 @@ func (f *fleet) connectAll(n *peer.Process) []*client {
 
 var nodeLoss = scenario{
 	name: "loss", title: "Loss of a node", per: "device", targets: ourTargets, sizes: []int{1000, 10_000},
-	about: "The node of all devices gets `kill -9`. Three telemetry messages and a command per device are\n" +
+	about: "The node that serves all devices is killed with `kill -9`. Three telemetry messages and one command per device are\n" +
 		"published, and then all devices connect at once: to a second node on RocketMQ, and to the restarted\n" +
-		"node when standalone. The latency runs from CONNACK to the command.",
+		"node in standalone mode. Latency is measured from CONNACK to the arrival of the command.",
 	run: func(l *lab, devices int) {
 		f, lost := &fleet{l, l.scaled(devices)}, l.startNode()
 		n := lost
@@ -257,9 +260,9 @@ var nodeLoss = scenario{
 
 var firmware = scenario{
 	name: "firmware", title: "Firmware for returning devices", per: "device", targets: allTargets, sizes: []int{200, 2000},
-	about: "One message of 4 MiB (64 KiB less on RocketMQ, which is its limit) waits for all devices, behind\n" +
-		"200,000 others. rocketmqtt is restarted, so that it has to read the message from its log. The devices\n" +
-		"connect at once and read nothing for 5 s. The latency runs from CONNACK to the last byte.",
+	about: "One 4 MiB message (64 KiB smaller on RocketMQ, to fit its size limit) is pending for all devices, followed in the log by\n" +
+		"200,000 other messages. rocketmqtt is restarted, so that it has to read the message from its log. The devices\n" +
+		"connect at once and read nothing for 5 s. Latency is measured from CONNACK to the last byte.",
 	run: func(l *lab, devices int) {
 		f, n := &fleet{l, l.scaled(devices)}, l.startNode()
 		if n == nil {

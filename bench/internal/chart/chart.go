@@ -1,4 +1,4 @@
-// Package chart draws figures as SVG.
+// Package chart draws benchmark results as SVG charts.
 package chart
 
 import (
@@ -18,37 +18,39 @@ import (
 )
 
 const (
-	width    = 760 // points
-	barWidth = 9
-	groupGap = 22
-	margins  = 70 // title, legend and names of the value axis, beside bars that lie
-	lineHigh = 300
-	textGap  = 8
+	width       = 760 // points
+	barWidth    = 9
+	groupGap    = 22
+	margins     = 70 // height reserved for the title, legend and axis labels of a bar chart
+	curveHeight = 300
+	textGap     = 8
 
-	withLegend = 1.3 // length of the value axis, in longest bars: the legend stands behind them
+	// legendScale is the length of the value axis relative to the longest bar. The extra space
+	// holds the legend.
+	legendScale = 1.3
 )
 
-// Chart is what all of them have.
+// Chart holds the fields that all chart types share.
 type Chart struct {
 	Title string
-	Value string // name of the axis with the values
+	Value string // label of the value axis
 }
 
-// Series is the figures of one broker.
+// Series holds the results of one broker.
 type Series struct {
 	Name   string
-	Color  int       // which of the colors: a broker has the same in all charts
-	Values []float64 // by group; 0: there is none
+	Color  int       // palette index; a broker has the same color in every chart
+	Values []float64 // one per group; 0 means no result
 }
 
-// Bars is a group of lying bars for each name, with one bar for each series.
+// Bars is a horizontal bar chart. Each group has one bar per series.
 type Bars struct {
 	Chart
 	Groups []string
 	Series []Series
 }
 
-// SVG draws the bars, the first group at the top.
+// SVG draws the chart, with the first group at the top.
 func (b *Bars) SVG() ([]byte, error) {
 	p := b.plot()
 	p.Legend.Top = false
@@ -67,26 +69,27 @@ func (b *Bars) SVG() ([]byte, error) {
 	groups := slices.Clone(b.Groups)
 	slices.Reverse(groups)
 	p.NominalY(groups...)
-	p.X.Label.Text, p.X.Min, p.X.Tick.Marker = b.Value, 0, plot.TickerFunc(whole)
-	p.X.Max *= withLegend
-	p.Y.Padding, p.Title.Padding = 3*textGap, textGap // a browser without the font draws names wider
+	p.X.Label.Text, p.X.Min, p.X.Tick.Marker = b.Value, 0, plot.TickerFunc(groupedTicks)
+	p.X.Max *= legendScale
+	// Leave extra room, because a browser that lacks the font draws the labels wider.
+	p.Y.Padding, p.Title.Padding = 3*textGap, textGap
 	p.Legend.XOffs, p.Legend.Padding = -textGap, 1
-	return draws(p, margins+vg.Length(len(b.Groups)*(len(b.Series)*barWidth+groupGap)))
+	return render(p, margins+vg.Length(len(b.Groups)*(len(b.Series)*barWidth+groupGap)))
 }
 
 // Point is one measurement.
 type Point struct{ At, Value float64 }
 
-// Line is the points of one series, in order.
+// Line holds the points of one series, in order.
 type Line struct {
 	Name   string
 	Points []Point
 }
 
-// Curve is how values grow, with tens at the same distance on the axis below.
+// Curve is a line chart with a logarithmic x-axis.
 type Curve struct {
 	Chart
-	Below string // name of the axis below
+	Below string // label of the x-axis
 	Lines []Line
 }
 
@@ -109,9 +112,9 @@ func (c *Curve) SVG() ([]byte, error) {
 			p.Legend.Add(l.Name, line, dots)
 		}
 	}
-	p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.TickerFunc(tens)
-	p.X.Label.Text, p.Y.Label.Text, p.Y.Min, p.Y.Tick.Marker = c.Below, c.Value, 0, plot.TickerFunc(whole)
-	return draws(p, lineHigh)
+	p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.TickerFunc(powerOfTenTicks)
+	p.X.Label.Text, p.Y.Label.Text, p.Y.Min, p.Y.Tick.Marker = c.Below, c.Value, 0, plot.TickerFunc(groupedTicks)
+	return render(p, curveHeight)
 }
 
 func (c *Chart) plot() *plot.Plot {
@@ -126,19 +129,19 @@ func (c *Chart) plot() *plot.Plot {
 	return p
 }
 
-// tens marks the powers of ten.
-func tens(least, most float64) (ticks []plot.Tick) {
-	for v := 1.0; v <= most; v *= 10 {
-		if v >= least {
+// powerOfTenTicks returns a tick for each power of ten in the range.
+func powerOfTenTicks(low, high float64) (ticks []plot.Tick) {
+	for v := 1.0; v <= high; v *= 10 {
+		if v >= low {
 			ticks = append(ticks, plot.Tick{Value: v, Label: label(v)})
 		}
 	}
 	return ticks
 }
 
-// whole has the default's marks, with labels as the tables write numbers.
-func whole(least, most float64) []plot.Tick {
-	ticks := plot.DefaultTicks{}.Ticks(least, most)
+// groupedTicks returns the default ticks, labeled with thousands separators like the tables.
+func groupedTicks(low, high float64) []plot.Tick {
+	ticks := plot.DefaultTicks{}.Ticks(low, high)
 	for i := range ticks {
 		if ticks[i].Label != "" {
 			ticks[i].Label = label(ticks[i].Value)
@@ -147,7 +150,7 @@ func whole(least, most float64) []plot.Tick {
 	return ticks
 }
 
-// label writes a number with a comma between thousands.
+// label formats v with commas as thousands separators.
 func label(v float64) string {
 	text := strconv.FormatFloat(v, 'f', -1, 64)
 	end := len(text)
@@ -160,18 +163,18 @@ func label(v float64) string {
 	return text
 }
 
-func draws(p *plot.Plot, height vg.Length) ([]byte, error) {
+func render(p *plot.Plot, height vg.Length) ([]byte, error) {
 	c := vgsvg.New(width, height)
 	p.Draw(draw.New(c))
 	var b bytes.Buffer
 	if _, err := c.WriteTo(&b); err != nil {
-		return nil, fmt.Errorf("write the drawing: %w", err)
+		return nil, fmt.Errorf("write SVG: %w", err)
 	}
-	// Few machines have the library's font. Arial has the same widths.
+	// Few machines have the plot library's font, so fall back to Arial, which has the same metrics.
 	return bytes.ReplaceAll(b.Bytes(), []byte("Liberation Sans"), []byte("Liberation Sans,Arial,sans-serif")), nil
 }
 
-// colorOf is the color of a series. They are told apart by those who see no red or green, too.
+// colorOf returns the color of series i. The palette is safe for red-green color blindness.
 func colorOf(i int) color.Color {
 	colors := []color.RGBA{
 		{0, 114, 178, 255},

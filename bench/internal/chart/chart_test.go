@@ -18,20 +18,20 @@ func TestLabel(t *testing.T) {
 	}
 }
 
-// A drawing is whole XML that shows every name as text.
-func TestDrawings(t *testing.T) {
+// Each chart is well-formed XML and contains every label as text.
+func TestChartsContainLabels(t *testing.T) {
 	bars := &Bars{
 		Chart: Chart{Title: "Throughput <of> all", Value: "deliveries/s"}, Groups: []string{"one to one", "fan-out"},
 		Series: []Series{{"rocketmqtt", 0, []float64{2, 3}}, {"mosquitto", 1, []float64{1, 0}}},
 	}
 	curve := &Curve{
 		Chart: Chart{Title: "Memory", Value: "KiB"}, Below: "connections",
-		Lines: []Line{{"of each", []Point{{10, 5}, {100, 4}, {1000, 4}}}},
+		Lines: []Line{{"per connection", []Point{{10, 5}, {100, 4}, {1000, 4}}}},
 	}
-	dir := os.Getenv("CHARTS") // to look at them
+	dir := os.Getenv("CHARTS") // set CHARTS to a directory to save the charts for inspection
 	for want, svg := range map[string]func() ([]byte, error){
 		"Throughput <of> all; one to one; fan-out; rocketmqtt; mosquitto; deliveries/s": bars.SVG,
-		"Memory; connections; KiB; of each; 10; 1,000":                                  curve.SVG,
+		"Memory; connections; KiB; per connection; 10; 1,000":                           curve.SVG,
 	} {
 		b, err := svg()
 		if err != nil {
@@ -45,13 +45,13 @@ func TestDrawings(t *testing.T) {
 		text := texts(t, string(b))
 		for name := range strings.SplitSeq(want, "; ") {
 			if !strings.Contains(text, "\n"+name+"\n") {
-				t.Errorf("%q is not there: %s", name, text)
+				t.Errorf("missing %q in %s", name, text)
 			}
 		}
 	}
 }
 
-// texts are the texts of an XML document, a line each.
+// texts returns the text nodes of an XML document, one per line.
 func texts(t *testing.T, doc string) string {
 	t.Helper()
 	all := "\n"

@@ -13,30 +13,32 @@ import (
 
 const (
 	setupTimeout = 20 * time.Second
-	maxOut       = 64 << 10 // bytes made before they are written
-	perSubscribe = 200      // filters in one SUBSCRIBE
+	maxOut       = 64 << 10 // maximum bytes buffered before a write
+	perSubscribe = 200      // filters per SUBSCRIBE packet
 )
 
-// Conn is one MQTT connection on a socket of the kernel, without the runtime's poller between: the loop polls all of them at once.
+// Conn is an MQTT connection on a raw socket. It bypasses the Go runtime's poller, because the
+// event loop polls all connections itself.
 type Conn struct {
 	fd      int
-	out     []byte // to be written, from off
+	out     []byte // out[off:] is waiting to be written
 	off     int
-	blocked bool   // the kernel takes no more: the loop waits for room
-	rest    []byte // the beginning of a packet whose end has not come
+	blocked bool   // the socket buffer is full; the loop waits for EPOLLOUT
+	rest    []byte // incomplete packet left over from the last read
 	pub     *publisher
 	sub     *subscriber
 
-	// Of Connects:
-	dialed  int64 // when the connection began; 0: CONNACK has come
-	refused bool  // by it
+	// The remaining fields are used only by Connect.
+	dialed  int64 // when dialing started; 0 once CONNACK has arrived
+	refused bool  // the CONNACK refused the connection
 }
 
-// Dial connects and waits for CONNACK. session: the broker had a session for the client.
+// Dial connects and waits for CONNACK. session reports whether the broker had a session for the
+// client.
 func Dial(addr netip.AddrPort, clientID string, clean bool) (c *Conn, session bool, err error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		return nil, false, fmt.Errorf("make a socket: %w", err)
+		return nil, false, fmt.Errorf("create socket: %w", err)
 	}
 	c = &Conn{fd: fd, rest: make([]byte, 0, 512)}
 	if session, err = c.connect(addr, clientID, clean); err != nil {
@@ -64,7 +66,7 @@ func (c *Conn) connect(addr netip.AddrPort, clientID string, clean bool) (sessio
 		return false, err
 	}
 	if p.Kind != minimqtt.CONNACK || p.Code != 0 {
-		return false, fmt.Errorf("answered with a packet of type %d, code %d", p.Kind, p.Code)
+		return false, fmt.Errorf("unexpected reply to CONNECT: packet type %d, code %d", p.Kind, p.Code)
 	}
 	return p.Session, nil
 }
@@ -81,14 +83,14 @@ func (c *Conn) Subscribe(qos byte, filters []string) error {
 			return fmt.Errorf("wait for SUBACK: %w", err)
 		}
 		if p.Kind != minimqtt.SUBACK || p.Code >= 0x80 {
-			return fmt.Errorf("SUBSCRIBE answered with a packet of type %d, code %#x", p.Kind, p.Code)
+			return fmt.Errorf("unexpected reply to SUBSCRIBE: packet type %d, code %#x", p.Kind, p.Code)
 		}
 		filters = filters[n:]
 	}
 	return nil
 }
 
-// send writes all of b; the socket still blocks.
+// send writes all of b. It expects the socket to be in blocking mode.
 func (c *Conn) send(b []byte) error {
 	for len(b) > 0 {
 		n, err := unix.Write(c.fd, b)
@@ -100,7 +102,8 @@ func (c *Conn) send(b []byte) error {
 	return nil
 }
 
-// receive reads one packet, with at most step bytes a read so that nothing behind it is taken; the socket still blocks.
+// receive reads one packet from a socket in blocking mode. It reads at most step bytes at a time,
+// so that it does not consume any part of the next packet.
 func (c *Conn) receive(p *minimqtt.Packet, step int) error {
 	var b []byte
 	for {
@@ -121,13 +124,13 @@ func (c *Conn) receive(p *minimqtt.Packet, step int) error {
 	}
 }
 
-// Disconnect says goodbye and closes.
+// Disconnect sends DISCONNECT and closes the connection.
 func (c *Conn) Disconnect() {
 	_ = c.send(minimqtt.AppendDisconnect(nil))
 	c.Close()
 }
 
-// Close closes without a word. A second time it does nothing.
+// Close closes the connection without sending DISCONNECT. It is safe to call more than once.
 func (c *Conn) Close() {
 	if c.fd >= 0 {
 		_ = unix.Close(c.fd)
@@ -135,7 +138,7 @@ func (c *Conn) Close() {
 	c.fd = -1
 }
 
-// flush writes what the kernel takes of c.out.
+// flush writes as much of c.out as the socket accepts.
 func (c *Conn) flush() error {
 	for !c.blocked && c.off < len(c.out) {
 		n, err := unix.Write(c.fd, c.out[c.off:])
@@ -154,10 +157,11 @@ func (c *Conn) flush() error {
 	return nil
 }
 
-// room reports whether more should be made for c.
-func (c *Conn) room() bool { return !c.blocked && len(c.out) < maxOut }
+// hasRoom reports whether more packets may be queued on c.
+func (c *Conn) hasRoom() bool { return !c.blocked && len(c.out) < maxOut }
 
-// read reads once into buf, behind what was left of the last read, and calls packet for every whole packet, as p.
+// read reads from the socket once, appending to the bytes left over from the previous read. It
+// parses each complete packet into p and passes it to the packet callback. buf is scratch space.
 func (c *Conn) read(buf []byte, p *minimqtt.Packet, packet func(*Conn, *minimqtt.Packet) error) error {
 	kept := copy(buf, c.rest)
 	n, err := unix.Read(c.fd, buf[kept:])

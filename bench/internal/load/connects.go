@@ -12,50 +12,57 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// dialsAtOnce is how many connections are begun before the others are looked at again.
+// dialsAtOnce is the maximum number of connections to open between two polls.
 const dialsAtOnce = 32
 
-// Connects is clients that connect, each once, and stay.
+// Connects describes a workload in which each client connects once and stays connected.
 type Connects struct {
 	Addr    netip.AddrPort
-	Clients []string // their ids
-	Clean   bool     // CONNECT's clean session
-	Present bool     // the broker has a session of each; else it has of none
-	Under   int      // connections without CONNACK, at most
+	Clients []string // client IDs
+	Clean   bool     // Clean Session flag of CONNECT
+	Present bool     // expected Session Present flag of every CONNACK
+	Under   int      // maximum connections waiting for CONNACK
 
-	Warmup, Measure time.Duration // no connection begins after both; Measure 0: all of Clients connect
-	Patience        time.Duration // how long nothing may come
+	// No new connection is opened once Warmup and Measure have both elapsed. If Measure is 0, all
+	// Clients connect.
+	Warmup, Measure time.Duration
+	Patience        time.Duration // Timeout ends the run if no CONNACK arrives for this long.
 
-	// Edge is called when measuring begins and when it ends.
+	// OnMeasure is called at the beginning and at the end of the measurement.
 	Edge func(begin bool)
 }
 
-// Connected is who has connected. Times and Done are of the measured part, faults of the whole: Unanswered are clients without CONNACK, or that were
-// refused; Damaged those that were told the wrong thing of their session; Lost those whose connection ended after CONNACK.
+// Connected is the result of Connect. Elapsed, Done and Time cover the measurement, while Faults
+// covers the whole run:
+//
+//   - Unanswered counts clients that got no CONNACK or were refused.
+//   - Damaged counts clients that got the wrong Session Present flag.
+//   - Lost counts clients whose connection was closed after CONNACK.
 type Connected struct {
-	Elapsed time.Duration // until the last CONNACK
+	Elapsed time.Duration // up to the last CONNACK
 	Done    uint64
 	Faults
-	Time stats.Histogram // from the first packet of TCP to CONNACK
+	Time stats.Histogram // from the first TCP packet to CONNACK
 
 	conns []*Conn
 }
 
-// connecting is one that runs.
+// connecting is the state of a running Connects workload.
 type connecting struct {
 	*loop
 	spec     Connects
 	started  int64
-	begin    int64 // of measuring; 0: not yet
-	at       int64 // the time when the last poll returned
-	progress int64 // when the last CONNACK came
-	next     int   // of the clients
-	under    int
-	stopped  bool // no more connect
+	begin    int64 // start of the measurement; 0 during the warm-up
+	at       int64 // when the last poll returned
+	progress int64 // when the last CONNACK arrived
+	next     int   // index of the next client to connect
+	pending  int
+	stopped  bool // no more clients will connect
 	result   *Connected
 }
 
-// Connect connects clients. The caller ends Connected, with Disconnect or Close, unless there is an error.
+// Connect runs the workload s. If it succeeds, the caller must call Disconnect or Close on the
+// result.
 func Connect(s Connects) (*Connected, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -64,7 +71,7 @@ func Connect(s Connects) (*Connected, error) {
 		return nil, err
 	}
 	c := &connecting{loop: l, spec: s, result: &Connected{}}
-	c.packet, c.failed, c.woke = c.answer, c.ended, func() { c.at = c.now() }
+	c.packet, c.failed, c.woke = c.handlePacket, c.handleClose, func() { c.at = c.now() }
 	defer c.close()
 	if err := c.run(); err != nil {
 		return nil, err
@@ -77,15 +84,15 @@ func (c *connecting) run() error {
 	c.at = c.now()
 	c.started, c.progress = c.at, c.at
 	for !c.done() {
-		if time.Duration(c.at) > longest {
-			return fmt.Errorf("not done after %s: %d clients of %d have begun, %d wait for CONNACK", longest, c.next, len(c.spec.Clients), c.under)
+		if time.Duration(c.at) > maxRunTime {
+			return fmt.Errorf("timed out after %s: %d of %d clients have dialed, %d are waiting for CONNACK", maxRunTime, c.next, len(c.spec.Clients), c.pending)
 		}
-		c.phase()
+		c.updatePhase()
 		if err := c.dialSome(); err != nil {
 			return err
 		}
 		wait := idlePoll
-		if c.more() {
+		if c.canDial() {
 			wait = 0
 		}
 		if err := c.poll(wait); err != nil {
@@ -96,12 +103,13 @@ func (c *connecting) run() error {
 	return nil
 }
 
-// phase begins measuring, and ends connecting.
-func (c *connecting) phase() {
+// updatePhase starts the measurement after the warm-up, and stops new connections when the time is
+// up or all clients have dialed.
+func (c *connecting) updatePhase() {
 	switch {
 	case c.begin == 0:
 		if time.Duration(c.at-c.started) >= c.spec.Warmup {
-			c.edge(true)
+			c.markMeasurement(true)
 			c.begin = c.now()
 		}
 	case c.spec.Measure > 0 && time.Duration(c.at-c.begin) >= c.spec.Measure:
@@ -110,44 +118,45 @@ func (c *connecting) phase() {
 	c.stopped = c.stopped || c.next == len(c.spec.Clients)
 }
 
-func (c *connecting) edge(begin bool) {
+func (c *connecting) markMeasurement(begin bool) {
 	if c.spec.Edge != nil {
 		c.spec.Edge(begin)
 	}
 }
 
-// more reports whether a client may connect now.
-func (c *connecting) more() bool {
-	return !c.stopped && c.next < len(c.spec.Clients) && c.under < c.spec.Under
+// canDial reports whether another client may connect now.
+func (c *connecting) canDial() bool {
+	return !c.stopped && c.next < len(c.spec.Clients) && c.pending < c.spec.Under
 }
 
-// done reports whether all that connect are connected, or nothing comes any more.
+// done reports whether the last client has been answered or the timeout has expired.
 func (c *connecting) done() bool {
-	return c.stopped && c.under == 0 || time.Duration(c.at-c.progress) > c.spec.Patience
+	return c.stopped && c.pending == 0 || time.Duration(c.at-c.progress) > c.spec.Patience
 }
 
 func (c *connecting) finish() {
 	if c.begin == 0 {
-		c.edge(true)
+		c.markMeasurement(true)
 		c.begin = c.progress
 	}
-	c.edge(false)
+	c.markMeasurement(false)
 	c.result.Elapsed = time.Duration(c.progress - c.begin)
-	c.result.Unanswered += uint64(c.under)
+	c.result.Unanswered += uint64(c.pending)
 }
 
 func (c *connecting) dialSome() error {
-	for n := 0; n < dialsAtOnce && c.more(); n++ {
+	for n := 0; n < dialsAtOnce && c.canDial(); n++ {
 		if err := c.dial(c.spec.Clients[c.next]); err != nil {
 			return fmt.Errorf("connect %s to %s: %w", c.spec.Clients[c.next], c.spec.Addr, err)
 		}
 		c.next++
-		c.under++
+		c.pending++
 	}
 	return nil
 }
 
-// dial begins a connection, whose CONNECT the loop writes as soon as there is one.
+// dial starts a nonblocking connect. The loop sends CONNECT as soon as the connection is
+// established.
 func (c *connecting) dial(clientID string) error {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -165,8 +174,8 @@ func (c *connecting) dial(clientID string) error {
 	return c.watch(unix.EPOLL_CTL_ADD, fd, len(c.conns)-1, true)
 }
 
-// answer takes one packet.
-func (c *connecting) answer(conn *Conn, p *minimqtt.Packet) error {
+// handlePacket handles a packet from the broker, which should be the connection's CONNACK.
+func (c *connecting) handlePacket(conn *Conn, p *minimqtt.Packet) error {
 	if conn.dialed == 0 || p.Kind != minimqtt.CONNACK {
 		c.result.Damaged++
 		return nil
@@ -182,23 +191,23 @@ func (c *connecting) answer(conn *Conn, p *minimqtt.Packet) error {
 		c.result.Time.Add(time.Duration(c.at - conn.dialed))
 	}
 	conn.refused = p.Code != 0
-	c.over(conn)
+	c.stopWaiting(conn)
 	return nil
 }
 
-// over is told that a client waits no longer.
-func (c *connecting) over(conn *Conn) {
+// stopWaiting records that conn is no longer waiting for CONNACK.
+func (c *connecting) stopWaiting(conn *Conn) {
 	conn.dialed = 0
-	c.under--
+	c.pending--
 	c.progress = c.at
 }
 
-// ended takes the end of one connection; the others go on.
-func (c *connecting) ended(conn *Conn, _ error) error {
+// handleClose records that a connection was closed. The run continues with the other connections.
+func (c *connecting) handleClose(conn *Conn, _ error) error {
 	switch {
 	case conn.dialed > 0:
 		c.result.Unanswered++
-		c.over(conn)
+		c.stopWaiting(conn)
 	case !conn.refused:
 		c.result.Lost++
 	}
@@ -206,14 +215,14 @@ func (c *connecting) ended(conn *Conn, _ error) error {
 	return nil
 }
 
-// Disconnect ends all connections with DISCONNECT. Those that the broker has ended are closed.
+// Disconnect sends DISCONNECT on every connection that is still open, and closes it.
 func (r *Connected) Disconnect() {
 	for _, c := range r.conns {
 		c.Disconnect()
 	}
 }
 
-// Close closes all connections without a word.
+// Close closes all connections without sending DISCONNECT.
 func (r *Connected) Close() {
 	for _, c := range r.conns {
 		c.Close()

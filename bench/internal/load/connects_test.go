@@ -16,7 +16,7 @@ func clients(n int) (ids []string) {
 
 func connect(t *testing.T, s Connects) *Connected {
 	t.Helper()
-	s.Patience = patience
+	s.Patience = testTimeout
 	r, err := Connect(s)
 	if err != nil {
 		t.Fatal(err)
@@ -24,12 +24,12 @@ func connect(t *testing.T, s Connects) *Connected {
 	return r
 }
 
-// All connect at once, come back to their sessions, and are counted.
+// All clients are counted when they connect at once, and again when they resume their sessions.
 func TestConnects(t *testing.T) {
 	b := broker(t)
 	const n = 200
-	edges := 0
-	s := Connects{Addr: b.Addr, Clients: clients(n), Under: n, Edge: func(bool) { edges++ }}
+	callbacks := 0
+	s := Connects{Addr: b.Addr, Clients: clients(n), Under: n, Edge: func(bool) { callbacks++ }}
 	for _, present := range []bool{false, true} {
 		s.Present = present
 		r := connect(t, s)
@@ -38,19 +38,19 @@ func TestConnects(t *testing.T) {
 		}
 		r.Disconnect()
 	}
-	if edges != 4 {
-		t.Errorf("%d edges", edges)
+	if callbacks != 4 {
+		t.Errorf("got %d measurement callbacks, want 4", callbacks)
 	}
 	s.Clean, s.Present = true, false
 	r := connect(t, s)
 	if r.Done != n || !r.None() {
-		t.Errorf("clean: %d, %+v", r.Done, r.Faults)
+		t.Errorf("clean sessions: %d connected, %+v", r.Done, r.Faults)
 	}
 	r.Close()
 }
 
-// One after the other, until the time is over.
-func TestConnectsForATime(t *testing.T) {
+// Clients connect one at a time until the measurement time is up.
+func TestConnectsStopAfterMeasure(t *testing.T) {
 	b := broker(t)
 	const n = 1_000_000
 	r := connect(t, Connects{
@@ -63,21 +63,21 @@ func TestConnectsForATime(t *testing.T) {
 	}
 }
 
-// What a broker says wrong of sessions is counted, and so are those whom it does not let in, or does not answer.
+// A wrong Session Present flag, a refused CONNECT and a failed connection each count as a fault.
 func TestConnectFaults(t *testing.T) {
 	b := broker(t)
 	s := Connects{Addr: b.Addr, Clients: clients(10), Present: true, Under: 10}
 	r := connect(t, s)
 	r.Close()
 	if r.Faults != (Faults{Damaged: 10}) {
-		t.Errorf("no session is there: %+v", r.Faults)
+		t.Errorf("missing sessions: %+v", r.Faults)
 	}
 	s.Clients = []string{"", "a"} // [MQTT-3.1.3-8]: refused with code 2
 	s.Present = false
 	r = connect(t, s)
 	r.Close()
 	if r.Faults != (Faults{Unanswered: 1}) || r.Done != 1 {
-		t.Errorf("one is refused: %d, %+v", r.Done, r.Faults)
+		t.Errorf("one client refused: %d connected, %+v", r.Done, r.Faults)
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -89,6 +89,6 @@ func TestConnectFaults(t *testing.T) {
 	}
 	r = connect(t, s)
 	if r.Faults != (Faults{Unanswered: 2}) || r.Done != 0 {
-		t.Errorf("nobody listens: %d, %+v", r.Done, r.Faults)
+		t.Errorf("no listener: %d connected, %+v", r.Done, r.Faults)
 	}
 }

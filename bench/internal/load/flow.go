@@ -11,35 +11,35 @@ import (
 )
 
 const (
-	longest  = time.Minute // that one load may take beside what is measured, with its set-up
-	idlePoll = 5           // milliseconds to wait when there is nothing to send
-	ackSize  = 16 << 10
-	burst    = 1024 // messages of one publisher before the connections are looked at again
+	maxRunTime = time.Minute // time limit for a load and its setup, on top of Spec.Measure
+	idlePoll   = 5           // poll timeout in milliseconds when there is nothing to send
+	ackSize    = 16 << 10
+	burst      = 1024 // maximum messages per publisher between two polls
 )
 
-// flow is a load that runs.
+// flow is the state of a running load.
 type flow struct {
 	*loop
 	spec     Spec
 	pubs     []*publisher
 	subs     []*subscriber
-	fan      uint64 // subscribers that get a message
+	fan      uint64 // subscribers that receive each message
 	mark     uint32
-	turn     int // the publisher that is the first to send
+	turn     int // index of the publisher that sends next
 	stopped  bool
-	measured bool  // measuring has ended
-	begin    int64 // of measuring; 0: not yet
+	measured bool  // the measurement has ended
+	begin    int64 // start of the measurement; 0 during the warm-up
 	end      int64
 	started  int64
-	at       int64  // the time when the last poll returned
-	progress int64  // when something came for the last time
-	sent     uint64 // messages
-	due      uint64 // deliveries that sent asks for
-	got      uint64 // of those; none twice
+	at       int64  // when the last poll returned
+	progress int64  // when the last delivery or acknowledgment arrived
+	sent     uint64 // messages published
+	expected uint64 // deliveries expected so far
+	received uint64 // deliveries received, excluding duplicates
 	result   *Result
 }
 
-// Run runs a load. It returns early when the broker closes a connection.
+// Run runs the load s. It returns early with an error if the broker closes a connection.
 func Run(s Spec) (*Result, error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -60,7 +60,7 @@ func open(s Spec) (*flow, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &flow{loop: l, spec: s, mark: rand.Uint32(), due: uint64(s.Expect), result: &Result{}}
+	f := &flow{loop: l, spec: s, mark: rand.Uint32(), expected: uint64(s.Expect), result: &Result{}}
 	f.packet, f.woke = f.handle, func() { f.at = f.now() }
 	f.failed = func(_ *Conn, err error) error { return err }
 	if err := f.connect(); err != nil {
@@ -72,7 +72,7 @@ func open(s Spec) (*flow, error) {
 	return f, nil
 }
 
-// connect connects all, subscribers first.
+// connect connects all clients, subscribers first.
 func (f *flow) connect() error {
 	wanted, streams := 0, 0
 	for i, sub := range f.spec.Subscribers {
@@ -94,7 +94,7 @@ func (f *flow) connect() error {
 	return nil
 }
 
-// broker is where a client connects that names this address.
+// broker returns the client's own broker address if it has one, and the load's address otherwise.
 func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 	if own.IsValid() {
 		return own
@@ -102,13 +102,15 @@ func (f *flow) broker(own netip.AddrPort) netip.AddrPort {
 	return f.spec.Addr
 }
 
-// subscribe connects a subscriber. Messages that were published before reach it from then on. The clock starts with the first subscriber.
+// subscribe connects a subscriber. If the subscriber fetches messages that were published earlier,
+// they start to arrive right away, so the measurement begins with the first subscriber.
 func (f *flow) subscribe(i int, sub Subscriber) error {
-	id, clean := fmt.Sprintf("sub-%d-%x", i, f.mark), true // a new one each time: NATS holds up clients that come back at once
+	// Use a new client ID for each run, because NATS delays clients that reconnect immediately.
+	id, clean := fmt.Sprintf("sub-%d-%x", i, f.mark), true
 	if sub.Session != "" {
 		id, clean = sub.Session, false
 		if i == 0 {
-			f.edge(true)
+			f.markMeasurement(true)
 		}
 	}
 	c, _, err := Dial(f.broker(sub.Addr), id, clean)
@@ -121,10 +123,10 @@ func (f *flow) subscribe(i int, sub Subscriber) error {
 	}
 	f.subs = append(f.subs, c.sub)
 	switch {
-	case sub.Session != "": // subscribed already
+	case sub.Session != "": // already subscribed
 	case f.spec.Expect > 0:
 		if i == 0 {
-			f.edge(true)
+			f.markMeasurement(true)
 		}
 		c.out = minimqtt.AppendSubscribe(c.out, 1, f.spec.QoS, sub.Filters...)
 	default:
@@ -160,8 +162,8 @@ func (f *flow) publisher(i, first int, pub Publisher) error {
 func (f *flow) run() error {
 	f.at = f.now()
 	for !f.done() {
-		if most := longest + f.spec.Measure; time.Duration(f.at) > most {
-			return fmt.Errorf("not done after %s: %d of %d deliveries, %d messages", most, f.got, f.due, f.sent)
+		if limit := maxRunTime + f.spec.Measure; time.Duration(f.at) > limit {
+			return fmt.Errorf("timed out after %s: %d of %d deliveries received, %d messages sent", limit, f.received, f.expected, f.sent)
 		}
 		if err := f.step(); err != nil {
 			return err
@@ -170,9 +172,9 @@ func (f *flow) run() error {
 	return nil
 }
 
-// step sends what may be sent, and handles what comes. It allocates nothing.
+// step sends as much as the limits allow and handles incoming packets. It does not allocate.
 func (f *flow) step() error {
-	f.phase()
+	f.updatePhase()
 	wait := idlePoll
 	if !f.stopped {
 		more, err := f.pump()
@@ -186,25 +188,25 @@ func (f *flow) step() error {
 	return f.poll(wait)
 }
 
-// phase begins and ends measuring.
-func (f *flow) phase() {
+// updatePhase begins and ends the measurement.
+func (f *flow) updatePhase() {
 	switch {
 	case f.spec.Total > 0 || f.spec.Expect > 0:
 		if f.begin == 0 {
-			f.edge(true)
+			f.markMeasurement(true)
 		}
 		f.stopped = f.sent >= uint64(f.spec.Total)
 	case f.begin == 0:
 		if time.Duration(f.at-f.started) >= f.spec.Warmup {
-			f.edge(true)
+			f.markMeasurement(true)
 		}
 	case !f.stopped && time.Duration(f.at-f.begin) >= f.spec.Measure:
-		f.edge(false)
+		f.markMeasurement(false)
 		f.stopped = true
 	}
 }
 
-func (f *flow) edge(begin bool) {
+func (f *flow) markMeasurement(begin bool) {
 	if f.spec.Edge != nil {
 		f.spec.Edge(begin)
 	}
@@ -217,10 +219,10 @@ func (f *flow) edge(begin bool) {
 	f.result.Elapsed = time.Duration(f.end - f.begin)
 }
 
-// done reports whether all that was sent has arrived, or nothing comes any more.
+// done reports whether every message has arrived or the timeout has expired.
 func (f *flow) done() bool {
 	quiet := time.Duration(f.at-f.progress) > f.spec.Patience
-	missing := f.got+f.result.Lost < f.due
+	missing := f.received+f.result.Lost < f.expected
 	if !f.stopped {
 		if quiet && missing {
 			f.writeOff()
@@ -229,17 +231,18 @@ func (f *flow) done() bool {
 		}
 		return quiet && f.sent > 0
 	}
-	underway := 0
+	inFlight := 0
 	for _, p := range f.pubs {
-		underway += p.underway()
+		inFlight += p.inFlight()
 		if p.conn.off < len(p.conn.out) {
-			underway++
+			inFlight++
 		}
 	}
-	return quiet || !missing && underway == 0
+	return quiet || !missing && inFlight == 0
 }
 
-// writeOff gives up what has not come, so that publishers which wait for it go on. What comes later counts as reordered.
+// writeOff counts all outstanding deliveries as lost, so that publishers that are waiting for
+// credit can continue. A delivery that still arrives later counts as reordered instead.
 func (f *flow) writeOff() {
 	for _, s := range f.subs {
 		for i := range s.sequences {
@@ -248,7 +251,7 @@ func (f *flow) writeOff() {
 	}
 }
 
-// sentTo is how many messages a stream has.
+// sentTo returns the number of messages published to stream n.
 func (f *flow) sentTo(n int) uint64 {
 	for _, p := range f.pubs {
 		if n < len(p.streams) {
@@ -259,7 +262,7 @@ func (f *flow) sentTo(n int) uint64 {
 	return 0
 }
 
-// finish counts what is missing.
+// finish ends the measurement and counts the missing deliveries and acknowledgments.
 func (f *flow) finish() {
 	r := f.result
 	if !f.measured {
@@ -269,8 +272,8 @@ func (f *flow) finish() {
 			f.spec.Edge(false)
 		}
 	}
-	r.Lost = f.due - min(f.due, f.got)
+	r.Lost = f.expected - min(f.expected, f.received)
 	for _, p := range f.pubs {
-		r.Unanswered += uint64(p.underway())
+		r.Unanswered += uint64(p.inFlight())
 	}
 }

@@ -12,7 +12,7 @@ import (
 
 var programs string
 
-// TestMain builds the broker of this repository: the generator is tested against the real thing.
+// TestMain builds this repository's broker, because the generator is tested against a real one.
 func TestMain(m *testing.M) {
 	os.Exit(main(m))
 }
@@ -58,11 +58,11 @@ func pairs(n int) (pubs []Publisher, subs []Subscriber) {
 	return pubs, subs
 }
 
-const patience = 60 * time.Second
+const testTimeout = 60 * time.Second
 
 func run(t *testing.T, s Spec) *Result {
 	t.Helper()
-	s.Patience = patience
+	s.Patience = testTimeout
 	r, err := Run(s)
 	if err != nil {
 		t.Fatal(err)
@@ -73,18 +73,18 @@ func run(t *testing.T, s Spec) *Result {
 	return r
 }
 
-// All that is published arrives, once and in order, and every acknowledgement too.
+// Every message arrives once and in order, and every publish is acknowledged.
 func TestPairs(t *testing.T) {
 	b := broker(t)
 	for qos := range byte(3) {
 		pubs, subs := pairs(3)
-		edges := 0
+		callbacks := 0
 		r := run(t, Spec{
 			Addr: b.Addr, QoS: qos, Payload: 128, Publishers: pubs, Subscribers: subs, Window: 64, Credit: 256,
-			Warmup: 50 * time.Millisecond, Measure: 200 * time.Millisecond, Edge: func(bool) { edges++ },
+			Warmup: 50 * time.Millisecond, Measure: 200 * time.Millisecond, Edge: func(bool) { callbacks++ },
 		})
-		if r.Sent == 0 || r.Delivered == 0 || r.Latency.N() == 0 || edges != 2 || r.Elapsed < 100*time.Millisecond {
-			t.Errorf("QoS %d: %d sent, %d delivered, %d edges, %s", qos, r.Sent, r.Delivered, edges, r.Elapsed)
+		if r.Sent == 0 || r.Delivered == 0 || r.Latency.N() == 0 || callbacks != 2 || r.Elapsed < 100*time.Millisecond {
+			t.Errorf("QoS %d: %d sent, %d delivered, %d measurement callbacks, %s", qos, r.Sent, r.Delivered, callbacks, r.Elapsed)
 		}
 		if qos > 0 && (r.Acked == 0 || r.Ack.N() == 0) {
 			t.Errorf("QoS %d: %d acknowledged", qos, r.Acked)
@@ -111,7 +111,8 @@ func TestFanOutAndFanIn(t *testing.T) {
 	}
 }
 
-// With a rate, messages go out on time whatever comes back, and each is counted.
+// At a fixed rate, messages are sent on schedule regardless of the replies, and each one is
+// counted.
 func TestRate(t *testing.T) {
 	b := broker(t)
 	pubs, subs := pairs(2)
@@ -123,11 +124,11 @@ func TestRate(t *testing.T) {
 		t.Errorf("%d latencies, %d acks, %d sent", n, r.Ack.N(), r.Behind.N())
 	}
 	if r.Latency.Max() > time.Minute || r.Latency.Quantile(0.5) == 0 {
-		t.Errorf("%s to %s", r.Latency.Quantile(0.5), r.Latency.Max())
+		t.Errorf("median latency %s, maximum %s", r.Latency.Quantile(0.5), r.Latency.Max())
 	}
 }
 
-// What a session missed while its client was away is fetched by who comes back.
+// A client that reconnects receives the messages that were published while it was offline.
 func TestExpect(t *testing.T) {
 	b := broker(t)
 	c, session, err := Dial(b.Addr, "away", false)
@@ -151,8 +152,8 @@ func TestExpect(t *testing.T) {
 	}
 }
 
-// A message that does not come is lost, and does not hold up the rest.
-func TestLossIsSeen(t *testing.T) {
+// A message that never arrives counts as lost and does not block the remaining messages.
+func TestLossIsCounted(t *testing.T) {
 	b := broker(t)
 	pubs := []Publisher{{Topics: []string{"a", "nobody"}}}
 	r, err := Run(Spec{
@@ -178,7 +179,7 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// The generator's loop allocates nothing while it runs, with acknowledgements both ways and at a rate too.
+// The generator's loop does not allocate at any QoS, either at full speed or at a fixed rate.
 func TestStepAllocatesNothing(t *testing.T) {
 	b := broker(t)
 	for _, rate := range []float64{0, 2000} {
@@ -186,7 +187,7 @@ func TestStepAllocatesNothing(t *testing.T) {
 			pubs, subs := pairs(2)
 			f, err := open(Spec{
 				Addr: b.Addr, QoS: qos, Payload: 128, Publishers: pubs, Subscribers: subs, Window: 64, Credit: 256, Rate: rate,
-				Measure: time.Hour, Patience: patience,
+				Measure: time.Hour, Patience: testTimeout,
 			})
 			if err != nil {
 				t.Fatal(err)
@@ -199,12 +200,12 @@ func TestStepAllocatesNothing(t *testing.T) {
 			for range 200 {
 				step()
 			}
-			before := f.got
+			before := f.received
 			if n := testing.AllocsPerRun(2000, step); n != 0 {
-				t.Errorf("QoS %d, rate %v: %v allocations a step", qos, rate, n)
+				t.Errorf("QoS %d, rate %v: %v allocations per step", qos, rate, n)
 			}
-			if f.got == before {
-				t.Errorf("QoS %d, rate %v: nothing came", qos, rate)
+			if f.received == before {
+				t.Errorf("QoS %d, rate %v: no message arrived", qos, rate)
 			}
 			f.close()
 		}

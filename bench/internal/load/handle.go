@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 )
 
-// handle takes one packet from the broker.
+// handle handles one packet from the broker.
 func (f *flow) handle(c *Conn, p *minimqtt.Packet) error {
 	switch p.Kind {
 	case minimqtt.PUBLISH:
@@ -40,13 +40,13 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 		c.out = minimqtt.AppendAck(c.out, minimqtt.PUBREC, p.ID)
 	}
 	pay, ok := minimqtt.ReadPayload(p.Payload)
-	seq := c.sub.of(pay.Stream)
+	seq := c.sub.sequenceOf(pay.Stream)
 	if !ok || seq == nil || f.spec.Expect == 0 && pay.Mark != f.mark {
 		f.result.Damaged++
 		return
 	}
 	f.progress = f.at
-	v, missed := seq.see(pay.Seq)
+	v, missed := seq.observe(pay.Seq)
 	switch v {
 	case duplicate:
 		f.result.Duplicates++
@@ -57,14 +57,14 @@ func (f *flow) message(c *Conn, p *minimqtt.Packet) {
 	case fresh:
 		f.result.Lost += missed
 	}
-	f.got++
+	f.received++
 	if f.begin == 0 || f.measured && f.spec.Rate == 0 {
 		return
 	}
 	if !f.measured {
 		f.result.Delivered++
 	}
-	if f.counts(pay.Time) {
+	if f.isMeasured(pay.Time) {
 		f.result.Latency.Add(time.Duration(f.at - pay.Time))
 	}
 }
@@ -82,10 +82,11 @@ func (f *flow) ack(p *publisher, a *minimqtt.Packet) {
 	if !f.measured {
 		f.result.Acked++
 	}
-	if f.counts(at) {
+	if f.isMeasured(at) {
 		f.result.Ack.Add(time.Duration(f.at - at))
 	}
 }
 
-// counts reports whether a message that was to be sent at this time is one of those measured, whenever it arrives.
-func (f *flow) counts(at int64) bool { return at >= f.begin && (!f.measured || at < f.end) }
+// isMeasured reports whether a message that was scheduled at the given time belongs to the
+// measurement, regardless of when it arrives.
+func (f *flow) isMeasured(at int64) bool { return at >= f.begin && (!f.measured || at < f.end) }

@@ -5,7 +5,8 @@ import (
 	"net/netip"
 )
 
-// Idle opens n connections with one subscription each, that do nothing. The caller closes them, whatever the error.
+// Idle opens n idle connections with one subscription each. The caller must close the returned
+// connections, even if there is an error.
 func Idle(addr netip.AddrPort, n int) ([]*Conn, error) {
 	conns := make([]*Conn, 0, n)
 	for i := range n {

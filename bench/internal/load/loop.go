@@ -1,5 +1,7 @@
-// Package load makes the load: one goroutine on one thread, all connections in one epoll, packets from templates, no allocation while it
-// runs. A broker under test gets the other processors to itself, and what the generator costs is known: the time of one thread.
+// Package load is the load generator. It runs as one goroutine on one thread, polls all connections
+// with a single epoll instance, builds packets from templates and does not allocate while it runs.
+// This leaves the other cores to the broker under test and bounds the generator's own cost to one
+// thread's CPU time.
 package load
 
 import (
@@ -14,68 +16,71 @@ import (
 
 const readSize = 256 << 10
 
-// loop polls connections.
+// loop is an epoll event loop over a set of connections.
 type loop struct {
 	ep     int
-	timer  int // a timerfd; 0: none
+	timer  int // timerfd, or 0 if there is none
 	conns  []*Conn
 	events []unix.EpollEvent
 	buf    []byte
-	p      minimqtt.Packet // the one that is handled
+	p      minimqtt.Packet // the packet being handled
 	base   time.Time
 	packet func(*Conn, *minimqtt.Packet) error
-	failed func(*Conn, error) error // called when a connection cannot be read any more; the error that it returns ends the load
-	woke   func()                   // called when a poll returns, before what it found is handled
+	// failed is called when a read fails. If it returns an error, the load ends.
+	failed func(*Conn, error) error
+	// woke is called when a poll returns, before the events are handled.
+	woke func()
 }
 
 func newLoop() (*loop, error) {
 	ep, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
-		return nil, fmt.Errorf("make an epoll: %w", err)
+		return nil, fmt.Errorf("create epoll instance: %w", err)
 	}
 	return &loop{ep: ep, events: make([]unix.EpollEvent, 256), buf: make([]byte, readSize), base: time.Now()}, nil
 }
 
-// now is the generator's clock, in nanoseconds.
+// now returns the generator's clock, in nanoseconds.
 func (l *loop) now() int64 { return int64(time.Since(l.base)) }
 
 func (l *loop) add(c *Conn) error {
 	if err := unix.SetNonblock(c.fd, true); err != nil {
-		return fmt.Errorf("make a socket not block: %w", err)
+		return fmt.Errorf("set socket to nonblocking: %w", err)
 	}
 	l.conns = append(l.conns, c)
 	return l.watch(unix.EPOLL_CTL_ADD, c.fd, len(l.conns)-1, false)
 }
 
-// watch tells epoll of a descriptor; which is what the event will say of it.
-func (l *loop) watch(op, fd, which int, writable bool) error {
-	e := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(which)}
+// watch adds or modifies fd in the epoll set. Its events carry index, which identifies the
+// connection or the timer.
+func (l *loop) watch(op, fd, index int, writable bool) error {
+	e := unix.EpollEvent{Events: unix.EPOLLIN, Fd: int32(index)}
 	if writable {
 		e.Events |= unix.EPOLLOUT
 	}
 	if err := unix.EpollCtl(l.ep, op, fd, &e); err != nil {
-		return fmt.Errorf("watch a descriptor: %w", err)
+		return fmt.Errorf("watch file descriptor: %w", err)
 	}
 	return nil
 }
 
 const isTimer = -1
 
-// every makes poll return each time d has passed.
+// every starts a timer that wakes poll at intervals of d.
 func (l *loop) every(d time.Duration) error {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
 	if err != nil {
-		return fmt.Errorf("make a timer: %w", err)
+		return fmt.Errorf("create timer: %w", err)
 	}
 	l.timer = fd
 	at := unix.NsecToTimespec(int64(d))
 	if err := unix.TimerfdSettime(fd, 0, &unix.ItimerSpec{Interval: at, Value: at}, nil); err != nil {
-		return fmt.Errorf("set a timer: %w", err)
+		return fmt.Errorf("set timer: %w", err)
 	}
 	return l.watch(unix.EPOLL_CTL_ADD, fd, isTimer, false)
 }
 
-// poll waits for at most so many milliseconds, and handles what came.
+// poll waits up to ms milliseconds for events and handles them.
 func (l *loop) poll(ms int) error {
 	n, err := unix.EpollWait(l.ep, l.events, ms)
 	if err != nil && !errors.Is(err, unix.EINTR) {
@@ -95,10 +100,10 @@ func (l *loop) poll(ms int) error {
 	return nil
 }
 
-func (l *loop) ready(c *Conn, which int, events uint32) error {
+func (l *loop) ready(c *Conn, index int, events uint32) error {
 	if events&unix.EPOLLOUT != 0 {
 		c.blocked = false
-		if err := l.watch(unix.EPOLL_CTL_MOD, c.fd, which, false); err != nil {
+		if err := l.watch(unix.EPOLL_CTL_MOD, c.fd, index, false); err != nil {
 			return err
 		}
 	}
@@ -107,16 +112,16 @@ func (l *loop) ready(c *Conn, which int, events uint32) error {
 			return l.failed(c, err)
 		}
 	}
-	return l.flush(c, which)
+	return l.flush(c, index)
 }
 
-func (l *loop) flush(c *Conn, which int) error {
+func (l *loop) flush(c *Conn, index int) error {
 	was := c.blocked
 	if err := c.flush(); err != nil {
 		return err
 	}
 	if c.blocked && !was {
-		return l.watch(unix.EPOLL_CTL_MOD, c.fd, which, true)
+		return l.watch(unix.EPOLL_CTL_MOD, c.fd, index, true)
 	}
 	return nil
 }

@@ -2,17 +2,17 @@ package load
 
 import "github.com/rocketmqtt/rocketmqtt/bench/internal/minimqtt"
 
-// publisher is the state of a connection that publishes.
+// publisher is the state of a publishing connection.
 type publisher struct {
 	conn    *Conn
-	which   int // in loop.conns
+	index   int // index in loop.conns
 	streams []stream
-	next    int       // the stream whose turn it is
-	free    []uint16  // packet ids that may be used: a ring, the one that was freed first is used first
-	head    int       // in free
-	n       int       // how many are free
-	times   []int64   // of the message under way with id i+1: when it was to be sent
-	phases  []idPhase // of id i+1
+	next    int       // index of the stream to publish to next
+	free    []uint16  // FIFO ring of free packet IDs
+	head    int       // index of the oldest entry in free
+	n       int       // number of free packet IDs
+	times   []int64   // scheduled send time, indexed by packet ID - 1
+	phases  []idPhase // indexed by packet ID - 1
 }
 
 type stream struct {
@@ -28,8 +28,8 @@ const (
 	idReleased
 )
 
-func newPublisher(c *Conn, which, window int) *publisher {
-	p := &publisher{conn: c, which: which, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window)}
+func newPublisher(c *Conn, index, window int) *publisher {
+	p := &publisher{conn: c, index: index, free: make([]uint16, window), n: window, times: make([]int64, window), phases: make([]idPhase, window)}
 	for i := range p.free {
 		p.free[i] = uint16(i + 1)
 	}
@@ -37,7 +37,8 @@ func newPublisher(c *Conn, which, window int) *publisher {
 	return p
 }
 
-// publish appends one message to the connection's buffer; QoS 1 and 2 need a free id. It returns the stream.
+// publish appends one message to the connection's buffer. For QoS 1 and 2, the caller must make
+// sure that a packet ID is free.
 func (p *publisher) publish(qos byte, at int64) {
 	id := uint16(0)
 	if qos > 0 {
@@ -61,7 +62,9 @@ func (p *publisher) takePacketID(at int64) uint16 {
 	return id
 }
 
-// acked takes PUBACK, PUBREC or PUBCOMP. done: the message has arrived; ok: it was under way and this was the answer that is due.
+// acked handles a PUBACK, PUBREC or PUBCOMP. ok reports whether the message was in flight and this
+// is the acknowledgment that it expected next. done reports whether the exchange is complete, in
+// which case at is the message's scheduled send time.
 func (p *publisher) acked(kind byte, qos byte, id uint16) (at int64, done, ok bool) {
 	if id == 0 || int(id) > len(p.phases) {
 		return 0, false, false
@@ -81,5 +84,5 @@ func (p *publisher) acked(kind byte, qos byte, id uint16) (at int64, done, ok bo
 	return 0, false, false
 }
 
-// underway is how many messages are not acknowledged.
-func (p *publisher) underway() int { return len(p.free) - p.n }
+// inFlight returns the number of unacknowledged messages.
+func (p *publisher) inFlight() int { return len(p.free) - p.n }

@@ -2,7 +2,7 @@ package load
 
 import "time"
 
-// pump lets publishers send; more: somebody could send more at once.
+// pump lets the publishers send. more reports whether a publisher could send again immediately.
 func (f *flow) pump() (more bool, err error) {
 	if f.spec.Rate > 0 {
 		return f.pumpRate()
@@ -17,7 +17,7 @@ func (f *flow) pump() (more bool, err error) {
 		f.turn = (f.turn + 1) % len(f.pubs)
 		n := f.fill(p, min(share, allowed))
 		allowed -= n
-		if err := f.flush(p.conn, p.which); err != nil {
+		if err := f.flush(p.conn, p.index); err != nil {
 			return false, err
 		}
 		more = more || n == share && allowed > 0
@@ -28,8 +28,8 @@ func (f *flow) pump() (more bool, err error) {
 	return more, nil
 }
 
-// allowed is how many messages all publishers together may send. Little is not worth a system call: it waits until an eighth of
-// the credit is there.
+// allowed returns how many messages all publishers together may send now. A few messages are not
+// worth a system call, so it returns 0 until an eighth of the credit is available.
 func (f *flow) allowed() int {
 	left := 1 << 30
 	if f.spec.Total > 0 {
@@ -38,18 +38,18 @@ func (f *flow) allowed() int {
 	if f.spec.Credit == 0 || f.fan == 0 {
 		return left
 	}
-	underway := (f.due - f.got - f.result.Lost + f.fan - 1) / f.fan
-	n := f.spec.Credit - int(underway)
+	inFlight := (f.expected - f.received - f.result.Lost + f.fan - 1) / f.fan
+	n := f.spec.Credit - int(inFlight)
 	if n < max(f.spec.Credit/8, 1) {
 		return 0
 	}
 	return min(n, left)
 }
 
-// fill makes up to n messages of one publisher, as many as its window and its buffer have room for.
+// fill queues up to n messages for p, as far as its window and buffer allow.
 func (f *flow) fill(p *publisher, n int) (made int) {
 	at := f.now()
-	for made < n && p.conn.room() && (f.spec.QoS == 0 || p.n > 0) {
+	for made < n && p.conn.hasRoom() && (f.spec.QoS == 0 || p.n > 0) {
 		p.publish(f.spec.QoS, at)
 		made++
 	}
@@ -59,14 +59,15 @@ func (f *flow) fill(p *publisher, n int) (made int) {
 
 func (f *flow) count(made int) {
 	f.sent += uint64(made)
-	f.due += uint64(made) * f.fan
+	f.expected += uint64(made) * f.fan
 	if f.begin > 0 && !f.measured {
 		f.result.Sent += uint64(made)
 	}
 }
 
-// pumpRate sends the messages whose time has come. Each bears the time when it was to be sent, not when it was: a broker that
-// makes the generator wait is charged with the wait (no coordinated omission).
+// pumpRate sends the messages whose scheduled time has passed. Each message carries its scheduled
+// time rather than the actual send time. If the broker stalls the generator, the delay therefore
+// counts toward the broker's latency, which avoids coordinated omission.
 func (f *flow) pumpRate() (more bool, err error) {
 	period := float64(time.Second) / f.spec.Rate
 	now := f.now()
@@ -77,7 +78,7 @@ func (f *flow) pumpRate() (more bool, err error) {
 		}
 		p := f.pubs[f.turn]
 		f.turn = (f.turn + 1) % len(f.pubs)
-		if !p.conn.room() || f.spec.QoS > 0 && p.n == 0 {
+		if !p.conn.hasRoom() || f.spec.QoS > 0 && p.n == 0 {
 			blocked++
 			continue
 		}
@@ -89,7 +90,7 @@ func (f *flow) pumpRate() (more bool, err error) {
 		}
 	}
 	for _, p := range f.pubs {
-		if err := f.flush(p.conn, p.which); err != nil {
+		if err := f.flush(p.conn, p.index); err != nil {
 			return false, err
 		}
 	}

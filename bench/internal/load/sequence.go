@@ -1,27 +1,28 @@
 package load
 
-// sequence follows the numbers that one subscriber gets of one stream.
+// sequence tracks the sequence numbers that one subscriber receives from one stream.
 type sequence struct {
 	next uint64
-	gaps []gap // numbers below next that have not come, ascending; nil as long as nothing is missing
+	gaps []gap // missing numbers below next, in ascending order; nil until one is missing
 }
 
-// gap is the numbers from from to to-1.
+// gap is the half-open range [from, to) of missing sequence numbers.
 type gap struct{ from, to uint64 }
 
-// maxGaps bounds what is remembered: of older gaps nothing can be filled any more, and they stay counted as lost.
+// maxGaps bounds the number of gaps that are remembered. Older gaps can no longer be filled, so
+// their messages remain counted as lost.
 const maxGaps = 256
 
-type verdict int
+type arrival int
 
 const (
-	fresh     verdict = iota // the one that was due, or one after it
-	late                     // out of order: one after it had come before
-	duplicate                // it had come before
+	fresh     arrival = iota // the expected number or a higher one
+	late                     // out of order: a higher number arrived first
+	duplicate                // already received
 )
 
-// see takes one number. missed is how many were passed over to get to it.
-func (s *sequence) see(n uint64) (v verdict, missed uint64) {
+// observe records the arrival of number n. missed is the number of messages skipped to reach it.
+func (s *sequence) observe(n uint64) (v arrival, missed uint64) {
 	if n < s.next {
 		if s.fill(n) {
 			return late, 0
@@ -33,7 +34,7 @@ func (s *sequence) see(n uint64) (v verdict, missed uint64) {
 	return fresh, missed
 }
 
-// skip gives up all numbers below n that have not come, and says how many those are.
+// skip marks all numbers below n that have not arrived as missing, and returns how many it marked.
 func (s *sequence) skip(n uint64) uint64 {
 	if n <= s.next {
 		return 0
@@ -47,7 +48,7 @@ func (s *sequence) skip(n uint64) uint64 {
 	return missed
 }
 
-// fill reports whether n was missing; now it is not.
+// fill removes n from the gaps and reports whether it was missing.
 func (s *sequence) fill(n uint64) bool {
 	for i := range s.gaps {
 		g := &s.gaps[i]

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Whatever comes in whatever order: what is counted is what a map of all that came says.
+// For any arrival order, a sequence classifies and counts numbers the same way as a map of all
+// received numbers.
 func TestSequenceAgreesWithAMap(t *testing.T) {
 	r := rand.New(rand.NewPCG(3, 4))
 	for range 200 {
@@ -18,7 +19,7 @@ func TestSequenceAgreesWithAMap(t *testing.T) {
 			if r.IntN(3) == 0 {
 				n = r.Uint64N(high + 1)
 			}
-			v, missed := s.see(n)
+			v, missed := s.observe(n)
 			lost += int64(missed)
 			want := fresh
 			switch {
@@ -43,39 +44,39 @@ func TestSequenceAgreesWithAMap(t *testing.T) {
 func TestSequenceForgetsOldGaps(t *testing.T) {
 	var s sequence
 	for n := uint64(1); n < 10*maxGaps; n += 2 {
-		if v, missed := s.see(n); v != fresh || missed != 1 {
+		if v, missed := s.observe(n); v != fresh || missed != 1 {
 			t.Fatal(n, v, missed)
 		}
 	}
 	if len(s.gaps) > maxGaps {
-		t.Errorf("%d gaps are kept", len(s.gaps))
+		t.Errorf("%d gaps are kept, want at most maxGaps", len(s.gaps))
 	}
-	if v, _ := s.see(10*maxGaps - 2); v != late {
-		t.Error("a recent gap is not filled")
+	if v, _ := s.observe(10*maxGaps - 2); v != late {
+		t.Error("a number in a recent gap was not reported as late")
 	}
 }
 
 func TestSequenceSkip(t *testing.T) {
 	var s sequence
-	s.see(0)
+	s.observe(0)
 	if s.skip(5) != 4 || s.skip(5) != 0 {
-		t.Error("skip")
+		t.Error("skip did not count each missing number once")
 	}
-	if v, missed := s.see(5); v != fresh || missed != 0 {
-		t.Error("5 is due")
+	if v, missed := s.observe(5); v != fresh || missed != 0 {
+		t.Error("5 was not reported as the expected number")
 	}
-	if v, _ := s.see(3); v != late {
-		t.Error("3 is late")
+	if v, _ := s.observe(3); v != late {
+		t.Error("3 was not reported as late")
 	}
-	if v, _ := s.see(3); v != duplicate {
-		t.Error("3 came")
+	if v, _ := s.observe(3); v != duplicate {
+		t.Error("the second 3 was not reported as a duplicate")
 	}
 }
 
 func TestSequenceInOrderAllocatesNothing(t *testing.T) {
 	var s sequence
 	n := uint64(0)
-	if a := testing.AllocsPerRun(1000, func() { s.see(n); n++ }); a != 0 {
+	if a := testing.AllocsPerRun(1000, func() { s.observe(n); n++ }); a != 0 {
 		t.Errorf("%v allocations", a)
 	}
 }

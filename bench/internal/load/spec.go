@@ -7,71 +7,78 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// Publisher is one connection that publishes, to its topics in turn. Each topic is a stream, numbered over all publishers from 0.
+// Publisher describes a connection that publishes to its topics in turn. Each topic is a stream,
+// and streams are numbered from 0 across all publishers.
 type Publisher struct {
-	Addr   netip.AddrPort // of its broker; zero: the load's
+	Addr   netip.AddrPort // broker address; defaults to Spec.Addr
 	Topics []string
 }
 
-// Subscriber is one connection that subscribes, and gets the streams from First to First+Streams-1.
+// Subscriber describes a connection that receives the streams First through First+Streams-1.
 type Subscriber struct {
-	Addr    netip.AddrPort // of its broker; zero: the load's
+	Addr    netip.AddrPort // broker address; defaults to Spec.Addr
 	Filters []string
 	First   int
 	Streams int
 
-	// Session is the client id of a session that exists already and is subscribed; Filters are not subscribed to again.
+	// Session, if set, is the client ID of an existing session to resume. The session already has
+	// its subscriptions, so Filters is ignored.
 	Session string
 }
 
-// Spec is a load. Publishing stops after Warmup and Measure, or after Total messages when that is set.
+// Spec describes a load. Publishing stops after Warmup and Measure, or after Total messages if
+// Total is set.
 type Spec struct {
 	Addr        netip.AddrPort
-	QoS         byte // of PUBLISH and of subscriptions
+	QoS         byte // for both publishes and subscriptions
 	Retain      bool
-	Payload     int // bytes
+	Payload     int // size in bytes
 	Publishers  []Publisher
 	Subscribers []Subscriber
 
-	Window int     // QoS 1 and 2: messages of one publisher that are not acknowledged
-	Credit int     // messages of all publishers that have not reached everybody; 0: no limit
-	Rate   float64 // messages per second of all publishers; 0: what Window and Credit allow
+	Window int     // maximum unacknowledged QoS 1 or 2 messages per publisher
+	Credit int     // maximum undelivered messages in total; 0 means no limit
+	Rate   float64 // total messages per second; 0 means as fast as Window and Credit allow
 
 	Warmup, Measure time.Duration
-	Total           int // messages; there is no warm-up
-	Expect          int // deliveries of what others published; measured from the first SUBSCRIBE or CONNECT on
-	Patience        time.Duration
+	// Total is the number of messages to publish. Setting it disables the warm-up.
+	Total int
+	// Expect is the number of deliveries to expect from messages that were published earlier. They
+	// are measured from the first SUBSCRIBE or CONNECT.
+	Expect   int
+	Patience time.Duration
 
-	// Edge is called when measuring begins and when it ends.
+	// OnMeasure is called at the beginning and at the end of the measurement.
 	Edge func(begin bool)
 }
 
-// Result of a load. Deliveries and times are those of the measured part, faults those of the whole.
+// Result is the result of a load. Counts and latencies cover the measurement, while Faults covers
+// the whole run.
 type Result struct {
 	Elapsed   time.Duration
 	Sent      uint64 // messages published
-	Delivered uint64 // deliveries, each once
+	Delivered uint64 // deliveries, excluding duplicates
 	Acked     uint64 // publishes acknowledged (QoS 1 and 2)
 	Faults
 
-	Latency stats.Histogram // from when a message was to be sent until a subscriber had it
-	Ack     stats.Histogram // and until the publisher had its PUBACK or PUBCOMP
-	Behind  stats.Histogram // with Rate: how much later than intended the generator sent
+	Latency stats.Histogram // from the scheduled send time to delivery
+	Ack     stats.Histogram // from the scheduled send time to PUBACK or PUBCOMP
+	Behind  stats.Histogram // how late the generator sent each message, if Rate is set
 }
 
-// Faults are what may not be.
+// Faults counts the delivery errors of a run.
 type Faults struct {
-	Lost       uint64 // deliveries that never came
+	Lost       uint64 // deliveries that never arrived
 	Duplicates uint64
-	Reordered  uint64 // came after a later one of the same stream
-	Damaged    uint64 // payloads that nobody sent, or not to this subscriber
-	Unanswered uint64 // publishes without acknowledgement, or acknowledgements without publish
+	Reordered  uint64 // deliveries that arrived after a later one of the same stream
+	Damaged    uint64 // payloads that are corrupt or not meant for this subscriber
+	Unanswered uint64 // missing or unexpected acknowledgments
 }
 
-// None reports whether all is well.
+// None reports whether there were no faults.
 func (f Faults) None() bool { return f == Faults{} }
 
-// Add adds up.
+// Add adds the counts of g to f.
 func (f *Faults) Add(g Faults) {
 	f.Lost += g.Lost
 	f.Duplicates += g.Duplicates

@@ -1,6 +1,6 @@
 package load
 
-// subscriber is the state of a connection that subscribes.
+// subscriber is the state of a subscribing connection.
 type subscriber struct {
 	first     uint32
 	sequences []sequence
@@ -10,8 +10,9 @@ func newSubscriber(s Subscriber) *subscriber {
 	return &subscriber{first: uint32(s.First), sequences: make([]sequence, s.Streams)}
 }
 
-// of is the sequence of a stream; nil: it is none of this subscriber's.
-func (s *subscriber) of(stream uint32) *sequence {
+// sequenceOf returns the sequence for a stream, or nil if the subscriber should not receive that
+// stream.
+func (s *subscriber) sequenceOf(stream uint32) *sequence {
 	if i := stream - s.first; i < uint32(len(s.sequences)) {
 		return &s.sequences[i]
 	}

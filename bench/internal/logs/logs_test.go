@@ -1,4 +1,4 @@
-// Package logs compares the embedded store's log with others that could have been taken.
+// Package logs compares the embedded store's log with off-the-shelf alternatives.
 package logs
 
 import (
@@ -18,22 +18,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// appendLog is a log that makes a group of messages durable by one sync.
+// appendLog is a log that makes a group of messages durable with a single sync.
 type appendLog interface {
 	appendGroup(tb testing.TB, group []store.Message)
 	close(tb testing.TB)
 }
 
-// Why a log of our own. Three logs take messages as QoS 1 publishes make them, 64 bytes to a topic of 32, singly and in
-// groups of 64. Ours is measured as a whole, with what the others would need beside them: the encoding, the view, the
-// memory for readers, an answer to each publisher. It makes its groups itself, of what comes during a sync, so it is
-// given one group while the one before is under way.
+// BenchmarkLogs shows why the embedded store has its own log. Three logs append typical QoS 1
+// messages (a 64-byte payload and a 32-byte topic), singly and in groups of 64. The embedded store
+// is measured as a whole, including the work that the other two would need on top: encoding, the
+// view, the cache for readers and a completion for each publisher. It forms its own groups from the
+// messages that arrive during a sync, so the benchmark submits the next group while the previous
+// one is in flight.
 //
-// CPU time is what to compare: the time of a sync belongs to the disk. raft-wal is the cheapest as a log
-// alone, and allocates its files in advance, which makes a sync cheaper still. It was not taken because its state is a
-// bbolt database beside the segments, outside of the vfs in which we crash everything else, and because Raft, bbolt and
-// parts of etcd come with it. Pebble costs what ours does, without what ours does beside it, and ends the process when
-// a write of its log fails.
+// Compare CPU time, because the duration of a sync depends on the disk. As a bare log, raft-wal is
+// the cheapest, and it preallocates its files, which makes syncs cheaper still. It was rejected for
+// two reasons: it keeps its state in a bbolt database outside the vfs through which our tests
+// simulate crashes, and it pulls in Raft, bbolt and parts of etcd. Pebble costs as much as the
+// embedded store without doing the extra work, and it exits the process when a write to its log
+// fails.
 func BenchmarkLogs(b *testing.B) {
 	for _, log := range []struct {
 		name string
@@ -63,7 +66,7 @@ func BenchmarkLogs(b *testing.B) {
 	}
 }
 
-// cpuTime is what the process has used.
+// cpuTime returns the CPU time that this process has used.
 func cpuTime(tb testing.TB) time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
@@ -72,17 +75,17 @@ func cpuTime(tb testing.TB) time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// waiting takes the answers of the embedded store.
-type waiting chan error
+// completions receives the results of appends to the embedded store.
+type completions chan error
 
 // Appended implements store.Completion.
-func (w waiting) Appended(_ uint64, _ store.Position, err error) { w <- err }
+func (w completions) Appended(_ uint64, _ store.Position, err error) { w <- err }
 
 // segmentsLog is the embedded store.
 type segmentsLog struct {
-	s     *local.Store
-	done  waiting
-	under int // way, messages
+	s        *local.Store
+	done     completions
+	inFlight int // messages awaiting completion
 }
 
 func openSegments(tb testing.TB, dir string) appendLog {
@@ -90,7 +93,7 @@ func openSegments(tb testing.TB, dir string) appendLog {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	return &segmentsLog{s: s, done: make(waiting, 128)}
+	return &segmentsLog{s: s, done: make(completions, 128)}
 }
 
 func (l *segmentsLog) appendGroup(tb testing.TB, group []store.Message) {
@@ -98,13 +101,13 @@ func (l *segmentsLog) appendGroup(tb testing.TB, group []store.Message) {
 		l.s.Append(&group[i], l.done, 0)
 	}
 	l.wait(tb)
-	if l.under = len(group); l.under == 1 {
+	if l.inFlight = len(group); l.inFlight == 1 {
 		l.wait(tb)
 	}
 }
 
 func (l *segmentsLog) wait(tb testing.TB) {
-	for ; l.under > 0; l.under-- {
+	for ; l.inFlight > 0; l.inFlight-- {
 		if err := <-l.done; err != nil {
 			tb.Fatal(err)
 		}
@@ -118,7 +121,7 @@ func (l *segmentsLog) close(tb testing.TB) {
 	}
 }
 
-// encoded is a message for the logs that take bytes.
+// encoded serializes m for the logs that store raw bytes.
 func encoded(m *store.Message) []byte {
 	b := make([]byte, 0, 16+len(m.Topic)+len(m.Payload))
 	b = binary.BigEndian.AppendUint64(b, uint64(time.Now().UnixMilli()))
@@ -126,7 +129,7 @@ func encoded(m *store.Message) []byte {
 	return append(b, m.Payload...)
 }
 
-// pebbleLog keeps messages by offset in Pebble, whose own log is synced.
+// pebbleLog stores messages in Pebble, keyed by offset, and syncs Pebble's write-ahead log.
 type pebbleLog struct {
 	db   *pebble.DB
 	next uint64
@@ -140,7 +143,7 @@ func openPebbleLog(tb testing.TB, dir string) appendLog {
 	return &pebbleLog{db: db}
 }
 
-// quiet is a Pebble that says nothing.
+// quiet is a Pebble logger that discards its output.
 type quiet struct{}
 
 func (quiet) Infof(string, ...any)           {}
@@ -166,7 +169,7 @@ func (l *pebbleLog) close(tb testing.TB) {
 	}
 }
 
-// raftLog keeps messages in the log that Consul and Vault use for Raft.
+// raftLog stores messages in the log that Consul and Vault use for Raft.
 type raftLog struct {
 	wal  *raftwal.WAL
 	next uint64
@@ -201,7 +204,8 @@ func (l *raftLog) close(tb testing.TB) {
 	}
 }
 
-// The logs that are compared do take what they are given. (A benchmark that nobody runs may measure nothing.)
+// TestLogs checks that the alternative logs really store their input. The benchmark is rarely run,
+// so it could otherwise stop measuring anything without being noticed.
 func TestLogs(t *testing.T) {
 	group := make([]store.Message, 3)
 	for i := range group {

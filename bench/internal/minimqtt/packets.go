@@ -1,12 +1,14 @@
-// Package minimqtt is the little of MQTT 3.1.1 that the load generator speaks: packets of the set-up, PUBLISH templates in which only
-// packet id, sequence number and times are patched, and a parser that hands out what is in the caller's buffer.
+// Package minimqtt implements the subset of MQTT 3.1.1 that the load generator needs: setup
+// packets, PUBLISH templates in which only the packet ID, sequence number and timestamp are
+// patched, and a parser that does not copy the caller's buffer.
 //
-// It is not internal/protocol/mqtt: the generator shall find what the broker's codec does wrong, and its cost shall not move with it.
+// It is deliberately separate from internal/protocol/mqtt, so that the generator can detect bugs in
+// the broker's codec and its own cost does not change with that codec.
 package minimqtt
 
 import "encoding/binary"
 
-// Types of packets.
+// Packet types.
 const (
 	CONNECT    = 1
 	CONNACK    = 2
@@ -21,7 +23,8 @@ const (
 	DISCONNECT = 14
 )
 
-// AppendConnect appends CONNECT of MQTT 3.1.1. Its keep-alive is an hour: the generator sends no PINGREQ, and rumqttd refuses 0.
+// AppendConnect appends an MQTT 3.1.1 CONNECT. The keep-alive is one hour, because the generator
+// sends no PINGREQ and rumqttd rejects 0.
 func AppendConnect(dst []byte, clientID string, clean bool) []byte {
 	flags := byte(0)
 	if clean {
@@ -32,7 +35,7 @@ func AppendConnect(dst []byte, clientID string, clean bool) []byte {
 	return appendString(dst, clientID)
 }
 
-// AppendSubscribe appends SUBSCRIBE with all filters at one QoS.
+// AppendSubscribe appends a SUBSCRIBE that requests the same QoS for all filters.
 func AppendSubscribe(dst []byte, id uint16, qos byte, filters ...string) []byte {
 	length := 2
 	for _, f := range filters {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 )
 
-// Packet is one packet. Payload is part of the buffer that was parsed.
+// Packet is a parsed packet. Payload aliases the buffer that was parsed.
 type Packet struct {
 	Kind    byte
 	Code    byte   // CONNACK: return code; SUBACK: the highest return code
@@ -14,16 +14,17 @@ type Packet struct {
 	Dup     bool   // PUBLISH
 	Retain  bool   // PUBLISH
 	Session bool   // CONNACK: session present
-	ID      uint16 // 0: none
+	ID      uint16 // packet ID, or 0 if there is none
 	Payload []byte // PUBLISH
 }
 
 var (
-	errLength = errors.New("a remaining length of more than 4 bytes")
-	errShort  = errors.New("a packet shorter than what it must hold")
+	errLength = errors.New("remaining length is longer than 4 bytes")
+	errShort  = errors.New("packet is too short")
 )
 
-// Parse reads the first packet in b into p and returns its size; 0: b holds only the beginning of one.
+// Parse parses the first packet in b into p and returns its size. It returns 0 if the packet is
+// incomplete.
 func (p *Packet) Parse(b []byte) (int, error) {
 	n, length, err := header(b)
 	if n == 0 || err != nil || len(b) < n+length {
@@ -49,12 +50,13 @@ func (p *Packet) Parse(b []byte) (int, error) {
 		}
 	case PINGRESP:
 	default:
-		err = fmt.Errorf("packet of type %d, which no server sends", p.Kind)
+		err = fmt.Errorf("unexpected packet type %d from the server", p.Kind)
 	}
 	return n + length, err
 }
 
-// header is the size of the fixed header and the remaining length; 0 bytes: not all of it is there.
+// header returns the size of the fixed header and the remaining length. n is 0 if the header is
+// incomplete.
 func header(b []byte) (n, length int, err error) {
 	for i := 1; i < len(b); i++ {
 		if i > 4 {

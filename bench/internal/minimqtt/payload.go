@@ -2,13 +2,14 @@ package minimqtt
 
 import "encoding/binary"
 
-// A payload says what is needed to find loss, duplicates, a wrong order and damage:
+// A payload carries the fields needed to detect loss, duplication, reordering and corruption. The
+// columns are offset, size and content:
 //
-//	 0  4  stream: what one publisher sends to one topic
-//	 4  4  mark: of this run, so that nothing old counts
-//	 8  8  sequence number in the stream, from 0
-//	16  8  when it was to be sent, in nanoseconds of the generator's clock
-//	24  8  check over all of these
+//	 0  4  stream: the messages of one publisher to one topic
+//	 4  4  mark: identifies the run, so that stale messages are not counted
+//	 8  8  sequence number within the stream, starting at 0
+//	16  8  scheduled send time, in nanoseconds on the generator's clock
+//	24  8  checksum of the fields above
 //	32  -  filler
 const (
 	offStream = 0
@@ -17,11 +18,11 @@ const (
 	offTime   = 16
 	offCheck  = 24
 
-	// MinPayload is the size of the shortest payload.
+	// MinPayload is the minimum payload size in bytes.
 	MinPayload = 32
 )
 
-// Payload is what a payload says.
+// Payload holds the decoded fields of a payload.
 type Payload struct {
 	Stream uint32
 	Mark   uint32
@@ -35,7 +36,7 @@ func (p Payload) check() uint64 {
 	return (x ^ x>>29 ^ uint64(p.Stream)<<32 ^ uint64(p.Mark)) * odd
 }
 
-// Put writes p to the beginning of b, which has MinPayload bytes at least.
+// Put encodes p at the start of b, which must be at least MinPayload bytes long.
 func (p Payload) Put(b []byte) {
 	binary.LittleEndian.PutUint32(b[offStream:], p.Stream)
 	binary.LittleEndian.PutUint32(b[offMark:], p.Mark)
@@ -44,7 +45,7 @@ func (p Payload) Put(b []byte) {
 	binary.LittleEndian.PutUint64(b[offCheck:], p.check())
 }
 
-// ReadPayload reports false when b is none, or damaged.
+// ReadPayload decodes b and reports whether it is a valid payload.
 func ReadPayload(b []byte) (Payload, bool) {
 	if len(b) < MinPayload {
 		return Payload{}, false

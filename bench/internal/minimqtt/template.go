@@ -5,16 +5,18 @@ import (
 	"encoding/binary"
 )
 
-// Template is a PUBLISH of one stream, ready but for what differs from message to message.
+// Template is a pre-encoded PUBLISH for one stream. Append fills in the fields that differ between
+// messages.
 type Template struct {
 	packet  []byte
-	id      int // where the packet id is; 0: QoS 0 has none
-	payload int // where the payload begins
+	id      int // offset of the packet ID; 0 for QoS 0, which has none
+	payload int // offset of the payload
 	stream  uint32
 	mark    uint32
 }
 
-// NewTemplate makes the PUBLISH of a stream; size is the payload's, MinPayload at least.
+// NewTemplate returns the template for a stream. size is the payload size and must be at least
+// MinPayload.
 func NewTemplate(topic string, qos byte, retain bool, size int, stream, mark uint32) Template {
 	first := byte(PUBLISH<<4) | qos<<1
 	if retain {
@@ -34,10 +36,11 @@ func NewTemplate(topic string, qos byte, retain bool, size int, stream, mark uin
 	return t
 }
 
-// Size of the packet in bytes.
+// Size returns the size of the packet in bytes.
 func (t *Template) Size() int { return len(t.packet) }
 
-// Append appends the packet with its packet id, sequence number and time. With room in dst it allocates nothing.
+// Append appends the packet with the given packet ID, sequence number and timestamp. It does not
+// allocate if dst has enough capacity.
 func (t *Template) Append(dst []byte, id uint16, seq uint64, at int64) []byte {
 	from := len(dst)
 	dst = append(dst, t.packet...)

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestSetUpPackets(t *testing.T) {
+func TestSetupPackets(t *testing.T) {
 	f := func(got []byte, want string) {
 		t.Helper()
 		if string(got) != want {
@@ -46,7 +46,7 @@ func TestTemplate(t *testing.T) {
 	}
 }
 
-// Damage in any of the fields is found.
+// A flipped bit in any field is detected.
 func TestDamagedPayload(t *testing.T) {
 	tmpl := NewTemplate("a", 0, false, 64, 3, 4)
 	b := tmpl.Append(nil, 0, 5, 6)
@@ -55,7 +55,7 @@ func TestDamagedPayload(t *testing.T) {
 		bad := bytes.Clone(payload)
 		bad[bit/8] ^= 1 << (bit % 8)
 		if _, ok := ReadPayload(bad); ok {
-			t.Errorf("bit %d turned is not found", bit)
+			t.Errorf("flipping bit %d was not detected", bit)
 		}
 	}
 	if _, ok := ReadPayload(payload[:MinPayload-1]); ok {
@@ -80,7 +80,7 @@ func TestParse(t *testing.T) {
 		}
 		for i := range b {
 			if n, err := got.Parse([]byte(b[:i])); n != 0 || err != nil {
-				t.Errorf("%q: %d, %v; want more", b[:i], n, err)
+				t.Errorf("%q: %d, %v; want an incomplete packet", b[:i], n, err)
 			}
 		}
 	}
@@ -94,7 +94,7 @@ func TestParse(t *testing.T) {
 	f("\x3a\x07\x00\x01a\x00\x09hi", Packet{Kind: PUBLISH, Dup: true, QoS: 1, ID: 9, Payload: []byte("hi")})
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsMalformedPackets(t *testing.T) {
 	for _, b := range []string{
 		"\x30\xff\xff\xff\xff\x01", "\x30\x01\x00", "\x30\x02\x00\x01", "\x32\x04\x00\x01a\x00", "\x40\x01\x00", "\x20\x01\x00", "\x90\x01\x00", "\x10\x00",
 	} {
@@ -118,7 +118,7 @@ func TestNothingIsAllocated(t *testing.T) {
 				t.Fatal(n, err)
 			}
 			if _, ok := ReadPayload(p.Payload); p.Kind == PUBLISH && !ok {
-				t.Fatal("payload")
+				t.Fatal("invalid payload")
 			}
 			b = b[n:]
 		}

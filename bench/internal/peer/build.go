@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Build builds the programs that are Go into dir; module is the directory of the bench's module. Programs that are none of names are
-// left out.
+// Build compiles the named programs into dir, skipping any that are not built from Go sources here.
+// module is the directory of the bench module.
 func Build(module, dir string, names ...string) error {
 	module, err := filepath.Abs(module)
 	if err != nil {
@@ -36,11 +36,11 @@ func Build(module, dir string, names ...string) error {
 	return nil
 }
 
-// Version says which version of a program is built or installed.
+// Version returns the version of a built or installed program.
 func Version(module, program string) string {
 	switch program {
 	case "mosquitto":
-		out, _ := exec.Command("mosquitto", "-h").Output() // ends with 3
+		out, _ := exec.Command("mosquitto", "-h").Output() // exits with status 3
 		line, _, _ := strings.Cut(string(out), "\n")
 		return strings.TrimPrefix(strings.TrimSpace(line), "mosquitto version ")
 	case "flashmq":

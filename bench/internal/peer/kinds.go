@@ -1,4 +1,5 @@
-// Package peer builds the brokers that are compared, runs them as processes, and reads what they cost.
+// Package peer builds the brokers under comparison, runs them as processes and reads their resource
+// usage.
 package peer
 
 import (
@@ -10,16 +11,17 @@ import (
 	"strconv"
 )
 
-// Kind is a broker with one setting of durability.
+// Kind is a broker with a particular durability setting.
 type Kind struct {
 	Name       string
 	Program    string // rocketmqtt, mosquitto, flashmq, rumqttd, mochi, nats or floor
-	Durability string // what a PUBACK promises
+	Durability string // the guarantee that a PUBACK gives
 
-	// Variant: differs from another kind in durability only, so that what is QoS 0 needs no run of it.
+	// Variant is true if the kind differs from another only in durability. Scenarios that do not
+	// depend on durability skip it.
 	Variant bool
 
-	// Only lists the scenarios that it can run; nil for all.
+	// Only lists the scenarios that the kind supports. If it is nil, the kind supports all of them.
 	Only []string
 
 	args    func(programs, dir string, port int) ([]string, error)
@@ -28,28 +30,28 @@ type Kind struct {
 
 const noExporter = "exporterPort=off"
 
-// Node is this broker with these settings and its metrics port.
+// Node returns rocketmqtt with the given settings and with its metrics port enabled.
 func Node(settings ...string) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: set(settings...), metrics: true}
+	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings(settings...), metrics: true}
 }
 
 // Ours is the name of the kind that the others are compared with.
 const Ours = "rocketmqtt"
 
-// Kinds are all there are, ours first.
+// Kinds returns all kinds, starting with rocketmqtt.
 func Kinds() []Kind {
 	return []Kind{
 		{
 			Name: Ours, Program: "rocketmqtt", args: rocketmqtt("SYNC_FLUSH"),
-			Durability: "written and fsync'ed before PUBACK (flushDiskType=SYNC_FLUSH, the default)",
+			Durability: "written and synced before PUBACK (flushDiskType=SYNC_FLUSH, the default)",
 		},
 		{
 			Name: Ours + " async", Program: "rocketmqtt", Variant: true, args: rocketmqtt("ASYNC_FLUSH"),
-			Durability: "written before PUBACK, not synced: survives a crash of the process, not a power loss (flushDiskType=ASYNC_FLUSH)",
+			Durability: "written before PUBACK but not synced; survives a process crash but not a power loss (flushDiskType=ASYNC_FLUSH)",
 		},
 		{
 			Name: "mosquitto", Program: "mosquitto", args: mosquitto,
-			Durability: "none: in memory (persistence would save all of it every 30 minutes, and never before PUBACK)",
+			Durability: "none: in memory (with persistence enabled, it saves a snapshot every 30 minutes, not before PUBACK)",
 		},
 		{
 			Name: "FlashMQ", Program: "flashmq", args: flashMQ,
@@ -69,42 +71,43 @@ func Kinds() []Kind {
 		},
 		{
 			Name: "NATS sync", Program: "nats", Variant: true, args: nats("always"),
-			Durability: "JetStream file store, fsync'ed before PUBACK (sync_interval: always)",
+			Durability: "JetStream file store, synced before PUBACK (sync_interval: always)",
 		},
 		{
 			Name: "floor", Program: "floor", Variant: true, Only: floorScenarios, args: floor("-sync"),
-			Durability: "written and fsync'ed before PUBACK; not a broker, but [a bare event loop](peers/floor/main.go)",
+			Durability: "written and synced before PUBACK; [a bare event loop](peers/floor/main.go), not a full broker",
 		},
 		{
 			Name: "floor async", Program: "floor", Variant: true, Only: floorScenarios, args: floor(),
-			Durability: "the same, written and never synced",
+			Durability: "the same event loop; written but never synced",
 		},
 	}
 }
 
-// Proxy is this broker in front of a RocketMQ whose name server is at this address, with the meta module off and these settings.
+// OnRocketMQ returns rocketmqtt on the RocketMQ with the given name server, with the given settings
+// and with the meta module disabled.
 func Proxy(namesrv string, settings ...string) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: set(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...)}
+	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...)}
 }
 
-// Retaining is Proxy with retained messages, so many below a first level.
-func Retaining(namesrv string, most int) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: set("NAMESRV_ADDR="+namesrv, "enableMetaModule=true", retainedLimit(most))}
+// Retaining is like OnRocketMQ, but allows up to limit retained messages per first-level topic.
+func Retaining(namesrv string, limit int) Kind {
+	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings("NAMESRV_ADDR="+namesrv, "enableMetaModule=true", retainedLimit(limit))}
 }
 
-// Embedded is this broker with its own store and as many retained messages.
-func Embedded(most int) Kind {
-	return Kind{Name: Ours, Program: "rocketmqtt", args: set("flushDiskType=SYNC_FLUSH", retainedLimit(most))}
+// Embedded returns standalone rocketmqtt with the given limit on retained messages.
+func Embedded(limit int) Kind {
+	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings("flushDiskType=SYNC_FLUSH", retainedLimit(limit))}
 }
 
-func retainedLimit(most int) string { return "maxRetainedTopicNum=" + strconv.Itoa(most) }
+func retainedLimit(limit int) string { return "maxRetainedTopicNum=" + strconv.Itoa(limit) }
 
 func rocketmqtt(flush string) func(string, string, int) ([]string, error) {
-	return set("flushDiskType=" + flush)
+	return withSettings("flushDiskType=" + flush)
 }
 
-// set is this broker with these settings.
-func set(settings ...string) func(string, string, int) ([]string, error) {
+// withSettings returns a function that builds rocketmqtt's command line with the given settings.
+func withSettings(settings ...string) func(string, string, int) ([]string, error) {
 	return func(programs, dir string, port int) ([]string, error) {
 		args := []string{filepath.Join(programs, "rocketmqtt"), "serve", "--data-dir", dir}
 		common := []string{"mqttPort=" + strconv.Itoa(port), "mqttWsPort=off", noExporter, "consolePort=off", "logLevel=warn", "maxInflightQoS2=1024", "maxPublishRate=0"}
@@ -115,8 +118,9 @@ func set(settings ...string) func(string, string, int) ([]string, error) {
 	}
 }
 
-// mosquitto as it comes, but for two limits: without them it queues 1,000 messages for a client that is away and drops the rest,
-// and has 20 under way where the others have 1,024 and more.
+// mosquitto configures mosquitto with two limits raised. By default it queues 1,000 messages for an
+// offline client and drops the rest, and it allows 20 messages in flight where the other brokers
+// allow 1,024 or more.
 func mosquitto(_, dir string, port int) ([]string, error) {
 	conf := "listener " + strconv.Itoa(port) + " 127.0.0.1\nallow_anonymous true\nuser root\nlog_type error\n" +
 		"max_queued_messages 0\nmax_inflight_messages 1024\nset_tcp_nodelay true\n"
@@ -127,7 +131,8 @@ func mosquitto(_, dir string, port int) ([]string, error) {
 // FlashMQEnv names the environment variable with the path of a FlashMQ binary.
 const FlashMQEnv = "FLASHMQ"
 
-// flashMQ has the limits raised at which it would drop messages of a client here.
+// flashMQ configures FlashMQ with raised limits, because it would drop messages in these scenarios
+// with its defaults.
 func flashMQ(_, dir string, port int) ([]string, error) {
 	conf := fmt.Sprintf(`allow_anonymous true
 log_level error
@@ -156,7 +161,8 @@ func floor(flags ...string) func(string, string, int) ([]string, error) {
 	}
 }
 
-// rumqttd as it comes, but for the messages that it has under way to a client, and for the pause between two connections.
+// rumqttd configures rumqttd with its defaults, except for a larger in-flight limit and no delay
+// between accepted connections.
 func rumqttd(_, dir string, port int) ([]string, error) {
 	conf := fmt.Sprintf(`id = 0
 [router]

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tick is the unit of processor times in /proc: USER_HZ, 100 on every Linux that Go runs on.
+// tick is the unit of CPU times in /proc. USER_HZ is 100 on every Linux platform that Go supports.
 const tick = 10 * time.Millisecond
 
-var errProc = errors.New("not understood")
+var errProc = errors.New("has an unexpected format")
 
-// CPU is the processor time that a process has used.
+// CPU returns the CPU time that a process has used.
 func CPU(pid int) (time.Duration, error) {
 	name := fmt.Sprintf("/proc/%d/stat", pid)
 	b, err := os.ReadFile(name)
@@ -32,7 +32,8 @@ func CPU(pid int) (time.Duration, error) {
 	return time.Duration(user+system) * tick, nil
 }
 
-// parseStat finds utime and stime: the 12th and 13th field after the name, which may contain anything.
+// parseStat returns utime and stime. They are the 12th and 13th fields after the command name,
+// which may itself contain spaces and parentheses.
 func parseStat(b []byte) (user, system int64, err error) {
 	fields := bytes.Fields(b[bytes.LastIndexByte(b, ')')+1:])
 	if len(fields) < 13 {
@@ -43,7 +44,7 @@ func parseStat(b []byte) (user, system int64, err error) {
 	return user, system, errors.Join(err1, err2)
 }
 
-// Memory is what a process has in memory now, and the most it has had, in bytes.
+// Memory returns the current and peak resident memory of a process, in bytes.
 func Memory(pid int) (now, peak int64, err error) {
 	name := fmt.Sprintf("/proc/%d/status", pid)
 	b, err := os.ReadFile(name)
@@ -67,14 +68,15 @@ func parseStatus(b []byte, key string) (int64, error) {
 	return 0, fmt.Errorf("%s %w", key, errProc)
 }
 
-// PreciseCPU is CPU with the resolution of the scheduler instead of 10 ms.
+// PreciseCPU is like CPU, but has the scheduler's resolution instead of 10 ms.
 func PreciseCPU(pid int) (time.Duration, error) {
 	var ts unix.Timespec
 	err := unix.ClockGettime(int32(^pid<<3|2), &ts) // see clock_getcpuclockid(3)
 	return time.Duration(ts.Nano()), err
 }
 
-// BytesRead is what a process has read from files and sockets, whether or not it was cached.
+// BytesRead returns the number of bytes that a process has read from files and sockets, including
+// reads served from the page cache.
 func BytesRead(pid int) (n int64, err error) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
 	if err == nil {
@@ -83,12 +85,12 @@ func BytesRead(pid int) (n int64, err error) {
 	return n, err
 }
 
-// ResetPeak makes the peak of Memory start again from the present value.
+// ResetPeak resets the peak that Memory reports to the current value.
 func ResetPeak(pid int) error {
 	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte("5"), 0)
 }
 
-// Busy is the processor time that everything on the machine has used, waiting for disks aside.
+// Busy returns the CPU time used by the whole machine, excluding I/O wait.
 func Busy() (time.Duration, error) {
 	b, err := os.ReadFile("/proc/stat")
 	if err != nil {
@@ -116,7 +118,7 @@ func parseBusy(b []byte) (time.Duration, error) {
 	return time.Duration(sum) * tick, nil
 }
 
-// CPUModel names the machine's processor.
+// CPUModel returns the model name of the machine's CPU.
 func CPUModel() string {
 	b, _ := os.ReadFile("/proc/cpuinfo")
 	for line := range strings.Lines(string(b)) {

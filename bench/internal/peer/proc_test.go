@@ -12,7 +12,7 @@ func TestParseStat(t *testing.T) {
 		t.Error(user, system, err)
 	}
 	if _, _, err := parseStat([]byte("123 (a) S 1")); err == nil {
-		t.Error("accepted")
+		t.Error("malformed input was accepted")
 	}
 }
 
@@ -22,7 +22,7 @@ func TestParseStatus(t *testing.T) {
 		t.Error(n, err)
 	}
 	if _, err := parseStatus(b, "VmSwap:"); err == nil {
-		t.Error("found what is not there")
+		t.Error("got no error for a missing key")
 	}
 }
 
@@ -31,11 +31,11 @@ func TestParseBusy(t *testing.T) {
 		t.Error(d, err)
 	}
 	if _, err := parseBusy(nil); err == nil {
-		t.Error("accepted")
+		t.Error("malformed input was accepted")
 	}
 }
 
-// What this process uses is seen, and is part of what the machine uses.
+// The CPU time of this process is visible, and is included in the machine's total.
 func TestReadsThisProcess(t *testing.T) {
 	before, err := CPU(os.Getpid())
 	if err != nil {

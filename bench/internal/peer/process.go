@@ -20,7 +20,7 @@ const (
 	logTail      = 2000 // bytes
 )
 
-// Process is a broker that runs, on a directory of its own.
+// Process is a running broker with its own directory.
 type Process struct {
 	Addr    netip.AddrPort
 	Metrics string // URL; empty unless the Kind is a Node
@@ -31,7 +31,7 @@ type Process struct {
 	exited chan struct{}
 }
 
-// Start starts a broker and returns when it accepts connections. Its files are below base.
+// Start starts a broker and returns once it accepts connections. Its files are created under base.
 func Start(k Kind, programs, base string) (*Process, error) {
 	dir, err := os.MkdirTemp(base, k.Program+"-")
 	if err != nil {
@@ -48,7 +48,7 @@ func Start(k Kind, programs, base string) (*Process, error) {
 	return p, nil
 }
 
-// Restart stops the broker and starts it again on what it has stored. It returns how long the start took.
+// Restart stops the broker and starts it again with the same data. It returns the startup time.
 func (p *Process) Restart() (time.Duration, error) {
 	if err := p.end(); err != nil {
 		return 0, err
@@ -60,7 +60,7 @@ func (p *Process) Restart() (time.Duration, error) {
 
 // Crash kills the broker with SIGKILL. Resume or Stop must follow.
 func (p *Process) Crash() {
-	_ = p.cmd.Process.Kill() // it may have ended
+	_ = p.cmd.Process.Kill() // it may already have exited
 	<-p.exited
 	p.cmd = nil
 }
@@ -71,7 +71,7 @@ func (p *Process) Resume() error { return p.run() }
 // DataDir returns the broker's data directory.
 func (p *Process) DataDir() string { return filepath.Join(p.dir, "data") }
 
-// prepare chooses an address and writes what the broker needs.
+// prepare chooses the ports and creates the broker's data directory and configuration.
 func (p *Process) prepare(k Kind, programs string) error {
 	port, err := freePort()
 	if err != nil {
@@ -90,7 +90,7 @@ func (p *Process) prepare(k Kind, programs string) error {
 	return err
 }
 
-// run runs the program and returns when it accepts connections.
+// run starts the program and returns once it accepts connections.
 func (p *Process) run() error {
 	log, err := os.Create(filepath.Join(p.dir, "log"))
 	if err != nil {
@@ -100,8 +100,9 @@ func (p *Process) run() error {
 	cmd, exited := exec.Command(p.args[0], p.args[1:]...), make(chan struct{})
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Pdeathsig: syscall.SIGKILL, // should the bench be killed
-		Setpgid:   true,            // Ctrl-C is for the bench, which then stops it
+		Pdeathsig: syscall.SIGKILL, // in case the benchmark is killed
+		// Ctrl-C goes only to the benchmark, which then stops the broker.
+		Setpgid: true,
 	}
 	if err := cmd.Start(); err != nil {
 		return err
@@ -122,11 +123,11 @@ func (p *Process) await() error {
 		}
 		select {
 		case <-p.exited:
-			return fmt.Errorf("it ended: %s\n%s", p.cmd.ProcessState, p.log())
+			return fmt.Errorf("the broker exited: %s\n%s", p.cmd.ProcessState, p.log())
 		case <-time.After(pollInterval):
 		}
 	}
-	return fmt.Errorf("no connection is accepted after %s\n%s", startTimeout, p.log())
+	return fmt.Errorf("the broker is not accepting connections after %s\n%s", startTimeout, p.log())
 }
 
 func (p *Process) log() string {
@@ -137,22 +138,23 @@ func (p *Process) log() string {
 	return string(b[max(0, len(b)-logTail):])
 }
 
-// PID is its process id.
+// PID returns the broker's process ID.
 func (p *Process) PID() int { return p.cmd.Process.Pid }
 
-// Stop ends it, with force when it does not end by itself, and removes its files. The error tells of a broker that had ended before.
+// Stop terminates the broker, killing it if it does not exit in time, and removes its files. It
+// returns an error if the broker had already exited.
 func (p *Process) Stop() error {
 	defer func() { _ = os.RemoveAll(p.dir) }()
 	return p.end()
 }
 
 func (p *Process) end() error {
-	if p.cmd == nil { // it never ran, or has crashed
+	if p.cmd == nil { // it never started, or Crash killed it
 		return nil
 	}
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
 		<-p.exited
-		return fmt.Errorf("the broker had ended: %s\n%s", p.cmd.ProcessState, p.log())
+		return fmt.Errorf("the broker had already exited: %s\n%s", p.cmd.ProcessState, p.log())
 	}
 	select {
 	case <-p.exited:

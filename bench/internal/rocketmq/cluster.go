@@ -1,6 +1,6 @@
-// Package rocketmq is the RocketMQ that proxies are measured in front of, and what they are compared with there: a client without MQTT,
-// which sends and reads with the same requests on the same machine. What neither does costs nothing here: there are no sessions, no
-// acknowledgements of deliveries and nothing is matched.
+// Package rocketmq runs the RocketMQ on which nodes are benchmarked, and provides their baseline: a
+// bare client that sends and pulls with the same requests on the same machine, but without MQTT.
+// The bare client has no sessions, does not acknowledge deliveries and does no topic matching.
 package rocketmq
 
 import (
@@ -14,34 +14,38 @@ import (
 )
 
 const (
-	// Version is RocketMQ's.
+	// Version is the RocketMQ version that the benchmarks run.
 	Version = rocketmqtest.V540
-	// Queues is how many the topics have.
+	// Queues is the number of queues per topic.
 	Queues = 8
 
-	// First is the RocketMQ topic, and so the first level, that proxies read and write at a low rate; they find it made. What floods leave behind is in another.
+	// First is the RocketMQ topic, and therefore the first-level topic, that nodes read and write
+	// at a low rate. It is created in advance and is kept free of the backlog that floods leave.
 	First = "bench"
-	// Flooded is the one that proxies and the bare client flood, so that both write to the same queues.
+	// Flooded is the topic that both the nodes and the bare client flood, so that they write to the
+	// same queues.
 	Flooded = "bench-flood"
 
-	// The topic of the bare client: proxies that follow First do not read what it sends.
+	// tailed is the topic for the bare client's latency runs. It is separate so that nodes that
+	// consume First do not read those messages.
 	tailed = "bench-tail"
 
 	setupTimeout = 30 * time.Second
 	settleStep   = 20 * time.Millisecond
 )
 
-// Cluster is a name server and one broker that run, and have the topics.
+// Cluster is a running name server and one broker, with the benchmark topics created.
 type Cluster struct {
 	cluster *rocketmqtest.Cluster
 	addr    string
 }
 
-// Missing says what is missing to run one: a JDK, or Maven to fetch RocketMQ.
+// Missing returns an error if a prerequisite is missing: a JDK, or Maven to download RocketMQ.
 func Missing() error { return rocketmqtest.Available(Version) }
 
-// Start starts RocketMQ, as it is out of the box or, sync, with flushDiskType=SYNC_FLUSH. Its files are below dir. Without measuring it takes less of a processor
-// to start and to run, and says nothing about how fast it is.
+// Start starts RocketMQ with its files under dir. It uses the default settings, or
+// flushDiskType=SYNC_FLUSH if sync is true. If measuring is false, RocketMQ is tuned to use less
+// CPU, so its performance is not representative.
 func Start(dir string, sync, measuring bool) (*Cluster, error) {
 	started, err := rocketmqtest.Launch(rocketmqtest.Options{Version: Version, SyncFlush: sync, Measuring: measuring, Dir: dir})
 	if err != nil {
@@ -71,9 +75,10 @@ func (c *Cluster) createTopics() error {
 	return nil
 }
 
-// Settle waits, for at most 30 s, until the broker has given all that it has acknowledged to its readers' queues: it does so behind a flood, and what
-// is measured next would pay for it. A broker that does not say how far it is, is asked again: it fails until it has its first sample of itself
-// (RocketMQ's StoreStatsService).
+// Settle waits up to 30 s until the broker has dispatched all acknowledged messages to its consume
+// queues. Dispatch lags during a flood, and the next measurement would otherwise pay for catching
+// up. Failed requests are retried, because the broker cannot report its progress until RocketMQ's
+// StoreStatsService has taken its first sample.
 func (c *Cluster) Settle() error {
 	client, err := c.client()
 	if err != nil {
@@ -92,22 +97,22 @@ func (c *Cluster) Settle() error {
 			if err != nil {
 				return fmt.Errorf("after %s: %w", setupTimeout, err)
 			}
-			return fmt.Errorf("after %s RocketMQ is %s bytes behind with its queues", setupTimeout, info["dispatchBehindBytes"])
+			return fmt.Errorf("after %s RocketMQ still has %s bytes to dispatch to its consume queues", setupTimeout, info["dispatchBehindBytes"])
 		case <-time.After(settleStep):
 		}
 	}
 }
 
-// client is a new one: with connections of its own, as if it were a process.
+// client returns a new client with its own connections, as a separate process would have.
 func (c *Cluster) client() (*remoting.Client, error) {
 	return remoting.New(remoting.Options{Namesrv: []string{c.cluster.Namesrv()}})
 }
 
-// Namesrv is the address of the name server, host:port.
+// Namesrv returns the address of the name server as host:port.
 func (c *Cluster) Namesrv() string { return c.cluster.Namesrv() }
 
-// PID is the broker's process.
+// PID returns the broker's process ID.
 func (c *Cluster) PID() int { return c.cluster.Broker(0).PID() }
 
-// Close ends it and removes its files.
+// Close stops the cluster and removes its files.
 func (c *Cluster) Close() error { return c.cluster.Close() }

@@ -14,31 +14,31 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// answerTime is how long an answer may take.
-const answerTime = 10 * time.Second
+// responseTimeout is the timeout for a request to the broker.
+const responseTimeout = 10 * time.Second
 
-// Flood is sends of the bare client, as fast as the limit allows.
+// Flood describes a run in which the bare client sends as fast as its in-flight limit allows.
 type Flood struct {
-	Under    int       // requests without an answer, at most
-	Batch    int       // messages in one request, all of them for its queue; 1: sent singly
-	Messages []Message // what is sent, in turn
+	Under    int       // maximum requests awaiting a response
+	Batch    int       // messages per request, all for one queue; 1 disables batching
+	Messages []Message // sent round-robin
 
 	Warmup, Measure time.Duration
 
-	// Edge is called when measuring begins and when it ends.
+	// OnMeasure is called at the beginning and at the end of the measurement.
 	Edge func(begin bool)
 }
 
-// FloodResult is of the measured part.
+// FloodResult is the result of a Flood. Except for Refused, it covers only the measurement.
 type FloodResult struct {
 	Elapsed time.Duration
 	Stored  uint64          // messages that the broker has acknowledged
-	Refused uint64          // requests that it has not, over the whole: it was busy
-	Ack     stats.Histogram // of requests, from sending on
+	Refused uint64          // requests rejected by a busy broker during the whole run
+	Ack     stats.Histogram // time from request to response
 }
 
-// flood is one that runs. Each of its slots has one request under way, and sends the next when the answer comes, on the goroutine that reads
-// the connection.
+// flood is the state of a running Flood. Each of its slots keeps one request in flight, and sends
+// the next one from the connection's reader goroutine when the response arrives.
 type flood struct {
 	spec   Flood
 	client *remoting.Client
@@ -47,14 +47,14 @@ type flood struct {
 	slots  sync.WaitGroup
 
 	mu       sync.Mutex
-	measured bool // what is answered now counts
+	measured bool // responses currently count toward the result
 	stopped  bool
 	turns    turns
-	err      error // of the slot that gave up first
+	err      error // error of the first slot that failed
 	result   FloodResult
 }
 
-// turns says which message is sent next.
+// turns chooses the messages to send next.
 type turns struct {
 	all    []Message
 	next   int
@@ -73,7 +73,8 @@ func newTurns(all []Message) (t turns) {
 	return t
 }
 
-// takeMessages appends the messages of a request to dst: n of the queue whose turn it is, so that each queue has the share that it has of the messages.
+// takeMessages appends the n messages of the next request to dst. They all belong to one queue.
+// Queues are chosen in proportion to their share of the messages.
 func (t *turns) takeMessages(dst []*Message, n int) []*Message {
 	q := &t.queues[t.all[t.next].queue]
 	t.next = (t.next + 1) % len(t.all)
@@ -84,7 +85,7 @@ func (t *turns) takeMessages(dst []*Message, n int) []*Message {
 	return dst
 }
 
-// Flood sends.
+// Flood runs the flood that spec describes.
 func (c *Cluster) Flood(spec Flood) (*FloodResult, error) {
 	client, err := c.client()
 	if err != nil {
@@ -101,15 +102,15 @@ func (c *Cluster) Flood(spec Flood) (*FloodResult, error) {
 		f.newSlot().send()
 	}
 	time.Sleep(spec.Warmup)
-	began := f.edge(true)
+	began := f.markMeasurement(true)
 	time.Sleep(spec.Measure)
-	f.result.Elapsed = f.edge(false).Sub(began)
+	f.result.Elapsed = f.markMeasurement(false).Sub(began)
 	f.slots.Wait()
 	return &f.result, f.err
 }
 
-// edge begins the measured part, or ends it and the sending.
-func (f *flood) edge(begin bool) time.Time {
+// markMeasurement begins or ends the measurement. Ending it also stops the sending.
+func (f *flood) markMeasurement(begin bool) time.Time {
 	if f.spec.Edge != nil {
 		f.spec.Edge(begin)
 	}
@@ -119,7 +120,7 @@ func (f *flood) edge(begin bool) time.Time {
 	return time.Now()
 }
 
-// slot is one request after the other.
+// slot sends one request at a time.
 type slot struct {
 	f        *flood
 	messages []*Message
@@ -137,19 +138,19 @@ func (f *flood) newSlot() *slot {
 	return s
 }
 
-// send makes a request as a producer of RocketMQ does: each message has an id of its own.
+// send sends the next request. Like a RocketMQ producer, it gives each message a unique ID.
 func (s *slot) send() {
 	f := s.f
 	f.mu.Lock()
 	s.messages = f.turns.takeMessages(s.messages[:0], f.spec.Batch)
 	f.mu.Unlock()
 	if err := s.encode(); err != nil {
-		f.gaveUp(err)
+		f.failSlot(err)
 		return
 	}
 	s.at = time.Now()
 	s.req.Born = s.at
-	f.client.Send(f.addr, &s.req, s.at.Add(answerTime), s.done)
+	f.client.Send(f.addr, &s.req, s.at.Add(responseTimeout), s.done)
 }
 
 func (s *slot) encode() (err error) {
@@ -170,12 +171,13 @@ func (s *slot) encode() (err error) {
 	return nil
 }
 
-// answered takes an answer and sends the next request. A broker that is busy refuses some: they are counted.
+// answered handles a response and sends the next request. Rejections by a busy broker are counted
+// rather than treated as errors.
 func (s *slot) answered(_ remoting.SendResult, err error) {
 	f := s.f
 	var refused *remoting.ResponseError
 	if err != nil && !errors.As(err, &refused) {
-		f.gaveUp(err)
+		f.failSlot(err)
 		return
 	}
 	if f.count(time.Since(s.at), err == nil) {
@@ -185,7 +187,7 @@ func (s *slot) answered(_ remoting.SendResult, err error) {
 	s.send()
 }
 
-// count counts one answer; it returns true when there is to be no further request.
+// count records one response and reports whether the slot should stop.
 func (f *flood) count(took time.Duration, stored bool) (stop bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -199,8 +201,8 @@ func (f *flood) count(took time.Duration, stored bool) (stop bool) {
 	return f.stopped
 }
 
-// gaveUp ends a slot.
-func (f *flood) gaveUp(err error) {
+// failSlot ends a slot with an error.
+func (f *flood) failSlot(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.err = cmp.Or(f.err, err)

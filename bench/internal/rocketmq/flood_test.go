@@ -2,7 +2,8 @@ package rocketmq
 
 import "testing"
 
-// A flood has messages of one queue in a request, and each queue as often as it has messages.
+// Each request contains messages of a single queue, and queues are chosen in proportion to their
+// number of messages.
 func TestTurns(t *testing.T) {
 	all := []Message{{queue: 3}, {queue: 5}, {queue: 3}}
 	turns := newTurns(all)

@@ -18,18 +18,19 @@ const (
 	idBytes    = 32 // on a host with an IPv4 address
 )
 
-// added are the properties that the broker has added to what it was sent.
-var added = []string{"CLUSTER", "MSG_REGION", "TRACE_ON"}
+// brokerProperties are the properties that the broker adds to a message.
+var brokerProperties = []string{"CLUSTER", "MSG_REGION", "TRACE_ON"}
 
-// Message is what is sent, but for its id, and the queue that it goes to.
+// Message is a message to send and its destination queue. The unique ID is inserted at send time.
 type Message struct {
 	queue  int32
 	body   []byte
-	before []byte // of the properties, up to the id
-	after  []byte // and what follows it
+	before []byte // encoded properties before the ID
+	after  []byte // encoded properties after the ID
 }
 
-// Small are messages of a plain producer, with no property but the id, to the queues in turn.
+// Small returns one message per queue with no property other than the ID, as a plain producer would
+// send.
 func Small(payload int) []Message {
 	all := make([]Message, Queues)
 	for i := range all {
@@ -41,8 +42,9 @@ func Small(payload int) []Message {
 	return all
 }
 
-// Published are the messages that proxies have stored in the topic Flooded, in the order of their streams: one of each, and nothing else is there. It
-// waits, for at most 30 s, until readers are shown all of them.
+// Published returns the messages that nodes have stored in the Flooded topic, ordered by stream.
+// The topic must contain exactly one message per stream. Published waits up to 30 s for all of them
+// to become readable.
 func (c *Cluster) Published(streams int) ([]Message, error) {
 	client, err := c.client()
 	if err != nil {
@@ -62,13 +64,13 @@ func (c *Cluster) Published(streams int) ([]Message, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("after %s %s has no message of stream %d", setupTimeout, Flooded, missing)
+			return nil, fmt.Errorf("timed out after %s: %s has no message of stream %d", setupTimeout, Flooded, missing)
 		case <-time.After(settleStep):
 		}
 	}
 }
 
-// published is what is there now.
+// published returns the messages that are readable now, indexed by stream.
 func (c *Cluster) published(ctx context.Context, client *remoting.Client, streams int) ([]Message, error) {
 	all := make([]Message, streams)
 	for queue := range int32(Queues) {
@@ -79,7 +81,7 @@ func (c *Cluster) published(ctx context.Context, client *remoting.Client, stream
 		for i := range stored {
 			p, ok := minimqtt.ReadPayload(stored[i].Body)
 			if !ok || int(p.Stream) >= streams || all[p.Stream].body != nil {
-				return nil, fmt.Errorf("message %d of queue %d of %s is not the one message of a stream", i, queue, Flooded)
+				return nil, fmt.Errorf("message %d in queue %d of %s is invalid or duplicates a stream", i, queue, Flooded)
 			}
 			all[p.Stream] = asSent(&stored[i])
 		}
@@ -87,10 +89,10 @@ func (c *Cluster) published(ctx context.Context, client *remoting.Client, stream
 	return all, nil
 }
 
-// stored is what a queue of the topic Flooded has.
+// stored returns all messages in one queue of the Flooded topic.
 func (c *Cluster) stored(ctx context.Context, client *remoting.Client, queue int32) (all []message.Message, err error) {
 	for from := int64(0); ; {
-		req := remoting.PullRequest{Topic: Flooded, QueueID: queue, Offset: from, MaxMsgs: atOnce}
+		req := remoting.PullRequest{Topic: Flooded, QueueID: queue, Offset: from, MaxMsgs: pullBatchSize}
 		res, err := client.PullSync(ctx, c.addr, &req)
 		if err != nil || res.Status != remoting.Found {
 			return all, err
@@ -106,12 +108,12 @@ func (c *Cluster) stored(ctx context.Context, client *remoting.Client, queue int
 	}
 }
 
-// asSent is a stored message as it was sent.
+// asSent converts a stored message back to the form in which it was sent.
 func asSent(m *message.Message) Message {
 	out := Message{queue: m.QueueID, body: m.Body}
 	part := &out.before
 	for name, value, rest, ok := message.Next(m.Properties); ok; name, value, rest, ok = message.Next(rest) {
-		if slices.Contains(added, string(name)) {
+		if slices.Contains(brokerProperties, string(name)) {
 			continue
 		}
 		*part = append(append(*part, name...), '\x01')
@@ -123,14 +125,14 @@ func asSent(m *message.Message) Message {
 	return out
 }
 
-// appendProperties appends the properties with this id.
+// appendProperties appends the encoded properties, with id as the message ID.
 func (m *Message) appendProperties(dst, id []byte) []byte {
 	dst = append(dst, m.before...)
 	dst = append(dst, id...)
 	return append(dst, m.after...)
 }
 
-// PropertyBytes is how many bytes of properties such a message has in the mean.
+// PropertyBytes returns the mean size of the messages' properties in bytes.
 func PropertyBytes(all []Message) int {
 	n := 0
 	for i := range all {

@@ -13,7 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// What a flood stores, singly and in batches, is what it was given, with ids of its own: read back, it is the same again.
+// A flood stores exactly the messages that it was given, each with a unique ID, whether it sends
+// them singly or in batches.
 func TestFloodStoresItsMessages(t *testing.T) {
 	rocketmqtest.Need(t, Version)
 	c, err := Start(t.TempDir(), false, false)
@@ -35,12 +36,13 @@ func TestFloodStoresItsMessages(t *testing.T) {
 		if _, err := c.Flood(Flood{Under: 2, Batch: size, Messages: want, Measure: time.Millisecond}); err != nil {
 			t.Fatal(err)
 		}
-		found = same(t, c, want, found+2*size)
+		found = checkStored(t, c, want, found+2*size)
 	}
 }
 
-// same finds that the queues have these messages, and not fewer than so many. It returns how many.
-func same(t *testing.T, c *Cluster, want []Message, least int) (found int) {
+// checkStored checks that the queues contain only the wanted messages, and at least minCount of
+// them. It returns the number found.
+func checkStored(t *testing.T, c *Cluster, want []Message, minCount int) (found int) {
 	t.Helper()
 	client, err := c.client()
 	if err != nil {
@@ -66,13 +68,13 @@ func same(t *testing.T, c *Cluster, want []Message, least int) (found int) {
 		}
 		found += len(stored)
 	}
-	if len(ids) != found || found < least {
-		t.Errorf("%d messages with %d ids, of at least %d", found, len(ids), least)
+	if len(ids) != found || found < minCount {
+		t.Errorf("got %d messages with %d distinct IDs, want at least %d, all distinct", found, len(ids), minCount)
 	}
 	return found
 }
 
-// equal reports whether two messages are the same, in whatever order their properties are.
+// equal reports whether two messages are the same, ignoring the order of their properties.
 func equal(a, b Message) bool {
 	return a.queue == b.queue && string(a.body) == string(b.body) && maps.Equal(properties(a), properties(b))
 }

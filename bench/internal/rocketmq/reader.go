@@ -11,39 +11,40 @@ import (
 )
 
 const (
-	hold   = 15 * time.Second // of a long poll, as consumers of RocketMQ have it
-	atOnce = 32               // messages of a poll, the most that brokers give
+	longPollTimeout = 15 * time.Second // long-poll timeout, the same as in RocketMQ's consumers
+	pullBatchSize   = 32               // messages per pull, the maximum that brokers return
 )
 
-// reader is one queue's long poll, and then the next, on the goroutine that reads the connection.
+// reader long-polls one queue. It issues each following pull from the connection's reader
+// goroutine.
 type reader struct {
 	t     *tail
 	queue int32
-	at    int64  // offset
-	seq   uint64 // of the message that is due; what was refused leaves a gap
+	at    int64  // next offset to pull
+	seq   uint64 // next expected sequence number; rejected sends leave gaps
 }
 
 func (r *reader) pull() {
-	req := remoting.PullRequest{Topic: tailed, QueueID: r.queue, Offset: r.at, MaxMsgs: atOnce, Suspend: hold}
-	r.t.puller.Pull(r.t.addr, &req, time.Now().Add(hold+answerTime), r.pulled)
+	req := remoting.PullRequest{Topic: tailed, QueueID: r.queue, Offset: r.at, MaxMsgs: pullBatchSize, Suspend: longPollTimeout}
+	r.t.puller.Pull(r.t.addr, &req, time.Now().Add(longPollTimeout+responseTimeout), r.pulled)
 }
 
 func (r *reader) pulled(res remoting.PullResult, err error) {
 	if err == nil && res.Status == remoting.OffsetIllegal {
-		err = fmt.Errorf("queue %d has no offset %d, it has %d to %d", r.queue, r.at, res.MinOffset, res.MaxOffset)
+		err = fmt.Errorf("queue %d: offset %d is outside the range %d to %d", r.queue, r.at, res.MinOffset, res.MaxOffset)
 	}
 	if err == nil && res.Status == remoting.Found {
 		err = r.decodeAnswer(res.Body)
 		r.at = res.NextOffset
 	}
 	if err != nil {
-		r.t.broken(err)
+		r.t.fail(err)
 		return
 	}
 	r.pull()
 }
 
-// decodeAnswer takes the messages of one answer.
+// decodeAnswer decodes and records the messages of one pull response.
 func (r *reader) decodeAnswer(body []byte) error {
 	t := r.t
 	t.mu.Lock()
@@ -56,14 +57,15 @@ func (r *reader) decodeAnswer(body []byte) error {
 		}
 		p, ok := minimqtt.ReadPayload(m.Body)
 		if ok && p.Mark != t.mark {
-			continue // of an earlier run, which did not wait for it
+			continue // left over from an earlier run
 		}
 		if !ok || p.Stream != uint32(r.queue) {
 			t.result.Damaged++
 			continue
 		}
 		if p.Seq < r.seq {
-			t.result.Reordered++ // two were under way, and the broker's threads took the second first
+			// Two sends were in flight, and the broker's threads stored the second one first.
+			t.result.Reordered++
 		}
 		r.seq = max(r.seq, p.Seq+1)
 		t.noteArrivalLocked(p)

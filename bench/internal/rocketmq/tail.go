@@ -17,59 +17,63 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/bench/internal/stats"
 )
 
-// patience is how long the last messages may take.
-const patience = 2 * time.Second
+// arrivalTimeout is how long to wait for outstanding messages.
+const arrivalTimeout = 2 * time.Second
 
-// Tail is sends of the bare client at a fixed rate, one message each, to the queues in turn, and long polls of the same queues by a second client.
+// Tail describes a latency run. One bare client sends single messages to the queues in turn at a
+// fixed rate, while a second client long-polls the same queues.
 type Tail struct {
-	Rate    float64 // messages a second; 0: the next one when the reader has the last
-	Payload int     // bytes
+	// Rate is in messages per second. If it is 0, each message is sent once the previous one has
+	// been read.
+	Rate    float64
+	Payload int // size in bytes
 
 	Warmup, Measure time.Duration
 
-	// Edge is called when measuring begins and when it ends.
+	// OnMeasure is called at the beginning and at the end of the measurement.
 	Edge func(begin bool)
 }
 
-// TailResult is what it gave. Times count from when a message was to be sent and are of the measured part, faults of the whole.
+// TailResult is the result of a Tail. Latencies run from the scheduled send time and cover the
+// measurement, while the fault counts cover the whole run.
 type TailResult struct {
 	Elapsed   time.Duration
 	Delivered uint64
 
-	Lost       uint64 // messages that did not come
-	Reordered  uint64 // that came after a later one of their queue
-	Damaged    uint64 // that are none of ours
-	Unanswered uint64 // that the broker refused, since it was busy, or did not answer
+	Lost       uint64 // messages that never arrived
+	Reordered  uint64 // messages that arrived after a later one of the same queue
+	Damaged    uint64 // messages with an invalid payload
+	Unanswered uint64 // sends that a busy broker rejected or did not answer
 
-	Latency stats.Histogram // until the reader has it
-	Ack     stats.Histogram // until the broker's answer is there
-	Behind  stats.Histogram // until it was sent
+	Latency stats.Histogram // until the reader receives the message
+	Ack     stats.Histogram // until the broker's response arrives
+	Behind  stats.Histogram // until the message is actually sent
 }
 
-// tail is one that runs.
+// tail is the state of a running Tail.
 type tail struct {
 	spec           Tail
 	addr           string
 	sender, puller *remoting.Client
 	mark           uint32
 	base           time.Time
-	over           chan struct{} // closed when all that was sent has arrived
-	arrival        chan struct{} // has one when something has arrived since somebody looked
+	complete       chan struct{} // closed once every sent message has arrived
+	arrival        chan struct{} // signaled when a message arrives
 
 	mu         sync.Mutex
-	begin, end int64 // of measuring; 0: not yet
+	begin, end int64 // bounds of the measurement; 0 until reached
 	sent       uint64
 	acked      uint64
 	refused    uint64
 	got        uint64
 	stopped    bool
-	err        error // the first
+	err        error // the first error
 	result     TailResult
 }
 
-// Tail sends and reads.
+// Tail runs the latency run that spec describes.
 func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
-	t := &tail{spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), over: make(chan struct{}), arrival: make(chan struct{}, 1)}
+	t := &tail{spec: spec, addr: c.addr, mark: rand.Uint32(), base: time.Now(), complete: make(chan struct{}), arrival: make(chan struct{}, 1)}
 	var err error
 	if t.sender, err = c.client(); err != nil {
 		return nil, err
@@ -79,23 +83,23 @@ func (c *Cluster) Tail(spec Tail) (*TailResult, error) {
 		return nil, err
 	}
 	defer t.puller.Close()
-	if err := t.follow(); err != nil {
+	if err := t.startReaders(); err != nil {
 		return nil, err
 	}
 	t.produce()
 	t.await()
 	t.sender.Close()
-	t.puller.Close() // now nobody calls back
+	t.puller.Close() // no callback runs after this
 	t.result.Lost = t.acked - min(t.got, t.acked)
 	t.result.Unanswered = t.sent - t.acked
 	return &t.result, t.err
 }
 
-// now is the clock of payloads, in nanoseconds.
+// now returns the clock used for payload timestamps, in nanoseconds.
 func (t *tail) now() int64 { return int64(time.Since(t.base)) }
 
-// follow has a long poll of every queue under way, from its end on.
-func (t *tail) follow() error {
+// startReaders starts a long poll at the end of every queue.
+func (t *tail) startReaders() error {
 	ctx, cancel := context.WithTimeout(context.Background(), setupTimeout)
 	defer cancel()
 	for queue := range int32(Queues) {
@@ -108,27 +112,27 @@ func (t *tail) follow() error {
 	return nil
 }
 
-// produce sends until the time is over. It has a thread for itself, which the kernel wakes on time: the timers of Go's runtime are up to
-// a millisecond late.
+// produce sends until the measurement ends. It locks its thread and sleeps in the kernel, because
+// Go's timers fire up to a millisecond late.
 func (t *tail) produce() {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	started := t.now()
 	for i := uint64(0); ; i++ {
-		at := t.due(i, started)
+		at := t.awaitSendTime(i, started)
 		switch {
 		case t.begin == 0 && time.Duration(at-started) >= t.spec.Warmup:
-			t.edge(true)
+			t.markMeasurement(true)
 		case t.begin > 0 && time.Duration(at-t.begin) >= t.spec.Measure:
-			t.edge(false)
+			t.markMeasurement(false)
 			return
 		}
 		t.send(i, at)
 	}
 }
 
-// due waits until message i is to be sent, and returns when that was.
-func (t *tail) due(i uint64, started int64) int64 {
+// awaitSendTime waits until message i should be sent, and returns its scheduled time.
+func (t *tail) awaitSendTime(i uint64, started int64) int64 {
 	if t.spec.Rate > 0 {
 		at := started + int64(float64(i)*float64(time.Second)/t.spec.Rate)
 		t.sleepUntil(at)
@@ -140,9 +144,10 @@ func (t *tail) due(i uint64, started int64) int64 {
 	return t.now()
 }
 
-// awaitArrival returns when the reader has got something, or does not get it. A message is then counted as lost.
+// awaitArrival waits until a message arrives or the timeout expires. A message that never arrives
+// counts as lost.
 func (t *tail) awaitArrival() {
-	late := time.NewTimer(patience)
+	late := time.NewTimer(arrivalTimeout)
 	defer late.Stop()
 	select {
 	case <-t.arrival:
@@ -153,11 +158,12 @@ func (t *tail) awaitArrival() {
 func (t *tail) sleepUntil(at int64) {
 	for left := at - t.now(); left > 0; left = at - t.now() {
 		d := unix.NsecToTimespec(left)
-		_ = unix.ClockNanosleep(unix.CLOCK_MONOTONIC, 0, &d, nil) // a signal ends it early
+		// a signal may interrupt the sleep
+		_ = unix.ClockNanosleep(unix.CLOCK_MONOTONIC, 0, &d, nil)
 	}
 }
 
-func (t *tail) edge(begin bool) {
+func (t *tail) markMeasurement(begin bool) {
 	if t.spec.Edge != nil {
 		t.spec.Edge(begin)
 	}
@@ -172,7 +178,7 @@ func (t *tail) edge(begin bool) {
 	t.checkCompleteLocked()
 }
 
-// send sends message i, which was to be sent at this time.
+// send sends message i, which was scheduled for the given time.
 func (t *tail) send(i uint64, at int64) {
 	queue := int32(i % Queues)
 	body := make([]byte, t.spec.Payload)
@@ -184,13 +190,13 @@ func (t *tail) send(i uint64, at int64) {
 	}
 	t.mu.Unlock()
 	req := remoting.SendRequest{Topic: tailed, QueueID: queue, Born: time.Now(), Body: body}
-	t.sender.Send(t.addr, &req, time.Now().Add(answerTime), func(_ remoting.SendResult, err error) { t.answered(at, err) })
+	t.sender.Send(t.addr, &req, time.Now().Add(responseTimeout), func(_ remoting.SendResult, err error) { t.answered(at, err) })
 }
 
 func (t *tail) answered(at int64, err error) {
 	var refused *remoting.ResponseError
 	if err != nil && !errors.As(err, &refused) {
-		t.broken(err)
+		t.fail(err)
 		return
 	}
 	t.mu.Lock()
@@ -218,31 +224,33 @@ func (t *tail) noteArrivalLocked(p minimqtt.Payload) {
 	}
 }
 
-// isMeasuredLocked reports whether a message that was to be sent at this time is one of those measured.
+// isMeasuredLocked reports whether a message that was scheduled at the given time belongs to the
+// measurement.
 func (t *tail) isMeasuredLocked(at int64) bool {
 	return t.begin > 0 && at >= t.begin && (t.end == 0 || at < t.end)
 }
 
-// checkCompleteLocked ends the waiting when nothing is missing.
+// checkCompleteLocked wakes await once sending has stopped and no message is outstanding.
 func (t *tail) checkCompleteLocked() {
 	if t.stopped && t.acked+t.refused == t.sent && t.got == t.acked {
-		t.stopped = false // once
-		close(t.over)
+		t.stopped = false // close the channel only once
+		close(t.complete)
 	}
 }
 
-// await waits for what is under way.
+// await waits for the messages that are still in flight.
 func (t *tail) await() {
-	late := time.NewTimer(patience)
+	late := time.NewTimer(arrivalTimeout)
 	defer late.Stop()
 	select {
-	case <-t.over:
+	case <-t.complete:
 	case <-late.C:
 	}
 }
 
-// broken keeps what went wrong first. The end of a client is none: what is without an answer then is counted.
-func (t *tail) broken(err error) {
+// fail records the first error. It ignores errors caused by closing a client, because requests that
+// are still pending at that point count as unanswered.
+func (t *tail) fail(err error) {
 	if errors.Is(err, remoting.ErrClosed) {
 		return
 	}

@@ -1,4 +1,5 @@
-// Package stats holds what the bench counts with: a histogram of times that allocates nothing, and the summary of several rounds.
+// Package stats provides an allocation-free latency histogram and a summary of several benchmark
+// rounds.
 package stats
 
 import (
@@ -7,19 +8,19 @@ import (
 )
 
 const (
-	subBits = 6 // 64 steps for each power of two: a value is known to 1.6 %
+	subBits = 6 // 64 buckets per power of two give a precision of 1.6%
 	steps   = 1 << subBits
 	buckets = (64 - subBits) * steps
 )
 
-// Histogram counts times. The zero value is empty and ready; 29 KiB.
+// Histogram is a histogram of durations. It takes 29 KiB, and the zero value is ready to use.
 type Histogram struct {
 	counts [buckets]uint64
 	n      uint64
 	max    int64
 }
 
-// Add counts one time. A negative one counts as 0.
+// Add records d. A negative duration counts as 0.
 func (h *Histogram) Add(d time.Duration) {
 	v := max(int64(d), 0)
 	h.counts[bucket(uint64(v))]++
@@ -27,16 +28,16 @@ func (h *Histogram) Add(d time.Duration) {
 	h.max = max(h.max, v)
 }
 
-// Reset forgets everything.
+// Reset empties the histogram.
 func (h *Histogram) Reset() { *h = Histogram{} }
 
-// N is how many times were counted.
+// N returns the number of recorded durations.
 func (h *Histogram) N() uint64 { return h.n }
 
-// Max is the longest time.
+// Max returns the longest recorded duration.
 func (h *Histogram) Max() time.Duration { return time.Duration(h.max) }
 
-// Quantile is the shortest time that at least q of all (0 < q <= 1) do not exceed; 0 when nothing was counted.
+// Quantile returns the q-quantile for 0 < q <= 1, or 0 if the histogram is empty.
 func (h *Histogram) Quantile(q float64) time.Duration {
 	want := uint64(q * float64(h.n))
 	if float64(want) < q*float64(h.n) {
@@ -52,13 +53,14 @@ func (h *Histogram) Quantile(q float64) time.Duration {
 	return h.Max()
 }
 
-// bucket: values below 2*steps have one each, and from there on each power of two is cut into steps.
+// bucket returns the index of the bucket for v. Each value below 2*steps has its own bucket. Above
+// that, each power of two is divided into steps buckets.
 func bucket(v uint64) int {
 	shift := max(bits.Len64(v)-subBits-1, 0)
 	return shift*steps + int(v>>shift)
 }
 
-// upper is the largest value of a bucket.
+// upper returns the largest value in bucket i.
 func upper(i int) uint64 {
 	if i < 2*steps {
 		return uint64(i)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// A quantile is never below the true one, and at most 1.6 % above.
+// A reported quantile is never below the exact one, and at most 1.6% above it.
 func TestQuantilesAreClose(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	var h Histogram
@@ -32,7 +32,7 @@ func TestQuantilesAreClose(t *testing.T) {
 func TestHistogramEdges(t *testing.T) {
 	var h Histogram
 	if h.Quantile(0.5) != 0 {
-		t.Error("empty")
+		t.Error("the median of an empty histogram is not 0")
 	}
 	h.Add(-1)
 	h.Add(1<<63 - 1)
@@ -41,7 +41,7 @@ func TestHistogramEdges(t *testing.T) {
 	}
 	h.Reset()
 	if h.N() != 0 {
-		t.Error("not reset")
+		t.Error("the histogram is not empty after Reset")
 	}
 }
 
@@ -49,7 +49,7 @@ func TestHistogramEdges(t *testing.T) {
 func TestBucketsAreContiguous(t *testing.T) {
 	for i := range buckets - 1 {
 		if up := upper(i); bucket(up) != i || bucket(up+1) != i+1 {
-			t.Fatalf("bucket %d ends at %d, which is in %d; the next in %d", i, up, bucket(up), bucket(up+1))
+			t.Fatalf("bucket %d ends at %d, which maps to bucket %d; the next value maps to bucket %d", i, up, bucket(up), bucket(up+1))
 		}
 	}
 }

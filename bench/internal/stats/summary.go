@@ -2,13 +2,14 @@ package stats
 
 import "slices"
 
-// Summary is what several rounds gave.
+// Summary summarizes the results of several rounds.
 type Summary struct {
 	Min, Median, Max float64
-	N                int // rounds
+	N                int // number of rounds
 }
 
-// Summarize sorts a copy of values. Of an even number the median is the mean of the middle two.
+// Summarize returns the summary of values, which it does not modify. For an even count, the median
+// is the mean of the two middle values.
 func Summarize(values []float64) Summary {
 	n := len(values)
 	if n == 0 {

@@ -1,10 +1,12 @@
 //go:build linux
 
-// Command floor shows the least that a Go program pays to acknowledge and deliver QoS 1 messages from a
-// log. It is not a broker: it has exact topics only, and no sessions, checksums or limits.
+// Command floor measures the minimum cost for a Go program to acknowledge and deliver QoS 1
+// messages through a log. It is not a full broker: it matches only exact topics and has no
+// sessions, checksums or limits.
 //
-// One thread serves all sockets. With -sync a second one writes and syncs each batch, as rocketmqtt must,
-// because a stalled disk may not stop the sockets. Do not tune it: goals are ratios to it.
+// One thread serves all sockets. With -sync, a second thread writes and syncs each batch, as in
+// rocketmqtt, where a stalled disk must not block the sockets. Do not tune this program, because
+// the benchmark goals are defined relative to it.
 package main
 
 import (
@@ -26,7 +28,7 @@ type conn struct {
 	lastID  uint16
 }
 
-// batch is the PUBLISH packets of one write, and who sent each.
+// batch holds the PUBLISH packets of one write and their senders.
 type batch struct {
 	packets []byte
 	senders []*conn

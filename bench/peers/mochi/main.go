@@ -1,5 +1,5 @@
-// Command mochi is mochi-mqtt as a broker process to compare with, everything in memory: a PUBACK promises nothing beyond the
-// life of the process.
+// Command mochi runs mochi-mqtt as a broker process for comparison. It keeps everything in memory,
+// so acknowledged messages do not survive the process.
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 )
 
 func main() {
-	addr := flag.String("addr", "127.0.0.1:1883", "where to listen")
+	addr := flag.String("addr", "127.0.0.1:1883", "address to listen on")
 	flag.Parse()
 	if err := serve(*addr); err != nil {
 		fmt.Fprintln(os.Stderr, "mochi:", err)
@@ -24,7 +24,8 @@ func main() {
 	}
 }
 
-// serve runs until SIGTERM. Two limits are above their defaults, for without that mochi drops what the offline scenario queues.
+// serve runs the broker until SIGTERM. It raises two limits, because with the defaults mochi drops
+// the messages that the offline scenario queues.
 func serve(addr string) error {
 	limits := mqtt.NewDefaultServerCapabilities()
 	limits.MaximumInflight = 65535
@@ -34,7 +35,7 @@ func serve(addr string) error {
 		Logger:       slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelError})),
 	})
 	if err := s.AddHook(new(auth.AllowHook), nil); err != nil {
-		return fmt.Errorf("allow everybody: %w", err)
+		return fmt.Errorf("add allow-all hook: %w", err)
 	}
 	if err := s.AddListener(listeners.NewTCP(listeners.Config{ID: "tcp", Address: addr})); err != nil {
 		return fmt.Errorf("listen on %s: %w", addr, err)

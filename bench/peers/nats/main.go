@@ -1,5 +1,6 @@
-// Command nats is nats-server with JetStream and MQTT as a broker process to compare with. With -sync=always every message is
-// synced before its PUBACK, else every two minutes, which is the default of NATS.
+// Command nats runs nats-server with JetStream and MQTT as a broker process for comparison. With
+// -sync=always, every message is synced before its PUBACK. Otherwise NATS syncs every two minutes,
+// which is its default.
 package main
 
 import (
@@ -17,9 +18,9 @@ import (
 const startTimeout = 20 * time.Second
 
 func main() {
-	port := flag.Int("port", 1883, "where to listen for MQTT, on 127.0.0.1")
-	dir := flag.String("dir", "", "where JetStream keeps its files")
-	sync := flag.String("sync", "default", "always or default")
+	port := flag.Int("port", 1883, "MQTT port on 127.0.0.1")
+	dir := flag.String("dir", "", "JetStream data directory")
+	sync := flag.String("sync", "default", "sync mode: always or default")
 	flag.Parse()
 	if err := serve(*port, *dir, *sync == "always"); err != nil {
 		fmt.Fprintln(os.Stderr, "nats:", err)
@@ -27,8 +28,8 @@ func main() {
 	}
 }
 
-// serve runs until SIGTERM. MaxAckPending is above its default of 1,024 to have the window that the others have; the subscriptions of a session may
-// have 65,535 together.
+// serve runs the broker until SIGTERM. MaxAckPending is raised from its default of 1,024 to match
+// the other brokers' windows. NATS limits the total over a session's subscriptions to 65,535.
 func serve(port int, dir string, always bool) error {
 	s, err := server.NewServer(&server.Options{
 		ServerName: "bench", Host: "127.0.0.1", Port: server.RANDOM_PORT,
@@ -41,7 +42,7 @@ func serve(port int, dir string, always bool) error {
 	}
 	go s.Start()
 	if !s.ReadyForConnections(startTimeout) {
-		return errors.New("not ready in " + startTimeout.String())
+		return errors.New("not ready after " + startTimeout.String())
 	}
 	stop := make(chan os.Signal, 1)
 	signal.Notify(stop, syscall.SIGTERM, os.Interrupt)
