@@ -7,12 +7,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
-// Append sends m to the queue of its topic; see store.Store. It is encoded straight into the batch that collects there, which is
-// its one copy. Append waits while that or MaxPendingBytes is full, however long, and at most QueueFailover to learn the queue of a new topic. A message of QoS 0 is told to be appended as
-// soon as it was taken; when RocketMQ does not take it, it is dropped and counted.
+// Append sends m to the queue of its topic; see store.Store. The message is copied only once, when
+// it is encoded directly into the queue's current batch.
+//
+// Append blocks indefinitely while that batch is full or MaxPendingBytes is reached, and for up to
+// QueueFailover to find the queue of a new topic. A QoS 0 message completes as soon as it is
+// queued. If RocketMQ then does not accept it, it is dropped and counted.
 func (s *Store) Append(m *store.Message, done store.Completion, token uint64) {
 	g := s.producer
-	var r produce.Recorder // nil: the message is not retained
+	var r produce.Recorder // nil unless the message is retained
 	if m.Retain && s.Messages != nil {
 		admitted, err := s.Admit(m)
 		if err != nil {

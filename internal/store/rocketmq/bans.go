@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Bans travel as notes in the registry, which every node tails. So they need no topic, and no
-// permission, that an installation does not already have.
+// Bans are distributed as notes in the registry, which every node tails, so they need no additional
+// topic or permission.
 const (
 	banTag = "MQTT_SYS_BAN"
 	// banInterval is how often a node writes automatic bans, retries failed writes, and rewrites
@@ -22,7 +22,7 @@ const (
 	banInterval = 5 * time.Second
 )
 
-// Bans is the list of bans; see package ban for the methods.
+// Bans is the list of banned clients. See package ban for the methods.
 type Bans interface {
 	Unshared(after int64) (notes [][]byte)
 	Merge(note []byte, storedAt int64) bool
@@ -43,7 +43,7 @@ func (s *Store) notesLost(q *cluster.Queue) {
 	}
 }
 
-func (s *Store) keepBansShared() {
+func (s *Store) shareBansPeriodically() {
 	for s.opts.Bans != nil {
 		if cluster.Pause(s.ctx, banInterval); s.ctx.Err() != nil {
 			return
@@ -54,8 +54,9 @@ func (s *Store) keepBansShared() {
 	}
 }
 
-// ShareBans writes the bans that RocketMQ does not have, or is about to delete. It writes to every
-// broker, so that a node that starts during an outage finds them, and succeeds if one stores them.
+// ShareBans writes the bans that RocketMQ does not have or is about to delete. It writes to every
+// broker, so that a node that starts during an outage still finds them, and succeeds if at least
+// one broker stores them.
 func (s *Store) ShareBans(ctx context.Context) error {
 	var queues []*cluster.Queue
 	var due int64

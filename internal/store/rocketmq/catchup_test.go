@@ -18,11 +18,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A returning session reads only its own messages: from the follower's index, after a restart, and
-// from a backfill on a new node.
+// A returning session reads only its own messages, whether the index was built by the tailer,
+// survived a restart, or has to be backfilled on a new node.
 func TestCatchUpSkips(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	p := &place{cluster: c, dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
+	p := &fixture{cluster: c, dir: t.TempDir(), clock: storetest.NewClock(), recent: 1}
 	open := func() (*openedStore, *cluster.Queue) {
 		s, err := p.open()
 		testutil.Must(t, err)
@@ -41,7 +41,7 @@ func TestCatchUpSkips(t *testing.T) {
 		}
 	}
 	const n = 5120
-	answers := testkit.NewAnswers(t)
+	results := testkit.NewAnswers(t)
 	var rare, everything []string
 	for i := range n {
 		m := store.Message{Topic: noise[i%len(noise)], QoS: 1, Payload: fmt.Append(nil, i)}
@@ -49,10 +49,10 @@ func TestCatchUpSkips(t *testing.T) {
 			m.Topic, rare = "index/rare", append(rare, string(m.Payload))
 		}
 		everything = append(everything, string(m.Payload))
-		s.Append(&m, answers, uint64(i))
+		s.Append(&m, results, uint64(i))
 	}
-	answers.WaitAppended(n)
-	testutil.Eventually(t, "the tail has seen them", func() bool { return s.Next(q.Key) >= n })
+	results.WaitAppended(n)
+	testutil.Eventually(t, "the tailer has read all messages", func() bool { return s.Next(q.Key) >= n })
 
 	read := func(step string, filter string, want []string, atLeast int64) {
 		t.Helper()
@@ -69,7 +69,7 @@ func TestCatchUpSkips(t *testing.T) {
 				got = append(got, string(recs[i].Payload))
 			}
 			if missed > 0 {
-				t.Errorf("%s: %d are missed", step, missed)
+				t.Errorf("%s: %d messages were missed", step, missed)
 			}
 			if next == from.Offset {
 				break
@@ -77,25 +77,25 @@ func TestCatchUpSkips(t *testing.T) {
 			from.Offset = next
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: %d messages came, want %d", step, len(got), len(want))
+			t.Errorf("%s: got %d messages, want %d", step, len(got), len(want))
 		}
 		if skipped := s.stats.Skipped.Load() - before; skipped < atLeast {
 			t.Errorf("%s: %d offsets were skipped, want %d", step, skipped, atLeast)
 		}
 	}
-	most := int64(n - len(rare))
-	read("after the tail", "index/rare", rare, most)
-	read("p2p", "+/p2p/c/#", nil, most)
+	limit := int64(n - len(rare))
+	read("after tailing", "index/rare", rare, limit)
+	read("p2p", "+/p2p/c/#", nil, limit)
 	testutil.Must(t, s.Close())
 	s, q = open()
-	read("after a restart", "+/rare", rare, most)
+	read("after a restart", "+/rare", rare, limit)
 	testutil.Must(t, s.Close())
 	p.dir, p.index = t.TempDir(), -1
 	s, q = open()
-	read("at a node without an index", "index/rare", rare, 0)
-	read("there once more", "index/rare", rare, 0)
+	read("on a node without an index", "index/rare", rare, 0)
+	read("again on a node without an index", "index/rare", rare, 0)
 	if s.stats.Skipped.Load() != 0 {
-		t.Error("it has skipped something")
+		t.Error("messages were skipped without an index")
 	}
 	testutil.Must(t, s.Close())
 	p.dir, p.index = t.TempDir(), 0
@@ -103,15 +103,15 @@ func TestCatchUpSkips(t *testing.T) {
 	const sessions = 20
 	var together sync.WaitGroup
 	for range sessions {
-		together.Go(func() { read("at a node that knows nothing", "index/rare", rare, most) })
+		together.Go(func() { read("on a node with an empty index", "index/rare", rare, limit) })
 	}
 	together.Wait()
 	if indexed := s.stats.Index.Backfilled.Load(); indexed != n {
-		t.Errorf("%d sessions had %d of %d messages indexed", sessions, indexed, n)
+		t.Errorf("%d sessions backfilled %d messages, want %d", sessions, indexed, n)
 	}
 
 	for range sessions {
-		together.Go(func() { read("many at once", "index/#", everything, 0) })
+		together.Go(func() { read("many sessions at once", "index/#", everything, 0) })
 	}
 	together.Wait()
 	if pulls, shared := int64(sessions*n/32), s.stats.Shared.Load(); shared < pulls/2 {
@@ -122,12 +122,12 @@ func TestCatchUpSkips(t *testing.T) {
 
 // A topic stays consumed while a stored session would use its index, also after a restart.
 func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
-	p := &place{cluster: rocketmqtest.Shared(t), dir: t.TempDir(), clock: storetest.NewClock()}
+	p := &fixture{cluster: rocketmqtest.Shared(t), dir: t.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, s.Close()) }()
 	s.Start(store.Events{})
-	answers := testkit.NewAnswers(t)
+	results := testkit.NewAnswers(t)
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Expiry: 3600})
 	testutil.Must(t, err)
 	for i, filter := range []string{"sleeping/7/cmd", "archived/#"} {
@@ -137,11 +137,11 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 		testutil.Must(t, err)
 		s.Append(&store.Message{Topic: filter[:9] + "x", QoS: 1}, nil, 0)
 		testutil.Eventually(t, "the message is indexed", func() bool { return s.Next(q.Key) > 0 })
-		s.Change(&store.Change{Kind: store.Subscribe, Client: "sleeper", Subscription: store.Subscription{Filter: filter, QoS: 1}}, answers, uint64(i))
+		s.Change(&store.Change{Kind: store.Subscribe, Client: "sleeper", Subscription: store.Subscription{Filter: filter, QoS: 1}}, results, uint64(i))
 		s.Unwatch(filter)
 	}
-	s.Change(&store.Change{Kind: store.Detach, Client: "sleeper", Expiry: 3600}, answers, 2)
-	answers.WaitAppended(3)
+	s.Change(&store.Change{Kind: store.Detach, Client: "sleeper", Expiry: 3600}, results, 2)
+	results.WaitAppended(3)
 	now := time.Now()
 	followersAfterLinger := func() int {
 		for range 2 {
@@ -162,5 +162,5 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.consumer.CountFollowers() == queues })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Clean: true})
 	testutil.Must(t, err)
-	testutil.Eventually(t, "it ends with the session", func() bool { return followersAfterLinger() == 0 })
+	testutil.Eventually(t, "consuming stops when the session ends", func() bool { return followersAfterLinger() == 0 })
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// A message of QoS 2 that waits for the sessions' changelog, whose broker is away, does not keep the store from being closed.
-func TestCloseWhileTheChangelogIsAway(t *testing.T) {
+// The store can close even if a QoS 2 message is waiting for a session log whose broker is down.
+func TestCloseWhileSessionLogIsUnavailable(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	if err != nil {
@@ -46,9 +46,9 @@ func TestCloseWhileTheChangelogIsAway(t *testing.T) {
 			t.Error(err)
 		}
 	case <-time.After(time.Minute):
-		t.Fatal("it does not close")
+		t.Fatal("Close did not return")
 	}
 	if a := done.Wait(1)[0]; !errors.Is(a.Err, store.ErrClosed) {
-		t.Errorf("the message is answered with %+v", a)
+		t.Errorf("the publish completed with %+v, want ErrClosed", a)
 	}
 }

@@ -15,17 +15,18 @@ func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string,
 	return nil, "", nil
 }
 
-// eachSubscription is consume.Options.EachSubscription.
+// eachSubscription implements consume.Options.EachSubscription.
 func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 	if l := s.SharedLog(); l != nil {
-		_ = l.EachSubscription(visit) // a view that fails ends the store
+		// The error can be ignored, because a failing view stops the store.
+		_ = l.EachSubscription(visit)
 	}
 }
 
-// CompareClients orders client ids as Clients does.
+// CompareClients compares client IDs in the order in which Clients returns them.
 func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
-// Nodes lists the other nodes that live, as far as this one knows.
+// Nodes returns the other nodes that this node believes to be alive.
 func (s *Store) Nodes() []changelog.Node {
 	if l := s.SharedLog(); l != nil {
 		return l.Nodes()
@@ -33,14 +34,14 @@ func (s *Store) Nodes() []changelog.Node {
 	return nil
 }
 
-// BrokerState is what this node knows of a RocketMQ broker.
+// BrokerState is this node's knowledge of a RocketMQ broker.
 type BrokerState struct {
 	Name, Address string
-	Away          bool // it takes no messages: they go to other brokers
-	Full          bool // its disk is full
+	Away          bool // the broker accepts no messages, so they go to other brokers
+	Full          bool // the broker's disk is full
 }
 
-// Brokers lists the masters that are registered at the name servers.
+// Brokers returns the masters that are registered with the name servers.
 func (s *Store) Brokers() []BrokerState {
 	masters := s.cluster.Masters()
 	all := make([]BrokerState, 0, len(masters))

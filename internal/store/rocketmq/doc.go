@@ -1,8 +1,14 @@
-// Package rocketmq is the store whose messages are in RocketMQ: stock brokers from 4.9 to 5.x, shared by any number of nodes. A publish
-// is one message in the RocketMQ topic of its first level. A hash of its full topic chooses the queue there. A subscription reads
-// the queues that can have its messages; it is registered nowhere.
+// Package rocketmq implements the store on Apache RocketMQ. It works with unmodified brokers from
+// 4.9 to 5.x, which any number of nodes can share.
 //
-// Sessions are in a topic of their own, which every node reads (packages sessions and changelog). So a session can go on at any node.
+// Each publish becomes one message in the RocketMQ topic named after its first-level topic, and a
+// hash of the full MQTT topic selects the queue. A subscription is not registered anywhere. The
+// node simply reads the queues that may contain matching messages.
 //
-// The packages below this one have its parts: cluster, registry, queuelog, produce, consume, java, nodelog, sessions, retain, and codec. This one builds them, and opens and closes them in order.
+// Sessions are stored in the session log, a system topic that every node reads (see packages
+// sessions and changelog), so a session can resume on any node.
+//
+// The work is done by the subpackages cluster, registry, queuelog, produce, consume, java, nodelog,
+// sessions, retain and codec. This package wires them together, and opens and closes them in the
+// right order.
 package rocketmq

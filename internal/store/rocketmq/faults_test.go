@@ -14,16 +14,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// With brokers that fail at random, whatever is told holds: each append is answered once; what is told to be appended is where it is told
-// to be; nothing is in the log twice, but for copies that say so; and the first copies of what a publisher was not refused have its order.
+// With a broker that fails at random, the store keeps its guarantees. Each append completes exactly
+// once, each message is stored at the reported position, every duplicate is marked as a resend, and
+// the originals are in the order in which they were published.
 func TestFaults(t *testing.T) {
 	for seed := range uint64(4) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { faults(t, seed, java.Never) })
-		t.Run(fmt.Sprint("one by one, seed ", seed), func(t *testing.T) { faults(t, seed, java.Always) })
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Never) })
+		t.Run(fmt.Sprint("unbatched, seed ", seed), func(t *testing.T) { runFaults(t, seed, java.Always) })
 	}
 }
 
-func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
+func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
 	const publishers, each = 8, 150
 	f := testkit.StartFarm(t, 1, "t")
 	f.Version = "V5_4_0"
@@ -62,9 +63,9 @@ func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
 					m.Client, m.PacketID = fmt.Sprint("c", p), uint16(i+1)
 				}
 				s.Append(m, a, uint64(p*each+i))
-				if r.IntN(30) == 0 { // so that outboxes run empty
+				if r.IntN(30) == 0 { // Pause occasionally, so that outboxes drain.
 					mark := r.IntN(p*each + i + 1)
-					testutil.Eventually(t, "others are answered", func() bool { return len(a.All()) >= min(mark, i) })
+					testutil.Eventually(t, "other appends complete", func() bool { return len(a.All()) >= min(mark, i) })
 				}
 			}
 		})
@@ -78,13 +79,14 @@ func faults(t *testing.T, seed uint64, lmq java.Dispatch) {
 		m := f.Brokers[0].Log[fmt.Sprintf("%s/%d", q.Name.Topic, q.Name.ID)][one.At.Offset]
 		f.Brokers[0].Mu.Unlock()
 		if p, i := one.Token/each, one.Token%each; m.Topic != fmt.Sprint("t/", p) || m.Payload != fmt.Sprint(i) {
-			t.Fatalf("append %d was told %v, where %s of %s is", one.Token, one.At, m.Payload, m.Topic)
+			t.Fatalf("append %d was reported at %v, which holds message %s of %s", one.Token, one.At, m.Payload, m.Topic)
 		}
 	}
-	testutil.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
+	testutil.Eventually(t, "all bytes are released", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
-// checkGeneration checks the order of first copies, and that others say what they are, and where the first one may be.
+// checkLog checks that originals are in order, and that each duplicate is marked with a range that
+// includes its original.
 func checkLog(t *testing.T, b *testkit.FarmBroker) {
 	t.Helper()
 	b.Mu.Lock()
@@ -95,13 +97,13 @@ func checkLog(t *testing.T, b *testkit.FarmBroker) {
 			if first, again := seen[m.Key]; again {
 				after, ok := codec.ParseResentAfter([]byte(m.After))
 				if !ok || after.Offset > int64(first) || after.Since > time.Now().UnixMilli() {
-					t.Fatalf("queue %s: %d is a copy of %d, and says %q", key, i, first, m.After)
+					t.Fatalf("queue %s: offset %d duplicates offset %d, but is marked %q", key, i, first, m.After)
 				}
 				continue
 			}
 			seen[m.Key] = i
 			if m.Payload != fmt.Sprint(next[m.Topic]) {
-				t.Fatalf("queue %s: %s of %s, want %d", key, m.Payload, m.Topic, next[m.Topic])
+				t.Fatalf("queue %s: got message %s of %s, want %d", key, m.Payload, m.Topic, next[m.Topic])
 			}
 			next[m.Topic]++
 		}

@@ -39,7 +39,7 @@ func newScriptedQueue(t *testing.T) *scriptedQueue {
 	return &scriptedQueue{t: t, farm: f, broker: f.Brokers[0], dir: t.TempDir(), clock: time.Now().Add(-time.Hour).UnixMilli()}
 }
 
-// open starts a node that remembers nothing but its index.
+// open starts a node that keeps only its index from previous runs.
 func (q *scriptedQueue) open(sink func([]store.Record)) {
 	s, err := Open(Options{
 		Client: q.farm.Connect(q.t), Changelog: testkit.OpenChangelog(q.t), Logger: testkit.Logger(), Dir: q.dir,
@@ -59,7 +59,8 @@ func (q *scriptedQueue) log() []testkit.Sent {
 	return q.broker.Log["t/0"]
 }
 
-// newMessage returns a message of a node with that QoS, or of an application if qos is 0.
+// newMessage returns a message as a node would write it with the given QoS, or as an application
+// would if qos is 0.
 func (q *scriptedQueue) newMessage(name string, qos int) testkit.Sent {
 	q.keys++
 	key := strconv.Itoa(q.keys)
@@ -70,7 +71,7 @@ func (q *scriptedQueue) newMessage(name string, qos int) testkit.Sent {
 	return testkit.Sent{Topic: name, Key: key, Raw: message.BatchEntry{Body: []byte(key), Properties: []byte(props)}}
 }
 
-// resent returns the marked copy of m.
+// resent returns m marked as a resend.
 func (q *scriptedQueue) resent(m testkit.Sent) testkit.Sent {
 	m.Raw.Properties = codec.AppendResentAfter(slices.Clone(m.Raw.Properties), codec.ResentAfter{Offset: int64(len(q.log())), Since: q.clock})
 	return m
@@ -88,7 +89,7 @@ func (q *scriptedQueue) append(all ...testkit.Sent) {
 
 func (q *scriptedQueue) awaitEnd() {
 	l := q.store.logs.KnownLog(q.key)
-	testutil.Eventually(q.t, "the follower is at the end", func() bool {
+	testutil.Eventually(q.t, "the tailer has caught up", func() bool {
 		last, log := l.Offsets.LastRead(), q.log()
 		return last.Offset == int64(len(log)) && last.Time == log[len(log)-1].At && q.store.Next(q.key) >= l.Offsets.LogicalBefore(last.Offset)
 	})
@@ -111,7 +112,8 @@ func (q *scriptedQueue) read(from int64, filter string) (all []store.Record) {
 	}
 }
 
-// scan returns the keys of the first copies that match, from the one with the key first on.
+// scan returns the keys of the original messages that match filter, starting at the message with
+// the key first.
 func (q *scriptedQueue) scan(first, filter string) (keys []string) {
 	seen := map[string]bool{}
 	for _, m := range q.log() {
@@ -130,8 +132,8 @@ func keysOf(recs []store.Record) (keys []string) {
 	return keys
 }
 
-// The index finds what a scan of the queue finds, with foreign producers, resends, late first copies,
-// truncations, restarts and lost index files.
+// The index finds the same messages as a scan of the queue, in the presence of other producers,
+// resends, late originals, truncations, restarts and lost index files.
 func TestIndexEqualsScan(t *testing.T) {
 	for _, seed := range testutil.Seeds(t, 3, 60) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -172,7 +174,8 @@ func TestIndexEqualsScan(t *testing.T) {
 					q.broker.Server.Restart()
 				case 1:
 					testutil.Must(t, q.store.Close())
-					files, _ := filepath.Glob(filepath.Join(q.dir, "index", "*.run")) // the pattern is valid
+					// The pattern is valid, so Glob cannot fail.
+					files, _ := filepath.Glob(filepath.Join(q.dir, "index", "*.run"))
 					if len(files) > 0 && rng.IntN(2) == 0 {
 						testutil.Must(t, os.Remove(files[rng.IntN(len(files))]))
 					}
@@ -196,13 +199,13 @@ func TestIndexEqualsScan(t *testing.T) {
 	}
 }
 
-// A follower that begins between a resend and its late first copy drops that copy. It rereads much of
-// the queue only for QoS 2.
-func TestFollowerLooksBackOnDemand(t *testing.T) {
+// A tailer that starts between a resend and its late original drops the original. It rereads a
+// large part of the queue only for QoS 2.
+func TestTailerLooksBackOnDemand(t *testing.T) {
 	for _, c := range []struct {
 		name           string
 		qos, between   int
-		lowest, oldest int // offsets: of the lowest pull, and of the message that was sent again
+		lowest, oldest int // lowest offset that may be pulled, and offset of the resend
 	}{
 		{"QoS 1 on a quiet queue", 1, 10, 0, 0},
 		{"QoS 2 on a busy queue", 2, 2000, 0, 0},
@@ -213,7 +216,8 @@ func TestFollowerLooksBackOnDemand(t *testing.T) {
 			var lowest atomic.Int64
 			lowest.Store(1 << 30)
 			q.broker.Hook = func(r *remotingtest.Request) bool {
-				if most, _ := strconv.Atoi(r.Fields["maxMsgNums"]); r.Code == testkit.AskPull && most > 2 { // not a search by time
+				// Ignore the small pulls of a search by time.
+				if limit, _ := strconv.Atoi(r.Fields["maxMsgNums"]); r.Code == testkit.AskPull && limit > 2 {
 					offset, _ := strconv.ParseInt(r.Fields["queueOffset"], 10, 64)
 					lowest.Store(min(lowest.Load(), offset))
 				}
@@ -228,7 +232,7 @@ func TestFollowerLooksBackOnDemand(t *testing.T) {
 			m, fresh := q.newMessage("t/a", c.qos), q.newMessage("t/a", c.qos)
 			q.append(q.resent(m))
 			fill(c.between)
-			h := &handed{t: t}
+			h := &checkingSink{t: t}
 			q.open(h.take)
 			q.append(m, fresh)
 			testutil.Eventually(t, "the new message is delivered", func() bool { return h.count(fresh.Key) > 0 })

@@ -2,14 +2,15 @@ package rocketmq
 
 import "github.com/rocketmqtt/rocketmqtt/internal/store"
 
-// Place is where a message is, as RocketMQ's own tools name it.
+// Location identifies a message in the terms that RocketMQ's own tools use.
 type Place struct {
 	Topic, Broker string
 	Queue         int32
 	Offset        int64
 }
 
-// Locate returns the place of a message; false: this node knows no such queue.
+// Locate returns the RocketMQ location of a position. It returns false if this node does not know
+// the queue.
 func (s *Store) Locate(at store.Position) (Place, bool) {
 	q := s.logs.KnownLog(at.Queue)
 	if q == nil {

@@ -7,11 +7,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// A message's place has the names that RocketMQ's tools know; of a queue that nobody has heard of there is none.
+// Locate returns the names that RocketMQ's tools use, and fails for an unknown queue.
 func TestLocate(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("log", 2)
-	s := routing(t, p.Server.Addr(), Options{})
+	s := openRoutingStore(t, p.Server.Addr(), Options{})
 	route, err := s.cluster.FetchTopic(t.Context(), "log")
 	if err != nil {
 		t.Fatal(err)
@@ -23,6 +23,6 @@ func TestLocate(t *testing.T) {
 		}
 	}
 	if got, known := s.Locate(store.Position{Queue: 1}); known {
-		t.Errorf("an unknown queue is %+v", got)
+		t.Errorf("an unknown queue was located at %+v", got)
 	}
 }

@@ -8,35 +8,40 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 )
 
-// RocketMQ can lose all that it had while nodes run: somebody removes a broker's store, or puts yesterday's copy in its place. Nodes go on without a new start: they make the topics of the
-// system again (missing.go), and write again what they know (renew.go, and package changelog).
+// RocketMQ can lose all of its data while nodes are running, for example when an operator deletes a
+// broker's store or restores it from a backup. Nodes recover without a restart. They recreate the
+// system topics (see cluster/missing.go) and rewrite the records that they know (see
+// registry/renew.go and package changelog).
 
-// losses says of which losses the log tells already. The zero value is ready.
+// losses tracks which data losses have already been logged. The zero value is ready to use.
 type losses struct {
-	mu   sync.Mutex
-	told map[*cluster.Broker]uint64 // the number of the connection over which the last one was seen
+	mu sync.Mutex
+	// Generation of the connection on which each broker's last loss was seen.
+	logged map[*cluster.Broker]uint64
 }
 
-// dataLost is told that the broker of q has lost what was stored there, and has the log tell it once for each loss; messages is how many of q, as far as is known.
+// dataLost is called when q's broker has lost stored data, and logs each loss once. messages is the
+// number of messages that q is known to have lost.
 func (s *Store) dataLost(q *cluster.Queue, messages int64) {
 	s.stats.WentBack.Add(1)
 	conn := s.client.Generation(q.Broker.Addr(), remoting.LinkPull)
 	l := &s.losses
 	l.mu.Lock()
-	if l.told == nil {
-		l.told = map[*cluster.Broker]uint64{}
+	if l.logged == nil {
+		l.logged = map[*cluster.Broker]uint64{}
 	}
-	told := l.told[q.Broker] == conn
-	l.told[q.Broker] = conn
+	logged := l.logged[q.Broker] == conn
+	l.logged[q.Broker] = conn
 	l.mu.Unlock()
-	if told {
+	if logged {
 		return
 	}
 	s.opts.Logger.Warn("RocketMQ lost data that it had stored", "broker", q.Broker.Name, "topic", q.Name.Topic, "queue", q.Name.ID, "messages", messages,
-		"hint", "sessions, retained messages and the names of topics are written again by the nodes that know them; messages that nobody had received are gone")
+		"hint", "nodes rewrite the sessions, retained messages and topic names that they know; undelivered messages are lost")
 }
 
-// newNodeLog returns a log that all nodes read, in these queues. o has what is special to it.
+// newNodeLog creates a shared log with the given queues. o holds only the options that are specific
+// to that log.
 func (s *Store) newNodeLog(o nodelog.Options, names []cluster.QueueName) *nodelog.Log {
 	o.Cluster, o.Registry, o.Logs, o.Producer, o.IDs, o.Truncated = s.cluster, s.registry, s.logs, s.producer, s.ids, s.dataLost
 	return nodelog.New(o, names)

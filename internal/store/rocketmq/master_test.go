@@ -12,17 +12,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// A queue that ends too early is truncated if the master says so. A slave may be behind.
+// A queue that ends before the checkpoint counts as truncated only if the response came from the
+// master, because a slave may be lagging.
 func TestSlaveIsBehind(t *testing.T) {
 	p, other := testkit.StartPeer(t), testkit.StartPeer(t)
 	p.AddTopic("log", 1)
-	s := routing(t, p.Server.Addr(), Options{})
+	s := openRoutingStore(t, p.Server.Addr(), Options{})
 	route, err := s.cluster.FetchTopic(t.Context(), "log")
 	if err != nil {
 		t.Fatal(err)
 	}
 	q := s.logs.LogOf(route.Queues()[0])
-	read := &queuelog.Checkpoint{Offset: 10, Time: time.Now().UnixMilli()} // the queue is empty
+	// The queue is empty, so this is beyond its end.
+	read := &queuelog.Checkpoint{Offset: 10, Time: time.Now().UnixMilli()}
 	for _, c := range []struct {
 		what, brokers string
 		truncated     bool
@@ -30,7 +32,7 @@ func TestSlaveIsBehind(t *testing.T) {
 		{"the master", fmt.Sprintf(`{0:%q,1:%q}`, p.Server.Addr(), other.Server.Addr()), true},
 		{"a broker that is not registered yet", `{}`, true},
 		{"a slave that acts as master", fmt.Sprintf(`{1:%q}`, p.Server.Addr()), false},
-		{"a master that is one no more", fmt.Sprintf(`{0:%q,1:%q}`, other.Server.Addr(), p.Server.Addr()), false},
+		{"a former master", fmt.Sprintf(`{0:%q,1:%q}`, other.Server.Addr(), p.Server.Addr()), false},
 	} {
 		p.On(func(r *remotingtest.Request) bool {
 			if r.Code == testkit.AskCluster {

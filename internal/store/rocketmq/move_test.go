@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// topicOn is an MQTT topic below t whose messages go to a queue of this broker.
+// topicOn returns the n-th MQTT topic under t whose messages go to a queue on the given broker.
 func topicOn(t *testing.T, s *testStore, broker string, n int) string {
 	t.Helper()
 	for i := range 1000 {
@@ -41,9 +41,11 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 	for p := range publishers {
 		wg.Go(func() {
 			for i := range each {
-				if i > 0 && i%10 == 0 { // most of it comes while messages move and behind that
+				// Pace the publishers, so that many messages are published during and after the
+				// move.
+				if i > 0 && i%10 == 0 {
 					mark := i / 10 * publishers
-					testutil.Eventually(t, "the others have come as far, or messages have moved", func() bool {
+					testutil.Eventually(t, "the other publishers have caught up, or messages have moved", func() bool {
 						return len(a.All()) >= mark || s.stats.Moved.Load() > 0 || i <= each/2
 					})
 				}
@@ -59,7 +61,7 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 			t.Fatalf("%s: message %s, want %d", m.Topic, m.Payload, next[m.Topic])
 		}
 		if m.After != "" {
-			t.Errorf("%s: message %s says that it may be there already", m.Topic, m.Payload)
+			t.Errorf("%s: message %s is marked as a resend", m.Topic, m.Payload)
 		}
 		next[m.Topic]++
 	}
@@ -68,14 +70,14 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 	}
 }
 
-func TestWhatMayBeInTheDeadBrokersLogDoesNotMove(t *testing.T) {
+func TestPossiblyStoredMessageDoesNotMove(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Lost: true, Append: true} }
 	s := startStore(t, f, Options{QueueFailover: 400 * time.Millisecond})
 	topic := topicOn(t, s, "broker-a", 0)
 	a := testkit.NewAnswers(t)
 	s.publish(topic, "0", a, 0)
-	testutil.Eventually(t, "it is sent", func() bool { return len(f.Brokers[0].Requests()) > 0 })
+	testutil.Eventually(t, "the first message is sent", func() bool { return len(f.Brokers[0].Requests()) > 0 })
 	s.publish(topic, "1", a, 1)
 	list := a.Wait(2)
 	for _, one := range list {
@@ -84,11 +86,11 @@ func TestWhatMayBeInTheDeadBrokersLogDoesNotMove(t *testing.T) {
 		}
 	}
 	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "1" {
-		t.Errorf("the other broker has %q, want only what was never sent", got)
+		t.Errorf("the other broker has %q, want only the message that was never sent", got)
 	}
 }
 
-func TestQueueThatTakesNothingMoreIsLeft(t *testing.T) {
+func TestMessagesLeaveReadOnlyQueue(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
 	a0 := f.Brokers[0]
 	a0.Plan = func(int, []testkit.Sent) testkit.Reply {
@@ -114,11 +116,11 @@ func TestQueueThatTakesNothingMoreIsLeft(t *testing.T) {
 	}
 }
 
-func TestQueueThatRefusesButIsWritableRefusesThePublisher(t *testing.T) {
-	_, _, a := blocked(t, Options{}, 2, func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Code: 16, Remark: "no rights"} })
+func TestRejectionByWritableQueueFailsThePublish(t *testing.T) {
+	_, _, a := publishTwoBatches(t, Options{}, 2, func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Code: 16, Remark: "no permission"} })
 	one := a.Wait(2)[1]
-	if one.Err == nil || !strings.Contains(one.Err.Error(), "no rights") || !strings.Contains(one.Err.Error(), "perm") {
-		t.Errorf("refused with %v", one.Err)
+	if one.Err == nil || !strings.Contains(one.Err.Error(), "no permission") || !strings.Contains(one.Err.Error(), "perm") {
+		t.Errorf("the publish completed with %v", one.Err)
 	}
 }
 
@@ -145,14 +147,15 @@ func TestQoS2MovesWithItsReceipt(t *testing.T) {
 			at[c.Receipt.PacketID] = c.Receipt.At.Queue
 		case store.Receipted:
 			if at[c.PacketID] != list[0].At.Queue {
-				t.Errorf("message %d was received in queue %x, its receipt says %x", c.PacketID, list[0].At.Queue, at[c.PacketID])
+				t.Errorf("message %d was stored in queue %x, but its receipt says %x", c.PacketID, list[0].At.Queue, at[c.PacketID])
 			}
 		}
 	}
 }
 
-// What waits for the changelog when its broker fails goes elsewhere with all the rest, before what comes after.
-func TestQoS2ThatWaitsForTheChangelogMovesInOrder(t *testing.T) {
+// A QoS 2 message that is waiting for the session log when its broker fails moves together with the
+// other messages, ahead of later ones.
+func TestQoS2WaitingForSessionLogMovesInOrder(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
 	s := startStore(t, f, Options{})
 	topic := topicOn(t, s, "broker-a", 0)
@@ -165,12 +168,13 @@ func TestQoS2ThatWaitsForTheChangelogMovesInOrder(t *testing.T) {
 	publish(1)
 	s.producer.GiveUpBroker(s.queue(t, topic).Broker)
 	publish(2)
-	s.changelog.ReleaseHeld(t, 5) // three, and two again for the other queue
+	// One record per message, plus one more for each of the two that moved.
+	s.changelog.ReleaseHeld(t, 5)
 	testkit.InOrder(t, a.WaitAppended(3))
 	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "0 1 2" {
 		t.Errorf("the other broker has %q", got)
 	}
 	if n := len(f.Brokers[0].Requests()); n != 0 {
-		t.Errorf("the failed broker was sent %d requests", n)
+		t.Errorf("the failed broker received %d requests", n)
 	}
 }

@@ -18,12 +18,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-func fresh(t testing.TB, name string) string {
+func freshName(t testing.TB, name string) string {
 	t.Helper()
 	return fmt.Sprintf("%s-%d", name, time.Now().UnixNano())
 }
 
-func node(t *testing.T, c *rocketmqtest.Cluster) *Store {
+func openNode(t *testing.T, c *rocketmqtest.Cluster) *Store {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
@@ -46,9 +46,9 @@ func node(t *testing.T, c *rocketmqtest.Cluster) *Store {
 	return s
 }
 
-func TestFirstMessageOfANewTopicArrives(t *testing.T) {
+func TestFirstMessageOfNewTopicArrives(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	here, there := node(t, c), node(t, c)
+	here, there := openNode(t, c), openNode(t, c)
 	got := make(chan string, 100)
 	there.Start(store.Events{Records: func(batch []store.Record) {
 		for i := range batch {
@@ -56,13 +56,13 @@ func TestFirstMessageOfANewTopicArrives(t *testing.T) {
 		}
 	}})
 	here.Start(store.Events{})
-	arrives, later := fresh(t, "arrives"), fresh(t, "arrives-later")
+	arrives, later := freshName(t, "arrives"), freshName(t, "arrives-later")
 	for _, filter := range []string{"#", later + "/+"} {
 		if _, err := there.Watch(filter); err != nil {
 			t.Fatal(err)
 		}
 	}
-	topics := []string{arrives + "/a", "Größe/a", "/" + fresh(t, "arrives") + "/a", later + "/a"}
+	topics := []string{arrives + "/a", "Größe/a", "/" + freshName(t, "arrives") + "/a", later + "/a"}
 	for _, topic := range topics {
 		here.Append(&store.Message{Topic: topic, Payload: []byte("x"), QoS: 1}, nil, 0)
 	}
@@ -70,7 +70,7 @@ func TestFirstMessageOfANewTopicArrives(t *testing.T) {
 	for _, topic := range topics {
 		want[topic] = true
 	}
-	testutil.Eventually(t, "all arrive", func() bool {
+	testutil.Eventually(t, "all messages arrive", func() bool {
 		for {
 			select {
 			case topic := <-got:
@@ -84,21 +84,21 @@ func TestFirstMessageOfANewTopicArrives(t *testing.T) {
 
 func TestOldBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V497})
-	s := routing(t, c.Namesrv(), Options{TopicQueues: 3, RouteInterval: 200 * time.Millisecond})
-	if got := placed(t, s, "f/a"); got != "f" {
-		t.Fatalf("f/a is in %s", got)
+	s := openRoutingStore(t, c.Namesrv(), Options{TopicQueues: 3, RouteInterval: 200 * time.Millisecond})
+	if got := selectedTopic(t, s, "f/a"); got != "f" {
+		t.Fatalf("f/a goes to topic %s", got)
 	}
 	if n := len(s.cluster.KnownTopic("f").Writable()); n != 3 {
-		t.Errorf("it has %d queues", n)
+		t.Errorf("the topic has %d queues, want 3", n)
 	}
-	late := routing(t, c.Namesrv(), Options{})
+	late := openRoutingStore(t, c.Namesrv(), Options{})
 	if !slices.Contains(late.registry.TopicsOf("#"), "f") {
 		t.Errorf("a node that starts later knows %v", late.registry.TopicsOf("#"))
 	}
-	searched(t, s, s.logs.LogOf(s.cluster.KnownTopic("f").Queues()[0]))
+	checkSearchByTime(t, s, s.logs.LogOf(s.cluster.KnownTopic("f").Queues()[0]))
 }
 
-func searched(t *testing.T, s *Store, q *queuelog.Log) {
+func checkSearchByTime(t *testing.T, s *Store, q *queuelog.Log) {
 	t.Helper()
 	const before, batch = 3, 100
 	send := func(n int) {
@@ -116,7 +116,7 @@ func searched(t *testing.T, s *Store, q *queuelog.Log) {
 		send(1)
 	}
 	var last queuelog.Checkpoint
-	testutil.Eventually(t, "another millisecond has begun", func() bool {
+	testutil.Eventually(t, "the clock has advanced past the last store time", func() bool {
 		var err error
 		last, err = s.logs.CheckpointAt(t.Context(), q, before)
 		return err == nil && last.Time > 0 && time.Now().UnixMilli() > last.Time
@@ -131,7 +131,7 @@ func searched(t *testing.T, s *Store, q *queuelog.Log) {
 		at, err := s.logs.FindByTime(t.Context(), q, ms)
 		if err != nil || at != want {
 			near, _ := s.client.SearchOffset(t.Context(), q.Broker.Addr(), q.Name.Topic, q.Name.ID, time.UnixMilli(ms))
-			t.Errorf("the first message since %d is at %d, want %d; the broker answers %d: %v", ms, at, want, near, err)
+			t.Errorf("the first message since %d is at %d, want %d; the broker's search returns %d: %v", ms, at, want, near, err)
 		}
 	}
 }

@@ -26,7 +26,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
-// Open waits until RocketMQ answers, at most until o.Context ends, and follows the static first topics.
+// Open opens the store and starts tailing the static first-level topics. It waits until RocketMQ is
+// available or o.Context is done.
 func Open(o Options) (*Store, error) {
 	o = o.withDefaults()
 	ids, err := message.NewIDs(o.Address, os.Getpid())
@@ -34,7 +35,7 @@ func Open(o Options) (*Store, error) {
 		return nil, fmt.Errorf("localAddress: %w", err)
 	}
 	var node [8]byte
-	_, _ = rand.Read(node[:]) // never fails
+	_, _ = rand.Read(node[:]) // Reading random bytes never fails.
 	s := &Store{opts: o, client: o.Client, ids: ids, node: hex.EncodeToString(node[:]), log: throttle.New(o.Logger, time.Second, o.Clock)}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
@@ -46,15 +47,16 @@ func Open(o Options) (*Store, error) {
 	}
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
-	s.cluster.Tasks.Go(s.keepAll)
+	s.cluster.Tasks.Go(s.runMaintenance)
 	s.cluster.Tasks.Go(s.consumer.ResumeIndexing)
-	s.cluster.Tasks.Go(s.keepBansShared)
+	s.cluster.Tasks.Go(s.shareBansPeriodically)
 	s.cluster.Tasks.Go(func() { s.registry.Renew(s.renewOthers) })
 	s.java.Start(o.Context)
 	return s, nil
 }
 
-// build makes the parts of the store. They know nothing yet. A lower part calls a higher one through a function, since it is made first.
+// build creates and connects the store's components without contacting RocketMQ. A lower-level
+// component calls a higher-level one through a closure, because the latter is created later.
 func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
@@ -105,15 +107,15 @@ func (s *Store) build() {
 	})
 }
 
-// renewOthers writes again what is in topics of ours beside the registry.
+// renewOthers rewrites the expiring or lost records that the registry does not manage itself.
 func (s *Store) renewOthers(due bool) {
 	s.logs.RenewNotes(s.ctx)
 	s.RenewRetained()
 	s.RenewOld(due)
 }
 
-// neededTopics lists the topics that this node cannot do without.
-func (s *Store) neededTopics() []string {
+// requiredTopics returns the topics without which this node cannot work.
+func (s *Store) requiredTopics() []string {
 	topics := append([]string{s.opts.Prefix.Registry(), s.opts.Prefix.Sessions()}, s.opts.StaticFirstTopics...)
 	if s.opts.DefaultTopic != "" {
 		topics = append(topics, s.opts.DefaultTopic)
@@ -121,7 +123,8 @@ func (s *Store) neededTopics() []string {
 	return topics
 }
 
-// Accepting says why no publish is taken now; nil while they are.
+// Accepting returns nil if the store currently accepts publishes, and otherwise the reason why it
+// does not.
 func (s *Store) Accepting() error {
 	if !s.Pulse().Alive() {
 		return produce.ErrPaused
@@ -129,39 +132,43 @@ func (s *Store) Accepting() error {
 	return s.cluster.Accepting()
 }
 
-// Promise says what an acknowledged message survives, by the settings that the brokers had when they were last asked; powerLoss only if that is certain.
+// Durability describes which failures acknowledged messages survive, based on the last known broker
+// settings. powerLoss is true only if they are certain to survive a power loss.
 func (s *Store) Promise() (powerLoss bool, text string) { return s.cluster.Durability() }
 
-// awaitRocketMQ does what needs RocketMQ. What is wrong there stands in the log by itself (Troubles); here is what it keeps from happening.
+// awaitRocketMQ retries the startup steps that need RocketMQ until they succeed. It logs which step
+// is blocked, while cluster.Problems logs the underlying cause.
 func (s *Store) awaitRocketMQ(ctx context.Context) error {
-	reason, said := "", time.Time{}
+	reason, loggedAt := "", time.Time{}
 	for {
-		err := s.tryBegin(ctx)
+		err := s.tryOpen(ctx)
 		if err == nil {
 			return nil
 		}
-		if ctx.Err() != nil || errors.Is(err, store.ErrTopic) && !errors.Is(err, cluster.ErrRefused) && !cluster.IsForbidden(err) { // no waiting helps
+		// Retrying cannot fix a configuration error.
+		if ctx.Err() != nil || errors.Is(err, store.ErrTopic) && !errors.Is(err, cluster.ErrRefused) && !cluster.IsForbidden(err) {
 			return errors.Join(err, ctx.Err())
 		}
-		if ago := time.Since(said); ago >= sayAgain || ago >= sayChanged && err.Error() != reason {
-			reason, said = err.Error(), time.Now()
+		if ago := time.Since(loggedAt); ago >= waitLogInterval || ago >= waitLogMinInterval && err.Error() != reason {
+			reason, loggedAt = err.Error(), time.Now()
 			s.opts.Logger.Warn("waiting for RocketMQ", "err", err)
 		}
-		cluster.Pause(ctx, beginPause)
+		cluster.Pause(ctx, openRetryDelay)
 	}
 }
 
 const (
-	beginPause = 2 * time.Second
-	sayAgain   = time.Minute      // that RocketMQ is waited for
-	sayChanged = 10 * time.Second // and the same, when it is for another reason than before
+	openRetryDelay  = 2 * time.Second
+	waitLogInterval = time.Minute // interval at which the wait for RocketMQ is logged
+	// Shorter interval that applies when the reason has changed.
+	waitLogMinInterval = 10 * time.Second
 )
 
-func (s *Store) tryBegin(ctx context.Context) error {
+func (s *Store) tryOpen(ctx context.Context) error {
 	if err := s.registry.Open(ctx); err != nil {
 		return err
 	}
-	if err := s.cluster.CheckAccess(ctx, s.neededTopics()); err != nil {
+	if err := s.cluster.CheckAccess(ctx, s.requiredTopics()); err != nil {
 		return err
 	}
 	if err := s.java.Open(ctx); err != nil {
@@ -180,14 +187,14 @@ func (s *Store) tryBegin(ctx context.Context) error {
 		s.consumer.OpenIndex(filepath.Join(s.opts.Dir, "index"))
 	}
 	for _, first := range s.opts.StaticFirstTopics {
-		if _, err := s.Watch(first); err != nil { // for ever
-			return fmt.Errorf("follow %s of staticFirstTopics: %w", first, err)
+		if _, err := s.Watch(first); err != nil { // Static topics are never unwatched.
+			return fmt.Errorf("consume %s from staticFirstTopics: %w", first, err)
 		}
 	}
 	return nil
 }
 
-// openRetained opens the retained messages. They need the sessions to be on RocketMQ.
+// openRetained opens the retained message log. The session log must already be open.
 func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	o := &s.opts
 	return retain.Open(ctx, retain.Options{
@@ -197,14 +204,14 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	})
 }
 
-// trimEvery is how often the index forgets what is gone from RocketMQ.
-const trimEvery = time.Minute
+// trimInterval is how often the index drops the entries of messages that RocketMQ has deleted.
+const trimInterval = time.Minute
 
-// keepAll does what is done once a second, or seldom.
-func (s *Store) keepAll() {
+// runMaintenance performs the consumer's periodic cleanup until the store closes.
+func (s *Store) runMaintenance() {
 	t := time.NewTicker(time.Second)
 	defer t.Stop()
-	trim := time.NewTicker(trimEvery)
+	trim := time.NewTicker(trimInterval)
 	defer trim.Stop()
 	for {
 		select {
@@ -218,27 +225,32 @@ func (s *Store) keepAll() {
 	}
 }
 
-// Close is CloseWithin for as long as messages under way may wait: QueueFailover, twice for those that move, and a little for the last request.
+// Close calls CloseWithin with enough time for all pending messages: QueueFailover for the first
+// broker, the same again for messages that move to another broker, and a little more for the last
+// request.
 func (s *Store) Close() error {
 	return s.CloseWithin(2*s.opts.QueueFailover + produce.RequestTimeout + sessions.LeavePatience)
 }
 
-// CloseWithin refuses new appends and waits for those under way, writes down how far was read, and closes the changelog. What RocketMQ has not taken when
-// patience is over is refused with store.ErrClosed. Idempotent.
-func (s *Store) CloseWithin(patience time.Duration) error {
+// CloseWithin rejects new appends, waits for the pending ones, saves the read checkpoints, and
+// closes the session log. Messages that RocketMQ has not accepted within timeout fail with
+// store.ErrClosed. CloseWithin is idempotent.
+func (s *Store) CloseWithin(timeout time.Duration) error {
 	s.closing.Do(func() {
-		until := time.Now().Add(patience)
-		leaving := min(sessions.LeavePatience, patience/3) // kept for it: brokers that answer are told, whatever others do
-		s.producer.Close(time.Until(until)-leaving, s.Rooms()...)
+		until := time.Now().Add(timeout)
+		// Reserve time for Leave, so that it reaches the healthy brokers even if others are
+		// unresponsive.
+		leaveTime := min(sessions.LeavePatience, timeout/3)
+		s.producer.Close(time.Until(until)-leaveTime, s.Rooms()...)
 		s.java.FinishMoves()
-		s.Leave(max(leaving, min(sessions.LeavePatience, time.Until(until))))
+		s.Leave(max(leaveTime, min(sessions.LeavePatience, time.Until(until))))
 		s.stop()
 		s.closed = errors.Join(s.Keeper.Close(), s.CloseRetained())
 	})
 	return s.closed
 }
 
-// stop ends all goroutines.
+// stop stops all goroutines and closes the index.
 func (s *Store) stop() {
 	s.consumer.StopFollowing()
 	s.cancel()
@@ -246,16 +258,18 @@ func (s *Store) stop() {
 	s.consumer.CloseIndex()
 }
 
-// Java returns what is for Java proxies, and for clients that go from one to the other.
+// Java returns the component that handles coexistence with Java proxies and the migration of their
+// clients.
 func (s *Store) Java() *java.Proxies { return s.java }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the store's live counters.
 func (s *Store) Stats() *Stats { return &s.stats }
 
 // IndexBytes returns the size of the topic index on disk.
 func (s *Store) IndexBytes() int64 { return s.consumer.IndexBytes() }
 
-// ChangelogStats returns the counters of the sessions' changelog, which go on counting; nil when it is not on RocketMQ.
+// ChangelogStats returns the live counters of the session log, or nil if it is not stored on
+// RocketMQ.
 func (s *Store) ChangelogStats() *changelog.Stats {
 	if l := s.SharedLog(); l != nil {
 		return l.Stats()

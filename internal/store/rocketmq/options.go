@@ -15,50 +15,80 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
-// Options configure a Store. Client, Dir and Logger are demanded; any other zero value stands for the default in brackets.
+// Options configures a Store. Client, Dir and Logger are required. For the other fields, the zero
+// value selects the default given in brackets.
 type Options struct {
-	Client *remoting.Client // the caller closes it, after the store
-	Dir    string           // of what this node keeps of the sessions; used by one process at a time
+	Client *remoting.Client // the caller closes it after closing the store
+	// Directory for this node's views and index; must not be shared between processes.
+	Dir    string
 	Logger *slog.Logger
 
-	// Troubles is what the client tells of refusals (remoting.Options.Refused), and health checks ask while Open waits [the store's own].
+	// Problems receives the client's error responses, and lets health checks report problems while
+	// Open is still waiting [a private instance].
 	Troubles *cluster.Troubles
 
-	Prefix          registry.Prefix  // of the system topics [MQTT_SYS_]
-	SessionExpiry   time.Duration    // for a warning if it exceeds the brokers' retention; negative: for ever
-	Timers          changelog.Timers // of failure detection and session handoff
-	BeforeWait      func()           // called before Append blocks; see server.Server.BeforeWait [nothing]
-	FinalizeUpgrade bool             // see changelog.Options.Finalize
-	Retained        *retain.Limits   // which retained messages are kept; they need the sessions to be on RocketMQ [they are not]
-	// Changelog keeps the sessions instead: they are this node's own then. The store closes it [none].
+	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]
+	// SessionExpiry is the maximum session expiry interval, used only to warn if it exceeds the
+	// brokers' retention. Negative means no limit.
+	SessionExpiry time.Duration
+	Timers        changelog.Timers // timing of failure detection and session handoff
+	// Called before Append blocks; see server.Server.BeforeWait [none].
+	BeforeWait      func()
+	FinalizeUpgrade bool           // see changelog.Options.Finalize
+	Retained        *retain.Limits // limits on retained messages [retained messages are disabled]
+	// Changelog, if set, replaces the session log on RocketMQ with one that is local to this node.
+	// The store closes it.
 	Changelog sessions.Changelog
 
-	Context           context.Context // Open waits for RocketMQ until it ends [without end]
-	StaticFirstTopics []string        // first levels that are followed from the start
-	Cluster           string          // whose brokers are used [those of all that the name servers know]
-	DefaultTopic      string          // topic of the first levels that have none of their own; "" refuses them
-	MaxFirstTopics    int             // first levels that become a topic of their own [256]
-	TopicQueues       int32           // queues per broker of a topic that is created [8]
-	QueueFailover     time.Duration   // how long a broker is tried that does not answer; then messages move to another one, and have that time again [10 s]
-	RequireSendOK     bool            // FLUSH_DISK_TIMEOUT and the like refuse a publish, which is in the log nevertheless
-	RouteInterval     time.Duration   // between looks at the routes of topics in use [5 s]
-	MaxBatchBytes     int             // of one send [1 MiB; brokers take 4 MiB]
-	MaxMessageBytes   int             // largest payload [4 MiB less 64 KiB; what brokers take]
-	MaxPendingBytes   int64           // encoded and not acknowledged by RocketMQ, all queues together; beyond it publishers wait [64 MiB]
-	MaxRecentBytes    int64           // of records that are kept for sessions that rejoin the tail, all queues together [64 MiB]
-	MaxIndexBytes     int64           // on disk, of what says where the messages of a topic are; negative: there is no such index [1 GiB]
-	IndexRunRecords   int             // see index.Options.MemtableRecords
-	Address           netip.Addr      // goes into the ids of messages [127.0.0.1]
-	Clock             func() time.Time
+	Context context.Context // Context limits how long Open waits for RocketMQ [no limit].
+	// StaticFirstTopics lists the first-level topics that are tailed from startup.
+	StaticFirstTopics []string
+	// Cluster is the name of the RocketMQ cluster to use [all registered brokers].
+	Cluster string
+	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it
+	// is empty, such messages are rejected.
+	DefaultTopic string
+	// MaxFirstTopics limits the first-level topics that get their own RocketMQ topic [256].
+	MaxFirstTopics int
+	// TopicQueues is the number of queues per broker for a newly created topic [8].
+	TopicQueues int32
+	// QueueFailover is how long an unresponsive broker is retried. After that, messages move to
+	// another broker, which gets the same amount of time [10 s].
+	QueueFailover time.Duration
+	// RequireSendOK makes a publish fail on statuses such as FLUSH_DISK_TIMEOUT, even though the
+	// message has been stored.
+	RequireSendOK bool
+	// RouteInterval is the interval between route refreshes for topics in use [5 s].
+	RouteInterval time.Duration
+	// MaxBatchBytes is the maximum size of a send request [1 MiB; brokers accept 4 MiB].
+	MaxBatchBytes int
+	// MaxMessageBytes is the maximum payload size [4 MiB minus 64 KiB, to fit the brokers' limit].
+	MaxMessageBytes int
+	// MaxPendingBytes limits the total size of encoded messages that RocketMQ has not acknowledged.
+	// Beyond it, publishers block [64 MiB].
+	MaxPendingBytes int64
+	// MaxRecentBytes limits the total size of the recent records that are cached for sessions that
+	// have almost caught up [64 MiB].
+	MaxRecentBytes int64
+	// MaxIndexBytes limits the size of the topic index on disk. A negative value disables the index
+	// [1 GiB].
+	MaxIndexBytes   int64
+	IndexRunRecords int // IndexRunRecords is passed to index.Options.MemtableRecords.
+	// Address is the IP address that is embedded in message IDs [127.0.0.1].
+	Address netip.Addr
+	Clock   func() time.Time
 
-	Bans Bans // is shared with the other nodes [nothing is]
+	Bans Bans // the ban list to share with the other nodes [none]
 
-	Java java.Settings // what is done for Java proxies beside this node
+	Java java.Settings // coexistence with Java proxies
 
-	// ReplacedBrokers are the names of brokers that are gone for good, each with the one that has its part of the sessions and retained messages instead [none].
+	// ReplacedBrokers maps each permanently lost broker to the broker that now stores its share of
+	// the sessions and retained messages [none].
 	ReplacedBrokers map[string]string
 
-	Monotonic func() time.Time // by which this process finds out that it was stopped, and counts heartbeats [time.Now]
+	// Monotonic is the clock for detecting pauses of this process and for timing heartbeats
+	// [time.Now].
+	Monotonic func() time.Time
 }
 
 func (o Options) withDefaults() Options {

@@ -12,8 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// sendToTwoQueues has an application send "older" to queue 0 and "newer" to queue 1. The broker does not answer the pulls of queue 0 that isStuck names.
-func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool) *handed {
+// sendToTwoQueues simulates an application that sends "older" to queue 0 and "newer" to queue 1.
+// The broker does not respond to the pulls of queue 0 for which isStuck returns true.
+func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool) *checkingSink {
 	t.Helper()
 	f := testkit.StartFarm(t, 1, "t")
 	f.Topics["t"] = 2
@@ -22,7 +23,7 @@ func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool
 		return r.Code == testkit.AskPull && r.Fields["queueId"] == "0" && isStuck(r)
 	}
 	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})
-	h := &handed{t: t}
+	h := &checkingSink{t: t}
 	s.Start(store.Events{Records: h.take})
 	_, err := s.Watch("t/#")
 	testutil.Must(t, err)
@@ -34,20 +35,21 @@ func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool
 	return h
 }
 
-// A broker does not answer a long poll for a message that came while it put the poll aside (PullRequestHoldService).
+// Order is preserved even if a long poll misses a message, which happens when the message arrives
+// while the broker is suspending the poll (PullRequestHoldService).
 func TestOrderHoldsWhenALongPollMissesItsMessage(t *testing.T) {
 	t.Parallel()
 	h := sendToTwoQueues(t, func(pull *remotingtest.Request) bool { return pull.Fields["suspendTimeoutMillis"] != "0" })
-	testutil.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+	testutil.Eventually(t, "the newer message is delivered", func() bool { return h.count("newer") == 1 })
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if want := []string{"older", "newer"}; !slices.Equal(h.payloads, want) {
-		t.Errorf("handed over: %q, want %q", h.payloads, want)
+		t.Errorf("delivered %q, want %q", h.payloads, want)
 	}
 }
 
 func TestAQueueThatIsStuckDoesNotStopTheOthers(t *testing.T) {
 	t.Parallel()
 	h := sendToTwoQueues(t, func(*remotingtest.Request) bool { return true })
-	testutil.Eventually(t, "the newer message is handed over", func() bool { return h.count("newer") == 1 })
+	testutil.Eventually(t, "the newer message is delivered", func() bool { return h.count("newer") == 1 })
 }

@@ -15,17 +15,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// routing makes a store of which only brokers, routes and topics run, and opens it. It ends with the test.
-func routing(t testing.TB, namesrv string, o Options) *Store {
+// openRoutingStore returns a store in which only the cluster and the registry run. It is closed
+// when the test ends.
+func openRoutingStore(t testing.TB, namesrv string, o Options) *Store {
 	t.Helper()
-	s := closedRouting(t, namesrv, o)
+	s := newRoutingStore(t, namesrv, o)
 	if err := s.registry.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	return s
 }
 
-func closedRouting(t testing.TB, namesrv string, o Options) *Store {
+func newRoutingStore(t testing.TB, namesrv string, o Options) *Store {
 	t.Helper()
 	c, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
 	if err != nil {
@@ -36,7 +37,8 @@ func closedRouting(t testing.TB, namesrv string, o Options) *Store {
 		t.Fatal(err)
 	}
 	if o.MaxFirstTopics == 0 {
-		o.MaxFirstTopics = 10_000 // the tests of this package share a registry
+		// The limit is high because the tests of this package share one registry.
+		o.MaxFirstTopics = 10_000
 	}
 	o = o.withDefaults()
 	s := &Store{
@@ -53,15 +55,16 @@ func closedRouting(t testing.TB, namesrv string, o Options) *Store {
 	return s
 }
 
-// placed is the RocketMQ topic that place finds, within the timeout: it waits for brokers no longer than s does, which is short in tests.
-func placed(t testing.TB, s *Store, topic string) string {
+// selectedTopic returns the RocketMQ topic that is selected for an MQTT topic. It retries until the
+// test timeout, because tests use a short QueueFailover.
+func selectedTopic(t testing.TB, s *Store, topic string) string {
 	t.Helper()
-	return placeOf(t, s, topic).Name.Topic
+	return selectedQueue(t, s, topic).Name.Topic
 }
 
-func placeOf(t testing.TB, s *Store, topic string) (q *cluster.Queue) {
+func selectedQueue(t testing.TB, s *Store, topic string) (q *cluster.Queue) {
 	t.Helper()
-	testutil.Eventually(t, topic+" has a place", func() bool {
+	testutil.Eventually(t, topic+" has a queue", func() bool {
 		var err error
 		q, err = s.registry.FindPlace(topic)
 		return err == nil

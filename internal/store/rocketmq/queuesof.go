@@ -2,7 +2,7 @@ package rocketmq
 
 import "github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 
-// queuesOf is how many queues a topic that we create gets on each broker.
+// queuesOf returns the number of queues per broker for a topic that this node creates.
 func (s *Store) queuesOf(topic string) int32 {
 	switch topic {
 	case s.opts.Prefix.Registry():

@@ -2,7 +2,8 @@ package rocketmq
 
 import "github.com/rocketmqtt/rocketmqtt/internal/store"
 
-// Start sets whom the store tells; see store.Store. It asks for no readers: brokers delete by age, whoever waits.
+// Start sets the store's callbacks; see store.Store. It ignores e.Readers, because brokers delete
+// messages by age regardless of who still needs them.
 func (s *Store) Start(e store.Events) {
 	s.Keeper.Start(store.Events{OwnerChanged: e.OwnerChanged, GroupChanged: e.GroupChanged})
 	s.SetRetainedLate(e.RetainedLate)
@@ -11,19 +12,21 @@ func (s *Store) Start(e store.Events) {
 	}
 }
 
-// Next is the end of what was handed to the sink; see store.Store.
+// Next returns the offset just after the last message of q that was passed to the sink; see
+// store.Store.
 func (s *Store) Next(q store.Queue) int64 { return s.consumer.Next(q) }
 
-// Queues lists the queues of the topics that filter may be in; see store.Store.
+// Queues returns the queues that may contain messages matching filter; see store.Store.
 func (s *Store) Queues(filter string) []store.Queue { return s.consumer.Queues(filter) }
 
-// Spread lists the queues of a topic that others write to; see store.Store.
+// Spread returns all queues of q's topic if other writers spread messages over them; see
+// store.Store.
 func (s *Store) Spread(q store.Queue) []store.Queue { return s.consumer.Spread(q) }
 
-// At is the logical offset of a time; see store.Store.
+// At returns the offset of the first message stored at or after a time; see store.Store.
 func (s *Store) At(q store.Queue, ms int64) (int64, error) { return s.consumer.At(q, ms) }
 
-// Watch follows the topics that messages for filter may be in; see store.Store.
+// Watch starts tailing the topics that may contain messages matching filter; see store.Store.
 func (s *Store) Watch(filter string) ([]store.Position, error) {
 	v, err := s.consumer.Watch(filter)
 	if err == nil && filter != store.P2P {
@@ -32,15 +35,16 @@ func (s *Store) Watch(filter string) ([]store.Position, error) {
 	return v, err
 }
 
-// Unwatch ends a Watch.
+// Unwatch undoes one call of Watch.
 func (s *Store) Unwatch(filter string) { s.consumer.Unwatch(filter) }
 
-// Read returns what q wants from a place on; see store.Store.
+// Read returns the records that match q, starting at a position; see store.Store.
 func (s *Store) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
 	return s.consumer.Read(from, q, maxBytes)
 }
 
-// Get returns one record; see store.Store. What is retained is there when brokers do not have it any more.
+// Get returns the record at a position; see store.Store. A retained message remains available after
+// the brokers have deleted it.
 func (s *Store) Get(at store.Position) (rec store.Record, err error) {
 	rec, err = s.consumer.Get(at)
 	if err != nil {

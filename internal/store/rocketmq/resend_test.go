@@ -16,16 +16,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// blocked publishes n messages to t/a of which the first is a batch of its own and the others are the next, and returns the answers. The plan
-// has the requests from the second on, counted from 0.
-func blocked(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply) (*testkit.Farm, *testStore, *testkit.Answers) {
+// publishTwoBatches publishes n messages to t/a, so that the first message forms one batch and all
+// others form a second batch. plan handles the requests after the first, numbered from 0.
+func publishTwoBatches(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply) (*testkit.Farm, *testStore, *testkit.Answers) {
 	t.Helper()
 	f := testkit.StartFarm(t, 1, "t")
-	first, free := make(chan struct{}), make(chan struct{})
+	first, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, batch []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(first)
-			<-free
+			<-release
 			return testkit.Reply{Append: true}
 		}
 		return plan(n-1, batch)
@@ -37,12 +37,12 @@ func blocked(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Se
 	for i := 1; i < n; i++ {
 		s.publish("t/a", fmt.Sprint(i), a, uint64(i))
 	}
-	close(free)
+	close(release)
 	return f, s, a
 }
 
-func TestBusyBrokerIsSentTheSameBatchAgainAndSmallerOnesThen(t *testing.T) {
-	f, s, a := blocked(t, Options{}, 6, func(n int, _ []testkit.Sent) testkit.Reply {
+func TestBusyBrokerGetsRetriesAndSmallerBatches(t *testing.T) {
+	f, s, a := publishTwoBatches(t, Options{}, 6, func(n int, _ []testkit.Sent) testkit.Reply {
 		if n < 3 {
 			return testkit.Reply{Code: 2, Remark: "[TIMEOUT_CLEAN_QUEUE]broker busy"}
 		}
@@ -54,10 +54,11 @@ func TestBusyBrokerIsSentTheSameBatchAgainAndSmallerOnesThen(t *testing.T) {
 	}
 	for _, m := range f.Brokers[0].Appended() {
 		if m.After != "" {
-			t.Errorf("message %s says that it may be there already: %s", m.Payload, m.After)
+			t.Errorf("message %s is marked as a resend: %s", m.Payload, m.After)
 		}
 	}
-	if got, want := s.producer.BatchLimit(s.queue(t, "t/a").Queue), produce.MaxBatchMessages/8*2; got != want { // halved three times, doubled once
+	// The limit was halved three times and then doubled once.
+	if got, want := s.producer.BatchLimit(s.queue(t, "t/a").Queue), produce.MaxBatchMessages/8*2; got != want {
 		t.Errorf("batches of %d messages, want %d", got, want)
 	}
 	if n := s.stats.Resent.Load(); n != 3 {
@@ -65,9 +66,9 @@ func TestBusyBrokerIsSentTheSameBatchAgainAndSmallerOnesThen(t *testing.T) {
 	}
 }
 
-func TestUnknownOutcomeIsSentAgainWithWhereItMayBe(t *testing.T) {
+func TestUnknownOutcomeIsResentWithMark(t *testing.T) {
 	before := time.Now().UnixMilli()
-	f, _, a := blocked(t, Options{}, 4, func(n int, _ []testkit.Sent) testkit.Reply {
+	f, _, a := publishTwoBatches(t, Options{}, 4, func(n int, _ []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Append: true, Lost: n < 2}
 	})
 	testkit.InOrder(t, a.WaitAppended(4))
@@ -77,28 +78,28 @@ func TestUnknownOutcomeIsSentAgainWithWhereItMayBe(t *testing.T) {
 	}
 	for i, m := range reqs[1] {
 		if m.After != "" {
-			t.Errorf("the first copy of %s says %s", m.Payload, m.After)
+			t.Errorf("the original of %s is marked %s", m.Payload, m.After)
 		}
 		for _, again := range reqs[2:] {
 			if again[i].Key != m.Key || again[i].Payload != m.Payload {
-				t.Errorf("copy of %s is of %s, key %s, want %s", m.Payload, again[i].Payload, again[i].Key, m.Key)
+				t.Errorf("the resend of %s has payload %s and key %s, want key %s", m.Payload, again[i].Payload, again[i].Key, m.Key)
 			}
 			after, ok := codec.ParseResentAfter([]byte(again[i].After))
 			if !ok || after.Offset != 1 || after.Since < before || after.Since > time.Now().UnixMilli() {
-				t.Errorf("copy of %s says %q", m.Payload, again[i].After)
+				t.Errorf("the resend of %s is marked %q", m.Payload, again[i].After)
 			}
 			if n := strings.Count(string(again[i].Raw.Properties), codec.PropResentAfter); n != 1 {
-				t.Errorf("copy of %s has %s %d times", m.Payload, codec.PropResentAfter, n)
+				t.Errorf("the resend of %s has %s %d times", m.Payload, codec.PropResentAfter, n)
 			}
 		}
 	}
 	if last := a.All()[3]; last.At.Offset != 9 {
-		t.Errorf("the last message is at %d, want that of the copy that was answered, 9", last.At.Offset)
+		t.Errorf("the last message is at %d, want 9, the offset of the acknowledged resend", last.At.Offset)
 	}
 }
 
-func TestSilentBrokerIsSentTheSameAgain(t *testing.T) {
-	f, _, a := blocked(t, Options{QueueFailover: 20 * time.Second}, 3, func(n int, _ []testkit.Sent) testkit.Reply {
+func TestTimedOutBatchIsResent(t *testing.T) {
+	f, _, a := publishTwoBatches(t, Options{QueueFailover: 20 * time.Second}, 3, func(n int, _ []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Append: true, Silent: n == 0}
 	})
 	testkit.InOrder(t, a.WaitAppended(3))
@@ -107,10 +108,10 @@ func TestSilentBrokerIsSentTheSameAgain(t *testing.T) {
 	}
 }
 
-func TestOneBadMessageIsRefusedAlone(t *testing.T) {
+func TestBadMessageFailsAlone(t *testing.T) {
 	for code, remark := range map[int32]string{1: "java.lang.IllegalStateException: the message is illegal", 13: testkit.TooLargeRemark} {
 		t.Run(fmt.Sprint("code ", code), func(t *testing.T) {
-			f, _, a := blocked(t, Options{}, 6, func(_ int, batch []testkit.Sent) testkit.Reply {
+			f, _, a := publishTwoBatches(t, Options{}, 6, func(_ int, batch []testkit.Sent) testkit.Reply {
 				for _, m := range batch {
 					if m.Payload == "3" {
 						return testkit.Reply{Code: code, Remark: remark}
@@ -126,10 +127,10 @@ func TestOneBadMessageIsRefusedAlone(t *testing.T) {
 				}
 			}
 			if got := errors.Is(list[3].Err, store.ErrTooLarge); got != (code == 13) {
-				t.Errorf("refused with %v", list[3].Err)
+				t.Errorf("the publish completed with %v", list[3].Err)
 			}
 			if text := list[3].Err.Error(); !strings.Contains(text, "broker-a") || !strings.Contains(text, "topic t") || !strings.Contains(text, "illegal") {
-				t.Errorf("the error does not say what and where: %v", text)
+				t.Errorf("the error does not name the broker, the topic and the reason: %v", text)
 			}
 			if got := testkit.Payloads(f.Brokers[0].Appended()); got != "0 1 2 4 5" {
 				t.Errorf("appended %s", got)
@@ -138,15 +139,15 @@ func TestOneBadMessageIsRefusedAlone(t *testing.T) {
 	}
 }
 
-func TestStatusThatIsNotOKIsNotSentAgain(t *testing.T) {
+func TestDegradedSendStatusIsNotRetried(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("RequireSendOK ", strict), func(t *testing.T) {
-			f, s, a := blocked(t, Options{RequireSendOK: strict}, 3, func(int, []testkit.Sent) testkit.Reply {
+			f, s, a := publishTwoBatches(t, Options{RequireSendOK: strict}, 3, func(int, []testkit.Sent) testkit.Reply {
 				return testkit.Reply{Append: true, Code: int32(remoting.FlushDiskTimeout)}
 			})
 			list := a.Wait(3)
 			if refused := list[2].Err != nil; refused != strict {
-				t.Errorf("answered with %v", list[2].Err)
+				t.Errorf("the publish completed with %v", list[2].Err)
 			}
 			if got := testkit.Payloads(f.Brokers[0].Appended()); got != "0 1 2" {
 				t.Errorf("appended %s", got)
@@ -158,7 +159,7 @@ func TestStatusThatIsNotOKIsNotSentAgain(t *testing.T) {
 	}
 }
 
-func TestDeadBrokerRefusesEachMessageInItsTimeAndTakesThemWhenItIsBack(t *testing.T) {
+func TestMessagesTimeOutUntilBrokerRecovers(t *testing.T) {
 	const failover = 400 * time.Millisecond
 	f := testkit.StartFarm(t, 1, "t")
 	s := startStore(t, f, Options{QueueFailover: failover})
@@ -173,7 +174,7 @@ func TestDeadBrokerRefusesEachMessageInItsTimeAndTakesThemWhenItIsBack(t *testin
 	list := a.Wait(11)
 	testkit.InOrder(t, list)
 	if d := time.Since(began); d < failover {
-		t.Errorf("refused after %v, before %v were over", d, failover)
+		t.Errorf("failed after %v, before %v had passed", d, failover)
 	}
 	for _, one := range list[1:] {
 		if !errors.Is(one.Err, store.ErrAway) || !strings.Contains(one.Err.Error(), "broker-a") {
@@ -181,19 +182,19 @@ func TestDeadBrokerRefusesEachMessageInItsTimeAndTakesThemWhenItIsBack(t *testin
 		}
 	}
 	if !s.queue(t, "t/a").Broker.HasFailed() {
-		t.Error("the broker is not taken for failed")
+		t.Error("the broker is not marked as failed")
 	}
 	s.publish("t/a", "11", a, 11)
 	f.Brokers[0].Server.Restart()
 	a.Wait(12)
 	s.publish("t/a", "12", a, 12)
 	if list := a.Wait(13); list[12].Err != nil {
-		t.Errorf("the broker is back, but: %v", list[12].Err)
+		t.Errorf("publishing failed after the broker recovered: %v", list[12].Err)
 	}
 }
 
-func TestBusyBrokerIsNotTakenForFailed(t *testing.T) {
-	_, s, a := blocked(t, Options{QueueFailover: 300 * time.Millisecond}, 3, func(int, []testkit.Sent) testkit.Reply {
+func TestBusyBrokerIsNotMarkedFailed(t *testing.T) {
+	_, s, a := publishTwoBatches(t, Options{QueueFailover: 300 * time.Millisecond}, 3, func(int, []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Code: 2, Remark: "busy"}
 	})
 	for _, one := range a.Wait(3)[1:] {
@@ -202,12 +203,13 @@ func TestBusyBrokerIsNotTakenForFailed(t *testing.T) {
 		}
 	}
 	if s.queue(t, "t/a").Broker.HasFailed() {
-		t.Error("the broker is taken for failed")
+		t.Error("the busy broker is marked as failed")
 	}
 }
 
-// A message that came last behind a batch without an answer is not refused with it.
-func TestWhatIsNotDueIsTriedOn(t *testing.T) {
+// When a message times out, a later message that is queued after it keeps being retried until its
+// own deadline.
+func TestEachMessageHasItsOwnDeadline(t *testing.T) {
 	const failover = time.Second
 	f := testkit.StartFarm(t, 1, "t")
 	var busy atomic.Bool
@@ -221,17 +223,17 @@ func TestWhatIsNotDueIsTriedOn(t *testing.T) {
 	s := startStore(t, f, Options{QueueFailover: failover})
 	a := testkit.NewAnswers(t)
 	s.publish("t/a", "0", a, 0)
-	testutil.Eventually(t, "half of its time is over", func() bool { return s.stats.Resent.Load() > 3 })
+	testutil.Eventually(t, "the first message has used up part of its time", func() bool { return s.stats.Resent.Load() > 3 })
 	s.publish("t/a", "1", a, 1)
 	a.Wait(1)
 	busy.Store(false)
 	if list := a.Wait(2); list[0].Err == nil || list[1].Err != nil {
-		t.Errorf("answered %v, want only the first refused", list)
+		t.Errorf("got results %v, want only the first to fail", list)
 	}
 }
 
 func TestBatchesThatAreTooLargeForTheBrokerAreHalved(t *testing.T) {
-	f, _, a := blocked(t, Options{}, 101, func(_ int, batch []testkit.Sent) testkit.Reply {
+	f, _, a := publishTwoBatches(t, Options{}, 101, func(_ int, batch []testkit.Sent) testkit.Reply {
 		if len(batch) > 30 {
 			return testkit.Reply{Code: 13, Remark: "the message is illegal"}
 		}

@@ -24,15 +24,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// quick answers every SEND_BATCH_MESSAGE at once with SEND_OK, has empty queues, and refuses all else. It allocates next to nothing, so that what a benchmark
-// counts is the sender's.
-func quick(nc net.Conn) {
+// serveInstantly acts as a broker that accepts every SEND_BATCH_MESSAGE immediately, reports empty
+// queues, and rejects all other requests. It allocates almost nothing, so that a benchmark measures
+// only the sender.
+func serveInstantly(nc net.Conn) {
 	defer func() { _ = nc.Close() }()
 	in := bufio.NewReaderSize(nc, 1<<20)
 	ok := remotingtest.Encode(&remotingtest.Request{Flag: 1, Fields: map[string]string{"msgId": "x", "queueId": "0", "queueOffset": "7"}})
 	none := remotingtest.Encode(&remotingtest.Request{Flag: 1, Fields: map[string]string{"offset": "0"}})
 	no := remotingtest.Encode(&remotingtest.Request{Code: 16, Flag: 1})
-	const opaque = 8 + 5 // in a binary header, behind code, language and version
+	const opaque = 8 + 5 // offset in a frame with a binary header, after code, language and version
 	var head [opaque + 4]byte
 	for {
 		if _, err := io.ReadFull(in, head[:]); err != nil {
@@ -55,13 +56,13 @@ func quick(nc net.Conn) {
 	}
 }
 
-// counted counts answers, and errors.
-type counted struct {
+// resultCounter counts completed appends and errors.
+type resultCounter struct {
 	n, bad atomic.Int64
-	room   chan struct{} // one for each message under way
+	room   chan struct{} // holds one element for each message in flight
 }
 
-func (c *counted) Appended(_ uint64, _ store.Position, err error) {
+func (c *resultCounter) Appended(_ uint64, _ store.Position, err error) {
 	if err != nil {
 		c.bad.Add(1)
 	}
@@ -69,21 +70,22 @@ func (c *counted) Appended(_ uint64, _ store.Position, err error) {
 	<-c.room
 }
 
-// The cost of an append when the broker costs nothing: 64 publishers, each with up to 16 messages under way.
+// BenchmarkAppend measures an append against a broker that costs nothing, with 64 publishers that
+// each have up to 16 messages in flight.
 func BenchmarkAppend(b *testing.B) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}
 	var wg sync.WaitGroup
-	b.Cleanup(wg.Wait) // after the client is closed
+	b.Cleanup(wg.Wait) // Runs after the client is closed.
 	wg.Go(func() {
 		for {
 			nc, err := l.Accept()
 			if err != nil {
 				return
 			}
-			wg.Go(func() { quick(nc) })
+			wg.Go(func() { serveInstantly(nc) })
 		}
 	})
 	f := testkit.StartFarm(b, 1, "t")
@@ -94,7 +96,8 @@ func BenchmarkAppend(b *testing.B) {
 	perRequest(b, s.Store, func() { appendAll(b, s.Store, 64) })
 }
 
-// appendAll appends b.N messages of 256 bytes by so many publishers, and waits for the answers.
+// appendAll appends b.N messages of 256 bytes from the given number of publishers, and waits for
+// the results.
 func appendAll(b *testing.B, s *Store, publishers int) {
 	b.Helper()
 	payload := make([]byte, 256)
@@ -107,7 +110,7 @@ func appendAll(b *testing.B, s *Store, publishers int) {
 	}
 	b.ReportAllocs()
 	b.ResetTimer()
-	done := make([]counted, publishers)
+	done := make([]resultCounter, publishers)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		done[p].room = make(chan struct{}, 16)
@@ -129,16 +132,17 @@ func appendAll(b *testing.B, s *Store, publishers int) {
 		bad += done[p].bad.Load()
 	}
 	if bad > 0 {
-		b.Fatalf("%d messages were refused", bad)
+		b.Fatalf("%d messages failed", bad)
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// What a real broker makes of it, in one run: the store with 64 publishers who each wait for the answer, and with 16 messages each; and the client alone,
-// with single messages, 64 under way, and with batches of 32, 16 under way.
+// BenchmarkRocketMQ compares the store with the bare client on a real broker. The store runs with
+// 64 publishers that each have either 1 or 16 messages in flight. The client runs with 64 single
+// messages in flight, and with 16 batches of 32 in flight.
 func BenchmarkRocketMQ(b *testing.B) {
 	c := rocketmqtest.Shared(b)
-	p := &place{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
+	p := &fixture{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
 	s, err := p.open()
 	if err != nil {
 		b.Fatal(err)
@@ -151,24 +155,24 @@ func BenchmarkRocketMQ(b *testing.B) {
 	for _, run := range []string{"cold", "warm"} {
 		b.Run(run+"/store, one each", func(b *testing.B) { perRequest(b, s.Store, func() { appendSync(b, s.Store, 64) }) })
 		b.Run(run+"/store, 16 each", func(b *testing.B) { perRequest(b, s.Store, func() { appendAll(b, s.Store, 64) }) })
-		b.Run(run+"/single sends", func(b *testing.B) { bare(b, s, 64, 1) })
-		b.Run(run+"/bare batches of 32", func(b *testing.B) { bare(b, s, 16, 32) })
+		b.Run(run+"/single sends", func(b *testing.B) { sendBare(b, s, 64, 1) })
+		b.Run(run+"/bare batches of 32", func(b *testing.B) { sendBare(b, s, 16, 32) })
 	}
 }
 
-// perRequest reports how many messages a request had.
+// perRequest calls run and reports the average number of messages per request.
 func perRequest(b *testing.B, s *Store, run func()) {
 	appended, sends := s.stats.Appended.Load(), s.stats.Sends.Load()
 	run()
 	b.ReportMetric(float64(s.stats.Appended.Load()-appended)/float64(s.stats.Sends.Load()-sends), "messages/request")
 }
 
-// waited is told of one append.
-type waited chan error
+// errChan is a store.Completion that sends each result to the channel.
+type errChan chan error
 
-func (w waited) Appended(_ uint64, _ store.Position, err error) { w <- err }
+func (w errChan) Appended(_ uint64, _ store.Position, err error) { w <- err }
 
-// appendSync is appendAll with publishers that wait for each answer.
+// appendSync is like appendAll, but each publisher waits for every result.
 func appendSync(b *testing.B, s *Store, publishers int) {
 	b.Helper()
 	payload := make([]byte, 256)
@@ -177,7 +181,7 @@ func appendSync(b *testing.B, s *Store, publishers int) {
 	for p := range publishers {
 		wg.Go(func() {
 			m := store.Message{Topic: fmt.Sprint("t/", p), Payload: payload, QoS: 1}
-			w := make(waited, 1)
+			w := make(errChan, 1)
 			for range b.N/publishers + 1 {
 				s.Append(&m, w, 0)
 				if err := <-w; err != nil {
@@ -191,8 +195,9 @@ func appendSync(b *testing.B, s *Store, publishers int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }
 
-// bare sends b.N messages with the client alone, so many requests under way and messages in each, over all queues of topic t.
-func bare(b *testing.B, s *openedStore, under, size int) {
+// sendBare sends b.N messages to all queues of topic t using only the remoting client, with
+// inFlight concurrent requests of size messages each.
+func sendBare(b *testing.B, s *openedStore, inFlight, size int) {
 	b.Helper()
 	queues := s.cluster.KnownTopic("t").Writable()
 	var enc codec.Encoder
@@ -209,7 +214,7 @@ func bare(b *testing.B, s *openedStore, under, size int) {
 			}
 		}
 	}
-	room := make(chan struct{}, under)
+	room := make(chan struct{}, inFlight)
 	var bad atomic.Int64
 	b.ResetTimer()
 	for i := range b.N/size + 1 {
@@ -224,9 +229,10 @@ func bare(b *testing.B, s *openedStore, under, size int) {
 			<-room
 		})
 	}
-	for range under {
+	for range inFlight {
 		room <- struct{}{}
 	}
-	b.ReportMetric(float64(bad.Load()), "refused") // by a broker that is busy; the store would send them again
+	// A busy broker rejects some requests, which the store would retry.
+	b.ReportMetric(float64(bad.Load()), "refused")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "messages/s")
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-func TestAppendKeepsOrderAndTellsThePlaces(t *testing.T) {
+func TestAppendKeepsOrderAndReportsPositions(t *testing.T) {
 	const publishers, each = 16, 200
 	f := testkit.StartFarm(t, 1, "t")
 	s := startStore(t, f, Options{})
-	answers := testkit.NewAnswers(t)
+	results := testkit.NewAnswers(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		wg.Go(func() {
 			for i := range each {
-				s.publish(fmt.Sprint("t/", p), fmt.Sprint(i), answers, uint64(p*each+i))
+				s.publish(fmt.Sprint("t/", p), fmt.Sprint(i), results, uint64(p*each+i))
 			}
 		})
 	}
 	wg.Wait()
-	list := answers.WaitAppended(publishers * each)
+	list := results.WaitAppended(publishers * each)
 	last := map[string]int{}
 	for _, m := range f.Brokers[0].Appended() {
 		want := fmt.Sprint(last[m.Topic])
@@ -38,7 +38,7 @@ func TestAppendKeepsOrderAndTellsThePlaces(t *testing.T) {
 	next := map[store.Queue]int64{}
 	for _, one := range list {
 		if one.At.Offset != next[one.At.Queue] {
-			t.Fatalf("append %d was told %v, want offset %d", one.Token, one.At, next[one.At.Queue])
+			t.Fatalf("append %d was reported at %v, want offset %d", one.Token, one.At, next[one.At.Queue])
 		}
 		next[one.At.Queue]++
 	}
@@ -47,38 +47,38 @@ func TestAppendKeepsOrderAndTellsThePlaces(t *testing.T) {
 	}
 }
 
-func TestWhatComesMeanwhileIsOneBatch(t *testing.T) {
+func TestMessagesAreBatchedWhileOneIsInFlight(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	first, go_ := make(chan struct{}), make(chan struct{})
+	first, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(first)
-			<-go_
+			<-release
 		}
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
-	answers := testkit.NewAnswers(t)
-	s.publish("t/a", "0", answers, 0)
+	results := testkit.NewAnswers(t)
+	s.publish("t/a", "0", results, 0)
 	<-first
 	for i := range 100 {
-		s.publish("t/a", fmt.Sprint(i+1), answers, uint64(i+1))
+		s.publish("t/a", fmt.Sprint(i+1), results, uint64(i+1))
 	}
-	close(go_)
-	answers.WaitAppended(101)
+	close(release)
+	results.WaitAppended(101)
 	if reqs := f.Brokers[0].Requests(); len(reqs) != 2 || len(reqs[0]) != 1 || len(reqs[1]) != 100 {
-		t.Errorf("%d requests, the first of %d messages", len(reqs), len(reqs[0]))
+		t.Errorf("%d requests, the first with %d messages", len(reqs), len(reqs[0]))
 	}
 }
 
 func TestBatchesAreLimited(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	s := startStore(t, f, Options{MaxBatchBytes: 10_000})
-	answers := testkit.NewAnswers(t)
+	results := testkit.NewAnswers(t)
 	for i := range 100 {
-		s.publish("t/a", strings.Repeat("x", 1000), answers, uint64(i))
+		s.publish("t/a", strings.Repeat("x", 1000), results, uint64(i))
 	}
-	answers.WaitAppended(100)
+	results.WaitAppended(100)
 	for _, req := range f.Brokers[0].Requests() {
 		if len(req) > 10 {
 			t.Errorf("a batch of %d messages of 1,000 bytes, the limit is 10,000", len(req))
@@ -87,61 +87,61 @@ func TestBatchesAreLimited(t *testing.T) {
 }
 
 func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
-	const most = 64 << 10
+	const limit = 64 << 10
 	f := testkit.StartFarm(t, 1, "t")
-	go_ := make(chan struct{})
-	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { <-go_; return testkit.Reply{Append: true} }
-	s := startStore(t, f, Options{MaxPendingBytes: most})
-	answers := testkit.NewAnswers(t)
+	release := make(chan struct{})
+	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { <-release; return testkit.Reply{Append: true} }
+	s := startStore(t, f, Options{MaxPendingBytes: limit})
+	results := testkit.NewAnswers(t)
 	var wg sync.WaitGroup
 	for p := range 8 {
 		wg.Go(func() {
 			for i := range 50 {
-				s.publish(fmt.Sprint("t/", p), strings.Repeat("x", 1000), answers, uint64(p*50+i))
+				s.publish(fmt.Sprint("t/", p), strings.Repeat("x", 1000), results, uint64(p*50+i))
 			}
 		})
 	}
 	testutil.Eventually(t, "publishers wait", func() bool { return s.producer.WaitingPublishers() == 8 })
-	if used := s.producer.PendingBytes(); used > most {
-		t.Errorf("%d bytes are pending, the limit is %d", used, most)
+	if used := s.producer.PendingBytes(); used > limit {
+		t.Errorf("%d bytes are pending, the limit is %d", used, limit)
 	}
-	close(go_)
+	close(release)
 	wg.Wait()
-	answers.WaitAppended(400)
-	testutil.Eventually(t, "all room is free again", func() bool { return s.producer.PendingBytes() == 0 })
+	results.WaitAppended(400)
+	testutil.Eventually(t, "all bytes are released", func() bool { return s.producer.PendingBytes() == 0 })
 }
 
 func TestTooLarge(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	s := startStore(t, f, Options{MaxMessageBytes: 1000})
-	answers := testkit.NewAnswers(t)
-	s.publish("t/a", strings.Repeat("x", 1001), answers, 0)
-	s.publish("t/"+strings.Repeat("x", 40_000), "", answers, 1)
-	for _, one := range answers.Wait(2) {
+	results := testkit.NewAnswers(t)
+	s.publish("t/a", strings.Repeat("x", 1001), results, 0)
+	s.publish("t/"+strings.Repeat("x", 40_000), "", results, 1)
+	for _, one := range results.Wait(2) {
 		if !errors.Is(one.Err, store.ErrTooLarge) {
 			t.Errorf("append %d: %v", one.Token, one.Err)
 		}
 	}
 	if used := s.producer.PendingBytes(); used != 0 {
-		t.Errorf("%d bytes are still taken", used)
+		t.Errorf("%d bytes are still pending", used)
 	}
 }
 
 func TestCloseRefusesAndWaits(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	asked, go_ := make(chan struct{}), make(chan struct{})
+	asked, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
 			close(asked)
-			<-go_
+			<-release
 		}
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
-	answers := testkit.NewAnswers(t)
-	s.publish("t/a", "0", answers, 0)
+	results := testkit.NewAnswers(t)
+	s.publish("t/a", "0", results, 0)
 	<-asked
-	s.publish("t/a", "1", answers, 1)
+	s.publish("t/a", "1", results, 1)
 	closed := make(chan error)
 	go func() { closed <- s.Close() }()
 	testutil.Eventually(t, "closing", s.producer.IsClosed)
@@ -150,29 +150,29 @@ func TestCloseRefusesAndWaits(t *testing.T) {
 	if one := late.Wait(1)[0]; !errors.Is(one.Err, store.ErrClosed) {
 		t.Errorf("an append after Close: %v", one.Err)
 	}
-	close(go_)
+	close(release)
 	if err := <-closed; err != nil {
 		t.Error(err)
 	}
-	answers.WaitAppended(2)
-	if n := len(answers.All()); n != 2 {
-		t.Errorf("%d answers when Close returned, want 2", n)
+	results.WaitAppended(2)
+	if n := len(results.All()); n != 2 {
+		t.Errorf("%d results when Close returned, want 2", n)
 	}
 }
 
-func TestQoS0IsToldAtOnce(t *testing.T) {
+func TestQoS0CompletesImmediately(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	go_ := make(chan struct{})
+	release := make(chan struct{})
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
-		<-go_
+		<-release
 		return testkit.Reply{Code: 13, Remark: testkit.TooLargeRemark}
 	}
 	s := startStore(t, f, Options{})
-	answers := testkit.NewAnswers(t)
-	s.Append(&store.Message{Topic: "t/a", Payload: []byte("x")}, answers, 0)
-	if one := answers.WaitAppended(1)[0]; one.At.Offset != -1 {
-		t.Errorf("told %v", one.At)
+	results := testkit.NewAnswers(t)
+	s.Append(&store.Message{Topic: "t/a", Payload: []byte("x")}, results, 0)
+	if one := results.WaitAppended(1)[0]; one.At.Offset != -1 {
+		t.Errorf("the reported position is %v, want offset -1", one.At)
 	}
-	close(go_)
-	testutil.Eventually(t, "it is counted as dropped", func() bool { return s.stats.DroppedQoS0.Load() == 1 })
+	close(release)
+	testutil.Eventually(t, "the message is counted as dropped", func() bool { return s.stats.DroppedQoS0.Load() == 1 })
 }

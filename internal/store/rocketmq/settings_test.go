@@ -13,7 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// sendingNode is a store whose sessions are not in RocketMQ, so that nothing but the test's messages is. It ends with the test.
+// sendingNode opens a store whose sessions are not stored in RocketMQ, so that the broker holds
+// only the test's messages. It is closed when the test ends.
 func sendingNode(t *testing.T, namesrv string, o Options) *Store {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
@@ -35,22 +36,24 @@ func sendingNode(t *testing.T, namesrv string, o Options) *Store {
 	return s
 }
 
-// What settings of a real broker do to messages is what the code and docs/rocketmq.md say: messages in the memory of the broker's process, a SYNC_MASTER that waits for no slave,
-// and a quota of light queues.
+// Three settings of a real broker have the effect that the code and docs/rocketmq.md assume:
+// buffering messages in the broker's own memory, a SYNC_MASTER that waits for no slave, and an LMQ
+// quota.
 func TestSettingsOfARealBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V550, BrokerConf: map[string]string{
 		"brokerRole": "SYNC_MASTER", "enableLmq": "true", "enableMultiDispatch": "true", "enableLmqQuota": "true", "maxLmqConsumeQueueNum": "1",
 		"transientStorePoolEnable": "true", "transientStorePoolSize": "3",
-		"commitIntervalCommitLog": "600000", "commitCommitLogThoroughInterval": "600000", // 200 ms out of the box
+		// The default is 200 ms.
+		"commitIntervalCommitLog": "600000", "commitCommitLogThoroughInterval": "600000",
 	}})
 	s := &testStore{Store: sendingNode(t, c.Namesrv(), Options{RequireSendOK: true, Java: java.Settings{Dispatch: java.Always}})}
-	promises := func(text string) bool {
+	durabilityHas := func(text string) bool {
 		s.cluster.CheckDurability(t.Context())
 		_, now := s.Promise()
 		return strings.Contains(now, text)
 	}
-	if !promises("not always one of a broker (transientStorePoolEnable=true on broker-a)") {
-		t.Error("it is not said that messages are in the memory of the broker's process")
+	if !durabilityHas("not always a broker crash (transientStorePoolEnable=true on broker-a)") {
+		t.Error("the durability does not mention that messages are only in the broker's memory")
 	}
 	a := testkit.NewAnswers(t)
 	s.publish("t/a", "in memory", a, 0)
@@ -59,7 +62,7 @@ func TestSettingsOfARealBroker(t *testing.T) {
 	end := func(topic string, id int32) int64 {
 		n, err := s.client.MaxOffset(t.Context(), q.Broker.Addr(), topic, id)
 		if err != nil {
-			return -1 // the broker is starting
+			return -1 // The broker is still starting.
 		}
 		return n
 	}
@@ -71,21 +74,21 @@ func TestSettingsOfARealBroker(t *testing.T) {
 	if err := b.Start(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the promise follows the settings", func() bool {
-		return promises("not a power loss (flushDiskType=ASYNC_FLUSH on broker-a); no slave is waited for with inSyncReplicas=1 (broker-a)")
+	testutil.Eventually(t, "the durability reflects the new settings", func() bool {
+		return durabilityHas("not a power loss (flushDiskType=ASYNC_FLUSH on broker-a); the master does not wait for a slave with inSyncReplicas=1 (broker-a)")
 	})
 	if n := end(q.Name.Topic, q.Name.ID); n != 0 {
-		t.Errorf("the queue ends at %d: the message that was acknowledged before the kill is there", n)
+		t.Errorf("the queue ends at %d, so the message acknowledged before the kill survived", n)
 	}
 
 	s.publish("t/a", "x", a, 1)
-	a.WaitAppended(2) // with SEND_OK, though there is no slave
-	testutil.Eventually(t, "the broker has a light queue", func() bool { return end("%LMQ%t%a%", 0) == 1 })
+	a.WaitAppended(2) // The broker responds with SEND_OK although there is no slave.
+	testutil.Eventually(t, "the broker has an LMQ", func() bool { return end("%LMQ%t%a%", 0) == 1 })
 	s.publish("t/b", "x", a, 2)
 	s.publish("t/a", "x", a, 3)
 	a.WaitAppended(4)
-	testutil.Eventually(t, "the light queue that is there gets its message", func() bool { return end("%LMQ%t%a%", 0) == 2 })
+	testutil.Eventually(t, "the existing LMQ gets its message", func() bool { return end("%LMQ%t%a%", 0) == 2 })
 	if n, left := end("%LMQ%t%b%", 0), s.stats.LMQLeftOut.Load(); n != 0 || left != 1 {
-		t.Errorf("%d messages in a light queue above the quota, %d left out", n, left)
+		t.Errorf("%d messages in an LMQ beyond the quota, %d omitted", n, left)
 	}
 }

@@ -16,18 +16,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// BenchmarkStart is a fresh node in front of a real RocketMQ until it is ready, and one that has its view.
-// Each session connects, subscribes to a filter and ends its connection. Ten times as many messages are beats.
+// BenchmarkStart measures how long a node on a real RocketMQ takes to become ready, both without
+// and with an existing view. Each session in the log connects, subscribes to one filter and
+// disconnects. The log also has ten heartbeats per session.
 func BenchmarkStart(b *testing.B) {
 	c := rocketmqtest.Shared(b)
 	sessions := testutil.Scale(b, 2000)
-	p := &place{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
+	p := &fixture{cluster: c, dir: b.TempDir(), clock: storetest.NewClock()}
 	one, err := p.open()
 	if err != nil {
 		b.Fatal(err)
 	}
 	writeSessions(b, one.Store, sessions)
-	writeBeats(b, one, 10*sessions)
+	writeHeartbeats(b, one, 10*sessions)
 	if err := one.Close(); err != nil {
 		b.Fatal(err)
 	}
@@ -37,7 +38,7 @@ func BenchmarkStart(b *testing.B) {
 	b.Run("restart", func(b *testing.B) { startNode(b, &fresh, sessions) })
 }
 
-// writeSessions has so many sessions begin, and end their connection.
+// writeSessions creates the given number of sessions and disconnects them.
 func writeSessions(b *testing.B, s *Store, sessions int) {
 	b.Helper()
 	var all sync.WaitGroup
@@ -52,7 +53,7 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 				return
 			}
 			at := []store.Position{{Queue: 7, Offset: int64(i)}, {Queue: 8, Offset: int64(i)}}
-			done := make(waited, 2)
+			done := make(errChan, 2)
 			s.Change(&store.Change{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: "devices/" + client + "/#", QoS: 1, Start: at}}, done, 0)
 			s.Change(&store.Change{Kind: store.Detach, Client: client, Expiry: 7 * 86400, ExpiresAt: 1 << 50, Cursor: at, SentUpTo: at}, done, 0)
 			for range 2 {
@@ -65,20 +66,21 @@ func writeSessions(b *testing.B, s *Store, sessions int) {
 	all.Wait()
 }
 
-// writeBeats writes what is there of nodes that are long dead: each beat is a message of its own. Here they come in batches of RocketMQ's, which are as many messages.
-func writeBeats(b *testing.B, s *openedStore, beats int) {
+// writeHeartbeats writes heartbeats as if from nodes that died long ago. Each heartbeat is a
+// separate message, although they are sent in RocketMQ batches.
+func writeHeartbeats(b *testing.B, s *openedStore, heartbeats int) {
 	b.Helper()
 	const size = 100
 	names, err := s.registry.LayoutOf(b.Context(), s.opts.Prefix.Sessions())
 	testutil.Must(b, err)
 	room := make(chan struct{}, 16)
-	for i := range beats / size {
+	for i := range heartbeats / size {
 		q := s.cluster.FindQueue(names[i%len(names)].Key())
 		req := remoting.SendRequest{Topic: q.Name.Topic, QueueID: q.Name.ID, Born: time.Now(), Batch: true}
 		for k := range size {
-			beat := append([]byte{1, 1, 0, 0, 0, 0, 0, 0, 0, 7}, byte(k), 1, 0, 0)
+			heartbeat := append([]byte{1, 1, 0, 0, 0, 0, 0, 0, 0, 7}, byte(k), 1, 0, 0)
 			var err error
-			if req.Body, err = message.AppendBatchEntry(req.Body, 0, append([]byte{byte(len(beat))}, beat...), nil); err != nil {
+			if req.Body, err = message.AppendBatchEntry(req.Body, 0, append([]byte{byte(len(heartbeat))}, heartbeat...), nil); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -93,11 +95,11 @@ func writeBeats(b *testing.B, s *openedStore, beats int) {
 	for range cap(room) {
 		room <- struct{}{}
 	}
-	testutil.Eventually(b, "all is read", func() bool { return s.ChangelogStats().Read.Load() >= int64(beats) })
+	testutil.Eventually(b, "all heartbeats are read", func() bool { return s.ChangelogStats().Read.Load() >= int64(heartbeats) })
 }
 
-// startNode opens a store, and closes it.
-func startNode(b *testing.B, p *place, sessions int) {
+// startNode repeatedly opens and closes a store.
+func startNode(b *testing.B, p *fixture, sessions int) {
 	b.Helper()
 	for range b.N {
 		began := time.Now()

@@ -8,13 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// testStore is a store on a farm.
+// testStore is a store on in-memory brokers.
 type testStore struct {
 	*Store
 	changelog *testkit.Changelog
 }
 
-// startStore opens a store on f that ends with the test. What o leaves open is set.
+// startStore opens a store on f that is closed when the test ends. It fills in the required
+// options.
 func startStore(t testing.TB, f *testkit.Farm, o Options) *testStore {
 	t.Helper()
 	s := &testStore{changelog: testkit.OpenChangelog(t)}
@@ -31,25 +32,25 @@ func startStore(t testing.TB, f *testkit.Farm, o Options) *testStore {
 	return s
 }
 
-// publish appends a message of QoS 1.
+// publish appends a QoS 1 message.
 func (s *testStore) publish(topic, payload string, done store.Completion, token uint64) {
 	s.Append(&store.Message{Topic: topic, Payload: []byte(payload), QoS: 1}, done, token)
 }
 
-// publish2 appends message id of a persistent session.
-func (s *testStore) publish2(id uint16, payload string, done store.Completion, token uint64) {
+// publishQoS2 appends a QoS 2 message of a persistent session with the given packet ID.
+func (s *testStore) publishQoS2(id uint16, payload string, done store.Completion, token uint64) {
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte(payload), QoS: 2, Client: "c", PacketID: id}, done, token)
 }
 
-// begin has the changelog know the session.
-func begin(t *testing.T, s *testStore) {
+// beginSession creates the session in the session log.
+func beginSession(t *testing.T, s *testStore) {
 	t.Helper()
 	a := testkit.NewAnswers(t)
 	s.Change(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000}, a, 0)
 	a.WaitAppended(1)
 }
 
-// queue is the queue that a topic's messages go to.
+// queue returns the queue that an MQTT topic's messages go to.
 func (s *testStore) queue(t testing.TB, topic string) *queuelog.Log {
 	t.Helper()
 	q, err := s.registry.FindPlace(topic)

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
-// Stats are the store's counters; they only grow.
+// Stats holds the store's monotonic counters.
 type Stats struct {
 	clusterStats
 	registryStats
@@ -23,7 +23,7 @@ type Stats struct {
 	retainStats
 }
 
-// The counters of the parts.
+// These aliases let Stats embed the counters of each component under a distinct name.
 type (
 	clusterStats  = cluster.Stats
 	registryStats = registry.Stats

@@ -23,21 +23,22 @@ type Store struct {
 	client *remoting.Client
 	log    *throttle.Logger
 	ids    *message.IDs
-	node   string // this start of the process: random, in every message
+	node   string // random ID of this run, stored in every message
 	stats  Stats
 
-	cluster  *cluster.Cluster   // brokers, topics and queues
-	registry *registry.Registry // which topic a first level is, and notes of other nodes
-	producer *produce.Producer  // sends messages
-	consumer *consume.Consumer  // reads messages
-	java     *java.Proxies      // all that is for Java proxies
-	logs     *queuelog.Logs     // reads queues, and knows what their offsets mean
-	losses   losses             // which the log tells of
+	cluster *cluster.Cluster // brokers, topics and queues
+	// Maps first-level topics to RocketMQ topics, and holds the notes that nodes share.
+	registry *registry.Registry
+	producer *produce.Producer // sends messages
+	consumer *consume.Consumer // reads messages
+	java     *java.Proxies     // coexistence with Java proxies
+	logs     *queuelog.Logs    // reads queues and maps their offsets
+	losses   losses            // data losses that have been logged
 
-	*sessions.Keeper // keeps the sessions, and sends what needs one
-	*retain.Messages // the retained messages; nil: none are kept
+	*sessions.Keeper // stores the sessions and sends the messages that depend on one
+	*retain.Messages // the retained messages; nil if they are disabled
 
-	ctx    context.Context // ends with Close
+	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 
 	closing sync.Once

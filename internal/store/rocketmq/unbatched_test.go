@@ -14,26 +14,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// One by one, and of each topic one at a time: none overtakes. All are in one queue, since the broker does not say that it keeps its entries.
-func TestOneByOneInOrder(t *testing.T) {
+// When messages are sent individually, only one per topic is in flight, so none is reordered. All
+// go to one queue, because the broker's version is unknown and it may lose LMQ entries.
+func TestUnbatchedKeepsOrder(t *testing.T) {
 	const publishers, each = 16, 100
 	f := testkit.StartFarm(t, 1, "t")
 	var mu sync.Mutex
-	under := map[string]int{}
+	inFlight := map[string]int{}
 	f.Brokers[0].Plan = func(_ int, batch []testkit.Sent) testkit.Reply {
 		mu.Lock()
 		if len(batch) != 1 {
 			t.Errorf("%d messages in one request", len(batch))
 		}
-		under[batch[0].Topic]++
-		if under[batch[0].Topic] > 1 {
-			t.Errorf("two messages of %s are under way", batch[0].Topic)
+		inFlight[batch[0].Topic]++
+		if inFlight[batch[0].Topic] > 1 {
+			t.Errorf("two messages of %s are in flight", batch[0].Topic)
 		}
 		mu.Unlock()
 		runtime.Gosched()
 		mu.Lock()
 		defer mu.Unlock()
-		under[batch[0].Topic]--
+		inFlight[batch[0].Topic]--
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
@@ -50,12 +51,13 @@ func TestOneByOneInOrder(t *testing.T) {
 	a.WaitAppended(publishers * each)
 	checkLog(t, f.Brokers[0])
 	if keys := slices.Collect(maps.Keys(f.Brokers[0].Log)); len(keys) != 1 {
-		t.Errorf("a broker that may lose entries of light queues has messages in %v", keys)
+		t.Errorf("a broker that may lose LMQ entries has messages in %v", keys)
 	}
 }
 
-// One by one too, a message that a broker refuses for good is refused alone, and those of its topic behind it go on.
-func TestOneByOneABadMessageIsRefusedAlone(t *testing.T) {
+// When messages are sent individually, a permanently rejected message fails on its own, and later
+// messages with the same topic are still sent.
+func TestUnbatchedBadMessageFailsAlone(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	f.Brokers[0].Plan = func(_ int, batch []testkit.Sent) testkit.Reply {
 		if batch[0].Payload == "bad" {
@@ -70,7 +72,7 @@ func TestOneByOneABadMessageIsRefusedAlone(t *testing.T) {
 	}
 	for i, one := range a.Wait(5) {
 		if one.Token != uint64(i) || (one.Err != nil) != (i%2 == 1) || one.Err != nil && !errors.Is(one.Err, store.ErrTooLarge) {
-			t.Errorf("answer %d: append %d, %v", i, one.Token, one.Err)
+			t.Errorf("result %d: append %d, %v", i, one.Token, one.Err)
 		}
 	}
 	if got := testkit.Payloads(f.Brokers[0].Appended()); got != "0 2 4" {
@@ -78,8 +80,8 @@ func TestOneByOneABadMessageIsRefusedAlone(t *testing.T) {
 	}
 }
 
-// One by one too, what a queue does not take goes to another broker, in order.
-func TestOneByOneToAnotherBroker(t *testing.T) {
+// When messages are sent individually, those that a queue rejects move to another broker in order.
+func TestUnbatchedMovesToAnotherBroker(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
 	q := s.queue(t, "t/a")
@@ -99,6 +101,6 @@ func TestOneByOneToAnotherBroker(t *testing.T) {
 	}
 	testkit.InOrder(t, a.WaitAppended(5))
 	if got := testkit.Payloads(to.Appended()); got != "0 1 2 3 4" || len(from.Appended()) != 0 {
-		t.Errorf("appended %s, and %s", got, testkit.Payloads(from.Appended()))
+		t.Errorf("the new broker has %s, and the old one has %s", got, testkit.Payloads(from.Appended()))
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"fmt"
 )
 
-// CheckAccess asks the brokers about topics that this node cannot do without. It returns an error only if all brokers
-// that answer refuse all topics. Then the access key is wrong or has no rights, and a node that is not ready is better
-// than one that refuses every client.
+// CheckAccess verifies that the account can use the topics that this node requires. It returns an
+// error only if every broker denies access to every topic. In that case the access key is wrong or
+// has no permissions, and it is better for the node to stay unready than to reject every client.
 func (c *Cluster) CheckAccess(ctx context.Context, topics []string) error {
 	var refused error
 	for _, b := range c.Masters() {
@@ -18,7 +18,7 @@ func (c *Cluster) CheckAccess(ctx context.Context, topics []string) error {
 			if err == nil || !IsForbidden(err) {
 				return nil
 			}
-			refused = fmt.Errorf("broker %s refuses us: check rocketmqAccessKey and rocketmqSecretKey, and that the account may send to and read %s: %w", b.Name, topic, err)
+			refused = fmt.Errorf("broker %s denied access: check rocketmqAccessKey and rocketmqSecretKey, and that the account may publish to and read from %s: %w", b.Name, topic, err)
 		}
 	}
 	return refused

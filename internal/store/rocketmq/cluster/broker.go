@@ -8,31 +8,33 @@ import (
 )
 
 const (
-	probeEvery   = time.Second     // between looks at failed brokers
-	probePatient = 2 * time.Second // for a failed broker's answer
-	longestHold  = time.Minute     // before a broker that fails again and again is asked
+	probeInterval   = time.Second     // interval between probes of failed brokers
+	probeTimeout    = 2 * time.Second // timeout of one probe
+	maxProbeBackoff = time.Minute     // longest delay before probing a broker that keeps failing
 )
 
-// Broker is the master that RocketMQ has under one broker name. Slaves are asked nothing. A Broker is made when a route
-// or the list of brokers first has its name, and then kept. Any goroutine may call its methods.
+// Broker represents the master that is registered in RocketMQ under one broker name. Slaves receive
+// no requests. A Broker is created when its name first appears in a route or in the broker list,
+// and is never removed. Its methods are safe for concurrent use.
 type Broker struct {
-	Name   string
-	Number int                    // of the broker in this process, from 0 on; see Table
-	LogID  uint64                 // hash of Name, see store.Order
-	master atomic.Pointer[string] // host:port; nil: none was ever named
-	Listed atomic.Bool            // the last list of all brokers has its master
-	once   atomic.Bool            // some list of all brokers had its master
-	away   atomic.Bool            // see HasFailed
-	cut    atomic.Bool            // see IsSilent
-	sample atomic.Pointer[Queue]  // a queue to ask the broker about; nil: it has none
+	Name         string
+	Number       int                    // index of the broker in this process, from 0; see Table
+	LogID        uint64                 // hash of Name; see store.Order
+	master       atomic.Pointer[string] // host:port of the master; nil until a master is known
+	Listed       atomic.Bool            // whether the latest broker list includes its master
+	everListed   atomic.Bool            // whether any broker list has included its master
+	failed       atomic.Bool            // see HasFailed
+	unresponsive atomic.Bool            // see IsUnresponsive
+	probeQueue   atomic.Pointer[Queue]  // queue that probes query; nil if the broker has none
 
-	mu   sync.Mutex
-	hold time.Duration // for how long it is not asked, this time
-	due  time.Time     // when it is asked next
-	back time.Time     // when it answered again; zero: never
+	mu           sync.Mutex
+	probeBackoff time.Duration // current delay before the failed broker is probed
+	nextProbe    time.Time     // time of the next probe
+	recoveredAt  time.Time     // time of the last recovery; zero if there was none
 }
 
-// Addr returns the master's address, as the newest route with a master has it; "": there was none yet.
+// Addr returns the master's address from the latest route that had a master, or "" if there has
+// been no such route.
 func (b *Broker) Addr() string {
 	if p := b.master.Load(); p != nil {
 		return *p
@@ -40,73 +42,76 @@ func (b *Broker) Addr() string {
 	return ""
 }
 
-// setMaster notes the master's address. Another master may have another copy of the log, so readers that wait at the
-// old one are sent there.
+// setMaster records the master's address. If the address changed, it ends the long polls at the old
+// address so that readers switch to the new master, whose replica of the log may differ.
 func (c *Cluster) setMaster(b *Broker, addr string) {
 	if old := b.Addr(); addr != old {
 		b.master.Store(&addr)
 		if old != "" {
-			c.Log.Info("a broker has another address", "broker", b.Name, "address", addr, "before", old)
+			c.Log.Info("broker address changed", "broker", b.Name, "address", addr, "before", old)
 			c.Tasks.Go(func() { c.Client.EndPulls(old) })
 		}
 	}
 }
 
-// HasFailed reports whether sends to the broker were given up, and it has not answered since.
-func (b *Broker) HasFailed() bool { return b.away.Load() }
+// HasFailed reports whether the producer gave up on the broker and no probe has succeeded since.
+func (b *Broker) HasFailed() bool { return b.failed.Load() }
 
-// IsSilent reports whether the broker left a request unanswered, and its master was not looked for since.
-func (b *Broker) IsSilent() bool { return b.cut.Load() }
+// IsUnresponsive reports whether a request to the broker got no response since the last time that
+// the node looked for new masters.
+func (b *Broker) IsSilent() bool { return b.unresponsive.Load() }
 
-// MarkFailed notes that a broker took no message for QueueFailover. Until it answers again, its topics use queues of
-// other brokers, if they have any. The caller holds no lock.
+// MarkFailed records that a broker accepted no messages for QueueFailover. Until the broker
+// responds again, its topics use their queues on other brokers, if they have any. The caller must
+// not hold a lock.
 func (c *Cluster) MarkFailed(b *Broker) {
-	if b.away.Swap(true) {
+	if b.failed.Swap(true) {
 		return
 	}
 	c.stats.BrokersFailed.Add(1)
 	b.setFailed(time.Now(), c.opts.QueueFailover)
-	c.Log.Warn("a broker takes no messages: they go to other brokers, if there are any", "broker", b.Name, "address", b.Addr(),
-		"hint", "check that it runs, has disk space left, and can be reached")
+	c.Log.Warn("broker is not accepting messages; failing over to other brokers, if any", "broker", b.Name, "address", b.Addr(),
+		"hint", "check that it is running, has free disk space and is reachable")
 	c.updateWritable(true)
 }
 
-// setFailed decides when the broker is asked again. A broker with a full disk answers, and still takes no messages. So
-// one that fails again soon is left alone for longer each time; else its topics would move to and fro.
+// setFailed schedules the next probe. A broker with a full disk responds to probes but still
+// rejects messages, so the delay grows each time a broker fails again soon after recovering.
+// Otherwise its topics would flap between brokers.
 func (b *Broker) setFailed(now time.Time, failover time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.back.IsZero() || now.Sub(b.back) > 6*failover+b.hold:
-		b.hold = probeEvery
+	case b.recoveredAt.IsZero() || now.Sub(b.recoveredAt) > 6*failover+b.probeBackoff:
+		b.probeBackoff = probeInterval
 	default:
-		b.hold = min(4*b.hold, longestHold)
+		b.probeBackoff = min(4*b.probeBackoff, maxProbeBackoff)
 	}
-	b.due = now.Add(b.hold)
+	b.nextProbe = now.Add(b.probeBackoff)
 }
 
-func (b *Broker) isDue(now time.Time) bool {
+func (b *Broker) isProbeDue(now time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return !now.Before(b.due)
+	return !now.Before(b.nextProbe)
 }
 
-func (b *Broker) setAnswering(now time.Time) {
+func (b *Broker) setRecovered(now time.Time) {
 	b.mu.Lock()
-	b.back = now
+	b.recoveredAt = now
 	b.mu.Unlock()
-	b.away.Store(false)
+	b.failed.Store(false)
 }
 
-// watchBrokers asks failed brokers, and updates the topics that brokers have left, once a second until the store
-// closes.
+// watchBrokers probes failed brokers and updates the writable queues of topics that have lost a
+// broker. It runs once per second until the store closes.
 func (c *Cluster) watchBrokers() {
-	tick := time.NewTicker(probeEvery)
+	tick := time.NewTicker(probeInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			c.seekMasters()
+			c.refreshMasters()
 			c.probeFailed(time.Now())
 			c.updateWritable(false)
 		case <-c.Context.Done():
@@ -115,38 +120,39 @@ func (c *Cluster) watchBrokers() {
 	}
 }
 
-// probeFailed asks all failed brokers that are due, side by side.
+// probeFailed probes, in parallel, all failed brokers whose backoff has elapsed.
 func (c *Cluster) probeFailed(now time.Time) {
-	var due []*Broker
+	var toProbe []*Broker
 	for _, b := range c.allBrokers() {
-		if b.HasFailed() && b.isDue(now) {
-			due = append(due, b)
+		if b.HasFailed() && b.isProbeDue(now) {
+			toProbe = append(toProbe, b)
 		}
 	}
-	SideBySide(due, func(b *Broker) {
-		q := b.sample.Load()
+	SideBySide(toProbe, func(b *Broker) {
+		q := b.probeQueue.Load()
 		if q == nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(c.Context, probePatient)
+		ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
 		defer cancel()
 		if _, err := c.Client.MaxOffset(ctx, b.Addr(), q.Name.Topic, q.Name.ID); err != nil {
 			return
 		}
-		b.setAnswering(time.Now())
-		c.Log.Info("the broker answers again: publishes go to it", "broker", b.Name, "address", b.Addr())
+		b.setRecovered(time.Now())
+		c.Log.Info("broker recovered; publishing to it again", "broker", b.Name, "address", b.Addr())
 		c.updateWritable(true)
 	})
 }
 
-// SideBySide calls f for each element of list, several at a time, and returns when all calls have ended.
+// ForEachParallel calls f for each element of list with bounded concurrency, and waits for all
+// calls to return.
 func SideBySide[T any](list []T, f func(T)) {
-	const atOnce = 8
+	const concurrency = 8
 	var (
 		next atomic.Int64
 		wg   sync.WaitGroup
 	)
-	for range min(atOnce, len(list)) {
+	for range min(concurrency, len(list)) {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(list)); i = next.Add(1) - 1 {
 				f(list[i])

@@ -13,38 +13,41 @@ import (
 )
 
 const (
-	checkEvery   = 3 * time.Second
-	checkPatient = 3 * time.Second  // for one answer
-	clockEvery   = 10 * time.Minute // between two looks at a broker's clock; the answer is dear, see remoting.Client.BrokerRuntime
-	clockAgain   = time.Minute      // until a look that failed is made again
-	clockMost    = time.Minute      // that clocks may differ
-	typeEvery    = time.Minute      // between two looks at the type of a topic
-	typesAtOnce  = 32               // topics in one round
+	checkInterval = 3 * time.Second
+	checkTimeout  = 3 * time.Second // timeout of one request
+	// Interval between clock checks, which are expensive; see remoting.Client.BrokerRuntime.
+	clockCheckInterval = 10 * time.Minute
+	clockRetryInterval = time.Minute // delay before a failed clock check is retried
+	maxClockSkew       = time.Minute // clock difference that is reported as a problem
+	typeCheckInterval  = time.Minute // interval between checks of one topic's message type
+	maxTypeChecks      = 32          // number of topics whose type is checked in one round
 )
 
-// checker looks for troubles that RocketMQ's answers to others do not show. It runs from before the store is open until
-// it closes, on one goroutine; it looks at brokers side by side.
+// checker detects problems that do not show up in RocketMQ's responses to ordinary requests. It
+// runs on one goroutine from before the store is open until it closes, and checks the brokers in
+// parallel.
 type checker struct {
 	cluster *Cluster
 	health  map[*Broker]*health
-	checked map[string]time.Time // when each topic's type was looked at
+	checked map[string]time.Time // when each topic's message type was last checked
 }
 
-// health is what the checker knows of a broker.
+// health is the checker's state for one broker.
 type health struct {
-	addr     string // where the broker is asked
-	answered bool   // the broker has answered at this address
-	silent   int    // questions in a row without an answer
-	typed    bool   // topics have types there: the broker is of 5.x
+	addr          string // address at which the broker is checked
+	answered      bool   // whether the broker has ever responded at this address
+	failures      int    // number of consecutive failed checks
+	hasTopicTypes bool   // whether the broker is 5.x, where topics have a message type
 
-	clockAsked time.Time   // when the broker was asked for its clock last
-	clockKnown atomic.Bool // and that it has answered
+	clockAsked time.Time   // when the broker's clock was last requested
+	clockKnown atomic.Bool // whether that clock request succeeded
 }
 
-// WatchTroubles looks for troubles that RocketMQ's answers do not show, until the store closes.
+// WatchProblems periodically checks for problems that RocketMQ's ordinary responses do not reveal,
+// until the store closes.
 func (c *Cluster) WatchTroubles() {
 	k := checker{cluster: c, health: map[*Broker]*health{}, checked: map[string]time.Time{}}
-	for wait := 250 * time.Millisecond; c.Context.Err() == nil; wait = min(2*wait, checkEvery) {
+	for wait := 250 * time.Millisecond; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
 		masters := c.Masters()
 		addrs := map[string]bool{}
 		for _, b := range masters {
@@ -55,62 +58,64 @@ func (c *Cluster) WatchTroubles() {
 			}
 		}
 		SideBySide(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
-		k.lookAtTypes()
+		k.checkTopicTypes()
 		c.opts.Troubles.resolveOld(addrs)
 		Pause(c.Context, wait)
 	}
 }
 
-// checkBroker asks whether a broker answers, and sometimes for its clock. A broker that never answered at its address is away
-// at once, another one after two questions without an answer.
+// checkBroker checks that a broker responds, and occasionally checks its clock. A broker that has
+// never responded at its address is reported as unreachable at once; any other broker is reported
+// after two failed checks.
 func (c *checker) checkBroker(b *Broker, h *health) {
 	t := c.cluster.opts.Troubles
-	ctx, cancel := context.WithTimeout(c.cluster.Context, checkPatient)
+	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
 	defer cancel()
 	version, err := c.cluster.Client.BrokerVersion(ctx, h.addr, c.cluster.opts.ProbeTopic)
 	switch {
 	case c.cluster.Context.Err() != nil:
 		return
 	case err != nil:
-		if h.silent++; h.silent > 1 || !h.answered {
-			t.report(brokerAway, h.addr, adviceOn(err), "broker", b.Name, "address", h.addr, "err", err)
+		if h.failures++; h.failures > 1 || !h.answered {
+			t.report(brokerUnreachable, h.addr, hintFor(err), "broker", b.Name, "address", h.addr, "err", err)
 		}
 		return
 	}
-	if h.silent > 0 { // it may have started anew, with another clock
+	if h.failures > 0 { // The broker may have restarted with a different clock.
 		h.clockAsked = time.Time{}
 	}
-	h.answered, h.silent = true, 0
-	h.typed = !strings.HasPrefix(version, "V4")
-	t.resolve(brokerAway, h.addr)
-	if passed := time.Since(h.clockAsked); passed >= clockEvery || passed >= clockAgain && !h.clockKnown.Load() {
+	h.answered, h.failures = true, 0
+	h.hasTopicTypes = !strings.HasPrefix(version, "V4")
+	t.resolve(brokerUnreachable, h.addr)
+	if passed := time.Since(h.clockAsked); passed >= clockCheckInterval || passed >= clockRetryInterval && !h.clockKnown.Load() {
 		h.clockAsked = time.Now()
 		h.clockKnown.Store(false)
-		c.cluster.Tasks.Go(func() { c.lookAtClock(b, h) })
+		c.cluster.Tasks.Go(func() { c.checkClock(b, h) })
 	}
 }
 
-// lookAtClock compares a broker's clock with this node's.
-func (c *checker) lookAtClock(b *Broker, h *health) {
+// checkClock compares a broker's clock with this node's clock.
+func (c *checker) checkClock(b *Broker, h *health) {
 	state, err := c.cluster.Client.BrokerRuntime(c.cluster.Context, h.addr)
 	if err != nil {
-		return // it may lack a right, or be busy
+		return // The account may lack permission, or the broker may be busy.
 	}
 	h.clockKnown.Store(true)
-	there, err := clockOf(state)
+	found, err := clockOf(state)
 	if err != nil {
-		return // this version has another format
+		return // This broker version uses a different format.
 	}
 	t := c.cluster.opts.Troubles
-	if ahead := there.Sub(c.cluster.opts.Clock()); ahead.Abs() >= clockMost {
-		t.report(clockAway, h.addr, "", "broker", b.Name, "address", h.addr, "ahead", ahead.Round(time.Minute))
+	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
+		t.report(clockSkewed, h.addr, "", "broker", b.Name, "address", h.addr, "ahead", ahead.Round(time.Minute))
 	} else {
-		t.resolve(clockAway, h.addr)
+		t.resolve(clockSkewed, h.addr)
 	}
 }
 
-// clockOf returns the time of a broker's clock, to the second. The broker tells when its store began, and how long ago
-// that is, as in "[ 1,234 days, 5 hours, 6 minutes, 7 seconds ]" (StoreStatsService.getRuntimeInfo).
+// clockOf returns a broker's current time, accurate to one second. The broker reports the start
+// time of its store and its uptime, the latter in the form "[ 1,234 days, 5 hours, 6 minutes, 7
+// seconds ]" (StoreStatsService.getRuntimeInfo).
 func clockOf(state map[string]string) (time.Time, error) {
 	boot, err := strconv.ParseInt(state["bootTimestamp"], 10, 64)
 	if err != nil {
@@ -118,7 +123,7 @@ func clockOf(state map[string]string) (time.Time, error) {
 	}
 	words := strings.Fields(state["runtime"])
 	if len(words) != 10 {
-		return time.Time{}, fmt.Errorf("runtime %q has another form", state["runtime"])
+		return time.Time{}, fmt.Errorf("runtime %q has an unexpected format", state["runtime"])
 	}
 	up := time.Duration(0)
 	for i, unit := range []time.Duration{24 * time.Hour, time.Hour, time.Minute, time.Second} {
@@ -131,18 +136,19 @@ func clockOf(state map[string]string) (time.Time, error) {
 	return time.UnixMilli(boot).Add(up), nil
 }
 
-// lookAtTypes looks at the types of some topics that are due.
-func (c *checker) lookAtTypes() {
-	now, left := time.Now(), typesAtOnce
+// checkTopicTypes checks the message type of a limited number of topics that have not been checked
+// recently.
+func (c *checker) checkTopicTypes() {
+	now, left := time.Now(), maxTypeChecks
 	for _, topic := range c.cluster.opts.ClientTopics() {
 		if left == 0 || c.cluster.Context.Err() != nil {
 			return
 		}
-		if now.Sub(c.checked[topic]) < typeEvery {
+		if now.Sub(c.checked[topic]) < typeCheckInterval {
 			continue
 		}
 		if r := c.cluster.KnownTopic(topic); r != nil && r.IsPresent() {
-			if c.lookAtType(topic, r.Queues()[0].Broker) {
+			if c.checkTopicType(topic, r.Queues()[0].Broker) {
 				c.checked[topic] = now
 			}
 			left--
@@ -150,14 +156,15 @@ func (c *checker) lookAtTypes() {
 	}
 }
 
-// lookAtType reports whether the broker could tell the topic's type.
-func (c *checker) lookAtType(topic string, b *Broker) bool {
-	if h := c.health[b]; h == nil || !h.answered || h.silent > 0 {
+// checkTopicType checks that a topic accepts normal messages. It reports whether the check could be
+// completed.
+func (c *checker) checkTopicType(topic string, b *Broker) bool {
+	if h := c.health[b]; h == nil || !h.answered || h.failures > 0 {
 		return false
-	} else if !h.typed {
+	} else if !h.hasTopicTypes {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(c.cluster.Context, checkPatient)
+	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
 	defer cancel()
 	conf, err := c.cluster.Client.TopicConfig(ctx, b.Addr(), topic)
 	switch {
@@ -171,14 +178,15 @@ func (c *checker) lookAtType(topic string, b *Broker) bool {
 	return true
 }
 
-// noteNameServers notes whether name servers answer, and whether they know brokers.
+// noteNameServers reports or resolves the problems that no name server responds and that no broker
+// is registered.
 func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 	const where = "name servers"
 	if err != nil && (errors.Is(err, context.Canceled) || c.Context.Err() != nil) {
-		return // this says nothing about them
+		return // A canceled request says nothing about the name servers.
 	}
 	if err != nil && IsUnreachable(err) {
-		c.opts.Troubles.report(noNamesrv, where, adviceOn(err), "err", err)
+		c.opts.Troubles.report(noNamesrv, where, hintFor(err), "err", err)
 		return
 	}
 	c.opts.Troubles.resolve(noNamesrv, where)

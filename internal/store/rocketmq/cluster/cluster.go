@@ -11,68 +11,86 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Cluster is the brokers of a RocketMQ, with their topics and queues, as far as this process has seen them. It keeps
-// all that exists, or did once, so its size is that of the RocketMQ cluster.
+// Cluster tracks the brokers, topics and queues of a RocketMQ cluster that this process has seen.
+// It never forgets any that existed, so its size is proportional to that of the RocketMQ cluster.
 type Cluster struct {
 	opts    Options
 	Client  *remoting.Client
 	Log     *throttle.Logger
 	stats   *Stats
-	Context context.Context // ends when the store closes
-	Tasks   Tasks           // the goroutines of the store
+	Context context.Context // canceled when the store closes
+	Tasks   Tasks           // all goroutines of the store
 
-	lost        atomic.Bool                         // the last round of refreshRoutes failed, and the log says so
-	blind       atomic.Bool                         // access control forbids to list the brokers, and the log says so
-	oddClusters atomic.Bool                         // the log has what noteClusters found
-	made        atomic.Int32                        // queues that were made
-	names       atomic.Pointer[map[string]struct{}] // of brokers and clusters; nil: not yet known. Replaced as a whole
-	durability  atomic.Pointer[durability]          // what acknowledged messages survive
-	retention   map[string]time.Duration            // by broker; only CheckDurability uses it
-	keeping     map[string]keeping                  // how each broker keeps messages, by name, as it answered last; for the goroutine of CheckDurability
-	restoring   sync.Map                            // keys are missing: topics that RestoreIfMissing works on
+	// The last route refresh failed, and this has been logged.
+	refreshFailed atomic.Bool
+	// Access control denies listing the brokers, and this has been logged.
+	listDenied     atomic.Bool
+	warnedClusters atomic.Bool  // noteClusters has logged its warning
+	queueCount     atomic.Int32 // number of queues created so far
+	// Broker and cluster names; nil until known; copy-on-write.
+	reservedNames atomic.Pointer[map[string]struct{}]
+	durability    atomic.Pointer[durability] // which failures acknowledged messages survive
+	// Message retention by broker name; used only by CheckDurability.
+	retention map[string]time.Duration
+	// Last known durability settings by broker name; used only by CheckDurability.
+	brokerDurability map[string]brokerDurability
+	// Set of missingTopic keys that RestoreIfMissing is working on.
+	restoring sync.Map
 
-	mu       sync.RWMutex // after Topic.mu
+	mu       sync.RWMutex // in the lock order, mu comes after Topic.mu
 	brokers  map[string]*Broker
 	queues   map[store.Queue]*Queue
-	existing map[string]*Topic          // topics that have queues
-	absent   map[string]*Topic          // topics without queues, while somebody waits for them or uses them
-	lacking  map[string]map[string]bool // by topic: brokers that are to get a topic which this process created
+	existing map[string]*Topic // topics that have queues
+	absent   map[string]*Topic // topics without queues that are in use or awaited
+	// For each topic that this process created, the brokers that still lack it.
+	lacking map[string]map[string]bool
 }
 
-// Options configure a Cluster. All fields are demanded.
+// Options configures a Cluster. All fields are required.
 type Options struct {
 	Client   *remoting.Client
 	Log      *throttle.Logger
-	Context  context.Context // ends when the store closes
+	Context  context.Context // canceled when the store closes
 	Stats    *Stats
 	Troubles *Troubles
 	Clock    func() time.Time
 
-	Name          string        // of the RocketMQ cluster whose brokers are used; "": all that the name servers know
-	DefaultTopic  string        // has the messages of first levels without a topic of their own
-	ProbeTopic    string        // brokers are asked about it, to see whether they answer
-	QueueFailover time.Duration // as Options of the store has it
-	RouteInterval time.Duration // between looks at the routes of topics in use
-	SessionExpiry time.Duration // the longest that a session outlives its connection; negative: for ever
-	RequireSendOK bool          // see rocketmq.Options
+	// Name is the RocketMQ cluster to use. If it is empty, all registered brokers are used.
+	Name string
+	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
+	DefaultTopic string
+	// ProbeTopic is the topic that health checks query to see whether a broker responds.
+	ProbeTopic    string
+	QueueFailover time.Duration // see rocketmq.Options
+	// RouteInterval is the interval between route refreshes for topics in use.
+	RouteInterval time.Duration
+	// SessionExpiry is the maximum session expiry interval. Negative means no limit.
+	SessionExpiry time.Duration
+	RequireSendOK bool // see rocketmq.Options
 
-	QueuesOf      func(topic string) int32        // how many queues a topic that we create gets on each broker
-	ClientTopics  func() []string                 // topics that have clients' messages
-	RouteChanged  func(topic string)              // a topic has new queues, or exists again. The caller holds no lock
-	NamesReserved func(names map[string]struct{}) // brokers and clusters have these names, so clients' topics cannot
-	BeforeWait    func()                          // may be nil
-	Refreshed     func()                          // all routes were looked at
+	// QueuesOf returns the number of queues per broker for a topic that this node creates.
+	QueuesOf func(topic string) int32
+	// ClientTopics returns the RocketMQ topics that store client messages.
+	ClientTopics func() []string
+	// RouteChanged is called, with no lock held, when a topic gains queues or exists again.
+	RouteChanged func(topic string)
+	// NamesReserved receives the broker and cluster names, which client topics must not use.
+	NamesReserved func(names map[string]struct{})
+	// BeforeWait is called before a publish blocks. It may be nil.
+	BeforeWait func()
+	// Refreshed is called after each refresh of all routes.
+	Refreshed func()
 }
 
-// Stats are the counters of a Cluster; they only grow.
+// Stats holds the monotonic counters of a Cluster.
 type Stats struct {
-	RouteErrors   atomic.Int64 // questions to name servers that were not answered
-	BrokersFailed atomic.Int64 // times that a broker was given up
-	TopicsCreated atomic.Int64 // on one broker each
-	Forgotten     atomic.Int64 // topics that were given up, because too many do not exist
+	RouteErrors   atomic.Int64 // failed requests to name servers
+	BrokersFailed atomic.Int64 // times that a broker was marked as failed
+	TopicsCreated atomic.Int64 // topics created, counted once per broker
+	Forgotten     atomic.Int64 // nonexistent topics that were evicted because too many were awaited
 }
 
-// New returns a Cluster that knows nothing yet.
+// New returns an empty Cluster.
 func New(o Options) *Cluster {
 	return &Cluster{
 		opts: o, Client: o.Client, Log: o.Log, stats: o.Stats, Context: o.Context,
@@ -81,30 +99,32 @@ func New(o Options) *Cluster {
 	}
 }
 
-// BeforeWait is called before a publish blocks, because its goroutine may be an event loop.
+// BeforeWait must be called before a publish blocks, because the publishing goroutine may be
+// running an event loop.
 func (c *Cluster) BeforeWait() {
 	if c.opts.BeforeWait != nil {
 		c.opts.BeforeWait()
 	}
 }
 
-// Learn asks the name servers for the brokers.
+// DiscoverBrokers fetches the broker list from the name servers, with a timeout.
 func (c *Cluster) Learn(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, LookTimeout)
 	defer cancel()
 	return c.FetchBrokers(ctx)
 }
 
-// KeepUpdated looks at all routes regularly, and asks failed brokers, until the store closes.
+// KeepUpdated starts the goroutines that refresh all routes and probe failed brokers until the
+// store closes.
 func (c *Cluster) KeepUpdated() {
 	c.Tasks.Go(c.refreshRoutes)
 	c.Tasks.Go(c.watchBrokers)
 }
 
-// AskTimeout limits a question to RocketMQ that a client waits for.
+// QueryTimeout is the timeout of a RocketMQ request that a client is waiting for.
 const AskTimeout = 5 * time.Second
 
-// AskContext returns the context of a question to RocketMQ that a client waits for.
+// QueryContext returns the context for a RocketMQ request that a client is waiting for.
 func (c *Cluster) AskContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.Context, AskTimeout)
 }

@@ -8,10 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Several clusters can be registered at one name server. A route then names the brokers of all clusters that have the
-// topic, and Java clients use all of them. With Options.Name, this process uses the brokers of one cluster only.
+// Several RocketMQ clusters can register with the same name server. A route then lists the brokers
+// of every cluster that has the topic, and Java clients use all of them. If Options.Name is set,
+// this process uses only the brokers of that cluster.
 
-// ownBrokers returns the brokers of a list that are used.
+// ownBrokers filters a broker list down to the configured cluster.
 func (c *Cluster) ownBrokers(all map[string]remoting.Broker) map[string]remoting.Broker {
 	if c.opts.Name == "" {
 		return all
@@ -21,7 +22,8 @@ func (c *Cluster) ownBrokers(all map[string]remoting.Broker) map[string]remoting
 	return own
 }
 
-// ownRoute returns the part of a topic's route that is used. The error is remoting.ErrTopicNotExist if there is none.
+// ownRoute filters a topic's route down to the configured cluster. It returns
+// remoting.ErrTopicNotExist if that cluster has no queues for the topic.
 func (c *Cluster) ownRoute(topic string, r remoting.Route) (remoting.Route, error) {
 	if c.opts.Name == "" {
 		return r, nil
@@ -38,17 +40,18 @@ func (c *Cluster) ownRoute(topic string, r remoting.Route) (remoting.Route, erro
 	return own, nil
 }
 
-// noteClusters warns if there are several clusters and none was chosen, or if the chosen one is missing.
+// noteClusters warns if there are several clusters and none is configured, or if the configured
+// cluster is not registered.
 func (c *Cluster) noteClusters(clusters map[string][]string) {
 	names := slices.Sorted(maps.Keys(clusters))
-	there := slices.Contains(names, c.opts.Name)
-	odd := len(names) > 1 && c.opts.Name == "" || len(names) > 0 && c.opts.Name != "" && !there
-	if c.oddClusters.Swap(odd) || !odd {
+	found := slices.Contains(names, c.opts.Name)
+	suspicious := len(names) > 1 && c.opts.Name == "" || len(names) > 0 && c.opts.Name != "" && !found
+	if c.warnedClusters.Swap(suspicious) || !suspicious {
 		return
 	}
 	if c.opts.Name != "" {
-		c.Log.Warn("the name servers do not know rocketmqCluster", "rocketmqCluster", c.opts.Name, "clusters", names, "hint", "start its brokers, or correct the name")
+		c.Log.Warn("rocketmqCluster is not registered with the name servers", "rocketmqCluster", c.opts.Name, "clusters", names, "hint", "start its brokers, or correct the name")
 		return
 	}
-	c.Log.Warn("several RocketMQ clusters are used as one", "clusters", names, "hint", "set rocketmqCluster to use the brokers of one only")
+	c.Log.Warn("using several RocketMQ clusters as one", "clusters", names, "hint", "set rocketmqCluster to use the brokers of only one cluster")
 }

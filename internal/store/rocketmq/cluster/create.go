@@ -13,38 +13,40 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Times of creating a topic.
+// Timing of topic creation.
 const (
-	createPatient = 3 * time.Second       // for one broker
-	FirstPause    = 20 * time.Millisecond // between looks for a new route; doubled each time
-	LongestPause  = time.Second           // the longest of such pauses
+	createTimeout = 3 * time.Second       // timeout for creating a topic on one broker
+	FirstPause    = 20 * time.Millisecond // first delay between retries; doubled after each attempt
+	LongestPause  = time.Second           // longest delay between retries
 )
 
-// ErrRefused says that a topic does not exist, and no broker creates it.
+// ErrRefused means that a topic does not exist and that every broker refuses to create it.
 var ErrRefused = errors.New("refused by RocketMQ")
 
-// EnsureTopicLocked returns when t takes messages. It creates the topic if there is none. The error is ErrRefused if
-// that is not allowed; any other error says why the time was not enough. The caller holds t.Making.
+// EnsureTopicLocked waits until t is writable, creating the topic if it does not exist. It returns
+// ErrRefused if creation is not allowed. Any other error explains why the topic was not writable
+// when ctx ended. The caller must hold t.CreateLock.
 func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 	wait := FirstPause
-	var made []string // brokers that have the topic since it was created; name servers learn of them one by one
-	var patient time.Time
+	// Brokers that have the topic after its creation. The name servers learn of them one by one.
+	var created []string
+	var routeDeadline time.Time
 	for {
 		err := c.UpdateTopic(ctx, t)
 		switch {
-		case err == nil && len(t.Writable()) > 0 && (time.Now().After(patient) || t.isOnAll(made)):
+		case err == nil && len(t.Writable()) > 0 && (time.Now().After(routeDeadline) || t.isOnAll(created)):
 			return nil
 		case err == nil && len(t.Writable()) > 0:
-			err = fmt.Errorf("the name servers do not know yet that all of %v have topic %q", made, t.Name)
+			err = fmt.Errorf("the name servers do not yet list all of the brokers %v for topic %q", created, t.Name)
 		case err == nil:
-			err = fmt.Errorf("no broker takes messages of topic %q: all of its queues are without the right to write, or their masters are away", t.Name)
+			err = fmt.Errorf("no broker accepts messages for topic %q: its queues are read-only or their masters are unavailable", t.Name)
 		case errors.Is(err, errStaticTopic):
-		case errors.Is(err, remoting.ErrTopicNotExist) && made == nil:
+		case errors.Is(err, remoting.ErrTopicNotExist) && created == nil:
 			var e error
-			if made, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name)); e != nil {
+			if created, e = c.createTopic(ctx, t.Name, c.opts.QueuesOf(t.Name)); e != nil {
 				err = e
 			}
-			patient = time.Now().Add(createPatient)
+			routeDeadline = time.Now().Add(createTimeout)
 		}
 		if errors.Is(err, ErrRefused) {
 			return err
@@ -59,12 +61,12 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 	}
 }
 
-// EnsureTopic is EnsureTopicLocked for callers that do not hold t.Making.
+// EnsureTopic is like EnsureTopicLocked, but acquires t.CreateLock itself.
 func (c *Cluster) EnsureTopic(ctx context.Context, t *Topic) error {
 	select {
 	case t.Making <- struct{}{}:
 	case <-ctx.Done():
-		return fmt.Errorf("topic %s is being made: %w", t.Name, ctx.Err())
+		return fmt.Errorf("waiting for the creation of topic %s: %w", t.Name, ctx.Err())
 	}
 	defer func() { <-t.Making }()
 	if len(t.Writable()) > 0 {
@@ -73,8 +75,8 @@ func (c *Cluster) EnsureTopic(ctx context.Context, t *Topic) error {
 	return c.EnsureTopicLocked(ctx, t)
 }
 
-// isOnAll reports whether t takes messages on each of these brokers. Before that, the choice of a queue would change
-// again.
+// isOnAll reports whether t is writable on all of the given brokers. Until it is, the set of
+// writable queues is still growing, so the queue chosen for an MQTT topic could change.
 func (t *Topic) isOnAll(brokers []string) bool {
 	for _, name := range brokers {
 		if !slices.ContainsFunc(t.Writable(), func(q *Queue) bool { return q.Name.Broker == name }) {
@@ -84,20 +86,22 @@ func (t *Topic) isOnAll(brokers []string) bool {
 	return true
 }
 
-// createTopic creates a topic on every broker that has a master and no such topic. It never changes a broker's topic:
-// with fewer queues, messages would become unreadable. It succeeds if one broker has the topic, and returns all that
-// have it. Brokers that did not answer get it later (repairTopics). Two nodes that create one topic at once do the
-// same, so nothing is lost.
+// createTopic creates a topic on every broker that has a master and lacks the topic. It never
+// modifies an existing topic, because reducing the number of queues would make messages unreadable.
+//
+// It succeeds if at least one broker has the topic, and returns the brokers that have it. Brokers
+// that did not respond get the topic later from repairTopics. It is safe for two nodes to create
+// the same topic concurrently, because both send the same settings.
 func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (have []string, err error) {
 	if err := c.FetchBrokers(ctx); err != nil {
 		return nil, err
 	}
 	masters := c.Masters()
-	if c.blind.Load() {
-		return nil, fmt.Errorf("%w: topic %q cannot be created: the brokers are not known", ErrRefused, topic)
+	if c.listDenied.Load() {
+		return nil, fmt.Errorf("%w: cannot create topic %q: the broker list is not accessible", ErrRefused, topic)
 	}
 	if len(masters) == 0 {
-		return nil, fmt.Errorf("topic %q cannot be created: the name servers know no broker with a master; check that the brokers run", topic)
+		return nil, fmt.Errorf("cannot create topic %q: no master is registered with the name servers; check that the brokers are running", topic)
 	}
 	var (
 		mu      sync.Mutex
@@ -124,7 +128,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 	case len(have) > 0:
 		c.noteLacking(topic, lacking)
 		if len(errs) > 0 {
-			c.Log.Warn("a topic is not on all brokers yet: it is created there when they answer", "topic", topic, "brokers", len(have), "err", errors.Join(errs...))
+			c.Log.Warn("failed to create topic on some brokers; retrying when they respond", "topic", topic, "brokers", len(have), "err", errors.Join(errs...))
 		}
 		return have, nil
 	case refused == len(masters):
@@ -133,14 +137,14 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 	return nil, errors.Join(errs...)
 }
 
-// CreateTopicOn creates a topic on one broker, unless it exists there.
+// CreateTopicOn creates a topic on one broker unless it already exists there.
 func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, queues int32) error {
-	ctx, cancel := context.WithTimeout(ctx, createPatient)
+	ctx, cancel := context.WithTimeout(ctx, createTimeout)
 	defer cancel()
 	addr := b.Addr()
 	_, err := c.Client.TopicConfig(ctx, addr, topic)
 	if err == nil {
-		return nil // with any settings
+		return nil // The topic exists, and its settings are left as they are.
 	}
 	if !errors.Is(err, remoting.ErrNotFound) {
 		return fmt.Errorf("broker %s: %w", b.Name, err)
@@ -156,8 +160,8 @@ func (c *Cluster) CreateTopicOn(ctx context.Context, b *Broker, topic string, qu
 	return nil
 }
 
-// noteLacking notes which brokers are to get a new topic later: those that did not answer, and those that are not
-// registered now but were.
+// noteLacking records the brokers on which a new topic must be created later: those that did not
+// respond, and those that used to be registered but currently are not.
 func (c *Cluster) noteLacking(topic string, brokers []*Broker) {
 	for _, b := range c.allBrokers() {
 		if !b.Listed.Load() {
@@ -176,8 +180,9 @@ func (c *Cluster) noteLacking(topic string, brokers []*Broker) {
 	c.lacking[topic] = names
 }
 
-// repairTopics creates the topics of noteLacking on brokers that are back. It leaves all other topics alone: they may
-// be on some brokers on purpose.
+// repairTopics creates the topics recorded by noteLacking on brokers that have come back. It
+// ignores all other topics, because an operator may have placed them on a subset of the brokers on
+// purpose.
 func (c *Cluster) repairTopics() {
 	c.mu.RLock()
 	topics := slices.Collect(maps.Keys(c.lacking))
@@ -212,7 +217,8 @@ func (c *Cluster) noteRepaired(topic, broker string) {
 	}
 }
 
-// AwayError tells a publisher that its topic could not be found in time.
+// UnavailableError returns the error for a publish whose RocketMQ topic could not be resolved in
+// time.
 func AwayError(topic string, err error) error {
-	return fmt.Errorf("%w: topic %q of RocketMQ: %w; check that the name servers and brokers run and can be reached", store.ErrAway, topic, err)
+	return fmt.Errorf("%w: RocketMQ topic %q: %w; check that the name servers and brokers are running and reachable", store.ErrAway, topic, err)
 }

@@ -1,3 +1,4 @@
-// Package cluster knows the brokers of a RocketMQ, and their topics and queues. It keeps routes up to date, notices brokers
-// that fail and masters that change, creates topics, and pulls messages from one queue. What messages mean is not its job.
+// Package cluster tracks the brokers, topics and queues of a RocketMQ cluster. It keeps routes up
+// to date, detects broker failures and master changes, creates topics, and pulls messages from
+// individual queues. It does not interpret messages.
 package cluster

@@ -12,148 +12,159 @@ import (
 )
 
 const (
-	durabilityEvery   = time.Minute     // between looks at the brokers' settings, which may change while they run
-	durabilityPatient = 3 * time.Second // for the answers of all brokers
+	// Interval between checks of the broker settings, which can change at run time.
+	durabilityInterval = time.Minute
+	durabilityTimeout  = 3 * time.Second // timeout for fetching the settings of all brokers
 )
 
-// durability is what acknowledged messages survive, by the brokers' settings.
+// durability describes which failures acknowledged messages survive, given the settings of all
+// brokers.
 type durability struct {
-	power bool // a power loss
-	text  string
+	powerLoss bool // whether messages survive a power loss
+	text      string
 }
 
-// keeping is how a broker keeps acknowledged messages.
-type keeping struct {
-	level   keepLevel
-	setting string // that decides the level
-	copied  bool   // a slave has each message too
-	idle    bool   // it is a SYNC_MASTER that waits for no slave
+// brokerDurability describes how safely one broker stores acknowledged messages.
+type brokerDurability struct {
+	level      durabilityLevel
+	setting    string // the broker setting that determines level
+	replicated bool   // whether a slave also has each acknowledged message
+	skipsSlave bool   // whether the broker is a SYNC_MASTER that waits for no slave
 }
 
-type keepLevel int
+type durabilityLevel int
 
 const (
-	keepsUnknown keepLevel = iota
-	keepsLoosely           // a crash of the broker can take it
-	keepsInCache           // the machine's memory has it: a power loss can take it
-	keepsInGroup           // the memory of most brokers of a DLedger group has it
-	keepsOnDisk
+	durabilityUnknown durabilityLevel = iota
+	durabilityWeak                    // a broker crash can lose the message
+	// The message is in the page cache, so a power loss can lose it.
+	durabilityPageCache
+	// The message is in the page cache of a majority of a DLedger group.
+	durabilityQuorum
+	durabilityDisk
 )
 
-// Durability says what acknowledged messages survive, by the brokers' last answers. powerLoss is true only if that is
-// certain.
+// Durability describes which failures acknowledged messages survive, based on the last known broker
+// settings. powerLoss is true only if they are certain to survive a power loss.
 func (c *Cluster) Durability() (powerLoss bool, text string) {
 	p := c.durability.Load()
-	return p.power, p.text
+	return p.powerLoss, p.text
 }
 
-// WatchDurability calls CheckDurability regularly, until the store closes.
+// WatchDurability calls CheckDurability periodically until the store closes.
 func (c *Cluster) WatchDurability() {
-	for Pause(c.Context, durabilityEvery); c.Context.Err() == nil; Pause(c.Context, durabilityEvery) {
+	for Pause(c.Context, durabilityInterval); c.Context.Err() == nil; Pause(c.Context, durabilityInterval) {
 		c.CheckDurability(c.Context)
 	}
 }
 
-// CheckDurability asks every broker for its settings, and logs when the durability changes. With access control only
-// administrators may ask; then the durability is not known.
+// CheckDurability fetches the settings of every broker and logs any change in durability. With
+// access control enabled only administrators may read the settings, so the durability may be
+// unknown.
 func (c *Cluster) CheckDurability(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, durabilityPatient)
+	ctx, cancel := context.WithTimeout(ctx, durabilityTimeout)
 	defer cancel()
 	masters := c.Masters()
 	if before := c.durability.Load(); before != nil && len(masters) == 0 {
-		return // all brokers are away, and what they have is as safe as before
+		return // All brokers are unavailable, which does not change how safe their messages are.
 	}
-	brokers := map[string]keeping{}
+	brokers := map[string]brokerDurability{}
 	var mu sync.Mutex
 	SideBySide(masters, func(b *Broker) {
 		conf, err := c.Client.BrokerConfig(ctx, b.Addr())
 		mu.Lock()
 		defer mu.Unlock()
-		before := c.keeping[b.Name]
+		before := c.brokerDurability[b.Name]
 		k := before
-		if err == nil || IsDenied(err) { // else the broker does not answer now
-			k = keepingOf(conf)
-			c.warnOfRetention(b.Name, conf)
+		if err == nil || IsDenied(err) { // After any other error, keep the last known settings.
+			k = parseDurability(conf)
+			c.warnAboutRetention(b.Name, conf)
 		}
 		if k.setting == dledger5 && before != k {
-			c.Log.Warn("DLedger brokers of RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)
+			c.Log.Warn("DLedger brokers on RocketMQ 5 can lose messages after a crash", "broker", b.Name, "hint", dledger5Hint)
 		}
 		brokers[b.Name] = k
 	})
-	c.keeping = brokers
+	c.brokerDurability = brokers
 	p := durabilityOf(brokers, c.opts.RequireSendOK)
 	if before := c.durability.Swap(&p); before != nil && before.text != p.text {
-		c.Log.Warn("what acknowledged messages survive has changed with the brokers' settings", "promise", p.text)
+		c.Log.Warn("broker settings changed the durability of acknowledged messages", "promise", p.text)
 	}
 }
 
-// dledger5 is a setting with a fault of RocketMQ 5. After a crash, such a broker's index of the queues can lack
-// messages, because DLedgerCommitLog.dledgerRecoverAbnormally ignores the headers of entries when it adds up where the
-// log ends. If the broker becomes leader, nobody gets these messages.
+// dledger5 names a configuration that triggers a bug in RocketMQ 5. After a crash, the broker's
+// consume queues can lack messages, because DLedgerCommitLog.dledgerRecoverAbnormally ignores entry
+// headers when it computes the end of the log. If that broker becomes the leader, no consumer
+// receives these messages.
 const (
 	dledger5     = "enableDLegerCommitLog=true with RocketMQ 5"
 	dledger5Hint = "use a controller instead (enableControllerMode)"
 )
 
-// keepingOf reads a broker's settings. Older brokers lack some of them.
-func keepingOf(conf map[string]string) keeping {
+// parseDurability derives a broker's durability from its settings. Older brokers lack some of the
+// settings.
+func parseDurability(conf map[string]string) brokerDurability {
 	is := func(key string) bool { return conf[key] == "true" }
-	if is("enableDLegerCommitLog") { // flushDiskType does not matter
-		if _, five := conf["recheckReputOffsetFromCq"]; five {
-			return keeping{level: keepsLoosely, setting: dledger5}
+	if is("enableDLegerCommitLog") { // DLedger ignores flushDiskType.
+		if _, isV5 := conf["recheckReputOffsetFromCq"]; isV5 {
+			return brokerDurability{level: durabilityWeak, setting: dledger5}
 		}
-		return keeping{level: keepsInGroup, setting: "enableDLegerCommitLog=true", copied: true}
+		return brokerDurability{level: durabilityQuorum, setting: "enableDLegerCommitLog=true", replicated: true}
 	}
-	k := keeping{level: keepsInCache, setting: "flushDiskType=ASYNC_FLUSH"}
+	k := brokerDurability{level: durabilityPageCache, setting: "flushDiskType=ASYNC_FLUSH"}
 	if conf["brokerRole"] == "SYNC_MASTER" {
-		k.copied = waitsForSlave(conf)
-		k.idle = !k.copied
+		k.replicated = waitsForSlave(conf)
+		k.skipsSlave = !k.replicated
 	}
 	switch {
 	case conf["flushDiskType"] == "":
-		return keeping{}
-	case is("enableControllerMode") && !is("allAckInSyncStateSet"): // the next master need not have the message, and the old one then drops it
-		k.level, k.setting = keepsLoosely, "enableControllerMode=true without allAckInSyncStateSet=true"
+		return brokerDurability{}
+	// The next master may lack the message, in which case the old master discards it.
+	case is("enableControllerMode") && !is("allAckInSyncStateSet"):
+		k.level, k.setting = durabilityWeak, "enableControllerMode=true without allAckInSyncStateSet=true"
 	case conf["flushDiskType"] == "SYNC_FLUSH":
-		k.level, k.setting = keepsOnDisk, "flushDiskType=SYNC_FLUSH"
-	case is("transientStorePoolEnable") && !is("writeWithoutMmap"): // the process alone has it for commitIntervalCommitLog, 200 ms
-		k.level, k.setting = keepsLoosely, "transientStorePoolEnable=true"
+		k.level, k.setting = durabilityDisk, "flushDiskType=SYNC_FLUSH"
+	// The message stays in the broker's own memory for commitIntervalCommitLog (200 ms).
+	case is("transientStorePoolEnable") && !is("writeWithoutMmap"):
+		k.level, k.setting = durabilityWeak, "transientStorePoolEnable=true"
 	}
 	return k
 }
 
-// waitsForSlave reports whether a SYNC_MASTER answers SEND_OK only when a slave has the message (CommitLog.handleHA).
-// Brokers of 4.9 always do; they have no inSyncReplicas.
+// waitsForSlave reports whether a SYNC_MASTER responds with SEND_OK only after a slave has the
+// message (CommitLog.handleHA). Brokers of version 4.9 have no inSyncReplicas setting and always
+// wait.
 func waitsForSlave(conf map[string]string) bool {
 	atLeastTwo := func(key string) bool { n, err := strconv.Atoi(conf[key]); return err == nil && n >= 2 }
 	switch {
 	case conf["inSyncReplicas"] == "":
 		return true
-	case conf["enableControllerMode"] == "true" && conf["allAckInSyncStateSet"] == "true", // the set may be the master alone
+	// The in-sync set may consist of only the master.
+	case conf["enableControllerMode"] == "true" && conf["allAckInSyncStateSet"] == "true",
 		conf["enableSlaveActingMaster"] == "true" && conf["enableAutoInSyncReplicas"] == "true":
 		return atLeastTwo("minInSyncReplicas")
 	}
 	return atLeastTwo("inSyncReplicas")
 }
 
-// survivesAt says what acknowledged messages survive at each level.
-var survivesAt = [...]string{
-	keepsUnknown: "acknowledged messages survive a crash of this process; the brokers' flushDiskType is not known",
-	keepsLoosely: "acknowledged messages survive a crash of this process, not always one of a broker",
-	keepsInCache: "acknowledged messages survive a crash of this process and of the brokers, not a power loss",
-	keepsInGroup: "acknowledged messages survive a crash of this process and the loss of a broker, not a power loss of all",
-	keepsOnDisk:  "acknowledged messages survive a power loss",
+// durabilityText describes, for each level, which failures acknowledged messages survive.
+var durabilityText = [...]string{
+	durabilityUnknown:   "acknowledged messages survive a crash of this process; the brokers' flushDiskType is not known",
+	durabilityWeak:      "acknowledged messages survive a crash of this process, but not always a broker crash",
+	durabilityPageCache: "acknowledged messages survive a crash of this process and of the brokers, not a power loss",
+	durabilityQuorum:    "acknowledged messages survive a crash of this process and the loss of a broker, not a power loss of all brokers",
+	durabilityDisk:      "acknowledged messages survive a power loss",
 }
 
-// durabilityOf returns what holds for all brokers. If strict, messages that a broker could not keep as its settings say
-// are refused.
-func durabilityOf(brokers map[string]keeping, strict bool) durability {
-	worst := keeping{level: keepsOnDisk + 1}
+// durabilityOf returns the durability of the weakest broker. strict means that the node rejects
+// messages that a broker could not store as durably as it is configured to.
+func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
+	worst := brokerDurability{level: durabilityDisk + 1}
 	if len(brokers) == 0 {
-		worst = keeping{}
+		worst = brokerDurability{}
 	}
-	copied := len(brokers) > 0
-	var reason, idle []string // names of brokers
+	replicated := len(brokers) > 0
+	var reason, skipsSlave []string // broker names
 	for _, name := range slices.Sorted(maps.Keys(brokers)) {
 		k := brokers[name]
 		if k.level < worst.level {
@@ -162,34 +173,35 @@ func durabilityOf(brokers map[string]keeping, strict bool) durability {
 		if k.level == worst.level && k.setting == worst.setting {
 			reason = append(reason, name)
 		}
-		if k.idle {
-			idle = append(idle, name)
+		if k.skipsSlave {
+			skipsSlave = append(skipsSlave, name)
 		}
-		copied = copied && k.copied
+		replicated = replicated && k.replicated
 	}
 	where := strings.Join(reason, ", ")
 	switch worst.level {
-	case keepsUnknown:
-		where = "asking " + where + " for it failed"
-	case keepsOnDisk:
+	case durabilityUnknown:
+		where = "failed to read the settings of " + where
+	case durabilityDisk:
 		where = worst.setting + " on all brokers"
 	default:
 		where = worst.setting + " on " + where
 	}
-	text := survivesAt[worst.level] + " (" + where + ")"
-	if copied && worst.level != keepsInGroup {
-		text += "; a slave has them too"
+	text := durabilityText[worst.level] + " (" + where + ")"
+	if replicated && worst.level != durabilityQuorum {
+		text += "; they are also replicated to a slave"
 	}
-	if len(idle) > 0 {
-		text += "; no slave is waited for with inSyncReplicas=1 (" + strings.Join(idle, ", ") + ")"
+	if len(skipsSlave) > 0 {
+		text += "; the master does not wait for a slave with inSyncReplicas=1 (" + strings.Join(skipsSlave, ", ") + ")"
 	}
-	if !strict && (copied || worst.level == keepsOnDisk) && worst.level != keepsInGroup {
-		text += "; with requireSendOk=false also acknowledged: those that a broker could not keep so in time"
+	if !strict && (replicated || worst.level == durabilityDisk) && worst.level != durabilityQuorum {
+		text += "; with requireSendOk=false, messages are acknowledged even if a broker's flush or replication times out"
 	}
-	return durability{power: worst.level == keepsOnDisk, text: text}
+	return durability{powerLoss: worst.level == durabilityDisk, text: text}
 }
 
-// Accepting returns why no broker takes messages now; nil: one does.
+// Accepting returns nil if at least one broker accepts messages, and otherwise an error that
+// explains why none does.
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
@@ -198,7 +210,7 @@ func (c *Cluster) Accepting() error {
 		}
 	}
 	if len(masters) == 0 {
-		return errors.New("no broker of RocketMQ is registered at its name servers")
+		return errors.New("no RocketMQ broker is registered with the name servers")
 	}
 	return errors.New(strings.Join(append([]string{"no broker of RocketMQ takes messages"}, c.opts.Troubles.Lines()...), "; "))
 }

@@ -11,37 +11,38 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Finding is a result of Examine, for people.
+// Finding is a human-readable result of Examine.
 type Finding struct {
 	Level Level
 	Text  string
-	Hint  string // what to change; "": nothing
+	Hint  string // suggested fix; empty if there is none
 }
 
-// Level says how bad a finding is.
+// Level is the severity of a Finding.
 type Level int
 
-// Levels.
+// The severities of a Finding, in increasing order.
 const (
 	Fine Level = iota
 	Doubtful
 	Broken
 )
 
-// Examine asks a name server for the brokers, and each broker at its registered address. It changes nothing.
+// Examine diagnoses a RocketMQ cluster. It fetches the broker list from a name server and then
+// queries each broker at its registered address. It changes nothing.
 func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Finding {
 	began := time.Now()
 	info, err := client.ClusterInfo(ctx)
 	if err != nil {
-		hint := adviceOn(err)
+		hint := hintFor(err)
 		if hint == "" {
-			hint = noNamesrv.about().hint
+			hint = noNamesrv.info().hint
 		}
 		return []Finding{{Broken, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
 	}
 	all := []Finding{{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))}}
 	if len(info.Brokers) == 0 {
-		return append(all, Finding{Broken, noBroker.about().text, noBroker.about().hint})
+		return append(all, Finding{Broken, noBroker.info().text, noBroker.info().hint})
 	}
 	var mu sync.Mutex
 	found := map[string][]Finding{}
@@ -58,22 +59,22 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 	return all
 }
 
-// examineBroker looks at a broker's master.
+// examineBroker diagnoses the master of one broker.
 func examineBroker(ctx context.Context, client *remoting.Client, name, addr string) []Finding {
 	if addr == "" {
-		return []Finding{{Broken, "broker " + name + " has no master: it takes no messages", "start its master, or have a slave take its place"}}
+		return []Finding{{Broken, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"}}
 	}
 	began := time.Now()
 	state, err := client.BrokerRuntime(ctx, addr)
 	switch took := time.Since(began); {
 	case err != nil && IsUnreachable(err):
-		return []Finding{{Broken, fmt.Sprintf("broker %s says it is at %s, which does not answer: %v", name, addr, err), brokerAway.about().hint}}
+		return []Finding{{Broken, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err), brokerUnreachable.info().hint}}
 	case err != nil:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s at %s does not say how it is: %v", name, addr, err), "it answers, but the account lacks a right; see docs/rocketmq.md"}}
+		return []Finding{{Doubtful, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err), "it responds, but the account lacks a permission; see docs/rocketmq.md"}}
 	default:
 		all := []Finding{{Text: fmt.Sprintf("broker %s at %s: %v, RocketMQ %s", name, addr, took.Round(time.Millisecond), state["brokerVersionDesc"])}}
-		if there, err := clockOf(state); err == nil && time.Until(there).Abs() >= clockMost {
-			all = append(all, Finding{Broken, fmt.Sprintf("the clock of broker %s is %v away from the one here", name, time.Until(there).Round(time.Minute)), clockAway.about().hint})
+		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= maxClockSkew {
+			all = append(all, Finding{Broken, fmt.Sprintf("the clock of broker %s differs from the local clock by %v", name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint})
 		}
 		return append(all, examineSettings(ctx, client, name, addr)...)
 	}
@@ -82,21 +83,21 @@ func examineBroker(ctx context.Context, client *remoting.Client, name, addr stri
 func examineSettings(ctx context.Context, client *remoting.Client, name, addr string) []Finding {
 	conf, err := client.BrokerConfig(ctx, addr)
 	if err != nil {
-		return nil // with access control only administrators may ask
+		return nil // With access control enabled, only administrators may read the settings.
 	}
-	return examineKeeping(name, keepingOf(conf))
+	return examineDurability(name, parseDurability(conf))
 }
 
-// examineKeeping returns the ways in which a broker can lose acknowledged messages.
-func examineKeeping(name string, k keeping) []Finding {
+// examineDurability returns a finding if the broker can lose acknowledged messages.
+func examineDurability(name string, k brokerDurability) []Finding {
 	switch {
 	case k.setting == dledger5:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can take acknowledged messages", name, k.setting), dledger5Hint}}
-	case k.copied:
-	case k.level == keepsLoosely:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can take acknowledged messages", name, k.setting), "docs/rocketmq.md says what each setting keeps"}}
-	case k.level == keepsInCache:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a power loss can take acknowledged messages", name, k.setting), "flushDiskType=SYNC_FLUSH keeps them"}}
+		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), dledger5Hint}}
+	case k.replicated:
+	case k.level == durabilityWeak:
+		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), "docs/rocketmq.md lists the durability of each setting"}}
+	case k.level == durabilityPageCache:
+		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a power loss can lose acknowledged messages", name, k.setting), "set flushDiskType=SYNC_FLUSH to prevent this"}}
 	}
 	return nil
 }

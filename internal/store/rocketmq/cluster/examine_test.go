@@ -5,11 +5,12 @@ import (
 	"testing"
 )
 
-// Each setting that can lose acknowledged messages has advice that helps; the others are no matter.
-func TestExamineKeeping(t *testing.T) {
+// Each broker setting that can lose acknowledged messages yields a useful hint, and safe settings
+// yield no finding.
+func TestExamineDurability(t *testing.T) {
 	for _, tt := range []struct {
 		conf map[string]string
-		hint string // a part of it; empty: nothing is said
+		hint string // expected substring of the hint; empty if no finding is expected
 	}{
 		{map[string]string{"flushDiskType": "SYNC_FLUSH"}, ""},
 		{map[string]string{"flushDiskType": "ASYNC_FLUSH"}, "flushDiskType=SYNC_FLUSH"},
@@ -20,7 +21,7 @@ func TestExamineKeeping(t *testing.T) {
 		{map[string]string{"enableDLegerCommitLog": "true", "recheckReputOffsetFromCq": "false"}, "controller"},
 		{map[string]string{}, ""},
 	} {
-		found := examineKeeping("b", keepingOf(tt.conf))
+		found := examineDurability("b", parseDurability(tt.conf))
 		if (len(found) == 0) != (tt.hint == "") || len(found) > 0 && !strings.Contains(found[0].Hint, tt.hint) {
 			t.Errorf("%v: %+v, want the hint %q", tt.conf, found, tt.hint)
 		}

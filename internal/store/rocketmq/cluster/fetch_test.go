@@ -20,13 +20,13 @@ import (
 // openCluster returns a Cluster that is kept up to date until the test ends.
 func openCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	t.Helper()
-	c := closedCluster(t, namesrv, o)
+	c := newCluster(t, namesrv, o)
 	testutil.Must(t, c.Learn(t.Context()))
 	c.KeepUpdated()
 	return c
 }
 
-func closedCluster(t testing.TB, namesrv string, o Options) *Cluster {
+func newCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
 	testutil.Must(t, err)
@@ -49,14 +49,14 @@ func closedCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	return c
 }
 
-// Callers that wait while the name server is asked share the next fetch, which begins after they came.
+// Callers that arrive during a route fetch share the next fetch, which starts after they arrived.
 func TestFetchesAreShared(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("f", 2)
 	s := openCluster(t, p.Server.Addr(), Options{RouteInterval: time.Hour})
 	r := s.HoldTopic("f", false)
 	defer s.ReleaseTopic(r)
-	r.turn <- struct{}{} // a fetch is under way
+	r.fetchLock <- struct{}{} // Simulate a fetch in progress.
 	before := p.Asked[testkit.AskRoute].Load()
 	const callers = 50
 	var wg sync.WaitGroup
@@ -67,20 +67,21 @@ func TestFetchesAreShared(t *testing.T) {
 			}
 		})
 	}
-	testutil.Eventually(t, "all wait", func() bool {
+	testutil.Eventually(t, "all callers are waiting", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return r.users == callers+1
 	})
-	<-r.turn
+	<-r.fetchLock
 	wg.Wait()
-	if n := p.Asked[testkit.AskRoute].Load() - before; n < 1 || n > callers/2 { // one, but for callers who were late by a hair
-		t.Errorf("%d callers asked %d times", callers, n)
+	// One fetch is expected, plus a few for callers that arrived slightly late.
+	if n := p.Asked[testkit.AskRoute].Load() - before; n < 1 || n > callers/2 {
+		t.Errorf("%d callers caused %d fetches", callers, n)
 	}
 }
 
-// The time of one caller says nothing about the others'.
-func TestFetchOfAnImpatientCaller(t *testing.T) {
+// Canceling one caller's route fetch must not fail the other callers.
+func TestCanceledFetchDoesNotFailOthers(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("f", 2)
 	s := openCluster(t, p.Server.Addr(), Options{RouteInterval: time.Hour})
@@ -89,7 +90,7 @@ func TestFetchOfAnImpatientCaller(t *testing.T) {
 	p.On(func(r *remotingtest.Request) bool {
 		if r.Code == testkit.AskRoute && r.Fields["topic"] == "f" && !first.Swap(true) {
 			close(held)
-			return true // never answered
+			return true // Never respond to the first request.
 		}
 		return false
 	})
@@ -97,20 +98,21 @@ func TestFetchOfAnImpatientCaller(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if _, err := s.FetchTopic(ctx, "f"); err == nil {
-			t.Error("no answer, and no error")
+			t.Error("the canceled fetch returned no error")
 		}
 	})
 	<-held
 	wg.Go(func() {
 		if _, err := s.FetchTopic(t.Context(), "f"); err != nil {
-			t.Errorf("the patient one: %v", err)
+			t.Errorf("the caller that was not canceled failed: %v", err)
 		}
 	})
 	cancel()
 	wg.Wait()
 }
 
-// Filters name topics that do not exist. They are looked for, as many as there may be, until they do or nobody waits.
+// Topic filters can name topics that do not exist. The cluster polls for a bounded number of such
+// topics until they exist or no caller waits for them.
 func TestTopicsThatDoNotExist(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openCluster(t, p.Server.Addr(), Options{RouteInterval: 20 * time.Millisecond})
@@ -118,10 +120,10 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.KnownTopic("later") != nil {
-		t.Error("it is known though it does not exist")
+		t.Error("a nonexistent topic is known")
 	}
 	p.AddTopic("later", 2)
-	testutil.Eventually(t, "it is found", func() bool { return s.KnownTopic("later") != nil })
+	testutil.Eventually(t, "the new topic is found", func() bool { return s.KnownTopic("later") != nil })
 
 	absent := func() int {
 		s.mu.RLock()
@@ -133,10 +135,10 @@ func TestTopicsThatDoNotExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	if absent() != before+1 {
-		t.Errorf("%d are looked for, want one more than %d", absent(), before)
+		t.Errorf("polling for %d topics, want one more than %d", absent(), before)
 	}
 	s.StopWaitingFor("never")
-	testutil.Eventually(t, "nobody waits any more", func() bool { return absent() == before })
+	testutil.Eventually(t, "the topic is no longer polled", func() bool { return absent() == before })
 	for i := range maxAbsent + 100 {
 		s.ReleaseTopic(s.HoldTopic(fmt.Sprintf("n%d", i), true))
 	}

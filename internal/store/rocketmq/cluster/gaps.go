@@ -6,20 +6,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// A message contains the offset that it got when it was written. If the broker's index of the queue lacks messages,
-// later ones have lower offsets there, and the broker's storeerror.log has "[BUG]logic queue order maybe wrong".
-// DLedger brokers of 5.x lose messages in this way when they start after a crash (dledger5). A reader that trusted the
-// offset in the message would skip others, and end up beyond the end.
+// A stored message contains the queue offset that it was assigned when it was written. If the
+// broker's consume queue lacks some messages, later messages are served at lower offsets than they
+// contain, and the broker's storeerror.log shows "[BUG]logic queue order maybe wrong". DLedger
+// brokers of version 5.x lose messages this way when they restart after a crash (see dledger5). A
+// reader that trusted the offset inside the message would skip other messages and eventually read
+// past the end of the queue.
 
-// Positions of fields in a stored message of any version.
+// Byte offsets of fields in a stored message. They are the same in all format versions.
 const (
-	sizeAt        = 0
-	queueOffsetAt = 20
-	leastMessage  = queueOffsetAt + 8
+	sizeAt         = 0
+	queueOffsetAt  = 20
+	minMessageSize = queueOffsetAt + 8
 )
 
-// renumber writes the broker's offsets into the messages of an answer to a pull at offset, and returns by how much they
-// differed. It leaves answers alone from which messages were filtered.
+// renumber overwrites the offset inside each message of a pull response with the offset at which
+// the broker served it, and returns the largest difference. offset is the offset of the pull
+// request. Responses from which the broker filtered out messages are left unchanged.
 func renumber(res *remoting.PullResult, offset int64) (gap int64) {
 	n := int64(0)
 	eachOffset(res.Body, func([]byte) { n++ })
@@ -34,22 +37,22 @@ func renumber(res *remoting.PullResult, offset int64) (gap int64) {
 	return gap
 }
 
-// eachOffset calls f with the offset field of each whole message.
+// eachOffset calls f with the queue offset field of each complete message in body.
 func eachOffset(body []byte, f func(field []byte)) {
-	for len(body) >= leastMessage {
+	for len(body) >= minMessageSize {
 		size := int(int32(binary.BigEndian.Uint32(body[sizeAt:])))
-		if size < leastMessage || size > len(body) {
+		if size < minMessageSize || size > len(body) {
 			return
 		}
-		f(body[queueOffsetAt:leastMessage])
+		f(body[queueOffsetAt:minMessageSize])
 		body = body[size:]
 	}
 }
 
-// noteGap logs that messages are missing, once for each queue.
+// noteGap logs, once per queue, that messages are missing.
 func (c *Cluster) noteGap(q *Queue, gap int64) {
-	if gap > 0 && !q.gap.Swap(true) {
-		c.Log.Warn("RocketMQ's index of a queue lacks messages", "topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "messages", gap,
-			"hint", "see storeerror.log of the broker; with DLedger on RocketMQ 5, use a controller instead")
+	if gap > 0 && !q.warnedGap.Swap(true) {
+		c.Log.Warn("messages are missing from a RocketMQ consume queue", "topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "messages", gap,
+			"hint", "see the broker's storeerror.log; with DLedger on RocketMQ 5, use a controller instead")
 	}
 }

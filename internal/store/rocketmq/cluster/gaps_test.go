@@ -8,24 +8,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Messages whose broker has lost others before them are read at the offsets that they have there.
+// If a broker has lost earlier messages, later messages are renumbered to the offsets at which the
+// broker serves them.
 func TestRenumber(t *testing.T) {
 	const size = 100
 	for _, c := range []struct {
 		what       string
-		said       []int64 // by the messages
+		stored     []int64 // offsets inside the messages
 		at, next   int64
 		want       []int64
 		gap        int64
-		incomplete int // bytes of one more message
+		incomplete int // bytes of a trailing incomplete message
 	}{
-		{"as written", []int64{7, 8}, 7, 9, []int64{7, 8}, 0, 0},
-		{"three are missing before", []int64{10, 11}, 7, 9, []int64{7, 8}, 3, 0},
-		{"one is missing in between", []int64{7, 9}, 7, 9, []int64{7, 8}, 1, 50},
-		{"some were filtered", []int64{8, 9}, 7, 10, []int64{8, 9}, 0, 0},
+		{"no gap", []int64{7, 8}, 7, 9, []int64{7, 8}, 0, 0},
+		{"three missing before the response", []int64{10, 11}, 7, 9, []int64{7, 8}, 3, 0},
+		{"one missing within the response", []int64{7, 9}, 7, 9, []int64{7, 8}, 1, 50},
+		{"filtered response", []int64{8, 9}, 7, 10, []int64{8, 9}, 0, 0},
 	} {
 		var body []byte
-		for _, offset := range c.said {
+		for _, offset := range c.stored {
 			m := make([]byte, size)
 			binary.BigEndian.PutUint32(m, size)
 			binary.BigEndian.PutUint64(m[queueOffsetAt:], uint64(offset))

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// queuesOf makes the queues of a topic.
+// queuesOf creates the given number of queues of a topic on each broker.
 func queuesOf(topic string, brokers []string, each int32) []*Queue {
 	var qs []*Queue
 	for _, b := range brokers {
@@ -20,9 +20,10 @@ func queuesOf(topic string, brokers []string, each int32) []*Queue {
 	return qs
 }
 
-// The choice is the same on every node and in every version. If this test fails, the function is at fault, not the test: topics of running
-// installations would move to other queues, and messages overtake each other.
-func TestChoiceIsForEver(t *testing.T) {
+// The choice of queue must be the same on every node and in every version. If this test fails, fix
+// ChooseQueue and not the test, because otherwise the topics of running installations would move to
+// other queues and messages would be reordered.
+func TestChooseQueueIsStable(t *testing.T) {
 	if got := (QueueName{Topic: "t1", Broker: "broker-a", ID: 7}).Key(); got != 0xdfac4ca2b43ae33d {
 		t.Errorf("key of t1/broker-a/7 is %#x", uint64(got))
 	}
@@ -41,33 +42,33 @@ func TestChoiceIsForEver(t *testing.T) {
 	}
 }
 
-func TestChoiceOfNone(t *testing.T) {
+func TestChooseQueueFromEmptyList(t *testing.T) {
 	if q := ChooseQueue("t1/a", nil); q != nil {
-		t.Errorf("of no queues %v", q.Name)
+		t.Errorf("chose %v from an empty list", q.Name)
 	}
 }
 
-func TestChoiceIgnoresOrder(t *testing.T) {
+func TestChooseQueueIgnoresOrder(t *testing.T) {
 	qs := queuesOf("t1", []string{"a", "b", "c"}, 8)
-	back := slices.Clone(qs)
-	slices.Reverse(back)
+	reversed := slices.Clone(qs)
+	slices.Reverse(reversed)
 	for i := range 1000 {
 		topic := fmt.Sprint("t1/", i)
-		if a, b := ChooseQueue(topic, qs), ChooseQueue(topic, back); a != b {
+		if a, b := ChooseQueue(topic, qs), ChooseQueue(topic, reversed); a != b {
 			t.Fatalf("%s: %v and %v", topic, a.Name, b.Name)
 		}
 	}
-	twins := queuesOf("t1", []string{"b", "a"}, 2) // of one score
-	for _, q := range twins {
+	tied := queuesOf("t1", []string{"b", "a"}, 2) // All of these queues get the same score.
+	for _, q := range tied {
 		q.Key = 1
 	}
-	if got := ChooseQueue("t1", twins).Name.String(); got != "t1/a/0" {
-		t.Errorf("of equals %s", got)
+	if got := ChooseQueue("t1", tied).Name.String(); got != "t1/a/0" {
+		t.Errorf("chose %s from queues with equal scores, want t1/a/0", got)
 	}
 }
 
-// Without a broker only its topics move, and they go to all others.
-func TestChoiceMovesTheLeast(t *testing.T) {
+// Removing a broker moves only its own topics, and spreads them over all remaining queues.
+func TestChooseQueueMovesFewTopics(t *testing.T) {
 	const topics = 24_000
 	qs := queuesOf("t1", []string{"a", "b", "c"}, 8)
 	left := slices.DeleteFunc(slices.Clone(qs), func(q *Queue) bool { return q.Name.Broker == "b" })
@@ -85,13 +86,14 @@ func TestChoiceMovesTheLeast(t *testing.T) {
 		}
 	}
 	for _, q := range qs {
-		if n := got[q]; n < 850 || n > 1150 { // of 1,000: 5 standard deviations are 155
+		// The mean is 1,000, and 5 standard deviations are 155.
+		if n := got[q]; n < 850 || n > 1150 {
 			t.Errorf("%v has %d topics", q.Name, n)
 		}
 	}
 	for _, q := range left {
-		if n := moved[q]; n < 390 || n > 610 { // of 500
-			t.Errorf("%v took %d topics", q.Name, n)
+		if n := moved[q]; n < 390 || n > 610 { // The mean is 500.
+			t.Errorf("%v received %d of the moved topics", q.Name, n)
 		}
 	}
 }
@@ -108,7 +110,7 @@ func BenchmarkChoose(b *testing.B) {
 	}
 }
 
-func TestChoiceAllocatesNothing(t *testing.T) {
+func TestChooseQueueDoesNotAllocate(t *testing.T) {
 	qs := queuesOf("t1", []string{"a", "b"}, 8)
 	testkit.Allocates(t, "choose", 0, func() { ChooseQueue("t1/a", qs) })
 }

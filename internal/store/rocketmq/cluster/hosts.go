@@ -9,63 +9,66 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// host is a topic's queues on one broker. Topic.mu guards it.
+// host holds the queues of one topic on one broker. It is guarded by Topic.mu.
 type host struct {
-	broker  *Broker
-	queues  []*Queue  // by id: all that routes ever had
-	open    int       // queues with a lower id are written and read
-	writes  bool      // the last route with the broker had PermWrite
-	dropped time.Time // since when routes lack the broker or its master; zero: they have both
+	broker    *Broker
+	queues    []*Queue // every queue that any route has listed, indexed by ID
+	usable    int      // queues with an ID below this are both readable and writable
+	writePerm bool     // whether the last route that listed the broker had PermWrite
+	// When routes stopped listing the broker or its master; zero if they list both.
+	droppedAt time.Time
 }
 
-// standing says how good a host is for publishes.
-type standing int
+// hostRank orders hosts by how suitable they are for publishing.
+type hostRank int
 
 const (
-	closed  standing = iota // takes no messages
-	resort                  // is gone; publishes wait for it if there is nothing better
-	waiting                 // does not answer
-	good
+	rankClosed hostRank = iota // the host accepts no messages
+	// The broker is gone; publishes wait for it only if there is no better host.
+	rankLastResort
+	rankFailed // the broker does not respond
+	rankHealthy
 )
 
-// standing returns how good h is now. Routes drop a broker within seconds after it was killed. It may come back at
-// once, so for patience its topics wait for it.
-func (h *host) standing(now time.Time, patience time.Duration) standing {
+// rank returns the current rank of h. A killed broker disappears from routes within seconds but may
+// restart right away, so it keeps its rank, and its topics, for a grace period.
+func (h *host) rank(now time.Time, grace time.Duration) hostRank {
 	switch {
-	case !h.writes:
-		return closed
-	case h.dropped.IsZero() || now.Sub(h.dropped) < patience:
+	case !h.writePerm:
+		return rankClosed
+	case h.droppedAt.IsZero() || now.Sub(h.droppedAt) < grace:
 		if h.broker.HasFailed() {
-			return waiting
+			return rankFailed
 		}
-		return good
+		return rankHealthy
 	case h.broker.Listed.Load():
-		return closed // the broker runs without the topic: somebody has deleted it
+		return rankClosed // The broker is running without the topic, so the topic was deleted.
 	}
-	return resort
+	return rankLastResort
 }
 
-// writable returns the queues to choose from for a publish: those of the best hosts. It depends on routes and on failed
-// brokers alone, so all nodes choose the same.
-func writable(hosts []*host, now time.Time, patience time.Duration) []*Queue {
-	best := closed
+// writable returns the queues that publishes may use, which are those of the highest-ranked hosts.
+// The result depends only on the routes and on which brokers have failed, so all nodes compute the
+// same set.
+func writable(hosts []*host, now time.Time, grace time.Duration) []*Queue {
+	best := rankClosed
 	for _, h := range hosts {
-		best = max(best, h.standing(now, patience))
+		best = max(best, h.rank(now, grace))
 	}
-	if best == closed {
+	if best == rankClosed {
 		return nil
 	}
 	var list []*Queue
 	for _, h := range hosts {
-		if h.standing(now, patience) == best {
-			list = append(list, h.queues[:h.open]...)
+		if h.rank(now, grace) == best {
+			list = append(list, h.queues[:h.usable]...)
 		}
 	}
 	return list
 }
 
-// applyRouteLocked updates t by a route; the zero Route is that of a topic that does not exist. It reports whether t has new
-// queues, or exists again. The caller holds t.turn.
+// applyRouteLocked updates t from a route. The zero Route stands for a topic that does not exist.
+// It reports whether t has gained queues or exists again. The caller must hold t.fetchLock.
 func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -77,8 +80,8 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 		more, e := c.addQueuesLocked(t, h, max(d.ReadQueues, d.WriteQueues))
 		changed = changed || more
 		err = cmp.Or(err, e)
-		h.writes = d.Perm&remoting.PermWrite != 0
-		h.open = max(0, min(int(d.ReadQueues), int(d.WriteQueues), len(h.queues)))
+		h.writePerm = d.Perm&remoting.PermWrite != 0
+		h.usable = max(0, min(int(d.ReadQueues), int(d.WriteQueues), len(h.queues)))
 		if addr, ok := r.Master(d.Broker); ok {
 			c.setMaster(h.broker, addr)
 			named[h] = true
@@ -87,9 +90,9 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	for _, h := range t.hosts {
 		switch {
 		case named[h]:
-			h.dropped = time.Time{}
-		case h.dropped.IsZero():
-			h.dropped = now
+			h.droppedAt = time.Time{}
+		case h.droppedAt.IsZero():
+			h.droppedAt = now
 		}
 	}
 	changed = changed || !t.present && len(r.Queues) > 0
@@ -101,7 +104,8 @@ func (c *Cluster) applyRouteLocked(t *Topic, r remoting.Route) (changed bool, er
 	return changed, err
 }
 
-// findHostLocked finds or makes the host of a broker. Hosts are sorted by broker name. The caller holds t.mu.
+// findHostLocked returns the topic's host for a broker, creating it if necessary. It keeps t.hosts
+// sorted by broker name. The caller must hold t.mu.
 func (c *Cluster) findHostLocked(t *Topic, name string) *host {
 	at, ok := slices.BinarySearchFunc(t.hosts, name, func(h *host, name string) int { return cmp.Compare(h.broker.Name, name) })
 	if !ok {
@@ -110,24 +114,27 @@ func (c *Cluster) findHostLocked(t *Topic, name string) *host {
 	return t.hosts[at]
 }
 
-// addQueuesLocked makes queues until h has n, and reports whether it made any. The caller holds t.mu.
+// addQueuesLocked creates queues until h has n of them, and reports whether it created any. The
+// caller must hold t.mu.
 func (c *Cluster) addQueuesLocked(t *Topic, h *host, n int32) (bool, error) {
 	n = min(n, maxQueues)
 	before := len(h.queues)
 	for id := int32(before); id < n; id++ {
 		name := QueueName{Topic: t.Name, Broker: h.broker.Name, ID: id}
-		q := c.NewQueue(name, h.broker, &t.spread)
+		q := c.NewQueue(name, h.broker, &t.otherWriters)
 		if other, ok := c.registerQueue(q); !ok {
-			// Two 64 bit hashes are the same: nobody will ever see it. The queues' positions would mix.
-			return id > int32(before), fmt.Errorf("queues %s and %s have the same name %x: delete one of the topics", other.Name, name, uint64(q.Key))
+			// Two queues have the same 64-bit hash. This is extremely unlikely, but their positions
+			// would be indistinguishable.
+			return id > int32(before), fmt.Errorf("queues %s and %s have the same hash %x: delete one of the topics", other.Name, name, uint64(q.Key))
 		}
 		h.queues = append(h.queues, q)
-		h.broker.sample.CompareAndSwap(nil, q)
+		h.broker.probeQueue.CompareAndSwap(nil, q)
 	}
 	return len(h.queues) > before, nil
 }
 
-// registerQueue adds a queue to the cluster, unless another one has its key.
+// registerQueue adds q to the cluster. If another queue already has the same key, it returns that
+// queue and false.
 func (c *Cluster) registerQueue(q *Queue) (other *Queue, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -138,20 +145,22 @@ func (c *Cluster) registerQueue(q *Queue) (other *Queue, ok bool) {
 	return q, true
 }
 
-// DroppedAt returns since when routes lack a broker of the topic, or its master; zero: they have both.
+// DroppedAt returns the time at which the topic's routes stopped listing b or its master, or zero
+// if they list both.
 func (t *Topic) DroppedAt(b *Broker) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, h := range t.hosts {
 		if h.broker == b {
-			return h.dropped
+			return h.droppedAt
 		}
 	}
 	return time.Time{}
 }
 
-// publishQueuesLocked makes new queues, and a new writable set, visible to readers. The caller holds t.mu.
-func (t *Topic) publishQueuesLocked(now time.Time, patience time.Duration) {
+// publishQueuesLocked makes the current queue list and writable set visible to lock-free readers.
+// The caller must hold t.mu.
+func (t *Topic) publishQueuesLocked(now time.Time, grace time.Duration) {
 	var all []*Queue
 	for _, h := range t.hosts {
 		all = append(all, h.queues...)
@@ -159,22 +168,22 @@ func (t *Topic) publishQueuesLocked(now time.Time, patience time.Duration) {
 	if len(all) != len(t.Queues()) {
 		t.all.Store(&all)
 	}
-	if open := writable(t.hosts, now, patience); !slices.Equal(open, t.Writable()) {
-		t.open.Store(&open)
+	if open := writable(t.hosts, now, grace); !slices.Equal(open, t.Writable()) {
+		t.writable.Store(&open)
 	}
 }
 
-// updateWritable computes the writable set again, because a broker has failed or answers again. Unless always, it only
-// looks whether a broker was dropped for long enough.
-func (t *Topic) updateWritable(now time.Time, patience time.Duration, always bool) {
+// updateWritable recomputes the writable set after a broker has failed or recovered. If always is
+// false, it does so only for a topic with a dropped broker, whose grace period may have ended.
+func (t *Topic) updateWritable(now time.Time, grace time.Duration, always bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if always || slices.ContainsFunc(t.hosts, func(h *host) bool { return !h.dropped.IsZero() }) {
-		t.publishQueuesLocked(now, patience)
+	if always || slices.ContainsFunc(t.hosts, func(h *host) bool { return !h.droppedAt.IsZero() }) {
+		t.publishQueuesLocked(now, grace)
 	}
 }
 
-// updateWritable is Topic.updateWritable for all topics.
+// updateWritable calls Topic.updateWritable for every known topic.
 func (c *Cluster) updateWritable(always bool) {
 	now := time.Now()
 	for _, t := range c.allKnown() {

@@ -9,16 +9,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Hosts are written as words: a name, and what it is. "a" is a good one; "a-failed", "a-dropped:5s", "a-readonly", "a-gone:20s" (dropped, and
-// the cluster does not list the broker), and what is joined by more dashes.
+// hostsOf builds hosts from a space-separated description. Each word is a broker name followed by
+// any number of states, joined by dashes. "a" is a healthy host. Other examples are "a-failed",
+// "a-dropped:5s", "a-readonly" and "a-gone:20s", where gone means dropped from the route and
+// missing from the broker list.
 func hostsOf(now time.Time, words string) []*host {
 	var hosts []*host
 	for word := range strings.FieldsSeq(words) {
 		parts := strings.Split(word, "-")
 		b := &Broker{Name: parts[0]}
 		b.Listed.Store(true)
-		h := &host{broker: b, writes: true, open: 2}
-		for id := range int32(3) { // one of which is not written
+		h := &host{broker: b, writePerm: true, usable: 2}
+		for id := range int32(3) { // The third queue is not writable.
 			h.queues = append(h.queues, &Queue{Name: QueueName{Topic: "t", Broker: b.Name, ID: id}, Broker: b})
 		}
 		for _, is := range parts[1:] {
@@ -26,13 +28,13 @@ func hostsOf(now time.Time, words string) []*host {
 			d, _ := time.ParseDuration(ago)
 			switch what {
 			case "failed":
-				b.away.Store(true)
+				b.failed.Store(true)
 			case "readonly":
-				h.writes = false
+				h.writePerm = false
 			case "dropped":
-				h.dropped = now.Add(-d)
+				h.droppedAt = now.Add(-d)
 			case "gone":
-				h.dropped = now.Add(-d)
+				h.droppedAt = now.Add(-d)
 				b.Listed.Store(false)
 			default:
 				panic(what)
@@ -51,19 +53,21 @@ func TestWritable(t *testing.T) {
 		{"a b", "a b"},
 		{"a b-readonly", "a"},
 		{"a-readonly", ""},
-		// Dropped by the route: publishes wait for it as long as QueueFailover, then go elsewhere.
+		// A broker that the route has dropped keeps its topics for QueueFailover, and then loses
+		// them.
 		{"a b-dropped:5s", "a b"},
 		{"a b-gone:5s", "a b"},
 		{"a b-gone:10s", "a"},
 		{"a b-dropped:10s", "a"},
-		// Nothing else is there: they go on waiting, unless the broker is there and does not have the topic.
+		// With no alternative, publishes keep waiting, unless the broker is running without the
+		// topic.
 		{"a-gone:10m", "a"},
 		{"a-gone:10m b-gone:20m", "a b"},
 		{"a-dropped:10s", ""},
 		{"a-dropped:5s", "a"},
 		{"a-gone:10m b-dropped:10m", "a"},
 		{"a-gone:10m-readonly", ""},
-		// Failed: others are better, if there are any.
+		// A failed broker is used only if there is no better one.
 		{"a-failed b", "b"},
 		{"a-failed", "a"},
 		{"a-failed b-failed", "a b"},
@@ -81,7 +85,7 @@ func TestWritable(t *testing.T) {
 			got = append(got, q.Name.String())
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("writable of %q: %v, want %v", c.hosts, got, want)
+			t.Errorf("writable(%q) = %v, want %v", c.hosts, got, want)
 		}
 	}
 }
@@ -96,7 +100,8 @@ func routeOf(queues ...remoting.QueueData) remoting.Route {
 
 const readWrite = remoting.PermRead | remoting.PermWrite
 
-// What was seen once stays; what is new is told; the order is that of the names, whatever the route's.
+// Queues are never forgotten, new queues are reported as a change, and queues are sorted by name
+// regardless of their order in the route.
 func TestApplyRoutes(t *testing.T) {
 	s := New(Options{QueueFailover: 10 * time.Second})
 	r := s.HoldTopic("t", false)
@@ -109,11 +114,11 @@ func TestApplyRoutes(t *testing.T) {
 		writable int
 	}{
 		{"two brokers", routeOf(remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}, remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), true, 4, 4},
-		{"the same", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}, remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4},
+		{"same brokers in a different order", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}, remoting.QueueData{Broker: "b", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4},
 		{"b is dropped", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 2, WriteQueues: 2, Perm: readWrite}), false, 4, 4},
 		{"more queues on a", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 3, Perm: readWrite}), true, 6, 5},
-		{"fewer are written", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 1, Perm: readWrite}), false, 6, 3},
-		{"none is", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead}), false, 6, 2},
+		{"fewer writable queues on a", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 1, Perm: readWrite}), false, 6, 3},
+		{"a is read-only", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: remoting.PermRead}), false, 6, 2},
 		{"all are dropped", remoting.Route{}, false, 6, 2},
 		{"a is back", routeOf(remoting.QueueData{Broker: "a", ReadQueues: 4, WriteQueues: 4, Perm: readWrite}), true, 6, 6},
 	}
@@ -136,15 +141,15 @@ func TestApplyRoutes(t *testing.T) {
 	}
 	for _, q := range r.Queues() {
 		if s.FindQueue(q.Key) != q {
-			t.Errorf("%v is not found by its name", q.Name)
+			t.Errorf("%v is not found by its key", q.Name)
 		}
 	}
 	if addr := s.BrokerNamed("b").Addr(); addr != "b:1" {
-		t.Errorf("the broker that was dropped has the address %q", addr)
+		t.Errorf("the dropped broker has the address %q", addr)
 	}
 }
 
-// A master that is away takes its name out of the writable set as a broker that is away does; its slave has no say in it.
+// A broker without a master counts as dropped from the route, even if its slave is still listed.
 func TestRouteWithoutMaster(t *testing.T) {
 	s := New(Options{QueueFailover: 10 * time.Second})
 	r := s.HoldTopic("t", false)
@@ -154,26 +159,26 @@ func TestRouteWithoutMaster(t *testing.T) {
 	if _, err := s.applyRouteLocked(r, route); err != nil {
 		t.Fatal(err)
 	}
-	if r.hosts[0].dropped.IsZero() || r.hosts[0].broker.Addr() != "" {
+	if r.hosts[0].droppedAt.IsZero() || r.hosts[0].broker.Addr() != "" {
 		t.Errorf("a broker without a master: %+v, address %q", r.hosts[0], r.hosts[0].broker.Addr())
 	}
 }
 
-// A broker that fails again soon after it was back is left alone for longer each time, up to a limit.
-func TestBrokerThatFailsAgain(t *testing.T) {
+// The probe backoff grows, up to a limit, each time a broker fails again soon after recovering.
+func TestProbeBackoff(t *testing.T) {
 	b := &Broker{Name: "a"}
 	now := time.Now()
 	for _, want := range []time.Duration{1, 4, 16, 60, 60} {
 		b.setFailed(now, 10*time.Second)
-		if got := b.due.Sub(now); got != want*time.Second {
-			t.Errorf("is asked after %v, want %v s", got, int(want))
+		if got := b.nextProbe.Sub(now); got != want*time.Second {
+			t.Errorf("probed after %v, want %v s", got, int(want))
 		}
-		now = b.due
-		b.setAnswering(now)
+		now = b.nextProbe
+		b.setRecovered(now)
 		now = now.Add(10 * time.Second)
 	}
 	now = now.Add(time.Hour)
-	if b.setFailed(now, 10*time.Second); b.due.Sub(now) != time.Second {
-		t.Errorf("after an hour it is asked after %v", b.due.Sub(now))
+	if b.setFailed(now, 10*time.Second); b.nextProbe.Sub(now) != time.Second {
+		t.Errorf("after an hour of stability, probed after %v, want 1 s", b.nextProbe.Sub(now))
 	}
 }

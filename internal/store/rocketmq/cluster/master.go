@@ -8,13 +8,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// CheckMaster returns an error unless the master of q's broker is at addr. A slave answers like a master, but its copy
-// of the log can be behind, so messages that it lacks need not be gone. This process asks a slave if that acts as
-// master (enableSlaveActingMaster), or if it was the master until a moment ago.
+// CheckMaster returns an error unless addr is the master of q's broker. A slave responds like a
+// master, but its replica of the log can lag, so a message that it lacks is not necessarily lost.
+// This process can end up querying a slave that acts as master (enableSlaveActingMaster) or that
+// was the master until a moment ago.
 func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error {
 	info, err := c.Client.ClusterInfo(ctx)
 	if IsForbidden(err) {
-		return nil // nobody can tell
+		return nil // Without access to the broker list there is no way to check.
 	}
 	if err != nil {
 		return c.ReadError(q, err)
@@ -22,39 +23,41 @@ func (c *Cluster) CheckMaster(ctx context.Context, q *Queue, addr string) error 
 	known := info.Brokers[q.Broker.Name].Addrs
 	master := known[0]
 	switch {
-	case master == addr, len(known) == 0: // without other brokers it is the master, which is about to register
-		return c.checkAlone(q, addr, info)
+	// A broker with no registered address is assumed to be a master that is about to register.
+	case master == addr, len(known) == 0:
+		return c.checkUniqueAddr(q, addr, info)
 	case master == "":
 		return fmt.Errorf("%w: broker %s has no master, and the slave at %s does not have all messages", store.ErrAway, q.Broker.Name, addr)
 	}
 	c.setMaster(q.Broker, master)
-	return fmt.Errorf("%w: the master of broker %s is at %s now, not at %s", store.ErrAway, q.Broker.Name, master, addr)
+	return fmt.Errorf("%w: the master of broker %s is now at %s, not at %s", store.ErrAway, q.Broker.Name, master, addr)
 }
 
-// checkAlone returns an error if another broker is at addr too. A pod can get the address of a broker that the name
-// servers still list.
-func (c *Cluster) checkAlone(q *Queue, addr string, info remoting.ClusterInfo) error {
+// checkUniqueAddr returns an error if another broker is also registered at addr. This happens when
+// a pod is assigned the address of a broker that the name servers still list.
+func (c *Cluster) checkUniqueAddr(q *Queue, addr string, info remoting.ClusterInfo) error {
 	for name, other := range info.Brokers {
-		for _, its := range other.Addrs {
-			if its == addr && name != q.Broker.Name {
-				return fmt.Errorf("%w: the name servers have broker %s and broker %s at %s", store.ErrAway, q.Broker.Name, name, addr)
+		for _, otherAddr := range other.Addrs {
+			if otherAddr == addr && name != q.Broker.Name {
+				return fmt.Errorf("%w: the name servers list both broker %s and broker %s at %s", store.ErrAway, q.Broker.Name, name, addr)
 			}
 		}
 	}
 	return nil
 }
 
-// seekMasters fetches the list of brokers if one of them does not answer: it may have a new master. Nodes must learn of
-// that at about the same time. The late ones cannot write their heartbeats, and others would take them for dead.
-func (c *Cluster) seekMasters() {
-	cut := false
+// refreshMasters fetches the broker list if any broker is unresponsive, because that broker may
+// have a new master. All nodes must learn of a new master at about the same time: a node that is
+// late cannot write its heartbeats, so the other nodes would declare it dead.
+func (c *Cluster) refreshMasters() {
+	unresponsive := false
 	for _, b := range c.allBrokers() {
-		cut = b.cut.Swap(false) || cut
+		unresponsive = b.unresponsive.Swap(false) || unresponsive
 	}
-	if !cut {
+	if !unresponsive {
 		return
 	}
-	ctx, cancel := context.WithTimeout(c.Context, probePatient)
+	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)
 	defer cancel()
-	_ = c.FetchBrokers(ctx) // refreshRoutes logs it if name servers do not answer
+	_ = c.FetchBrokers(ctx) // refreshRoutes logs name server outages.
 }

@@ -11,50 +11,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// ErrEnough is returned by callbacks that need no more messages.
-var ErrEnough = errors.New("enough was read")
+// ErrStop is returned by a callback to stop an iteration over messages early.
+var ErrEnough = errors.New("iteration stopped")
 
-// AwayPause is how long a broker that does not answer is left alone.
+// RetryDelay is how long to wait before retrying a broker that does not respond.
 const AwayPause = 250 * time.Millisecond
 
-// PullGroup is the consumer group of all pulls. It is that of the Java proxy, so its access rules hold here too. The
-// prefix makes it a system group, which brokers know without its being created.
+// PullGroup is the consumer group of all pulls. The Java proxy uses the same group, so existing ACL
+// rules also apply to this broker. The prefix marks it as a system group, which does not have to be
+// created on the brokers.
 const PullGroup = "CID_RMQ_SYS_LMQ_PULL"
 
-// Limits of pulls.
+// Limits for pull requests.
 const (
-	PullMost    = 1024             // messages in one answer; brokers have a limit of their own, 32 by default
-	pullBytes   = 1 << 20          // bytes in one answer, which only 5.x obeys
-	pullPatient = 5 * time.Second  // for an answer, in addition to the time that the broker may hold it
-	PullHold    = 15 * time.Second // of a long poll
-	pullExtra   = 15 * time.Second // that the broker may take longer: it looks only every 5 s for polls that are over (PullRequestHoldService)
+	// Messages per response; brokers apply their own limit, 32 by default.
+	PullMost     = 1024
+	maxPullBytes = 1 << 20          // bytes per response; only 5.x brokers honor this limit
+	pullTimeout  = 5 * time.Second  // timeout of a pull that is not a long poll
+	PullHold     = 15 * time.Second // how long a broker may hold a long poll
+	// Extra time for a long poll, because the broker checks for expired polls only every 5 s
+	// (PullRequestHoldService).
+	longPollSlack = 15 * time.Second
 )
 
-// PullAnswer is the answer to a pull.
+// PullResponse is the result of a pull, or its error.
 type PullAnswer struct {
 	remoting.PullResult
 	Err error
 }
 
-// StartPull asks for the messages of q from RocketMQ's offset on. The channel has room for the answer, whether somebody
-// waits for it or not.
-func (c *Cluster) StartPull(q *Queue, offset int64, most int32, hold time.Duration) <-chan PullAnswer {
+// StartPull requests up to limit messages from q, starting at a broker offset. The returned channel
+// is buffered, so the caller may abandon it.
+func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Duration) <-chan PullAnswer {
 	answer := make(chan PullAnswer, 1)
-	c.Pull(q, offset, most, hold, func(res remoting.PullResult, err error) { answer <- PullAnswer{res, err} })
+	c.Pull(q, offset, limit, hold, func(res remoting.PullResult, err error) { answer <- PullAnswer{res, err} })
 	return answer
 }
 
-// Pull is StartPull with a callback, which any goroutine may call. It must not block.
-func (c *Cluster) Pull(q *Queue, offset int64, most int32, hold time.Duration, answered func(remoting.PullResult, error)) {
+// Pull is like StartPull, but passes the result to a callback. The callback may run on any
+// goroutine and must not block.
+func (c *Cluster) Pull(q *Queue, offset int64, limit int32, hold time.Duration, answered func(remoting.PullResult, error)) {
 	addr := q.Broker.Addr()
 	if addr == "" {
-		answered(remoting.PullResult{}, fmt.Errorf("broker %s is in no route", q.Name.Broker))
+		answered(remoting.PullResult{}, fmt.Errorf("no route lists broker %s", q.Name.Broker))
 		return
 	}
 	r := remoting.PullRequest{
-		Group: PullGroup, Topic: q.Name.Topic, QueueID: q.Name.ID, Offset: offset, MaxMsgs: most, MaxBytes: pullBytes, Suspend: hold,
+		Group: PullGroup, Topic: q.Name.Topic, QueueID: q.Name.ID, Offset: offset, MaxMsgs: limit, MaxBytes: maxPullBytes, Suspend: hold,
 	}
-	c.Client.Pull(addr, &r, time.Now().Add(pullLimit(hold)), func(res remoting.PullResult, err error) {
+	c.Client.Pull(addr, &r, time.Now().Add(pullTimeoutFor(hold)), func(res remoting.PullResult, err error) {
 		if err == nil && res.Status == remoting.Found {
 			c.noteGap(q, renumber(&res, offset))
 		}
@@ -62,24 +67,25 @@ func (c *Cluster) Pull(q *Queue, offset int64, most int32, hold time.Duration, a
 	})
 }
 
-// pullLimit is how long an answer to a pull may take.
-func pullLimit(hold time.Duration) time.Duration {
+// pullTimeoutFor returns the timeout of a pull that the broker may hold for the given time.
+func pullTimeoutFor(hold time.Duration) time.Duration {
 	if hold == 0 {
-		return pullPatient
+		return pullTimeout
 	}
-	return hold + pullExtra
+	return hold + longPollSlack
 }
 
-// AwaitPull waits for the answer, or for the end of ctx. After a broker's restart, the answer may come from another log
-// than answers before.
+// AwaitPull waits for the response to a pull, or until ctx is done. If the broker has restarted,
+// the response may come from a different log than earlier responses did.
 func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullAnswer) (remoting.PullResult, error) {
 	return c.AwaitPoll(ctx, q, answer, nil)
 }
 
-// ErrOverdue says that a long poll was not answered, though its queue has a message.
-var ErrOverdue = errors.New("the answer to a long poll is overdue")
+// ErrOverdue means that a long poll got no response although its queue has a new message.
+var ErrOverdue = errors.New("the long poll response is overdue")
 
-// AwaitPoll is AwaitPull for a long poll. It returns ErrOverdue when it receives from overdue.
+// AwaitPoll is like AwaitPull, but for a long poll. It returns ErrOverdue when it receives from
+// overdue.
 func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
 	select {
 	case a := <-answer:
@@ -94,21 +100,22 @@ func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullAns
 	}
 }
 
-// ReadError wraps the error of a question about q. It is always store.ErrAway or store.ErrClosed: whatever a broker
-// says, its messages are not gone, and the reader tries again.
+// ReadError wraps the error of a request about q. The result always says that the store is either
+// temporarily unavailable or closed, because no broker error proves that the messages are gone, so
+// the reader should retry.
 func (c *Cluster) ReadError(q *Queue, err error) error {
 	if c.Context.Err() != nil {
 		return store.ErrClosed
 	}
 	c.RestoreIfMissing(q, err)
 	if IsUnreachable(err) {
-		q.Broker.cut.Store(true)
+		q.Broker.unresponsive.Store(true)
 	}
 	return fmt.Errorf("%w: topic %s on broker %s: %w", store.ErrAway, q.Name.Topic, q.Name.Broker, err)
 }
 
-// EachMessage calls f for each message in the answer to a pull, until f returns an error. An incomplete message ends it
-// without an error: the next pull begins there.
+// EachMessage calls f for each message in a pull response until f returns an error. An incomplete
+// message ends the iteration without an error, because the next pull starts at that message.
 func EachMessage(body []byte, f func(m *message.Message) error) error {
 	for len(body) > 0 {
 		m, rest, err := message.Decode(body)

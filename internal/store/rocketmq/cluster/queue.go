@@ -10,51 +10,53 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// QueueName is the name of a queue in its cluster.
+// QueueName identifies a queue within a RocketMQ cluster.
 type QueueName struct {
-	Topic  string // of RocketMQ
-	Broker string // name of the broker, which master and slaves share
+	Topic  string // RocketMQ topic
+	Broker string // broker name, which a master shares with its slaves
 	ID     int32
 }
 
-// Key returns the queue's name for all other packages. It must be the same on all nodes and in all versions, because
-// positions are stored with it.
+// Key returns the identifier that other packages use for the queue. It must be the same on all
+// nodes and in all versions, because stored positions contain it.
 func (n QueueName) Key() store.Queue {
 	return store.Queue(xxhash.Sum64String(n.Topic + "\x00" + n.Broker + "\x00" + strconv.Itoa(int(n.ID))))
 }
 
-// String returns the name for people.
+// String returns the name in the form topic/broker/ID.
 func (n QueueName) String() string {
 	return n.Topic + "/" + n.Broker + "/" + strconv.Itoa(int(n.ID))
 }
 
-// Queue is one queue of RocketMQ. It is made when a route first names it, and then kept: a queue whose broker is away
-// keeps its place. Other packages keep what they know of a queue in a Table.
+// Queue is a RocketMQ queue. It is created when a route first lists it and is never removed, so it
+// keeps its state while its broker is unavailable. Other packages keep their per-queue state in a
+// Table.
 type Queue struct {
-	Name   QueueName
-	Key    store.Queue // of name
-	Number int         // of the queue in this process, from 0 on; see Table
-	Broker *Broker
-	Spread *atomic.Bool // of the topic: see HasOtherWriters. nil: nobody else writes
-	gap    atomic.Bool  // the log says that messages are missing in it
+	Name      QueueName
+	Key       store.Queue // cached result of Name.Key
+	Number    int         // index of the queue in this process, from 0; see Table
+	Broker    *Broker
+	Spread    *atomic.Bool // shared by all queues of the topic; nil if only nodes write to it
+	warnedGap atomic.Bool  // whether missing messages have been logged for this queue
 }
 
-// HasOtherWriters reports whether RocketMQ applications or Java proxies write to the topic of q. They spread messages
-// over its queues.
+// HasOtherWriters reports whether RocketMQ applications or Java proxies write to q's topic. Unlike
+// nodes, they spread the messages of one MQTT topic over all queues.
 func (q *Queue) HasOtherWriters() bool { return q.Spread != nil && q.Spread.Load() }
 
-// NoteOtherWriters notes that they do.
+// NoteOtherWriters records that RocketMQ applications or Java proxies write to q's topic.
 func (q *Queue) NoteOtherWriters() {
 	if q.Spread != nil {
 		q.Spread.Store(true)
 	}
 }
 
-// MasterAddr returns the address of the queue's broker, or an error that is store.ErrAway.
+// MasterAddr returns the address of the queue's broker, or a retryable error if no address is known
+// yet.
 func (q *Queue) MasterAddr() (string, error) {
 	addr := q.Broker.Addr()
 	if addr == "" {
-		return "", fmt.Errorf("%w: broker %s of topic %s is in no route", store.ErrAway, q.Name.Broker, q.Name.Topic)
+		return "", fmt.Errorf("%w: no route lists broker %s for topic %s", store.ErrAway, q.Name.Broker, q.Name.Topic)
 	}
 	return addr, nil
 }

@@ -12,13 +12,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// Limits of looks at routes.
+// Limits for route lookups.
 const (
-	LookTimeout  = 5 * time.Second // for name servers, in regular looks
-	absentAtOnce = 256             // topics that do not exist, in one round
+	LookTimeout         = 5 * time.Second // timeout of a routine request to the name servers
+	maxAbsentPerRefresh = 256             // nonexistent topics that are looked up in one refresh
 )
 
-// refreshRoutes looks at all routes every RouteInterval, until the store closes.
+// refreshRoutes refreshes all routes every RouteInterval until the store closes.
 func (c *Cluster) refreshRoutes() {
 	tick := time.NewTicker(c.opts.RouteInterval)
 	defer tick.Stop()
@@ -32,8 +32,9 @@ func (c *Cluster) refreshRoutes() {
 	}
 }
 
-// refreshOnce looks at the brokers, then at all topics that exist or did once, and at some that do not. If name servers
-// do not answer, everything stays as it is.
+// refreshOnce refreshes the broker list, the routes of all topics that exist or once existed, and
+// the routes of a limited number of nonexistent topics. If the name servers do not respond, the
+// previous state is kept.
 func (c *Cluster) refreshOnce() {
 	ctx, cancel := context.WithTimeout(c.Context, LookTimeout)
 	err := c.FetchBrokers(ctx)
@@ -44,7 +45,7 @@ func (c *Cluster) refreshOnce() {
 	}
 	c.repairTopics()
 	var failed, gaveUp atomic.Bool
-	SideBySide(c.dueTopics(absentAtOnce), func(topic string) {
+	SideBySide(c.topicsToRefresh(maxAbsentPerRefresh), func(topic string) {
 		if gaveUp.Load() || c.Context.Err() != nil {
 			return
 		}
@@ -54,13 +55,13 @@ func (c *Cluster) refreshOnce() {
 			c.LogNameServersAway(err)
 		}
 	})
-	if err == nil && !failed.Load() && c.lost.Swap(false) {
-		c.Log.Info("routes are refreshed again")
+	if err == nil && !failed.Load() && c.refreshFailed.Swap(false) {
+		c.Log.Info("route refresh recovered")
 	}
 	c.opts.Refreshed()
 }
 
-// refreshTopic looks at one topic. That it does not exist is no error.
+// refreshTopic refreshes the route of one topic. A nonexistent topic is not an error.
 func (c *Cluster) refreshTopic(topic string) error {
 	ctx, cancel := context.WithTimeout(c.Context, LookTimeout)
 	defer cancel()
@@ -72,14 +73,15 @@ func (c *Cluster) refreshTopic(topic string) error {
 	return nil
 }
 
-// LogNameServersAway logs that name servers do not answer, once for each outage.
+// LogRefreshFailure logs, once per outage, that routes cannot be fetched from the name servers.
 func (c *Cluster) LogNameServersAway(err error) {
-	if c.Context.Err() == nil && !c.lost.Swap(true) {
-		c.Log.Warn("routes cannot be refreshed: the last ones are used", "err", err)
+	if c.Context.Err() == nil && !c.refreshFailed.Swap(true) {
+		c.Log.Warn("failed to refresh routes; using the last known routes", "err", err)
 	}
 }
 
-// FetchBrokers asks the name servers for all brokers. If access control forbids that, the brokers of routes have to do.
+// FetchBrokers fetches the broker list from the name servers. If access control denies the request,
+// the cluster knows only the brokers that appear in routes.
 func (c *Cluster) FetchBrokers(ctx context.Context) error {
 	info, err := c.Client.ClusterInfo(ctx)
 	c.noteNameServers(info, err)
@@ -88,19 +90,20 @@ func (c *Cluster) FetchBrokers(ctx context.Context) error {
 		if !IsForbidden(err) {
 			return err
 		}
-		if !c.blind.Swap(true) {
-			c.Log.Warn("the name servers do not list the brokers for us: no topics are created", "err", err,
-				"hint", "give the account the right to get the cluster's info, or create the topics")
+		if !c.listDenied.Swap(true) {
+			c.Log.Warn("not allowed to list the brokers; topics will not be created", "err", err,
+				"hint", "allow the account to get the cluster info, or create the topics yourself")
 		}
 	} else {
-		c.blind.Store(false)
+		c.listDenied.Store(false)
 	}
-	c.takeBrokers(info)
+	c.applyBrokerList(info)
 	return nil
 }
 
-// takeBrokers notes which brokers there are, and which names clients' topics cannot have.
-func (c *Cluster) takeBrokers(info remoting.ClusterInfo) {
+// applyBrokerList records the registered brokers, and the broker and cluster names that client
+// topics must not use.
+func (c *Cluster) applyBrokerList(info remoting.ClusterInfo) {
 	names := make(map[string]struct{}, len(info.Brokers)+len(info.Clusters))
 	for name := range info.Clusters {
 		names[name] = struct{}{}
@@ -116,29 +119,29 @@ func (c *Cluster) takeBrokers(info remoting.ClusterInfo) {
 		}
 	}
 	for _, b := range c.allBrokers() {
-		names[b.Name] = struct{}{} // also that of a broker that is away
+		names[b.Name] = struct{}{} // The name of an unavailable broker stays reserved.
 		c.noteListed(b, own[b.Name].Addrs[0] != "")
 	}
-	if old := c.names.Load(); old == nil || !maps.Equal(*old, names) {
-		c.names.Store(&names)
+	if old := c.reservedNames.Load(); old == nil || !maps.Equal(*old, names) {
+		c.reservedNames.Store(&names)
 		c.opts.NamesReserved(names)
 	}
 }
 
-// noteListed logs that a broker has left the list, or is back.
+// noteListed records whether a broker is in the broker list, and logs when it leaves or returns.
 func (c *Cluster) noteListed(b *Broker, listed bool) {
-	if b.Listed.Swap(listed) == listed || c.blind.Load() {
+	if b.Listed.Swap(listed) == listed || c.listDenied.Load() {
 		return
 	}
 	switch {
-	case listed && b.once.Swap(true):
-		c.Log.Info("a broker is registered at the name servers again", "broker", b.Name)
+	case listed && b.everListed.Swap(true):
+		c.Log.Info("broker registered with the name servers again", "broker", b.Name)
 	case !listed:
-		c.Log.Warn("a broker is not registered any more: messages there wait until it is back", "broker", b.Name, "hint", "if it is gone for good, see replacedBrokers")
+		c.Log.Warn("broker is no longer registered; its messages are delayed until it returns", "broker", b.Name, "hint", "if it is gone permanently, see replacedBrokers")
 	}
 }
 
-// Masters returns the brokers whose master is in the last list, sorted by name.
+// Masters returns the brokers whose master is in the latest broker list, sorted by name.
 func (c *Cluster) Masters() []*Broker {
 	list := slices.DeleteFunc(c.allBrokers(), func(b *Broker) bool { return !b.Listed.Load() })
 	slices.SortFunc(list, func(a, b *Broker) int { return cmp.Compare(a.Name, b.Name) })

@@ -11,13 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// DefaultRetention is the default of a broker's fileReservedTime.
+// DefaultRetention is the default value of a broker's fileReservedTime.
 const DefaultRetention = 72 * time.Hour
 
-const retentionHint = "a client that is offline for longer finds its session without its older messages; " +
+const retentionHint = "a client that stays offline for longer keeps its session but loses its older messages; " +
 	"raise fileReservedTime on the brokers, or lower maxSessionExpiry"
 
-// RetentionOf returns the fileReservedTime in a broker's settings, which may be nil.
+// RetentionOf returns the fileReservedTime from a broker's settings, which may be nil. If the
+// setting is missing, it returns DefaultRetention and false.
 func RetentionOf(conf map[string]string) (retention time.Duration, known bool) {
 	if hours, err := strconv.Atoi(conf["fileReservedTime"]); err == nil && hours > 0 {
 		return time.Duration(hours) * time.Hour, true
@@ -25,8 +26,8 @@ func RetentionOf(conf map[string]string) (retention time.Duration, known bool) {
 	return DefaultRetention, false
 }
 
-// examineRetention returns a finding if a session, which lasts for sessionExpiry (negative: for
-// ever), can outlive its messages on a broker with the settings conf.
+// examineRetention returns a finding if a session can outlive its messages on a broker with the
+// settings conf. A negative sessionExpiry means that sessions never expire.
 func examineRetention(broker string, conf map[string]string, sessionExpiry time.Duration) []Finding {
 	retention, known := RetentionOf(conf)
 	if sessionExpiry >= 0 && sessionExpiry <= retention {
@@ -44,22 +45,23 @@ func examineRetention(broker string, conf map[string]string, sessionExpiry time.
 }
 
 // ExamineRetention returns a finding for each broker on which sessions can outlive their messages.
-// If RocketMQ cannot be asked, it assumes the default retention.
+// If RocketMQ cannot be queried, it assumes the default retention.
 func ExamineRetention(ctx context.Context, client *remoting.Client, sessionExpiry time.Duration) (found []Finding) {
 	info, err := client.ClusterInfo(ctx)
 	if err != nil || len(info.Brokers) == 0 {
 		return examineRetention("RocketMQ", nil, sessionExpiry)
 	}
 	for _, name := range slices.Sorted(maps.Keys(info.Brokers)) {
-		conf, _ := client.BrokerConfig(ctx, info.Brokers[name].Addrs[0]) // nil if it does not say
+		// conf is nil if the request fails.
+		conf, _ := client.BrokerConfig(ctx, info.Brokers[name].Addrs[0])
 		found = append(found, examineRetention("broker "+name, conf, sessionExpiry)...)
 	}
 	return found
 }
 
-// warnOfRetention logs when sessions can outlive their messages on a broker, and again when its
-// setting changes. Only CheckDurability calls it.
-func (c *Cluster) warnOfRetention(broker string, conf map[string]string) {
+// warnAboutRetention logs a warning if sessions can outlive their messages on a broker, and repeats
+// it when the broker's retention changes. Only CheckDurability calls it.
+func (c *Cluster) warnAboutRetention(broker string, conf map[string]string) {
 	retention, _ := RetentionOf(conf)
 	if c.retention[broker] == retention {
 		return

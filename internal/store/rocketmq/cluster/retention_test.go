@@ -11,7 +11,7 @@ func TestExamineRetention(t *testing.T) {
 	for _, c := range []struct {
 		reserved string
 		expiry   time.Duration
-		want     string // empty: no finding
+		want     string // empty if no finding is expected
 	}{
 		{"48", 7 * day, "fileReservedTime=48 hours, but sessions expire after 168 hours"},
 		{"168", 7 * day, ""},
@@ -21,7 +21,7 @@ func TestExamineRetention(t *testing.T) {
 	} {
 		found := examineRetention("broker a", map[string]string{"fileReservedTime": c.reserved}, c.expiry)
 		if (len(found) == 0) != (c.want == "") || len(found) > 0 && (found[0].Level != Doubtful || !strings.Contains(found[0].Text, c.want)) {
-			t.Errorf("fileReservedTime=%s, sessions of %v: %+v, want %q", c.reserved, c.expiry, found, c.want)
+			t.Errorf("fileReservedTime=%s, session expiry %v: %+v, want %q", c.reserved, c.expiry, found, c.want)
 		}
 	}
 }

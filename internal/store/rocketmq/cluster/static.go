@@ -7,13 +7,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// errStaticTopic says that a topic is a static one (mqadmin updateStaticTopic). The queues of such a topic are logical:
-// they have their own ids and offsets, and move between brokers. This process treats the topic as one that does not
-// exist and cannot be created, so messages of its first level go to the default topic.
-var errStaticTopic = fmt.Errorf("a static topic is not supported: %w, %w", ErrRefused, remoting.ErrTopicNotExist)
+// errStaticTopic means that a topic is a static topic (mqadmin updateStaticTopic). Such a topic has
+// logical queues, which have their own IDs and offsets and can move between brokers. This process
+// treats it as a topic that does not exist and cannot be created, so messages published under that
+// first-level topic go to the default topic.
+var errStaticTopic = fmt.Errorf("static topics are not supported: %w, %w", ErrRefused, remoting.ErrTopicNotExist)
 
-// askRouteLocked asks the name servers for the part of a topic's route that is used. The caller holds t.turn.
-func (c *Cluster) askRouteLocked(ctx context.Context, t *Topic) (remoting.Route, error) {
+// fetchRouteLocked fetches a topic's route from the name servers and filters it down to the
+// configured cluster. The caller must hold t.fetchLock.
+func (c *Cluster) fetchRouteLocked(ctx context.Context, t *Topic) (remoting.Route, error) {
 	r, err := c.Client.Route(ctx, t.Name)
 	if err == nil {
 		r, err = c.ownRoute(t.Name, r)
@@ -21,9 +23,9 @@ func (c *Cluster) askRouteLocked(ctx context.Context, t *Topic) (remoting.Route,
 	if err != nil || !r.Static {
 		return r, err
 	}
-	if !t.static {
-		t.static = true
-		c.Log.Warn("a static topic is not supported: its messages reach no device", "topic", t.Name, "default", c.opts.DefaultTopic,
+	if !t.warnedStatic {
+		t.warnedStatic = true
+		c.Log.Warn("static topics are not supported; devices will not receive this topic's messages", "topic", t.Name, "default", c.opts.DefaultTopic,
 			"hint", "use an ordinary topic (mqadmin updateTopic); until then devices publish to the default topic")
 	}
 	return r, errStaticTopic

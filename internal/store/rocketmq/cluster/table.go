@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 )
 
-// Table has one value for each queue, or for each broker: what one package knows of it. It finds the value by
-// Queue.Number or Broker.Number, without a lock. The zero value is empty.
+// Table holds a package's state for each queue or for each broker. It is indexed by Queue.Number or
+// Broker.Number, and lookups take no lock. The zero value is an empty table.
 type Table[T any] struct {
-	mu   sync.Mutex // held to add a value
+	mu   sync.Mutex // held while a value is added
 	list atomic.Pointer[[]atomic.Pointer[T]]
 }
 
-// Find returns the value of number n; nil: it has none yet.
+// Find returns the value at index n, or nil if there is none yet.
 func (t *Table[T]) Find(n int) *T {
 	if list := t.list.Load(); list != nil && n < len(*list) {
 		return (*list)[n].Load()
@@ -20,8 +20,8 @@ func (t *Table[T]) Find(n int) *T {
 	return nil
 }
 
-// Add returns the value of number n. It calls begin to make one, if there is none.
-func (t *Table[T]) Add(n int, begin func() *T) *T {
+// Add returns the value at index n, calling create to make it if there is none yet.
+func (t *Table[T]) Add(n int, create func() *T) *T {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	list := t.list.Load()
@@ -37,7 +37,7 @@ func (t *Table[T]) Add(n int, begin func() *T) *T {
 	}
 	value := (*list)[n].Load()
 	if value == nil {
-		value = begin()
+		value = create()
 		(*list)[n].Store(value)
 	}
 	return value

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// Whoever asks for the value of a number gets the same one, also while the table grows.
+// Concurrent callers get the same value for an index, even while the table grows.
 func TestTableHasOneValueForEachNumber(t *testing.T) {
 	const numbers = 1000
 	var table Table[int]
@@ -25,7 +25,7 @@ func TestTableHasOneValueForEachNumber(t *testing.T) {
 	for n := range numbers {
 		for i := range found {
 			if v := table.Find(n); v == nil || v != found[i][n] || *v != n {
-				t.Fatalf("number %d has several values", n)
+				t.Fatalf("index %d has several values", n)
 			}
 		}
 	}

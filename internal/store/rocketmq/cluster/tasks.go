@@ -6,15 +6,16 @@ import (
 	"time"
 )
 
-// Tasks are the goroutines of a store. Brokers' answers start some at any time, even while Wait waits for the last one,
-// which a sync.WaitGroup does not allow. The zero value is ready.
+// Tasks tracks the goroutines of a store. Unlike with sync.WaitGroup, a goroutine may be started
+// while Wait is waiting for the last one, which is necessary because a broker response can start a
+// goroutine at any time. The zero value is ready to use.
 type Tasks struct {
 	mu   sync.Mutex
 	n    int
-	none chan struct{} // closed when n is 0; nil: nobody waits
+	none chan struct{} // closed when n reaches 0; nil if there is no waiter
 }
 
-// Go runs f on a goroutine of its own.
+// Go runs f on a new goroutine.
 func (t *Tasks) Go(f func()) {
 	t.mu.Lock()
 	t.n++
@@ -34,7 +35,7 @@ func (t *Tasks) end() {
 	}
 }
 
-// Wait waits until no goroutine runs.
+// Wait blocks until no goroutine is running.
 func (t *Tasks) Wait() {
 	t.mu.Lock()
 	if t.n == 0 {
@@ -49,7 +50,7 @@ func (t *Tasks) Wait() {
 	<-none
 }
 
-// Pause waits for d, or until ctx ends.
+// Pause sleeps for d or until ctx is done.
 func Pause(ctx context.Context, d time.Duration) {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -5,8 +5,9 @@ import (
 	"testing"
 )
 
-// Answers begin tasks while a store that closes waits for the last one. The race detector is the test.
-func TestTasksBeginWhileWaitedFor(t *testing.T) {
+// Broker responses can start tasks while a closing store waits for the last one. This test relies
+// on the race detector.
+func TestTasksStartDuringWait(t *testing.T) {
 	for range 200 {
 		var all Tasks
 		var ended atomic.Int32
@@ -14,7 +15,7 @@ func TestTasksBeginWhileWaitedFor(t *testing.T) {
 		go all.Go(func() {})
 		all.Wait()
 		if ended.Load() != 1 {
-			t.Fatal("the task that began before Wait was not waited for")
+			t.Fatal("Wait returned before a task that had started earlier finished")
 		}
 	}
 }

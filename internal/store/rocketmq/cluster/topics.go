@@ -19,37 +19,43 @@ import (
 )
 
 const (
-	maxAbsent = 4096    // topics that do not exist and that somebody waits for
-	maxQueues = 1 << 14 // of one topic on one broker; further ones are not used
+	maxAbsent = 4096    // limit on nonexistent topics that subscribers are waiting for
+	maxQueues = 1 << 14 // limit on queues per topic and broker; further queues are ignored
 )
 
-// Topic is one topic of RocketMQ: all queues that it ever had, and those that take messages. A topic that has had a
-// queue is one object as long as the process lives.
+// Topic is a RocketMQ topic. It tracks every queue that the topic has ever had, and the subset that
+// is writable. Once a topic has had a queue, the same Topic represents it for the life of the
+// process.
 type Topic struct {
-	Name string
-	all  atomic.Pointer[[]*Queue] // see Queues
-	open atomic.Pointer[[]*Queue] // see Writable
+	Name     string
+	all      atomic.Pointer[[]*Queue] // see Queues
+	writable atomic.Pointer[[]*Queue] // see Writable
 
-	turn   chan struct{} // whoever fetches the route holds it (capacity 1); it guards ended, result and static
-	begun  atomic.Int64  // fetches that have begun
-	ended  int64         // number of the last fetch with an answer
-	result error         // of that fetch: nil, remoting.ErrTopicNotExist, or why name servers did not answer
-	static bool          // the log says that the topic is a static one
-	asked  atomic.Int64  // when the last fetch began, Unix nanoseconds
+	// A semaphore that is held while fetching the route. It guards lastFetch, lastErr and
+	// warnedStatic.
+	fetchLock      chan struct{}
+	fetchesStarted atomic.Int64 // number of route fetches started
+	lastFetch      int64        // sequence number of the last completed fetch
+	// Result of the last fetch: nil, remoting.ErrTopicNotExist or a name server error.
+	lastErr      error
+	warnedStatic bool         // whether the warning about a static topic has been logged
+	lastFetchAt  atomic.Int64 // start time of the last fetch, in Unix nanoseconds
 
-	spread atomic.Bool // see Queue.HasOtherWriters
+	otherWriters atomic.Bool // see Queue.HasOtherWriters
 
-	Making chan struct{} // whoever prepares the topic for publishes holds it (capacity 1)
+	// A semaphore that is held while the topic is created and prepared for publishing.
+	Making chan struct{}
 
 	mu      sync.Mutex
 	hosts   []*host // sorted by broker name
-	present bool    // the last fetch found it
+	present bool    // whether the last fetch found the topic
 
-	users  int  // guarded by Cluster.mu: those who hold it while it is in absent
-	wanted bool // guarded by Cluster.mu: somebody waits for it to exist
+	users  int  // number of HoldTopic references; guarded by Cluster.mu
+	wanted bool // whether a caller is waiting for the topic to exist; guarded by Cluster.mu
 }
 
-// Queues returns all queues that the topic ever had, sorted by name. The slice is immutable.
+// Queues returns every queue that the topic has ever had, sorted by name. The caller must not
+// modify the slice.
 func (t *Topic) Queues() []*Queue {
 	if p := t.all.Load(); p != nil {
 		return *p
@@ -57,96 +63,101 @@ func (t *Topic) Queues() []*Queue {
 	return nil
 }
 
-// Writable returns the queues that take messages, sorted by name. The slice is immutable.
+// Writable returns the queues that accept messages, sorted by name. The caller must not modify the
+// slice.
 func (t *Topic) Writable() []*Queue {
-	if p := t.open.Load(); p != nil {
+	if p := t.writable.Load(); p != nil {
 		return *p
 	}
 	return nil
 }
 
-// IsPresent reports whether the topic existed when name servers last answered.
+// IsPresent reports whether the topic existed at the last response from the name servers.
 func (t *Topic) IsPresent() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.present
 }
 
-// FetchTopic returns a topic, with a route that was fetched after the call began. The error is
-// remoting.ErrTopicNotExist if there is none. From then on the cluster looks for the topic, until StopWaitingFor. The
-// caller holds no lock, because Options.RouteChanged may be called meanwhile.
+// FetchTopic returns a topic with a route that was fetched after the call began. If the topic does
+// not exist, it returns remoting.ErrTopicNotExist, and the cluster keeps polling for the topic
+// until StopWaitingFor is called. The caller must not hold a lock, because FetchTopic may call
+// Options.RouteChanged.
 func (c *Cluster) FetchTopic(ctx context.Context, topic string) (*Topic, error) {
 	t := c.HoldTopic(topic, true)
 	defer func() {
 		if c.ReleaseTopic(t) {
 			c.stats.Forgotten.Add(1)
-			c.Log.Warn("too many topics that do not exist are subscribed to: one is given up", "limit", maxAbsent,
-				"hint", "it is looked for again when somebody subscribes to it, or publishes to it")
+			c.Log.Warn("too many subscribed topics do not exist; no longer polling for one of them", "limit", maxAbsent,
+				"hint", "polling resumes when a client subscribes or publishes to it")
 		}
 	}()
 	return t, c.UpdateTopic(ctx, t)
 }
 
-// StopWaitingFor says that nobody waits for a topic to exist any more.
+// StopWaitingFor stops polling for a topic that does not exist.
 func (c *Cluster) StopWaitingFor(topic string) { c.unwant(topic) }
 
-// KnownTopic returns a topic that exists, or did once; nil: there was none yet. It asks nobody.
+// KnownTopic returns a topic that exists or once existed, or nil if no such topic is known. It
+// sends no request.
 func (c *Cluster) KnownTopic(topic string) *Topic {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.existing[topic]
 }
 
-// FindQueue returns the queue with this key; nil: no route has named it yet.
+// FindQueue returns the queue with the given key, or nil if no route has listed it yet.
 func (c *Cluster) FindQueue(key store.Queue) *Queue {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	return c.queues[key]
 }
 
-// UpdateTopic fetches the route of t. Callers that come while a fetch is under way share the next one.
+// UpdateTopic fetches the route of t. Callers that arrive while a fetch is in progress share the
+// next fetch.
 func (c *Cluster) UpdateTopic(ctx context.Context, t *Topic) error {
-	before := t.begun.Load()
+	before := t.fetchesStarted.Load()
 	select {
-	case t.turn <- struct{}{}:
+	case t.fetchLock <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("route of topic %q: %w", t.Name, ctx.Err())
 	}
-	if t.ended > before { // it began after this call
-		defer func() { <-t.turn }()
-		return t.result
+	if t.lastFetch > before { // A fetch that started after this call has completed.
+		defer func() { <-t.fetchLock }()
+		return t.lastErr
 	}
 	changed, err := c.updateTopicLocked(ctx, t)
-	<-t.turn
+	<-t.fetchLock
 	if changed && !topic.Reserved(t.Name) {
 		c.opts.RouteChanged(t.Name)
 	}
 	return err
 }
 
-// updateTopicLocked asks the name servers. It reports whether the topic has new queues, or exists again. The caller holds
-// t.turn.
+// updateTopicLocked fetches the route from the name servers and applies it. It reports whether the
+// topic has gained queues or exists again. The caller must hold t.fetchLock.
 func (c *Cluster) updateTopicLocked(ctx context.Context, t *Topic) (changed bool, err error) {
-	n := t.begun.Add(1)
-	t.asked.Store(time.Now().UnixNano())
-	r, err := c.askRouteLocked(ctx, t)
+	n := t.fetchesStarted.Add(1)
+	t.lastFetchAt.Store(time.Now().UnixNano())
+	r, err := c.fetchRouteLocked(ctx, t)
 	switch {
 	case err == nil:
 		changed, err = c.applyRouteLocked(t, r)
 	case errors.Is(err, remoting.ErrTopicNotExist):
-		_, _ = c.applyRouteLocked(t, remoting.Route{}) // this adds nothing
+		// An empty route adds no queues, so it cannot fail.
+		_, _ = c.applyRouteLocked(t, remoting.Route{})
 	default:
 		c.stats.RouteErrors.Add(1)
 		if ctx.Err() != nil {
-			return false, err // only this caller's time was over
+			return false, err // Only this caller timed out, so the result must not be shared.
 		}
 	}
-	t.ended, t.result = n, err
+	t.lastFetch, t.lastErr = n, err
 	return changed, err
 }
 
-// HoldTopic finds or makes a topic, and keeps it until ReleaseTopic. If wanted, the cluster looks for the topic until
-// it exists.
+// HoldTopic returns the Topic for a name, creating it if necessary, and keeps it alive until
+// ReleaseTopic. If wanted is true, the cluster polls for the topic until it exists.
 func (c *Cluster) HoldTopic(topic string, wanted bool) *Topic {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -155,7 +166,7 @@ func (c *Cluster) HoldTopic(topic string, wanted bool) *Topic {
 		t = c.absent[topic]
 	}
 	if t == nil {
-		t = &Topic{Name: topic, turn: make(chan struct{}, 1), Making: make(chan struct{}, 1)}
+		t = &Topic{Name: topic, fetchLock: make(chan struct{}, 1), Making: make(chan struct{}, 1)}
 		c.absent[topic] = t
 	}
 	t.users++
@@ -163,7 +174,8 @@ func (c *Cluster) HoldTopic(topic string, wanted bool) *Topic {
 	return t
 }
 
-// ReleaseTopic ends what HoldTopic began. If too many topics are waited for, it gives up one and returns true.
+// ReleaseTopic releases a reference taken by HoldTopic. If too many nonexistent topics are being
+// tracked, it evicts one and returns true.
 func (c *Cluster) ReleaseTopic(t *Topic) (forgotten bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -178,7 +190,7 @@ func (c *Cluster) ReleaseTopic(t *Topic) (forgotten bool) {
 			return true
 		}
 	}
-	return false // all others are held
+	return false // Every tracked topic is in use.
 }
 
 func (c *Cluster) unwant(topic string) {
@@ -190,14 +202,14 @@ func (c *Cluster) unwant(topic string) {
 	}
 }
 
-// dropAbsentLocked forgets a topic without queues if nobody holds it or waits for it.
+// dropAbsentLocked forgets a topic without queues if it is neither held nor awaited.
 func (c *Cluster) dropAbsentLocked(t *Topic) {
 	if c.absent[t.Name] == t && t.users == 0 && !t.wanted {
 		delete(c.absent, t.Name)
 	}
 }
 
-// addExisting notes that t has queues.
+// addExisting records that t has queues.
 func (c *Cluster) addExisting(t *Topic) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,12 +217,12 @@ func (c *Cluster) addExisting(t *Topic) {
 	c.existing[t.Name] = t
 }
 
-// NewQueue makes a queue. It is part of the cluster once registerQueue has added it.
+// NewQueue creates a Queue. It becomes part of the cluster only when registerQueue adds it.
 func (c *Cluster) NewQueue(name QueueName, of *Broker, spread *atomic.Bool) *Queue {
-	return &Queue{Name: name, Key: name.Key(), Number: int(c.made.Add(1)) - 1, Broker: of, Spread: spread}
+	return &Queue{Name: name, Key: name.Key(), Number: int(c.queueCount.Add(1)) - 1, Broker: of, Spread: spread}
 }
 
-// BrokerNamed finds or makes a broker.
+// BrokerNamed returns the Broker with the given name, creating it if necessary.
 func (c *Cluster) BrokerNamed(name string) *Broker {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -234,9 +246,9 @@ func (c *Cluster) allKnown() []*Topic {
 	return slices.Collect(maps.Values(c.existing))
 }
 
-// dueTopics returns all topics that have queues, and at most so many of those that do not exist: the ones that were
-// looked for longest ago.
-func (c *Cluster) dueTopics(most int) []string {
+// topicsToRefresh returns all topics that have queues, plus up to limit nonexistent topics, least
+// recently fetched first.
+func (c *Cluster) topicsToRefresh(limit int) []string {
 	type waiting struct {
 		topic string
 		asked int64
@@ -245,20 +257,20 @@ func (c *Cluster) dueTopics(most int) []string {
 	topics := slices.Collect(maps.Keys(c.existing))
 	absent := make([]waiting, 0, len(c.absent))
 	for topic, t := range c.absent {
-		absent = append(absent, waiting{topic, t.asked.Load()})
+		absent = append(absent, waiting{topic, t.lastFetchAt.Load()})
 	}
 	c.mu.RUnlock()
 	slices.SortFunc(absent, func(a, b waiting) int { return cmp.Compare(a.asked, b.asked) })
-	for _, w := range absent[:min(len(absent), most)] {
+	for _, w := range absent[:min(len(absent), limit)] {
 		topics = append(topics, w.topic)
 	}
 	return topics
 }
 
-// IsReserved reports whether a broker or cluster has this name. RocketMQ then has a topic of this name for itself.
-// known is false until the name servers have listed the brokers.
+// IsReserved reports whether a broker or cluster has the given name, in which case RocketMQ uses
+// the topic of that name internally. known is false until the broker list has been fetched.
 func (c *Cluster) IsReserved(name string) (reserved, known bool) {
-	names := c.names.Load()
+	names := c.reservedNames.Load()
 	if names == nil {
 		return false, false
 	}
@@ -266,5 +278,5 @@ func (c *Cluster) IsReserved(name string) (reserved, known bool) {
 	return reserved, true
 }
 
-// KnowsBrokers reports whether the name servers have listed the brokers.
-func (c *Cluster) KnowsBrokers() bool { return c.names.Load() != nil }
+// KnowsBrokers reports whether the broker list has been fetched.
+func (c *Cluster) KnowsBrokers() bool { return c.reservedNames.Load() != nil }

@@ -6,16 +6,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Two kinds of messages: of MQTT 3.1.1, and with every property there is.
-func benchmarked() map[string]*store.Message {
+// benchMessages returns a plain MQTT 3.1.1 message and a message with every property.
+func benchMessages() map[string]*store.Message {
 	return map[string]*store.Message{
 		"plain": {Topic: "sensors/building-7/floor-3/temperature", Payload: make([]byte, 256), QoS: 1, Origin: 0xDEADBEEF0123},
-		"full":  full(),
+		"full":  fullMessage(),
 	}
 }
 
 func BenchmarkEncode(b *testing.B) {
-	for name, m := range benchmarked() {
+	for name, m := range benchMessages() {
 		b.Run(name, func(b *testing.B) {
 			var e Encoder
 			key := []byte(testKey)
@@ -30,14 +30,14 @@ func BenchmarkEncode(b *testing.B) {
 }
 
 func BenchmarkDecode(b *testing.B) {
-	for name, m := range benchmarked() {
+	for name, m := range benchMessages() {
 		b.Run(name, func(b *testing.B) {
 			var e Encoder
 			out, err := e.Encode(m, testNode, []byte(testKey))
 			if err != nil {
 				b.Fatal(err)
 			}
-			k := kept(out.Body, string(out.Props))
+			k := storedMessage(out.Body, string(out.Props))
 			d := NewDecoder()
 			b.ReportAllocs()
 			for b.Loop() {
@@ -49,15 +49,16 @@ func BenchmarkDecode(b *testing.B) {
 	}
 }
 
-// What the hot paths allocate: nothing, but the properties that a record keeps.
+// Encoding allocates nothing, and decoding allocates only the MQTT 5 properties that the record
+// keeps.
 func TestAllocations(t *testing.T) {
-	for name, m := range benchmarked() {
+	for name, m := range benchMessages() {
 		var e Encoder
 		key := []byte(testKey)
 		encode := func() { mustEncode(t, &e, m, key) }
 		allocates(t, "encode "+name, 0, encode)
 		out := mustEncode(t, &e, m, key)
-		k := kept(out.Body, string(out.Props))
+		k := storedMessage(out.Body, string(out.Props))
 		d := NewDecoder()
 		want := 0.0
 		if len(m.Forward) > 0 {

@@ -19,8 +19,8 @@ const (
 	testKey  = "0A000007000118B4AAC2142B7FE80001"
 )
 
-// kept is a message as a broker hands it to readers, with what brokers add.
-func kept(body []byte, props string) *message.Message {
+// storedMessage returns a message as a broker serves it, including the properties that brokers add.
+func storedMessage(body []byte, props string) *message.Message {
 	return &message.Message{
 		Version: message.V1, QueueOffset: 17, PhysicalOffset: 4711, StoreTimestamp: 1_790_000_000_123, Body: body,
 		BodyCRC: crc32.ChecksumIEEE(body) & math.MaxInt32, Topic: []byte("t1"),
@@ -28,8 +28,8 @@ func kept(body []byte, props string) *message.Message {
 	}
 }
 
-// full has everything that a message can have.
-func full() *store.Message {
+// fullMessage returns a message that uses every field and property.
+func fullMessage() *store.Message {
 	p := mqtt.Properties{
 		HasPayloadFormat: true, PayloadFormat: 1, ContentType: []byte("text/plain"), ResponseTopic: []byte("t1/answers"),
 		CorrelationData: []byte{0, 1, 2, 0xFF},
@@ -45,28 +45,30 @@ func full() *store.Message {
 	}
 }
 
-// The bytes that are in the log of RocketMQ: other versions of this broker, Java's proxy and applications read them.
-func TestPropertiesOfOneMessage(t *testing.T) {
+// The encoded bytes must not change, because other rocketmqtt versions, the Java proxy and
+// applications read them from RocketMQ.
+func TestEncodeFullMessage(t *testing.T) {
 	want := "" +
-		"TAGS\x01MQTT_COMMON\x02" + // Java's constant: consumers select by it
-		"retryTimes\x010\x02" + // Java's count of redeliveries
+		"TAGS\x01MQTT_COMMON\x02" + // the Java proxy's tag; consumers filter by it
+		"retryTimes\x010\x02" + // the Java proxy's redelivery count
 		"qosLevel\x011\x02" +
-		"extData\x01{\"qosLevel\":\"1\"}\x02" + // Java's map of the rest: only this
+		"extData\x01{\"qosLevel\":\"1\"}\x02" + // the Java proxy's map of extra data
 		"IS_EMPTY_MSG\x01false\x02" +
 		"mqttRetain\x011\x02" +
 		"UNIQ_KEY\x01" + testKey + "\x02" +
 		"mqttNode\x01" + testNode + "\x02" +
-		"originMqttTopic\x01/t1/a,b%/\u2605\x02" + // not normalized, not escaped
+		"originMqttTopic\x01/t1/a,b%/\u2605\x02" + // neither normalized nor escaped
 		"mqttFrom\x01deadbeef01\x02" +
 		"mqttExpires\x011790000060000\x02" +
 		"payloadFormatIndicator\x011\x02" +
 		"contentType\x01text/plain\x02" +
 		"responseTopic\x01t1/answers\x02" +
-		"correlationDataBase64\x01AAEC/w==\x02" + // not text, hence base64
-		"userProperty\x01[{\"key\":\"DELAY\",\"value\":\"3\"}," + // in its order, twice, and no DELAY of RocketMQ's
+		"correlationDataBase64\x01AAEC/w==\x02" + // binary, so stored as base64
+		// Order and repeated keys are preserved, and DELAY does not become a RocketMQ property.
+		"userProperty\x01[{\"key\":\"DELAY\",\"value\":\"3\"}," +
 		"{\"key\":\"DELAY\",\"value\":\"\\u0001\\u0002\\\"\\\\\\u000a\"},{\"key\":\"\",\"value\":\"\"}]\x02"
 	var e Encoder
-	out, err := e.Encode(full(), testNode, []byte(testKey))
+	out, err := e.Encode(fullMessage(), testNode, []byte(testKey))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,12 +80,12 @@ func TestPropertiesOfOneMessage(t *testing.T) {
 	}
 	for _, order := range []string{"DELAY", "INNER_MULTI_DISPATCH", "KEYS", "WAIT"} {
 		if v, ok := message.Property(out.Props, order); ok {
-			t.Errorf("an order to the broker: %s %q", order, v)
+			t.Errorf("found a property that the broker acts on: %s %q", order, v)
 		}
 	}
 }
 
-func TestPropertiesOfTheLeast(t *testing.T) {
+func TestEncodeMinimalMessage(t *testing.T) {
 	want := "TAGS\x01MQTT_COMMON\x02retryTimes\x010\x02qosLevel\x010\x02extData\x01{\"qosLevel\":\"0\"}\x02IS_EMPTY_MSG\x01true\x02" +
 		"UNIQ_KEY\x01" + testKey + "\x02mqttNode\x01" + testNode + "\x02originMqttTopic\x01t\x02"
 	var e Encoder
@@ -99,7 +101,8 @@ func TestPropertiesOfTheLeast(t *testing.T) {
 	}
 }
 
-// Consumers select by the tag of a message and find it by its key, where it says so; to MQTT clients it is a message as all others.
+// A message can carry a tag and a key for RocketMQ consumers to filter and search by. They do not
+// change what MQTT clients receive.
 func TestTagAndKey(t *testing.T) {
 	var e Encoder
 	m := &store.Message{Topic: "events/c%2F1", Payload: []byte("{}"), QoS: 1, Tag: "CLIENT_EVENT", Key: "c%2F1"}
@@ -108,33 +111,33 @@ func TestTagAndKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := "TAGS\x01CLIENT_EVENT\x02KEYS\x01c%2F1\x02retryTimes\x010\x02"; !strings.HasPrefix(string(out.Props), want) {
-		t.Errorf("properties:\n got %q\nwant %q first", out.Props, want)
+		t.Errorf("properties:\n got %q\nwant prefix %q", out.Props, want)
 	}
-	comesBack(t, &e, NewDecoder(), m)
+	roundTrip(t, &e, NewDecoder(), m)
 	if _, err := e.Encode(&store.Message{Topic: "t", Tag: "a\x02DELAY\x013"}, testNode, []byte(testKey)); err == nil {
-		t.Error("a tag becomes an order to the broker")
+		t.Error("a tag was able to inject a broker property")
 	}
 }
 
-// comesBack sends m through RocketMQ's properties and compares.
-func comesBack(t *testing.T, e *Encoder, d *Decoder, m *store.Message) Decoded {
+// roundTrip encodes and decodes m, and checks that it is unchanged.
+func roundTrip(t *testing.T, e *Encoder, d *Decoder, m *store.Message) Decoded {
 	t.Helper()
 	out, err := e.Encode(m, testNode, []byte(testKey))
 	if err != nil {
 		t.Fatalf("%q: %v", m.Topic, err)
 	}
-	got, err := d.Decode(kept(bytes.Clone(out.Body), string(out.Props)))
+	got, err := d.Decode(storedMessage(bytes.Clone(out.Body), string(out.Props)))
 	if err != nil {
 		t.Fatalf("%q: %v", m.Topic, err)
 	}
-	same(t, &got.Record, m)
+	checkRecord(t, &got.Record, m)
 	if !got.Ours || string(got.Key) != testKey || got.StoredAt != 1_790_000_000_123 {
-		t.Errorf("ours %t, key %q, at %d", got.Ours, got.Key, got.StoredAt)
+		t.Errorf("from node %t, key %q, stored at %d", got.Ours, got.Key, got.StoredAt)
 	}
 	return got
 }
 
-func same(t *testing.T, got *store.Record, want *store.Message) {
+func checkRecord(t *testing.T, got *store.Record, want *store.Message) {
 	t.Helper()
 	if got.Topic != want.Topic || !bytes.Equal(got.Payload, want.Payload) || got.QoS != want.QoS || got.Retain != want.Retain ||
 		got.Origin != want.Origin || got.Expires != want.Expires {
@@ -145,21 +148,21 @@ func same(t *testing.T, got *store.Record, want *store.Message) {
 	}
 }
 
-func TestMessagesComeBack(t *testing.T) {
+func TestRoundTrip(t *testing.T) {
 	var e Encoder
 	d := NewDecoder()
-	comesBack(t, &e, d, full())
+	roundTrip(t, &e, d, fullMessage())
 	for _, topic := range []string{
 		"t1", "/", "//", "a/b/", "a,b/%LMQ%c", " ", "\x01", "a\x02b", "a\x01DELAY\x013\x02", "\u2605", "\uFFFD\uFFFF", "\U0001F680", "=",
 		"%", strings.Repeat("x/", 100), strings.Repeat("long", 5_000),
 	} {
 		for qos := range byte(3) {
-			comesBack(t, &e, d, &store.Message{Topic: topic, Payload: []byte(emptyBody), QoS: qos})
-			comesBack(t, &e, d, &store.Message{Topic: topic, QoS: qos, Retain: true})
+			roundTrip(t, &e, d, &store.Message{Topic: topic, Payload: []byte(emptyBody), QoS: qos})
+			roundTrip(t, &e, d, &store.Message{Topic: topic, QoS: qos, Retain: true})
 		}
 	}
 	for _, n := range []int64{1, -1, math.MaxInt64, math.MinInt64} {
-		comesBack(t, &e, d, &store.Message{Topic: "t", Origin: uint64(n), Expires: n})
+		roundTrip(t, &e, d, &store.Message{Topic: "t", Origin: uint64(n), Expires: n})
 	}
 	for _, text := range [][]byte{nil, {}, []byte("="), []byte("\x01"), []byte("AAAA"), []byte("\u0000\u00FF"), {0xFF, 0xFE}, []byte("[]")} {
 		p := mqtt.Properties{CorrelationData: text, HasPayloadFormat: len(text)%2 == 0}
@@ -170,11 +173,12 @@ func TestMessagesComeBack(t *testing.T) {
 				p.ResponseTopic = text
 			}
 		}
-		comesBack(t, &e, d, &store.Message{Topic: "t", Forward: p.Append(nil)})
+		roundTrip(t, &e, d, &store.Message{Topic: "t", Forward: p.Append(nil)})
 	}
 }
 
-// Where user properties stand between the others is not MQTT's to say, and is not kept; their own order is.
+// User properties keep their relative order. Their position among the other properties is not
+// preserved, because MQTT does not define it.
 func TestOrderOfProperties(t *testing.T) {
 	mixed := []byte{0x26, 0, 1, 'b', 0, 1, '1', 0x01, 1, 0x26, 0, 1, 'a', 0, 1, '2', 0x03, 0, 1, 'c'}
 	var e Encoder
@@ -182,7 +186,7 @@ func TestOrderOfProperties(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	got, err := NewDecoder().Decode(kept(out.Body, string(out.Props)))
+	got, err := NewDecoder().Decode(storedMessage(out.Body, string(out.Props)))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,11 +198,11 @@ func TestOrderOfProperties(t *testing.T) {
 
 func TestLimitOfProperties(t *testing.T) {
 	var e Encoder
-	least, err := e.Encode(&store.Message{Topic: "t"}, testNode, []byte(testKey))
+	minimal, err := e.Encode(&store.Message{Topic: "t"}, testNode, []byte(testKey))
 	if err != nil {
 		t.Fatal(err)
 	}
-	rest := MaxProperties - len(least.Props) + 1
+	rest := MaxProperties - len(minimal.Props) + 1
 	for _, over := range []int{-1, 0, 1} {
 		out, err := e.Encode(&store.Message{Topic: strings.Repeat("x", rest+over)}, testNode, []byte(testKey))
 		if over > 0 {
@@ -210,12 +214,14 @@ func TestLimitOfProperties(t *testing.T) {
 		if err != nil || len(out.Props) != MaxProperties+over {
 			t.Errorf("%d bytes: %d, %v", MaxProperties+over, len(out.Props), err)
 		}
-		again := AppendResentAfter(out.Props, ResentAfter{Offset: math.MinInt64, Since: math.MinInt64})
-		if len(again) > message.MaxProperties-500 { // what brokers add
-			t.Errorf("%d bytes with mqttAfter", len(again))
+		resent := AppendResentAfter(out.Props, ResentAfter{Offset: math.MinInt64, Since: math.MinInt64})
+		// Leave space for the properties that brokers add.
+		if len(resent) > message.MaxProperties-500 {
+			t.Errorf("%d bytes with mqttAfter", len(resent))
 		}
 	}
-	p := mqtt.Properties{CorrelationData: bytes.Repeat([]byte{0xFF}, 24_000)} // it is base64 that makes it too large
+	// This is too large only after base64 encoding.
+	p := mqtt.Properties{CorrelationData: bytes.Repeat([]byte{0xFF}, 24_000)}
 	many := mqtt.Properties{User: make([]mqtt.UserProperty, 1_400)}
 	for name, m := range map[string]*store.Message{
 		"correlation data": {Topic: "t", Forward: p.Append(nil)},
@@ -227,21 +233,21 @@ func TestLimitOfProperties(t *testing.T) {
 		}
 	}
 	if _, err := e.Encode(&store.Message{Topic: "t", Forward: []byte{99}}, testNode, []byte(testKey)); err == nil || errors.Is(err, store.ErrTooLarge) {
-		t.Errorf("what is no Forward: %v", err)
+		t.Errorf("malformed Forward: %v", err)
 	}
-	comesBack(t, &e, NewDecoder(), full()) // an error leaves nothing behind
+	roundTrip(t, &e, NewDecoder(), fullMessage()) // The encoder must still work after an error.
 }
 
-func TestAgain(t *testing.T) {
+func TestResentAfter(t *testing.T) {
 	var e Encoder
 	d := NewDecoder()
 	for _, after := range []ResentAfter{{}, {Offset: 12345, Since: 1_790_000_000_000}, {Offset: -1, Since: math.MaxInt64}} {
-		out, err := e.Encode(full(), testNode, []byte(testKey))
+		out, err := e.Encode(fullMessage(), testNode, []byte(testKey))
 		if err != nil {
 			t.Fatal(err)
 		}
 		before := string(out.Props)
-		got, err := d.Decode(kept([]byte("hello"), string(AppendResentAfter(out.Props, after))))
+		got, err := d.Decode(storedMessage([]byte("hello"), string(AppendResentAfter(out.Props, after))))
 		if err != nil || !got.Resent || got.After != after {
 			t.Errorf("%+v: %t %+v, %v", after, got.Resent, got.After, err)
 		}
@@ -250,7 +256,7 @@ func TestAgain(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{"1", "1,", ",1", "1,2,3", "a,b", "1 ,2"} {
-		got, err := d.Decode(kept(nil, "mqttAfter\x01"+bad+"\x02"))
+		got, err := d.Decode(storedMessage(nil, "mqttAfter\x01"+bad+"\x02"))
 		if err != nil || got.Resent || got.After != (ResentAfter{}) {
 			t.Errorf("%q: %t %+v, %v", bad, got.Resent, got.After, err)
 		}

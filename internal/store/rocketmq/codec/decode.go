@@ -18,50 +18,54 @@ import (
 )
 
 const (
-	maxBody    = 16 << 20 // of a decompressed body, bytes
-	internSize = 256      // topics whose strings a decoder keeps
-	internMax  = 256      // longest topic that it keeps, bytes
+	maxBody    = 16 << 20 // maximum size of a decompressed body, in bytes
+	internSize = 256      // number of topic strings that a decoder interns
+	internMax  = 256      // maximum length of an interned topic, in bytes
 )
 
-// Reasons why a message can be given to no client.
+// Reasons why a message cannot be delivered to any client.
 var (
 	errNoTopic = errors.New("no valid MQTT topic name")
-	errBatch   = errors.New("a batch that stands for one message: the topic's queue.type is BatchCQ, which is not supported")
+	errBatch   = errors.New("the message wraps a batch: the topic's queue.type is BatchCQ, which is not supported")
 )
 
-// Decoded is a message that was read from RocketMQ. Record and Key alias its bytes, unless the body was compressed.
+// Decoded is a message read from RocketMQ. Record and Key alias the bytes of the stored message,
+// except for a payload that had to be decompressed.
 type Decoded struct {
-	Record   store.Record // the caller fills Position
-	Key      []byte       // UNIQ_KEY; nil: the message has none
-	Ours     bool         // a node of this project wrote the message
-	Resent   bool         // the message was sent more than once: an earlier copy may stand before it
-	retry    bool         // a Java proxy wrote it again for one of its own clients; all others had it before
-	After    ResentAfter  // where the earlier copy can be, if Resent
-	StoredAt int64        // by the broker's clock, Unix ms
+	Record store.Record // the caller fills in Position
+	Key    []byte       // the UNIQ_KEY property; nil if the message has none
+	Ours   bool         // whether a rocketmqtt node wrote the message
+	Resent bool         // whether the message is a resend, so that the original may precede it
+	// Whether a Java proxy stored the message as a redelivery for one of its own clients.
+	retry    bool
+	After    ResentAfter // where the original may be; valid only if Resent is true
+	StoredAt int64       // store time by the broker's clock, in Unix milliseconds
 }
 
-// Decoder turns messages of RocketMQ into records. One goroutine uses it. It keeps the strings of up to internSize
-// topics, so messages of one topic share theirs, and buffers of 64 KiB at most.
+// Decoder converts RocketMQ messages into records. It is not safe for concurrent use. It interns up
+// to internSize topic names, so that messages with the same topic share one string, and it retains
+// buffers of at most 64 KiB.
 type Decoder struct {
-	bodies *message.Decompressor
-	topics [internSize]string // by hash; the latest topic takes the place
-	five   mqtt.Properties
-	arena  []byte // decoded values of one message; never grown while some are in use
-	wire   []byte // MQTT 5 properties of one message
+	bodies    *message.Decompressor
+	topics    [internSize]string // indexed by hash; a colliding topic replaces the previous one
+	mqttProps mqtt.Properties
+	arena     []byte // decoded values of the current message; never grown while any is in use
+	wire      []byte // encoded MQTT 5 properties of the current message
 }
 
 // NewDecoder returns a Decoder.
 func NewDecoder() *Decoder {
 	d, err := message.NewDecompressor(maxBody)
 	if err != nil {
-		panic(err) // maxBody is a constant
+		panic(err) // This cannot happen, because maxBody is a constant.
 	}
 	return &Decoder{bodies: d}
 }
 
-// Decode reads a message of this project, of a Java proxy or of a RocketMQ application. An error means that no client
-// can ever get the message: its body is damaged, or it has no valid topic. Any other bad property is left out, because
-// that is no reason to lose the message. With an error the result is the zero value.
+// Decode decodes a message that was written by a node, a Java proxy or a RocketMQ application. An
+// error means that the message can never be delivered, for example because its body is corrupt or
+// it has no valid topic, and the result is then the zero value. Other invalid properties are
+// dropped, because they are no reason to lose the message.
 func (d *Decoder) Decode(m *message.Message) (Decoded, error) {
 	st, err := d.DecodeAny(m)
 	if err == nil && st.retry {
@@ -70,7 +74,8 @@ func (d *Decoder) Decode(m *message.Message) (Decoded, error) {
 	return st, err
 }
 
-// DecodeAny is Decode, but it also takes messages that a Java proxy wrote again for one of its clients.
+// DecodeAny is like Decode, but also accepts redeliveries that a Java proxy stored for one of its
+// own clients.
 func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	if m.SysFlag.Wrapped() {
 		return Decoded{}, fmt.Errorf("message at physical offset %d: %w", m.PhysicalOffset, errBatch)
@@ -89,7 +94,8 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	if err != nil {
 		return Decoded{}, err
 	}
-	if bytes.EqualFold(f.empty, []byte("true")) { // Boolean.parseBoolean
+	// Case-insensitive, like Java's Boolean.parseBoolean.
+	if bytes.EqualFold(f.empty, []byte("true")) {
 		body = nil
 	}
 	s := Decoded{Key: f.key, Ours: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
@@ -112,17 +118,18 @@ func (d *Decoder) TopicOf(m *message.Message) string {
 	return name
 }
 
-// fields are the property values that have a meaning here, as slices of the message. nil: the message lacks the
-// property.
+// fields holds the values of the properties that this package understands, as slices of the
+// message. A nil field means that the message lacks the property.
 type fields struct {
-	key, node, wish, topic, topic64, ext, qos, empty []byte
-	dispatch                                         []byte
-	from, expires, interval, retain, after           []byte
-	format, content, content64, response, response64 []byte
-	correlation, correlation64, user                 []byte
+	key, node, appTopic, topic, topic64, ext, qos, empty []byte
+	dispatch                                             []byte
+	from, expires, interval, retain, after               []byte
+	format, content, content64, response, response64     []byte
+	correlation, correlation64, user                     []byte
 }
 
-// readAll fills f. If a name comes twice, the last value counts, as in Java. A value is never empty.
+// readAll fills f from encoded properties. If a name appears twice, the last value wins, as in
+// Java. Values are never empty.
 func (f *fields) readAll(props []byte) {
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
 		if to := f.field(name); to != nil {
@@ -137,8 +144,8 @@ func (f *fields) field(name []byte) *[]byte {
 		return &f.key
 	case propNode:
 		return &f.node
-	case propWish:
-		return &f.wish
+	case propAppTopic:
+		return &f.appTopic
 	case PropTopic:
 		return &f.topic
 	case PropTopic + inBase64:
@@ -187,8 +194,8 @@ func (f *fields) fieldOfMQTT5(name []byte) *[]byte {
 	return nil
 }
 
-// qosLevel returns the QoS that the message was published with. Messages of RocketMQ applications have none and must
-// not be lost, so they count as QoS 1.
+// qosLevel returns the QoS with which the message was published. Messages from RocketMQ
+// applications usually have no QoS and must not be lost, so they default to QoS 1.
 func (f *fields) qosLevel() byte {
 	if len(f.qos) == 1 && f.qos[0] >= '0' && f.qos[0] <= '2' {
 		return f.qos[0] - '0'
@@ -196,7 +203,7 @@ func (f *fields) qosLevel() byte {
 	return 1
 }
 
-// expiry returns when the message expires, Unix ms; 0: never.
+// expiry returns the message's expiry time in Unix milliseconds, or 0 if it never expires.
 func (f *fields) expiry(m *message.Message) int64 {
 	if f.expires != nil {
 		ms, err := strconv.ParseInt(string(f.expires), 10, 64)
@@ -214,10 +221,10 @@ func (f *fields) expiry(m *message.Message) int64 {
 	return 0
 }
 
-// origin returns store.Message.Origin.
+// origin returns the value for store.Message.Origin, or 0 if the message has none.
 func (f *fields) origin() uint64 {
 	if f.from == nil {
-		return 0 // strconv would allocate an error
+		return 0 // Return early, because strconv would allocate an error.
 	}
 	n, err := strconv.ParseUint(string(f.from), 16, 64)
 	if err != nil {
@@ -226,8 +233,9 @@ func (f *fields) origin() uint64 {
 	return n
 }
 
-// readTopic returns the topic to deliver the message with: the one that an application wishes, else the one that was
-// published to. If MQTT does not allow that name, it is the message's RocketMQ topic.
+// readTopic returns the MQTT topic on which to deliver the message: the topic that an application
+// specified, or else the topic that it was published to. If that is not a valid MQTT topic name, it
+// falls back to the name of the RocketMQ topic.
 func (d *Decoder) readTopic(f *fields, m *message.Message) (string, error) {
 	name := d.namedTopic(f)
 	if !validTopic(name) {
@@ -239,11 +247,12 @@ func (d *Decoder) readTopic(f *fields, m *message.Message) (string, error) {
 	return d.internTopic(name), nil
 }
 
-// namedTopic returns the topic that the properties name. As in Java (PushAction), mqttRealTopic counts before
-// originMqttTopic, and that before the light queues.
+// namedTopic returns the MQTT topic given by the message's properties. As in the Java proxy
+// (PushAction), mqttRealTopic takes precedence over originMqttTopic, which takes precedence over
+// the LMQ names.
 func (d *Decoder) namedTopic(f *fields) []byte {
-	if f.wish != nil {
-		return f.wish
+	if f.appTopic != nil {
+		return f.appTopic
 	}
 	if f.topic64 != nil {
 		name, _ := d.decodeBase64(f.topic64)
@@ -255,14 +264,14 @@ func (d *Decoder) namedTopic(f *fields) []byte {
 		}
 	}
 	if f.topic == nil {
-		return topicOfLightQueues(f.dispatch, d.copyValue)
+		return topicFromLMQs(f.dispatch, d.copyValue)
 	}
 	return f.topic
 }
 
 func validTopic(name []byte) bool { return topic.ValidName(name) && utf8.Valid(name) }
 
-// internTopic returns string(name). It does not allocate while name is among the topics that the decoder keeps.
+// internTopic returns string(name). It does not allocate if the name is already interned.
 func (d *Decoder) internTopic(name []byte) string {
 	if len(name) > internMax {
 		return string(name)
@@ -274,20 +283,22 @@ func (d *Decoder) internTopic(name []byte) string {
 	return *at
 }
 
-// copyValue returns a copy of value that may be written to. It lives until the next message.
+// copyValue returns a writable copy of value that is valid until the next message is decoded.
 func (d *Decoder) copyValue(value []byte) []byte {
 	from := len(d.arena)
 	d.arena = append(d.arena, value...)
 	return d.arena[from:len(d.arena):len(d.arena)]
 }
 
-// decodeBase64 returns the decoded value, which is not nil and lives until the next message.
+// decodeBase64 decodes value. On success the result is not nil, and is valid until the next message
+// is decoded.
 func (d *Decoder) decodeBase64(value []byte) ([]byte, bool) {
 	if string(value) == emptyBase64 {
 		return []byte{}, true
 	}
 	from := len(d.arena)
-	out, err := base64.StdEncoding.AppendDecode(d.arena, value) // the result is shorter than value, for which d.arena has room
+	// The decoded value is shorter than the encoded one, so d.arena does not grow.
+	out, err := base64.StdEncoding.AppendDecode(d.arena, value)
 	if err != nil {
 		return nil, false
 	}
@@ -295,10 +306,11 @@ func (d *Decoder) decodeBase64(value []byte) ([]byte, bool) {
 	return out[from:len(out):len(out)], true
 }
 
-// appendForward returns the message's MQTT 5 properties in wire form, in memory of their own; nil: it has none. Values
-// that MQTT does not allow are left out. props are all properties of the message.
+// appendForward returns the message's MQTT 5 properties in wire format, in a new allocation, or nil
+// if it has none. Values that MQTT does not allow are dropped. props holds all properties of the
+// RocketMQ message.
 func (d *Decoder) appendForward(f *fields, props []byte) []byte {
-	p := &d.five
+	p := &d.mqttProps
 	*p = mqtt.Properties{User: p.User[:0]}
 	if string(f.format) == "0" || string(f.format) == "1" {
 		p.HasPayloadFormat, p.PayloadFormat = true, f.format[0]-'0'
@@ -317,14 +329,15 @@ func (d *Decoder) appendForward(f *fields, props []byte) []byte {
 		p.User = f.appendForeign(p.User, props)
 	}
 	d.wire = p.Append(d.wire[:0])
-	clear(p.User) // else they keep the message alive
+	clear(p.User) // Do not keep the message's memory alive.
 	if len(d.wire) == 0 {
 		return nil
 	}
 	return append(make([]byte, 0, len(d.wire)), d.wire...)
 }
 
-// readValue returns a property that stands as text or in base64; nil: the message lacks it, or it is no base64.
+// readValue returns a property that is stored either as text or as base64. It returns nil if the
+// property is absent or its base64 is invalid.
 func (d *Decoder) readValue(text, encoded []byte) []byte {
 	if encoded == nil {
 		return text
@@ -333,13 +346,13 @@ func (d *Decoder) readValue(text, encoded []byte) []byte {
 	return v
 }
 
-// validString reports whether MQTT allows b as a string [MQTT-1.5.4-1] [MQTT-1.5.4-2]. No property of a message is too
-// long for one.
+// validString reports whether b is a valid MQTT string [MQTT-1.5.4-1] [MQTT-1.5.4-2]. It does not
+// check the length, because no RocketMQ property can exceed MQTT's limit.
 func validString(b []byte) bool { return bytes.IndexByte(b, 0) < 0 && utf8.Valid(b) }
 
-// KeyOf returns the UNIQ_KEY of a message, and whether a node of this project wrote the message.
-func KeyOf(m *message.Message) (key []byte, ours bool) {
-	_, ours = message.Property(m.Properties, propNode)
+// KeyOf returns the UNIQ_KEY of a message, and whether a rocketmqtt node wrote the message.
+func KeyOf(m *message.Message) (key []byte, fromNode bool) {
+	_, fromNode = message.Property(m.Properties, propNode)
 	key, _ = message.Property(m.Properties, PropUniqKey)
-	return key, ours
+	return key, fromNode
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 )
 
-func TestTopicOfWhatOthersWrote(t *testing.T) {
+func TestTopicOfForeignMessages(t *testing.T) {
 	const real = `extData` + "\x01" + `{"qosLevel":"0", "mqttRealTopic" : "real\/x"}` + "\x02"
 	d := NewDecoder()
 	for props, want := range map[string]string{
 		"":                            "t1",
 		"originMqttTopic\x01t1/a\x02": "t1/a",
-		"originMqttTopic\x01t1/a\x02originMqttTopic\x01t1/b\x02":                      "t1/b", // the last one counts
+		// The last value wins.
+		"originMqttTopic\x01t1/a\x02originMqttTopic\x01t1/b\x02":                      "t1/b",
 		"originMqttTopic\x01t1/a\x02mqttTopic\x01other\x02" + real:                    "other",
 		"originMqttTopic\x01t1/a\x02" + real:                                          "real/x",
 		"originMqttTopic\x01t1/a\x02extData\x01{\"mqttRealTopic\":1}\x02":             "t1/a",
@@ -36,69 +37,73 @@ func TestTopicOfWhatOthersWrote(t *testing.T) {
 		"originMqttTopic\x01" + strings.Repeat("/", 200) + "\x02":                     "t1",
 		"extData\x01{\"mqttRealTopic\":\"\\uD83D\\uDE80\\u00e9\\b\\f\\n\\r\\t\"}\x02": "\U0001F680\u00e9\b\f\n\r\t",
 
-		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02":                                   "t1/r1",
-		"INNER_MULTI_DISPATCH\x01%LMQ%t1\x02":                                       "t1",
-		"INNER_MULTI_DISPATCH\x01%LMQ%%t1%r1%\x02":                                  "/t1/r1",
-		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%,%LMQ%t1%+%,%LMQ%t1%#%\x02":             "t1/r1",
-		"INNER_MULTI_DISPATCH\x01%LMQ%t1%+%,%LMQ%t1%a%,%LMQ%t1%b%\x02":              "t1/b", // the last one, as in Java
+		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02":                       "t1/r1",
+		"INNER_MULTI_DISPATCH\x01%LMQ%t1\x02":                           "t1",
+		"INNER_MULTI_DISPATCH\x01%LMQ%%t1%r1%\x02":                      "/t1/r1",
+		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%,%LMQ%t1%+%,%LMQ%t1%#%\x02": "t1/r1",
+		// The last name wins, as in Java.
+		"INNER_MULTI_DISPATCH\x01%LMQ%t1%+%,%LMQ%t1%a%,%LMQ%t1%b%\x02":              "t1/b",
 		"INNER_MULTI_DISPATCH\x01%LMQ%t1%+%\x02":                                    "t1",
 		"INNER_MULTI_DISPATCH\x01%LMQ%%p2p%c%\x02":                                  "/p2p/c/",
 		"INNER_MULTI_DISPATCH\x01%LMQ%%p2p%c%\x02originMqttTopic\x01t1/p2p/c/x\x02": "t1/p2p/c/x",
 		"INNER_MULTI_DISPATCH\x01%LMQ%t1%r1%\x02originMqttTopic\x01t1/a\x02" + real: "real/x",
 		"INNER_MULTI_DISPATCH\x01,\x02":                                             "t1",
-		"INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%,%LMQ%t1%r1%\x02":                    "t1/r1", // not a retry alone
-		"INNER_MULTI_DISPATCH\x01%\x02":                                             "/",
+		// Not only a retry LMQ.
+		"INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%,%LMQ%t1%r1%\x02": "t1/r1",
+		"INNER_MULTI_DISPATCH\x01%\x02":                          "/",
 	} {
-		got, err := d.Decode(kept([]byte("x"), props))
+		got, err := d.Decode(storedMessage([]byte("x"), props))
 		if err != nil || got.Record.Topic != want || got.Ours {
-			t.Errorf("%q: %q, ours %t, %v; want %q", props, got.Record.Topic, got.Ours, err, want)
+			t.Errorf("%q: %q, from node %t, %v; want %q", props, got.Record.Topic, got.Ours, err, want)
 		}
 	}
-	m := kept(nil, "")
+	m := storedMessage(nil, "")
 	m.Topic = nil
 	if _, err := d.Decode(m); !errors.Is(err, errNoTopic) {
 		t.Errorf("no topic at all: %v", err)
 	}
 }
 
-// What a client of a Java proxy has not acknowledged is sent to it once more by way of the log. All others have had it.
-func TestRetriesOfJavaProxiesAreTheirs(t *testing.T) {
-	m := kept([]byte("x"), "INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%\x02INNER_MULTI_QUEUE_OFFSET\x010\x02originMqttTopic\x01t1/a\x02retryTimes\x011\x02")
+// A Java proxy redelivers an unacknowledged message by storing it again for that one client. Decode
+// rejects such a message, because all other subscribers already have the original.
+func TestJavaProxyRetriesAreRejected(t *testing.T) {
+	m := storedMessage([]byte("x"), "INNER_MULTI_DISPATCH\x01%LMQ%%retry%c%\x02INNER_MULTI_QUEUE_OFFSET\x010\x02originMqttTopic\x01t1/a\x02retryTimes\x011\x02")
 	if got, err := NewDecoder().Decode(m); !errors.Is(err, errRetry) {
 		t.Errorf("%q, %v", got.Record.Topic, err)
 	}
 }
 
-// A record as a Java proxy has stored it on 5.1.4 (section 2 of its contract).
+// The properties are those of a real message that a Java proxy stored on RocketMQ 5.1.4.
 func TestRecordOfAJavaProxy(t *testing.T) {
 	props := "MSG_REGION\x01DefaultRegion\x02INNER_MULTI_DISPATCH\x01%LMQ%t1%+%,%LMQ%t1%a%\x02INNER_MULTI_QUEUE_OFFSET\x013,0\x02UNIQ_KEY\x017F00000100002A139A1674F6C9E20000\x02" +
 		"CLUSTER\x01DefaultCluster\x02IS_EMPTY_MSG\x01true\x02qosLevel\x012\x02extData\x01{\"qosLevel\":\"2\"}\x02originMqttTopic\x01t1/a\x02retryTimes\x010\x02TAGS\x01MQTT_COMMON\x02TRACE_ON\x01true\x02"
-	got, err := NewDecoder().Decode(kept([]byte(emptyBody), props))
+	got, err := NewDecoder().Decode(storedMessage([]byte(emptyBody), props))
 	r := got.Record
 	if err != nil || got.Ours || r.Topic != "t1/a" || r.QoS != 2 || len(r.Payload) != 0 || r.Retain || r.Origin != 0 || r.Expires != 0 || r.Forward != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
-func TestWhatOthersLeftOut(t *testing.T) {
+func TestDefaultsForForeignMessages(t *testing.T) {
 	d := NewDecoder()
-	got, err := d.Decode(kept([]byte("x"), ""))
+	got, err := d.Decode(storedMessage([]byte("x"), ""))
 	r := got.Record
 	if err != nil || r.QoS != 1 || r.Retain || r.Origin != 0 || r.Expires != 0 || r.Forward != nil || got.Key != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
-	got, err = d.Decode(kept([]byte("x"), "qosLevel\x017\x02mqttFrom\x01z\x02mqttExpires\x01soon\x02mqttRetain\x01true\x02"))
+	got, err = d.Decode(storedMessage([]byte("x"), "qosLevel\x017\x02mqttFrom\x01z\x02mqttExpires\x01soon\x02mqttRetain\x01true\x02"))
 	if err != nil || got.Record.QoS != 1 || got.Record.Retain || got.Record.Origin != 0 || got.Record.Expires != 0 {
 		t.Errorf("%+v, %v", got, err)
 	}
-	got, err = d.Decode(kept([]byte("x"), "messageExpiryInterval\x0160\x02"))
+	got, err = d.Decode(storedMessage([]byte("x"), "messageExpiryInterval\x0160\x02"))
 	if err != nil || got.Record.Expires != got.StoredAt+60_000 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
 
-// A RocketMQ application may write MQTT 5 properties: what MQTT does not allow is left out, and nothing else with it.
-func TestForwardOfWhatOthersWrote(t *testing.T) {
+// A RocketMQ application may set MQTT 5 properties. A value that MQTT does not allow is dropped
+// without affecting the others.
+func TestMQTT5PropertiesOfForeignMessages(t *testing.T) {
 	d := NewDecoder()
 	for props, want := range map[string]mqtt.Properties{
 		"payloadFormatIndicator\x012\x02":                             {},
@@ -123,7 +128,7 @@ func TestForwardOfWhatOthersWrote(t *testing.T) {
 		"userProperty\x01[{\"key\":\"\\x41\"}]\x02":                          {},
 		"userProperty\x01{\"key\":\"a\"}\x02payloadFormatIndicator\x010\x02": {HasPayloadFormat: true},
 	} {
-		got, err := d.Decode(kept([]byte("x"), props))
+		got, err := d.Decode(storedMessage([]byte("x"), props))
 		if err != nil || !bytes.Equal(got.Record.Forward, want.Append(nil)) {
 			t.Errorf("%q: %q, %v; want %q", props, got.Record.Forward, err, want.Append(nil))
 		}
@@ -132,10 +137,10 @@ func TestForwardOfWhatOthersWrote(t *testing.T) {
 
 func TestBodies(t *testing.T) {
 	d := NewDecoder()
-	m := kept([]byte("payload"), "")
+	m := storedMessage([]byte("payload"), "")
 	got, err := d.Decode(m)
 	if err != nil || unsafe.SliceData(got.Record.Payload) != unsafe.SliceData(m.Body) {
-		t.Errorf("the payload is not the body: %q, %v", got.Record.Payload, err)
+		t.Errorf("the payload does not alias the body: %q, %v", got.Record.Payload, err)
 	}
 	m.BodyCRC++
 	if _, err := d.Decode(m); !errors.Is(err, message.ErrCRC) {
@@ -150,46 +155,46 @@ func TestBodies(t *testing.T) {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	m = kept(z.Bytes(), "")
+	m = storedMessage(z.Bytes(), "")
 	m.SysFlag = message.Compressed
 	if got, err = d.Decode(m); err != nil || string(got.Record.Payload) != "payload" {
 		t.Errorf("compressed: %q, %v", got.Record.Payload, err)
 	}
-	m = kept([]byte("not zlib"), "")
+	m = storedMessage([]byte("not zlib"), "")
 	m.SysFlag = message.Compressed
 	if _, err := d.Decode(m); !errors.Is(err, message.ErrCompression) {
-		t.Errorf("not decompressible: %v", err)
+		t.Errorf("invalid compressed body: %v", err)
 	}
 
-	m = kept([]byte("x"), "")
+	m = storedMessage([]byte("x"), "")
 	m.SysFlag = message.InnerBatch | message.NeedUnwrap
 	if _, err := d.Decode(m); !errors.Is(err, errBatch) {
 		t.Errorf("a batch: %v", err)
 	}
 
 	for value, want := range map[string]string{"true": "", "TRUE": "", "false": emptyBody, "1": emptyBody} {
-		if got, err := d.Decode(kept([]byte(emptyBody), "IS_EMPTY_MSG\x01"+value+"\x02")); err != nil || string(got.Record.Payload) != want {
+		if got, err := d.Decode(storedMessage([]byte(emptyBody), "IS_EMPTY_MSG\x01"+value+"\x02")); err != nil || string(got.Record.Payload) != want {
 			t.Errorf("IS_EMPTY_MSG %s: %q, %v", value, got.Record.Payload, err)
 		}
 	}
 }
 
-// What a record has is not written over by the messages that follow it.
-func TestRecordsLive(t *testing.T) {
+// Decoding later messages must not overwrite an earlier record.
+func TestRecordsOutliveLaterDecodes(t *testing.T) {
 	var e Encoder
 	d := NewDecoder()
-	first := comesBack(t, &e, d, full())
-	other := full()
+	first := roundTrip(t, &e, d, fullMessage())
+	other := fullMessage()
 	other.Topic, other.Forward = "\x01", (&mqtt.Properties{ContentType: []byte("\x01\x01\x01\x01\x01\x01\x01\x01")}).Append(nil)
-	comesBack(t, &e, d, other)
-	same(t, &first.Record, full())
+	roundTrip(t, &e, d, other)
+	checkRecord(t, &first.Record, fullMessage())
 }
 
 func TestInternedTopics(t *testing.T) {
 	d := NewDecoder()
 	a, b := d.internTopic([]byte("t1/a")), d.internTopic([]byte("t1/a"))
 	if a != "t1/a" || unsafe.StringData(a) != unsafe.StringData(b) {
-		t.Error("one topic, two strings")
+		t.Error("the same topic was allocated twice")
 	}
 	for i := range 10_000 {
 		name := base64.StdEncoding.EncodeToString([]byte{byte(i), byte(i >> 8)})
@@ -198,6 +203,6 @@ func TestInternedTopics(t *testing.T) {
 		}
 	}
 	if long := strings.Repeat("x", internMax+1); d.internTopic([]byte(long)) != long {
-		t.Error("a long one changed")
+		t.Error("a topic too long to intern was changed")
 	}
 }

@@ -1,3 +1,4 @@
-// Package codec translates between MQTT and RocketMQ: one MQTT message is one message of RocketMQ. It knows the format
-// that the Java proxy writes, what RocketMQ applications may write, and how light queues are named. It does no I/O.
+// Package codec converts between MQTT messages and RocketMQ messages, one to one. It implements the
+// format that the Java proxy writes, the properties that RocketMQ applications may set, and the
+// naming of LMQs (RocketMQ's light message queues). It does no I/O.
 package codec

@@ -14,47 +14,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The properties of a message. The first ones are written as the Java proxy writes them
-// (org.apache.rocketmq.mqtt.ds.store.LmqQueueStoreManager.toMQMessage), so its clients and RocketMQ's consumers can
-// read them:
+// Names of message properties.
+//
+// The first group is written the same way as by the Java proxy
+// (org.apache.rocketmq.mqtt.ds.store.LmqQueueStoreManager.toMQMessage), so that its clients and
+// RocketMQ consumers can read the messages:
 //
 //	TAGS             MQTT_COMMON, or store.Message.Tag
-//	KEYS             store.Message.Key; absent when empty
-//	UNIQ_KEY         the id of the message; the same on every copy of it
+//	KEYS             store.Message.Key; absent if empty
+//	UNIQ_KEY         the message ID, which duplicates share with their original
 //	originMqttTopic  the topic as published
-//	qosLevel         0, 1, 2
-//	IS_EMPTY_MSG     true, false; true: the body stands for an empty payload, which RocketMQ would not take
+//	qosLevel         0, 1 or 2
+//	IS_EMPTY_MSG     true if the body is a placeholder for an empty payload, otherwise false
 //	retryTimes       0
 //	extData          {"qosLevel":"1"}
 //
-// INNER_MULTI_DISPATCH names the light queues, while Java proxies run: see lightqueues.go.
+// While Java proxies are running, INNER_MULTI_DISPATCH lists the message's LMQs; see lmq.go.
 //
-// MQTT 5. Names and values are those of the Java proxy's branch develop_mqtt5.0, which has them within extData. Here
-// they are properties of their own, so RocketMQ's consumers can read them:
+// The MQTT 5 properties use the names and values of the Java proxy's develop_mqtt5.0 branch. That
+// branch nests them in extData. Here they are top-level properties, so that RocketMQ consumers can
+// read them:
 //
-//	payloadFormatIndicator  0, 1
+//	payloadFormatIndicator  0 or 1
 //	contentType             text
 //	responseTopic           text
 //	correlationData         text
-//	userProperty            [{"key":"a","value":"b"}], in the order of the packet. All of them are within this one value, whatever
-//	                        their names: DELAY or INNER_MULTI_DISPATCH of its own would be an order to the broker
+//	userProperty            [{"key":"a","value":"b"}], in packet order
 //
-// Of this project alone:
+// All user properties are packed into that single value, because the broker would act on a
+// top-level property with a name such as DELAY or INNER_MULTI_DISPATCH.
 //
-//	mqttNode     the node that wrote it, random for each start: says that the message is one of ours, and UNIQ_KEY ours alone
-//	mqttFrom     store.Message.Origin in hex; absent when 0
-//	mqttExpires  Unix ms; absent: never
-//	mqttRetain   1; absent: not retained
-//	mqttAfter    of a message that was sent before with another end than an answer: broker offset and Unix ms, see ResentAfter
+// The following properties are specific to rocketmqtt:
 //
-// A text that cannot be a property's value (it is empty, no UTF-8, or has \x01 or \x02) stands in base64, with Base64
-// behind the property's name. Example: originMqttTopicBase64. The empty text is "=".
+//	mqttNode     random ID of the run that wrote the message; marks the message as written by
+//	             a node, which means that its UNIQ_KEY is unique
+//	mqttFrom     store.Message.Origin in hex; absent if 0
+//	mqttExpires  expiry time in Unix milliseconds; absent if the message never expires
+//	mqttRetain   1; absent if RETAIN is not set
+//	mqttAfter    set on a resend whose earlier attempt had an unknown outcome; a broker offset
+//	             and a time in Unix milliseconds, see ResentAfter
 //
-// A RocketMQ application may write mqttTopic, which counts more than all other topics. foreign.go says what becomes of
-// an application's other properties.
+// Text that cannot be a property value, because it is empty, is not UTF-8 or contains \x01 or \x02,
+// is stored as base64 under the property name with the suffix Base64, for example
+// originMqttTopicBase64. The empty text is stored as "=".
 //
-// WAIT=true, which Java's client gives each message, is left out. Its absence means the same
-// (Message.isWaitStoreMsgOK), and newer brokers remove it.
+// A RocketMQ application may set mqttTopic, which takes precedence over all other topic properties.
+// See foreign.go for how an application's other properties are handled.
+//
+// The Java client adds WAIT=true to every message. It is omitted here, because its absence means
+// the same (Message.isWaitStoreMsgOK) and newer brokers remove it anyway.
 const (
 	propTags    = "TAGS"
 	propKeys    = "KEYS"
@@ -70,33 +78,36 @@ const (
 	propResponseTopic = "responseTopic"
 	propCorrelation   = "correlationData"
 	propUser          = "userProperty"
-	propInterval      = "messageExpiryInterval" // seconds; only applications write it, nodes write mqttExpires
+	// Expiry in seconds; set only by applications, because nodes write mqttExpires.
+	propInterval = "messageExpiryInterval"
 
 	propNode        = "mqttNode"
 	propFrom        = "mqttFrom"
 	propExpires     = "mqttExpires"
 	propRetain      = "mqttRetain"
 	PropResentAfter = "mqttAfter"
-	propWish        = "mqttTopic"
+	propAppTopic    = "mqttTopic"
 
-	extRealTopic = "mqttRealTopic" // within extData: the topic to deliver the message with (Message.extPropertyMqttRealTopic)
+	// Member of extData that holds the delivery topic (Message.extPropertyMqttRealTopic).
+	extRealTopic = "mqttRealTopic"
 
 	inBase64    = "Base64"
 	emptyBase64 = "="
 )
 
-// emptyBody stands for an empty payload, which RocketMQ would refuse
+// emptyBody is the placeholder for an empty payload, which RocketMQ would reject
 // (org.apache.rocketmq.mqtt.common.util.MessageUtil.EMPTYSTRING).
 const emptyBody = "\u2605\r\n\t\u2600"
 
-// MaxProperties limits the properties of a message, bytes. The format has room for 32,767. But brokers add properties,
-// and some of them destroy the following message when the sum exceeds the limit.
+// MaxProperties is the maximum size of a message's properties in bytes. The format allows 32,767,
+// but brokers add properties of their own, and some versions corrupt the following message if the
+// total exceeds that limit.
 const MaxProperties = 32_000
 
-// keepProps limits the capacity of buffers that an encoder keeps, bytes.
-const keepProps = 64 << 10
+// maxKeptBuffer is the largest buffer capacity, in bytes, that an Encoder keeps for reuse.
+const maxKeptBuffer = 64 << 10
 
-// Properties that many messages have, encoded: \x01 ends a name, \x02 a value.
+// Pre-encoded properties that many messages share. \x01 terminates a name and \x02 a value.
 const (
 	commonProps   = propTags + "\x01MQTT_COMMON\x02"
 	alwaysProps   = propRetries + "\x010\x02"
@@ -108,33 +119,34 @@ const (
 	retainProps   = propRetain + "\x011\x02"
 )
 
-// Encoded is a message as RocketMQ takes it. Its slices are valid until the encoder is used again; Body may alias the
-// payload. Both may be appended to.
+// Encoded is a message in the form in which it is sent to RocketMQ. Its slices are valid until the
+// Encoder is used again, and Body may alias the payload. The caller may append to both.
 type Encoded struct {
 	Props       []byte
 	Body        []byte
-	LightQueues bool // Props names light queues
+	LightQueues bool // whether Props lists any LMQs
 }
 
-// Encoder turns publishes into messages for RocketMQ. The zero value is ready. One goroutine uses it at a time; it
-// keeps 128 KiB at most.
+// Encoder converts publishes into RocketMQ messages. The zero value is ready to use. It is not safe
+// for concurrent use, and it retains at most 128 KiB of buffers.
 type Encoder struct {
-	props   []byte
-	scratch []byte // one value
-	body    [len(emptyBody)]byte
-	five    mqtt.Properties
-	err     error // why the first bad property could not be written
+	props     []byte
+	scratch   []byte // buffer for one property value
+	body      [len(emptyBody)]byte
+	mqttProps mqtt.Properties
+	err       error // first error from appending a property
 }
 
-// Encode encodes a publish. node is random for each start of the process, key is the message's id (message.IDs);
-// neither may be empty. The error wraps store.ErrTooLarge if topic and MQTT 5 properties need more room than a message
-// of RocketMQ has. m may hold anything that MQTT allows: none of it becomes the name of a property.
+// Encode encodes a publish. node is the random ID of this run and key is the message ID (see
+// message.IDs); neither may be empty. The error wraps store.ErrTooLarge if the topic and the MQTT 5
+// properties do not fit into a RocketMQ message. m may contain anything that MQTT allows, because
+// none of its content becomes a property name.
 func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, error) {
-	// Encoded, each takes more bytes than in m. So this bounds the work before any is done.
+	// Encoding only makes the topic and properties larger, so this check bounds the work up front.
 	if n := len(m.Topic) + len(m.Forward); n > MaxProperties {
 		return Encoded{}, tooLarge(m, n)
 	}
-	if err := e.five.Decode(m.Forward); err != nil {
+	if err := e.mqttProps.Decode(m.Forward); err != nil {
 		return Encoded{}, badForward(m, err)
 	}
 	e.reset()
@@ -158,16 +170,16 @@ func (e *Encoder) Encode(m *store.Message, node string, key []byte) (Encoded, er
 }
 
 func (e *Encoder) reset() {
-	if cap(e.props) > keepProps {
+	if cap(e.props) > maxKeptBuffer {
 		e.props = nil
 	}
-	if cap(e.scratch) > keepProps {
+	if cap(e.scratch) > maxKeptBuffer {
 		e.scratch = nil
 	}
 	e.props, e.err = e.props[:0], nil
 }
 
-// putFixed appends properties that many messages have in common.
+// putFixed appends the properties that many messages have in common.
 func (e *Encoder) putFixed(m *store.Message) {
 	if m.Tag == "" {
 		e.props = append(e.props, commonProps...)
@@ -208,7 +220,7 @@ func (e *Encoder) putNumbers(m *store.Message) {
 }
 
 func (e *Encoder) putMQTT5() {
-	p := &e.five
+	p := &e.mqttProps
 	if p.HasPayloadFormat {
 		putPlain(e, propPayloadFormat, "01"[p.PayloadFormat&1:][:1])
 	}
@@ -227,7 +239,8 @@ func (e *Encoder) putMQTT5() {
 	}
 }
 
-// putPlain appends a property whose value is known to be sound: not empty, UTF-8, without \x01 and \x02.
+// putPlain appends a property whose value is known to be valid: non-empty UTF-8 without \x01 or
+// \x02.
 func putPlain[V string | []byte](e *Encoder, name string, value V) {
 	e.props = append(e.props, name...)
 	e.props = append(e.props, 1)
@@ -235,15 +248,15 @@ func putPlain[V string | []byte](e *Encoder, name string, value V) {
 	e.props = append(e.props, 2)
 }
 
-// putChecked appends a property with any other value. message.AppendProperty refuses values that would read as a second
-// property.
+// putChecked appends a property whose value may be invalid. message.AppendProperty rejects values
+// that would be parsed as an additional property.
 func putChecked[V string | []byte](e *Encoder, name string, value V) {
 	if e.err == nil {
 		e.props, e.err = message.AppendProperty(e.props, name, value)
 	}
 }
 
-// putTopic appends the topic, which may be any string.
+// putTopic appends the MQTT topic, which may be any string.
 func (e *Encoder) putTopic(name string) {
 	if name == "" || strings.IndexByte(name, 1) >= 0 || strings.IndexByte(name, 2) >= 0 || !utf8.ValidString(name) {
 		e.putBase64(PropTopic+inBase64, []byte(name))
@@ -252,7 +265,8 @@ func (e *Encoder) putTopic(name string) {
 	putPlain(e, PropTopic, name)
 }
 
-// putText appends a property with any value: under name as it is, or under name64 in base64.
+// putText appends a property with an arbitrary value, verbatim under name if possible, and
+// otherwise as base64 under name64.
 func (e *Encoder) putText(name, name64 string, value []byte) {
 	if len(value) == 0 || bytes.IndexByte(value, 1) >= 0 || bytes.IndexByte(value, 2) >= 0 || !utf8.Valid(value) {
 		e.putBase64(name64, value)
@@ -270,26 +284,28 @@ func (e *Encoder) putBase64(name string, value []byte) {
 }
 
 func tooLarge(m *store.Message, size int) error {
-	return fmt.Errorf("publish to %.200q: topic and MQTT 5 properties take %d bytes in RocketMQ, of at most %d: %w",
+	return fmt.Errorf("publish to %.200q: the topic and MQTT 5 properties take %d bytes in RocketMQ, but the limit is %d: %w",
 		m.Topic, size, MaxProperties, store.ErrTooLarge)
 }
 
-// badForward wraps an error of mqtt.Properties.Decode.
+// badForward wraps an error from mqtt.Properties.Decode.
 func badForward(m *store.Message, err error) error {
-	if bad := (*mqtt.Error)(nil); errors.As(err, &bad) && bad.Code == mqtt.QuotaExceeded { // more than 1,000 tiny properties
+	// The message has more than 1,000 tiny properties.
+	if bad := (*mqtt.Error)(nil); errors.As(err, &bad) && bad.Code == mqtt.QuotaExceeded {
 		return fmt.Errorf("publish to %.200q: MQTT 5 properties: %w: %w", m.Topic, err, store.ErrTooLarge)
 	}
 	return fmt.Errorf("publish to %.200q: MQTT 5 properties: %w", m.Topic, err)
 }
 
-// ResentAfter bounds where an earlier copy of a message can stand: at this offset of the broker or above, and stored at
-// or after Since.
+// ResentAfter bounds the search for the original of a resent message. The original, if it exists,
+// has a broker offset of at least Offset and was stored no earlier than Since.
 type ResentAfter struct {
 	Offset int64
-	Since  int64 // Unix ms; the broker's clock may differ by a minute
+	Since  int64 // Unix milliseconds; the broker's clock may differ by up to a minute
 }
 
-// AppendResentAfter appends the property mqttAfter to encoded properties. MaxProperties leaves room for it.
+// AppendResentAfter appends the mqttAfter property to encoded properties. MaxProperties leaves
+// enough space for it.
 func AppendResentAfter(props []byte, after ResentAfter) []byte {
 	props = append(props, PropResentAfter+"\x01"...)
 	props = strconv.AppendInt(props, after.Offset, 10)
@@ -298,7 +314,7 @@ func AppendResentAfter(props []byte, after ResentAfter) []byte {
 	return append(props, '\x02')
 }
 
-// ParseResentAfter parses the value of mqttAfter.
+// ParseResentAfter parses the value of the mqttAfter property.
 func ParseResentAfter(value []byte) (ResentAfter, bool) {
 	offset, since, _ := strings.Cut(string(value), ",")
 	o, err1 := strconv.ParseInt(offset, 10, 64)
@@ -309,7 +325,8 @@ func ParseResentAfter(value []byte) (ResentAfter, bool) {
 	return ResentAfter{Offset: o, Since: s}, true
 }
 
-// ResentAfterOf returns where earlier copies of a message can stand; false: the message was sent once.
+// ResentAfterOf returns where the original of a resent message may be. It returns false if the
+// message is not a resend.
 func ResentAfterOf(m *message.Message) (ResentAfter, bool) {
 	value, _ := message.Property(m.Properties, PropResentAfter)
 	return ParseResentAfter(value)

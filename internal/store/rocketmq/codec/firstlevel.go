@@ -6,16 +6,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 )
 
-// maxTopic limits the name of a RocketMQ topic, bytes (TopicValidator.TOPIC_MAX_LENGTH).
+// maxTopic is the maximum length of a RocketMQ topic name in bytes
+// (TopicValidator.TOPIC_MAX_LENGTH).
 const maxTopic = 127
 
-// LegalTopic reports whether a first level may be the name of a RocketMQ topic. Brokers of 4.9 to 5.x accept these
-// names (org.apache.rocketmq.common.topic.TopicValidator), and neither RocketMQ nor this project reserves them
-// (topic.Reserved). Messages of all other first levels go to the default topic, so LegalTopic may refuse too much.
+// LegalTopic reports whether a first-level topic can be used as the name of a RocketMQ topic. The
+// name must be accepted by brokers from 4.9 to 5.x
+// (org.apache.rocketmq.common.topic.TopicValidator), and must not be reserved by RocketMQ or
+// rocketmqtt (topic.Reserved). Messages under any other first-level topic go to the default topic,
+// so it is safe for LegalTopic to be too strict.
 //
-// RocketMQ also accepts '%' and '
-// '. LegalTopic does not, because brokers treat names that begin with '%' in ways of their own: they are retry topics,
-// dead letters and light queues.
+// RocketMQ also accepts the percent sign and the vertical bar. LegalTopic does not, because brokers
+// treat names that begin with a percent sign as retry topics, dead-letter queues or LMQs.
 func LegalTopic(first string) bool {
 	if first == "" || len(first) > maxTopic {
 		return false
@@ -30,10 +32,11 @@ func LegalTopic(first string) bool {
 	return !topic.Reserved(first)
 }
 
-// FirstLevel returns the level of an MQTT topic that decides on its RocketMQ topic. That is the first level, or the
-// second if the first is empty, as in the Java proxy (org.apache.rocketmq.mqtt.common.util.TopicUtils.decode). Example:
-// "t1" for "t1/a" and for "/t1/a", "" for "//x" and "/". A filter whose first level is no wildcard may stand for the
-// topic.
+// FirstLevel returns the level of an MQTT topic that determines its RocketMQ topic. This is the
+// first level, or the second if the first is empty, as in the Java proxy
+// (org.apache.rocketmq.mqtt.common.util.TopicUtils.decode). For example, it returns "t1" for "t1/a"
+// and "/t1/a", and "" for "//x" and "/". name may also be a filter whose first level is not a
+// wildcard.
 func FirstLevel(name string) string {
 	name = strings.TrimPrefix(name, "/")
 	if i := strings.IndexByte(name, '/'); i >= 0 {
@@ -42,9 +45,9 @@ func FirstLevel(name string) string {
 	return name
 }
 
-// FirstLevelOfFilter returns the first level that all topics have which filter matches. If filter begins with a
-// wildcard, they may have any: then all is true and first is empty. Example: "+/x" also matches "/x", whose first level
-// is "x".
+// FirstLevelOfFilter returns the first level shared by all topics that filter matches. If the
+// filter begins with a wildcard, it can match any first-level topic, so all is true and first is
+// empty. For example, "+/x" also matches "/x", whose first-level topic is "x".
 func FirstLevelOfFilter(filter string) (first string, all bool) {
 	first = FirstLevel(filter)
 	if first == "+" || first == "#" {

@@ -11,7 +11,8 @@ func TestLegalTopic(t *testing.T) {
 		"RMQ": true, "rmq_sy": true, "TBW1020": true, "REPLY_TOPIC": true, "tbw102": true,
 		"": false, strings.Repeat("x", 128): false, "a b": false, "a.b": false, "a,b": false, "a/b": false, "caf\u00e9": false, "a\x00": false,
 		"%RETRY%g": false, "%DLQ%g": false, "%LMQ%t": false, "a|b": false, "$SYS": false, "+": false, "#": false,
-		"TBW102": false, "MQTT_SYS_TOPIC": false, // and what else topic.Reserved has
+		// Examples of the names that topic.Reserved covers.
+		"TBW102": false, "MQTT_SYS_TOPIC": false,
 	} {
 		if got := LegalTopic(name); got != want {
 			t.Errorf("%q: %t, want %t", name, got, want)
@@ -30,7 +31,7 @@ func TestFirstLevel(t *testing.T) {
 	}
 }
 
-func TestFilterFirst(t *testing.T) {
+func TestFirstLevelOfFilter(t *testing.T) {
 	for filter, want := range map[string]string{
 		"t1": "t1", "t1/#": "t1", "t1/+/x": "t1", "/t1/#": "t1", "//#": "", "//+": "", "/": "", "a+": "a+",
 		"#": "all", "+": "all", "+/x": "all", "+/#": "all", "/#": "all", "/+": "all", "/+/x": "all",
@@ -38,7 +39,7 @@ func TestFilterFirst(t *testing.T) {
 		first, all := FirstLevelOfFilter(filter)
 		if all {
 			if first != "" {
-				t.Errorf("%q: all, and %q", filter, first)
+				t.Errorf("%q: all is true, but first is %q", filter, first)
 			}
 			first = "all"
 		}

@@ -11,16 +11,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 )
 
-// maxForeign limits the user properties of a message that an application wrote; further ones are left out.
+// maxForeign is the maximum number of user properties taken from a message that an application
+// wrote. Any further properties are dropped.
 const maxForeign = 256
 
-// appendForeign appends the properties of a RocketMQ application to dst, as MQTT 5 user properties. These are the ones
-// that Java's Message.putUserProperty takes and that have no meaning for this project or the Java proxy. They keep the
-// order of the message; RocketMQ's clients do not keep the order of their producer's calls.
+// appendForeign appends the custom properties of a RocketMQ application's message to dst as MQTT 5
+// user properties. Custom properties are those that Java's Message.putUserProperty accepts and that
+// have no meaning to rocketmqtt or the Java proxy. They keep their order in the stored message,
+// although RocketMQ clients do not preserve the order in which the producer set them.
 //
-// A value that is no UTF-8, or has control characters, is given in base64, with Base64 behind its name: clients may
-// close the connection on such a string [MQTT-1.5.4-1]. A property with such a name is left out. The result aliases
-// props where it can.
+// A value that is not UTF-8 or contains control characters is converted to base64, and its name
+// gets the suffix Base64, because clients may close the connection when they receive such a string
+// [MQTT-1.5.4-1]. A property whose name has that problem is dropped. The result aliases props where
+// possible.
 func (f *fields) appendForeign(dst []mqtt.UserProperty, props []byte) []mqtt.UserProperty {
 	for name, value, rest, ok := message.Next(props); ok && len(dst) < maxForeign; name, value, rest, ok = message.Next(rest) {
 		switch {
@@ -37,21 +40,24 @@ func (f *fields) appendForeign(dst []mqtt.UserProperty, props []byte) []mqtt.Use
 	return dst
 }
 
-// isPrintable reports whether any MQTT client takes b as text: UTF-8 without control characters.
+// isPrintable reports whether b is UTF-8 without control characters, which every MQTT client
+// accepts as text.
 func isPrintable(b []byte) bool { return utf8.Valid(b) && bytes.IndexFunc(b, unicode.IsControl) < 0 }
 
-// isSystemProperty reports whether RocketMQ or the Java proxy wrote a property, not the producer. It is asked only for
-// properties that fields lacks.
+// isSystemProperty reports whether a property was set by RocketMQ or the Java proxy rather than by
+// the producer. It is called only for properties that the fields type does not cover.
 func isSystemProperty(name []byte) bool {
 	switch string(name) {
-	case propRetries, "clientId", "cleanSessionFlag", "namespace": // org.apache.rocketmq.mqtt.common.model.Constants
+	// See org.apache.rocketmq.mqtt.common.model.Constants.
+	case propRetries, "clientId", "cleanSessionFlag", "namespace":
 		return true
 	}
 	return isRocketMQProperty(name)
 }
 
-// isRocketMQProperty reports whether a property is RocketMQ's own. The names are those of
-// org.apache.rocketmq.common.message.MessageConst in 4.9.7 to 5.5.0, and SHARDING_KEY of its Go client.
+// isRocketMQProperty reports whether RocketMQ itself defines a property. The list consists of the
+// names in org.apache.rocketmq.common.message.MessageConst from 4.9.7 to 5.5.0, plus SHARDING_KEY
+// from RocketMQ's Go client.
 func isRocketMQProperty(name []byte) bool {
 	switch string(name) {
 	case "1ST_POP_TIME", "ARRIVE_TIME", "BORN_TIMESTAMP", "BUYER_ID", "CHECK_IMMUNITY_TIME_IN_SECONDS", "CLUSTER", "CONSUME_START_TIME",

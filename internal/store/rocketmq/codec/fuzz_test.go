@@ -12,9 +12,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Whatever MQTT allows comes back as it was, and becomes no property that a broker acts on.
+// Every message that MQTT allows survives a round trip unchanged, and never produces a property
+// that a broker acts on.
 func FuzzMessages(f *testing.F) {
-	m := full()
+	m := fullMessage()
 	f.Add(m.Topic, m.Payload, m.QoS, m.Retain, m.Origin, m.Expires, m.Forward)
 	f.Add("\x01DELAY\x013\x02", []byte(emptyBody), byte(0), false, uint64(0), int64(-1), []byte(nil))
 	f.Add("t", []byte(nil), byte(2), true, uint64(1), int64(0), []byte("\x26\x00\x05DELAY\x00\x02\x01\x02\x03\x00\x00\x09\x00\x01\xFF"))
@@ -38,14 +39,15 @@ func FuzzMessages(f *testing.F) {
 		if err != nil {
 			return
 		}
-		onlyOurs(t, out.Props)
+		checkKnownProperties(t, out.Props)
 		m.Forward = p.Append(nil)
-		comesBack(t, &e, NewDecoder(), m)
+		roundTrip(t, &e, NewDecoder(), m)
 	})
 }
 
-// onlyOurs fails when a property is there that is not in the table of encode.go.
-func onlyOurs(t *testing.T, props []byte) {
+// checkKnownProperties fails the test if props has a repeated property or one that encode.go does
+// not document.
+func checkKnownProperties(t *testing.T, props []byte) {
 	t.Helper()
 	seen := map[string]bool{}
 	for name, value, rest, ok := message.Next(props); ok; name, value, rest, ok = message.Next(rest) {
@@ -58,10 +60,10 @@ func onlyOurs(t *testing.T, props []byte) {
 	}
 }
 
-// Of whatever is in RocketMQ a record is made that can be delivered, or an error.
+// Any stored message decodes to either a deliverable record or an error.
 func FuzzRecords(f *testing.F) {
 	var e Encoder
-	out, err := e.Encode(full(), testNode, []byte(testKey))
+	out, err := e.Encode(fullMessage(), testNode, []byte(testKey))
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -71,12 +73,12 @@ func FuzzRecords(f *testing.F) {
 	f.Add([]byte("originMqttTopicBase64\x01=\x02contentTypeBase64\x01=\x02correlationDataBase64\x01AA=\x02"), []byte("x"), int32(message.InnerBatch))
 	f.Add([]byte("own\x01a\nb\x02TAGS\x01t\x02\xE9\x011\x02"), []byte("x"), int32(0))
 	f.Fuzz(func(t *testing.T, props, body []byte, flags int32) {
-		m := kept(body, string(props[:min(len(props), message.MaxProperties)]))
+		m := storedMessage(body, string(props[:min(len(props), message.MaxProperties)]))
 		m.SysFlag = message.SysFlag(flags)
 		before := bytes.Clone(m.Properties)
 		got, err := NewDecoder().Decode(m)
 		if !bytes.Equal(m.Properties, before) {
-			t.Fatal("the message was written to")
+			t.Fatal("Decode modified the message")
 		}
 		if err != nil {
 			return

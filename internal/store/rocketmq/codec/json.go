@@ -8,16 +8,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// The Java proxy reads user properties as fastjson writes them (MessageUtil.toMessage of develop_mqtt5.0):
+// The Java proxy expects user properties in the form that fastjson writes (MessageUtil.toMessage on
+// the develop_mqtt5.0 branch):
 //
 //	[{"key":"name","value":"text"},{"key":"","value":"line\nline"}]
 //
-// This file has the little JSON that is needed. encoding/json would replace characters that it does not like, take
-// "KEY" for "key", and allocate for each string.
+// This file implements the small subset of JSON that this needs. encoding/json is unsuitable
+// because it replaces some characters, accepts "KEY" for "key", and allocates for every string.
 
 const hexDigits = "0123456789abcdef"
 
-// appendUsers appends the user properties to dst, as a JSON array.
+// appendUsers appends user properties to dst as a JSON array.
 func appendUsers(dst []byte, users []mqtt.UserProperty) []byte {
 	for i := range users {
 		if i == 0 {
@@ -34,7 +35,8 @@ func appendUsers(dst []byte, users []mqtt.UserProperty) []byte {
 	return append(dst, ']')
 }
 
-// appendJSON appends s, which is UTF-8, as a JSON string. Control characters are escaped, \x01 and \x02 among them.
+// appendJSON appends s, which must be UTF-8, as a JSON string. It escapes control characters,
+// including the property separators \x01 and \x02.
 func appendJSON(dst, s []byte) []byte {
 	dst = append(dst, '"')
 	for _, c := range s {
@@ -50,8 +52,8 @@ func appendJSON(dst, s []byte) []byte {
 	return append(dst, '"')
 }
 
-// readUsers parses an array of user properties and appends them to dst. They alias b, which it writes to. If b is no
-// such array, it appends none.
+// readUsers parses a JSON array of user properties and appends them to dst. It modifies b in place,
+// and the results alias b. If b is not such an array, nothing is appended.
 func readUsers(dst []mqtt.UserProperty, b []byte) []mqtt.UserProperty {
 	out := dst
 	r := jsonReader{b: b}
@@ -62,7 +64,7 @@ func readUsers(dst []mqtt.UserProperty, b []byte) []mqtt.UserProperty {
 	return out
 }
 
-// user reads one user property. Its key or its value may be absent.
+// user reads one user property, whose key or value may be absent.
 func (r *jsonReader) user() (u mqtt.UserProperty) {
 	r.members(func(name, value []byte) {
 		switch string(name) {
@@ -78,8 +80,8 @@ func (r *jsonReader) user() (u mqtt.UserProperty) {
 	return u
 }
 
-// jsonMember returns a member of the object b, whose members are all strings. The value aliases b, which jsonMember
-// writes to.
+// jsonMember returns the named member of the JSON object b, all of whose members must be strings.
+// It modifies b in place, and the result aliases b.
 func jsonMember(b []byte, name string) (value []byte, ok bool) {
 	r := jsonReader{b: b}
 	r.members(func(n, v []byte) {
@@ -91,14 +93,14 @@ func jsonMember(b []byte, name string) (value []byte, ok bool) {
 	return value, ok && !r.bad
 }
 
-// jsonReader parses JSON from the front of b. It decodes strings in place, because no decoded string is longer. After
-// an error it reads nothing more.
+// jsonReader parses JSON from the front of b. It decodes strings in place, which is possible
+// because decoding never makes a string longer. After an error it reads nothing more.
 type jsonReader struct {
 	b   []byte
 	bad bool
 }
 
-// members reads an object of strings, and calls f for each member.
+// members reads an object whose values are strings, and calls f for each member.
 func (r *jsonReader) members(f func(name, value []byte)) {
 	r.list('{', '}', func() {
 		name := r.string()
@@ -109,7 +111,8 @@ func (r *jsonReader) members(f func(name, value []byte)) {
 	})
 }
 
-// list reads elements between first and last, which commas divide. It calls one to read each.
+// list reads comma-separated elements between the delimiters first and last, calling one to read
+// each element.
 func (r *jsonReader) list(first, last byte, one func()) {
 	if r.expect(first); r.next(last) {
 		return
@@ -120,7 +123,8 @@ func (r *jsonReader) list(first, last byte, one func()) {
 	r.expect(last)
 }
 
-// next skips white space, and c if that follows. It reports whether c did.
+// next skips white space and then consumes c if it is the next byte. It reports whether it consumed
+// c.
 func (r *jsonReader) next(c byte) bool {
 	r.space()
 	if r.bad || len(r.b) == 0 || r.b[0] != c {
@@ -132,7 +136,7 @@ func (r *jsonReader) next(c byte) bool {
 
 func (r *jsonReader) expect(c byte) { r.bad = !r.next(c) || r.bad }
 
-// end sets bad if anything is left.
+// end marks the input as invalid if anything but white space remains.
 func (r *jsonReader) end() {
 	r.space()
 	r.bad = r.bad || len(r.b) > 0
@@ -144,7 +148,7 @@ func (r *jsonReader) space() {
 	}
 }
 
-// string reads a string, which aliases r.b; nil after an error.
+// string reads a JSON string and returns a slice of the input, or nil after an error.
 func (r *jsonReader) string() []byte {
 	if r.expect('"'); r.bad {
 		return nil
@@ -173,8 +177,8 @@ func (r *jsonReader) string() []byte {
 	return nil
 }
 
-// unescape decodes the escape sequence at the front of b. n is its length; 0: it is none. Half of a surrogate pair is
-// none, because UTF-8 cannot express it.
+// unescape decodes the escape sequence at the front of b and returns its length n, which is 0 if
+// the sequence is invalid. An unpaired surrogate is invalid, because UTF-8 cannot represent it.
 func unescape(b []byte) (char rune, n int) {
 	if len(b) < 2 {
 		return 0, 0
@@ -207,7 +211,7 @@ func unescape(b []byte) (char rune, n int) {
 	return char, 12
 }
 
-// unit decodes \uXXXX at the front of b; -1: b begins with something else.
+// unit decodes a \uXXXX code unit at the front of b. It returns -1 if b starts with anything else.
 func unit(b []byte) rune {
 	if len(b) < 6 || b[0] != '\\' || b[1] != 'u' {
 		return -1

@@ -9,13 +9,14 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(rocketmqtest.Main(m)) }
 
-// allocates demands that f allocates at most so often. Other goroutines' allocations count too, so it looks several times.
-func allocates(t *testing.T, name string, most float64, f func()) {
+// allocates fails the test if f allocates more than limit times per call. It measures repeatedly,
+// because allocations by other goroutines are counted too.
+func allocates(t *testing.T, name string, limit float64, f func()) {
 	t.Helper()
 	for range 100 {
-		if testing.AllocsPerRun(100, f) <= most {
+		if testing.AllocsPerRun(100, f) <= limit {
 			return
 		}
 	}
-	t.Errorf("%s: more than %v allocations", name, most)
+	t.Errorf("%s: more than %v allocations", name, limit)
 }

@@ -18,18 +18,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// difficult are messages that a store of text properties might not give back as they were.
-func difficult() []*store.Message {
-	five := func(p mqtt.Properties) []byte { return p.Append(nil) }
+// awkwardMessages returns messages that a store with text-only properties might corrupt.
+func awkwardMessages() []*store.Message {
+	forward := func(p mqtt.Properties) []byte { return p.Append(nil) }
 	longest := strings.Repeat("x", MaxProperties-len("originMqttTopic\x01\x02")-len(commonProps+alwaysProps+qos1Props+notEmptyProps)-
 		len("UNIQ_KEY\x01\x02mqttNode\x01\x02"+testKey+testNode))
 	return []*store.Message{
-		full(),
+		fullMessage(),
 		{Topic: "real/empty", QoS: 2},
-		{Topic: longest, Payload: []byte("x"), QoS: 1}, // exactly MaxProperties; destroys what follows if that is too much
+		// Exactly MaxProperties bytes. If that limit is too high, the next message gets corrupted.
+		{Topic: longest, Payload: []byte("x"), QoS: 1},
 		{Topic: "a,b/%LMQ%c,\u2605/\U0001F680/\uFFFF/\x7F\x1F", Payload: []byte(emptyBody)},
 		{Topic: "a\x01DELAY\x013\x02INNER_MULTI_DISPATCH\x01%LMQ%x", Payload: []byte("x"), QoS: 1},
-		{Topic: "real/five", Payload: []byte{0}, QoS: 1, Forward: five(mqtt.Properties{
+		{Topic: "real/five", Payload: []byte{0}, QoS: 1, Forward: forward(mqtt.Properties{
 			ContentType: []byte("\x00"[:0]), ResponseTopic: []byte("\x02"), CorrelationData: []byte("\x00\u0080\u07FF"),
 			User: []mqtt.UserProperty{{Key: []byte("TIMER_DELAY_SEC"), Value: []byte("9")}, {}, {Key: []byte("\x01\x02")}},
 		})},
@@ -37,8 +38,9 @@ func difficult() []*store.Message {
 	}
 }
 
-// What is sent comes back from RocketMQ itself as it was, in a batch and with the property that a second sending adds.
-func TestRealMessagesComeBack(t *testing.T) {
+// Messages survive a round trip through a real broker when they are sent in a batch and carry the
+// property that marks a resend.
+func TestRoundTripThroughRealBroker(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	client, err := remoting.New(remoting.Options{Namesrv: []string{cluster.Namesrv()}})
 	if err != nil {
@@ -54,7 +56,7 @@ func TestRealMessagesComeBack(t *testing.T) {
 	var e Encoder
 	var batch []byte
 	after := ResentAfter{Offset: math.MaxInt64, Since: math.MaxInt64}
-	for _, m := range difficult() {
+	for _, m := range awkwardMessages() {
 		out := mustEncode(t, &e, m, []byte(testKey))
 		if batch, err = message.AppendBatchEntry(batch, 0, out.Body, AppendResentAfter(out.Props, after)); err != nil {
 			t.Fatal(err)
@@ -64,16 +66,16 @@ func TestRealMessagesComeBack(t *testing.T) {
 	if _, err := client.SendSync(ctx, addr, send); err != nil {
 		t.Fatal(err)
 	}
-	got := pullAll(ctx, t, client, addr, len(difficult()))
+	got := pullAll(ctx, t, client, addr, len(awkwardMessages()))
 	d := NewDecoder()
-	for i, want := range difficult() {
+	for i, want := range awkwardMessages() {
 		st, err := d.Decode(&got[i])
 		if err != nil {
 			t.Fatal(err)
 		}
-		same(t, &st.Record, want)
+		checkRecord(t, &st.Record, want)
 		if !st.Ours || !st.Resent || st.After != after || string(st.Key) != testKey || time.Since(time.UnixMilli(st.StoredAt)).Abs() > time.Hour {
-			t.Errorf("%.50q: ours %t, again %t %+v, key %q, at %d", want.Topic, st.Ours, st.Resent, st.After, st.Key, st.StoredAt)
+			t.Errorf("%.50q: from node %t, resent %t %+v, key %q, stored at %d", want.Topic, st.Ours, st.Resent, st.After, st.Key, st.StoredAt)
 		}
 	}
 }

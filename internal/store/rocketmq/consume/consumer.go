@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Consumer follows the topics that somebody watches, and hands their messages to the sink. Sessions that catch up read
-// older messages through it.
+// Consumer tails the RocketMQ topics that have subscribers and passes their messages to the sink.
+// It also serves the reads of sessions that are catching up.
 type Consumer struct {
 	opts     Options
 	cluster  *cluster.Cluster
@@ -23,65 +23,73 @@ type Consumer struct {
 	logs     *queuelog.Logs
 	stats    *Stats
 	tail     tail
-	index    atomic.Pointer[index.Index] // nil: sessions scan
+	// nil if there is no index, in which case sessions scan the queues.
+	index    atomic.Pointer[index.Index]
 	verified cluster.Table[verification]
-	decoders sync.Pool // of *codec.Decoder, for single reads
+	decoders sync.Pool // pool of *codec.Decoder for one-off reads
 
-	trailingSlashes atomic.Bool // a message was read whose topic ends in a slash
+	trailingSlashes atomic.Bool // whether a message whose topic ends in a slash has been seen
 }
 
-// Options configure a Consumer.
+// Options configures a Consumer.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
 	Logs     *queuelog.Logs
 	Stats    *Stats
-	Logger   *slog.Logger // for the index
+	Logger   *slog.Logger // used for errors of the topic index
 	Clock    func() time.Time
 
-	DefaultTopic    string // has the messages of first levels without a topic of their own
-	MaxRecentBytes  int64  // of recent records, which are kept for sessions that are nearly live, all queues together
-	MaxIndexBytes   int64  // of the index on disk
-	IndexRunRecords int    // see index.Options.MemtableRecords
+	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own.
+	DefaultTopic string
+	// MaxRecentBytes limits the total size of the recent records that are cached for sessions that
+	// have almost caught up.
+	MaxRecentBytes  int64
+	MaxIndexBytes   int64 // maximum size of the topic index on disk
+	IndexRunRecords int   // see index.Options.MemtableRecords
 
-	// EachSubscription visits the subscriptions of the stored sessions until visit wants no more.
+	// EachSubscription calls visit for the subscriptions of the stored sessions until visit returns
+	// false.
 	EachSubscription func(visit func(*store.Subscription) (more bool))
 
-	NotifiedUpTo func(q *cluster.Queue) int64 // the logical offset behind the last message of this node whose publisher was told
+	// NotifiedUpTo returns the logical offset just after the last message in q that this node has
+	// acknowledged to its publisher.
+	NotifiedUpTo func(q *cluster.Queue) int64
 }
 
-// Stats are the counters of a Consumer; they only grow.
+// Stats holds the monotonic counters of a Consumer.
 type Stats struct {
-	Read       atomic.Int64 // messages read live
-	Duplicates atomic.Int64 // of those, second copies that were left out
-	Foreign    atomic.Int64 // of those, written by Java proxies or applications
-	Unreadable atomic.Int64 // of those, messages that no client can get, and a Java proxy's retries
-	Skipped    atomic.Int64 // offsets that sessions did not have to read, by the index
-	Expired    atomic.Int64 // offsets whose messages were gone before they were read live
+	Read       atomic.Int64 // messages read for live delivery
+	Duplicates atomic.Int64 // live messages that were dropped as duplicates
+	Foreign    atomic.Int64 // live messages that Java proxies or applications wrote
+	// Live messages that were undeliverable, including Java proxy redeliveries.
+	Unreadable atomic.Int64
+	Skipped    atomic.Int64 // offsets that sessions skipped thanks to the index
+	Expired    atomic.Int64 // offsets whose messages were deleted before they could be read live
 	Index      index.Stats
 }
 
-// New returns a Consumer that follows nothing yet.
+// New returns a Consumer that is not tailing any topic yet.
 func New(o Options) *Consumer {
 	c := &Consumer{opts: o, cluster: o.Cluster, registry: o.Registry, logs: o.Logs, stats: o.Stats}
 	c.tail.init()
 	return c
 }
 
-// now returns the time of this process's clock, Unix milliseconds.
+// now returns the current time in Unix milliseconds.
 func (c *Consumer) now() int64 { return c.opts.Clock().UnixMilli() }
 
-// HasTrailingSlashes reports whether a message was read whose topic ends in a slash.
+// HasTrailingSlashes reports whether this node has read a message whose topic ends in a slash.
 func (c *Consumer) HasTrailingSlashes() bool { return c.trailingSlashes.Load() }
 
-// Subscribed lists the first levels that clients subscribe to by name.
+// Subscribed returns the first-level topics that subscriptions name literally.
 func (c *Consumer) Subscribed() []string { return c.tail.subscribed() }
 
-// PutDecoder takes back what GetDecoder has returned.
+// PutDecoder returns a decoder from GetDecoder to the pool.
 func (c *Consumer) PutDecoder(d *codec.Decoder) { c.decoders.Put(d) }
 
-// StopFollowing ends all goroutines that follow topics.
+// StopTailing stops all goroutines that tail topics.
 func (c *Consumer) StopFollowing() { c.tail.close() }
 
-// CountFollowers returns how many queues are followed.
-func (c *Consumer) CountFollowers() int { return len(c.tail.followers()) }
+// CountTailers returns the number of queues that are being tailed.
+func (c *Consumer) CountFollowers() int { return len(c.tail.tailers()) }

@@ -1,3 +1,5 @@
-// Package consume reads clients' messages from RocketMQ. It follows the topics that somebody watches and hands new messages to the
-// sink, once and in order; sessions that were away read older ones, and an index tells them what they can skip.
+// Package consume reads client messages from RocketMQ. For live delivery, it tails the topics that
+// have subscribers and passes each new message to the sink once and in order. For catch-up, it
+// reads older messages on behalf of sessions that were offline, using the topic index to skip
+// messages that they do not need.
 package consume

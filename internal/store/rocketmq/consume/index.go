@@ -17,17 +17,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// The topic index is keyed by logical offsets, which name the same messages for ever. Followers add
-// what they read, and fill adds what returning sessions need beyond that. Both leave out second
-// copies, so a reader can deliver whatever the index names.
+// The topic index is keyed by logical offsets, which always identify the same messages. Tailers add
+// the messages that they read, and fill adds any others that returning sessions need. Both omit
+// duplicates, so a reader can deliver every message that the index returns.
 
-// One call of fill pulls about this much at most.
+// Approximate limits on how much one call of fill pulls.
 const (
 	fillMessages = 4096
 	fillBytes    = 8 << 20
 )
 
-// OpenIndex opens the index in dir, which no other process uses. Without one, sessions scan.
+// OpenIndex opens the topic index in dir, which no other process may use. If that fails, sessions
+// scan the queues instead.
 func (c *Consumer) OpenIndex(dir string) {
 	x, err := index.Open(index.Options{
 		FS: vfs.Default, Dir: dir, Logger: c.cluster.Log, Stats: &c.stats.Index,
@@ -40,32 +41,33 @@ func (c *Consumer) OpenIndex(dir string) {
 	c.index.Store(x)
 }
 
-// HasIndex reports whether there is an index.
+// HasIndex reports whether the topic index is open.
 func (c *Consumer) HasIndex() bool { return c.index.Load() != nil }
 
 // IndexBytes returns the size of the index on disk.
 func (c *Consumer) IndexBytes() int64 { return c.index.Load().Bytes() }
 
-// CloseIndex closes the index. The cluster's context must have ended.
+// CloseIndex closes the index. The cluster's context must already be canceled.
 func (c *Consumer) CloseIndex() { c.index.Load().Close() }
 
-// TrimIndex drops what the index has about expired messages. It is called about once a minute.
+// TrimIndex removes the index entries of expired messages. It is called about once per minute.
 func (c *Consumer) TrimIndex() {
 	oldest := map[store.Queue]int64{}
-	for _, fo := range c.tail.followers() {
-		if first := fo.oldest.Load(); first >= 0 {
-			oldest[fo.q.Key] = fo.q.Offsets.Logical(first)
+	for _, tl := range c.tail.tailers() {
+		if first := tl.oldest.Load(); first >= 0 {
+			oldest[tl.q.Key] = tl.q.Offsets.Logical(first)
 		}
 	}
 	c.index.Load().Trim(oldest)
 }
 
-// messageSum is index.Record.Sum. Replicas of a broker have the same values.
-func messageSum(place, storedAt int64) uint64 { return uint64(storedAt)<<24 ^ uint64(place) }
+// messageSum computes index.Record.Sum, a fingerprint of a stored message. It is the same on all
+// replicas of a broker.
+func messageSum(first, storedAt int64) uint64 { return uint64(storedAt)<<24 ^ uint64(first) }
 
-// verification says whether the index was compared with a queue since this process started.
+// verification records whether the index has been checked against a queue during this run.
 type verification struct {
-	mu   sync.Mutex // held meanwhile
+	mu   sync.Mutex // held during the check
 	done atomic.Bool
 }
 
@@ -94,14 +96,16 @@ func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 	return nil
 }
 
-// hasMessage is the check of index.Index.Verify.
+// hasMessage reports whether the message at a logical offset still has the fingerprint sum. It is
+// the callback for index.Index.Verify.
 func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int64, sum uint64) (matches bool, err error) {
 	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
 		return false, err
 	}
 	offset := q.Offsets.Broker(logical)
 	if q.Offsets.Logical(offset) != logical {
-		return true, nil // it was lost in a truncation that logical offsets account for
+		// The message was lost in a truncation, which logical offsets already account for.
+		return true, nil
 	}
 	res, err := c.logs.PullOnce(ctx, q, offset, 1)
 	if err != nil {
@@ -117,8 +121,8 @@ func (c *Consumer) hasMessage(ctx context.Context, q *queuelog.Log, logical int6
 	return matches && err == nil, nil
 }
 
-// fill is index.Options.Fill. Its pulls are shared, so the readers that it wakes find their
-// messages in memory.
+// fill implements index.Options.Fill by indexing a range that the index does not cover yet. Its
+// pulls are shared, so the readers that it wakes find their messages in the pull cache.
 func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	q, err := c.logs.FindLog(key)
 	if err != nil {
@@ -131,7 +135,8 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	p := c.logs.NewPuller(q, 0)
 	p.Share, p.Next = true, q.Offsets.Broker(gap.From)
 	p.Limit = min(q.Offsets.Broker(gap.To), p.Next+fillMessages)
-	if next := q.Offsets.Logical(p.Next); next > gap.From { // the offsets in between were truncated
+	// The offsets in between were lost in a truncation.
+	if next := q.Offsets.Logical(p.Next); next > gap.From {
 		x.Add(key, index.Range{From: gap.From, To: min(next, gap.To)}, nil)
 		return nil
 	}
@@ -147,11 +152,11 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 		if !m.Bad && !m.Ours {
 			q.NoteOtherWriters()
 		}
-		second, err := duplicates.IsSecond(ctx, &m.Decoded, m.Offset)
+		duplicate, err := duplicates.IsSecond(ctx, &m.Decoded, m.Offset)
 		if err != nil {
 			return false, err
 		}
-		if !second {
+		if !duplicate {
 			rec.Topic = m.Record.Topic
 		}
 		records = append(records, rec)
@@ -161,7 +166,8 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	switch {
 	case p.Epoch != q.Offsets.Epoch():
 		return queuelog.ErrMoved
-	case p.Oldest > start: // readers scan there, and so learn that they have missed messages
+	// Readers scan the expired range, which is how they learn that they missed messages.
+	case p.Oldest > start:
 		x.Expire(key, q.Offsets.Logical(p.Oldest))
 		gap.From = q.Offsets.Logical(p.Oldest)
 	case p.Next == start:

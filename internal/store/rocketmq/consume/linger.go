@@ -10,14 +10,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// A topic that no connected client needs is still consumed while a stored session would use its index,
-// so that the index is current when a sleeping fleet wakes up. A node does not start on a topic for
-// that reason alone: its devices may never connect here.
+// A topic that no connected client needs is still consumed while a stored session would use its
+// index, so that the index is current when a sleeping fleet wakes up. A node does not start on a
+// topic for that reason alone: its devices may never connect here.
 
-// Linger is how long a topic is consumed after its last watch has ended. Most clients come back.
+// Linger is how long a topic is still consumed after its last watch ends, because most clients
+// reconnect.
 const Linger = 30 * time.Second
 
-// LeaveIdle stops consuming topics that nobody has needed for Linger.
+// LeaveIdle stops consuming the topics that have not been needed for Linger.
 func (c *Consumer) LeaveIdle(now time.Time) {
 	idle := c.tail.findIdle(c, now)
 	if len(idle) == 0 {
@@ -25,7 +26,8 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 	}
 	began := time.Now()
 	awaited := c.findAwaited(idle)
-	recheck := now.Add(100 * time.Since(began)) // the search may pass over all sessions
+	// The search may scan all sessions, so keep it to about 1% of the time.
+	recheck := now.Add(100 * time.Since(began))
 	for _, name := range idle {
 		if c.tail.leaveOrKeep(c, name, awaited[name], recheck) {
 			c.cluster.StopWaitingFor(name)
@@ -33,7 +35,7 @@ func (c *Consumer) LeaveIdle(now time.Time) {
 	}
 }
 
-// findIdle returns the topics that nobody has watched for Linger.
+// findIdle returns the topics that have had no watch for Linger.
 func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,8 +52,8 @@ func (t *tail) findIdle(c *Consumer, now time.Time) (idle []string) {
 	return idle
 }
 
-// leaveOrKeep stops consuming a topic that is still idle, or lets it linger again from recheck on. It
-// reports whether it stopped.
+// leaveOrKeep stops consuming a topic that is still idle, unless keep is true, in which case the
+// linger period restarts at recheck. It reports whether it stopped.
 func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Time) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -64,12 +66,13 @@ func (t *tail) leaveOrKeep(c *Consumer, name string, keep bool, recheck time.Tim
 		return false
 	}
 	delete(t.topics, name)
-	t.left[name] = f
+	t.stopped[name] = f
 	f.stop()
 	return true
 }
 
-// findAwaited returns those RocketMQ topics whose index a stored session would use.
+// findAwaited returns the subset of the given RocketMQ topics whose index a stored session would
+// use.
 func (c *Consumer) findAwaited(topics []string) map[string]bool {
 	awaited := map[string]bool{}
 	if !c.HasIndex() {
@@ -89,14 +92,14 @@ func (c *Consumer) findAwaited(topics []string) map[string]bool {
 	return awaited
 }
 
-// isSelective reports whether a filter has a literal level below the first. Other filters match most
-// of a RocketMQ topic, so that their sessions read it anyway.
+// isSelective reports whether a filter has a literal level below the first. Any other filter
+// matches most of a RocketMQ topic, so its session has to read the whole topic anyway.
 func isSelective(filter string) bool {
 	_, below, _ := strings.Cut(filter, "/")
 	return strings.Trim(below, "+#/") != ""
 }
 
-// ResumeIndexing consumes again the topics that this node indexed before its restart, if stored
+// ResumeIndexing resumes consuming the topics that this node indexed before it restarted, if stored
 // sessions still need them.
 func (c *Consumer) ResumeIndexing() {
 	x := c.index.Load()
@@ -116,6 +119,7 @@ func (c *Consumer) ResumeIndexing() {
 		return
 	}
 	for name := range c.findAwaited(indexed) {
-		_, _ = c.followTopic(name, c.now(), 0) // after an error, the first session that returns starts it
+		// If this fails, the first returning session starts tailing the topic.
+		_, _ = c.tailTopic(name, c.now(), 0)
 	}
 }

@@ -13,49 +13,57 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Nodes write all messages of an MQTT topic to one queue. RocketMQ's producers, and Java proxies with them, spread
-// messages over all queues of a topic. A broker has one log for all queues, and each message has its physical offset in
-// that log. So once a topic has messages of others, its followers hand messages over in the order of the log.
+// Nodes write all messages of an MQTT topic to one queue, but RocketMQ producers, including Java
+// proxies, spread messages over all queues of a topic. A broker has a single commit log for all
+// queues, and each message has a physical offset in it. Once a topic contains messages from other
+// writers, its tailers therefore deliver messages in commit log order.
 //
-// Before a follower hands over a message, it makes sure that no other queue of the topic on that broker has older ones
-// left. Either that queue's follower holds a newer message, or the broker has told the queue's end since the message
-// was read. Followers of different brokers do not wait for each other.
+// Before a tailer delivers a message, it makes sure that no other queue of the topic on the same
+// broker still has an older one. This is the case if the other queue's tailer is holding a newer
+// message, or if the broker reported that queue as fully read after the message was pulled. Tailers
+// on different brokers do not wait for each other.
 
-// Messages wait for older ones in steps. Steps are counted, not the time, so that a process that stood still does not give up at once.
+// A message waits for older ones in steps. The limit is a number of steps rather than a deadline,
+// so that a process that was paused does not give up immediately.
 const (
-	orderStep  = 100 * time.Millisecond // after a step, a queue whose message has not come is pulled again
-	orderSteps = 30                     // after so many, nobody waits for that queue
+	// After each step, a queue whose message has not arrived is pulled again.
+	orderStep = 100 * time.Millisecond
+	// After this many steps, the other tailers stop waiting for that queue.
+	orderSteps = 30
 )
 
-// ordering keeps the order of one topic on one broker.
+// ordering merges the queues of one topic on one broker in commit log order.
 type ordering struct {
-	c      *Consumer
-	spread *atomic.Bool // of the topic; see cluster.Queue.HasOtherWriters
+	c            *Consumer
+	otherWriters *atomic.Bool // shared by the topic; see cluster.Queue.HasOtherWriters
 
-	mu      sync.Mutex
-	lanes   []*lane
-	top     int64         // the highest physical offset of a message that was read
-	asking  bool          // a goroutine asks where queues end
-	changed chan struct{} // closed when a lane has changed, or the question was answered
+	mu           sync.Mutex
+	lanes        []*lane
+	top          int64         // highest physical offset of any message read so far
+	fetchingEnds bool          // whether a goroutine is fetching the end offsets of the queues
+	changed      chan struct{} // closed when a lane changes or the end offsets arrive
 }
 
-// lane is one queue of an ordering, whose mu guards it.
+// lane is the state of one queue in an ordering. It is guarded by ordering.mu.
 type lane struct {
-	q      *cluster.Queue
-	held   int64 // physical offset of the first message that was read and not handed over; -1: none
-	next   int64 // RocketMQ's offset behind the last message read; -1: not begun
-	clear  int64 // messages that were not read when this was set have higher physical offsets
-	coming bool  // the queue has a message that was not read
-	silent bool  // that message did not come in time: nobody waits for this queue until it has an answer
+	q *cluster.Queue
+	// Physical offset of the first message that was read but not delivered; -1 if none.
+	held        int64
+	next        int64 // broker offset just after the last message read; -1 before the tailer starts
+	readThrough int64 // all unread messages of the queue have a physical offset above this
+	hasUnread   bool  // whether the queue is known to have an unread message
+	// The unread message did not arrive in time, so the queue is ignored until its next response.
+	stalled bool
 
 	overdue chan struct{} // see queuelog.Puller.Overdue
 }
 
-func newOrdering(c *Consumer, spread *atomic.Bool) *ordering {
-	return &ordering{c: c, spread: spread, changed: make(chan struct{})}
+func newOrdering(c *Consumer, otherWriters *atomic.Bool) *ordering {
+	return &ordering{c: c, otherWriters: otherWriters, changed: make(chan struct{})}
 }
 
-// Spread lists the queues of a topic that others write to; see store.Store.
+// Spread returns all queues of a queue's topic if other writers spread messages over them; see
+// store.Store.
 func (c *Consumer) Spread(key store.Queue) []store.Queue {
 	q := c.cluster.FindQueue(key)
 	if q == nil || !q.HasOtherWriters() {
@@ -72,12 +80,12 @@ func (c *Consumer) Spread(key store.Queue) []store.Queue {
 	return all
 }
 
-// orderOf returns the place of message m of q among the messages of all queues.
+// orderOf returns the sort key that orders message m of q among the messages of all queues.
 func orderOf(q *cluster.Queue, m *message.Message) store.Order {
 	return store.Order{Log: q.Broker.LogID, Place: m.PhysicalOffset, Time: m.StoreTimestamp}
 }
 
-// join adds a queue.
+// join adds a lane for a queue.
 func (o *ordering) join(q *cluster.Queue) *lane {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -86,41 +94,41 @@ func (o *ordering) join(q *cluster.Queue) *lane {
 	return l
 }
 
-// notifyLocked wakes those who wait.
+// notifyLocked wakes all waiting tailers.
 func (o *ordering) notifyLocked() {
 	close(o.changed)
 	o.changed = make(chan struct{})
 }
 
-// read notes that all messages below next were read from l. held are the physical offsets of those that were not handed
-// over.
+// read records that l has been read up to the broker offset next. held contains the physical
+// offsets of the messages that were read but not delivered yet.
 func (o *ordering) read(l *lane, next int64, held []int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	l.next, l.held, l.coming, l.silent = next, -1, false, false
+	l.next, l.held, l.hasUnread, l.stalled = next, -1, false, false
 	if n := len(held); n > 0 {
 		l.held = held[0]
 		o.top = max(o.top, held[n-1])
 	}
-	if o.spread.Load() { // else nobody waits
+	if o.otherWriters.Load() { // Tailers wait for each other only if the topic has other writers.
 		o.notifyLocked()
 	}
 }
 
-// await waits until l may hand over some of its messages, and returns how many; all of them if ctx ends. places are
-// their physical offsets.
-func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
+// await blocks until l may deliver some of the messages with the given physical offsets, and
+// returns how many. If ctx is done, it returns all of them.
+func (o *ordering) await(ctx context.Context, l *lane, physical []int64) int {
 	step, steps := time.NewTicker(orderStep), 0
 	defer step.Stop()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for {
-		below, ask := o.findBoundLocked(l, places[0])
-		if below > places[0] {
-			return sort.Search(len(places), func(i int) bool { return places[i] >= below })
+		below, unknown := o.findBoundLocked(l, physical[0])
+		if below > physical[0] {
+			return sort.Search(len(physical), func(i int) bool { return physical[i] >= below })
 		}
-		if len(ask) > 0 && !o.asking {
-			o.askForEndsLocked(ctx, ask)
+		if len(unknown) > 0 && !o.fetchingEnds {
+			o.fetchEndsLocked(ctx, unknown)
 			continue
 		}
 		changed := o.changed
@@ -132,85 +140,87 @@ func (o *ordering) await(ctx context.Context, l *lane, places []int64) int {
 			o.mu.Lock()
 			o.urgeLanesLocked()
 			if steps++; steps%orderSteps == 0 {
-				o.giveUpLocked(l, places[0])
+				o.giveUpLocked(l, physical[0])
 			}
 		case <-ctx.Done():
 			o.mu.Lock()
-			return len(places)
+			return len(physical)
 		}
 	}
 }
 
-// findBoundLocked returns the physical offset below which l may hand over messages. If that is not above place, ask has the
-// queues whose ends must be known first.
-func (o *ordering) findBoundLocked(l *lane, place int64) (below int64, ask []*lane) {
+// findBoundLocked returns the physical offset below which l may deliver messages. If the bound is
+// not above first, unknown lists the lanes whose end offsets must be fetched.
+func (o *ordering) findBoundLocked(l *lane, first int64) (below int64, unknown []*lane) {
 	below = math.MaxInt64
 	for _, other := range o.lanes {
 		switch {
-		case other == l || other.next < 0 || other.silent:
+		case other == l || other.next < 0 || other.stalled:
 		case other.held >= 0:
 			below = min(below, other.held)
-		case other.clear >= place:
-			below = min(below, other.clear+1)
-		case other.coming:
+		case other.readThrough >= first:
+			below = min(below, other.readThrough+1)
+		case other.hasUnread:
 			below = 0
 		default:
-			ask = append(ask, other)
+			unknown = append(unknown, other)
 		}
 	}
-	if len(ask) > 0 {
+	if len(unknown) > 0 {
 		below = 0
 	}
-	return below, ask
+	return below, unknown
 }
 
-// askForEndsLocked asks where queues end. It releases mu meanwhile.
-func (o *ordering) askForEndsLocked(ctx context.Context, lanes []*lane) {
-	o.asking = true
+// fetchEndsLocked fetches the end offsets of the lanes' queues. It releases o.mu while it waits.
+func (o *ordering) fetchEndsLocked(ctx context.Context, lanes []*lane) {
+	o.fetchingEnds = true
 	top := o.top
 	o.mu.Unlock()
 	ends := make([]int64, len(lanes))
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, l := range lanes {
-		asked.Go(func() {
+		wg.Go(func() {
 			end, err := o.c.cluster.Client.MaxOffset(ctx, l.q.Broker.Addr(), l.q.Name.Topic, l.q.Name.ID)
 			if err != nil {
-				end = 0 // messages of a queue that does not answer do not come either
+				// Do not wait for an unresponsive queue, because its messages would not arrive
+				// either.
+				end = 0
 			}
 			ends[i] = end
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	o.mu.Lock()
 	for i, l := range lanes {
 		if ends[i] <= l.next {
-			l.clear = max(l.clear, top)
-		} else if l.held < 0 && l.clear < top {
-			l.coming = true
+			l.readThrough = max(l.readThrough, top)
+		} else if l.held < 0 && l.readThrough < top {
+			l.hasUnread = true
 		}
 	}
-	o.asking = false
+	o.fetchingEnds = false
 	o.notifyLocked()
 }
 
-// urgeLanesLocked ends the long polls of queues that have a message.
+// urgeLanesLocked interrupts the long polls of queues that are known to have an unread message.
 func (o *ordering) urgeLanesLocked() {
 	for _, l := range o.lanes {
-		if !l.coming {
+		if !l.hasUnread {
 			continue
 		}
 		select {
 		case l.overdue <- struct{}{}:
-		default: // its follower is not in a long poll
+		default: // The lane's tailer is not in a long poll.
 		}
 	}
 }
 
-// giveUpLocked ends the waiting for queues whose messages do not come.
-func (o *ordering) giveUpLocked(l *lane, place int64) {
+// giveUpLocked stops waiting for the queues whose messages have not arrived.
+func (o *ordering) giveUpLocked(l *lane, first int64) {
 	for _, other := range o.lanes {
-		if other != l && other.next >= 0 && other.held < 0 && other.clear < place {
-			other.silent = true
+		if other != l && other.next >= 0 && other.held < 0 && other.readThrough < first {
+			other.stalled = true
 		}
 	}
 	o.notifyLocked()

@@ -4,12 +4,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A message that is addressed to a client (topic.Addressee) is in the RocketMQ topic of its first level. To get all of
-// them, a node would have to follow all topics. So store.P2P stands for the topics that it follows from its start: the
-// static ones, and those that the name servers list for Java proxies. Clients get such messages of other topics only
-// while somebody watches these.
+// A p2p message, which is addressed to a single client, is stored in the RocketMQ topic of its
+// first-level topic. To see all p2p messages, a node would have to tail every topic. The
+// pseudo-filter store.P2P therefore covers only the topics that the node tails from startup: the
+// static first-level topics, and those that the name servers list for Java proxies. Clients receive
+// p2p messages from other topics only while some subscription on the node covers those topics.
 
-// watchP2P is Watch of store.P2P. It does not wait, and leaves out topics whose following is only beginning.
+// watchP2P implements Watch for store.P2P. It does not block, and omits topics whose tailing is
+// still being set up.
 func (c *Consumer) watchP2P() []store.Position {
 	var v []store.Position
 	for _, topic := range c.registry.P2PTopics() {
@@ -20,8 +22,8 @@ func (c *Consumer) watchP2P() []store.Position {
 	return v
 }
 
-// findReady returns the following of a topic; nil: it is not set up.
-func (t *tail) findReady(topic string) *following {
+// findReady returns the topicTail of a topic, or nil if there is none or it is still being set up.
+func (t *tail) findReady(topic string) *topicTail {
 	t.mu.Lock()
 	f := t.topics[topic]
 	t.mu.Unlock()

@@ -15,10 +15,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Read returns the records that q wants from a position on; see store.Store.
+// Read returns the records that match q, starting at a position; see store.Store.
 //
-// A queue that this node consumes is read only as far as its follower has come. Finding its end
-// then takes no request, and the followers' order holds for the reader too.
+// A queue that this node tails is read only as far as its tailer has progressed. Finding the end of
+// the queue then needs no request, and the order that the tailers establish also holds for the
+// reader.
 func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs []store.Record, next, missed int64, err error) {
 	qu, err := c.logs.FindLog(from.Queue)
 	if err != nil {
@@ -29,17 +30,18 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	}
 	r := reading{c: c, q: qu, query: q, left: maxBytes, from: from.Offset, duplicates: queuelog.Duplicates{L: c.logs, Q: qu}}
 	defer r.close()
-	fo := c.tail.follower(qu.Queue)
-	if fo == nil || !fo.hasBegun() { // only a follower notices truncations, on which the index depends
+	tl := c.tail.tailer(qu.Queue)
+	// The index cannot be used without a tailer, because only a tailer detects truncations.
+	if tl == nil || !tl.hasBegun() {
 		return r.read(nil, math.MaxInt64)
 	}
-	r.recent = &fo.recent
-	switch end := fo.next.Load(); {
+	r.recent = &tl.recent
+	switch end := tl.next.Load(); {
 	case from.Offset == end:
 		return nil, end, 0, nil
-	case from.Offset > end: // another node was ahead of this one, or the queue was truncated
+	case from.Offset > end: // Another node was ahead of this one, or the queue was truncated.
 		return nil, from.Offset, 0, r.checkOffset()
-	case slices.Contains(q.Filters, qu.Name.Topic+"/#"): // the index would name every message
+	case slices.Contains(q.Filters, qu.Name.Topic+"/#"): // The index would return every message.
 		return r.read(nil, end)
 	default:
 		if err := c.verifyIndex(qu); err != nil {
@@ -49,7 +51,8 @@ func (c *Consumer) Read(from store.Position, q *store.Query, maxBytes int) (recs
 	}
 }
 
-// GetDecoder returns a decoder for one goroutine, which gives it back with PutDecoder.
+// GetDecoder returns a pooled decoder for use by one goroutine, which must return it with
+// PutDecoder.
 func (c *Consumer) GetDecoder() *codec.Decoder {
 	if d, ok := c.decoders.Get().(*codec.Decoder); ok {
 		return d
@@ -57,7 +60,7 @@ func (c *Consumer) GetDecoder() *codec.Decoder {
 	return codec.NewDecoder()
 }
 
-// mayHold reports whether a RocketMQ topic may have messages that one of the filters matches.
+// mayHold reports whether a RocketMQ topic may contain messages that match one of the filters.
 func (c *Consumer) mayHold(topic string, filters []string) bool {
 	if topic == c.opts.DefaultTopic {
 		return len(filters) > 0
@@ -68,8 +71,8 @@ func (c *Consumer) mayHold(topic string, filters []string) bool {
 	})
 }
 
-// follower returns the follower of q; nil: the queue is not followed.
-func (t *tail) follower(q *cluster.Queue) *follower {
+// tailer returns the tailer of q, or nil if the queue is not being tailed.
+func (t *tail) tailer(q *cluster.Queue) *tailer {
 	t.mu.Lock()
 	f := t.topics[q.Name.Topic]
 	t.mu.Unlock()
@@ -78,7 +81,7 @@ func (t *tail) follower(q *cluster.Queue) *follower {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.followers[q.Key]
+	return f.tailers[q.Key]
 }
 
 // Get returns the record at a position; see store.Store.
@@ -87,8 +90,8 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 	if err != nil {
 		return rec, err
 	}
-	if fo := c.tail.follower(q.Queue); fo != nil {
-		if rec, ok := fo.recent.get(at.Offset); ok {
+	if tl := c.tail.tailer(q.Queue); tl != nil {
+		if rec, ok := tl.recent.get(at.Offset); ok {
 			return rec, nil
 		}
 	}
@@ -100,7 +103,7 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 	offset := q.Offsets.Broker(at.Offset)
 	gone := fmt.Errorf("%w: offset %d of %s", store.ErrExpired, at.Offset, q.Name)
 	if q.Offsets.Logical(offset) != at.Offset {
-		return rec, gone // the queue was truncated
+		return rec, gone // The message was lost in a truncation.
 	}
 	res, err := c.logs.PullOnce(ctx, q, offset, 1)
 	if err != nil {
@@ -115,7 +118,8 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 		if m.QueueOffset != offset {
 			return gone
 		}
-		st, err := decoder.DecodeAny(m) // whoever knows the position may have the message
+		// A caller that knows the position may also get a Java proxy's redelivery.
+		st, err := decoder.DecodeAny(m)
 		if err != nil {
 			return fmt.Errorf("%w: %w", gone, err)
 		}

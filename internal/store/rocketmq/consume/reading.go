@@ -11,15 +11,15 @@ import (
 )
 
 const (
-	// maxLooked limits the messages that one Read looks at.
-	maxLooked    = 4096
-	lookupWeight = 16 // what one index lookup counts for
+	// maxExamined limits the number of messages that one Read examines.
+	maxExamined  = 4096
+	lookupWeight = 16 // cost of one index lookup, in examined messages
 
-	// Wanted messages with at most this many others between them come in one pull. A pull costs both
-	// sides about as much as ten small messages.
+	// Wanted messages with at most this many unwanted ones between them are fetched in one pull,
+	// because a pull costs both sides about as much as ten small messages.
 	maxUnwanted = 4
 
-	// maxFetches limits the concurrent pulls of one Read for scattered messages.
+	// maxFetches limits the number of concurrent pulls that one Read uses for scattered messages.
 	maxFetches = 16
 )
 
@@ -28,16 +28,16 @@ type reading struct {
 	c      *Consumer
 	q      *queuelog.Log
 	query  *store.Query
-	recent *ring // nil if the queue is not consumed
+	recent *ring // nil if the queue is not being tailed
 	from   int64
 
-	left   int // bytes that may still be returned
-	looked int
-	pulled int // payload bytes of the messages that were looked at
-	recs   []store.Record
-	missed int64
+	left     int // bytes that may still be returned
+	examined int
+	pulled   int // payload bytes of the examined messages
+	recs     []store.Record
+	missed   int64
 
-	// These are set by connect, because most reads need no request.
+	// These fields are set lazily by connect, because most reads need no request.
 	ctx        context.Context
 	cancel     context.CancelFunc
 	epoch      int64
@@ -45,7 +45,7 @@ type reading struct {
 	duplicates queuelog.Duplicates
 }
 
-// connect prepares for pulls.
+// connect prepares the read for pulling from the broker.
 func (r *reading) connect() error {
 	if r.ctx != nil {
 		return nil
@@ -65,7 +65,7 @@ func (r *reading) close() {
 	}
 }
 
-// checkOffset finds out whether the queue was truncated below r.from.
+// checkOffset checks whether the queue was truncated below r.from.
 func (r *reading) checkOffset() error {
 	if err := r.connect(); err != nil {
 		return err
@@ -77,9 +77,9 @@ func (r *reading) checkOffset() error {
 	return r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
 }
 
-func (r *reading) isFull() bool { return r.left <= 0 || r.looked >= maxLooked }
+func (r *reading) isFull() bool { return r.left <= 0 || r.examined >= maxExamined }
 
-// read follows the steps of x, which may be nil, up to the logical offset end.
+// read reads up to the logical offset end, guided by the index x, which may be nil.
 func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, missed int64, err error) {
 	for next = r.from; next < end && !r.isFull() && err == nil; {
 		step := x.Find(r.q.Key, next, end, r.query)
@@ -90,7 +90,7 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 			err = x.Await(r.q.Key, next, end, r.query)
 			continue
 		}
-		r.looked += lookupWeight
+		r.examined += lookupWeight
 		if next, err = r.readStep(next, &step); next < step.End {
 			break
 		}
@@ -98,7 +98,8 @@ func (r *reading) read(x *index.Index, end int64) (recs []store.Record, next, mi
 	return r.result(next, err)
 }
 
-// result returns the records below next. An error counts only if nothing was read before it.
+// result returns the records below next. An error is returned only if no progress was made before
+// it.
 func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, error) {
 	switch {
 	case errors.Is(err, queuelog.ErrBeyondEnd) && next == r.from:
@@ -111,11 +112,11 @@ func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, e
 	return r.recs, next, r.missed, err
 }
 
-// fetch is some neighbouring ranges that are read together.
+// fetch is a group of neighboring ranges that are read together.
 type fetch struct {
 	index.Range
 	ranges []index.Range
-	puller *queuelog.Puller // nil until it has started
+	puller *queuelog.Puller // nil until the fetch has started
 }
 
 func groupRanges(ranges []index.Range) (all []fetch) {
@@ -130,7 +131,8 @@ func groupRanges(ranges []index.Range) (all []fetch) {
 	return all
 }
 
-// readStep reads the ranges of a step that begins at next, and returns the offset to go on from.
+// readStep reads the ranges of an index step that begins at next, and returns the offset at which
+// to continue.
 func (r *reading) readStep(next int64, step *index.Step) (int64, error) {
 	fetches := groupRanges(step.Ranges)
 	for i := range fetches {
@@ -163,7 +165,7 @@ func (r *reading) countSkipped(from, to int64) {
 	}
 }
 
-// readRecent reads from the follower's ring. ok is false if the ring does not reach back that far.
+// readRecent reads from the tailer's ring. ok is false if the ring does not reach back that far.
 func (r *reading) readRecent(part index.Range) (next int64, ok bool) {
 	return r.recent.each(part, func(rec *store.Record) (more bool) {
 		if r.query.Match(rec.Topic) {
@@ -178,8 +180,8 @@ func (r *reading) take(rec *store.Record) {
 	r.left -= len(rec.Payload) + len(rec.Topic)
 }
 
-// startFetches starts the first fetch, and as many others as the result probably has room for. Until a
-// message has shown how large they are, that is none.
+// startFetches starts the first fetch, plus as many others as the result is likely to have room
+// for. It starts no others until a message has been read to estimate the message size.
 func (r *reading) startFetches(fetches []fetch) error {
 	if err := r.connect(); err != nil {
 		return err
@@ -199,8 +201,8 @@ func (r *reading) startFetches(fetches []fetch) error {
 	return nil
 }
 
-// pull reads the messages of f from RocketMQ, and returns the offset to go on from. If they are exactly
-// those that the index has named, second copies are not among them.
+// pull reads the messages of f from RocketMQ, and returns the offset at which to continue. exact
+// means that the index listed exactly these messages, so they include no duplicates.
 func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
 	p, ranges := f.puller, f.ranges
 	start := p.Next
@@ -209,7 +211,7 @@ func (r *reading) pull(f *fetch, exact bool) (next int64, err error) {
 		for len(ranges) > 1 && ranges[0].To <= logical {
 			ranges = ranges[1:]
 		}
-		r.looked++
+		r.examined++
 		r.pulled += len(m.Record.Payload)
 		if logical >= ranges[0].From {
 			err = r.takeIfWanted(m, logical, exact)
@@ -231,7 +233,7 @@ func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) e
 		r.duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
 	}
 	if m.Bad {
-		return nil // the follower counts and logs it
+		return nil // The tailer counts and logs undeliverable messages.
 	}
 	if !m.Ours {
 		r.q.NoteOtherWriters()
@@ -240,7 +242,7 @@ func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) e
 		return nil
 	}
 	if !exact {
-		if second, err := r.duplicates.IsSecond(r.ctx, &m.Decoded, m.Offset); err != nil || second {
+		if duplicate, err := r.duplicates.IsSecond(r.ctx, &m.Decoded, m.Offset); err != nil || duplicate {
 			return err
 		}
 	}

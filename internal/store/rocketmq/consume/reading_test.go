@@ -8,14 +8,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// A queue is truncated while somebody reads it: the place that was reached is not taken for one among the new messages.
-func TestTruncatedWhileItIsRead(t *testing.T) {
+// If a queue is truncated during a read, the read fails, so that the offset that it reached is not
+// mistaken for an offset among the new messages.
+func TestTruncationDuringRead(t *testing.T) {
 	q := &queuelog.Log{}
 	q.Offsets.Truncate(15)
 	for _, from := range []int64{10, 20} {
 		r := &reading{q: q, ctx: t.Context(), from: from, recs: make([]store.Record, 20-from)}
 		if recs, at, missed, err := r.result(20, nil); !errors.Is(err, store.ErrAway) || at != from || len(recs) > 0 || missed > 0 {
-			t.Errorf("from %d: %d messages, go on at %d, %v", from, len(recs), at, err)
+			t.Errorf("from %d: %d messages, next offset %d, %v", from, len(recs), at, err)
 		}
 	}
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/index"
 )
 
-// ring keeps the records that a follower has handed over lately, for sessions that are nearly live.
-// Options.MaxRecentBytes limits all rings together, and recentTime each of them.
+// ring caches the records that a tailer has delivered recently, for sessions that have almost
+// caught up. Options.MaxRecentBytes limits the total size of all rings, and recentTime limits the
+// age of the records.
 type ring struct {
-	total *atomic.Int64 // bytes of all rings
-	most  int64
+	total *atomic.Int64 // total size of all rings, in bytes
+	limit int64
 
 	mu      sync.Mutex
 	batches []ringBatch
@@ -24,13 +25,14 @@ type ring struct {
 const recentTime = 10 * time.Second
 
 type ringBatch struct {
-	from, to int64 // logical offsets; those without a record have no message for clients
+	from, to int64 // logical offsets; an offset without a record has no deliverable message
 	recs     []store.Record
-	bytes    int64 // of memory that the records keep in use
+	bytes    int64 // memory that the records keep alive
 	at       time.Time
 }
 
-// add adds the records of [from, to), in order. They keep so many bytes of memory in use.
+// add appends the records for the logical offsets [from, to). bytes is the amount of memory that
+// they keep alive.
 func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -40,7 +42,7 @@ func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Ti
 	r.batches = append(r.batches, ringBatch{from, to, recs, bytes, now})
 	r.total.Add(bytes)
 	k := 0
-	for k < len(r.batches)-1 && r.total.Load() > r.most {
+	for k < len(r.batches)-1 && r.total.Load() > r.limit {
 		k++
 		r.total.Add(-r.batches[k-1].bytes)
 		r.batches[k-1].bytes = 0
@@ -48,7 +50,7 @@ func (r *ring) add(from, to int64, recs []store.Record, bytes int64, now time.Ti
 	r.dropBatchesLocked(k)
 }
 
-// tidy drops old records; if now is zero, all.
+// tidy drops expired records, or all records if now is zero.
 func (r *ring) tidy(now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -72,14 +74,14 @@ func (r *ring) dropBatchesLocked(k int) {
 	r.batches = r.batches[:n]
 }
 
-// has reports whether the ring, which may be nil, has a logical offset.
+// has reports whether the ring, which may be nil, covers a logical offset.
 func (r *ring) has(offset int64) bool {
 	_, ok := r.each(index.Range{From: offset, To: offset}, nil)
 	return ok
 }
 
-// each calls visit for the records in part until it wants no more, and returns the offset to go on
-// from. ok is false if the ring, which may be nil, does not have the start of part.
+// each calls visit for the records in part until visit returns false, and returns the offset at
+// which to continue. ok is false if the ring, which may be nil, does not cover the start of part.
 func (r *ring) each(part index.Range, visit func(*store.Record) (more bool)) (next int64, ok bool) {
 	if r == nil {
 		return 0, false

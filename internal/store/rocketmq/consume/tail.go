@@ -12,52 +12,54 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// tail follows the topics that somebody watches. Each queue has one long poll, however many sessions wait for its
-// messages.
+// tail manages the tailing of all watched topics. Each queue has a single long poll, regardless of
+// how many sessions are waiting for its messages.
 type tail struct {
 	sink   atomic.Pointer[func([]store.Record)]
-	recent atomic.Int64                // bytes in all rings
-	next   cluster.Table[atomic.Int64] // by queue; see nextOf
-	outage sync.Map                    // names of brokers that did not answer a pull
+	recent atomic.Int64                // total size of all rings, in bytes
+	next   cluster.Table[atomic.Int64] // indexed by queue; see nextOf
+	outage sync.Map                    // set of the names of brokers whose pulls are failing
 
-	mu     sync.Mutex
-	closed bool
-	first  map[string]int        // watched filters by first level
-	all    int                   // watched filters whose first level is a wildcard
-	since  int64                 // since when there are such filters, Unix milliseconds
-	topics map[string]*following // by RocketMQ topic
-	left   map[string]*following // by topic: the last following that has ended
+	mu              sync.Mutex
+	closed          bool
+	literalWatches  map[string]int // number of watches for each literal first-level topic
+	wildcardWatches int            // number of watches whose filter begins with a wildcard
+	// Since when there have been wildcard watches, in Unix milliseconds.
+	wildcardSince int64
+	topics        map[string]*topicTail // keyed by RocketMQ topic
+	stopped       map[string]*topicTail // the most recently stopped topicTail of each topic
 }
 
-// following is one topic of RocketMQ that is followed.
-type following struct {
+// topicTail holds the tailers of one RocketMQ topic.
+type topicTail struct {
 	topic string
-	since int64         // when it began, Unix milliseconds
-	ready chan struct{} // closed when followers of all queues that answer have begun, or err is set
-	err   error         // why it could not begin
+	since int64         // when tailing began, in Unix milliseconds
+	ready chan struct{} // closed when the tailers of all reachable queues have begun, or err is set
+	err   error         // why tailing could not begin
 
-	idle time.Time // since when nobody watches the topic; guarded by tail.mu
+	idle time.Time // since when the topic has had no watch; guarded by tail.mu
 
-	before  *following // the former following of the topic, which ends first; nil: none
-	running sync.WaitGroup
+	previous *topicTail // the topic's previous topicTail, which must finish first; may be nil
+	running  sync.WaitGroup
 
-	mu        sync.Mutex
-	followers map[store.Queue]*follower     // guarded by mu; once there, they stay until stop
-	orders    map[*cluster.Broker]*ordering // guarded by mu
-	ctx       context.Context
-	stop      context.CancelFunc
+	mu      sync.Mutex
+	tailers map[store.Queue]*tailer       // guarded by mu; entries are never removed
+	orders  map[*cluster.Broker]*ordering // guarded by mu
+	ctx     context.Context
+	stop    context.CancelFunc
 }
 
 func (t *tail) init() {
-	t.first = map[string]int{}
-	t.topics = map[string]*following{}
-	t.left = map[string]*following{}
+	t.literalWatches = map[string]int{}
+	t.topics = map[string]*topicTail{}
+	t.stopped = map[string]*topicTail{}
 }
 
-// Follow sets the sink; see store.Store.
+// SetSink sets the function that receives live messages; see store.Events.
 func (c *Consumer) Follow(sink func(batch []store.Record)) { c.tail.sink.Store(&sink) }
 
-// Next is the end of what was handed to the sink; see store.Store.
+// Next returns the logical offset just after the last message of q that was passed to the sink; see
+// store.Store.
 func (c *Consumer) Next(q store.Queue) int64 {
 	if qu := c.cluster.FindQueue(q); qu != nil {
 		return c.tail.nextOf(qu).Load()
@@ -65,7 +67,8 @@ func (c *Consumer) Next(q store.Queue) int64 {
 	return 0
 }
 
-// nextOf returns the logical offset behind the last message of a queue that the sink got.
+// nextOf returns the counter that holds the logical offset just after the last message of q that
+// was passed to the sink.
 func (t *tail) nextOf(q *cluster.Queue) *atomic.Int64 {
 	if next := t.next.Find(q.Number); next != nil {
 		return next
@@ -73,7 +76,7 @@ func (t *tail) nextOf(q *cluster.Queue) *atomic.Int64 {
 	return t.next.Add(q.Number, func() *atomic.Int64 { return new(atomic.Int64) })
 }
 
-// Queues lists the queues of the topics that filter may be in; see store.Store.
+// Queues returns the queues that may contain messages matching filter; see store.Store.
 func (c *Consumer) Queues(filter string) []store.Queue {
 	var all []store.Queue
 	for _, topic := range c.registry.TopicsOf(filter) {
@@ -86,7 +89,7 @@ func (c *Consumer) Queues(filter string) []store.Queue {
 	return all
 }
 
-// At is the logical offset of a time; see store.Store.
+// At returns the logical offset of the first message stored at or after a time; see store.Store.
 func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 	q, err := c.logs.FindLog(key)
 	if err != nil {
@@ -101,47 +104,47 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 	return q.Offsets.Logical(at), err
 }
 
-// noteAway logs that q's broker does not answer pulls, once for each outage.
-func (t *tail) noteAway(c *Consumer, q *cluster.Queue, err error) {
+// noteUnavailable logs, once per outage, that pulls from q's broker are failing.
+func (t *tail) noteUnavailable(c *Consumer, q *cluster.Queue, err error) {
 	if _, known := t.outage.LoadOrStore(q.Name.Broker, struct{}{}); !known {
-		c.cluster.Log.Warn("a broker does not answer: what is there waits until it is back", "broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)
+		c.cluster.Log.Warn("broker is not responding; its messages are delayed until it recovers", "broker", q.Name.Broker, "topic", q.Name.Topic, "err", err)
 	}
 }
 
-// noteBack logs that q's broker answers again.
-func (t *tail) noteBack(c *Consumer, q *cluster.Queue) {
+// noteRecovered logs that q's broker responds again after an outage.
+func (t *tail) noteRecovered(c *Consumer, q *cluster.Queue) {
 	if _, was := t.outage.LoadAndDelete(q.Name.Broker); was {
-		c.cluster.Log.Info("the broker answers again", "broker", q.Name.Broker)
+		c.cluster.Log.Info("broker is responding again", "broker", q.Name.Broker)
 	}
 }
 
-// Tidy saves how far was read, drops old records, and stops following topics that nobody watches. It is called once a
-// second.
+// Tidy saves checkpoints, evicts old records, and stops tailing topics that have no watches. It is
+// called once per second.
 func (c *Consumer) Tidy() {
 	now := time.Now()
-	for _, fo := range c.tail.followers() {
-		fo.saveCheckpoint()
-		fo.recent.tidy(now)
+	for _, tl := range c.tail.tailers() {
+		tl.saveCheckpoint()
+		tl.recent.tidy(now)
 	}
 	c.logs.Tidy(now)
 	c.LeaveIdle(now)
 }
 
-func (t *tail) followers() []*follower {
+func (t *tail) tailers() []*tailer {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	var all []*follower
+	var all []*tailer
 	for _, f := range t.topics {
 		f.mu.Lock()
-		all = slices.AppendSeq(all, maps.Values(f.followers))
+		all = slices.AppendSeq(all, maps.Values(f.tailers))
 		f.mu.Unlock()
 	}
 	return all
 }
 
-// subscribed lists the first levels that clients subscribe to by name.
+// subscribed returns the first-level topics that subscriptions name literally.
 func (t *tail) subscribed() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Collect(maps.Keys(t.first))
+	return slices.Collect(maps.Keys(t.literalWatches))
 }

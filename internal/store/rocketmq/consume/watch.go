@@ -13,13 +13,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Watch follows the topics that messages for filter may be in; see store.Store.
+// Watch starts tailing the topics that may contain messages matching filter; see store.Store.
 func (c *Consumer) Watch(filter string) ([]store.Position, error) {
 	if filter == store.P2P {
 		return c.watchP2P(), nil
 	}
-	owed := c.tail.countWatch(filter, 1, c.now())
-	v, err := c.followAll(c.registry.TopicsOf(filter), owed)
+	wildcardSince := c.tail.countWatch(filter, 1, c.now())
+	v, err := c.tailAll(c.registry.TopicsOf(filter), wildcardSince)
 	if err != nil {
 		c.Unwatch(filter)
 		return nil, err
@@ -27,53 +27,56 @@ func (c *Consumer) Watch(filter string) ([]store.Position, error) {
 	return v, nil
 }
 
-// Unwatch ends a Watch.
+// Unwatch undoes one call of Watch.
 func (c *Consumer) Unwatch(filter string) {
 	if filter != store.P2P {
 		c.tail.countWatch(filter, -1, 0)
 	}
 }
 
-// countWatch adds by to the watches of filter. owed is since when others watch filters whose first level is a wildcard,
-// Unix milliseconds; 0: nobody does.
-func (t *tail) countWatch(filter string, by int, now int64) (owed int64) {
+// countWatch adds delta to the number of watches of filter. It returns the time, in Unix
+// milliseconds, since which other watches with a leading wildcard have existed, or 0 if there are
+// none.
+func (t *tail) countWatch(filter string, delta int, now int64) (wildcardSince int64) {
 	first, all := codec.FirstLevelOfFilter(filter)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.all > 0 {
-		owed = t.since
+	if t.wildcardWatches > 0 {
+		wildcardSince = t.wildcardSince
 	}
 	if all {
-		if t.all == 0 {
-			t.since = now
+		if t.wildcardWatches == 0 {
+			t.wildcardSince = now
 		}
-		t.all += by
-		return owed
+		t.wildcardWatches += delta
+		return wildcardSince
 	}
-	if t.first[first] += by; t.first[first] == 0 {
-		delete(t.first, first)
+	if t.literalWatches[first] += delta; t.literalWatches[first] == 0 {
+		delete(t.literalWatches, first)
 	}
-	return owed
+	return wildcardSince
 }
 
-// isWatchedLocked reports whether somebody watches messages that may be in the RocketMQ topic. The caller holds tail.mu.
+// isWatchedLocked reports whether any watched filter may match messages in the RocketMQ topic. The
+// caller must hold tail.mu.
 func (c *Consumer) isWatchedLocked(topic string) bool {
 	t := &c.tail
-	return t.all > 0 || t.first[topic] > 0 || topic == c.opts.DefaultTopic && len(t.first) > 0
+	return t.wildcardWatches > 0 || t.literalWatches[topic] > 0 || topic == c.opts.DefaultTopic && len(t.literalWatches) > 0
 }
 
-// followAll follows topics, and returns where the queues begin that answer. countWatch returns owed.
-func (c *Consumer) followAll(topics []string, owed int64) ([]store.Position, error) {
-	const together = 16
+// tailAll starts tailing the topics, and returns the start positions of the queues that are
+// reachable. wildcardSince is the result of countWatch.
+func (c *Consumer) tailAll(topics []string, wildcardSince int64) ([]store.Position, error) {
+	const concurrency = 16
 	var (
 		wg   sync.WaitGroup
 		mu   sync.Mutex
 		v    []store.Position
 		errs error
-		slot = make(chan struct{}, together)
+		slot = make(chan struct{}, concurrency)
 	)
 	one := func(topic string) {
-		begun, err := c.followTopic(topic, c.now(), owed)
+		begun, err := c.tailTopic(topic, c.now(), wildcardSince)
 		mu.Lock()
 		defer mu.Unlock()
 		v = append(v, begun...)
@@ -94,16 +97,16 @@ func (c *Consumer) followAll(topics []string, owed int64) ([]store.Position, err
 	return v, errs
 }
 
-// followTopic follows a topic from before the call on. If the end of a queue is not known, it begins with messages that
-// were stored from since on, Unix milliseconds.
-func (c *Consumer) followTopic(topic string, since, owed int64) ([]store.Position, error) {
-	f, mine := c.tail.enterFollowing(c, topic, since)
+// tailTopic makes sure that a topic is tailed from a point before this call, and returns the start
+// positions. A queue whose end is unknown starts at the store time since, in Unix milliseconds.
+func (c *Consumer) tailTopic(topic string, since, wildcardSince int64) ([]store.Position, error) {
+	f, created := c.tail.getOrAddTopic(c, topic, since)
 	if f == nil {
 		return nil, store.ErrClosed
 	}
-	if mine {
-		if f.err = c.setUpFollowing(f, owed); f.err != nil {
-			c.tail.leaveFollowing(f)
+	if created {
+		if f.err = c.setUpTopic(f, wildcardSince); f.err != nil {
+			c.tail.removeTopic(f)
 		}
 		close(f.ready)
 	}
@@ -115,52 +118,55 @@ func (c *Consumer) followTopic(topic string, since, owed int64) ([]store.Positio
 	if f.err != nil {
 		return nil, f.err
 	}
-	if !mine {
+	if !created {
 		c.beginNew(f)
 	}
 	return f.positions(), nil
 }
 
-// beginNew waits until the followers of new queues have begun, except for brokers that do not answer. Else a client
-// that subscribes to a new topic would get older messages as new ones.
-func (c *Consumer) beginNew(f *following) {
-	c.followRoute(f)
-	some := f.findBeginning()
-	if len(some) == 0 {
+// beginNew waits until the tailers of new queues have begun, except on unresponsive brokers.
+// Otherwise a client that subscribes to a new topic would receive older messages as if they were
+// new.
+func (c *Consumer) beginNew(f *topicTail) {
+	c.tailKnownQueues(f)
+	starting := f.findBeginning()
+	if len(starting) == 0 {
 		return
 	}
 	ctx, cancel := c.cluster.AskContext()
 	defer cancel()
-	beginAll(some, func(fo *follower) {
+	forEachTailer(starting, func(tl *tailer) {
 		select {
-		case <-fo.tried:
+		case <-tl.tried:
 		case <-ctx.Done():
 		}
-		if !fo.hasBegun() {
+		if !tl.hasBegun() {
 			return
 		}
-		if end, err := c.logs.FindEnd(ctx, fo.q); err == nil { // others watched before, so it begins earlier
-			fo.notePassed(end)
+		// The tailer starts earlier for the sake of earlier watches, but this watch must start at
+		// the end.
+		if end, err := c.logs.FindEnd(ctx, tl.q); err == nil {
+			tl.raiseFloor(end)
 		}
 	})
 }
 
-// findBeginning returns the followers that have not begun yet.
-func (f *following) findBeginning() (some []*follower) {
+// findBeginning returns the tailers that have not completed their first attempt to begin.
+func (f *topicTail) findBeginning() (starting []*tailer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, fo := range f.followers {
+	for _, tl := range f.tailers {
 		select {
-		case <-fo.tried:
+		case <-tl.tried:
 		default:
-			some = append(some, fo)
+			starting = append(starting, tl)
 		}
 	}
-	return some
+	return starting
 }
 
-// enterFollowing returns the following of a topic. If mine, the caller sets it up.
-func (t *tail) enterFollowing(c *Consumer, topic string, since int64) (f *following, mine bool) {
+// getOrAddTopic returns the topicTail of a topic. If created is true, the caller must set it up.
+func (t *tail) getOrAddTopic(c *Consumer, topic string, since int64) (f *topicTail, created bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.closed {
@@ -170,188 +176,196 @@ func (t *tail) enterFollowing(c *Consumer, topic string, since int64) (f *follow
 		f.idle = time.Time{}
 		return f, false
 	}
-	f = &following{topic: topic, since: since, ready: make(chan struct{}), followers: map[store.Queue]*follower{}, orders: map[*cluster.Broker]*ordering{}}
+	f = &topicTail{topic: topic, since: since, ready: make(chan struct{}), tailers: map[store.Queue]*tailer{}, orders: map[*cluster.Broker]*ordering{}}
 	f.ctx, f.stop = context.WithCancel(c.cluster.Context)
-	f.before = t.left[topic]
-	delete(t.left, topic)
+	f.previous = t.stopped[topic]
+	delete(t.stopped, topic)
 	t.topics[topic] = f
 	return f, true
 }
 
-// leaveFollowing ends a following.
-func (t *tail) leaveFollowing(f *following) {
+// removeTopic stops tailing a topic.
+func (t *tail) removeTopic(f *topicTail) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.topics[f.topic] == f {
 		delete(t.topics, f.topic)
-		t.left[f.topic] = f
+		t.stopped[f.topic] = f
 	}
 	f.stop()
 }
 
-// awaitFormer waits until the former following has ended.
-func (f *following) awaitFormer() {
-	if b := f.before; b != nil {
-		b.mu.Lock()   // from here on it starts nothing
-		b.mu.Unlock() //nolint:staticcheck // it is waited for
+// awaitPrevious waits until the topic's previous topicTail has finished.
+func (f *topicTail) awaitPrevious() {
+	if b := f.previous; b != nil {
+		b.mu.Lock()   // After this point it starts no more tailers.
+		b.mu.Unlock() //nolint:staticcheck // the empty critical section is a barrier
 		b.running.Wait()
-		f.before = nil
+		f.previous = nil
 	}
 }
 
-// setUpFollowing begins at the ends of all queues, by a route that it fetches now. If a filter whose first level is a
-// wildcard finds the topic, and this node did not know of it, it begins with messages that were stored since owed; but
-// the new subscription gets only later ones. If name servers do not answer, the known route has to do.
-func (c *Consumer) setUpFollowing(f *following, owed int64) error {
-	f.awaitFormer()
+// setUpTopic fetches the topic's route and starts a tailer at the end of each queue. If the name
+// servers do not respond, it uses the last known route.
+//
+// If filters with a leading wildcard should have covered the topic already, but this node did not
+// know of it, the tailers start at the store time wildcardSince instead. The new subscription still
+// receives only later messages.
+func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
+	f.awaitPrevious()
 	ctx, cancel := c.cluster.AskContext()
 	defer cancel()
 	r, err := c.cluster.FetchTopic(ctx, f.topic)
 	switch {
 	case err == nil:
 	case errors.Is(err, remoting.ErrTopicNotExist):
-		return nil // its queues begin when they exist: RouteChanged
+		return nil // RouteChanged starts the tailers once the topic exists.
 	default:
 		if r = c.cluster.KnownTopic(f.topic); r == nil {
 			return errors.Join(store.ErrAway, err)
 		}
 	}
-	fresh := c.askEnds(ctx, f, r.Queues())
-	if owed > 0 && c.registry.IsRegistered(ctx, f.topic) { // this comes after the ends: a topic that is not registered has no messages of nodes below them
-		beginAll(fresh, func(fo *follower) { fo.beginBefore(ctx, owed) })
+	fresh := c.fetchEnds(ctx, f, r.Queues())
+	// Check the registry after fetching the ends. If the topic is still unregistered then, no node
+	// can have written a message below them.
+	if wildcardSince > 0 && c.registry.IsRegistered(ctx, f.topic) {
+		forEachTailer(fresh, func(tl *tailer) { tl.beginBefore(ctx, wildcardSince) })
 	} else {
-		beginAll(fresh, func(fo *follower) { fo.beginAt(fo.end) })
+		forEachTailer(fresh, func(tl *tailer) { tl.beginAt(tl.end) })
 	}
-	f.startFollowers(c)
+	f.startTailers(c)
 	c.cluster.Tasks.Go(func() { c.registry.RegisterSubscribed(f.topic) })
 	return nil
 }
 
-// askEnds makes the followers of queues, and returns those whose ends are known. The others go on trying.
-func (c *Consumer) askEnds(ctx context.Context, f *following, queues []*cluster.Queue) (known []*follower) {
-	var all []*follower
+// fetchEnds creates the tailers for the queues, and returns those whose end offset could be
+// fetched. The others keep retrying on their own.
+func (c *Consumer) fetchEnds(ctx context.Context, f *topicTail, queues []*cluster.Queue) (known []*tailer) {
+	var all []*tailer
 	for _, q := range queues {
-		if fo := f.addFollower(c, q); fo != nil {
-			all = append(all, fo)
+		if tl := f.addTailer(c, q); tl != nil {
+			all = append(all, tl)
 		}
 	}
-	beginAll(all, func(fo *follower) {
-		if err := fo.askEnd(ctx); err != nil {
-			fo.noteAway(err)
+	forEachTailer(all, func(tl *tailer) {
+		if err := tl.fetchEnd(ctx); err != nil {
+			tl.noteUnavailable(err)
 		}
 	})
-	return slices.DeleteFunc(all, func(fo *follower) bool { return fo.end.Offset < 0 })
+	return slices.DeleteFunc(all, func(tl *tailer) bool { return tl.end.Offset < 0 })
 }
 
-// beginAll calls f for all, side by side.
-func beginAll(all []*follower, f func(*follower)) {
+// forEachTailer calls f for all tailers in parallel and waits for the calls to return.
+func forEachTailer(all []*tailer, f func(*tailer)) {
 	var wg sync.WaitGroup
-	for _, fo := range all {
-		wg.Go(func() { f(fo) })
+	for _, tl := range all {
+		wg.Go(func() { f(tl) })
 	}
 	wg.Wait()
 }
 
-// addFollower makes the follower of q; nil: there is one.
-func (f *following) addFollower(c *Consumer, q *cluster.Queue) *follower {
+// addTailer creates the tailer of q. It returns nil if q already has one.
+func (f *topicTail) addTailer(c *Consumer, q *cluster.Queue) *tailer {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.followers[q.Key] != nil {
+	if f.tailers[q.Key] != nil {
 		return nil
 	}
 	if f.orders[q.Broker] == nil {
 		f.orders[q.Broker] = newOrdering(c, q.Spread)
 	}
-	fo := c.newFollower(c.logs.LogOf(q), f.since, f.orders[q.Broker])
-	f.followers[q.Key] = fo
-	return fo
+	tl := c.newTailer(c.logs.LogOf(q), f.since, f.orders[q.Broker])
+	f.tailers[q.Key] = tl
+	return tl
 }
 
-// startFollowers starts the followers that do not run yet.
-func (f *following) startFollowers(c *Consumer) {
+// startTailers starts the tailers that are not running yet.
+func (f *topicTail) startTailers(c *Consumer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, fo := range f.followers {
-		if !fo.started && f.ctx.Err() == nil {
-			fo.started = true
+	for _, tl := range f.tailers {
+		if !tl.started && f.ctx.Err() == nil {
+			tl.started = true
 			f.running.Add(1)
 			c.cluster.Tasks.Go(func() {
 				defer f.running.Done()
-				fo.follow(f.ctx)
+				tl.run(f.ctx)
 			})
 		}
 	}
 }
 
-// positions returns where the followers are that have begun. A message whose publisher was told lies below, even if the
-// follower has not read it yet.
-func (f *following) positions() []store.Position {
+// positions returns the start positions for a new watch in the queues whose tailer has begun. Every
+// message that this node has acknowledged to its publisher is below these positions, even if the
+// tailer has not read it yet.
+func (f *topicTail) positions() []store.Position {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	v := make([]store.Position, 0, len(f.followers))
-	for _, fo := range f.followers {
-		if fo.hasBegun() {
-			v = append(v, store.Position{Queue: fo.q.Key, Offset: max(fo.next.Load(), fo.passed.Load(), fo.c.opts.NotifiedUpTo(fo.q.Queue))})
+	v := make([]store.Position, 0, len(f.tailers))
+	for _, tl := range f.tailers {
+		if tl.hasBegun() {
+			v = append(v, store.Position{Queue: tl.q.Key, Offset: max(tl.next.Load(), tl.floor.Load(), tl.c.opts.NotifiedUpTo(tl.q.Queue))})
 		}
 	}
 	return v
 }
 
-// RouteChanged follows the new queues of a topic. If a filter whose first level is a wildcard is watched, it follows
-// the topic too.
+// RouteChanged starts tailing the new queues of a topic. If the topic is not being tailed but a
+// filter with a leading wildcard is watched, it starts tailing the topic.
 func (c *Consumer) RouteChanged(topic string) {
 	t := &c.tail
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	since := t.since
+	since := t.wildcardSince
 	switch f := t.topics[topic]; {
 	case t.closed:
 	case f != nil:
-		c.cluster.Tasks.Go(func() { c.followNew(f) })
-	case t.all > 0:
-		c.cluster.Tasks.Go(func() { c.followFound(topic, since) })
+		c.cluster.Tasks.Go(func() { c.tailNewQueues(f) })
+	case t.wildcardWatches > 0:
+		c.cluster.Tasks.Go(func() { c.tailDiscovered(topic, since) })
 	}
 }
 
-// followNew follows queues that are new since f began. They begin with messages that were stored since then, because
-// some may be older than the route.
-func (c *Consumer) followNew(f *following) {
+// tailNewQueues starts tailing the queues that were added since f began. They start at the time
+// when f began, because some of their messages may be older than the new route.
+func (c *Consumer) tailNewQueues(f *topicTail) {
 	select {
 	case <-f.ready:
 	case <-f.ctx.Done():
 		return
 	}
 	if f.err == nil {
-		c.followRoute(f)
+		c.tailKnownQueues(f)
 	}
 }
 
-// followRoute follows all known queues of f's topic.
-func (c *Consumer) followRoute(f *following) {
+// tailKnownQueues makes sure that all known queues of f's topic are being tailed.
+func (c *Consumer) tailKnownQueues(f *topicTail) {
 	r := c.cluster.KnownTopic(f.topic)
 	if r == nil {
 		return
 	}
 	for _, q := range r.Queues() {
-		f.addFollower(c, q)
+		f.addTailer(c, q)
 	}
-	f.startFollowers(c)
+	f.startTailers(c)
 }
 
-// followFound follows a topic that is new, or was not known, while filters were watched that find it.
-func (c *Consumer) followFound(topic string, since int64) {
-	f, mine := c.tail.enterFollowing(c, topic, since)
+// tailDiscovered starts tailing a topic that was created or discovered while filters with a leading
+// wildcard were being watched.
+func (c *Consumer) tailDiscovered(topic string, since int64) {
+	f, created := c.tail.getOrAddTopic(c, topic, since)
 	if f == nil {
 		return
 	}
-	if mine {
-		f.awaitFormer()
+	if created {
+		f.awaitPrevious()
 		close(f.ready)
 	}
-	c.followNew(f)
+	c.tailNewQueues(f)
 }
 
-// close ends all followings. Their goroutines save where they were.
+// close stops all tailers. Their goroutines save a checkpoint before they exit.
 func (t *tail) close() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

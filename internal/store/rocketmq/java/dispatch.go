@@ -11,17 +11,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Dispatch says when messages go to light queues, which clients of Java proxies read.
+// Dispatch controls when messages are also written to LMQs, which Java proxy clients read from.
 type Dispatch string
 
-// The values of Dispatch. With Auto messages go to light queues while Java proxies share the RocketMQ.
+// The values of Dispatch. With Auto, messages are written to LMQs while Java proxies share the
+// RocketMQ cluster.
 const (
 	Auto   Dispatch = "auto"
 	Always Dispatch = "always"
 	Never  Dispatch = "never"
 )
 
-// AddLightQueues adds the names of its light queues to a message that e has just encoded. left is how many the message is not in, though it should be.
+// AddLMQs adds the list of LMQs to the message that e has just encoded. omitted is the number of
+// LMQs that the message should be in but cannot be.
 func (p *Proxies) AddLightQueues(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int) {
 	table := p.wildcards.Load()
 	if table == nil {
@@ -29,29 +31,33 @@ func (p *Proxies) AddLightQueues(e *codec.Encoder, topic string, out codec.Encod
 	}
 	first := codec.FirstLevel(topic)
 	if !p.registry.OwnsTopic(first) {
-		return out, 0 // Java proxies look for the topic of the first level, and here it is in another
+		// Java proxies read the RocketMQ topic named after the first level, but this message goes
+		// to another one.
+		return out, 0
 	}
 	out, left = e.AddLightQueues(out, topic, (*table)[first], p.mayWrite)
 	if left > 0 {
-		p.log.Warn("a message is not in all of its light queues: Java proxies' clients may miss it", "topic", topic[:min(len(topic), codec.MaxLightQueueName)], "queues", left,
-			"hint", "its topic has a comma, a control character or too many bytes, it matches more filters than there is room for, or it has more queues than maxLmqQueues")
+		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it", "topic", topic[:min(len(topic), codec.MaxLightQueueName)], "queues", left,
+			"hint", "its topic contains a comma or a control character or is too long, it matches more filters than fit into a message, or maxLmqQueues has been reached")
 	}
 	return out, left
 }
 
-// mayWrite reports whether a light queue may be written to, and counts it.
+// mayWrite reports whether a message may be written to an LMQ, and counts the LMQ toward the limit.
 func (p *Proxies) mayWrite(name string) bool {
 	return p.written.add(xxhash.Sum64String(name), time.Now())
 }
 
-// ChooseQueue returns the queue of an MQTT topic: that of cluster.ChooseQueue, with one exception. RocketMQ 5.0 and 5.1 lose entries of light queues when a
-// topic's queues are written in parallel (RocketMQ issue 7511). While light queues are written, each topic has one queue on such a broker, its first. All nodes choose the same.
+// ChooseQueue returns the queue for an MQTT topic. It is the same as cluster.ChooseQueue, except
+// that while LMQs are being written, only the first queue of each topic is used on RocketMQ 5.0 and
+// 5.1 brokers. These versions lose LMQ entries when several queues of a topic are written in
+// parallel (RocketMQ issue 7511). All nodes make the same choice.
 func (p *Proxies) ChooseQueue(topic string, qs []*cluster.Queue) *cluster.Queue {
 	q := cluster.ChooseQueue(topic, qs)
 	if q == nil || p.wildcards.Load() == nil || p.stateOf(q.Broker).keepsEntries.Load() {
 		return q
 	}
-	for _, first := range qs { // in the order of their ids
+	for _, first := range qs { // The queues are sorted by ID within each broker.
 		if first.Broker == q.Broker {
 			return first
 		}
@@ -59,43 +65,47 @@ func (p *Proxies) ChooseQueue(topic string, qs []*cluster.Queue) *cluster.Queue 
 	return q
 }
 
-// keepsAllEntries reports whether brokers of a version (brokerVersionDesc, as V5_1_4) lose no entries of light queues.
+// keepsAllEntries reports whether brokers of the given version are known not to lose LMQ entries.
+// version has the format of brokerVersionDesc, such as V5_1_4.
 func keepsAllEntries(version string) bool {
 	return version != "" && !strings.HasPrefix(version, "V5_0_") && !strings.HasPrefix(version, "V5_1_")
 }
 
-// nameSet is a bounded set of names that clients choose, and that this node used lately. A light queue is files on a broker. When the broker may open no
-// more files, it dispatches no topic any longer. A nameSet is for any goroutine.
+// nameSet is a bounded set of client-controlled names that this node has used recently. The bound
+// matters because each LMQ takes up files on a broker, and a broker that runs out of file
+// descriptors stops dispatching for all topics. A nameSet is safe for concurrent use.
 type nameSet struct {
-	most int
+	limit int
 
-	mu     sync.RWMutex
-	names  [2]map[uint64]struct{} // hashes; the second generation is the older one
-	turned time.Time
+	mu        sync.RWMutex
+	names     [2]map[uint64]struct{} // hashes of the names; the second map is the older generation
+	rotatedAt time.Time
 }
 
-// nameLife is how long a name counts at least: as long as brokers keep messages (fileReservedTime), and with them the queue.
-const nameLife = 72 * time.Hour
+// nameTTL is the minimum time for which a name stays in a nameSet. It equals the default
+// fileReservedTime, because a broker keeps an LMQ as long as its messages.
+const nameTTL = 72 * time.Hour
 
-// add reports whether the name with this hash is in the set, or could be added.
+// add adds the name with the given hash to the set. It returns false if the name is new and the set
+// is full.
 func (l *nameSet) add(name uint64, now time.Time) bool {
 	l.mu.RLock()
 	_, is := l.names[0][name]
-	fresh := now.Sub(l.turned) < nameLife
+	fresh := now.Sub(l.rotatedAt) < nameTTL
 	l.mu.RUnlock()
 	if is && fresh {
 		return true
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.names[0] == nil || now.Sub(l.turned) >= nameLife {
-		l.names[1], l.names[0], l.turned = l.names[0], map[uint64]struct{}{}, now
+	if l.names[0] == nil || now.Sub(l.rotatedAt) >= nameTTL {
+		l.names[1], l.names[0], l.rotatedAt = l.names[0], map[uint64]struct{}{}, now
 	}
 	if _, is := l.names[0][name]; is {
 		return true
 	}
 	_, was := l.names[1][name]
-	if !was && len(l.names[0])+len(l.names[1]) >= l.most {
+	if !was && len(l.names[0])+len(l.names[1]) >= l.limit {
 		return false
 	}
 	delete(l.names[1], name)

@@ -18,7 +18,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// What a message has in RocketMQ, byte for byte, is what the Java proxy would have written, and ours beside it (section 2 of its contract).
+// A stored message has exactly the body and properties that the Java proxy would have written, plus
+// the properties specific to rocketmqtt.
 func TestGoldenRecordForJavaProxies(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t1")
 	f.KV = map[string]string{"ALL_FIRST_TOPICS": "t1", "LMQ_CONNECT_NODES": "10.0.0.1", "t1": "t1/+,t1/#,t1/x/+"}
@@ -32,9 +33,9 @@ func TestGoldenRecordForJavaProxies(t *testing.T) {
 	} {
 		s.Append(&m, a, uint64(i))
 		a.Wait(i + 1)
-		testutil.Eventually(t, "it is appended", func() bool { return len(f.Brokers[0].Appended()) == i+1 })
+		testutil.Eventually(t, "the message is stored", func() bool { return len(f.Brokers[0].Appended()) == i+1 })
 	}
-	ours := []string{"mqttNode", "mqttFrom", "mqttRetain"}
+	nodeProps := []string{"mqttNode", "mqttFrom", "mqttRetain"}
 	for i, want := range []struct {
 		body  string
 		props map[string]string
@@ -50,15 +51,15 @@ func TestGoldenRecordForJavaProxies(t *testing.T) {
 		if len(props["UNIQ_KEY"]) != 32 {
 			t.Errorf("message %d: UNIQ_KEY %q", i, props["UNIQ_KEY"])
 		}
-		maps.DeleteFunc(props, func(name, _ string) bool { return name == "UNIQ_KEY" || slices.Contains(ours, name) })
+		maps.DeleteFunc(props, func(name, _ string) bool { return name == "UNIQ_KEY" || slices.Contains(nodeProps, name) })
 		if got.Payload != want.body || !maps.Equal(props, want.props) {
 			t.Errorf("message %d: %q %q\nwant %q %q", i, got.Payload, props, want.body, want.props)
 		}
 	}
 }
 
-// A message goes to light queues as soon as a Java proxy is seen, and in batches while none is.
-func TestJavaProxiesAreNoticed(t *testing.T) {
+// Messages are written to LMQs as soon as a Java proxy is detected, and not before.
+func TestJavaProxiesAreDetected(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t1")
 	f.Version, f.KV = "V5_4_0", map[string]string{"t1": "t1/+"}
 	s := storekit.Open(t, f, rocketmq.Options{})
@@ -68,7 +69,7 @@ func TestJavaProxiesAreNoticed(t *testing.T) {
 	f.Mu.Lock()
 	f.JavaProxies = []string{"10.0.0.1@1#1"}
 	f.Mu.Unlock()
-	testutil.Eventually(t, "the Java proxy is noticed", func() bool { return s.Java().Wildcards() != nil })
+	testutil.Eventually(t, "the Java proxy is detected", func() bool { return s.Java().Wildcards() != nil })
 	s.Publish("t1/a", "after", a, 1)
 	a.WaitAppended(2)
 	f.Mu.Lock()
@@ -85,9 +86,9 @@ func TestJavaProxiesAreNoticed(t *testing.T) {
 	}
 }
 
-// A node that starts when the last Java proxy has just gone writes light queues from its first message on, since clients of theirs are yet to come; one that starts
-// when they have been gone for long does not.
-func TestJavaProxiesWereHereLately(t *testing.T) {
+// A node that starts shortly after the last Java proxy stopped writes LMQs from its first message
+// on, because that proxy's clients have yet to reconnect. A node that starts much later does not.
+func TestRecentJavaProxiesAreDetected(t *testing.T) {
 	for _, c := range []struct {
 		ago  time.Duration
 		want string
@@ -100,14 +101,15 @@ func TestJavaProxiesWereHereLately(t *testing.T) {
 		a.WaitAppended(1)
 		for _, m := range append(f.Brokers[0].Appended(), f.Brokers[1].Appended()...) {
 			if got := m.Property(codec.PropDispatch); got != c.want {
-				t.Errorf("Java proxies were here %v ago: light queues %q, want %q", c.ago, got, c.want)
+				t.Errorf("Java proxies last ran %v ago: LMQs %q, want %q", c.ago, got, c.want)
 			}
 		}
 	}
 }
 
-// With never nothing is asked for and nothing written, whoever is there.
-func TestNeverIsNever(t *testing.T) {
+// With lmqDispatch=never, no wildcards are loaded and no LMQs are written, even if Java proxies are
+// running.
+func TestDispatchNever(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t1")
 	f.KV, f.JavaProxies = map[string]string{"t1": "t1/+"}, []string{"10.0.0.1@1#1"}
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}})
@@ -115,11 +117,11 @@ func TestNeverIsNever(t *testing.T) {
 	s.Publish("t1/a", "x", a, 0)
 	a.WaitAppended(1)
 	if m := f.Brokers[0].Appended()[0]; m.Property(codec.PropDispatch) != "" || s.Java().Wildcards() != nil {
-		t.Errorf("light queues %q", m.Property(codec.PropDispatch))
+		t.Errorf("unexpected LMQs %q", m.Property(codec.PropDispatch))
 	}
 }
 
-// Brokers of 5.0 and 5.1 get one queue of each topic, others all.
+// Only one queue per topic is used on 5.0 and 5.1 brokers, and all queues on other versions.
 func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 	for version, want := range map[string]int{"V5_1_4": 1, "V5_0_0": 1, "": 1, "V5_2_0": 4, "V5_4_0": 4, "V4_9_7": 4} {
 		f := testkit.StartFarm(t, 1, "t")
@@ -127,7 +129,7 @@ func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}})
 		seen := map[int32]bool{}
 		for i := range 100 {
-			q, err := s.Java().FindPlace(fmt.Sprint("t/", i))
+			q, err := s.Java().SelectQueue(fmt.Sprint("t/", i))
 			testutil.Must(t, err)
 			seen[q.Name.ID] = true
 		}
@@ -137,8 +139,8 @@ func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 	}
 }
 
-// The names that clients may have made are bounded, and so are those that did not fit.
-func TestLightQueuesAreBounded(t *testing.T) {
+// The number of client-named LMQs is bounded, and LMQs beyond the limit are counted as omitted.
+func TestLMQsAreBounded(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	f.KV = map[string]string{"t": "t/#"}
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, MaxLightQueues: 3}})
@@ -154,12 +156,12 @@ func TestLightQueuesAreBounded(t *testing.T) {
 		}
 	}
 	if len(names) != 4 || !names["%LMQ%t%#%"] || s.Stats().LMQLeftOut.Load() != 2 {
-		t.Errorf("light queues %v, %d left out", names, s.Stats().LMQLeftOut.Load())
+		t.Errorf("LMQs %v, %d omitted", names, s.Stats().LMQLeftOut.Load())
 	}
 }
 
-// MQTT 5 properties up to the limit leave no room for light queues: the message is taken nevertheless.
-func TestNoRoomForLightQueues(t *testing.T) {
+// A message whose MQTT 5 properties leave no space for LMQ names is still accepted.
+func TestNoSpaceForLMQNames(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}})
 	a := testkit.NewAnswers(t)
@@ -168,6 +170,6 @@ func TestNoRoomForLightQueues(t *testing.T) {
 	a.WaitAppended(1)
 	m := f.Brokers[0].Appended()[0]
 	if n := len(m.Raw.Properties); n > codec.MaxProperties || m.Property(codec.PropDispatch) != "" {
-		t.Errorf("%d bytes of properties, light queues %q", n, m.Property(codec.PropDispatch))
+		t.Errorf("%d bytes of properties, LMQs %q", n, m.Property(codec.PropDispatch))
 	}
 }

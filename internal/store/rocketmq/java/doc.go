@@ -1,6 +1,10 @@
-// Package java has all that exists for Java proxies beside our nodes, and for clients that go from one to the other. While Java proxies run,
-// messages also go to light queues, which their clients read. When the last Java proxy is gone, this folder can go, with the hooks that use it.
+// Package java implements coexistence with Java proxies that share the RocketMQ cluster, and lets
+// clients move between them and rocketmqtt nodes. While Java proxies are running, messages are also
+// written to the LMQs (RocketMQ's light message queues) that their clients read from. Once no Java
+// proxies remain, this package and the hooks that call it can be removed.
 //
-// Example: client c1 has had entries 0 to 41 of the light queue %LMQ%t1%a% from a Java proxy. When it connects here and subscribes to t1/a,
-// FindMissed says where the messages behind the entries from 42 on stand. When it leaves, MoveOffsets has Java proxies go on behind what it got here.
+// For example, suppose that client c1 has received entries 0 to 41 of the LMQ %LMQ%t1%a% from a
+// Java proxy. When it connects to a node and subscribes to t1/a, FindMissed returns the positions
+// of the messages from entry 42 on. When it disconnects, MoveOffsets advances its offset, so that a
+// Java proxy would continue after the messages that it received from the node.
 package java

@@ -7,18 +7,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// What tests of whole stores ask of Proxies.
+// This file exposes the internals of Proxies to tests that run a complete store.
 
-// The limits that tests reach.
+// Limits that the tests exercise.
 const (
-	Linger      = linger
-	MissedMost  = missedMost
-	MissedPage  = missedPage
-	RetryMost   = retryMost
-	LeavingMost = leavingMost
+	Linger           = linger
+	MaxMissedEntries = maxMissedEntries
+	LMQPageSize      = lmqPageSize
+	MaxRetries       = maxRetries
+	MaxQueuedMoves   = maxQueuedMoves
 )
 
-// Wildcards returns the registered filters; nil: light queues are not written.
+// Wildcards returns the registered filters, or nil while LMQs are not being written.
 func (p *Proxies) Wildcards() map[string][]codec.Wildcard {
 	if w := p.wildcards.Load(); w != nil {
 		return *w
@@ -26,38 +26,41 @@ func (p *Proxies) Wildcards() map[string][]codec.Wildcard {
 	return nil
 }
 
-// WriteLightQueues has light queues be written, with no registered filter.
-func (p *Proxies) WriteLightQueues() { p.wildcards.Store(&map[string][]codec.Wildcard{}) }
+// EnableLMQs turns on LMQ writing with no registered filters.
+func (p *Proxies) EnableLMQs() { p.wildcards.Store(&map[string][]codec.Wildcard{}) }
 
-// SetWaiting has so many sessions wait for their offsets to be moved, and nobody move them; 0: none waits.
+// SetWaiting fills the move queue with n sessions and pretends that all workers are busy, so that
+// the queue does not drain. An n of 0 resets the queue.
 func (p *Proxies) SetWaiting(n int) {
-	p.leaving.mu.Lock()
-	defer p.leaving.mu.Unlock()
-	p.leaving.waiting, p.leaving.running = make([]leaver, n), leavingAtOnce
+	p.moves.mu.Lock()
+	defer p.moves.mu.Unlock()
+	p.moves.waiting, p.moves.running = make([]departure, n), moveWorkers
 	if n == 0 {
-		p.leaving.running = 0
+		p.moves.running = 0
 	}
 }
 
-// CountWaiting returns how many sessions wait for their offsets to be moved.
+// CountWaiting returns the number of sessions in the move queue.
 func (p *Proxies) CountWaiting() int {
-	p.leaving.mu.Lock()
-	defer p.leaving.mu.Unlock()
-	return len(p.leaving.waiting)
+	p.moves.mu.Lock()
+	defer p.moves.mu.Unlock()
+	return len(p.moves.waiting)
 }
 
-// FindPlace returns the queue of an MQTT topic.
-func (p *Proxies) FindPlace(topic string) (*cluster.Queue, error) { return p.registry.FindPlace(topic) }
+// SelectQueue returns the queue for an MQTT topic.
+func (p *Proxies) SelectQueue(topic string) (*cluster.Queue, error) {
+	return p.registry.FindPlace(topic)
+}
 
-// HasTrailingSlashes reports whether a message was read whose topic ends in a slash.
+// HasTrailingSlashes reports whether the node has read a message whose topic ends in a slash.
 func (p *Proxies) HasTrailingSlashes() bool { return p.consumer.HasTrailingSlashes() }
 
-// Followed lists the first levels that are followed, in order.
-func (p *Proxies) Followed() []string {
+// Watched returns the watched first-level topics in sorted order.
+func (p *Proxies) Watched() []string {
 	all := p.consumer.Subscribed()
 	slices.Sort(all)
 	return all
 }
 
-// TopicsOf lists the RocketMQ topics that can have messages for a filter.
+// TopicsOf returns the RocketMQ topics that may contain messages matching filter.
 func (p *Proxies) TopicsOf(filter string) []string { return p.registry.TopicsOf(filter) }

@@ -12,22 +12,23 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// Light queues are written for some time after the last Java proxy was seen: its clients have sessions.
-func TestJavaProxiesAreWaitedFor(t *testing.T) {
+// LMQs are still written for some time after the last Java proxy was seen, because its clients
+// still have sessions.
+func TestLMQWritingLingers(t *testing.T) {
 	l := &Proxies{log: throttle.New(testkit.Logger(), time.Second, time.Now)}
-	if l.needsLightQueues(nil) {
-		t.Error("light queues are written without Java proxies")
+	if l.needsLMQs(nil) {
+		t.Error("LMQs are written without any Java proxy")
 	}
-	if !l.needsLightQueues([]string{"10.0.0.1@1#1"}) {
-		t.Error("no light queues with a Java proxy")
+	if !l.needsLMQs([]string{"10.0.0.1@1#1"}) {
+		t.Error("LMQs are not written although a Java proxy is running")
 	}
 	l.wildcards.Store(&map[string][]codec.Wildcard{})
-	if !l.needsLightQueues(nil) {
-		t.Error("light queues end as soon as the last Java proxy does")
+	if !l.needsLMQs(nil) {
+		t.Error("LMQ writing stopped as soon as the last Java proxy did")
 	}
 	l.watching.seen = l.watching.seen.Add(-linger)
-	if l.needsLightQueues(nil) || l.wildcards.Load() != nil {
-		t.Error("light queues do not end")
+	if l.needsLMQs(nil) || l.wildcards.Load() != nil {
+		t.Error("LMQ writing did not stop after the linger period")
 	}
 }
 
@@ -37,20 +38,20 @@ func TestRegisteredFilters(t *testing.T) {
 		"t1": "t1/+,t1/+/,t1/a,,t1/a#,t1/#/x,t1/a+,t1/\x01/+", "t2": "", "t3": "t3/#",
 	})
 	if len(wild) != 2 || len(wild["t1"]) != 1 || wild["t1"][0].Queue != "%LMQ%t1%+%" || len(wild["t3"]) != 1 || left != 4 {
-		t.Errorf("%+v, %d left out", wild, left)
+		t.Errorf("%+v, %d omitted", wild, left)
 	}
 	var many []string
 	for i := range maxWildcards + 5 {
 		many = append(many, fmt.Sprint("t/", i, "/+"))
 	}
 	if list, left := readFilters(strings.Join(many, ",")); len(list) != maxWildcards || left != 5 {
-		t.Errorf("%d filters, %d left out", len(list), left)
+		t.Errorf("%d filters, %d omitted", len(list), left)
 	}
 }
 
-// The names that clients may have made are bounded, and are forgotten after some days.
+// The set of client-controlled names is bounded, and names expire after a few days.
 func TestNameSetIsBounded(t *testing.T) {
-	set := nameSet{most: 2}
+	set := nameSet{limit: 2}
 	now := time.Unix(1_000_000_000, 0)
 	for _, step := range []struct {
 		name  uint64
@@ -64,8 +65,8 @@ func TestNameSetIsBounded(t *testing.T) {
 	}
 }
 
-// A broker that does not answer is not asked again for a while, and its silence is logged once.
-func TestSilentBrokerIsLeftAlone(t *testing.T) {
+// An unresponsive broker is skipped for a while, and each outage is logged once.
+func TestUnresponsiveBrokerIsSkipped(t *testing.T) {
 	var b brokerState
 	now := time.Unix(1000, 0)
 	for _, step := range []struct {
@@ -74,19 +75,19 @@ func TestSilentBrokerIsLeftAlone(t *testing.T) {
 		ask, log bool
 	}{
 		{0, errors.New("away"), true, true},
-		{missedPause - 1, nil, false, false},
+		{failureBackoff - 1, nil, false, false},
 		{1, errors.New("away"), true, false},
-		{missedPause, nil, true, false},
+		{failureBackoff, nil, true, false},
 		{0, errors.New("away"), true, true},
 	} {
 		now = now.Add(step.after)
-		ask := b.mayAsk(now)
-		if ask != step.ask || ask && b.noteAnswer(step.err, now) != step.log {
-			t.Errorf("%+v: asked %v", step, ask)
+		query := b.mayQuery(now)
+		if query != step.ask || query && b.noteResult(step.err, now) != step.log {
+			t.Errorf("%+v: mayQuery = %v", step, query)
 		}
 	}
-	b.none.Store(true)
-	if b.mayAsk(now.Add(time.Hour)) {
-		t.Error("a broker without light queues is asked")
+	b.lmqDisabled.Store(true)
+	if b.mayQuery(now.Add(time.Hour)) {
+		t.Error("a broker without LMQs is queried")
 	}
 }

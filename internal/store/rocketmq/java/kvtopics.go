@@ -12,71 +12,74 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// kvTopics follows the first topics that the name servers list (kvFirstTopics, separated by commas), as if they were static ones, while they are listed. It is for one goroutine.
+// kvTopics tails the first-level topics in the name servers' comma-separated list kvFirstTopics as
+// if they were static topics, for as long as they are listed. It is not safe for concurrent use.
 type kvTopics struct {
-	p        *Proxies
-	followed map[string]bool
-	leftOut  string // names that were left out, as it was logged
-	down     bool   // it was logged that the list is not to be had
+	p       *Proxies
+	watched map[string]bool
+	ignored string // the ignored names, as last logged
+	down    bool   // whether the failure to read the list has been logged
 }
 
-func newKVTopics(p *Proxies) *kvTopics { return &kvTopics{p: p, followed: map[string]bool{}} }
+func newKVTopics(p *Proxies) *kvTopics { return &kvTopics{p: p, watched: map[string]bool{}} }
 
-// followListed begins to follow the listed topics, and waits until the first list is followed, for a while. That comes before sessions come back, since messages that are
-// addressed to their clients are in these topics.
-func (p *Proxies) followListed(ctx context.Context) {
+// watchListed starts tailing the listed topics, and waits for a limited time until the initial list
+// has been applied. This must happen before sessions reconnect, because p2p messages for their
+// clients are stored in these topics.
+func (p *Proxies) watchListed(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, cluster.LookTimeout)
 	defer cancel()
-	followed := make(chan struct{})
+	applied := make(chan struct{})
 	p.cluster.Tasks.Go(func() {
 		l := newKVTopics(p)
 		l.refresh()
-		close(followed)
-		l.keepFollowing()
+		close(applied)
+		l.run()
 	})
 	select {
-	case <-followed:
+	case <-applied:
 	case <-ctx.Done():
 	}
 }
 
-// keepFollowing reads the list every RouteInterval, until the store closes.
-func (l *kvTopics) keepFollowing() {
+// run reads the list every RouteInterval until the store closes.
+func (l *kvTopics) run() {
 	for l.p.ctx.Err() == nil {
 		l.refresh()
 		cluster.Pause(l.p.ctx, l.p.opts.RouteInterval)
 	}
 }
 
-// refresh follows the list as it is now. While the list cannot be read, the last one holds.
+// refresh reads the list and updates the watches to match. If the list cannot be read, the previous
+// one stays in effect.
 func (l *kvTopics) refresh() {
 	ctx, cancel := context.WithTimeout(l.p.ctx, cluster.LookTimeout)
 	defer cancel()
 	value, err := l.p.client.KV(ctx, kvNamespace, kvFirstTopics)
 	if err != nil && !errors.Is(err, remoting.ErrNotFound) {
 		if !l.down && l.p.ctx.Err() == nil {
-			l.p.log.Warn("the list of first topics was not read; what was read of it before holds", "err", err)
+			l.p.log.Warn("failed to read the list of first-level topics; keeping the previous list", "err", err)
 		}
 		l.down = true
 		return
 	}
 	l.down = false
 	names := l.readNames(value)
-	for f := range l.followed {
+	for f := range l.watched {
 		if !names[f] {
 			l.p.opts.Unwatch(f)
-			delete(l.followed, f)
+			delete(l.watched, f)
 		}
 	}
 	for f := range names {
-		if !l.followed[f] {
-			l.follow(f)
+		if !l.watched[f] {
+			l.watch(f)
 		}
 	}
-	l.p.registry.SetListed(slices.Collect(maps.Keys(l.followed)))
+	l.p.registry.SetListed(slices.Collect(maps.Keys(l.watched)))
 }
 
-// readNames returns the usable names of a list. It logs the others, once.
+// readNames returns the usable names in a list, and logs the unusable ones once.
 func (l *kvTopics) readNames(value string) map[string]bool {
 	names := map[string]bool{}
 	var unusable []string
@@ -91,21 +94,21 @@ func (l *kvTopics) readNames(value string) map[string]bool {
 			names[f] = true
 		}
 	}
-	if all := strings.Join(unusable, ","); all != l.leftOut {
-		if l.leftOut = all; all != "" {
-			l.p.log.Warn("some first topics that the name servers list are left out", "key", kvNamespace+"/"+kvFirstTopics, "topics", all[:min(len(all), 1000)],
-				"hint", "they are no names of topics for clients, or too many (maxFirstTopics)")
+	if all := strings.Join(unusable, ","); all != l.ignored {
+		if l.ignored = all; all != "" {
+			l.p.log.Warn("ignoring some first-level topics listed by the name servers", "key", kvNamespace+"/"+kvFirstTopics, "topics", all[:min(len(all), 1000)],
+				"hint", "they are not valid client topic names, or they exceed maxFirstTopics")
 		}
 	}
 	return names
 }
 
-// follow begins to follow a topic. Filters whose first level is a wildcard cover it from then on.
-func (l *kvTopics) follow(f string) {
+// watch starts tailing a topic. From then on, filters that begin with a wildcard cover it too.
+func (l *kvTopics) watch(f string) {
 	l.p.registry.AddFirstLevel(f)
 	if _, err := l.p.opts.Watch(f); err != nil {
-		l.p.log.Warn("a first topic that the name servers list is not followed; it is tried again", "topic", f, "err", err)
+		l.p.log.Warn("failed to consume a first-level topic listed by the name servers; retrying", "topic", f, "err", err)
 		return
 	}
-	l.followed[f] = true
+	l.watched[f] = true
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// First topics that the name servers list are followed while they are listed; names that cannot be followed are left out, with one warning; and without a list, or
-// without an answer, nothing changes.
+// First-level topics are tailed for as long as the name servers list them. Unusable names are
+// ignored with a single warning, and nothing changes while the list cannot be read.
 func TestListedFirstTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
 	out := &testkit.Lines{}
@@ -43,19 +43,19 @@ func TestListedFirstTopics(t *testing.T) {
 	}
 	want := func(step string, names ...string) {
 		t.Helper()
-		testutil.Eventually(t, step, func() bool { return slices.Equal(s.Java().Followed(), names) })
+		testutil.Eventually(t, step, func() bool { return slices.Equal(s.Java().Watched(), names) })
 	}
 	read()
-	want("there is no list")
+	want("no topic is tailed without a list")
 	list("a,b")
-	want("it is there", "a", "b")
+	want("the listed topics are tailed", "a", "b")
 	if all := s.Java().TopicsOf("#"); !slices.Contains(all, "a") || !slices.Contains(all, "b") {
 		t.Errorf("# covers %v", all)
 	}
 	list("b, c,%bad,broker-a,MQTT_SYS_X,d/e,,b,x,y")
-	want("it is another one", "b", "c", "x")
+	want("the changed list is applied", "b", "c", "x")
 	read()
-	if n := out.Count("are left out"); n != 1 {
+	if n := out.Count("ignoring some first-level topics"); n != 1 {
 		t.Errorf("%d warnings", n)
 	}
 	p.On(func(r *remotingtest.Request) bool {
@@ -66,13 +66,13 @@ func TestListedFirstTopics(t *testing.T) {
 		return true
 	})
 	read()
-	want("it cannot be read", "b", "c", "x")
-	if n := out.Count("was not read"); n != 1 {
+	want("the previous list is kept after an error", "b", "c", "x")
+	if n := out.Count("failed to read the list"); n != 1 {
 		t.Errorf("%d warnings", n)
 	}
 	p.On(func(*remotingtest.Request) bool { return false })
 	if err := client.DeleteKV(t.Context(), "LMQ", "ALL_FIRST_TOPICS"); err != nil {
 		t.Fatal(err)
 	}
-	want("it is gone")
+	want("no topic is tailed after the list is deleted")
 }

@@ -18,62 +18,73 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// While light queues are written, clients may go to a Java proxy at any time. A Java proxy goes on from the client's offsets of light queues (missed.go). So when the connection of
-// a session ends, its offsets are moved to the first entry that it has not dealt with here. An offset never moves back.
+// While LMQs are being written, a client may reconnect to a Java proxy at any time, and the Java
+// proxy resumes from the client's LMQ offsets (see missed.go). When a session's connection ends,
+// this node therefore advances those offsets to the first entry that the session has not finished
+// with. An offset never moves backward.
 //
-// Example: c1 has had entries 0 to 41 of the light queue of t1/a from a Java proxy, and 42 to 50 here, and has not acknowledged 49. Its offset moves from 42 to 49, so 50 comes twice.
+// For example, suppose that c1 received entries 0 to 41 of the LMQ of t1/a from a Java proxy and
+// entries 42 to 50 from this node, and has not acknowledged 49. Its offset moves from 42 to 49, so
+// it will receive entry 50 twice.
 
 const (
-	leavingMost     = 4096             // sessions that wait; of more, offsets stay where they are
-	leavingAtOnce   = 8                // of them at work
-	leavingPatience = 10 * time.Second // for all offsets of one session
-	leavingClose    = 5 * time.Second  // that Close waits for those that are left
-	dealtPages      = 32               // of a light queue that are read backwards at most
+	// Limit on queued sessions; the offsets of further sessions are not moved.
+	maxQueuedMoves   = 4096
+	moveWorkers      = 8                // number of sessions that are processed concurrently
+	moveTimeout      = 10 * time.Second // timeout for moving all offsets of one session
+	moveDrainTimeout = 5 * time.Second  // how long shutdown waits for the queued sessions
+	// Maximum number of pages of an LMQ that are scanned backward.
+	maxScanPages = 32
 )
 
-// leaving has the sessions whose offsets are to be moved.
-type leaving struct {
+// moveQueue holds the sessions whose offsets are waiting to be moved.
+type moveQueue struct {
 	mu      sync.Mutex
-	waiting []leaver
+	waiting []departure
 	running int
-	idle    chan struct{} // closed when nothing is running any more; nil: nobody waits
+	idle    chan struct{} // closed when no worker is running anymore; nil if there is no waiter
 }
 
-// leaver is a session whose connection has ended, and where it stands.
-type leaver struct {
+// departure is a session whose connection has ended, together with its progress.
+type departure struct {
 	client  string
 	filters []string
-	cursor  []store.Position // what is below was dealt with
-	open    []store.Position // but for these
+	// The session has finished with all messages below these positions, except for open.
+	cursor []store.Position
+	open   []store.Position // messages that the client has not acknowledged
 }
 
-// againThere is what offsets that stay behind lead to.
-const againThere = "at a Java proxy these clients get messages again"
+// redeliveryHint describes the consequence of offsets that could not be moved.
+const redeliveryHint = "these clients will receive duplicates if they reconnect to a Java proxy"
 
-// MoveOffsets has the offsets moved of a session whose connection has ended. filters are those of its subscriptions that are not shared, and store.P2P. The session has dealt with
-// everything below cursor, except the messages at open. MoveOffsets does not block, and does nothing while light queues are not written. It keeps the slices.
+// MoveOffsets schedules the LMQ offsets of a session to be advanced after its connection has ended.
+// filters holds the session's non-shared filters and store.P2P. The session has finished with all
+// messages below cursor, except for those at the positions in open.
+//
+// MoveOffsets does not block, and does nothing unless LMQs are being written. It retains the
+// slices.
 func (p *Proxies) MoveOffsets(client string, filters []string, cursor, open []store.Position) {
-	l := &p.leaving
+	l := &p.moves
 	if p.wildcards.Load() == nil || p.ctx.Err() != nil {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.waiting) >= leavingMost {
+	if len(l.waiting) >= maxQueuedMoves {
 		p.stats.LMQNotMoved.Add(1)
-		p.log.Warn("offsets of light queues stay behind: very many connections ended at once", "waiting", leavingMost, "hint", againThere)
+		p.log.Warn("too many disconnects at once; LMQ offsets are not being updated", "waiting", maxQueuedMoves, "hint", redeliveryHint)
 		return
 	}
-	l.waiting = append(l.waiting, leaver{client, filters, cursor, open})
-	if l.running < leavingAtOnce {
+	l.waiting = append(l.waiting, departure{client, filters, cursor, open})
+	if l.running < moveWorkers {
 		l.running++
 		p.cluster.Tasks.Go(p.moveWaiting)
 	}
 }
 
-// moveWaiting works until nothing waits.
+// moveWaiting processes queued sessions until the queue is empty.
 func (p *Proxies) moveWaiting() {
-	l := &p.leaving
+	l := &p.moves
 	for {
 		l.mu.Lock()
 		if len(l.waiting) == 0 || p.ctx.Err() != nil {
@@ -92,9 +103,9 @@ func (p *Proxies) moveWaiting() {
 	}
 }
 
-// FinishMoves waits until all offsets are moved, for leavingClose at most.
+// FinishMoves waits until all queued offsets have been moved, for at most moveDrainTimeout.
 func (p *Proxies) FinishMoves() {
-	l := &p.leaving
+	l := &p.moves
 	l.mu.Lock()
 	idle := make(chan struct{})
 	if l.running == 0 {
@@ -103,7 +114,7 @@ func (p *Proxies) FinishMoves() {
 		l.idle = idle
 	}
 	l.mu.Unlock()
-	t := time.NewTimer(leavingClose)
+	t := time.NewTimer(moveDrainTimeout)
 	defer t.Stop()
 	select {
 	case <-idle:
@@ -111,43 +122,46 @@ func (p *Proxies) FinishMoves() {
 	}
 }
 
-// moveSession moves the offsets of one session: those of its filters, and that of what it had not acknowledged at Java proxies.
-func (p *Proxies) moveSession(one *leaver) {
-	ctx, cancel := context.WithTimeout(p.ctx, leavingPatience)
+// moveSession moves the offsets of one session: one for each of its filters, and one for its retry
+// LMQ, which holds the messages that it had not acknowledged to Java proxies.
+func (p *Proxies) moveSession(one *departure) {
+	ctx, cancel := context.WithTimeout(p.ctx, moveTimeout)
 	defer cancel()
 	oldest := map[*cluster.Broker]int64{}
 	for _, filter := range one.filters {
-		group, lmq, ok := lightQueueOf(one.client, filter)
+		group, lmq, ok := lmqOf(one.client, filter)
 		if !ok || !p.isRegistered(filter, lmq) {
 			continue
 		}
-		p.moveOnEachBroker(ctx, one, p.findLogs(filter), group, lmq, func(l lightQueue) (at int64, move bool, err error) {
+		p.moveOnEachBroker(ctx, one, p.findLogs(filter), group, lmq, func(l lmqRef) (at int64, move bool, err error) {
 			if _, known := oldest[l.b]; !known {
-				oldest[l.b], err = p.findOldestLeft(ctx, one, l.b)
+				oldest[l.b], err = p.findOldestUnfinished(ctx, one, l.b)
 			}
 			if err != nil {
 				return 0, false, err
 			}
-			return p.findFirstOwed(ctx, one, filter, group, l, oldest[l.b])
+			return p.findFirstPending(ctx, one, filter, group, l, oldest[l.b])
 		})
 	}
-	group, lmq, ok := lightQueueOf(one.client, "/retry/"+one.client)
+	group, lmq, ok := lmqOf(one.client, "/retry/"+one.client)
 	if r := p.cluster.KnownTopic(p.opts.RetryTopic); ok && r != nil {
-		p.moveOnEachBroker(ctx, one, groupByBroker(p.logs.LogsOf(r)), group, lmq, func(l lightQueue) (int64, bool, error) { return p.findFirstUnacknowledged(ctx, one, group, l) })
+		p.moveOnEachBroker(ctx, one, groupByBroker(p.logs.LogsOf(r)), group, lmq, func(l lmqRef) (int64, bool, error) { return p.findFirstUnacknowledged(ctx, one, group, l) })
 	}
 }
 
-// moveOnEachBroker moves the offset of one light queue on each broker, to where find says.
-func (p *Proxies) moveOnEachBroker(ctx context.Context, one *leaver, lists [][]*queuelog.Log, group, lmq string, find func(lightQueue) (at int64, move bool, err error)) {
+// moveOnEachBroker moves the offset of one LMQ on each broker to the value that find returns.
+func (p *Proxies) moveOnEachBroker(ctx context.Context, one *departure, lists [][]*queuelog.Log, group, lmq string, find func(lmqRef) (at int64, move bool, err error)) {
 	for _, queues := range lists {
 		b := queues[0].Broker
-		if !p.stateOf(b).mayAsk(time.Now()) {
+		if !p.stateOf(b).mayQuery(time.Now()) {
 			continue
 		}
-		at, move, err := find(lightQueue{b, lmq})
+		at, move, err := find(lmqRef{b, lmq})
 		if err == nil && move {
 			if !p.moved.add(xxhash.Sum64String(group+"\x00"+lmq), time.Now()) {
-				p.stats.LMQNotMoved.Add(1) // each is in the memory of a broker for ever, and clients choose the names
+				// Limit the number of offsets, because brokers keep each one in memory forever and
+				// clients control the names.
+				p.stats.LMQNotMoved.Add(1)
 				continue
 			}
 			err = p.client.UpdateConsumerOffset(ctx, b.Addr(), group, lmq, 0, at)
@@ -155,13 +169,14 @@ func (p *Proxies) moveOnEachBroker(ctx context.Context, one *leaver, lists [][]*
 		if err != nil {
 			p.stats.LMQNotMoved.Add(1)
 		}
-		if p.stateOf(b).noteAnswer(err, time.Now()) {
-			p.log.Warn("a broker does not take offsets of light queues", "broker", b.Name, "client", one.client, "err", err, "hint", againThere)
+		if p.stateOf(b).noteResult(err, time.Now()) {
+			p.log.Warn("failed to update LMQ offsets on a broker", "broker", b.Name, "client", one.client, "err", err, "hint", redeliveryHint)
 		}
 	}
 }
 
-// isRegistered reports whether Java proxies read a light queue: they do for topics, and for filters that are registered.
+// isRegistered reports whether Java proxies read the LMQ of a filter. They do so for filters
+// without wildcards, and for wildcard filters that are registered.
 func (p *Proxies) isRegistered(filter, lmq string) bool {
 	if w, ok := codec.ParseWildcard(filter); ok {
 		table := p.wildcards.Load()
@@ -170,16 +185,17 @@ func (p *Proxies) isRegistered(filter, lmq string) bool {
 	return true
 }
 
-// lightQueue is one light queue on one broker.
-type lightQueue struct {
+// lmqRef identifies one LMQ on one broker.
+type lmqRef struct {
 	b    *cluster.Broker
 	name string
 }
 
-// eachEntry calls f for the entries in [from, to), as far as they are there, with their offsets, until it returns cluster.ErrEnough.
-func (p *Proxies) eachEntry(ctx context.Context, l lightQueue, from, to int64, f func(at int64, m *message.Message) error) error {
+// eachEntry calls f with the offset and message of each existing LMQ entry in [from, to), until f
+// returns cluster.ErrStop.
+func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f func(at int64, m *message.Message) error) error {
 	for from < to {
-		res, err := p.client.PullSync(ctx, l.b.Addr(), &remoting.PullRequest{Group: cluster.PullGroup, Topic: l.name, Offset: from, MaxMsgs: missedPage})
+		res, err := p.client.PullSync(ctx, l.b.Addr(), &remoting.PullRequest{Group: cluster.PullGroup, Topic: l.name, Offset: from, MaxMsgs: lmqPageSize})
 		if err != nil {
 			return err
 		}
@@ -209,10 +225,12 @@ func (p *Proxies) eachEntry(ctx context.Context, l lightQueue, from, to int64, f
 	return nil
 }
 
-// findFirstOwed returns the first entry of a filter's light queue that the client is to have when it goes to a Java proxy. Without move its offset stays: it is right, or the entry
-// is not known. oldest comes from findOldestLeft.
-func (p *Proxies) findFirstOwed(ctx context.Context, one *leaver, filter, group string, l lightQueue, oldest int64) (at int64, move bool, err error) {
-	old, any, err := p.readOffset(ctx, l.b, group, l.name)
+// findFirstPending returns the first entry in a filter's LMQ that the client still has to receive
+// if it reconnects to a Java proxy. move is false if the stored offset should stay as it is, either
+// because it is correct or because the entry could not be determined. oldest is the result of
+// findOldestUnfinished.
+func (p *Proxies) findFirstPending(ctx context.Context, one *departure, filter, group string, l lmqRef, oldest int64) (at int64, move bool, err error) {
+	old, hasOffset, err := p.readOffset(ctx, l.b, group, l.name)
 	if err != nil {
 		return 0, false, err
 	}
@@ -220,27 +238,29 @@ func (p *Proxies) findFirstOwed(ctx context.Context, one *leaver, filter, group 
 	if err != nil || end == 0 {
 		return 0, false, err
 	}
-	at, known, err := p.findFirstLeft(ctx, one, l, end)
+	at, known, err := p.findFirstUnfinished(ctx, one, l, end)
 	if err == nil && oldest != 0 {
 		var before int64
 		before, err = p.findEntrySince(ctx, l, oldest)
 		at, known = min(at, before), true
 	}
-	if err == nil && known && any && old < at {
+	if err == nil && known && hasOffset && old < at {
 		at, err = p.findOtherSpelling(ctx, filter, l, old, at)
 	}
-	return at, known && (!any || old < at || old > end), err
+	return at, known && (!hasOffset || old < at || old > end), err
 }
 
-// findOtherSpelling returns the first entry in [from, to) of a topic that is the same for Java proxies, but not here, as t1/a and t1/a/ are; to: there is none. The client has not had
-// it here. Only the first entries are looked at, and many of them where topics with a slash at the end are in use.
-func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lightQueue, from, to int64) (int64, error) {
+// findOtherSpelling returns the first entry in [from, to) that does not match filter here although
+// Java proxies consider its topic the same, as with t1/a and t1/a/. The client has not received
+// such an entry from this node. It returns to if there is none. Only the first page of entries is
+// checked, or more pages if topics with a trailing slash are in use.
+func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef, from, to int64) (int64, error) {
 	if filter == store.P2P {
 		return to, nil
 	}
-	left := missedPage
+	left := lmqPageSize
 	if p.consumer.HasTrailingSlashes() {
-		left *= dealtPages
+		left *= maxScanPages
 	}
 	d := p.consumer.GetDecoder()
 	defer p.consumer.PutDecoder(d)
@@ -258,14 +278,15 @@ func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lightQ
 	return first, err
 }
 
-// findFirstUnacknowledged is findFirstOwed of the light queue of what the client had not acknowledged at Java proxies. A session begins with retryMost of these at most (FindUnacknowledged).
-func (p *Proxies) findFirstUnacknowledged(ctx context.Context, one *leaver, group string, l lightQueue) (at int64, move bool, err error) {
-	old, any, err := p.readOffset(ctx, l.b, group, l.name)
-	if err != nil || !any {
+// findFirstUnacknowledged is the equivalent of findFirstPending for the client's retry LMQ. A
+// session takes over at most maxRetries of its entries; see FindUnacknowledged.
+func (p *Proxies) findFirstUnacknowledged(ctx context.Context, one *departure, group string, l lmqRef) (at int64, move bool, err error) {
+	old, hasOffset, err := p.readOffset(ctx, l.b, group, l.name)
+	if err != nil || !hasOffset {
 		return 0, false, err
 	}
 	at = old
-	err = p.eachEntry(ctx, l, old, old+retryMost, func(n int64, m *message.Message) error {
+	err = p.eachEntry(ctx, l, old, old+maxRetries, func(n int64, m *message.Message) error {
 		if at, ok := p.positionOf(l.b, m); ok && slices.Contains(one.open, at) {
 			return cluster.ErrEnough
 		}
@@ -275,14 +296,16 @@ func (p *Proxies) findFirstUnacknowledged(ctx context.Context, one *leaver, grou
 	return at, at > old, err
 }
 
-// findFirstLeft returns the first entry that the session has not dealt with; end: there is none. It reads pages backwards, until the session has dealt with a whole one; not known: it
-// did not come to one. findOldestLeft finds what is further back.
-func (p *Proxies) findFirstLeft(ctx context.Context, one *leaver, l lightQueue, end int64) (first int64, known bool, err error) {
+// findFirstUnfinished returns the first entry that the session has not finished with, or end if
+// there is none. It scans pages backward until it reaches one that the session has finished
+// completely, and known is false if it gave up before that. findOldestUnfinished covers unfinished
+// messages that are further back.
+func (p *Proxies) findFirstUnfinished(ctx context.Context, one *departure, l lmqRef, end int64) (first int64, known bool, err error) {
 	first = end
-	for range dealtPages {
-		from, more := max(0, end-missedPage), false
+	for range maxScanPages {
+		from, more := max(0, end-lmqPageSize), false
 		err := p.eachEntry(ctx, l, from, end, func(at int64, m *message.Message) error {
-			if !p.hasDealtWith(one, l.b, m) {
+			if !p.isFinished(one, l.b, m) {
 				first, more = min(first, at), true
 			}
 			return nil
@@ -295,13 +318,14 @@ func (p *Proxies) findFirstLeft(ctx context.Context, one *leaver, l lightQueue, 
 	return first, false, nil
 }
 
-// hasDealtWith reports whether the session has dealt with a message.
-func (p *Proxies) hasDealtWith(one *leaver, b *cluster.Broker, m *message.Message) bool {
+// isFinished reports whether the session has finished with a message.
+func (p *Proxies) isFinished(one *departure, b *cluster.Broker, m *message.Message) bool {
 	at, ok := p.positionOf(b, m)
 	return ok && slices.ContainsFunc(one.cursor, func(c store.Position) bool { return c.Queue == at.Queue && at.Offset < c.Offset }) && !slices.Contains(one.open, at)
 }
 
-// positionOf returns where a message stands that was read from a light queue on b; false: this node does not know its queue.
+// positionOf returns the position of a message that was read from an LMQ on b. It returns false if
+// this node does not know the message's queue.
 func (p *Proxies) positionOf(b *cluster.Broker, m *message.Message) (store.Position, bool) {
 	q := p.logs.KnownLog(cluster.QueueName{Topic: string(m.Topic), Broker: b.Name, ID: m.QueueID}.Key())
 	if q == nil {
@@ -310,17 +334,19 @@ func (p *Proxies) positionOf(b *cluster.Broker, m *message.Message) (store.Posit
 	return store.Position{Queue: q.Key, Offset: q.Offsets.Logical(m.QueueOffset)}, true
 }
 
-// findOldestLeft returns when the oldest message on a broker was stored that this node has read, and the session has not dealt with. Unix milliseconds; 0: there is none.
-func (p *Proxies) findOldestLeft(ctx context.Context, one *leaver, b *cluster.Broker) (oldest int64, err error) {
-	behind := slices.Clone(one.open)
+// findOldestUnfinished returns the store time, in Unix milliseconds, of the oldest message on b
+// that this node has read but the session has not finished with. It returns 0 if there is none.
+func (p *Proxies) findOldestUnfinished(ctx context.Context, one *departure, b *cluster.Broker) (oldest int64, err error) {
+	unfinished := slices.Clone(one.open)
 	for _, at := range one.cursor {
 		if at.Offset < p.consumer.Next(at.Queue) {
-			behind = append(behind, at)
+			unfinished = append(unfinished, at)
 		}
 	}
-	for _, at := range behind {
+	for _, at := range unfinished {
 		q := p.logs.KnownLog(at.Queue)
-		if q == nil || q.Broker != b || q.Name.Topic == p.opts.RetryTopic { // that has a light queue of its own
+		// The retry topic has its own LMQ, which is handled separately.
+		if q == nil || q.Broker != b || q.Name.Topic == p.opts.RetryTopic {
 			continue
 		}
 		res, err := p.logs.PullOnce(ctx, q, q.Offsets.Broker(at.Offset), 1)
@@ -340,8 +366,8 @@ func (p *Proxies) findOldestLeft(ctx context.Context, one *leaver, b *cluster.Br
 	return oldest, nil
 }
 
-// findEntrySince returns the first entry that was stored at ms or later.
-func (p *Proxies) findEntrySince(ctx context.Context, l lightQueue, ms int64) (int64, error) {
+// findEntrySince returns the offset of the first LMQ entry that was stored at or after ms.
+func (p *Proxies) findEntrySince(ctx context.Context, l lmqRef, ms int64) (int64, error) {
 	first, err := p.client.MinOffset(ctx, l.b.Addr(), l.name, 0)
 	if err != nil {
 		return 0, err

@@ -19,16 +19,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// leavingBroker is a lightBroker whose n-th entry of a light queue was stored at 1000+n, and which takes offsets.
-type leavingBroker struct {
-	lightBroker
-	old bool // answers questions for a time as 4.9 does
+// offsetBroker is an lmqBroker that also accepts offset updates and searches by time. The n-th
+// entry of an LMQ has the store time 1000+n.
+type offsetBroker struct {
+	lmqBroker
+	old bool // whether searches by time behave as on 4.9
 }
 
-func (l *leavingBroker) handle(r *remotingtest.Request) bool {
+func (l *offsetBroker) handle(r *remotingtest.Request) bool {
 	name := r.Fields["topic"]
 	l.mu.Lock()
-	entries, isLight := l.entries[name]
+	entries, isLMQ := l.entries[name]
 	switch {
 	case r.Code == 15: // UPDATE_CONSUMER_OFFSET
 		n, _ := strconv.ParseInt(r.Fields["commitOffset"], 10, 64)
@@ -36,11 +37,11 @@ func (l *leavingBroker) handle(r *remotingtest.Request) bool {
 		l.mu.Unlock()
 		r.Reply(0, "", nil, nil)
 		return true
-	case r.Code == 30 && isLight:
+	case r.Code == 30 && isLMQ:
 		l.mu.Unlock()
 		r.Reply(0, "", map[string]string{"offset": strconv.Itoa(len(entries))}, nil)
 		return true
-	case r.Code == 29 && isLight:
+	case r.Code == 29 && isLMQ:
 		at, _ := strconv.Atoi(r.Fields["timestamp"])
 		at = min(max(at-1000, 0), len(entries))
 		if l.old {
@@ -49,18 +50,20 @@ func (l *leavingBroker) handle(r *remotingtest.Request) bool {
 		l.mu.Unlock()
 		r.Reply(0, "", map[string]string{"offset": strconv.Itoa(at)}, nil)
 		return true
-	case r.Code == 11 && name == "t1" && r.Fields["maxMsgNums"] == "1": // what has been left over
-		l.leftOver(r)
+	// A lookup of an unfinished message.
+	case r.Code == 11 && name == "t1" && r.Fields["maxMsgNums"] == "1":
+		l.pullUnfinished(r)
 		l.mu.Unlock()
 		return true
 	}
 	l.mu.Unlock()
-	return l.lightBroker.handle(r)
+	return l.lmqBroker.handle(r)
 }
 
-// leftOver answers with the message at an offset of a queue of t1. What is in queue 3 is in no light queue, and was stored last.
-func (l *leavingBroker) leftOver(r *remotingtest.Request) {
-	for i, e := range append(slices.Clone(l.entries["%LMQ%t1%a%"]), lightEntry{topic: "t1", queue: 3, offset: 7}) {
+// pullUnfinished responds with the message at an offset in a queue of t1. The message in queue 3 is
+// not in any LMQ, and is the newest.
+func (l *offsetBroker) pullUnfinished(r *remotingtest.Request) {
+	for i, e := range append(slices.Clone(l.entries["%LMQ%t1%a%"]), lmqEntry{topic: "t1", queue: 3, offset: 7}) {
 		if strconv.Itoa(int(e.queue)) == r.Fields["queueId"] && strconv.Itoa(e.offset) == r.Fields["queueOffset"] {
 			body := testkit.AppendStored(nil, e.topic, e.offset, 0, message.BatchEntry{Body: []byte("x")})
 			binary.BigEndian.PutUint64(body[56:], uint64(1000+i))
@@ -71,11 +74,12 @@ func (l *leavingBroker) leftOver(r *remotingtest.Request) {
 	r.Reply(19, "", map[string]string{"nextBeginOffset": r.Fields["queueOffset"], "minOffset": "0", "maxOffset": "0", "suggestWhichBrokerId": "0"}, nil)
 }
 
-// The offset that a client's group has is moved to the first entry that its session has not dealt with, and never back.
-func TestLeft(t *testing.T) {
-	var entries []lightEntry
+// A client's LMQ offset moves to the first entry that its session has not finished with, and never
+// moves backward.
+func TestMoveOffsets(t *testing.T) {
+	var entries []lmqEntry
 	for i := range 200 {
-		entries = append(entries, lightEntry{topic: "t1", queue: uint32(i % 2), offset: 100 + i/2})
+		entries = append(entries, lmqEntry{topic: "t1", queue: uint32(i % 2), offset: 100 + i/2})
 	}
 	at := func(queue int32, offset int64) store.Position {
 		return store.Position{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: queue}.Key(), Offset: offset}
@@ -87,19 +91,19 @@ func TestLeft(t *testing.T) {
 		old, want    int64
 		cursor, open []store.Position
 	}{
-		{name: "all is dealt with", old: 5, cursor: all, want: 200},
-		{name: "there was no offset", old: none, cursor: all, want: 200},
-		{name: "there was none yet", old: math.MaxInt64, cursor: all, want: 200},
-		{name: "the light queue has begun anew", old: 777, cursor: all, want: 200},
-		{name: "the last ones are left", old: 5, cursor: []store.Position{at(0, 199), at(1, 197)}, want: 195},
-		{name: "pages are left", old: 5, cursor: []store.Position{at(0, 140), at(1, 150)}, want: 80},
-		{name: "one that was not acknowledged is far back", old: 5, cursor: all, open: []store.Position{at(1, 110)}, want: 21},
-		{name: "what is left is newer, and of another topic", old: 5, cursor: all, open: []store.Position{at(3, 7)}, want: 200},
-		{name: "it is not moved back", old: 198, cursor: []store.Position{at(0, 199), at(1, 197)}, want: 198},
-		{name: "another queue is not known", old: 5, cursor: []store.Position{at(0, 200)}, want: 5},
+		{name: "everything is finished", old: 5, cursor: all, want: 200},
+		{name: "no stored offset", old: none, cursor: all, want: 200},
+		{name: "placeholder offset", old: math.MaxInt64, cursor: all, want: 200},
+		{name: "the LMQ's offsets have restarted", old: 777, cursor: all, want: 200},
+		{name: "the last entries are unfinished", old: 5, cursor: []store.Position{at(0, 199), at(1, 197)}, want: 195},
+		{name: "several pages are unfinished", old: 5, cursor: []store.Position{at(0, 140), at(1, 150)}, want: 80},
+		{name: "an unacknowledged message is far back", old: 5, cursor: all, open: []store.Position{at(1, 110)}, want: 21},
+		{name: "the unfinished message is newer and has another topic", old: 5, cursor: all, open: []store.Position{at(3, 7)}, want: 200},
+		{name: "the offset does not move backward", old: 198, cursor: []store.Position{at(0, 199), at(1, 197)}, want: 198},
+		{name: "the cursor lacks a queue", old: 5, cursor: []store.Position{at(0, 200)}, want: 5},
 	}
 	for _, old := range []bool{false, true} {
-		l := &leavingBroker{lightBroker: lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}, old: old}
+		l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}, old: old}
 		f := testkit.StartFarm(t, 1, "t1")
 		f.Version, f.KV, f.Brokers[0].Hook = "V5_4_0", map[string]string{"t1": "t1/+"}, l.handle
 		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
@@ -121,20 +125,21 @@ func TestLeft(t *testing.T) {
 	}
 }
 
-// What a Java proxy takes for the same topic, and the client has not had here, it is to have there: its offset stays before that.
-func TestLeftStaysBeforeOtherTopics(t *testing.T) {
-	entries := make([]lightEntry, 300)
+// An offset does not move past a message that the client has not received because only Java proxies
+// consider its topic a match.
+func TestMoveOffsetsStopsAtOtherSpelling(t *testing.T) {
+	entries := make([]lmqEntry, 300)
 	for i := range entries {
-		entries[i] = lightEntry{topic: "t1", offset: 100 + i}
+		entries[i] = lmqEntry{topic: "t1", offset: 100 + i}
 	}
 	entries[70].name = "t1/a/"
-	l := &leavingBroker{lightBroker: lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}}
+	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}}
 	f := testkit.StartFarm(t, 1, "t1")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
 	a := testkit.NewAnswers(t)
 	s.Publish("t1/b/", "x", a, 0)
-	testutil.Eventually(t, "a topic with a slash at its end is seen", s.Java().HasTrailingSlashes)
+	testutil.Eventually(t, "a topic with a trailing slash is seen", s.Java().HasTrailingSlashes)
 	for old, want := range map[int64]int64{5: 70, 69: 70, 70: 70, 71: 300} {
 		l.mu.Lock()
 		l.offsets["%LMQ%c %LMQ%t1%a%"] = old
@@ -143,20 +148,21 @@ func TestLeftStaysBeforeOtherTopics(t *testing.T) {
 		s.Java().FinishMoves()
 		l.mu.Lock()
 		if got := l.offsets["%LMQ%c %LMQ%t1%a%"]; got != want {
-			t.Errorf("from %d on: %d, want %d", old, got, want)
+			t.Errorf("starting at offset %d: got %d, want %d", old, got, want)
 		}
 		l.mu.Unlock()
 	}
 }
 
-// What the client had not acknowledged at Java proxies, and has here, does not come there again; the rest does.
-func TestLeftWhatWasNotAcknowledgedThere(t *testing.T) {
+// The offset of the retry LMQ moves past the messages that the client has acknowledged to this
+// node, but not past the others.
+func TestMoveOffsetsOfRetryLMQ(t *testing.T) {
 	const name = "%LMQ%c %LMQ%%retry%c%"
-	var entries []lightEntry
+	var entries []lmqEntry
 	for i := range 10 {
-		entries = append(entries, lightEntry{topic: "retry", queue: uint32(i % 4), offset: i})
+		entries = append(entries, lmqEntry{topic: "retry", queue: uint32(i % 4), offset: i})
 	}
-	l := &leavingBroker{lightBroker: lightBroker{entries: map[string][]lightEntry{"%LMQ%%retry%c%": entries, "%LMQ%t1%a%": {{topic: "t1", offset: 100}}}, offsets: map[string]int64{}}}
+	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries, "%LMQ%t1%a%": {{topic: "t1", offset: 100}}}, offsets: map[string]int64{}}}
 	f := testkit.StartFarm(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, RetryTopic: "retry"}, StaticFirstTopics: []string{"t1"}})
@@ -176,15 +182,16 @@ func TestLeftWhatWasNotAcknowledgedThere(t *testing.T) {
 		s.Java().FinishMoves()
 		l.mu.Lock()
 		if got := l.offsets[name]; got != c.want || l.offsets["%LMQ%c %LMQ%t1%a%"] != 1 {
-			t.Errorf("from %d on, with %d open: %v, want %d", c.old, len(c.open), l.offsets, c.want)
+			t.Errorf("starting at offset %d with %d unacknowledged: %v, want %d", c.old, len(c.open), l.offsets, c.want)
 		}
 		l.mu.Unlock()
 	}
 }
 
-// Without Java proxies nothing is moved. With them, many sessions that end at once are a limited number, and so are new offsets.
-func TestLeftHasLimits(t *testing.T) {
-	l := &leavingBroker{lightBroker: lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%a%": {{topic: "t1"}}}, offsets: map[string]int64{}}}
+// No offsets move while LMQs are not being written. Otherwise, both the number of queued sessions
+// and the number of distinct offsets are bounded.
+func TestMoveOffsetsIsBounded(t *testing.T) {
+	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}}}, offsets: map[string]int64{}}}
 	f := testkit.StartFarm(t, 1, "t1")
 	f.Version, f.KV, f.Brokers[0].Hook = "V5_4_0", map[string]string{}, l.handle
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Never, MaxLightQueues: 10}, StaticFirstTopics: []string{"t1"}})
@@ -193,23 +200,23 @@ func TestLeftHasLimits(t *testing.T) {
 	s.Java().FinishMoves()
 	l.mu.Lock()
 	if len(l.asked) > 0 {
-		t.Errorf("asked for %q", l.asked)
+		t.Errorf("unexpected offset requests %q", l.asked)
 	}
 	l.mu.Unlock()
-	s.Java().WriteLightQueues()
+	s.Java().EnableLMQs()
 	for i := range 30 {
 		s.Java().MoveOffsets(fmt.Sprint("c", i), []string{"t1/a"}, cursor, nil)
 	}
 	s.Java().FinishMoves()
 	l.mu.Lock()
 	if len(l.offsets) != 10 || s.Stats().LMQNotMoved.Load() != 20 {
-		t.Errorf("%d offsets, %d left behind; want 10, 20", len(l.offsets), s.Stats().LMQNotMoved.Load())
+		t.Errorf("%d offsets, %d not moved; want 10, 20", len(l.offsets), s.Stats().LMQNotMoved.Load())
 	}
 	l.mu.Unlock()
-	s.Java().SetWaiting(java.LeavingMost)
+	s.Java().SetWaiting(java.MaxQueuedMoves)
 	s.Java().MoveOffsets("c", []string{"t1/a"}, cursor, nil)
-	if n := s.Java().CountWaiting(); n != java.LeavingMost || s.Stats().LMQNotMoved.Load() != 21 {
-		t.Errorf("%d wait, %d left behind", n, s.Stats().LMQNotMoved.Load())
+	if n := s.Java().CountWaiting(); n != java.MaxQueuedMoves || s.Stats().LMQNotMoved.Load() != 21 {
+		t.Errorf("%d sessions queued, %d not moved", n, s.Stats().LMQNotMoved.Load())
 	}
 	s.Java().SetWaiting(0)
 }

@@ -17,48 +17,63 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// A client of a Java proxy has an offset in the light queue of each of its filters, on each broker. It is one of the consumer group
-// %LMQ%client (org.apache.rocketmq.mqtt.ds.store.LmqOffsetStoreManager). An entry of a light queue is a message in some queue of a topic, and the entries of one
-// such queue are in its order. So of each queue the first entry from the client's offset on is where the client has missed something. From there it reads on
-// as a client does that was away.
+// For each of its filters, a Java proxy client has an offset in the filter's LMQ on each broker.
+// The offsets belong to the consumer group %LMQ%client
+// (org.apache.rocketmq.mqtt.ds.store.LmqOffsetStoreManager).
+//
+// An LMQ entry refers to a message in one of the topic's queues, and the entries for each queue are
+// in that queue's order. For each queue, the first entry at or after the client's offset is
+// therefore the first message that the client has missed. From there, the session catches up like
+// any session that was offline.
 
 const (
-	missedPatience = cluster.AskTimeout // for all that is asked for one filter
-	missedMost     = 1024               // entries of a light queue that are read; queues not seen by then begin at the time of the last one
-	missedRest     = 64                 // these queues at most, or they begin at the end
-	missedPage     = 32                 // of one pull; brokers have no more by default
-	missedPause    = 10 * time.Second   // that a broker which did not answer is not asked again
+	missedTimeout = cluster.AskTimeout // timeout of all requests for one filter
+	// Limit on LMQ entries read; queues not seen by then start at the time of the last entry.
+	maxMissedEntries = 1024
+	// Limit on queues that are searched by time; with more, they start at their end.
+	maxSearchedQueues = 64
+	// Entries per pull, which is also the brokers' default limit.
+	lmqPageSize    = 32
+	failureBackoff = 10 * time.Second // how long a broker is skipped after a failed request
 )
 
-// FindMissed returns where the messages begin that a client has not had from Java proxies, of those that filter matches: a position in each queue that has any.
-// filter may be store.P2P. It changes nothing on brokers, and waits for them for missedPatience at most. A broker that does not answer is logged once, until it answers.
+// FindMissed finds the messages matching filter that a client has not received from Java proxies.
+// It returns the position of the first such message in each queue that has one. filter may be
+// store.P2P.
+//
+// FindMissed changes nothing on the brokers and blocks for at most missedTimeout. An unresponsive
+// broker is logged once per outage.
 func (p *Proxies) FindMissed(client, filter string) []store.Position {
 	if p.opts.Dispatch == Never {
 		return nil
 	}
-	group, lmq, ok := lightQueueOf(client, filter)
+	group, lmq, ok := lmqOf(client, filter)
 	if !ok {
 		return nil
 	}
-	return p.askBrokers(client, p.findLogs(filter), func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
+	return p.queryBrokers(client, p.findLogs(filter), func(ctx context.Context, queues []*queuelog.Log) ([]store.Position, error) {
 		return p.findMissedOn(ctx, queues, group, lmq)
 	})
 }
 
-// askBrokers asks brokers side by side what they have of a client of Java proxies. lists has the queues that matter of each broker. What a broker found before it failed counts too.
-func (p *Proxies) askBrokers(client string, lists [][]*queuelog.Log, ask func(context.Context, []*queuelog.Log) ([]store.Position, error)) (all []store.Position) {
+// queryBrokers calls query for each broker in parallel to look up the state of a Java proxy client,
+// and returns the combined positions. lists holds the relevant queues, grouped by broker. Partial
+// results from a broker that fails are included.
+func (p *Proxies) queryBrokers(client string, lists [][]*queuelog.Log, query func(context.Context, []*queuelog.Log) ([]store.Position, error)) (all []store.Position) {
 	now := time.Now()
-	lists = slices.DeleteFunc(lists, func(queues []*queuelog.Log) bool { return !p.stateOf(queues[0].Broker).mayAsk(now) })
-	if len(lists) == 0 { // mostly: it has no light queues, and each new session gets here
+	lists = slices.DeleteFunc(lists, func(queues []*queuelog.Log) bool { return !p.stateOf(queues[0].Broker).mayQuery(now) })
+	// This is the common case and must be cheap: every new session gets here, and most brokers have
+	// no LMQs.
+	if len(lists) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(p.ctx, missedPatience)
+	ctx, cancel := context.WithTimeout(p.ctx, missedTimeout)
 	defer cancel()
 	var mu sync.Mutex
 	cluster.SideBySide(lists, func(queues []*queuelog.Log) {
 		b := queues[0].Broker
-		found, err := ask(ctx, queues)
-		p.noteSilence(b, client, err)
+		found, err := query(ctx, queues)
+		p.noteResult(b, client, err)
 		mu.Lock()
 		defer mu.Unlock()
 		all = append(all, found...)
@@ -66,15 +81,17 @@ func (p *Proxies) askBrokers(client string, lists [][]*queuelog.Log, ask func(co
 	return all
 }
 
-// noteSilence notes whether a broker has answered, and logs it when it did not for the first time.
-func (p *Proxies) noteSilence(b *cluster.Broker, client string, err error) {
-	if p.stateOf(b).noteAnswer(err, time.Now()) {
-		p.log.Warn("a broker does not tell what clients have missed at Java proxies", "broker", b.Name, "client", client, "err", err, "hint", "they get nothing of that from here")
+// noteResult records whether a broker responded, and logs the first failure of an outage.
+func (p *Proxies) noteResult(b *cluster.Broker, client string, err error) {
+	if p.stateOf(b).noteResult(err, time.Now()) {
+		p.log.Warn("failed to look up messages that clients missed on Java proxies", "broker", b.Name, "client", client, "err", err, "hint", "this node will not deliver those messages")
 	}
 }
 
-// lightQueueOf returns a client's group, and the light queue of one of its filters. false: there is none, since Java proxies take no such filter, or a name might do harm.
-func lightQueueOf(client, filter string) (group, lmq string, ok bool) {
+// lmqOf returns a client's consumer group and the LMQ of one of its filters. It returns false if
+// there is no such LMQ, because Java proxies do not accept the filter or because a name would be
+// unsafe.
+func lmqOf(client, filter string) (group, lmq string, ok bool) {
 	group = codec.LightQueuePrefix + client
 	if !codec.IsHarmless([]byte(group)) {
 		return "", "", false
@@ -88,18 +105,19 @@ func lightQueueOf(client, filter string) (group, lmq string, ok bool) {
 	return group, string(name), ok
 }
 
-// findLogs returns the queues that can have messages which filter matches, those of one broker together.
+// findLogs returns the queues that may contain messages matching filter, grouped by broker.
 func (p *Proxies) findLogs(filter string) [][]*queuelog.Log {
 	var all []*queuelog.Log
 	for _, key := range p.consumer.Queues(filter) {
-		if q := p.logs.KnownLog(key); q != nil && q.Name.Topic != p.opts.DefaultTopic { // there is nothing for Java proxies in it
+		// The default topic contains nothing for Java proxies.
+		if q := p.logs.KnownLog(key); q != nil && q.Name.Topic != p.opts.DefaultTopic {
 			all = append(all, q)
 		}
 	}
 	return groupByBroker(all)
 }
 
-// groupByBroker puts the queues of one broker together.
+// groupByBroker groups queues by their broker.
 func groupByBroker(all []*queuelog.Log) (lists [][]*queuelog.Log) {
 	for _, q := range all {
 		i := slices.IndexFunc(lists, func(list []*queuelog.Log) bool { return list[0].Broker == q.Broker })
@@ -111,16 +129,17 @@ func groupByBroker(all []*queuelog.Log) (lists [][]*queuelog.Log) {
 	return lists
 }
 
-// findMissedOn is FindMissed of one broker. With an error the result is what was found before.
+// findMissedOn implements FindMissed for one broker. After an error it returns the positions found
+// so far.
 func (p *Proxies) findMissedOn(ctx context.Context, queues []*queuelog.Log, group, lmq string) ([]store.Position, error) {
 	b := queues[0].Broker
-	at, any, err := p.readOffset(ctx, b, group, lmq)
-	if err != nil || !any {
+	at, hasOffset, err := p.readOffset(ctx, b, group, lmq)
+	if err != nil || !hasOffset {
 		return nil, err
 	}
-	w := missedWalk{p: p, b: b, lmq: lmq, left: map[store.Queue]*queuelog.Log{}}
+	w := missedWalk{p: p, b: b, lmq: lmq, unseen: map[store.Queue]*queuelog.Log{}}
 	for _, q := range queues {
-		w.left[q.Key] = q
+		w.unseen[q.Key] = q
 	}
 	err = w.run(ctx, at)
 	if err == nil && p.wildcards.Load() != nil && !p.stateOf(b).keepsEntries.Load() {
@@ -129,9 +148,11 @@ func (p *Proxies) findMissedOn(ctx context.Context, queues []*queuelog.Log, grou
 	return w.found, err
 }
 
-// addLostEntries has queues begin where the last entry below at was stored, which the client has had: the broker may have lost entries of those behind it.
+// addLostEntries compensates for a broker that may have lost LMQ entries. It makes each queue start
+// no later than the store time of the last entry that the client received, which is the one before
+// the given offset.
 func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log, at int64) error {
-	if len(queues) > missedRest {
+	if len(queues) > maxSearchedQueues {
 		return nil
 	}
 	for _, q := range queues {
@@ -139,12 +160,13 @@ func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log,
 			return err
 		}
 	}
-	had := map[store.Queue]int64{} // behind the last ones that the client has had
+	// For each queue, the offset just after the last message that the client received.
+	received := map[store.Queue]int64{}
 	var last int64
-	err := w.p.eachEntry(ctx, lightQueue{w.b, w.lmq}, max(0, at-missedPage), at, func(_ int64, m *message.Message) error {
+	err := w.p.eachEntry(ctx, lmqRef{w.b, w.lmq}, max(0, at-lmqPageSize), at, func(_ int64, m *message.Message) error {
 		last = m.StoreTimestamp
 		if p, ok := w.p.positionOf(w.b, m); ok {
-			had[p.Queue] = p.Offset + 1
+			received[p.Queue] = p.Offset + 1
 		}
 		return nil
 	})
@@ -156,7 +178,7 @@ func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log,
 		if err != nil {
 			return err
 		}
-		p := store.Position{Queue: q.Key, Offset: max(q.Offsets.Logical(since), had[q.Key])}
+		p := store.Position{Queue: q.Key, Offset: max(q.Offsets.Logical(since), received[q.Key])}
 		if i := slices.IndexFunc(w.found, func(f store.Position) bool { return f.Queue == q.Key }); i < 0 {
 			w.found = append(w.found, p)
 		} else {
@@ -166,38 +188,42 @@ func (w *missedWalk) addLostEntries(ctx context.Context, queues []*queuelog.Log,
 	return nil
 }
 
-// readOffset returns the offset that a Java proxy has stored of a client's group; false: there is none.
-func (p *Proxies) readOffset(ctx context.Context, b *cluster.Broker, group, lmq string) (at int64, any bool, err error) {
+// readOffset returns the LMQ offset that a Java proxy has stored for a client's consumer group.
+// found is false if there is none.
+func (p *Proxies) readOffset(ctx context.Context, b *cluster.Broker, group, lmq string) (at int64, hasOffset bool, err error) {
 	at, err = p.client.ConsumerOffset(ctx, b.Addr(), group, lmq, 0)
 	switch {
 	case errors.Is(err, remoting.ErrNoOffset):
 		return 0, false, nil
 	case err != nil:
 		return 0, false, err
-	case at == math.MaxInt64: // a Java proxy's that had not asked yet (class QueueOffset)
+	// The Java proxy stores this placeholder before it has looked up an offset (class QueueOffset).
+	case at == math.MaxInt64:
 		return 0, false, nil
-	case at == 0 && !p.stateOf(b).tellsNone.Load(): // there may be none: what is kept is not for somebody who was never here
+	// On this broker 0 may mean that there is no offset, and a new client must not receive the
+	// backlog.
+	case at == 0 && !p.stateOf(b).reportsMissingOffset.Load():
 		return 0, false, nil
 	}
 	return at, true, nil
 }
 
-// missedWalk reads a light queue until it has the first entry of every queue.
+// missedWalk scans an LMQ until it has found the first entry of every queue.
 type missedWalk struct {
-	p    *Proxies
-	b    *cluster.Broker
-	lmq  string
-	left map[store.Queue]*queuelog.Log // not seen yet
+	p      *Proxies
+	b      *cluster.Broker
+	lmq    string
+	unseen map[store.Queue]*queuelog.Log // queues that have not been seen yet
 
-	found  []store.Position
-	looked int
-	last   int64 // when the last entry was stored, Unix milliseconds
+	found    []store.Position
+	examined int
+	last     int64 // store time of the last entry, in Unix milliseconds
 }
 
-// run reads from offset at on.
+// run scans the LMQ, starting at the given offset.
 func (w *missedWalk) run(ctx context.Context, at int64) error {
-	for len(w.left) > 0 && w.looked < missedMost {
-		r := remoting.PullRequest{Group: cluster.PullGroup, Topic: w.lmq, Offset: at, MaxMsgs: missedPage}
+	for len(w.unseen) > 0 && w.examined < maxMissedEntries {
+		r := remoting.PullRequest{Group: cluster.PullGroup, Topic: w.lmq, Offset: at, MaxMsgs: lmqPageSize}
 		res, err := w.p.client.PullSync(ctx, w.b.Addr(), &r)
 		if err != nil {
 			return err
@@ -208,7 +234,7 @@ func (w *missedWalk) run(ctx context.Context, at int64) error {
 			at = next
 			continue
 		case outcome == remoting.Truncated && res.MinOffset < res.MaxOffset:
-			at = res.MinOffset // all of the queue had expired, and it has begun anew since
+			at = res.MinOffset // The whole LMQ expired, and its offsets have restarted since.
 			continue
 		case outcome != remoting.Messages:
 			return nil
@@ -221,31 +247,32 @@ func (w *missedWalk) run(ctx context.Context, at int64) error {
 	return w.addUnseen(ctx)
 }
 
-// noteEntry notes an entry, if it is the first one of its queue.
+// noteEntry records the position of an entry if it is the first one of its queue.
 func (w *missedWalk) noteEntry(ctx context.Context, m *message.Message) error {
-	w.looked++
+	w.examined++
 	w.last = m.StoreTimestamp
 	name := cluster.QueueName{Topic: string(m.Topic), Broker: w.b.Name, ID: m.QueueID}
-	q := w.left[name.Key()]
+	q := w.unseen[name.Key()]
 	if q == nil {
-		return nil // seen, or not among those that are followed
+		return nil // The queue was already seen, or is not being tailed.
 	}
 	if err := w.p.logs.EnsureCurrent(ctx, q); err != nil {
 		return err
 	}
-	delete(w.left, q.Key)
+	delete(w.unseen, q.Key)
 	w.found = append(w.found, store.Position{Queue: q.Key, Offset: q.Offsets.Logical(m.QueueOffset)})
 	return nil
 }
 
-// addUnseen has the queues that were not seen among missedMost entries begin when the last of these entries was stored, if they are not too many.
+// addUnseen makes the queues that did not appear among the first maxMissedEntries entries start at
+// the store time of the last of those entries, unless there are too many such queues.
 func (w *missedWalk) addUnseen(ctx context.Context) error {
-	if len(w.left) > missedRest {
-		w.p.log.Warn("a client has missed very many messages at Java proxies, and may lose some",
-			"light queue", w.lmq, "read", missedMost, "queues", len(w.left), "hint", "those are lost to it that are in queues which have none among the first messages")
+	if len(w.unseen) > maxSearchedQueues {
+		w.p.log.Warn("a client missed too many messages on Java proxies and may lose some",
+			"light queue", w.lmq, "read", maxMissedEntries, "queues", len(w.unseen), "hint", "it will not receive missed messages from queues that do not appear among the entries read")
 		return nil
 	}
-	for _, q := range w.left {
+	for _, q := range w.unseen {
 		if err := w.p.logs.EnsureCurrent(ctx, q); err != nil {
 			return err
 		}
@@ -258,17 +285,18 @@ func (w *missedWalk) addUnseen(ctx context.Context) error {
 	return nil
 }
 
-// brokerState is what is known of light queues on a broker. It is for any goroutine.
+// brokerState holds what is known about a broker's LMQ support. It is safe for concurrent use.
 type brokerState struct {
-	keepsEntries atomic.Bool // it loses no entries, for certain; see ChooseQueue
-	none         atomic.Bool // it has none, for certain
-	tellsNone    atomic.Bool // an offset of 0 is one: where there is none it says so. Brokers before 5.0 do not
+	keepsEntries atomic.Bool // the broker is known not to lose LMQ entries; see ChooseQueue
+	lmqDisabled  atomic.Bool // the broker is known to have LMQs disabled
+	// The broker distinguishes a missing offset from offset 0, which versions before 5.0 do not.
+	reportsMissingOffset atomic.Bool
 
-	mu     sync.Mutex
-	silent time.Time // when it did not answer; zero: it did
+	mu       sync.Mutex
+	failedAt time.Time // time of the last request if it failed; zero if it succeeded
 }
 
-// stateOf returns what is known of a broker.
+// stateOf returns the state of a broker.
 func (p *Proxies) stateOf(b *cluster.Broker) *brokerState {
 	if known := p.brokers.Find(b.Number); known != nil {
 		return known
@@ -276,21 +304,22 @@ func (p *Proxies) stateOf(b *cluster.Broker) *brokerState {
 	return p.brokers.Add(b.Number, func() *brokerState { return new(brokerState) })
 }
 
-// mayAsk reports whether the broker is to be asked for a client's offset now.
-func (l *brokerState) mayAsk(now time.Time) bool {
+// mayQuery reports whether the broker should be asked for client offsets now.
+func (l *brokerState) mayQuery(now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return !l.none.Load() && now.Sub(l.silent) >= missedPause
+	return !l.lmqDisabled.Load() && now.Sub(l.failedAt) >= failureBackoff
 }
 
-// noteAnswer notes whether the broker has answered, and reports whether that is to be logged.
-func (l *brokerState) noteAnswer(err error, now time.Time) bool {
+// noteResult records whether a request to the broker succeeded. It returns true for the first
+// failure of an outage, which the caller should log.
+func (l *brokerState) noteResult(err error, now time.Time) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	said := !l.silent.IsZero()
-	l.silent = time.Time{}
+	logged := !l.failedAt.IsZero()
+	l.failedAt = time.Time{}
 	if err != nil {
-		l.silent = now
+		l.failedAt = now
 	}
-	return err != nil && !said
+	return err != nil && !logged
 }

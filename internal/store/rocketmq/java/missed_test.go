@@ -22,26 +22,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// lightEntry is an entry of a light queue: a message in a queue of a topic.
-type lightEntry struct {
+// lmqEntry is an LMQ entry, which refers to a message in a queue of a topic.
+type lmqEntry struct {
 	topic  string
 	queue  uint32
 	offset int
-	name   string // the MQTT topic; "": t1/a
+	name   string // the MQTT topic; t1/a if empty
 }
 
-// lightBroker answers as a broker with light queues.
-type lightBroker struct {
+// lmqBroker handles the LMQ requests of a fake broker.
+type lmqBroker struct {
 	mu      sync.Mutex
-	offsets map[string]int64 // by group and light queue
-	entries map[string][]lightEntry
+	offsets map[string]int64 // keyed by consumer group and LMQ
+	entries map[string][]lmqEntry
 	min     int
 	fails   bool
-	asked   []string // questions for offsets
+	asked   []string // the offset queries received
 	pulls   int
 }
 
-func (l *lightBroker) handle(r *remotingtest.Request) bool {
+func (l *lmqBroker) handle(r *remotingtest.Request) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	lmq := r.Fields["topic"]
@@ -65,10 +65,10 @@ func (l *lightBroker) handle(r *remotingtest.Request) bool {
 	return false
 }
 
-func (l *lightBroker) pull(r *remotingtest.Request, entries []lightEntry) {
+func (l *lmqBroker) pull(r *remotingtest.Request, entries []lmqEntry) {
 	l.pulls++
 	at, _ := strconv.Atoi(r.Fields["queueOffset"])
-	most, _ := strconv.Atoi(r.Fields["maxMsgNums"])
+	limit, _ := strconv.Atoi(r.Fields["maxMsgNums"])
 	code, next := int32(19), at
 	var body []byte
 	switch {
@@ -76,11 +76,11 @@ func (l *lightBroker) pull(r *remotingtest.Request, entries []lightEntry) {
 		code, next = 21, len(entries)
 	case at < len(entries):
 		code = 0
-		for i, e := range entries[at:min(at+most, len(entries))] {
+		for i, e := range entries[at:min(at+limit, len(entries))] {
 			from := len(body)
 			body = testkit.AppendStored(body, e.topic, e.offset, 0, message.BatchEntry{Body: []byte("x"), Properties: []byte(codec.PropTopic + "\x01" + cmp.Or(e.name, "t1/a") + "\x02")})
 			binary.BigEndian.PutUint32(body[from+12:], e.queue)
-			binary.BigEndian.PutUint64(body[from+56:], uint64(1000+at+i)) // when it was stored
+			binary.BigEndian.PutUint64(body[from+56:], uint64(1000+at+i)) // store time
 			next++
 		}
 	}
@@ -89,8 +89,9 @@ func (l *lightBroker) pull(r *remotingtest.Request, entries []lightEntry) {
 	}, body)
 }
 
-// light starts a store before one broker with light queues, with the topic t1.
-func light(t *testing.T, l *lightBroker, o rocketmq.Options, version string) *storekit.Store {
+// openWithLMQs opens a store that has the static topic t1, on a single broker whose LMQs are served
+// by l.
+func openWithLMQs(t *testing.T, l *lmqBroker, o rocketmq.Options, version string) *storekit.Store {
 	f := testkit.StartFarm(t, 1, "t1", "t2")
 	f.Version = version
 	f.Brokers[0].Hook = l.handle
@@ -98,7 +99,7 @@ func light(t *testing.T, l *lightBroker, o rocketmq.Options, version string) *st
 	return storekit.Open(t, f, o)
 }
 
-// missed is what Missed says, by queue id of t1.
+// missed returns the result of FindMissed as a map from queue ID to offset.
 func missed(s *storekit.Store, client, filter string) map[uint32]int64 {
 	found := map[uint32]int64{}
 	for _, p := range s.Java().FindMissed(client, filter) {
@@ -109,20 +110,21 @@ func missed(s *storekit.Store, client, filter string) map[uint32]int64 {
 	return found
 }
 
-// Where a client has missed something is the first entry of each queue, from its offset on.
+// In each queue, the first missed message is that queue's first LMQ entry at or after the client's
+// offset.
 func TestMissed(t *testing.T) {
-	l := &lightBroker{
+	l := &lmqBroker{
 		min: 2,
-		entries: map[string][]lightEntry{
+		entries: map[string][]lmqEntry{
 			"%LMQ%t1%a%":   {{}, {}, {"t1", 0, 5, ""}, {"t1", 2, 9, ""}, {"t1", 0, 6, ""}, {"t2", 1, 1, ""}, {"t1", 1, 3, ""}, {"t1", 2, 10, ""}},
 			"%LMQ%%p2p%c%": {{}, {}, {"t1", 3, 4, ""}},
 		},
 	}
 	l.offsets = map[string]int64{
 		"%LMQ%c %LMQ%t1%a%": 4, "%LMQ%c %LMQ%%p2p%c%": 2,
-		"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%anew %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0, "%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
+		"%LMQ%all %LMQ%t1%a%": 8, "%LMQ%expired %LMQ%t1%a%": 1, "%LMQ%restarted %LMQ%t1%a%": 99, "%LMQ%zero %LMQ%t1%a%": 0, "%LMQ%initial %LMQ%t1%a%": math.MaxInt64, "%LMQ%gone %LMQ%t1%b%": 7,
 	}
-	s := light(t, l, rocketmq.Options{}, "V5_4_0")
+	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
 	for _, c := range []struct {
 		client, filter string
 		want           map[uint32]int64
@@ -135,7 +137,7 @@ func TestMissed(t *testing.T) {
 		{"initial", "t1/a", nil},
 		{"gone", "t1/b", nil},
 		{"expired", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
-		{"anew", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
+		{"restarted", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
 		{"zero", "t1/a", map[uint32]int64{0: 5, 1: 3, 2: 9}},
 	} {
 		if got := missed(s, c.client, c.filter); !maps.Equal(got, c.want) {
@@ -144,11 +146,12 @@ func TestMissed(t *testing.T) {
 	}
 }
 
-// Brokers of 5.1 lose entries: a client begins with what was stored after the last one that it has had, whether it is in the light queue or not.
+// Brokers of version 5.1 lose LMQ entries, so the client starts at the store time of the last entry
+// that it received, whether or not later messages are in the LMQ.
 func TestMissedEntriesThatWereLost(t *testing.T) {
 	for version, want := range map[string]map[uint32]int64{"V5_1_4": {0: 2, 1: 1, 2: 0, 3: 0}, "V5_4_0": {0: 4}} {
-		l := &lightBroker{
-			entries: map[string][]lightEntry{"%LMQ%t1%a%": {{topic: "t1"}, {topic: "t1", offset: 1}, {topic: "t1", offset: 4}}},
+		l := &lmqBroker{
+			entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}, {topic: "t1", offset: 1}, {topic: "t1", offset: 4}}},
 			offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 2},
 		}
 		f := testkit.StartFarm(t, 1, "t1")
@@ -164,39 +167,43 @@ func TestMissedEntriesThatWereLost(t *testing.T) {
 	}
 }
 
-// So many entries are read and no more: queues that are not seen among them begin at a time.
+// The number of LMQ entries read is bounded. Queues that do not appear among them are searched by
+// time.
 func TestMissedHasALimit(t *testing.T) {
-	many := make([]lightEntry, 3*java.MissedMost) // all but the last in queue 1
+	many := make([]lmqEntry, 3*java.MaxMissedEntries) // All entries except the last are in queue 1.
 	for i := range many {
-		many[i] = lightEntry{"t1", 1, i, ""}
+		many[i] = lmqEntry{"t1", 1, i, ""}
 	}
-	many[len(many)-1] = lightEntry{"t1", 3, 7, ""}
-	l := &lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%#%": many}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%#%": 2}}
-	s := light(t, l, rocketmq.Options{}, "V5_4_0")
-	if got, want := missed(s, "c", "t1/#"), map[uint32]int64{0: 0, 1: 2, 2: 0, 3: 0}; !maps.Equal(got, want) { // the farm finds 0 for every time
+	many[len(many)-1] = lmqEntry{"t1", 3, 7, ""}
+	l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%#%": many}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%#%": 2}}
+	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
+	// The fake broker returns offset 0 for every search by time.
+	if got, want := missed(s, "c", "t1/#"), map[uint32]int64{0: 0, 1: 2, 2: 0, 3: 0}; !maps.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pulls != java.MissedMost/java.MissedPage {
-		t.Errorf("%d pulls, want %d", l.pulls, java.MissedMost/java.MissedPage)
+	if l.pulls != java.MaxMissedEntries/java.LMQPageSize {
+		t.Errorf("%d pulls, want %d", l.pulls, java.MaxMissedEntries/java.LMQPageSize)
 	}
 }
 
-// An offset of 0 of a broker that says 0 where there is none is none: who was never there is not sent what is kept.
+// If a broker also returns 0 for a missing offset, 0 is treated as missing, so that a new client
+// does not receive the backlog.
 func TestMissedZero(t *testing.T) {
 	for _, version := range []string{"V4_9_7", ""} {
-		l := &lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%a%": {{"t1", 0, 0, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 0}}
-		if got := missed(light(t, l, rocketmq.Options{}, version), "c", "t1/a"); len(got) > 0 {
+		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 0, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 0}}
+		if got := missed(openWithLMQs(t, l, rocketmq.Options{}, version), "c", "t1/a"); len(got) > 0 {
 			t.Errorf("version %q: %v", version, got)
 		}
 	}
 }
 
-// Names that might do harm, filters that Java proxies do not take, and the setting never have nobody asked.
-func TestMissedIsNotAsked(t *testing.T) {
-	l := &lightBroker{}
-	s := light(t, l, rocketmq.Options{}, "V5_4_0")
+// No request is sent for unsafe names, for filters that Java proxies do not accept, or with
+// lmqDispatch=never.
+func TestMissedSendsNoRequest(t *testing.T) {
+	l := &lmqBroker{}
+	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
 	for _, c := range [][2]string{
 		{"c", "t1/a,b"},
 		{"c", "t1/\x01"},
@@ -212,19 +219,19 @@ func TestMissedIsNotAsked(t *testing.T) {
 			t.Errorf("%q: %v", c, got)
 		}
 	}
-	never := light(t, l, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}}, "V5_4_0")
+	never := openWithLMQs(t, l, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}}, "V5_4_0")
 	never.Java().FindMissed("c", "t1/a")
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.asked) > 0 {
-		t.Errorf("asked for %q", l.asked)
+		t.Errorf("unexpected offset requests %q", l.asked)
 	}
 }
 
-// A broker that does not answer is left alone for a while, and that is to be said once.
+// A broker whose request failed is not queried again for a while.
 func TestMissedBrokerDoesNotAnswer(t *testing.T) {
-	l := &lightBroker{fails: true}
-	s := light(t, l, rocketmq.Options{}, "V5_4_0")
+	l := &lmqBroker{fails: true}
+	s := openWithLMQs(t, l, rocketmq.Options{}, "V5_4_0")
 	for range 3 {
 		if got := s.Java().FindMissed("c", "t1/a"); got != nil {
 			t.Error(got)
@@ -232,17 +239,17 @@ func TestMissedBrokerDoesNotAnswer(t *testing.T) {
 	}
 	l.mu.Lock()
 	if len(l.asked) != 1 {
-		t.Errorf("asked %d times", len(l.asked))
+		t.Errorf("the broker was queried %d times, want 1", len(l.asked))
 	}
 	l.mu.Unlock()
 }
 
-// What each broker has is found on that broker.
+// Each broker is searched using its own offset and its own LMQ.
 func TestMissedOnEachBroker(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t1")
 	f.Version = "V5_4_0"
 	for i, b := range f.Brokers {
-		l := &lightBroker{entries: map[string][]lightEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)}}
+		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)}}
 		b.Hook = l.handle
 	}
 	s := storekit.Open(t, f, rocketmq.Options{StaticFirstTopics: []string{"t1"}})
@@ -254,16 +261,17 @@ func TestMissedOnEachBroker(t *testing.T) {
 	}
 }
 
-// What a client has not acknowledged at Java proxies is in the light queue of its retries: so many, and Get returns them, though nobody else is handed them.
+// A client's unacknowledged messages are found in its retry LMQ, up to a limit. Get returns them,
+// but Read does not, so no other client receives them.
 func TestUnacknowledged(t *testing.T) {
-	var entries []lightEntry
-	for i := range 2 + java.RetryMost + 5 {
-		entries = append(entries, lightEntry{"retry", uint32(i % 4), i / 4, ""})
+	var entries []lmqEntry
+	for i := range 2 + java.MaxRetries + 5 {
+		entries = append(entries, lmqEntry{"retry", uint32(i % 4), i / 4, ""})
 	}
-	l := &lightBroker{entries: map[string][]lightEntry{"%LMQ%%retry%c%": entries}, offsets: map[string]int64{"%LMQ%c %LMQ%%retry%c%": 2}}
+	l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries}, offsets: map[string]int64{"%LMQ%c %LMQ%%retry%c%": 2}}
 	f := testkit.StartFarm(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
-	for q := range 4 { // what the queues have
+	for q := range 4 { // Fill the queues of the retry topic.
 		entry := message.BatchEntry{Body: []byte(strconv.Itoa(q)), Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02")}
 		f.Brokers[0].Log["retry/"+strconv.Itoa(q)] = []testkit.Sent{{Raw: entry}, {Raw: entry}}
 	}
@@ -275,13 +283,13 @@ func TestUnacknowledged(t *testing.T) {
 		t.Errorf("another client: %v", got)
 	}
 	got := s.Java().FindUnacknowledged("c")
-	if len(got) != java.RetryMost {
-		t.Fatalf("%d, want %d", len(got), java.RetryMost)
+	if len(got) != java.MaxRetries {
+		t.Fatalf("got %d positions, want %d", len(got), java.MaxRetries)
 	}
 	for i, p := range got {
 		n := i + 2
 		if want := (store.Position{Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: int32(n % 4)}.Key(), Offset: int64(n / 4)}); p != want {
-			t.Fatalf("%d is at %v, want %v", i, p, want)
+			t.Fatalf("message %d is at %v, want %v", i, p, want)
 		}
 	}
 	rec, err := s.Get(got[0])

@@ -15,8 +15,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Proxies is what this node does for Java proxies, and knows of them. While light queues are written, messages are sent one by one instead
-// of in batches (produce/unbatched.go).
+// Proxies tracks the Java proxies that share the RocketMQ cluster, and does the work that they need
+// from this node. While LMQs are being written, messages are sent individually instead of in
+// batches (see produce/unbatched.go).
 type Proxies struct {
 	opts     Options
 	cluster  *cluster.Cluster
@@ -26,28 +27,33 @@ type Proxies struct {
 	client   *remoting.Client
 	log      *throttle.Logger
 	stats    *Stats
-	ctx      context.Context // ends with the store
+	ctx      context.Context // canceled when the store closes
 
-	wildcards atomic.Pointer[map[string][]codec.Wildcard] // registered filters by first level; nil: light queues are not written. Replaced as a whole
-	written   nameSet                                     // light queues that this node has written to
-	moved     nameSet                                     // offsets of clients that this node has moved, by group and light queue
-	leaving   leaving
-	brokers   cluster.Table[brokerState]
-	watching  watchState
+	// Registered filters by first-level topic; nil while LMQs are not written; copy-on-write.
+	wildcards atomic.Pointer[map[string][]codec.Wildcard]
+	written   nameSet // LMQs that this node has written to
+	// Client offsets that this node has moved, by consumer group and LMQ.
+	moved    nameSet
+	moves    moveQueue
+	brokers  cluster.Table[brokerState]
+	watching watchState
 }
 
-// Settings are what an operator says of Java proxies. The zero value of a field stands for the default in brackets.
+// Settings holds the operator's configuration for coexistence with Java proxies. A zero field
+// selects the default given in brackets.
 type Settings struct {
-	Dispatch       Dispatch // whether messages go to light queues [Auto]
-	MaxLightQueues int      // light queues whose names clients choose, that this node writes to within some days [20,000]
-	RetryTopic     string   // where Java proxies put what their clients have not acknowledged [nothing is looked for]
+	Dispatch Dispatch // when messages are written to LMQs [Auto]
+	// Limit on client-named LMQs that this node writes to within a few days [20,000].
+	MaxLightQueues int
+	RetryTopic     string // topic in which Java proxies store unacknowledged messages [not read]
 
-	// Listed has the first topics be followed that the name servers list (ALL_FIRST_TOPICS), and of which it says that clients may use them; Options.MaxFirstTopics at
-	// most [the list is not read].
+	// Listed, if set, makes the node tail the first-level topics that the name servers list under
+	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. It reports whether clients may use a
+	// listed topic. If it is nil, the list is not read.
 	Listed func(first string) bool
 }
 
-// Options configure Proxies. All fields are demanded, except Settings.
+// Options configures Proxies. All fields except Settings are required.
 type Options struct {
 	Settings
 	Cluster  *cluster.Cluster
@@ -56,19 +62,23 @@ type Options struct {
 	Consumer *consume.Consumer
 	Stats    *Stats
 
-	DefaultTopic   string // has the messages of first levels without a topic of their own; "": there is none
+	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. It may
+	// be empty.
+	DefaultTopic   string
 	MaxFirstTopics int
-	RouteInterval  time.Duration                                 // between looks at the list of first topics
-	Watch          func(filter string) ([]store.Position, error) // follows a topic
-	Unwatch        func(filter string)
+	// Interval between reads of the list of first-level topics.
+	RouteInterval time.Duration
+	Watch         func(filter string) ([]store.Position, error) // starts tailing a topic
+	Unwatch       func(filter string)
 }
 
-// Stats are the counters of Proxies; they only grow.
+// Stats holds the monotonic counters of Proxies.
 type Stats struct {
-	LMQNotMoved atomic.Int64 // sessions, or light queues of theirs, whose offsets were not moved when they ended their connection
+	// Sessions or individual LMQs whose offsets could not be moved after a disconnect.
+	LMQNotMoved atomic.Int64
 }
 
-// New returns Proxies that know nothing yet.
+// New returns a Proxies that has not looked for Java proxies yet.
 func New(o Options) *Proxies {
 	if o.Dispatch == "" {
 		o.Dispatch = Auto
@@ -78,33 +88,37 @@ func New(o Options) *Proxies {
 	}
 	c := o.Cluster
 	p := &Proxies{opts: o, cluster: c, registry: o.Registry, logs: o.Logs, consumer: o.Consumer, client: c.Client, log: c.Log, stats: o.Stats, ctx: c.Context}
-	p.written.most, p.moved.most = o.MaxLightQueues, o.MaxLightQueues
+	p.written.limit, p.moved.limit = o.MaxLightQueues, o.MaxLightQueues
 	return p
 }
 
-// Open looks for Java proxies once, before the first publish. An error: light queues are to be written, and their names are not known yet.
+// Open checks for Java proxies once, before the first publish. It returns an error if Dispatch is
+// Always and the registered wildcard filters could not be read.
 func (p *Proxies) Open(ctx context.Context) error {
 	if p.opts.Dispatch == Never {
 		return nil
 	}
-	err := p.updateLightQueues(ctx)
+	err := p.updateLMQs(ctx)
 	if p.opts.Dispatch == Always {
 		return err
 	}
-	return nil // the next look does it
+	return nil // The next periodic check retries.
 }
 
-// Start begins what goes on until the store closes. It waits until the first topics that the name servers list are followed, at most until ctx ends.
+// Start starts the background work, which runs until the store closes. It waits until the
+// first-level topics listed by the name servers are being tailed, or until ctx is done.
 func (p *Proxies) Start(ctx context.Context) {
 	if p.opts.RetryTopic != "" {
-		ask, cancel := p.cluster.AskContext()
-		_, _ = p.cluster.FetchTopic(ask, p.opts.RetryTopic) // it is looked for until it is there: sessions may have places in it
+		query, cancel := p.cluster.AskContext()
+		// Sessions may have positions in the retry topic. If it does not exist yet, the cluster
+		// keeps polling for it.
+		_, _ = p.cluster.FetchTopic(query, p.opts.RetryTopic)
 		cancel()
 	}
 	if p.opts.Dispatch != Never {
 		p.cluster.Tasks.Go(p.watch)
 	}
 	if p.opts.Listed != nil {
-		p.followListed(ctx)
+		p.watchListed(ctx)
 	}
 }

@@ -15,45 +15,60 @@ import (
 )
 
 const (
-	lookInterval = time.Second     // between looks at the group of Java proxies, and at the registered wildcards: what is published before the first one is noticed, its clients miss
-	linger       = 72 * time.Hour  // that light queues are written after Java proxies were last here: as long as brokers keep messages (fileReservedTime), for clients that come, or go back
-	lookPatience = 4 * time.Second // for the answers of one look
-	maxWildcards = 1000            // of one first level
-	maxWildFirst = 1 << 12         // first levels that have some
+	// Interval between checks for Java proxies and their registered wildcards. It is short because
+	// their clients miss any message published before the first Java proxy is detected.
+	checkInterval = time.Second
+	// How long LMQs are still written after the last Java proxy was seen, for clients that have yet
+	// to move in either direction. It equals the default fileReservedTime.
+	linger            = 72 * time.Hour
+	checkTimeout      = 4 * time.Second // timeout of all requests in one check
+	maxWildcards      = 1000            // limit on wildcard filters per first-level topic
+	maxWildcardTopics = 1 << 12         // limit on first-level topics that have wildcard filters
 
-	proxyGroup    = "CID_RMQ_SYS_mqtt_event" // of which each Java proxy is a member (org.apache.rocketmq.mqtt.ds.notify.NotifyManager)
-	kvNamespace   = "LMQ"                    // of the name servers' KV config (org.apache.rocketmq.mqtt.ds.meta.MetaPersistManagerSample)
-	kvFirstTopics = "ALL_FIRST_TOPICS"       // a key there, without which no Java proxy starts
+	// Consumer group that every Java proxy joins
+	// (org.apache.rocketmq.mqtt.ds.notify.NotifyManager).
+	proxyGroup = "CID_RMQ_SYS_mqtt_event"
+	// Namespace in the name servers' KV config
+	// (org.apache.rocketmq.mqtt.ds.meta.MetaPersistManagerSample).
+	kvNamespace = "LMQ"
+	// Key in kvNamespace, without which a Java proxy does not start.
+	kvFirstTopics = "ALL_FIRST_TOPICS"
 )
 
-// watchState is what is remembered from one look to the next. Open uses it, and then the goroutine of watch.
+// watchState is the state that is kept between checks for Java proxies. It is used by Open, and
+// then only by the goroutine of watch.
 type watchState struct {
-	seen     time.Time       // when Java proxies were last here, as far as is known
-	answered map[string]bool // brokers that have answered findLastProxies
-	blind    bool            // brokers do not tell the members of a group, and it was logged
-	unread   bool            // the registered wildcards cannot be read, and it was logged
-	leftOut  int             // wildcards that were left out, as it was logged
-	checked  map[string]bool // brokers whose version and settings were looked at
-	warned   map[string]bool // those of them that something was said of, if there was something to say
+	seen     time.Time       // when a Java proxy was last known to be running
+	answered map[string]bool // brokers that have responded to findLastProxies
+	// Whether the denial of access to the group's members has been logged.
+	warnedDenied bool
+	// Whether the failure to read the registered wildcards has been logged.
+	warnedUnreadable bool
+	ignored          int             // number of ignored wildcards in the last check
+	checked          map[string]bool // brokers whose version and settings have been checked
+	// Checked brokers for which any warnings have already been logged.
+	warned map[string]bool
 }
 
-// watch looks every lookInterval, until the store closes.
+// watch checks for Java proxies every checkInterval until the store closes.
 func (p *Proxies) watch() {
-	t := time.NewTicker(lookInterval)
+	t := time.NewTicker(checkInterval)
 	defer t.Stop()
 	for {
 		select {
 		case <-t.C:
-			_ = p.updateLightQueues(p.ctx) // logged; what was known is used
+			// Errors are already logged, and the previous state stays in effect.
+			_ = p.updateLMQs(p.ctx)
 		case <-p.ctx.Done():
 			return
 		}
 	}
 }
 
-// updateLightQueues finds out whether light queues are to be written, and to which.
-func (p *Proxies) updateLightQueues(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, lookPatience)
+// updateLMQs determines whether LMQs must be written, and loads the registered wildcard filters if
+// so.
+func (p *Proxies) updateLMQs(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	p.checkBrokers(ctx)
 	var members []string
@@ -61,18 +76,18 @@ func (p *Proxies) updateLightQueues(ctx context.Context) error {
 		if members = p.findProxies(ctx); len(members) == 0 {
 			p.findLastProxies(ctx)
 		}
-		if !p.needsLightQueues(members) {
+		if !p.needsLMQs(members) {
 			return nil
 		}
 	}
 	table, err := p.client.ListKV(ctx, kvNamespace)
 	if err != nil && !errors.Is(err, remoting.ErrNotFound) {
-		p.noteUnread(err)
-		return fmt.Errorf("wildcards that are registered for Java proxies: %w", err)
+		p.noteReadFailure(err)
+		return fmt.Errorf("read the wildcard filters registered for Java proxies: %w", err)
 	}
-	p.noteUnread(nil)
+	p.noteReadFailure(nil)
 	wild, left := readWildcards(table)
-	p.noteLeftOut(left)
+	p.noteIgnored(left)
 	p.warnBrokers()
 	if p.wildcards.Swap(&wild) == nil {
 		p.logDispatchBegins(members)
@@ -80,55 +95,58 @@ func (p *Proxies) updateLightQueues(ctx context.Context) error {
 	return nil
 }
 
-// logDispatchBegins logs that light queues are written from now on, and what ends that.
+// logDispatchBegins logs that LMQs are written from now on, and how to turn that off.
 func (p *Proxies) logDispatchBegins(members []string) {
 	switch {
 	case len(members) > 0:
-		p.log.Info("Java proxies share this RocketMQ: light queues are written for their clients", "proxies", len(members), "one", members[0],
-			"hint", "messages are sent one by one, which is slower; lmqDispatch=never does without")
+		p.log.Info("Java proxies share this RocketMQ cluster; writing LMQs for their clients", "proxies", len(members), "one", members[0],
+			"hint", "messages are sent individually, which is slower; lmqDispatch=never turns this off")
 	case p.opts.Dispatch == Auto:
-		p.log.Info("Java proxies were here lately: light queues are written for their clients", "last", p.watching.seen, "until", p.watching.seen.Add(linger),
-			"hint", "messages are sent one by one, which is slower; lmqDispatch=never ends it, once all of these clients have come and will not go back")
+		p.log.Info("Java proxies ran recently; writing LMQs for their clients", "last", p.watching.seen, "until", p.watching.seen.Add(linger),
+			"hint", "messages are sent individually, which is slower; set lmqDispatch=never once all of these clients have migrated for good")
 	}
 }
 
-// findLastProxies asks each broker once when Java proxies were last here: that is when the last message was stored that their group has consumed.
+// findLastProxies asks each broker, once, when Java proxies were last running. That is the store
+// time of the last message that their consumer group consumed.
 func (p *Proxies) findLastProxies(ctx context.Context) {
 	w := &p.watching
-	answered := map[string]bool{} // those that are not listed now are forgotten
-	var ask []*cluster.Broker
+	// Rebuild the map, so that brokers that are no longer listed are forgotten.
+	answered := map[string]bool{}
+	var query []*cluster.Broker
 	for _, b := range p.cluster.Masters() {
 		if answered[b.Name] = w.answered[b.Name]; !answered[b.Name] {
-			ask = append(ask, b)
+			query = append(query, b)
 		}
 	}
 	w.answered = answered
-	if len(ask) == 0 {
+	if len(query) == 0 {
 		return
 	}
 	kv, err := p.client.ListKV(ctx, kvNamespace)
 	if err != nil && !errors.Is(err, remoting.ErrNotFound) {
-		return // the next look does it
+		return // The next check retries.
 	}
-	_, ever := kv[kvFirstTopics]
+	_, configured := kv[kvFirstTopics]
 	var mu sync.Mutex
-	cluster.SideBySide(ask, func(b *cluster.Broker) {
+	cluster.SideBySide(query, func(b *cluster.Broker) {
 		var last time.Time
 		var err error
-		if ever {
+		if configured {
 			last, err = p.client.LastConsumed(ctx, b.Addr(), proxyGroup)
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		answered[b.Name] = err == nil || cluster.IsDenied(err) // that stands in the log
+		// A denial is logged elsewhere, and retrying would not help.
+		answered[b.Name] = err == nil || cluster.IsDenied(err)
 		if last.After(w.seen) {
 			w.seen = last
 		}
 	})
 }
 
-// needsLightQueues reports whether Java proxies run, as members says, or did lately.
-func (p *Proxies) needsLightQueues(members []string) bool {
+// needsLMQs reports whether Java proxies are running, according to members, or ran recently.
+func (p *Proxies) needsLMQs(members []string) bool {
 	w := &p.watching
 	if len(members) > 0 {
 		w.seen = time.Now()
@@ -137,13 +155,13 @@ func (p *Proxies) needsLightQueues(members []string) bool {
 		return true
 	}
 	if p.wildcards.Swap(nil) != nil {
-		p.log.Info("no Java proxy has shared this RocketMQ lately: light queues are not written", "for", linger,
-			"hint", "messages are sent in batches again; lmqDispatch=always goes on with light queues")
+		p.log.Info("no Java proxy has run recently; no longer writing LMQs", "for", linger,
+			"hint", "messages are sent in batches again; lmqDispatch=always keeps writing LMQs")
 	}
 	return false
 }
 
-// findProxies returns the client ids of the Java proxies that run.
+// findProxies returns the RocketMQ client IDs of the running Java proxies.
 func (p *Proxies) findProxies(ctx context.Context) []string {
 	var (
 		mu     sync.Mutex
@@ -159,38 +177,43 @@ func (p *Proxies) findProxies(ctx context.Context) []string {
 			denial = err
 		}
 	})
-	if denial != nil && len(all) == 0 && !p.watching.blind {
-		p.watching.blind = true
-		p.log.Warn("brokers do not tell whether Java proxies share this RocketMQ", "group", proxyGroup, "err", denial,
-			"hint", "set lmqDispatch to always or never, or give the account the right to read the group")
+	if denial != nil && len(all) == 0 && !p.watching.warnedDenied {
+		p.watching.warnedDenied = true
+		p.log.Warn("not allowed to check whether Java proxies share this RocketMQ cluster", "group", proxyGroup, "err", denial,
+			"hint", "set lmqDispatch to always or never, or allow the account to read the group")
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// checkBrokers learns which brokers have light queues, and keep their entries: once, and again when a broker comes back.
+// checkBrokers determines which brokers have LMQs enabled and which may lose LMQ entries. Each
+// broker is checked once, and again whenever it re-registers.
 func (p *Proxies) checkBrokers(ctx context.Context) {
-	checked := map[string]bool{} // those that are not listed now are forgotten
+	// Rebuild the map, so that brokers that are no longer listed are forgotten.
+	checked := map[string]bool{}
 	for _, b := range p.cluster.Masters() {
 		checked[b.Name] = p.watching.checked[b.Name] || p.checkBroker(ctx, b)
 	}
 	p.watching.checked = checked
 }
 
-// checkBroker learns that of one broker. It returns false when the broker does not answer; then the next look does it.
+// checkBroker checks the LMQ support of one broker. It returns false if the broker does not
+// respond, in which case the next check retries.
 func (p *Proxies) checkBroker(ctx context.Context, b *cluster.Broker) bool {
 	version, err := p.client.BrokerVersion(ctx, b.Addr(), proxyGroup)
 	if err != nil {
 		return false
 	}
 	p.stateOf(b).keepsEntries.Store(keepsAllEntries(version))
-	p.stateOf(b).tellsNone.Store(version != "" && !strings.HasPrefix(version, "V4_"))
-	conf, err := p.client.BrokerConfig(ctx, b.Addr()) // with access control it takes rights that this process need not have
-	p.stateOf(b).none.Store(err == nil && (conf["enableLmq"] != "true" || conf["enableMultiDispatch"] != "true"))
+	p.stateOf(b).reportsMissingOffset.Store(version != "" && !strings.HasPrefix(version, "V4_"))
+	// With access control, this request needs permissions that the node may not have.
+	conf, err := p.client.BrokerConfig(ctx, b.Addr())
+	p.stateOf(b).lmqDisabled.Store(err == nil && (conf["enableLmq"] != "true" || conf["enableMultiDispatch"] != "true"))
 	return true
 }
 
-// warnBrokers logs, when light queues are written, which brokers lose entries and which write none.
+// warnBrokers logs which brokers lose LMQ entries and which have LMQs disabled. It is called while
+// LMQs are being written.
 func (p *Proxies) warnBrokers() {
 	warned := map[string]bool{}
 	for _, b := range p.cluster.Masters() {
@@ -198,38 +221,39 @@ func (p *Proxies) warnBrokers() {
 			continue
 		}
 		if !p.stateOf(b).keepsEntries.Load() {
-			p.log.Warn("a broker loses entries of light queues: one queue of each topic on it is used", "broker", b.Name,
-				"hint", "RocketMQ 5.0 and 5.1 do when several queues of a topic are written to at once: update it. A broker that does not tell its version is taken for one of these")
+			p.log.Warn("broker may lose LMQ entries; using only one queue per topic on it", "broker", b.Name,
+				"hint", "RocketMQ 5.0 and 5.1 lose entries when several queues of a topic are written concurrently, so upgrade the broker; a broker that does not report its version is assumed to be affected")
 		}
-		if p.stateOf(b).none.Load() {
-			p.log.Warn("a broker has no light queues: clients of Java proxies get nothing from here", "broker", b.Name,
+		if p.stateOf(b).lmqDisabled.Load() {
+			p.log.Warn("broker has LMQs disabled; Java proxy clients get no messages from this node", "broker", b.Name,
 				"hint", "set enableLmq=true and enableMultiDispatch=true in its broker.conf")
 		}
 	}
 	p.watching.warned = warned
 }
 
-// noteUnread logs that the wildcards cannot be read, once for each outage.
-func (p *Proxies) noteUnread(err error) {
+// noteReadFailure logs, once per outage, that the registered wildcards cannot be read.
+func (p *Proxies) noteReadFailure(err error) {
 	w := &p.watching
-	if err != nil && !w.unread && p.ctx.Err() == nil {
-		p.log.Warn("the filters that are registered for Java proxies cannot be read", "err", err, "hint", "those known before are used")
+	if err != nil && !w.warnedUnreadable && p.ctx.Err() == nil {
+		p.log.Warn("failed to read the filters registered for Java proxies", "err", err, "hint", "the last known filters are used")
 	}
-	w.unread = err != nil
+	w.warnedUnreadable = err != nil
 }
 
-// noteLeftOut logs that registered filters are left out, when there are more of them than before.
-func (p *Proxies) noteLeftOut(left int) {
+// noteIgnored logs that registered filters are being ignored, whenever their number increases.
+func (p *Proxies) noteIgnored(left int) {
 	w := &p.watching
-	if left > w.leftOut {
-		p.log.Warn("some filters that are registered for Java proxies are left out", "filters", left,
-			"hint", "see namespace LMQ in the name servers' KV config: they are no filters with a wildcard, cannot be the name of a light queue, or are too many")
+	if left > w.ignored {
+		p.log.Warn("ignoring some filters registered for Java proxies", "filters", left,
+			"hint", "see the namespace LMQ in the name servers' KV config: the filters are not valid wildcard filters, cannot be used as LMQ names, or are too many")
 	}
-	w.leftOut = left
+	w.ignored = left
 }
 
-// readWildcards reads the KV config of Java proxies: first level -> filters, separated by commas. left is how many were left out. A filter without a
-// wildcard is the topic's own queue, which it has anyway.
+// readWildcards parses the Java proxies' KV config, which maps each first-level topic to a
+// comma-separated list of filters. omitted is the number of unusable filters. Filters without a
+// wildcard are skipped silently, because every topic has its own LMQ anyway.
 func readWildcards(table map[string]string) (wild map[string][]codec.Wildcard, left int) {
 	wild = map[string][]codec.Wildcard{}
 	for first, filters := range table {
@@ -240,7 +264,7 @@ func readWildcards(table map[string]string) (wild map[string][]codec.Wildcard, l
 		left += out
 		switch {
 		case len(list) == 0:
-		case len(wild) == maxWildFirst:
+		case len(wild) == maxWildcardTopics:
 			left += len(list)
 		default:
 			wild[first] = list
@@ -249,7 +273,7 @@ func readWildcards(table map[string]string) (wild map[string][]codec.Wildcard, l
 	return wild, left
 }
 
-// readFilters reads the filters of one first level.
+// readFilters parses the filter list of one first-level topic.
 func readFilters(filters string) (list []codec.Wildcard, left int) {
 	seen := map[string]bool{}
 	for f := range strings.SplitSeq(filters, ",") {

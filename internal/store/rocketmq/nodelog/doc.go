@@ -1,3 +1,5 @@
-// Package nodelog keeps logs of the nodes' own in topics of RocketMQ: every node reads such a log whole and makes its view of it. Each
-// queue has one Reader, which reads it to its end and on, and one Writer, which collects records while a message is under way.
+// Package nodelog implements the logs that nodes share through RocketMQ system topics, such as the
+// session log. Every node reads the whole log and builds its own view from it. Each queue has one
+// Reader, which catches up and then tails the queue, and one Writer, which batches records while a
+// send is in flight.
 package nodelog

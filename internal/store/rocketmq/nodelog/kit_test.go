@@ -19,14 +19,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// newLog returns a log in the topic "log" of the peer, which has one queue. It ends with the test.
+// newLog returns a Log in the peer's single-queue topic "log". It is closed when the test ends.
 func newLog(t *testing.T, p *testkit.Peer, o Options) *Log {
 	t.Helper()
-	return newLogTelling(t, p, o, slog.DiscardHandler)
+	return newLogWithHandler(t, p, o, slog.DiscardHandler)
 }
 
-// newLogTelling is newLog for a log that tells its operator something.
-func newLogTelling(t *testing.T, p *testkit.Peer, o Options, operator slog.Handler) *Log {
+// newLogWithHandler is like newLog, but sends log messages to the given handler.
+func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Handler) *Log {
 	t.Helper()
 	p.AddTopic("log", 1)
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
@@ -36,7 +36,7 @@ func newLogTelling(t *testing.T, p *testkit.Peer, o Options, operator slog.Handl
 	ctx, cancel := context.WithCancel(context.Background())
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
-		Client: client, Log: throttle.New(slog.New(operator), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Troubles: cluster.NewTroubles(nil), Clock: time.Now,
+		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Troubles: cluster.NewTroubles(nil), Clock: time.Now,
 		ProbeTopic: registry.DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(map[string]struct{}) {}, Refreshed: func() {},

@@ -14,24 +14,24 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Log is a topic of RocketMQ that every node reads to its end, and on.
+// Log is a RocketMQ system topic that every node reads completely and then keeps tailing.
 type Log struct {
 	opts    Options
 	cluster *cluster.Cluster
 	view    View
 	outages outages
-	Queues  []*Queue // by number
+	Queues  []*Queue // indexed by Queue.Number
 }
 
 // Queue is one queue of a Log.
 type Queue struct {
 	*queuelog.Log
-	Number int // in the Log, from 0
+	Number int // index of the queue within the Log, from 0
 	Reader *Reader
 	Writer *Writer
 }
 
-// Options configure a Log. All fields are demanded, except Elapsed and TellEvery.
+// Options configures a Log. All fields except Elapsed and ProgressInterval are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -39,57 +39,71 @@ type Options struct {
 	Producer *produce.Producer
 	IDs      *message.IDs
 
-	Name  string // of the log, for people
-	Waits string // for people: what waits while a broker does not answer
+	Name  string // human-readable name of the log
+	Waits string // what is affected while a broker is unavailable, for log messages
 
-	Fail       func(error)                            // the view has failed, and the store ends
-	Failed     <-chan struct{}                        // closed when the store has failed
-	Truncated  func(q *cluster.Queue, messages int64) // a queue has lost its last messages
-	Unwritable func(q *cluster.Queue, err error)      // the broker of q takes no records. Told once until it does, for all queues there
-	Elapsed    func() time.Duration                   // the clock of Record.Due; nil: records are never given up while the store is open
-	TellEvery  time.Duration                          // how often the operator is told how much is left to read at the start [10 s]
+	// Fail is called when the view has failed, which stops the store.
+	Fail   func(error)
+	Failed <-chan struct{} // Failed is closed when the store has failed.
+	// Truncated is called when a queue has lost its last messages.
+	Truncated func(q *cluster.Queue, messages int64)
+	// Unwritable is called when q's broker stops accepting records, once per outage for all queues
+	// on that broker.
+	Unwritable func(q *cluster.Queue, err error)
+	// Elapsed is the clock for Record.Deadline. If it is nil, records are retried for as long as
+	// the store is open.
+	Elapsed func() time.Duration
+	// ProgressInterval is how often the remaining backlog is logged at startup. The default is 10
+	// s.
+	TellEvery time.Duration
 }
 
-// View is what a node makes of a Log. Its errors are its own, and nothing but a new start helps against them.
+// View is the state that a node derives from a Log. Its errors are local failures from which only a
+// restart recovers.
 type View interface {
-	// Next returns the offset at which reading queue q goes on, and the note that came with the last Read.
+	// Next returns the offset at which to continue reading queue q, and the note that was passed to
+	// the last Read.
 	Next(q int) (next int64, note []byte)
-	// Seek is told where queue q ends, before reading starts or resumes. Seek, Read and Begin may
-	// change Next. Reading then goes on there, and Begin follows again.
+	// Seek receives the end offset of queue q before reading starts or resumes. Seek, Read and
+	// Begin may change the result of Next. Reading then continues at the new offset, and Begin is
+	// called again.
 	Seek(q int, end int64) error
-	// Read takes what stands in queue q from Next on; next is where the log goes on behind it.
+	// Read applies the entries of queue q that start at Next. next is the offset that follows them.
 	Read(q int, entries []view.Entry, next int64, note []byte) error
-	// Begin is told when queue q was read up to where it ended.
+	// Begin is called when the reader has caught up with the end of queue q.
 	Begin(q int) error
-	// Rebuild is told that queue q is to be read again from its beginning: the queue has lost something of what was read, or is
-	// another one. With a gap, records were dropped that had not been read. Begin follows.
+	// Rebuild is called when queue q must be read again from its first offset, because it was
+	// truncated or replaced. gap is true if the broker deleted records that had not been read yet.
+	// Begin is called afterward.
 	Rebuild(q int, from int64, gap bool) error
 }
 
-// New returns a Log in these queues. Its Writers are ready; Read starts its Readers.
+// New returns a Log that consists of the given queues. Its Writers are ready to use, and Read
+// starts its Readers.
 func New(o Options, names []cluster.QueueName) *Log {
 	l := &Log{opts: o, cluster: o.Cluster}
 	for n, name := range names {
 		name = o.Registry.Locate(name)
 		cq := l.cluster.FindQueue(name.Key())
-		if cq == nil { // its broker is away
+		if cq == nil { // No route lists the queue, because its broker is unavailable.
 			cq = l.cluster.NewQueue(name, l.cluster.BrokerNamed(name.Broker), nil)
 		}
 		q := &Queue{Log: o.Logs.LogOf(cq), Number: n}
-		q.Reader = &Reader{log: l, q: q, began: make(chan struct{}), unread: errUnread}
+		q.Reader = &Reader{log: l, q: q, ready: make(chan struct{}), catchUpErr: errCatchingUp}
 		q.Writer = &Writer{log: l, q: q}
 		l.Queues = append(l.Queues, q)
 	}
 	return l
 }
 
-// Read has v read the log, until the store closes. It returns when the log was read to its end. Queues whose broker does not answer are
-// read when it does.
+// Read starts applying the log to v, and continues in the background until the store closes. It
+// returns once it has caught up with the end of the log. Queues on unresponsive brokers are read
+// when the brokers recover.
 func (l *Log) Read(ctx context.Context, v View) {
 	l.view = v
 	var begun sync.WaitGroup
 	for _, q := range l.Queues {
-		l.cluster.Tasks.Go(q.Reader.follow)
+		l.cluster.Tasks.Go(q.Reader.run)
 		begun.Go(func() { q.Reader.wait(ctx) })
 	}
 	done := make(chan struct{})
@@ -97,26 +111,26 @@ func (l *Log) Read(ctx context.Context, v View) {
 		begun.Wait()
 		close(done)
 	}()
-	tell := time.NewTicker(cmp.Or(l.opts.TellEvery, tellEvery))
-	defer tell.Stop()
+	progress := time.NewTicker(cmp.Or(l.opts.TellEvery, defaultProgressInterval))
+	defer progress.Stop()
 	for {
 		select {
 		case <-done:
 			return
-		case <-tell.C:
-			l.cluster.Log.Info("clients are served when this log is read", "log", l.opts.Name, "messages", l.countUnread())
+		case <-progress.C:
+			l.cluster.Log.Info("reading a system log before serving clients", "log", l.opts.Name, "messages", l.countUnread())
 		}
 	}
 }
 
-// tellEvery is Options.TellEvery, unless it is set.
-const tellEvery = 10 * time.Second
+// defaultProgressInterval is the default of Options.ProgressInterval.
+const defaultProgressInterval = 10 * time.Second
 
-// countUnread returns how many messages are to be read until clients are served.
+// countUnread returns the number of messages that must still be read before clients are served.
 func (l *Log) countUnread() int64 {
 	var n int64
 	for _, q := range l.Queues {
-		n += max(q.Reader.left.Load(), 0)
+		n += max(q.Reader.remaining.Load(), 0)
 	}
 	return n
 }

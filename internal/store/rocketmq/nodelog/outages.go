@@ -6,19 +6,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// outages has the log tell once that a log cannot be read, or written to, on a broker, however many queues it has there. The zero value is ready.
+// outages makes sure that a read or write outage is logged once per broker, regardless of how many
+// queues the log has there. The zero value is ready to use.
 type outages struct {
 	mu     sync.Mutex
-	queues map[outage]int // that do not answer
+	queues map[outage]int // number of failing queues in each outage
 }
 
-// outage is what is told once. The parts of replaced brokers are in topics of their own.
+// outage identifies an outage that is logged once. It includes the topic, because the queues of
+// replaced brokers are in separate topics.
 type outage struct {
 	topic, broker string
 	writing       bool
 }
 
-// noteOutage is told of a queue that does not answer any more, and reports whether it is the first.
+// noteOutage records that a queue has started to fail, and reports whether it is the first queue of
+// its outage.
 func (o *outages) noteOutage(q *cluster.Queue, writing bool) (first bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -30,7 +33,7 @@ func (o *outages) noteOutage(q *cluster.Queue, writing bool) (first bool) {
 	return o.queues[of] == 1
 }
 
-// end is told that it answers again.
+// end records that a queue has recovered.
 func (o *outages) end(q *cluster.Queue, writing bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

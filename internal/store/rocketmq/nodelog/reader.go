@@ -15,47 +15,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-var errUnread = errors.New("the log is being read")
+var errCatchingUp = errors.New("the log is still being read")
 
-// readPatience is how long a node that starts waits for a log while a broker is away.
-const readPatience = 10 * time.Second
+// startupTimeout is how long a starting node waits for a queue whose broker is unavailable.
+const startupTimeout = 10 * time.Second
 
-// Reader reads one queue to its end and on, from where the view has it. One goroutine uses it, except what mu guards.
+// Reader catches up with one queue, starting at the view's offset, and then tails it. Except for
+// the fields guarded by mu, it is used by a single goroutine.
 type Reader struct {
-	log   *Log
-	q     *Queue
-	began chan struct{} // closed when the queue was read to its end
-	left  atomic.Int64  // messages to read until then, as of when the reader asked for the end
+	log       *Log
+	q         *Queue
+	ready     chan struct{} // closed when the reader first catches up
+	remaining atomic.Int64  // messages left to read up to the last known end
 
-	mu     sync.Mutex
-	unread error // why the queue is not read to its end; nil: it is
-	deaf   error // why the last try to read failed; nil: it did not
+	mu         sync.Mutex
+	catchUpErr error // why the reader has not caught up; nil once it has
+	readErr    error // error of the last read attempt; nil if it succeeded
 
-	pull       queuelog.Puller
-	checkpoint queuelog.Checkpoint
-	end        int64         // RocketMQ's offset at which the queue ended when it was compared
-	asked      time.Time     // when that was
-	round      time.Duration // how long reading to the end took the last time; 0: it was not reached yet
-	compared   bool          // checkpoint was compared with the queue
-	reading    bool          // the view was told that the queue is at its end
-	generation uint64        // of the connection over which checkpoint was compared
-	down       bool          // it was logged that the broker does not answer
+	pull         queuelog.Puller
+	checkpoint   queuelog.Checkpoint
+	end          int64         // broker offset of the queue's end at the last comparison
+	endFetchedAt time.Time     // when end was fetched
+	round        time.Duration // duration of the previous catch-up round; 0 if there was none
+	compared     bool          // whether checkpoint has been compared with the queue
+	caughtUp     bool          // whether View.Begin has been called since reading last restarted
+	generation   uint64        // generation of the connection on which checkpoint was compared
+	down         bool          // whether the current outage has been recorded
 }
 
-// wait returns when the queue was read to its end, or its broker is given up for now.
+// wait blocks until the reader has caught up, or until its broker has been unavailable for
+// startupTimeout.
 func (r *Reader) wait(ctx context.Context) {
-	t := time.NewTimer(readPatience)
+	t := time.NewTimer(startupTimeout)
 	defer t.Stop()
 	for {
 		select {
-		case <-r.began:
+		case <-r.ready:
 			return
 		case <-ctx.Done():
 			return
 		case <-r.log.opts.Failed:
 			return
 		case <-t.C:
-			if r.away() != nil { // else it is much that is to be read
+			// Keep waiting if the broker responds and the backlog is merely large.
+			if r.outageErr() != nil {
 				return
 			}
 			t.Reset(time.Second)
@@ -63,47 +66,49 @@ func (r *Reader) wait(ctx context.Context) {
 	}
 }
 
-// away says why the queue's broker does not answer; nil: it does.
-func (r *Reader) away() error {
+// outageErr returns the broker error that keeps the reader from catching up, or nil if there is
+// none.
+func (r *Reader) outageErr() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if errors.Is(r.unread, errUnread) {
+	if errors.Is(r.catchUpErr, errCatchingUp) {
 		return nil
 	}
-	return r.unread
+	return r.catchUpErr
 }
 
-// Unread says why the queue is not read to its end; nil: it is.
+// CatchUpErr returns the reason why the reader has not caught up with the queue, or nil if it has.
 func (r *Reader) Unread() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.unread
+	return r.catchUpErr
 }
 
-// Answers reports whether the queue's broker does now: else it is logged, and nobody should wait for what stands there.
-func (r *Reader) Answers() bool { return !r.IsDeaf() && r.away() == nil }
+// IsReachable reports whether the queue's broker is responding. If it is not, the outage has been
+// logged, and callers should not wait for records in this queue.
+func (r *Reader) Answers() bool { return !r.IsDeaf() && r.outageErr() == nil }
 
-// IsDeaf reports whether the last try to read failed.
+// IsFailing reports whether the last read attempt failed.
 func (r *Reader) IsDeaf() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.deaf != nil
+	return r.readErr != nil
 }
 
-func (r *Reader) setUnread(err error) {
+func (r *Reader) setCatchUpErr(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.unread = err
+	r.catchUpErr = err
 }
 
-func (r *Reader) setDeaf(err error) {
+func (r *Reader) setReadErr(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.deaf = err
+	r.readErr = err
 }
 
-// follow reads until the store closes.
-func (r *Reader) follow() {
+// run reads the queue until the store closes.
+func (r *Reader) run() {
 	ctx := r.log.cluster.Context
 	r.pull = queuelog.Puller{L: r.log.opts.Logs, Q: r.q.Log}
 	for ctx.Err() == nil {
@@ -123,51 +128,51 @@ func (r *Reader) follow() {
 		if ctx.Err() != nil {
 			return
 		}
-		r.setDeaf(err)
+		r.setReadErr(err)
 		if !r.down && r.log.outages.noteOutage(r.q.Queue, false) {
-			r.log.cluster.Log.Warn("a log of the nodes cannot be read from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Waits+" until it answers")
+			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Waits+" until it responds")
 		}
 		r.down = true
-		if !r.reading {
-			r.setUnread(err)
+		if !r.caughtUp {
+			r.setCatchUpErr(err)
 		}
 		cluster.Pause(ctx, cluster.AwayPause)
 	}
 }
 
-// viewError is one of the view, which nothing but a new start helps against.
+// viewError wraps an error of the view, from which only a restart recovers.
 type viewError struct{ err error }
 
 func (e *viewError) Error() string { return e.err.Error() }
 
-// step takes one answer.
+// step processes one pull response.
 func (r *Reader) step(ctx context.Context) error {
 	if !r.compared {
 		if err := r.compare(ctx); err != nil {
 			return err
 		}
 	}
-	r.left.Store(r.end - r.checkpoint.Offset)
-	if !r.reading && r.checkpoint.Offset >= r.end {
-		if r.isLate() {
+	r.remaining.Store(r.end - r.checkpoint.Offset)
+	if !r.caughtUp && r.checkpoint.Offset >= r.end {
+		if r.needsAnotherRound() {
 			return r.compare(ctx)
 		}
 		if err := r.log.view.Begin(r.q.Number); err != nil {
 			return &viewError{err}
 		}
-		if r.followView() {
+		if r.syncWithView() {
 			return nil
 		}
-		r.reading = true
-		r.setUnread(nil)
+		r.caughtUp = true
+		r.setCatchUpErr(nil)
 		select {
-		case <-r.began:
+		case <-r.ready:
 		default:
-			close(r.began)
+			close(r.ready)
 		}
 	}
 	hold := cluster.PullHold
-	if !r.reading {
+	if !r.caughtUp {
 		hold = 0
 	}
 	res, err := r.pull.Pull(ctx, hold)
@@ -176,12 +181,12 @@ func (r *Reader) step(ctx context.Context) error {
 	}
 	outcome, next := res.Outcome(r.pull.Next)
 	if res.Generation != r.generation || outcome == remoting.Truncated {
-		r.compared = false // it may be another log
+		r.compared = false // The broker may now be serving a different log.
 		return nil
 	}
 	switch {
 	case outcome == remoting.Messages:
-		return r.readAnswer(&res)
+		return r.handleMessages(&res)
 	case outcome == remoting.Missing && r.pull.Next < res.MinOffset:
 		if err := r.rebuild(next, true); err != nil {
 			return err
@@ -190,19 +195,22 @@ func (r *Reader) step(ctx context.Context) error {
 	case outcome == remoting.Missing:
 		r.pull.Jump(next)
 		r.checkpoint = queuelog.Checkpoint{Offset: next}
-		return r.readOn(nil)
-	case !r.reading:
-		r.end = r.checkpoint.Offset // there is nothing, whatever the broker said of the end
+		return r.apply(nil)
+	case !r.caughtUp:
+		// There are no more messages, despite the end offset that the broker reported.
+		r.end = r.checkpoint.Offset
 	case outcome == remoting.Unclear:
 		cluster.Pause(ctx, cluster.AwayPause)
 	}
 	return nil
 }
 
-// isLate reports whether much may have been written since the reader asked for the end. Then it first reads on to the new end, because a node that
-// begins far behind makes its clients wait. When a round took no less time than the one before, reading begins all the same.
-func (r *Reader) isLate() bool {
-	took := time.Since(r.asked)
+// needsAnotherRound reports whether catching up took so long that many new records may have been
+// written meanwhile. In that case the reader first catches up with the new end, because a node that
+// starts serving far behind makes its clients wait. It returns false once a round is no faster than
+// the previous one.
+func (r *Reader) needsAnotherRound() bool {
+	took := time.Since(r.endFetchedAt)
 	if took < time.Second || r.round != 0 && took >= r.round {
 		r.round = 0
 		return false
@@ -211,15 +219,16 @@ func (r *Reader) isLate() bool {
 	return true
 }
 
-// compare asks whether the queue is still the one that was read, and where it ends: when reading begins, and after a new connection. A log that was
-// truncated is read again from its beginning.
+// compare checks that the queue still contains what was read from it, and fetches its end offset.
+// It runs when reading starts and after every reconnect. A truncated queue is read again from its
+// beginning.
 func (r *Reader) compare(ctx context.Context) error {
 	known := r.loadCheckpoint()
 	c, err := r.log.opts.Logs.CompareCheckpoint(ctx, r.q.Log, &r.checkpoint)
 	if err != nil {
 		return err
 	}
-	r.end, r.asked, r.generation = c.End, time.Now(), c.Generation
+	r.end, r.endFetchedAt, r.generation = c.End, time.Now(), c.Generation
 	switch {
 	case c.Truncated >= 0:
 		r.log.opts.Truncated(r.q.Queue, r.checkpoint.Offset-c.Truncated)
@@ -230,7 +239,9 @@ func (r *Reader) compare(ctx context.Context) error {
 		if err := r.rebuild(c.First, true); err != nil {
 			return err
 		}
-	case !known: // what the view has is written again, as far as the queue does not have it
+	// The checkpoint cannot be verified, so rebuild. Any records that the view has and the queue
+	// lacks are rewritten.
+	case !known:
 		if err := r.rebuild(c.First, false); err != nil {
 			return err
 		}
@@ -240,12 +251,13 @@ func (r *Reader) compare(ctx context.Context) error {
 	}
 	r.pull.Jump(r.checkpoint.Offset)
 	r.compared = true
-	r.setDeaf(nil) // now: the next answer may take as long as nothing is written
+	// Clear the error now, because the next response arrives only when something is written.
+	r.setReadErr(nil)
 	return nil
 }
 
-// loadCheckpoint sets r.checkpoint to where the view has read to. It reports whether the checkpoint names the last message that was read:
-// without it nobody can tell whether the queue is still the same.
+// loadCheckpoint sets r.checkpoint to the view's progress. It reports whether the checkpoint
+// identifies the last message read, without which a truncation cannot be detected.
 func (r *Reader) loadCheckpoint() (known bool) {
 	next, note := r.log.view.Next(r.q.Number)
 	r.checkpoint = queuelog.Checkpoint{}
@@ -255,7 +267,7 @@ func (r *Reader) loadCheckpoint() (known bool) {
 	return r.checkpoint.Time != 0 || next == 0
 }
 
-// rebuild has the queue, which begins at RocketMQ's offset from, be read again; see View.
+// rebuild restarts reading at the broker offset from, where the queue begins; see View.Rebuild.
 func (r *Reader) rebuild(from int64, gap bool) error {
 	r.restartAt(from)
 	if err := r.log.view.Rebuild(r.q.Number, from, gap); err != nil {
@@ -264,18 +276,19 @@ func (r *Reader) rebuild(from int64, gap bool) error {
 	return nil
 }
 
-// seek tells the view where the queue ends.
+// seek passes the queue's end offset to the view.
 func (r *Reader) seek(end int64) error {
 	r.end = max(r.end, end)
 	if err := r.log.view.Seek(r.q.Number, end); err != nil {
 		return &viewError{err}
 	}
-	r.followView()
+	r.syncWithView()
 	return nil
 }
 
-// followView reports whether the view wants to go on somewhere else, and moves there.
-func (r *Reader) followView() (moved bool) {
+// syncWithView moves the reader to the offset at which the view wants to continue, and reports
+// whether that changed its position.
+func (r *Reader) syncWithView() (moved bool) {
 	next, _ := r.log.view.Next(r.q.Number)
 	if next == r.checkpoint.Offset {
 		return false
@@ -286,14 +299,14 @@ func (r *Reader) followView() (moved bool) {
 }
 
 func (r *Reader) restartAt(offset int64) {
-	r.reading = false
-	r.setUnread(errUnread)
+	r.caughtUp = false
+	r.setCatchUpErr(errCatchingUp)
 	r.checkpoint = queuelog.Checkpoint{Offset: offset}
 	r.pull.Jump(offset)
 }
 
-// readAnswer hands the records of an answer to the view.
-func (r *Reader) readAnswer(res *remoting.PullResult) error {
+// handleMessages passes the records in a pull response to the view.
+func (r *Reader) handleMessages(res *remoting.PullResult) error {
 	q := r.q
 	var entries []view.Entry
 	n, next := int64(0), r.checkpoint
@@ -303,12 +316,13 @@ func (r *Reader) readAnswer(res *remoting.PullResult) error {
 			return nil
 		}
 		next = queuelog.CheckpointAfter(m)
-		whole := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
+		valid := m.CheckCRC() == nil && eachRecord(m.Body, func(record []byte) {
 			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp, Data: record})
 		})
-		if !whole {
-			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp}) // the view counts it as unreadable
-			r.log.cluster.Log.Error("a message of a log of the nodes is damaged: what it says is lost", "log", r.log.opts.Name,
+		if !valid {
+			// The view counts an entry without data as unreadable.
+			entries = append(entries, view.Entry{Offset: m.QueueOffset, Time: m.StoreTimestamp})
+			r.log.cluster.Log.Error("skipping a corrupt message in a system log; its records are lost", "log", r.log.opts.Name,
 				"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", m.QueueOffset)
 		}
 		return nil
@@ -316,17 +330,17 @@ func (r *Reader) readAnswer(res *remoting.PullResult) error {
 	if err != nil {
 		return err
 	}
-	if next.Offset == r.checkpoint.Offset { // an answer without a message
+	if next.Offset == r.checkpoint.Offset { // The response contained no usable message.
 		next = queuelog.Checkpoint{Offset: max(res.NextOffset, next.Offset)}
 	}
 	res.NextOffset = next.Offset
 	r.checkpoint = next
 	r.pull.Advance(res, n)
-	return r.readOn(entries)
+	return r.apply(entries)
 }
 
-// readOn gives the view what was read up to r.checkpoint.
-func (r *Reader) readOn(entries []view.Entry) error {
+// apply passes the entries that were read up to r.checkpoint to the view.
+func (r *Reader) apply(entries []view.Entry) error {
 	note, err := json.Marshal(r.checkpoint)
 	if err != nil {
 		return err
@@ -334,6 +348,6 @@ func (r *Reader) readOn(entries []view.Entry) error {
 	if err := r.log.view.Read(r.q.Number, entries, r.checkpoint.Offset, note); err != nil {
 		return &viewError{err}
 	}
-	r.followView()
+	r.syncWithView()
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// noView is a View that is made of nothing.
+// noView is a View that ignores everything.
 type noView struct{}
 
 func (noView) Next(int) (int64, []byte)                    { return 0, nil }
@@ -24,7 +24,7 @@ func (noView) Seek(int, int64) error                       { return nil }
 func (noView) Begin(int) error                             { return nil }
 func (noView) Rebuild(int, int64, bool) error              { return nil }
 
-// slowView is a View that takes its time to begin.
+// slowView is a View whose Begin blocks until the test releases it.
 type slowView struct {
 	noView
 	begin chan struct{}
@@ -35,29 +35,30 @@ func (v slowView) Begin(int) error {
 	return nil
 }
 
-// An operator whose node starts with much to read is told that it does, and how much is left.
-func TestProgressIsTold(t *testing.T) {
+// While a starting node is catching up, it periodically logs how many messages are left.
+func TestProgressIsLogged(t *testing.T) {
 	p := testkit.StartPeer(t)
-	told, writer := io.Pipe()
-	l := newLogTelling(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, TellEvery: time.Millisecond}, slog.NewTextHandler(writer, nil))
+	reported, writer := io.Pipe()
+	l := newLogWithHandler(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, TellEvery: time.Millisecond}, slog.NewTextHandler(writer, nil))
 	v := slowView{begin: make(chan struct{})}
 	read := make(chan struct{})
 	go func() {
 		l.Read(t.Context(), v)
 		close(read)
 	}()
-	line, err := bufio.NewReader(told).ReadString('\n')
+	line, err := bufio.NewReader(reported).ReadString('\n')
 	testutil.Must(t, err)
 	if !strings.Contains(line, `log="the log" messages=0`) {
-		t.Errorf("the operator is told %q", line)
+		t.Errorf("unexpected log line %q", line)
 	}
-	testutil.Must(t, told.Close())
+	testutil.Must(t, reported.Close())
 	close(v.begin)
 	<-read
 }
 
-// A broker that answers again is known to, though nothing is written that it could tell: else who asks what is retained would not wait for it.
-func TestDeafReaderHearsAgain(t *testing.T) {
+// The reader clears its error as soon as the broker recovers, even if no new record arrives.
+// Otherwise lookups of retained messages would keep skipping the queue.
+func TestReaderRecoversWithoutNewRecords(t *testing.T) {
 	p := testkit.StartPeer(t)
 	var pulls atomic.Int64
 	p.On(func(r *remotingtest.Request) bool {
@@ -68,10 +69,10 @@ func TestDeafReaderHearsAgain(t *testing.T) {
 		if first {
 			r.Reply(1, "once", nil, nil)
 		}
-		return first // then nothing comes, and the broker holds those that may be held
+		return first // Later pulls find no messages, so the broker holds the long polls.
 	})
 	l := newLog(t, p, Options{Fail: func(err error) { t.Error(err) }})
 	l.Read(t.Context(), noView{})
 	r := l.Queues[0].Reader
-	testutil.Eventually(t, "it reads again, and knows that it can", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
+	testutil.Eventually(t, "the reader recovers", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
 }

@@ -2,14 +2,16 @@ package nodelog
 
 import "encoding/binary"
 
-// A message carries many records, each behind its length.
+// The body of a message consists of any number of records, each prefixed with its length as a
+// varint.
 
-// appendRecord appends a record to a message's body.
+// appendRecord appends a length-prefixed record to a message body.
 func appendRecord(body, record []byte) []byte {
 	return append(binary.AppendUvarint(body, uint64(len(record))), record...)
 }
 
-// eachRecord takes a message's body apart, and reports whether it is whole. What is damaged ends it.
+// eachRecord calls f for each record in a message body, and reports whether the body is well
+// formed. It stops at the first malformed record.
 func eachRecord(body []byte, f func(record []byte)) bool {
 	for len(body) > 0 {
 		n, size := binary.Uvarint(body)

@@ -16,31 +16,34 @@ import (
 )
 
 const (
-	tag     = "MQTT_SYS" // of the messages of all logs
-	maxBody = 512 << 10  // bytes of records that one message takes, unless a single record is larger
+	tag = "MQTT_SYS" // RocketMQ tag of the messages of all system logs
+	// Limit on the records in one message, in bytes, unless a single record is larger.
+	maxBody = 512 << 10
 )
 
-// Writer writes records to one queue, in order. One message is under way at a time, while the records of the next one collect. A message
-// that fails is sent again after a pause, so its records may come to stand there twice. Whoever appends bounds what waits.
+// Writer writes records to one queue in order. One message is in flight at a time, while the
+// records for the next message accumulate. A failed message is resent after a backoff, so its
+// records may be stored twice. The Writer does not bound its backlog; callers of Append must do
+// that.
 type Writer struct {
 	log *Log
 	q   *Queue
 
-	mu          sync.Mutex
-	waiting     []Record // for the next message
-	underWay    bool     // a message is under way, or waits to be sent again
-	closed      bool
-	idle        chan struct{} // not nil: to be closed when there is nothing to write
-	written     int64         // RocketMQ's offset behind the last message of this node
-	silent      error         // why the last try to write failed; nil: it did not
-	silentSince time.Duration // when that began, by Options.Elapsed
+	mu           sync.Mutex
+	waiting      []Record // records for the next messages
+	inFlight     bool     // whether a message is in flight or waiting to be resent
+	closed       bool
+	idle         chan struct{} // if not nil, closed when there is nothing left to write
+	written      int64         // broker offset just after the last message that this node wrote
+	writeErr     error         // error of the last write attempt; nil if it succeeded
+	failingSince time.Duration // when writes began to fail, on the clock of Options.Elapsed
 }
 
-// Record is one record that is to be written.
+// Record is a record to be written to a Log.
 type Record struct {
-	Data []byte        // the Writer's from then on
-	Due  time.Duration // when it is given up, by Options.Elapsed
-	Done func(error)   // called once, on any goroutine; must not block. nil: nobody is told
+	Data []byte        // owned by the Writer after Append
+	Due  time.Duration // when to stop retrying, on the clock of Options.Elapsed
+	Done func(error)   // if not nil, called once with the result, on any goroutine; must not block
 }
 
 func (r *Record) finish(err error) {
@@ -49,7 +52,7 @@ func (r *Record) finish(err error) {
 	}
 }
 
-// Append has a record written. It does not block.
+// Append queues a record for writing. It does not block.
 func (w *Writer) Append(r Record) {
 	w.mu.Lock()
 	if w.closed {
@@ -65,9 +68,10 @@ func (w *Writer) Append(r Record) {
 	}
 }
 
-// takeBatchLocked takes the records of the message that is to be sent now; nil: none.
+// takeBatchLocked removes and returns the records for the message to send now, or nil if there is
+// nothing to send.
 func (w *Writer) takeBatchLocked() []Record {
-	if w.underWay || len(w.waiting) == 0 {
+	if w.inFlight || len(w.waiting) == 0 {
 		return nil
 	}
 	n, size := 0, 0
@@ -79,13 +83,14 @@ func (w *Writer) takeBatchLocked() []Record {
 	if w.waiting = w.waiting[n:]; len(w.waiting) == 0 {
 		w.waiting = nil
 	}
-	w.underWay = true
+	w.inFlight = true
 	return batch
 }
 
-// endBatchLocked ends the message that was under way, and takes the records of the next one; nil: none.
+// endBatchLocked completes the in-flight message and returns the records for the next one, or nil
+// if there are none.
 func (w *Writer) endBatchLocked() []Record {
-	w.underWay = false
+	w.inFlight = false
 	next := w.takeBatchLocked()
 	if next == nil && w.idle != nil {
 		close(w.idle)
@@ -94,7 +99,7 @@ func (w *Writer) endBatchLocked() []Record {
 	return next
 }
 
-// send sends records in one message, and after wait again if that fails.
+// send sends a batch of records as one message. If that fails, it retries after the delay wait.
 func (w *Writer) send(batch []Record, wait time.Duration) {
 	addr, err := w.q.MasterAddr()
 	if err != nil {
@@ -129,13 +134,13 @@ func (w *Writer) send(batch []Record, wait time.Duration) {
 	})
 }
 
-// handleSuccess is told that a message stands at offset.
+// handleSuccess completes a batch that was stored at the given broker offset.
 func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	w.mu.Lock()
-	if w.silent != nil {
+	if w.writeErr != nil {
 		w.log.outages.end(w.q.Queue, true)
 	}
-	w.silent, w.written = nil, offset+1
+	w.writeErr, w.written = nil, offset+1
 	next := w.endBatchLocked()
 	w.mu.Unlock()
 	if next != nil {
@@ -146,7 +151,8 @@ func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	}
 }
 
-// handleFailure sends a message's records again after wait, except those that are given up.
+// handleFailure resends the records of a failed message after the delay wait, except for those that
+// have expired or can never be written.
 func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	l := w.log
 	l.cluster.RestoreIfMissing(w.q.Queue, err)
@@ -154,21 +160,21 @@ func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	if l.opts.Elapsed != nil {
 		now = l.opts.Elapsed()
 	}
-	silent := w.noteSilence(now, err)
-	ended := l.cluster.Context.Err() != nil
-	again, gone := batch, []Record(nil)
+	wrapped := w.noteFailure(now, err)
+	closing := l.cluster.Context.Err() != nil
+	retry, failed := batch, []Record(nil)
 	switch {
-	case ended:
-		again, gone = nil, batch
+	case closing:
+		retry, failed = nil, batch
 	case l.opts.Elapsed != nil:
-		again, gone = w.giveUp(batch, now, err)
+		retry, failed = w.partition(batch, now, err)
 	}
-	for i := range gone {
-		gone[i].finish(silent)
+	for i := range failed {
+		failed[i].finish(wrapped)
 	}
 	longer := min(2*wait, cluster.LongestPause)
-	if len(again) > 0 {
-		l.opts.Producer.RunLater(wait, func() { w.send(again, longer) })
+	if len(retry) > 0 {
+		l.opts.Producer.RunLater(wait, func() { w.send(retry, longer) })
 		return
 	}
 	w.mu.Lock()
@@ -176,75 +182,82 @@ func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	w.mu.Unlock()
 	switch {
 	case next == nil:
-	case ended: // each message has one last try
+	case closing: // The store is closing, so each remaining message gets one last attempt.
 		w.send(next, wait)
 	default:
 		l.opts.Producer.RunLater(wait, func() { w.send(next, longer) })
 	}
 }
 
-// noteSilence notes that the broker did not take a message, and returns why. The first time that is reported.
-func (w *Writer) noteSilence(now time.Duration, err error) error {
-	silent := fmt.Errorf("topic %s on broker %s: %w", w.q.Name.Topic, w.q.Name.Broker, err)
+// noteFailure records that the broker did not accept a message, and returns the error with context.
+// The first failure of an outage is reported to Options.Unwritable.
+func (w *Writer) noteFailure(now time.Duration, err error) error {
+	wrapped := fmt.Errorf("topic %s on broker %s: %w", w.q.Name.Topic, w.q.Name.Broker, err)
 	w.mu.Lock()
-	first := w.silent == nil
-	w.silent = silent
+	first := w.writeErr == nil
+	w.writeErr = wrapped
 	if first {
-		w.silentSince = now
+		w.failingSince = now
 	}
 	w.mu.Unlock()
 	if first && w.log.outages.noteOutage(w.q.Queue, true) {
 		w.log.opts.Unwritable(w.q.Queue, err)
 	}
-	return silent
+	return wrapped
 }
 
-// giveUp parts the records of a message that failed: those to send again, and those that are due or can never be written.
-func (w *Writer) giveUp(batch []Record, now time.Duration, err error) (again, gone []Record) {
-	lasting := produce.IsLasting(err)
+// partition splits the records of a failed message into those to resend and those that have expired
+// or can never be written.
+func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry, failed []Record) {
+	permanent := produce.IsLasting(err)
 	for _, r := range batch {
-		if r.Due <= now || lasting && len(batch) == 1 {
-			gone = append(gone, r)
+		if r.Due <= now || permanent && len(batch) == 1 {
+			failed = append(failed, r)
 		} else {
-			again = append(again, r)
+			retry = append(retry, r)
 		}
 	}
-	if lasting && len(again) > 1 { // one of them is the reason: they are sent one by one
+	// One of the records is the cause, so retry with only the first.
+	if permanent && len(retry) > 1 {
 		w.mu.Lock()
-		w.waiting = slices.Concat(again[1:], w.waiting)
+		w.waiting = slices.Concat(retry[1:], w.waiting)
 		w.mu.Unlock()
-		again = again[:1]
+		retry = retry[:1]
 	}
-	return again, gone
+	return retry, failed
 }
 
-// Silence says why the last try to write failed, and since when tries have, by Options.Elapsed; nil: it did not fail.
+// Failure returns the error of the last write attempt, or nil if it succeeded, and the time at
+// which writes began to fail, on the clock of Options.Elapsed.
 func (w *Writer) Silence() (since time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.silentSince, w.silent
+	return w.failingSince, w.writeErr
 }
 
-// IsBehind reports whether more waits to be written than one message takes, and the broker takes it.
+// IsBehind reports whether the broker is accepting writes but records are queued in addition to the
+// in-flight message.
 func (w *Writer) IsBehind() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.silent == nil && w.underWay && len(w.waiting) > 0
+	return w.writeErr == nil && w.inFlight && len(w.waiting) > 0
 }
 
-// Written returns RocketMQ's offset behind the last message of this node. Brokers may show a message a moment after they have acknowledged it.
+// Written returns the broker offset just after the last message that this node wrote. That message
+// may become readable slightly after the broker has acknowledged it.
 func (w *Writer) Written() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.written
 }
 
-// Flush ends writing: later records are refused. It waits until all is written, at most for d, and reports whether it is.
+// Flush closes the Writer, so that later records are rejected. It waits up to d for the queued
+// records to be written, and reports whether they were.
 func (w *Writer) Flush(d time.Duration) bool {
 	w.mu.Lock()
 	w.closed = true
 	var idle chan struct{}
-	if w.underWay {
+	if w.inFlight {
 		idle = make(chan struct{})
 		w.idle = idle
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// stored returns the records of each message in the log, with a space between two.
+// stored returns, for each message in the log, its records joined by spaces.
 func stored(t *testing.T, p *testkit.Peer) (messages []string) {
 	t.Helper()
 	for _, body := range p.Queue("log", 0) {
 		var all []string
 		if !eachRecord(body, func(record []byte) { all = append(all, string(record)) }) {
-			t.Errorf("the message %q is damaged", body)
+			t.Errorf("the message %q is malformed", body)
 		}
 		messages = append(messages, strings.Join(all, " "))
 	}
@@ -33,32 +33,33 @@ func isWrite(r *remotingtest.Request) bool {
 	return r.Code == testkit.AskSend && r.Fields["b"] == "log"
 }
 
-// While a broker takes nothing, records collect. That is told once. When the broker takes messages again, all records come, in order.
-func TestRecordsCollectWhileABrokerTakesNothing(t *testing.T) {
+// While a broker rejects writes, records accumulate and the outage is reported once. After it
+// recovers, all records are written in order.
+func TestRecordsAccumulateDuringOutage(t *testing.T) {
 	p := testkit.StartPeer(t)
-	var away atomic.Bool
-	var tries, told atomic.Int64
-	away.Store(true)
+	var busy atomic.Bool
+	var tries, reported atomic.Int64
+	busy.Store(true)
 	p.On(func(r *remotingtest.Request) bool {
-		if !isWrite(r) || !away.Load() {
+		if !isWrite(r) || !busy.Load() {
 			return false
 		}
 		tries.Add(1)
 		r.Reply(2, "busy", nil, nil)
 		return true
 	})
-	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) { told.Add(1) }}).Queues[0].Writer
+	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) { reported.Add(1) }}).Queues[0].Writer
 	for _, record := range []string{"a", "b", "c"} {
 		w.Append(Record{Data: []byte(record)})
 	}
-	testutil.Eventually(t, "the message is sent again", func() bool { return tries.Load() > 2 })
-	if _, err := w.Silence(); err == nil || told.Load() != 1 {
-		t.Errorf("the writer says %v, and told it %d times", err, told.Load())
+	testutil.Eventually(t, "the message is resent", func() bool { return tries.Load() > 2 })
+	if _, err := w.Silence(); err == nil || reported.Load() != 1 {
+		t.Errorf("the writer's error is %v, reported %d times; want an error reported once", err, reported.Load())
 	}
 	if w.Flush(time.Millisecond) {
-		t.Error("all is written, says the writer, though the broker takes nothing")
+		t.Error("Flush succeeded although the broker rejects all writes")
 	}
-	away.Store(false)
+	busy.Store(false)
 	if !w.Flush(testutil.Timeout) {
 		t.Fatal("the records were not written")
 	}
@@ -66,24 +67,26 @@ func TestRecordsCollectWhileABrokerTakesNothing(t *testing.T) {
 		t.Errorf("stored: %q", got)
 	}
 	if _, err := w.Silence(); err != nil || w.Written() != 2 {
-		t.Errorf("after two messages the writer says %v, and that it wrote up to %d", err, w.Written())
+		t.Errorf("after two messages: error %v, written up to %d", err, w.Written())
 	}
 	refused := make(chan error, 1)
 	w.Append(Record{Data: []byte("d"), Done: func(err error) { refused <- err }})
 	if err := <-refused; !errors.Is(err, store.ErrClosed) {
-		t.Errorf("a record after the end was told %v", err)
+		t.Errorf("a record appended after Flush got %v, want ErrClosed", err)
 	}
 }
 
-// A record that the broker never takes is given up alone: those that were in the same message are written.
-func TestOneBadRecordIsGivenUp(t *testing.T) {
+// A record that the broker rejects permanently fails on its own. The other records of the same
+// message are written.
+func TestBadRecordFailsAlone(t *testing.T) {
 	p := testkit.StartPeer(t)
 	var first atomic.Pointer[remotingtest.Request]
 	p.On(func(r *remotingtest.Request) bool {
 		switch {
 		case !isWrite(r):
 			return false
-		case first.CompareAndSwap(nil, r): // the others collect meanwhile
+		// Hold the first message, so that the other records are batched together.
+		case first.CompareAndSwap(nil, r):
 			return true
 		case strings.Contains(string(r.Body), "bad"):
 			r.Reply(13, "illegal", nil, nil)
@@ -94,15 +97,15 @@ func TestOneBadRecordIsGivenUp(t *testing.T) {
 	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) {}, Elapsed: func() time.Duration { return 1 }}).Queues[0].Writer
 	done := map[string]chan error{}
 	for _, record := range []string{"first", "bad", "good"} {
-		told := make(chan error, 1)
-		done[record] = told
-		w.Append(Record{Data: []byte(record), Due: 2, Done: func(err error) { told <- err }})
+		reported := make(chan error, 1)
+		done[record] = reported
+		w.Append(Record{Data: []byte(record), Due: 2, Done: func(err error) { reported <- err }})
 	}
 	testutil.Eventually(t, "the first message is sent", func() bool { return first.Load() != nil })
 	first.Load().Reply(0, "", map[string]string{"msgId": "7F0000010000000000000000", "queueId": "0", "queueOffset": "0"}, nil)
-	for record, told := range done {
-		if err := <-told; (err != nil) != (record == "bad") {
-			t.Errorf("%s was told %v", record, err)
+	for record, reported := range done {
+		if err := <-reported; (err != nil) != (record == "bad") {
+			t.Errorf("record %s completed with %v", record, err)
 		}
 	}
 	if got := stored(t, p); !slices.Equal(got, []string{"good"}) {
@@ -110,8 +113,8 @@ func TestOneBadRecordIsGivenUp(t *testing.T) {
 	}
 }
 
-// A record that is due is given up, and whoever appended it is told why.
-func TestDueRecordIsGivenUp(t *testing.T) {
+// A record fails with the broker's error once its deadline has passed.
+func TestRecordFailsAtItsDeadline(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.On(func(r *remotingtest.Request) bool {
 		if isWrite(r) {
@@ -121,9 +124,9 @@ func TestDueRecordIsGivenUp(t *testing.T) {
 	})
 	var now atomic.Int64
 	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) { now.Store(5) }, Elapsed: func() time.Duration { return time.Duration(now.Load()) }}).Queues[0].Writer
-	told := make(chan error, 1)
-	w.Append(Record{Data: []byte("a"), Due: 5, Done: func(err error) { told <- err }})
-	if err := <-told; err == nil || !strings.Contains(err.Error(), "topic log on broker broker-a") {
-		t.Errorf("it was told %v", err)
+	reported := make(chan error, 1)
+	w.Append(Record{Data: []byte("a"), Due: 5, Done: func(err error) { reported <- err }})
+	if err := <-reported; err == nil || !strings.Contains(err.Error(), "topic log on broker broker-a") {
+		t.Errorf("the record completed with %v", err)
 	}
 }

@@ -1,25 +1,26 @@
 package produce
 
-// announced is a message that is about to come into a queue. Its sender has told the changelog so, and puts the message
-// into the outbox when that is durable. The outbox already has it, so that it moves together with the others.
+// announced is a message that is about to enter an outbox. Its Sender has recorded the target queue
+// in the session log, and releases the message once that record is durable. The outbox tracks it in
+// the meantime so that a failover moves it together with the other messages.
 type announced struct {
 	Item
-	raw  []byte // encoded
-	turn uint64 // counts the sender's announcements: only the last one is valid
+	raw []byte // the encoded message
+	seq uint64 // sequence number of the Sender's announcement; only the latest is valid
 }
 
-// Announce adds a message that is about to come.
-func (o *Outbox) Announce(e *Item, raw []byte, turn uint64) {
+// Announce registers a message that is waiting for the session log before it can be sent.
+func (o *Outbox) Announce(e *Item, raw []byte, seq uint64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.announced = append(o.announced, announced{Item: *e, raw: raw, turn: turn})
+	o.announced = append(o.announced, announced{Item: *e, raw: raw, seq: seq})
 }
 
-// PutAnnounced puts an announced message behind those that collect. It does nothing if the message has moved to another
-// queue.
-func (o *Outbox) PutAnnounced(from Sender, turn uint64) {
+// PutAnnounced appends an announced message to the outbox. It does nothing if the message has moved
+// to another queue.
+func (o *Outbox) PutAnnounced(from Sender, seq uint64) {
 	o.mu.Lock()
-	a, ok := o.withdrawLocked(from, turn)
+	a, ok := o.withdrawLocked(from, seq)
 	if !ok {
 		o.mu.Unlock()
 		return
@@ -28,18 +29,18 @@ func (o *Outbox) PutAnnounced(from Sender, turn uint64) {
 	o.putLocked(&a.Item, a.raw)
 }
 
-// Withdraw removes an announced message, and returns its size. It returns false if the message has moved to another
-// queue.
-func (o *Outbox) Withdraw(from Sender, turn uint64) (size int64, ok bool) {
+// Withdraw removes an announced message and returns its size. It returns false if the message has
+// moved to another queue.
+func (o *Outbox) Withdraw(from Sender, seq uint64) (size int64, ok bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	a, ok := o.withdrawLocked(from, turn)
+	a, ok := o.withdrawLocked(from, seq)
 	return a.Size, ok
 }
 
-func (o *Outbox) withdrawLocked(from Sender, turn uint64) (a announced, ok bool) {
+func (o *Outbox) withdrawLocked(from Sender, seq uint64) (a announced, ok bool) {
 	for i, a := range o.announced {
-		if a.From == from && a.turn == turn {
+		if a.From == from && a.seq == seq {
 			o.announced = append(o.announced[:i], o.announced[i+1:]...)
 			return a, true
 		}
@@ -47,13 +48,14 @@ func (o *Outbox) withdrawLocked(from Sender, turn uint64) (a announced, ok bool)
 	return a, false
 }
 
-// PutEncoded puts a message behind those that collect, however many there are. The message has waited elsewhere.
+// PutEncoded appends an encoded message to the outbox without blocking, even if the current batch
+// is full. It is meant for messages that have already waited elsewhere.
 func (o *Outbox) PutEncoded(e *Item, raw []byte) {
 	o.mu.Lock()
 	o.putLocked(e, raw)
 }
 
-// putLocked is PutEncoded. It unlocks the outbox.
+// putLocked implements PutEncoded. The caller must hold o.mu, which putLocked releases.
 func (o *Outbox) putLocked(e *Item, raw []byte) {
 	o.findBatchLocked(e.Size, e.LightQueues, true).addRaw(e, raw)
 	next := o.takeNextBatchLocked()
@@ -63,8 +65,8 @@ func (o *Outbox) putLocked(e *Item, raw []byte) {
 	}
 }
 
-// LastAcked returns RocketMQ's offset behind the last message that the broker acknowledged; 0: not known. Messages that
-// are sent from now on stand there or above.
+// LastAcked returns the broker offset just after the last acknowledged message, or 0 if it is
+// unknown. Any message sent from now on is stored at or after that offset.
 func (o *Outbox) LastAcked() int64 {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -10,67 +10,71 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Limits of batches.
+// Limits on batches.
 const (
-	MaxBatchMessages = 1024 // of one request
-	minBatchMessages = 8    // of a busy broker's batches
+	MaxBatchMessages = 1024 // messages in one request
+	minBatchMessages = 8    // lower bound of the batch limit when the broker is busy
 
-	ResendRoom = 64 // bytes that each message has free for the property which a second sending adds (codec.AppendResentAfter)
+	// Bytes reserved per message for the property that marks a resend (codec.AppendResentAfter).
+	ResendRoom = 64
 
-	keepBatchBytes = 2 << 20 // larger buffers are not used again
+	maxKeptBatchBytes = 2 << 20 // larger buffers are not reused
 )
 
-// batch is the messages of one request to one queue. The outbox owns it while it collects and waits, the callback of
-// the request while that is under way.
+// batch holds the messages of one send request to one queue. The outbox owns it while it is filling
+// or waiting, and the request's callback owns it while the request is in flight.
 type batch struct {
 	o     *Outbox
 	buf   []byte // encoded messages (message.AppendBatchEntry)
-	from  int    // where the first item begins in buf
-	items []Item // in the order of the calls of Append
-	bytes int    // of the items, with ResendRoom for each
-	lmq   bool   // some items name light queues: the batch is sent message by message, see unbatched
+	from  int    // index in buf at which the first item begins
+	items []Item // in the order in which Append was called
+	bytes int    // total size of the items, including ResendOverhead for each
+	lmq   bool   // some items have LMQs, so the messages are sent individually; see unbatched
 
-	req      remoting.SendRequest
-	answered func(remoting.SendResult, error) // calls Outbox.answered with this batch; made once, because it is an allocation
+	req remoting.SendRequest
+	// Calls Outbox.handleResponse with this batch; cached to avoid an allocation per request.
+	onResponse func(remoting.SendResult, error)
 
-	tries int   // requests without success, for the pause before the next
-	first int64 // when the first request was made, Unix milliseconds; 0: not yet
-	err   error // why the last request failed
+	tries       int   // number of failed requests, which determines the backoff
+	firstSentAt int64 // time of the first request in Unix milliseconds; 0 if none has been made
+	err         error // error of the last request
 }
 
-// Item is one message of a batch.
+// Item is one message in a batch.
 type Item struct {
-	Topic string           // MQTT's
-	done  store.Completion // is told the end of the message; nil: From is told, or nobody
+	Topic string           // MQTT topic
+	done  store.Completion // receives the result; nil if Sender receives it or no one does
 	token uint64
-	From  Sender        // is told the end of the message; nil for most messages
-	Size  int64         // bytes taken of Producer.room
-	end   int           // of its bytes in buf; they begin at the end of the item before
-	Due   time.Duration // when the message is refused; see Producer.Elapsed
+	From  Sender        // receives the result; nil for most messages
+	Size  int64         // bytes acquired from Producer.budget
+	end   int           // end of the item in batch.buf; it begins where the previous item ends
+	Due   time.Duration // when the message times out, on the clock of Producer.Elapsed
 
-	qos0        bool // the publisher does not wait
-	LightQueues bool // the message names light queues
-	Moved       bool // it is not in the queue that it was first meant for
-	Unsure      bool // it may be in the queue already, and says so (mqttAfter) or is about to
+	qos0        bool // the publisher does not wait for a result
+	LightQueues bool // the message lists LMQs
+	Moved       bool // the message has already moved from its original queue
+	Unsure      bool // the message may already be in the queue, so it is marked as a resend
 }
 
 func newBatch() *batch {
 	b := new(batch)
-	b.answered = func(res remoting.SendResult, err error) { b.o.answered(b, res, err) }
+	b.onResponse = func(res remoting.SendResult, err error) { b.o.handleResponse(b, res, err) }
 	return b
 }
 
-// EntrySize returns how many bytes a message takes of a batch and of Producer.room.
+// EntrySize returns the number of bytes that a message takes up in a batch and in the producer's
+// budget.
 func EntrySize(out codec.Encoded) int {
 	return message.BatchEntrySize(len(out.Body), len(out.Props)) + ResendRoom
 }
 
-// hasRoomFor reports whether an item of so many bytes fits in. lmq: it names light queues.
-func (b *batch) hasRoomFor(size int64, most, limit int, lmq bool) bool {
+// hasRoomFor reports whether an item of the given size fits into the batch. lmq says whether the
+// item lists LMQs.
+func (b *batch) hasRoomFor(size int64, upper, limit int, lmq bool) bool {
 	if lmq || b.lmq {
 		limit = min(limit, unbatchedMessages)
 	}
-	return len(b.items) == 0 || len(b.items) < limit && int64(b.bytes)+size <= int64(most)
+	return len(b.items) == 0 || len(b.items) < limit && int64(b.bytes)+size <= int64(upper)
 }
 
 // add encodes a message into the batch.
@@ -83,7 +87,7 @@ func (b *batch) add(e *Item, out codec.Encoded) error {
 	return nil
 }
 
-// addRaw adds an encoded message.
+// addRaw adds a message that is already encoded.
 func (b *batch) addRaw(e *Item, raw []byte) { b.addItem(e, append(b.buf, raw...)) }
 
 func (b *batch) addItem(e *Item, buf []byte) {
@@ -94,7 +98,7 @@ func (b *batch) addItem(e *Item, buf []byte) {
 	b.lmq = b.lmq || e.LightQueues
 }
 
-// raw returns the bytes of item i, which remain the batch's.
+// raw returns the encoded bytes of item i. They alias the batch's buffer.
 func (b *batch) raw(i int) []byte {
 	start := b.from
 	if i > 0 {
@@ -104,7 +108,7 @@ func (b *batch) raw(i int) []byte {
 	return b.buf[start:end:end]
 }
 
-// takeFirst removes the first n items and returns them, without their bytes.
+// takeFirst removes the first n items and returns them, without their encoded bytes.
 func (b *batch) takeFirst(n int) []Item {
 	if n == 0 {
 		return nil
@@ -118,7 +122,7 @@ func (b *batch) takeFirst(n int) []Item {
 	return cut
 }
 
-// countExpired returns how many items at the front are due.
+// countExpired returns the number of items at the front of the batch whose deadline has passed.
 func (b *batch) countExpired(now time.Duration) int {
 	n := 0
 	for n < len(b.items) && b.items[n].Due <= now {
@@ -127,7 +131,7 @@ func (b *batch) countExpired(now time.Duration) int {
 	return n
 }
 
-// haveSenders reports whether any of these messages has a Sender. To tell that may take time.
+// haveSenders reports whether any of the items has a Sender. Notifying a Sender may block.
 func haveSenders(items []Item) bool {
 	for i := range items {
 		if items[i].From != nil {

@@ -7,49 +7,52 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Budget is a number of bytes of which many goroutines take some. If too few are left, a goroutine waits. The first one
-// that came is served first, so small messages do not pass a large one for ever. While nobody waits, taking is one
-// atomic operation.
+// Budget is a weighted semaphore of bytes. A goroutine that needs more bytes than are available
+// waits. Waiters are served in FIFO order, so small messages cannot starve a large one. When there
+// are no waiters, acquiring takes a single atomic operation.
 type Budget struct {
 	beforeWait func()
 
-	most int64
-	used atomic.Int64
+	capacity int64
+	used     atomic.Int64
 
-	queued atomic.Int32  // len(takers)
-	ending atomic.Bool   // Close was called
-	idle   chan struct{} // closed when Close was called and nothing is taken
+	queued  atomic.Int32  // len(waiters)
+	closing atomic.Bool   // whether close has been called
+	idle    chan struct{} // closed once close has been called and all bytes are released
 
-	mu     sync.Mutex
-	takers []taker // in order
-	ended  bool    // idle is closed
+	mu      sync.Mutex
+	waiters []budgetWaiter // in FIFO order
+	drained bool           // whether idle has been closed
 }
 
-type taker struct {
+type budgetWaiter struct {
 	n  int64
 	ok chan error // capacity 1
 }
 
-// Init sets the number of bytes, and what Take calls before it blocks. It comes first.
-func (b *Budget) Init(most int64, beforeWait func()) {
-	b.most, b.beforeWait = most, beforeWait
+// Init sets the capacity and the function that Acquire calls before it blocks. It must be called
+// before any other method.
+func (b *Budget) Init(upper int64, beforeWait func()) {
+	b.capacity, b.beforeWait = upper, beforeWait
 	b.idle = make(chan struct{})
 }
 
-// Take takes n bytes, and waits for them. If nothing is taken, it may take more than there are. After Close it returns
+// Acquire takes n bytes from the budget, blocking until they are available. If no bytes are in use,
+// it succeeds even if n exceeds the capacity. After the budget is closed, it returns
 // store.ErrClosed.
 func (b *Budget) Take(n int64) error {
-	if b.ending.Load() {
+	if b.closing.Load() {
 		return store.ErrClosed
 	}
 	if b.queued.Load() == 0 && b.try(n) {
 		return nil
 	}
 	b.beforeWait()
-	t := taker{n: n, ok: make(chan error, 1)}
+	t := budgetWaiter{n: n, ok: make(chan error, 1)}
 	b.mu.Lock()
-	b.takers = append(b.takers, t)
-	b.queued.Add(1) // before the next try: whoever gives bytes back looks here after that
+	b.waiters = append(b.waiters, t)
+	// Increment before retrying, because Release checks the counter after it frees bytes.
+	b.queued.Add(1)
 	b.grantLocked()
 	b.mu.Unlock()
 	return <-t.ok
@@ -58,7 +61,7 @@ func (b *Budget) Take(n int64) error {
 func (b *Budget) try(n int64) bool {
 	for {
 		used := b.used.Load()
-		if used+n > b.most && used > 0 {
+		if used+n > b.capacity && used > 0 {
 			return false
 		}
 		if b.used.CompareAndSwap(used, used+n) {
@@ -67,44 +70,44 @@ func (b *Budget) try(n int64) bool {
 	}
 }
 
-// Give gives n bytes back.
+// Release returns n bytes to the budget.
 func (b *Budget) Give(n int64) {
 	b.used.Add(-n)
-	if b.queued.Load() > 0 || b.ending.Load() {
+	if b.queued.Load() > 0 || b.closing.Load() {
 		b.mu.Lock()
 		b.grantLocked()
 		b.mu.Unlock()
 	}
 }
 
-// grantLocked serves those who wait, as far as there is room.
+// grantLocked serves waiters in order for as long as there are enough free bytes.
 func (b *Budget) grantLocked() {
 	n := 0
-	for _, t := range b.takers {
-		ending := b.ending.Load()
-		if !ending && !b.try(t.n) {
+	for _, t := range b.waiters {
+		closing := b.closing.Load()
+		if !closing && !b.try(t.n) {
 			break
 		}
-		if n++; ending {
+		if n++; closing {
 			t.ok <- store.ErrClosed
 		} else {
 			t.ok <- nil
 		}
 	}
-	b.takers = b.takers[n:]
+	b.waiters = b.waiters[n:]
 	b.queued.Add(int32(-n))
-	if len(b.takers) == 0 {
-		b.takers = nil
+	if len(b.waiters) == 0 {
+		b.waiters = nil
 	}
-	if b.ending.Load() && b.used.Load() == 0 && !b.ended {
-		b.ended = true
+	if b.closing.Load() && b.used.Load() == 0 && !b.drained {
+		b.drained = true
 		close(b.idle)
 	}
 }
 
-// close refuses all who wait, and all who come.
+// close fails all current and future calls of Acquire.
 func (b *Budget) close() {
-	b.ending.Store(true)
+	b.closing.Store(true)
 	b.mu.Lock()
 	b.grantLocked()
 	b.mu.Unlock()

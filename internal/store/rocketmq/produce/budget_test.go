@@ -12,7 +12,8 @@ import (
 func TestBudget(t *testing.T) {
 	var b Budget
 	b.Init(100, func() {})
-	if err := b.Take(1000); err != nil { // alone
+	// An oversized request succeeds while the budget is unused.
+	if err := b.Take(1000); err != nil {
 		t.Fatal(err)
 	}
 	order := make(chan string, 3)
@@ -31,18 +32,18 @@ func TestBudget(t *testing.T) {
 	take("small", 20)
 	b.Give(1000)
 	if first := <-order; first != "large" {
-		t.Errorf("%s was let in first", first)
+		t.Errorf("%s was served first, want large", first)
 	}
 	if n := b.queued.Load(); n != 1 {
-		t.Errorf("%d wait, want 1: there is room for 10", n)
+		t.Errorf("%d waiters, want 1, because only 10 bytes are free", n)
 	}
 	b.close()
 	if second := <-order; !strings.Contains(second, store.ErrClosed.Error()) {
-		t.Errorf("who waited when it was closed was told %s", second)
+		t.Errorf("the waiter got %q on close, want ErrClosed", second)
 	}
 	select {
 	case <-b.idle:
-		t.Error("idle with 90 taken")
+		t.Error("the budget is idle although 90 bytes are in use")
 	default:
 	}
 	b.Give(90)

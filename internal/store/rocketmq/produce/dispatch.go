@@ -18,7 +18,7 @@ import (
 // is readable. The window shrinks when a probe is slow, and publishers wait while it is full.
 
 const (
-	minWindow   = 2 << 10 // messages
+	minWindow   = 2 << 10 // window sizes are in messages
 	firstWindow = 16 << 10
 	maxWindow   = 64 << 10
 
@@ -32,7 +32,7 @@ const (
 	maxProbePoll = 25 * time.Millisecond
 )
 
-// dispatchWindow limits how far this node runs ahead of one broker's dispatcher.
+// dispatchWindow limits how far this node can run ahead of one broker's dispatcher.
 type dispatchWindow struct {
 	producer *Producer
 	full     atomic.Bool // lets publishers skip mu
@@ -41,8 +41,8 @@ type dispatchWindow struct {
 	opened  sync.Cond
 	size    int64
 	unread  int64          // acknowledged messages that are not known to be readable
-	newest  *cluster.Queue // where the newest of them is
-	end     int64          // the broker's offset after it
+	newest  *cluster.Queue // queue of the newest such message
+	end     int64          // broker offset just after that message
 	probing bool
 }
 
@@ -69,7 +69,7 @@ func (w *dispatchWindow) await() {
 	}
 }
 
-// noteAcked adds n messages that q has acknowledged below the offset end.
+// noteAcked records that q has acknowledged n more messages, which end at the broker offset end.
 func (w *dispatchWindow) noteAcked(q *cluster.Queue, end, n int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -89,8 +89,8 @@ func (w *dispatchWindow) updateLocked() {
 	}
 }
 
-// probe returns how long it took until q was readable up to end. A broker that does not answer is
-// no reason to wait: the sends find that out for themselves.
+// probe returns how long it takes for q to become readable up to end. It returns early if the
+// broker does not respond, because the sends will detect that failure themselves.
 func (w *dispatchWindow) probe(q *cluster.Queue, end int64) time.Duration {
 	c, began := w.producer.cluster, time.Now()
 	ctx, cancel := context.WithTimeout(c.Context, probeTimeout)

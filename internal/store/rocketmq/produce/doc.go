@@ -1,3 +1,4 @@
-// Package produce sends messages to RocketMQ. Each queue has an outbox, which keeps the order of its messages through everything
-// that fails: it sends them again, in smaller batches if need be, and moves them to other brokers when theirs takes none.
+// Package produce sends messages to RocketMQ. Each queue has an outbox that preserves the order of
+// its messages across failures. It retries them, splits batches if necessary, and moves messages to
+// other brokers when their broker fails.
 package produce

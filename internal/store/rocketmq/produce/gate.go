@@ -5,16 +5,19 @@ import (
 	"sync/atomic"
 )
 
-// gate keeps order when messages move to another queue. While it is shut, Options.Place may begin to give other
-// answers, and waiting messages move to the new queues. A message that is published meanwhile must not get there first.
-// So a publish asks for the epoch, then for its queue. The outbox takes it only if, under the outbox's lock, the epoch
-// is still the same. Then either the move finds the message in the old outbox, or the message finds the moved ones in
-// the new outbox.
+// gate preserves message order while messages move to another queue. While the gate is closed,
+// Options.SelectQueue may start to return different queues, and pending messages move to those
+// queues. A message that is published in the meantime must not get there first.
 //
-// A move holds the gate like a lock, and may wait for the network and the changelog meanwhile. For a publish the gate
-// is one atomic read.
+// A publish therefore reads the gate's epoch before it selects its queue, and the outbox accepts
+// the message only if the epoch is still the same under the outbox's lock. Either the move then
+// finds the message in the old outbox, or the message lines up after the moved ones in the new
+// outbox.
+//
+// A move holds the gate like a lock, and may wait for the network or the session log while it does.
+// For a publish, the gate costs one atomic read.
 type gate struct {
-	n          atomic.Uint64 // odd while it is shut
+	n          atomic.Uint64 // the epoch, which is odd while the gate is closed
 	beforeWait func()
 
 	mu     sync.Mutex
@@ -22,59 +25,61 @@ type gate struct {
 	inside int
 }
 
-func (g *gate) init(beforeWait func()) { g.change.L, g.beforeWait = &g.mu, beforeWait }
+func (p *gate) init(beforeWait func()) { p.change.L, p.beforeWait = &p.mu, beforeWait }
 
-// epoch waits until the gate is open. It returns a number that changes when the gate is shut.
-func (g *gate) epoch() uint64 {
-	if n := g.n.Load(); n&1 == 0 {
+// epoch waits until the gate is open, and returns a number that changes when the gate closes.
+func (p *gate) epoch() uint64 {
+	if n := p.n.Load(); n&1 == 0 {
 		return n
 	}
-	g.beforeWait()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for g.n.Load()&1 == 1 {
-		g.change.Wait()
+	p.beforeWait()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.n.Load()&1 == 1 {
+		p.change.Wait()
 	}
-	return g.n.Load()
+	return p.n.Load()
 }
 
-// is reports whether the gate has stayed open since epoch.
-func (g *gate) is(epoch uint64) bool { return g.n.Load() == epoch }
+// openSince reports whether the gate has stayed open since epoch was read.
+func (p *gate) openSince(epoch uint64) bool { return p.n.Load() == epoch }
 
-// enter keeps the gate open until leave. It returns false if the gate was shut since epoch.
-func (g *gate) enter(epoch uint64) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.n.Load() != epoch {
+// enter keeps the gate open until leave is called. It returns false if the gate has closed since
+// epoch was read.
+func (p *gate) enter(epoch uint64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.n.Load() != epoch {
 		return false
 	}
-	g.inside++
+	p.inside++
 	return true
 }
 
-func (g *gate) leave() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.inside--
-	g.change.Broadcast()
+func (p *gate) leave() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.inside--
+	p.change.Broadcast()
 }
 
-// shut waits for other moves, and for those who have entered.
-func (g *gate) shut() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for g.n.Load()&1 == 1 {
-		g.change.Wait()
+// close closes the gate. It waits for any other move to finish, and for all goroutines that have
+// entered to leave.
+func (p *gate) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for p.n.Load()&1 == 1 {
+		p.change.Wait()
 	}
-	g.n.Add(1)
-	for g.inside > 0 {
-		g.change.Wait()
+	p.n.Add(1)
+	for p.inside > 0 {
+		p.change.Wait()
 	}
 }
 
-func (g *gate) open() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.n.Add(1)
-	g.change.Broadcast()
+func (p *gate) open() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.n.Add(1)
+	p.change.Broadcast()
 }

@@ -7,17 +7,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// moving is a message on its way to another outbox.
+// moving is a message that is being moved to another outbox.
 type moving struct {
 	Item
-	raw []byte // encoded
+	raw []byte // the encoded message
 	to  *cluster.Queue
 }
 
-// GiveUpBroker marks a broker as failed, and moves the messages that wait in its outboxes to where their topics go now.
+// FailOver marks a broker as failed, and moves the messages waiting in its outboxes to the queues
+// that their topics now map to.
 func (p *Producer) GiveUpBroker(br *cluster.Broker) {
 	boxes := p.findOutboxes(func(o *Outbox) bool { return o.Log.Broker == br })
-	p.gate.shut()
+	p.gate.close()
 	defer p.gate.open()
 	p.cluster.MarkFailed(br)
 	for _, o := range boxes {
@@ -25,48 +26,50 @@ func (p *Producer) GiveUpBroker(br *cluster.Broker) {
 	}
 }
 
-// moveMessages moves the messages of o whose topics go elsewhere now. It looks before it shuts the gate, because there
-// is mostly no other queue, and Options.Place may take long to find that out.
+// moveMessages moves the messages in o whose topics now map to other queues. It checks for such
+// messages before it closes the gate, because there usually is no other queue, and
+// Options.SelectQueue may take a long time to find that out.
 func (p *Producer) moveMessages(o *Outbox) {
-	p.gate.epoch() // GiveUpBroker may still be at work, and topics go elsewhere only after that
-	if len(p.findNewPlaces(o)) == 0 {
+	// Wait for any FailOver in progress, because topics map to new queues only after it.
+	p.gate.epoch()
+	if len(p.findNewQueues(o)) == 0 {
 		return
 	}
-	p.gate.shut()
+	p.gate.close()
 	defer p.gate.open()
 	p.moveFrom(o)
 }
 
-// findNewPlaces returns the queues of topics in o that go elsewhere now.
-func (p *Producer) findNewPlaces(o *Outbox) map[string]*cluster.Queue {
-	places := map[string]*cluster.Queue{}
+// findNewQueues returns the new queue of each topic in o that now maps to a different queue.
+func (p *Producer) findNewQueues(o *Outbox) map[string]*cluster.Queue {
+	targets := map[string]*cluster.Queue{}
 	for _, topic := range o.topics() {
 		if q, err := p.opts.Place(topic); err == nil && q != o.Log.Queue {
-			places[topic] = q
+			targets[topic] = q
 		}
 	}
-	return places
+	return targets
 }
 
-// moveFrom moves messages in their order: those that never arrived for certain, and did not move before. The caller has
-// shut the gate.
+// moveFrom moves messages out of o, preserving their order. It moves only messages that certainly
+// did not reach the broker and have not moved before. The caller must have closed the gate.
 func (p *Producer) moveFrom(o *Outbox) {
-	places := p.findNewPlaces(o)
-	if len(places) == 0 {
+	targets := p.findNewQueues(o)
+	if len(targets) == 0 {
 		return
 	}
-	list := o.takeMovable(places)
+	list := o.takeMovable(targets)
 	for i := range list {
 		p.putMoved(&list[i])
 	}
 	if n := len(list); n > 0 {
 		p.stats.Moved.Add(int64(n))
-		p.cluster.Log.Warn("messages go to other queues of their topic: theirs takes none",
-			"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID, "messages", n, "hint", "their order is kept among themselves, not with those before")
+		p.cluster.Log.Warn("a queue is not accepting messages; moving them to other queues of the topic",
+			"topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID, "messages", n, "hint", "the moved messages keep their order, but may overtake earlier messages")
 	}
 }
 
-// topics returns the MQTT topics of messages that may move.
+// topics returns the MQTT topics of the messages that are allowed to move.
 func (o *Outbox) topics() []string {
 	seen := map[string]bool{}
 	var topics []string
@@ -93,27 +96,27 @@ func (o *Outbox) topics() []string {
 	return topics
 }
 
-// idleBatchesLocked returns the batches that are not under way.
+// idleBatchesLocked returns the batches that have no request in flight.
 func (o *Outbox) idleBatchesLocked() []*batch {
-	if o.flight != nil && !o.requested {
-		return append([]*batch{o.flight}, o.queue...)
+	if o.inFlight != nil && !o.requested {
+		return append([]*batch{o.inFlight}, o.queue...)
 	}
 	return o.queue
 }
 
 func (e *Item) movable() bool { return !e.Unsure && !e.Moved }
 
-// takeMovable removes the messages whose topics are in places.
-func (o *Outbox) takeMovable(places map[string]*cluster.Queue) []moving {
+// takeMovable removes and returns the movable messages whose topics are in targets.
+func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) []moving {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var list []moving
 	for _, b := range o.idleBatchesLocked() {
-		list = b.takeMovable(list, places)
+		list = b.takeMovable(list, targets)
 	}
 	var stay []announced
 	for _, a := range o.announced {
-		if to := places[a.Topic]; to != nil && a.movable() {
+		if to := targets[a.Topic]; to != nil && a.movable() {
 			list = append(list, moving{Item: a.Item, raw: a.raw, to: to})
 		} else {
 			stay = append(stay, a)
@@ -124,13 +127,13 @@ func (o *Outbox) takeMovable(places map[string]*cluster.Queue) []moving {
 	return list
 }
 
-// takeMovable removes the messages whose topics are in places, and appends them to list.
-func (b *batch) takeMovable(list []moving, places map[string]*cluster.Queue) []moving {
+// takeMovable removes the movable messages whose topics are in targets, and appends them to list.
+func (b *batch) takeMovable(list []moving, targets map[string]*cluster.Queue) []moving {
 	old := *b
 	b.buf, b.from, b.items, b.bytes = nil, 0, nil, 0
 	for i := range old.items {
 		e := &old.items[i]
-		if to := places[e.Topic]; to != nil && e.movable() {
+		if to := targets[e.Topic]; to != nil && e.movable() {
 			list = append(list, moving{Item: *e, raw: old.raw(i), to: to})
 		} else {
 			stays := *e
@@ -140,7 +143,8 @@ func (b *batch) takeMovable(list []moving, places map[string]*cluster.Queue) []m
 	return list
 }
 
-// putMoved puts a message into its new outbox. A Sender may have to tell the changelog first.
+// putMoved puts a message into its new outbox. If the message has a Sender, the Sender may first
+// have to record the new queue in the session log.
 func (p *Producer) putMoved(m *moving) {
 	m.Moved = true
 	to := p.OutboxOf(m.to)
@@ -151,49 +155,51 @@ func (p *Producer) putMoved(m *moving) {
 	to.PutEncoded(&m.Item, m.raw)
 }
 
-// routeTimeout is how long the producer asks for a route before a refusal counts.
+// routeTimeout is how long the producer waits for a new route before it fails the rejected
+// messages.
 const routeTimeout = 3 * time.Second
 
-// reroute is called after the broker has refused the queue of b. It fetches the route. Messages of b whose topics go
-// elsewhere move there; the others are refused.
+// reroute is called when the broker has rejected b because of its queue. It fetches the route again
+// and moves the messages whose topics now map to other queues. The remaining messages fail.
 func (o *Outbox) reroute(b *batch, err error) {
-	g := o.producer
-	ctx, cancel := context.WithTimeout(g.cluster.Context, routeTimeout)
+	p := o.producer
+	ctx, cancel := context.WithTimeout(p.cluster.Context, routeTimeout)
 	defer cancel()
-	if cluster.IsMissing(err) && g.cluster.RestoreTopic(ctx, o.Log.Queue, true) == nil {
+	if cluster.IsMissing(err) && p.cluster.RestoreTopic(ctx, o.Log.Queue, true) == nil {
 		o.sendAgain(b, err)
 		return
 	}
-	if err := g.moveByNewRoute(ctx, o); err != nil {
-		g.cluster.Log.Warn("the route of a topic whose broker refused messages was not found", "topic", o.Log.Name.Topic, "err", err)
+	if err := p.moveByNewRoute(ctx, o); err != nil {
+		p.cluster.Log.Warn("failed to fetch the route of a topic after its broker rejected messages", "topic", o.Log.Name.Topic, "err", err)
 	}
-	if o.hasLeft(b) {
-		err = o.lastingError(err)
+	if o.hasItems(b) {
+		err = o.permanentError(err)
 	}
 	o.refuse(b, err)
 }
 
-// moveByNewRoute fetches the route of o's topic, and moves messages of o by it, also those of the batch under way. The
-// new route takes effect while the gate is shut. Else a message that is published then would reach the new queue before
-// those that move there.
+// moveByNewRoute fetches the route of o's topic and moves the messages of o accordingly, including
+// those of the current batch. The new route takes effect while the gate is closed, because
+// otherwise a newly published message could reach the new queue before the moved ones.
 func (p *Producer) moveByNewRoute(ctx context.Context, o *Outbox) error {
 	o.mu.Lock()
 	o.requested = false
 	o.mu.Unlock()
-	// First without the gate, because name servers may not answer, and publishers would wait.
+	// Try the name servers before closing the gate, so that publishers are not blocked if they do
+	// not respond.
 	if _, err := p.cluster.Client.Route(ctx, o.Log.Name.Topic); err != nil && cluster.IsUnreachable(err) {
 		p.moveMessages(o)
 		return err
 	}
-	p.gate.shut()
+	p.gate.close()
 	defer p.gate.open()
 	_, err := p.cluster.FetchTopic(ctx, o.Log.Name.Topic)
 	p.moveFrom(o)
 	return err
 }
 
-// hasLeft reports whether b has messages left.
-func (o *Outbox) hasLeft(b *batch) bool {
+// hasItems reports whether b still contains messages.
+func (o *Outbox) hasItems(b *batch) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(b.items) > 0

@@ -12,50 +12,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Outbox has the messages that are to be appended to one queue. One batch is under way, and later messages collect in
-// the next; there is no timer. If nothing is under way, a message is sent at once. So the queue has the order of the
-// calls of Append, whatever fails: messages behind a failed batch wait for it.
+// Outbox holds the messages that are waiting to be appended to one queue. One batch is in flight at
+// a time while later messages accumulate in the next batch. There is no timer: if nothing is in
+// flight, a message is sent immediately. Messages wait while an earlier batch is retried, so the
+// queue receives them in the order of the Append calls despite failures.
 //
-// When a batch has MaxBatchBytes or limit messages, Append waits. Only messages that have waited elsewhere, for the
-// changelog or in another outbox, make further batches; Producer.room bounds them.
+// Append blocks when the filling batch has reached MaxBatchBytes or limit messages. Only messages
+// that have already waited elsewhere, for the session log or in another outbox, can start
+// additional batches, and Producer.budget bounds those.
 type Outbox struct {
 	producer *Producer
 	Log      *queuelog.Log
-	window   *dispatchWindow // of its broker
+	window   *dispatchWindow // dispatch window of the queue's broker
 
-	mu        sync.Mutex
-	room      sync.Cond // the batch that collects may have room
-	waiters   int       // goroutines that wait for room
-	flight    *batch    // the batch that is under way, or waits to be sent again; nil: none
-	requested bool      // flight is with the client, or with the callback of its request: only that may touch it
-	queue     []*batch  // the batches that follow; the last one collects
-	limit     int       // messages of a batch that collects; lower while the broker is busy
-	acked     int64     // RocketMQ's offset behind the last message that the broker acknowledged; 0: not known
+	mu       sync.Mutex
+	room     sync.Cond // signaled when the filling batch may have room
+	waiters  int       // number of goroutines waiting for room
+	inFlight *batch    // the batch that is in flight or waiting to be resent; nil if there is none
+	// A request for inFlight is outstanding, so only its callback may touch the batch.
+	requested bool
+	queue     []*batch // the batches that follow inFlight; the last one is filling
+	// Maximum number of messages in a new batch; reduced while the broker is busy.
+	limit int
+	acked int64 // broker offset just after the last acknowledged message; 0 if unknown
 
-	announced []announced // messages that are about to come, in order
+	announced []announced // messages that are waiting for the session log, in order
 
-	outcomes  []outcome // ends that nobody was told yet, in order
-	notifying bool      // a goroutine tells them
+	outcomes  []outcome // results that have not been reported yet, in order
+	notifying bool      // whether a goroutine is reporting the results
 
-	notifiedUpTo atomic.Int64 // logical offset behind the last message whose publisher was told, or is being told, that it is appended
+	// Logical offset just after the last message whose success has been or is being reported.
+	notifiedUpTo atomic.Int64
 }
 
-// outcome is the end of messages.
+// outcome is the result of a run of consecutive messages.
 type outcome struct {
-	b     *batch // is used again; nil: is not
+	b     *batch // batch to recycle afterward; may be nil
 	items []Item
-	first int64 // RocketMQ's offset of the first one, if err is nil
+	first int64 // broker offset of the first message, if err is nil
 	err   error
 }
 
-func newOutbox(g *Producer, q *cluster.Queue) *Outbox {
-	o := &Outbox{producer: g, Log: g.logs.LogOf(q), window: g.windowOf(q.Broker), limit: MaxBatchMessages}
+func newOutbox(p *Producer, q *cluster.Queue) *Outbox {
+	o := &Outbox{producer: p, Log: p.logs.LogOf(q), window: p.windowOf(q.Broker), limit: MaxBatchMessages}
 	o.room.L = &o.mu
 	return o
 }
 
-// put adds a message to the batch that collects, and waits for room. It returns false if the topic's queue may have
-// changed since epoch; then it has added nothing.
+// put adds a message to the filling batch, waiting for room if necessary. It adds nothing and
+// returns false if the topic's queue may have changed since epoch.
 func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	o.window.await()
 	o.mu.Lock()
@@ -77,25 +82,26 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 	return err == nil, err
 }
 
-// admitLocked waits for a batch that has room for e. It releases mu while it waits.
+// admitLocked waits for a batch that has room for e. It releases o.mu while it waits.
 func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
-	g := o.producer
+	p := o.producer
 	for {
-		if g.closed.Load() || !g.gate.is(epoch) {
+		if p.closed.Load() || !p.gate.openSince(epoch) {
 			return nil, false
 		}
 		if b := o.findBatchLocked(e.Size, e.LightQueues, false); b != nil {
 			return b, true
 		}
-		g.cluster.BeforeWait()
+		p.cluster.BeforeWait()
 		o.waiters++
 		o.room.Wait()
 		o.waiters--
 	}
 }
 
-// findBatchLocked returns the batch for the next message, of size bytes. lmq: the message names light queues. If the batch
-// that collects is full, it returns nil, or a new batch if extra.
+// findBatchLocked returns the batch for the next message, which has the given size and lists LMQs
+// if lmq is true. If the filling batch is full, it starts a new batch if extra is true, and
+// otherwise returns nil.
 func (o *Outbox) findBatchLocked(size int64, lmq, extra bool) *batch {
 	if n := len(o.queue); n > 0 {
 		if last := o.queue[n-1]; last.hasRoomFor(size, o.producer.opts.MaxBatchBytes, o.limit, lmq) {
@@ -110,17 +116,17 @@ func (o *Outbox) findBatchLocked(size int64, lmq, extra bool) *batch {
 	return b
 }
 
-// takeNextBatchLocked returns the batch to send now; nil: one is under way, or there is none. The caller holds mu, and sends
-// the batch after it has released that.
+// takeNextBatchLocked returns the batch to send now, or nil if a batch is already in flight or none
+// is waiting. The caller must hold o.mu, and must send the batch after releasing it.
 func (o *Outbox) takeNextBatchLocked() *batch {
-	if o.flight != nil {
+	if o.inFlight != nil {
 		return nil
 	}
 	for len(o.queue) > 0 {
 		b := o.queue[0]
 		o.queue = append(o.queue[:0], o.queue[1:]...)
-		if len(b.items) > 0 { // else its message could not be encoded
-			o.flight, o.requested = b, true
+		if len(b.items) > 0 { // A batch is empty if its only message failed to encode.
+			o.inFlight, o.requested = b, true
 			o.wakeWaitersLocked()
 			return b
 		}
@@ -129,28 +135,29 @@ func (o *Outbox) takeNextBatchLocked() *batch {
 	return nil
 }
 
-// wakeWaitersLocked wakes those who wait in put for room.
+// wakeWaitersLocked wakes the goroutines that are waiting for room in put.
 func (o *Outbox) wakeWaitersLocked() {
 	if o.waiters > 0 {
 		o.room.Broadcast()
 	}
 }
 
-// A request ends when its first message is due, but not before requestMoment. Else messages behind a slow batch would
-// have no chance, and nobody would know whether they are in the queue.
+// A request times out at the deadline of its first message, bounded by RequestTimeout and
+// minRequestTimeout. Without the lower bound, messages that waited for a slow batch would time out
+// immediately, and it would be unknown whether they are in the queue.
 const (
-	RequestTimeout = 3 * time.Second
-	requestMoment  = time.Second
+	RequestTimeout    = 3 * time.Second
+	minRequestTimeout = time.Second
 )
 
-// send hands b to the client. b is under way. send does not block.
+// send passes b, which must be the in-flight batch, to the client. It does not block.
 func (o *Outbox) send(b *batch) {
-	g := o.producer
-	if !g.opts.Pulse().Alive() {
+	p := o.producer
+	if !p.opts.Pulse().Alive() {
 		o.sendAgain(b, ErrPaused)
 		return
 	}
-	if err := b.markDoubted(); err != nil {
+	if err := b.markPossibleDuplicates(); err != nil {
 		o.refuse(b, err)
 		return
 	}
@@ -159,29 +166,29 @@ func (o *Outbox) send(b *batch) {
 		o.sendAgain(b, errNoMaster)
 		return
 	}
-	if b.first == 0 {
-		b.first = g.now()
+	if b.firstSentAt == 0 {
+		b.firstSentAt = p.now()
 	}
 	if b.lmq {
 		o.sendSingly(b, addr)
 		return
 	}
-	g.stats.Sends.Add(1)
+	p.stats.Sends.Add(1)
 	if b.tries > 0 {
-		g.stats.Resent.Add(1)
+		p.stats.Resent.Add(1)
 	}
-	b.req = remoting.SendRequest{Topic: o.Log.Name.Topic, QueueID: o.Log.Name.ID, Born: g.opts.Clock(), Body: b.buf[b.from:], Batch: true}
-	g.cluster.Client.Send(addr, &b.req, time.Now().Add(o.patience(&b.items[0])), b.answered)
+	b.req = remoting.SendRequest{Topic: o.Log.Name.Topic, QueueID: o.Log.Name.ID, Born: p.opts.Clock(), Body: b.buf[b.from:], Batch: true}
+	p.cluster.Client.Send(addr, &b.req, time.Now().Add(o.requestTimeout(&b.items[0])), b.onResponse)
 }
 
-// patience returns how long to wait for an answer if e is the first message.
-func (o *Outbox) patience(e *Item) time.Duration {
-	moment := min(requestMoment, o.producer.opts.QueueFailover/4)
-	return min(RequestTimeout, max(e.Due-o.producer.Elapsed(), moment))
+// requestTimeout returns the timeout of a request whose first message is e.
+func (o *Outbox) requestTimeout(e *Item) time.Duration {
+	floor := min(minRequestTimeout, o.producer.opts.QueueFailover/4)
+	return min(RequestTimeout, max(e.Due-o.producer.Elapsed(), floor))
 }
 
-// appended ends a batch that the broker has appended. It sends the next batch before it tells anybody, so that the
-// broker does not wait for publishers' connections.
+// appended completes a batch that the broker has stored. It sends the next batch before it reports
+// any results, so that the broker is not left idle while publishers are notified.
 func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	n := int64(len(b.items))
 	o.producer.stats.Appended.Add(n)
@@ -191,7 +198,7 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	o.acked = res.QueueOffset + n
 	o.limit = min(o.limit*2, MaxBatchMessages)
 	o.addOutcomeLocked(outcome{b: b, items: b.items, first: res.QueueOffset, err: err})
-	o.flight, o.requested = nil, false
+	o.inFlight, o.requested = nil, false
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
@@ -200,15 +207,16 @@ func (o *Outbox) appended(b *batch, res *remoting.SendResult) {
 	o.notify(false)
 }
 
-// addOutcomeLocked adds an end that notify is going to tell.
+// addOutcomeLocked queues a result for notify to report.
 func (o *Outbox) addOutcomeLocked(out outcome) {
 	if len(out.items) > 0 || out.b != nil {
 		o.outcomes = append(o.outcomes, out)
 	}
 }
 
-// notify tells the ends of messages, in order, unless another goroutine does. The client's goroutines must not wait:
-// without mayWait, notify leaves slow senders to a new goroutine.
+// notify reports the queued results in order, unless another goroutine is already doing so. The
+// remoting client's goroutines must not block, so if mayWait is false, notify passes results that
+// involve a Sender to a new goroutine.
 func (o *Outbox) notify(mayWait bool) {
 	o.mu.Lock()
 	if o.notifying {
@@ -219,7 +227,8 @@ func (o *Outbox) notify(mayWait bool) {
 	o.notifyLocked(mayWait)
 }
 
-// notifyLocked is notify for the goroutine that tells. The caller holds mu; notifyLocked releases it.
+// notifyLocked is the loop of the goroutine that reports the results. The caller must hold o.mu,
+// which notifyLocked releases.
 func (o *Outbox) notifyLocked(mayWait bool) {
 	for len(o.outcomes) > 0 {
 		out := o.outcomes[0]
@@ -236,18 +245,19 @@ func (o *Outbox) notifyLocked(mayWait bool) {
 		o.notifyOutcome(&out)
 		o.mu.Lock()
 	}
-	clear(o.outcomes[:cap(o.outcomes)]) // else they keep messages alive
+	clear(o.outcomes[:cap(o.outcomes)]) // Do not keep the messages' memory alive.
 	o.notifying = false
 	o.mu.Unlock()
 }
 
-// notifyOutcome tells one outcome, and then gives back the messages' room.
+// notifyOutcome reports one outcome, and then returns the messages' bytes to the budget.
 func (o *Outbox) notifyOutcome(out *outcome) {
-	g := o.producer
+	p := o.producer
 	var size int64
 	at := store.Position{Queue: o.Log.Key}
 	if n := len(out.items); n > 0 && out.err == nil {
-		o.notifiedUpTo.Store(max(o.notifiedUpTo.Load(), o.Log.Offsets.Logical(out.first+int64(n-1))+1)) // no other goroutine tells
+		// There is no race, because only one goroutine reports results at a time.
+		o.notifiedUpTo.Store(max(o.notifiedUpTo.Load(), o.Log.Offsets.Logical(out.first+int64(n-1))+1))
 	}
 	if out.err == nil && haveSenders(out.items) {
 		o.ensureCurrent()
@@ -257,26 +267,27 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 		if out.err == nil {
 			at.Offset = o.Log.Offsets.Logical(out.first + int64(i))
 		}
-		g.notify(e, at, out.err)
+		p.notify(e, at, out.err)
 		size += e.Size
 	}
 	if out.b != nil {
-		g.recycleBatch(out.b)
+		p.recycleBatch(out.b)
 	}
-	g.room.Give(size)
+	p.budget.Give(size)
 }
 
-// noteTruncation notes that the queue was truncated at RocketMQ's offset back. Messages that are sent now can stand
-// there.
-func (o *Outbox) noteTruncation(back int64) {
+// noteTruncation records that the queue was truncated at the broker offset truncatedAt, so that new
+// messages may be stored from that offset on.
+func (o *Outbox) noteTruncation(truncatedAt int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.acked = min(o.acked, back)
+	o.acked = min(o.acked, truncatedAt)
 }
 
-// ensureCurrent makes sure that positions are right before senders write them down. A new connection may lead to
-// another log, and of two retained messages the one with the higher position counts. Pulls may need a moment longer
-// than sends to get through.
+// ensureCurrent brings the queue's offset mapping up to date before Senders persist positions. A
+// new connection may lead to a truncated log, and of two retained messages the one with the higher
+// position wins. It retries, because the pull connection may recover a little later than the send
+// connection.
 func (o *Outbox) ensureCurrent() {
 	ctx, cancel := o.producer.cluster.AskContext()
 	defer cancel()
@@ -285,12 +296,13 @@ func (o *Outbox) ensureCurrent() {
 		cluster.Pause(ctx, cluster.AwayPause/10)
 		err = o.producer.logs.EnsureCurrent(ctx, o.Log)
 	}
-	if err != nil && !cluster.IsForbidden(err) { // a node that may not read there has no positions to compare
-		o.producer.cluster.Log.Warn("where messages stand in a queue is uncertain", "queue", o.Log.Name.String(), "err", err)
+	// A node that is not allowed to read the queue has no positions to compare.
+	if err != nil && !cluster.IsForbidden(err) {
+		o.producer.cluster.Log.Warn("failed to verify a queue's offsets; message positions may be wrong", "queue", o.Log.Name.String(), "err", err)
 	}
 }
 
-// notify tells the end of one message.
+// notify reports the result of one message.
 func (p *Producer) notify(e *Item, at store.Position, err error) {
 	switch {
 	case err == nil:
@@ -302,10 +314,10 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	if err != nil {
 		at = store.Position{}
 	}
-	unsure := e.Unsure || err != nil && isAppended(err)
+	maybeStored := e.Unsure || err != nil && isAppended(err)
 	switch {
 	case e.From != nil:
-		e.From.Ended(at, err, unsure)
+		e.From.Ended(at, err, maybeStored)
 	case e.done != nil:
 		e.done.Appended(e.token, at, err)
 	}
@@ -318,14 +330,14 @@ func (p *Producer) getBatch(o *Outbox) *batch {
 	return b
 }
 
-// recycleBatch takes back a batch that nobody uses any more.
+// recycleBatch returns a batch that is no longer in use to the pool.
 func (p *Producer) recycleBatch(b *batch) {
 	clear(b.items)
 	b.items, b.buf = b.items[:0], b.buf[:0]
-	if cap(b.buf) > keepBatchBytes {
+	if cap(b.buf) > maxKeptBatchBytes {
 		b.buf = nil
 	}
-	b.o, b.from, b.bytes, b.lmq, b.tries, b.first, b.err = nil, 0, 0, false, 0, 0, nil
+	b.o, b.from, b.bytes, b.lmq, b.tries, b.firstSentAt, b.err = nil, 0, 0, false, 0, 0, nil
 	b.req = remoting.SendRequest{}
 	p.batches.Put(b)
 }

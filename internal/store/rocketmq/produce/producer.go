@@ -13,88 +13,96 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Producer sends messages to RocketMQ. Publishers wait at three limits: the bytes that RocketMQ has
-// not acknowledged (room), the batches of each outbox, and each broker's dispatchWindow.
+// Producer sends messages to RocketMQ. Publishers can block on three limits: the budget of bytes
+// that RocketMQ has not acknowledged, the batch size of each outbox, and each broker's
+// dispatchWindow.
 //
-// The order of locks is gate.mu, Outbox.mu, Budget.mu. The producer holds none while it calls something that may wait:
-// the client, a Sender, Options.Place, a Completion.
+// The lock order is gate.mu, Outbox.mu, Budget.mu. The producer holds no lock while it calls
+// anything that may block: the client, a Sender, Options.SelectQueue or a Completion.
 type Producer struct {
 	opts    Options
 	cluster *cluster.Cluster
 	logs    *queuelog.Logs
 	stats   *Stats
-	began   time.Time // deadlines count from here, so the wall clock does not matter; see Elapsed
+	// Origin of all deadlines, which makes them independent of the wall clock; see Elapsed.
+	began time.Time
 
-	room Budget
-	gate gate // is shut while messages move to other queues
+	budget Budget
+	gate   gate // closed while messages move to other queues
 
-	scratches sync.Pool // of *scratch
-	batches   sync.Pool // of *batch
+	scratches sync.Pool // pool of *scratch
+	batches   sync.Pool // pool of *batch
 	closed    atomic.Bool
-	over      atomic.Bool // messages are not sent again but refused, because the store waits no longer
+	abandoned atomic.Bool // Close has stopped waiting, so messages fail instead of being resent
 
-	outboxes cluster.Table[Outbox]         // of queues that messages were sent to
-	windows  cluster.Table[dispatchWindow] // of their brokers
+	outboxes cluster.Table[Outbox]         // outboxes of the queues that messages have been sent to
+	windows  cluster.Table[dispatchWindow] // dispatch windows of the brokers of those queues
 
 	mu    sync.Mutex
-	boxes []*Outbox // the same outboxes
+	boxes []*Outbox // the same outboxes, as a list
 }
 
-// Options configure a Producer.
+// Options configures a Producer.
 type Options struct {
 	Cluster   *cluster.Cluster
 	Logs      *queuelog.Logs
 	Stats     *Stats
 	IDs       *message.IDs
-	Node      string // random for each start of the process; every message has it
+	Node      string // random ID of this run, stored in every message
 	Clock     func() time.Time
 	Monotonic func() time.Time
 
-	QueueFailover   time.Duration // for which a message is sent again and again
-	MaxBatchBytes   int           // of one request
-	MaxPendingBytes int64         // that RocketMQ has not acknowledged; beyond it publishers wait
-	RequireSendOK   bool          // refuse messages that brokers have appended with weaker durability than configured
+	QueueFailover   time.Duration // how long a failed message keeps being resent
+	MaxBatchBytes   int           // maximum size of one request
+	MaxPendingBytes int64         // limit on unacknowledged bytes, beyond which publishers block
+	// Fail messages that a broker stored with weaker durability than configured.
+	RequireSendOK bool
 
-	Place          func(topic string) (*cluster.Queue, error)                                             // returns the queue of an MQTT topic; it may wait
-	AddLightQueues func(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int) // adds light queues to the message that e encoded last; left were left out
-	Pulse          func() *pulse.Pulse                                                                    // whether this process was stopped; nil: it does not matter
+	// SelectQueue returns the queue for an MQTT topic. It may block.
+	Place func(topic string) (*cluster.Queue, error)
+	// AddLMQs adds the list of LMQs to the message that e encoded last, and returns the number of
+	// LMQs that had to be omitted.
+	AddLightQueues func(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int)
+	// Pulse returns the detector of process pauses, or nil if pauses do not matter.
+	Pulse func() *pulse.Pulse
 }
 
-// Stats are the counters of a Producer; they only grow.
+// Stats holds the monotonic counters of a Producer.
 type Stats struct {
 	Appended    atomic.Int64 // messages that RocketMQ has acknowledged
-	Sends       atomic.Int64 // requests that carried them
-	Resent      atomic.Int64 // requests sent again
-	Refused     atomic.Int64 // messages of QoS 1 and 2 that were refused to their publisher
-	DroppedQoS0 atomic.Int64 // messages of QoS 0 that RocketMQ did not take
-	NotOK       atomic.Int64 // messages that RocketMQ has with weaker durability than configured (FLUSH_DISK_TIMEOUT, ...)
-	Moved       atomic.Int64 // messages that went to another broker because theirs was away
-	LMQLeftOut  atomic.Int64 // light queues that messages are not in, though they should be
+	Sends       atomic.Int64 // send requests
+	Resent      atomic.Int64 // send requests that were retries
+	Refused     atomic.Int64 // QoS 1 and 2 messages that failed, as reported to their publisher
+	DroppedQoS0 atomic.Int64 // QoS 0 messages that RocketMQ did not accept
+	// Messages stored with weaker durability than configured, such as FLUSH_DISK_TIMEOUT.
+	NotOK      atomic.Int64
+	Moved      atomic.Int64 // messages moved to another broker because theirs was unavailable
+	LMQLeftOut atomic.Int64 // LMQs that had to be omitted from messages
 
 	DispatchWaits atomic.Int64 // publishes that waited for a broker's dispatcher
 }
 
-// New returns a Producer without outboxes.
+// New returns a Producer that has no outboxes yet.
 func New(o Options) *Producer {
-	g := &Producer{opts: o, cluster: o.Cluster, logs: o.Logs, stats: o.Stats, began: o.Monotonic()}
-	g.room.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
-	g.gate.init(o.Cluster.BeforeWait)
-	g.scratches.New = func() any { return new(scratch) }
-	g.batches.New = func() any { return newBatch() }
-	return g
+	p := &Producer{opts: o, cluster: o.Cluster, logs: o.Logs, stats: o.Stats, began: o.Monotonic()}
+	p.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
+	p.gate.init(o.Cluster.BeforeWait)
+	p.scratches.New = func() any { return new(scratch) }
+	p.batches.New = func() any { return newBatch() }
+	return p
 }
 
-// scratch is what encoding a message needs.
+// scratch holds the reusable buffers for encoding a message.
 type scratch struct {
 	enc codec.Encoder
 	key []byte
 }
 
-// now returns the time of this process's clock, Unix milliseconds.
+// now returns the current time in Unix milliseconds.
 func (p *Producer) now() int64 { return p.opts.Clock().UnixMilli() }
 
-// Encode encodes m and calls use with the result, which is valid during the call. key is the message's id; "": it gets
-// a new one.
+// Encode encodes m and calls use with the result, which is valid only during that call. key is the
+// message ID. If it is empty, a new ID is generated.
 func (p *Producer) Encode(m *store.Message, key string, use func(out codec.Encoded, key string) error) error {
 	sc := p.scratches.Get().(*scratch)
 	defer p.scratches.Put(sc)
@@ -107,11 +115,11 @@ func (p *Producer) Encode(m *store.Message, key string, use func(out codec.Encod
 	if err != nil {
 		return err
 	}
-	return use(p.addLightQueues(&sc.enc, m.Topic, out), string(sc.key))
+	return use(p.addLMQs(&sc.enc, m.Topic, out), string(sc.key))
 }
 
-// addLightQueues adds light queues to the message that e encoded last.
-func (p *Producer) addLightQueues(e *codec.Encoder, topic string, out codec.Encoded) codec.Encoded {
+// addLMQs adds the list of LMQs to the message that e encoded last.
+func (p *Producer) addLMQs(e *codec.Encoder, topic string, out codec.Encoded) codec.Encoded {
 	out, left := p.opts.AddLightQueues(e, topic, out)
 	if left > 0 {
 		p.stats.LMQLeftOut.Add(int64(left))
@@ -119,12 +127,12 @@ func (p *Producer) addLightQueues(e *codec.Encoder, topic string, out codec.Enco
 	return out
 }
 
-// WithOutbox calls use with the outbox of the queue that place returns. No message moves to another queue until use
-// returns.
-func (p *Producer) WithOutbox(place func() (*cluster.Queue, error), use func(*Outbox) error) error {
+// WithOutbox calls use with the outbox of the queue that selectQueue returns. No message moves to
+// another queue until use returns.
+func (p *Producer) WithOutbox(selectQueue func() (*cluster.Queue, error), use func(*Outbox) error) error {
 	for {
 		epoch := p.gate.epoch()
-		q, err := place()
+		q, err := selectQueue()
 		if err != nil {
 			return err
 		}
@@ -135,18 +143,21 @@ func (p *Producer) WithOutbox(place func() (*cluster.Queue, error), use func(*Ou
 	}
 }
 
-// Elapsed returns the time that this process has run, for deadlines. The time in which it was stopped does not count,
-// because no broker is to blame for that. It reads the clock first: if the process is stopped in between, the result is
-// too early, not too late.
+// Elapsed returns how long this process has been running, and is the clock for all deadlines. Time
+// during which the process was paused is excluded, because brokers must not be blamed for it.
+// Elapsed reads the clock before the paused time, so that a pause between the two reads makes the
+// result too small rather than too large.
 func (p *Producer) Elapsed() time.Duration {
 	d := p.opts.Monotonic().Sub(p.began)
 	return d - p.opts.Pulse().Stopped()
 }
 
-// Deadline returns until when a message that is taken now is sent to one queue; see Elapsed. One that moves to another queue then gets a new deadline.
+// Deadline returns the deadline, on the clock of Elapsed, for sending a message that is accepted
+// now. A message that moves to another queue gets a new deadline.
 func (p *Producer) Deadline() time.Duration { return p.Elapsed() + p.opts.QueueFailover }
 
-// RunLater calls f on a goroutine of the store after d. Close waits for it, so d is short.
+// RunLater calls f on a store goroutine after the delay d. Closing the store waits for the call, so
+// d must be short.
 func (p *Producer) RunLater(d time.Duration, f func()) {
 	p.cluster.Tasks.Go(func() {
 		t := time.NewTimer(d)
@@ -170,15 +181,15 @@ func (p *Producer) OutboxOf(q *cluster.Queue) *Outbox {
 	})
 }
 
-// NoteTruncation notes that a queue was truncated at RocketMQ's offset back.
-func (p *Producer) NoteTruncation(q *cluster.Queue, back int64) {
+// NoteTruncation records that a queue was truncated at the broker offset truncatedAt.
+func (p *Producer) NoteTruncation(q *cluster.Queue, truncatedAt int64) {
 	if o := p.outboxes.Find(q.Number); o != nil {
-		o.noteTruncation(back)
+		o.noteTruncation(truncatedAt)
 	}
 }
 
-// NotifiedUpTo returns the logical offset behind the last message of a queue whose publisher was told, or is being
-// told, that it is appended.
+// NotifiedUpTo returns the logical offset just after the last message in q whose success has been,
+// or is being, reported to its publisher.
 func (p *Producer) NotifiedUpTo(q *cluster.Queue) int64 {
 	if o := p.outboxes.Find(q.Number); o != nil {
 		return o.notifiedUpTo.Load()
@@ -186,7 +197,7 @@ func (p *Producer) NotifiedUpTo(q *cluster.Queue) int64 {
 	return 0
 }
 
-// findOutboxes returns the outboxes that keep returns true for.
+// findOutboxes returns the outboxes for which keep returns true.
 func (p *Producer) findOutboxes(keep func(*Outbox) bool) []*Outbox {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,52 +210,58 @@ func (p *Producer) findOutboxes(keep func(*Outbox) bool) []*Outbox {
 	return boxes
 }
 
-// Close refuses new messages, and waits at most patience until all others have ended. What is left then was not stored,
-// or nobody knows; its publishers get no answer and send it again. others are closed too: records of retained messages
-// follow their messages. Close is called before the store's context ends, and before the client and the changelog are
-// closed. The changelog ends QoS 2 messages that wait for it.
-func (p *Producer) Close(patience time.Duration, others ...*Budget) {
+// Close rejects new messages and waits up to timeout for the pending ones to complete. Messages
+// that are still pending after that were either not stored or have an unknown outcome. Their
+// publishers get no acknowledgment and will resend them.
+//
+// Close also closes and waits for the budgets in others, because the record of a retained message
+// is written after the message itself. It must be called before the store's context is canceled,
+// and before the client and the session log are closed. The session log completes the QoS 2
+// messages that are waiting for it.
+func (p *Producer) Close(timeout time.Duration, others ...*Budget) {
 	p.closed.Store(true)
-	rooms := append([]*Budget{&p.room}, others...)
-	for _, room := range rooms {
-		room.close()
+	budgets := append([]*Budget{&p.budget}, others...)
+	for _, budget := range budgets {
+		budget.close()
 	}
 	for _, o := range p.findOutboxes(func(*Outbox) bool { return true }) {
 		o.mu.Lock()
 		o.room.Broadcast()
 		o.mu.Unlock()
 	}
-	t := time.NewTimer(patience)
+	t := time.NewTimer(timeout)
 	defer t.Stop()
-	defer p.over.Store(true)
-	for i, room := range rooms {
+	defer p.abandoned.Store(true)
+	for i, budget := range budgets {
 		select {
-		case <-room.idle:
+		case <-budget.idle:
 		case <-t.C:
 			if i == 0 {
-				p.cluster.Log.Warn("RocketMQ has not taken all messages in time: they are left to their publishers", "waited", max(patience, 0))
+				p.cluster.Log.Warn("timed out flushing messages to RocketMQ; publishers have to resend the rest", "waited", max(timeout, 0))
 			}
 			return
 		}
 	}
 }
 
-// IsClosed reports whether new messages are refused.
+// IsClosed reports whether the producer rejects new messages.
 func (p *Producer) IsClosed() bool { return p.closed.Load() }
 
-// PendingBytes returns the bytes of messages that RocketMQ has not acknowledged.
-func (p *Producer) PendingBytes() int64 { return p.room.used.Load() }
+// PendingBytes returns the total size of the messages that RocketMQ has not acknowledged.
+func (p *Producer) PendingBytes() int64 { return p.budget.used.Load() }
 
-// WaitingPublishers returns how many publishers wait for room.
-func (p *Producer) WaitingPublishers() int32 { return p.room.queued.Load() }
+// WaitingPublishers returns the number of publishers that are blocked on the byte budget.
+func (p *Producer) WaitingPublishers() int32 { return p.budget.queued.Load() }
 
-// TakeRoom takes room for a message of so many bytes, and waits for it.
-func (p *Producer) TakeRoom(size int64) error { return p.room.Take(size) }
+// AcquireBytes takes size bytes from the budget of pending messages, blocking until they are
+// available.
+func (p *Producer) TakeRoom(size int64) error { return p.budget.Take(size) }
 
-// GiveRoom gives room back.
-func (p *Producer) GiveRoom(size int64) { p.room.Give(size) }
+// ReleaseBytes returns size bytes to the budget of pending messages.
+func (p *Producer) GiveRoom(size int64) { p.budget.Give(size) }
 
-// BatchLimit returns how many messages of a queue one request may have now. It is lower while the broker is busy.
+// BatchLimit returns the current maximum number of messages in a request to q. The limit is reduced
+// while the broker is busy.
 func (p *Producer) BatchLimit(q *cluster.Queue) int {
 	o := p.OutboxOf(q)
 	o.mu.Lock()

@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Append sends a message that the changelog need not have first. r writes down that it is retained; nil: it is not.
+// Append sends a message that does not have to be recorded in the session log first. r records the
+// message as retained, and is nil if the message is not retained.
 func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, token uint64) {
 	e := Item{Topic: m.Topic, done: done, token: token}
 	if m.QoS == 0 {
@@ -21,7 +22,7 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 	sc.key = p.opts.IDs.AppendNext(sc.key[:0])
 	out, err := sc.enc.Encode(m, p.opts.Node, sc.key)
 	if err == nil {
-		err = p.placeMessage(&e, p.addLightQueues(&sc.enc, m.Topic, out))
+		err = p.enqueue(&e, p.addLMQs(&sc.enc, m.Topic, out))
 	}
 	p.scratches.Put(sc)
 	switch {
@@ -33,11 +34,11 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 	}
 }
 
-// EncodeEntry returns a message in the form that a batch has. If again, it says that an earlier copy may stand at
-// after.
-func EncodeEntry(out codec.Encoded, again bool, after codec.ResentAfter) ([]byte, error) {
+// EncodeEntry returns a message encoded as a batch entry. If resend is true, it marks the message
+// as a resend whose original may be in the range given by after.
+func EncodeEntry(out codec.Encoded, resend bool, after codec.ResentAfter) ([]byte, error) {
 	props := out.Props
-	if again {
+	if resend {
 		props = codec.AppendResentAfter(props, after)
 	}
 	raw, err := message.AppendBatchEntry(make([]byte, 0, EntrySize(out)), 0, out.Body, props)
@@ -47,10 +48,10 @@ func EncodeEntry(out codec.Encoded, again bool, after codec.ResentAfter) ([]byte
 	return raw, nil
 }
 
-// placeMessage finds the queue of a message and puts it into the outbox there.
-func (p *Producer) placeMessage(e *Item, out codec.Encoded) error {
+// enqueue selects the queue for a message and puts the message into that queue's outbox.
+func (p *Producer) enqueue(e *Item, out codec.Encoded) error {
 	e.Size, e.LightQueues = int64(EntrySize(out)), out.LightQueues
-	if err := p.room.Take(e.Size); err != nil {
+	if err := p.budget.Take(e.Size); err != nil {
 		return err
 	}
 	for {
@@ -61,7 +62,7 @@ func (p *Producer) placeMessage(e *Item, out codec.Encoded) error {
 			ok, err = p.OutboxOf(q).put(e, out, epoch)
 		}
 		if err != nil {
-			p.room.Give(e.Size)
+			p.budget.Give(e.Size)
 			return err
 		}
 		if ok {
@@ -70,10 +71,10 @@ func (p *Producer) placeMessage(e *Item, out codec.Encoded) error {
 	}
 }
 
-// CountRefusal counts a message of QoS 1 or 2 that a Sender has refused to its publisher.
+// CountRefusal counts a QoS 1 or 2 message that a Sender has failed.
 func (p *Producer) CountRefusal() { p.stats.Refused.Add(1) }
 
-// Refuse tells a publisher that its message was not taken.
+// Refuse reports to a publisher that its message was not accepted.
 func (p *Producer) Refuse(m *store.Message, done store.Completion, token uint64, err error) {
 	if m.QoS == 0 {
 		p.stats.DroppedQoS0.Add(1)

@@ -13,88 +13,94 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// errNoMaster says that no route has a master of the queue's broker.
-var errNoMaster = fmt.Errorf("no route names a master: %w", remoting.ErrNotSent)
+// errNoMaster means that no route lists a master for the queue's broker.
+var errNoMaster = fmt.Errorf("no route lists a master: %w", remoting.ErrNotSent)
 
-// ErrPaused says that the process was stopped, and does not know yet what other nodes did meanwhile.
-var ErrPaused = errors.New("this process was stopped for a while, and has not read yet what other nodes did meanwhile")
+// ErrPaused means that the process was paused and has not yet caught up with what other nodes did
+// in the meantime.
+var ErrPaused = errors.New("this process was paused and has not yet caught up with the other nodes")
 
-// verdict is what to do after a request has failed.
-type verdict int
+// failureAction says how to proceed after a send request has failed.
+type failureAction int
 
 const (
-	sendAgain     verdict = iota // to the same queue, a little later
-	sendHalves                   // one of several messages may be the reason
-	sendElsewhere                // the queue takes no messages any more
-	sendNever                    // the reason lasts
+	actionResend failureAction = iota // retry on the same queue after a delay
+	// Split the batch, because one of its messages may be the cause.
+	actionSplit
+	// Find another queue, because this one no longer accepts messages.
+	actionReroute
+	actionFail // fail the messages, because the error is permanent
 )
 
-// judge decides what to do after the error of a request with n messages. unsure: RocketMQ may have appended them.
-func judge(err error, n int) (v verdict, unsure bool) {
+// classifyFailure decides how to proceed after a request with n messages has failed with err.
+// maybeStored is true if RocketMQ may have stored the messages anyway.
+func classifyFailure(err error, n int) (v failureAction, maybeStored bool) {
 	outcome, answered := cluster.OutcomeOf(err)
 	if !answered {
-		return sendAgain, !errors.Is(err, remoting.ErrNotSent)
+		return actionResend, !errors.Is(err, remoting.ErrNotSent)
 	}
-	unsure = outcome == remoting.Unexplained || outcome == remoting.MaybeAppended
+	maybeStored = outcome == remoting.Unexplained || outcome == remoting.MaybeAppended
 	switch outcome {
 	case remoting.Busy, remoting.Unavailable, remoting.MaybeAppended:
-		return sendAgain, unsure
+		return actionResend, maybeStored
 	case remoting.Forbidden, remoting.NoQueue:
-		return sendElsewhere, unsure
+		return actionReroute, maybeStored
 	}
 	if n > 1 {
-		return sendHalves, unsure
+		return actionSplit, maybeStored
 	}
-	return sendNever, unsure
+	return actionFail, maybeStored
 }
 
-// IsLasting reports whether a message was refused for a reason that lasts.
+// IsPermanent reports whether a message was rejected for a reason that retrying cannot fix.
 func IsLasting(err error) bool {
-	v, _ := judge(err, 1)
-	return v == sendNever
+	v, _ := classifyFailure(err, 1)
+	return v == actionFail
 }
 
-// busy reports whether the broker has too much to do. It is there, so waiting for another one is no better.
-func busy(err error) bool {
+// isBusy reports whether the broker rejected a request because it is overloaded. Such a broker is
+// still alive, so it is not failed over.
+func isBusy(err error) bool {
 	outcome, answered := cluster.OutcomeOf(err)
 	return answered && outcome == remoting.Busy
 }
 
-// answered is called at the end of every request, on a goroutine of the client, or on that of Append if the client
-// refuses the request at once.
-func (o *Outbox) answered(b *batch, res remoting.SendResult, err error) {
+// handleResponse is called when a request completes. It runs on a goroutine of the remoting client,
+// or on the goroutine of Append if the client rejects the request immediately.
+func (o *Outbox) handleResponse(b *batch, res remoting.SendResult, err error) {
 	if err == nil {
 		o.appended(b, &res)
 		return
 	}
-	v, unsure := judge(err, len(b.items))
-	if unsure {
-		if bad := o.markUnsure(b); bad != nil {
-			v, err = sendNever, bad
+	v, maybeStored := classifyFailure(err, len(b.items))
+	if maybeStored {
+		if bad := o.markMaybeStored(b); bad != nil {
+			v, err = actionFail, bad
 		}
 	}
 	switch v {
-	case sendAgain:
+	case actionResend:
 		o.sendAgain(b, err)
-	case sendHalves:
+	case actionSplit:
 		o.split(b)
-	case sendElsewhere:
+	case actionReroute:
 		o.producer.cluster.Tasks.Go(func() { o.reroute(b, err) })
 	default:
-		o.refuse(b, o.lastingError(err))
+		o.refuse(b, o.permanentError(err))
 	}
 }
 
-// markUnsure marks all messages of b as perhaps in the queue already.
-func (o *Outbox) markUnsure(b *batch) error {
+// markMaybeStored marks all messages in b as possibly already stored in the queue.
+func (o *Outbox) markMaybeStored(b *batch) error {
 	o.mu.Lock()
-	after := codec.ResentAfter{Offset: o.acked, Since: b.first}
+	after := codec.ResentAfter{Offset: o.acked, Since: b.firstSentAt}
 	o.mu.Unlock()
 	return b.markResent(after)
 }
 
-// markResent marks all items as unsure, and writes into each message that it is sent again. So readers drop the second
-// copy. Messages that say so already stay as they are. ResendRoom has room for the added bytes.
+// markResent flags all items as possibly stored, and adds the resend property to each message so
+// that readers can drop duplicates. Messages that already have the property are unchanged.
+// ResendOverhead accounts for the added bytes.
 func (b *batch) markResent(after codec.ResentAfter) error {
 	buf := make([]byte, 0, len(b.buf)-b.from+ResendRoom*len(b.items))
 	ends := make([]int, len(b.items))
@@ -117,64 +123,70 @@ func (b *batch) markResent(after codec.ResentAfter) error {
 	return nil
 }
 
-// appendMarked appends an encoded message, with the property that says that it is sent again.
+// appendMarked appends an encoded message to dst, adding the property that marks it as a resend.
 func appendMarked(dst, raw []byte, after codec.ResentAfter) ([]byte, error) {
 	one, _, err := message.DecodeBatchEntry(raw)
 	if err != nil {
-		return dst, fmt.Errorf("a message that is to be sent again: %w", err) // a fault of this program
+		// This would be a bug, because the producer encoded the entry itself.
+		return dst, fmt.Errorf("mark a message as resent: %w", err)
 	}
 	props := make([]byte, 0, len(one.Properties)+ResendRoom)
 	dst, err = message.AppendBatchEntry(dst, one.Flag, one.Body, codec.AppendResentAfter(append(props, one.Properties...), after))
 	if err != nil {
-		return dst, fmt.Errorf("a message that is to be sent again: %w", err)
+		return dst, fmt.Errorf("mark a message as resent: %w", err)
 	}
 	return dst, nil
 }
 
-// sendAgain sends b again after a pause. b stays the batch under way, so nothing overtakes it.
+// sendAgain schedules b to be resent after a backoff. b remains the in-flight batch, so later
+// messages cannot overtake it.
 //
-// So a publish to a dead broker goes this way: its batch is sent again to the same queue, and all that follows waits, until the first message of it is due
-// (Producer.Deadline). Then messages that certainly did not arrive move to a queue of another broker, and have that time again (move.go). The others are refused: they may be in the queue.
+// If the broker is dead, the batch is resent to the same queue, and all later messages wait, until
+// the deadline of its first message (see Producer.Deadline). Then the messages that certainly did
+// not reach the broker move to a queue on another broker and get a new deadline (see move.go). The
+// others fail, because they may already be in the queue.
 func (o *Outbox) sendAgain(b *batch, err error) {
-	const least, most = 20 * time.Millisecond, 500 * time.Millisecond
-	delay := min(least<<min(b.tries, 8), most)
+	const lower, upper = 20 * time.Millisecond, 500 * time.Millisecond
+	delay := min(lower<<min(b.tries, 8), upper)
 	b.tries++
 	b.err = err
 	left := b.items[0].Due - o.producer.Elapsed()
 	o.mu.Lock()
-	o.requested = false // from here on messages may move
-	if busy(err) {
+	o.requested = false // From here on, the messages may move to another outbox.
+	if isBusy(err) {
 		o.limit = max(o.limit/2, minBatchMessages)
 	}
 	o.mu.Unlock()
 	o.producer.RunLater(max(min(delay, left), 0), func() { o.resumeBatch(b) })
 }
 
-// resumeBatch goes on with b after the pause, on a goroutine that may wait. b is still under way, but its messages may
-// have moved.
+// resumeBatch continues with b after the backoff, on a goroutine that may block. b is still the
+// in-flight batch, but its messages may have moved.
 func (o *Outbox) resumeBatch(b *batch) {
-	g := o.producer
-	now, refusal := g.Elapsed(), o.awayError(b.err) // the time is taken once: messages that are refused below had the chance to move here
-	over := g.over.Load()
-	if over {
+	p := o.producer
+	// Read the clock only once, so that every message that expires below had a chance to move
+	// first.
+	now, refusal := p.Elapsed(), o.unavailableError(b.err)
+	finished := p.abandoned.Load()
+	if finished {
 		now, refusal = math.MaxInt64, store.ErrClosed
 	}
 	o.mu.Lock()
-	due := b.countExpired(now) > 0
+	expired := b.countExpired(now) > 0
 	o.mu.Unlock()
 	switch br := o.Log.Broker; {
-	case over:
+	case finished:
 	case br.HasFailed():
-		g.moveMessages(o)
-	case due && !busy(b.err) && !errors.Is(b.err, ErrPaused):
-		g.GiveUpBroker(br)
+		p.moveMessages(o)
+	case expired && !isBusy(b.err) && !errors.Is(b.err, ErrPaused):
+		p.GiveUpBroker(br)
 	}
 	o.mu.Lock()
 	o.expireMessagesLocked(now, refusal)
 	next := b
 	if o.requested = len(b.items) > 0; !o.requested {
-		g.recycleBatch(b)
-		o.flight = nil
+		p.recycleBatch(b)
+		o.inFlight = nil
 		next = o.takeNextBatchLocked()
 	}
 	o.mu.Unlock()
@@ -184,10 +196,11 @@ func (o *Outbox) resumeBatch(b *batch) {
 	o.notify(true)
 }
 
-// expireMessagesLocked refuses messages that are due: those of the batch under way, and if none is left of it, of the following ones.
-// The caller holds mu, and the batch is not with the client.
+// expireMessagesLocked fails the messages whose deadline has passed, starting with the in-flight
+// batch and continuing with the next batch whenever one becomes empty. The caller must hold o.mu,
+// and no request may be outstanding.
 func (o *Outbox) expireMessagesLocked(now time.Duration, err error) {
-	for _, b := range append([]*batch{o.flight}, o.queue...) {
+	for _, b := range append([]*batch{o.inFlight}, o.queue...) {
 		o.addOutcomeLocked(outcome{items: b.takeFirst(b.countExpired(now)), err: err})
 		if len(b.items) > 0 {
 			break
@@ -196,32 +209,32 @@ func (o *Outbox) expireMessagesLocked(now time.Duration, err error) {
 	o.wakeWaitersLocked()
 }
 
-// split sends b in two halves, and these in halves again if need be. So each message gets its own answer in the end,
-// and one bad message among n costs about 2 log n requests. This also serves brokers whose maxMessageSize is below
-// MaxBatchBytes.
+// split resends b as two halves, which are split again if they fail too. Eventually each message
+// gets its own result, and one bad message among n costs about 2 log n requests. This also handles
+// brokers whose maxMessageSize is smaller than MaxBatchBytes.
 func (o *Outbox) split(b *batch) {
-	g := o.producer
+	p := o.producer
 	o.mu.Lock()
-	halves := []*batch{g.getBatch(o), g.getBatch(o)}
+	halves := []*batch{p.getBatch(o), p.getBatch(o)}
 	for i := range b.items {
 		half := halves[2*i/len(b.items)]
 		e := b.items[i]
-		half.first = b.first
+		half.firstSentAt = b.firstSentAt
 		half.addRaw(&e, b.raw(i))
 	}
 	o.queue = append(halves, o.queue...)
-	g.recycleBatch(b)
-	o.flight = nil
+	p.recycleBatch(b)
+	o.inFlight = nil
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	o.send(next)
 }
 
-// refuse ends b with an error, and goes on with the next batch.
+// refuse fails all messages in b with err, and continues with the next batch.
 func (o *Outbox) refuse(b *batch, err error) {
 	o.mu.Lock()
 	o.addOutcomeLocked(outcome{b: b, items: b.items, err: err})
-	o.flight, o.requested = nil, false
+	o.inFlight, o.requested = nil, false
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {
@@ -230,51 +243,54 @@ func (o *Outbox) refuse(b *batch, err error) {
 	o.notify(false)
 }
 
-// lastingError returns the error for a refusal that lasts. It quotes the broker.
-func (o *Outbox) lastingError(err error) error {
+// permanentError returns the error to report for a permanent rejection. It includes the broker's
+// remark.
+func (o *Outbox) permanentError(err error) error {
 	var refused *remoting.ResponseError
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("send to topic %s on broker %s: %w", o.Log.Name.Topic, o.Log.Name.Broker, err)
 	}
-	o.producer.cluster.Log.Warn("RocketMQ refused messages for a reason that lasts", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID,
+	o.producer.cluster.Log.Warn("RocketMQ permanently rejected messages", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "queue", o.Log.Name.ID,
 		"code", refused.Code, "remark", refused.Remark)
 	switch refused.Outcome() {
 	case remoting.TooLarge:
 		return fmt.Errorf("topic %s on broker %s: %w (the broker's limit is maxMessageSize): %w", o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTooLarge)
 	case remoting.Forbidden, remoting.NoQueue:
-		return fmt.Errorf("topic %s on broker %s takes no messages; check that it exists, its perm, its queues and the rights of our access key: %w",
+		return fmt.Errorf("topic %s on broker %s does not accept messages; check that it exists, and check its perm, its queues and the permissions of the access key: %w",
 			o.Log.Name.Topic, o.Log.Name.Broker, err)
 	case remoting.MessageRefused:
-		return fmt.Errorf("topic %s on broker %s does not take such messages: %w: %w", o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTopic)
+		return fmt.Errorf("topic %s on broker %s does not accept this kind of message: %w: %w", o.Log.Name.Topic, o.Log.Name.Broker, err, store.ErrTopic)
 	}
-	return fmt.Errorf("topic %s on broker %s refused a message: %w", o.Log.Name.Topic, o.Log.Name.Broker, err)
+	return fmt.Errorf("topic %s on broker %s rejected a message: %w", o.Log.Name.Topic, o.Log.Name.Broker, err)
 }
 
-// awayError returns the error for a message that no broker took in time.
-func (o *Outbox) awayError(err error) error {
+// unavailableError returns the error for a message that no broker accepted before its deadline.
+func (o *Outbox) unavailableError(err error) error {
 	if errors.Is(err, ErrPaused) {
 		return fmt.Errorf("%w: %w", store.ErrAway, err)
 	}
-	what := "did not answer"
-	advice := "check that the broker runs and can be reached from here"
+	what := "did not respond"
+	advice := "check that the broker is running and reachable from this host"
 	switch outcome, answered := cluster.OutcomeOf(err); {
 	case !answered:
 	case outcome == remoting.Busy:
-		what, advice = "was too busy", "give it more capacity, or publish less"
+		what, advice = "was too busy", "add capacity to it, or reduce the publish rate"
 	default:
-		what, advice = "took no messages", "check its disk space, its slaves and its own log"
+		what, advice = "accepted no messages", "check its disk space, its slaves and its own log"
 	}
 	return fmt.Errorf("%w: broker %s of topic %s %s for %v; %s: %w",
 		store.ErrAway, o.Log.Name.Broker, o.Log.Name.Topic, what, o.producer.opts.QueueFailover, advice, err)
 }
 
-// errNotSafe refuses a message that is appended with weaker durability than RequireSendOK demands.
-var errNotSafe = errors.New("appended, but not as safe as requireSendOk=true demands")
+// errNotDurable is the error for a message that was stored with weaker durability than
+// RequireSendOK requires.
+var errNotDurable = errors.New("stored, but not as durably as requireSendOk=true requires")
 
-// isAppended reports whether a refused message is in the queue nevertheless.
-func isAppended(err error) bool { return errors.Is(err, errNotSafe) }
+// isAppended reports whether a message that failed with err is nevertheless in the queue.
+func isAppended(err error) bool { return errors.Is(err, errNotDurable) }
 
-// checkStatus counts and logs a status that is not SEND_OK. It returns an error if that refuses the n messages.
+// checkStatus counts and logs a send status other than SEND_OK. It returns an error if the n
+// messages must fail because of it.
 func (o *Outbox) checkStatus(n int, res *remoting.SendResult) error {
 	var what string
 	switch res.Status {
@@ -283,17 +299,17 @@ func (o *Outbox) checkStatus(n int, res *remoting.SendResult) error {
 	case remoting.FlushDiskTimeout:
 		what = "FLUSH_DISK_TIMEOUT: the broker's disk is slow"
 	case remoting.SlaveNotAvailable:
-		what = "SLAVE_NOT_AVAILABLE: the broker has no slave that keeps up"
+		what = "SLAVE_NOT_AVAILABLE: the broker has no slave that is in sync"
 	case remoting.FlushSlaveTimeout:
 		what = "FLUSH_SLAVE_TIMEOUT: the broker's slave is slow"
 	default:
 		what = fmt.Sprintf("status %d", res.Status)
 	}
 	o.producer.stats.NotOK.Add(int64(n))
-	o.producer.cluster.Log.Warn("RocketMQ has messages less safe than it should", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,
+	o.producer.cluster.Log.Warn("RocketMQ stored messages with weaker durability than configured", "topic", o.Log.Name.Topic, "broker", o.Log.Name.Broker, "status", what,
 		"refused", o.producer.opts.RequireSendOK)
 	if !o.producer.opts.RequireSendOK {
 		return nil
 	}
-	return fmt.Errorf("topic %s on broker %s: %w: %s", o.Log.Name.Topic, o.Log.Name.Broker, errNotSafe, what)
+	return fmt.Errorf("topic %s on broker %s: %w: %s", o.Log.Name.Topic, o.Log.Name.Broker, errNotDurable, what)
 }

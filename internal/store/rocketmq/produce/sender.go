@@ -5,24 +5,28 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Sender sent a message, and has more to do at its end than to tell the publisher. QoS 2 messages, wills and retained
-// messages have one. The outbox calls it.
+// Sender is the owner of a message that needs more work on completion than notifying the publisher.
+// QoS 2 messages, will messages and retained messages have one. The outbox calls its methods.
 type Sender interface {
-	// Ended tells the end of the message. It stands at at, unless err says why not. If unsure, it may be in the queue
-	// in spite of err, or twice. Ended may wait for the changelog.
-	Ended(at store.Position, err error, unsure bool)
-	// MoveTo asks the sender to bring the message to another queue. If it returns false, the outbox does that.
+	// Ended reports the result of the message, which is stored at the given position unless err is
+	// set. If maybeStored is true, the message may be in the queue despite err, or may be in it
+	// twice. Ended may block on the session log.
+	Ended(at store.Position, err error, maybeStored bool)
+	// MoveTo asks the Sender to move the message to another outbox. If it returns false, the
+	// producer moves the message itself.
 	MoveTo(to *Outbox, e *Item, raw []byte) bool
-	// Doubt is called before each request. It returns true if another node may have sent the message too, and where
-	// that copy can stand.
-	Doubt() (after codec.ResentAfter, doubted bool)
+	// MaybeSentElsewhere is called before each request. It reports whether another node may also
+	// have sent the message, and if so, where that node's message may be stored.
+	Doubt() (after codec.ResentAfter, maybeSent bool)
 }
 
-// Recorder writes down that a message is retained, after RocketMQ has the message and before its publisher is told.
+// Recorder records a message as retained, after RocketMQ has stored the message and before its
+// publisher is notified.
 type Recorder interface {
-	// Write writes the record and then calls done once, on any goroutine. If err is not nil, it writes nothing.
-	Write(at store.Position, err error, unsure bool, done func(error))
-	// Forget is called instead of Write if the message was not sent.
+	// Write writes the record and then calls done exactly once, on any goroutine. If err is not
+	// nil, it writes nothing.
+	Write(at store.Position, err error, maybeStored bool, done func(error))
+	// Forget is called instead of Write if the message was never sent.
 	Forget()
 }
 
@@ -33,15 +37,15 @@ func ForgetRecord(r Recorder) {
 	}
 }
 
-// recordedSend is the Sender of a retained message of QoS 0 or 1.
+// recordedSend is the Sender of a retained QoS 0 or QoS 1 message.
 type recordedSend struct {
 	record Recorder
-	done   store.Completion // nil: nobody waits
+	done   store.Completion // nil if the publisher does not wait for a result
 	token  uint64
 }
 
-func (s *recordedSend) Ended(at store.Position, err error, unsure bool) {
-	s.record.Write(at, err, unsure, func(err error) {
+func (s *recordedSend) Ended(at store.Position, err error, maybeStored bool) {
+	s.record.Write(at, err, maybeStored, func(err error) {
 		if s.done != nil {
 			s.done.Appended(s.token, at, err)
 		}
@@ -50,28 +54,28 @@ func (s *recordedSend) Ended(at store.Position, err error, unsure bool) {
 
 func (s *recordedSend) MoveTo(*Outbox, *Item, []byte) bool { return false }
 
-func (s *recordedSend) Doubt() (after codec.ResentAfter, doubted bool) { return after, false }
+func (s *recordedSend) Doubt() (after codec.ResentAfter, maybeSent bool) { return after, false }
 
-// markDoubted writes into the messages of b that they are sent again, if another node may have sent one of them. The
-// caller is about to send b.
-func (b *batch) markDoubted() error {
+// markPossibleDuplicates marks the messages in b as resends if another node may have sent any of
+// them. It is called just before b is sent.
+func (b *batch) markPossibleDuplicates() error {
 	var after codec.ResentAfter
-	doubt := false
+	anyMaybeSent := false
 	for i := range b.items {
 		e := &b.items[i]
 		if e.From == nil || e.Unsure {
 			continue
 		}
-		at, doubted := e.From.Doubt()
+		at, maybeSent := e.From.Doubt()
 		switch {
-		case !doubted:
-		case !doubt:
-			after, doubt = at, true
+		case !maybeSent:
+		case !anyMaybeSent:
+			after, anyMaybeSent = at, true
 		default:
 			after.Offset, after.Since = min(after.Offset, at.Offset), min(after.Since, at.Since)
 		}
 	}
-	if !doubt {
+	if !anyMaybeSent {
 		return nil
 	}
 	return b.markResent(after)

@@ -13,40 +13,45 @@ import (
 )
 
 const (
-	unbatchedMessages = 64 // in a batch that is sent message by message
-	unbatchedWindow   = 16 // requests under way at once; more would make brokers busy, not faster
+	unbatchedMessages = 64 // maximum size of a batch whose messages are sent individually
+	// Maximum number of concurrent requests; more would overload brokers without adding throughput.
+	unbatchedWindow = 16
 )
 
-// unbatched is a batch that is sent message by message, because brokers add no light-queue entries for messages in a
-// batch. Brokers handle requests side by side. So of each MQTT topic one message is under way at a time, in order.
-// Messages of different topics are under way together, and come into the queue in any order. After an error no more
-// requests begin. The messages that were not appended stay the batch under way, so nothing overtakes them.
+// unbatched sends the messages of a batch individually, because brokers do not create LMQ entries
+// for batched messages.
+//
+// Brokers process requests concurrently, so only one message per MQTT topic is in flight at a time,
+// which preserves its order. Messages with different topics are sent concurrently and may be stored
+// in any order. After an error no new requests start. The messages that were not stored remain the
+// outbox's in-flight batch, so later messages cannot overtake them.
 type unbatched struct {
 	o *Outbox
-	b *batch // nobody changes it until finish
+	b *batch // not modified until finish
 
 	addr string
 
-	mu    sync.Mutex
-	list  []single // by item of b
-	ready []int    // items that may be sent now
-	away  int      // requests under way
-	stop  bool     // a request has failed
-	over  bool     // finish was called
+	mu       sync.Mutex
+	list     []single // state of each item in b
+	ready    []int    // indexes of the items that may be sent now
+	inFlight int      // number of requests in flight
+	failed   bool     // whether a request has failed
+	finished bool     // whether finish has been called
 }
 
-// single is the state of one message.
+// single is the state of one individually sent message.
 type single struct {
-	next   int    // the next message of the same MQTT topic; 0: there is none
-	limits int    // how often sendWithin has removed light queues
-	props  []byte // properties with the remaining light queues; nil: the item's
-	ended  bool
-	res    remoting.SendResult
-	err    error // why nobody knows that it is appended, once it has ended
-	unsafe error // it is appended, but with weaker durability than demanded
+	next       int    // index of the next message with the same MQTT topic; 0 if there is none
+	lmqRetries int    // number of times that resendToExistingLMQs has removed LMQs
+	props      []byte // properties with the reduced list of LMQs; nil to use the item's own
+	ended      bool
+	res        remoting.SendResult
+	err        error // error of the request, once it has completed
+	notDurable error // set if the message was stored with weaker durability than required
 }
 
-// sendSingly sends b message by message. b is under way. sendSingly does not block.
+// sendSingly sends the messages of b, which must be the in-flight batch, individually. It does not
+// block.
 func (o *Outbox) sendSingly(b *batch, addr string) {
 	w := &unbatched{o: o, b: b, addr: addr, list: make([]single, len(b.items))}
 	last := make(map[string]int, len(b.items))
@@ -62,12 +67,13 @@ func (o *Outbox) sendSingly(b *batch, addr string) {
 	w.sendReady()
 }
 
-// sendReady sends the messages that may be sent now. It calls finish when all requests have ended.
+// sendReady sends every message that may be sent now. It calls finish once all requests have
+// completed.
 func (w *unbatched) sendReady() {
 	for {
-		i, over := w.takeNext()
+		i, finished := w.takeNext()
 		switch {
-		case over:
+		case finished:
 			w.finish()
 			return
 		case i < 0:
@@ -77,60 +83,62 @@ func (w *unbatched) sendReady() {
 	}
 }
 
-// takeNext returns the item to send now; -1: none. over: all have ended, and the caller calls finish.
-func (w *unbatched) takeNext() (i int, over bool) {
+// takeNext returns the index of the item to send now, or -1 if there is none. finished is true if
+// all requests have completed and the caller must call finish.
+func (w *unbatched) takeNext() (i int, finished bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.stop && w.away < unbatchedWindow && len(w.ready) > 0 {
+	if !w.failed && w.inFlight < unbatchedWindow && len(w.ready) > 0 {
 		i, w.ready = w.ready[0], w.ready[1:]
-		w.away++
+		w.inFlight++
 		return i, false
 	}
-	over = w.away == 0 && !w.over
-	w.over = w.over || over
-	return -1, over
+	finished = w.inFlight == 0 && !w.finished
+	w.finished = w.finished || finished
+	return -1, finished
 }
 
 func (w *unbatched) send(i int) {
-	g := w.o.producer
+	p := w.o.producer
 	one, _, err := message.DecodeBatchEntry(w.b.raw(i))
 	if err != nil {
-		w.answered(i, remoting.SendResult{}, fmt.Errorf("a message that was encoded: %w: %w", err, remoting.ErrNotSent)) // a fault of this program
+		// This would be a bug, because the producer encoded the entry itself.
+		w.handleResponse(i, remoting.SendResult{}, fmt.Errorf("decode a batch entry: %w: %w", err, remoting.ErrNotSent))
 		return
 	}
 	if props := w.list[i].props; props != nil {
 		one.Properties = props
 	}
-	g.stats.Sends.Add(1)
+	p.stats.Sends.Add(1)
 	if w.b.tries > 0 {
-		g.stats.Resent.Add(1)
+		p.stats.Resent.Add(1)
 	}
 	r := remoting.SendRequest{
-		Topic: w.o.Log.Name.Topic, QueueID: w.o.Log.Name.ID, Born: g.opts.Clock(), Flag: one.Flag, Properties: string(one.Properties), Body: one.Body,
+		Topic: w.o.Log.Name.Topic, QueueID: w.o.Log.Name.ID, Born: p.opts.Clock(), Flag: one.Flag, Properties: string(one.Properties), Body: one.Body,
 	}
-	g.cluster.Client.Send(w.addr, &r, time.Now().Add(w.o.patience(&w.b.items[i])), func(res remoting.SendResult, err error) { w.answered(i, res, err) })
+	p.cluster.Client.Send(w.addr, &r, time.Now().Add(w.o.requestTimeout(&w.b.items[i])), func(res remoting.SendResult, err error) { w.handleResponse(i, res, err) })
 }
 
-// answered is called at the end of every request, on a goroutine of the client, or on that of sendReady if the client
-// refuses the request at once.
-func (w *unbatched) answered(i int, res remoting.SendResult, err error) {
-	if err != nil && w.list[i].limits < 2 {
+// handleResponse is called when a request completes. It runs on a goroutine of the remoting client,
+// or on the goroutine of sendReady if the client rejects the request immediately.
+func (w *unbatched) handleResponse(i int, res remoting.SendResult, err error) {
+	if err != nil && w.list[i].lmqRetries < 2 {
 		if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.LightQueuesFull {
-			w.o.producer.cluster.Tasks.Go(func() { w.sendWithin(i) })
+			w.o.producer.cluster.Tasks.Go(func() { w.resendToExistingLMQs(i) })
 			return
 		}
 	}
-	var unsafe error
+	var notDurable error
 	if err == nil {
-		unsafe = w.o.checkStatus(1, &res)
+		notDurable = w.o.checkStatus(1, &res)
 	}
 	w.mu.Lock()
 	one := &w.list[i]
-	one.ended, one.res, one.err, one.unsafe = true, res, err, unsafe
-	w.away--
+	one.ended, one.res, one.err, one.notDurable = true, res, err, notDurable
+	w.inFlight--
 	switch {
 	case err != nil:
-		w.stop = true
+		w.failed = true
 	case one.next > 0:
 		w.ready = append(w.ready, one.next)
 	}
@@ -138,70 +146,73 @@ func (w *unbatched) answered(i int, res remoting.SendResult, err error) {
 	w.sendReady()
 }
 
-// fate is what to do with the remaining messages.
-type fate struct {
-	again     error // send them again after a pause
-	elsewhere error // the queue takes no messages any more
+// retryPlan says how to proceed with the messages that remain in the batch.
+type retryPlan struct {
+	resend  error // if set, resend them after a backoff
+	reroute error // if set, the queue no longer accepts messages
 }
 
-// finish ends the messages that were appended or refused, and goes on with the rest. All requests have ended.
+// finish reports the results of the messages that were stored or rejected, and continues with the
+// rest. It is called after all requests have completed.
 func (w *unbatched) finish() {
 	o, b := w.o, w.b
-	refused, f := w.judge()
+	refused, f := w.classifyFailures()
 	o.mu.Lock()
 	w.settleLocked(refused)
 	left := len(b.items) > 0
 	next := b
 	if !left {
 		o.producer.recycleBatch(b)
-		o.flight, o.requested = nil, false
+		o.inFlight, o.requested = nil, false
 		next = o.takeNextBatchLocked()
 	}
 	o.mu.Unlock()
 	switch {
-	case left && f.elsewhere != nil:
-		o.producer.cluster.Tasks.Go(func() { o.reroute(b, f.elsewhere) })
-	case left && f.again != nil:
-		o.sendAgain(b, f.again)
+	case left && f.reroute != nil:
+		o.producer.cluster.Tasks.Go(func() { o.reroute(b, f.reroute) })
+	case left && f.resend != nil:
+		o.sendAgain(b, f.resend)
 	case next != nil:
 		o.send(next)
 	}
 	o.notify(false)
 }
 
-// judge returns the errors of messages that are refused, by index, and what to do with the rest.
-func (w *unbatched) judge() (refused map[int]error, f fate) {
+// classifyFailures returns the errors of the permanently rejected messages by index, and how to
+// proceed with the rest.
+func (w *unbatched) classifyFailures() (refused map[int]error, f retryPlan) {
 	refused = map[int]error{}
 	for i := range w.list {
 		err := w.list[i].err
 		if err == nil {
 			continue
 		}
-		switch v, _ := judge(err, 1); v {
-		case sendElsewhere:
-			f.elsewhere = err
-		case sendAgain:
-			f.again = err
+		switch v, _ := classifyFailure(err, 1); v {
+		case actionReroute:
+			f.reroute = err
+		case actionResend:
+			f.resend = err
 		default:
-			refused[i] = w.o.lastingError(err)
+			refused[i] = w.o.permanentError(err)
 		}
 	}
 	return refused, f
 }
 
-// settleLocked tells the ends, and makes b of the remaining messages. The caller holds the outbox's mu.
+// settleLocked queues the results of the completed messages and rebuilds the batch from the
+// remaining ones. The caller must hold the outbox's mutex.
 func (w *unbatched) settleLocked(refused map[int]error) {
 	o, b := w.o, w.b
 	old := *b
 	items := slices.Clone(b.items)
 	b.buf, b.from, b.items, b.bytes, b.lmq = nil, 0, nil, 0, false
-	after := codec.ResentAfter{Offset: o.acked, Since: b.first}
+	after := codec.ResentAfter{Offset: o.acked, Since: b.firstSentAt}
 	var acked int64
 	for i := range items {
 		e, one := items[i:i+1:i+1], &w.list[i]
 		if one.err != nil {
-			_, unsure := judge(one.err, 1)
-			w.endOrKeepLocked(&e[0], old.raw(i), refused[i], unsure, after)
+			_, maybeStored := classifyFailure(one.err, 1)
+			w.endOrKeepLocked(&e[0], old.raw(i), refused[i], maybeStored, after)
 			continue
 		}
 		if !one.ended {
@@ -211,9 +222,9 @@ func (w *unbatched) settleLocked(refused map[int]error) {
 		o.producer.stats.Appended.Add(1)
 		acked = max(acked, one.res.QueueOffset+1)
 		b.tries = 0
-		o.addOutcomeLocked(outcome{items: e, first: one.res.QueueOffset, err: one.unsafe})
+		o.addOutcomeLocked(outcome{items: e, first: one.res.QueueOffset, err: one.notDurable})
 	}
-	if acked > 0 { // lower than before if the queue was truncated
+	if acked > 0 { // The new value can be lower than the old one if the queue was truncated.
 		o.acked = acked
 	}
 	if len(b.items) == 0 {
@@ -221,16 +232,17 @@ func (w *unbatched) settleLocked(refused map[int]error) {
 	}
 }
 
-// endOrKeepLocked ends a message that failed, or leaves it in the batch. The caller holds the outbox's mu.
-func (w *unbatched) endOrKeepLocked(e *Item, raw []byte, refused error, unsure bool, after codec.ResentAfter) {
-	if refused == nil && unsure && !e.Unsure {
-		again, err := appendMarked(nil, raw, after)
+// endOrKeepLocked handles a message whose request failed, either by failing it or by keeping it in
+// the batch for a retry. The caller must hold the outbox's mutex.
+func (w *unbatched) endOrKeepLocked(e *Item, raw []byte, refused error, maybeStored bool, after codec.ResentAfter) {
+	if refused == nil && maybeStored && !e.Unsure {
+		resend, err := appendMarked(nil, raw, after)
 		if err == nil {
-			raw = again
+			raw = resend
 		}
 		refused = err
 	}
-	e.Unsure = e.Unsure || unsure
+	e.Unsure = e.Unsure || maybeStored
 	if refused != nil {
 		w.o.addOutcomeLocked(outcome{items: []Item{*e}, err: refused})
 		return

@@ -13,16 +13,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// FindByTime returns RocketMQ's offset of the first message of q that was stored at or after ms, Unix milliseconds. If
-// there is none, it returns the end of the queue.
+// FindByTime returns the broker offset of the first message in q that was stored at or after ms, in
+// Unix milliseconds. If there is no such message, it returns the end of the queue.
 func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) {
-	wait := func(ctx context.Context, _ *cluster.Queue, answer <-chan cluster.PullAnswer) (remoting.PullResult, error) {
-		return l.awaitPull(ctx, q, answer, nil)
+	wait := func(ctx context.Context, _ *cluster.Queue, response <-chan cluster.PullAnswer) (remoting.PullResult, error) {
+		return l.awaitPull(ctx, q, response, nil)
 	}
 	return l.findByTime(ctx, q, ms, wait)
 }
 
-// findByTime is FindByTime. It gets the answers to its pulls from wait.
+// findByTime implements FindByTime, using wait to receive the responses to its pulls.
 func (l *Logs) findByTime(ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullAnswer) (remoting.PullResult, error)) (int64, error) {
 	addr, err := q.MasterAddr()
 	if err != nil {
@@ -41,13 +41,16 @@ func (l *Logs) findByTime(ctx context.Context, q *Log, ms int64, wait func(conte
 	})
 }
 
-// FirstSince returns the offset of the first entry of a log that was stored at or after ms, Unix milliseconds; if there
-// is none, the end of the log. The log begins at first, or later. near is the broker's answer to a search by time. On
-// 5.x it is the right offset. On 4.9 it is any message of that millisecond, the nearest one before or after it, or the
-// last one in a file of the queue (ConsumeQueue.getOffsetInQueueByTime). So FirstSince looks at the messages there, and
-// goes on searching in steps that double. pull asks for the entry at an offset, and some that follow.
+// FirstSince returns the offset of the first entry in a log that was stored at or after ms, in Unix
+// milliseconds, or the end of the log if there is none. The log begins at offset first or later.
+// pull fetches the entry at an offset and a few that follow.
+//
+// near is the result of the broker's own search by time. On 5.x it is exact. On 4.9 it may be any
+// message of that millisecond, the nearest message before or after it, or the last message of a
+// consume queue file (ConsumeQueue.getOffsetInQueueByTime). FirstSince therefore checks the
+// messages around near, and continues with an exponential search if necessary.
 func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult, error)) (int64, error) {
-	low, high := first, int64(math.MaxInt64) // the result lies between them, or is one of them
+	low, high := first, int64(math.MaxInt64) // The result is in [low, high].
 	at := max(first, near-1)
 	for step := int64(1); ; step *= 2 {
 		res, next, err := skipMissing(at, pull)
@@ -61,17 +64,18 @@ func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult,
 		first = max(first, res.MinOffset)
 		low, high = max(low, first), min(high, res.MaxOffset)
 		n := slices.IndexFunc(times, func(stored int64) bool { return stored >= ms })
-		older := n < 0 && len(times) > 0 // all that pull has returned
+		older := n < 0 && len(times) > 0 // Every returned message is older than ms.
 		if older {
 			n = len(times)
 		}
-		behind := next - int64(len(times)-max(n, 0)) // entries of a light queue do not tell their offsets
+		// Count back from the next offset, because LMQ entries do not contain their own offsets.
+		boundary := next - int64(len(times)-max(n, 0))
 		switch {
 		case older:
-			low = max(low, behind)
+			low = max(low, boundary)
 		case n > 0:
-			low, high = max(low, behind), min(high, behind)
-		default: // entries between at and the first one are missing
+			low, high = max(low, boundary), min(high, boundary)
+		default: // Any entries between at and the first returned one are missing.
 			high = min(high, at)
 		}
 		if low >= high {
@@ -84,7 +88,7 @@ func FirstSince(ms, first, near int64, pull func(at int64) (remoting.PullResult,
 	}
 }
 
-// skipMissing pulls the entry at at, or the next one that exists.
+// skipMissing pulls the entry at the given offset, or the next entry that exists.
 func skipMissing(at int64, pull func(at int64) (remoting.PullResult, error)) (res remoting.PullResult, next int64, err error) {
 	for outcome := remoting.Missing; outcome == remoting.Missing; at = next {
 		if res, err = pull(at); err != nil {
@@ -98,7 +102,7 @@ func skipMissing(at int64, pull func(at int64) (remoting.PullResult, error)) (re
 	return res, next, nil
 }
 
-// storeTimes returns when the messages of an answer were stored, Unix milliseconds.
+// storeTimes returns the store times of the messages in a pull response, in Unix milliseconds.
 func storeTimes(body []byte) (times []int64, err error) {
 	err = cluster.EachMessage(body, func(m *message.Message) error {
 		times = append(times, m.StoreTimestamp)

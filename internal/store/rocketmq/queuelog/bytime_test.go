@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 )
 
-// timedLog is a queue of which the messages below first have expired; those at gone cannot be read.
+// timedLog is a fake queue in which the messages below first have expired and those selected by
+// gone cannot be read.
 type timedLog struct {
 	times []int64
 	first int64
@@ -42,7 +43,8 @@ func (l *timedLog) pull(at int64) (remoting.PullResult, error) {
 	return r, nil
 }
 
-// Whatever a broker answers to a search by time, the first message of that time or later is found, and soon when the answer was near.
+// FirstSince finds the first message at or after a time whatever the broker's own search returned,
+// and needs only one pull if that result was exact.
 func TestFirstSince(t *testing.T) {
 	times := []int64{10, 10, 20, 20, 20, 20, 20, 20, 30, 40}
 	for _, first := range []int64{0, 3, 10} {
@@ -57,17 +59,18 @@ func TestFirstSince(t *testing.T) {
 				for near := range int64(len(times)) + 1 {
 					l := &timedLog{times: times, first: first, gone: gone}
 					got, err := FirstSince(ms, first, near, l.pull)
-					for want < int64(len(times)) && gone(want) { // to begin at what is missing is the same
+					// Starting at a missing entry is equivalent to starting after it.
+					for want < int64(len(times)) && gone(want) {
 						want++
 					}
 					for got < int64(len(times)) && gone(got) {
 						got++
 					}
 					if err != nil || got != want {
-						t.Fatal(fmt.Sprintf("of %v from %d on, without %d: first since %d is %d after the answer %d, want %d", times, first, hole, ms, got, near, want), err)
+						t.Fatal(fmt.Sprintf("times %v, first offset %d, hole at %d: FirstSince(%d) = %d with the hint %d, want %d", times, first, hole, ms, got, near, want), err)
 					}
 					if hole < 0 && near == want && l.pulls > 1 {
-						t.Errorf("%d pulls, though the answer was right", l.pulls)
+						t.Errorf("%d pulls, although the broker's result was exact", l.pulls)
 					}
 				}
 			}

@@ -12,26 +12,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Checkpoint is a place in a queue up to which this node has read. The message before it shows later whether the queue
-// was truncated.
+// Checkpoint records how far this node has read a queue. It also identifies the last message read,
+// so that the node can later detect whether the queue was truncated. Checkpoints are stored as
+// JSON, so the JSON field names must not change.
 type Checkpoint struct {
-	Offset int64        // RocketMQ's
-	Time   int64        // when the message before Offset was stored, Unix milliseconds; 0: not known
-	Key    string       // UNIQ_KEY of that message; "": it has none
-	Bends  []truncation `json:",omitempty"`
-	Spread bool         `json:",omitempty"` // others write to the topic; see cluster.Queue.HasOtherWriters
+	// Offset is the broker offset of the next message to read.
+	Offset int64 `json:"Offset"`
+	// Time is the store time of the message before Offset in Unix milliseconds, or 0 if unknown.
+	Time int64 `json:"Time"`
+	// Key is the UNIQ_KEY of the message before Offset, or empty if it has none.
+	Key string `json:"Key"`
+
+	Bends  []truncation `json:"Bends,omitempty"`
+	Spread bool         `json:"Spread,omitempty"` // see cluster.Queue.HasOtherWriters
 }
 
-// CheckpointAfter returns the checkpoint behind message m.
+// CheckpointAfter returns the checkpoint just after message m.
 func CheckpointAfter(m *message.Message) Checkpoint {
 	key, _ := message.Property(m.Properties, codec.PropUniqKey)
 	return Checkpoint{Offset: m.QueueOffset + 1, Time: m.StoreTimestamp, Key: string(key)}
 }
 
-// EnsureCurrent makes sure that the logical offsets of q are right. It compares the queue with the last checkpoint when
-// this process first uses the queue, and after each new connection to the broker. While the connections stay, it asks
-// nothing. The connection for sends counts too: after a broker's restart it may be new, while nobody has noticed the
-// end of the one for pulls.
+// EnsureCurrent makes sure that the mapping between logical and broker offsets of q is up to date.
+// It compares the queue with the last checkpoint when this process first uses the queue, and after
+// every reconnect to the broker. As long as the connections are unchanged, it sends no request.
+//
+// The send connection is checked as well, because after a broker restart it may already have been
+// replaced while the loss of the pull connection has not been noticed yet.
 func (l *Logs) EnsureCurrent(ctx context.Context, q *Log) error {
 	addr := q.Broker.Addr()
 	if conn := q.Offsets.conn.Load(); conn != 0 && conn == l.cluster.Client.Generation(addr, remoting.LinkPull) &&
@@ -54,39 +61,41 @@ func (l *Logs) EnsureCurrent(ctx context.Context, q *Log) error {
 	return err
 }
 
-// loadCheckpointLocked loads the checkpoint of an earlier life of this node. Other nodes may have noted a truncation
-// since. If the message before the checkpoint is gone, the checkpoint moves to the next one. The caller holds
-// q.Offsets.mu.
+// loadCheckpointLocked loads the checkpoint saved by a previous run of this node, and applies any
+// truncations that other nodes have recorded since. If the checkpointed message was lost, the
+// checkpoint moves to the truncation point. The caller must hold q.Offsets.mu.
 func (l *Logs) loadCheckpointLocked(ctx context.Context, q *Log) error {
 	note, err := l.opts.LoadNote(q.Key)
 	if err != nil {
 		return err
 	}
-	mk := new(Checkpoint)
+	cp := new(Checkpoint)
 	if note != nil {
-		if err := json.Unmarshal(note, mk); err != nil {
-			return fmt.Errorf("the mark of queue %s does not decode: %w", q.Name, err)
+		if err := json.Unmarshal(note, cp); err != nil {
+			return fmt.Errorf("decode the checkpoint of queue %s: %w", q.Name, err)
 		}
-		if mk.Spread {
+		if cp.Spread {
 			q.NoteOtherWriters()
 		}
-		if mk.Bends != nil {
-			q.Offsets.bends.Store(&mk.Bends)
+		if cp.Bends != nil {
+			q.Offsets.truncations.Store(&cp.Bends)
 		}
 	}
-	before := q.Offsets.LogicalBefore(mk.Offset)
+	before := q.Offsets.LogicalBefore(cp.Offset)
 	if err := l.readTruncationsLocked(ctx, q); err != nil {
 		return err
 	}
-	if q.Offsets.LogicalBefore(mk.Offset) != before { // another message stands there now
-		mk = &Checkpoint{Offset: q.Offsets.Broker(before)}
+	// A different message now has that broker offset.
+	if q.Offsets.LogicalBefore(cp.Offset) != before {
+		cp = &Checkpoint{Offset: q.Offsets.Broker(before)}
 	}
-	q.Offsets.last.Store(mk)
+	q.Offsets.last.Store(cp)
 	return nil
 }
 
-// checkGeneration makes sure that an answer about q comes from the log that its offsets are about. After an error,
-// which is store.ErrAway, the caller asks again with new offsets.
+// checkGeneration verifies that a response received on the given connection generation comes from
+// the log that q's offset mapping describes. Errors are retryable, and the caller must translate
+// its offsets again before retrying.
 func (l *Logs) checkGeneration(ctx context.Context, q *Log, generation uint64) error {
 	if conn := q.Offsets.conn.Load(); conn == 0 || conn == generation {
 		return nil
@@ -98,68 +107,72 @@ func (l *Logs) checkGeneration(ctx context.Context, q *Log, generation uint64) e
 	}
 	c, err := l.compareLocked(ctx, q)
 	if err == nil && c.Generation != generation {
-		return ErrMoved // the answer is older than the offsets
+		return ErrMoved // The response is older than the offset mapping.
 	}
 	return err
 }
 
-// ErrMoved says that the offsets of a queue have changed their meaning since the question.
-var ErrMoved = fmt.Errorf("%w: the queue was truncated meanwhile, or its broker has another connection", store.ErrAway)
+// ErrOffsetsChanged means that the offset mapping of a queue changed while a request was in flight.
+var ErrMoved = fmt.Errorf("%w: the queue was truncated, or the connection to its broker changed, during the request", store.ErrAway)
 
-// compareLocked compares q with the last checkpoint, and notes if the queue was truncated below it. The caller holds
-// q.Offsets.mu.
+// compareLocked compares q with the last checkpoint, and records a truncation if the checkpointed
+// message was lost. The caller must hold q.Offsets.mu.
 func (l *Logs) compareLocked(ctx context.Context, q *Log) (Comparison, error) {
-	mk := q.Offsets.last.Load()
+	cp := q.Offsets.last.Load()
 	sends := l.cluster.Client.Generation(q.Broker.Addr(), remoting.LinkSend)
-	c, err := l.CompareCheckpoint(ctx, q, mk)
+	c, err := l.CompareCheckpoint(ctx, q, cp)
 	if err != nil {
 		return c, err
 	}
 	switch {
 	case c.Truncated >= 0:
-		if err := l.truncateLocked(ctx, q, c.Truncated, q.Offsets.Logical(mk.Offset)); err != nil {
+		if err := l.truncateLocked(ctx, q, c.Truncated, q.Offsets.Logical(cp.Offset)); err != nil {
 			return c, err
 		}
 		q.Offsets.forgetLocked(c.First)
-	case mk.Offset < c.First: // the message has expired, and tells nothing any more
-		q.Offsets.last.CompareAndSwap(mk, &Checkpoint{Offset: c.First})
+	// The checkpointed message has expired, so it can no longer reveal a truncation.
+	case cp.Offset < c.First:
+		q.Offsets.last.CompareAndSwap(cp, &Checkpoint{Offset: c.First})
 	}
 	q.Offsets.conn.Store(c.Generation)
 	q.Offsets.sends.Store(sends)
 	return c, nil
 }
 
-// truncateLocked notes that q has new messages from RocketMQ's offset back on. Old ones were there up to the logical
-// offset next. The caller holds q.Offsets.mu.
-func (l *Logs) truncateLocked(ctx context.Context, q *Log, back, next int64) error {
-	if err := l.noteTruncationLocked(ctx, q, back, next); err != nil {
+// truncateLocked records that q was truncated at the broker offset truncatedAt. The lost messages
+// extended up to the logical offset next. The caller must hold q.Offsets.mu.
+func (l *Logs) truncateLocked(ctx context.Context, q *Log, truncatedAt, next int64) error {
+	if err := l.noteTruncationLocked(ctx, q, truncatedAt, next); err != nil {
 		return err
 	}
-	bends := *q.Offsets.bends.Load()
-	back = bends[len(bends)-1].Broker // as the first node noted it that found out
-	at := &Checkpoint{Offset: back}
+	history := *q.Offsets.truncations.Load()
+	// Use the offset recorded by the first node that detected the truncation.
+	truncatedAt = history[len(history)-1].Broker
+	at := &Checkpoint{Offset: truncatedAt}
 	q.Offsets.last.Store(at)
-	l.opts.Truncated(q.Queue, back)
-	if mk, err := l.CheckpointAt(ctx, q, back); err == nil { // else the follower finds out
-		q.Offsets.last.CompareAndSwap(at, &mk) // unless the follower has gone on
+	l.opts.Truncated(q.Queue, truncatedAt)
+	// After an error, the queue's tailer sets the checkpoint later.
+	if cp, err := l.CheckpointAt(ctx, q, truncatedAt); err == nil {
+		q.Offsets.last.CompareAndSwap(at, &cp) // The swap fails if the tailer has already advanced.
 	}
 	return nil
 }
 
-// CheckpointAt returns the checkpoint at RocketMQ's offset of q.
+// CheckpointAt returns the checkpoint at a broker offset of q.
 func (l *Logs) CheckpointAt(ctx context.Context, q *Log, offset int64) (Checkpoint, error) {
-	mk := Checkpoint{Offset: offset}
+	cp := Checkpoint{Offset: offset}
 	if offset == 0 {
-		return mk, nil
+		return cp, nil
 	}
 	res, err := l.cluster.AwaitPull(ctx, q.Queue, l.cluster.StartPull(q.Queue, offset-1, 1, 0))
 	if err != nil {
-		return mk, err
+		return cp, err
 	}
-	return mk, cluster.EachMessage(res.Body, func(m *message.Message) error {
+	return cp, cluster.EachMessage(res.Body, func(m *message.Message) error {
 		if m.QueueOffset == offset-1 {
-			mk = CheckpointAfter(m)
-			if _, ours := codec.KeyOf(m); !ours { // so it is known before anybody reads on
+			cp = CheckpointAfter(m)
+			// Detect other writers early, before any reader continues from here.
+			if _, fromNode := codec.KeyOf(m); !fromNode {
 				q.NoteOtherWriters()
 			}
 		}
@@ -167,18 +180,18 @@ func (l *Logs) CheckpointAt(ctx context.Context, q *Log, offset int64) (Checkpoi
 	})
 }
 
-// Comparison is the result of comparing a queue with a checkpoint. All of it comes from one answer, and so from one
-// log.
+// Comparison is the result of comparing a queue with a checkpoint. Its bounds come from a single
+// response, and therefore from the same log.
 type Comparison struct {
-	First, End int64  // RocketMQ's offsets of the first message, and behind the last one
-	Truncated  int64  // the queue was truncated here, below the checkpoint; -1: it was not
-	Generation uint64 // of the answer's connection
+	First, End int64  // broker offsets of the first message and of the end of the queue
+	Truncated  int64  // broker offset of a truncation below the checkpoint; -1 if there was none
+	Generation uint64 // generation of the connection that carried the response
 }
 
-// CompareCheckpoint compares mk with q.
-func (l *Logs) CompareCheckpoint(ctx context.Context, q *Log, mk *Checkpoint) (Comparison, error) {
-	at := mk.Offset
-	if mk.Time != 0 { // else nobody knows the message before it
+// CompareCheckpoint checks whether q was truncated below cp, and if so, where.
+func (l *Logs) CompareCheckpoint(ctx context.Context, q *Log, cp *Checkpoint) (Comparison, error) {
+	at := cp.Offset
+	if cp.Time != 0 { // Pull the checkpointed message, if the checkpoint identifies one.
 		at--
 	}
 	addr := q.Broker.Addr()
@@ -187,59 +200,61 @@ func (l *Logs) CompareCheckpoint(ctx context.Context, q *Log, mk *Checkpoint) (C
 		return Comparison{}, err
 	}
 	c := Comparison{First: res.MinOffset, End: res.MaxOffset, Truncated: -1, Generation: res.Generation}
-	same, err := mk.holds(&res)
+	same, err := cp.isIntact(&res)
 	if err != nil || same {
 		return c, err
 	}
 	if err := l.cluster.CheckMaster(ctx, q.Queue, addr); err != nil {
 		return c, err
 	}
-	back, err := l.findByTime(ctx, q, mk.Time, l.cluster.AwaitPull)
-	c.Truncated = min(back, mk.Offset)
+	truncatedAt, err := l.findByTime(ctx, q, cp.Time, l.cluster.AwaitPull)
+	c.Truncated = min(truncatedAt, cp.Offset)
 	return c, err
 }
 
-// holds reports whether the message before mk is still there, by the answer to a pull of it. An expired message counts
-// as there.
-func (mk *Checkpoint) holds(res *remoting.PullResult) (bool, error) {
-	if mk.Offset > res.MaxOffset {
+// isIntact reports whether the checkpointed message is still in the queue, given the response to a
+// pull of that message. A message that has expired is considered intact.
+func (cp *Checkpoint) isIntact(res *remoting.PullResult) (bool, error) {
+	if cp.Offset > res.MaxOffset {
 		return false, nil
 	}
 	same := true
 	err := cluster.EachMessage(res.Body, func(m *message.Message) error {
-		if mk.Time != 0 && m.QueueOffset == mk.Offset-1 {
+		if cp.Time != 0 && m.QueueOffset == cp.Offset-1 {
 			now := CheckpointAfter(m)
-			same = now.Key == mk.Key && now.Time == mk.Time
+			same = now.Key == cp.Key && now.Time == cp.Time
 		}
 		return nil
 	})
 	return same, err
 }
 
-// SaveCheckpoint saves up to where this node has read.
-func (l *Logs) SaveCheckpoint(q *Log, mk Checkpoint) {
-	if bends := q.Offsets.bends.Load(); bends != nil {
-		mk.Bends = *bends
+// SaveCheckpoint saves how far this node has read q.
+func (l *Logs) SaveCheckpoint(q *Log, cp Checkpoint) {
+	if history := q.Offsets.truncations.Load(); history != nil {
+		cp.Bends = *history
 	}
-	mk.Spread = q.HasOtherWriters()
-	value, err := json.Marshal(mk)
+	cp.Spread = q.HasOtherWriters()
+	value, err := json.Marshal(cp)
 	if err != nil {
-		l.cluster.Log.Error("a checkpoint was not written", "queue", q.Name.String(), "err", err)
+		l.cluster.Log.Error("failed to encode a checkpoint", "queue", q.Name.String(), "err", err)
 		return
 	}
 	l.opts.SaveNote(q.Key, value)
 }
 
-// FindLog returns the log of the queue with this key, or store.ErrAway if no route has named the queue.
+// FindLog returns the Log of the queue with the given key, or a retryable error if no route has
+// listed the queue yet.
 func (l *Logs) FindLog(key store.Queue) (*Log, error) {
 	if q := l.KnownLog(key); q != nil {
 		return q, nil
 	}
-	return nil, fmt.Errorf("%w: no route names queue %x", store.ErrAway, uint64(key))
+	return nil, fmt.Errorf("%w: no route lists queue %x", store.ErrAway, uint64(key))
 }
 
-// CheckBeyondEnd is called when a reader is at the logical offset at, beyond the end of q. Then the queue was
-// truncated, perhaps where this node had not read yet.
+// CheckBeyondEnd is called when a reader's logical offset is beyond the end of q. This means that
+// the queue was truncated, possibly in a part that this node had not read yet, so CheckBeyondEnd
+// records the truncation.
 func (l *Logs) CheckBeyondEnd(ctx context.Context, q *Log, at int64) error {
 	q.Offsets.mu.Lock()
 	defer q.Offsets.mu.Unlock()
@@ -254,7 +269,7 @@ func (l *Logs) CheckBeyondEnd(ctx context.Context, q *Log, at int64) error {
 	return l.truncateLocked(ctx, q, c.End, at)
 }
 
-// Compare looks whether q was truncated, also if all connections have stayed.
+// Compare checks whether q was truncated, even if no connection has changed.
 func (l *Logs) Compare(ctx context.Context, q *Log) error {
 	q.Offsets.mu.Lock()
 	defer q.Offsets.mu.Unlock()

@@ -1,3 +1,8 @@
-// Package queuelog reads queues of RocketMQ. RocketMQ's offsets can go back and can name other messages than before, and a message
-// can be in a queue twice. This package gives each message one position for ever, on all nodes, and finds the second copies.
+// Package queuelog reads RocketMQ queues and hides two of their flaws. A queue can be truncated,
+// after which its offsets are reused for different messages, and a resent message can be stored
+// twice. This package gives each message a permanent position that is the same on all nodes, and
+// detects duplicates.
+//
+// A broker offset is the offset that RocketMQ uses. A logical offset is the permanent one; see
+// Offsets.
 package queuelog

@@ -12,36 +12,39 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// A node sends a message again if it does not know what became of the first request. So a queue can have a message
-// twice. The second copy says so, and where the first one can stand (codec.ResentAfter); readers need to remember
-// nothing about all other messages. Whoever reads a second copy looks back for the first one. A first copy may also be
-// late, and stand behind the second one. late.go deals with that.
+// A node resends a message if the outcome of the first request is unknown, so a queue can contain a
+// message twice. The resend is marked with the range in which the original may be
+// (codec.ResentAfter), so readers need no state for ordinary messages. A reader that encounters a
+// resend looks back for the original. The original can also arrive late and be stored after the
+// resend; late.go handles that case.
 
-// Duplicates finds second copies for one reader of a queue. One goroutine uses it.
+// Duplicates detects duplicates for one reader of a queue. It is not safe for concurrent use.
 type Duplicates struct {
 	L *Logs
 	Q *Log
 
-	lookback // keys of messages before the present one
+	lookback // keys of the messages before the current one
 
-	read      readRange // that was observed last
+	read      readRange // the range that this reader observed last
 	readEpoch int64
 }
 
-// firstCopies has RocketMQ's offset of the first copy of each key.
-type firstCopies map[string]int64
+// firstOffsets maps each message key to the broker offset of its first occurrence.
+type firstOffsets map[string]int64
 
-// lookback has the keys of this project's messages in [from, to) of RocketMQ's offsets.
+// lookback holds the keys of the messages that nodes wrote at the broker offsets [from, to).
 type lookback struct {
-	epoch    int64 // of the queue, see Offsets.Epoch
+	epoch    int64 // truncation epoch of the queue; see Offsets.Epoch
 	from, to int64
-	keys     firstCopies
+	keys     firstOffsets
 }
 
-// maxLookback limits the keys that are kept to read on from. With more, the queue is read again.
+// maxLookback is the number of keys beyond which a lookback is discarded and read again instead of
+// being extended.
 const maxLookback = 1 << 16
 
-// IsSecond reports whether the message at RocketMQ's offset is the second copy of one. It may read the queue.
+// IsDuplicate reports whether the message at a broker offset duplicates an earlier message. It may
+// have to read the queue.
 func (d *Duplicates) IsSecond(ctx context.Context, st *codec.Decoded, offset int64) (bool, error) {
 	if !st.Ours {
 		return false, nil
@@ -49,44 +52,44 @@ func (d *Duplicates) IsSecond(ctx context.Context, st *codec.Decoded, offset int
 	if !st.Resent {
 		return d.isLate(ctx, st, offset)
 	}
-	first, err := d.findFirst(ctx, st.Key, st.After, offset)
+	first, err := d.findOriginal(ctx, st.Key, st.After, offset)
 	if err != nil {
 		return false, err
 	}
 	return first != offset, nil
 }
 
-// findFirst returns where the first copy stands of a message that was sent again. The message was read at RocketMQ's
-// offset.
-func (d *Duplicates) findFirst(ctx context.Context, key []byte, after codec.ResentAfter, offset int64) (int64, error) {
+// findOriginal returns the broker offset of the first occurrence of a resent message that was read
+// at the given broker offset.
+func (d *Duplicates) findOriginal(ctx context.Context, key []byte, after codec.ResentAfter, offset int64) (int64, error) {
 	if err := d.readKeys(ctx, after, offset); err != nil {
 		return 0, err
 	}
 	d.to = offset + 1
-	if at, is := d.keys[string(key)]; is {
+	if at, exists := d.keys[string(key)]; exists {
 		return at, nil
 	}
 	d.keys[string(key)] = offset
 	return offset, nil
 }
 
-// readKeys reads the keys from where a first copy can stand up to offset. It does not read again what it read for the last
-// second copy.
+// readKeys collects the keys from the earliest offset at which the original can be up to offset. It
+// reuses the keys collected for the previous resend if possible.
 func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offset int64) error {
 	from := d.to
-	number := d.Q.Offsets.Epoch()
-	if d.keys == nil || d.epoch != number || len(d.keys) > maxLookback || d.from > after.Offset || d.to < after.Offset || d.to > offset {
+	epoch := d.Q.Offsets.Epoch()
+	if d.keys == nil || d.epoch != epoch || len(d.keys) > maxLookback || d.from > after.Offset || d.to < after.Offset || d.to > offset {
 		d.lookback = lookback{}
-		back, err := d.L.findSearchStart(ctx, d.Q, after, offset)
+		truncatedAt, err := d.L.findSearchStart(ctx, d.Q, after, offset)
 		if err != nil {
 			return err
 		}
-		from = back
-		d.lookback = lookback{epoch: number, from: min(from, after.Offset), keys: firstCopies{}}
+		from = truncatedAt
+		d.lookback = lookback{epoch: epoch, from: min(from, after.Offset), keys: firstOffsets{}}
 	}
 	err := d.L.scan(ctx, d.Q, from, offset, func(m *message.Message) error {
-		key, ours := codec.KeyOf(m)
-		if _, is := d.keys[string(key)]; ours && !is {
+		key, fromNode := codec.KeyOf(m)
+		if _, exists := d.keys[string(key)]; fromNode && !exists {
 			d.keys[string(key)] = m.QueueOffset
 		}
 		return nil
@@ -99,13 +102,14 @@ func (d *Duplicates) readKeys(ctx context.Context, after codec.ResentAfter, offs
 	return nil
 }
 
-// findSearchStart returns RocketMQ's offset from which on a first copy can stand, if there is one below offset.
+// findSearchStart returns the lowest broker offset at which the original of the resend at offset
+// can be.
 func (l *Logs) findSearchStart(ctx context.Context, q *Log, after codec.ResentAfter, offset int64) (int64, error) {
 	from, err := l.FindByTime(ctx, q, after.Since-store.ClockSkew)
 	return min(max(from, after.Offset), offset), err
 }
 
-// scan calls f for the messages of q in [from, to) of RocketMQ's offsets.
+// scan calls f for each message of q with a broker offset in [from, to).
 func (l *Logs) scan(ctx context.Context, q *Log, from, to int64, f func(*message.Message) error) error {
 	p := l.NewPuller(q, from)
 	p.Limit = to
@@ -131,14 +135,14 @@ func (l *Logs) scan(ctx context.Context, q *Log, from, to int64, f func(*message
 		case remoting.Missing:
 			p.Jump(next)
 		default:
-			return nil // the end, or messages that the broker cannot read
+			return nil // Stop at the end of the queue, or at messages that the broker cannot read.
 		}
 	}
 	return nil
 }
 
-// FindKey looks for the message with this key, at or above the position at. It reads messages that were stored between
-// since and the latest time at which the message can have been sent.
+// FindKey searches for the message with the given key at or after a position. It scans the messages
+// stored between since and the latest time at which the message could have been sent.
 func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key string) (found store.Position, ok bool, err error) {
 	q, err := l.FindLog(at.Queue)
 	if err != nil {
@@ -160,7 +164,7 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 		if m.StoreTimestamp > latest {
 			return cluster.ErrEnough
 		}
-		if k, ours := codec.KeyOf(m); ours && string(k) == key {
+		if k, fromNode := codec.KeyOf(m); fromNode && string(k) == key {
 			found, ok = store.Position{Queue: q.Key, Offset: q.Offsets.Logical(m.QueueOffset)}, true
 			return cluster.ErrEnough
 		}
@@ -172,7 +176,8 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 	return found, ok, err
 }
 
-// FindFirst returns where the first copy stands of the message at at.
+// FindOriginal returns the position of the first occurrence of the message that is stored at the
+// given position.
 func (d *Duplicates) FindFirst(at store.Position) (first store.Position, err error) {
 	ctx, cancel := d.L.cluster.AskContext()
 	defer cancel()
@@ -183,20 +188,20 @@ func (d *Duplicates) FindFirst(at store.Position) (first store.Position, err err
 	found := false
 	err = d.L.scan(ctx, d.Q, offset, offset+1, func(m *message.Message) error {
 		found = true
-		first, err = d.findFirstOfRead(ctx, m)
+		first, err = d.findOriginalOf(ctx, m)
 		return err
 	})
 	if err == nil && !found {
-		err = fmt.Errorf("%w: what was appended at offset %d of %s is not to be read", store.ErrAway, at.Offset, d.Q.Name)
+		err = fmt.Errorf("%w: the message appended at offset %d of %s is not readable", store.ErrAway, at.Offset, d.Q.Name)
 	}
 	return first, err
 }
 
-func (d *Duplicates) findFirstOfRead(ctx context.Context, m *message.Message) (store.Position, error) {
+func (d *Duplicates) findOriginalOf(ctx context.Context, m *message.Message) (store.Position, error) {
 	at := m.QueueOffset
 	key, _ := codec.KeyOf(m)
-	if after, again := codec.ResentAfterOf(m); again {
-		first, err := d.findFirst(ctx, key, after, at)
+	if after, resent := codec.ResentAfterOf(m); resent {
+		first, err := d.findOriginal(ctx, key, after, at)
 		if err != nil {
 			return store.Position{}, err
 		}

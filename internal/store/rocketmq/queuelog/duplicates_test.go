@@ -5,32 +5,32 @@ import (
 	"testing"
 )
 
-// A first copy is a duplicate only after its marked copy. A reader at an earlier offset gets the
-// first.
+// An unmarked message is a duplicate only if it is stored after its resend. At an earlier offset it
+// is the original.
 func TestResentKeys(t *testing.T) {
 	var r resends
 	key := []byte("k")
 	r.addKey(0, key, 10)
 	r.addKey(0, key, 20)
 	if !r.hasBefore(0, key, 11) || r.hasBefore(0, key, 9) || r.hasBefore(0, []byte("other"), 11) {
-		t.Error("the key is not known after its offset alone")
+		t.Error("the key must match only at offsets after the resend")
 	}
 	for i := range maxResentKeys {
 		r.addKey(0, fmt.Append(nil, i), 30)
 	}
 	if !r.hasBefore(0, key, 11) {
-		t.Error("forgotten too early")
+		t.Error("the key was evicted too early")
 	}
 	r.addRange(0, readRange{0, 40, 1000})
 	for i := range maxResentKeys {
 		r.addKey(0, fmt.Append(nil, "later", i), 30)
 	}
 	if r.hasBefore(0, key, 11) || len(r.read) > 0 {
-		t.Error("never forgotten, or its range still counts as read")
+		t.Error("the key was never evicted, or its range is still marked as read")
 	}
 	r.addKey(0, key, 50)
 	if r.hasBefore(1, key, 51) {
-		t.Error("remembered after a truncation")
+		t.Error("the key survived a truncation")
 	}
 }
 

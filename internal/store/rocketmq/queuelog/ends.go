@@ -5,58 +5,60 @@ import (
 	"sync"
 )
 
-// ends asks where a queue ends. A caller that comes while an answer is on its way waits for the next question, which it
-// shares with all others who wait. So many sessions that move at once ask little, and each gets an answer to a question
-// that was asked after it came.
-type ends struct {
+// endQueries coalesces requests for the end offset of a queue. A caller that arrives while a
+// request is in flight waits for the next request, which it shares with all other waiting callers.
+// When many sessions move at once, this keeps the number of requests low, and still gives each
+// caller the result of a request that was sent after it arrived.
+type endQueries struct {
 	mu      sync.Mutex
-	running *endAsked // the last question; nil: none was asked
-	next    *endAsked // is asked when running is answered; nil: nobody waits
+	running *endQuery // the most recently started request; nil before the first
+	next    *endQuery // the request to send when running completes; nil if no caller is waiting
 }
 
-// endAsked is a question to the broker.
-type endAsked struct {
+// endQuery is one request to the broker.
+type endQuery struct {
 	done chan struct{} // closed when end or err is set
-	end  int64         // logical; for AskEnd whatever its question returns
+	end  int64         // logical offset, or whatever the function passed to QueryEnd returns
 	err  error
 }
 
-// join returns the question to wait for. If mine, the caller has to ask it, after before is answered.
-func (e *ends) join() (a, before *endAsked, mine bool) {
+// join returns the request to wait for. If leader is true, the caller must send that request once
+// before has completed.
+func (e *endQueries) join() (a, before *endQuery, leader bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.next != nil {
 		return e.next, nil, false
 	}
-	e.next = &endAsked{done: make(chan struct{})}
+	e.next = &endQuery{done: make(chan struct{})}
 	return e.next, e.running, true
 }
 
-// beginQuestion has later callers ask again.
-func (e *ends) beginQuestion() {
+// startNext marks the next request as running, so that later callers wait for a new one.
+func (e *endQueries) startNext() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.running, e.next = e.next, nil
 }
 
-// ask returns the answer to question, or to that of another caller. It was asked during the call.
-func (e *ends) ask(question func() (int64, error)) (int64, error) {
-	a, before, mine := e.join()
-	if mine {
+// do returns the result of query, or of another caller's query that started during this call.
+func (e *endQueries) do(query func() (int64, error)) (int64, error) {
+	a, before, leader := e.join()
+	if leader {
 		if before != nil {
-			<-before.done // its asker's context ends soon
+			<-before.done // The wait is bounded, because the previous request has a timeout.
 		}
-		e.beginQuestion()
-		a.end, a.err = question()
+		e.startNext()
+		a.end, a.err = query()
 		close(a.done)
 	}
 	<-a.done
 	return a.end, a.err
 }
 
-// FindEnd returns a logical offset at which q ended during the call.
+// FindEnd returns the logical end offset of q as of some moment during the call.
 func (l *Logs) FindEnd(ctx context.Context, q *Log) (int64, error) {
-	return q.ends.ask(func() (int64, error) { return l.findEndNow(ctx, q) })
+	return q.ends.do(func() (int64, error) { return l.findEndNow(ctx, q) })
 }
 
 func (l *Logs) findEndNow(ctx context.Context, q *Log) (int64, error) {
@@ -64,8 +66,9 @@ func (l *Logs) findEndNow(ctx context.Context, q *Log) (int64, error) {
 	return q.Offsets.LogicalBefore(end), err
 }
 
-// ReadEnd returns RocketMQ's offset of the end of q. It asks by a pull, because the answer then comes from the right
-// log; it pulls at the last checkpoint, where there is little to read.
+// ReadEnd returns the broker offset of the end of q. It uses a pull, because a pull response can be
+// verified to come from the expected log. It pulls at the last checkpoint, where there is little to
+// read.
 func (l *Logs) ReadEnd(ctx context.Context, q *Log) (int64, error) {
 	if err := l.EnsureCurrent(ctx, q); err != nil {
 		return 0, err
@@ -74,5 +77,6 @@ func (l *Logs) ReadEnd(ctx context.Context, q *Log) (int64, error) {
 	return res.MaxOffset, err
 }
 
-// AskEnd returns the answer to question, or to that of another caller. It was asked during the call.
-func (q *Log) AskEnd(question func() (int64, error)) (int64, error) { return q.ends.ask(question) }
+// QueryEnd calls query to get the end of q, coalescing concurrent calls. The result comes from a
+// query that started during this call.
+func (q *Log) AskEnd(query func() (int64, error)) (int64, error) { return q.ends.do(query) }

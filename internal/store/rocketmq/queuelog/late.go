@@ -10,38 +10,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// The first request for a message can reach the broker after its resend. That late copy is not marked,
-// so a reader recognizes it only by the key of the marked one, which was stored at most lateWindow
-// earlier. A reader that began in between has to look back.
+// The first request for a message can reach the broker after its resend. Such a late original
+// carries no mark, so a reader can recognize it only by the key of the resend, which was stored at
+// most lateWindow earlier. A reader that started between the two has to look back.
 //
-// It does so only when it meets a message that could be a late copy, and the broker's own store times
-// say how far. On a busy queue that is still many messages. Only QoS 2 waits for all of them, because
-// the other levels allow a duplicate.
+// It does so only when it encounters a message that could be a late original, and uses the broker's
+// store times to decide how far. On a busy queue that is still many messages, so the full window is
+// read only for QoS 2. QoS 0 and 1 allow a duplicate and use a short lookback.
 const (
-	shortLookback = 256 // messages, for QoS 0 and 1
+	shortLookback = 256 // number of messages to look back for QoS 0 and 1
 
-	maxResentKeys = 1 << 16 // in each of two generations
+	maxResentKeys = 1 << 16 // keys in each of the two generations
 	maxReadRanges = 64
 )
 
-// resends is what all readers of a queue know about its marked copies. Offsets are RocketMQ's.
+// resends holds what all readers of a queue know about the resent messages in it. All offsets are
+// broker offsets.
 type resends struct {
-	any     atomic.Bool // spares the lock on queues without resends
-	looking sync.Mutex  // held during a lookback, so that readers share it
+	hasKeys    atomic.Bool // lets readers skip the lock on queues without resends
+	lookbackMu sync.Mutex  // held during a lookback, so that concurrent readers share its result
 
 	mu    sync.Mutex
 	epoch int64
-	keys  [2]map[string]int64 // offset of the first marked copy; the second map is the older one
-	read  []readRange         // in which all marked copies are known; least recently extended first
+	// Offset of the first resend of each key; the second map is the older generation.
+	keys [2]map[string]int64
+	// Ranges in which all resends are known, least recently extended first.
+	read []readRange
 }
 
 // readRange is a range of offsets that was read without a gap.
 type readRange struct {
 	from, to int64
-	since    int64 // the range has all messages from this store time on, Unix milliseconds
+	since    int64 // the range has every message stored since this time, in Unix milliseconds
 }
 
-// enterLocked forgets everything if the queue was truncated. It reports whether epoch is current.
+// enterLocked discards all state if the queue has been truncated. It reports whether epoch is the
+// current epoch.
 func (r *resends) enterLocked(epoch int64) bool {
 	if epoch > r.epoch {
 		r.epoch, r.keys, r.read = epoch, [2]map[string]int64{}, nil
@@ -62,12 +66,12 @@ func (r *resends) addKey(epoch int64, key []byte, offset int64) {
 		r.keys[1], r.keys[0] = r.keys[0], map[string]int64{}
 	}
 	r.keys[0][string(key)] = offset
-	r.any.Store(true)
+	r.hasKeys.Store(true)
 }
 
-// hasBefore reports whether a marked copy with this key is stored before offset.
+// hasBefore reports whether a resend with the given key is stored before offset.
 func (r *resends) hasBefore(epoch int64, key []byte, offset int64) bool {
-	if !r.any.Load() {
+	if !r.hasKeys.Load() {
 		return false
 	}
 	r.mu.Lock()
@@ -77,14 +81,15 @@ func (r *resends) hasBefore(epoch int64, key []byte, offset int64) bool {
 
 func (r *resends) hasBeforeLocked(key []byte, offset int64) bool {
 	for _, keys := range r.keys {
-		if at, is := keys[string(key)]; is && at < offset {
+		if at, exists := keys[string(key)]; exists && at < offset {
 			return true
 		}
 	}
 	return false
 }
 
-// addRange notes that a range was read, and returns it joined with the known ranges that it touches.
+// addRange records that a range was read, and returns it merged with the known ranges that it
+// touches.
 func (r *resends) addRange(epoch int64, joined readRange) readRange {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -105,10 +110,11 @@ func (r *resends) addRange(epoch int64, joined readRange) readRange {
 	return joined
 }
 
-// lateWindow returns how long after a marked copy the first one can arrive, in milliseconds.
+// lateWindow returns how long after its resend an original can still arrive, in milliseconds.
 func (l *Logs) lateWindow() int64 { return 2 * l.opts.QueueFailover.Milliseconds() }
 
-// Observe must be called for every message that the reader passes, wanted or not, before IsSecond.
+// Observe must be called for every message that the reader encounters, whether it wants the message
+// or not, and before IsDuplicate.
 func (d *Duplicates) Observe(st *codec.Decoded, offset, storedAt int64) {
 	if epoch := d.Q.Offsets.Epoch(); epoch != d.readEpoch || offset != d.read.to || d.read.to == 0 {
 		d.Share()
@@ -120,7 +126,8 @@ func (d *Duplicates) Observe(st *codec.Decoded, offset, storedAt int64) {
 	}
 }
 
-// Share tells other readers what this one has observed, so that they need not look back over it.
+// Share publishes the range that this reader has observed, so that other readers do not have to
+// scan it again.
 func (d *Duplicates) Share() {
 	if d.read.to > d.read.from {
 		joined := d.Q.resends.addRange(d.readEpoch, d.read)
@@ -128,7 +135,8 @@ func (d *Duplicates) Share() {
 	}
 }
 
-// isLate reports whether the unmarked message at offset comes after its marked copy.
+// isLate reports whether the unmarked message at offset is a late original, meaning that its resend
+// precedes it.
 func (d *Duplicates) isLate(ctx context.Context, st *codec.Decoded, offset int64) (bool, error) {
 	since, lowest := st.StoredAt-d.L.lateWindow(), int64(0)
 	if st.Record.QoS < 2 {
@@ -142,11 +150,11 @@ func (d *Duplicates) isLate(ctx context.Context, st *codec.Decoded, offset int64
 	return d.Q.resends.hasBefore(d.readEpoch, st.Key, offset), nil
 }
 
-// lookBack extends d.read back to the store time since, but not below the offset lowest.
+// lookBack extends d.read backward to the store time since, but not below the offset lowest.
 func (d *Duplicates) lookBack(ctx context.Context, since, lowest int64) error {
 	all := &d.Q.resends
-	all.looking.Lock()
-	defer all.looking.Unlock()
+	all.lookbackMu.Lock()
+	defer all.lookbackMu.Unlock()
 	if d.Share(); d.read.since <= since || d.read.from <= lowest {
 		return nil
 	}
@@ -158,10 +166,11 @@ func (d *Duplicates) lookBack(ctx context.Context, since, lowest int64) error {
 		first, since = lowest, d.read.since
 	}
 	first = min(first, d.read.from)
-	part := all.addRange(d.readEpoch, readRange{first, first, since}) // an earlier try may have begun
+	// Resume where an earlier, interrupted lookback stopped.
+	part := all.addRange(d.readEpoch, readRange{first, first, since})
 	err = d.L.scan(ctx, d.Q, part.to, d.read.from, func(m *message.Message) error {
 		if _, marked := codec.ResentAfterOf(m); marked {
-			if key, ours := codec.KeyOf(m); ours {
+			if key, fromNode := codec.KeyOf(m); fromNode {
 				all.addKey(d.readEpoch, key, m.QueueOffset)
 			}
 		}

@@ -5,15 +5,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Log is a queue with what its readers know of it.
+// Log is a queue together with the state that its readers share.
 type Log struct {
 	*cluster.Queue
-	Offsets Offsets // what its offsets mean
+	Offsets Offsets // mapping between broker offsets and logical offsets
 	resends resends // see late.go
-	ends    ends
+	ends    endQueries
 }
 
-// LogOf returns the log of a queue.
+// LogOf returns the Log of a queue.
 func (l *Logs) LogOf(q *cluster.Queue) *Log {
 	if l := l.queues.Find(q.Number); l != nil {
 		return l
@@ -21,7 +21,8 @@ func (l *Logs) LogOf(q *cluster.Queue) *Log {
 	return l.queues.Add(q.Number, func() *Log { return &Log{Queue: q} })
 }
 
-// KnownLog returns the log of the queue with this key; nil: no route has named it.
+// KnownLog returns the Log of the queue with the given key, or nil if no route has listed the
+// queue.
 func (l *Logs) KnownLog(key store.Queue) *Log {
 	if q := l.cluster.FindQueue(key); q != nil {
 		return l.LogOf(q)
@@ -29,7 +30,7 @@ func (l *Logs) KnownLog(key store.Queue) *Log {
 	return nil
 }
 
-// LogsOf returns the logs of a topic's queues.
+// LogsOf returns the Logs of all queues of a topic.
 func (l *Logs) LogsOf(r *cluster.Topic) []*Log {
 	all := make([]*Log, 0, len(r.Queues()))
 	for _, q := range r.Queues() {

@@ -9,38 +9,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Logs reads the queues of RocketMQ, and knows what their offsets mean.
+// Logs reads RocketMQ queues and maintains the offset mapping of each.
 type Logs struct {
-	opts     Options
-	cluster  *cluster.Cluster
-	registry *registry.Registry
-	stats    *Stats
-	queues   cluster.Table[Log]
-	bends    truncations // which queues were truncated
-	ranges   ranges      // answers that several readers share
+	opts        Options
+	cluster     *cluster.Cluster
+	registry    *registry.Registry
+	stats       *Stats
+	queues      cluster.Table[Log]
+	truncations truncations // truncations recorded in the registry
+	pulls       pullCache   // pull responses shared between readers
 }
 
-// Options configure Logs.
+// Options configures Logs.
 type Options struct {
 	Cluster       *cluster.Cluster
 	Registry      *registry.Registry
 	Stats         *Stats
-	QueueFailover time.Duration // for which a message is sent again and again
+	QueueFailover time.Duration // how long a failed message keeps being resent
 
-	LoadNote  func(q store.Queue) ([]byte, error) // returns what SaveNote has saved for a queue, also in an earlier life of the process; nil: nothing
-	SaveNote  func(q store.Queue, note []byte)    // the note need not be durable
-	Truncated func(q *cluster.Queue, at int64)    // a queue has new messages from RocketMQ's offset at on
+	// LoadNote returns the last note that SaveNote saved for a queue, possibly in a previous run,
+	// or nil if there is none.
+	LoadNote func(q store.Queue) ([]byte, error)
+	// SaveNote saves a note about a queue. The note does not have to be durable.
+	SaveNote func(q store.Queue, note []byte)
+	// Truncated is called when a queue was truncated at a broker offset.
+	Truncated func(q *cluster.Queue, at int64)
 }
 
-// Stats are the counters of Logs; they only grow.
+// Stats holds the monotonic counters of Logs.
 type Stats struct {
 	WentBack atomic.Int64 // times that a queue was truncated
-	Shared   atomic.Int64 // pulls that one session made and another one needed
+	Shared   atomic.Int64 // pulls avoided by sharing another session's response
 }
 
-// New returns Logs that know no queue yet.
+// New returns an empty Logs.
 func New(o Options) *Logs {
 	l := &Logs{opts: o, cluster: o.Cluster, registry: o.Registry, stats: o.Stats}
-	o.Registry.OnNote(truncationTag, l.bends.read)
+	o.Registry.OnNote(truncationTag, l.truncations.read)
 	return l
 }

@@ -6,15 +6,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// Message is a message of a queue, decoded.
+// Message is a decoded message from a queue.
 type Message struct {
-	codec.Decoded       // with Bad it has only StoredAt
-	Bad           bool  // no client can ever get the message
-	Offset        int64 // RocketMQ's, in the queue
-	Place         int64 // in the broker's log of all queues
+	codec.Decoded       // only StoredAt is set if Undeliverable is true
+	Bad           bool  // the message can never be delivered to a client
+	Offset        int64 // broker offset within the queue
+	Place         int64 // offset in the broker's commit log, which all queues share
 }
 
-// decodeAll decodes the messages in the answer to a pull. An error tells that the answer is damaged behind them.
+// decodeAll decodes the messages in a pull response. An error means that the response is corrupt
+// after the returned messages.
 func decodeAll(body []byte, d *codec.Decoder) (all []Message, err error) {
 	err = cluster.EachMessage(body, func(m *message.Message) error {
 		decoded, bad := d.Decode(m)

@@ -6,58 +6,63 @@ import (
 	"sync/atomic"
 )
 
-// Offsets translates between RocketMQ's offsets of a queue and logical ones, of which positions are made. Positions
-// must never go back, but a queue can. Brokers show messages before they are flushed, and after a crash they give the
-// same offsets to other messages: the queue was truncated. Logical offsets are RocketMQ's own until then. From there
-// on, the bits above epochShift have the number of truncations. So the logical offsets of new messages are above all
-// that any node has ever used.
+// Offsets translates between a queue's broker offsets and the logical offsets that positions
+// consist of.
 //
-// Example: a queue is truncated at offset 100 for the first time. The next message has the logical offset 1<<44 + 100.
-// A session that had read up to 120 goes on with this message.
+// A position must never be reused, but a broker offset can be. Brokers serve messages before
+// flushing them, so a crash can truncate a queue, after which the same offsets are assigned to
+// different messages. Until the first truncation, logical offsets equal broker offsets. After that,
+// the bits above epochShift hold the number of truncations, so the logical offsets of new messages
+// are higher than any that a node has ever used.
+//
+// For example, if a queue is truncated for the first time at offset 100, the next message has the
+// logical offset 1<<44 + 100. A session that had read up to offset 120 continues with that message.
 type Offsets struct {
-	bends atomic.Pointer[[]truncation] // nil: the queue was never truncated. Replaced as a whole
+	truncations atomic.Pointer[[]truncation] // nil if the queue was never truncated; copy-on-write
 
-	last atomic.Pointer[Checkpoint] // the highest place up to which this node has read, or where it began. Only the queue's follower raises it
-	conn atomic.Uint64              // generation of the connection over which last was compared; 0: it never was
+	// The furthest that this node has read, or where it started; raised only by the queue's tailer.
+	last atomic.Pointer[Checkpoint]
+	// Generation of the pull connection on which last was verified; 0 if it never was.
+	conn atomic.Uint64
 
-	sends atomic.Uint64 // generation of the connection for sends at that time; 0: there was none
+	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
 
 	mu     sync.Mutex
-	opened int64 // the logical offset of the queue's end when last was first compared
+	opened int64 // logical end offset of the queue when last was first verified
 }
 
-// epochShift leaves room for 17 million million offsets.
+// epochShift leaves room for about 17 trillion offsets per queue.
 const epochShift = 44
 
-// epochOf returns how often a queue was truncated that has these truncations.
-func epochOf(bends []truncation) int64 {
-	if len(bends) == 0 {
+// epochOf returns the truncation epoch of a queue with the given truncations.
+func epochOf(history []truncation) int64 {
+	if len(history) == 0 {
 		return 0
 	}
-	return bends[len(bends)-1].Logical >> epochShift
+	return history[len(history)-1].Logical >> epochShift
 }
 
-// Epoch returns how often the queue was truncated.
+// Epoch returns the number of times that the queue has been truncated.
 func (o *Offsets) Epoch() int64 {
-	if bends := o.bends.Load(); bends != nil {
-		return epochOf(*bends)
+	if history := o.truncations.Load(); history != nil {
+		return epochOf(*history)
 	}
 	return 0
 }
 
-// truncation says that messages from the logical offset Logical on have RocketMQ's offsets from Broker on, up to the
-// next truncation. Both numbers grow within a list.
+// truncation maps the logical offsets starting at Logical to the broker offsets starting at Broker,
+// up to the next truncation. Both fields increase within a list of truncations.
 type truncation struct {
 	Logical, Broker int64
 }
 
-// Logical returns the logical offset of the message that is at RocketMQ's offset broker now.
+// Logical returns the logical offset of the message that currently has the given broker offset.
 func (o *Offsets) Logical(broker int64) int64 {
-	bends := o.bends.Load()
-	if bends == nil {
+	history := o.truncations.Load()
+	if history == nil {
 		return broker
 	}
-	for _, b := range slices.Backward(*bends) {
+	for _, b := range slices.Backward(*history) {
 		if broker >= b.Broker {
 			return b.Logical + broker - b.Broker
 		}
@@ -65,15 +70,15 @@ func (o *Offsets) Logical(broker int64) int64 {
 	return broker
 }
 
-// Broker returns RocketMQ's offset of the message at a logical one. If that message is gone, it returns the offset of
-// the next one.
+// Broker returns the broker offset of the message with the given logical offset. If that message
+// was lost in a truncation, it returns the offset of the next message.
 func (o *Offsets) Broker(logical int64) int64 {
-	bends := o.bends.Load()
-	if bends == nil {
+	history := o.truncations.Load()
+	if history == nil {
 		return logical
 	}
 	at, end := logical, int64(-1)
-	for _, b := range slices.Backward(*bends) {
+	for _, b := range slices.Backward(*history) {
 		if logical >= b.Logical {
 			at = b.Broker + logical - b.Logical
 			break
@@ -86,20 +91,22 @@ func (o *Offsets) Broker(logical int64) int64 {
 	return at
 }
 
-// withTruncation returns the truncations if the messages from RocketMQ's offset back on are new ones.
-func (o *Offsets) withTruncation(back int64) []truncation {
-	var bends []truncation
-	if old := o.bends.Load(); old != nil {
+// withTruncation returns the list of truncations that results from a new truncation at the broker
+// offset truncatedAt.
+func (o *Offsets) withTruncation(truncatedAt int64) []truncation {
+	var history []truncation
+	if old := o.truncations.Load(); old != nil {
 		for _, b := range *old {
-			if b.Broker < back {
-				bends = append(bends, b)
+			if b.Broker < truncatedAt {
+				history = append(history, b)
 			}
 		}
 	}
-	return append(bends, truncation{Logical: (o.Epoch()+1)<<epochShift + back, Broker: back})
+	return append(history, truncation{Logical: (o.Epoch()+1)<<epochShift + truncatedAt, Broker: truncatedAt})
 }
 
-// LogicalBefore returns the logical offset behind the last message below RocketMQ's offset broker.
+// LogicalBefore returns the logical offset just after the message that precedes the given broker
+// offset. It differs from Logical only at a truncation point.
 func (o *Offsets) LogicalBefore(broker int64) int64 {
 	if broker == 0 {
 		return 0
@@ -107,9 +114,10 @@ func (o *Offsets) LogicalBefore(broker int64) int64 {
 	return o.Logical(broker-1) + 1
 }
 
-// forgetLocked drops truncations below RocketMQ's offset min, where all messages have expired.
+// forgetLocked drops truncations that affect only broker offsets below min, where all messages have
+// expired.
 func (o *Offsets) forgetLocked(min int64) {
-	old := o.bends.Load()
+	old := o.truncations.Load()
 	if old == nil {
 		return
 	}
@@ -117,28 +125,29 @@ func (o *Offsets) forgetLocked(min int64) {
 	for len(keep) > 1 && keep[1].Broker <= min {
 		keep = keep[1:]
 	}
-	o.bends.Store(&keep)
+	o.truncations.Store(&keep)
 }
 
-// Truncate notes that the messages from RocketMQ's offset back on are new ones.
-func (o *Offsets) Truncate(back int64) {
-	list := o.withTruncation(back)
-	o.bends.Store(&list)
+// Truncate records a truncation at the broker offset truncatedAt.
+func (o *Offsets) Truncate(truncatedAt int64) {
+	list := o.withTruncation(truncatedAt)
+	o.truncations.Store(&list)
 }
 
-// LastRead returns the highest place up to which this node has read, or where it began; nil: there is none.
+// LastRead returns the furthest checkpoint that this node has read to, or the one at which it
+// started. It returns nil if there is none.
 func (o *Offsets) LastRead() *Checkpoint { return o.last.Load() }
 
-// Raise notes that this node has read up to at. It returns false if the queue was truncated after this epoch. Only the
-// queue's follower calls it.
-func (o *Offsets) Raise(at *Checkpoint, number int64) bool {
+// Raise records that this node has read up to the given checkpoint. It returns false if the queue
+// has been truncated since epoch. Only the queue's tailer calls it.
+func (o *Offsets) Raise(at *Checkpoint, epoch int64) bool {
 	last := o.last.Load()
-	if number != o.Epoch() {
+	if epoch != o.Epoch() {
 		return false
 	}
 	return at.Offset < last.Offset || at.Offset == last.Offset && at.Time == 0 || o.last.CompareAndSwap(last, at)
 }
 
-// OpenedAt returns the logical offset of the queue's end when this process first used the queue. Logs.EnsureCurrent
-// sets it.
+// OpenedAt returns the logical end offset of the queue at the time when this process first used it.
+// Logs.EnsureCurrent sets it.
 func (o *Offsets) OpenedAt() int64 { return o.opened }

@@ -10,65 +10,70 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/codec"
 )
 
-// pullAhead is how many pulls a reader has under way while it is behind.
+// pullAhead is the number of pulls that a reader keeps in flight while it is behind.
 const pullAhead = 4
 
-// awaitPull waits as cluster.AwaitPoll does. The answer comes from the log that the offsets of q are about.
-func (l *Logs) awaitPull(ctx context.Context, q *Log, answer <-chan cluster.PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
-	res, err := l.cluster.AwaitPoll(ctx, q.Queue, answer, overdue)
+// awaitPull waits like cluster.AwaitPoll, and then verifies that the response comes from the log
+// that q's offset mapping describes.
+func (l *Logs) awaitPull(ctx context.Context, q *Log, response <-chan cluster.PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
+	res, err := l.cluster.AwaitPoll(ctx, q.Queue, response, overdue)
 	if err == nil {
 		err = l.checkGeneration(ctx, q, res.Generation)
 	}
 	return res, err
 }
 
-// PullOnce pulls at most so many messages at RocketMQ's offset of q. The answer comes from the log that the offsets of q are about.
-func (l *Logs) PullOnce(ctx context.Context, q *Log, offset int64, most int32) (remoting.PullResult, error) {
-	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, most, 0), nil)
+// PullOnce pulls up to limit messages at a broker offset of q. It verifies that the response comes
+// from the log that q's offset mapping describes.
+func (l *Logs) PullOnce(ctx context.Context, q *Log, offset int64, limit int32) (remoting.PullResult, error) {
+	return l.awaitPull(ctx, q, l.cluster.StartPull(q.Queue, offset, limit, 0), nil)
 }
 
-// Puller reads a queue onwards. While it is behind, it has several pulls under way, because a broker answers each with
-// few messages. One goroutine uses it.
+// Puller reads a queue sequentially. While it is behind, it keeps several pulls in flight, because
+// a broker returns only a few messages per pull. It is not safe for concurrent use.
 type Puller struct {
-	L      *Logs
-	Q      *Log
-	Next   int64 // RocketMQ's offset behind the messages that were returned
-	Epoch  int64 // of the queue when Next was set, see Offsets.Epoch
-	Limit  int64 // RocketMQ's offset from which on it pulls nothing; 0: none
-	Oldest int64 // RocketMQ's offset of the queue's first message, as of the last answer
-	flying []flight
-	Share  bool        // pulls are shared with other readers, see ranges
-	shared *sharedPull // whose answer Pull has returned last; nil: of no other reader's
-	step   int64       // messages in a full answer, as far as is known
-	single int         // pulls to come one by one, because it guessed wrong where the next answer begins
+	L        *Logs
+	Q        *Log
+	Next     int64 // broker offset of the next message to return
+	Epoch    int64 // truncation epoch of the queue when Next was set; see Offsets.Epoch
+	Limit    int64 // broker offset at which to stop; 0 means no limit
+	Oldest   int64 // broker offset of the queue's first message, as of the last response
+	inFlight []pendingPull
+	Share    bool // whether to share pulls with other readers; see pullCache
+	// The shared pull whose response Pull returned last; nil if it was not shared.
+	shared      *sharedPull
+	step        int64 // estimated number of messages in a full response
+	serialPulls int   // pulls left to make without read-ahead, after mispredicting the next offset
 
-	// Overdue tells that the queue has a message which the long poll has not brought; nil: nobody tells. A broker misses a message that comes
-	// while it puts the poll aside, and looks again only with the next message or after up to 5 s (PullRequestHoldService).
+	// Overdue, if not nil, signals that the queue has a message that the long poll has not
+	// returned. A broker misses a message that arrives while it is suspending the poll, and checks
+	// again only at the next message or after up to 5 s (PullRequestHoldService).
 	Overdue <-chan struct{}
 }
 
-type flight struct {
-	offset int64
-	answer <-chan cluster.PullAnswer
-	shared *sharedPull // nil: it is not shared
+type pendingPull struct {
+	offset   int64
+	response <-chan cluster.PullAnswer
+	shared   *sharedPull // nil if the pull is not shared
 }
 
-// NewPuller returns a Puller that begins at RocketMQ's offset next.
+// NewPuller returns a Puller that starts at the broker offset next.
 func (l *Logs) NewPuller(q *Log, next int64) Puller {
 	return Puller{L: l, Q: q, Next: next, Epoch: q.Offsets.Epoch()}
 }
 
-// Pull returns the messages at p.Next. The broker may wait for some for as long as hold. Then the caller calls Advance.
-// The error is ErrMoved if the queue was truncated meanwhile.
+// Pull returns the messages at p.Next. The broker may wait up to hold for messages to arrive. After
+// processing them, the caller must call Advance. Pull returns ErrOffsetsChanged if the queue was
+// truncated in the meantime.
 func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullResult, error) {
 	var overdue <-chan struct{}
-	if len(p.flying) == 0 {
+	if len(p.inFlight) == 0 {
 		p.startPull(p.Next, hold)
 		overdue = p.Overdue
 	}
-	f := p.flying[0]
-	p.flying, p.shared = p.flying[1:], f.shared
-	res, err := p.L.awaitPull(ctx, p.Q, f.answer, overdue)
+	f := p.inFlight[0]
+	p.inFlight, p.shared = p.inFlight[1:], f.shared
+	res, err := p.L.awaitPull(ctx, p.Q, f.response, overdue)
 	if errors.Is(err, cluster.ErrOverdue) {
 		res, err = p.L.PullOnce(ctx, p.Q, p.Next, cluster.PullMost)
 	}
@@ -76,7 +81,7 @@ func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullRes
 		err = ErrMoved
 	}
 	if err != nil {
-		p.flying = nil
+		p.inFlight = nil
 	} else {
 		p.Oldest = res.MinOffset
 	}
@@ -85,17 +90,17 @@ func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullRes
 
 // Start sends the first pull, so that several Pullers can wait at the same time.
 func (p *Puller) Start() {
-	if len(p.flying) == 0 && p.Next < p.Limit {
+	if len(p.inFlight) == 0 && p.Next < p.Limit {
 		p.startPull(p.Next, 0)
 	}
 }
 
-// ErrBeyondEnd says that a Puller's offset is above the end of its queue.
+// ErrBeyondEnd means that a Puller's offset is past the end of its queue.
 var ErrBeyondEnd = errors.New("the offset is beyond the end of the queue")
 
-// Each calls visit for the messages from p.Next to p.Limit or the end of the queue, until visit
-// wants no more. It leaves p.Next after the last message that visit took without an error, and
-// returns how many offsets had expired. The messages are not the caller's to change.
+// Each calls visit for the messages from p.Next up to p.Limit or the end of the queue, until visit
+// returns false. It leaves p.Next after the last message that visit accepted without an error, and
+// returns the number of offsets that had expired. visit must not modify the messages.
 func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message) (more bool, err error)) (missed int64, err error) {
 	for more := true; more && p.Next < p.Limit; {
 		res, err := p.Pull(ctx, 0)
@@ -111,7 +116,7 @@ func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message
 			missed += min(next, p.Limit) - p.Next
 			p.Jump(min(next, p.Limit))
 		default:
-			if more, err = p.visitAnswer(&res, d, visit); err != nil {
+			if more, err = p.visitResponse(&res, d, visit); err != nil {
 				return missed, err
 			}
 		}
@@ -119,8 +124,8 @@ func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message
 	return missed, nil
 }
 
-func (p *Puller) visitAnswer(res *remoting.PullResult, d *codec.Decoder, visit func(*Message) (bool, error)) (more bool, err error) {
-	messages, damaged := p.decode(res, d)
+func (p *Puller) visitResponse(res *remoting.PullResult, d *codec.Decoder, visit func(*Message) (bool, error)) (more bool, err error) {
+	messages, decodeErr := p.decode(res, d)
 	next := p.Next
 	for i := range messages {
 		m := &messages[i]
@@ -139,9 +144,9 @@ func (p *Puller) visitAnswer(res *remoting.PullResult, d *codec.Decoder, visit f
 			return false, err
 		}
 	}
-	if damaged != nil {
+	if decodeErr != nil {
 		p.Jump(next)
-		return false, damaged
+		return false, decodeErr
 	}
 	if next > p.Next {
 		res.NextOffset = next
@@ -154,61 +159,63 @@ func (p *Puller) visitAnswer(res *remoting.PullResult, d *codec.Decoder, visit f
 
 func (p *Puller) startPull(offset int64, hold time.Duration) {
 	if p.Share {
-		shared, answer := p.L.ranges.ask(p.L, p.Q, offset, p.most(offset))
-		p.flying = append(p.flying, flight{offset, answer, shared})
+		shared, response := p.L.pulls.start(p.L, p.Q, offset, p.pullSize(offset))
+		p.inFlight = append(p.inFlight, pendingPull{offset, response, shared})
 		return
 	}
-	p.flying = append(p.flying, flight{offset: offset, answer: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.most(offset)), hold)})
+	p.inFlight = append(p.inFlight, pendingPull{offset: offset, response: p.L.cluster.StartPull(p.Q.Queue, offset, int32(p.pullSize(offset)), hold)})
 }
 
-// decode returns the messages of the answer that Pull has returned last.
+// decode returns the messages of the response that Pull returned last.
 func (p *Puller) decode(res *remoting.PullResult, d *codec.Decoder) ([]Message, error) {
 	if p.shared == nil {
 		return decodeAll(res.Body, d)
 	}
-	return p.L.ranges.read(p.shared, res.Body, d)
+	return p.L.pulls.read(p.shared, res.Body, d)
 }
 
-// most returns how many messages a pull at an offset asks for.
-func (p *Puller) most(offset int64) int64 {
-	most := int64(cluster.PullMost)
+// pullSize returns the number of messages to request in a pull at the given offset.
+func (p *Puller) pullSize(offset int64) int64 {
+	limit := int64(cluster.PullMost)
 	if p.Share {
-		most = rangeBlock - offset%rangeBlock
+		limit = pullBlockSize - offset%pullBlockSize
 	}
 	if p.Limit > offset {
-		most = min(most, p.Limit-offset)
+		limit = min(limit, p.Limit-offset)
 	}
-	return most
+	return limit
 }
 
-// after returns where a full answer to a pull at an offset ends.
-func (p *Puller) after(offset int64) int64 { return offset + min(p.step, p.most(offset)) }
+// predictNext returns the offset at which a full response to a pull at the given offset would end.
+func (p *Puller) predictNext(offset int64) int64 { return offset + min(p.step, p.pullSize(offset)) }
 
-// Advance goes on behind res, in which n messages were found. If there are more, it pulls ahead.
+// Advance moves past res, which contained n messages. If the queue has more messages, it starts
+// read-ahead pulls.
 func (p *Puller) Advance(res *remoting.PullResult, n int64) {
-	if p.shared == nil || n < p.shared.most { // else n says nothing about the broker's limit
+	// A shared pull that got all it requested says nothing about the broker's limit.
+	if p.shared == nil || n < p.shared.limit {
 		p.step = n
 	}
 	p.Next = res.NextOffset
-	if len(p.flying) > 0 && p.flying[0].offset != p.Next {
-		p.flying = nil
-		p.single = 16
+	if len(p.inFlight) > 0 && p.inFlight[0].offset != p.Next {
+		p.inFlight = nil
+		p.serialPulls = 16
 	}
-	if p.single > 0 {
-		p.single--
+	if p.serialPulls > 0 {
+		p.serialPulls--
 		return
 	}
 	at := p.Next
-	if k := len(p.flying); k > 0 {
-		at = p.after(p.flying[k-1].offset)
+	if k := len(p.inFlight); k > 0 {
+		at = p.predictNext(p.inFlight[k-1].offset)
 	}
-	for n > 0 && p.step > 0 && len(p.flying) < pullAhead && at < res.MaxOffset && (p.Limit == 0 || at < p.Limit) {
+	for n > 0 && p.step > 0 && len(p.inFlight) < pullAhead && at < res.MaxOffset && (p.Limit == 0 || at < p.Limit) {
 		p.startPull(at, 0)
-		at = p.after(at)
+		at = p.predictNext(at)
 	}
 }
 
-// Jump goes on at another offset.
+// Jump continues at a different broker offset and discards the pulls in flight.
 func (p *Puller) Jump(offset int64) {
-	p.Next, p.flying = offset, nil
+	p.Next, p.inFlight = offset, nil
 }

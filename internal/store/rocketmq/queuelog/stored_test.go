@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Nodes of other versions read what is stored: these names are for ever.
-func TestStoredNamesAreForEver(t *testing.T) {
+// Nodes of other versions read these records, so the JSON field names must never change.
+func TestStoredJSONIsStable(t *testing.T) {
 	once := []truncation{{Logical: 1 << epochShift, Broker: 5}}
 	for want, v := range map[string]any{
 		`{"Offset":7,"Time":8,"Key":"k","Bends":[{"Logical":17592186044416,"Broker":5}],"Spread":true}`: Checkpoint{Offset: 7, Time: 8, Key: "k", Bends: once, Spread: true},

@@ -11,21 +11,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// A session takes its positions along to other nodes, so all nodes must give a message the same position. Therefore a
-// node that finds a truncation leaves a note in the registry, on the broker of the queue: who reaches one reaches the
-// other. If two nodes find it at once, the first note counts. A node that has not read the note yet gives new messages
-// positions of the former epoch. Only a session that moves to another node within that moment may get some of these
-// messages again.
+// A session keeps its positions when it moves to another node, so all nodes must assign the same
+// position to a message. A node that detects a truncation therefore writes a note to the registry.
+// The note is stored on the queue's own broker, so any node that can reach the queue can also reach
+// the note. If two nodes detect the truncation at once, the first note wins.
+//
+// A node that has not read the note yet assigns positions from the previous epoch to new messages.
+// A session that moves to another node during that short window may receive some of those messages
+// again.
 const truncationTag = "MQTT_SYS_BEND"
 
-// truncationNote is the body of a note about a queue. It has all truncations that count, the newest one last.
+// truncationNote is the body of a registry note about a truncated queue. It lists all truncations
+// that are still relevant, newest last.
 type truncationNote struct {
 	Queue store.Queue  `json:"queue"`
-	Name  string       `json:"name"` // of the queue, for people
+	Name  string       `json:"name"` // human-readable name of the queue
 	Bends []truncation `json:"bends"`
 }
 
-// truncations has what the notes say. The zero value is empty.
+// truncations holds the truncations that were read from the registry. The zero value is empty.
 type truncations struct {
 	mu     sync.Mutex
 	queues map[store.Queue]knownTruncations
@@ -34,11 +38,12 @@ type truncations struct {
 type knownTruncations struct {
 	list       []truncation
 	name       string
-	at         int64  // when the note was written last, Unix milliseconds
-	generation uint64 // of the connection over which it was first read
+	at         int64  // when the note was last written, in Unix milliseconds
+	generation uint64 // generation of the connection on which the note was first read
 }
 
-// applyNote takes a note that was stored at at, Unix milliseconds. A note of the same epoch as the known one came second.
+// applyNote applies a note with the given store time in Unix milliseconds. A note with the same
+// epoch as the known one came second, so it only refreshes the store time.
 func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -58,9 +63,9 @@ func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) 
 	b.queues[e.Queue] = known
 }
 
-// read reads a note.
+// read is the registry handler for truncation notes.
 func (b *truncations) read(n registry.Note) bool {
-	e := parseBend(n.Body)
+	e := parseTruncationNote(n.Body)
 	if e != nil {
 		b.applyNote(e, n.StoredAt, n.Generation)
 	}
@@ -73,7 +78,7 @@ func (b *truncations) of(q store.Queue) knownTruncations {
 	return b.queues[q]
 }
 
-// lost notes that the registry may have lost its notes about these queues.
+// lost records that the registry may have lost its notes about the selected queues.
 func (b *truncations) lost(which func(store.Queue) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -87,14 +92,15 @@ func (b *truncations) lost(which func(store.Queue) bool) {
 
 // NotesLost is called when a queue of the registry may have lost its notes.
 func (l *Logs) NotesLost(notes *cluster.Queue) {
-	l.bends.lost(func(of store.Queue) bool {
+	l.truncations.lost(func(of store.Queue) bool {
 		written := l.cluster.FindQueue(of)
 		return written != nil && written.Broker == notes.Broker
 	})
 }
 
-// due returns the notes that isOld says are to be written again.
-func (b *truncations) due(isOld func(q store.Queue, at int64) bool) []truncationNote {
+// toRenew returns the notes that must be rewritten, because they were lost or isOld returns true
+// for them.
+func (b *truncations) toRenew(isOld func(q store.Queue, at int64) bool) []truncationNote {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var all []truncationNote
@@ -106,8 +112,9 @@ func (b *truncations) due(isOld func(q store.Queue, at int64) bool) []truncation
 	return all
 }
 
-// parseBend parses the body of a note with truncationTag; nil: it is none.
-func parseBend(body []byte) *truncationNote {
+// parseTruncationNote parses the body of a truncation note. It returns nil if the body is
+// malformed.
+func parseTruncationNote(body []byte) *truncationNote {
 	e := new(truncationNote)
 	if err := json.Unmarshal(body, e); err != nil || epochOf(e.Bends) == 0 {
 		return nil
@@ -115,18 +122,19 @@ func parseBend(body []byte) *truncationNote {
 	return e
 }
 
-// adoptLocked applies what the notes say to the offsets of q, and reports whether that was news. The caller holds
-// q.Offsets.mu.
+// adoptLocked applies the truncations known from the registry to q's offset mapping, and reports
+// whether the mapping changed. The caller must hold q.Offsets.mu.
 func (l *Logs) adoptLocked(q *Log) bool {
-	known := l.bends.of(q.Key)
+	known := l.truncations.of(q.Key)
 	if epochOf(known.list) <= q.Offsets.Epoch() {
 		return false
 	}
-	q.Offsets.bends.Store(&known.list)
+	q.Offsets.truncations.Store(&known.list)
 	return true
 }
 
-// readTruncationsLocked makes sure that this node has read what notes say of q. The caller holds q.Offsets.mu.
+// readTruncationsLocked makes sure that this node has read and applied the registry's notes about
+// q. The caller must hold q.Offsets.mu.
 func (l *Logs) readTruncationsLocked(ctx context.Context, q *Log) error {
 	if err := l.registry.ReadNotesOnce(ctx, q.Broker); err != nil {
 		return err
@@ -135,24 +143,26 @@ func (l *Logs) readTruncationsLocked(ctx context.Context, q *Log) error {
 	return nil
 }
 
-// noteTruncationLocked notes that the messages of q from RocketMQ's offset back on are new ones, unless another node
-// has done so. Old messages were read up to the logical offset next. After an error no node knows yet. The caller holds
+// noteTruncationLocked records that q was truncated at the broker offset truncatedAt, unless
+// another node has already recorded it. The lost messages had been read up to the logical offset
+// next. If it returns an error, the truncation has not been applied. The caller must hold
 // q.Offsets.mu.
-func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, back, next int64) error {
-	if err := l.shareTruncation(ctx, q, q.Offsets.withTruncation(back)); err != nil {
+func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, truncatedAt, next int64) error {
+	if err := l.shareTruncation(ctx, q, q.Offsets.withTruncation(truncatedAt)); err != nil {
 		return err
 	}
-	if !l.adoptLocked(q) { // the registry cannot be written
-		q.Offsets.Truncate(back)
+	// The registry is not writable, so apply the truncation only on this node.
+	if !l.adoptLocked(q) {
+		q.Offsets.Truncate(truncatedAt)
 	}
 	l.stats.WentBack.Add(1)
-	l.cluster.Log.Warn("a queue went back: RocketMQ has lost messages, delivery goes on with new ones",
-		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", back, "lost", next-q.Offsets.LogicalBefore(back),
-		"address", q.Broker.Addr(), "hint", "flushDiskType=SYNC_FLUSH survives a crash, brokerRole=SYNC_MASTER a change of the master")
+	l.cluster.Log.Warn("a queue was truncated and messages were lost; continuing with new messages",
+		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", truncatedAt, "lost", next-q.Offsets.LogicalBefore(truncatedAt),
+		"address", q.Broker.Addr(), "hint", "flushDiskType=SYNC_FLUSH protects against a crash, and brokerRole=SYNC_MASTER against a change of master")
 	return nil
 }
 
-// shareTruncation leaves a note that q was truncated, unless there is one.
+// shareTruncation writes a note that q was truncated, unless the registry already has one.
 func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) error {
 	notes := l.registry.QueueOn(q.Broker)
 	if notes == nil {
@@ -162,7 +172,7 @@ func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) e
 		if err := l.registry.ReadNotes(ctx, notes); err != nil && !cluster.IsForbidden(err) {
 			return l.cluster.ReadError(notes, err)
 		}
-		if written || epochOf(l.bends.of(q.Key).list) >= epochOf(list) {
+		if written || epochOf(l.truncations.of(q.Key).list) >= epochOf(list) {
 			return nil
 		}
 		err := l.writeTruncation(ctx, notes, &truncationNote{q.Key, q.Name.String(), list})
@@ -171,7 +181,7 @@ func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) e
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("%w: that queue %s went back cannot be written down: %w", store.ErrAway, q.Name, err)
+			return fmt.Errorf("%w: failed to record the truncation of queue %s: %w", store.ErrAway, q.Name, err)
 		}
 	}
 }
@@ -184,26 +194,26 @@ func (l *Logs) writeTruncation(ctx context.Context, notes *cluster.Queue, e *tru
 	return l.registry.WriteNote(ctx, notes, truncationTag, body)
 }
 
-// RenewNotes writes notes again that brokers are about to drop, or have lost.
+// RenewNotes rewrites the truncation notes that brokers are about to delete or have lost.
 func (l *Logs) RenewNotes(ctx context.Context) {
-	for _, e := range l.bends.due(l.registry.IsOld) {
+	for _, e := range l.truncations.toRenew(l.registry.IsOld) {
 		q := l.cluster.FindQueue(e.Queue)
 		if q == nil {
-			continue // this node does not use the queue
+			continue // This node does not use the queue.
 		}
 		notes := l.registry.QueueOn(q.Broker)
 		if notes == nil {
 			continue
 		}
 		if err := l.writeTruncation(ctx, notes, &e); err != nil {
-			l.cluster.Log.Warn("that a queue went back cannot be written down again; it is tried again later", "topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
+			l.cluster.Log.Warn("failed to rewrite the record of a queue truncation; retrying later", "topic", l.opts.Registry.Topic(), "queue", e.Name, "err", err)
 			l.registry.RenewLater()
 		}
 	}
 }
 
-// EnsureMapped makes sure that this node knows what the logical offset at of q means. It may come from a node that
-// knows of a later truncation.
+// EnsureMapped makes sure that this node can translate a logical offset of q. The offset may come
+// from a node that already knows of a newer truncation.
 func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	if err := l.EnsureCurrent(ctx, q); err != nil {
 		return err
@@ -220,14 +230,15 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	defer q.Offsets.mu.Unlock()
 	l.adoptLocked(q)
 	if at>>epochShift > q.Offsets.Epoch() {
-		return fmt.Errorf("%w: another node has read queue %s after it went back, and this one does not know yet", store.ErrAway, q.Name)
+		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet", store.ErrAway, q.Name)
 	}
 	return nil
 }
 
-// AdoptKnown applies what other nodes have noted to the offsets of q, if that is about the log that was last compared.
+// AdoptKnown applies the truncations that other nodes have recorded to q's offset mapping, unless
+// their note was read on a newer connection than the one on which q was last verified.
 func (l *Logs) AdoptKnown(q *Log) {
-	known := l.bends.of(q.Key)
+	known := l.truncations.of(q.Key)
 	if epochOf(known.list) <= q.Offsets.Epoch() || known.generation > q.Offsets.conn.Load() {
 		return
 	}

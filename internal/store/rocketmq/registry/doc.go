@@ -1,4 +1,8 @@
-// Package registry knows which topic of RocketMQ has the messages of an MQTT topic, and makes topics for new first levels. In
-// MQTT_SYS_TOPIC nodes leave notes for each other: which first levels have topics, where the logs of this project are, and what
-// other packages want to tell (Registry.OnNote). Before brokers drop a note, some node writes it again.
+// Package registry maps MQTT topics to RocketMQ topics, and creates a RocketMQ topic for each new
+// first-level topic.
+//
+// It also manages the registry, a system topic (MQTT_SYS_TOPIC) in which nodes store small records,
+// called notes, for each other. Notes say which first-level topics have a RocketMQ topic and which
+// queues the system logs use. Other packages can add their own kinds of notes with Registry.OnNote.
+// A running node rewrites each note before the brokers delete it.
 package registry

@@ -15,8 +15,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// routed is a node of which only brokers, topics and the registry run.
-type routed struct {
+// testNode is a node that runs only the cluster and the registry.
+type testNode struct {
 	*Registry
 	client *remoting.Client
 	stats  struct {
@@ -28,8 +28,8 @@ type routed struct {
 
 type clusterCounters = cluster.Stats
 
-// routedOptions are those that tests set.
-type routedOptions struct {
+// nodeOptions holds the options that tests vary.
+type nodeOptions struct {
 	DefaultTopic                 string
 	StaticFirstTopics            []string
 	MaxFirstTopics               int
@@ -37,21 +37,21 @@ type routedOptions struct {
 	QueueFailover, RouteInterval time.Duration
 }
 
-// routedNode opens a node, which ends with the test.
-func routedNode(t testing.TB, namesrv string, o routedOptions) *routed {
+// openNode opens a node that is closed when the test ends.
+func openNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	t.Helper()
-	n := closedNode(t, namesrv, o)
+	n := newNode(t, namesrv, o)
 	testutil.Must(t, n.Open(t.Context()))
 	return n
 }
 
-func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
+func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
 	testutil.Must(t, err)
 	ids, err := message.NewIDs(netip.MustParseAddr("127.0.0.1"), 1)
 	testutil.Must(t, err)
-	n := &routed{client: client}
+	n := &testNode{client: client}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.cancel = cancel
 	failover := cmp.Or(o.QueueFailover, 10*time.Second)
@@ -69,7 +69,8 @@ func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	})
 	n.Registry = New(Options{
 		Cluster: c, IDs: ids, Stats: &n.stats.Stats, Clock: time.Now, Prefix: DefaultPrefix,
-		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000), QueueFailover: failover, // the tests of this package share a registry
+		// The limit is high because the tests of this package share one registry.
+		StaticFirstTopics: o.StaticFirstTopics, DefaultTopic: o.DefaultTopic, MaxFirstTopics: cmp.Or(o.MaxFirstTopics, 10_000), QueueFailover: failover,
 		Choose: cluster.ChooseQueue, Changed: func(string) {}, Subscribed: func() []string { return nil }, Lost: func(*cluster.Queue) {}, BusyQueue: func(*cluster.Broker) *cluster.Queue { return nil },
 	})
 	t.Cleanup(func() {
@@ -80,15 +81,16 @@ func closedNode(t testing.TB, namesrv string, o routedOptions) *routed {
 	return n
 }
 
-// placedAt returns the RocketMQ topic that place finds, within the timeout: it waits for brokers no longer than n does, which is short in tests.
-func placedAt(t testing.TB, n *routed, topic string) string {
+// selectedTopic returns the RocketMQ topic that SelectQueue picks for an MQTT topic. It retries
+// until the test timeout, because tests use a short QueueFailover.
+func selectedTopic(t testing.TB, n *testNode, topic string) string {
 	t.Helper()
-	return placeAt(t, n, topic).Name.Topic
+	return selectedQueue(t, n, topic).Name.Topic
 }
 
-func placeAt(t testing.TB, n *routed, topic string) (q *cluster.Queue) {
+func selectedQueue(t testing.TB, n *testNode, topic string) (q *cluster.Queue) {
 	t.Helper()
-	testutil.Eventually(t, topic+" has a place", func() bool {
+	testutil.Eventually(t, topic+" has a queue", func() bool {
 		var err error
 		q, err = n.FindPlace(topic)
 		return err == nil

@@ -16,54 +16,57 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Two logs of this project are topics with queues that never change: the sessions' changelog and the log of retained
-// messages. The hash of a client id names its queue (changelog.QueueOf), that of a topic another one
-// (retained.QueueOf). So brokers that join later, or queues that somebody adds, must not count. A note in the registry,
-// the layout, lists the queues that the topic had when it was made.
+// The session log and the retained message log are topics whose set of queues must never change,
+// because a record's queue is chosen by hashing its client ID or its MQTT topic. Brokers that join
+// later and queues that an operator adds must therefore be ignored. A registry note, called the
+// layout, lists the queues that the topic had when it was created.
 //
-// Nodes that start at once may write different layouts. So a node first writes a proposal. The first proposal counts of
-// the first broker, by name, that has any. Whoever has found that out writes it to all brokers as settled, and what is
-// settled counts wherever it is read.
+// Nodes that start at the same time may compute different layouts, so a node first writes its
+// layout as a proposal. The winner is the first proposal on the first broker, in name order, that
+// has any. A node that has determined the winner writes it to all brokers marked as settled, and a
+// settled layout is authoritative on whichever broker it is found.
 const (
-	QueuesOfLogs = 8 // on each broker that there is when such a topic is made
+	QueuesOfLogs = 8 // queues of a system log on each broker that exists when the topic is created
 
 	layoutTag = "MQTT_SYS_LAYOUT"
 
-	layoutPatient = 6 * time.Second // to find the queues of a log, or to make its topic
+	layoutTimeout = 6 * time.Second // timeout for finding the queues of a log or creating its topic
 )
 
-// layout is the body of a note with layoutTag.
+// layout is the body of a note tagged with layoutTag.
 type layout struct {
 	Topic   string   `json:"topic"`
-	Queues  []string `json:"queues"` // broker/id
+	Queues  []string `json:"queues"` // each in the form broker/ID
 	Settled bool     `json:"settled,omitempty"`
 }
 
-// add appends a queue.
+// add appends a queue to the layout.
 func (l *layout) add(name cluster.QueueName) {
 	l.Queues = append(l.Queues, name.Broker+"/"+strconv.Itoa(int(name.ID)))
 }
 
-// names returns the queues.
+// names returns the names of the layout's queues.
 func (l *layout) names() ([]cluster.QueueName, error) {
 	var all []cluster.QueueName
 	for _, s := range l.Queues {
 		broker, number, ok := strings.Cut(s, "/")
 		id, err := strconv.ParseUint(number, 10, 16)
 		if !ok || err != nil {
-			return nil, fmt.Errorf("the registry says that topic %s has queue %q", l.Topic, s)
+			return nil, fmt.Errorf("the registry's layout of topic %s has the malformed queue %q", l.Topic, s)
 		}
 		all = append(all, cluster.QueueName{Topic: l.Topic, Broker: broker, ID: int32(id)})
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("the registry says that topic %s has no queues", l.Topic)
+		return nil, fmt.Errorf("the registry's layout of topic %s has no queues", l.Topic)
 	}
 	return all, nil
 }
 
-// LayoutOf returns the queues of a log. If there is no layout yet, it makes the topic and writes one.
+// LayoutOf returns the queues of a system log. If the log has no layout yet, LayoutOf creates the
+// topic and writes one.
 func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueName, error) {
-	ctx, cancel := context.WithTimeout(ctx, layoutPatient) // whoever opens the store logs what it waits for, and tries again
+	// After a timeout, the caller that opens the store logs the reason and retries.
+	ctx, cancel := context.WithTimeout(ctx, layoutTimeout)
 	defer cancel()
 	l, err := r.readLayout(ctx, topic)
 	if err == nil && l == nil {
@@ -73,16 +76,16 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 	}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("the queues of topic %s: %w", topic, err)
+		return nil, fmt.Errorf("find the queues of topic %s: %w", topic, err)
 	case l == nil:
-		return nil, fmt.Errorf("topic %s does not keep what is written to it", r.topic)
+		return nil, fmt.Errorf("topic %s did not return a note that was just written to it", r.topic)
 	case !l.Settled:
 		l.Settled = true
 		if err := r.writeLayout(ctx, l, 1); err != nil {
 			return nil, err
 		}
-		// RocketMQ may have lost its data a moment ago. Then running nodes write the layout again that they use, and
-		// theirs may be the first.
+		// If RocketMQ has just lost its data, running nodes are rewriting the layout that they use.
+		// Read the layout again, because theirs may have been stored first.
 		if first, err := r.readLayout(ctx, topic); err == nil && first != nil {
 			l = first
 		}
@@ -91,13 +94,13 @@ func (r *Registry) LayoutOf(ctx context.Context, topic string) ([]cluster.QueueN
 	if err != nil {
 		return nil, err
 	}
-	r.logs = slices.DeleteFunc(r.logs, func(known layout) bool { return known.Topic == topic })
-	r.logs = append(r.logs, *l)
-	return names, r.makeReplaced(ctx, names)
+	r.layouts = slices.DeleteFunc(r.layouts, func(known layout) bool { return known.Topic == topic })
+	r.layouts = append(r.layouts, *l)
+	return names, r.createReplacementTopics(ctx, names)
 }
 
-// readLayout reads the layout of a topic; nil: there is none. It needs the answers of all brokers, unless one has a
-// settled layout.
+// readLayout returns the layout of a topic, or nil if it has none. Unless it finds a settled
+// layout, it needs a response from every broker.
 func (r *Registry) readLayout(ctx context.Context, topic string) (*layout, error) {
 	t, err := r.cluster.FetchTopic(ctx, r.topic)
 	if errors.Is(err, remoting.ErrTopicNotExist) && len(t.Queues()) == 0 {
@@ -108,27 +111,28 @@ func (r *Registry) readLayout(ctx context.Context, topic string) (*layout, error
 	}
 	var (
 		proposal *layout
-		silent   error
+		readErr  error
 	)
-	for _, q := range t.Queues() { // sorted by broker name
-		first, err := r.layoutsOf(ctx, q, topic)
+	for _, q := range t.Queues() { // The queues are sorted by broker name.
+		first, err := r.readLayoutFrom(ctx, q, topic)
 		switch {
 		case err != nil:
-			silent = fmt.Errorf("what broker %s has of topic %s cannot be read: %w", q.Name.Broker, r.topic, err)
+			readErr = fmt.Errorf("broker %s: failed to read topic %s: %w", q.Name.Broker, r.topic, err)
 		case first != nil && first.Settled:
 			return first, nil
 		case proposal == nil:
 			proposal = first
 		}
 	}
-	if silent != nil {
-		return nil, silent
+	if readErr != nil {
+		return nil, readErr
 	}
 	return proposal, nil
 }
 
-// layoutsOf reads the notes on one broker. It returns the settled layout, else the first proposal.
-func (r *Registry) layoutsOf(ctx context.Context, q *cluster.Queue, topic string) (found *layout, err error) {
+// readLayoutFrom scans one queue of the registry. It returns the topic's settled layout if there is
+// one, and otherwise the first proposal.
+func (r *Registry) readLayoutFrom(ctx context.Context, q *cluster.Queue, topic string) (found *layout, err error) {
 	from, err := r.cluster.Client.MinOffset(ctx, q.Broker.Addr(), q.Name.Topic, q.Name.ID)
 	if err != nil {
 		return nil, err
@@ -156,7 +160,7 @@ func (r *Registry) layoutsOf(ctx context.Context, q *cluster.Queue, topic string
 	return found, err
 }
 
-// layoutIn returns the layout in a message of the registry; nil: the message has none.
+// layoutIn returns the layout in a registry message, or nil if the message is not a layout.
 func layoutIn(m *message.Message) *layout {
 	if tag, _ := message.Property(m.Properties, "TAGS"); string(tag) != layoutTag || m.CheckCRC() != nil {
 		return nil
@@ -164,7 +168,7 @@ func layoutIn(m *message.Message) *layout {
 	return parseLayout(m.Body)
 }
 
-// parseLayout parses the body of a note with layoutTag; nil: it is no layout.
+// parseLayout parses the body of a layout note. It returns nil if the body is malformed.
 func parseLayout(body []byte) *layout {
 	l := new(layout)
 	if err := json.Unmarshal(body, l); err != nil {
@@ -173,12 +177,13 @@ func parseLayout(body []byte) *layout {
 	return l
 }
 
-// proposeLayout makes the topic, unless it exists, and writes its queues down as a proposal.
+// proposeLayout creates the topic if it does not exist, and writes its queues to the registry as a
+// proposal.
 func (r *Registry) proposeLayout(ctx context.Context, topic string) error {
 	t := r.cluster.HoldTopic(topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	if err := r.cluster.EnsureTopic(ctx, t); err != nil {
-		return r.noRights(topic, err)
+		return r.explainDenial(topic, err)
 	}
 	l := layout{Topic: topic}
 	for _, q := range t.Writable() {
@@ -188,41 +193,42 @@ func (r *Registry) proposeLayout(ctx context.Context, topic string) error {
 	registry := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(registry)
 	if err := r.cluster.EnsureTopic(ctx, registry); err != nil {
-		return r.noRights(topic, err)
+		return r.explainDenial(topic, err)
 	}
 	return r.writeLayout(ctx, &l, len(registry.Queues()))
 }
 
-// noRights says what to do if access control does not allow the topics that a log needs.
-func (r *Registry) noRights(topic string, err error) error {
+// explainDenial adds advice to err if access control denied a topic that a system log needs.
+func (r *Registry) explainDenial(topic string, err error) error {
 	if errors.Is(err, cluster.ErrRefused) || cluster.IsForbidden(err) {
-		need := "sessions need topics"
+		need := "sessions need the topics"
 		if topic == r.opts.Prefix.Retained() {
-			need = "retained messages need topics"
+			need = "retained messages need the topics"
 		}
-		return fmt.Errorf("%w: %s %s and %s: create them, or give the proxy's account the right to create, write and read them: %w",
+		return fmt.Errorf("%w: %s %s and %s: create them, or allow the node's account to create, write and read them: %w",
 			store.ErrTopic, need, topic, r.topic, err)
 	}
 	return err
 }
 
-// writeLayout writes l to the registry of every broker. It returns an error if fewer than least take it.
-func (r *Registry) writeLayout(ctx context.Context, l *layout, least int) error {
+// writeLayout writes l to the registry on every broker. It returns an error if fewer than
+// minBrokers accept it.
+func (r *Registry) writeLayout(ctx context.Context, l *layout, minBrokers int) error {
 	var errs error
 	for _, q := range r.cluster.KnownTopic(r.topic).Queues() {
 		if err := r.writeLayoutTo(ctx, q, l); err != nil {
 			errs = errors.Join(errs, err)
 			continue
 		}
-		least--
+		minBrokers--
 	}
-	if least > 0 {
-		return r.noRights(l.Topic, fmt.Errorf("topic %s: %w", r.topic, errs))
+	if minBrokers > 0 {
+		return r.explainDenial(l.Topic, fmt.Errorf("topic %s: %w", r.topic, errs))
 	}
 	return nil
 }
 
-// writeLayoutTo writes l to one broker.
+// writeLayoutTo writes l to the registry on one broker.
 func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layout) error {
 	body, err := json.Marshal(l)
 	if err != nil {
@@ -230,61 +236,61 @@ func (r *Registry) writeLayoutTo(ctx context.Context, q *cluster.Queue, l *layou
 	}
 	written, err := r.writeTo(ctx, q, layoutTag, body)
 	if err == nil {
-		r.notes.hasLayout(q, l.Topic, written.at)
+		r.notes.recordLayout(q, l.Topic, written.at)
 	}
 	return err
 }
 
-// renewLayouts writes layouts again that brokers are about to drop, or have lost.
+// renewLayouts rewrites the layouts that brokers are about to delete or have lost.
 func (r *Registry) renewLayouts(ctx context.Context) {
 	registry := r.cluster.KnownTopic(r.topic)
 	if registry == nil {
 		return
 	}
-	for _, l := range r.logs {
+	for _, l := range r.layouts {
 		for _, q := range registry.Queues() {
 			if at := r.notes.layoutAt(q, l.Topic); at > 0 && !r.IsOld(q.Key, at) {
 				continue
 			}
 			if err := r.writeLayoutTo(ctx, q, &l); err != nil {
-				r.cluster.Log.Warn("the queues of a topic cannot be written down again; it is tried again later", "topic", r.topic, "of", l.Topic, "err", err)
+				r.cluster.Log.Warn("failed to rewrite the queue layout of a system topic; retrying later", "topic", r.topic, "of", l.Topic, "err", err)
 				r.RenewLater()
 			}
 		}
 	}
 }
 
-// layoutPlace is a queue of the registry, and the topic of a log.
-type layoutPlace struct {
+// layoutKey identifies the layout of one system log in one queue of the registry.
+type layoutKey struct {
 	queue store.Queue
 	topic string
 }
 
-// layoutAt returns when the newest layout of a topic was stored in a queue of the registry, Unix milliseconds; 0: there
-// is none.
+// layoutAt returns the store time, in Unix milliseconds, of the newest layout of a topic in a
+// registry queue, or 0 if there is none.
 func (n *notes) layoutAt(q *cluster.Queue, topic string) int64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.layouts[layoutPlace{q.Key, topic}]
+	return n.layouts[layoutKey{q.Key, topic}]
 }
 
-// readLayout reads a note with layoutTag.
+// readLayout is the handler for notes tagged with layoutTag.
 func (n *notes) readLayout(one Note) bool {
 	l := parseLayout(one.Body)
 	if l != nil && l.Settled {
-		n.hasLayout(one.queue, l.Topic, one.StoredAt)
+		n.recordLayout(one.queue, l.Topic, one.StoredAt)
 	}
 	return l != nil
 }
 
-func (n *notes) hasLayout(q *cluster.Queue, topic string, at int64) {
+func (n *notes) recordLayout(q *cluster.Queue, topic string, at int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	place := layoutPlace{q.Key, topic}
-	n.layouts[place] = max(n.layouts[place], at)
+	key := layoutKey{q.Key, topic}
+	n.layouts[key] = max(n.layouts[key], at)
 }
 
-// scan calls f for the messages of a queue of the registry in [from, to).
+// scan calls f for each message of a registry queue with an offset in [from, to).
 func (r *Registry) scan(ctx context.Context, q *cluster.Queue, from, to int64, f func(*message.Message) error) error {
 	for from < to {
 		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.PullMost, 0))
@@ -301,7 +307,9 @@ func (r *Registry) scan(ctx context.Context, q *cluster.Queue, from, to int64, f
 			})
 		}
 		if err != nil || outcome != remoting.Messages && outcome != remoting.Missing || next <= from {
-			return err // or the end, or messages that the broker cannot read
+			// Stop after an error, at the end of the queue, or at messages that the broker cannot
+			// read.
+			return err
 		}
 		from = next
 	}

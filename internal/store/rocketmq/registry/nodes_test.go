@@ -21,49 +21,45 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// fresh is a first level that this run of the tests has not used yet.
+// freshName returns a first-level topic that no test has used yet.
 
 func freshName(t testing.TB, name string) string {
 	t.Helper()
 	return fmt.Sprintf("%s-%d", name, time.Now().UnixNano())
 }
 
-// knows says whether a filter that begins with a wildcard finds a first level.
+// knows reports whether a filter that begins with a wildcard covers a first-level topic on s.
 
-func knows(s *routed, first string) bool { return slices.Contains(s.TopicsOf("#"), first) }
+func knows(s *testNode, first string) bool { return slices.Contains(s.TopicsOf("#"), first) }
 
-// What one node publishes to, filters on others find: those that were there, and those that start later.
+// When one node publishes to a new topic, wildcard filters cover it on other nodes, both on running
+// nodes and on nodes that start later.
 
 func TestOtherNodesFindNewTopics(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	one := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
-	two := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
+	one := openNode(t, c.Namesrv(), nodeOptions{RouteInterval: 200 * time.Millisecond})
+	two := openNode(t, c.Namesrv(), nodeOptions{RouteInterval: 200 * time.Millisecond})
 	found, foundToo := freshName(t, "found"), freshName(t, "found-too")
-	if got := placedAt(t, one, found+"/a"); got != found {
-		t.Fatalf("it is in %s", got)
+	if got := selectedTopic(t, one, found+"/a"); got != found {
+		t.Fatalf("the message goes to topic %s", got)
 	}
-	testutil.Eventually(t, "the other node finds it", func() bool { return knows(two, found) && two.cluster.KnownTopic(found) != nil })
-	three := routedNode(t, c.Namesrv(), routedOptions{})
+	testutil.Eventually(t, "the other node finds the topic", func() bool { return knows(two, found) && two.cluster.KnownTopic(found) != nil })
+	three := openNode(t, c.Namesrv(), nodeOptions{})
 	if !knows(three, found) {
 		t.Errorf("a node that starts later knows %v", three.TopicsOf("#"))
 	}
-	// By a long poll now, not by the look for the registry itself.
-	placedAt(t, two, foundToo+"/a")
-	testutil.Eventually(t, "the first node finds it", func() bool { return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil })
+	// The registry exists now, so this topic is discovered by a long poll instead of the initial
+	// read.
+	selectedTopic(t, two, foundToo+"/a")
+	testutil.Eventually(t, "the first node finds the topic", func() bool { return knows(one, foundToo) && one.cluster.KnownTopic(foundToo) != nil })
 }
 
-// node is a whole store, which ends with the test.
-
-// A subscription to all topics, on a node that was there before the topic was, gets its first message too, whether
-
-// it is in a topic of its own or in the default one.
-
-// Others may write to the registry what they like.
+// Other programs can write anything to the registry topic. Invalid notes are counted and ignored.
 
 func TestForeignEntriesOfTheRegistry(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	s := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 200 * time.Millisecond})
-	placedAt(t, s, "first-level/a")
+	s := openNode(t, c.Namesrv(), nodeOptions{RouteInterval: 200 * time.Millisecond})
+	selectedTopic(t, s, "first-level/a")
 	q := s.cluster.KnownTopic(DefaultPrefix.Registry()).Writable()[0]
 	tagged := func(tag string) string {
 		props, err := message.AppendProperty(nil, "TAGS", tag)
@@ -86,31 +82,31 @@ func TestForeignEntriesOfTheRegistry(t *testing.T) {
 	send("no-tag", "")
 	send("other-tag", tagged("x"))
 	send("good-one", tagged(firstLevelTag))
-	testutil.Eventually(t, "the good one is found", func() bool { return knows(s, "good-one") })
+	testutil.Eventually(t, "the valid note is applied", func() bool { return knows(s, "good-one") })
 	if n := s.stats.NotRegistered.Load() - before; n != 4 {
-		t.Errorf("%d were left out, want 4", n)
+		t.Errorf("%d notes were ignored, want 4", n)
 	}
 	if got := s.TopicsOf("#"); slices.Contains(got, "no-tag") || slices.Contains(got, "%RETRY%group") {
-		t.Errorf("they are taken for first levels: %v", got)
+		t.Errorf("invalid notes were accepted as first-level topics: %v", got)
 	}
 }
 
-// The queues of a topic that exists are never changed, whoever made it.
+// The queues of an existing topic are never changed, regardless of who created it.
 
 func TestQueuesAreNeverChanged(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	s := routedNode(t, c.Namesrv(), routedOptions{TopicQueues: 2})
+	s := openNode(t, c.Namesrv(), nodeOptions{TopicQueues: 2})
 	addr := s.cluster.Masters()[0].Addr()
 	if err := s.client.CreateTopic(t.Context(), addr, remoting.TopicConfig{Topic: "theirs", ReadQueues: 5, WriteQueues: 5}); err != nil {
 		t.Fatal(err)
 	}
-	// At once, so that the name server may not know of it yet.
-	if got := placedAt(t, s, "theirs/a"); got != "theirs" {
-		t.Fatalf("theirs/a is in %s", got)
+	// Publish immediately, so that the name server may not know the topic yet.
+	if got := selectedTopic(t, s, "theirs/a"); got != "theirs" {
+		t.Fatalf("theirs/a goes to topic %s", got)
 	}
 	conf, err := s.client.TopicConfig(t.Context(), addr, "theirs")
 	if err != nil || conf.ReadQueues != 5 || conf.WriteQueues != 5 {
-		t.Errorf("it has %+v, %v", conf, err)
+		t.Errorf("topic config is %+v, %v", conf, err)
 	}
 	testutil.Eventually(t, "its queues are known", func() bool {
 		r, err := s.cluster.FetchTopic(t.Context(), "theirs")
@@ -118,12 +114,12 @@ func TestQueuesAreNeverChanged(t *testing.T) {
 	})
 }
 
-// Nodes that create a topic at once make one topic, with one number of queues.
+// Nodes that create the same topic concurrently agree on the topic and its number of queues.
 
-func TestNodesCreateAtOnce(t *testing.T) {
+func TestNodesCreateTopicConcurrently(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	var wg sync.WaitGroup
-	nodes := []*routed{routedNode(t, c.Namesrv(), routedOptions{}), routedNode(t, c.Namesrv(), routedOptions{}), routedNode(t, c.Namesrv(), routedOptions{})}
+	nodes := []*testNode{openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{}), openNode(t, c.Namesrv(), nodeOptions{})}
 	chosen := make([]cluster.QueueName, len(nodes))
 	for i, s := range nodes {
 		wg.Go(func() {
@@ -144,12 +140,12 @@ func TestNodesCreateAtOnce(t *testing.T) {
 	}
 }
 
-// Somebody deletes a topic that is in use: a publish makes it again.
+// If a topic that is in use is deleted, the next publish recreates it.
 
-func TestDeletedTopicIsMadeAgain(t *testing.T) {
+func TestDeletedTopicIsRecreated(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
-	placedAt(t, s, "deleted/a")
+	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: 2 * time.Second, RouteInterval: 100 * time.Millisecond})
+	selectedTopic(t, s, "deleted/a")
 	r := s.cluster.KnownTopic("deleted")
 	if err := s.client.DeleteTopic(t.Context(), s.cluster.Masters()[0].Addr(), "deleted"); err != nil {
 		t.Fatal(err)
@@ -157,115 +153,120 @@ func TestDeletedTopicIsMadeAgain(t *testing.T) {
 	if err := s.client.DeleteTopicRoute(t.Context(), "deleted"); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "its queues are left", func() bool { return len(r.Writable()) == 0 })
-	testutil.Eventually(t, "it is made again", func() bool {
+	testutil.Eventually(t, "the topic has no writable queues", func() bool { return len(r.Writable()) == 0 })
+	testutil.Eventually(t, "the topic is recreated", func() bool {
 		_, err := s.FindPlace("deleted/a")
 		return err == nil && r.IsPresent()
 	})
 }
 
-// The name server forgets all when it starts again, until brokers tell it: publishes go on, and nothing is created anew.
+// A restarted name server knows no topics until the brokers register again. Meanwhile publishes
+// continue, and no topic is recreated.
 
 func TestNameServerRestart(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{})
-	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: time.Second, RouteInterval: 100 * time.Millisecond})
-	q := placeAt(t, s, "f/a")
+	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: time.Second, RouteInterval: 100 * time.Millisecond})
+	q := selectedQueue(t, s, "f/a")
 	created := s.stats.TopicsCreated.Load()
-	for _, do := range []func() error{c.Broker(0).Pause, c.NameServer().Kill, c.NameServer().Start} { // the broker tells nothing until it goes on
+	// The paused broker cannot register until it resumes.
+	for _, do := range []func() error{c.Broker(0).Pause, c.NameServer().Kill, c.NameServer().Start} {
 		if err := do(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	testutil.Eventually(t, "the name server has said that there is no such topic", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
-	testutil.Eventually(t, "QueueFailover is over twice", func() bool {
+	testutil.Eventually(t, "the name server reports that the topic does not exist", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
+	testutil.Eventually(t, "twice QueueFailover has passed", func() bool {
 		if got, err := s.FindPlace("f/a"); err != nil || got != q {
-			t.Fatalf("place has %v, %v", got, err)
+			t.Fatalf("SelectQueue returned %v, %v", got, err)
 		}
-		return lacked(s.cluster.KnownTopic("f"), q.Broker) > 2*time.Second
+		return droppedFor(s.cluster.KnownTopic("f"), q.Broker) > 2*time.Second
 	})
 	if err := c.Broker(0).Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the broker has told the name server", s.cluster.KnownTopic("f").IsPresent)
+	testutil.Eventually(t, "the broker has registered again", s.cluster.KnownTopic("f").IsPresent)
 	if got, err := s.FindPlace("f/a"); err != nil || got != q || s.stats.TopicsCreated.Load() != created {
-		t.Errorf("place has %v, %v; %d topics were created", got, err, s.stats.TopicsCreated.Load()-created)
+		t.Errorf("SelectQueue returned %v, %v; %d topics were created", got, err, s.stats.TopicsCreated.Load()-created)
 	}
 }
 
-// Two brokers: one is away, then back.
+// One of two brokers becomes unavailable and then recovers.
 
 func TestTwoBrokers(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Brokers: 2})
-	s := routedNode(t, c.Namesrv(), routedOptions{QueueFailover: 3 * time.Second, RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
-	placedAt(t, s, "f/a")
+	s := openNode(t, c.Namesrv(), nodeOptions{QueueFailover: 3 * time.Second, RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
+	selectedTopic(t, s, "f/a")
 	r := s.cluster.KnownTopic("f")
-	testutil.Eventually(t, "both brokers have it", func() bool { return len(r.Writable()) == 4 })
+	testutil.Eventually(t, "both brokers have the topic", func() bool { return len(r.Writable()) == 4 })
 
 	t.Run("killed", func(t *testing.T) { brokerKilled(t, c, s, r) })
 	t.Run("paused", func(t *testing.T) { brokerPaused(t, c, s) })
 }
 
-// brokerKilled: the topics of a broker that is killed wait for it, then they go elsewhere, then they come back.
+// brokerKilled checks that the topics of a killed broker first wait for it, then move to the other
+// broker, and move back after the restart.
 
-func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *routed, r *cluster.Topic) {
+func brokerKilled(t *testing.T, c *rocketmqtest.Cluster, s *testNode, r *cluster.Topic) {
 	killed := s.cluster.BrokerNamed(c.Broker(1).Name)
 	if err := c.Broker(1).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "the route drops it", func() bool { return lacked(r, killed) > 0 })
+	testutil.Eventually(t, "the route drops the broker", func() bool { return droppedFor(r, killed) > 0 })
 	if n := len(r.Writable()); n != 4 {
-		t.Errorf("%d queues are written at once, want all 4 for QueueFailover", n)
+		t.Errorf("%d queues are writable right after the kill, want all 4 until QueueFailover has passed", n)
 	}
-	testutil.Eventually(t, "its topics go elsewhere", func() bool { return len(r.Writable()) == 2 })
-	if d := lacked(r, killed); d < 3*time.Second {
-		t.Errorf("after %v, want QueueFailover", d)
+	testutil.Eventually(t, "its topics move to the other broker", func() bool { return len(r.Writable()) == 2 })
+	if d := droppedFor(r, killed); d < 3*time.Second {
+		t.Errorf("the topics moved after %v, want QueueFailover", d)
 	}
 	if n := len(r.Queues()); n != 4 {
 		t.Errorf("%d queues are known, want 4", n)
 	}
-	if got := placedAt(t, s, "made-meanwhile/a"); got != "made-meanwhile" {
-		t.Errorf("a new topic is in %s", got)
+	if got := selectedTopic(t, s, "made-meanwhile/a"); got != "made-meanwhile" {
+		t.Errorf("a new topic goes to %s", got)
 	}
 	if err := c.Broker(1).Start(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "its topics are back", func() bool { return len(r.Writable()) == 4 })
-	testutil.Eventually(t, "what was made meanwhile is made there too", func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
+	testutil.Eventually(t, "its topics move back", func() bool { return len(r.Writable()) == 4 })
+	testutil.Eventually(t, "the topic created during the outage is created on the restarted broker", func() bool { return len(s.cluster.KnownTopic("made-meanwhile").Writable()) == 4 })
 }
 
-// brokerPaused: a broker that hangs gets a topic later, and takes no part until it answers.
+// brokerPaused checks that a hung broker is not used until it responds, and then gets the topics
+// that it missed.
 
-func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *routed) {
-	slow := routedNode(t, c.Namesrv(), routedOptions{RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
+func brokerPaused(t *testing.T, c *rocketmqtest.Cluster, s *testNode) {
+	slow := openNode(t, c.Namesrv(), nodeOptions{RouteInterval: 100 * time.Millisecond, TopicQueues: 2})
 	if err := c.Broker(1).Pause(); err != nil {
 		t.Fatal(err)
 	}
-	if got := placedAt(t, slow, "made-half/a"); got != "made-half" {
-		t.Errorf("a new topic is in %s", got)
+	if got := selectedTopic(t, slow, "made-half/a"); got != "made-half" {
+		t.Errorf("a new topic goes to %s", got)
 	}
 	if n := len(slow.cluster.KnownTopic("made-half").Writable()); n != 2 {
-		t.Errorf("it has %d queues, want the 2 of the broker that answers", n)
+		t.Errorf("the topic has %d queues, want the 2 of the responsive broker", n)
 	}
 	b := s.cluster.BrokerNamed(c.Broker(1).Name)
 	s.cluster.MarkFailed(b)
 	if n := len(s.cluster.KnownTopic("f").Writable()); n != 2 {
-		t.Errorf("%d queues are written, want those of the other broker", n)
+		t.Errorf("%d queues are writable, want only those of the other broker", n)
 	}
 	if err := c.Broker(1).Resume(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "it has answered", func() bool { return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4 })
-	testutil.Eventually(t, "the topic is made there too", func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
-	// Entries are on both brokers, by chance. They are read on after the connections to one were lost, and after it hung.
+	testutil.Eventually(t, "the broker has recovered", func() bool { return !b.HasFailed() && len(s.cluster.KnownTopic("f").Writable()) == 4 })
+	testutil.Eventually(t, "the topic is created on the recovered broker", func() bool { return len(slow.cluster.KnownTopic("made-half").Writable()) == 4 })
+	// Notes go to a random broker, so five of them probably use both. Reading must continue on the
+	// broker that lost its connections and hung.
 	for _, first := range []string{"after-1", "after-2", "after-3", "after-4", "after-5"} {
-		placedAt(t, slow, first+"/a")
+		selectedTopic(t, slow, first+"/a")
 		testutil.Eventually(t, first+" is found by the other node", func() bool { return knows(s, first) })
 	}
 }
 
-// lacked is for how long routes have lacked a broker of a topic.
+// droppedFor returns how long the topic's routes have been missing a broker.
 
-func lacked(r *cluster.Topic, b *cluster.Broker) time.Duration {
+func droppedFor(r *cluster.Topic, b *cluster.Broker) time.Duration {
 	since := r.DroppedAt(b)
 	if since.IsZero() {
 		return 0
@@ -273,13 +274,7 @@ func lacked(r *cluster.Topic, b *cluster.Broker) time.Duration {
 	return time.Since(since)
 }
 
-// Brokers of 4.9 cannot be asked for one topic, and tell name servers of a new one in their own time.
-
-// searched has the first of many messages be found that were stored in one millisecond, and the end behind them. A broker of 4.9 answers with any of them, and with
-
-// the last one instead of the end.
-
-// Whoever may do nothing gets clear errors, and does not ask for ever.
+// An account without any permissions gets clear errors and does not retry forever.
 
 func TestAccessDenied(t *testing.T) {
 	for _, version := range []string{rocketmqtest.V497, rocketmqtest.V540} {
@@ -287,39 +282,40 @@ func TestAccessDenied(t *testing.T) {
 			c := rocketmqtest.Start(t, rocketmqtest.Options{
 				Version: version, ACL: &rocketmqtest.ACL{AccessKey: "somebody", SecretKey: "12345678"},
 			})
-			s := routedNode(t, c.Namesrv(), routedOptions{DefaultTopic: "MQTT_DEFAULT"})
+			s := openNode(t, c.Namesrv(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
 			_, err := s.FindPlace("f/a")
 			if !errors.Is(err, store.ErrTopic) {
 				t.Errorf("%v, want ErrTopic", err)
 			}
 			if err := s.cluster.CreateTopicOn(t.Context(), s.cluster.Masters()[0], "g", 1); !cluster.IsForbidden(err) {
-				t.Errorf("%v, which is not taken for access control", err)
+				t.Errorf("%v is not classified as an access control error", err)
 			}
 			if n := s.stats.TopicsRefused.Load(); n != 2 {
-				t.Errorf("%d topics were refused, want f and the default", n)
+				t.Errorf("%d topics were refused, want f and the default topic", n)
 			}
 		})
 	}
 }
 
-func TestTopicsOfAFreshBroker(t *testing.T) {
+func TestBrokerInternalTopicsAreReserved(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	s := routedNode(t, c.Namesrv(), routedOptions{})
+	s := openNode(t, c.Namesrv(), nodeOptions{})
 	all, err := s.client.TopicConfigs(t.Context(), c.Broker(0).Addr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"SELF_TEST_TOPIC", "rmq_sys_wheel_timer", "DefaultCluster", c.Broker(0).Name, "RMQ_SYS_TRANS_HALF_TOPIC"} {
 		reserved, known := s.cluster.IsReserved(name)
-		if _, there := all[name]; !there || !known || !reserved && !topic.Reserved(name) {
-			t.Errorf("%s: there %t, reserved %t %t", name, there, reserved, topic.Reserved(name))
+		if _, exists := all[name]; !exists || !known || !reserved && !topic.Reserved(name) {
+			t.Errorf("%s: exists %t, reserved %t %t", name, exists, reserved, topic.Reserved(name))
 		}
 	}
 }
 
-func TestBrokerThatCameAMomentAgo(t *testing.T) {
+func TestNewBrokerReservesItsName(t *testing.T) {
 	p := testkit.StartPeer(t)
-	listed := func(brokers string) { // instead of broker-a, at the same address; "": it is there
+	// listed replaces the name server's broker list. An empty string restores broker-a.
+	listed := func(brokers string) {
 		p.On(func(r *remotingtest.Request) bool {
 			if r.Code != testkit.AskCluster || brokers == "" {
 				return false
@@ -329,24 +325,24 @@ func TestBrokerThatCameAMomentAgo(t *testing.T) {
 		})
 	}
 	listed(`{"brokerAddrTable":{}}`)
-	s := routedNode(t, p.Server.Addr(), routedOptions{DefaultTopic: "MQTT_DEFAULT", RouteInterval: time.Hour})
+	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", RouteInterval: time.Hour})
 	listed("")
 	p.AddTopic("broker-a", 1)
-	if got := placedAt(t, s, "broker-a/x"); got != "MQTT_DEFAULT" {
-		t.Errorf("broker-a/x is in %s", got)
+	if got := selectedTopic(t, s, "broker-a/x"); got != "MQTT_DEFAULT" {
+		t.Errorf("broker-a/x goes to topic %s", got)
 	}
-	// Nor does one stay that was used before a broker took its name.
-	if got := placedAt(t, s, "fleet/x"); got != "fleet" {
-		t.Errorf("fleet/x is in %s", got)
+	// A topic that is already in use is also redirected when a broker takes its name.
+	if got := selectedTopic(t, s, "fleet/x"); got != "fleet" {
+		t.Errorf("fleet/x goes to topic %s", got)
 	}
 	listed(fmt.Sprintf(`{"brokerAddrTable":{"fleet":{"brokerAddrs":{0:%q},"brokerName":"fleet"}}}`, p.Server.Addr()))
 	if err := s.cluster.FetchBrokers(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if got := placedAt(t, s, "fleet/x"); got != "MQTT_DEFAULT" {
-		t.Errorf("fleet/x is in %s", got)
+	if got := selectedTopic(t, s, "fleet/x"); got != "MQTT_DEFAULT" {
+		t.Errorf("fleet/x goes to topic %s", got)
 	}
 	if got := s.TopicsOf("fleet/#"); !slices.Contains(got, "fleet") {
-		t.Errorf("what is in fleet already is not read: %v", got)
+		t.Errorf("existing messages in fleet would not be read: %v", got)
 	}
 }

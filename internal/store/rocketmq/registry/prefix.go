@@ -1,10 +1,10 @@
 package registry
 
-// Prefix begins the names of the system topics of one installation. Nodes form a cluster exactly
-// when they use the same RocketMQ and the same prefix.
+// Prefix is the common prefix of the system topic names of one installation. Nodes form a cluster
+// if and only if they use the same RocketMQ and the same prefix.
 //
-// Every prefix begins with DefaultPrefix. All versions reserve those names (topic.Reserved), so no
-// client of any installation can publish to, or subscribe to, the system topics of another one.
+// Every prefix begins with DefaultPrefix. All versions reserve such names (topic.Reserved), so no
+// client of any installation can publish or subscribe to the system topics of another installation.
 type Prefix string
 
 // DefaultPrefix is the prefix of an installation that does not choose one.

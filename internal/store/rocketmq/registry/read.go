@@ -12,28 +12,28 @@ import (
 )
 
 const (
-	registryPatient = 10 * time.Second // for all notes, when the store opens
-	registryRetry   = time.Second      // after a pull that failed
+	initialReadTimeout = 10 * time.Second // timeout for reading all notes while the store opens
+	readRetryDelay     = time.Second      // delay after a failed pull
 )
 
-// readAllNotes reads the notes that there are. The store opens without those of brokers that do not answer; they come
-// later.
+// readAllNotes reads all existing notes. It skips brokers that do not respond, so that the store
+// can still open. Their notes are read later.
 func (r *Registry) readAllNotes(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, registryPatient)
+	ctx, cancel := context.WithTimeout(ctx, initialReadTimeout)
 	defer cancel()
 	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
 	switch err := r.cluster.UpdateTopic(ctx, t); {
 	case errors.Is(err, remoting.ErrTopicNotExist):
-		return // no node has registered anything yet
+		return // No node has registered anything yet.
 	case err != nil:
-		r.registryFailed(err)
+		r.logReadFailure(err)
 		return
 	}
 	for _, q := range t.Queues() {
-		reader := &noteReader{t: r, q: q}
+		reader := &noteReader{registry: r, q: q}
 		if _, err := reader.readAll(ctx); err != nil {
-			r.registryFailed(err)
+			r.logReadFailure(err)
 		} else {
 			r.notes.setRead(q.Broker)
 		}
@@ -41,31 +41,32 @@ func (r *Registry) readAllNotes(ctx context.Context) {
 	}
 }
 
-// followNotes starts to read the queues of the registry that are new. One goroutine calls it at a time.
-func (r *Registry) followNotes() {
+// startNoteReaders starts a reader for each registry queue that does not have one yet. It must not
+// be called concurrently.
+func (r *Registry) startNoteReaders() {
 	t := r.cluster.KnownTopic(r.topic)
 	if t == nil {
 		return
 	}
 	reg := &r.notes
 	for _, q := range t.Queues() {
-		if _, ok := reg.following[q.Key]; ok {
+		if _, ok := reg.tailed[q.Key]; ok {
 			continue
 		}
-		reg.following[q.Key] = struct{}{}
+		reg.tailed[q.Key] = struct{}{}
 		reader := reg.readers[q.Key]
 		if reader == nil {
-			reader = &noteReader{t: r, q: q}
+			reader = &noteReader{registry: r, q: q}
 		}
 		delete(reg.readers, q.Key)
-		r.cluster.Tasks.Go(reader.follow)
+		r.cluster.Tasks.Go(reader.run)
 	}
 }
 
-// IsRegistered reports whether any node has registered a first level. It reads all notes for that, and returns true if
-// a broker does not answer.
+// IsRegistered reports whether any node has registered the first-level topic f. Unless f is already
+// known, it reads all notes to find out. It returns true if a broker does not respond.
 func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
-	if (*r.firsts.Load())[f] != nil {
+	if (*r.firstTopics.Load())[f] != nil {
 		return true
 	}
 	t := r.cluster.HoldTopic(r.topic, true)
@@ -81,89 +82,91 @@ func (r *Registry) IsRegistered(ctx context.Context, f string) bool {
 			return true
 		}
 	}
-	return (*r.firsts.Load())[f] != nil
+	return (*r.firstTopics.Load())[f] != nil
 }
 
-// ReadNotes reads all notes in a queue of the registry.
+// ReadNotes reads all notes in one queue of the registry.
 func (r *Registry) ReadNotes(ctx context.Context, q *cluster.Queue) error {
-	reader := &noteReader{t: r, q: q}
-	fresh, err := reader.readAll(ctx)
-	for _, first := range fresh {
-		r.cluster.Tasks.Go(func() { r.findRegistered(first) }) // noteReader.follow does not see them as new any more
+	reader := &noteReader{registry: r, q: q}
+	added, err := reader.readAll(ctx)
+	for _, first := range added {
+		// The background reader no longer sees this topic as new, so it has to be looked up here.
+		r.cluster.Tasks.Go(func() { r.findRegistered(first) })
 	}
 	return err
 }
 
 // noteReader reads one queue of the registry.
 type noteReader struct {
-	t    *Registry
-	q    *cluster.Queue
-	next int64
-	down bool   // the log says that the broker does not answer
-	anew bool   // the queue is read from its beginning again
-	conn uint64 // generation of the last answer's connection; 0: none came
+	registry  *Registry
+	q         *cluster.Queue
+	next      int64
+	down      bool   // whether the current broker outage has been logged
+	rereading bool   // whether the queue is being reread from the beginning
+	conn      uint64 // connection generation of the last response; 0 before the first
 }
 
-// readAll reads up to the present end of the queue. It returns first levels that were not known.
-func (r *noteReader) readAll(ctx context.Context) (fresh []string, err error) {
-	end, err := r.t.cluster.Client.MaxOffset(ctx, r.q.Broker.Addr(), r.q.Name.Topic, r.q.Name.ID)
+// readAll reads up to the current end of the queue, and returns the first-level topics that were
+// not known yet.
+func (r *noteReader) readAll(ctx context.Context) (added []string, err error) {
+	end, err := r.registry.cluster.Client.MaxOffset(ctx, r.q.Broker.Addr(), r.q.Name.Topic, r.q.Name.ID)
 	if err != nil {
 		return nil, err
 	}
 	for r.next < end {
 		before := r.next
 		more, err := r.step(ctx, 0)
-		if fresh = append(fresh, more...); err != nil {
-			return fresh, err
+		if added = append(added, more...); err != nil {
+			return added, err
 		}
 		if r.next == before {
-			break // there is nothing more, whatever the broker said about the end
+			break // There are no more messages, despite the end offset that the broker reported.
 		}
 	}
-	return fresh, nil
+	return added, nil
 }
 
-// follow reads until the store closes.
-func (r *noteReader) follow() {
-	for r.t.cluster.Context.Err() == nil {
+// run tails the queue until the store closes.
+func (r *noteReader) run() {
+	for r.registry.cluster.Context.Err() == nil {
 		hold := cluster.PullHold
-		if r.anew {
+		if r.rereading {
 			hold = 0
 		}
-		fresh, err := r.step(r.t.cluster.Context, hold)
-		for _, f := range fresh {
-			r.t.findRegistered(f)
+		added, err := r.step(r.registry.cluster.Context, hold)
+		for _, f := range added {
+			r.registry.findRegistered(f)
 		}
-		if err != nil && r.t.cluster.Context.Err() == nil {
+		if err != nil && r.registry.cluster.Context.Err() == nil {
 			if !r.down {
-				r.t.registryFailed(err)
+				r.registry.logReadFailure(err)
 			}
-			cluster.Pause(r.t.cluster.Context, registryRetry)
+			cluster.Pause(r.registry.cluster.Context, readRetryDelay)
 		}
 		r.down = err != nil
 	}
 }
 
-// readAnew reads the queue from its beginning again, because it may be another one than before. This node writes again
-// what it does not find there.
-func (r *noteReader) readAnew() {
-	r.next, r.anew = 0, true
-	r.t.noteLost(r.q)
+// restart rereads the queue from the beginning, because the broker may have lost or replaced its
+// contents. This node then rewrites any notes that it does not find.
+func (r *noteReader) restart() {
+	r.next, r.rereading = 0, true
+	r.registry.markNotesLost(r.q)
 }
 
-// findRegistered looks for the topic of a first level that another node has registered.
+// findRegistered fetches the route for a first-level topic that another node has registered.
 func (r *Registry) findRegistered(f string) {
 	ctx, cancel := context.WithTimeout(r.cluster.Context, cluster.LookTimeout)
 	defer cancel()
 	if _, err := r.cluster.FetchTopic(ctx, f); err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
-		r.cluster.LogNameServersAway(err) // the cluster goes on looking for it
+		r.cluster.LogNameServersAway(err) // The cluster keeps polling for the topic.
 	}
 	r.opts.Changed(f)
 }
 
-// step pulls once. It returns first levels that were not known.
-func (r *noteReader) step(ctx context.Context, hold time.Duration) (fresh []string, err error) {
-	res, err := r.t.cluster.AwaitPull(ctx, r.q, r.t.cluster.StartPull(r.q, r.next, cluster.PullMost, hold))
+// step performs one pull, and returns the first-level topics that were not known yet.
+func (r *noteReader) step(ctx context.Context, hold time.Duration) (added []string, err error) {
+	res, err := r.registry.cluster.AwaitPull(ctx, r.q, r.registry.cluster.StartPull(r.q, r.next, cluster.PullMost, hold))
 	if err != nil {
 		return nil, err
 	}
@@ -172,23 +175,24 @@ func (r *noteReader) step(ctx context.Context, hold time.Duration) (fresh []stri
 	outcome, next := res.Outcome(r.next)
 	switch {
 	case again, outcome == remoting.Truncated:
-		r.readAnew() // there are few notes
+		r.restart() // Rereading is cheap, because there are few notes.
 	case outcome == remoting.Messages:
-		fresh = r.takeNotes(res.Body)
+		added = r.applyNotes(res.Body)
 		r.next = max(next, r.next+1)
 	case outcome == remoting.Missing:
 		r.next = next
 	case outcome == remoting.Unclear && hold > 0:
-		cluster.Pause(ctx, registryRetry)
-	case r.anew && outcome == remoting.Caught:
-		r.anew = false
-		r.t.RenewNow() // notes that were not found again
+		cluster.Pause(ctx, readRetryDelay)
+	case r.rereading && outcome == remoting.Caught:
+		r.rereading = false
+		r.registry.RenewNow() // Rewrite the notes that were not found again.
 	}
-	return fresh, nil
+	return added, nil
 }
 
-// takeNotes takes the notes of an answer, and counts messages that are none.
-func (r *noteReader) takeNotes(body []byte) (fresh []string) {
+// applyNotes applies the notes in a pull response, and counts the messages that are not valid
+// notes. It returns the first-level topics that were not known yet.
+func (r *noteReader) applyNotes(body []byte) (added []string) {
 	entries := map[string]entry{}
 	for len(body) > 0 {
 		m, rest, err := message.Decode(body)
@@ -196,43 +200,45 @@ func (r *noteReader) takeNotes(body []byte) (fresh []string) {
 		if err == nil {
 			err = m.CheckCRC()
 		}
-		if err != nil || !r.takeNote(&m, entries) {
-			r.t.stats.NotRegistered.Add(1)
+		if err != nil || !r.applyNote(&m, entries) {
+			r.registry.stats.NotRegistered.Add(1)
 		}
 	}
-	return r.t.addFirsts(entries)
+	return r.registry.addFirstTopics(entries)
 }
 
-// takeNote takes one note, or returns false if it is none. First levels go into entries.
-func (r *noteReader) takeNote(m *message.Message, entries map[string]entry) bool {
-	t := r.t
+// applyNote applies one note and reports whether the message was a valid note. First-level topics
+// are collected in entries.
+func (r *noteReader) applyNote(m *message.Message, entries map[string]entry) bool {
+	t := r.registry
 	tag, _ := message.Property(m.Properties, "TAGS")
 	if string(tag) != firstLevelTag {
-		read := t.notes.on[string(tag)]
+		read := t.notes.handlers[string(tag)]
 		return read != nil && read(Note{queue: r.q, Body: m.Body, StoredAt: m.StoreTimestamp, Generation: r.conn})
 	}
 	f := string(m.Body)
-	if !codec.LegalTopic(f) || len(*t.firsts.Load())+len(entries) >= maxFirsts {
+	if !codec.LegalTopic(f) || len(*t.firstTopics.Load())+len(entries) >= maxKnownFirstTopics {
 		return false
 	}
 	entries[f] = entry{at: m.StoreTimestamp, queue: r.q.Key}
 	return true
 }
 
-// registryFailed logs that notes cannot be read.
-func (r *Registry) registryFailed(err error) {
+// logReadFailure logs that the registry cannot be read.
+func (r *Registry) logReadFailure(err error) {
 	if cluster.IsForbidden(err) {
-		if !r.notes.deaf.Swap(true) {
-			r.cluster.Log.Warn("registered first levels cannot be read", "topic", r.topic, "group", cluster.PullGroup, "err", err,
-				"hint", "give the account the right to read the topic; until then filters that begin with + or # find only static first topics, and what this node has published to")
+		if !r.notes.warnedReadDenied.Swap(true) {
+			r.cluster.Log.Warn("not allowed to read the registry of first-level topics", "topic", r.topic, "group", cluster.PullGroup, "err", err,
+				"hint", "allow the account to read the topic; until then, filters that begin with + or # match only staticFirstTopics and topics that this node has published to")
 		}
 		return
 	}
-	r.cluster.Log.Warn("registered first levels are not read from a broker", "topic", r.topic, "err", err,
-		"hint", "filters that begin with + or # do not find new ones of it until it answers")
+	r.cluster.Log.Warn("failed to read the registry of first-level topics from a broker", "topic", r.topic, "err", err,
+		"hint", "until it responds, filters that begin with + or # miss first-level topics that are newly registered on it")
 }
 
-// ReadNotesOnce reads the notes on a broker, unless this node has read them before: then later ones come by themselves.
+// ReadNotesOnce reads the notes on a broker unless this node has already done so, in which case the
+// background reader picks up newer notes.
 func (r *Registry) ReadNotesOnce(ctx context.Context, of *cluster.Broker) error {
 	q := r.QueueOn(of)
 	if q == nil || r.notes.wasRead(of) {

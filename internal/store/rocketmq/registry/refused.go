@@ -7,9 +7,10 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// isRefused reports whether RocketMQ is not to be asked for a topic now.
+// isRefused reports whether creation of a topic should not be attempted now, because RocketMQ
+// recently refused it or because the table of refusals is full.
 func (r *Registry) isRefused(name string) bool {
-	part := r.refusedPart(name).Load()
+	part := r.refusalShard(name).Load()
 	if part == nil {
 		return false
 	}
@@ -17,24 +18,25 @@ func (r *Registry) isRefused(name string) bool {
 	if until, ok := (*part)[name]; ok {
 		return now.Before(until)
 	}
-	if len(*part) < refusedMost {
+	if len(*part) < maxRefusalsPerShard {
 		return false
 	}
 	for _, until := range *part {
 		if !now.Before(until) {
-			return false // there is room for one more
+			return false // An entry has expired, so the shard is not really full.
 		}
 	}
 	return true
 }
 
-// noteRefused remembers that RocketMQ refused to create a topic. Clients choose the names, and may choose one for each
-// device. So when the table is full, all further names count as refused until old entries end. To drop entries earlier
-// would mean to ask RocketMQ for each publish.
+// noteRefused remembers that RocketMQ refused to create a topic. Clients control the names and may
+// use a different one for each device, so the table is bounded. While it is full, all other names
+// are treated as refused until old entries expire. Evicting entries early would cause a request to
+// RocketMQ for every publish.
 func (r *Registry) noteRefused(name string, err error) {
 	now := time.Now()
 	r.mu.Lock()
-	part := r.refusedPart(name)
+	part := r.refusalShard(name)
 	next := map[string]time.Time{}
 	if old := part.Load(); old != nil {
 		for n, until := range *old {
@@ -43,16 +45,16 @@ func (r *Registry) noteRefused(name string, err error) {
 			}
 		}
 	}
-	if len(next) < refusedMost {
-		next[name] = now.Add(refusedFor)
+	if len(next) < maxRefusalsPerShard {
+		next[name] = now.Add(refusalTTL)
 	}
 	part.Store(&next)
 	r.mu.Unlock()
 	r.stats.TopicsRefused.Add(1)
-	r.cluster.Log.Warn("RocketMQ refuses to create a topic: its messages go to defaultTopic", "topic", name, "default", r.opts.DefaultTopic, "err", err,
-		"hint", "create it, or give the account the right to")
+	r.cluster.Log.Warn("RocketMQ refused to create a topic; its messages go to defaultTopic", "topic", name, "default", r.opts.DefaultTopic, "err", err,
+		"hint", "create the topic, or allow the account to create it")
 }
 
-func (r *Registry) refusedPart(name string) *atomic.Pointer[map[string]time.Time] {
-	return &r.refused[xxhash.Sum64String(name)%refusedParts]
+func (r *Registry) refusalShard(name string) *atomic.Pointer[map[string]time.Time] {
+	return &r.refused[xxhash.Sum64String(name)%refusalShards]
 }

@@ -11,64 +11,83 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// Registry knows which RocketMQ topic has the messages of a first level. It reads and writes the notes that nodes leave
-// for each other. A publish to a known first level takes no lock, because tables are replaced as a whole.
+// Registry maps first-level topics to RocketMQ topics, and reads and writes the notes that nodes
+// share. Its tables are copy-on-write, so a publish to a known first-level topic takes no lock.
 type Registry struct {
 	opts    Options
-	topic   string // of the registry
+	topic   string // name of the registry topic
 	cluster *cluster.Cluster
 	stats   *Stats
 	notes   notes
 	renewal renewal
 
-	firsts   atomic.Pointer[map[string]*first]                  // known first levels with a topic of their own, or that get one
-	listed   atomic.Pointer[[]string]                           // first levels that the name servers list for Java proxies; nil: none
-	count    atomic.Int32                                       // of first levels without the static ones
-	fallback atomic.Pointer[cluster.Topic]                      // DefaultTopic, once it was found or made
-	refused  [refusedParts]atomic.Pointer[map[string]time.Time] // topics that may not be created, with the time until which RocketMQ is not asked again
-	making   chan struct{}                                      // its capacity limits the topics that are made at once
-	opened   bool                                               // Open has succeeded; for the goroutine that opens the store
-	toldFull atomic.Bool                                        // the log says that there are MaxFirstTopics
+	// Known first-level topics that have, or will get, their own RocketMQ topic.
+	firstTopics atomic.Pointer[map[string]*firstLevel]
+	// First-level topics that the name servers list for Java proxies; nil if none.
+	listed atomic.Pointer[[]string]
+	// Number of known first-level topics, excluding static ones.
+	count atomic.Int32
+	// The default topic, once it has been found or created.
+	fallback atomic.Pointer[cluster.Topic]
+	// Topics whose creation was refused, each with the time of the next attempt.
+	refused [refusalShards]atomic.Pointer[map[string]time.Time]
+	// Semaphore that limits concurrent topic creations.
+	createSlots chan struct{}
+	// Whether Open has succeeded; used only by the goroutine that opens the store.
+	opened bool
+	// Whether reaching MaxFirstTopics has been logged.
+	warnedFull atomic.Bool
 
-	mu   sync.Mutex // held to replace firsts or a part of refused
-	logs []layout   // that LayoutOf has returned. For the goroutine that opens the store, then for that of Renew
+	mu sync.Mutex // held while replacing firstTopics or a shard of refused
+	// Layouts returned by LayoutOf; used while opening the store, and then only by Renew.
+	layouts []layout
 }
 
-// Options configure a Registry.
+// Options configures a Registry.
 type Options struct {
 	Cluster *cluster.Cluster
 	IDs     *message.IDs
 	Stats   *Stats
 	Clock   func() time.Time
 
-	Prefix            Prefix            // of the system topics
-	StaticFirstTopics []string          // first levels that are known from the start
-	DefaultTopic      string            // topic of first levels without one of their own; "" refuses them
-	MaxFirstTopics    int               // first levels that get a topic of their own
-	QueueFailover     time.Duration     // longest that a publish waits for its topic
-	ReplacedBrokers   map[string]string // names of brokers that are gone for good, each with the one that replaces it; see Locate
+	Prefix            Prefix   // prefix of the system topics
+	StaticFirstTopics []string // first-level topics that are known at startup
+	// DefaultTopic stores messages whose first-level topic has no RocketMQ topic of its own. If it
+	// is empty, such messages are rejected.
+	DefaultTopic string
+	// MaxFirstTopics limits the number of first-level topics that get their own RocketMQ topic.
+	MaxFirstTopics int
+	// QueueFailover is the longest that a publish waits for its topic.
+	QueueFailover time.Duration
+	// ReplacedBrokers maps each permanently lost broker to its replacement; see Locate.
+	ReplacedBrokers map[string]string
 
-	Choose     func(topic string, qs []*cluster.Queue) *cluster.Queue // chooses the queue of an MQTT topic; see cluster.ChooseQueue
-	Changed    func(first string)                                     // a first level is new, or its topic has new queues
-	Subscribed func() []string                                        // first levels that this node's clients subscribe to by name
-	Lost       func(q *cluster.Queue)                                 // a queue of the registry has lost its notes
-	BusyQueue  func(b *cluster.Broker) *cluster.Queue                 // a queue on the broker that is written to all the time; nil: none
+	// Choose selects the queue for an MQTT topic; see cluster.ChooseQueue.
+	Choose func(topic string, qs []*cluster.Queue) *cluster.Queue
+	// Changed is called when a first-level topic is new or its RocketMQ topic gains queues.
+	Changed func(first string)
+	// Subscribed returns the first-level topics that this node's subscriptions name literally.
+	Subscribed func() []string
+	// Lost is called when a queue of the registry may have lost its notes.
+	Lost func(q *cluster.Queue)
+	// BusyQueue returns a queue on the broker that is written to constantly, or nil.
+	BusyQueue func(b *cluster.Broker) *cluster.Queue
 }
 
-// Stats are the counters of a Registry; they only grow.
+// Stats holds the monotonic counters of a Registry.
 type Stats struct {
-	TopicsRefused atomic.Int64 // times that RocketMQ did not let a topic be created
-	NotRegistered atomic.Int64 // messages in the registry that are no notes
+	TopicsRefused atomic.Int64 // times that RocketMQ refused to create a topic
+	NotRegistered atomic.Int64 // messages in the registry that are not valid notes
 }
 
-// New returns a Registry that knows only the static first levels.
+// New returns a Registry that knows only the static first-level topics.
 func New(o Options) *Registry {
-	t := &Registry{opts: o, topic: o.Prefix.Registry(), cluster: o.Cluster, stats: o.Stats, making: make(chan struct{}, makeAtOnce)}
-	firsts := map[string]*first{}
+	t := &Registry{opts: o, topic: o.Prefix.Registry(), cluster: o.Cluster, stats: o.Stats, createSlots: make(chan struct{}, maxConcurrentCreates)}
+	topics := map[string]*firstLevel{}
 	for _, f := range o.StaticFirstTopics {
-		firsts[f] = &first{static: true}
+		topics[f] = &firstLevel{static: true}
 	}
-	t.firsts.Store(&firsts)
+	t.firstTopics.Store(&topics)
 	t.notes.init()
 	t.renewal.init()
 	return t
@@ -77,17 +96,18 @@ func New(o Options) *Registry {
 // Topic returns the name of the topic that holds the registry.
 func (r *Registry) Topic() string { return r.topic }
 
-// now returns the time of this process's clock, Unix milliseconds.
+// now returns the current time in Unix milliseconds.
 func (r *Registry) now() int64 { return r.opts.Clock().UnixMilli() }
 
-// ClientTopics returns the topics that have clients' messages.
+// ClientTopics returns the RocketMQ topics that store client messages.
 func (r *Registry) ClientTopics() []string {
-	return append(slices.Collect(maps.Keys(*r.firsts.Load())), r.opts.DefaultTopic)
+	return append(slices.Collect(maps.Keys(*r.firstTopics.Load())), r.opts.DefaultTopic)
 }
 
-// SetListed sets the first levels that the name servers list for Java proxies.
-func (r *Registry) SetListed(firsts []string) { r.listed.Store(&firsts) }
+// SetListed sets the first-level topics that the name servers list for Java proxies.
+func (r *Registry) SetListed(topics []string) { r.listed.Store(&topics) }
 
-// OnNote has read called for each note with this tag, whichever node wrote it. read returns false if it cannot read the
-// note. OnNote is called before Open.
-func (r *Registry) OnNote(tag string, read func(Note) bool) { r.notes.on[tag] = read }
+// OnNote registers read as the handler for all notes with the given tag, including those that this
+// node wrote. The handler returns false if the note is malformed. OnNote must be called before
+// Open.
+func (r *Registry) OnNote(tag string, read func(Note) bool) { r.notes.handlers[tag] = read }

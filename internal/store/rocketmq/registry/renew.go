@@ -13,42 +13,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// What nodes know together is in topics of RocketMQ: notes, sessions, retained messages. Brokers drop old messages
-// (fileReservedTime), and younger ones when their disk is nearly full. So running nodes write again what is still
-// needed, half way to its end, and at once what is lost. A broker has one log for all topics, and drops it from the
-// beginning. So one time for each broker decides what is written again.
+// The state that nodes share (notes, sessions and retained messages) is stored in RocketMQ topics.
+// Brokers delete messages after fileReservedTime, and earlier when their disk is nearly full.
+// Running nodes therefore rewrite every record that is still needed when it is halfway to being
+// deleted, and immediately if it is lost. A broker has a single commit log for all topics and
+// deletes from its beginning, so one cutoff time per broker determines which records must be
+// rewritten.
 const (
-	renewLook  = 2 * time.Second  // between looks at where the brokers' logs begin; up to half of it more
-	renewRetry = 10 * time.Second // before a write that failed is tried again
-	renewAsk   = 10 * time.Minute // between questions for fileReservedTime, which may change while a broker runs
+	// Interval between checks of where the brokers' logs begin, plus up to 50% jitter.
+	retentionCheckInterval = 2 * time.Second
+	renewRetryDelay        = 10 * time.Second // delay before a failed rewrite is retried
+	// Interval between requests for fileReservedTime, which can change at run time.
+	retentionConfigInterval = 10 * time.Minute
 )
 
-// renewal is the state of Renew.
+// renewal holds the state of Registry.Renew.
 type renewal struct {
-	lost chan struct{} // capacity 1: something is lost, and is written again now
-	late atomic.Int64  // when writes that failed are tried again, Unix milliseconds; 0: none has
-	part float64       // after this part of the time that a broker keeps messages, this node writes again. Nodes have different parts, so mostly one does it for all
+	lost    chan struct{} // signals that lost records must be rewritten now; capacity 1
+	retryAt atomic.Int64  // when to retry failed rewrites, in Unix milliseconds; 0 if none failed
+	// This node starts rewriting once the previous cutoff is within this fraction of the retention
+	// period from deletion. Each node picks a random value, so usually one node does the work for
+	// all.
+	fraction float64
 
 	mu      sync.Mutex
-	brokers map[string]*retention // by broker name
+	brokers map[string]*retention // keyed by broker name
 }
 
-// retention is how long a broker keeps messages. Times are Unix milliseconds, of the broker's clock if it tells that.
+// retention tracks how long one broker keeps messages. Times are in Unix milliseconds, by the
+// broker's clock where the broker supplies them.
 type retention struct {
-	reserved time.Duration // its fileReservedTime
-	asked    time.Time     // when the broker was asked for reserved
-	first    int64         // where the queue of oldestOn began, the last time
-	begins   int64         // when the oldest message of the broker was stored; 0: it has dropped none
-	due      view.Due      // what was written again last, or is now; guarded by renewal.mu
+	reserved time.Duration // the broker's fileReservedTime
+	asked    time.Time     // when fileReservedTime was last requested
+	first    int64         // last seen minimum offset of the queue from retentionProbeQueue
+	oldestAt int64         // store time of the broker's oldest message; 0 if it has deleted none
+	cutoff   view.Due      // cutoff of the current or last rewrite; guarded by renewal.mu
 }
 
 func (r *renewal) init() {
 	r.lost = make(chan struct{}, 1)
-	r.part = 0.25 + rand.Float64()/8
+	r.fraction = 0.25 + rand.Float64()/8
 	r.brokers = map[string]*retention{}
 }
 
-// RenewNow has Renew write again what is lost.
+// RenewNow wakes Renew so that it rewrites lost records immediately.
 func (r *Registry) RenewNow() {
 	select {
 	case r.renewal.lost <- struct{}{}:
@@ -56,15 +64,18 @@ func (r *Registry) RenewNow() {
 	}
 }
 
-// RenewLater has Renew try again what could not be written.
-func (r *Registry) RenewLater() { r.renewal.late.Store(r.now() + renewRetry.Milliseconds()) }
+// RenewLater schedules Renew to retry failed rewrites after a delay.
+func (r *Registry) RenewLater() { r.renewal.retryAt.Store(r.now() + renewRetryDelay.Milliseconds()) }
 
-// Renew writes notes again that brokers are about to drop, or have lost, until the store closes. It calls others to do
-// the same for other topics; due is true if brokers are about to drop messages, not only if some are lost. Renew begins
-// when the store is open. The first look comes a moment later: of nodes that start together each then knows the others, and one writes for all.
-func (r *Registry) Renew(others func(due bool)) {
+// Renew rewrites notes that brokers are about to delete or have lost, until the store closes. It
+// calls others to do the same for the other system topics. The argument is true if brokers are
+// about to delete messages, and false if records were only lost or a rewrite is being retried.
+//
+// Renew starts once the store is open, but waits briefly before its first check. Nodes that start
+// together then know about each other, so only one of them rewrites the records.
+func (r *Registry) Renew(others func(expiring bool)) {
 	for r.cluster.Context.Err() == nil {
-		wait := time.NewTimer(renewLook + rand.N(renewLook/2))
+		wait := time.NewTimer(retentionCheckInterval + rand.N(retentionCheckInterval/2))
 		lost := false
 		select {
 		case <-r.renewal.lost:
@@ -74,36 +85,38 @@ func (r *Registry) Renew(others func(due bool)) {
 			return
 		}
 		wait.Stop()
-		due, late := r.checkRetention(r.cluster.Context, r.now()), r.renewal.late.Load()
-		if !due && !lost && (late == 0 || r.now() < late) {
+		expiring, retryAt := r.checkRetention(r.cluster.Context, r.now()), r.renewal.retryAt.Load()
+		if !expiring && !lost && (retryAt == 0 || r.now() < retryAt) {
 			continue
 		}
-		r.renewal.late.Store(0)
+		r.renewal.retryAt.Store(0)
 		r.renewLayouts(r.cluster.Context)
-		r.renewFirstLevels(r.cluster.Context)
-		others(due)
+		r.renewFirstTopics(r.cluster.Context)
+		others(expiring)
 	}
 }
 
-// checkRetention asks all brokers how long they keep messages, and reports whether something is due to be written
-// again.
-func (r *Registry) checkRetention(ctx context.Context, now int64) (due bool) {
+// checkRetention fetches the retention of all brokers and reports whether any records need to be
+// rewritten.
+func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool) {
 	for _, b := range r.cluster.Masters() {
-		t := r.askRetention(ctx, b)
-		ends := max(now-t.reserved.Milliseconds(), t.begins) // older messages are gone, or may be at any time
-		left := float64(now - ends)
+		t := r.fetchRetention(ctx, b)
+		// Messages older than this are already deleted, or may be at any moment.
+		horizon := max(now-t.reserved.Milliseconds(), t.oldestAt)
+		left := float64(now - horizon)
 		r.renewal.mu.Lock()
-		if ends+int64(r.renewal.part*left) > t.due.Before {
-			t.due = view.Due{Before: ends + int64(left/2), Dropped: t.begins}
-			due = true
+		if horizon+int64(r.renewal.fraction*left) > t.cutoff.Before {
+			t.cutoff = view.Due{Before: horizon + int64(left/2), Dropped: t.oldestAt}
+			expiring = true
 		}
 		r.renewal.mu.Unlock()
 	}
-	return due
+	return expiring
 }
 
-// askRetention asks one broker. What the broker does not tell stays as it was.
-func (r *Registry) askRetention(ctx context.Context, b *cluster.Broker) *retention {
+// fetchRetention updates and returns the retention of one broker. Values that the broker does not
+// provide keep their previous state.
+func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *retention {
 	r.renewal.mu.Lock()
 	t := r.renewal.brokers[b.Name]
 	if t == nil {
@@ -113,33 +126,35 @@ func (r *Registry) askRetention(ctx context.Context, b *cluster.Broker) *retenti
 	r.renewal.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, cluster.AskTimeout)
 	defer cancel()
-	if time.Since(t.asked) > renewAsk {
+	if time.Since(t.asked) > retentionConfigInterval {
 		if conf, err := r.cluster.Client.BrokerConfig(ctx, b.Addr()); err == nil {
 			t.reserved, _ = cluster.RetentionOf(conf)
 		}
-		t.asked = time.Now() // access control may refuse that: then the beginning of the log has to do
+		// If access control denies the request, only the age of the oldest message is available.
+		t.asked = time.Now()
 	}
-	if q := r.oldestOn(b); q != nil {
+	if q := r.retentionProbeQueue(b); q != nil {
 		if first, err := r.cluster.Client.MinOffset(ctx, b.Addr(), q.Name.Topic, q.Name.ID); err == nil && first != t.first {
-			if begins, err := r.storedAt(ctx, q, first); err == nil {
-				t.first, t.begins = first, begins
+			if oldestAt, err := r.storedAt(ctx, q, first); err == nil {
+				t.first, t.oldestAt = first, oldestAt
 			}
 		}
 	}
 	return t
 }
 
-// oldestOn returns the queue that tells where a broker's log begins: one that is written to all the time, if there is
-// one.
-func (r *Registry) oldestOn(b *cluster.Broker) *cluster.Queue {
+// retentionProbeQueue returns the queue whose oldest message shows where a broker's commit log
+// begins. It prefers a queue that is written to constantly.
+func (r *Registry) retentionProbeQueue(b *cluster.Broker) *cluster.Queue {
 	if q := r.opts.BusyQueue(b); q != nil {
 		return q
 	}
 	return r.QueueOn(b)
 }
 
-// storedAt returns when the message at RocketMQ's offset of q was stored, or the next one. If there is none, it returns
-// the present time. 0: the broker has dropped none yet.
+// storedAt returns the store time of the first message of q at or after a broker offset, or the
+// current time if there is no such message. For offset 0 it returns 0, because the broker has not
+// deleted anything yet.
 func (r *Registry) storedAt(ctx context.Context, q *cluster.Queue, offset int64) (at int64, err error) {
 	if offset == 0 {
 		return 0, nil
@@ -156,18 +171,19 @@ func (r *Registry) storedAt(ctx context.Context, q *cluster.Queue, offset int64)
 	return at, err
 }
 
-// IsOld reports whether a message is due to be written again. It was stored in queue q at at, Unix milliseconds.
+// IsOld reports whether a message that was stored in queue q at the given time, in Unix
+// milliseconds, needs to be rewritten.
 func (r *Registry) IsOld(q store.Queue, at int64) bool {
 	qu := r.cluster.FindQueue(q)
 	return qu != nil && at < r.DueOn(qu.Broker).Before
 }
 
-// DueOn returns which messages of a broker are due to be written again.
+// RenewalCutoff returns the cutoff that determines which records on a broker need to be rewritten.
 func (r *Registry) DueOn(b *cluster.Broker) view.Due {
 	r.renewal.mu.Lock()
 	defer r.renewal.mu.Unlock()
 	if t := r.renewal.brokers[b.Name]; t != nil {
-		return t.due
+		return t.cutoff
 	}
 	return view.Due{}
 }

@@ -11,24 +11,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
 )
 
-// Codes of requests.
+// Request codes of the remoting protocol.
 const (
-	askConfig = 26
-	askMin    = 31
+	codeGetBrokerConfig = 26
+	codeGetMinOffset    = 31
 )
 
-// A first level is written to the registry again half way to its end, which the broker's fileReservedTime says, and at once when the broker has lost it.
+// A first-level topic is re-registered when its note is halfway through the broker's
+// fileReservedTime, and immediately when the broker has lost the note.
 func TestRegistryIsRenewed(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.On(func(r *remotingtest.Request) bool {
-		if r.Code != askConfig {
+		if r.Code != codeGetBrokerConfig {
 			return false
 		}
 		r.Reply(0, "", nil, []byte("fileReservedTime=4\n"))
 		return true
 	})
-	s := routedNode(t, p.Server.Addr(), routedOptions{})
-	placedAt(t, s, "f/x")
+	s := openNode(t, p.Server.Addr(), nodeOptions{})
+	selectedTopic(t, s, "f/x")
 	now := time.Now().UnixMilli()
 	hour := time.Hour.Milliseconds()
 	for _, c := range []struct {
@@ -36,23 +37,24 @@ func TestRegistryIsRenewed(t *testing.T) {
 		after   int64 // hours
 		entries int
 	}{
-		{"it is young", 0, 1}, {"it is young", 1, 1}, {"it is as old as half of what is kept", 3, 2}, {"it was written again a moment ago", 3, 2},
+		{"the note is recent", 0, 1}, {"the note is recent", 1, 1}, {"the note is past half of the retention", 3, 2}, {"the note was just rewritten", 3, 2},
 	} {
 		if s.checkRetention(t.Context(), now+c.after*hour) {
-			s.renewFirstLevels(t.Context())
+			s.renewFirstTopics(t.Context())
 		}
 		if n := len(p.Queue(DefaultPrefix.Registry(), 0)); n != c.entries {
 			t.Errorf("after %d hours there are %d entries, want %d: %s", c.after, n, c.entries, c.what)
 		}
 	}
-	s.noteLost(s.cluster.KnownTopic(DefaultPrefix.Registry()).Queues()[0])
-	s.renewFirstLevels(t.Context())
+	s.markNotesLost(s.cluster.KnownTopic(DefaultPrefix.Registry()).Queues()[0])
+	s.renewFirstTopics(t.Context())
 	if n := len(p.Queue(DefaultPrefix.Registry(), 0)); n != 3 {
-		t.Errorf("%d entries, want 3: it was lost", n)
+		t.Errorf("%d entries after the note was lost, want 3", n)
 	}
 }
 
-// storedMessage is a message without body as brokers store it (MessageDecoder.decode).
+// storedMessage returns a message with no body in the broker's storage format
+// (MessageDecoder.decode).
 func storedMessage(offset, at int64) []byte {
 	const magic, size, queueOffset, storeTimestamp = 0xDAA320A7, 91, 20, 56
 	b := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, size), magic)
@@ -62,34 +64,35 @@ func storedMessage(offset, at int64) []byte {
 	return b
 }
 
-// A broker whose disk is nearly full drops what is young, and one with access control does not say how long it keeps anything: then where its log begins tells.
-func TestRetentionByWhereTheLogBegins(t *testing.T) {
+// A broker with a nearly full disk deletes recent messages, and a broker with access control does
+// not reveal its retention. In both cases the age of the oldest message determines the retention.
+func TestRetentionFromOldestMessage(t *testing.T) {
 	p := testkit.StartPeer(t)
-	s := routedNode(t, p.Server.Addr(), routedOptions{})
-	placedAt(t, s, "f/x")
+	s := openNode(t, p.Server.Addr(), nodeOptions{})
+	selectedTopic(t, s, "f/x")
 	now := time.Now().UnixMilli()
 	minute := time.Minute.Milliseconds()
-	begins := now - 10*minute
+	oldestAt := now - 10*minute
 	p.On(func(r *remotingtest.Request) bool {
 		switch r.Code {
-		case askConfig:
-			r.Reply(remoting.CodeNoPermission, "only administrators may", nil, nil)
-		case askMin:
+		case codeGetBrokerConfig:
+			r.Reply(remoting.CodeNoPermission, "only administrators are allowed", nil, nil)
+		case codeGetMinOffset:
 			r.Reply(0, "", map[string]string{"offset": "7"}, nil)
 		case testkit.AskPull:
-			r.Reply(0, "", map[string]string{"nextBeginOffset": "8", "minOffset": "7", "maxOffset": "8", "suggestWhichBrokerId": "0"}, storedMessage(7, begins))
+			r.Reply(0, "", map[string]string{"nextBeginOffset": "8", "minOffset": "7", "maxOffset": "8", "suggestWhichBrokerId": "0"}, storedMessage(7, oldestAt))
 		default:
 			return false
 		}
 		return true
 	})
 	if !s.checkRetention(t.Context(), now) {
-		t.Error("nothing is to be written again")
+		t.Error("no rewrite was triggered")
 	}
-	if due := s.DueOn(s.cluster.Masters()[0]); due != (view.Due{Before: now - 5*minute, Dropped: begins}) {
-		t.Errorf("what is older than %v is written again, want 5m", time.Duration(now-due.Before)*time.Millisecond)
+	if expiring := s.DueOn(s.cluster.Masters()[0]); expiring != (view.Due{Before: now - 5*minute, Dropped: oldestAt}) {
+		t.Errorf("records older than %v are rewritten, want 5m", time.Duration(now-expiring.Before)*time.Millisecond)
 	}
 	if s.checkRetention(t.Context(), now+minute) {
-		t.Error("it is written again a minute later")
+		t.Error("another rewrite was triggered one minute later")
 	}
 }

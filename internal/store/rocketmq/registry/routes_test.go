@@ -11,25 +11,26 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A publish that cannot be placed waits for QueueFailover and is refused; what is known goes on without name servers.
-func TestNameServerAway(t *testing.T) {
+// Without name servers, a publish to an unknown topic fails after QueueFailover, while known topics
+// keep working.
+func TestNameServerDown(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("f", 2)
-	s := routedNode(t, p.Server.Addr(), routedOptions{DefaultTopic: "MQTT_DEFAULT", QueueFailover: 300 * time.Millisecond, RouteInterval: 50 * time.Millisecond})
-	placedAt(t, s, "f/x")
+	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", QueueFailover: 300 * time.Millisecond, RouteInterval: 50 * time.Millisecond})
+	selectedTopic(t, s, "f/x")
 	failed := s.stats.RouteErrors.Load()
 	p.Server.Stop()
 	began := time.Now()
 	_, err := s.FindPlace("g/x")
 	if !errors.Is(err, store.ErrAway) {
-		t.Errorf("%v, want ErrAway", err)
+		t.Errorf("got %v, want an unavailable error", err)
 	}
 	if d := time.Since(began); d < 250*time.Millisecond || d > 20*time.Second {
-		t.Errorf("it waited %v", d)
+		t.Errorf("SelectQueue blocked for %v", d)
 	}
-	testutil.Eventually(t, "a round of refresh fails", func() bool { return s.stats.RouteErrors.Load() > failed+2 })
-	if got := placedAt(t, s, "f/y"); got != "f" {
-		t.Errorf("f/y is in %s", got)
+	testutil.Eventually(t, "a route refresh fails", func() bool { return s.stats.RouteErrors.Load() > failed+2 })
+	if got := selectedTopic(t, s, "f/y"); got != "f" {
+		t.Errorf("f/y goes to topic %s", got)
 	}
 	p.Server.Restart()
 	testutil.Eventually(t, "the name server is used again", func() bool {
@@ -38,23 +39,23 @@ func TestNameServerAway(t *testing.T) {
 	})
 }
 
-// A name server that says nothing is as bad as none.
-func TestNameServerIsSilent(t *testing.T) {
+// A name server that never responds is treated like one that is down.
+func TestNameServerUnresponsive(t *testing.T) {
 	p := testkit.StartPeer(t)
-	s := routedNode(t, p.Server.Addr(), routedOptions{QueueFailover: 200 * time.Millisecond})
+	s := openNode(t, p.Server.Addr(), nodeOptions{QueueFailover: 200 * time.Millisecond})
 	p.On(func(*remotingtest.Request) bool { return true })
 	if _, err := s.FindPlace("f/x"); !errors.Is(err, store.ErrAway) {
-		t.Errorf("%v, want ErrAway", err)
+		t.Errorf("got %v, want an unavailable error", err)
 	}
 	s.cancel()
 	if _, err := s.FindPlace("f/x"); !errors.Is(err, store.ErrClosed) {
-		t.Errorf("closed: %v", err)
+		t.Errorf("after closing: got %v, want ErrClosed", err)
 	}
 }
 
 func TestFailedBrokerIsProbed(t *testing.T) {
 	p := testkit.StartPeer(t)
-	s := routedNode(t, p.Server.Addr(), routedOptions{})
+	s := openNode(t, p.Server.Addr(), nodeOptions{})
 	q, err := s.FindPlace("f/x")
 	if err != nil {
 		t.Fatal(err)
@@ -66,8 +67,8 @@ func TestFailedBrokerIsProbed(t *testing.T) {
 		t.Errorf("failed %t, %d times", q.Broker.HasFailed(), s.stats.BrokersFailed.Load())
 	}
 	if got, err := s.FindPlace("f/x"); err != nil || got != q {
-		t.Errorf("there is no other broker, and place has %v, %v", got, err)
+		t.Errorf("with no other broker, SelectQueue returned %v, %v", got, err)
 	}
 	p.Server.Restart()
-	testutil.Eventually(t, "the broker is back", func() bool { return !q.Broker.HasFailed() })
+	testutil.Eventually(t, "the broker has recovered", func() bool { return !q.Broker.HasFailed() })
 }

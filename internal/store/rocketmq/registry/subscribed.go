@@ -4,11 +4,12 @@ import (
 	"context"
 )
 
-// RegisterSubscribed registers a first level that clients subscribe to by name, if an application has made a topic for
-// it. From then on filters whose first level is a wildcard find it, on all nodes. After an error, Refresh tries again.
+// RegisterSubscribed registers a first-level topic that a subscription names literally, provided
+// that an application has created a RocketMQ topic for it. From then on, filters that begin with a
+// wildcard cover the topic on all nodes. If registration fails, Refresh retries it.
 func (r *Registry) RegisterSubscribed(f string) {
-	if (*r.firsts.Load())[f] != nil || !r.mayOwn(f) {
-		return // it is known, or cannot have a topic
+	if (*r.firstTopics.Load())[f] != nil || !r.canHaveOwnTopic(f) {
+		return // The topic is already known, or cannot have its own RocketMQ topic.
 	}
 	if t := r.cluster.KnownTopic(f); t == nil || !t.IsPresent() {
 		return
@@ -20,16 +21,17 @@ func (r *Registry) RegisterSubscribed(f string) {
 	}
 }
 
-// registerAllSubscribed registers all first levels that this node's clients subscribe to by name.
+// registerAllSubscribed registers every first-level topic that this node's subscriptions name
+// literally.
 func (r *Registry) registerAllSubscribed() {
 	for _, f := range r.opts.Subscribed() {
 		r.RegisterSubscribed(f)
 	}
 }
 
-// Refresh looks for new queues of the registry, and for new topics that clients subscribe to. The cluster calls it
-// after each look at all routes.
+// Refresh starts reading new registry queues and registers subscribed topics that now exist. The
+// cluster calls it after each route refresh.
 func (r *Registry) Refresh() {
-	r.followNotes()
+	r.startNoteReaders()
 	r.registerAllSubscribed()
 }

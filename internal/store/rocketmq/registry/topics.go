@@ -15,108 +15,119 @@ import (
 )
 
 const (
-	maxFirsts    = 1 << 14         // that are known; further ones of other nodes are left out
-	makeAtOnce   = 8               // topics that are made for publishes
-	refusedFor   = 3 * time.Minute // before RocketMQ is asked again for a topic that it refused
-	refusedParts = 64              // of the table of refused topics
-	refusedMost  = 64              // topics in one part; while it is full, all others in it count as refused
+	// Limit on known first-level topics; further registrations by other nodes are ignored.
+	maxKnownFirstTopics  = 1 << 14
+	maxConcurrentCreates = 8 // limit on topics that are created concurrently for publishes
+	// Delay before retrying the creation of a topic that RocketMQ refused.
+	refusalTTL    = 3 * time.Minute
+	refusalShards = 64 // number of shards in the table of refused topics
+	// Capacity of one shard; while it is full, every name that hashes to it is treated as refused.
+	maxRefusalsPerShard = 64
 )
 
-// first is a first level.
-type first struct {
-	static     bool
-	own        atomic.Pointer[cluster.Topic] // its topic, once this process has found or made it
-	registered atomic.Bool                   // some node has registered it
-	newest     entry                         // its newest note; guarded by Registry.mu; zero: there is none
+// firstLevel holds the state of one first-level topic.
+type firstLevel struct {
+	static bool
+	// The dedicated RocketMQ topic, once this process has found or created it.
+	own        atomic.Pointer[cluster.Topic]
+	registered atomic.Bool // whether any node has registered it
+	// The newest registry note; zero if there is none; guarded by Registry.mu.
+	newest entry
 }
 
-// Open learns which brokers and registered first levels there are, and keeps both up to date until the store closes.
-// After an error it may be called again; after a success it does nothing.
+// Open fetches the broker list and the registered first-level topics, and keeps both up to date
+// until the store closes. It may be called again after an error. After a success, further calls do
+// nothing.
 func (r *Registry) Open(ctx context.Context) error {
 	if r.opened {
 		return nil
 	}
 	if err := r.cluster.Learn(ctx); err != nil {
-		return fmt.Errorf("the list of RocketMQ's brokers: %w", err)
+		return fmt.Errorf("fetch the RocketMQ broker list: %w", err)
 	}
 	if err := r.checkTopics(); err != nil {
 		return err
 	}
 	r.readAllNotes(ctx)
-	r.followNotes()
+	r.startNoteReaders()
 	r.cluster.KeepUpdated()
 	r.opened = true
 	return nil
 }
 
-// checkTopics checks the options. Its errors are store.ErrTopic, because no waiting helps.
+// checkTopics validates the configured topic names. Its errors wrap store.ErrTopic, which tells the
+// caller that retrying will not help.
 func (r *Registry) checkTopics() error {
 	if d := r.opts.DefaultTopic; d != "" && !codec.LegalTopic(d) {
-		return fmt.Errorf("%w: defaultTopic: %q cannot be the name of a topic in RocketMQ; use up to 127 letters, digits, - and _", store.ErrTopic, d)
+		return fmt.Errorf("%w: defaultTopic: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _", store.ErrTopic, d)
 	}
 	for _, f := range r.opts.StaticFirstTopics {
 		if !codec.LegalTopic(f) {
-			return fmt.Errorf("%w: staticFirstTopics: %q cannot be the name of a topic in RocketMQ; use up to 127 letters, digits, - and _", store.ErrTopic, f)
+			return fmt.Errorf("%w: staticFirstTopics: %q is not a valid RocketMQ topic name; use up to 127 letters, digits, - and _", store.ErrTopic, f)
 		}
 		if reserved, _ := r.cluster.IsReserved(f); reserved {
-			return fmt.Errorf("%w: staticFirstTopics: %q is the name of a broker or cluster of RocketMQ; use another one", store.ErrTopic, f)
+			return fmt.Errorf("%w: staticFirstTopics: %q is the name of a RocketMQ broker or cluster; choose a different name", store.ErrTopic, f)
 		}
 	}
 	return nil
 }
 
-// FindPlace returns the queue for publishes to an MQTT topic. It may wait for name servers, or until a topic is made,
-// at most QueueFailover. Errors are store.ErrTopic, store.ErrAway and store.ErrClosed. For known topics it takes no
-// lock and allocates nothing.
+// SelectQueue returns the queue for publishes to an MQTT topic. It may block for up to
+// QueueFailover while it queries the name servers or creates a topic. It fails if the topic is not
+// allowed, RocketMQ is unavailable or the store is closed. For a known topic it takes no lock and
+// does not allocate.
 func (r *Registry) FindPlace(topic string) (*cluster.Queue, error) {
-	if home := r.findHome(codec.FirstLevel(topic)); home != nil {
-		if q := r.opts.Choose(topic, home.Writable()); q != nil {
+	if target := r.cachedTopic(codec.FirstLevel(topic)); target != nil {
+		if q := r.opts.Choose(topic, target.Writable()); q != nil {
 			return q, nil
 		}
 	}
 	r.cluster.BeforeWait()
-	return r.findOrMakePlace(topic)
+	return r.selectQueueSlow(topic)
 }
 
-// findHome returns the RocketMQ topic of a first level; nil: settleTopic has to find or make it.
-func (r *Registry) findHome(f string) *cluster.Topic {
-	if e := (*r.firsts.Load())[f]; e != nil {
+// cachedTopic returns the RocketMQ topic of a first-level topic, or nil if resolveTopic has to find
+// or create it first.
+func (r *Registry) cachedTopic(f string) *cluster.Topic {
+	if e := (*r.firstTopics.Load())[f]; e != nil {
 		if own := e.own.Load(); own != nil {
 			return own
 		}
 	}
-	if r.mayOwn(f) {
+	if r.canHaveOwnTopic(f) {
 		return nil
 	}
 	return r.fallback.Load()
 }
 
-// mayOwn reports whether a first level has a topic of its own, or would get one if RocketMQ agreed.
-func (r *Registry) mayOwn(f string) bool {
+// canHaveOwnTopic reports whether a first-level topic has its own RocketMQ topic, or would get one
+// if RocketMQ allowed its creation.
+func (r *Registry) canHaveOwnTopic(f string) bool {
 	if !codec.LegalTopic(f) || f == r.opts.DefaultTopic {
 		return false
 	}
 	if reserved, known := r.cluster.IsReserved(f); reserved || !known {
 		return !known
 	}
-	if (*r.firsts.Load())[f] == nil && int(r.count.Load()) >= r.opts.MaxFirstTopics {
-		if !r.toldFull.Swap(true) {
-			r.cluster.Log.Warn("new first levels share defaultTopic: there are too many", "topic", f, "limit", r.opts.MaxFirstTopics, "key", "maxFirstTopics",
-				"hint", "raise it, or look for clients that make up first levels")
+	if (*r.firstTopics.Load())[f] == nil && int(r.count.Load()) >= r.opts.MaxFirstTopics {
+		if !r.warnedFull.Swap(true) {
+			r.cluster.Log.Warn("too many first-level topics; new ones share defaultTopic", "topic", f, "limit", r.opts.MaxFirstTopics, "key", "maxFirstTopics",
+				"hint", "raise the limit, or look for clients that generate many different first-level topics")
 		}
 		return false
 	}
 	return !r.isRefused(f)
 }
 
-// findOrMakePlace is FindPlace for topics that are not known, or take no messages.
-func (r *Registry) findOrMakePlace(topic string) (*cluster.Queue, error) {
+// selectQueueSlow is the slow path of SelectQueue, for topics that are unknown or have no writable
+// queue.
+func (r *Registry) selectQueueSlow(topic string) (*cluster.Queue, error) {
 	if r.cluster.Context.Err() != nil {
 		return nil, store.ErrClosed
 	}
 	ctx, cancel := context.WithTimeout(r.cluster.Context, r.opts.QueueFailover)
 	defer cancel()
-	home, err := r.settleTopic(ctx, codec.FirstLevel(topic))
+	target, err := r.resolveTopic(ctx, codec.FirstLevel(topic))
 	switch {
 	case err == nil:
 	case r.cluster.Context.Err() != nil:
@@ -126,53 +137,56 @@ func (r *Registry) findOrMakePlace(topic string) (*cluster.Queue, error) {
 	default:
 		return nil, cluster.AwayError(codec.FirstLevel(topic), err)
 	}
-	if q := r.opts.Choose(topic, home.Writable()); q != nil {
+	if q := r.opts.Choose(topic, target.Writable()); q != nil {
 		return q, nil
 	}
-	return nil, cluster.AwayError(home.Name, errors.New("no broker takes its messages"))
+	return nil, cluster.AwayError(target.Name, errors.New("no broker accepts its messages"))
 }
 
-// settleTopic finds or makes the topic for messages of a first level, and returns when it takes messages.
-func (r *Registry) settleTopic(ctx context.Context, f string) (*cluster.Topic, error) {
+// resolveTopic finds or creates the RocketMQ topic for a first-level topic, and waits until it is
+// writable.
+func (r *Registry) resolveTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	if !r.cluster.KnowsBrokers() {
 		if err := r.cluster.FetchBrokers(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if r.mayOwn(f) {
-		own, err := r.makeOwn(ctx, f)
+	if r.canHaveOwnTopic(f) {
+		own, err := r.ensureOwnTopic(ctx, f)
 		if !errors.Is(err, cluster.ErrRefused) {
 			return own, err
 		}
 	}
-	return r.makeDefault(ctx, f)
+	return r.ensureDefaultTopic(ctx, f)
 }
 
-// makeOwn finds or makes the topic of a first level. Concurrent callers do it once. The error is cluster.ErrRefused if
-// its messages go to the default topic.
-func (r *Registry) makeOwn(ctx context.Context, f string) (*cluster.Topic, error) {
+// ensureOwnTopic finds or creates the dedicated RocketMQ topic of a first-level topic. Concurrent
+// callers create it only once. It returns cluster.ErrRefused if the messages must go to the default
+// topic instead.
+func (r *Registry) ensureOwnTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	t := r.cluster.HoldTopic(f, false)
 	defer r.cluster.ReleaseTopic(t)
-	isNew, err := r.makeOwnAlone(ctx, f, t)
+	isNew, err := r.ensureOwnTopicExclusive(ctx, f, t)
 	if err != nil {
 		return nil, err
 	}
 	if isNew {
-		r.opts.Changed(f) // filters whose first level is a wildcard find it now
+		r.opts.Changed(f) // Filters that begin with a wildcard now cover the topic.
 	}
 	return t, nil
 }
 
-func (r *Registry) makeOwnAlone(ctx context.Context, f string, t *cluster.Topic) (isNew bool, err error) {
-	end, err := r.beginMaking(ctx, t)
+func (r *Registry) ensureOwnTopicExclusive(ctx context.Context, f string, t *cluster.Topic) (isNew bool, err error) {
+	end, err := r.lockCreation(ctx, t)
 	if err != nil {
 		return false, err
 	}
 	defer end()
-	if !r.mayOwn(f) {
-		return false, cluster.ErrRefused // meanwhile it was refused, or there are too many
+	if !r.canHaveOwnTopic(f) {
+		// While this call waited, the topic was refused or the limit was reached.
+		return false, cluster.ErrRefused
 	}
-	if e := (*r.firsts.Load())[f]; e != nil && e.own.Load() == t && len(t.Writable()) > 0 {
+	if e := (*r.firstTopics.Load())[f]; e != nil && e.own.Load() == t && len(t.Writable()) > 0 {
 		return false, nil
 	}
 	if err := r.cluster.EnsureTopicLocked(ctx, t); err != nil {
@@ -181,7 +195,8 @@ func (r *Registry) makeOwnAlone(ctx context.Context, f string, t *cluster.Topic)
 		}
 		return false, err
 	}
-	if (*r.firsts.Load())[f] == nil { // a broker that has just started may have brought a topic of this name
+	// A broker that has just started may have created an internal topic with this name.
+	if (*r.firstTopics.Load())[f] == nil {
 		if err := r.cluster.FetchBrokers(ctx); err != nil {
 			return false, err
 		}
@@ -192,35 +207,36 @@ func (r *Registry) makeOwnAlone(ctx context.Context, f string, t *cluster.Topic)
 	if isNew, err = r.register(ctx, f); err != nil {
 		return false, err
 	}
-	r.knowFirst(f).own.Store(t)
+	r.getOrAddFirstLevel(f).own.Store(t)
 	return isNew, nil
 }
 
-// DisownTopics sends new messages of these first levels to the default topic, because brokers or clusters have their
-// names.
+// DisownTopics redirects new messages of the given first-level topics to the default topic, because
+// brokers or clusters now have these names.
 func (r *Registry) DisownTopics(names map[string]struct{}) {
-	for f, known := range *r.firsts.Load() {
+	for f, known := range *r.firstTopics.Load() {
 		if _, reserved := names[f]; reserved && known.own.Swap(nil) != nil {
-			r.cluster.Log.Warn("a topic has the name of a broker or cluster: new messages go to defaultTopic", "topic", f, "default", r.opts.DefaultTopic,
-				"hint", "give the broker or cluster another name")
+			r.cluster.Log.Warn("a topic has the name of a broker or cluster; new messages go to defaultTopic", "topic", f, "default", r.opts.DefaultTopic,
+				"hint", "rename the broker or cluster")
 		}
 	}
 }
 
-// makeDefault finds or makes the default topic, for messages of the first level f.
-func (r *Registry) makeDefault(ctx context.Context, f string) (*cluster.Topic, error) {
+// ensureDefaultTopic finds or creates the default topic, for messages under the first-level topic
+// f.
+func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.Topic, error) {
 	name := r.opts.DefaultTopic
 	if name == "" {
-		return nil, fmt.Errorf("%w: first level %q has no topic in RocketMQ and gets none; create it, or set defaultTopic", store.ErrTopic, f)
+		return nil, fmt.Errorf("%w: first-level topic %q has no RocketMQ topic and cannot get one; create it, or set defaultTopic", store.ErrTopic, f)
 	}
-	noDefault := fmt.Errorf("%w: topic %q of RocketMQ, the default for first levels without one, does not exist and may not be created; "+
+	noDefault := fmt.Errorf("%w: the default RocketMQ topic %q does not exist and may not be created; "+
 		"create it with mqadmin updateTopic", store.ErrTopic, name)
 	if r.isRefused(name) {
 		return nil, noDefault
 	}
 	t := r.cluster.HoldTopic(name, true)
 	defer r.cluster.ReleaseTopic(t)
-	end, err := r.beginMaking(ctx, t)
+	end, err := r.lockCreation(ctx, t)
 	if err != nil {
 		return nil, err
 	}
@@ -238,22 +254,24 @@ func (r *Registry) makeDefault(ctx context.Context, f string) (*cluster.Topic, e
 	return t, nil
 }
 
-// beginMaking waits until no other goroutine makes the topic, and few make any.
-func (r *Registry) beginMaking(ctx context.Context, t *cluster.Topic) (end func(), err error) {
-	for _, gate := range []chan struct{}{t.Making, r.making} {
+// lockCreation acquires the topic's creation lock and one of the slots for concurrent creations.
+// The returned function releases both.
+func (r *Registry) lockCreation(ctx context.Context, t *cluster.Topic) (end func(), err error) {
+	for _, gate := range []chan struct{}{t.Making, r.createSlots} {
 		select {
 		case gate <- struct{}{}:
 		case <-ctx.Done():
-			if gate == r.making {
+			if gate == r.createSlots {
 				<-t.Making
 			}
-			return nil, fmt.Errorf("topic %q waits for others that are being made: %w", t.Name, ctx.Err())
+			return nil, fmt.Errorf("topic %q is waiting for the creation of other topics: %w", t.Name, ctx.Err())
 		}
 	}
-	return func() { <-r.making; <-t.Making }, nil
+	return func() { <-r.createSlots; <-t.Making }, nil
 }
 
-// TopicsOf returns the RocketMQ topics that can have messages which filter matches. They need not exist.
+// TopicsOf returns the RocketMQ topics that may contain messages matching filter. The topics do not
+// necessarily exist.
 func (r *Registry) TopicsOf(filter string) []string {
 	if filter == store.P2P {
 		return r.P2PTopics()
@@ -261,8 +279,8 @@ func (r *Registry) TopicsOf(filter string) []string {
 	var list []string
 	f, all := codec.FirstLevelOfFilter(filter)
 	if all {
-		list = slices.Collect(maps.Keys(*r.firsts.Load()))
-	} else if r.mayBeIn(f) {
+		list = slices.Collect(maps.Keys(*r.firstTopics.Load()))
+	} else if r.canHoldClientMessages(f) {
 		list = append(list, f)
 	}
 	if d := r.opts.DefaultTopic; d != "" && !slices.Contains(list, d) {
@@ -271,71 +289,75 @@ func (r *Registry) TopicsOf(filter string) []string {
 	return list
 }
 
-// mayBeIn reports whether the topic f can have clients' messages. A broker's or cluster's topic has some if clients
-// used the name before the broker came.
-func (r *Registry) mayBeIn(f string) bool {
+// canHoldClientMessages reports whether the RocketMQ topic f may contain client messages. A topic
+// named after a broker or cluster does so only if clients used the name before that broker
+// appeared.
+func (r *Registry) canHoldClientMessages(f string) bool {
 	reserved, _ := r.cluster.IsReserved(f)
-	return codec.LegalTopic(f) && (!reserved || (*r.firsts.Load())[f] != nil)
+	return codec.LegalTopic(f) && (!reserved || (*r.firstTopics.Load())[f] != nil)
 }
 
-// AddFirstLevel makes a first level known, so that filters find it whose first level is a wildcard.
+// AddFirstLevel adds a first-level topic on this node, so that filters that begin with a wildcard
+// cover it.
 func (r *Registry) AddFirstLevel(f string) {
-	for _, fresh := range r.addFirsts(map[string]entry{f: {}}) {
-		r.findRegistered(fresh)
+	for _, added := range r.addFirstTopics(map[string]entry{f: {}}) {
+		r.findRegistered(added)
 	}
 }
 
-// knowFirst finds or adds a first level.
-func (r *Registry) knowFirst(f string) *first {
-	r.addFirsts(map[string]entry{f: {}})
-	return (*r.firsts.Load())[f]
+// getOrAddFirstLevel returns the state of a first-level topic, adding it if necessary.
+func (r *Registry) getOrAddFirstLevel(f string) *firstLevel {
+	r.addFirstTopics(map[string]entry{f: {}})
+	return (*r.firstTopics.Load())[f]
 }
 
-// addFirsts adds first levels with their newest notes. It returns those that were not known.
-func (r *Registry) addFirsts(entries map[string]entry) (fresh []string) {
+// addFirstTopics adds first-level topics and records their newest notes. It returns the topics that
+// were not known yet.
+func (r *Registry) addFirstTopics(entries map[string]entry) (added []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	firsts := *r.firsts.Load()
+	topics := *r.firstTopics.Load()
 	for f := range entries {
-		if firsts[f] == nil {
-			fresh = append(fresh, f)
+		if topics[f] == nil {
+			added = append(added, f)
 		}
 	}
-	if len(fresh) > 0 {
-		firsts = maps.Clone(firsts)
-		for _, f := range fresh {
-			firsts[f] = &first{}
+	if len(added) > 0 {
+		topics = maps.Clone(topics)
+		for _, f := range added {
+			topics[f] = &firstLevel{}
 		}
-		r.count.Add(int32(len(fresh)))
-		r.firsts.Store(&firsts)
+		r.count.Add(int32(len(added)))
+		r.firstTopics.Store(&topics)
 	}
 	for f, e := range entries {
-		if first := firsts[f]; e.at > first.newest.at {
+		if first := topics[f]; e.at > first.newest.at {
 			first.newest = e
 			first.registered.Store(true)
 		}
 	}
-	return fresh
+	return added
 }
 
-// P2PTopics returns the RocketMQ topics that store.P2P stands for.
+// P2PTopics returns the RocketMQ topics that the pseudo-filter store.P2P covers.
 func (r *Registry) P2PTopics() []string {
 	list := slices.Clone(r.opts.StaticFirstTopics)
 	if listed := r.listed.Load(); listed != nil {
 		list = append(list, *listed...)
 	}
-	if d := r.opts.DefaultTopic; d != "" && len(list) > 0 { // the default topic is followed with any other
+	// The default topic is consumed whenever any other topic is.
+	if d := r.opts.DefaultTopic; d != "" && len(list) > 0 {
 		list = append(list, d)
 	}
 	slices.Sort(list)
 	return slices.Compact(list)
 }
 
-// OwnsTopic reports whether messages of a first level go to the RocketMQ topic of its name. Until the first one is
-// sent, this is a guess.
+// OwnsTopic reports whether messages under a first-level topic go to the RocketMQ topic of the same
+// name. Until the first such message is sent, the result is a prediction.
 func (r *Registry) OwnsTopic(first string) bool {
-	if home := r.findHome(first); home != nil {
-		return home.Name == first
+	if target := r.cachedTopic(first); target != nil {
+		return target.Name == first
 	}
-	return r.mayOwn(first)
+	return r.canHaveOwnTopic(first)
 }

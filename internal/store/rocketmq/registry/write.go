@@ -18,41 +18,48 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// The registry is a system topic (Prefix). Before a node publishes the first message of a first level with a topic of
-// its own, it registers the first level there. So all nodes know which topics a filter finds whose first level is a
-// wildcard. The registry has one queue on each broker. Which queue has a note, and how often, does not matter. The body
-// of the message is the first level.
+// The registry is a system topic (see Prefix) with one queue on each broker. Before a node
+// publishes the first message under a first-level topic that has its own RocketMQ topic, it
+// registers that topic by writing a note whose body is the name. This tells all nodes which
+// RocketMQ topics a filter that begins with a wildcard must cover. It does not matter which queue
+// holds a note, or how many times.
 const (
 	firstLevelTag = "MQTT_SYS"
 
-	sendPatient = 3 * time.Second // for one broker
+	sendTimeout = 3 * time.Second // timeout for writing a note to one broker
 
-	silentFor = 10 * time.Minute // after access control has refused a note
+	// How long writes are suspended after access control denies one.
+	writeSuspension = 10 * time.Minute
 )
 
-// notes is what this node knows about the notes.
+// notes holds this node's state for reading and writing registry notes.
 type notes struct {
-	silent    atomic.Int64                // until when this node writes none, because access control refuses it; Unix milliseconds
-	deaf      atomic.Bool                 // the log says that access control forbids to read them
-	following map[store.Queue]struct{}    // queues that a goroutine reads. For the goroutine that opens the store, then for that of Refresh
-	readers   map[store.Queue]*noteReader // of queues that no goroutine reads yet. For the same goroutines
+	// End of the write suspension after an access denial, in Unix milliseconds.
+	suspendedUntil   atomic.Int64
+	warnedReadDenied atomic.Bool // whether the denial of read access has been logged
+	// Queues that have a running reader; used while opening the store, and then only by Refresh.
+	tailed map[store.Queue]struct{}
+	// Readers that have not been started yet; used by the same goroutines as tailed.
+	readers map[store.Queue]*noteReader
 
-	on map[string]func(Note) bool // by tag; see OnNote
+	handlers map[string]func(Note) bool // keyed by tag; see OnNote
 
-	mu      sync.Mutex
-	read    map[*cluster.Broker]bool // brokers whose notes this node has read; later ones come by themselves
-	layouts map[layoutPlace]int64    // when the newest layout was stored in each place, Unix milliseconds
+	mu sync.Mutex
+	// Brokers whose existing notes have been read; the background readers pick up newer ones.
+	read map[*cluster.Broker]bool
+	// Store time of the newest layout for each key, in Unix milliseconds.
+	layouts map[layoutKey]int64
 }
 
-// Note is a note that some node has left.
+// Note is a record that a node has written to the registry.
 type Note struct {
-	queue      *cluster.Queue // of the registry
-	Body       []byte         // valid during the call
+	queue      *cluster.Queue // the registry queue that holds the note
+	Body       []byte         // valid only during the call of the handler
 	StoredAt   int64          // Unix milliseconds
-	Generation uint64         // of the connection that it came by
+	Generation uint64         // generation of the connection on which the note was read
 }
 
-// setRead notes that this node has read the notes on a broker.
+// setRead records that this node has read the existing notes on a broker.
 func (n *notes) setRead(of *cluster.Broker) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -66,55 +73,57 @@ func (n *notes) wasRead(of *cluster.Broker) bool {
 }
 
 func (n *notes) init() {
-	n.following = map[store.Queue]struct{}{}
+	n.tailed = map[store.Queue]struct{}{}
 	n.readers = map[store.Queue]*noteReader{}
-	n.on = map[string]func(Note) bool{}
+	n.handlers = map[string]func(Note) bool{}
 	n.read = map[*cluster.Broker]bool{}
-	n.layouts = map[layoutPlace]int64{}
-	n.on[layoutTag] = n.readLayout
+	n.layouts = map[layoutKey]int64{}
+	n.handlers[layoutTag] = n.readLayout
 }
 
-// entry is where the registry has a first level.
+// entry records where and when a first-level topic was registered.
 type entry struct {
-	at    int64 // when it was stored, Unix milliseconds; 0: never
+	at    int64 // store time in Unix milliseconds; 0 if it was never stored
 	queue store.Queue
 }
 
-// register registers a first level, and reports whether it was not known before. If access control forbids that, only
-// this node knows the first level.
+// register registers a first-level topic and reports whether it was previously unknown. If access
+// control denies the write, the topic becomes known only on this node.
 func (r *Registry) register(ctx context.Context, f string) (isNew bool, err error) {
-	known := (*r.firsts.Load())[f]
+	known := (*r.firstTopics.Load())[f]
 	if known != nil && r.newestOf(known).at > 0 {
 		return false, nil
 	}
 	e := entry{}
-	if !r.isSilent() {
+	if !r.isWriteSuspended() {
 		if e, err = r.writeFirstLevel(ctx, f); cluster.IsForbidden(err) || errors.Is(err, cluster.ErrRefused) {
 			r.StopWriting(err)
 		} else if err != nil {
-			return false, fmt.Errorf("%q cannot be registered in topic %s: %w", f, r.topic, err)
+			return false, fmt.Errorf("failed to register %q in topic %s: %w", f, r.topic, err)
 		}
 	}
-	return len(r.addFirsts(map[string]entry{f: e})) > 0, nil
+	return len(r.addFirstTopics(map[string]entry{f: e})) > 0, nil
 }
 
-func (r *Registry) newestOf(f *first) entry {
+func (r *Registry) newestOf(f *firstLevel) entry {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return f.newest
 }
 
-func (r *Registry) isSilent() bool { return time.Now().UnixMilli() < r.notes.silent.Load() }
-
-// StopWriting ends the writing of notes for a while, because access control forbids it.
-func (r *Registry) StopWriting(err error) {
-	r.notes.silent.Store(time.Now().Add(silentFor).UnixMilli())
-	r.cluster.Log.Warn("first levels cannot be registered", "topic", r.topic, "err", err,
-		"hint", "give the account the right to create, write and read the topic; until then filters that begin with + or # find on other nodes only static first topics, and what those nodes published to")
+func (r *Registry) isWriteSuspended() bool {
+	return time.Now().UnixMilli() < r.notes.suspendedUntil.Load()
 }
 
-// writeFirstLevel registers a first level on any broker, and tries until ctx ends. It makes the registry's topic if
-// there is none.
+// SuspendWrites stops writing notes for a while, because access control denied a write.
+func (r *Registry) StopWriting(err error) {
+	r.notes.suspendedUntil.Store(time.Now().Add(writeSuspension).UnixMilli())
+	r.cluster.Log.Warn("not allowed to register first-level topics", "topic", r.topic, "err", err,
+		"hint", "allow the account to create, write and read the topic; until then, filters that begin with + or # on other nodes match only staticFirstTopics and topics that those nodes have published to")
+}
+
+// writeFirstLevel registers a first-level topic on any one broker, retrying until ctx is done. It
+// creates the registry topic if necessary.
 func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error) {
 	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
@@ -132,7 +141,8 @@ func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error)
 	}
 }
 
-// tryBrokers tries each broker once. The error is that access control forbids it only if all brokers say so.
+// tryBrokers tries to write the note to each broker in turn until one accepts it. It returns an
+// access control error only if every broker returned one.
 func (r *Registry) tryBrokers(ctx context.Context, t *cluster.Topic, f string) (entry, error) {
 	queues := slices.Clone(t.Writable())
 	rand.Shuffle(len(queues), func(i, j int) { queues[i], queues[j] = queues[j], queues[i] })
@@ -146,7 +156,7 @@ func (r *Registry) tryBrokers(ctx context.Context, t *cluster.Topic, f string) (
 			worst = err
 		}
 	}
-	return entry{}, cmp.Or(worst, errors.New("no broker takes messages of it"))
+	return entry{}, cmp.Or(worst, errors.New("no broker accepts messages for the topic"))
 }
 
 // WriteNote writes a note to one queue of the registry.
@@ -155,9 +165,9 @@ func (r *Registry) WriteNote(ctx context.Context, q *cluster.Queue, tag string, 
 	return err
 }
 
-// writeTo is WriteNote. It returns where and when the note was stored.
+// writeTo is like WriteNote, but also returns where and when the note was stored.
 func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, body []byte) (entry, error) {
-	ctx, cancel := context.WithTimeout(ctx, sendPatient)
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	now := time.Now()
 	props, err := message.AppendProperty(nil, "UNIQ_KEY", r.opts.IDs.AppendNext(nil))
@@ -177,14 +187,14 @@ func (r *Registry) writeTo(ctx context.Context, q *cluster.Queue, tag string, bo
 	return entry{at: now.UnixMilli(), queue: q.Key}, nil
 }
 
-// renewFirstLevels registers first levels again whose notes are old, lost, or were forbidden before. It leaves out
-// those whose topic does not exist any more.
-func (r *Registry) renewFirstLevels(ctx context.Context) {
-	for f, known := range *r.firsts.Load() {
-		if ctx.Err() != nil || r.isSilent() {
+// renewFirstTopics re-registers first-level topics whose notes are old, were lost, or could not be
+// written because of access control. It skips those whose RocketMQ topic no longer exists.
+func (r *Registry) renewFirstTopics(ctx context.Context) {
+	for f, known := range *r.firstTopics.Load() {
+		if ctx.Err() != nil || r.isWriteSuspended() {
 			return
 		}
-		if !r.isDue(known) {
+		if !r.needsRenewal(known) {
 			continue
 		}
 		if t := r.cluster.KnownTopic(f); t != nil && !t.IsPresent() {
@@ -194,40 +204,41 @@ func (r *Registry) renewFirstLevels(ctx context.Context) {
 		again, err := r.writeFirstLevel(one, f)
 		cancel()
 		if err != nil {
-			r.cluster.Log.Warn("a first level cannot be registered again; it is tried again later", "topic", r.topic, "first level", f, "err", err)
+			r.cluster.Log.Warn("failed to re-register a first-level topic; retrying later", "topic", r.topic, "first level", f, "err", err)
 			r.RenewLater()
 			continue
 		}
-		r.addFirsts(map[string]entry{f: again})
+		r.addFirstTopics(map[string]entry{f: again})
 	}
 }
 
-// isDue reports whether a first level is due to be registered again.
-func (r *Registry) isDue(f *first) bool {
+// needsRenewal reports whether a first-level topic has to be registered again.
+func (r *Registry) needsRenewal(f *firstLevel) bool {
 	e := r.newestOf(f)
 	if e.at == 0 {
-		return f.own.Load() != nil || f.registered.Load() // else it is a static one that nobody has published to
+		// If neither holds, it is a static topic that has never been published to.
+		return f.own.Load() != nil || f.registered.Load()
 	}
 	return r.IsOld(e.queue, e.at)
 }
 
-// noteLost notes that a queue of the registry may have lost its notes. It is read again, and what is found there counts
-// as stored.
-func (r *Registry) noteLost(q *cluster.Queue) {
+// markNotesLost records that a registry queue may have lost its notes. They are considered lost
+// until rereading the queue finds them.
+func (r *Registry) markNotesLost(q *cluster.Queue) {
 	r.mu.Lock()
-	for _, f := range *r.firsts.Load() {
+	for _, f := range *r.firstTopics.Load() {
 		if f.newest.queue == q.Key {
 			f.newest = entry{}
 		}
 	}
 	r.mu.Unlock()
 	r.notes.mu.Lock()
-	maps.DeleteFunc(r.notes.layouts, func(at layoutPlace, _ int64) bool { return at.queue == q.Key })
+	maps.DeleteFunc(r.notes.layouts, func(at layoutKey, _ int64) bool { return at.queue == q.Key })
 	r.notes.mu.Unlock()
 	r.opts.Lost(q)
 }
 
-// QueueOn returns the registry's queue on a broker; nil: it has none.
+// QueueOn returns the registry's queue on a broker, or nil if it has none there.
 func (r *Registry) QueueOn(b *cluster.Broker) *cluster.Queue {
 	if t := r.cluster.KnownTopic(r.topic); t != nil {
 		for _, q := range t.Queues() {

@@ -1,10 +1,16 @@
-// Package retain keeps the retained messages of all nodes in a log on RocketMQ. A message is first appended to its own topic, as every other. When its
-// place is known, a record of it is appended to the log. Then its publisher is told. So the last message in the queue of its topic is the retained one,
-// whichever node wrote its record first. When a node dies between the two, nobody was told, and the publisher sends its message again.
+// Package retain stores the retained messages of all nodes in a log on RocketMQ.
 //
-// Example: two nodes publish to t1/a with RETAIN at once. RocketMQ has "on" at offset 7, and "off" at offset 8. The record of "on" comes last, and every
-// node keeps "off".
+// A retained message is first appended to its own topic, like any other message. Once its position
+// is known, a record with the message and its position is appended to the retained message log, and
+// only then is the publisher acknowledged. The message with the highest position is the retained
+// one, regardless of which record was written first. If a node dies between the two writes, the
+// publisher has not been acknowledged and resends the message.
 //
-// A message that was sent twice counts where its first copy stands. Example: the answer to the first request was lost, and copies are at offsets 7 and 9. Readers drop the one at 9, so
-// the record says 7 (write.go, duplicates.go).
+// For example, suppose that two nodes publish retained messages to t1/a at the same time, and
+// RocketMQ stores "on" at offset 7 and "off" at offset 8. Even if the record of "on" is written
+// last, every node retains "off".
+//
+// A message that was stored twice has the position of its original. If the response to the first
+// request was lost and the message is stored at offsets 7 and 9, readers drop the duplicate at 9,
+// so the record says 7 (see write.go and duplicates.go).
 package retain

@@ -9,48 +9,52 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// duplicates finds the first copies of messages that this node has sent again. The last copy was acknowledged, but an earlier one may stand before it, and readers drop the
-// later one (package queuelog). So the record of a retained message names the first. One goroutine looks for them, in order, while there are any. The zero value is ready.
-type duplicates struct {
+// originalFinder finds the originals of messages that this node has resent to one queue. The resend
+// was acknowledged, but an earlier attempt may have been stored before it, in which case readers
+// drop the resend (see package queuelog). The record of a retained message must therefore hold the
+// position of the original. A single goroutine handles the searches in order, and runs only while
+// there are any. The zero value is ready to use.
+type originalFinder struct {
 	mu      sync.Mutex
-	waiting []lastCopy // bounded by Messages.room
-	busy    bool       // the goroutine runs
+	waiting []ackedResend // bounded by Messages.budget
+	busy    bool          // whether the goroutine is running
 }
 
-// lastCopy is the acknowledged copy of a message; an earlier one may stand before it.
-type lastCopy struct {
-	at   store.Position
-	due  time.Duration                      // when it is given up, see produce.Producer.Elapsed
-	done func(at store.Position, err error) // called once, on any goroutine; must not block
+// ackedResend is an acknowledged resend whose original may be stored before it.
+type ackedResend struct {
+	at store.Position
+	// When to give up the search; see produce.Producer.Elapsed.
+	deadline time.Duration
+	done     func(at store.Position, err error) // called once, on any goroutine; must not block
 }
 
-// duplicatesOf returns those of a queue.
-func (l *Messages) duplicatesOf(q *queuelog.Log) *duplicates {
-	if d := l.duplicates.Find(q.Number); d != nil {
+// finderOf returns the originalFinder of a queue.
+func (l *Messages) finderOf(q *queuelog.Log) *originalFinder {
+	if d := l.finders.Find(q.Number); d != nil {
 		return d
 	}
-	return l.duplicates.Add(q.Number, func() *duplicates { return new(duplicates) })
+	return l.finders.Add(q.Number, func() *originalFinder { return new(originalFinder) })
 }
 
-// findFirstCopy has c.done told where the first copy of a message stands. It does not block.
-func (l *Messages) findFirstCopy(c lastCopy) {
+// findOriginal calls c.done with the position of the message's original. It does not block.
+func (l *Messages) findOriginal(c ackedResend) {
 	q, err := l.logs.FindLog(c.at.Queue)
 	if err != nil {
 		c.done(store.Position{}, err)
 		return
 	}
-	d := l.duplicatesOf(q)
+	d := l.finderOf(q)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.waiting = append(d.waiting, c)
 	if !d.busy {
 		d.busy = true
-		l.cluster.Tasks.Go(func() { l.findFirstCopies(q, d) })
+		l.cluster.Tasks.Go(func() { l.findOriginals(q, d) })
 	}
 }
 
-// findFirstCopies works until nothing waits.
-func (l *Messages) findFirstCopies(q *queuelog.Log, d *duplicates) {
+// findOriginals processes the waiting searches until none is left.
+func (l *Messages) findOriginals(q *queuelog.Log, d *originalFinder) {
 	finder := queuelog.Duplicates{L: l.logs, Q: q}
 	for {
 		c, ok := d.takeNext()
@@ -59,7 +63,7 @@ func (l *Messages) findFirstCopies(q *queuelog.Log, d *duplicates) {
 		}
 		for {
 			at, err := finder.FindFirst(c.at)
-			if err == nil || l.producer.Elapsed() >= c.due || l.ctx.Err() != nil {
+			if err == nil || l.producer.Elapsed() >= c.deadline || l.ctx.Err() != nil {
 				c.done(at, err)
 				break
 			}
@@ -68,8 +72,9 @@ func (l *Messages) findFirstCopies(q *queuelog.Log, d *duplicates) {
 	}
 }
 
-// takeNext takes the message that waits longest. false: none waits, and the goroutine ends.
-func (d *duplicates) takeNext() (c lastCopy, ok bool) {
+// takeNext removes and returns the oldest waiting search. If there is none, it returns false, and
+// the goroutine must exit.
+func (d *originalFinder) takeNext() (c ackedResend, ok bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.busy = len(d.waiting) > 0; !d.busy {

@@ -20,7 +20,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Messages is the retained messages of all nodes, in a topic of RocketMQ, with this node's view of it. nil: none are kept.
+// Messages manages the retained messages of all nodes, which are stored in a RocketMQ topic, and
+// this node's view of them. A nil *Messages means that retained messages are disabled.
 type Messages struct {
 	opts     Options
 	cluster  *cluster.Cluster
@@ -28,26 +29,28 @@ type Messages struct {
 	logs     *queuelog.Logs
 	producer *produce.Producer
 	log      *throttle.Logger
-	ctx      context.Context // ends with the store
+	ctx      context.Context // canceled when the store closes
 
-	dir    string // of the view
+	dir    string // directory of the view
 	view   *retained.View
 	queues []*queue
-	room   produce.Budget // of records that are to be written, beside the messages': whoever holds some of this waits for some of theirs, never the other way round
-	late   atomic.Pointer[func(*store.Record)]
-	some   atomic.Bool // a retained message was published here
+	// Limits the size of unwritten records. A goroutine may wait for the producer's budget while
+	// holding this one, but never the other way around.
+	budget    produce.Budget
+	late      atomic.Pointer[func(*store.Record)]
+	published atomic.Bool // whether a retained message has been published through this node
 
-	duplicates cluster.Table[duplicates] // by queue
+	finders cluster.Table[originalFinder] // indexed by queue
 }
 
-// Limits say which retained messages are kept. The zero value of a field stands for no limit.
+// Limits restricts which retained messages are kept. A zero field means no limit.
 type Limits struct {
-	MaxTopics int64         // below one first level
-	MaxBytes  int64         // of all of them
-	KeepFor   time.Duration // each
+	MaxTopics int64         // number of retained topics under one first-level topic
+	MaxBytes  int64         // total size of all retained messages
+	KeepFor   time.Duration // how long each retained message is kept
 }
 
-// Options configure Messages. All fields are demanded, except Limits.
+// Options configures Messages. All fields except Limits are required.
 type Options struct {
 	Limits
 	Cluster  *cluster.Cluster
@@ -58,27 +61,34 @@ type Options struct {
 	Logger   *slog.Logger
 	Clock    func() time.Time
 
-	Topic string // in which the log is
-	Dir   string // has this node's view of it
-	// NewLog returns a log that all nodes read, in these queues. o has what is special to it.
+	Topic string // RocketMQ topic of the retained message log
+	Dir   string // parent directory of this node's view
+	// NewLog creates a shared log with the given queues. o holds only the options that are specific
+	// to that log.
 	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
 
-	QueueFailover   time.Duration // as Options of the store has it
-	MaxMessageBytes int           // largest payload
-	MaxPendingBytes int64         // of records that RocketMQ has not acknowledged
+	QueueFailover   time.Duration // see rocketmq.Options
+	MaxMessageBytes int           // maximum payload size
+	MaxPendingBytes int64         // limit on the size of records that RocketMQ has not acknowledged
 
-	FailView func(log, dir string, err error) // ends the store, since the view of a log failed that is in dir
-	Failed   <-chan struct{}                  // closed when the store has failed
-	Chosen   func(topic string) bool          // reports whether this node, of those that live, is the one that writes again what a topic retains
+	// FailView stops the store because the view of the named log in dir has failed.
+	FailView func(log, dir string, err error)
+	Failed   <-chan struct{} // Failed is closed when the store has failed.
+	// Chosen reports whether this node is the live node that is responsible for rewriting a topic's
+	// retained message.
+	Chosen func(topic string) bool
 }
 
-// Stats are the counters of Messages; they only grow.
+// Stats holds the monotonic counters of Messages.
 type Stats struct {
-	NotRetained    atomic.Int64 // messages appended, of which was not written down that they are retained: refused to their publisher
-	RetainedUnread atomic.Int64 // queues of retained messages that could not be read to their end for a new subscription
+	// Messages that were stored but failed, because their retained record could not be written.
+	NotRetained atomic.Int64
+	// Times that a log queue could not be read to its end for a new subscription.
+	RetainedUnread atomic.Int64
 }
 
-// Open opens the view and reads the log to its end. Queues whose broker does not answer are read when it does.
+// Open opens the view and catches up with the log. Queues on unresponsive brokers are read when the
+// brokers recover.
 func Open(ctx context.Context, o Options) (*Messages, error) {
 	names, err := o.Registry.LayoutOf(ctx, o.Topic)
 	if err != nil {
@@ -92,7 +102,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 		opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context,
 		dir: filepath.Join(o.Dir, nodelog.ViewDir("retained", names)),
 	}
-	l.room.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
+	l.budget.Init(o.MaxPendingBytes, o.Cluster.BeforeWait)
 	l.view, err = retained.Open(retained.Options{
 		Dir: l.dir, Queues: len(names), MaxTopics: o.MaxTopics, MaxBytes: o.MaxBytes, KeepFor: o.KeepFor,
 		Late: l.notifyLate, Now: l.now, Failed: l.fail, Logger: o.Logger,
@@ -101,30 +111,30 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 		return nil, err
 	}
 	from := o.NewLog(nodelog.Options{
-		Name: "the log of retained messages", Waits: "retained messages that stand there may be missing or old",
+		Name: "the retained message log", Waits: "retained messages stored on it may be missing or stale",
 		Fail: l.fail, Failed: o.Failed, Unwritable: l.warnUnwritable, Elapsed: o.Producer.Elapsed,
 	}, names)
 	for _, q := range from.Queues {
 		l.queues = append(l.queues, &queue{Queue: q})
 	}
 	from.Read(ctx, nodeView{l.view, l})
-	c.Tasks.Go(l.keep)
+	c.Tasks.Go(l.runTimers)
 	return l, nil
 }
 
-// now returns the time of this process's clock, Unix milliseconds.
+// now returns the current time in Unix milliseconds.
 func (l *Messages) now() int64 { return l.opts.Clock().UnixMilli() }
 
-// nodeView is the view as its readers see it.
+// nodeView adapts the view of retained messages to nodelog.View.
 type nodeView struct {
 	*retained.View
 	l *Messages
 }
 
-// Seek implements nodelog.View. Retained messages have no snapshots.
+// Seek implements nodelog.View. It does nothing, because retained messages have no snapshots.
 func (nodeView) Seek(int, int64) error { return nil }
 
-// Begin implements nodelog.View. What the log has lost is written again.
+// Begin implements nodelog.View. It triggers a rewrite of any records that the log has lost.
 func (v nodeView) Begin(q int) error {
 	err := v.View.Begin(q)
 	v.l.registry.RenewNow()
@@ -134,7 +144,7 @@ func (v nodeView) Begin(q int) error {
 var _ nodelog.View = nodeView{}
 
 func (l *Messages) fail(err error) {
-	l.opts.FailView("the log of retained messages", l.dir, err)
+	l.opts.FailView("the retained message log", l.dir, err)
 }
 
 func (l *Messages) notifyLate(rec *store.Record) {
@@ -143,11 +153,12 @@ func (l *Messages) notifyLate(rec *store.Record) {
 	}
 }
 
-// keep does what the time asks for, until the store closes.
-func (l *Messages) keep() {
+// runTimers periodically removes expired messages and flushes the view, until the store closes.
+func (l *Messages) runTimers() {
 	sweep := time.NewTicker(time.Second)
 	defer sweep.Stop()
-	flush := time.NewTicker(time.Minute) // so much of the log at most is read again after a crash
+	// The flush interval bounds how much of the log is read again after a crash.
+	flush := time.NewTicker(time.Minute)
 	defer flush.Stop()
 	swept := ""
 	for {
@@ -167,7 +178,8 @@ func (l *Messages) keep() {
 	}
 }
 
-// RenewRetained writes records again that brokers are about to drop, or have lost. It waits for each portion.
+// RenewRetained rewrites the records that brokers are about to delete or have lost. It waits for
+// each batch before it starts the next.
 func (l *Messages) RenewRetained() {
 	if l == nil {
 		return
@@ -184,15 +196,16 @@ func (l *Messages) RenewRetained() {
 			}
 			return
 		}
-		l.write(recs)
+		l.rewrite(recs)
 		if after = next; next == "" {
 			return
 		}
 	}
 }
 
-// write writes records again, and returns when that is done, or given up for now.
-func (l *Messages) write(recs [][]byte) {
+// rewrite writes records again, and returns when each has been written or has failed. Failures are
+// retried by a later renewal.
+func (l *Messages) rewrite(recs [][]byte) {
 	var written sync.WaitGroup
 	for _, rec := range recs {
 		written.Add(1)
@@ -207,8 +220,10 @@ func (l *Messages) write(recs [][]byte) {
 	written.Wait()
 }
 
-// FindRetained returns retained messages that filter matches; see store.Store. What was acknowledged anywhere before the call is among them, but for what brokers have
-// that do not answer. What was not, and lies below at, is told when it is known (store.Events.RetainedLate).
+// FindRetained returns the retained messages that match filter; see store.Store. The result
+// includes every message that any node acknowledged before the call, except for those on
+// unresponsive brokers. A message that was not acknowledged yet, but precedes the subscription's
+// start, is reported later through store.Events.RetainedLate.
 func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxBytes int) (recs []store.Record, next string, err error) {
 	if l == nil {
 		return nil, "", nil
@@ -219,7 +234,8 @@ func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxByt
 	return l.view.Find(filter, after, maxBytes)
 }
 
-// wait waits until what stands now in the queues that filter's topics are in has been read.
+// wait blocks until the view has caught up with the current end of every queue that may hold topics
+// matching filter.
 func (l *Messages) wait(filter string) {
 	ctx, cancel := l.cluster.AskContext()
 	defer cancel()
@@ -239,8 +255,9 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 		l.opts.Stats.RetainedUnread.Add(1)
 		return
 	}
-	if err := q.begun.wait(ctx); err != nil {
-		return // what is on its way is told when it has come: store.Events.RetainedLate
+	if err := q.pending.wait(ctx); err != nil {
+		// Messages that are still in flight are reported later through store.Events.RetainedLate.
+		return
 	}
 	end, err := q.AskEnd(func() (int64, error) {
 		addr, err := q.MasterAddr()
@@ -254,12 +271,13 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 	}
 	if err != nil && l.ctx.Err() == nil {
 		l.opts.Stats.RetainedUnread.Add(1)
-		l.log.Warn("a new subscription may get old retained messages: a broker does not answer",
+		l.log.Warn("broker is not responding; a new subscription may get stale retained messages",
 			"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "err", err)
 	}
 }
 
-// RoomToRetain says why m is to be appended without Retain; see store.Store. What this node has ended makes room for it at once.
+// RoomToRetain returns an error if m must be appended without its Retain flag; see store.Store.
+// Retained messages that this node has deleted free up their quota immediately.
 func (l *Messages) RoomToRetain(m *store.Message) error {
 	if l == nil || l.view.HasRoom(m) {
 		return nil
@@ -274,29 +292,30 @@ func (l *Messages) RoomToRetain(m *store.Message) error {
 	for _, q := range l.queues {
 		if q.Reader.Answers() {
 			if err := l.view.Wait(ctx, q.Number, q.Writer.Written()); err != nil {
-				break // it counts what has been read
+				break // Decide based on what has been read so far.
 			}
 		}
 	}
 	return l.view.Fits(m)
 }
 
-// MayRetain is false when there is no retained message, as far as this node knows; see store.Store.
+// MayRetain returns false if this node knows of no retained message; see store.Store.
 func (l *Messages) MayRetain() bool {
 	if l == nil {
 		return false
 	}
-	return l.view.Stats().Messages.Load() > 0 || l.some.Load()
+	return l.view.Stats().Messages.Load() > 0 || l.published.Load()
 }
 
-// SetRetainedLate sets who is told of late messages, see store.Events; nil: nobody is.
+// SetRetainedLate sets the callback for retained messages that arrive late; see store.Events. A nil
+// f is ignored.
 func (l *Messages) SetRetainedLate(f func(rec *store.Record)) {
 	if l != nil && f != nil {
 		l.late.Store(&f)
 	}
 }
 
-// RetainedStats returns the counters of the view of retained messages, which go on counting; nil when none are kept.
+// RetainedStats returns the live counters of the view, or nil if retained messages are disabled.
 func (l *Messages) RetainedStats() *retained.Stats {
 	if l == nil {
 		return nil
@@ -304,7 +323,7 @@ func (l *Messages) RetainedStats() *retained.Stats {
 	return l.view.Stats()
 }
 
-// GetRetained returns the retained message that stands at a position; false: there is none.
+// GetRetained returns the retained message with the given position, and whether there is one.
 func (l *Messages) GetRetained(at store.Position) (rec store.Record, found bool) {
 	if l == nil {
 		return rec, false
@@ -313,14 +332,14 @@ func (l *Messages) GetRetained(at store.Position) (rec store.Record, found bool)
 	return rec, found && err == nil
 }
 
-// NoteWatched is told where a subscription begins.
+// NoteWatched records the start positions of a new subscription.
 func (l *Messages) NoteWatched(at []store.Position) {
 	if l != nil {
 		l.view.Watched(at)
 	}
 }
 
-// CloseRetained closes the view. Nothing reads or writes any longer.
+// CloseRetained closes the view. All reading and writing must have stopped.
 func (l *Messages) CloseRetained() error {
 	if l == nil {
 		return nil
@@ -328,10 +347,10 @@ func (l *Messages) CloseRetained() error {
 	return l.view.Close()
 }
 
-// Rooms returns what closing the producer waits for too.
+// Budgets returns the additional budgets that produce.Producer.Close must wait for.
 func (l *Messages) Rooms() []*produce.Budget {
 	if l == nil {
 		return nil
 	}
-	return []*produce.Budget{&l.room}
+	return []*produce.Budget{&l.budget}
 }

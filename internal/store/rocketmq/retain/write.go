@@ -12,70 +12,78 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
-// queue is one queue of the log of retained messages. What has to be written is bounded by Messages.room, and by how much is written again at once.
+// queue is one queue of the retained message log. Its write backlog is bounded by Messages.budget
+// and by the size of a renewal batch.
 type queue struct {
 	*nodelog.Queue
-	begun underway // messages of this node that are to be retained
+	pending pendingSet // retained messages from this node whose records have not been written yet
 }
 
-// warnUnwritable has the log tell that a broker takes no records.
+// warnUnwritable logs that a broker does not accept records.
 func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
-	l.log.Warn("retained messages cannot be written down at a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
-		"hint", "until it answers, those of some topics are refused to their publishers")
+	l.log.Warn("failed to write retained messages to a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
+		"hint", "until it responds, retained publishes to some topics are rejected")
 }
 
-// refuses says why nothing should be published that is to be written here; nil: it may.
-func (q *queue) refuses(now, patience time.Duration) error {
+// checkWritable returns an error if writes to this queue have been failing for at least timeout, in
+// which case new retained messages for it should be rejected.
+func (q *queue) checkWritable(now, timeout time.Duration) error {
 	since, err := q.Writer.Silence()
-	if err == nil || now-since < patience {
+	if err == nil || now-since < timeout {
 		return nil
 	}
-	return fmt.Errorf("%w: retained messages cannot be written down: %w", store.ErrAway, err)
+	return fmt.Errorf("%w: cannot store retained messages: %w", store.ErrAway, err)
 }
 
-// retaining is a message that becomes a retained one, on its way: its own append, then that of its record, then its publisher is told.
-type retaining struct {
+// pendingRecord is the record of a retained message that is being published. The message is
+// appended first, then this record, and then the publisher is acknowledged.
+type pendingRecord struct {
 	l    *Messages
 	q    *queue
 	rec  []byte
-	size int64    // bytes taken of Messages.room
-	part *stretch // of queue.begun
+	size int64       // bytes acquired from Messages.budget
+	gen  *generation // registration in queue.pending
 }
 
-// Admit begins to retain m, and returns what is to write its record. When m is refused, nothing was written. Admit waits for room.
+// Admit prepares to retain m, and returns the Recorder that will write its record. It may block on
+// the byte budget. If it returns an error, nothing has been written.
 func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 	g := l.producer
 	q := l.queues[l.view.QueueOf(m.Topic)]
-	if err := q.refuses(g.Elapsed(), l.opts.QueueFailover); err != nil {
+	if err := q.checkWritable(g.Elapsed(), l.opts.QueueFailover); err != nil {
 		return nil, err
 	}
-	r := &retaining{l: l, q: q, size: int64(retained.SizeOf(m))}
-	if most := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendRoom; r.size > most {
-		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w", m.Topic, r.size, most, store.ErrTooLarge)
+	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
+	if limit := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendRoom; r.size > limit {
+		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w", m.Topic, r.size, limit, store.ErrTooLarge)
 	}
-	if err := l.room.Take(r.size); err != nil {
+	if err := l.budget.Take(r.size); err != nil {
 		return nil, err
 	}
-	l.some.Store(true)
-	r.part = q.begun.beginStretch()
+	l.published.Store(true)
+	r.gen = q.pending.begin()
 	r.rec = retained.AppendRecord(make([]byte, 0, r.size), m, l.now())
 	return r, nil
 }
 
-// Write appends the record of the message, which RocketMQ has at the position at, and tells done. With err RocketMQ does not have it, and no record is written. Write does not
-// block. unsure: the message was sent more than once, and an earlier copy may stand before this one. Then the record names the first copy.
-func (r *retaining) Write(at store.Position, err error, unsure bool, done func(error)) {
+// Write implements produce.Recorder. It appends the record of a message that RocketMQ stored at the
+// given position, and then calls done. If err is not nil, the message was not stored and no record
+// is written. Write does not block.
+//
+// maybeStored means that the message was sent more than once, so that an original may precede this
+// position. The record then gets the position of the original.
+func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, done func(error)) {
 	if err != nil {
 		r.release()
 		done(err)
 		return
 	}
 	due := r.l.producer.Deadline()
-	if !unsure {
+	if !maybeStored {
 		r.record(at, due, done)
 		return
 	}
-	r.l.findFirstCopy(lastCopy{at: at, due: due, done: func(at store.Position, err error) {
+	r.l.findOriginal(ackedResend{at: at, deadline: due, done: func(at store.Position, err error) {
 		if err != nil {
 			r.recorded(err, done)
 			return
@@ -84,19 +92,19 @@ func (r *retaining) Write(at store.Position, err error, unsure bool, done func(e
 	}})
 }
 
-// record appends the record of the message that counts at at.
-func (r *retaining) record(at store.Position, due time.Duration, done func(error)) {
+// record appends the record, with at as the message's position.
+func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
 	retained.Place(r.rec, at)
 	r.q.Writer.Append(nodelog.Record{Data: r.rec, Due: due, Done: func(err error) {
 		if err != nil {
-			err = fmt.Errorf("%w: that it is retained could not be written down: %w", store.ErrAway, err)
+			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrAway, err)
 		}
 		r.recorded(err, done)
 	}})
 }
 
-// recorded is told what became of the record.
-func (r *retaining) recorded(err error, done func(error)) {
+// recorded completes r with the result of writing its record.
+func (r *pendingRecord) recorded(err error, done func(error)) {
 	if err != nil {
 		r.l.opts.Stats.NotRetained.Add(1)
 	}
@@ -105,10 +113,10 @@ func (r *retaining) recorded(err error, done func(error)) {
 }
 
 // Forget implements produce.Recorder.
-func (r *retaining) Forget() { r.release() }
+func (r *pendingRecord) Forget() { r.release() }
 
-// release gives back the room that the record had.
-func (r *retaining) release() {
-	r.q.begun.end(r.part)
-	r.l.room.Give(r.size)
+// release unregisters r and returns its bytes to the budget.
+func (r *pendingRecord) release() {
+	r.q.pending.end(r.gen)
+	r.l.budget.Give(r.size)
 }

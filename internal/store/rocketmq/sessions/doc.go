@@ -1,6 +1,10 @@
-// Package sessions keeps the sessions of all nodes in a changelog on RocketMQ, with the QoS 2 messages and the wills that need one: the changelog
-// says what is about to be sent, and what was stored. So whatever crashes when, such a message is in the log once.
+// Package sessions stores the sessions of all nodes in the session log on RocketMQ. It also sends
+// the messages that depend on a session: QoS 2 messages and will messages. The session log records
+// each such message both before it is sent and after it is stored, so the message is stored exactly
+// once, regardless of when a node crashes.
 //
-// Example: client c1 publishes message 7 with QoS 2. Its receipt {7, key, place} is durable before the message is sent. The node is killed, and c1 sends
-// message 7 to another node. That one finds the receipt, looks for the key in the queue from the place on, and sends nothing if the message stands there.
+// For example, suppose that client c1 publishes a QoS 2 message with packet ID 7. The node makes
+// the receipt {7, key, position} durable before it sends the message. If the node is then killed,
+// c1 resends the message to another node. That node finds the receipt, searches the queue for the
+// key starting at the position, and does not send the message again if it is already there.
 package sessions

@@ -9,12 +9,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
 
-// What tests of whole stores ask of a Keeper.
+// This file exposes the internals of a Keeper to tests that run a complete store.
 
-// How long a node that was stopped waits.
+// Timing of pause detection.
 const (
-	PauseLimit    = 3 * time.Second // half of the default of Timers.FenceAfter
-	PausePatience = pausePatience
+	// Shortest detected pause, which is half of the default Timers.FenceAfter.
+	PauseLimit   = 3 * time.Second
+	PauseTimeout = pauseTimeout
 )
 
 // WillKey returns the UNIQ_KEY of a will.
@@ -23,39 +24,39 @@ func WillKey(client string, id uint64) string { return willKey(client, id) }
 // SumOf returns store.Receipt.Sum of a message.
 func SumOf(m *store.Message) uint64 { return sumOf(m) }
 
-// ForgetReceipts forgets the receipts of a client, as if this node had never had them.
+// ForgetReceipts discards a client's receipts, as if this node had never seen them.
 func (k *Keeper) ForgetReceipts(client string) { k.receipts.forgetClient(client) }
 
-// SetPending sets the receipts of a client that are not resolved.
+// SetPending sets a client's pending receipts.
 func (k *Keeper) SetPending(client string, list []store.Receipt) { k.receipts.setPending(client, list) }
 
-// CountReceipts returns how many receipts of a client this node has.
+// CountReceipts returns the number of receipts that this node holds for a client.
 func (k *Keeper) CountReceipts(client string) int {
 	k.receipts.mu.Lock()
 	defer k.receipts.mu.Unlock()
 	return len(k.receipts.clients[client])
 }
 
-// CountUnderWay returns how many of them are of messages on their way.
-func (k *Keeper) CountUnderWay(client string) (n int) {
+// CountInFlight returns the number of a client's receipts whose message is being sent.
+func (k *Keeper) CountInFlight(client string) (n int) {
 	k.receipts.mu.Lock()
 	defer k.receipts.mu.Unlock()
 	for _, r := range k.receipts.clients[client] {
-		if r.underway {
+		if r.inFlight {
 			n++
 		}
 	}
 	return n
 }
 
-// SetPulse sets what says whether this process was stopped. It is called before the first message.
+// SetPulse sets the pause detector. It must be called before the first message is sent.
 func (k *Keeper) SetPulse(p *pulse.Pulse) { k.pulse = p }
 
-// PendingBytes returns the bytes of messages that RocketMQ has not acknowledged.
+// PendingBytes returns the total size of the messages that RocketMQ has not acknowledged.
 func (k *Keeper) PendingBytes() int64 { return k.producer.PendingBytes() }
 
-// FindPlace returns the queue of an MQTT topic.
-func (k *Keeper) FindPlace(t testing.TB, topic string) *cluster.Queue {
+// SelectQueue returns the queue for an MQTT topic.
+func (k *Keeper) SelectQueue(t testing.TB, topic string) *cluster.Queue {
 	t.Helper()
 	q, err := k.registry.FindPlace(topic)
 	if err != nil {
@@ -64,5 +65,5 @@ func (k *Keeper) FindPlace(t testing.TB, topic string) *cluster.Queue {
 	return q
 }
 
-// CountQueues returns how many queues the changelog on RocketMQ has.
+// CountQueues returns the number of queues in the session log.
 func (k *Keeper) CountQueues() int { return len(k.shared.queues) }

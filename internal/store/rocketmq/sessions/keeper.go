@@ -17,12 +17,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Changelog keeps the sessions; see package changelog for the methods about wills.
+// Changelog stores the sessions. See package changelog for the methods that concern wills.
 type Changelog interface {
 	store.Sessions
 	store.Shares
-	Start(e store.Events) // as store.Store.Start, of which Records and Readers are not set
-	Owing(client string, id uint64) (claim changelog.Claim, mine, ok bool, err error)
+	Start(e store.Events) // like store.Store.Start, but Records and Readers are not set
+	Owing(client string, id uint64) (claim changelog.Claim, claimedHere, ok bool, err error)
 	ClaimWill(client string, id uint64, before, claim changelog.Claim, done store.Completion)
 	WillSent(client string, id uint64, done store.Completion)
 	ReleaseWill(client string, id uint64, claim changelog.Claim, done store.Completion)
@@ -32,8 +32,8 @@ type Changelog interface {
 	Close() error
 }
 
-// kept is the part of a Changelog that a Keeper has nothing to add to.
-type kept interface {
+// delegate is the part of a Changelog that a Keeper exposes unchanged.
+type delegate interface {
 	store.Sessions
 	store.Shares
 	Start(e store.Events)
@@ -42,11 +42,12 @@ type kept interface {
 	Close() error
 }
 
-// Keeper keeps the sessions, and sends the messages that need one. What is not said here, its changelog does.
+// Keeper stores the sessions and sends the messages that depend on one. It delegates all methods
+// that it does not define to the session log.
 type Keeper struct {
-	kept                 // the changelog; nil until Open
-	changelog Changelog  // the same
-	shared    *sharedLog // the same, when it is on RocketMQ; else nil
+	delegate              // the session log; nil until Open
+	changelog Changelog   // the same log
+	shared    *sessionLog // the same log if it is stored on RocketMQ, and otherwise nil
 
 	opts     Options
 	cluster  *cluster.Cluster
@@ -54,13 +55,13 @@ type Keeper struct {
 	logs     *queuelog.Logs
 	producer *produce.Producer
 	log      *throttle.Logger
-	ctx      context.Context // ends with the store
+	ctx      context.Context // canceled when the store closes
 
 	receipts receipts
-	pulse    *pulse.Pulse // whether what the changelog says can be relied on; nil: the sessions are this node's own
+	pulse    *pulse.Pulse // detects pauses of this process, after which the view may be stale
 }
 
-// Options configure a Keeper. All fields are demanded, except Changelog.
+// Options configures a Keeper. All fields except Changelog are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -70,59 +71,64 @@ type Options struct {
 	Logger   *slog.Logger
 
 	Clock     func() time.Time
-	Monotonic func() time.Time // by which this process finds out that it was stopped
+	Monotonic func() time.Time // the clock that is used to detect pauses of this process
 
-	Topic string // in which the changelog is
-	Dir   string // has this node's view of it
-	// NewLog returns a log that all nodes read, in these queues. o has what is special to it.
+	Topic string // RocketMQ topic of the session log
+	Dir   string // parent directory of this node's view
+	// NewLog creates a shared log with the given queues. o holds only the options that are specific
+	// to that log.
 	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
-	// Changelog keeps the sessions instead: they are this node's own then. The Keeper closes it [none].
+	// Changelog, if set, replaces the session log on RocketMQ with one that is local to this node.
+	// The Keeper closes it.
 	Changelog Changelog
 
-	Timers          changelog.Timers // none of them zero
+	Timers          changelog.Timers // all values must be set
 	FinalizeUpgrade bool             // see changelog.Options.Finalize
-	QueueFailover   time.Duration    // as Options of the store has it
-	MaxMessageBytes int              // largest payload
+	QueueFailover   time.Duration    // see rocketmq.Options
+	MaxMessageBytes int              // maximum payload size
 }
 
-// Stats are the counters of a Keeper; they only grow.
+// Stats holds the monotonic counters of a Keeper.
 type Stats struct {
-	Paused atomic.Int64 // times that this process was stopped, and then served nobody until it knew what had happened meanwhile
+	// Times that this process was paused and had to catch up before serving clients again.
+	Paused atomic.Int64
 }
 
-// New returns a Keeper that has to be opened.
+// New returns a Keeper, which must be opened before use.
 func New(o Options) *Keeper {
 	c := o.Cluster
-	k := &Keeper{kept: o.Changelog, changelog: o.Changelog, opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context}
+	k := &Keeper{delegate: o.Changelog, changelog: o.Changelog, opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context}
 	k.receipts.init(k)
 	return k
 }
 
-// now returns the time of this process's clock, Unix milliseconds.
+// now returns the current time in Unix milliseconds.
 func (k *Keeper) now() int64 { return k.opts.Clock().UnixMilli() }
 
-// Open opens the changelog on RocketMQ, unless Options.Changelog is set. After an error it may be called again.
+// Open opens the session log on RocketMQ, unless Options.Changelog is set. It may be called again
+// after an error.
 func (k *Keeper) Open(ctx context.Context) error {
 	if k.changelog != nil {
 		return nil
 	}
-	l, err := k.openShared(ctx)
+	l, err := k.openSessionLog(ctx)
 	if err != nil {
 		return err
 	}
-	k.kept, k.changelog, k.shared = l, l, l
+	k.delegate, k.changelog, k.shared = l, l, l
 	return nil
 }
 
-// LoadNote returns the note about a queue of messages that SaveNote saved last.
+// LoadNote returns the last note that SaveNote saved for a message queue.
 func (k *Keeper) LoadNote(q store.Queue) ([]byte, error) { return k.changelog.Note(q) }
 
-// SaveNote saves a note about a queue of messages.
+// SaveNote saves a note about a message queue.
 func (k *Keeper) SaveNote(q store.Queue, note []byte) {
 	k.changelog.Change(&store.Change{Kind: store.Note, Cursor: []store.Position{{Queue: q}}, Value: note}, nil, 0)
 }
 
-// Append sends a message of a client that has a session: a will, or one of QoS 2. retain: it is to be retained.
+// Append sends a message that depends on a session, which is either a will message or a QoS 2
+// message. retain is nil unless the message is to be retained.
 func (k *Keeper) Append(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
 	if m.Will {
 		k.appendWill(m, retain, done, token)
@@ -131,7 +137,8 @@ func (k *Keeper) Append(m *store.Message, retain produce.Recorder, done store.Co
 	}
 }
 
-// SharedLog returns the changelog that is on RocketMQ, where other nodes read it; nil: the sessions are this node's own.
+// SessionLog returns the session log that is shared through RocketMQ, or nil if the sessions are
+// local to this node.
 func (k *Keeper) SharedLog() *changelog.Changelog {
 	if k.shared == nil {
 		return nil
@@ -139,7 +146,7 @@ func (k *Keeper) SharedLog() *changelog.Changelog {
 	return k.shared.Changelog
 }
 
-// BusyQueue returns a queue of the changelog on a broker; nil: there is none.
+// BusyQueue returns a session log queue on the given broker, or nil if there is none.
 func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 	if k.shared != nil {
 		for _, q := range k.shared.queues {
@@ -151,26 +158,30 @@ func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 	return nil
 }
 
-// RenewOld writes again what brokers are about to drop of the changelog. due: more of it is about to be dropped than at the last call.
-func (k *Keeper) RenewOld(due bool) { k.shared.renewOld(due) }
+// RenewOld rewrites the session log records that brokers are about to delete. expiring is true if
+// the cutoff has advanced since the last call.
+func (k *Keeper) RenewOld(expiring bool) { k.shared.renewOld(expiring) }
 
-// FailView ends the store, since the view of a log failed that is in dir: without its views the store cannot tell what counts. log is its name, for people.
+// FailView stops the store because the view in dir has failed, and the store cannot work without
+// its views. log is the human-readable name of the view's log.
 func (k *Keeper) FailView(log, dir string, err error) { k.shared.failView(log, dir, err) }
 
-// LeavePatience is how long Leave usually needs at most.
+// LeaveTimeout is normally enough time for Leave to finish.
 const LeavePatience = 3 * time.Second
 
-// Leave says that this node's clients have gone, and ends writing to RocketMQ, after patience at the latest.
-func (k *Keeper) Leave(patience time.Duration) {
+// Leave records that this node's clients have disconnected, and then stops writing to RocketMQ. It
+// waits up to timeout for the remaining records to be written.
+func (k *Keeper) Leave(timeout time.Duration) {
 	if k.shared == nil {
 		return
 	}
-	if err := k.shared.leave(patience); err != nil {
-		k.log.Warn("leaving the sessions' changelog", "err", err)
+	if err := k.shared.leave(timeout); err != nil {
+		k.log.Warn("failed to leave the session log cleanly", "err", err)
 	}
 }
 
-// CloseShared closes the changelog that is on RocketMQ, if it was opened. It is for a store that could not be opened; otherwise Close is called.
+// CloseShared closes the session log on RocketMQ if it was opened. It is used instead of Close when
+// opening the store has failed.
 func (k *Keeper) CloseShared() error {
 	if k.shared == nil {
 		return nil

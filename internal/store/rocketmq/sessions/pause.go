@@ -7,36 +7,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
 )
 
-// A node that was stopped may find all of its clients at other nodes, which did not wait for it. When the process runs again, it first appends a heartbeat to the
-// sessions' changelog, and reads up to that: then it has heard of all clients that were taken from it. Until then a gate is shut. The node handles nothing that
-// it has read from clients, writes nothing to them, and sends nothing from its outboxes. So QoS 1 messages that other nodes have taken care of are not sent once more.
-// Sessions and QoS 2 need no such gate, since the changelog itself says what counts.
+// After this process has been paused, other nodes may have taken over all of its clients. When it
+// resumes, it therefore first appends a heartbeat to the session log and reads up to that
+// heartbeat, which tells it about every takeover. Until then a gate is closed: the node does not
+// process packets from clients, write to clients, or send from its outboxes. This avoids duplicates
+// of QoS 1 messages that other nodes have already handled. Sessions and QoS 2 do not depend on the
+// gate, because the session log decides their outcome.
 //
-// A broker that is away does not shut the gate, and after a while the node does not wait for it. The node cannot tell whether others reach that broker. If none does, nobody can
-// take a client over there.
+// An unavailable broker does not close the gate, and after a pause the node waits for it only
+// briefly. The node cannot tell whether other nodes can reach that broker, and if none can, no
+// session stored there can have been taken over.
 
-const pausePatience = 5 * time.Second // for a queue of the changelog whose broker does not answer; longer than RequestTimeout
+// how long to wait for an unresponsive session log queue; longer than produce.RequestTimeout
+const pauseTimeout = 5 * time.Second
 
-// Pulse is to be waited for before anything is done for a client, once for each batch. nil, which is always open: the sessions are this node's own.
+// Pulse returns the gate that callers must wait for, once per batch of work, before they act on
+// behalf of a client. A nil Pulse is always open.
 func (k *Keeper) Pulse() *pulse.Pulse { return k.pulse }
 
-// keepPulse ticks until the store closes. It has a goroutine of its own, since whatever holds it up is taken for a stop.
-func (l *sharedLog) keepPulse() {
+// runPulse ticks the pause detector until the store closes. It runs on its own goroutine, because
+// any delay would be mistaken for a pause.
+func (l *sessionLog) runPulse() {
 	k := l.k
 	defer k.pulse.Close()
-	tick := time.NewTicker(tickEvery)
+	tick := time.NewTicker(tickInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
 			if d := k.pulse.Tick(); d > 0 {
 				k.opts.Stats.Paused.Add(1)
-				k.log.Warn("this process was stopped: it serves nobody until it has caught up", "for", d,
-					"hint", "it reads what other nodes did meanwhile; see whether the machine was halted, or swaps")
+				k.log.Warn("this process was paused; not serving clients until it has caught up", "for", d,
+					"hint", "it is reading what other nodes did in the meantime; check whether the machine was suspended or is swapping")
 			}
 			if woke := k.pulse.Woke(); !woke.IsZero() && l.hasCaughtUp(woke) {
 				k.pulse.Open()
-				k.log.Info("this process has caught up, and serves again", "after", k.opts.Monotonic().Sub(woke))
+				k.log.Info("this process has caught up and is serving clients again", "after", k.opts.Monotonic().Sub(woke))
 			}
 		case <-k.ctx.Done():
 			return
@@ -44,18 +50,21 @@ func (l *sharedLog) keepPulse() {
 	}
 }
 
-// hasCaughtUp reports whether all that stood in the changelog at woke has been read and acted on, but for what brokers have that do not answer.
-func (l *sharedLog) hasCaughtUp(woke time.Time) bool {
-	patient := l.k.opts.Monotonic().Sub(woke) < pausePatience // what was under way during the stop fails, whatever the broker does
+// hasCaughtUp reports whether every record that was in the session log at the time woke has been
+// applied, except for records on unresponsive brokers.
+func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
+	// Errors are ignored at first, because requests that were in flight during the pause time out
+	// even if the broker is healthy.
+	inGrace := l.k.opts.Monotonic().Sub(woke) < pauseTimeout
 	for _, q := range l.queues {
-		if l.Changelog.Heard(q.Number).Before(woke) && (patient || !isUnreachable(q)) {
+		if l.Changelog.Heard(q.Number).Before(woke) && (inGrace || !isUnreachable(q)) {
 			return false
 		}
 	}
 	return true
 }
 
-// isUnreachable reports whether the queue's broker did not answer the last time.
+// isUnreachable reports whether the last read or write on the queue failed.
 func isUnreachable(q *nodelog.Queue) bool {
 	_, err := q.Writer.Silence()
 	return err != nil || q.Reader.IsDeaf()

@@ -16,13 +16,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// paused is a node whose clock can be moved on.
-func paused(t *testing.T, c *rocketmqtest.Cluster) (*rocketmq.Store, *jumping) {
+// openPausable opens a node whose monotonic clock the test can advance.
+func openPausable(t *testing.T, c *rocketmqtest.Cluster) (*rocketmq.Store, *jumpingClock) {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}, BackoffMax: 100 * time.Millisecond})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
-	clock := &jumping{}
+	clock := &jumpingClock{}
 	s, err := rocketmq.Open(rocketmq.Options{
 		Client: client, Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler), MaxFirstTopics: 10_000,
 		Monotonic: clock.now,
@@ -32,39 +32,40 @@ func paused(t *testing.T, c *rocketmqtest.Cluster) (*rocketmq.Store, *jumping) {
 	return s, clock
 }
 
-// A node whose clock was moved on sends nothing from that moment on, until it has read a beat that it appended since.
+// After a pause, a node sends nothing until it has read back a heartbeat that it appended after the
+// pause.
 func TestPause(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
-	s, clock := paused(t, c)
+	s, clock := openPausable(t, c)
 	s.Pulse().Wait()
 	woke := clock.now().Add(2 * sessions.PauseLimit)
 	clock.jump(2 * sessions.PauseLimit)
-	if s.Pulse().Alive() { // nobody has ticked since
-		t.Fatal("the node serves on")
+	if s.Pulse().Alive() { // The gate must close even before the next tick.
+		t.Fatal("the node keeps serving after a pause")
 	}
 	a := testkit.NewAnswers(t)
 	s.Append(&store.Message{Topic: "paused/a", Payload: []byte("x"), QoS: 1}, a, 0)
 	a.WaitAppended(1)
 	for n := range s.CountQueues() {
 		if h := s.SharedLog().Heard(n); h.Before(woke) {
-			t.Errorf("the message was sent when the last beat that was heard in queue %d was appended %v before the stop ended", n, woke.Sub(h))
+			t.Errorf("the message was sent although the last heartbeat read in queue %d was appended %v before the pause ended", n, woke.Sub(h))
 		}
 	}
 	if s.Stats().Paused.Load() == 0 {
-		t.Error("no stop was counted")
+		t.Error("no pause was counted")
 	}
 }
 
-// A broker that is away does not keep a node that was stopped from serving for long.
+// After a pause, an unavailable broker delays the node only for a limited time.
 func TestPauseWithoutBroker(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
-	s, clock := paused(t, c)
+	s, clock := openPausable(t, c)
 	testutil.Must(t, c.Broker(0).Kill())
 	clock.jump(2 * sessions.PauseLimit)
 	began := time.Now()
 	s.Pulse().Wait()
-	if d := time.Since(began); d < sessions.PausePatience || s.Stats().Paused.Load() == 0 {
-		t.Errorf("it served after %v, want %v; %d stops were counted", d, sessions.PausePatience, s.Stats().Paused.Load())
+	if d := time.Since(began); d < sessions.PauseTimeout || s.Stats().Paused.Load() == 0 {
+		t.Errorf("the node resumed after %v, want at least %v; %d pauses were counted", d, sessions.PauseTimeout, s.Stats().Paused.Load())
 	}
 	testutil.Must(t, c.Broker(0).Start())
 }

@@ -15,47 +15,59 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
-// receipt is an incoming QoS 2 message of a persistent session on its way into the log:
+// receipt tracks an incoming QoS 2 message of a persistent session until it is stored. The message
+// is sent only after a Receive record is durable in the session log. There are then three possible
+// outcomes:
 //
-//	Receive durable -> appended -> Receipted -> the client is told
-//	                \-> refused for certain -> Refused -> the client is told
-//	                \-> not known what became of it: it stays pending; when the client sends it again, the queue is searched for its key
+//   - The message is stored. A Receipted record is written, and the client is acknowledged.
+//   - The message is definitely rejected. A Refused record is written, and the client gets an
+//     error.
+//   - The outcome is unknown. The receipt stays pending, and when the client resends the message,
+//     the queue is searched for its key.
 //
-// So, whatever crashes when, the message is in the log once, and a client that was told so is not asked for it again.
+// As a result, the message is stored exactly once regardless of when a node crashes, and a client
+// that has been acknowledged never has to resend it.
 type receipt struct {
-	g      *receipts
+	set    *receipts
 	client string
 	id     uint16
 	topic  string
 
-	retain produce.Recorder // the message is to be retained; nil: not, or its record was handed over. Whoever has the receipt has it
+	// Records the message as retained; nil if it is not retained or the record was already passed
+	// on.
+	retain produce.Recorder
 
-	box     atomic.Pointer[produce.Outbox] // where it goes
-	turn    atomic.Uint64                  // counts what the changelog was told of it: only the completion of the last counts
-	durable store.Receipt                  // what the changelog was told last; Key "": nothing
+	outbox atomic.Pointer[produce.Outbox] // the outbox that the message goes to
+	// Sequence number of the last Receive record; earlier completions are ignored.
+	seq atomic.Uint64
+	// The last receipt written to the session log; Key is empty if there was none.
+	durable store.Receipt
 
-	// A receipt whose message is stored is kept while somebody may have loaded the session without seeing that: the client is then going to send the
-	// message again over that connection. receipts.mu guards all of it.
-	stored bool // and where
+	// A receipt whose message is stored is kept for as long as a connection may have loaded the
+	// session without seeing that, because the client will then resend the message on that
+	// connection. The following fields are guarded by receipts.mu.
+	stored bool // whether the message is stored, in which case at is its position
 	at     store.Position
-	known  bool // the changelog has it: whoever loads the session from now on sees it
-	loaded bool // the session was loaded before that
+	logged bool // whether Receipted is durable, so that any later load of the session sees it
+	loaded bool // whether the session was loaded before Receipted was durable
 
-	waiters  []waiter // guarded by receipts.mu
-	underway bool     // guarded by receipts.mu; false: only known to be pending
-	over     bool     // guarded by receipts.mu; its session is: what becomes of it is not told to the changelog
+	waiters []waiter // guarded by receipts.mu
+	// Whether the message is being sent, rather than only pending; guarded by receipts.mu.
+	inFlight bool
+	// Whether the session has ended, so that the outcome is not logged; guarded by receipts.mu.
+	sessionEnded bool
 }
 
-// waiter is who waits for a receipt.
+// waiter is a publisher that is waiting for the outcome of a receipt.
 type waiter struct {
 	done  store.Completion
 	token uint64
 }
 
-// append sends an incoming QoS 2 message of a persistent session. It may wait for the network: when it is not known what became
-// of the message, which the client has sent before.
-func (g *receipts) append(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
-	r, pending, err := g.enter(m, waiter{done, token})
+// append sends an incoming QoS 2 message of a persistent session. It may block on the network if
+// the client has sent the message before and that attempt had an unknown outcome.
+func (rs *receipts) append(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
+	r, pending, err := rs.enter(m, waiter{done, token})
 	if r == nil || r.stored {
 		produce.ForgetRecord(retain)
 	}
@@ -64,36 +76,40 @@ func (g *receipts) append(m *store.Message, retain produce.Recorder, done store.
 		waiter{done, token}.notify(r.at, nil)
 		return
 	case err != nil:
-		g.k.producer.Refuse(m, done, token, err)
+		rs.k.producer.Refuse(m, done, token, err)
 		return
-	case r == nil: // it is on its way: whoever is first told, all are
+	// The message is already in flight, and all of its waiters are notified together.
+	case r == nil:
 		return
 	}
 	r.retain = retain
-	if pending && g.findStored(r) {
+	if pending && rs.findStored(r) {
 		return
 	}
-	if err := g.send(r, m); err != nil {
-		g.k.producer.CountRefusal()
-		r.Ended(store.Position{}, err, pending) // what is pending is looked for again
+	if err := rs.send(r, m); err != nil {
+		rs.k.producer.CountRefusal()
+		// A pending receipt stays pending, so that the next resend searches again.
+		r.Ended(store.Position{}, err, pending)
 	}
 }
 
-// findStored looks for a pending message in its queue, and reports whether r has ended with that. A queue that is away is waited for, as in sending.
-func (g *receipts) findStored(r *receipt) bool {
-	ctx, cancel := context.WithTimeout(g.k.ctx, g.k.opts.QueueFailover)
+// findStored searches for a pending message in its queue, and reports whether the search completed
+// r, either by finding the message or by failing. Like a send, it waits up to QueueFailover for an
+// unavailable queue.
+func (rs *receipts) findStored(r *receipt) bool {
+	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
-	at, ok, err := g.lookForKey(ctx, r)
+	at, ok, err := rs.searchOnce(ctx, r)
 	for wait := cluster.FirstPause; errors.Is(err, store.ErrAway); wait = min(2*wait, cluster.LongestPause) {
 		if cluster.Pause(ctx, wait); ctx.Err() != nil {
 			break
 		}
-		at, ok, err = g.lookForKey(ctx, r)
+		at, ok, err = rs.searchOnce(ctx, r)
 	}
 	switch {
 	case err != nil:
-		g.k.producer.CountRefusal()
-		r.Ended(store.Position{}, fmt.Errorf("whether message %d of %.200q was stored before: %w", r.id, r.client, err), true)
+		rs.k.producer.CountRefusal()
+		r.Ended(store.Position{}, fmt.Errorf("check whether message %d of %.200q is already stored: %w", r.id, r.client, err), true)
 		return true
 	case ok:
 		r.Ended(at, nil, false)
@@ -102,23 +118,24 @@ func (g *receipts) findStored(r *receipt) bool {
 	return false
 }
 
-// lookForKey is one look of findStored.
-func (g *receipts) lookForKey(ctx context.Context, r *receipt) (at store.Position, ok bool, err error) {
-	if g.k.cluster.FindQueue(r.durable.At.Queue) == nil { // since the start nobody has asked for the topic
-		_, _ = g.k.registry.FindPlace(r.topic) // when that fails, FindKey does
+// searchOnce makes one search attempt for findStored.
+func (rs *receipts) searchOnce(ctx context.Context, r *receipt) (at store.Position, ok bool, err error) {
+	// This run has not fetched the topic's route yet.
+	if rs.k.cluster.FindQueue(r.durable.At.Queue) == nil {
+		_, _ = rs.k.registry.FindPlace(r.topic) // If this fails, FindKey reports the error.
 	}
-	return g.k.logs.FindKey(ctx, r.durable.At, r.durable.Since, r.durable.Key)
+	return rs.k.logs.FindKey(ctx, r.durable.At, r.durable.Since, r.durable.Key)
 }
 
-// send encodes a message and has the changelog told that it is about to be sent.
-func (g *receipts) send(r *receipt, m *store.Message) error {
-	p := g.k.producer
+// send encodes a message and records in the session log that it is about to be sent.
+func (rs *receipts) send(r *receipt, m *store.Message) error {
+	p := rs.k.producer
 	return p.Encode(m, r.durable.Key, func(out codec.Encoded, key string) error {
 		size := int64(produce.EntrySize(out))
 		if err := p.TakeRoom(size); err != nil {
 			return err
 		}
-		err := p.WithOutbox(func() (*cluster.Queue, error) { return g.findPlace(r) }, func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
+		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.selectQueue(r) }, func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
 		if err != nil {
 			p.GiveRoom(size)
 		}
@@ -126,25 +143,27 @@ func (g *receipts) send(r *receipt, m *store.Message) error {
 	})
 }
 
-// findPlace returns the queue of a message: the one that it may be in already, if there is one.
-func (g *receipts) findPlace(r *receipt) (*cluster.Queue, error) {
+// selectQueue returns the queue for a message. It prefers the queue in which the message may
+// already be stored.
+func (rs *receipts) selectQueue(r *receipt) (*cluster.Queue, error) {
 	if r.durable.Key != "" {
-		if q := g.k.cluster.FindQueue(r.durable.At.Queue); q != nil && !q.Broker.HasFailed() {
+		if q := rs.k.cluster.FindQueue(r.durable.At.Queue); q != nil && !q.Broker.HasFailed() {
 			return q, nil
 		}
 	}
-	return g.k.registry.FindPlace(r.topic)
+	return rs.k.registry.FindPlace(r.topic)
 }
 
-// sendTo has the changelog told that the message goes to the queue of o. No message moves meanwhile.
+// sendTo records in the session log that the message goes to o's queue. No message moves between
+// outboxes during the call.
 func (r *receipt) sendTo(o *produce.Outbox, out codec.Encoded, key string) error {
-	if r.g.k.producer.IsClosed() {
+	if r.set.k.producer.IsClosed() {
 		return store.ErrClosed
 	}
 	e := produce.Item{Topic: r.topic, From: r, Size: int64(produce.EntrySize(out)), LightQueues: out.LightQueues}
 	var after codec.ResentAfter
 	if e.Unsure = r.durable.Key != "" && r.durable.At.Queue == o.Log.Key; e.Unsure {
-		// It was not found. But a request of the time before may still be on its way.
+		// The search did not find the message, but an earlier request may still be in flight.
 		after = codec.ResentAfter{Offset: o.Log.Offsets.Broker(r.durable.At.Offset), Since: r.durable.Since}
 	}
 	raw, err := produce.EncodeEntry(out, e.Unsure, after)
@@ -156,90 +175,95 @@ func (r *receipt) sendTo(o *produce.Outbox, out codec.Encoded, key string) error
 	return nil
 }
 
-// announce tells the changelog that the message goes to the queue of o. When that is durable, the message comes into o.
+// announce writes a Receive record that names o's queue. The message enters o once the record is
+// durable.
 func (r *receipt) announce(o *produce.Outbox, e *produce.Item, raw []byte) {
-	turn := r.turn.Add(1)
-	r.box.Store(o)
+	seq := r.seq.Add(1)
+	r.outbox.Store(o)
 	if !e.Unsure {
 		r.durable.At = store.Position{Queue: o.Log.Key, Offset: o.Log.Offsets.Logical(o.LastAcked())}
 	}
-	r.durable.Since = r.g.k.now()
+	r.durable.Since = r.set.k.now()
 	durable := r.durable
-	o.Announce(e, raw, turn)
-	r.g.k.changelog.Change(&store.Change{Kind: store.Receive, Client: r.client, Receipt: durable}, r, turn)
+	o.Announce(e, raw, seq)
+	r.set.k.changelog.Change(&store.Change{Kind: store.Receive, Client: r.client, Receipt: durable}, r, seq)
 }
 
-// MoveTo implements sender: the changelog has to know the new queue first.
+// MoveTo implements produce.Sender. The new queue must be recorded in the session log before the
+// message is sent there.
 func (r *receipt) MoveTo(to *produce.Outbox, e *produce.Item, raw []byte) bool {
 	r.announce(to, e, raw)
 	return true
 }
 
-// Doubt implements sender. No other node sends the message.
-func (r *receipt) Doubt() (after codec.ResentAfter, doubted bool) { return after, false }
+// MaybeSentElsewhere implements produce.Sender. No other node sends this message.
+func (r *receipt) Doubt() (after codec.ResentAfter, maybeSent bool) { return after, false }
 
-// Appended implements store.Completion: for Receive.
-func (r *receipt) Appended(turn uint64, _ store.Position, err error) {
-	o := r.box.Load()
+// Appended implements store.Completion for the Receive record.
+func (r *receipt) Appended(seq uint64, _ store.Position, err error) {
+	o := r.outbox.Load()
 	if err == nil {
-		o.PutAnnounced(r, turn)
-	} else if size, ok := o.Withdraw(r, turn); ok {
+		o.PutAnnounced(r, seq)
+	} else if size, ok := o.Withdraw(r, seq); ok {
 		r.fail(err, size)
 	}
 }
 
-// fail ends r since the changelog takes nothing: nothing was sent, and there is nobody to tell that to but the client.
+// fail completes r after the session log has rejected its Receive record. Nothing was sent, so only
+// the client has to be notified.
 func (r *receipt) fail(err error, size int64) {
-	g := r.g
-	g.k.producer.CountRefusal()
+	rs := r.set
+	rs.k.producer.CountRefusal()
 	produce.ForgetRecord(r.retain)
 	r.retain = nil
-	for _, w := range g.leave(r, false) {
+	for _, w := range rs.leave(r, false) {
 		w.notify(store.Position{}, err)
 	}
-	g.k.producer.GiveRoom(size)
+	rs.k.producer.GiveRoom(size)
 }
 
-// Ended implements sender: what became of the message goes to the changelog, before its publishers are told. The room that the message had is the caller's to give back.
-func (r *receipt) Ended(at store.Position, err error, unsure bool) {
+// Ended implements produce.Sender. It appends the outcome to the session log before it notifies the
+// publishers. The caller releases the message's bytes.
+func (r *receipt) Ended(at store.Position, err error, maybeStored bool) {
 	retain := r.retain
 	r.retain = nil
 	if retain == nil {
-		r.finish(at, err, unsure)
+		r.finish(at, err, maybeStored)
 		return
 	}
 	appended := err == nil
-	retain.Write(at, err, unsure, func(err error) {
-		r.g.k.cluster.Tasks.Go(func() { r.finish(at, err, unsure || appended) })
+	retain.Write(at, err, maybeStored, func(err error) {
+		r.set.k.cluster.Tasks.Go(func() { r.finish(at, err, maybeStored || appended) })
 	})
 }
 
-// finish is ended for a message that need not be retained, or is.
-func (r *receipt) finish(at store.Position, err error, unsure bool) {
-	g := r.g
+// finish is the part of Ended that runs once the retained record, if any, has been written.
+func (r *receipt) finish(at store.Position, err error, maybeStored bool) {
+	rs := r.set
 	switch known := r.durable.Key != ""; {
-	case g.isOver(r):
+	case rs.hasSessionEnded(r):
 	case err == nil:
-		g.keep(r, at)
-		g.k.changelog.Change(&store.Change{Kind: store.Receipted, Client: r.client, PacketID: r.id}, receipted{r}, 0)
-	case unsure:
+		rs.markStored(r, at)
+		rs.k.changelog.Change(&store.Change{Kind: store.Receipted, Client: r.client, PacketID: r.id}, receiptedCompletion{r}, 0)
+	case maybeStored:
 	case known:
-		g.k.changelog.Change(&store.Change{Kind: store.Refused, Client: r.client, PacketID: r.id}, nil, 0)
+		rs.k.changelog.Change(&store.Change{Kind: store.Refused, Client: r.client, PacketID: r.id}, nil, 0)
 	}
-	for _, w := range g.leave(r, err != nil && unsure) {
+	for _, w := range rs.leave(r, err != nil && maybeStored) {
 		w.notify(at, err)
 	}
 }
 
-// receipted is told when the changelog knows that a message is stored.
-type receipted struct{ r *receipt }
+// receiptedCompletion is notified when the Receipted record of a message is durable.
+type receiptedCompletion struct{ r *receipt }
 
-// Appended implements store.Completion. If the changelog fails, so does the store.
-func (c receipted) Appended(uint64, store.Position, error) {
-	p := c.r.g
+// Appended implements store.Completion. It ignores the error, because a failure of the session log
+// stops the store.
+func (c receiptedCompletion) Appended(uint64, store.Position, error) {
+	p := c.r.set
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if c.r.known = true; !c.r.loaded && c.r.stored {
+	if c.r.logged = true; !c.r.loaded && c.r.stored {
 		p.removeLocked(c.r)
 	}
 }
@@ -250,144 +274,152 @@ func (w waiter) notify(at store.Position, err error) {
 	}
 }
 
-// maxWaiters is how many connections may wait for one message: a client that comes again and again while its broker is away.
+// maxWaiters limits the number of connections that may wait for one message. Several can be waiting
+// if a client keeps reconnecting while the message's broker is unavailable.
 const maxWaiters = 8
 
-// receipts are the QoS 2 messages of persistent sessions that are on their way or of which it is not known what became of them: as many
-// at most as the receive maximum for each client that is connected, or was when they began.
+// receipts holds the QoS 2 messages of persistent sessions that are in flight or whose outcome is
+// unknown. Their number is bounded by the Receive Maximum of each client that is connected, or was
+// connected when it published them.
 type receipts struct {
 	k       *Keeper
 	mu      sync.Mutex
 	clients map[string]map[uint16]*receipt
 }
 
-func (g *receipts) init(k *Keeper) { g.k, g.clients = k, map[string]map[uint16]*receipt{} }
+func (rs *receipts) init(k *Keeper) { rs.k, rs.clients = k, map[string]map[uint16]*receipt{} }
 
-// enter is the receipt of a message: nil when it is on its way already, then w waits for that; pending when it was known before.
-func (g *receipts) enter(m *store.Message, w waiter) (r *receipt, pending bool, err error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	r = g.clients[m.Client][m.PacketID]
+// enter returns the receipt for a message, and adds w as a waiter. It returns nil if the message is
+// already in flight, in which case w waits for that attempt. pending is true if an earlier attempt
+// had an unknown outcome.
+func (rs *receipts) enter(m *store.Message, w waiter) (r *receipt, pending bool, err error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	r = rs.clients[m.Client][m.PacketID]
 	switch sum := sumOf(m); {
 	case r == nil:
-		r = &receipt{g: g, client: m.Client, id: m.PacketID, durable: store.Receipt{Sum: sum}}
-		g.putLocked(r)
+		r = &receipt{set: rs, client: m.Client, id: m.PacketID, durable: store.Receipt{Sum: sum}}
+		rs.putLocked(r)
 	case r.stored && r.durable.Sum == sum:
 		return r, false, nil
-	case r.stored: // it was released, and the id is used again
-		r = &receipt{g: g, client: m.Client, id: m.PacketID, durable: store.Receipt{Sum: sum}}
-		g.putLocked(r)
-	case !r.underway && r.durable.Sum != sum: // the client was refused the one before, and uses its id again
+	case r.stored: // The previous message was released, and the client is reusing its packet ID.
+		r = &receipt{set: rs, client: m.Client, id: m.PacketID, durable: store.Receipt{Sum: sum}}
+		rs.putLocked(r)
+	// The previous message failed, and the client is reusing its packet ID.
+	case !r.inFlight && r.durable.Sum != sum:
 		r.durable = store.Receipt{Sum: sum}
-	case !r.underway:
+	case !r.inFlight:
 		pending = true
 	case len(r.waiters) >= maxWaiters:
-		return nil, false, fmt.Errorf("%w: message %d of %.200q is still on its way", store.ErrAway, m.PacketID, m.Client)
+		return nil, false, fmt.Errorf("%w: message %d of %.200q is still in flight", store.ErrAway, m.PacketID, m.Client)
 	default:
 		r.waiters = append(r.waiters, w)
 		return nil, false, nil
 	}
-	r.topic, r.underway, r.waiters = m.Topic, true, append(r.waiters, w)
+	r.topic, r.inFlight, r.waiters = m.Topic, true, append(r.waiters, w)
 	return r, pending, nil
 }
 
-// sumOf is store.Receipt.Sum of a message.
+// sumOf returns the hash of a message's topic and payload for store.Receipt.Sum.
 func sumOf(m *store.Message) uint64 {
 	var h xxhash.Digest
 	h.Reset()
-	_, _ = h.WriteString(m.Topic) // never fails
+	_, _ = h.WriteString(m.Topic) // Writing to a hash never fails.
 	_, _ = h.Write([]byte{0})
 	_, _ = h.Write(m.Payload)
 	return h.Sum64()
 }
 
-// putLocked adds r.
-func (g *receipts) putLocked(r *receipt) {
-	if g.clients[r.client] == nil {
-		g.clients[r.client] = map[uint16]*receipt{}
+func (rs *receipts) putLocked(r *receipt) {
+	if rs.clients[r.client] == nil {
+		rs.clients[r.client] = map[uint16]*receipt{}
 	}
-	g.clients[r.client][r.id] = r
+	rs.clients[r.client][r.id] = r
 }
 
-// removeLocked removes r, if it is there.
-func (g *receipts) removeLocked(r *receipt) {
-	if ids := g.clients[r.client]; ids[r.id] == r {
+// removeLocked removes r if it is still the current receipt for its packet ID.
+func (rs *receipts) removeLocked(r *receipt) {
+	if ids := rs.clients[r.client]; ids[r.id] == r {
 		if delete(ids, r.id); len(ids) == 0 {
-			delete(g.clients, r.client)
+			delete(rs.clients, r.client)
 		}
 	}
 }
 
-// keep notes that the message of r is stored.
-func (g *receipts) keep(r *receipt, at store.Position) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// markStored records that r's message is stored at the given position.
+func (rs *receipts) markStored(r *receipt, at store.Position) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	r.stored, r.at = true, at
 }
 
-// leave ends the way of r, and returns who waits. keep: it is pending from now on. One that is stored goes when the changelog has it.
-func (g *receipts) leave(r *receipt, keep bool) []waiter {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+// leave ends r's current attempt and returns its waiters. If keep is true, r remains as a pending
+// receipt. A receipt whose message is stored is removed later, once Receipted is durable.
+func (rs *receipts) leave(r *receipt, keep bool) []waiter {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
 	if !keep && !r.stored {
-		g.removeLocked(r)
+		rs.removeLocked(r)
 	}
 	w := r.waiters
-	r.waiters, r.underway = nil, false
+	r.waiters, r.inFlight = nil, false
 	return w
 }
 
-// noteLoading is called before the session of a client is loaded.
-func (g *receipts) noteLoading(client string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, r := range g.clients[client] {
+// noteLoading must be called before a client's session is loaded.
+func (rs *receipts) noteLoading(client string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.clients[client] {
 		switch {
-		case r.stored && r.known:
-			g.removeLocked(r) // it will be among what was received
-		case r.stored || r.underway:
+		case r.stored && r.logged:
+			rs.removeLocked(r) // The loaded session will list the packet ID as received.
+		case r.stored || r.inFlight:
 			r.loaded = true
 		}
 	}
 }
 
-// noteRelease notes that a client has released a packet id.
-func (g *receipts) noteRelease(client string, id uint16) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if r := g.clients[client][id]; r != nil && r.stored {
-		g.removeLocked(r)
+// noteRelease records that a client has released a packet ID with PUBREL.
+func (rs *receipts) noteRelease(client string, id uint16) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if r := rs.clients[client][id]; r != nil && r.stored {
+		rs.removeLocked(r)
 	}
 }
 
-// setPending takes over the unresolved receipts of a client from its session, which was loaded. Of messages that are on their way this node knows more than the session.
-func (g *receipts) setPending(client string, receipts []store.Receipt) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, r := range g.clients[client] {
-		if !r.underway && !r.stored {
-			g.removeLocked(r)
+// setPending replaces a client's pending receipts with those from its freshly loaded session.
+// Receipts that are in flight or stored are kept, because this node knows more about them than the
+// session does.
+func (rs *receipts) setPending(client string, receipts []store.Receipt) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.clients[client] {
+		if !r.inFlight && !r.stored {
+			rs.removeLocked(r)
 		}
 	}
 	for _, known := range receipts {
-		if g.clients[client][known.PacketID] == nil {
-			g.putLocked(&receipt{g: g, client: client, id: known.PacketID, durable: known})
+		if rs.clients[client][known.PacketID] == nil {
+			rs.putLocked(&receipt{set: rs, client: client, id: known.PacketID, durable: known})
 		}
 	}
 }
 
-// forgetClient forgets the receipts of a client whose session ends, or begins anew: from then on the same packet id is another message's.
-func (g *receipts) forgetClient(client string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for _, r := range g.clients[client] {
-		r.over = true
+// forgetClient discards the receipts of a client whose session has ended or restarted, because its
+// packet IDs now refer to different messages.
+func (rs *receipts) forgetClient(client string) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, r := range rs.clients[client] {
+		r.sessionEnded = true
 	}
-	delete(g.clients, client)
+	delete(rs.clients, client)
 }
 
-func (g *receipts) isOver(r *receipt) bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return r.over
+func (rs *receipts) hasSessionEnded(r *receipt) bool {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	return r.sessionEnded
 }

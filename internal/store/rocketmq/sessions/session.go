@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
-// Change appends to the changelog; see store.Store.
+// Change appends a change to the session log; see store.Store.
 func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 	switch {
 	case c.Kind == store.Remove || c.Kind == store.Connect && c.Clean:
@@ -20,7 +20,8 @@ func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 	k.changelog.Change(c, done, token)
 }
 
-// Load returns a session; see store.Store. It asks RocketMQ nothing: SentUpTo is complete when Connect returns the session.
+// Load returns a stored session; see store.Store. It sends no request to RocketMQ, so SentUpTo is
+// complete only in the session that Connect returns.
 func (k *Keeper) Load(client string) (*store.Session, error) {
 	k.receipts.noteLoading(client)
 	sess, err := k.changelog.Load(client)
@@ -31,7 +32,7 @@ func (k *Keeper) Load(client string) (*store.Session, error) {
 	return sess, nil
 }
 
-// Connect makes this process the owner of a client id; see store.Store.
+// Connect makes this node the owner of a client ID; see store.Store.
 func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 	if c.Clean {
 		k.receipts.forgetClient(c.Client)
@@ -47,29 +48,31 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 	}
 	k.takeReceipts(old)
 	switch {
-	case old.Torn: // another node served it, until a moment ago
-		old.SentUpTo = k.findPlaces(old, k.logs.FindEnd)
-	case old.Connected && k.shared == nil: // this node did, before it was started
-		old.SentUpTo = k.findPlaces(old, k.findOpened)
+	case old.Torn: // Another node was serving the session until a moment ago.
+		old.SentUpTo = k.findSentUpTo(old, k.logs.FindEnd)
+	case old.Connected && k.shared == nil: // This node was serving the session before it restarted.
+		old.SentUpTo = k.findSentUpTo(old, k.findOpened)
 	}
 	return old, nil
 }
 
-// takeReceipts moves the receipts of a session to k.receipts.
+// takeReceipts moves the pending receipts of a session to k.receipts.
 func (k *Keeper) takeReceipts(sess *store.Session) {
 	k.receipts.setPending(sess.Client, sess.Pending)
 	sess.Pending = nil
 }
 
-// findOpened returns where a queue ended when this process first looked.
+// findOpened returns the end of a queue at the time when this process first used it.
 func (k *Keeper) findOpened(ctx context.Context, q *queuelog.Log) (int64, error) {
 	err := k.logs.EnsureCurrent(ctx, q)
 	return q.Offsets.OpenedAt(), err
 }
 
-// findPlaces returns a position in each queue of a session, below which everything may have been sent before. In a queue that is out of reach it is store.UnknownEnd. Queues that no
-// position of the session names count too: their topic was created after it had subscribed.
-func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *queuelog.Log) (int64, error)) []store.Position {
+// findSentUpTo returns, for each queue of a session, the position below which messages may already
+// have been sent to the client. For an unreachable queue the offset is store.UnknownEnd. It
+// includes queues in which the session has no position, because their topic may have been created
+// after the session subscribed.
+func (k *Keeper) findSentUpTo(sess *store.Session, findEnd func(context.Context, *queuelog.Log) (int64, error)) []store.Position {
 	var v []store.Position
 	at := map[store.Queue]bool{}
 	ctx, cancel := k.cluster.AskContext()
@@ -81,7 +84,7 @@ func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *qu
 		at[key] = true
 		end := store.Position{Queue: key, Offset: store.UnknownEnd}
 		if q := k.logs.KnownLog(key); q != nil {
-			if offset, err := place(ctx, q); err == nil {
+			if offset, err := findEnd(ctx, q); err == nil {
 				end.Offset = offset
 			}
 		}
@@ -89,7 +92,7 @@ func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *qu
 	}
 	for _, t := range k.findTopics(sess.Subscriptions) {
 		r := k.cluster.KnownTopic(t)
-		if r == nil { // since the start nobody has asked for it
+		if r == nil { // This run has not fetched the topic's route yet.
 			var err error
 			if r, err = k.cluster.FetchTopic(ctx, t); err != nil {
 				continue
@@ -99,13 +102,14 @@ func (k *Keeper) findPlaces(sess *store.Session, place func(context.Context, *qu
 			add(q.Key)
 		}
 	}
-	for _, p := range sess.Cursor { // of topics that are no longer subscribed to
+	// Include the queues of topics that the session no longer subscribes to.
+	for _, p := range sess.Cursor {
 		add(p.Queue)
 	}
 	return v
 }
 
-// findTopics lists the RocketMQ topics that can have messages for a session.
+// findTopics returns the RocketMQ topics that may contain messages for the subscriptions.
 func (k *Keeper) findTopics(subs []store.Subscription) []string {
 	var list []string
 	for i := range subs {

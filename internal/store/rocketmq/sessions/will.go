@@ -16,35 +16,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
 )
 
-// willSend is a will on its way into the log:
+// willSend tracks a will message until it is stored. The node first claims the will in the session
+// log, together with the position at which it will be stored, and then sends it. There are three
+// possible outcomes:
 //
-//	claimed in the changelog, with its place -> appended -> sent, in the changelog -> told
-//	                                         \-> refused for certain -> released -> told: any node may try again, at another place
-//	                                         \-> not known what became of it: it stays claimed
+//   - The message is stored. The will is marked as sent in the session log.
+//   - The message is definitely rejected. The claim is released, and any node may retry with
+//     another queue.
+//   - The outcome is unknown. The will stays claimed.
 //
-// Who tries again, this node or, when it has died, another one, looks for it in that place first. Its key is the same whoever sends it; so when a first copy comes late, the
-// second one, which says so, is dropped by whoever reads it (package queuelog).
+// A node that retries a claimed will, whether it is this node or another one after this node died,
+// first searches for the message at the claimed position. The message has the same key on every
+// node, and a retry is marked as a resend, so readers drop the duplicate even if the first attempt
+// arrives late (see package queuelog).
 type willSend struct {
 	k      *Keeper
 	client string
 	id     uint64
 	topic  string
-	retain produce.Recorder // it is to be retained; nil: not, or its record was handed over
+	// Records the message as retained; nil if it is not retained or the record was already passed
+	// on.
+	retain produce.Recorder
 	done   store.Completion
 	token  uint64
 
-	box   *produce.Outbox // where it goes
-	claim changelog.Claim // as the changelog was told
-	again bool            // it may be there from an earlier time
-	raw   []byte          // encoded, until it is in the outbox
-	lmq   bool            // it names light queues
-	size  int64           // taken of the producer's room
-	due   time.Duration   // when it is refused, see produce.Producer.Elapsed: counted from before the claim
+	outbox   *produce.Outbox // the outbox that the message goes to
+	claim    changelog.Claim // the claim as written to the session log
+	isRetry  bool            // whether an earlier attempt may have stored the message
+	raw      []byte          // the encoded message, until it enters the outbox
+	lmq      bool            // whether the message lists LMQs
+	size     int64           // bytes acquired from the producer's budget
+	deadline time.Duration   // set before the claim is written; see produce.Producer.Elapsed
 
-	stopped time.Duration // for how long this process had been stopped before the claim (pulse)
+	pausedBefore time.Duration // total time for which this process had been paused before the claim
 }
 
-// willKey is the UNIQ_KEY of a will: whoever sends it gives it the same.
+// willKey returns the UNIQ_KEY of a will message, which is the same on every node.
 func willKey(client string, id uint64) string {
 	var b [16]byte
 	binary.BigEndian.PutUint64(b[:], xxhash.Sum64String(client))
@@ -52,11 +59,12 @@ func willKey(client string, id uint64) string {
 	return strings.ToUpper(fmt.Sprintf("%x", b))
 }
 
-// appendWill sends a will. It may wait for the network, when the will was claimed before and for a place.
+// appendWill sends a will message. It may block on the network to select a queue, or to search for
+// the message if the will was claimed before.
 func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
 	w := &willSend{k: k, client: m.Client, id: m.WillID, topic: m.Topic, retain: retain, done: done, token: token}
 	if m.Withdrawn {
-		k.changelog.WillSent(w.client, w.id, willOver{w: w})
+		k.changelog.WillSent(w.client, w.id, willCompletion{w: w})
 		return
 	}
 	if err := w.claimWill(m); err != nil {
@@ -71,14 +79,14 @@ func (w *willSend) claimWill(m *store.Message) error {
 		return err
 	}
 	if !ok {
-		w.notify(store.Position{}, nil) // it was published, or is not owed any more
+		w.notify(store.Position{}, nil) // The will was already published, or is no longer pending.
 		return nil
 	}
 	w.claim = changelog.Claim{Since: w.k.now()}
-	if w.again = before.Since != 0; w.again {
+	if w.isRetry = before.Since != 0; w.isRetry {
 		at, found, err := w.findSent(before)
 		if err != nil {
-			return fmt.Errorf("whether the will of %.200q was published before: %w", w.client, err)
+			return fmt.Errorf("check whether the will of %.200q was already published: %w", w.client, err)
 		}
 		if found {
 			w.recordSent(at, false)
@@ -89,47 +97,48 @@ func (w *willSend) claimWill(m *store.Message) error {
 	if err := w.encode(m); err != nil {
 		return err
 	}
-	w.due, w.stopped = w.k.producer.Deadline(), w.k.pulse.Stopped()
+	w.deadline, w.pausedBefore = w.k.producer.Deadline(), w.k.pulse.Stopped()
 	log.ClaimWill(w.client, w.id, before, w.claim, w)
 	return nil
 }
 
-// findSent looks for the message in the place that was claimed for it.
+// findSent searches for the message at the position of an earlier claim.
 func (w *willSend) findSent(before changelog.Claim) (at store.Position, found bool, err error) {
 	k := w.k
 	ctx, cancel := context.WithTimeout(k.ctx, k.opts.QueueFailover)
 	defer cancel()
-	if k.cluster.FindQueue(before.At.Queue) == nil { // since the start nobody has asked for the topic
-		_, _ = k.registry.FindPlace(w.topic) // when that fails, FindKey does
+	// This run has not fetched the topic's route yet.
+	if k.cluster.FindQueue(before.At.Queue) == nil {
+		_, _ = k.registry.FindPlace(w.topic) // If this fails, FindKey reports the error.
 	}
 	at, found, err = k.logs.FindKey(ctx, before.At, before.Since, willKey(w.client, w.id))
 	if q := k.cluster.FindQueue(before.At.Queue); q != nil {
-		w.box = w.k.producer.OutboxOf(q)
+		w.outbox = w.k.producer.OutboxOf(q)
 	}
 	return at, found, err
 }
 
-// encode chooses the place of the message, and encodes it.
+// encode selects the queue for the message and encodes it.
 func (w *willSend) encode(m *store.Message) error {
 	k := w.k
 	if len(m.Payload) > k.opts.MaxMessageBytes {
 		return fmt.Errorf("will of %.200q: payload of %d bytes, the limit is %d: %w", w.client, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
 	}
-	if !w.again {
+	if !w.isRetry {
 		q, err := k.registry.FindPlace(w.topic)
 		if err != nil {
 			return err
 		}
-		w.box = k.producer.OutboxOf(q)
-		w.claim.At = store.Position{Queue: q.Key, Offset: w.box.Log.Offsets.Logical(w.box.LastAcked())}
+		w.outbox = k.producer.OutboxOf(q)
+		w.claim.At = store.Position{Queue: q.Key, Offset: w.outbox.Log.Offsets.Logical(w.outbox.LastAcked())}
 	}
 	return k.producer.Encode(m, willKey(w.client, w.id), func(out codec.Encoded, _ string) error {
 		var after codec.ResentAfter
-		if w.again {
-			after = codec.ResentAfter{Offset: w.box.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}
+		if w.isRetry {
+			after = codec.ResentAfter{Offset: w.outbox.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}
 		}
 		var err error
-		if w.raw, err = produce.EncodeEntry(out, w.again, after); err != nil {
+		if w.raw, err = produce.EncodeEntry(out, w.isRetry, after); err != nil {
 			return err
 		}
 		size := int64(produce.EntrySize(out))
@@ -141,83 +150,90 @@ func (w *willSend) encode(m *store.Message) error {
 	})
 }
 
-// Appended implements store.Completion: for the claim.
+// Appended implements store.Completion for the claim.
 func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
-	got, mine, ok, failed := w.k.changelog.Owing(w.client, w.id)
+	got, claimedHere, ok, failed := w.k.changelog.Owing(w.client, w.id)
 	switch err = errors.Join(err, failed); {
 	case err != nil:
 		w.fail(err)
-	case !ok || !mine || got != w.claim: // another node does it, or has
-		w.giveRoom()
+	// Another node is publishing the will, or has already published it.
+	case !ok || !claimedHere || got != w.claim:
+		w.releaseBytes()
 		w.notify(store.Position{}, nil)
-	case w.k.producer.Elapsed() >= w.due:
-		w.fail(fmt.Errorf("%w: the sessions' changelog took too long to say that the will of %.200q is this node's to publish", store.ErrAway, w.client))
+	case w.k.producer.Elapsed() >= w.deadline:
+		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q", store.ErrAway, w.client))
 	default:
 		w.put()
 	}
 }
 
-// put adds the message to its outbox. There it stays: that it moved would have to be in the changelog first.
+// put adds the message to its outbox. It marks the message as already moved so that it stays there,
+// because a move would first have to be recorded in the session log.
 func (w *willSend) put() {
 	raw := w.raw
 	w.raw = nil
-	w.box.PutEncoded(&produce.Item{Topic: w.topic, From: w, Size: w.size, LightQueues: w.lmq, Due: w.due, Moved: true, Unsure: w.again}, raw)
+	w.outbox.PutEncoded(&produce.Item{Topic: w.topic, From: w, Size: w.size, LightQueues: w.lmq, Due: w.deadline, Moved: true, Unsure: w.isRetry}, raw)
 }
 
-// MoveTo implements sender. It is not asked: the item says that it was moved.
+// MoveTo implements produce.Sender. It is never called, because put marks the message as already
+// moved.
 func (w *willSend) MoveTo(*produce.Outbox, *produce.Item, []byte) bool { return false }
 
-// Doubt implements sender. If this process was stopped since it claimed the will, others may have taken it for dead and sent the will.
-func (w *willSend) Doubt() (after codec.ResentAfter, doubted bool) {
-	if w.stopped == w.k.pulse.Stopped() {
+// MaybeSentElsewhere implements produce.Sender. If this process was paused after it claimed the
+// will, other nodes may have declared it dead and sent the will themselves.
+func (w *willSend) Doubt() (after codec.ResentAfter, maybeSent bool) {
+	if w.pausedBefore == w.k.pulse.Stopped() {
 		return after, false
 	}
-	return codec.ResentAfter{Offset: w.box.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}, true
+	return codec.ResentAfter{Offset: w.outbox.Log.Offsets.Broker(w.claim.At.Offset), Since: w.claim.Since}, true
 }
 
-// Ended is told what became of the message; its room is the caller's to give back. unsure: it may be in the log though err is not nil, or there twice.
-func (w *willSend) Ended(at store.Position, err error, unsure bool) {
+// Ended implements produce.Sender. The caller releases the message's bytes. If maybeStored is true,
+// the message may be stored despite err, or may be stored twice.
+func (w *willSend) Ended(at store.Position, err error, maybeStored bool) {
 	w.size = 0
 	switch {
 	case err == nil:
-		w.recordSent(at, unsure)
+		w.recordSent(at, maybeStored)
 		return
-	case !unsure:
+	case !maybeStored:
 		w.k.changelog.ReleaseWill(w.client, w.id, w.claim, nil)
 	}
 	w.fail(err)
 }
 
-// recordSent says in the changelog that the message is in the log, before anybody is told; when it is to be retained, after that was written down. Until then it is
-// claimed, and whoever tries again finds it.
-func (w *willSend) recordSent(at store.Position, unsure bool) {
+// recordSent marks the will as sent in the session log, and then notifies the caller. A retained
+// will is recorded as retained first. Until it is marked as sent, the will stays claimed, so a
+// retry finds the stored message.
+func (w *willSend) recordSent(at store.Position, maybeStored bool) {
 	if r := w.retain; r != nil {
 		w.retain = nil
-		r.Write(at, nil, unsure, func(err error) {
+		r.Write(at, nil, maybeStored, func(err error) {
 			w.k.cluster.Tasks.Go(func() {
 				if err != nil {
 					w.fail(err)
 				} else {
-					w.recordSent(at, unsure)
+					w.recordSent(at, maybeStored)
 				}
 			})
 		})
 		return
 	}
-	w.k.changelog.WillSent(w.client, w.id, willOver{w, at})
+	w.k.changelog.WillSent(w.client, w.id, willCompletion{w, at})
 }
 
-// fail ends w without a message. One that no node will ever be able to send is owed no more.
+// fail completes w with an error. If no node will ever be able to send the message, it also removes
+// the pending will.
 func (w *willSend) fail(err error) {
 	w.k.producer.CountRefusal()
-	w.giveRoom()
+	w.releaseBytes()
 	if errors.Is(err, store.ErrTooLarge) || errors.Is(err, store.ErrTopic) {
 		w.k.changelog.WillSent(w.client, w.id, nil)
 	}
 	w.notify(store.Position{}, err)
 }
 
-func (w *willSend) giveRoom() {
+func (w *willSend) releaseBytes() {
 	if w.size > 0 {
 		w.k.producer.GiveRoom(w.size)
 		w.size = 0
@@ -232,11 +248,11 @@ func (w *willSend) notify(at store.Position, err error) {
 	}
 }
 
-// willOver is told when the changelog knows that a will is published.
-type willOver struct {
+// willCompletion is notified when the session log has recorded that a will was sent.
+type willCompletion struct {
 	w  *willSend
 	at store.Position
 }
 
 // Appended implements store.Completion.
-func (o willOver) Appended(_ uint64, _ store.Position, err error) { o.w.notify(o.at, err) }
+func (o willCompletion) Appended(_ uint64, _ store.Position, err error) { o.w.notify(o.at, err) }

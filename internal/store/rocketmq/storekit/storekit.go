@@ -1,4 +1,5 @@
-// Package storekit opens whole stores on brokers in memory, for tests of the packages that a store is made of.
+// Package storekit opens complete stores on in-memory brokers, for the tests of the packages that
+// make up the store.
 package storekit
 
 import (
@@ -11,14 +12,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Store is a store whose sessions are this node's own.
+// Store is a store whose sessions are local to the node.
 type Store struct {
 	*rocketmq.Store
 	Client    *remoting.Client
 	Changelog *testkit.Changelog
 }
 
-// Open opens a store on f that ends with the test. What o leaves open is set.
+// Open opens a store on f that is closed when the test ends. It fills in the required options.
 func Open(t testing.TB, f *testkit.Farm, o rocketmq.Options) *Store {
 	t.Helper()
 	s := &Store{Client: f.Connect(t), Changelog: testkit.OpenChangelog(t)}
@@ -31,7 +32,7 @@ func Open(t testing.TB, f *testkit.Farm, o rocketmq.Options) *Store {
 	return s
 }
 
-// Publish appends a message of QoS 1.
+// Publish appends a QoS 1 message.
 func (s *Store) Publish(topic, payload string, done store.Completion, token uint64) {
 	s.Append(&store.Message{Topic: topic, Payload: []byte(payload), QoS: 1}, done, token)
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Changelog is a changelog of sessions that remembers what it was told. It knows of wills, as the changelog of several nodes does.
+// Changelog is a changelog of sessions that remembers what it was told. It knows of wills, as the
+// changelog of several nodes does.
 type Changelog struct {
 	*local.Store
 	Mu      sync.Mutex     // guards what follows

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 )
 
-// Codes of requests.
+// Request codes of the remoting protocol.
 const (
 	AskPull    = 11
 	AskCreate  = 17
@@ -16,15 +16,15 @@ const (
 	AskSend    = 310
 )
 
-// Peer is a name server and broker whose requests are counted, and may be answered by the test.
+// Peer is a combined name server and broker that counts requests and lets the test intercept them.
 type Peer struct {
 	remotingtest.Broker
 	Server *remotingtest.Server
-	Asked  [1024]atomic.Int64 // by code
+	Asked  [1024]atomic.Int64 // number of requests received, indexed by request code
 	hook   atomic.Pointer[func(*remotingtest.Request) bool]
 }
 
-// StartPeer starts a Peer, which ends with the test.
+// StartPeer starts a Peer, which is stopped when the test ends.
 func StartPeer(t testing.TB) *Peer {
 	t.Helper()
 	p := &Peer{}
@@ -38,16 +38,18 @@ func StartPeer(t testing.TB) *Peer {
 	return p
 }
 
-// On has hook see each request from now on. It returns true if it has answered the request, or nobody is to.
+// On passes every future request to hook first. The hook returns true if it has responded or if the
+// request should get no response.
 func (p *Peer) On(hook func(*remotingtest.Request) bool) { p.hook.Store(&hook) }
 
-// Deny refuses requests with this code about the topic as access control does; "": about any.
+// Deny makes the peer reject requests with the given code and topic as access control would. An
+// empty topic matches every topic.
 func (p *Peer) Deny(code int32, topic string) {
 	p.On(func(r *remotingtest.Request) bool {
 		if r.Code != code || topic != "" && r.Fields["topic"] != topic {
 			return false
 		}
-		r.Reply(16, "no right", nil, nil)
+		r.Reply(16, "no permission", nil, nil)
 		return true
 	})
 }

@@ -7,17 +7,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 )
 
-// AppendStored appends a message as a broker stores it, V1, at the Unix time at in milliseconds.
+// AppendStored appends a message in the broker's V1 storage format. at is the store time in Unix
+// milliseconds.
 func AppendStored(dst []byte, topic string, offset int, at int64, e message.BatchEntry) []byte {
 	be := binary.BigEndian
 	b := be.AppendUint32(nil, 0xDAA320A7)
 	b = be.AppendUint32(b, crc32.ChecksumIEEE(e.Body)&0x7fffffff)
-	b = append(b, make([]byte, 8)...) // queue, flag
+	b = append(b, make([]byte, 8)...) // queue ID, flag
 	b = be.AppendUint64(b, uint64(offset))
-	b = be.AppendUint64(b, uint64(at))    // physical offset: it grows with the time
-	b = append(b, make([]byte, 4+8+8)...) // flags, born
+	b = be.AppendUint64(b, uint64(at))    // physical offset, which increases with the store time
+	b = append(b, make([]byte, 4+8+8)...) // system flags, born time, born host
 	b = be.AppendUint64(b, uint64(at))
-	b = append(b, make([]byte, 8+4+8)...) // store host, times, prepared
+	// Store host, reconsume times, prepared transaction offset.
+	b = append(b, make([]byte, 8+4+8)...)
 	b = append(be.AppendUint32(b, uint32(len(e.Body))), e.Body...)
 	b = append(append(b, byte(len(topic))), topic...)
 	b = append(be.AppendUint16(b, uint16(len(e.Properties))), e.Properties...)

@@ -1,4 +1,4 @@
-// Package testkit is what the tests of the store on RocketMQ have in common.
+// Package testkit provides in-memory brokers and other helpers for the tests of the RocketMQ store.
 package testkit
 
 import (
@@ -12,7 +12,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Logger returns the log of a store: none, unless the environment has STORE_LOG.
+// Logger returns the logger for a store under test. It discards everything unless the environment
+// variable STORE_LOG is set.
 func Logger() *slog.Logger {
 	if os.Getenv("STORE_LOG") != "" {
 		return slog.Default()
@@ -20,13 +21,14 @@ func Logger() *slog.Logger {
 	return slog.New(slog.DiscardHandler)
 }
 
-// Allocates demands that f allocates at most so often. What other goroutines allocate meanwhile is counted too, so it may take several looks.
-func Allocates(t *testing.T, what string, most float64, f func()) {
+// Allocates fails the test if f allocates more than limit times per call. It measures repeatedly,
+// because allocations by other goroutines are counted too.
+func Allocates(t *testing.T, what string, limit float64, f func()) {
 	t.Helper()
-	testutil.Eventually(t, what+" without more allocations", func() bool { return testing.AllocsPerRun(100, f) <= most })
+	testutil.Eventually(t, what+" stays within its allocation limit", func() bool { return testing.AllocsPerRun(100, f) <= limit })
 }
 
-// Lines is a log that a test reads. It is for any goroutine.
+// LogBuffer captures log output for a test to inspect. It is safe for concurrent use.
 type Lines struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -44,10 +46,10 @@ func (l *Lines) String() string {
 	return l.buf.String()
 }
 
-// Count counts how often the log has what.
+// Count returns the number of occurrences of substr in the output.
 func (l *Lines) Count(what string) int { return strings.Count(l.String(), what) }
 
-// HasLine reports whether one line has all of this.
+// HasLine reports whether any single line contains all of the given substrings.
 func (l *Lines) HasLine(what ...string) bool {
 	for line := range strings.Lines(l.String()) {
 		all := true

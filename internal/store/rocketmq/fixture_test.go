@@ -13,8 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/rocketmqtest"
 )
 
-// place is a RocketMQ and a node's data directory.
-type place struct {
+// fixture is a real RocketMQ cluster together with a node's data directory.
+type fixture struct {
 	cluster *rocketmqtest.Cluster
 	dir     string
 	clock   *storetest.Clock
@@ -22,20 +22,20 @@ type place struct {
 	index   int64 // Options.MaxIndexBytes
 }
 
-// openedStore is a store with what it needs.
+// openedStore is a store together with its remoting client.
 type openedStore struct {
 	*Store
 	client *remoting.Client
 }
 
-// Close closes all of it.
+// Close closes the store and its client.
 func (o *openedStore) Close() error {
 	err := o.Store.Close()
 	o.client.Close()
 	return err
 }
 
-func (p *place) open() (*openedStore, error) {
+func (p *fixture) open() (*openedStore, error) {
 	log := slog.New(slog.DiscardHandler)
 	if os.Getenv("STORE_LOG") != "" {
 		log = slog.Default()

@@ -14,8 +14,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// served is a session that node serves, with a subscription to topic, which stands at start.
-func served(t *testing.T, node *Store, client, topic string) (start []store.Position) {
+// serveSession connects a client on the node and subscribes it to topic. It returns the
+// subscription's start positions.
+func serveSession(t *testing.T, node *Store, client, topic string) (start []store.Position) {
 	t.Helper()
 	if _, err := node.Connect(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600}); err != nil {
 		t.Fatal(err)
@@ -37,14 +38,14 @@ func served(t *testing.T, node *Store, client, topic string) (start []store.Posi
 	return start
 }
 
-// What the session's former node says of how far it has sent is what the next one is told.
-func TestHandoverKeepsWhatWasSent(t *testing.T) {
+// In a handoff, the new node receives the SentUpTo positions that the previous node recorded.
+func TestHandoffKeepsSentUpTo(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	here, there := node(t, c), node(t, c)
-	topic := fresh(t, "handover")
+	here, there := openNode(t, c), openNode(t, c)
+	topic := freshName(t, "handover")
 	client := topic
 	first := sendOne(t, here, topic)
-	start := served(t, here, client, topic)
+	start := serveSession(t, here, client, topic)
 	sent := []store.Position{{Queue: first.Queue, Offset: 1000}}
 	here.Start(store.Events{OwnerChanged: func(string) {
 		here.Change(&store.Change{Kind: store.Detach, Client: client, Expiry: 3600, Cursor: start, SentUpTo: sent}, nil, 0)
@@ -58,14 +59,15 @@ func TestHandoverKeepsWhatWasSent(t *testing.T) {
 	}
 }
 
-// A node that does not answer may have sent all that was there until a moment ago, also what came after the next node had opened the queue.
-func TestTakenOverWithoutAnAnswer(t *testing.T) {
+// After a forced takeover, the previous node may have sent any message stored until a moment ago,
+// including messages stored after the new node began to read the queue.
+func TestForcedTakeover(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	here, there := node(t, c), node(t, c)
-	topic := fresh(t, "taken")
+	here, there := openNode(t, c), openNode(t, c)
+	topic := freshName(t, "taken")
 	client := topic
 	sendOne(t, here, topic)
-	served(t, here, client, topic)
+	serveSession(t, here, client, topic)
 	if _, err := there.Watch(topic); err != nil {
 		t.Fatal(err)
 	}
@@ -79,33 +81,34 @@ func TestTakenOverWithoutAnAnswer(t *testing.T) {
 			return
 		}
 	}
-	t.Errorf("SentUpTo is %v, and %v may have been sent", old.SentUpTo, last)
+	t.Errorf("SentUpTo is %v, but %v may have been sent", old.SentUpTo, last)
 }
 
-// A torn session names a queue that is out of reach, too. The session finds its end later, by a time that is still to come.
-func TestTakenOverWhileAQueueIsAway(t *testing.T) {
+// After a forced takeover, SentUpTo also lists unreachable queues, with an unknown end. The session
+// finds that end later by searching for a time in the future.
+func TestForcedTakeoverWithUnavailableQueue(t *testing.T) {
 	c := rocketmqtest.Shared(t)
-	here, there := node(t, c), node(t, c)
-	topic := fresh(t, "away")
+	here, there := openNode(t, c), openNode(t, c)
+	topic := freshName(t, "away")
 	client := topic
 	last := sendOne(t, here, topic)
 	const noRoute store.Queue = 1
-	cursor := append(served(t, here, client, topic), store.Position{Queue: noRoute, Offset: 5})
+	cursor := append(serveSession(t, here, client, topic), store.Position{Queue: noRoute, Offset: 5})
 	done := testkit.NewAnswers(t)
 	here.Change(&store.Change{Kind: store.Progress, Client: client, Cursor: cursor}, done, 0)
 	testutil.Must(t, done.Wait(1)[0].Err)
 	old, err := there.Connect(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600})
 	testutil.Must(t, err)
 	if want := (store.Position{Queue: noRoute, Offset: store.UnknownEnd}); !slices.Contains(old.SentUpTo, want) {
-		t.Errorf("SentUpTo is %v, without %v", old.SentUpTo, want)
+		t.Errorf("SentUpTo is %v, which lacks %v", old.SentUpTo, want)
 	}
-	testutil.Eventually(t, "the end of a queue is found by a later time", func() bool {
+	testutil.Eventually(t, "a search for a future time finds the end of the queue", func() bool {
 		end, err := there.At(last.Queue, time.Now().Add(time.Minute).UnixMilli())
 		return err == nil && end == last.Offset+1
 	})
 }
 
-// sendOne appends a message and returns where it is.
+// sendOne appends a message and returns its position.
 func sendOne(t *testing.T, s *Store, topic string) store.Position {
 	t.Helper()
 	done := testkit.NewAnswers(t)

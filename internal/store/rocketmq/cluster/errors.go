@@ -7,7 +7,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
 )
 
-// OutcomeOf returns what a broker's answer says of the messages of a request. answered is false if err is no answer.
+// OutcomeOf returns what a broker's error response implies about the messages in the request.
+// answered is false if err is not a response from a broker.
 func OutcomeOf(err error) (outcome remoting.SendOutcome, answered bool) {
 	var refused *remoting.ResponseError
 	if !errors.As(err, &refused) {
@@ -16,34 +17,37 @@ func OutcomeOf(err error) (outcome remoting.SendOutcome, answered bool) {
 	return refused.Outcome(), true
 }
 
-// IsForbidden reports whether access control refuses a request, or a broker has no right to write. Any other refusal may be over with the next try.
+// IsForbidden reports whether a request was denied by access control or because the broker is
+// read-only. Other rejections may go away on retry.
 func IsForbidden(err error) bool {
 	outcome, answered := OutcomeOf(err)
 	return answered && outcome == remoting.Forbidden
 }
 
-// IsDenied reports whether a broker refuses for a reason that lasts: mostly access control.
+// IsDenied reports whether a broker rejected a request for a permanent reason, usually access
+// control.
 func IsDenied(err error) bool {
 	var refused *remoting.ResponseError
 	return errors.As(err, &refused) && !refused.Retriable()
 }
 
-// IsUnreachable reports whether nobody answered, so that asking for more is of no use now.
+// IsUnreachable reports whether the server did not respond at all, in which case further requests
+// are pointless for now.
 func IsUnreachable(err error) bool {
 	var refused *remoting.ResponseError
 	return !errors.As(err, &refused)
 }
 
-// IsMissing reports whether a broker says that it does not have the topic.
+// IsMissing reports whether the broker responded that it does not have the topic.
 func IsMissing(err error) bool {
 	var refused *remoting.ResponseError
 	return errors.As(err, &refused) && refused.Code == remoting.CodeTopicNotExist
 }
 
-// adviceOn returns what to change, if err has a reason of its own; else "".
-func adviceOn(err error) string {
+// hintFor returns a specific fix for err, or "" if it knows none.
+func hintFor(err error) string {
 	if bad := new(tls.CertificateVerificationError); errors.As(err, &bad) {
-		return "its certificate is not trusted: set rocketmqCaCertFile to the authority that signed it, and name servers and brokers as it does"
+		return "its certificate is not trusted: set rocketmqCaCertFile to the CA that signed it, and address name servers and brokers by the names in the certificate"
 	}
 	return ""
 }

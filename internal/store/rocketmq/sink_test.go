@@ -8,8 +8,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// handed is a sink that notes payloads in the order of each queue, and sees to it that a queue is handed over by one at a time and forwards.
-type handed struct {
+// checkingSink is a sink that records payloads. It fails the test if a queue's records are
+// delivered concurrently or out of order.
+type checkingSink struct {
 	t *testing.T
 
 	mu       sync.Mutex
@@ -18,7 +19,7 @@ type handed struct {
 	next     map[store.Queue]int64
 }
 
-func (h *handed) take(recs []store.Record) {
+func (h *checkingSink) take(recs []store.Record) {
 	q := recs[0].Queue
 	h.enter(q, true)
 	defer h.enter(q, false)
@@ -27,30 +28,30 @@ func (h *handed) take(recs []store.Record) {
 	}
 }
 
-func (h *handed) enter(q store.Queue, in bool) {
+func (h *checkingSink) enter(q store.Queue, in bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.inside == nil {
 		h.inside, h.next = map[store.Queue]bool{}, map[store.Queue]int64{}
 	}
 	if h.inside[q] == in {
-		h.t.Errorf("queue %x is handed over by two at a time", uint64(q))
+		h.t.Errorf("queue %x is delivered concurrently", uint64(q))
 	}
 	h.inside[q] = in
 }
 
-func (h *handed) add(r *store.Record) {
+func (h *checkingSink) add(r *store.Record) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if r.Offset < h.next[r.Queue] {
-		h.t.Errorf("queue %x goes back to %d from %d", uint64(r.Queue), r.Offset, h.next[r.Queue])
+		h.t.Errorf("queue %x delivered offset %d, want at least %d", uint64(r.Queue), r.Offset, h.next[r.Queue])
 	}
 	h.next[r.Queue] = r.Offset + 1
 	h.payloads = append(h.payloads, string(r.Payload))
 }
 
-// count is how many payloads begin with what.
-func (h *handed) count(what string) int {
+// count returns the number of payloads that begin with prefix.
+func (h *checkingSink) count(what string) int {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	n := 0

@@ -20,54 +20,59 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Farm is a name server and brokers in memory. They take batches apart, and do with them what a test says. They refuse to create topics,
-// so there is no registry.
+// FakeCluster is an in-memory name server with in-memory brokers. The brokers unpack batches, and
+// the test decides what happens to each. They refuse to create topics, so there is no registry.
 type Farm struct {
 	NameServer *remotingtest.Server
 	Brokers    []*FarmBroker
-	Address    string // where all brokers are according to the name server; "": where they are
+	Address    string // if set, the name server lists this address for every broker
 
-	Mu           sync.Mutex        // guards what follows
-	Topics       map[string]int    // queues on each broker
-	KV           map[string]string // of the namespace LMQ; nil: there is none
-	Version      string            // of the brokers; "": they do not tell
-	JavaProxies  []string          // client ids of those that run
-	LastConsumed int64             // when the last message was stored that Java proxies have consumed, Unix milliseconds
+	Mu     sync.Mutex     // guards the following fields
+	Topics map[string]int // number of queues of each topic on each broker
+	// KV config of the namespace LMQ; nil if the namespace does not exist.
+	KV          map[string]string
+	Version     string   // broker version; if it is empty, the brokers report none
+	JavaProxies []string // client IDs of the running Java proxies
+	// Store time of the last message that Java proxies consumed, in Unix milliseconds.
+	LastConsumed int64
 }
 
-// FarmBroker is a broker of a Farm.
+// FakeBroker is one broker of a FakeCluster.
 type FarmBroker struct {
 	Farm   *Farm
 	Name   string
 	Server *remotingtest.Server
-	// Plan says what becomes of the n-th request to send, from 0; nil: it is taken. It may wait. Set before the first one.
+	// Plan decides the fate of the n-th send request, counting from 0, and may block. If it is nil,
+	// every request succeeds. It must be set before the first request.
 	Plan func(n int, batch []Sent) Reply
-	// Hook sees each request first, and reports whether it was answered; nil: there is none. Set before the first one.
+	// Hook, if set, sees each request first and reports whether it has handled the request. It must
+	// be set before the first request.
 	Hook func(r *remotingtest.Request) bool
 
-	Mu       sync.Mutex // guards what follows
+	Mu       sync.Mutex // guards the following fields
 	ReadOnly bool
-	requests [][]Sent          // as they came
-	Log      map[string][]Sent // what was appended, by topic and queue
+	requests [][]Sent          // send requests in the order of their arrival
+	Log      map[string][]Sent // stored messages, keyed by topic/queue
 }
 
-// Reply is what a FarmBroker does with a request.
+// Reply describes how a FakeBroker handles a send request.
 type Reply struct {
 	Code   int32
 	Remark string
-	Append bool // appended in spite of Code, Lost or Silent
-	Lost   bool // the connection is closed instead of an answer
-	Silent bool // there is no answer
+	Append bool // store the messages, regardless of Code, Lost or Silent
+	Lost   bool // close the connection instead of responding
+	Silent bool // do not respond
 }
 
-// Sent is one message of a request.
+// Sent is one message of a send request.
 type Sent struct {
 	Topic, Payload, Key, After string
 	Raw                        message.BatchEntry
-	At                         int64 // Unix milliseconds
+	At                         int64 // store time in Unix milliseconds
 }
 
-// StartFarm starts a Farm with so many brokers, which have four queues of each topic. It ends with the test.
+// StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
+// queues of every topic. It is stopped when the test ends.
 func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
 	f := &Farm{Topics: map[string]int{}}
 	for _, topic := range topics {
@@ -82,7 +87,7 @@ func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
 	return f
 }
 
-// Connect returns a client of the Farm, which is closed with the test.
+// Connect returns a client for the cluster, which is closed when the test ends.
 func (f *Farm) Connect(t testing.TB) *remoting.Client {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{f.NameServer.Addr()}, BackoffMax: 100 * time.Millisecond})
@@ -91,7 +96,7 @@ func (f *Farm) Connect(t testing.TB) *remoting.Client {
 	return client
 }
 
-// handle answers as the name server.
+// handle serves the requests to the name server.
 func (f *Farm) handle(r *remotingtest.Request) {
 	f.Mu.Lock()
 	queues := f.Topics[r.Fields["topic"]]
@@ -129,7 +134,7 @@ func (f *Farm) handle(r *remotingtest.Request) {
 	}
 }
 
-// Handle answers as the broker.
+// Handle serves the requests to the broker.
 func (b *FarmBroker) Handle(r *remotingtest.Request) {
 	r.Version = b.Farm.versionOrdinal()
 	if b.Hook != nil && b.Hook(r) {
@@ -139,7 +144,7 @@ func (b *FarmBroker) Handle(r *remotingtest.Request) {
 	case 310, 320:
 		b.send(r)
 	case 38, 208: // GET_CONSUMER_LIST_BY_GROUP, GET_CONSUME_STATS
-		b.answerQuestion(r)
+		b.describeConsumers(r)
 	case 30: // GET_MAX_OFFSET
 		b.Mu.Lock()
 		n := len(b.Log[key])
@@ -156,7 +161,8 @@ func (b *FarmBroker) Handle(r *remotingtest.Request) {
 	}
 }
 
-// versionOrdinal is what brokers of Version have in the headers of their answers (enum MQVersion.Version); 0: they do not tell it.
+// versionOrdinal returns the value that brokers of Version put into their response headers (enum
+// MQVersion.Version), or 0 if they report no version.
 func (f *Farm) versionOrdinal() int32 {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
@@ -167,8 +173,8 @@ func (f *Farm) versionOrdinal() int32 {
 	return 13 + 200*(major-3) + 20*minor + 2*patch
 }
 
-// answerQuestion answers questions about the broker.
-func (b *FarmBroker) answerQuestion(r *remotingtest.Request) {
+// describeConsumers serves the requests about the Java proxies' consumer group.
+func (b *FarmBroker) describeConsumers(r *remotingtest.Request) {
 	b.Farm.Mu.Lock()
 	defer b.Farm.Mu.Unlock()
 	switch {
@@ -242,7 +248,7 @@ func (b *FarmBroker) pull(r *remotingtest.Request, key string) {
 	r.Reply(code, "", map[string]string{"nextBeginOffset": strconv.Itoa(next), "minOffset": "0", "maxOffset": strconv.Itoa(len(log)), "suggestWhichBrokerId": "0"}, body)
 }
 
-// Appended returns the messages in all queues of the broker, queue by queue.
+// Appended returns the messages in all queues of the broker, one queue after another.
 func (b *FarmBroker) Appended() []Sent {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -253,7 +259,7 @@ func (b *FarmBroker) Appended() []Sent {
 	return all
 }
 
-// Requests returns the requests to send that came.
+// Requests returns the send requests that the broker has received.
 func (b *FarmBroker) Requests() [][]Sent {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -275,7 +281,9 @@ func (m *Sent) Properties() map[string]string {
 	return all
 }
 
-// CutQueue has queue 0 of t end at offset end. Behind it come the messages "what 0" to "what n-1" of an application, one in each millisecond from from on.
+// TruncateQueue truncates queue 0 of topic t at the offset end. It then appends n application
+// messages with the payloads "prefix 0" to "prefix n-1", stored one millisecond apart starting at
+// the time from.
 func (b *FarmBroker) CutQueue(end int, what string, n int, from int64) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
@@ -288,14 +296,14 @@ func (b *FarmBroker) CutQueue(end int, what string, n int, from int64) {
 	b.Log["t/0"] = log
 }
 
-// ServeAt has the broker answer at another address from now on.
+// ServeAt makes the name server list s as the broker's address from now on.
 func (b *FarmBroker) ServeAt(s *remotingtest.Server) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	b.Server = s
 }
 
-// Payloads returns the payloads of messages, with a space between two.
+// Payloads returns the payloads of the messages, joined by spaces.
 func Payloads(list []Sent) string {
 	var all []string
 	for _, m := range list {
@@ -304,7 +312,8 @@ func Payloads(list []Sent) string {
 	return strings.Join(all, " ")
 }
 
-// StopBroker stops a broker, and waits until the client has noticed. What it writes to a connection that is lost may have arrived.
+// StopBroker stops a broker and waits until the client has noticed. Before that, a request written
+// to the dead connection would have an unknown outcome.
 func StopBroker(t *testing.T, client *remoting.Client, b *FarmBroker) {
 	t.Helper()
 	b.Server.Stop()
@@ -314,5 +323,6 @@ func StopBroker(t *testing.T, client *remoting.Client, b *FarmBroker) {
 	})
 }
 
-// TooLargeRemark is how a broker refuses a message above its maxMessageSize, or with too long properties.
+// TooLargeRemark is the remark with which a broker rejects a message that exceeds maxMessageSize or
+// has oversized properties.
 const TooLargeRemark = "the message is illegal, maybe msg body or properties length not matched. msg body length limit 4194304B, msg properties length limit 32KB."

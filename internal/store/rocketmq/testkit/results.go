@@ -10,14 +10,15 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Answer is one answer to an append.
+// Result is the result of one append.
 type Answer struct {
 	Token uint64
 	At    store.Position
 	Err   error
 }
 
-// Answers collects answers to appends, and fails the test when one comes twice. It is a store.Completion.
+// Results is a store.Completion that collects the results of appends. It fails the test if an
+// append completes twice.
 type Answers struct {
 	t    testing.TB
 	mu   sync.Mutex
@@ -25,7 +26,7 @@ type Answers struct {
 	seen map[uint64]bool
 }
 
-// NewAnswers returns Answers without any.
+// NewResults returns an empty Results.
 func NewAnswers(t testing.TB) *Answers { return &Answers{t: t, seen: map[uint64]bool{}} }
 
 // Appended implements store.Completion.
@@ -33,27 +34,27 @@ func (a *Answers) Appended(token uint64, at store.Position, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.seen[token] {
-		a.t.Errorf("append %d was answered twice", token)
+		a.t.Errorf("append %d completed twice", token)
 	}
 	a.seen[token] = true
 	a.list = append(a.list, Answer{token, at, err})
 }
 
-// All returns the answers that came, in order.
+// All returns the results so far, in the order of their arrival.
 func (a *Answers) All() []Answer {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return slices.Clone(a.list)
 }
 
-// Wait returns the answers when there are n.
+// Wait waits until there are at least n results, and returns them.
 func (a *Answers) Wait(n int) []Answer {
 	a.t.Helper()
 	testutil.Eventually(a.t, fmt.Sprint(n, " answers"), func() bool { return len(a.All()) >= n })
 	return a.All()
 }
 
-// WaitAppended is Wait for answers without error.
+// WaitAppended is like Wait, but fails the test if any result is an error.
 func (a *Answers) WaitAppended(n int) []Answer {
 	a.t.Helper()
 	list := a.Wait(n)
@@ -65,12 +66,12 @@ func (a *Answers) WaitAppended(n int) []Answer {
 	return list
 }
 
-// InOrder fails when the answers are not those of 0, 1, 2...
+// InOrder fails the test unless the results have the tokens 0, 1, 2 and so on.
 func InOrder(t *testing.T, list []Answer) {
 	t.Helper()
 	for i, one := range list {
 		if one.Token != uint64(i) {
-			t.Fatalf("answer %d is that of append %d", i, one.Token)
+			t.Fatalf("result %d belongs to append %d", i, one.Token)
 		}
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A CONNECT waits for a broker that was too busy for the request before it.
+// A CONNECT waits for a broker that rejected the previous write as busy, instead of failing.
 func TestConnectWaitsForABusyBroker(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.Stored = func(r *remotingtest.Request, offset int64) []byte {
@@ -36,7 +36,7 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 		r.Reply(remoting.CodeSystemBusy, "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while", nil, nil)
 		return true
 	})
-	testutil.Eventually(t, "beats are sent again", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
+	testutil.Eventually(t, "the heartbeats are resent", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 60})
 	testutil.Must(t, err)
 }

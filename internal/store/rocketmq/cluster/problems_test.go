@@ -12,8 +12,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Each trouble has one line when it begins, and one when it is over; refusals are told apart by what is to be done about them.
-func TestTroubles(t *testing.T) {
+// Each problem is logged once when it begins and once when it is resolved. Error responses are
+// classified by the fix that they need.
+func TestProblems(t *testing.T) {
 	out := &testkit.Lines{}
 	tr := NewTroubles(slog.New(slog.NewTextHandler(out, nil)))
 	now := time.Now()
@@ -41,38 +42,38 @@ func TestTroubles(t *testing.T) {
 		}
 	}
 	if n := len(tr.Lines()); n != 7 {
-		t.Errorf("%d troubles: %q", n, tr.Lines())
+		t.Errorf("got %d problems, want 7: %q", n, tr.Lines())
 	}
-	for i := range 100 { // clients choose what is refused
+	for i := range 100 { // Clients control the topic names that get denied.
 		tr.Refused(&remoting.ResponseError{Code: 16, Request: 17, Addr: "b:1", Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i)})
 	}
-	if n := out.Count("right="); n != maxOfCause {
-		t.Errorf("%d lines for want of rights", n)
+	if n := out.Count("right="); n != maxProblemsPerCause {
+		t.Errorf("%d lines about missing permissions", n)
 	}
 	now = now.Add(time.Hour)
 	tr.resolveOld(map[string]bool{"b:1": true})
-	if len(tr.Lines()) != 0 || !out.HasLine("takes messages again", "address=b:1") {
+	if len(tr.Lines()) != 0 || !out.HasLine("accepting messages again", "address=b:1") {
 		t.Errorf("an hour later: %q\n%s", tr.Lines(), out.String())
 	}
 }
 
-// The lines of the log stay short, whatever else they have beside them.
-func TestTextsOfCauses(t *testing.T) {
+// The log message of every cause must fit in 80 characters.
+func TestCauseMessagesAreShort(t *testing.T) {
 	for c := noNamesrv; c <= typeNotNormal; c++ {
-		if a := c.about(); a.text == "" || len(a.text) > 80 || len(a.over) > 80 {
+		if a := c.info(); a.text == "" || len(a.text) > 80 || len(a.resolved) > 80 {
 			t.Errorf("%d: %+v", c, a)
 		}
 	}
 }
 
-// Brokers say what their clock has in two parts.
+// Brokers report their clock as a boot time plus an uptime.
 func TestClockOf(t *testing.T) {
 	boot := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	for runtime, want := range map[string]time.Duration{
 		"[ 0 days, 0 hours, 0 minutes, 0 seconds ]":        0,
 		"[ 1 days, 2 hours, 3 minutes, 4 seconds ]":        26*time.Hour + 3*time.Minute + 4*time.Second,
 		"[ 1,234 days, 23 hours, 59 minutes, 59 seconds ]": 1235*24*time.Hour - time.Second,
-		"for ever": -1,
+		"forever": -1,
 	} {
 		got, err := clockOf(map[string]string{"bootTimestamp": "1767323045000", "runtime": runtime})
 		if want < 0 && err == nil || want >= 0 && !got.Equal(boot.Add(want)) {
@@ -81,11 +82,12 @@ func TestClockOf(t *testing.T) {
 	}
 }
 
-// With name servers that know no broker a node waits, and says so.
+// If the name servers list no broker, the node logs the problem once, and logs again when a broker
+// registers.
 func TestNoBroker(t *testing.T) {
 	p := testkit.StartPeer(t)
 	out := &testkit.Lines{}
-	s := closedCluster(t, p.Server.Addr(), Options{Troubles: NewTroubles(slog.New(slog.NewTextHandler(out, nil)))})
+	s := newCluster(t, p.Server.Addr(), Options{Troubles: NewTroubles(slog.New(slog.NewTextHandler(out, nil)))})
 	s.noteNameServers(remoting.ClusterInfo{}, nil)
 	s.noteNameServers(remoting.ClusterInfo{}, nil)
 	if n := out.Count("no broker is registered"); n != 1 {
@@ -93,6 +95,6 @@ func TestNoBroker(t *testing.T) {
 	}
 	testutil.Must(t, s.FetchBrokers(context.Background()))
 	if !out.HasLine("a broker is registered") || len(s.opts.Troubles.Lines()) != 0 {
-		t.Errorf("when it has come: %s", out.String())
+		t.Errorf("after a broker registered: %s", out.String())
 	}
 }

@@ -14,13 +14,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// placesOf is where a node was handed payloads.
-type placesOf struct {
+// positionSink records the position at which a node received each payload.
+type positionSink struct {
 	mu sync.Mutex
 	at map[string]store.Position
 }
 
-func (p *placesOf) take(batch []store.Record) {
+func (p *positionSink) take(batch []store.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i := range batch {
@@ -28,19 +28,21 @@ func (p *placesOf) take(batch []store.Record) {
 	}
 }
 
-func (p *placesOf) all() map[string]store.Position {
+func (p *positionSink) all() map[string]store.Position {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return maps.Clone(p.at)
 }
 
-// A queue goes back. Nodes that had read what is gone, one that had not, and one that starts later give what comes then the same places, above all that were handed
-// out, so that a session can go on at each of them. The registry that says so may have gone back as well.
-func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
+// After a queue is truncated, all nodes assign the same positions to new messages, above all
+// earlier positions, so that a session can resume on any of them. This holds both for nodes that
+// had read the lost messages and for nodes that start later, even if the registry was truncated
+// too.
+func TestNodesAgreeOnPositionsAfterTruncation(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540})
-	var seen []*placesOf
+	var seen []*positionSink
 	join := func() *Store {
-		s, p := node(t, c), &placesOf{at: map[string]store.Position{}}
+		s, p := openNode(t, c), &positionSink{at: map[string]store.Position{}}
 		s.Start(store.Events{Records: p.take})
 		if _, err := s.Watch("back/#"); err != nil {
 			t.Fatal(err)
@@ -54,7 +56,7 @@ func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
 		t.Helper()
 		for i := range 10 {
 			payload := fmt.Sprint(what, " ", i)
-			testutil.Eventually(t, payload+" is taken", func() bool {
+			testutil.Eventually(t, payload+" is accepted", func() bool {
 				done := testkit.NewAnswers(t)
 				one.Append(&store.Message{Topic: "back/x", Payload: []byte(payload), QoS: 1}, done, 0)
 				return done.Wait(1)[0].Err == nil
@@ -66,7 +68,8 @@ func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
 	}
 	publish("kept")
 	b := c.Broker(0)
-	for round := range 2 { // the second time the first one's entry is in what is restored, and so is all else
+	// In the second round, the restored store includes the note about the first truncation.
+	for round := range 2 {
 		testutil.Must(t, b.Kill())
 		snapshot, err := b.SnapshotStore()
 		testutil.Must(t, err)
@@ -88,11 +91,11 @@ func TestNodesAgreeOnAQueueThatWentBack(t *testing.T) {
 				want := seen[0].all()[payload]
 				for n, p := range seen {
 					if at, has := p.all()[payload]; has && at != want {
-						t.Errorf("%s is at %v on node %d, at %v on the first", payload, at, n, want)
+						t.Errorf("%s is at %v on node %d, but at %v on the first node", payload, at, n, want)
 					}
 				}
 				if want.Offset <= highest {
-					t.Errorf("%s is at %v, and something that is gone at %d", payload, want, highest)
+					t.Errorf("%s is at %v, which is not above the lost message at %d", payload, want, highest)
 				}
 			}
 		}

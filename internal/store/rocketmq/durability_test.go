@@ -11,29 +11,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// brokerConf is what a broker's GET_BROKER_CONFIG says: its defaults, and then some. 4.9 has no key of the second line.
+// brokerConf returns a GET_BROKER_CONFIG response with the default settings followed by the
+// overrides in more. Version 4.9 lacks the replication settings.
 func brokerConf(version, more string) string {
 	conf := "flushDiskType=ASYNC_FLUSH\nbrokerRole=ASYNC_MASTER\ntransientStorePoolEnable=false\nenableDLegerCommitLog=false\n"
 	if version != "4.9" {
 		conf += "inSyncReplicas=1\nminInSyncReplicas=1\nallAckInSyncStateSet=false\nenableControllerMode=false\nenableSlaveActingMaster=false\nenableAutoInSyncReplicas=false\nrecheckReputOffsetFromCq=false\n"
 	}
-	return conf + strings.ReplaceAll(more, " ", "\n") // the last one of a key counts
+	return conf + strings.ReplaceAll(more, " ", "\n") // The last value of a key wins.
 }
 
-// Each combination of a broker's settings, with what docs/rocketmq.md says of it.
-func TestPromise(t *testing.T) {
+// Each combination of broker settings yields the durability that docs/rocketmq.md documents.
+func TestDurability(t *testing.T) {
 	const (
-		slave  = "a slave has them too"
-		alone  = "no slave is waited for"
-		late   = "requireSendOk=false"
-		power  = "survive a power loss ("
-		cache  = "and of the brokers, not a power loss"
-		loose  = "not always one of a broker"
-		group  = "not a power loss of all"
-		nobody = "not known"
+		slave       = "also replicated to a slave"
+		noSlaveWait = "does not wait for a slave"
+		late        = "requireSendOk=false"
+		power       = "survive a power loss ("
+		cache       = "and of the brokers, not a power loss"
+		weak        = "not always a broker crash"
+		group       = "not a power loss of all"
+		unknown     = "not known"
 	)
 	f := testkit.StartFarm(t, 1, "t")
-	var conf atomic.Pointer[string] // nil: access control does not tell
+	var conf atomic.Pointer[string] // nil means that access control denies the request
 	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
 		now := conf.Load()
 		if r.Code != 26 || now == nil {
@@ -53,18 +54,18 @@ func TestPromise(t *testing.T) {
 		{"5", "flushDiskType=SYNC_FLUSH", false, []string{power, late}},
 		{"5", "flushDiskType=SYNC_FLUSH", true, []string{power}},
 		{"5", "flushDiskType=SYNC_FLUSH transientStorePoolEnable=true", true, []string{power}},
-		{"5", "transientStorePoolEnable=true", false, []string{loose, "transientStorePoolEnable=true on broker-a"}},
-		{"4.9", "transientStorePoolEnable=true", false, []string{loose}},
+		{"5", "transientStorePoolEnable=true", false, []string{weak, "transientStorePoolEnable=true on broker-a"}},
+		{"4.9", "transientStorePoolEnable=true", false, []string{weak}},
 		{"4.9", "brokerRole=SYNC_MASTER", true, []string{cache, slave}},
-		{"5", "brokerRole=SYNC_MASTER", true, []string{cache, alone}},
+		{"5", "brokerRole=SYNC_MASTER", true, []string{cache, noSlaveWait}},
 		{"5", "brokerRole=SYNC_MASTER inSyncReplicas=2", false, []string{cache, slave, late}},
 		{"5", "brokerRole=SYNC_MASTER flushDiskType=SYNC_FLUSH inSyncReplicas=2", true, []string{power, slave}},
-		{"5", "brokerRole=SYNC_MASTER enableSlaveActingMaster=true enableAutoInSyncReplicas=true inSyncReplicas=2", true, []string{cache, alone}},
-		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true flushDiskType=SYNC_FLUSH", true, []string{loose, alone, "allAckInSyncStateSet"}},
-		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true", true, []string{cache, alone}},
+		{"5", "brokerRole=SYNC_MASTER enableSlaveActingMaster=true enableAutoInSyncReplicas=true inSyncReplicas=2", true, []string{cache, noSlaveWait}},
+		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true flushDiskType=SYNC_FLUSH", true, []string{weak, noSlaveWait, "allAckInSyncStateSet"}},
+		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true", true, []string{cache, noSlaveWait}},
 		{"5", "brokerRole=SYNC_MASTER enableControllerMode=true allAckInSyncStateSet=true minInSyncReplicas=2", true, []string{cache, slave}},
 		{"4.9", "enableDLegerCommitLog=true flushDiskType=SYNC_FLUSH", false, []string{group}},
-		{"5", "enableDLegerCommitLog=true flushDiskType=SYNC_FLUSH", false, []string{loose, "enableDLegerCommitLog=true"}},
+		{"5", "enableDLegerCommitLog=true flushDiskType=SYNC_FLUSH", false, []string{weak, "enableDLegerCommitLog=true"}},
 	} {
 		now := brokerConf(test.version, test.conf)
 		conf.Store(&now)
@@ -74,7 +75,7 @@ func TestPromise(t *testing.T) {
 		}
 		s.cluster.CheckDurability(t.Context())
 		certain, text := s.Promise()
-		for _, part := range []string{slave, alone, late, power, cache, loose, group, nobody} {
+		for _, part := range []string{slave, noSlaveWait, late, power, cache, weak, group, unknown} {
 			want := false
 			for _, w := range test.want {
 				want = want || w == part
@@ -85,7 +86,7 @@ func TestPromise(t *testing.T) {
 		}
 		for _, w := range test.want {
 			if !strings.Contains(text, w) {
-				t.Errorf("%s %s: %q does not say %q", test.version, test.conf, text, w)
+				t.Errorf("%s %s: %q does not contain %q", test.version, test.conf, text, w)
 			}
 		}
 		if certain != strings.Contains(text, power) {
@@ -97,13 +98,13 @@ func TestPromise(t *testing.T) {
 	f.Brokers[0].Server.Stop()
 	s.cluster.CheckDurability(t.Context())
 	if _, text := s.Promise(); text != before {
-		t.Errorf("when the broker is away: %q, before %q", text, before)
+		t.Errorf("with the broker down: %q, want the previous %q", text, before)
 	}
 	f.Brokers[0].Server.Restart()
 	conf.Store(nil)
-	testutil.Eventually(t, "it is not known any more", func() bool {
+	testutil.Eventually(t, "the durability becomes unknown", func() bool {
 		s.cluster.CheckDurability(t.Context())
 		_, text := s.Promise()
-		return strings.Contains(text, nobody)
+		return strings.Contains(text, unknown)
 	})
 }

@@ -1,0 +1,246 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+)
+
+// Problems tracks the current problems with RocketMQ that an operator can fix. It logs one line
+// when a problem begins, with the fix in the hint field, and another when it is resolved. Health
+// checks show the same problems.
+//
+// The remoting client reports every error response here, so packages that wait or are rejected do
+// not have to explain why. All other problems are reported by WatchProblems and FetchBrokers. The
+// methods are safe for concurrent use.
+type Troubles struct {
+	log *slog.Logger
+	now func() time.Time
+
+	mu  sync.Mutex
+	all map[problemKey]*problem
+}
+
+// problemKey identifies a problem by its cause and location.
+type problemKey struct {
+	cause cause
+	where string // a server address, a topic name or a permission
+}
+
+// problem is the state of one ongoing problem.
+type problem struct {
+	seen   time.Time // when the problem was last observed
+	hint   string
+	fields []any // alternating keys and values, as slog takes them
+}
+
+// maxProblemsPerCause limits the number of problems with the same cause, because clients control
+// topic names and could otherwise create any number of them.
+const maxProblemsPerCause = 20
+
+// cause is a kind of problem.
+type cause int
+
+const (
+	noNamesrv cause = iota
+	noBroker
+	brokerUnreachable
+	diskFull
+	clockSkewed
+	permissionMissing
+	accountRejected
+	typeNotNormal
+)
+
+// causeInfo holds the messages and the expiry of a cause.
+type causeInfo struct {
+	text     string
+	hint     string
+	resolved string        // log message for when the problem is resolved
+	ttl      time.Duration // expiry after the last observation; 0 means that it lasts until resolve
+}
+
+func (c cause) info() causeInfo {
+	switch c {
+	case noNamesrv:
+		return causeInfo{
+			text: "no RocketMQ name server is responding", resolved: "a RocketMQ name server is responding again",
+			hint: "check NAMESRV_ADDR, and that the name servers are running and reachable from this host",
+		}
+	case noBroker:
+		return causeInfo{
+			text: "no broker is registered with the RocketMQ name servers", resolved: "a broker is registered with the RocketMQ name servers",
+			hint: "start the brokers with these name servers in their namesrvAddr",
+		}
+	case brokerUnreachable:
+		return causeInfo{
+			text: "a broker cannot be reached at its registered address", resolved: "the broker can be reached again",
+			hint: "check that it is running; if it is, set brokerIP1 in its broker.conf to an address that is reachable from this host",
+		}
+	case diskFull:
+		return causeInfo{
+			// Nodes write every second, so a full disk keeps being reported.
+			text: "a broker is rejecting messages because its disk is full", resolved: "the broker is accepting messages again", ttl: 5 * time.Second,
+			hint: "free up space on the broker's store disk, or lower its fileReservedTime",
+		}
+	case clockSkewed:
+		return causeInfo{
+			text: "the clock of a broker differs from this node's clock", resolved: "the broker's clock agrees with this node's clock again",
+			hint: "synchronize both with NTP, because message expiry, wills and sessions depend on these clocks",
+		}
+	case permissionMissing:
+		return causeInfo{text: "the account lacks a permission in RocketMQ", ttl: 10 * time.Minute}
+	case accountRejected:
+		return causeInfo{
+			text: "RocketMQ does not accept the account", ttl: 30 * time.Second,
+			hint: "check rocketmqAccessKey and rocketmqSecretKey, and that the brokers have this account",
+		}
+	default:
+		return causeInfo{
+			text: "a RocketMQ topic is not configured for normal messages", resolved: "the topic is now configured for normal messages",
+			hint: "run mqadmin updateTopic with -a +message.type=NORMAL, because devices publish only normal messages",
+		}
+	}
+}
+
+// NewProblems returns an empty Problems. log may be nil.
+func NewTroubles(log *slog.Logger) *Troubles {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	return &Troubles{log: log, now: time.Now, all: map[problemKey]*problem{}}
+}
+
+// report records a problem and logs it if it is new. If hint is empty, the default hint for the
+// cause is used.
+func (t *Troubles) report(c cause, where, hint string, fields ...any) {
+	t.mu.Lock()
+	at := problemKey{c, where}
+	known := t.all[at]
+	if known == nil && t.countLocked(c) >= maxProblemsPerCause {
+		t.mu.Unlock()
+		return
+	}
+	hint = cmp.Or(hint, c.info().hint)
+	t.all[at] = &problem{seen: t.now(), hint: hint, fields: fields}
+	t.mu.Unlock()
+	if known == nil {
+		t.log.Warn(c.info().text, append(slices.Clone(fields), "hint", hint)...)
+	}
+}
+
+func (t *Troubles) countLocked(c cause) (n int) {
+	for at := range t.all {
+		if at.cause == c {
+			n++
+		}
+	}
+	return n
+}
+
+// resolve removes a problem and logs that it is resolved.
+func (t *Troubles) resolve(c cause, where string) {
+	t.mu.Lock()
+	at := problemKey{c, where}
+	was := t.all[at]
+	delete(t.all, at)
+	t.mu.Unlock()
+	if over := c.info().resolved; was != nil && over != "" {
+		t.log.Info(over, was.locationFields()...)
+	}
+}
+
+// locationFields returns the log fields that identify where the problem is.
+func (tr *problem) locationFields() (fields []any) {
+	for i := 0; i+1 < len(tr.fields); i += 2 {
+		if key := tr.fields[i]; key == "broker" || key == "address" || key == "topic" {
+			fields = append(fields, key, tr.fields[i+1])
+		}
+	}
+	return fields
+}
+
+// has reports whether the given problem is ongoing.
+func (t *Troubles) has(c cause, where string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.all[problemKey{c, where}] != nil
+}
+
+// HasFullDisk reports whether the broker at addr is rejecting messages because its disk is full.
+func (t *Troubles) HasFullDisk(addr string) bool { return t.has(diskFull, addr) }
+
+// resolveOld resolves problems that have not been observed recently, and silently drops broker
+// problems whose address is not in brokers.
+func (t *Troubles) resolveOld(brokers map[string]bool) {
+	var over []problemKey
+	t.mu.Lock()
+	for at, tr := range t.all {
+		ttl := at.cause.info().ttl
+		switch {
+		case (at.cause == brokerUnreachable || at.cause == clockSkewed || at.cause == diskFull) && !brokers[at.where]:
+			delete(t.all, at)
+		case ttl > 0 && t.now().Sub(tr.seen) > ttl:
+			over = append(over, at)
+		}
+	}
+	t.mu.Unlock()
+	for _, at := range over {
+		t.resolve(at.cause, at.where)
+	}
+}
+
+// Lines describes each ongoing problem in one line. It omits topic and account names.
+func (t *Troubles) Lines() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	lines := make([]string, 0, len(t.all))
+	for at, tr := range t.all {
+		var line strings.Builder
+		line.WriteString(at.cause.info().text)
+		for i := 0; i+1 < len(tr.fields); i += 2 {
+			if key := tr.fields[i]; key != "topic" && key != "resource" && key != "answer" {
+				fmt.Fprintf(&line, " %v=%v", key, tr.fields[i+1])
+			}
+		}
+		lines = append(lines, line.String()+"; "+tr.hint)
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
+// ObserveError inspects an error response from RocketMQ and reports the problem that it reveals, if
+// any. It is the error callback of remoting.Options.
+func (t *Troubles) Refused(e *remoting.ResponseError) {
+	if e.Code == remoting.CodeServiceNotAvailable && strings.Contains(e.Remark, "disk") {
+		t.report(diskFull, e.Addr, "", "address", e.Addr, "answer", e.Remark)
+		return
+	}
+	d, ok := e.Denied()
+	switch {
+	case !ok:
+	case d.Right == "":
+		t.report(accountRejected, e.Addr, "", "address", e.Addr, "answer", e.Remark)
+	default:
+		t.report(permissionMissing, d.Right+" "+d.Resource, howToGrant(d), "address", e.Addr, "right", d.Right, "resource", d.Resource)
+	}
+}
+
+// howToGrant explains how to grant a missing permission in the ACL version that denied it.
+func howToGrant(d remoting.Denied) string {
+	switch {
+	case d.Right == "admin":
+		return "set admin: true for the account in the brokers' plain_acl.yml, or create the topics yourself"
+	case d.Plain:
+		return "add the topic or group with PUB|SUB to the account in the brokers' plain_acl.yml"
+	case d.Right == "Create":
+		return "run mqadmin updateAcl with -a Create for the account and resource, or create the topics yourself"
+	}
+	return "run mqadmin updateAcl with this permission for the account and resource"
+}

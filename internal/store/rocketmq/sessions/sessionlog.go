@@ -1,0 +1,319 @@
+package sessions
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/kv"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/nodelog"
+	"github.com/rocketmqtt/rocketmqtt/internal/store/view"
+)
+
+// sessionLog connects this node's view of the session log to the RocketMQ topic that stores the log
+// for all nodes.
+type sessionLog struct {
+	*changelog.Changelog // this node's view
+
+	k        *Keeper
+	names    []cluster.QueueName
+	queues   []*nodelog.Queue
+	events   atomic.Pointer[store.Events]
+	caughtUp atomic.Bool // whether a queue has caught up since renewOld last ran
+
+	dir     string     // directory of the view
+	anchor  *kv.Anchor // detects the removal of dir
+	failing sync.Once
+	failed  chan struct{}
+	err     error // set before failed is closed
+}
+
+const (
+	// connectMargin is how long a CONNECT waits for RocketMQ, in addition to the handoff timeout.
+	connectMargin = 4 * time.Second
+	// snapshotTimeout is how long startup waits for a snapshot that the log does not contain yet.
+	snapshotTimeout = 20 * time.Second
+	tickInterval    = 100 * time.Millisecond
+	flushInterval   = time.Minute // bounds how much of the session log is read again after a crash
+)
+
+// openSessionLog opens the session log and catches up with it, which must happen before any client
+// is served. Queues on unresponsive brokers are read when the brokers recover. Until then, clients
+// whose sessions are stored in those queues are refused.
+func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
+	names, err := k.registry.LayoutOf(ctx, k.opts.Topic)
+	if err != nil {
+		return nil, err
+	}
+	// Fetching the topic also makes the cluster keep its route up to date.
+	if _, err := k.cluster.FetchTopic(ctx, k.opts.Topic); err != nil {
+		return nil, err
+	}
+	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
+	from := k.opts.NewLog(nodelog.Options{
+		Name: "the session log", Waits: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed, Unwritable: l.warnUnwritable,
+	}, names)
+	l.queues = from.Queues
+	l.Changelog, err = changelog.Open(changelog.Options{
+		Dir: l.dir, Queues: len(names), Log: l, Taken: l.notifyTaken, Shared: l.notifyShared, Failed: l.fail,
+		Now: k.opts.Monotonic, Logger: k.opts.Logger, Timers: k.opts.Timers, Finalize: k.opts.FinalizeUpgrade,
+	})
+	if err != nil {
+		return nil, err
+	}
+	l.anchor = kv.NewAnchor(vfs.Default, l.dir)
+	from.Read(ctx, l)
+	k.cluster.Tasks.Go(l.runTimers)
+	k.cluster.Tasks.Go(l.repeatHeartbeats)
+	// The node must notice its own pause before the other nodes can have fenced it.
+	k.pulse = pulse.New(k.opts.Timers.FenceAfter/2, k.opts.Monotonic)
+	k.cluster.Tasks.Go(l.runPulse)
+	l.awaitSnapshots(ctx)
+	return l, nil
+}
+
+// awaitSnapshots delays startup for as long as this node would refuse sessions for lack of a
+// snapshot.
+func (l *sessionLog) awaitSnapshots(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
+	defer cancel()
+	for n := range l.queues {
+		for ctx.Err() == nil && (l.AwaitsSnapshot(n) || l.queues[n].Reader.Unread() != nil && l.queues[n].Reader.Answers()) {
+			cluster.Pause(ctx, tickInterval)
+		}
+	}
+}
+
+// Begin implements nodelog.View. It schedules a renewal, because Registry.Renew skips a queue while
+// it is catching up.
+func (l *sessionLog) Begin(n int) error {
+	err := l.Changelog.Begin(n)
+	l.caughtUp.Store(true)
+	l.k.registry.RenewLater()
+	return err
+}
+
+// Append implements changelog.Log. The backlog is bounded by changelog.Options.MaxPending plus a
+// few records per client.
+func (l *sessionLog) Append(n int, record []byte) {
+	l.queues[n].Writer.Append(nodelog.Record{Data: record})
+}
+
+// Away implements changelog.Log.
+func (l *sessionLog) Away(n int) error {
+	if err := l.queues[n].Reader.Unread(); err != nil {
+		return err
+	}
+	_, err := l.queues[n].Writer.Silence()
+	if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.Busy {
+		// A broker reports busy for any request that has queued for 200 ms, and usually accepts the
+		// next one, so let Connect wait.
+		return nil
+	}
+	return err
+}
+
+// warnUnwritable logs that a broker does not accept records, unless the store is closing.
+func (l *sessionLog) warnUnwritable(q *cluster.Queue, err error) {
+	if l.k.ctx.Err() == nil {
+		l.k.log.Warn("failed to write to the session log on a broker", "topic", q.Name.Topic, "broker", q.Name.Broker, "err", err,
+			"hint", "until it responds, persistent sessions stored on it cannot be created or resumed, and their QoS 2 messages are delayed")
+	}
+}
+
+var _ changelog.Log = (*sessionLog)(nil)
+
+// runTimers performs the periodic work of the session log until the store closes.
+func (l *sessionLog) runTimers() {
+	tick := time.NewTicker(tickInterval)
+	defer tick.Stop()
+	flush := time.NewTicker(flushInterval)
+	defer flush.Stop()
+	check := time.NewTicker(kv.AnchorInterval)
+	defer check.Stop()
+	for {
+		select {
+		case <-check.C:
+			if err := l.anchor.Check(); err != nil {
+				l.fail(err)
+			}
+		case <-tick.C:
+			l.Tick()
+		case <-flush.C:
+			if err := l.Flush(); err != nil {
+				l.fail(err)
+			}
+		case <-l.k.ctx.Done():
+			return
+		}
+	}
+}
+
+// repeatHeartbeats keeps sending heartbeats even while this node is busy applying records. It runs
+// until the store closes.
+func (l *sessionLog) repeatHeartbeats() {
+	tick := time.NewTicker(l.k.opts.Timers.Beat)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			l.RepeatBeats()
+		case <-l.k.ctx.Done():
+			return
+		}
+	}
+}
+
+// renewOld rewrites, in batches, the records that brokers are about to delete. l may be nil.
+func (l *sessionLog) renewOld(expiring bool) {
+	// Lost records need no work here, because package changelog detects them immediately.
+	if l == nil || !l.caughtUp.Swap(false) && !expiring {
+		return
+	}
+	cutoffs := make([]view.Due, len(l.queues))
+	for n, q := range l.queues {
+		cutoffs[n] = l.k.registry.DueOn(q.Broker)
+	}
+	l.SetRetention(cutoffs)
+	for from := ""; l.k.ctx.Err() == nil; {
+		next, err := l.Renew(from, cutoffs)
+		if err != nil {
+			l.fail(err)
+		}
+		if next == "" || err != nil {
+			return
+		}
+		from = next
+		l.awaitWritten()
+	}
+}
+
+// awaitWritten blocks until the write backlog is small in every queue whose broker responds.
+func (l *sessionLog) awaitWritten() {
+	for _, q := range l.queues {
+		for q.Writer.IsBehind() && l.k.ctx.Err() == nil {
+			cluster.Pause(l.k.ctx, tickInterval)
+		}
+	}
+}
+
+// fail stops the store, because the store cannot determine the state of sessions without its view.
+func (l *sessionLog) fail(err error) { l.failView("the session log", l.dir, err) }
+
+// failView stops the store because the view of the named log, which is stored in dir, has failed. A
+// corrupt view is rebuilt when the node restarts.
+func (l *sessionLog) failView(log, dir string, err error) {
+	l.failing.Do(func() {
+		advice := "free up space on the disk or replace it, and restart"
+		if kv.IsDamage(err) || errors.Is(err, kv.ErrFileGone) {
+			advice = "restart to rebuild it from RocketMQ"
+		}
+		if kv.IsDamage(err) {
+			err = errors.Join(err, kv.MarkDamaged(vfs.Default, dir))
+		}
+		l.err = fmt.Errorf("the view of %s in %s failed; %s: %w", log, dir, advice, err)
+		l.k.log.Error("the store has failed", "err", l.err)
+		close(l.failed)
+	})
+}
+
+// leave records that this node's clients have disconnected, and then stops writing. It waits up to
+// timeout for the remaining records to be written.
+func (l *sessionLog) leave(timeout time.Duration) error {
+	l.Leave()
+	var errs error
+	until := time.Now().Add(timeout)
+	for _, q := range l.queues {
+		if !q.Writer.Flush(time.Until(until)) {
+			errs = errors.Join(errs, errors.New("timed out writing this node's shutdown to the session log; the other nodes will detect it themselves"))
+		}
+	}
+	return errs
+}
+
+func (l *sessionLog) notifyTaken(client string) {
+	if e := l.events.Load(); e != nil && e.OwnerChanged != nil {
+		e.OwnerChanged(client)
+	}
+}
+
+func (l *sessionLog) notifyShared(filter string) {
+	if e := l.events.Load(); e != nil && e.GroupChanged != nil {
+		e.GroupChanged(filter)
+	}
+}
+
+// connectResult is the result of changelog.Changelog.Connect.
+type connectResult struct {
+	old *store.Session
+	err error
+}
+
+// Connect implements store.Sessions. It waits, up to a timeout, for RocketMQ and for a handoff from
+// the previous owner.
+func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
+	offline, err := l.LoadAway(c.Client)
+	if err != nil {
+		return nil, err
+	}
+	done := make(chan connectResult, 1)
+	l.Changelog.Connect(c, func(old *store.Session, err error) { done <- connectResult{old, err} })
+	timeout := l.k.opts.Timers.Handover + connectMargin
+	t := time.NewTimer(timeout)
+	defer t.Stop()
+	var r connectResult
+	select {
+	case r = <-done:
+	case <-t.C:
+		if l.Abandon(c.Client) {
+			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q", store.ErrAway, timeout, c.Client)
+		}
+		r = <-done
+	}
+	// Restore the offline session's fields, which Connect replaced with those of the new
+	// connection.
+	if r.old != nil && offline != nil && !offline.Connected {
+		r.old.Will, r.old.WillAt, r.old.Expiry, r.old.ExpiresAt, r.old.Connected, r.old.Stopped = offline.Will, offline.WillAt, offline.Expiry, offline.ExpiresAt, false, offline.Stopped
+	}
+	return r.old, r.err
+}
+
+// Gone implements store.Sessions.
+func (l *sessionLog) Gone(client string) {
+	l.Change(&store.Change{Kind: store.Remove, Client: client}, nil, 0)
+}
+
+// Start sets the callbacks for changes of session ownership and of shared subscription groups.
+func (l *sessionLog) Start(e store.Events) { l.events.Store(&e) }
+
+// Clustered implements store.Shares.
+func (l *sessionLog) Clustered() bool { return true }
+
+// CountSessions implements store.Sessions.
+func (l *sessionLog) CountSessions() int64 { return l.Sessions() }
+
+// Failed implements store.Store.
+func (l *sessionLog) Failed() <-chan struct{} { return l.failed }
+
+// Err implements store.Store.
+func (l *sessionLog) Err() error {
+	select {
+	case <-l.failed:
+		return l.err
+	default:
+		return nil
+	}
+}
+
+var _ Changelog = (*sessionLog)(nil)
