@@ -9,30 +9,20 @@ import (
 
 // Clients lists the clients of all nodes; see store.Directory.
 func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
-	if l := s.SharedLog(); l != nil {
-		return l.Clients(q)
-	}
-	return nil, "", nil
+	return s.SharedLog().Clients(q)
 }
 
 // eachSubscription implements consume.Options.EachSubscription.
 func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
-	if l := s.SharedLog(); l != nil {
-		// The error can be ignored, because a failing view stops the store.
-		_ = l.EachSubscription(visit)
-	}
+	// The error can be ignored, because a failing view stops the store.
+	_ = s.SharedLog().EachSubscription(visit)
 }
 
 // CompareClients compares client IDs in the order in which Clients returns them.
 func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
 // Nodes returns the other nodes that this node believes to be alive.
-func (s *Store) Nodes() []changelog.Node {
-	if l := s.SharedLog(); l != nil {
-		return l.Nodes()
-	}
-	return nil
-}
+func (s *Store) Nodes() []changelog.Node { return s.SharedLog().Nodes() }
 
 // BrokerState is this node's knowledge of a RocketMQ broker.
 type BrokerState struct {

@@ -41,8 +41,14 @@ func newScriptedQueue(t *testing.T) *scriptedQueue {
 
 // open starts a node that keeps only its index from previous runs.
 func (q *scriptedQueue) open(sink func([]store.Record)) {
+	// Delete the view of the session log, because it holds the read checkpoints.
+	views, err := filepath.Glob(filepath.Join(q.dir, "sessions-*"))
+	testutil.Must(q.t, err)
+	for _, dir := range views {
+		testutil.Must(q.t, os.RemoveAll(dir))
+	}
 	s, err := Open(Options{
-		Client: q.farm.Connect(q.t), Changelog: testkit.OpenChangelog(q.t), Logger: testkit.Logger(), Dir: q.dir,
+		Client: q.farm.Connect(q.t), Logger: testkit.Logger(), Dir: q.dir,
 		MaxRecentBytes: 1, IndexRunRecords: 50, RouteInterval: 20 * time.Millisecond,
 	})
 	testutil.Must(q.t, err)

@@ -2,6 +2,7 @@ package rocketmq
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -138,10 +139,8 @@ func TestQoS2MovesWithItsReceipt(t *testing.T) {
 	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "0 1 2 3 4" {
 		t.Errorf("the other broker has %q", got)
 	}
-	s.changelog.Mu.Lock()
-	defer s.changelog.Mu.Unlock()
 	at := map[uint16]store.Queue{}
-	for _, c := range s.changelog.Changes {
+	for _, c := range f.System.SyncChanges(t, s, "c") {
 		switch c.Kind {
 		case store.Receive:
 			at[c.Receipt.PacketID] = c.Receipt.At.Queue
@@ -159,7 +158,7 @@ func TestQoS2WaitingForSessionLogMovesInOrder(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
 	s := startStore(t, f, Options{})
 	topic := topicOn(t, s, "broker-a", 0)
-	s.changelog.Holding = true
+	release := f.System.HoldSessionLog()
 	a := testkit.NewAnswers(t)
 	publish := func(i int) {
 		s.Append(&store.Message{Topic: topic, Payload: []byte(fmt.Sprint(i)), QoS: 2, Client: "c", PacketID: uint16(i + 1)}, a, uint64(i))
@@ -168,9 +167,12 @@ func TestQoS2WaitingForSessionLogMovesInOrder(t *testing.T) {
 	publish(1)
 	s.producer.GiveUpBroker(s.queue(t, topic).Broker)
 	publish(2)
-	// One record per message, plus one more for each of the two that moved.
-	s.changelog.ReleaseHeld(t, 5)
+	release()
 	testkit.InOrder(t, a.WaitAppended(3))
+	kinds := testkit.Kinds(f.System.Changes(t, "c"))
+	if n := len(slices.DeleteFunc(kinds, func(k store.ChangeKind) bool { return k != store.Receive })); n != 5 {
+		t.Errorf("%d Receive records, want one per message and one more for each of the two that moved", n)
+	}
 	if got := testkit.Payloads(f.Brokers[1].Appended()); got != "0 1 2" {
 		t.Errorf("the other broker has %q", got)
 	}

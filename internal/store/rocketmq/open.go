@@ -43,7 +43,7 @@ func Open(o Options) (*Store, error) {
 	s.cluster.Tasks.Go(s.cluster.WatchTroubles)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
-		return nil, errors.Join(err, s.CloseShared(), s.CloseRetained())
+		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
 	}
 	s.cluster.CheckDurability(s.ctx)
 	s.cluster.Tasks.Go(s.cluster.WatchDurability)
@@ -102,7 +102,7 @@ func (s *Store) build() {
 	})
 	s.Keeper = sessions.New(sessions.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.sessionStats, Logger: o.Logger, Clock: o.Clock, Monotonic: o.Monotonic,
-		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, Changelog: o.Changelog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
+		Topic: o.Prefix.Sessions(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes,
 		Timers: o.Timers, FinalizeUpgrade: o.FinalizeUpgrade,
 	})
 }
@@ -177,7 +177,7 @@ func (s *Store) tryOpen(ctx context.Context) error {
 	if err := s.Open(ctx); err != nil {
 		return err
 	}
-	if s.opts.Retained != nil && s.SharedLog() != nil && s.Messages == nil {
+	if s.opts.Retained != nil && s.Messages == nil {
 		var err error
 		if s.Messages, err = s.openRetained(ctx); err != nil {
 			return err
@@ -268,11 +268,5 @@ func (s *Store) Stats() *Stats { return &s.stats }
 // IndexBytes returns the size of the topic index on disk.
 func (s *Store) IndexBytes() int64 { return s.consumer.IndexBytes() }
 
-// ChangelogStats returns the live counters of the session log, or nil if it is not stored on
-// RocketMQ.
-func (s *Store) ChangelogStats() *changelog.Stats {
-	if l := s.SharedLog(); l != nil {
-		return l.Stats()
-	}
-	return nil
-}
+// ChangelogStats returns the live counters of the session log.
+func (s *Store) ChangelogStats() *changelog.Stats { return s.SharedLog().Stats() }

@@ -12,7 +12,6 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/java"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/retain"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 )
 
 // Options configures a Store. Client, Dir and Logger are required. For the other fields, the zero
@@ -36,9 +35,6 @@ type Options struct {
 	BeforeWait      func()
 	FinalizeUpgrade bool           // see changelog.Options.Finalize
 	Retained        *retain.Limits // limits on retained messages [retained messages are disabled]
-	// Changelog, if set, replaces the session log on RocketMQ with one that is local to this node.
-	// The store closes it.
-	Changelog sessions.Changelog
 
 	Context context.Context // Context limits how long Open waits for RocketMQ [no limit].
 	// StaticFirstTopics lists the first-level topics that are tailed from startup.

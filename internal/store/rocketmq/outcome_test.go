@@ -72,7 +72,7 @@ func TestAccessControlWithoutACode(t *testing.T) {
 	beginSession(t, s)
 	s.publishQoS2(1, "x", a, 9)
 	a.Wait(10)
-	if k := s.changelog.Kinds(); !slices.Equal(k[len(k)-2:], []store.ChangeKind{store.Receive, store.Refused}) {
+	if k := testkit.Kinds(f.System.SyncChanges(t, s, "c")); !slices.Equal(k[len(k)-2:], []store.ChangeKind{store.Receive, store.Refused}) {
 		t.Errorf("the session log has %v", k)
 	}
 }

@@ -13,27 +13,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// sendingNode opens a store whose sessions are not stored in RocketMQ, so that the broker holds
-// only the test's messages. It is closed when the test ends.
-func sendingNode(t *testing.T, namesrv string, o Options) *Store {
+// sendingNode opens a store that sends the messages of topic t to the real broker b. The system
+// topics are on an in-memory broker, because the test configures b to keep messages unreadable in
+// its memory, which would stall the session log. The store is closed when the test ends.
+func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	t.Helper()
-	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(client.Close)
-	own := testkit.OpenChangelog(t)
-	o.Client, o.Changelog, o.Logger, o.Dir, o.MaxFirstTopics = client, own, testkit.Logger(), t.TempDir(), 100
-	s, err := Open(o)
-	if err != nil {
-		t.Fatal(err, own.Close())
-	}
-	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return s
+	f := testkit.StartFarm(t, 1, "t")
+	f.Brokers[0].Name, f.Address = b.Name, b.Addr
+	queues := int32(f.Topics["t"])
+	testutil.Must(t, f.Connect(t).CreateTopic(t.Context(), b.Addr, remoting.TopicConfig{Topic: "t", ReadQueues: queues, WriteQueues: queues}))
+	return startStore(t, f, o)
 }
 
 // Three settings of a real broker have the effect that the code and docs/rocketmq.md assume:
@@ -46,7 +35,7 @@ func TestSettingsOfARealBroker(t *testing.T) {
 		// The default is 200 ms.
 		"commitIntervalCommitLog": "600000", "commitCommitLogThoroughInterval": "600000",
 	}})
-	s := &testStore{Store: sendingNode(t, c.Namesrv(), Options{RequireSendOK: true, Java: java.Settings{Dispatch: java.Always}})}
+	s := sendingNode(t, c.Broker(0), Options{RequireSendOK: true, Java: java.Settings{Dispatch: java.Always}})
 	durabilityHas := func(text string) bool {
 		s.cluster.CheckDurability(t.Context())
 		_, now := s.Promise()

@@ -6,30 +6,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
 // testStore is a store on in-memory brokers.
 type testStore struct {
 	*Store
-	changelog *testkit.Changelog
 }
 
 // startStore opens a store on f that is closed when the test ends. It fills in the required
 // options.
 func startStore(t testing.TB, f *testkit.Farm, o Options) *testStore {
 	t.Helper()
-	s := &testStore{changelog: testkit.OpenChangelog(t)}
-	o.Client, o.Changelog, o.Logger, o.Dir = f.Connect(t), s.changelog, testkit.Logger(), t.TempDir()
-	var err error
-	if s.Store, err = Open(o); err != nil {
-		t.Fatal(err, s.changelog.Close())
-	}
+	o.Client, o.Logger, o.Dir = f.Connect(t), testkit.Logger(), t.TempDir()
+	s, err := Open(o)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		if err := s.Close(); err != nil {
 			t.Error(err)
 		}
 	})
-	return s
+	return &testStore{s}
 }
 
 // publish appends a QoS 1 message.
@@ -45,9 +42,8 @@ func (s *testStore) publishQoS2(id uint16, payload string, done store.Completion
 // beginSession creates the session in the session log.
 func beginSession(t *testing.T, s *testStore) {
 	t.Helper()
-	a := testkit.NewAnswers(t)
-	s.Change(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000}, a, 0)
-	a.WaitAppended(1)
+	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000})
+	testutil.Must(t, err)
 }
 
 // queue returns the queue that an MQTT topic's messages go to.

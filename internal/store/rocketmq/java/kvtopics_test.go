@@ -18,12 +18,13 @@ import (
 // ignored with a single warning, and nothing changes while the list cannot be read.
 func TestListedFirstTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
+	p.ServeStoredMessages()
 	out := &testkit.Lines{}
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
 	s, err := rocketmq.Open(rocketmq.Options{
-		Client: client, Changelog: testkit.OpenChangelog(t), Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond, MaxFirstTopics: 3,
+		Client: client, Logger: slog.New(slog.NewTextHandler(out, nil)), Dir: t.TempDir(), RouteInterval: time.Millisecond, MaxFirstTopics: 3,
 		Java: java.Settings{Dispatch: java.Never, Listed: func(f string) bool { return f != "MQTT_SYS_X" }},
 	})
 	testutil.Must(t, err)

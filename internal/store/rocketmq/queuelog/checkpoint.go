@@ -47,17 +47,12 @@ func (l *Logs) EnsureCurrent(ctx context.Context, q *Log) error {
 	}
 	q.Offsets.mu.Lock()
 	defer q.Offsets.mu.Unlock()
-	if q.Offsets.conn.Load() != 0 {
-		_, err := l.compareLocked(ctx, q)
-		return err
+	if q.Offsets.conn.Load() == 0 {
+		if err := l.loadCheckpointLocked(ctx, q); err != nil {
+			return err
+		}
 	}
-	if err := l.loadCheckpointLocked(ctx, q); err != nil {
-		return err
-	}
-	c, err := l.compareLocked(ctx, q)
-	if err == nil {
-		q.Offsets.opened = q.Offsets.Logical(c.End)
-	}
+	_, err := l.compareLocked(ctx, q)
 	return err
 }
 

@@ -27,8 +27,7 @@ type Offsets struct {
 
 	sends atomic.Uint64 // generation of the send connection at that time; 0 if there was none
 
-	mu     sync.Mutex
-	opened int64 // logical end offset of the queue when last was first verified
+	mu sync.Mutex
 }
 
 // epochShift leaves room for about 17 trillion offsets per queue.
@@ -147,7 +146,3 @@ func (o *Offsets) Raise(at *Checkpoint, epoch int64) bool {
 	}
 	return at.Offset < last.Offset || at.Offset == last.Offset && at.Time == 0 || o.last.CompareAndSwap(last, at)
 }
-
-// OpenedAt returns the logical end offset of the queue at the time when this process first used it.
-// Logs.EnsureCurrent sets it.
-func (o *Offsets) OpenedAt() int64 { return o.opened }

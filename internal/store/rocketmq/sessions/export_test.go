@@ -4,7 +4,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/cluster"
 )
@@ -49,9 +48,6 @@ func (k *Keeper) CountInFlight(client string) (n int) {
 	return n
 }
 
-// SetPulse sets the pause detector. It must be called before the first message is sent.
-func (k *Keeper) SetPulse(p *pulse.Pulse) { k.pulse = p }
-
 // PendingBytes returns the total size of the messages that RocketMQ has not acknowledged.
 func (k *Keeper) PendingBytes() int64 { return k.producer.PendingBytes() }
 
@@ -66,4 +62,4 @@ func (k *Keeper) SelectQueue(t testing.TB, topic string) *cluster.Queue {
 }
 
 // CountQueues returns the number of queues in the session log.
-func (k *Keeper) CountQueues() int { return len(k.shared.queues) }
+func (k *Keeper) CountQueues() int { return len(k.sessionLog.queues) }

@@ -17,37 +17,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/registry"
 )
 
-// Changelog stores the sessions. See package changelog for the methods that concern wills.
-type Changelog interface {
-	store.Sessions
-	store.Shares
-	Start(e store.Events) // like store.Store.Start, but Records and Readers are not set
-	Owing(client string, id uint64) (claim changelog.Claim, claimedHere, ok bool, err error)
-	ClaimWill(client string, id uint64, before, claim changelog.Claim, done store.Completion)
-	WillSent(client string, id uint64, done store.Completion)
-	ReleaseWill(client string, id uint64, claim changelog.Claim, done store.Completion)
-	Note(q store.Queue) ([]byte, error)
-	Failed() <-chan struct{}
-	Err() error
-	Close() error
-}
-
-// delegate is the part of a Changelog that a Keeper exposes unchanged.
-type delegate interface {
-	store.Sessions
-	store.Shares
-	Start(e store.Events)
-	Failed() <-chan struct{}
-	Err() error
-	Close() error
-}
-
-// Keeper stores the sessions and sends the messages that depend on one. It delegates all methods
-// that it does not define to the session log.
+// Keeper stores the sessions in the session log, and sends the messages that depend on a session.
 type Keeper struct {
-	delegate              // the session log; nil until Open
-	changelog Changelog   // the same log
-	shared    *sessionLog // the same log if it is stored on RocketMQ, and otherwise nil
+	// These three fields all refer to the session log, and are nil until Open. The embedded
+	// interfaces supply the methods that Keeper does not need to intercept.
+	store.Sessions
+	store.Shares
+	sessionLog *sessionLog
 
 	opts     Options
 	cluster  *cluster.Cluster
@@ -61,7 +37,7 @@ type Keeper struct {
 	pulse    *pulse.Pulse // detects pauses of this process, after which the view may be stale
 }
 
-// Options configures a Keeper. All fields except Changelog are required.
+// Options configures a Keeper. All fields are required.
 type Options struct {
 	Cluster  *cluster.Cluster
 	Registry *registry.Registry
@@ -78,9 +54,6 @@ type Options struct {
 	// NewLog creates a shared log with the given queues. o holds only the options that are specific
 	// to that log.
 	NewLog func(o nodelog.Options, names []cluster.QueueName) *nodelog.Log
-	// Changelog, if set, replaces the session log on RocketMQ with one that is local to this node.
-	// The Keeper closes it.
-	Changelog Changelog
 
 	Timers          changelog.Timers // all values must be set
 	FinalizeUpgrade bool             // see changelog.Options.Finalize
@@ -97,7 +70,7 @@ type Stats struct {
 // New returns a Keeper, which must be opened before use.
 func New(o Options) *Keeper {
 	c := o.Cluster
-	k := &Keeper{delegate: o.Changelog, changelog: o.Changelog, opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context}
+	k := &Keeper{opts: o, cluster: c, registry: o.Registry, logs: o.Logs, producer: o.Producer, log: c.Log, ctx: c.Context}
 	k.receipts.init(k)
 	return k
 }
@@ -105,26 +78,42 @@ func New(o Options) *Keeper {
 // now returns the current time in Unix milliseconds.
 func (k *Keeper) now() int64 { return k.opts.Clock().UnixMilli() }
 
-// Open opens the session log on RocketMQ, unless Options.Changelog is set. It may be called again
-// after an error.
+// Open opens the session log. It may be called again after an error, and does nothing once it has
+// succeeded.
 func (k *Keeper) Open(ctx context.Context) error {
-	if k.changelog != nil {
+	if k.sessionLog != nil {
 		return nil
 	}
 	l, err := k.openSessionLog(ctx)
 	if err != nil {
 		return err
 	}
-	k.delegate, k.changelog, k.shared = l, l, l
+	k.Sessions, k.Shares, k.sessionLog = l, l, l
 	return nil
 }
 
+// Start sets the callbacks for changes of session ownership and of shared subscription groups.
+func (k *Keeper) Start(e store.Events) { k.sessionLog.events.Store(&e) }
+
+// Failed implements store.Store.
+func (k *Keeper) Failed() <-chan struct{} { return k.sessionLog.failed }
+
+// Err implements store.Store.
+func (k *Keeper) Err() error {
+	select {
+	case <-k.sessionLog.failed:
+		return k.sessionLog.err
+	default:
+		return nil
+	}
+}
+
 // LoadNote returns the last note that SaveNote saved for a message queue.
-func (k *Keeper) LoadNote(q store.Queue) ([]byte, error) { return k.changelog.Note(q) }
+func (k *Keeper) LoadNote(q store.Queue) ([]byte, error) { return k.sessionLog.Note(q) }
 
 // SaveNote saves a note about a message queue.
 func (k *Keeper) SaveNote(q store.Queue, note []byte) {
-	k.changelog.Change(&store.Change{Kind: store.Note, Cursor: []store.Position{{Queue: q}}, Value: note}, nil, 0)
+	k.sessionLog.Change(&store.Change{Kind: store.Note, Cursor: []store.Position{{Queue: q}}, Value: note}, nil, 0)
 }
 
 // Append sends a message that depends on a session, which is either a will message or a QoS 2
@@ -137,22 +126,14 @@ func (k *Keeper) Append(m *store.Message, retain produce.Recorder, done store.Co
 	}
 }
 
-// SessionLog returns the session log that is shared through RocketMQ, or nil if the sessions are
-// local to this node.
-func (k *Keeper) SharedLog() *changelog.Changelog {
-	if k.shared == nil {
-		return nil
-	}
-	return k.shared.Changelog
-}
+// SessionLog returns this node's view of the session log.
+func (k *Keeper) SharedLog() *changelog.Changelog { return k.sessionLog.Changelog }
 
 // BusyQueue returns a session log queue on the given broker, or nil if there is none.
 func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
-	if k.shared != nil {
-		for _, q := range k.shared.queues {
-			if q.Broker == b {
-				return q.Queue
-			}
+	for _, q := range k.sessionLog.queues {
+		if q.Broker == b {
+			return q.Queue
 		}
 	}
 	return nil
@@ -160,11 +141,11 @@ func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
 
 // RenewOld rewrites the session log records that brokers are about to delete. expiring is true if
 // the cutoff has advanced since the last call.
-func (k *Keeper) RenewOld(expiring bool) { k.shared.renewOld(expiring) }
+func (k *Keeper) RenewOld(expiring bool) { k.sessionLog.renewOld(expiring) }
 
 // FailView stops the store because the view in dir has failed, and the store cannot work without
 // its views. log is the human-readable name of the view's log.
-func (k *Keeper) FailView(log, dir string, err error) { k.shared.failView(log, dir, err) }
+func (k *Keeper) FailView(log, dir string, err error) { k.sessionLog.failView(log, dir, err) }
 
 // LeaveTimeout is normally enough time for Leave to finish.
 const LeavePatience = 3 * time.Second
@@ -172,19 +153,15 @@ const LeavePatience = 3 * time.Second
 // Leave records that this node's clients have disconnected, and then stops writing to RocketMQ. It
 // waits up to timeout for the remaining records to be written.
 func (k *Keeper) Leave(timeout time.Duration) {
-	if k.shared == nil {
-		return
-	}
-	if err := k.shared.leave(timeout); err != nil {
+	if err := k.sessionLog.leave(timeout); err != nil {
 		k.log.Warn("failed to leave the session log cleanly", "err", err)
 	}
 }
 
-// CloseShared closes the session log on RocketMQ if it was opened. It is used instead of Close when
-// opening the store has failed.
-func (k *Keeper) CloseShared() error {
-	if k.shared == nil {
+// Close closes the session log if it was opened.
+func (k *Keeper) Close() error {
+	if k.sessionLog == nil {
 		return nil
 	}
-	return k.shared.Close()
+	return k.sessionLog.Close()
 }

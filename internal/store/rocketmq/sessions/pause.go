@@ -22,7 +22,7 @@ import (
 const pauseTimeout = 5 * time.Second
 
 // Pulse returns the gate that callers must wait for, once per batch of work, before they act on
-// behalf of a client. A nil Pulse is always open.
+// behalf of a client.
 func (k *Keeper) Pulse() *pulse.Pulse { return k.pulse }
 
 // runPulse ticks the pause detector until the store closes. It runs on its own goroutine, because

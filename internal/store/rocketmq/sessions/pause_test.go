@@ -6,11 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/produce"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/sessions"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/storekit"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/testkit"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
@@ -26,13 +24,13 @@ func (j *jumpingClock) jump(d time.Duration) { j.by.Add(int64(d)) }
 // waiting message either fails at its deadline, or is sent in order when the gate opens.
 func TestOutboxesAtThePauseGate(t *testing.T) {
 	f := testkit.StartFarm(t, 2, "t")
-	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 500 * time.Millisecond})
 	clock := &jumpingClock{}
-	s.SetPulse(pulse.New(time.Hour, clock.now))
+	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 2 * time.Second, Monotonic: clock.now})
 	results := testkit.NewAnswers(t)
 	s.Publish("t/a", "before", results, 0)
 	results.WaitAppended(1)
 
+	release := f.System.HoldSessionLog() // The gate stays closed until a new heartbeat returns.
 	clock.jump(2 * time.Hour)
 	s.Publish("t/a", "late", results, 1)
 	if one := results.Wait(2)[1]; !errors.Is(one.Err, store.ErrAway) || !errors.Is(one.Err, produce.ErrPaused) {
@@ -43,8 +41,7 @@ func TestOutboxesAtThePauseGate(t *testing.T) {
 	}
 	s.Publish("t/a", "after 1", results, 2)
 	s.Publish("t/a", "after 2", results, 3)
-	s.Pulse().Tick()
-	s.Pulse().Open()
+	release()
 	for _, one := range results.Wait(4)[2:] {
 		if one.Err != nil {
 			t.Errorf("append %d: %v", one.Token, one.Err)
@@ -82,15 +79,12 @@ func TestBatchInFlightDuringPause(t *testing.T) {
 		}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
-	s.SetPulse(pulse.New(sessions.PauseLimit, clock.now))
 	results := testkit.NewAnswers(t)
 	s.Publish("t/a", "in flight", results, 0)
 	<-arrived
 	s.Publish("t/a", "queued", results, 1)
 	clock.jump(stop)
 	close(answer)
-	s.Pulse().Tick()
-	s.Pulse().Open()
 	results.WaitAppended(2)
 	if n, m := s.Stats().BrokersFailed.Load(), s.Stats().Moved.Load(); n != 0 || m != 0 {
 		t.Errorf("%d brokers failed, %d messages moved", n, m)

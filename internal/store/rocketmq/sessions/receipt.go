@@ -186,7 +186,7 @@ func (r *receipt) announce(o *produce.Outbox, e *produce.Item, raw []byte) {
 	r.durable.Since = r.set.k.now()
 	durable := r.durable
 	o.Announce(e, raw, seq)
-	r.set.k.changelog.Change(&store.Change{Kind: store.Receive, Client: r.client, Receipt: durable}, r, seq)
+	r.set.k.sessionLog.Change(&store.Change{Kind: store.Receive, Client: r.client, Receipt: durable}, r, seq)
 }
 
 // MoveTo implements produce.Sender. The new queue must be recorded in the session log before the
@@ -244,10 +244,10 @@ func (r *receipt) finish(at store.Position, err error, maybeStored bool) {
 	case rs.hasSessionEnded(r):
 	case err == nil:
 		rs.markStored(r, at)
-		rs.k.changelog.Change(&store.Change{Kind: store.Receipted, Client: r.client, PacketID: r.id}, receiptedCompletion{r}, 0)
+		rs.k.sessionLog.Change(&store.Change{Kind: store.Receipted, Client: r.client, PacketID: r.id}, receiptedCompletion{r}, 0)
 	case maybeStored:
 	case known:
-		rs.k.changelog.Change(&store.Change{Kind: store.Refused, Client: r.client, PacketID: r.id}, nil, 0)
+		rs.k.sessionLog.Change(&store.Change{Kind: store.Refused, Client: r.client, PacketID: r.id}, nil, 0)
 	}
 	for _, w := range rs.leave(r, err != nil && maybeStored) {
 		w.notify(at, err)

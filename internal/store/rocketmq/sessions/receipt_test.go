@@ -21,30 +21,33 @@ func publishQoS2(s *storekit.Store, id uint16, payload string, done store.Comple
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte(payload), QoS: 2, Client: "c", PacketID: id}, done, token)
 }
 
+// loggedKinds returns the kinds of all changes that s has submitted to the session log for client
+// c.
+func loggedKinds(t *testing.T, f *testkit.Farm, s *storekit.Store) []store.ChangeKind {
+	t.Helper()
+	return testkit.Kinds(f.System.SyncChanges(t, s, "c"))
+}
+
 func TestQoS2IsLoggedBeforeItIsSent(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	var s *storekit.Store
-	ready := make(chan struct{})
 	var at []store.ChangeKind
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
-		<-ready
-		at = s.Changelog.Kinds()
+		at = testkit.Kinds(f.System.Changes(t, "c"))
 		return testkit.Reply{Append: true}
 	}
-	s = storekit.Open(t, f, rocketmq.Options{})
+	s := storekit.Open(t, f, rocketmq.Options{})
 	beginSession(t, s)
-	close(ready)
 	a := testkit.NewAnswers(t)
 	publishQoS2(s, 7, "x", a, 0)
 	a.WaitAppended(1)
 	if want := []store.ChangeKind{store.Connect, store.Receive}; !slices.Equal(at, want) {
 		t.Errorf("when the message was sent, the session log had %v, want %v", at, want)
 	}
-	if want := []store.ChangeKind{store.Connect, store.Receive, store.Receipted}; !slices.Equal(s.Changelog.Kinds(), want) {
-		t.Errorf("when the message was acknowledged, the session log had %v, want %v", s.Changelog.Kinds(), want)
+	if got, want := loggedKinds(t, f, s), []store.ChangeKind{store.Connect, store.Receive, store.Receipted}; !slices.Equal(got, want) {
+		t.Errorf("when the message was acknowledged, the session log had %v, want %v", got, want)
 	}
 	testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
-	c := s.Changelog.Changes[1]
+	c := f.System.Changes(t, "c")[1]
 	if sentOne := f.Brokers[0].Appended()[0]; c.Receipt.PacketID != 7 || c.Receipt.Key != sentOne.Key || c.Receipt.At.Queue != a.All()[0].At.Queue {
 		t.Errorf("receipt %+v does not match the message with key %s at %v", c.Receipt, sentOne.Key, a.All()[0].At)
 	}
@@ -53,9 +56,8 @@ func TestQoS2IsLoggedBeforeItIsSent(t *testing.T) {
 // beginSession creates the session in the session log.
 func beginSession(t *testing.T, s *storekit.Store) {
 	t.Helper()
-	a := testkit.NewAnswers(t)
-	s.Change(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000}, a, 0)
-	a.WaitAppended(1)
+	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000})
+	testutil.Must(t, err)
 }
 
 func TestQoS2KeepsOrder(t *testing.T) {
@@ -101,8 +103,8 @@ func TestQoS2RejectionIsLogged(t *testing.T) {
 	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrTooLarge) {
 		t.Errorf("the publish completed with %v", one.Err)
 	}
-	if want := []store.ChangeKind{store.Receive, store.Refused}; !slices.Equal(s.Changelog.Kinds(), want) {
-		t.Errorf("the session log has %v, want %v", s.Changelog.Kinds(), want)
+	if got, want := loggedKinds(t, f, s), []store.ChangeKind{store.Receive, store.Refused}; !slices.Equal(got, want) {
+		t.Errorf("the session log has %v, want %v", got, want)
 	}
 	testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
 }
@@ -147,7 +149,7 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 			if !stored && got[0].After == "" {
 				t.Error("the resent message is not marked as a resend")
 			}
-			if k := s.Changelog.Kinds(); k[len(k)-1] != store.Receipted {
+			if k := loggedKinds(t, f, s); k[len(k)-1] != store.Receipted {
 				t.Errorf("the session log has %v", k)
 			}
 			testutil.Eventually(t, "no receipt is left", func() bool { return s.CountReceipts("c") == 0 })
@@ -176,8 +178,8 @@ func TestQoS2OfEndedSessionDoesNotAffectNextSession(t *testing.T) {
 	if got := testkit.Payloads(f.Brokers[0].Appended()); got != "old new" {
 		t.Errorf("appended %q", got)
 	}
-	if want := []store.ChangeKind{store.Receive, store.Receive, store.Receipted}; !slices.Equal(s.Changelog.Kinds(), want) {
-		t.Errorf("the session log has %v, want %v", s.Changelog.Kinds(), want)
+	if got, want := loggedKinds(t, f, s), []store.ChangeKind{store.Receive, store.Receive, store.Receipted}; !slices.Equal(got, want) {
+		t.Errorf("the session log has %v, want %v", got, want)
 	}
 }
 

@@ -1,12 +1,10 @@
 package sessions
 
 import (
-	"context"
 	"slices"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
-	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq/queuelog"
 )
 
 // Change appends a change to the session log; see store.Store.
@@ -17,14 +15,14 @@ func (k *Keeper) Change(c *store.Change, done store.Completion, token uint64) {
 	case c.Kind == store.Release:
 		k.receipts.noteRelease(c.Client, c.PacketID)
 	}
-	k.changelog.Change(c, done, token)
+	k.sessionLog.Change(c, done, token)
 }
 
 // Load returns a stored session; see store.Store. It sends no request to RocketMQ, so SentUpTo is
 // complete only in the session that Connect returns.
 func (k *Keeper) Load(client string) (*store.Session, error) {
 	k.receipts.noteLoading(client)
-	sess, err := k.changelog.Load(client)
+	sess, err := k.sessionLog.Load(client)
 	if err != nil || sess == nil {
 		return sess, err
 	}
@@ -38,7 +36,7 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 		k.receipts.forgetClient(c.Client)
 	}
 	k.receipts.noteLoading(c.Client)
-	old, err := k.changelog.Connect(c)
+	old, err := k.sessionLog.Connect(c)
 	if err != nil {
 		return nil, err
 	}
@@ -47,11 +45,8 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 		return nil, nil
 	}
 	k.takeReceipts(old)
-	switch {
-	case old.Torn: // Another node was serving the session until a moment ago.
-		old.SentUpTo = k.findSentUpTo(old, k.logs.FindEnd)
-	case old.Connected && k.shared == nil: // This node was serving the session before it restarted.
-		old.SentUpTo = k.findSentUpTo(old, k.findOpened)
+	if old.Torn { // Another node was serving the session until a moment ago.
+		old.SentUpTo = k.findSentUpTo(old)
 	}
 	return old, nil
 }
@@ -62,17 +57,11 @@ func (k *Keeper) takeReceipts(sess *store.Session) {
 	sess.Pending = nil
 }
 
-// findOpened returns the end of a queue at the time when this process first used it.
-func (k *Keeper) findOpened(ctx context.Context, q *queuelog.Log) (int64, error) {
-	err := k.logs.EnsureCurrent(ctx, q)
-	return q.Offsets.OpenedAt(), err
-}
-
 // findSentUpTo returns, for each queue of a session, the position below which messages may already
 // have been sent to the client. For an unreachable queue the offset is store.UnknownEnd. It
 // includes queues in which the session has no position, because their topic may have been created
 // after the session subscribed.
-func (k *Keeper) findSentUpTo(sess *store.Session, findEnd func(context.Context, *queuelog.Log) (int64, error)) []store.Position {
+func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	var v []store.Position
 	at := map[store.Queue]bool{}
 	ctx, cancel := k.cluster.AskContext()
@@ -84,7 +73,7 @@ func (k *Keeper) findSentUpTo(sess *store.Session, findEnd func(context.Context,
 		at[key] = true
 		end := store.Position{Queue: key, Offset: store.UnknownEnd}
 		if q := k.logs.KnownLog(key); q != nil {
-			if offset, err := findEnd(ctx, q); err == nil {
+			if offset, err := k.logs.FindEnd(ctx, q); err == nil {
 				end.Offset = offset
 			}
 		}

@@ -175,10 +175,10 @@ func (l *sessionLog) repeatHeartbeats() {
 	}
 }
 
-// renewOld rewrites, in batches, the records that brokers are about to delete. l may be nil.
+// renewOld rewrites, in batches, the records that brokers are about to delete.
 func (l *sessionLog) renewOld(expiring bool) {
 	// Lost records need no work here, because package changelog detects them immediately.
-	if l == nil || !l.caughtUp.Swap(false) && !expiring {
+	if !l.caughtUp.Swap(false) && !expiring {
 		return
 	}
 	cutoffs := make([]view.Due, len(l.queues))
@@ -294,26 +294,8 @@ func (l *sessionLog) Gone(client string) {
 	l.Change(&store.Change{Kind: store.Remove, Client: client}, nil, 0)
 }
 
-// Start sets the callbacks for changes of session ownership and of shared subscription groups.
-func (l *sessionLog) Start(e store.Events) { l.events.Store(&e) }
-
 // Clustered implements store.Shares.
 func (l *sessionLog) Clustered() bool { return true }
 
 // CountSessions implements store.Sessions.
 func (l *sessionLog) CountSessions() int64 { return l.Sessions() }
-
-// Failed implements store.Store.
-func (l *sessionLog) Failed() <-chan struct{} { return l.failed }
-
-// Err implements store.Store.
-func (l *sessionLog) Err() error {
-	select {
-	case <-l.failed:
-		return l.err
-	default:
-		return nil
-	}
-}
-
-var _ Changelog = (*sessionLog)(nil)

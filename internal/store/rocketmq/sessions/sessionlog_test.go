@@ -3,10 +3,8 @@ package sessions_test
 import (
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -18,9 +16,7 @@ import (
 // A CONNECT waits for a broker that rejected the previous write as busy, instead of failing.
 func TestConnectWaitsForABusyBroker(t *testing.T) {
 	p := testkit.StartPeer(t)
-	p.Stored = func(r *remotingtest.Request, offset int64) []byte {
-		return testkit.AppendStored(nil, r.Fields["b"], int(offset), time.Now().UnixMilli(), message.BatchEntry{Body: r.Body, Properties: []byte(r.Fields["i"])})
-	}
+	p.ServeStoredMessages()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)

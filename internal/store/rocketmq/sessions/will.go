@@ -64,7 +64,7 @@ func willKey(client string, id uint64) string {
 func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done store.Completion, token uint64) {
 	w := &willSend{k: k, client: m.Client, id: m.WillID, topic: m.Topic, retain: retain, done: done, token: token}
 	if m.Withdrawn {
-		k.changelog.WillSent(w.client, w.id, willCompletion{w: w})
+		k.sessionLog.WillSent(w.client, w.id, willCompletion{w: w})
 		return
 	}
 	if err := w.claimWill(m); err != nil {
@@ -73,7 +73,7 @@ func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done stor
 }
 
 func (w *willSend) claimWill(m *store.Message) error {
-	log := w.k.changelog
+	log := w.k.sessionLog
 	before, _, ok, err := log.Owing(w.client, w.id)
 	if err != nil {
 		return err
@@ -152,7 +152,7 @@ func (w *willSend) encode(m *store.Message) error {
 
 // Appended implements store.Completion for the claim.
 func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
-	got, claimedHere, ok, failed := w.k.changelog.Owing(w.client, w.id)
+	got, claimedHere, ok, failed := w.k.sessionLog.Owing(w.client, w.id)
 	switch err = errors.Join(err, failed); {
 	case err != nil:
 		w.fail(err)
@@ -197,7 +197,7 @@ func (w *willSend) Ended(at store.Position, err error, maybeStored bool) {
 		w.recordSent(at, maybeStored)
 		return
 	case !maybeStored:
-		w.k.changelog.ReleaseWill(w.client, w.id, w.claim, nil)
+		w.k.sessionLog.ReleaseWill(w.client, w.id, w.claim, nil)
 	}
 	w.fail(err)
 }
@@ -219,7 +219,7 @@ func (w *willSend) recordSent(at store.Position, maybeStored bool) {
 		})
 		return
 	}
-	w.k.changelog.WillSent(w.client, w.id, willCompletion{w, at})
+	w.k.sessionLog.WillSent(w.client, w.id, willCompletion{w, at})
 }
 
 // fail completes w with an error. If no node will ever be able to send the message, it also removes
@@ -228,7 +228,7 @@ func (w *willSend) fail(err error) {
 	w.k.producer.CountRefusal()
 	w.releaseBytes()
 	if errors.Is(err, store.ErrTooLarge) || errors.Is(err, store.ErrTopic) {
-		w.k.changelog.WillSent(w.client, w.id, nil)
+		w.k.sessionLog.WillSent(w.client, w.id, nil)
 	}
 	w.notify(store.Position{}, err)
 }

@@ -2,12 +2,12 @@ package sessions_test
 
 import (
 	"errors"
+	"math"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/rocketmqtt/rocketmqtt/internal/base/pulse"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/changelog"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -22,29 +22,49 @@ func appendWill(s *storekit.Store, id uint64, qos byte, done store.Completion, t
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("gone"), QoS: qos, Client: "c", Will: true, WillID: id}, done, token)
 }
 
+// leaveWill connects client c with a will and ends the connection, which makes the will pending.
+func leaveWill(t *testing.T, s *storekit.Store, id uint64) {
+	t.Helper()
+	will := &store.Will{ID: id, Topic: "t/a", Payload: []byte("gone")}
+	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: will})
+	testutil.Must(t, err)
+	a := testkit.NewAnswers(t)
+	s.Change(&store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: store.AtOnce}, a, 0)
+	a.WaitAppended(1)
+}
+
+// willSteps returns the steps and the last claim of a will of client c. To include every step that
+// s has already submitted, it first appends a step for a nonexistent will and waits for it.
+func willSteps(t *testing.T, f *testkit.Farm, s *storekit.Store, id uint64) ([]string, changelog.Claim) {
+	t.Helper()
+	a := testkit.NewAnswers(t)
+	s.SharedLog().WillSent("c", math.MaxUint64, a)
+	a.WaitAppended(1)
+	return f.System.WillSteps("c", id)
+}
+
 func TestWillIsClaimedBeforeItIsSent(t *testing.T) {
 	for qos := range byte(3) {
 		f := testkit.StartFarm(t, 1, "t")
-		var s *storekit.Store
-		var o *testkit.OwedWill
 		var when []string
 		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
-			when = s.Changelog.WillChanges(o)
+			when, _ = f.System.WillSteps("c", 7)
 			return testkit.Reply{Append: true}
 		}
-		s = storekit.Open(t, f, rocketmq.Options{})
-		o = s.Changelog.OweWill(7, changelog.Claim{})
+		s := storekit.Open(t, f, rocketmq.Options{})
+		leaveWill(t, s, 7)
 		a := testkit.NewAnswers(t)
 		appendWill(s, 7, qos, a, 0)
 		one := a.WaitAppended(1)[0]
 		if want := []string{"claimed"}; !slices.Equal(when, want) {
 			t.Errorf("when the will was sent, it was %v, want %v", when, want)
 		}
-		if want := []string{"claimed", "sent"}; !slices.Equal(s.Changelog.WillChanges(o), want) {
-			t.Errorf("when the append completed, the will was %v, want %v", s.Changelog.WillChanges(o), want)
+		steps, claim := f.System.WillSteps("c", 7)
+		if want := []string{"claimed", "sent"}; !slices.Equal(steps, want) {
+			t.Errorf("when the append completed, the will was %v, want %v", steps, want)
 		}
-		if m := f.Brokers[0].Appended()[0]; m.Key != sessions.WillKey("c", 7) || m.After != "" || one.At.Queue != o.Claim.At.Queue {
-			t.Errorf("sent as %+v, at %v; the claim is %+v", m, one.At, o.Claim)
+		if m := f.Brokers[0].Appended()[0]; m.Key != sessions.WillKey("c", 7) || m.After != "" || one.At.Queue != claim.At.Queue {
+			t.Errorf("sent as %+v, at %v; the claim is %+v", m, one.At, claim)
 		}
 	}
 }
@@ -56,13 +76,26 @@ func TestWillOfAnotherNode(t *testing.T) {
 	s := storekit.Open(t, f, rocketmq.Options{})
 	a := testkit.NewAnswers(t)
 	appendWill(s, 1, 1, a, 0)
-	o := s.Changelog.OweWill(2, changelog.Claim{})
-	o.OnClaim = func() { o.Mine = false }
-	appendWill(s, 2, 1, a, 1)
-	p := s.Changelog.OweWill(3, changelog.Claim{})
-	p.OnClaim = func() { p.Claim.Since++ }
-	appendWill(s, 3, 1, a, 2)
-	a.WaitAppended(3)
+	a.WaitAppended(1)
+	// A rival claim is stored just before the node's own, but the node has not read it yet. The
+	// rival is another node for will 2, and an earlier attempt of the same node for will 3.
+	for i, rival := range []*storekit.Store{storekit.Open(t, f, rocketmq.Options{}), s} {
+		id := uint64(2 + i)
+		leaveWill(t, s, id)
+		testutil.Eventually(t, "the rival sees the will", func() bool {
+			pending, err := rival.OwedWills("c")
+			return err == nil && slices.ContainsFunc(pending, func(w store.PendingWill) bool { return w.Will.ID == id })
+		})
+		release := f.System.HoldSessionLog()
+		rival.SharedLog().ClaimWill("c", id, changelog.Claim{}, changelog.Claim{Since: 1}, nil)
+		testutil.Eventually(t, "the rival's claim is stored", func() bool {
+			steps, _ := f.System.WillSteps("c", id)
+			return len(steps) > 0
+		})
+		appendWill(s, id, 1, a, id)
+		release()
+		a.WaitAppended(2 + i)
+	}
 	if got := f.Brokers[0].Appended(); len(got) != 0 {
 		t.Errorf("appended %v", got)
 	}
@@ -74,11 +107,12 @@ func TestWillOfAnotherNode(t *testing.T) {
 func TestWillThatIsWithdrawn(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{})
-	o := s.Changelog.OweWill(7, changelog.Claim{})
+	leaveWill(t, s, 7)
 	a := testkit.NewAnswers(t)
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("gone"), QoS: 1, Client: "c", Will: true, WillID: 7, Withdrawn: true}, a, 0)
 	a.WaitAppended(1)
-	if want, got := []string{"sent"}, s.Changelog.WillChanges(o); !slices.Equal(got, want) {
+	got, _ := willSteps(t, f, s, 7)
+	if want := []string{"sent"}; !slices.Equal(got, want) {
 		t.Errorf("the will was %v, want %v", got, want)
 	}
 	if got := f.Brokers[0].Appended(); len(got) != 0 {
@@ -100,27 +134,30 @@ func TestWillOfADeadNode(t *testing.T) {
 			return testkit.Reply{Append: true}
 		}
 		s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
-		o := s.Changelog.OweWill(7, changelog.Claim{})
+		leaveWill(t, s, 7)
 		a := testkit.NewAnswers(t)
 		appendWill(s, 7, 1, a, 0)
 		if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
 			t.Fatalf("the append completed with %v", one.Err)
 		}
-		if want := []string{"claimed"}; !slices.Equal(s.Changelog.WillChanges(o), want) {
-			t.Errorf("after an unknown outcome, the will was %v, want %v", s.Changelog.WillChanges(o), want)
+		steps, claim := willSteps(t, f, s, 7)
+		if want := []string{"claimed"}; !slices.Equal(steps, want) {
+			t.Errorf("after an unknown outcome, the will was %v, want %v", steps, want)
 		}
 		lost.Store(false)
 		testutil.Eventually(t, "the broker recovers", func() bool { return !s.SelectQueue(t, "t/a").Broker.HasFailed() })
+		testutil.Must(t, s.Close())
 		again := storekit.Open(t, f, rocketmq.Options{}) // another node
-		p := again.Changelog.OweWill(7, o.Claim)
 		b := testkit.NewAnswers(t)
 		appendWill(again, 7, 1, b, 0)
-		if one := b.WaitAppended(1)[0]; one.At.Queue != o.Claim.At.Queue {
+		if one := b.WaitAppended(1)[0]; one.At.Queue != claim.At.Queue {
 			t.Errorf("the reported position is %v", one.At)
 		}
 		got := f.Brokers[0].Appended()
-		if len(got) != 1 || got[0].Key != sessions.WillKey("c", 7) || stored == (len(got[0].After) > 0 && len(again.Changelog.WillChanges(p)) == 2) {
-			t.Errorf("stored %v: appended %+v, and the will was %v", stored, got, again.Changelog.WillChanges(p))
+		steps, _ = willSteps(t, f, again, 7)
+		steps = steps[1:] // the steps of the second node
+		if len(got) != 1 || got[0].Key != sessions.WillKey("c", 7) || stored == (len(got[0].After) > 0 && len(steps) == 2) {
+			t.Errorf("stored %v: appended %+v, and the will was %v", stored, got, steps)
 		}
 	}
 }
@@ -137,13 +174,13 @@ func TestWillThatIsRefused(t *testing.T) {
 			return testkit.Reply{Code: code, Remark: "illegal"}
 		}
 		s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
-		o := s.Changelog.OweWill(7, changelog.Claim{})
+		leaveWill(t, s, 7)
 		a := testkit.NewAnswers(t)
 		appendWill(s, 7, 1, a, 0)
 		if one := a.Wait(1)[0]; one.Err == nil {
 			t.Error("the append succeeded")
 		}
-		if got := s.Changelog.WillChanges(o); !slices.Equal(got, want) {
+		if got, _ := willSteps(t, f, s, 7); !slices.Equal(got, want) {
 			t.Errorf("the will was %v, want %v", got, want)
 		}
 		testutil.Eventually(t, "all bytes are released", func() bool { return s.PendingBytes() == 0 })
@@ -154,22 +191,24 @@ func TestWillThatIsRefused(t *testing.T) {
 // node may have sent it by then.
 func TestWillClaimedTooLongAgo(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
-	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 50 * time.Millisecond})
-	o := s.Changelog.OweWill(7, changelog.Claim{})
-	o.OnClaim = func() {
-		began := time.Now()
-		testutil.Eventually(t, "the deadline has passed", func() bool { return time.Since(began) > 60*time.Millisecond })
-	}
+	const failover = 300 * time.Millisecond
+	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: failover})
+	leaveWill(t, s, 7)
+	release := f.System.HoldSessionLog()
 	a := testkit.NewAnswers(t)
 	appendWill(s, 7, 1, a, 0)
+	claimed := time.Now()
+	testutil.Eventually(t, "the deadline has passed", func() bool { return time.Since(claimed) > failover })
+	release()
 	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
 		t.Errorf("the append completed with %v", one.Err)
 	}
 	if got := f.Brokers[0].Requests(); len(got) != 0 {
 		t.Errorf("sent %v", got)
 	}
-	if want := []string{"claimed"}; !slices.Equal(s.Changelog.WillChanges(o), want) {
-		t.Errorf("the will was %v, want %v", s.Changelog.WillChanges(o), want)
+	steps, _ := willSteps(t, f, s, 7)
+	if want := []string{"claimed"}; !slices.Equal(steps, want) {
+		t.Errorf("the will was %v, want %v", steps, want)
 	}
 }
 
@@ -179,13 +218,13 @@ func TestWillClaimedBeforePause(t *testing.T) {
 	f := testkit.StartFarm(t, 1, "t")
 	clock := &jumpingClock{}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
-	s.SetPulse(pulse.New(sessions.PauseLimit, clock.now))
-	o := s.Changelog.OweWill(7, changelog.Claim{})
-	o.OnClaim = func() { clock.jump(time.Hour) }
+	leaveWill(t, s, 7)
+	release := f.System.HoldSessionLog()
 	a := testkit.NewAnswers(t)
 	appendWill(s, 7, 1, a, 0)
-	testutil.Eventually(t, "the pause is detected", func() bool { return s.Pulse().Tick() > 0 })
-	s.Pulse().Open()
+	clock.jump(time.Hour)
+	testutil.Eventually(t, "the pause is detected", func() bool { return s.Stats().Paused.Load() > 0 })
+	release()
 	a.WaitAppended(1)
 	got := f.Brokers[0].Appended()
 	if len(got) != 1 || len(got[0].After) == 0 {

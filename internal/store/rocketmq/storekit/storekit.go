@@ -12,22 +12,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Store is a store whose sessions are local to the node.
+// Store is a store together with its remoting client.
 type Store struct {
 	*rocketmq.Store
-	Client    *remoting.Client
-	Changelog *testkit.Changelog
+	Client *remoting.Client
 }
 
 // Open opens a store on f that is closed when the test ends. It fills in the required options.
 func Open(t testing.TB, f *testkit.Farm, o rocketmq.Options) *Store {
 	t.Helper()
-	s := &Store{Client: f.Connect(t), Changelog: testkit.OpenChangelog(t)}
-	o.Client, o.Changelog, o.Logger, o.Dir = s.Client, s.Changelog, testkit.Logger(), t.TempDir()
+	s := &Store{Client: f.Connect(t)}
+	o.Client, o.Logger, o.Dir = s.Client, testkit.Logger(), t.TempDir()
 	var err error
-	if s.Store, err = rocketmq.Open(o); err != nil {
-		t.Fatal(err, s.Changelog.Close())
-	}
+	s.Store, err = rocketmq.Open(o)
+	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, s.Close()) })
 	return s
 }

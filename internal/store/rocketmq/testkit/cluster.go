@@ -21,11 +21,12 @@ import (
 )
 
 // FakeCluster is an in-memory name server with in-memory brokers. The brokers unpack batches, and
-// the test decides what happens to each. They refuse to create topics, so there is no registry.
+// the test decides what happens to each. They refuse to create topics.
 type Farm struct {
 	NameServer *remotingtest.Server
 	Brokers    []*FarmBroker
-	Address    string // if set, the name server lists this address for every broker
+	System     *SystemBroker
+	Address    string // if set, the name server lists this address for each of Brokers
 
 	Mu     sync.Mutex     // guards the following fields
 	Topics map[string]int // number of queues of each topic on each broker
@@ -83,6 +84,7 @@ func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
 		b.Server = remotingtest.Start(t, b.Handle)
 		f.Brokers = append(f.Brokers, b)
 	}
+	f.System = startSystemBroker(t, f)
 	f.NameServer = remotingtest.Start(t, f.handle)
 	return f
 }
@@ -103,14 +105,18 @@ func (f *Farm) handle(r *remotingtest.Request) {
 	kv, err := json.Marshal(map[string]any{"table": f.KV})
 	none := f.KV == nil || err != nil
 	f.Mu.Unlock()
+	brokers, override := f.Brokers, f.Address
+	if strings.HasPrefix(r.Fields["topic"], systemPrefix) {
+		brokers, override, queues = []*FarmBroker{f.System.broker}, "", 1
+	}
 	var datas, list, table, names []string
-	for _, b := range f.Brokers {
+	for _, b := range brokers {
 		b.Mu.Lock()
 		perm := 6
 		if b.ReadOnly {
 			perm = 4
 		}
-		addr := cmp.Or(f.Address, b.Server.Addr())
+		addr := cmp.Or(override, b.Server.Addr())
 		b.Mu.Unlock()
 		data := fmt.Sprintf(`{"brokerAddrs":{"0":%q},"brokerName":%q,"cluster":"DefaultCluster"}`, addr, b.Name)
 		datas = append(datas, data)

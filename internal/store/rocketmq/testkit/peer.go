@@ -3,7 +3,9 @@ package testkit
 import (
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 )
 
@@ -52,4 +54,13 @@ func (p *Peer) Deny(code int32, topic string) {
 		r.Reply(16, "no permission", nil, nil)
 		return true
 	})
+}
+
+// ServeStoredMessages makes the peer return messages in the broker's storage format, which a store
+// needs to read its session log back. It must be called before the first send.
+func (p *Peer) ServeStoredMessages() {
+	p.Stored = func(r *remotingtest.Request, offset int64) []byte {
+		entry := message.BatchEntry{Body: r.Body, Properties: []byte(r.Fields["i"])}
+		return AppendStored(nil, r.Fields["b"], int(offset), time.Now().UnixMilli(), entry)
+	}
 }

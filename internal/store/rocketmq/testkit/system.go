@@ -1,0 +1,90 @@
+package testkit
+
+import (
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
+)
+
+// The system topics of an installation with the default prefix.
+const (
+	systemPrefix = "MQTT_SYS_"
+	sessionTopic = systemPrefix + "SESSION"
+)
+
+// SystemBroker stores the system topics of a FakeCluster, with one queue each. It is separate from
+// the other brokers, so that the session log keeps working when a test stops or scripts them. The
+// name server lists it only in the routes of the system topics.
+type SystemBroker struct {
+	broker *FarmBroker
+
+	mu     sync.Mutex
+	held   bool
+	parked []parkedPull
+}
+
+// parkedPull is a pull that has not been answered yet.
+type parkedPull struct {
+	request *remotingtest.Request
+	expires time.Time
+}
+
+func startSystemBroker(t testing.TB, f *Farm) *SystemBroker {
+	s := &SystemBroker{broker: &FarmBroker{Farm: f, Name: "broker-system", Log: map[string][]Sent{}}}
+	s.broker.Server = remotingtest.Start(t, s.handle)
+	return s
+}
+
+// HoldSessionLog withholds the responses to pulls of the session log until release is called.
+// Records are still stored, but no node reads them, so no change completes and no heartbeat
+// returns.
+func (s *SystemBroker) HoldSessionLog() (release func()) {
+	s.setHeld(true)
+	return func() { s.setHeld(false) }
+}
+
+func (s *SystemBroker) setHeld(held bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.held = held
+	s.answerPullsLocked()
+}
+
+// handle serves a request. Unlike the other brokers it supports long polls, because every node
+// tails the system topics all the time.
+func (s *SystemBroker) handle(r *remotingtest.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r.Code == AskPull {
+		ms, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
+		s.parked = append(s.parked, parkedPull{r, time.Now().Add(time.Duration(ms) * time.Millisecond)})
+	} else {
+		s.broker.Handle(r)
+	}
+	s.answerPullsLocked()
+}
+
+// answerPullsLocked answers the pulls that have messages or have expired. Expiry needs no timer,
+// because every heartbeat of a node leads here.
+func (s *SystemBroker) answerPullsLocked() {
+	var waiting []parkedPull
+	for _, p := range s.parked {
+		topic := p.request.Fields["topic"]
+		offset, _ := strconv.Atoi(p.request.Fields["queueOffset"])
+		if s.held && topic == sessionTopic || offset == len(s.messages(topic)) && time.Now().Before(p.expires) {
+			waiting = append(waiting, p)
+		} else {
+			s.broker.Handle(p.request)
+		}
+	}
+	s.parked = waiting
+}
+
+func (s *SystemBroker) messages(topic string) []Sent {
+	s.broker.Mu.Lock()
+	defer s.broker.Mu.Unlock()
+	return s.broker.Log[topic+"/0"]
+}
