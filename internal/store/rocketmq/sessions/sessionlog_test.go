@@ -3,10 +3,8 @@ package sessions_test
 import (
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting"
-	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/message"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/remoting/remotingtest"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 	"github.com/rocketmqtt/rocketmqtt/internal/store/rocketmq"
@@ -15,12 +13,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A CONNECT waits for a broker that was too busy for the request before it.
+// A CONNECT waits for a broker that rejected the previous write as busy, instead of failing.
 func TestConnectWaitsForABusyBroker(t *testing.T) {
 	p := testkit.StartPeer(t)
-	p.Stored = func(r *remotingtest.Request, offset int64) []byte {
-		return testkit.AppendStored(nil, r.Fields["b"], int(offset), time.Now().UnixMilli(), message.BatchEntry{Body: r.Body, Properties: []byte(r.Fields["i"])})
-	}
+	p.ServeStoredMessages()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
@@ -36,7 +32,7 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 		r.Reply(remoting.CodeSystemBusy, "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while", nil, nil)
 		return true
 	})
-	testutil.Eventually(t, "beats are sent again", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
+	testutil.Eventually(t, "the heartbeats are resent", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 60})
 	testutil.Must(t, err)
 }
