@@ -315,7 +315,7 @@ func TestCertificateLogin(t *testing.T) {
 	if ok, printed := byCertificate("pump-8"); !ok {
 		t.Errorf("a certificate that is not revoked was refused: %s", printed)
 	}
-	if log := b.Log(); !strings.Contains(log, `reason="its certificate was revoked"`) {
+	if log := b.Log(); !strings.Contains(log, `reason="the client certificate has been revoked"`) {
 		t.Errorf("the log does not give the reason for the refusal:\n%s", log)
 	}
 }
@@ -406,7 +406,7 @@ func TestHTTPLogin(t *testing.T) {
 	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret"); ok || !strings.Contains(printed, "Server unavailable") {
 		t.Errorf("with the server down, got %v %s; want Server unavailable", ok, printed)
 	}
-	if log := b.Log(); !strings.Contains(log, `reason="the login server cannot be asked"`) || strings.Contains(log, "s3cret") {
+	if log := b.Log(); !strings.Contains(log, `reason="the authentication server is unavailable"`) || strings.Contains(log, "s3cret") {
 		t.Errorf("log:\n%s", log)
 	}
 }

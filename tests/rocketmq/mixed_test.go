@@ -37,7 +37,7 @@ func (s *lmqSite) checkMixed(java *javaNode) {
 	m.checkMove("mover", "mixed/m", "%LMQ%mixed%m%")
 	m.checkMove("wild", "mixed/+", "%LMQ%mixed%+%")
 	m.checkTrailingSlash()
-	m.checkSurvey("Java proxies run (", "clients with places in light queues: ")
+	m.checkSurvey("Java proxies are running (", "clients with places in light queues: ")
 	for _, n := range m.nodes {
 		n.Stop()
 	}

@@ -27,7 +27,7 @@ func TestMetaOff(t *testing.T) {
 		"systemTopicPrefix="+c.SystemTopicPrefix()+"\n")
 	runScript(t, h.dir, "meta.sh", "nothing to start", "start")
 	t.Cleanup(func() { runScript(t, h.dir, "mqtt.sh", "", "stop") })
-	runScript(t, h.dir, "mqtt.sh", "rocketmqtt runs, pid ", "start")
+	runScript(t, h.dir, "mqtt.sh", "rocketmqtt is running, pid ", "start")
 	h.ready(t)
 
 	var box mqtttest.Inbox

@@ -20,7 +20,7 @@ func TestSettings(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, OtherCluster: true})
 	t.Run("clusters", func(t *testing.T) { twoClusters(t, c) })
 	both := node(t, c, "queueFailover=3s")
-	awaitLog(t, both, "several RocketMQ clusters are used as one")
+	awaitLog(t, both, "using several RocketMQ clusters as one")
 	t.Run("permissions", func(t *testing.T) { revokeWritePermission(t, c, both) })
 	t.Run("static topic", func(t *testing.T) { staticTopic(t, c, both) })
 }
