@@ -239,9 +239,9 @@ func (r *Reader) compare(ctx context.Context) error {
 		if err := r.rebuild(c.First, true); err != nil {
 			return err
 		}
-	// The checkpoint cannot be verified, so rebuild. Any records that the view has and the queue
-	// lacks are rewritten.
-	case !known:
+	// The checkpoint cannot be verified if it names no message, or if that message was trimmed and
+	// others follow it. Any records that the view has and the queue lacks are rewritten.
+	case !known, r.checkpoint.Offset == c.First && 0 < c.First && c.First < c.End:
 		if err := r.rebuild(c.First, false); err != nil {
 			return err
 		}

@@ -2,9 +2,11 @@ package nodelog
 
 import (
 	"bufio"
+	"context"
 	"io"
 	"log/slog"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -75,4 +77,52 @@ func TestReaderRecoversWithoutNewRecords(t *testing.T) {
 	l.Read(t.Context(), noView{})
 	r := l.Queues[0].Reader
 	testutil.Eventually(t, "the reader recovers", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
+}
+
+// resumingView is a View that has read up to offset 5, and that records whether it was rebuilt.
+type resumingView struct {
+	noView
+	rebuilt, gap *atomic.Bool
+}
+
+func (resumingView) Next(int) (int64, []byte) { return 5, []byte(`{"Offset":5,"Time":1,"Key":"k"}`) }
+
+func (v resumingView) Rebuild(_ int, _ int64, gap bool) error {
+	v.gap.Store(gap)
+	v.rebuilt.Store(true)
+	return nil
+}
+
+// If the last message that a node read has been trimmed, the log may have been truncated and
+// refilled up to the same offset. The node must not build on it, and must not discard its state.
+func TestTrimmedCheckpointIsNotTrusted(t *testing.T) {
+	for end, want := range map[string]bool{"5": false, "9": true} {
+		p := testkit.StartPeer(t)
+		var resumed atomic.Bool
+		p.On(func(r *remotingtest.Request) bool {
+			if r.Code != testkit.AskPull || r.Fields["topic"] != "log" {
+				return false
+			}
+			if r.Fields["queueOffset"] != "4" {
+				resumed.Store(true)
+				return true
+			}
+			const offsetMoved = 21
+			r.Reply(offsetMoved, "OFFSET_TOO_SMALL", map[string]string{
+				"nextBeginOffset": "5", "minOffset": "5", "maxOffset": end, "suggestWhichBrokerId": "0",
+			}, nil)
+			return true
+		})
+		v := resumingView{rebuilt: new(atomic.Bool), gap: new(atomic.Bool)}
+		ctx, cancel := context.WithCancel(t.Context())
+		var reading sync.WaitGroup
+		l := newLog(t, p, Options{Fail: func(err error) { t.Error(err) }})
+		reading.Go(func() { l.Read(ctx, v) })
+		testutil.Eventually(t, "the reader resumes", resumed.Load)
+		cancel()
+		reading.Wait()
+		if v.rebuilt.Load() != want || v.gap.Load() {
+			t.Errorf("log ends at %s: rebuilt %v with gap %v, want %v without a gap", end, v.rebuilt.Load(), v.gap.Load(), want)
+		}
+	}
 }
