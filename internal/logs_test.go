@@ -23,10 +23,10 @@ type said struct {
 	long   map[string]string // messages of more than 80 characters, at any level
 }
 
-// TestMessagesAreExplained: docs/operations.md has every message at WARN and ERROR, and every reason for which the server ends a connection or does not serve a client,
+// TestMessagesAreExplained: docs/log-messages.md has every message at WARN and ERROR, and every reason for which the server ends a connection or does not serve a client,
 // and nothing that is not said any more. Messages are short: what is more belongs into fields.
 func TestMessagesAreExplained(t *testing.T) {
-	b, err := os.ReadFile("../docs/operations.md")
+	b, err := os.ReadFile("../docs/log-messages.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,14 +49,14 @@ func TestMessagesAreExplained(t *testing.T) {
 			for text, at := range texts {
 				all[text] = at
 				if !explained[text] {
-					t.Errorf("%s: docs/operations.md does not explain\n| `%s` | | |", at, text)
+					t.Errorf("%s: docs/log-messages.md does not explain\n| `%s` | | |", at, text)
 				}
 			}
 		}
 	}
 	for text := range explained {
 		if all[text] == "" {
-			t.Errorf("docs/operations.md explains %q, which nothing says", text)
+			t.Errorf("docs/log-messages.md explains %q, which nothing says", text)
 		}
 	}
 }

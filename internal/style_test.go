@@ -28,6 +28,8 @@ var (
 	linkTarget = regexp.MustCompile(`\]\([^)]*\)|https?://\S+`)
 	// Specification IDs and linter directives have to stay on the line that they refer to.
 	pinned    = regexp.MustCompile(`^//(nolint|go:)|^//( *\[MQTT[^\]]*\],?)+$`)
+	// Clients depend on the JSON names and values in struct tags.
+	jsonName = regexp.MustCompile(`(json|enum):"[^"]*"`)
 	camelCase = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 )
 
@@ -92,7 +94,7 @@ func checkGo(src string, words discouraged, report reportFunc) {
 			seen[text] = true
 			report(line, words.find(camelCase.ReplaceAllString(text, "$1 $2"))...)
 		case tok == token.STRING && strings.Contains(text, " "): // single words are keys and names
-			report(line, words.find(text[1:len(text)-1])...)
+			report(line, words.find(jsonName.ReplaceAllString(text[1:len(text)-1], ""))...)
 		}
 		// Raw strings are data or struct tags, in which a line break has a meaning.
 		if tok == token.STRING && text[0] == '`' {

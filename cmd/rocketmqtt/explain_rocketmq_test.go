@@ -24,5 +24,5 @@ func TestExplainTopicBeyondMaxFirstTopics(t *testing.T) {
 	publish("one/a", 0)
 	publish("/two/a", exitFailed)
 	poll(t, "nothing on this node blocks delivery", 0, "explain", "one/a", "--data-dir", data)
-	poll(t, "CAUSE     first level \"two\" gets no topic in RocketMQ: it is beyond the limit, maxFirstTopics=1, ", 1, "explain", "/two/a", "--data-dir", data)
+	poll(t, "CAUSE     no RocketMQ topic can be created for the first-level topic \"two\": either the limit maxFirstTopics=1 has been reached", 1, "explain", "/two/a", "--data-dir", data)
 }

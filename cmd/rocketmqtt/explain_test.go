@@ -51,7 +51,7 @@ func TestExplainAndTop(t *testing.T) {
 	}
 	poll(t, "CAUSE     none of its filters matches: fleet/+/temp (level 3 is \"set\", not \"temp\")\n          subscribe to fleet/7/set\n", 1, append([]string{"explain", "fleet/7/set", "--client", "7"}, at...)...)
 	run(t, append([]string{"pub", "-t", "secret", "-m", "x", "-q", "1", "-i", "8"}, to...)...)
-	poll(t, `CAUSE     a message of client "8" to it was refused`, 1, append([]string{"explain", "secret"}, at...)...)
+	poll(t, `CAUSE     a publish to this topic by client "8" was refused`, 1, append([]string{"explain", "secret"}, at...)...)
 
 	poll(t, "clients", 0, append([]string{"top", "--once"}, at...)...)
 	_, out, _ := run(t, append([]string{"top", "--json", "--sort", "out"}, at...)...)

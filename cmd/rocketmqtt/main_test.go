@@ -174,7 +174,7 @@ func TestMetricsPortIsTaken(t *testing.T) {
 	_, port, _ := net.SplitHostPort(l.Addr().String())
 	cmd := rocketmqtt(t, "serve", "--set", "mqttPort=0", "--set", "mqttWsPort=0", "--set", "exporterPort="+port)
 	out, err := cmd.CombinedOutput()
-	if code := exitCode(t, err); code != exitFailed || !strings.Contains(string(out), "set exporterPort to a free one, or to off") {
+	if code := exitCode(t, err); code != exitFailed || !strings.Contains(string(out), "set exporterPort to a free port, or to off") {
 		t.Errorf("exit status %d:\n%s", code, out)
 	}
 	if strings.Contains(string(out), "msg=ready") {

@@ -48,7 +48,7 @@ func TestValidationErrors(t *testing.T) {
 		"passwordFile (--set): open ":                 {"passwordFile=missing"},
 		"broken:3: the password is not hashed":        {"passwordFile=broken"},
 		"public keys belong in jwtKeyFile":            {"jwtSecretFile=pem"},
-		"secret: it has no public key":                {"jwtKeyFile=secret"},
+		"secret: no public key found":                {"jwtKeyFile=secret"},
 		"${topic} is not supported":                   {"httpLoginUrl=http://h/x?${topic}"},
 		"the path of a file that contains the secret": {"jwtSecretFile=s3cret"},
 		"header 1 is malformed":                       {"httpLoginUrl=http://h/x", "httpLoginHeaders=s3cret"},

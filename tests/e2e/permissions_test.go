@@ -43,7 +43,7 @@ func TestACLFileChanges(t *testing.T) {
 		t.Fatalf("an allowed publish returned %v", code)
 	}
 	write("topic readwrite a/#\ntopic\n")
-	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), "acl.conf:2: no topic filter") })
+	testutil.Eventually(t, "the broker logs the invalid line", func() bool { return strings.Contains(b.Log(), "acl.conf:2: missing topic filter") })
 	if code := publish(); code != mqtt.Success {
 		t.Fatalf("after the file became invalid, an allowed publish returned %v", code)
 	}

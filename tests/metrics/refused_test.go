@@ -67,7 +67,7 @@ func TestRefused(t *testing.T) {
 	if a := mqtttest.Expect[mqtt.Connack](third); a.Code != mqtt.ServerBusy {
 		t.Fatalf("CONNACK %v", a.Code)
 	}
-	if code, body, err := get(b, "/readyz"); code != 503 || body != "there are 2 connections, as many as maxConn allows\n" {
+	if code, body, err := get(b, "/readyz"); code != 503 || body != "the maxConn limit of 2 connections has been reached\n" {
 		t.Errorf("/readyz: %d %q %v", code, body, err)
 	}
 	first.MustSend(&mqtt.Publish{QoS: 1, PacketID: 1, Topic: []byte("$SYS/x")})

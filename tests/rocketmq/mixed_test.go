@@ -37,7 +37,7 @@ func (s *lmqSite) checkMixed(java *javaNode) {
 	m.checkMove("mover", "mixed/m", "%LMQ%mixed%m%")
 	m.checkMove("wild", "mixed/+", "%LMQ%mixed%+%")
 	m.checkTrailingSlash()
-	m.checkSurvey("Java proxies are running (", "clients with places in light queues: ")
+	m.checkSurvey("Java proxies are running (", "clients with LMQ offsets: ")
 	for _, n := range m.nodes {
 		n.Stop()
 	}
@@ -55,7 +55,7 @@ func (m *mixedSite) checkSurvey(want ...string) {
 			m.t.Errorf("the survey reports\n%s\nwhich does not contain %q", said, w)
 		}
 	}
-	if lost := strings.Contains(said, "loses entries"); lost != (m.c.Version() == rocketmqtest.V514) {
+	if lost := strings.Contains(said, "loses LMQ entries"); lost != (m.c.Version() == rocketmqtest.V514) {
 		m.t.Errorf("wrong warning about lost entries for RocketMQ %s:\n%s", m.c.Version(), said)
 	}
 }

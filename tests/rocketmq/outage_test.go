@@ -149,7 +149,7 @@ func longOutage(t *testing.T, c *rocketmqtest.Cluster) {
 }
 
 // truncation matches the log line that reports the messages lost from one queue.
-var truncation = regexp.MustCompile(`a queue went back.* topic=back broker=broker-a queue=\d+ offset=\d+ lost=[1-9]`)
+var truncation = regexp.MustCompile(`a queue was truncated.* topic=back broker=broker-a queue=\d+ offset=\d+ lost=[1-9]`)
 
 // checkTruncation removes recently stored and delivered messages from the broker, as a disk failure
 // would. It then starts the broker at a new address, like a lagging slave that is promoted to

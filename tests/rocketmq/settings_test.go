@@ -107,5 +107,5 @@ func staticTopic(t *testing.T, c *rocketmqtest.Cluster, n *broker.Broker) {
 	testutil.Must(t, client.Publish("static/x", "by default", 1))
 	_, err := box.Await("by default")
 	testutil.Must(t, err)
-	awaitLog(t, n, "a static topic is not supported")
+	awaitLog(t, n, "static topics are not supported")
 }

@@ -167,7 +167,7 @@ func (e *explainer) refusedPublish() *Event {
 // lacksRocketMQTopic reports whether ev is a refusal because the first-level topic of name has no
 // RocketMQ topic. It matches the text of the store's error.
 func lacksRocketMQTopic(ev *Event, name string) bool {
-	return strings.Contains(ev.About, fmt.Sprintf("%v: first level %q ", store.ErrTopic, firstLevel(name)))
+	return strings.Contains(ev.About, fmt.Sprintf("%v: first-level topic %q ", store.ErrTopic, firstLevel(name)))
 }
 
 // firstLevel returns the first-level topic, after which the RocketMQ topic is named. A leading

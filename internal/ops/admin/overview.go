@@ -126,7 +126,7 @@ func (a *Admin) Overview() Overview {
 func ProblemOf(line string) Problem {
 	line, full := strings.CutSuffix(line, ": "+store.ErrFull.Error())
 	// the rest of the line is more specific
-	line = strings.Replace(line, "no broker of RocketMQ takes messages; ", "", 1)
+	line = strings.Replace(line, "no RocketMQ broker is accepting messages; ", "", 1)
 	text, hint, _ := strings.Cut(line, "; ")
 	if full {
 		text = "the disk is full: " + text

@@ -212,5 +212,5 @@ func (c *Cluster) Accepting() error {
 	if len(masters) == 0 {
 		return errors.New("no RocketMQ broker is registered with the name servers")
 	}
-	return errors.New(strings.Join(append([]string{"no broker of RocketMQ takes messages"}, c.opts.Troubles.Lines()...), "; "))
+	return errors.New(strings.Join(append([]string{"no RocketMQ broker is accepting messages"}, c.opts.Troubles.Lines()...), "; "))
 }
