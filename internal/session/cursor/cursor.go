@@ -1,7 +1,11 @@
-// Package cursor says how far somebody has come in the queues of the store: a session, or the group of a shared subscription. Cursors are data; their owner's lock guards them.
+// Package cursor tracks the progress of a reader in the queues of the store. A reader is a session
+// or a shared subscription group. Cursors have no lock of their own, so their owner must
+// synchronize access.
 //
-// Example: a session has {Queue: 0, Live: true, Next: 41}. The router hands it every message from offset 41 on. At offset 57 its client takes no more, and the cursor becomes
-// {Queue: 0, Next: 57}. When there is room, the session reads a page of the store from there. At the end of the queue the cursor is live again.
+// For example, a session has the cursor {Queue: 0, Live: true, Next: 41}, so the router delivers
+// every message from offset 41 on. At offset 57 the client has no more room, and the cursor becomes
+// {Queue: 0, Next: 57}. Once there is room, the session catches up by reading pages from that
+// offset. At the end of the queue, the cursor becomes live again.
 package cursor
 
 import (
@@ -10,27 +14,28 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Cursor is how far somebody has come in one queue.
+// Cursor is a reader's progress in one queue.
 type Cursor struct {
 	Queue store.Queue
-	Live  bool // the router hands over every record from Next on; else they are read from the store, until the end of the queue
-	Away  bool // the queue was out of reach a moment ago
+	// the router delivers the records from Next on; otherwise they are read from the store
+	Live bool
+	Away bool // the last read found the queue unavailable
 
 	// Pending is set before a Read, and stays set if that returns store.ErrPending. Setting it
 	// afterwards could miss the call of store.Query.Ready.
 	Pending bool
 
-	Next  int64 // offset: records below were dealt with
-	Since int64 // not 0: Next is not known yet, it is where this time begins (store.Log.At)
+	Next  int64 // all records below this offset have been processed
+	Since int64 // if not 0, Next is unknown and has to be looked up from this time (store.Log.At)
 }
 
-// IsBlocked reports whether the queue cannot be read now. A timer or a callback ends that.
+// IsBlocked reports whether the queue cannot be read right now. A timer or a callback unblocks it.
 func (c *Cursor) IsBlocked() bool { return c.Away || c.Pending }
 
-// List has one cursor for each queue; it is short.
+// List holds one cursor per queue. It is short, so it is searched linearly.
 type List []Cursor
 
-// Find returns the cursor in q; nil: there is none.
+// Find returns the cursor for q, or nil if there is none.
 func (l List) Find(q store.Queue) *Cursor {
 	for i := range l {
 		if l[i].Queue == q {
@@ -40,7 +45,7 @@ func (l List) Find(q store.Queue) *Cursor {
 	return nil
 }
 
-// At returns the cursor in q, made live if there is none yet.
+// At returns the cursor for q, adding a live one if there is none.
 func (l *List) At(q store.Queue) *Cursor {
 	if c := l.Find(q); c != nil {
 		return c
@@ -49,7 +54,7 @@ func (l *List) At(q store.Queue) *Cursor {
 	return &(*l)[len(*l)-1]
 }
 
-// Follow adds live cursors for queues that have none yet.
+// AddLive adds a live cursor at each position in start whose queue has no cursor yet.
 func (l *List) Follow(start []store.Position) {
 	for _, p := range start {
 		if c := l.At(p.Queue); c.Next == 0 && c.Live {
@@ -58,8 +63,9 @@ func (l *List) Follow(start []store.Position) {
 	}
 }
 
-// Resume adds, for a session that was away, where a subscription begins: at start, and in the other queues when it was made. Of two subscriptions in a queue the earlier one
-// counts.
+// Resume adds catch-up cursors for one subscription of a resumed session. They begin at the
+// positions in start or, in the other queues, at the time since. If several subscriptions cover a
+// queue, the earliest start wins.
 func (l *List) Resume(start []store.Position, since int64, queues []store.Queue) {
 	begin := func(q store.Queue, next, since int64) {
 		switch c := l.At(q); {
@@ -83,11 +89,11 @@ func (l *List) Resume(start []store.Position, since int64, queues []store.Queue)
 	}
 }
 
-// Behind returns a cursor that is not live, one that is not blocked if there is one; nil when all
-// are live. Queues have their turns, beginning behind last, which was read last. Otherwise a queue
-// that fills faster than its messages are acknowledged would have the others wait for ever.
+// Behind returns a cursor that is not live, preferring one that is not blocked, or nil if all are
+// live. It picks queues round-robin, starting after last, the queue that was read last. Otherwise a
+// queue that fills faster than its messages are acknowledged would starve the others.
 func (l List) Behind(last store.Queue) *Cursor {
-	var away *Cursor
+	var blocked *Cursor
 	first := 1 + slices.IndexFunc(l, func(c Cursor) bool { return c.Queue == last })
 	for i := range l {
 		switch c := &l[(first+i)%len(l)]; {
@@ -95,10 +101,10 @@ func (l List) Behind(last store.Queue) *Cursor {
 		case !c.IsBlocked():
 			return c
 		default:
-			away = c
+			blocked = c
 		}
 	}
-	return away
+	return blocked
 }
 
 // CountBehind returns how many cursors are not live.
@@ -111,7 +117,7 @@ func (l List) CountBehind() (n int) {
 	return n
 }
 
-// SetPending sets Cursor.Pending in the queues of some cursors.
+// SetPending sets Cursor.Pending for the queues of the given cursors.
 func (l List) SetPending(some []Cursor, pending bool) {
 	for i := range some {
 		if c := l.Find(some[i].Queue); c != nil {
@@ -120,31 +126,33 @@ func (l List) SetPending(some []Cursor, pending bool) {
 	}
 }
 
-// Live reports whether all cursors are.
+// Live reports whether all cursors are live.
 func (l List) Live() bool { return l.Behind(0) == nil }
 
-// Lag reports whether a cursor is behind the end of its queue, and how many offsets the last one is, as far as is known. next says where queues end.
+// Lag reports whether any cursor is catching up, and returns the largest known distance from the
+// end of a queue, in offsets. next returns the end of a queue.
 func (l List) Lag(next func(store.Queue) int64) (behind bool, offsets int64) {
 	for _, c := range l {
 		if c.Live {
 			continue
 		}
 		behind = true
-		if c.Since == 0 { // else it is not known yet where it begins
+		if c.Since == 0 { // otherwise the offset is not known yet
 			offsets = max(offsets, next(c.Queue)-c.Next)
 		}
 	}
 	return behind, offsets
 }
 
-// Retry has queues tried again that were out of reach.
+// Retry clears the Unavailable flags, so that those queues are read again.
 func (l List) Retry() {
 	for i := range l {
 		l[i].Away = false
 	}
 }
 
-// Freeze has every live cursor stay where it is now. done says what the router has handed over, see router.Router.Done.
+// Freeze turns every live cursor into a catch-up cursor at its current offset. done returns how far
+// the router has delivered a queue; see router.Router.Done.
 func (l List) Freeze(done func(store.Queue) int64) {
 	for i := range l {
 		if c := &l[i]; c.Live {
@@ -153,7 +161,8 @@ func (l List) Freeze(done func(store.Queue) int64) {
 	}
 }
 
-// Positions are below what has still to be handed over; done is as in Freeze.
+// Positions returns the position of the next message in each queue, omitting queues whose offset is
+// unknown. done is the same as for Freeze.
 func (l List) Positions(done func(store.Queue) int64) []store.Position {
 	v := make([]store.Position, 0, len(l))
 	for _, c := range l {
@@ -169,7 +178,8 @@ func (l List) Positions(done func(store.Queue) int64) []store.Position {
 	return v
 }
 
-// Together are the cursors to read from when it is the turn of c: those that are behind, of the queues that messages are spread over.
+// Together returns copies of the cursors that have to be read together with c. These are c itself
+// and the available catch-up cursors of the queues in spread. See store.Log.Spread.
 func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
 	all := []Cursor{*c}
 	for _, q := range spread {
@@ -180,7 +190,8 @@ func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
 	return all
 }
 
-// FallBack has the live cursors in these queues read the store from where the router is, since one of them does: what the router hands over now is newer than what that one reads.
+// FallBack switches the live cursors of the queues in spread to catch-up. It is called when one of
+// these queues falls behind, because live messages from the others would overtake its older ones.
 func (l List) FallBack(spread []store.Queue, done func(store.Queue) int64) {
 	for _, q := range spread {
 		if c := l.Find(q); c != nil && c.Live {
@@ -189,8 +200,9 @@ func (l List) FallBack(spread []store.Queue, done func(store.Queue) int64) {
 	}
 }
 
-// Join has the cursors of a page become live where they have reached the end of their queue: all at once, else what comes to one would overtake what the others still read.
-// tries counts the pages for which that failed.
+// Join makes the cursors of a page live if they have reached the end of their queues. They switch
+// together, because live messages from one queue would overtake the backlog of the others. tries
+// counts the pages for which that failed. After joinTries, each cursor may switch on its own.
 func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 	reached := func(at store.Position) bool { return at.Offset >= next(at.Queue) }
 	all := !slices.ContainsFunc(p.Next, func(at store.Position) bool { return !reached(at) })
@@ -203,7 +215,7 @@ func (l List) Join(p *Page, next func(store.Queue) int64, tries *int) {
 	*tries = 0
 	for _, at := range p.Next {
 		if reached(at) {
-			l.At(at.Queue).Live = true // what comes now waits for the lock that the caller has
+			l.At(at.Queue).Live = true // new messages wait for the lock that the caller holds
 		}
 	}
 }

@@ -8,36 +8,39 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Whoever else writes to the store may send the messages of one topic to several queues in turns (store.Log.Spread). Their order holds for a session that reads on when it
-// reads these queues together, and takes the oldest message first.
+// Other producers may distribute the messages of one topic over several queues (store.Log.Spread).
+// To preserve their order during catch-up, those queues are read together and merged, oldest
+// message first.
 
-// Page is what was read of one queue, or of several together.
+// Page is the result of reading one queue, or several queues together.
 type Page struct {
-	Records []store.Record   // in the order in which they are to be sent
-	From    []store.Position // where the reading began, in each queue
-	Next    []store.Position // and where it goes on, in the same order
-	Missed  int64            // offsets that have expired
-	Ended   bool             // nothing is left behind Next
+	Records []store.Record   // in delivery order
+	From    []store.Position // where the read started in each queue
+	Next    []store.Position // where to continue, in the same order as From
+	Missed  int64            // the number of offsets that were skipped because they had expired
+	Ended   bool             // there were no records at or after Next
 }
 
 const (
-	pageRounds = 64 // times that queues are read for one page of several
-	joinTries  = 32 // pages at whose end a message had come meanwhile to one of the queues; after them each queue joins the tail by itself
+	pageRounds = 64 // maximum rounds of reads for a page that merges several queues
+	// failed attempts to go live together, after which each queue goes live on its own
+	joinTries = 32
 
-	// PageBytes is about what is read from the store at a time.
+	// PageBytes is the approximate maximum size of one read from the store.
 	PageBytes = 256 << 10
 )
 
-// RetryAfter is how long a queue that was out of reach is left alone.
+// RetryAfter is the delay before an unavailable queue is read again.
 const RetryAfter = time.Second
 
-// PageSize is about what is read for so many messages that may be sent: what is more is read again.
+// PageSize returns how many bytes to read when there is room for the given number of messages. Any
+// surplus would have to be read again.
 func PageSize(messages int) int {
-	const message = 512 // bytes, and more than most of them have
+	const message = 512 // bytes; most messages are smaller
 	return min(messages*message, PageBytes)
 }
 
-// Locate is the position of a cursor. It may wait for the store.
+// Locate returns the position of c, looking it up by time if necessary. It may block on the store.
 func Locate(log store.Log, c Cursor) (store.Position, error) {
 	at := store.Position{Queue: c.Queue, Offset: c.Next}
 	if c.Since == 0 {
@@ -48,8 +51,9 @@ func Locate(log store.Log, c Cursor) (store.Position, error) {
 	return at, err
 }
 
-// ReadPage reads what q wants from some cursors on, about so many bytes. The page is nil when that has to be done again, since it turned out that the messages there are spread. With an
-// error, at is where.
+// ReadPage reads about the given number of bytes of records that match q, starting at the cursors
+// in from. The page is nil if the read revealed that the queue is spread, in which case the caller
+// has to read again. On error, at identifies the queue that failed.
 func ReadPage(log store.Log, from []Cursor, q *store.Query, bytes int) (p *Page, at store.Position, err error) {
 	p = new(Page)
 	for _, c := range from {
@@ -74,12 +78,12 @@ func ReadPage(log store.Log, from []Cursor, q *store.Query, bytes int) (p *Page,
 	return p, at, nil
 }
 
-// head is one queue of several that are read together.
+// head is the read state of one of several queues that are being merged.
 type head struct {
-	at    store.Position // where it is read on
-	recs  []store.Record // that were read, and are not in the page
-	round int            // in which they were read, or the end was found
-	ended bool           // there was nothing at at
+	at    store.Position // where the next read starts
+	recs  []store.Record // records that were read but are not in the page yet
+	round int            // the round of the last read
+	ended bool           // the last read found the end of the queue
 
 	missed int64
 	err    error
@@ -91,13 +95,13 @@ func readTogether(log store.Log, p *Page, q *store.Query, bytes int) (*Page, sto
 		heads[i].at = p.From[i]
 	}
 	for round := 1; bytes > 0; {
-		if i := oldest(heads); i >= 0 && known(heads, heads[i].round) {
+		if i := oldest(heads); i >= 0 && noOlderUnread(heads, heads[i].round) {
 			h := &heads[i]
 			p.Records = append(p.Records, h.recs[0])
 			bytes -= len(h.recs[0].Payload) + len(h.recs[0].Topic)
 			h.recs = h.recs[1:]
 			continue
-		} else if i < 0 && known(heads, 0) {
+		} else if i < 0 && noOlderUnread(heads, 0) {
 			p.Ended = true
 			break
 		}
@@ -120,7 +124,7 @@ func readTogether(log store.Log, p *Page, q *store.Query, bytes int) (*Page, sto
 	return p, store.Position{}, nil
 }
 
-// readHeads reads the queues of which there is nothing left.
+// readHeads concurrently reads the queues that have no buffered records.
 func readHeads(log store.Log, heads []head, round int, q *store.Query, bytes int) (store.Position, error) {
 	var reading sync.WaitGroup
 	for i := range heads {
@@ -145,7 +149,7 @@ func readHeads(log store.Log, heads []head, round int, q *store.Query, bytes int
 	return store.Position{}, nil
 }
 
-// oldest is the head whose first message is the oldest; -1: there is no message.
+// oldest returns the index of the head with the oldest buffered record, or -1 if there is none.
 func oldest(heads []head) int {
 	first := -1
 	for i := range heads {
@@ -156,10 +160,12 @@ func oldest(heads []head) int {
 	return first
 }
 
-// known reports whether no queue can have a message that is older than those read in a round: those of which nothing is left had ended after it.
-func known(heads []head, round int) bool {
+// noOlderUnread reports whether no unread record can be older than the records read in the given
+// round. That holds if every queue without buffered records was found to be at its end in a later
+// round.
+func noOlderUnread(heads []head, round int) bool {
 	return !slices.ContainsFunc(heads, func(h head) bool { return len(h.recs) == 0 && (!h.ended || h.round <= round) })
 }
 
 // MissedHint explains Page.Missed in a log line.
-const MissedHint = "offsets are positions in a log that all topics share; how many of them were messages for this subscriber is not known"
+const MissedHint = "offsets count the messages of all topics in the log, so the number of messages that this subscriber lost is unknown"

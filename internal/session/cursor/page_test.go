@@ -9,19 +9,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// turns is a store whose messages are spread over queues. While it is read, more come.
-type turns struct {
+// spreadLog is a store whose messages are spread over several queues. New messages arrive while it
+// is being read.
+type spreadLog struct {
 	store.Log
 
 	mu     sync.Mutex
 	random *rand.Rand
-	queues [][]store.Record // with gaps in their offsets, where messages for others are
+	queues [][]store.Record // offsets have gaps, which stand for messages on other topics
 	place  int64
-	more   int // messages to come
+	more   int // the number of messages still to be appended
 }
 
-// appendLocked adds some messages, each to any queue.
-func (s *turns) appendLocked(n int) {
+// appendLocked appends up to n messages, each to a random queue.
+func (s *spreadLog) appendLocked(n int) {
 	for range min(n, s.more) {
 		s.more--
 		s.place++
@@ -35,29 +36,30 @@ func (s *turns) appendLocked(n int) {
 }
 
 // Spread implements store.Log.
-func (s *turns) Spread(store.Queue) (all []store.Queue) {
+func (s *spreadLog) Spread(store.Queue) (all []store.Queue) {
 	for q := range s.queues {
 		all = append(all, store.Queue(q))
 	}
 	return all
 }
 
-// Read implements store.Log. It stops anywhere, as stores may.
-func (s *turns) Read(from store.Position, _ *store.Query, _ int) (recs []store.Record, next, missed int64, err error) {
+// Read implements store.Log. It stops at random points, as a real store may.
+func (s *spreadLog) Read(from store.Position, _ *store.Query, _ int) (recs []store.Record, next, missed int64, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.appendLocked(s.random.IntN(4))
 	defer s.appendLocked(s.random.IntN(4))
 	next = from.Offset
-	most := 1 + s.random.IntN(5)
+	limit := 1 + s.random.IntN(5)
 	for _, r := range s.queues[from.Queue] {
 		if r.Offset < from.Offset {
 			continue
 		}
-		if len(recs) == most {
+		if len(recs) == limit {
 			return recs, next, 0, nil
 		}
-		if s.random.IntN(8) == 0 && next < r.Offset { // what is before r is for others
+		// stop after skipping messages on other topics
+		if s.random.IntN(8) == 0 && next < r.Offset {
 			return recs, r.Offset, 0, nil
 		}
 		recs, next = append(recs, r), r.Offset+1
@@ -65,12 +67,13 @@ func (s *turns) Read(from store.Position, _ *store.Query, _ int) (recs []store.R
 	return recs, next, 0, nil
 }
 
-// Whatever each queue tells, and whatever comes meanwhile, pages have every message once, in the order in which it was stored.
+// Pages contain every message exactly once and in stored order, regardless of where reads stop and
+// which messages arrive in the meantime.
 func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 	for seed := range uint64(500) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			const all = 200
-			s := &turns{random: rand.New(rand.NewPCG(seed, 0)), more: all}
+			s := &spreadLog{random: rand.New(rand.NewPCG(seed, 0)), more: all}
 			s.queues = make([][]store.Record, 2+s.random.IntN(7))
 			s.appendLocked(s.random.IntN(all))
 			ps := make(List, len(s.queues))
@@ -78,14 +81,14 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 				ps[q].Queue = store.Queue(q)
 			}
 			place, ended := int64(0), 0
-			for ended < 2 { // twice: what came while the first page was read
+			for ended < 2 { // a second page picks up messages that arrived during the first
 				pg, _, err := ReadPage(s, ps.Together(&ps[0], s.Spread(0)), &store.Query{}, 1+s.random.IntN(50))
 				if err != nil {
 					t.Fatal(err)
 				}
 				for _, r := range pg.Records {
 					if place++; r.Order.Place != place {
-						t.Fatalf("message %d came when it was the turn of %d", r.Order.Place, place)
+						t.Fatalf("got message %d, want %d", r.Order.Place, place)
 					}
 				}
 				for i, at := range pg.Next {
@@ -96,7 +99,7 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 				}
 			}
 			if place != all {
-				t.Errorf("%d of %d messages came", place, all)
+				t.Errorf("got %d of %d messages", place, all)
 			}
 		})
 	}

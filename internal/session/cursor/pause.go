@@ -2,14 +2,16 @@ package cursor
 
 import "time"
 
-// Pause is for who reads into a window that is nearly full. A read costs as much for one message as for many, so the next one waits a moment for more
-// acknowledgements. The zero value is ready.
+// Pause delays a read while the send window is nearly full. Reading one message costs as much as
+// reading many, so it pays to wait briefly for more acknowledgments. The zero value is ready to
+// use.
 type Pause struct{ running, ended bool }
 
-// readPatience is that moment: a client that acknowledges nothing more gets what there is room for.
-const readPatience = 2 * time.Millisecond
+// pauseTime is the length of the pause. After it, the reader fills whatever room there is.
+const pauseTime = 2 * time.Millisecond
 
-// Over reports whether it is time to read, with room for free messages of as many as may be under way. If not, then is called when it is.
+// Ready reports whether to read now, given the free slots and the total size of the window. If not,
+// the callback then is called when the pause is over.
 func (p *Pause) Over(free, window int, then func()) bool {
 	if free >= min(64, (window+1)/2) || p.ended {
 		p.ended = false
@@ -17,10 +19,10 @@ func (p *Pause) Over(free, window int, then func()) bool {
 	}
 	if !p.running {
 		p.running = true
-		time.AfterFunc(readPatience, then)
+		time.AfterFunc(pauseTime, then)
 	}
 	return false
 }
 
-// End is for whoever was called.
+// End ends the pause. The callback that was passed to Ready must call it.
 func (p *Pause) End() { p.running, p.ended = false, true }

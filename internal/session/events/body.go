@@ -7,30 +7,34 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session"
 )
 
-// Body is the payload of an event, a JSON object. What is empty is left out.
+// Body is the JSON payload of an event. Fields that do not apply are omitted.
 type Body struct {
-	Event    string `json:"event"` // connect, disconnect
+	Event    string `json:"event"` // "connect" or "disconnect"
 	ClientID string `json:"clientId"`
-	Username string `json:"username,omitempty"` // who logged in: the session is this user's
+	Username string `json:"username,omitempty"` // the authenticated user, who owns the session
 
-	Node     string `json:"node"`     // the key localAddress, else the name of the host
-	RemoteIP string `json:"remoteIp"` // of the client, or of the load balancer in front
+	Node     string `json:"node"`     // the localAddress setting, or else the host name
+	RemoteIP string `json:"remoteIp"` // the address of the client, or of a load balancer
 	Listener string `json:"listener"` // tcp, tls, ws, wss
-	Protocol int    `json:"protocol"` // 3: MQTT 3.1, 4: 3.1.1, 5: 5
+	Protocol int    `json:"protocol"` // 3 for MQTT 3.1, 4 for 3.1.1, 5 for 5.0
 
 	Timestamp   int64 `json:"timestamp"`   // Unix milliseconds
-	ConnectedAt int64 `json:"connectedAt"` // of the connection that it is about, Unix milliseconds
+	ConnectedAt int64 `json:"connectedAt"` // when the connection was accepted, in Unix milliseconds
 
-	CleanStart     *bool  `json:"cleanStart,omitempty"`     // of connect: clean session in MQTT 3
-	SessionPresent *bool  `json:"sessionPresent,omitempty"` // of connect: a session was resumed
-	SessionExpiry  uint32 `json:"sessionExpiry"`            // seconds that the session outlives the connection; 4294967295 for ever
+	CleanStart *bool `json:"cleanStart,omitempty"` // connect only; Clean Session in MQTT 3
+	// connect only; true if a session was resumed
+	SessionPresent *bool  `json:"sessionPresent,omitempty"`
+	SessionExpiry  uint32 `json:"sessionExpiry"` // in seconds; 4294967295 means never
 
-	By         string `json:"by,omitempty"`         // of disconnect: client, server, network
-	ReasonCode *int   `json:"reasonCode,omitempty"` // of disconnect, as in MQTT 5's DISCONNECT, whatever the version; not of network
-	Reason     string `json:"reason,omitempty"`     // of disconnect, in words, at most 256 bytes
+	// disconnect only; "client", "server" or "network"
+	By string `json:"by,omitempty"`
+	// disconnect only; the MQTT 5 reason code, for any version; omitted for "network"
+	ReasonCode *int `json:"reasonCode,omitempty"`
+	// disconnect only; a description of at most 256 bytes
+	Reason string `json:"reason,omitempty"`
 }
 
-// body is the payload of e.
+// body returns the JSON payload for e.
 func body(e *session.Event, node string) []byte {
 	b := Body{
 		Event: "connect", ClientID: e.Client, Username: e.Principal,
@@ -43,24 +47,24 @@ func body(e *session.Event, node string) []byte {
 		b.Event = "disconnect"
 		b.end(&e.Ending)
 	}
-	out, _ := json.Marshal(b) // texts and numbers: it cannot fail
+	out, _ := json.Marshal(b) // cannot fail for strings and numbers
 	return out
 }
 
 func (b *Body) end(e *session.Ending) {
-	b.By, b.Reason = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}[e.By], cut(e.Reason)
+	b.By, b.Reason = [...]string{session.Network: "network", session.ByClient: "client", session.ByServer: "server"}[e.By], truncate(e.Reason)
 	if e.By != session.Network {
 		b.ReasonCode = new(int(e.Code))
 	}
 }
 
-// cut bounds what a client says.
-func cut(s string) string {
-	const most = 256
-	if len(s) <= most {
+// truncate limits the length of a string that a client supplied.
+func truncate(s string) string {
+	const limit = 256
+	if len(s) <= limit {
 		return s
 	}
-	end := most
+	end := limit
 	for !utf8.RuneStart(s[end]) {
 		end--
 	}

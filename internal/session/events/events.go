@@ -1,12 +1,13 @@
-// Package events makes messages of what happens to clients: connected, and disconnected with the reason.
+// Package events publishes a message whenever a client connects or disconnects.
 //
-// Each event is a QoS 1 message of the MQTT topic <topic>/<client id>, with a JSON object as its payload (Body), in the store where all messages are. So MQTT
-// clients that subscribe to it get it, and on RocketMQ it is a message of the topic <topic>, with the tag CLIENT_EVENT and the client id as its
-// key, in the queue that the client id decides.
+// Each event is a QoS 1 message on the MQTT topic <topic>/<client ID> with a JSON payload (Body).
+// It is stored like any other message, so MQTT clients can subscribe to it. On RocketMQ, it is a
+// message in the topic <topic> with the tag CLIENT_EVENT and the client ID as its key, and the
+// client ID selects the queue.
 //
-// Whoever tells an event never waits: events wait in a buffer of MaxWaiting bytes, from which one goroutine hands them to the store, in the order in which
-// they came. So the events that one process tells of one client are in the store in their order. When the buffer is full, or the store
-// does not take an event, that event is lost, counted, and a line in the log says so.
+// Adding an event never blocks. Events wait in a buffer of MaxWaiting bytes, and a single goroutine
+// appends them to the store in order, so the events of one client on one node stay in order. If the
+// buffer is full or the store rejects an event, the event is dropped, counted and logged.
 package events
 
 import (
@@ -22,31 +23,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Tag is what RocketMQ's consumers may filter by.
+// Tag is the RocketMQ tag of events, which consumers can filter by.
 const Tag = "CLIENT_EVENT"
 
-// Appender is what is asked of a store.Store.
+// Appender is the part of store.Store that a Log needs.
 type Appender interface {
 	Append(m *store.Message, done store.Completion, token uint64)
 }
 
-// Options configure a Log. All are demanded but MaxWaiting.
+// Options configure a Log. All fields except MaxWaiting are required.
 type Options struct {
 	Store      Appender
-	Topic      string // first level of the events' topics
-	Node       string // says in events which process they are of
+	Topic      string // the first-level topic of events
+	Node       string // identifies this node in events
 	Log        *slog.Logger
-	MaxWaiting int // bytes of events that wait for the store [16 MiB]
+	MaxWaiting int // size of the buffer in bytes [16 MiB]
 }
 
 // Stats are the counters of a Log.
 type Stats struct {
-	Stored  atomic.Int64
-	Full    atomic.Int64 // events dropped: too many wait for the store
-	Refused atomic.Int64 // events dropped: the store did not take them, or not in time before the stop
+	Stored atomic.Int64
+	Full   atomic.Int64 // events dropped because the buffer was full
+	// events dropped because the store rejected them or the node shut down first
+	Refused atomic.Int64
 }
 
-// Log is where events go.
+// Log buffers events and appends them to the store.
 type Log struct {
 	opts  Options
 	stats Stats
@@ -54,26 +56,26 @@ type Log struct {
 
 	mu      sync.Mutex
 	waiting []event       // in order
-	bytes   int           // of waiting
-	idle    chan struct{} // closed when the goroutine that hands events over ends; nil: there is none, and nothing waits
-	closed  bool          // nothing more is taken
+	bytes   int           // total size of waiting
+	idle    chan struct{} // closed when the sending goroutine exits; nil if it is not running
+	closed  bool          // no more events are accepted
 }
 
-// event is a message that waits.
+// event is a buffered event.
 type event struct {
-	level  string // of its topic, behind the first: says which client's it is
+	level  string // the second topic level, which identifies the client
 	body   []byte
 	stored chan struct{} // session.Event.Stored
 }
 
-// finish releases whoever waits for the event.
+// finish wakes the goroutine that waits for the event, if there is one.
 func (e *event) finish() {
 	if e.stored != nil {
 		close(e.stored)
 	}
 }
 
-// awaited is the completion of an event that somebody waits for.
+// awaited is the completion for an event that a goroutine waits for.
 type awaited struct {
 	log    *Log
 	stored chan struct{}
@@ -85,12 +87,12 @@ func (a awaited) Appended(token uint64, at store.Position, err error) {
 	close(a.stored)
 }
 
-// overhead is what an event takes in memory beside its bytes.
+// overhead is the memory that an event uses in addition to its level and body.
 const overhead = 64
 
 func (e *event) size() int { return len(e.level) + len(e.body) + overhead }
 
-// New returns a Log that is ready.
+// New returns a Log that is ready to use.
 func New(o Options) *Log {
 	if o.MaxWaiting <= 0 {
 		o.MaxWaiting = 16 << 20
@@ -98,20 +100,21 @@ func New(o Options) *Log {
 	return &Log{opts: o, log: throttle.New(o.Log, 10*time.Second, time.Now)}
 }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the Log's live counters.
 func (l *Log) Stats() *Stats { return &l.stats }
 
-// Tell takes an event. It does not block, and keeps nothing of e.
+// Add queues an event. It does not block, and does not keep e.
 func (l *Log) Tell(e *session.Event) {
 	ev := event{level: level(e.Client), body: body(e, l.opts.Node), stored: e.Stored}
 	if !l.put(ev) {
 		ev.finish()
 		l.stats.Full.Add(1)
-		l.log.Warn("a client event is dropped: the store takes them more slowly than they happen", "client", e.Client)
+		l.log.Warn("dropped a client event because the store is not keeping up", "client", e.Client)
 	}
 }
 
-// put adds ev to what waits, when there is room. What comes after Close is refused.
+// put adds ev to the buffer, and returns false if the buffer is full. After Close, it drops the
+// event and counts it as refused.
 func (l *Log) put(ev event) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,7 +135,7 @@ func (l *Log) put(ev event) bool {
 	return true
 }
 
-// send hands events to the store until none waits. Close and Wait wait for it.
+// send appends events to the store until the buffer is empty. Close and Wait wait for it.
 func (l *Log) send() {
 	for {
 		ev, ok := l.next()
@@ -149,7 +152,8 @@ func (l *Log) send() {
 	}
 }
 
-// next takes the oldest event; without one the goroutine that asks is over.
+// next removes the oldest event from the buffer. If there is none, it marks the Log as idle, and
+// the calling goroutine must exit.
 func (l *Log) next() (ev event, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -160,7 +164,7 @@ func (l *Log) next() (ev event, ok bool) {
 		return event{}, false
 	}
 	ev = l.waiting[0]
-	l.waiting[0] = event{} // its memory is the store's from now on
+	l.waiting[0] = event{} // let the garbage collector free the event once it is stored
 	l.waiting = l.waiting[1:]
 	l.bytes -= ev.size()
 	return ev, true
@@ -173,11 +177,11 @@ func (l *Log) Appended(_ uint64, _ store.Position, err error) {
 		return
 	}
 	l.stats.Refused.Add(1)
-	l.log.Warn("a client event was not stored, and is lost", "err", err)
+	l.log.Warn("failed to store a client event; dropping it", "err", err)
 }
 
-// Close takes no more events and waits until the store was handed all that came before, at most until ctx ends: what waits then is dropped. To be called
-// before the store is closed, and Wait after that.
+// Close stops accepting events and waits until the buffered ones have been passed to the store. If
+// ctx is done first, it drops the rest. Call Close before closing the store, and Wait afterwards.
 func (l *Log) Close(ctx context.Context) error {
 	l.mu.Lock()
 	l.closed = true
@@ -202,7 +206,8 @@ func (l *Log) Close(ctx context.Context) error {
 	return fmt.Errorf("%d client events were not stored: %w", lost, ctx.Err())
 }
 
-// Wait returns when nothing of l runs any more, which after Close is so once the store is closed.
+// Wait blocks until the sending goroutine has exited. After Close, this happens at the latest when
+// the store is closed.
 func (l *Log) Wait() {
 	l.mu.Lock()
 	idle := l.idle

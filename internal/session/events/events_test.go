@@ -23,9 +23,9 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// gate is a store that takes messages while it is open, and refuses them with err.
+// gate is a store whose Append blocks until the gate is opened, and then completes with err.
 type gate struct {
-	open chan struct{} // closed: it is
+	open chan struct{} // closing the channel opens the gate
 	err  error
 
 	mu    sync.Mutex
@@ -49,8 +49,8 @@ func open() *gate {
 	return g
 }
 
-func newLog(g *gate, most int) *Log {
-	return New(Options{Store: g, Topic: "events", Node: "n", Log: slog.New(slog.DiscardHandler), MaxWaiting: most})
+func newLog(g *gate, limit int) *Log {
+	return New(Options{Store: g, Topic: "events", Node: "n", Log: slog.New(slog.DiscardHandler), MaxWaiting: limit})
 }
 
 func closed(t *testing.T, l *Log) {
@@ -61,7 +61,7 @@ func closed(t *testing.T, l *Log) {
 	l.Wait()
 }
 
-// What consumers read: every field, by its name.
+// The JSON payload has exactly the field names and values that consumers rely on.
 func TestBody(t *testing.T) {
 	peer := session.Peer{Addr: netip.MustParseAddrPort("[::ffff:10.0.0.9]:1"), Listener: "wss"}
 	g := open()
@@ -95,7 +95,7 @@ func TestBody(t *testing.T) {
 	}
 }
 
-// Whatever the client id, its level is one level of a topic and one key, and no other client's.
+// Every client ID maps to a unique string that is valid as a single topic level and as a key.
 func TestLevel(t *testing.T) {
 	for id, want := range map[string]string{
 		"sensor-7": "sensor-7", "a/b": "a%2Fb", "a+#": "a%2B%23", "100%": "100%25", "a \tb\x7f": "a%20%09b%7F", "gerät": "gerät", "a%2Fb": "a%252Fb",
@@ -108,7 +108,7 @@ func TestLevel(t *testing.T) {
 		}
 	}
 	if level(strings.Repeat("x", 1000)) == level(strings.Repeat("x", 1001)) {
-		t.Error("two long ids have one level")
+		t.Error("two long IDs map to the same level")
 	}
 }
 
@@ -118,10 +118,10 @@ func FuzzLevel(f *testing.F) {
 	f.Fuzz(func(t *testing.T, a, b string) {
 		l := level(a)
 		if a != b && l == level(b) {
-			t.Errorf("%q and %q are %q", a, b, l)
+			t.Errorf("%q and %q both map to %q", a, b, l)
 		}
 		if len(l) > maxLevel || !topic.ValidName("t/"+l) || strings.ContainsAny(l, "/ \x01\x02\t\n") {
-			t.Errorf("%q is %q", a, l)
+			t.Errorf("%q maps to the invalid level %q", a, l)
 		}
 	})
 }
@@ -131,21 +131,22 @@ func clients(g *gate) []string {
 	for _, m := range g.taken {
 		var b Body
 		if json.Unmarshal(m.Payload, &b) != nil {
-			b.ClientID = "no JSON"
+			b.ClientID = "invalid JSON"
 		}
 		ids = append(ids, b.ClientID)
 	}
 	return ids
 }
 
-// While the store takes nothing, nobody who tells waits; what fits is kept in order, the rest is counted.
+// While the store is blocked, adding events does not block. Events that fit in the buffer are
+// stored in order, and the rest are counted as dropped.
 func TestFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := shut()
 		one := (&event{level: "0", body: body(&session.Event{Client: "0"}, "n")}).size()
 		l := newLog(g, 3*one)
 		l.Tell(&session.Event{Client: "0"})
-		synctest.Wait() // the store has it in its hands
+		synctest.Wait() // the first event is now blocked in Append
 		for i := range 5 {
 			l.Tell(&session.Event{Client: fmt.Sprint(i + 1)})
 		}
@@ -159,12 +160,12 @@ func TestFull(t *testing.T) {
 		}
 		l.Tell(&session.Event{Client: "late"})
 		if l.Stats().Refused.Load() != 1 {
-			t.Error("what came after Close was not counted")
+			t.Error("an event added after Close was not counted as refused")
 		}
 	})
 }
 
-// What the store refuses is counted, and what comes later goes on.
+// Events that the store rejects are counted, and do not block later events.
 func TestRefused(t *testing.T) {
 	g := open()
 	g.err = store.ErrFull
@@ -178,7 +179,8 @@ func TestRefused(t *testing.T) {
 	}
 }
 
-// A stop does not wait longer than it may for a store that takes nothing; what waited is counted, and nothing runs on once the store is closed.
+// If the store is blocked, Close returns at its deadline and counts the buffered events. The
+// goroutine exits once the store is closed.
 func TestCloseInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := shut()
@@ -190,7 +192,7 @@ func TestCloseInTime(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if err := l.Close(ctx); err == nil || !strings.Contains(err.Error(), "2 client events were not stored") {
-			t.Errorf("closed with %v", err)
+			t.Errorf("Close returned %v", err)
 		}
 		g.err = store.ErrClosed
 		close(g.open)
@@ -201,7 +203,7 @@ func TestCloseInTime(t *testing.T) {
 	})
 }
 
-// Many tell at once; each client's events keep their order.
+// Each client's events stay in order when many goroutines add events concurrently.
 func TestOrder(t *testing.T) {
 	g := open()
 	l := newLog(g, 0)
@@ -231,7 +233,7 @@ func TestOrder(t *testing.T) {
 	}
 }
 
-// Whoever waits for an event is released once the store has answered, or the event is dropped.
+// Event.Stored is closed once the store has completed the event, or the event is dropped.
 func TestStored(t *testing.T) {
 	g := shut()
 	l := newLog(g, 0)
@@ -239,7 +241,7 @@ func TestStored(t *testing.T) {
 	l.Tell(waits)
 	select {
 	case <-waits.Stored:
-		t.Error("it is released before the store has the event")
+		t.Error("Stored was closed before the event was stored")
 	default:
 	}
 	close(g.open)

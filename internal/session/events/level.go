@@ -6,12 +6,13 @@ import (
 	"strings"
 )
 
-// maxLevel is the longest client id that is a topic level of its own, in bytes of that.
+// maxLevel is the maximum length of an escaped client ID, in bytes.
 const maxLevel = 512
 
-// level is the topic level and RocketMQ key that stand for a client id, which may be any text: what has a meaning in topics (/ + #), white space and other
-// control characters, of which keys have none, and % are written as % and two hexadecimal digits. So different ids have different levels. A level that would be longer
-// than maxLevel is "%long-" and a hash of the id.
+// level converts a client ID, which can be any string, into a valid topic level and RocketMQ key.
+// It percent-encodes the characters / + # and %, as well as spaces and control characters, which
+// keys cannot contain. Different IDs therefore have different levels. If the result would exceed
+// maxLevel, it returns "%long-" followed by a hash of the ID.
 func level(client string) string {
 	var b strings.Builder
 	for i := range len(client) {

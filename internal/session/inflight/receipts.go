@@ -1,34 +1,36 @@
 package inflight
 
-// Receipt is how far the receipt of a QoS 2 message is.
+// Receipt is the state of an incoming QoS 2 message.
 type Receipt byte
 
-// The steps of a receipt.
+// The states of an incoming QoS 2 message.
 const (
-	Storing   Receipt = iota + 1 // the store does not have the message yet: PUBREC is owed
-	Stored                       // PUBREC was due
-	Releasing                    // PUBREL came: that the packet id is free is on its way to the store, PUBCOMP is owed
+	Storing   Receipt = iota + 1 // the message is being stored, and PUBREC is pending
+	Stored                       // the message is stored, and PUBREC has been sent
+	Releasing                    // PUBREL has arrived and is being stored, and PUBCOMP is pending
 )
 
-// Receipts are the QoS 2 messages that a client has not released, by packet id. The zero value is empty.
+// Receipts tracks a client's unreleased QoS 2 messages by packet ID. The zero value is empty.
 //
-// A hash table with the packet id as its own hash: clients give ids in turn, so each id has a slot to itself. A client that gives others makes Receipts
-// search, at most through what its Receive Maximum allows.
+// It is a hash table with linear probing that uses the packet ID as its own hash. Most clients
+// assign IDs sequentially, so there are no collisions. For other clients, the Receive Maximum
+// bounds the length of a search.
 type Receipts struct {
-	slots []receiptSlot // a power of two, at most three quarters of them used
+	slots []receiptSlot // the length is a power of two, and at most three quarters are used
 	used  int
-	moved int // receipts that stand further on than the slot of their id, which another one has
+	moved int // the number of entries that a collision displaced from their home slot
 }
 
 type receiptSlot struct {
 	id   uint16
-	step Receipt // 0: the slot is free
+	step Receipt // 0 marks a free slot
 }
 
-// Len is the number of receipts.
+// Len returns the number of receipts.
 func (r *Receipts) Len() int { return r.used }
 
-// Get returns the receipt of a packet id, nil when there is none. It may be written to, and is valid until Receipts change.
+// Get returns the receipt for a packet ID, or nil if there is none. The caller may modify it. The
+// pointer is valid until the next Set or Remove.
 func (r *Receipts) Get(id uint16) *Receipt {
 	if r.used == 0 {
 		return nil
@@ -39,7 +41,7 @@ func (r *Receipts) Get(id uint16) *Receipt {
 	return nil
 }
 
-// Set begins the receipt of a packet id, or says how far it is.
+// Set adds or updates the receipt for a packet ID.
 func (r *Receipts) Set(id uint16, step Receipt) {
 	if 4*r.used >= 3*len(r.slots) {
 		r.grow()
@@ -58,7 +60,7 @@ func (r *Receipts) put(s receiptSlot) {
 	r.slots[at] = s
 }
 
-// Remove ends the receipt of a packet id, if there is one.
+// Remove deletes the receipt for a packet ID, if there is one.
 func (r *Receipts) Remove(id uint16) {
 	if r.used == 0 {
 		return
@@ -72,7 +74,7 @@ func (r *Receipts) Remove(id uint16) {
 		r.moved--
 	}
 	mask := len(r.slots) - 1
-	for next := hole; r.moved > 0; { // those that would not be found behind a free slot move up
+	for next := hole; r.moved > 0; { // shift back the entries that the hole would make unreachable
 		next = (next + 1) & mask
 		s := r.slots[next]
 		if s.step == 0 {
@@ -90,10 +92,11 @@ func (r *Receipts) Remove(id uint16) {
 	r.slots[hole] = receiptSlot{}
 }
 
-// home is the slot that a packet id names.
+// home returns the slot that a packet ID hashes to.
 func (r *Receipts) home(id uint16) int { return int(id) & (len(r.slots) - 1) }
 
-// find returns where the slot of a packet id is, or the free one that the id would get. There is a free one.
+// find returns the slot that holds a packet ID, or the free slot where it would go. The table
+// always has a free slot.
 func (r *Receipts) find(id uint16) int {
 	for i := r.home(id); ; i = (i + 1) & (len(r.slots) - 1) {
 		if s := r.slots[i]; s.id == id || s.step == 0 {

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-// Whatever packet ids a client gives, and in whatever order it releases them, Receipts say of each what a map would.
+// Receipts behaves like a map, regardless of which packet IDs a client uses and the order in which
+// it releases them.
 func TestReceiptsAgainstMap(t *testing.T) {
 	for seed := range uint64(60) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
@@ -27,7 +28,7 @@ func TestReceiptsAgainstMap(t *testing.T) {
 				delete(model, given[i])
 				given = append(given[:i], given[i+1:]...)
 			}
-			r.Remove(0) // there is none
+			r.Remove(0) // removing an unknown ID does nothing
 			if r.Len() != len(model) {
 				t.Fatalf("seed %d step %d: %d receipts, want %d", seed, step, r.Len(), len(model))
 			}
@@ -37,18 +38,19 @@ func TestReceiptsAgainstMap(t *testing.T) {
 					id = given[rnd.IntN(len(given))]
 				}
 				if got := r.Get(id); (got != nil) != (model[id] != 0) || got != nil && *got != model[id] {
-					t.Fatalf("seed %d step %d: packet id %d has %v, want %v", seed, step, id, got, model[id])
+					t.Fatalf("seed %d step %d: packet ID %d has %v, want %v", seed, step, id, got, model[id])
 				}
 			}
 		}
 	}
 }
 
-// idsOf returns how a client gives packet ids: in turn, at random, or so that many stand in one slot.
-func idsOf(rnd *rand.Rand, way uint64) func() uint16 {
+// idsOf returns a generator of packet IDs that are sequential, random, or prone to collide,
+// depending on mode.
+func idsOf(rnd *rand.Rand, mode uint64) func() uint16 {
 	last := uint16(65000)
 	return func() uint16 {
-		switch way {
+		switch mode {
 		case 0:
 			last = max(last+1, 1)
 			return last
@@ -59,19 +61,19 @@ func idsOf(rnd *rand.Rand, way uint64) func() uint16 {
 	}
 }
 
-// A receipt costs no memory of its own.
+// Adding and removing a receipt should not allocate.
 func BenchmarkReceipts(b *testing.B) {
 	b.ReportAllocs()
 	var r Receipts
-	const under = 256
+	const inFlight = 256
 	for i := range b.N {
 		id := uint16(i%65535 + 1)
 		if r.Get(id) == nil {
 			r.Set(id, Storing)
 		}
 		*r.Get(id) = Stored
-		if i >= under {
-			r.Remove(uint16((i-under)%65535 + 1))
+		if i >= inFlight {
+			r.Remove(uint16((i-inFlight)%65535 + 1))
 		}
 	}
 }

@@ -1,7 +1,8 @@
-// Package inflight keeps what is under way between the broker and one client: Window holds what was
-// sent and not yet acknowledged, Ring the acknowledgements that are owed to the client, in order.
+// Package inflight tracks the messages in flight between the broker and one client. Window holds
+// unacknowledged outgoing messages, Ring holds the pending acknowledgments of incoming messages,
+// and Receipts holds the incoming QoS 2 messages that are not released yet.
 //
-// Nothing here locks: the owner does.
+// None of the types are safe for concurrent use.
 package inflight
 
 import (
@@ -13,35 +14,35 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Entry is one message sent, or about to be sent, and not acknowledged.
+// Entry is an unacknowledged message that was sent or is about to be sent.
 type Entry struct {
 	store.Inflight
-	// Recorded says that the store's changelog has this entry: no checkpoint needs to wait for it.
+	// Recorded is true if the entry is in the session log, so that checkpoints may advance past it.
 	Recorded bool
-	order    uint64 // of sending
+	order    uint64 // sequence number, for InOrder
 }
 
-// Window holds the messages on their way to a client, by packet id. Its size is bounded by what Add is given as limit.
-// The zero value is empty; memory is allocated with the first entry.
+// Window holds the messages in flight to a client, by packet ID. The limit passed to Add bounds its
+// size. The zero value is empty, and memory is allocated for the first entry.
 type Window struct {
-	slots []Entry // by PacketID & (len-1); PacketID 0 marks a free one
+	slots []Entry // indexed by PacketID & (len-1); PacketID 0 marks a free slot
 	used  int
-	last  uint16 // packet id given last
+	last  uint16 // the most recently assigned packet ID
 	order uint64
 }
 
-// Len is the number of entries.
+// Len returns the number of entries.
 func (w *Window) Len() int { return w.used }
 
-// Shrink frees the memory of an empty window. Packet IDs continue where they were.
+// Shrink frees the memory of an empty window. It does not reset the sequence of packet IDs.
 func (w *Window) Shrink() {
 	if w.used == 0 {
 		w.slots = nil
 	}
 }
 
-// Add puts e into the window under a new packet id, which it returns; limit is the largest size the window may
-// reach, at most 65,535. It returns 0 when the window is full. Ids follow one another, those in use are left out
+// Add inserts e under a new packet ID and returns that ID. It returns 0 if the window already has
+// limit entries, or 65,535. IDs are assigned sequentially, skipping those that are in use
 // [MQTT-2.2.1-3].
 func (w *Window) Add(e Entry, limit int) uint16 {
 	if w.used >= min(limit, 65535) {
@@ -61,7 +62,7 @@ func (w *Window) Add(e Entry, limit int) uint16 {
 	return e.PacketID
 }
 
-// Restore puts e back under the packet id that it had, after all that was added before.
+// Restore inserts e under its existing packet ID, as the newest entry.
 func (w *Window) Restore(e Entry) {
 	if e.PacketID == 0 || w.Get(e.PacketID) != nil {
 		return
@@ -70,13 +71,14 @@ func (w *Window) Restore(e Entry) {
 		w.grow(0)
 	}
 	for w.slots[w.index(e.PacketID)].PacketID != 0 {
-		w.grow(2 * len(w.slots)) // ends at 65,536 slots, where no two ids meet
+		w.grow(2 * len(w.slots)) // at 65,536 slots, no two IDs collide
 	}
 	w.put(e)
 	w.last = e.PacketID
 }
 
-// Get returns the entry with this packet id, nil when there is none. It is valid until the window changes.
+// Get returns the entry with the given packet ID, or nil if there is none. The pointer is valid
+// until the window changes.
 func (w *Window) Get(id uint16) *Entry {
 	if id == 0 || len(w.slots) == 0 {
 		return nil
@@ -87,7 +89,7 @@ func (w *Window) Get(id uint16) *Entry {
 	return nil
 }
 
-// Remove takes the entry with this packet id out and returns it.
+// Remove deletes and returns the entry with the given packet ID.
 func (w *Window) Remove(id uint16) (Entry, bool) {
 	e := w.Get(id)
 	if e == nil {
@@ -114,7 +116,8 @@ func (w *Window) InOrder() []Entry {
 	return all
 }
 
-// All goes through the entries, in no order. The entries may be changed, but for their packet ids.
+// All iterates over the entries in no particular order. The caller may modify them, except for
+// their packet IDs.
 func (w *Window) All() iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		for i := range w.slots {
@@ -134,7 +137,7 @@ func (w *Window) put(e Entry) {
 
 func (w *Window) index(id uint16) int { return int(id) & (len(w.slots) - 1) }
 
-// grow makes room for at least n slots, a power of two, without two entries meeting in one.
+// grow resizes the table to the smallest power of two that is at least n and causes no collisions.
 func (w *Window) grow(n int) {
 	const smallest = 4
 	n = max(n, smallest)

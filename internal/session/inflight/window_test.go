@@ -12,7 +12,8 @@ func entry(offset int64) Entry {
 	return Entry{Inflight: store.Inflight{QoS: 1, At: store.Position{Offset: offset}}}
 }
 
-// Random adds, removals and restores keep the window equal to a map, its order that of adding, and its ids unique and not 0.
+// Under random adds, removes and restores, the window behaves like a map, preserves insertion
+// order, and assigns unique, nonzero IDs.
 func TestWindowAgainstMap(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -24,13 +25,13 @@ func TestWindowAgainstMap(t *testing.T) {
 			case rnd.IntN(2) == 0:
 				id := w.Add(entry(step), limit)
 				if full := len(model) >= limit; full != (id == 0) {
-					t.Fatalf("seed %d step %d: %d entries, limit %d, id %d", seed, step, len(model), limit, id)
+					t.Fatalf("seed %d step %d: %d entries, limit %d, ID %d", seed, step, len(model), limit, id)
 				}
 				if id == 0 {
 					continue
 				}
 				if _, used := model[id]; used {
-					t.Fatalf("seed %d step %d: id %d given twice", seed, step, id)
+					t.Fatalf("seed %d step %d: ID %d was assigned twice", seed, step, id)
 				}
 				model[id] = step
 				order = append(order, id)
@@ -60,26 +61,26 @@ func TestWindowAgainstMap(t *testing.T) {
 		}
 		for i, e := range w.InOrder() {
 			if e.PacketID != order[i] {
-				t.Fatalf("seed %d: position %d has id %d, want %d", seed, i, e.PacketID, order[i])
+				t.Fatalf("seed %d: position %d has ID %d, want %d", seed, i, e.PacketID, order[i])
 			}
 		}
 	}
 }
 
-// All 65,535 ids can be in use; the next Add says that there is none.
+// All 65,535 packet IDs can be in use at once, and Add then returns 0.
 func TestWindowAllIDs(t *testing.T) {
 	var w Window
 	for i := range 65535 {
 		if w.Add(entry(int64(i)), 1<<20) == 0 {
-			t.Fatalf("full at %d", i)
+			t.Fatalf("the window is full after %d entries", i)
 		}
 	}
 	if id := w.Add(entry(0), 1<<20); id != 0 {
-		t.Fatalf("id %d from a full window", id)
+		t.Fatalf("a full window assigned ID %d", id)
 	}
 }
 
-// Acknowledgements leave in the order of arrival whatever the order of completion.
+// Acknowledgments are taken in order of arrival, regardless of the order of completion.
 func TestRingOrder(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 7))
 	var r Ring
@@ -106,7 +107,7 @@ func TestRingOrder(t *testing.T) {
 		}
 	}
 	if wantID < 1000 {
-		t.Fatalf("only %d acknowledgements taken", wantID)
+		t.Fatalf("only %d acknowledgments were taken", wantID)
 	}
 }
 

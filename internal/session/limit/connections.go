@@ -25,12 +25,13 @@ const (
 	failedPause = 100 * time.Millisecond
 	// idleAfter is how long an address or user without connections is remembered.
 	idleAfter = 2 * connectBurst
-	// maxTracked bounds the addresses, and the users. Beyond it, idle ones are evicted early.
+	// maxTracked limits the number of tracked addresses, and separately of users. At the limit,
+	// idle entries are evicted early.
 	maxTracked = 100_000
 )
 
-// Connections enforces quotas per address and per user. Its methods are safe for concurrent use.
-// Those that return an error return the reason for refusing the CONNECT.
+// Connections enforces quotas per address and per user. Its methods are safe for concurrent use. A
+// non-nil error is the reason for refusing the CONNECT.
 type Connections struct {
 	Address, User Quota
 	// MaxFailures is the number of consecutive authentication failures after which an address is
@@ -56,13 +57,13 @@ type Slot struct{ taken bool }
 type usage struct {
 	connections int
 	seen        time.Time
-	due         time.Time // when the CONNECTs so far would have ended at the allowed rate
-	failures    int       // consecutive
-	nextAttempt time.Time // applies after too many failures
+	due         time.Time // when the CONNECTs so far would have finished at the allowed rate
+	failures    int       // consecutive authentication failures
+	nextAttempt time.Time // the earliest next attempt after too many failures
 }
 
-// network returns the address that a client is counted under. For IPv6 that is its /64 network,
-// because one host can use all of it.
+// network returns the address that a client is counted under. For IPv6 this is its /64 network,
+// because a single host can use every address in it.
 func network(a netip.AddrPort) netip.Addr {
 	addr := a.Addr().Unmap().WithZone("")
 	if addr.Is6() {
@@ -135,7 +136,8 @@ func (u *usage) allowConnect(now time.Time, rate int) bool {
 	return true
 }
 
-// reaches reports whether u, which may be nil, has limit connections. A limit of 0 is no limit.
+// reaches reports whether u, which may be nil, has at least limit connections. A limit of 0 means
+// no limit.
 func (u *usage) reaches(limit int) bool { return u != nil && limit != 0 && u.connections >= limit }
 
 // Attempt counts a CONNECT from addr before it is authenticated.
@@ -149,7 +151,7 @@ func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
 	if g.MaxFailures != 0 && u.failures >= g.MaxFailures {
 		if now.Before(u.nextAttempt) {
 			return &mqtt.Error{
-				Code: mqtt.ConnectionRateExceeded, Reason: "too many logins from its address have failed",
+				Code: mqtt.ConnectionRateExceeded, Reason: "too many failed authentication attempts from this address",
 				Facts: []any{"limit", g.MaxFailures, "key", "maxFailedLogins"},
 			}
 		}
@@ -157,7 +159,7 @@ func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
 	}
 	if !u.allowConnect(now, g.Address.ConnectRate) {
 		return &mqtt.Error{
-			Code: mqtt.ConnectionRateExceeded, Reason: "there are too many connects a second of its address",
+			Code: mqtt.ConnectionRateExceeded, Reason: "the connect rate limit for this address was exceeded",
 			Facts: []any{"limit", g.Address.ConnectRate, "key", "maxConnectRatePerAddress"},
 		}
 	}
@@ -180,7 +182,7 @@ func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
 	defer g.mu.Unlock()
 	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !track(&g.users, c.User, now).allowConnect(now, rate) {
 		return &mqtt.Error{
-			Code: mqtt.ConnectionRateExceeded, Reason: "there are too many connects a second of its user",
+			Code: mqtt.ConnectionRateExceeded, Reason: "the connect rate limit for this user was exceeded",
 			Facts: []any{"limit", rate, "key", "maxConnectRatePerUser"},
 		}
 	}
@@ -190,7 +192,7 @@ func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
 	return nil
 }
 
-// Acquire counts a connection until Release.
+// Acquire checks the connection quotas, and counts the connection until Release is called.
 func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 	if g.Address.Connections == 0 && g.User.Connections == 0 {
 		return nil
@@ -208,8 +210,8 @@ func (g *Connections) Acquire(c Client, now time.Time) *mqtt.Error {
 	return nil
 }
 
-// CheckTakeover returns what Acquire would return for c after the release of old, which is a
-// connection of the same user.
+// CheckTakeover returns the error that Acquire would return for c once old, a connection of the
+// same user, has been released.
 func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -219,20 +221,21 @@ func (g *Connections) CheckTakeover(c, old Client) *mqtt.Error {
 func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Error {
 	if limit := g.Address.Connections; !skipAddress && g.addresses[network(c.Addr)].reaches(limit) {
 		return &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its address",
+			Code: mqtt.QuotaExceeded, Reason: "too many connections from this address",
 			Facts: []any{"limit", limit, "key", "maxConnPerAddress"},
 		}
 	}
 	if limit := g.User.Connections; !skipUser && g.users[c.User].reaches(limit) {
 		return &mqtt.Error{
-			Code: mqtt.QuotaExceeded, Reason: "there are too many connections of its user",
+			Code: mqtt.QuotaExceeded, Reason: "too many connections for this user",
 			Facts: []any{"limit", limit, "key", "maxConnPerUser"},
 		}
 	}
 	return nil
 }
 
-// Release undoes Acquire, if that has counted the connection. It must not run concurrently with it.
+// Release undoes Acquire if the connection was counted. It must not run concurrently with Acquire
+// for the same client.
 func (g *Connections) Release(c Client) {
 	if !c.Slot.taken {
 		return

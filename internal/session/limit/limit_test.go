@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// A fleet may come back at once; then connects come at the rate that is allowed.
+// A whole fleet may reconnect in one burst. After that, CONNECTs are limited to the configured
+// rate.
 func TestConnectRate(t *testing.T) {
 	now := time.Now()
 	var u usage
@@ -16,14 +17,15 @@ func TestConnectRate(t *testing.T) {
 		n++
 	}
 	if n != 1000 {
-		t.Errorf("%d connects came at once, want 1000", n)
+		t.Errorf("the burst allowed %d CONNECTs, want 1000", n)
 	}
 	if !u.allowConnect(now.Add(100*time.Millisecond), 10) || u.allowConnect(now.Add(150*time.Millisecond), 10) {
-		t.Error("after a tenth of a second one more may come, and only one")
+		t.Error("want exactly one more CONNECT to be allowed after 100 ms")
 	}
 }
 
-// A host has a whole network of IPv6, and one address of IPv4 however it is written.
+// IPv6 addresses are counted per /64 network. An IPv4 address is counted as one address, even if it
+// is IPv4-mapped.
 func TestNetwork(t *testing.T) {
 	for addr, want := range map[string]string{
 		"192.0.2.1:1":             "192.0.2.1",
@@ -38,7 +40,8 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
-// Addresses are forgotten when they have done nothing for long, and earlier when there are very many; never while they have connections.
+// Addresses are evicted after a long idle time, or earlier if there are too many, but never while
+// they have connections.
 func TestAddressesAreForgotten(t *testing.T) {
 	var g Connections
 	now := time.Now()
@@ -52,21 +55,21 @@ func TestAddressesAreForgotten(t *testing.T) {
 	}
 	g.Prune(now.Add(idleAfter + time.Second))
 	if n := len(g.addresses); n != 1 || g.addresses[at(0)] == nil {
-		t.Errorf("%d addresses are left", n)
+		t.Errorf("%d addresses remain after pruning, want only the connected one", n)
 	}
 }
 
-// A client may publish a second's worth at once, then as much as comes in its time.
+// A client may publish one second's quota in a burst, and is then limited to the configured rate.
 func TestPublishRate(t *testing.T) {
 	for name, c := range map[string]struct {
 		messages int
 		bytes    int64
 		size     int
 	}{
-		"messages":             {50, 0, 1},
-		"bytes":                {0, 5000, 100},
-		"both, messages first": {50, 10_000, 100},
-		"both, bytes first":    {100, 5000, 100},
+		"messages":                       {50, 0, 1},
+		"bytes":                          {0, 5000, 100},
+		"both limits, messages stricter": {50, 10_000, 100},
+		"both limits, bytes stricter":    {100, 5000, 100},
 	} {
 		var in Bucket
 		now, n := time.Now(), 0
@@ -74,34 +77,34 @@ func TestPublishRate(t *testing.T) {
 			n++
 		}
 		if n != 50 {
-			t.Errorf("%s: %d came at once, want 50", name, n)
+			t.Errorf("%s: the burst allowed %d messages, want 50", name, n)
 		}
 		if wait := in.due.Sub(now).Round(time.Millisecond); wait != 20*time.Millisecond {
-			t.Errorf("%s: the next one waits %v", name, wait)
+			t.Errorf("%s: the next message waits %v, want 20ms", name, wait)
 		}
 	}
 }
 
-// A high limit holds as well, and costs a look at the clock for every thousand messages.
+// A high rate limit is also enforced, and reads the clock only once per thousand messages.
 func TestHighPublishRate(t *testing.T) {
 	var in Bucket
-	now, n, looks := time.Now(), 1, 0
-	for !in.Take(PublishCost(1, 1_000_000, 0), func() time.Time { looks++; return now }) {
+	now, n, reads := time.Now(), 1, 0
+	for !in.Take(PublishCost(1, 1_000_000, 0), func() time.Time { reads++; return now }) {
 		n++
 	}
-	if n != 1_001_000 || looks != 1001 {
-		t.Errorf("message %d was held back, after %d looks at the clock", n, looks)
+	if n != 1_001_000 || reads != 1001 {
+		t.Errorf("message %d was throttled, after %d clock reads", n, reads)
 	}
 }
 
-// However many client ids go from one connection to another, few are remembered.
-func TestTwinsAreBounded(t *testing.T) {
+// The number of remembered client IDs stays bounded, however many takeovers there are.
+func TestTakeoversAreBounded(t *testing.T) {
 	var tw Takeovers
 	now := time.Now()
 	for i := range 3 * maxTakeovers {
 		tw.Record(strings.Repeat("x", i%100)+string(rune(i+1000)), now)
 	}
 	if len(tw.last) > maxTakeovers {
-		t.Errorf("%d are remembered", len(tw.last))
+		t.Errorf("%d client IDs are remembered", len(tw.last))
 	}
 }

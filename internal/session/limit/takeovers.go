@@ -7,9 +7,10 @@ import (
 )
 
 const (
-	// takeoverWindow separates a client that reconnects once from two clients with the same ID.
+	// takeoverWindow distinguishes a client that reconnects once from two clients that share an ID.
 	takeoverWindow = time.Minute
-	// maxTakeovers bounds the remembered client IDs. Beyond it, old entries are evicted first.
+	// maxTakeovers limits the number of remembered client IDs. At the limit, old entries are
+	// evicted first.
 	maxTakeovers = 10_000
 )
 

@@ -8,11 +8,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/base/cores"
 )
 
-// Task has work to do off the store's and the network's goroutines. It is a client or a shared
-// subscription.
+// Task is work that must not run on the goroutines of the store or the network. Each client and
+// each shared subscription group has one.
 type Task interface {
-	// Run does a bounded part of the work and returns the lane in which to go on at once, or
-	// None.
+	// Run does a bounded amount of work. It returns the lane in which the task should run again
+	// immediately, or None.
 	Run(in Lane) (next Lane)
 	TaskState() *State
 }
@@ -21,41 +21,41 @@ type Task interface {
 type Lane int
 
 const (
-	// Live has everything that connected clients wait for: QoS 2 deliveries, retained messages,
-	// shared subscriptions, and sessions that fell behind for a moment.
+	// Live is for everything that connected clients wait for: QoS 2 deliveries, retained messages,
+	// shared subscriptions, and sessions that briefly fell behind.
 	Live Lane = iota
-	// Backlog has the sessions that read what they missed while they were offline. After an
-	// outage that is the whole fleet, and nobody else should wait behind it.
+	// Backlog is for sessions that catch up after being offline. After an outage that is the whole
+	// fleet, and other work should not wait behind it.
 	Backlog
 
 	// None means that a task has nothing more to do.
 	None
 )
 
-// State is the state of a task; Pool.mu guards it. A task is in each lane at most once, so no
-// lane is longer than there are tasks. It runs on one goroutine at a time.
+// State is the scheduling state of a task. Pool.mu guards it. A task is queued in each lane at most
+// once, so the number of tasks bounds the length of a lane. A task runs on one goroutine at a time.
 type State struct {
 	queued  [None]bool
-	again   [None]bool // to be queued when the current run ends
+	again   [None]bool // requeue the task when the current run ends
 	running bool
 }
 
-// Pool runs tasks in turn on a fixed number of goroutines.
+// Pool runs tasks in FIFO order on a fixed number of goroutines.
 type Pool struct {
 	mu    sync.Mutex
 	lanes [None]struct {
 		queue []Task
 		wake  sync.Cond
 	}
-	running int // tasks
+	running int // the number of running tasks
 	closed  bool
 	done    sync.WaitGroup
 }
 
-// New starts the goroutines of a pool.
+// New returns a Pool and starts its goroutines.
 func New() *Pool {
 	p := &Pool{}
-	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than processors.
+	// Tasks wait for the disk or for RocketMQ, so there are more goroutines than CPU cores.
 	procs := cores.Count()
 	for l, n := range [None]int{Live: max(4, 2*procs), Backlog: max(16, 4*procs)} {
 		p.lanes[l].wake.L = &p.mu
@@ -69,7 +69,7 @@ func New() *Pool {
 // Schedule makes t run in the live lane at least once more. It does not block.
 func (p *Pool) Schedule(t Task) { p.ScheduleIn(Live, t) }
 
-// ScheduleIn is Schedule for the given lane.
+// ScheduleIn is like Schedule, but uses the given lane.
 func (p *Pool) ScheduleIn(l Lane, t Task) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -104,10 +104,10 @@ func (p *Pool) loop(l Lane) {
 	}
 }
 
-// runLocked runs t, without holding mu meanwhile.
+// runLocked runs t, and releases mu while it does.
 func (p *Pool) runLocked(t Task, l Lane) {
 	f := t.TaskState()
-	if f.running { // in the other lane
+	if f.running { // it is running in the other lane
 		f.again[l] = true
 		return
 	}
@@ -126,7 +126,7 @@ func (p *Pool) runLocked(t Task, l Lane) {
 	}
 }
 
-// Close ends all goroutines after their current tasks.
+// Close discards the queued tasks and waits for the running ones to finish.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -145,8 +145,8 @@ func (p *Pool) Idle() bool {
 	return len(p.lanes[Live].queue)+len(p.lanes[Backlog].queue) == 0 && p.running == 0
 }
 
-// Func returns a function that schedules do in the live lane. It is run again for as long as it
-// returns true.
+// Func returns a function that schedules do in the live lane. do is run again as long as it returns
+// true.
 func (p *Pool) Func(do func() (again bool)) (schedule func()) {
 	t := &funcTask{do: do}
 	return func() { p.Schedule(t) }

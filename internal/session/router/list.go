@@ -2,15 +2,16 @@ package router
 
 import "sync/atomic"
 
-// list holds the subscriptions of one filter. Readers walk it without a lock while one writer changes it: a slot is
-// written before the length that shows it, a removed one becomes nil, and what is crowded or half empty is
-// replaced as a whole.
+// list holds the subscriptions for one filter. Readers iterate over it without a lock while a
+// single writer modifies it. This is safe because the writer fills a slot before it publishes the
+// new length, sets removed slots to nil, and replaces the whole array when it is full or mostly
+// empty.
 type list struct{ state atomic.Pointer[slots] }
 
 type slots struct {
 	at   []atomic.Pointer[Subscription]
-	used atomic.Int32 // slots that were ever filled
-	live int          // those that are not nil; the writer's
+	used atomic.Int32 // the number of slots that have ever been filled
+	live int          // the number of non-nil slots; only the writer uses it
 }
 
 func newList() *list {
@@ -30,7 +31,7 @@ func (l *list) add(s *Subscription) {
 	st.used.Add(1)
 }
 
-// remove takes s out and returns how many are left.
+// remove removes s and returns the number of remaining subscriptions.
 func (l *list) remove(s *Subscription) int {
 	st := l.state.Load()
 	if s.slot < 0 || s.slot >= len(st.at) || st.at[s.slot].Load() != s {
@@ -45,7 +46,7 @@ func (l *list) remove(s *Subscription) int {
 	return st.live
 }
 
-// resize moves what is live to slots of twice the number that is live.
+// resize copies the subscriptions to a new array with room for twice as many.
 func (l *list) resize(st *slots) *slots {
 	next := &slots{at: make([]atomic.Pointer[Subscription], max(2, 2*st.live)), live: st.live}
 	n := 0
@@ -61,7 +62,8 @@ func (l *list) resize(st *slots) *slots {
 	return next
 }
 
-// each calls f for all subscriptions that were there when it began and still are.
+// each calls f for every subscription that was present at the start of the call and has not been
+// removed since.
 func (l *list) each(f func(*Subscription)) {
 	st := l.state.Load()
 	for i := range st.used.Load() {

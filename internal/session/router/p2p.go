@@ -2,14 +2,17 @@ package router
 
 import "github.com/rocketmqtt/rocketmqtt/internal/protocol/topic"
 
-// Address routes messages of p2p topics that are addressed to a client (topic.Addressee) to s, whose Filter does not count. A client has one such
-// subscription. What another one of its target matches as well comes once.
+// AddP2P routes the messages on a client's p2p topics (topic.Addressee) to s, ignoring s.Filter. A
+// client has only one such subscription. A message that also matches another subscription of the
+// same target is delivered once.
 func (r *Router) Address(client string, s *Subscription) { r.p2p.Store(client, s) }
 
-// Unaddress takes s out, if it is there; see Remove.
+// RemoveP2P removes s if it is still the client's p2p subscription. As with Remove, a message may
+// still reach it shortly afterwards.
 func (r *Router) Unaddress(client string, s *Subscription) { r.p2p.CompareAndDelete(client, s) }
 
-// addressed is the subscription of the client that a topic is addressed to; nil: there is none.
+// addressed returns the p2p subscription of the client that a topic is addressed to, or nil if
+// there is none.
 func (r *Router) addressed(name string) *Subscription {
 	client := topic.Addressee(name)
 	if client == "" {

@@ -6,8 +6,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// What is addressed to a client comes once, whatever else of it matches, and to those that subscribe to it as well.
-func TestAddress(t *testing.T) {
+// A p2p message reaches its client once, even if the client's other subscriptions match it. It also
+// reaches ordinary subscribers of the topic.
+func TestP2P(t *testing.T) {
 	r := New()
 	one, plain, other := &target{}, &target{}, &target{}
 	p2p := &Subscription{Target: one, Filter: "p2p"}
@@ -19,7 +20,7 @@ func TestAddress(t *testing.T) {
 	one.want(t, "t/p2p/c p2p t/#", "x/p2p/c/y p2p", "/p2p/c/ p2p", "t/p2p/e t/#", "t/p2pc/c t/#")
 	plain.want(t, "t/p2p/c t/p2p/c")
 	other.want(t)
-	r.Unaddress("c", &Subscription{Target: one}) // an older one of this client
+	r.Unaddress("c", &Subscription{Target: one}) // an older subscription of the same client
 	r.Deliver([]store.Record{at(5, "x/p2p/c")})
 	one.want(t, "x/p2p/c p2p")
 	r.Unaddress("c", p2p)

@@ -1,11 +1,14 @@
 package router
 
-// MayPublish reports whether clients may publish to topics with this first level; those of the server are refused. Others that begin with $ are ordinary ones that a
-// leading wildcard does not match: firmware made for a cloud publishes there ($oc, $thing, $iothub, $aws, $dp, $sys). What only RocketMQ has for itself
-// (topic.Reserved) is no matter of clients.
+// MayPublish reports whether clients may publish to topics with the given first level. Only $SYS
+// and $share are reserved.
+//
+// Other names that begin with $ are ordinary topics, except that a leading wildcard does not match
+// them. Firmware written for cloud services publishes to $oc, $thing, $iothub, $aws, $dp and $sys.
+// Names that only RocketMQ reserves (topic.Reserved) are allowed too.
 func MayPublish(first string) bool { return first != "$SYS" && first != "$share" }
 
-// MaySubscribe is MayPublish for the first level of a filter; reading below $SYS is allowed.
+// MaySubscribe is like MayPublish for the first level of a filter, but also allows $SYS.
 func MaySubscribe(first string) bool {
 	return first == "$SYS" || MayPublish(first)
 }

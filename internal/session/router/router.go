@@ -8,11 +8,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Router maps topics to subscriptions. Its methods may be called concurrently, but for what Deliver says.
+// Router maps topics to subscriptions. Its methods are safe for concurrent use, with the
+// restriction noted at Deliver.
 type Router struct {
 	trie *topic.Trie[*list]
-	p2p  sync.Map // client id -> *Subscription: what is addressed to that client
-	done sync.Map // store.Queue -> *atomic.Int64: records below it were handed to every subscription
+	p2p  sync.Map // client ID -> *Subscription
+	done sync.Map // store.Queue -> *atomic.Int64; see Done
 
 	unmatched atomic.Int64
 }
@@ -20,7 +21,7 @@ type Router struct {
 // New returns an empty router.
 func New() *Router { return &Router{trie: topic.NewTrie[*list]()} }
 
-// Add routes s. Messages that are handed to Deliver after Add returned reach it.
+// Add adds s. It receives the messages that are passed to Deliver after Add has returned.
 func (r *Router) Add(s *Subscription) {
 	r.trie.Update(s.Filter, func(l *list, found bool) (*list, bool) {
 		if !found {
@@ -31,7 +32,7 @@ func (r *Router) Add(s *Subscription) {
 	})
 }
 
-// Remove takes s out. A message may reach it while Remove runs and shortly after.
+// Remove removes s. A message may still reach s during the call and shortly afterwards.
 func (r *Router) Remove(s *Subscription) {
 	r.trie.Update(s.Filter, func(l *list, found bool) (*list, bool) {
 		if !found {
@@ -41,11 +42,12 @@ func (r *Router) Remove(s *Subscription) {
 	})
 }
 
-// Filters is the number of different filters.
+// Filters returns the number of distinct filters.
 func (r *Router) Filters() int { return r.trie.Len() }
 
-// Deliver hands each record to every target with a subscription that matches it. It is store.Events.Records:
-// called by one goroutine at a time per queue, and by any for QoS 0 that is not written.
+// Deliver passes each record to every target that has a matching subscription. It is the
+// store.Events.Records callback. Calls for the same queue must not overlap, except for QoS 0
+// messages that are not written to the log.
 func (r *Router) Deliver(batch []store.Record) {
 	sc := scratches.Get().(*scratch)
 	unmatched := int64(0)
@@ -63,7 +65,8 @@ func (r *Router) Deliver(batch []store.Record) {
 	}
 }
 
-// Unmatched counts the stored messages that matched no subscription of a connected client.
+// Unmatched returns the number of stored messages that matched no subscription of a connected
+// client.
 func (r *Router) Unmatched() int64 { return r.unmatched.Load() }
 
 // Match calls f for every subscription that matches topic.
@@ -76,7 +79,8 @@ func (r *Router) Match(topic string, f func(s *Subscription)) {
 	sc.release()
 }
 
-// Done is the offset in q below which every record was handed to all subscriptions that were there.
+// Done returns the offset in q below which every record has been delivered to all subscriptions
+// that existed at the time.
 func (r *Router) Done(q store.Queue) int64 { return r.progress(q).Load() }
 
 func (r *Router) progress(q store.Queue) *atomic.Int64 {

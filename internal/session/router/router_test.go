@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// target notes what it is handed.
+// target records the messages that it receives.
 type target struct{ got []string }
 
 func (t *target) Deliver(rec *store.Record, subs []*Subscription) {
@@ -36,7 +36,7 @@ func (t *target) want(tt *testing.T, want ...string) {
 	t.got = nil
 }
 
-// sortWords makes the order of subscriptions, which is nobody's promise, the same everywhere.
+// sortWords sorts the words of s, because the order of matching subscriptions is unspecified.
 func sortWords(s string) string {
 	words := strings.Fields(s)
 	slices.Sort(words)
@@ -47,7 +47,7 @@ func at(offset int64, topic string) store.Record {
 	return store.Record{Position: store.Position{Offset: offset}, Topic: topic}
 }
 
-// A target with one subscription is handed each message that matches; one with many is handed it once, with all that match.
+// A target receives each matching message once, along with all of its subscriptions that match.
 func TestDeliver(t *testing.T) {
 	r := New()
 	one, many := &target{}, &target{}
@@ -65,7 +65,7 @@ func TestDeliver(t *testing.T) {
 	one.want(t, "a/b a/+")
 	many.want(t, "a/b # a/b", "b # b")
 	r.Remove(hash)
-	r.Remove(hash) // it is gone already
+	r.Remove(hash) // removing it twice is harmless
 	r.Deliver([]store.Record{at(3, "a/b"), at(4, "c")})
 	one.want(t, "a/b a/+")
 	many.want(t, "a/b a/b")
@@ -74,7 +74,7 @@ func TestDeliver(t *testing.T) {
 	}
 }
 
-// Done follows what was handed over in the log; QoS 0 that is not in it does not move it.
+// Done tracks the delivered offsets. A QoS 0 message without an offset does not advance it.
 func TestDone(t *testing.T) {
 	r := New()
 	r.Deliver([]store.Record{at(-1, "a")})
@@ -90,13 +90,14 @@ func TestDone(t *testing.T) {
 	}
 }
 
-// counting is a target for many goroutines.
+// counting is a target that counts messages and is safe for concurrent use.
 type counting struct{ n atomic.Int64 }
 
 func (c *counting) Deliver(*store.Record, []*Subscription) { c.n.Add(1) }
 
-// While subscriptions to one filter come and go, those that stay are handed every message once.
-func TestDeliverBesideChanges(t *testing.T) {
+// While subscriptions to a filter are added and removed, the others receive every message exactly
+// once.
+func TestDeliverDuringChanges(t *testing.T) {
 	const stay, messages, changers = 20, 2000, 4
 	r := New()
 	var staying [stay]counting
@@ -136,7 +137,7 @@ func TestDeliverBesideChanges(t *testing.T) {
 	changes.Wait()
 	for i := range staying {
 		if n := staying[i].n.Load(); n != messages {
-			t.Errorf("subscription %d was handed %d messages, want %d", i, n, messages)
+			t.Errorf("subscription %d received %d messages, want %d", i, n, messages)
 		}
 	}
 	r.Deliver([]store.Record{at(messages, "t")})
@@ -145,15 +146,16 @@ func TestDeliverBesideChanges(t *testing.T) {
 	}
 }
 
-// What belongs to the server is out of reach; RocketMQ's own names are not, since their messages are elsewhere.
+// The server's own topics are reserved. RocketMQ's system topic names are not, because MQTT
+// messages with those names are stored in other topics.
 func TestReserved(t *testing.T) {
-	for first, may := range map[string][2]bool{ // publish, subscribe
+	for first, want := range map[string][2]bool{ // publish, subscribe
 		"a": {true, true}, "": {true, true}, "日本": {true, true}, "+": {true, true}, "$SYS": {false, true}, "$share": {false, false},
 		"$SYSTEM": {true, true}, "$sys": {true, true}, "$oc": {true, true}, "$aws": {true, true}, "$": {true, true},
 		"%RETRY%g": {true, true}, "MQTT_SYS_SESSION": {true, true}, "TBW102": {true, true},
 	} {
-		if got := [2]bool{MayPublish(first), MaySubscribe(first)}; got != may {
-			t.Errorf("%q: publish, subscribe %v, want %v", first, got, may)
+		if got := [2]bool{MayPublish(first), MaySubscribe(first)}; got != want {
+			t.Errorf("%q: publish, subscribe %v, want %v", first, got, want)
 		}
 	}
 }

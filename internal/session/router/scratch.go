@@ -6,19 +6,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// scratch is the memory of one call of Deliver.
+// scratch holds the reusable memory for one call of Deliver.
 type scratch struct {
 	lists []*list
 	one   [1]*Subscription
-	many  []*Subscription   // matches of targets with more than one subscription
-	seen  map[Target]int    // into group
-	group [][]*Subscription // the matches of each target in seen
+	many  []*Subscription   // matching subscriptions whose targets have more than one subscription
+	seen  map[Target]int    // each target's index in group
+	group [][]*Subscription // the matching subscriptions of each target
 	order []Target          // targets in the order of their first match
 }
 
 var scratches = sync.Pool{New: func() any { return &scratch{seen: map[Target]int{}} }}
 
-// deliverMany hands rec to each target among many once, with all its subscriptions that match.
+// deliverMany passes rec once to each target in sc.many, with all of that target's matching
+// subscriptions.
 func (sc *scratch) deliverMany(rec *store.Record) {
 	if len(sc.many) == 1 {
 		sc.many[0].Target.Deliver(rec, sc.many)
@@ -52,7 +53,8 @@ func (sc *scratch) gather() {
 	}
 }
 
-// release gives the scratch back, holding on to no subscription and to no unusual amount of memory.
+// release drops the references to subscriptions and returns sc to the pool, unless it has grown
+// unusually large.
 func (sc *scratch) release() {
 	const usual = 4096
 	clear(sc.lists)

@@ -1,6 +1,8 @@
-// Package router finds, for every message, the subscriptions that match its topic, and hands it to their owners.
+// Package router finds the subscriptions that match each message's topic, and passes the message to
+// their owners.
 //
-// Deliver is called by the store's tail; Add and Remove by sessions. Readers never wait for writers.
+// The store calls Deliver for live delivery, and sessions call Add and Remove. Deliver never waits
+// for Add or Remove.
 package router
 
 import (
@@ -9,40 +11,44 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Target takes messages: a connected session, or the group of a shared subscription.
+// Target receives messages. It is a connected session or a shared subscription group.
 type Target interface {
-	// Deliver hands over rec, which subs (one or more, all of this target) match. It must not block. rec and subs are
-	// valid during the call only; the record's bytes stay as store.Record says.
+	// Deliver receives rec along with the target's matching subscriptions, of which there is at
+	// least one. It must not block. rec and subs are valid only during the call, but the record's
+	// bytes stay valid as described at store.Record.
 	Deliver(rec *store.Record, subs []*Subscription)
 }
 
-// Subscription is one topic filter of one target. Target and Filter are constant while it is routed.
+// Subscription is one topic filter of one target. Target and Filter are constant while it is
+// routed.
 type Subscription struct {
 	Target Target
 	// Filter is the topic filter without "$share/name/".
 	Filter string
 
-	// The options are the target's, under its own lock: the router does not look at them.
+	// The subscription options belong to the target and are guarded by its lock. The router does
+	// not read them.
 	QoS               byte
 	NoLocal           bool
 	RetainAsPublished bool
-	ID                uint32           // subscription identifier; 0 none
-	Start             []store.Position // records below it are not for this subscription
-	// Only says which topics of those that match its owner may read; nil: all.
+	ID                uint32           // subscription identifier, or 0 for none
+	Start             []store.Position // records below these positions predate the subscription
+	// Only reports whether the target may read a matching topic. It is nil if the target may read
+	// all of them.
 	Only func(name string) bool
 
-	// Ended is the target's, under its own lock: a message that is on its way when the subscription is
-	// removed must not be delivered [MQTT-3.10.4-3].
+	// Ended is set by the target, under its own lock, when it removes the subscription. A message
+	// that the router has already matched must then not be delivered [MQTT-3.10.4-3].
 	Ended bool
 
 	many atomic.Bool // the target may have another subscription that matches the same topic
-	slot int         // in its list; guarded by the trie's writer lock
+	slot int         // index in its list; guarded by the trie's writer lock
 }
 
-// Wants reports whether the record at p is new enough for s.
+// Wants reports whether the record at p is at or after the start of s.
 func (s *Subscription) Wants(p store.Position) bool {
 	if p.Offset < 0 {
-		return true // QoS 0, not written: it is happening now
+		return true // a QoS 0 message without an offset is always new
 	}
 	for _, from := range s.Start {
 		if from.Queue == p.Queue {
@@ -52,6 +58,7 @@ func (s *Subscription) Wants(p store.Position) bool {
 	return true
 }
 
-// SetMany says whether the target has more than one subscription. To be set, before the second one is added, on all of
-// them: the messages of a target that has many are gathered, so that it gets each once [MQTT-3.3.4-2].
+// SetMany sets whether the target has more than one subscription. It must be set on all of them
+// before the second one is added. The router then groups the target's matches, so that it receives
+// each message only once [MQTT-3.3.4-2].
 func (s *Subscription) SetMany(many bool) { s.many.Store(many) }

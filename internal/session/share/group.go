@@ -13,36 +13,43 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Group is one shared subscription: each message goes to one connected member that has room, in turn; with none it waits in the
-// store. What a member that leaves had at QoS 1 goes to another at once; QoS 2 that began stays with its session [MQTT-4.8.2-4].
+// Group is a shared subscription group. It dispatches each message round-robin to one connected
+// member that has room. If no member has room, the message waits in the store.
+//
+// When a member leaves, its unacknowledged QoS 1 messages go to another member immediately. A QoS 2
+// delivery that has started stays with the member's session [MQTT-4.8.2-4].
 type Group struct {
 	groups   *Groups
 	opts     *Options
 	name     string // "$share/name/filter"
-	schedule func() // has run called
+	schedule func() // schedules runTask
 	sub      router.Subscription
-	query    store.Query // of the pages that it reads
+	query    store.Query // the query for catch-up reads
 
-	waiting atomic.Bool // something is owed and no member had room
+	waiting atomic.Bool // a message is pending and no member had room
 
-	mu          sync.Mutex // held while members are called
-	ended       bool
-	members     []member            // connected
-	stored      map[string]struct{} // client ids of members that outlive their connection
-	founded     []store.Position    // start of the first of them: store.Group.Founded
-	since       int64               // store.Group.Since
-	turn        int
-	cursors     cursor.List
-	lastRead    store.Queue                 // queue that was read last
-	tries       int                         // see cursor.List.Join
-	returned    []store.Position            // by members that left; to be handed out first, in order
-	outstanding map[store.Position]struct{} // handed out and not acknowledged, and what was returned
-	exact       map[store.Position]struct{} // QoS 2 deliveries begun in an earlier process
-	pastQoS0    map[store.Queue]int64       // what is below, at QoS 0, came before the group had a member here, or was given or dropped
-	dirty       bool
-	retrying    bool // a timer runs
-	pause       cursor.Pause
-	part        part
+	mu      sync.Mutex // held during calls to members
+	ended   bool
+	members []member            // the connected members
+	stored  map[string]struct{} // the client IDs of members with a persistent session
+	// the start of the first persistent member; see store.Group.Founded
+	founded  []store.Position
+	since    int64 // store.Group.Since
+	turn     int
+	cursors  cursor.List
+	lastRead store.Queue // the queue that was read last
+	tries    int         // see cursor.List.Join
+	// messages returned by departed members; dispatched first, in order
+	returned    []store.Position
+	outstanding map[store.Position]struct{} // unacknowledged messages, including those in returned
+	// QoS 2 deliveries that another node or an earlier run has started
+	qos2Started map[store.Position]struct{}
+	// QoS 0 messages below these offsets were handled, or predate the members on this node
+	pastQoS0 map[store.Queue]int64
+	dirty    bool
+	retrying bool // the retry timer is running
+	pause    cursor.Pause
+	part     part
 }
 
 type member struct {
@@ -56,7 +63,7 @@ func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	g.sub.Target = g
 	g.sub.Filter = filter
 	g.query = store.Query{Filters: []string{filter}, Match: matches(filter), Ready: g.storeIsReady}
-	if g.groups.clustered { // where it stands is told with its units
+	if g.groups.clustered { // the cursors are set when the node acquires units
 		g.founded = start
 		return g
 	}
@@ -66,7 +73,7 @@ func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	return g
 }
 
-// Name is "$share/name/filter".
+// Name returns the group's name, "$share/name/filter".
 func (g *Group) Name() string { return g.name }
 
 // Deliver implements router.Target.
@@ -80,7 +87,7 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 		return
 	}
 	if rec.QoS == 0 {
-		g.handOutQoS0Locked(rec)
+		g.dispatchQoS0Locked(rec)
 		return
 	}
 	p := g.cursorLocked(rec.Queue)
@@ -91,7 +98,7 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 		p.Next = rec.Offset + 1
 		return
 	}
-	if !g.handOutOrWaitLocked(rec) {
+	if !g.dispatchOrWaitLocked(rec) {
 		p.Live, p.Next = false, rec.Offset
 		g.cursors.FallBack(g.opts.Store.Spread(rec.Queue), g.opts.Router.Done)
 		g.opts.Counters.Lagging.Add(1)
@@ -101,26 +108,29 @@ func (g *Group) Deliver(rec *store.Record, subs []*router.Subscription) {
 	g.dirty = true
 }
 
-// handOutQoS0Locked hands a message of QoS 0 out, or drops it, once: it comes from the tail, and where a store has it, also to a group that reads on.
-func (g *Group) handOutQoS0Locked(rec *store.Record) {
+// dispatchQoS0Locked dispatches a QoS 0 message, or drops it if no member has room. It ignores a
+// message that it has already seen, because a store that keeps QoS 0 messages can supply them
+// through both live delivery and catch-up.
+func (g *Group) dispatchQoS0Locked(rec *store.Record) {
 	if rec.Offset >= 0 && rec.Offset < g.pastQoS0[rec.Queue] || !g.isMineLocked(rec.Position) {
 		return
 	}
-	g.passQoS0Locked(rec.Queue, rec.Offset+1)
-	if !g.handOutLocked(rec) && len(g.members) > 0 {
+	g.skipQoS0Locked(rec.Queue, rec.Offset+1)
+	if !g.dispatchLocked(rec) && len(g.members) > 0 {
 		g.opts.Counters.Full.Add(1)
 	}
 }
 
-// passQoS0Locked notes that messages of QoS 0 below next are dealt with.
-func (g *Group) passQoS0Locked(q store.Queue, next int64) {
+// skipQoS0Locked marks the QoS 0 messages below the offset next as handled.
+func (g *Group) skipQoS0Locked(q store.Queue, next int64) {
 	if g.pastQoS0 == nil {
 		g.pastQoS0 = map[store.Queue]int64{}
 	}
 	g.pastQoS0[q] = max(g.pastQoS0[q], next)
 }
 
-// cursorLocked is where the group stands in q. A queue that comes to be known begins when the group did.
+// cursorLocked returns the group's cursor for q. A newly discovered queue is read from the time
+// when the group was created.
 func (g *Group) cursorLocked(q store.Queue) *cursor.Cursor {
 	p := g.cursors.Find(q)
 	if p == nil {
@@ -131,21 +141,24 @@ func (g *Group) cursorLocked(q store.Queue) *cursor.Cursor {
 	return p
 }
 
-// handOutOrWaitLocked is handOutLocked; when nobody takes rec, the next member that has room schedules the group.
-func (g *Group) handOutOrWaitLocked(rec *store.Record) bool {
-	if g.handOutLocked(rec) {
+// dispatchOrWaitLocked is like dispatchLocked. If no member accepts rec, it also marks the group as
+// waiting, so that the next member with room schedules it.
+func (g *Group) dispatchOrWaitLocked(rec *store.Record) bool {
+	if g.dispatchLocked(rec) {
 		return true
 	}
 	g.waiting.Store(true)
-	if !g.handOutLocked(rec) { // again: room may have come before anybody knew that the group waits
+	// retry, because a member may have gained room before waiting was set
+	if !g.dispatchLocked(rec) {
 		return false
 	}
 	g.waiting.Store(false)
 	return true
 }
 
-// handOutLocked hands rec to the next member that takes it. What no member may read is dealt with: it must not hold up the rest.
-func (g *Group) handOutLocked(rec *store.Record) bool {
+// dispatchLocked offers rec to the members round-robin, and reports whether it was handled. A
+// message that no member may read counts as handled, so that it does not block the rest.
+func (g *Group) dispatchLocked(rec *store.Record) bool {
 	denied := 0
 	for range g.members {
 		g.turn = (g.turn + 1) % len(g.members)
@@ -164,16 +177,17 @@ func (g *Group) handOutLocked(rec *store.Record) bool {
 	return denied > 0 && denied == len(g.members)
 }
 
-// Resume has the group go on if it waits for a member that has room, as the caller has now.
+// Resume schedules the group if it is waiting. A member calls it when it has room again.
 func (g *Group) Resume() {
 	if g.waiting.Swap(false) {
 		g.schedule()
 	}
 }
 
-// runTask is the group's task: it hands out what was given back, then what no member had room for.
+// runTask is the group's background task. It dispatches returned messages first, and then catches
+// up from the log. It reports whether it should run again immediately.
 func (g *Group) runTask() (again bool) {
-	if !g.followShare() || !g.handOutReturned() {
+	if !g.syncShare() || !g.dispatchReturned() {
 		return false
 	}
 	g.mu.Lock()
@@ -209,12 +223,12 @@ func (g *Group) runTask() (again bool) {
 		return true
 	case pg.Missed > 0:
 		g.opts.Counters.Lost.Add(pg.Missed)
-		g.opts.Log.Warn("a shared subscription waited for longer than messages are kept", "group", g.name, "offsets", pg.Missed, "hint", cursor.MissedHint)
+		g.opts.Log.Warn("messages expired from the log before the shared subscription read them", "group", g.name, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
-	return g.handOutPage(pg)
+	return g.dispatchPage(pg)
 }
 
-// storeIsReady is store.Query.Ready.
+// storeIsReady is the store.Query.Ready callback.
 func (g *Group) storeIsReady() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -222,15 +236,16 @@ func (g *Group) storeIsReady() {
 	g.schedule()
 }
 
-// findRoomLocked returns how many messages the members take before they acknowledge one. 0: they take none, or a moment is waited for more room; then the group is
-// scheduled.
+// findRoomLocked returns how many more messages the members can accept in total. It returns 0 if
+// they have no room, or if the group is pausing for more room. In both cases the group is scheduled
+// again later.
 func (g *Group) findRoomLocked() int {
-	g.waiting.Store(true) // first: room may come before all members were asked
+	g.waiting.Store(true) // set first, because a member may gain room during the loop
 	free, window := 0, 0
 	for _, m := range g.members {
-		takes, most := m.Room()
+		takes, size := m.Room()
 		free += takes
-		window += most
+		window += size
 	}
 	if free == 0 || !g.pause.Over(free, window, g.endPause) {
 		return 0
@@ -246,8 +261,9 @@ func (g *Group) endPause() {
 	g.schedule()
 }
 
-// handOutPage hands out what was read, as far as members have room, and rejoins the tail when it is reached.
-func (g *Group) handOutPage(pg *cursor.Page) (again bool) {
+// dispatchPage dispatches as much of a page as the members have room for, and switches to live
+// delivery at the end of the log.
+func (g *Group) dispatchPage(pg *cursor.Page) (again bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.dirty = true
@@ -258,14 +274,14 @@ func (g *Group) handOutPage(pg *cursor.Page) (again bool) {
 	for i := range pg.Records {
 		rec := &pg.Records[i]
 		g.cursors.At(rec.Queue).Next = rec.Offset
-		if _, begun := g.exact[rec.Position]; begun || !g.sub.Wants(rec.Position) || !g.isMineLocked(rec.Position) {
+		if _, begun := g.qos2Started[rec.Position]; begun || !g.sub.Wants(rec.Position) || !g.isMineLocked(rec.Position) {
 			continue
 		}
 		if rec.QoS == 0 {
-			g.handOutQoS0Locked(rec)
+			g.dispatchQoS0Locked(rec)
 			continue
 		}
-		if !g.handOutOrWaitLocked(rec) {
+		if !g.dispatchOrWaitLocked(rec) {
 			return false
 		}
 	}
@@ -276,8 +292,9 @@ func (g *Group) handOutPage(pg *cursor.Page) (again bool) {
 	return !g.cursors.Live()
 }
 
-// handOutReturned hands out what members gave back; it reports whether all of it was taken.
-func (g *Group) handOutReturned() bool {
+// dispatchReturned dispatches the messages that members have returned, and reports whether none
+// remain.
+func (g *Group) dispatchReturned() bool {
 	for {
 		g.mu.Lock()
 		if len(g.returned) == 0 || len(g.members) == 0 {
@@ -292,20 +309,20 @@ func (g *Group) handOutReturned() bool {
 			g.noteReadFailure(at, err)
 			return false
 		}
-		if !g.handOutReturnedOne(&rec, at, err) {
+		if !g.dispatchReturnedOne(&rec, at, err) {
 			return false
 		}
 	}
 }
 
-func (g *Group) handOutReturnedOne(rec *store.Record, at store.Position, err error) bool {
+func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err error) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.outstanding, at)
 	switch {
 	case err != nil:
 		g.opts.Counters.Lost.Add(1)
-	case !g.handOutOrWaitLocked(rec):
+	case !g.dispatchOrWaitLocked(rec):
 		g.outstanding[at] = struct{}{}
 		return false
 	}
@@ -314,7 +331,8 @@ func (g *Group) handOutReturnedOne(rec *store.Record, at store.Position, err err
 	return true
 }
 
-// noteReadFailure: what is out of reach is tried again later, and holds up nothing else. It reports whether there is more to do at once.
+// noteReadFailure handles a failed read from the store. An unavailable queue is retried later and
+// does not block the others. It reports whether the task should run again immediately.
 func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
 	if errors.Is(err, store.ErrAway) {
 		g.mu.Lock()
@@ -322,16 +340,16 @@ func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
 		g.cursors.At(from.Queue).Away = true
 		if !g.retrying && !g.ended {
 			g.retrying = true
-			time.AfterFunc(cursor.RetryAfter, g.retryAway)
+			time.AfterFunc(cursor.RetryAfter, g.retryUnavailable)
 		}
 		return true
 	}
-	g.opts.Log.Error("reading for a shared subscription failed; it waits for a member to join", "group", g.name, "offset", from.Offset, "err", err)
+	g.opts.Log.Error("failed to read for a shared subscription; will retry when a member joins", "group", g.name, "offset", from.Offset, "err", err)
 	return false
 }
 
-// retryAway has what was out of reach tried again.
-func (g *Group) retryAway() {
+// retryUnavailable reads the unavailable queues again.
+func (g *Group) retryUnavailable() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.retrying = false
@@ -339,7 +357,7 @@ func (g *Group) retryAway() {
 	g.schedule()
 }
 
-// Acked ends the delivery of the message at p.
+// Acked completes the delivery of the message at p.
 func (g *Group) Acked(p store.Position) {
 	g.mu.Lock()
 	delete(g.outstanding, p)
@@ -347,7 +365,8 @@ func (g *Group) Acked(p store.Position) {
 	g.mu.Unlock()
 }
 
-// GiveBack takes messages back that a member which leaves had not acknowledged, to hand them out again.
+// Requeue takes back the unacknowledged messages of a departing member, so that they are dispatched
+// again.
 func (g *Group) GiveBack(messages []store.Position) {
 	if len(messages) == 0 {
 		return
@@ -355,14 +374,16 @@ func (g *Group) GiveBack(messages []store.Position) {
 	g.mu.Lock()
 	for _, at := range messages {
 		g.returned = append(g.returned, at)
-		g.outstanding[at] = struct{}{} // it is, unless the group ended meanwhile and began again
+		// already present, unless the group was deleted and recreated
+		g.outstanding[at] = struct{}{}
 	}
 	g.dirty = true
 	g.mu.Unlock()
 	g.schedule()
 }
 
-// takeProgress returns the change that says where the group stands; nil when nothing changed or it is not stored.
+// takeProgress returns a GroupProgress change, or nil if nothing has changed or the group has no
+// persistent members.
 func (g *Group) takeProgress() *store.Change {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -378,7 +399,7 @@ func (g *Group) takeProgress() *store.Change {
 	return ch
 }
 
-// restore has the group stand where the store says.
+// restore initializes the group from its stored state.
 func (g *Group) restore(from *store.Group) {
 	g.founded, g.since = from.Founded, from.Since
 	for _, id := range from.Members {
@@ -387,13 +408,13 @@ func (g *Group) restore(from *store.Group) {
 	for _, at := range from.Cursor {
 		g.cursors = append(g.cursors, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
 	}
-	g.exact = map[store.Position]struct{}{}
+	g.qos2Started = map[store.Position]struct{}{}
 	for _, p := range from.Exact {
-		g.exact[p] = struct{}{}
+		g.qos2Started[p] = struct{}{}
 	}
 	for _, p := range from.Outstanding {
 		g.outstanding[p] = struct{}{}
-		if _, begun := g.exact[p]; !begun {
+		if _, begun := g.qos2Started[p]; !begun {
 			g.returned = append(g.returned, p)
 		}
 	}

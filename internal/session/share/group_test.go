@@ -17,11 +17,11 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// client is a member that has room for some messages, and acknowledges none.
+// client is a member that accepts a fixed number of messages and never acknowledges them.
 type client struct {
 	id     string
 	room   int
-	denied string // topic that it may not read
+	denied string // a topic that the member may not read
 	got    []string
 }
 
@@ -46,7 +46,8 @@ func (c *client) Offer(rec *store.Record, _ *router.Subscription, _ string) Answ
 	return Pending
 }
 
-// newGroups returns groups on an embedded store. Their tasks run only when a test runs them.
+// newGroups returns Groups backed by an embedded store. Their tasks only run when a test calls
+// them.
 func newGroups(t *testing.T) *Groups {
 	t.Helper()
 	st, err := local.Open(local.Options{Dir: "data", FS: vfs.NewMem(), DiskReserve: -1, RetentionTime: -1})
@@ -69,7 +70,7 @@ func newGroups(t *testing.T) *Groups {
 	return gs
 }
 
-// join makes members of one group for topic t.
+// joinAll adds the members to a group for the topic "t".
 func (gs *Groups) joinAll(members ...*client) (g *Group) {
 	for _, m := range members {
 		g = gs.Join(m, "$share/g/t", &router.Subscription{Filter: "t", QoS: 1, Start: []store.Position{{}}}, 1)
@@ -84,7 +85,8 @@ func (c *client) want(t *testing.T, payloads ...string) {
 	}
 }
 
-// A message of QoS 0 that the group reads and is handed is given to one member once, whichever is first: a group that has just begun is given it when it reads on.
+// A new group can see a QoS 0 message through both catch-up and live delivery. It dispatches the
+// message once, whichever comes first.
 func TestSharedQoS0Once(t *testing.T) {
 	gs := newGroups(t)
 	sub := &client{id: "sub", room: 100}
@@ -92,7 +94,7 @@ func TestSharedQoS0Once(t *testing.T) {
 	for i, readFirst := range []bool{true, false} {
 		rec := store.Record{Position: store.Position{Offset: int64(1000 + i)}, Topic: "t", Payload: fmt.Append(nil, i)}
 		read := func() {
-			g.handOutPage(&cursor.Page{Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}}, Next: []store.Position{{Offset: rec.Offset + 1}}})
+			g.dispatchPage(&cursor.Page{Records: []store.Record{rec}, From: []store.Position{{Offset: rec.Offset}}, Next: []store.Position{{Offset: rec.Offset + 1}}})
 		}
 		if readFirst {
 			read()
@@ -103,8 +105,9 @@ func TestSharedQoS0Once(t *testing.T) {
 	}
 }
 
-// Each message goes to one member, in turn, and past those that have no room or may not read it. What no member takes is read from the store later; what a member gives back goes to
-// another one.
+// Messages are dispatched round-robin, skipping members that are full or may not read the topic. A
+// message that no member accepts is left for catch-up, and returned messages are queued for another
+// member.
 func TestMembersTakeTurns(t *testing.T) {
 	gs := newGroups(t)
 	a, b := &client{id: "a", room: 2}, &client{id: "b", room: 100}
@@ -119,7 +122,7 @@ func TestMembersTakeTurns(t *testing.T) {
 	a.want(t, "1", "3")
 	b.want(t, "0", "2", "4", "5")
 	a.denied, b.denied = "t/secret", "t/secret"
-	deliver(6, "t/secret") // nobody may read it, so nobody waits for it
+	deliver(6, "t/secret") // no member may read it, so it is skipped
 	if s := g.state(); s.Behind || s.Pending != 6 {
 		t.Errorf("%+v", s)
 	}
@@ -127,16 +130,16 @@ func TestMembersTakeTurns(t *testing.T) {
 	deliver(7, "t")
 	deliver(8, "t")
 	if s := g.state(); !s.Behind || s.Pending != 6 || g.cursors[0].Next != 7 || gs.opts.Counters.Lagging.Load() != 1 {
-		t.Errorf("when nobody has room: %+v, cursor %+v", s, g.cursors[0])
+		t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
 	}
 	g.Leave(a, true)
 	g.GiveBack([]store.Position{{Offset: 1}, {Offset: 3}})
 	g.Acked(store.Position{Offset: 0})
 	if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned, []store.Position{{Offset: 1}, {Offset: 3}}) {
-		t.Errorf("when a has left: %+v, to be handed out again %v", s, g.returned)
+		t.Errorf("after a left: %+v, returned messages %v", s, g.returned)
 	}
 	g.Leave(b, true)
 	if gs.EndUnused([]*Group{g}); len(gs.States()) != 0 {
-		t.Errorf("left: %+v", gs.States())
+		t.Errorf("remaining groups: %+v", gs.States())
 	}
 }

@@ -1,9 +1,13 @@
-// Package share is shared subscriptions: clients that subscribe to "$share/workers/jobs/#" are the members of one group, and each message goes to one of them.
+// Package share implements shared subscriptions. The clients that subscribe to
+// "$share/workers/jobs/#" are the members of one group, and each message goes to one of them.
 //
-// Example: w1 and w2 are members of a group. Message 41 goes to w1, 42 to w2. w1 takes no more, so 43 goes to w2. When neither has room, the group's cursor stays at 44, and the group
-// reads the store from there when one of them acknowledges something. When w1 leaves without an acknowledgement for 41, the group hands that to w2.
+// For example, w1 and w2 are members of a group. Message 41 goes to w1, and 42 to w2. w1 is now
+// full, so 43 also goes to w2. When neither has room, the group's cursor stays at 44, and the group
+// catches up from there after the next acknowledgment. If w1 disconnects without acknowledging 41,
+// the group sends that message to w2.
 //
-// A group knows its members by the interface Member; package session implements it. Where several processes share the store, part.go says which messages are this one's.
+// A group uses its members through the Member interface, which package session implements. In a
+// cluster, each node dispatches a part of the group's messages; see part.go.
 package share
 
 import (
@@ -17,42 +21,46 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options of Groups. All are demanded.
+// Options configure Groups. All fields are required.
 type Options struct {
 	Store    Store
 	Router   *router.Router
 	Log      *throttle.Logger
 	Counters Counters
-	// Task returns a function that has run called soon, by one goroutine at a time. There run may wait for the store. It is called again at once when it reports that there is more to do.
+	// Task returns a function that schedules run. Calls of run must not overlap, and may block on
+	// the store. If run returns true, it must be scheduled again immediately.
 	Task func(run func() (again bool)) (schedule func())
 }
 
-// Store is what groups need of a store.
+// Store is the part of store.Store that groups need.
 type Store interface {
 	store.Log
 	store.Shares
 	Change(c *store.Change, done store.Completion, token uint64)
 }
 
-// Counters are told what groups do.
+// Counters are the statistics that groups update.
 type Counters struct {
-	Lagging *atomic.Int64 // times that a group left the tail
-	Full    *atomic.Int64 // messages of QoS 0 that no member had room for
-	Lost    *atomic.Int64 // offsets that a group found no longer kept
-	Ended   *atomic.Int64 // QoS 2 deliveries whose session has ended [MQTT-4.8.2-5]
+	Lagging *atomic.Int64 // times that a group fell back from live delivery to catch-up
+	Full    *atomic.Int64 // QoS 0 messages dropped because no member had room
+	Lost    *atomic.Int64 // offsets that expired before a group read them
+	Ended   *atomic.Int64 // QoS 2 deliveries lost because their session ended [MQTT-4.8.2-5]
 }
 
-// Groups are the groups of this process. A group begins with its first member and ends with its last, connected or stored.
+// Groups holds the groups of this node. A group is created by its first member, and deleted when it
+// has neither connected nor offline members.
 type Groups struct {
-	opts      Options
-	clustered bool // other processes may have members too; then a group is here while this one has, and Group.stored is not used
+	opts Options
+	// clustered is true if other nodes may have members too. A group then exists on this node only
+	// while it has connected members here, and Group.stored is unused.
+	clustered bool
 
-	mu      sync.Mutex // before Group.mu; session.Manager.mu has the order of all
+	mu      sync.Mutex // taken before Group.mu; see session.Manager.mu for the full lock order
 	byName  map[string]*Group
-	emptied chan struct{} // not nil: to be closed when there are none
+	emptied chan struct{} // if not nil, closed when the last group is gone
 }
 
-// Load brings the stored groups back; nobody is connected yet.
+// Load restores the stored groups. They have no connected members yet.
 func Load(o Options) (*Groups, error) {
 	gs := &Groups{opts: o, clustered: o.Store.Clustered(), byName: map[string]*Group{}}
 	if gs.clustered {
@@ -76,14 +84,14 @@ func Load(o Options) (*Groups, error) {
 	return gs, nil
 }
 
-// find returns the group with this name; nil: there is none.
+// find returns the group with the given name, or nil if there is none.
 func (gs *Groups) find(name string) *Group {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
 	return gs.byName[name]
 }
 
-// list returns all groups, in no order.
+// list returns all groups, in no particular order.
 func (gs *Groups) list() []*Group {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -94,7 +102,8 @@ func (gs *Groups) list() []*Group {
 	return all
 }
 
-// Join makes m a connected member of the group with this name, in place of what it was there. The group begins where the subscription does, if it is new: through.Start, and since as in
+// Join makes m a connected member of the named group, replacing its previous membership if it has
+// one. A new group starts at through.Start or, in other queues, at the time since. See
 // store.Subscription.
 func (gs *Groups) Join(m Member, name string, through *router.Subscription, since int64) *Group {
 	gs.mu.Lock()
@@ -108,7 +117,7 @@ func (gs *Groups) Join(m Member, name string, through *router.Subscription, sinc
 	}
 	g.join(m, through)
 	m.Joined(g)
-	g.scheduleLook()
+	g.scheduleSync()
 	return g
 }
 
@@ -116,9 +125,10 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	queues := g.opts.Store.Queues(through.Filter)
-	if len(g.members) == 0 { // QoS 0 is for those who are there when it happens
+	// skip QoS 0 messages that were published while no member was connected
+	if len(g.members) == 0 {
 		for _, q := range queues {
-			g.passQoS0Locked(q, g.opts.Store.Next(q))
+			g.skipQoS0Locked(q, g.opts.Store.Next(q))
 		}
 	}
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
@@ -138,7 +148,8 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	}
 }
 
-// Leave ends a membership for good; what is under way is completed [MQTT-3.10.4-3]. It returns the group; nil: there is none.
+// Leave permanently removes m from the named group. Deliveries that are in flight are still
+// completed [MQTT-3.10.4-3]. It returns the group, or nil if there is none.
 func (gs *Groups) Leave(m Member, name string) *Group {
 	g := gs.find(name)
 	if g != nil {
@@ -148,26 +159,27 @@ func (gs *Groups) Leave(m Member, name string) *Group {
 	return g
 }
 
-// Leave ends a connected membership; if not for good, m stays a stored member. Groups.EndUnused has to follow.
-func (g *Group) Leave(m Member, forGood bool) {
+// Leave removes m from the connected members. Unless permanently is set, m remains an offline
+// member. Groups.EndUnused must be called afterwards.
+func (g *Group) Leave(m Member, permanently bool) {
 	g.mu.Lock()
 	g.members = slices.DeleteFunc(g.members, func(o member) bool { return o.Member == m })
-	if len(g.members) == 0 { // nobody watches any more: what comes is read when somebody joins
+	if len(g.members) == 0 { // the filter is no longer watched, so the next member has to catch up
 		g.cursors.Freeze(g.opts.Router.Done)
 	}
-	if forGood {
+	if permanently {
 		delete(g.stored, m.ID())
 	}
 	g.dirty = true
 	g.mu.Unlock()
-	g.Resume() // the group may have waited for this member alone: the others may not read what is next
+	g.Resume() // the group may be waiting on a message that only this member could read
 }
 
-// EndUnused ends those of some groups that have no member left.
+// EndUnused deletes those of the given groups that have no members left.
 func (gs *Groups) EndUnused(some []*Group) {
-	if gs.clustered { // in this process, once the others know
+	if gs.clustered { // the task deletes the group once the other nodes have been notified
 		for _, g := range some {
-			g.scheduleLook()
+			g.scheduleSync()
 		}
 		return
 	}
@@ -184,7 +196,8 @@ func (gs *Groups) EndUnused(some []*Group) {
 	}
 }
 
-// GiveBack is Group.GiveBack for a group that the member had left before; false: it has ended.
+// Requeue calls Group.Requeue for a group that the member has already left. It returns false if the
+// group no longer exists.
 func (gs *Groups) GiveBack(name string, messages []store.Position) bool {
 	g := gs.find(name)
 	if g != nil {
@@ -193,8 +206,9 @@ func (gs *Groups) GiveBack(name string, messages []store.Position) bool {
 	return g != nil
 }
 
-// Adopt makes those messages m's own that came through a group which m has left, if the group has ended with that: a delivery that has begun is
-// completed [MQTT-3.10.4-3], over a crash too. It reports whether there were any.
+// Adopt is called after m has left the named group. If that ended the group, it transfers the
+// group's unacknowledged messages to the session of m, so that their delivery is completed even
+// after a crash [MQTT-3.10.4-3]. It reports whether there were any.
 func (gs *Groups) Adopt(m Member, name string) bool {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -215,7 +229,8 @@ func (gs *Groups) Adopt(m Member, name string) bool {
 	return len(adopted) > 0
 }
 
-// Forget ends the memberships of a session that was removed; QoS 2 deliveries begun with it are lost [MQTT-4.8.2-5].
+// Forget removes a deleted session from its groups. The QoS 2 deliveries that it had started are
+// lost [MQTT-4.8.2-5].
 func (gs *Groups) Forget(old *store.Session) {
 	for i := range old.Inflight {
 		if in := &old.Inflight[i]; in.Group != "" {
@@ -237,14 +252,14 @@ func (gs *Groups) Forget(old *store.Session) {
 	gs.EndUnused(groups)
 }
 
-// Acked ends a delivery that came through the group with this name.
+// Acked completes a delivery that came through the named group.
 func (gs *Groups) Acked(name string, at store.Position) {
 	if g := gs.find(name); g != nil {
 		g.Acked(at)
 	}
 }
 
-// Save writes where the groups stand.
+// Save stores the progress of all groups.
 func (gs *Groups) Save() {
 	for _, g := range gs.list() {
 		if gs.clustered {

@@ -5,29 +5,32 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Member is a connected client, as its groups see it. Two values are equal when they are the same connection. Groups call Room, Offer and Adopt with their locks held.
+// Member is a connected client in a group. Two values are equal if they represent the same
+// connection. Groups call Room, Offer and Adopt with their locks held.
 type Member interface {
-	// ID is the client id.
+	// ID returns the client ID.
 	ID() string
-	// IsKept reports whether the client stays a member when its connection has ended.
+	// IsPersistent reports whether the client remains a member after its connection ends.
 	IsKept() bool
-	// Joined tells the member, which is one from now on, whom to resume when it has room (Group.Resume).
+	// Joined is called when the client has joined g. From then on, it must call g.Resume whenever
+	// it gains room.
 	Joined(g *Group)
-	// Room is how many messages the member takes before it acknowledges one, and how many it may have under way at all.
+	// Room returns how many more messages the member can accept, and the total size of its window.
 	Room() (free, window int)
-	// Offer sends rec to the member, through its subscription to this group, if it takes it.
+	// Offer tries to send rec to the member, using its subscription to the group.
 	Offer(rec *store.Record, through *router.Subscription, group string) Answer
-	// Adopt makes those messages of QoS 1 the member's own that it has not acknowledged and got through a group. It returns where they are.
+	// Adopt transfers the unacknowledged QoS 1 messages from a group to the member's own session,
+	// and returns their positions.
 	Adopt(group string) []store.Position
 }
 
-// Answer is what became of a message that was offered to a member.
+// Answer is the result of offering a message to a member.
 type Answer byte
 
-// Answers.
+// The results of Member.Offer.
 const (
 	Full    Answer = iota // the member has no room, or is leaving
-	Denied                // it may not read the topic
-	Sent                  // it has it
-	Pending               // and an acknowledgement will end the delivery
+	Denied                // the member may not read the topic
+	Sent                  // the member took the message, and no acknowledgment will follow
+	Pending               // the member took the message, and will acknowledge it
 )

@@ -13,28 +13,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// part is a group's part among several processes: which units of the messages are this one's, and what it tells the others. A process that shares its store with no other has all
-// units for ever, and uses nothing else: there is nobody to report to, and a message of QoS 0 that comes right after SUBACK cannot wait for an answer. Group.mu guards it, but for changed.
+// part is this node's share of a group in a cluster: the units whose messages it dispatches, and
+// the state of its reports to the other nodes. Group.mu guards all fields except changed.
 //
-// A report is made again until the store has it, so what is in it is not this process's any more from when it is made: units that it gives are not handed out,
-// and messages that it gives back are forgotten here.
+// A standalone node permanently holds all units and uses none of the other fields. It has no one to
+// report to, and a QoS 0 message that arrives right after SUBACK could not wait for a report.
+//
+// A report is retried until the store accepts it, so it takes effect locally as soon as it is
+// created. The node stops dispatching the units that the report releases, and forgets the messages
+// that it returns.
 type part struct {
-	units   store.Units
-	ahead   [store.ShareUnits][]store.Position // where units are that are ahead of the group's cursors; nil: they are not
-	changed atomic.Bool                        // store.Shares.Share is to be looked at
+	units store.Units
+	// the cursors of units that are ahead of the group's cursors; nil for the others
+	ahead   [store.ShareUnits][]store.Position
+	changed atomic.Bool // store.Shares.Share has to be read again
 
-	share           store.Share        // as looked at last; Version 0: not yet, or there is none
-	report          *store.ShareReport // that the store does not have yet; nil: none
-	reporting       bool               // it is on its way there
-	reports         int                // reports that the store has
-	reportedMembers int                // Members of the last of them
-	joins           []chan error       // of those who wait for a report to get there
+	share           store.Share        // the last assignment read; Version is 0 if there is none
+	report          *store.ShareReport // the report that the store has not accepted yet, or nil
+	reporting       bool               // report is being written
+	reports         int                // the number of reports that the store has accepted
+	reportedMembers int                // Members of the last accepted report
+	joins           []chan error       // callers of Await that wait for the next report
 }
 
-// joinPatience is how long a SUBSCRIBE waits until other processes can know that the group has a member.
-const joinPatience = 5 * time.Second
+// joinTimeout is how long a SUBSCRIBE waits for its membership to become visible to other nodes.
+const joinTimeout = 5 * time.Second
 
-// isMineLocked says whether the record at p is this process's to hand out.
+// isMineLocked reports whether this node is responsible for dispatching the record at p.
 func (g *Group) isMineLocked(p store.Position) bool {
 	if p.Offset < 0 {
 		return true
@@ -43,22 +48,23 @@ func (g *Group) isMineLocked(p store.Position) bool {
 	return g.part.units.Has(u) && !cursor.Below(p, g.part.ahead[u])
 }
 
-// Changed is told that this process's part in a group may have changed.
+// Changed is the store.Events.GroupChanged callback. It makes the group reread its assignment.
 func (gs *Groups) Changed(filter string) {
 	if g := gs.find(filter); g != nil {
-		g.scheduleLook()
+		g.scheduleSync()
 	}
 }
 
-// scheduleLook has the group's part looked at by its task.
-func (g *Group) scheduleLook() {
+// scheduleSync makes the group's task call syncShare.
+func (g *Group) scheduleSync() {
 	g.part.changed.Store(true)
 	g.schedule()
 }
 
-// followShare makes this process's part what the store says, and answers with a report if one is due. It is the task's, as all that moves cursors back: nobody reads
-// meanwhile. false: it failed.
-func (g *Group) followShare() bool {
+// syncShare applies the assignment from the store if it may have changed, and sends a report if one
+// is needed. It returns false if the lookup failed. It can move cursors back, so only the task
+// calls it, which guarantees that no read is in progress.
+func (g *Group) syncShare() bool {
 	if !g.groups.clustered || !g.part.changed.Swap(false) {
 		return true
 	}
@@ -69,18 +75,18 @@ func (g *Group) followShare() bool {
 	if err != nil {
 		switch {
 		case errors.Is(err, store.ErrAway):
-			g.part.changed.Store(true) // saveReport has it looked at again
+			g.part.changed.Store(true) // saveReport schedules the retry
 		case !errors.Is(err, store.ErrClosed):
-			g.opts.Log.Error("a shared subscription cannot be looked up", "group", g.name, "err", err)
+			g.opts.Log.Error("failed to look up a shared subscription", "group", g.name, "err", err)
 		}
 		return false
 	}
 	queues := g.opts.Store.Queues(g.sub.Filter)
 	g.mu.Lock()
-	if g.part.reports != made { // what was read is older than what was said
+	if g.part.reports != made { // a report was accepted during the lookup, so the result is stale
 		g.part.changed.Store(true)
 		g.mu.Unlock()
-		return g.followShare()
+		return g.syncShare()
 	}
 	g.applyShareLocked(sh, queues)
 	due, over := g.isReportDueLocked(), g.isUnusedLocked()
@@ -94,7 +100,8 @@ func (g *Group) followShare() bool {
 	return true
 }
 
-// applyShareLocked takes over what the store says of the group; nil: it is not there.
+// applyShareLocked applies an assignment from the store. sh is nil if the group does not exist
+// there.
 func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 	p := &g.part
 	if sh == nil {
@@ -105,32 +112,33 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 		p.units = 0
 	}
 	p.share, p.reportedMembers = *sh, sh.Members
-	p.units &= sh.Mine // the rest others took away, since they took this process for dead
+	p.units &= sh.Mine // other nodes took any missing units after declaring this node dead
 	g.since = sh.Since
-	g.exact = map[store.Position]struct{}{}
+	g.qos2Started = map[store.Position]struct{}{}
 	for _, at := range sh.Exact {
-		g.exact[at] = struct{}{}
+		g.qos2Started[at] = struct{}{}
 	}
-	if taken := sh.Mine &^ p.units &^ g.givenUnitsLocked(); taken != 0 {
+	if taken := sh.Mine &^ p.units &^ g.releasedUnitsLocked(); taken != 0 {
 		g.takeUnitsLocked(taken, queues)
 	}
 	for _, at := range sh.Redo {
-		g.oweAgainLocked(at)
+		g.redispatchLocked(at)
 	}
 	slices.SortFunc(g.returned, func(a, b store.Position) int { return cmp.Compare(a.Offset, b.Offset) })
 }
 
-// givenUnitsLocked are the units that a report gives which the store does not have yet.
-func (g *Group) givenUnitsLocked() store.Units {
+// releasedUnitsLocked returns the units that the pending report releases.
+func (g *Group) releasedUnitsLocked() store.Units {
 	if g.part.report == nil {
 		return 0
 	}
 	return g.part.report.Give
 }
 
-// oweAgainLocked has a message handed out again that another process had handed out.
-func (g *Group) oweAgainLocked(at store.Position) {
-	if _, begun := g.exact[at]; begun {
+// redispatchLocked queues a message that another node dispatched and that has to be dispatched
+// again.
+func (g *Group) redispatchLocked(at store.Position) {
+	if _, begun := g.qos2Started[at]; begun {
 		return
 	}
 	if _, has := g.outstanding[at]; !has {
@@ -139,10 +147,11 @@ func (g *Group) oweAgainLocked(at store.Position) {
 	}
 }
 
-// takeUnitsLocked begins to hand out units where they stand. A cursor that is ahead of that goes back; then the units that were there are ahead of it.
+// takeUnitsLocked starts dispatching newly acquired units from their stored positions. If that
+// moves a cursor back, the units that the node already held are recorded as being ahead of it.
 func (g *Group) takeUnitsLocked(units store.Units, queues []store.Queue) {
 	p := &g.part
-	if p.units == 0 { // what the cursors say was of units that are others' now
+	if p.units == 0 { // the cursors belong to units that this node no longer holds
 		g.cursors = nil
 	}
 	for u := range store.ShareUnits {
@@ -164,12 +173,14 @@ func (g *Group) takeUnitsLocked(units store.Units, queues []store.Queue) {
 	g.schedule()
 }
 
-// rewindCursorLocked has the cursor in q be where the first of some units is that are taken.
+// rewindCursorLocked moves the cursor for q back to the lowest position of the newly acquired
+// units.
 func (g *Group) rewindCursorLocked(q store.Queue, units store.Units) {
 	to, known := g.firstOffsetLocked(q, units)
 	pl := g.cursors.Find(q)
 	switch {
-	case pl == nil && (g.part.units != 0 || !known): // nothing was dealt with there
+	// no message in this queue has been processed yet
+	case pl == nil && (g.part.units != 0 || !known):
 		g.cursors = append(g.cursors, cursor.Cursor{Queue: q, Since: g.since})
 	case pl == nil:
 		g.cursors = append(g.cursors, cursor.Cursor{Queue: q, Next: to})
@@ -190,7 +201,8 @@ func (g *Group) rewindCursorLocked(q store.Queue, units store.Units) {
 	}
 }
 
-// firstOffsetLocked is the lowest place in q of some units as the store has it; not known: one of them begins with the queue, or the group.
+// firstOffsetLocked returns the lowest stored offset in q among the given units. known is false if
+// one of them has no offset in q, and so starts at the group's creation time.
 func (g *Group) firstOffsetLocked(q store.Queue, units store.Units) (offset int64, known bool) {
 	known = true
 	found := false
@@ -210,7 +222,8 @@ func (g *Group) firstOffsetLocked(q store.Queue, units store.Units) (offset int6
 	return offset, known
 }
 
-// putAheadLocked says that the units which this process has have dealt with what is below at.
+// putAheadLocked records that the units this node holds have been processed up to the given
+// position.
 func (g *Group) putAheadLocked(at store.Position) {
 	for u := range store.ShareUnits {
 		if !g.part.units.Has(u) {
@@ -225,25 +238,27 @@ func (g *Group) putAheadLocked(at store.Position) {
 	}
 }
 
-// isReportDueLocked says whether the others are to be told something at once.
+// isReportDueLocked reports whether the other nodes need a report immediately.
 func (g *Group) isReportDueLocked() bool {
 	p := &g.part
 	sh := &p.share
 	return len(g.members) > 0 && (sh.Members == 0 || (sh.Give&p.units|sh.Take) != 0) || g.isLeavingLocked()
 }
 
-// isLeavingLocked says that no member is left, and that others do not know all of that.
+// isLeavingLocked reports whether the last member on this node has left, and the node still has to
+// report that or to release units or messages.
 func (g *Group) isLeavingLocked() bool {
 	return len(g.members) == 0 && (g.part.share.Members > 0 || g.part.units != 0 || len(g.returned) > 0)
 }
 
-// isUnusedLocked says that nothing of the group is left in this process.
+// isUnusedLocked reports whether the group has no state left on this node.
 func (g *Group) isUnusedLocked() bool {
 	p := &g.part
 	return len(g.members) == 0 && p.report == nil && p.reportedMembers == 0 && p.share.Mine == 0 && p.share.Members == 0 && len(g.outstanding) == 0 && len(g.returned) == 0
 }
 
-// sendReport makes a report, if there is none under way, and hands it to the store.
+// sendReport writes the pending report to the store, creating one if necessary. It does nothing
+// while a write is in progress.
 func (g *Group) sendReport() {
 	g.mu.Lock()
 	if g.part.reporting || g.ended {
@@ -259,7 +274,8 @@ func (g *Group) sendReport() {
 	g.opts.Store.Report(r, reported{g}, 0)
 }
 
-// newReportLocked is what there is to tell.
+// newReportLocked creates a report of the current state, and gives up the units and messages that
+// the report releases.
 func (g *Group) newReportLocked() *store.ShareReport {
 	p := &g.part
 	r := &store.ShareReport{
@@ -274,7 +290,8 @@ func (g *Group) newReportLocked() *store.ShareReport {
 			delete(g.outstanding, at)
 		}
 	}
-	if len(r.Cursor) > 0 { // a group that the log has lost goes on where it is
+	// if the session log has lost the group, it is recreated at the current cursor
+	if len(r.Cursor) > 0 {
 		r.Start = r.Cursor
 	}
 	for u := range store.ShareUnits {
@@ -290,7 +307,8 @@ func (g *Group) newReportLocked() *store.ShareReport {
 	return r
 }
 
-// trimAheadLocked returns a copy of where unit u is ahead of next, and forgets the rest.
+// trimAheadLocked drops the positions at which unit u is no longer ahead of next, and returns a
+// copy of the remaining ones.
 func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	v := &g.part.ahead[u]
 	*v = slices.DeleteFunc(*v, func(p store.Position) bool {
@@ -302,7 +320,7 @@ func (g *Group) trimAheadLocked(u int, next []store.Position) []store.Position {
 	return slices.Clone(*v)
 }
 
-// reported is told what became of a report.
+// reported is the completion of a report.
 type reported struct{ g *Group }
 
 // Appended implements store.Completion.
@@ -322,16 +340,19 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 		w <- err
 	}
 	if err != nil && !errors.Is(err, store.ErrTaken) && !errors.Is(err, store.ErrClosed) {
-		g.opts.Log.Warn("other processes are not told how far a shared subscription is; it is tried again", "group", g.name, "err", err)
+		g.opts.Log.Warn("failed to store the progress of a shared subscription; will retry", "group", g.name, "err", err)
 	}
-	if err == nil || errors.Is(err, store.ErrTaken) { // this process was taken for dead: that is to be read; and it is told again with the next progress
-		g.scheduleLook()
+	// after ErrTakenOver, this node was declared dead: reread the assignment, and leave the retry
+	// to saveReport
+	if err == nil || errors.Is(err, store.ErrTaken) {
+		g.scheduleSync()
 	}
 }
 
-// Await returns when the other processes can know that this one has a member of the group, so that the group is there and does not end.
+// Await blocks until the store has recorded that this node has a member in the group. From then on
+// the group exists, and other nodes will not delete it.
 func (g *Group) Await() error {
-	t := time.NewTimer(joinPatience)
+	t := time.NewTimer(joinTimeout)
 	defer t.Stop()
 	for {
 		g.mu.Lock()
@@ -349,17 +370,17 @@ func (g *Group) Await() error {
 				return err
 			}
 		case <-t.C:
-			return fmt.Errorf("%w: nobody can tell within %v whether the group %.200q is there", store.ErrAway, joinPatience, g.name)
+			return fmt.Errorf("%w: timed out after %v while joining the group %.200q", store.ErrAway, joinTimeout, g.name)
 		}
 	}
 }
 
-// saveReport tells how far the group is, if that has changed, or what could not be told.
+// saveReport sends a report if the group has made progress or the previous report failed.
 func (g *Group) saveReport() {
 	g.mu.Lock()
-	tell := !g.part.reporting && (g.part.report != nil || g.dirty)
+	needed := !g.part.reporting && (g.part.report != nil || g.dirty)
 	g.mu.Unlock()
-	if tell {
+	if needed {
 		g.sendReport()
 	}
 	if g.part.changed.Load() {
@@ -367,7 +388,7 @@ func (g *Group) saveReport() {
 	}
 }
 
-// retire forgets a group of which nothing is left in this process.
+// retire deletes a group that has no state left on this node.
 func (gs *Groups) retire(g *Group) {
 	gs.mu.Lock()
 	defer gs.mu.Unlock()
@@ -385,10 +406,12 @@ func (gs *Groups) retire(g *Group) {
 	}
 }
 
-// leavePatience is how long a process that stops waits until the others know that it has no members any more. If they do not, they find out.
-const leavePatience = 2 * time.Second
+// handoffTimeout is how long a shutdown waits to report that this node has no members left. If it
+// times out, the other nodes eventually find out on their own.
+const handoffTimeout = 2 * time.Second
 
-// Settle waits until the other processes have what this one's groups were about, or ctx ends; there are no members any more.
+// AwaitHandoff waits until all groups have been handed off to the other nodes, until ctx is done,
+// or for handoffTimeout. All members must have left.
 func (gs *Groups) Settle(ctx context.Context) {
 	gs.mu.Lock()
 	if !gs.clustered || len(gs.byName) == 0 {
@@ -398,7 +421,7 @@ func (gs *Groups) Settle(ctx context.Context) {
 	emptied := make(chan struct{})
 	gs.emptied = emptied
 	gs.mu.Unlock()
-	t := time.NewTimer(leavePatience)
+	t := time.NewTimer(handoffTimeout)
 	defer t.Stop()
 	select {
 	case <-emptied:

@@ -8,16 +8,16 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// State is where a shared subscription stands in this process.
+// State describes a shared subscription group on this node.
 type State struct {
 	Name    string   // "$share/name/filter"
-	Members []string // client ids of those that are connected here
-	Pending int      // messages that were handed to members and are not acknowledged
-	Behind  bool     // it reads from the log
-	Lag     int64    // offsets that it is behind the end of the log
+	Members []string // the client IDs of the members that are connected to this node
+	Pending int      // messages that were dispatched and are not acknowledged yet
+	Behind  bool     // the group is catching up from the log
+	Lag     int64    // distance from the end of the log, in offsets
 }
 
-// States lists the groups, in no order.
+// States returns the state of every group, in no particular order.
 func (gs *Groups) States() []State {
 	groups := gs.list()
 	all := make([]State, 0, len(groups))
@@ -38,7 +38,9 @@ func (g *Group) state() State {
 	return s
 }
 
-// VisitConnected counts the groups, those without a connected member included, and has visit look at the cursors of the others, with their lock held.
+// VisitConnected calls visit with the cursors of each group that has a connected member, while
+// holding the group's lock. It returns the total number of groups, including those that it did not
+// visit.
 func (gs *Groups) VisitConnected(visit func(cursor.List)) (count int) {
 	groups := gs.list()
 	for _, g := range groups {
@@ -51,7 +53,7 @@ func (gs *Groups) VisitConnected(visit func(cursor.List)) (count int) {
 	return len(groups)
 }
 
-// AppendReaders appends the groups to a list of who reads the store; see store.Events.Readers.
+// AppendReaders appends the progress of the groups to all. See store.Events.Readers.
 func (gs *Groups) AppendReaders(all []store.Reader) []store.Reader {
 	for _, g := range gs.list() {
 		all = g.appendReaders(all)

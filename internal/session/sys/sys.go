@@ -1,5 +1,5 @@
-// Package sys holds the values that a node publishes below $SYS. They behave like retained messages
-// but are in no log, because each node has its own.
+// Package sys holds the values that a node publishes under $SYS. They behave like retained
+// messages, but are not stored in the log because each node has its own.
 package sys
 
 import (
@@ -16,7 +16,7 @@ type Values struct {
 	records atomic.Pointer[[]store.Record]
 }
 
-// All returns the messages in order of topic. The caller must not modify them.
+// All returns the messages sorted by topic. The caller must not modify them.
 func (v *Values) All() []store.Record {
 	if p := v.records.Load(); p != nil {
 		return *p

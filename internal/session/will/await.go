@@ -7,32 +7,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// The end of a connection comes before the next one: CONNACK waits until the wills of the client's
-// earlier connections are stored and retained. The connection handles no packet before CONNACK, so
-// an "online" message cannot be overtaken by the "offline" will that belongs before it.
+// CONNACK waits until the wills of the client's earlier connections are stored and retained. The
+// connection handles no packet before CONNACK, so the "offline" will of an old connection can never
+// arrive after the "online" message of the new one.
 
 const (
-	// willTimeout is how long a CONNECT waits for those wills.
+	// willTimeout is how long a CONNECT waits for the wills of earlier connections.
 	willTimeout = 4 * time.Second
-	// A will that another process is publishing is polled at intervals that double up to
+	// A will that another node is publishing is polled at intervals that double from minWillPoll to
 	// maxWillPoll.
 	minWillPoll = 2 * time.Millisecond
 	maxWillPoll = 100 * time.Millisecond
 )
 
-var errWillTimeout = errors.New("the store did not confirm it in time")
+var errWillTimeout = errors.New("timed out waiting for the store")
 
 // Await returns once no earlier connection of the client has a will that is due.
 func (p *Publisher) Await(client string) error {
 	var timeout <-chan time.Time
 	for poll := minWillPoll; ; poll = min(2*poll, maxWillPoll) {
-		// The store is asked first, because it forgets a QoS 0 will before the will is delivered.
-		owed, err := p.opts.Store.OwedWills(client)
+		// The store is checked before the wills in flight, because it forgets a QoS 0 will before
+		// the will is delivered.
+		earlier, err := p.opts.Store.OwedWills(client)
 		if err != nil {
 			return err
 		}
 		w := p.first(client)
-		if w == nil && len(owed) == 0 {
+		if w == nil && len(earlier) == 0 {
 			return nil
 		}
 		if timeout == nil {
@@ -43,10 +44,10 @@ func (p *Publisher) Await(client string) error {
 		switch {
 		case w != nil:
 			done = w.done
-		case owed[0].Busy:
+		case earlier[0].Busy:
 			again = time.After(poll)
 		default:
-			if w = p.beginWillForConnect(owed[0]); w == nil {
+			if w = p.beginWillForConnect(earlier[0]); w == nil {
 				return ErrStopping
 			}
 			done = w.done

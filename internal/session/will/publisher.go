@@ -21,14 +21,16 @@ type Options struct {
 	Stop <-chan struct{}
 	// Allowed reports whether the client may still publish its will.
 	Allowed func(client, principal string, w *store.Will) bool
-	// SettleRetain clears the RETAIN flag of a message that cannot be retained, and returns why.
+	// ApplyRetainQuota clears the RETAIN flag of a message that cannot be retained, and returns the
+	// reason.
 	SettleRetain func(*store.Message) error
-	// Append stores a message and waits until it is durable. After Stop it returns ErrStopping.
+	// Append stores a message and waits until it is durable. Once Stop is closed, it returns
+	// ErrStopping.
 	Append func(*store.Message) error
 }
 
 // ErrStopping means that the node stopped before it knew whether a message was stored.
-var ErrStopping = errors.New("the server stops")
+var ErrStopping = errors.New("the server is shutting down")
 
 // maxListed is the number of due wills that are read from the store at a time.
 const maxListed = 1000
@@ -59,14 +61,14 @@ func NewPublisher(opts Options) *Publisher {
 // still reconnect.
 func (p *Publisher) InGrace() bool { return p.opts.Now().Before(p.graceEnds) }
 
-// BeginShutdown makes PublishNow and Await start no more wills. PublishDue still does.
+// BeginShutdown stops PublishNow and Await from publishing more wills. PublishDue is not affected.
 func (p *Publisher) BeginShutdown() {
 	p.closeMu.Lock()
 	defer p.closeMu.Unlock()
 	p.closing = true
 }
 
-// Wait returns when no will is in flight.
+// Wait blocks until no will is in flight.
 func (p *Publisher) Wait() { p.running.Wait() }
 
 // PublishNow starts to publish the will of a connection whose end is durable. If too many are in
@@ -84,10 +86,11 @@ func (p *Publisher) PublishNow(w store.PendingWill) {
 	}
 }
 
-// maxInFlight is how many wills this process publishes at a time. More wait, also those of other processes that have died: they are in the store.
+// maxInFlight is the number of wills that this node publishes concurrently. Further wills,
+// including those of dead nodes, wait in the store.
 const maxInFlight = 256
 
-// willInFlight is a will that this process has started to publish.
+// willInFlight is a will that this node has started to publish.
 type willInFlight struct {
 	id   uint64
 	done chan struct{}
@@ -108,7 +111,7 @@ func (p *Publisher) begin(client string, id uint64) (w *willInFlight, isNew bool
 	return w, true
 }
 
-// end removes a will and wakes those who wait for it.
+// end unregisters a will and wakes the goroutines that wait for it.
 func (p *Publisher) end(client string, w *willInFlight, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -130,22 +133,24 @@ func (p *Publisher) first(client string) *willInFlight {
 	return nil
 }
 
-// PublishDue begins to publish all wills that are due now. It stops early when end is closed.
+// PublishDue starts to publish all wills that are due. It returns early if end is closed.
 func (p *Publisher) PublishDue(end <-chan struct{}) {
 	for p.publishPendingWills(end) {
 	}
 }
 
-// publishPendingWills begins to publish some of the wills that are due now. more says that there may be more of them.
+// publishPendingWills lists the wills that are due and starts to publish them. It reports whether
+// another call may find more.
 func (p *Publisher) publishPendingWills(end <-chan struct{}) (more bool) {
 	for from := ""; ; {
 		list, next, err := p.opts.Store.PendingWills(p.opts.Now(), from, maxListed)
 		if err != nil {
-			p.opts.Log.Error("listing the wills that are owed failed", "err", err)
+			p.opts.Log.Error("failed to list pending will messages", "err", err)
 			return false
 		}
 		for _, o := range list {
-			if o.Stopped && p.InGrace() { // other processes publish it, or the client comes back to this one
+			// the client may still reconnect, or another node may publish the will
+			if o.Stopped && p.InGrace() {
 				continue
 			}
 			select {
@@ -177,7 +182,7 @@ func (p *Publisher) beginPendingWill(o store.PendingWill) bool {
 	return true
 }
 
-// publishPendingWill publishes a will, unless another process does, and then ends w.
+// publishPendingWill publishes a will, unless another node is doing so, and then ends w.
 func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	msg := p.willMessage(o.Client, o.Will)
 	msg.Client, msg.Will, msg.WillID = o.Client, true, o.Will.ID
@@ -188,21 +193,23 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 	switch {
 	case err == nil:
 	case errors.Is(err, ErrStopping):
-		return // the store still has the message, so a sweep that listed the will must not send it again
+		// the append is still pending, so w stays registered to keep a sweep from repeating it
+		return
 	case errors.Is(err, store.ErrTooLarge), errors.Is(err, store.ErrTopic): // no retry can succeed
-		over := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
-		p.opts.Log.Error("a will cannot be published", "client", o.Client, "topic", o.Will.Topic, "err", errors.Join(err, over))
-		err = over
+		withdrawErr := p.opts.Append(&store.Message{Client: o.Client, Will: true, WillID: o.Will.ID, Withdrawn: true})
+		p.opts.Log.Error("failed to publish a will message; dropping it", "client", o.Client, "topic", o.Will.Topic, "err", errors.Join(err, withdrawErr))
+		err = withdrawErr
 	default:
-		p.opts.Log.Error("a will could not be published; it is tried again", "client", o.Client, "topic", o.Will.Topic, "err", err)
+		p.opts.Log.Error("failed to publish a will message; will retry", "client", o.Client, "topic", o.Will.Topic, "err", err)
 	}
 	p.end(o.Client, w, err)
 }
 
-// appendWill publishes msg, which is the will of client; without RETAIN where it cannot be retained.
+// appendWill appends msg, which is the client's will. It clears RETAIN if there is no room to
+// retain the message.
 func (p *Publisher) appendWill(client string, msg *store.Message) error {
 	if err := p.opts.SettleRetain(msg); err != nil {
-		p.opts.Log.Warn("a will is published, but not retained", "client", client, "topic", msg.Topic, "err", err)
+		p.opts.Log.Warn("no room to retain a will message; publishing it without RETAIN", "client", client, "topic", msg.Topic, "err", err)
 	}
 	return p.opts.Append(msg)
 }

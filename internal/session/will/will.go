@@ -1,19 +1,24 @@
 // Package will publishes will messages.
 //
-// A will is durable before CONNACK, with the session, also when that ends with its connection. It is published once: the store ends the will with its message
-// (store.Message.Will). When it is published:
+// A will is stored with the session before CONNACK, even if the session ends with its connection.
+// It is published exactly once, because appending the message also removes the will
+// (store.Message.Will).
 //
-//   - at the end of the connection, when it has no delay or the session ends with the connection;
-//   - else when its delay is over, or the session; not if the client is back by then [MQTT-3.1.3-9];
-//   - not after DISCONNECT with code 0 [MQTT-3.14.4-3].
+//   - A will is published when the connection ends, if it has no delay or the session ends with the
+//     connection.
+//   - Otherwise it is published when its delay has passed or the session expires, unless the client
+//     has reconnected by then [MQTT-3.1.3-9].
+//   - A DISCONNECT with reason code 0 discards it [MQTT-3.14.4-3].
 //
-// The store settles at each change of the session which wills are owed, and this package publishes those that it is told of (publisher.go). What a process believes of a session
-// decides nothing: the client may be connected to another process by now.
+// The store decides which wills are pending as it applies each change to a session, and this
+// package publishes the wills that the store lists. A node never decides from its own state,
+// because the client may already be connected to another node.
 //
-// A server that stops says nothing of its clients. They have Options.WillGrace to come back: from the stop on where other processes share the store, else from the next start on.
-// Of those that do no will is published; nor is one before that time is over, also when its delay
-// is shorter. The same holds after a crash. Where other processes share the store, the time then
-// counts from the last heartbeat.
+// A node's shutdown or crash does not mean that its clients have failed, so they get Options.Grace
+// to reconnect. No will is published during that period, even if its delay is shorter, and the
+// wills of clients that reconnect are discarded. In a cluster, the period starts at the shutdown
+// or, after a crash, at the node's last heartbeat. On a standalone node, it starts at the next
+// startup.
 package will
 
 import (
@@ -25,7 +30,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// FromConnect is what the store keeps of the will in CONNECT; nil: there is none.
+// FromConnect converts the will in a CONNECT to its stored form. It returns nil if there is no
+// will.
 func FromConnect(p *mqtt.Connect) *store.Will {
 	if !p.HasWill {
 		return nil
@@ -44,10 +50,11 @@ func FromConnect(p *mqtt.Connect) *store.Will {
 	}
 }
 
-// Delay is how long after its connection a session's will is due, in seconds.
+// Delay returns the number of seconds from the end of the connection until the will is due. expiry
+// is the session expiry interval.
 func Delay(w *store.Will, expiry uint32) uint32 { return min(w.Delay, expiry) }
 
-// willMessage is the message that the will of client is.
+// willMessage builds the message to publish for a client's will.
 func (p *Publisher) willMessage(client string, w *store.Will) *store.Message {
 	msg := &store.Message{Topic: w.Topic, Payload: w.Payload, QoS: w.QoS, Retain: w.Retain, Origin: xxhash.Sum64String(client), Forward: w.Forward}
 	if w.HasExpiry {
