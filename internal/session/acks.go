@@ -6,7 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// puback ends a QoS 1 delivery, whatever its code says [MQTT-4.4.0-2]. An id that is not under way is ignored.
+// puback completes a QoS 1 delivery, regardless of the reason code [MQTT-4.4.0-2]. It ignores a
+// packet ID that is not in flight.
 func (out *sender) puback(id uint16) error {
 	out.mu.Lock()
 	e := out.window.Get(id)
@@ -16,18 +17,19 @@ func (out *sender) puback(id uint16) error {
 	}
 	if e.QoS != 1 {
 		out.mu.Unlock()
-		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBACK for a message of QoS 2"}
+		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBACK for a QoS 2 message"}
 	}
 	done, _ := out.window.Remove(id)
 	out.stale = out.stale || done.Recorded
-	out.overdue = true
+	out.progressDue = true
 	out.continueDeliveryLocked()
 	out.mu.Unlock()
-	out.settled(&done)
+	out.acknowledged(&done)
 	return nil
 }
 
-// pubrec: the client has the message; that is recorded before it is told PUBREL. A code of 0x80 and above ends the delivery [MQTT-4.3.3-4].
+// pubrec handles PUBREC. For a persistent session, the PUBREC is made durable before PUBREL is
+// sent. A reason code of 0x80 or above ends the delivery [MQTT-4.3.3-4].
 func (out *sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 	out.mu.Lock()
 	e := out.window.Get(id)
@@ -38,7 +40,7 @@ func (out *sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 	}
 	if e.QoS != 2 {
 		out.mu.Unlock()
-		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREC for a message of QoS 1"}
+		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREC for a QoS 1 message"}
 	}
 	if code >= mqtt.UnspecifiedError {
 		out.mu.Unlock()
@@ -57,13 +59,15 @@ func (out *sender) pubrec(id uint16, code mqtt.ReasonCode) error {
 	return nil
 }
 
-// pubcomp ends a QoS 2 delivery. With order held, that is in the log before what its id is used for next: else it would end that.
+// pubcomp completes a QoS 2 delivery. It holds changeMu so that the completion reaches the session
+// log before the next delivery that reuses the packet ID. Otherwise the record would complete that
+// delivery instead.
 func (out *sender) pubcomp(id uint16) error {
-	if !out.order.TryLock() {
-		out.conn.Waits() // its holder may be waiting for the store
-		out.order.Lock()
+	if !out.changeMu.TryLock() {
+		out.conn.Waits() // the holder of the lock may be waiting for the store
+		out.changeMu.Lock()
 	}
-	defer out.order.Unlock()
+	defer out.changeMu.Unlock()
 	out.mu.Lock()
 	e := out.window.Get(id)
 	if e == nil {
@@ -72,7 +76,7 @@ func (out *sender) pubcomp(id uint16) error {
 	}
 	if e.QoS != 2 {
 		out.mu.Unlock()
-		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBCOMP for a message of QoS 1"}
+		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBCOMP for a QoS 1 message"}
 	}
 	done, _ := out.window.Remove(id)
 	out.writeHeldLocked(id)
@@ -81,14 +85,15 @@ func (out *sender) pubcomp(id uint16) error {
 	if done.Recorded {
 		out.env.opts.Store.Change(&store.Change{Kind: store.Done2, Client: out.id, Inflight: []store.Inflight{done.Inflight}}, nil, 0)
 	}
-	out.settled(&done)
+	out.acknowledged(&done)
 	return nil
 }
 
-// settled is told when the client has acknowledged a message. A shared subscription's group is told, too.
-func (out *sender) settled(e *inflight.Entry) {
+// acknowledged traces a completed delivery and, if the message came through a shared subscription,
+// notifies the group.
+func (out *sender) acknowledged(e *inflight.Entry) {
 	if out.env.opts.Follow.On() {
-		out.noteAcknowledged(e.At, e.QoS)
+		out.traceAck(e.At, e.QoS)
 	}
 	if e.Group != "" {
 		out.env.groups.Acked(e.Group, e.At)

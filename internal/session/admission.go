@@ -6,16 +6,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// A fleet that connects at once must not put all of its CONNECTs into the store at once. They would
-// all take longer than their timeouts, and all the work would go to clients that are then refused.
-// So a bounded number of CONNECTs use the store at a time, and the others wait in order of arrival,
-// which costs nothing. A CONNECT whose client has left in the meantime is dropped.
+// When a whole fleet connects at the same time, passing all of its CONNECTs to the store would make
+// every one of them time out, and the work would be wasted on clients that are then refused.
+// Admission control therefore limits how many CONNECTs use the store concurrently. The others wait
+// in order of arrival, which is cheap. A CONNECT is dropped if its client disconnects while
+// waiting.
 
 const (
-	// admissionTimeout is how long a CONNECT waits for its turn: half of the default
+	// admissionTimeout is how long a CONNECT waits for its turn. It is half of the default
 	// connectTimeout.
 	admissionTimeout = 5 * time.Second
-	// waitingPerSlot bounds the CONNECTs that wait, as a multiple of Limits.PendingConnects.
+	// waitingPerSlot limits the number of waiting CONNECTs, as a multiple of
+	// Limits.PendingConnects.
 	waitingPerSlot = 32
 )
 
@@ -30,7 +32,7 @@ func (m *Manager) tooManyConnects() *mqtt.Error {
 	}
 }
 
-// beginAdmitted is beginSession, after waiting for the client's turn.
+// beginAdmitted waits for admission if necessary, and then calls beginSession.
 func (c *Client) beginAdmitted(p *mqtt.Connect) *mqtt.Error {
 	if needsStore(p) {
 		if !c.m.admission.Enter() {

@@ -9,50 +9,56 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// What a client may do is put together at its login (Client.may; nil: everything). Publishing is asked for with each message. What it may read is decided with each
-// subscription: Only is nil where it may read all topics of the filter, so that such a delivery costs nothing. Whatever comes to a client comes through a subscription, in
-// merge, offer or sendRetainedLocked; but for what an earlier connection was sent already, which mayHaveLocked asks for.
+// A client's permissions are built when it authenticates. Every PUBLISH is checked against them,
+// but read access is decided per subscription: Subscription.Only is nil if the client may read
+// every topic that matches the filter, so such deliveries need no check.
+//
+// Every message reaches a client through a subscription, in sender.merge, member.Offer or
+// retainedDelivery.sendRetainedLocked. The exception is a message that is resent from an earlier
+// connection, which sender.mayReceiveLocked checks.
 
-// authorizer decides what a client may publish and read, by its rules and then by the authorization
-// server, if there is one.
+// authorizer decides which topics a client may publish to and read. It applies the client's rules
+// first, and then asks the authorization server if there is one.
 type authorizer struct {
 	*link
 	subs *subscriptionSet
 
-	may    atomic.Pointer[acl.Permissions] // nil allows everything
-	judged *judged                         // nil without Options.Judge; set by authentication
+	perms atomic.Pointer[acl.Permissions] // nil allows everything
+	// nil without Options.Authorizer; set during authentication
+	remote *remoteAuthz
 
 	lastPublish publishGrant // only the reader goroutine uses it
 }
 
-// publishGrant caches the last publish that was allowed. It holds for as long as the permissions stay
-// the same and, if the authorization server gave it, for the same QoS and RETAIN flag until it expires.
+// publishGrant caches the last publish that was allowed. It is valid for the same topic until the
+// permissions change. A grant from the authorization server also requires the same QoS and RETAIN
+// flag, and it expires.
 type publishGrant struct {
 	topic          string
-	may            *acl.Permissions
+	perms          *acl.Permissions
 	expires        time.Time
 	remote, retain bool
 	qos            byte
 }
 
 func (g *publishGrant) covers(p *mqtt.Publish, name string, may *acl.Permissions) bool {
-	return g.may == may && g.topic == name && (!g.remote || g.qos == p.QoS && g.retain == p.Retain && time.Until(g.expires) > 0)
+	return g.perms == may && g.topic == name && (!g.remote || g.qos == p.QoS && g.retain == p.Retain && time.Until(g.expires) > 0)
 }
 
 // authorizePublish decides whether the client may publish p to the topic name. An error means that
 // the authorization server did not answer. Only the reader goroutine calls it, and it may block.
 func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decision, error) {
-	may := az.may.Load()
-	if may == nil && az.judged == nil || az.lastPublish.covers(p, name, may) {
+	may := az.perms.Load()
+	if may == nil && az.remote == nil || az.lastPublish.covers(p, name, may) {
 		return acl.Decision{Allowed: true}, nil
 	}
 	d := may.MayPublish(name)
-	grant := publishGrant{topic: name, may: may, qos: p.QoS, retain: p.Retain}
+	grant := publishGrant{topic: name, perms: may, qos: p.QoS, retain: p.Retain}
 	var err error
-	if d.Allowed && !d.Own && az.judged != nil {
+	if d.Allowed && !d.Own && az.remote != nil {
 		az.conn.Waits()
-		d, grant.remote = acl.Decision{Where: az.env.judgeName()}, true
-		d.Allowed, grant.expires, err = az.ask(az.judged.ctx, &auth.Question{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
+		d, grant.remote = acl.Decision{Where: az.env.authorizerName()}, true
+		d.Allowed, grant.expires, err = az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
 	}
 	if d.Allowed {
 		az.lastPublish = grant
@@ -60,29 +66,31 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 	return d, err
 }
 
-// followRules makes the client's permissions those of the rules that hold now.
-func (az *authorizer) followRules() {
+// applyRules rebuilds the client's permissions if the node's rules have changed.
+func (az *authorizer) applyRules() {
 	az.mu.Lock()
 	defer az.mu.Unlock()
-	rules, may := az.env.rules.Load(), az.may.Load()
+	rules, may := az.env.rules.Load(), az.perms.Load()
 	if may.MadeOf(rules) {
 		return
 	}
-	az.permitLocked(rules.For(az.id, az.principal, may.Entries()).Refusing(may.Refused(), az.env.judgeName()))
+	az.setPermissionsLocked(rules.For(az.id, az.principal, may.Entries()).Refusing(may.Refused(), az.env.authorizerName()))
 }
 
-// permitLocked has next say what the client may do, also of what it has subscribed to.
-func (az *authorizer) permitLocked(next *acl.Permissions) {
-	az.may.Store(next)
+// setPermissionsLocked replaces the client's permissions and applies them to its existing
+// subscriptions.
+func (az *authorizer) setPermissionsLocked(next *acl.Permissions) {
+	az.perms.Store(next)
 	for _, s := range az.subs.byName {
 		az.limitToReadableLocked(s)
 	}
-	az.owner.permissionsChangedLocked() // groups may wait for a member that may read what is next
+	// a group may be waiting for a member that can read its next message
+	az.owner.permissionsChangedLocked()
 }
 
-// limitToReadableLocked has s get only what the client may read.
+// limitToReadableLocked restricts s to the topics that the client may read.
 func (az *authorizer) limitToReadableLocked(s *subscription) {
-	may := az.may.Load()
+	may := az.perms.Load()
 	if s.p2p() {
 		s.Only = nil
 		for _, filter := range az.p2pFilters() {
@@ -98,32 +106,35 @@ func (az *authorizer) limitToReadableLocked(s *subscription) {
 	}
 }
 
-// p2pFilters match the topics that are addressed to the client, see topic.P2P.
+// p2pFilters returns the filters that match the topics addressed to the client. See
+// topic.Addressee.
 func (az *authorizer) p2pFilters() []string {
 	return []string{"+/p2p/" + az.id + "/#", "/+/p2p/" + az.id + "/#"}
 }
 
-// maySubscribe reports whether the rules let the client read any topic of filter, and tells the log if not.
+// maySubscribe reports whether the rules let the client read at least one topic that matches
+// filter. It logs a denial.
 func (az *authorizer) maySubscribe(filter string) bool {
-	d, _ := az.may.Load().Refusing(nil, "").MaySubscribe(filter)
+	d, _ := az.perms.Load().Refusing(nil, "").MaySubscribe(filter)
 	if !d.Allowed {
-		az.report(subscribeFailed, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", placeOf(d)}})
+		az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", ruleSource(d)}})
 	}
 	return d.Allowed
 }
 
-// permitWill checks the topic of the will in CONNECT. Not nil: it is refused.
-func (az *authorizer) permitWill(p *mqtt.Connect) *mqtt.Error {
+// checkWillPermission returns an error if the client may not publish the will message in its
+// CONNECT.
+func (az *authorizer) checkWillPermission(p *mqtt.Connect) *mqtt.Error {
 	if !p.HasWill {
 		return nil
 	}
 	name := string(p.Will.Topic)
-	d := az.may.Load().MayPublish(name)
+	d := az.perms.Load().MayPublish(name)
 	switch {
-	case d.Allowed && az.judged != nil && !d.Own:
-		return az.judgeWill(&p.Will)
+	case d.Allowed && az.remote != nil && !d.Own:
+		return az.authorizeWill(&p.Will)
 	case d.Allowed:
 		return nil
 	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotWill, Facts: []any{"topic", name, "rule", placeOf(d)}}
+	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, Facts: []any{"topic", name, "rule", ruleSource(d)}}
 }

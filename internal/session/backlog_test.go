@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// interceptedReads lets a test decide what becomes of each Read.
+// interceptedReads is a store that lets a test block or fail each Read.
 type interceptedReads struct {
 	store.Store
 	before func(q *store.Query) error
@@ -39,7 +39,7 @@ func (b *broker) sleep(id, filter string, qos byte) {
 	cl.gone()
 }
 
-// Even when returning sessions occupy every goroutine that they may, other clients are served.
+// Other clients are still served while resumed sessions occupy every goroutine of the backlog lane.
 func TestLiveClientsDoNotWaitBehindCatchUp(t *testing.T) {
 	const devices = 200
 	release := make(chan struct{})
@@ -67,7 +67,7 @@ func TestLiveClientsDoNotWaitBehindCatchUp(t *testing.T) {
 		sub.subscribe("state", 1)
 		sub.accept(sub.wantPublish("state", "retained", 1))
 		sub.subscribe(filter, 2)
-		for i := range 3 { // more than its window, so that it has to read the log
+		for i := range 3 { // exceed the window, so that the subscriber has to catch up
 			pub.send("live", fmt.Sprint(i), 2)
 		}
 		for i := range 3 {
@@ -84,7 +84,8 @@ func TestLiveClientsDoNotWaitBehindCatchUp(t *testing.T) {
 	}
 }
 
-// While the store indexes a backlog, a session or a shared subscription holds no goroutine.
+// A session or shared subscription does not occupy a goroutine while it waits for the store to
+// index its backlog.
 func TestReadersWaitForTheIndex(t *testing.T) {
 	for _, filter := range []string{"t", "$share/g/t"} {
 		t.Run(filter, func(t *testing.T) {
@@ -102,7 +103,7 @@ func TestReadersWaitForTheIndex(t *testing.T) {
 			pub.send("t", "first", 1)
 			indexing.Store(true)
 			sub, _ := b.connect(mqtt.V5, "sub", keep)
-			testutil.Eventually(t, "it waits", func() bool { return waiting.Load() != nil })
+			testutil.Eventually(t, "the reader waits for the index", func() bool { return waiting.Load() != nil })
 			pub.send("t", "second", 1)
 			b.wantIdle()
 			indexing.Store(false)
@@ -113,7 +114,7 @@ func TestReadersWaitForTheIndex(t *testing.T) {
 	}
 }
 
-// A session that only skips the messages of others writes nothing about that.
+// Skipping messages on other topics does not cause Progress records.
 func TestSkippingWritesNoProgress(t *testing.T) {
 	var reads atomic.Int64
 	h, with := hooked()
@@ -162,8 +163,8 @@ func (s *skipsSlowly) Read(from store.Position, _ *store.Query, _ int) ([]store.
 	return nil, min(from.Offset+1, s.Next(from.Queue)), 0, nil
 }
 
-// Slow clients share one copy of a large message. Other large messages wait for the budget, and small
-// ones do not.
+// Slow clients share one copy of a large message. Other large messages wait for the payload budget,
+// but small ones do not.
 func TestPayloadBudget(t *testing.T) {
 	const size = 100 << 10
 	for qos := byte(1); qos <= 2; qos++ {
@@ -189,7 +190,7 @@ func TestPayloadBudget(t *testing.T) {
 			resume("small").wantPublish("cmd", "reboot", qos)
 			other.nothing()
 			if used := b.m.CatchUpBytes(); used != size {
-				t.Errorf("%d bytes are in use, want one image", used)
+				t.Errorf("%d bytes are in use, want the size of one image", used)
 			}
 
 			slow0.gone()

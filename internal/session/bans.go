@@ -1,6 +1,6 @@
 package session
 
-// DisconnectBanned ends the connections that a ban matches.
+// DisconnectBanned disconnects all clients that match a ban.
 func (m *Manager) DisconnectBanned() {
 	for _, c := range m.allClients() {
 		if fault := c.checkBans(c.id); fault != nil {

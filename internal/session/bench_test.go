@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// sink is a connection that takes everything and keeps nothing.
+// sink is a connection that discards everything.
 type sink struct{ acks chan struct{} }
 
 func (s *sink) Send(b []byte) {
@@ -43,13 +43,14 @@ func feed(c *Client, b []byte) {
 	c.Packet(h, b[n:])
 }
 
-// deliver measures a QoS 0 publish to a number of subscribers.
+// deliver measures a QoS 0 publish to the given number of subscribers, and reports the time per
+// delivery.
 func (b *broker) deliver(bench *testing.B, subscribers int) {
 	b.publishTo(bench, subscribers, "a/+/c")
 	bench.ReportMetric(float64(bench.Elapsed().Nanoseconds())/float64(bench.N)/float64(subscribers), "ns/delivery")
 }
 
-// publishTo measures a QoS 0 publish, with so many subscribers to a filter.
+// publishTo measures a QoS 0 publish with the given number of subscribers to filter.
 func (b *broker) publishTo(bench *testing.B, subscribers int, filter string) {
 	for i := range subscribers {
 		c := b.bench(&sink{}, fmt.Sprint("sub", i))
@@ -63,12 +64,12 @@ func (b *broker) publishTo(bench *testing.B, subscribers int, filter string) {
 	}
 }
 
-// BenchmarkDeliverShared is a QoS 0 publish to one of ten members of a shared subscription.
+// BenchmarkDeliverShared measures a QoS 0 publish to a shared subscription with ten members.
 func BenchmarkDeliverShared(b *testing.B) {
 	newBroker(b, func(br *broker) { br.fs = vfs.NewMem() }).publishTo(b, 10, "$share/g/a/+/c")
 }
 
-// BenchmarkDeliver is a QoS 0 publish to a number of subscribers, from the decoded packet to the connections' queues.
+// BenchmarkDeliver measures a QoS 0 publish, from Client.Packet to the subscribers' output queues.
 func BenchmarkDeliver(b *testing.B) {
 	for _, subscribers := range []int{1, 10, 1000} {
 		b.Run(fmt.Sprint(subscribers, " subscribers"), func(b *testing.B) {
@@ -78,8 +79,8 @@ func BenchmarkDeliver(b *testing.B) {
 	}
 }
 
-// BenchmarkSurvey is what a scrape of the metrics costs with 10,000 sessions.
-func BenchmarkSurvey(b *testing.B) {
+// BenchmarkSnapshot measures the cost of a metrics scrape with 10,000 sessions.
+func BenchmarkSnapshot(b *testing.B) {
 	br := newBroker(b, func(br *broker) { br.fs = vfs.NewMem() })
 	for i := range 10_000 {
 		br.bench(&sink{}, fmt.Sprint("client", i))
@@ -90,7 +91,8 @@ func BenchmarkSurvey(b *testing.B) {
 	}
 }
 
-// BenchmarkPublish1 is QoS 1 with 64 under way, on a log in memory: what the broker itself costs.
+// BenchmarkPublish1 measures QoS 1 publishes with 64 in flight. The log is in memory, so the result
+// is the broker's own cost.
 func BenchmarkPublish1(b *testing.B) {
 	br := newBroker(b, func(br *broker) { br.fs = vfs.NewMem() })
 	conn := &sink{acks: make(chan struct{}, 1024)}
@@ -116,7 +118,8 @@ func BenchmarkPublish1(b *testing.B) {
 	}
 }
 
-// benchRules are two of each of so many users, and three for everybody; 0: there are none.
+// benchRules configures two rules for each user and three for everyone. If users is 0, there are no
+// rules.
 func benchRules(b *testing.B, users int) func(*broker) {
 	lines := []string{"topic read a/#", "topic write a/b/c", "pattern read dev/%c/#", "pattern readwrite users/%u/#", "pattern deny secret/#"}
 	for u := range users {
@@ -130,7 +133,8 @@ func benchRules(b *testing.B, users int) func(*broker) {
 	}
 }
 
-// BenchmarkConnect is the CONNECTs of 10,000 clients that stay, each with a user of its own, with 20,000 rules and without.
+// BenchmarkConnect measures connecting 10,000 clients with distinct users, with and without 20,000
+// rules.
 func BenchmarkConnect(b *testing.B) {
 	const fleet = 10_000
 	packets := make([][]byte, fleet)
@@ -150,7 +154,7 @@ func BenchmarkConnect(b *testing.B) {
 				b.StopTimer()
 				for i, c := range clients {
 					if c.principal != fmt.Sprint("user", i) {
-						b.Fatalf("client %d is logged in as %q", i, c.principal)
+						b.Fatalf("client %d is authenticated as %q", i, c.principal)
 					}
 					c.end(0, "")
 					c.Closed("")
@@ -163,7 +167,8 @@ func BenchmarkConnect(b *testing.B) {
 	}
 }
 
-// BenchmarkDeliverRuled is BenchmarkDeliver to subscribers that may read all topics of their filter, with rules and without.
+// BenchmarkDeliverRuled measures delivery with and without rules, to subscribers that may read
+// every topic of their filter.
 func BenchmarkDeliverRuled(b *testing.B) {
 	for _, users := range []int{0, 10_000} {
 		b.Run(fmt.Sprint(2*users, " rules"), func(b *testing.B) {
@@ -173,7 +178,8 @@ func BenchmarkDeliverRuled(b *testing.B) {
 	}
 }
 
-// BenchmarkSubscribe is a client that subscribes to 10,000 filters, 100 in a packet, and ends these subscriptions, with a session that is kept and without.
+// BenchmarkSubscribe measures subscribing to and unsubscribing from 10,000 filters, 100 per packet,
+// for clean and persistent sessions.
 func BenchmarkSubscribe(b *testing.B) {
 	const filters, each = 10_000, 100
 	var subscribe, unsubscribe [][]byte

@@ -8,14 +8,15 @@ import (
 
 const bridgeState = "$SYS/broker/connection/edge.cloud/state"
 
-// asBridge is how mosquitto connects as a bridge.
+// asBridge makes a CONNECT look like that of a mosquitto bridge.
 func asBridge(p *mqtt.Connect) {
 	keep(p)
 	p.Bridge = true
 	p.HasWill, p.Will = true, mqtt.Will{QoS: 1, Retain: true, Topic: []byte(bridgeState), Payload: []byte("0")}
 }
 
-// What a bridge publishes does not come back to it, and what comes to it keeps RETAIN, also when its session goes on; its state is retained.
+// A bridge does not receive its own messages, and the messages that it receives keep their RETAIN
+// flag, even after it resumes its session. Its state message is retained.
 func TestBridge(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311} {
 		b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
@@ -23,7 +24,8 @@ func TestBridge(t *testing.T) {
 		other, _ := b.connect(mqtt.V311, "other")
 		other.subscribe("$SYS/#", 1)
 		bridge.subscribe("#", 1)
-		if code := bridge.subscribe("$share/g/jobs", 1); code != 1 { // No Local would not be allowed there
+		// No Local is not allowed on a shared subscription
+		if code := bridge.subscribe("$share/g/jobs", 1); code != 1 {
 			t.Errorf("shared subscription of a bridge: %v", code)
 		}
 		bridge.publish(bridgeState, "1", 1, 1, retain)
@@ -35,7 +37,7 @@ func TestBridge(t *testing.T) {
 			other.publish("down", "y", 1, 3, retain)
 			other.wantAck(mqtt.PUBACK, 3, mqtt.Success)
 			if p := bridge.wantPublish("down", "y", 1); !p.Retain {
-				t.Error("what was published with RETAIN comes to a bridge without")
+				t.Error("the bridge received a retained publish without RETAIN")
 			} else {
 				bridge.ack(mqtt.PUBACK, p.PacketID)
 			}
@@ -46,12 +48,12 @@ func TestBridge(t *testing.T) {
 		late, _ := b.connect(mqtt.V311, "late")
 		late.subscribe("$SYS/broker/connection/+/state", 1)
 		if p := late.wantPublish(bridgeState, "0", 1); !p.Retain {
-			t.Error("the state of a bridge is not retained")
+			t.Error("the bridge's state message is not retained")
 		}
 	}
 }
 
-// Nothing else below $SYS is for clients, not for bridges either.
+// Clients may not publish to any other $SYS topic, even one that resembles a bridge's state topic.
 func TestBridgeStateOnly(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.caps = Capabilities{Retain: true, Will: true} })
 	for _, name := range []string{

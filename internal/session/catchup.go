@@ -9,19 +9,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// backlog reads from the log what a session has missed, until the session is live again.
+// backlog implements catch-up. It reads the messages that a session has missed from the log, until
+// the session is live again.
 type backlog struct {
 	*link
 	out *sender
 
-	turn        store.Queue      // the queue that was read last
-	tries       int              // see cursor.List.Join
-	returning   bool             // the session was resumed and has not caught up yet
-	query       *store.Query     // of the pages that it reads; nil while it is live
-	queryOf     *subIndex        // what query was made of
-	queuedBelow []store.Position // the end of the log when the session was resumed; for Limits.QueuedMessages
-	queued      int              // messages below that which were read for this connection
-	pause       cursor.Pause
+	lastRead  store.Queue  // the queue that was read last
+	tries     int          // see cursor.List.Join
+	returning bool         // the session was resumed and has not caught up yet
+	query     *store.Query // the query for catch-up reads; nil while the session is live
+	queryOf   *subIndex    // the subscriptions that query was built from
+	// the end of the log when the session was resumed; for Limits.QueuedMessages
+	queuedBelow []store.Position
+	// the number of messages below queuedBelow that this connection has read
+	queued int
+	pause  cursor.Pause
 }
 
 func (b *backlog) afterPause() {
@@ -31,8 +34,9 @@ func (b *backlog) afterPause() {
 	b.schedule()
 }
 
-// catchUp reads pages for as long as each brings a queue to its end, so that a device that is owed
-// little is done in one turn. It reports whether there is more to do at once.
+// catchUp keeps reading pages as long as each one reaches the end of a queue, so that a device with
+// a small backlog finishes in a single run of its task. It reports whether the task should run
+// again immediately.
 func (b *backlog) catchUp() (again bool) {
 	for {
 		b.mu.Lock()
@@ -53,6 +57,8 @@ func (b *backlog) catchUp() (again bool) {
 	}
 }
 
+// readPage reads and delivers one page of the next queue that is behind. It reports whether the
+// task should run again immediately.
 func (b *backlog) readPage() (again bool) {
 	b.mu.Lock()
 	if b.out.hasEndsToFindLocked() {
@@ -61,7 +67,7 @@ func (b *backlog) readPage() (again bool) {
 		b.mu.Lock()
 	}
 	b.out.sendCaughtUpHeldLocked()
-	p := b.out.cursors.Behind(b.turn)
+	p := b.out.cursors.Behind(b.lastRead)
 	if b.hasEnded() || p == nil {
 		b.mu.Unlock()
 		return false
@@ -77,7 +83,7 @@ func (b *backlog) readPage() (again bool) {
 	}
 	all := b.out.cursors.Together(p, b.env.opts.Store.Spread(p.Queue))
 	b.out.cursors.SetPending(all, true)
-	b.turn = p.Queue
+	b.lastRead = p.Queue
 	b.out.waiting = false
 	bytes := cursor.PageSize(b.out.countFreeLocked())
 	q, index := b.queryLocked()
@@ -100,12 +106,13 @@ func (b *backlog) readPage() (again bool) {
 		return true
 	case pg.Missed > 0:
 		b.env.stats.MissedOffsets.Add(pg.Missed)
-		b.env.log.Warn("a session was away for longer than messages are kept", "client", b.id, "offsets", pg.Missed, "hint", cursor.MissedHint)
+		b.env.log.Warn("messages expired from the log before the session read them", "client", b.id, "offsets", pg.Missed, "hint", cursor.MissedHint)
 	}
-	return b.caughtUp(pg, index)
+	return b.deliverPage(pg, index)
 }
 
-// queryLocked returns the query for the present subscriptions, and the index that it was made of.
+// queryLocked returns the query for the current subscriptions, and the index that it was built
+// from.
 func (b *backlog) queryLocked() (*store.Query, *subIndex) {
 	if index := b.out.subs.indexLocked(b.id); b.queryOf != index {
 		b.dropQueryLocked()
@@ -122,7 +129,7 @@ func (b *backlog) dropQueryLocked() {
 	}
 }
 
-// storeIsReady is store.Query.Ready.
+// storeIsReady is the store.Query.Ready callback.
 func (b *backlog) storeIsReady() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -130,9 +137,10 @@ func (b *backlog) storeIsReady() {
 	b.schedule()
 }
 
-// caughtUp delivers what was read, as far as there is room, and rejoins the tail when it is reached. What was read for
-// subscriptions that have changed since is read again.
-func (b *backlog) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
+// deliverPage delivers as much of a page as the client has room for, and switches to live delivery
+// at the end of the log. If the subscriptions have changed since the page was read, it discards the
+// page so that it is read again.
+func (b *backlog) deliverPage(pg *cursor.Page, index *subIndex) (again bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.out.subs.index != index {
@@ -142,8 +150,9 @@ func (b *backlog) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 		p := b.out.cursors.At(from.Queue)
 		p.Next, p.Since = from.Offset, 0
 	}
-	// No checkpoint tells how far the session has come. Skipping is cheap to repeat, so it is not
-	// worth a record that every node has to read.
+	// Checkpoints do not cover a session that is catching up, so it has to write its own Progress
+	// record. A page without matching messages is cheap to skip again, and does not justify a
+	// record that every node has to read.
 	b.out.stale = b.out.stale || len(pg.Records) > 0
 	var p *cursor.Cursor
 	for i := range pg.Records {
@@ -175,10 +184,10 @@ func (b *backlog) caughtUp(pg *cursor.Page, index *subIndex) (again bool) {
 
 func (b *backlog) deliverMissed(rec *store.Record) {
 	d, ok := b.out.mergeMatchingLocked(rec)
-	if !ok || d.qos == 0 { // QoS 0 is for those who are there when it happens
+	if !ok || d.qos == 0 { // QoS 0 messages are only delivered live
 		return
 	}
-	if d.qos == 2 && b.out.begun2(rec.Position) {
+	if d.qos == 2 && b.out.qos2Started(rec.Position) {
 		return
 	}
 	if limit := b.env.opts.Limits.QueuedMessages; limit > 0 && cursor.Below(rec.Position, b.queuedBelow) && !b.out.isExpired(rec) {
@@ -197,9 +206,9 @@ func (b *backlog) dropQueuedLocked(rec *store.Record, d *delivery) {
 	limit := b.env.opts.Limits.QueuedMessages
 	b.env.stats.Dropped[DropQueueLimit].Add(1)
 	if b.queued == limit+1 {
-		b.report(notSent, &mqtt.Error{Reason: reason, Facts: []any{"limit", limit, "key", "maxQueuedMessages"}})
+		b.report(msgNotSent, &mqtt.Error{Reason: reason, Facts: []any{"limit", limit, "key", "maxQueuedMessages"}})
 	}
 	if b.env.opts.Follow.On() {
-		b.noteStationLocked(rec, d.qos, trace.Dropped, reason)
+		b.traceDeliveryLocked(rec, d.qos, trace.Dropped, reason)
 	}
 }

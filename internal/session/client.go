@@ -6,12 +6,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Client is one connection and, from an accepted CONNECT until the connection ends, the session of
-// its client ID. Whatever outlives the connection is in the store.
+// Client represents one network connection. From the moment its CONNECT is accepted until the
+// connection ends, it also holds the session of its client ID. All state that outlives the
+// connection is in the store.
 //
-// A Client is made of parts that own their fields and share one lock, link.mu. A part uses only those
-// listed before it, except that the sender and retained delivery use each other. Client itself
-// handles CONNECT, SUBSCRIBE and the end of the connection, which involve all of them.
+// A Client is made of parts that own their fields and share one lock, link.mu. A part uses only the
+// parts listed before it, except that the sender and retained delivery use each other. Client
+// itself handles CONNECT, SUBSCRIBE and the end of the connection, which involve all of the parts.
 type Client struct {
 	link
 	subs     subscriptionSet
@@ -29,8 +30,8 @@ type Client struct {
 	// These fields are set while CONNECT is handled. Only the reader goroutine changes them later.
 	keepAlive uint16         // seconds
 	bridge    bool           // mqtt.Connect.Bridge
-	migrates  bool           // new subscriptions start at Options.Missed
-	left      *store.Session // the session to restore at the end, if it could not be resumed
+	migrates  bool           // new subscriptions start at the positions from Options.Missed
+	unresumed *store.Session // a stored session that could not be resumed; Closed restores it
 
 	// link.mu guards these fields.
 	will *store.Will
@@ -51,8 +52,8 @@ func newClient(m *Manager, conn Conn, peer Peer) *Client {
 	return c
 }
 
-// newPlaceholder returns a Client without a connection. While it is in Manager.clients, it keeps
-// clients from connecting with its ID.
+// newPlaceholder returns a Client without a connection. While it is in Manager.clients, no client
+// can connect with its ID.
 func newPlaceholder(m *Manager, id string) *Client {
 	c := newClient(m, nil, Peer{})
 	c.id = id
@@ -66,8 +67,8 @@ func (c *Client) Deliver(rec *store.Record, subs []*router.Subscription) { c.out
 // stoppedLocked implements linkOwner. The router keeps delivering until Closed, so the cursors are
 // frozen: the stored session must not count those messages as sent.
 func (c *Client) stoppedLocked() {
-	if c.authz.judged != nil {
-		c.authz.judged.stop()
+	if c.authz.remote != nil {
+		c.authz.remote.stop()
 	}
 	c.out.cursors.Freeze(c.m.opts.Router.Done)
 	c.out.dropHeldLocked()
@@ -85,10 +86,10 @@ func (c *Client) permissionsChangedLocked() {
 // TaskState implements pool.Task.
 func (c *Client) TaskState() *pool.State { return &c.task }
 
-// Run implements pool.Task. It begins QoS 2 deliveries, sends again what an earlier connection left,
-// sends retained messages, and reads what the session missed.
+// Run implements pool.Task. It starts pending QoS 2 deliveries, resends the unacknowledged packets
+// of earlier connections, sends retained messages, and then catches up from the log.
 func (c *Client) Run(in pool.Lane) (next pool.Lane) {
-	if !c.out.beginAll() {
+	if !c.out.recordAllQoS2() {
 		return pool.None
 	}
 	c.mu.Lock()
@@ -110,7 +111,8 @@ func (c *Client) Run(in pool.Lane) (next pool.Lane) {
 	return pool.None
 }
 
-// Accept begins a connection. The caller drives the Client as described at Conn.
+// Accept returns the Client for a new connection. The driven interface describes the calls that the
+// caller must make.
 func (m *Manager) Accept(conn Conn, peer Peer) *Client {
 	return newClient(m, conn, peer)
 }

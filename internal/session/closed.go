@@ -6,8 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Closed ends the connection for the session: what must outlive it is written, everything else forgotten. It may
-// wait for the store.
+// Closed must be called once the connection has ended. It stores the state that has to outlive the
+// connection and releases everything else. It may block on the store.
 func (c *Client) Closed(reason string) {
 	c.m.connections.Release(c.limitKey())
 	c.mu.Lock()
@@ -17,20 +17,20 @@ func (c *Client) Closed(reason string) {
 		c.markGone()
 		return
 	}
-	if c.login.loginEnds != 0 {
+	if c.login.expiresAt != 0 {
 		c.m.expiries.remove(c)
 	}
 	if c.login.recheck != nil {
 		c.m.rechecks.remove(c)
 	}
 	c.m.log.Debug("client disconnected", "client", c.id, "peer", c.peer.Addr, "reason", reason)
-	c.disconnected(reason)
-	c.out.awaitBegins()
+	c.emitDisconnected(reason)
+	c.out.awaitQoS2Records()
 	c.unroute()
-	willAt, spare := c.willAtEnd()
-	c.order.Lock()
-	defer c.order.Unlock()
-	ch := c.lastChange(willAt, spare)
+	willAt, inGrace := c.willAtEnd()
+	c.changeMu.Lock()
+	defer c.changeMu.Unlock()
+	ch := c.lastChange(willAt, inGrace)
 	if ch == nil {
 		if c.holding() >= holdsOwnership {
 			c.m.opts.Store.Gone(c.id)
@@ -39,13 +39,13 @@ func (c *Client) Closed(reason string) {
 		return
 	}
 	c.m.opts.Store.Change(ch, detached{c, ch.WillAt == store.AtOnce}, 0)
-	if c.m.opts.Left != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.left == nil {
-		c.leaves(ch)
+	if c.m.opts.Left != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.unresumed == nil {
+		c.savePositions(ch)
 	}
 }
 
-// leaves tells Options.Left where the session stands, as ch says.
-func (c *Client) leaves(ch *store.Change) {
+// savePositions passes the session's final positions, which are in ch, to Options.SavePositions.
+func (c *Client) savePositions(ch *store.Change) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var filters []string
@@ -56,14 +56,15 @@ func (c *Client) leaves(ch *store.Change) {
 	}
 	var open []store.Position
 	for _, e := range c.out.window.InOrder() {
-		if e.Group == "" && !e.Released { // else the client has it
+		if e.Group == "" && !e.Released { // a released message has reached the client
 			open = append(open, e.At)
 		}
 	}
 	c.m.opts.Left(c.id, filters, ch.Cursor, open)
 }
 
-// detached forgets a client once its end is durable, and its will is owed.
+// detached is the completion of a connection's last change. It publishes the will if that is due
+// immediately, and then releases the client ID.
 type detached struct {
 	c    *Client
 	will bool
@@ -72,12 +73,12 @@ type detached struct {
 // Appended implements store.Completion.
 func (d detached) Appended(_ uint64, _ store.Position, err error) {
 	switch {
-	case err == nil, errors.Is(err, store.ErrTaken): // or another process owns the session
-	case errors.Is(err, store.ErrClosed): // RocketMQ did not answer before the broker had to stop
-		d.c.m.log.Info("a session's connection ended with the broker", "client", d.c.id)
+	case err == nil, errors.Is(err, store.ErrTaken): // another node now owns the session
+	case errors.Is(err, store.ErrClosed): // RocketMQ did not respond before shutdown
+		d.c.m.log.Info("shut down before the end of a connection was stored", "client", d.c.id)
 	default:
-		d.c.m.log.Error("the end of a session's connection was not written", "client", d.c.id, "err", err,
-			"hint", "after a restart unacknowledged messages are sent again")
+		d.c.m.log.Error("failed to store the end of a connection", "client", d.c.id, "err", err,
+			"hint", "unacknowledged messages will be resent after a restart")
 	}
 	if d.will {
 		d.c.publishWill()
@@ -85,9 +86,11 @@ func (d detached) Appended(_ uint64, _ store.Position, err error) {
 	d.c.m.forget(d.c)
 }
 
-// unroute takes every subscription out of the router and gives back what groups handed to this member.
+// unroute removes all subscriptions from the router, and returns unacknowledged messages of shared
+// subscriptions to their groups.
 func (c *Client) unroute() {
-	for _, s := range c.subs.byName { // the reading goroutine has ended: nobody else changes it
+	// safe without the lock, because the reader goroutine has finished
+	for _, s := range c.subs.byName {
 		if s.share == "" {
 			c.unrouteFrom(s)
 		}
@@ -98,24 +101,27 @@ func (c *Client) unroute() {
 	}
 }
 
-// lastChange is what the store must know about the end of the connection; nil: nothing. willAt and spare are as willAtEnd says.
-func (c *Client) lastChange(willAt int64, spare bool) *store.Change {
+// lastChange returns the change that records the end of the connection, or nil if there is nothing
+// to store. willAt and inGrace are the results of willAtEnd.
+func (c *Client) lastChange(willAt int64, inGrace bool) *store.Change {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch {
-	case c.left != nil:
-		return c.m.detach(c.left)
+	case c.unresumed != nil:
+		return c.m.restoringDetach(c.unresumed)
 	case c.expiry == 0 && willAt == store.AtOnce:
 		return &store.Change{Kind: store.Remove, Client: c.id, WillAt: willAt}
-	case c.expiry != 0 || willAt != 0: // without expiry: until the will is published
+	// a session without expiry is kept until its will is published
+	case c.expiry != 0 || willAt != 0:
 		ch := c.out.progressLocked()
 		ch.Kind = store.Detach
 		ch.Follows, c.out.follows = false, false
 		ch.Expiry = c.expiry
-		ch.WillAt, ch.Stops = willAt, spare
+		ch.WillAt, ch.Stops = willAt, inGrace
 		ch.SentUpTo = c.out.sentUpTo(ch.Cursor, c.m.opts.Router.Done)
 		ch.ExpiresAt = c.m.expiresAt(c.expiry)
-		if spare && ch.ExpiresAt != 0 { // the will would be due with the end of the session
+		// if the session expired earlier, the will would become due with it
+		if inGrace && ch.ExpiresAt != 0 {
 			ch.ExpiresAt = max(ch.ExpiresAt, willAt)
 		}
 		return ch
@@ -126,3 +132,38 @@ func (c *Client) lastChange(willAt int64, spare bool) *store.Change {
 }
 
 const neverExpires = 0xFFFFFFFF
+
+// whenGone returns a channel that is closed once the end of the connection has been stored.
+func (c *Client) whenGone() <-chan struct{} {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.gone == nil {
+		c.gone = make(chan struct{})
+	}
+	return c.gone
+}
+
+var closedChannel = func() chan struct{} {
+	ch := make(chan struct{})
+	close(ch)
+	return ch
+}()
+
+func (c *Client) markGone() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.gone != nil {
+		close(c.gone)
+	}
+	c.gone = closedChannel
+}
+
+// forget releases the client ID that c has claimed, and wakes the callers of whenGone.
+func (m *Manager) forget(c *Client) {
+	m.mu.Lock()
+	if m.clients[c.id] == c {
+		delete(m.clients, c.id)
+	}
+	m.mu.Unlock()
+	c.markGone()
+}

@@ -10,14 +10,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// acknowledge acknowledges all that has come to cl, and counts it.
+// acknowledge acknowledges all messages that cl has received, and counts them in seen.
 func (cl *client) acknowledge(seen map[string]int) {
 	for len(cl.got) > 0 {
 		cl.takeOne(seen)
 	}
 }
 
-// join subscribes cl, which may get messages before SUBACK.
+// join subscribes cl, and acknowledges any messages that arrive before SUBACK.
 func (cl *client) join(filter string, qos byte, seen map[string]int) {
 	cl.t.Helper()
 	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}}})
@@ -33,13 +33,14 @@ func (cl *client) join(filter string, qos byte, seen map[string]int) {
 	}
 }
 
-// Whatever members of whatever processes come and go, each message is acknowledged by one of them, once: what one that leaves had not acknowledged goes to
-// another, and nothing else does.
+// While members join and leave on different nodes, each message is acknowledged exactly once. Only
+// the unacknowledged messages of a departing member are redelivered.
 func TestClusterSharedOnce(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	c := newCluster(t, 3)
 	pub, _ := c.nodes[0].connect(mqtt.V5, "pub")
-	anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep) // the group goes on while nobody is there
+	// keeps the group alive while no member is connected
+	anchor, _ := c.nodes[0].connect(mqtt.V5, "anchor", keep)
 	anchor.subscribe("$share/g/jobs/#", 1)
 	seen, sent := map[string]int{}, 0
 	members := []*client{anchor}
@@ -85,9 +86,9 @@ func TestClusterSharedOnce(t *testing.T) {
 	}
 }
 
-// When a process dies, what its members had not acknowledged, or not long before, goes to others; of QoS 2 nothing comes twice, and what had begun stays with its
-// session.
-func TestClusterSharedDies(t *testing.T) {
+// When a node crashes, the messages that its members had not acknowledged go to other members. No
+// QoS 2 message is duplicated, and a QoS 2 delivery that has started stays with its session.
+func TestClusterSharedNodeCrash(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			c := newCluster(t, 2)
@@ -101,7 +102,7 @@ func TestClusterSharedDies(t *testing.T) {
 			for i := range n {
 				pub.send("jobs/x", fmt.Sprint(i), qos)
 			}
-			testutil.Eventually(t, "members of both are fed", func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
+			testutil.Eventually(t, "members on both nodes receive messages", func() bool { return len(dies.got) == 10 && len(stays.got) > 0 })
 			c.nodes[1].kill()
 			for len(dies.got) > 0 {
 				if r := <-dies.got; r.h.Type == mqtt.PUBLISH {
@@ -115,7 +116,7 @@ func TestClusterSharedDies(t *testing.T) {
 			if qos == 2 {
 				dies, _ = c.nodes[0].connect(mqtt.V5, "dies", keep)
 			}
-			testutil.Eventually(t, "every message comes", func() bool {
+			testutil.Eventually(t, "every message arrives", func() bool {
 				stays.acknowledge(seen)
 				if qos == 2 {
 					dies.acknowledge(seen)
@@ -124,17 +125,18 @@ func TestClusterSharedDies(t *testing.T) {
 			})
 			for payload, times := range seen {
 				if times != 1 {
-					t.Errorf("message %s came %d times", payload, times)
+					t.Errorf("message %s arrived %d times", payload, times)
 				}
 			}
 			if len(lost) != 10 {
-				t.Errorf("the dead process had sent %d", len(lost))
+				t.Errorf("the crashed node had sent %d messages, want 10", len(lost))
 			}
 		})
 	}
 }
 
-// Processes die while members come and go, unsubscribe, and do not acknowledge: no message is lost.
+// No message is lost while nodes crash and members join, unsubscribe and disconnect without
+// acknowledging.
 func TestClusterSharedNoneLost(t *testing.T) {
 	r := rand.New(rand.NewPCG(testutil.Seed(t), 0))
 	const processes, filter = 4, "$share/g/jobs/#"
@@ -149,7 +151,7 @@ func TestClusterSharedNoneLost(t *testing.T) {
 	for step := range 200 {
 		switch n := r.IntN(100); {
 		case n < 2 && alive > 2:
-			alive-- // the last ones die first, which nobody publishes to
+			alive-- // kill the last nodes first, because the publisher is on the first
 			c.nodes[alive].kill()
 			members = slices.DeleteFunc(members, func(m *client) bool { return m.b == c.nodes[alive].broker })
 		case n < 20 && len(members) < 8:

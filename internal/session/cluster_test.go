@@ -15,7 +15,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store/local"
 )
 
-// cluster is several processes: they have the messages of one embedded store, and the sessions' changelog in a log that all of them read.
+// cluster simulates several nodes. They share one embedded store for messages, and an in-memory
+// session log that all of them read.
 type cluster struct {
 	t     *testing.T
 	store store.Store
@@ -31,7 +32,7 @@ const (
 	clusterGrace  = 500 * time.Millisecond // Options.WillGrace
 )
 
-// process is one of them; it is its Manager's store.
+// process is one node of a cluster. It also serves as the store of its Manager.
 type process struct {
 	store.Store
 	*broker
@@ -41,7 +42,7 @@ type process struct {
 	tasks   sync.WaitGroup
 
 	mu   sync.Mutex
-	dead bool // nothing that it writes arrives, and it reads nothing
+	dead bool // the node no longer reads or writes the session log
 }
 
 func newCluster(t *testing.T, processes int) *cluster {
@@ -74,7 +75,7 @@ func (c *cluster) deliver(batch []store.Record) {
 	}
 }
 
-// start starts a process; all of them before the first message.
+// start adds a node. All nodes must be started before the first message is published.
 func (c *cluster) start() {
 	c.t.Helper()
 	p := &process{Store: c.store, cluster: c}
@@ -106,7 +107,7 @@ func (c *cluster) start() {
 	p.tasks.Go(p.tick)
 }
 
-// kill ends a process without a word to the others.
+// kill stops a node without notifying the others.
 func (p *process) kill() {
 	p.mu.Lock()
 	was := p.dead
@@ -135,10 +136,10 @@ func (p *process) isDead() bool {
 	return p.dead
 }
 
-// recordsOf is the log as a process writes to it.
+// recordsOf is a node's writer for the session log.
 type recordsOf struct{ p *process }
 
-// Away implements changelog.Log.
+// Unavailable implements changelog.Log.
 func (recordsOf) Away(int) error { return nil }
 
 // Append implements changelog.Log.
@@ -154,7 +155,7 @@ func (r recordsOf) Append(q int, record []byte) {
 	c.more.Broadcast()
 }
 
-// read reads one queue of the changelog on.
+// read tails one queue of the session log until the node is killed.
 func (p *process) read(q int) {
 	c := p.cluster
 	for next := 0; ; {
@@ -227,7 +228,7 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 	p.log.ClaimWill(m.Client, m.WillID, before, w.claim, w)
 }
 
-// claimed is a will that a process has claimed.
+// claimed is a will that a node has claimed for publishing.
 type claimed struct {
 	p     *process
 	m     store.Message
@@ -236,7 +237,7 @@ type claimed struct {
 	token uint64
 }
 
-// Appended implements store.Completion: for the claim.
+// Appended implements store.Completion. It publishes the will if the claim succeeded.
 func (w *claimed) Appended(_ uint64, _ store.Position, err error) {
 	got, mine, ok, failed := w.p.log.Owing(w.m.Client, w.m.WillID)
 	if err = errors.Join(err, failed); err != nil || !ok || !mine || got != w.claim {
@@ -256,7 +257,7 @@ func (p *process) PendingWills(now time.Time, from string, max int) ([]store.Pen
 	return p.log.PendingWills(now, from, max)
 }
 
-// OwedWills implements store.Store.
+// EarlierWills implements store.Store.
 func (p *process) OwedWills(client string) ([]store.PendingWill, error) {
 	return p.log.OwedWills(client)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// Where several processes share the store, a will is published once, by whichever of them, and only when it is owed.
+// In a cluster, a will is published exactly once, by any node, and only if it is due.
 func TestWillInACluster(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -17,8 +17,8 @@ func TestWillInACluster(t *testing.T) {
 	}{
 		{"the connection is lost", 0, func(_, _ *process, cl *client) { cl.gone() }, true},
 		{"DISCONNECT", 0, func(_, _ *process, cl *client) { cl.packet(&mqtt.Disconnect{}); cl.gone() }, false},
-		{"the delay is not over", 100, func(_, _ *process, cl *client) { cl.gone() }, false},
-		{"the session is begun anew elsewhere before the delay is over", 100, func(_, b *process, cl *client) {
+		{"the delay has not passed", 100, func(_, _ *process, cl *client) { cl.gone() }, false},
+		{"clean start on another node during the delay", 100, func(_, b *process, cl *client) {
 			cl.gone()
 			b.connect(mqtt.V5, "c")
 		}, true},
@@ -27,7 +27,7 @@ func TestWillInACluster(t *testing.T) {
 			cl.wantDisconnect(mqtt.SessionTakenOver)
 			cl.gone()
 		}, true},
-		{"taken over before the delay is over", 100, func(_, b *process, cl *client) {
+		{"taken over during the delay", 100, func(_, b *process, cl *client) {
 			b.connect(mqtt.V5, "c", keep)
 			cl.wantDisconnect(mqtt.SessionTakenOver)
 			cl.gone()
@@ -37,23 +37,24 @@ func TestWillInACluster(t *testing.T) {
 			cl.wantDisconnect(mqtt.SessionTakenOver)
 			cl.gone()
 		}, true},
-		{"the process dies", 0, func(a, _ *process, _ *client) { a.kill() }, true},
-		{"the process dies, and the client is elsewhere at once", 0, func(a, b *process, _ *client) {
+		{"the node crashes", 0, func(a, _ *process, _ *client) { a.kill() }, true},
+		{"the node crashes and the client reconnects immediately", 0, func(a, b *process, _ *client) {
 			a.kill()
 			b.connect(mqtt.V5, "c", keep)
 		}, true},
-		{"the process dies, and the client is elsewhere before the delay is over", 100, func(a, b *process, _ *client) {
+		{"the node crashes and the client reconnects during the delay", 100, func(a, b *process, _ *client) {
 			a.kill()
 			b.connect(mqtt.V5, "c", keep)
 		}, false},
-		{"the process stops", 0, func(a, _ *process, _ *client) { a.stops() }, true},
+		{"the node shuts down", 0, func(a, _ *process, _ *client) { a.shutDown() }, true},
 	} {
 		for qos := range byte(3) {
 			for _, kept := range []bool{true, false} {
-				if !kept && c.delay > 0 { // the session ends with its connection, and the delay with it
+				// the session would end with its connection, which cuts the delay short
+				if !kept && c.delay > 0 {
 					continue
 				}
-				t.Run(fmt.Sprintf("%s, QoS %d, kept %v", c.name, qos, kept), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
 					t.Parallel()
 					all := newCluster(t, 3)
 					watch := all.nodes[2].watch()
@@ -73,14 +74,15 @@ func TestWillInACluster(t *testing.T) {
 	}
 }
 
-// stops ends the connections of a process as a stop in good order does.
-func (p *process) stops() {
+// shutDown disconnects the node's clients as a graceful shutdown does.
+func (p *process) shutDown() {
 	p.m.Disconnect(p.t.Context(), 0)
 	p.open.Wait()
 }
 
-// The client of a process that stops has no will when it is back in time, however it begins, wherever it connects, and whoever is faster: its new connection, or what the process
-// writes of the old one. The will of one that stays away comes, once.
+// When a node shuts down, a client that reconnects to another node in time has its will canceled.
+// This holds with and without a clean start, and whether or not the old node has stored the
+// disconnect yet. The will of a client that stays offline is published once.
 func TestWillOfClientThatMoves(t *testing.T) {
 	for _, c := range []struct {
 		name        string
@@ -88,13 +90,13 @@ func TestWillOfClientThatMoves(t *testing.T) {
 		delay       uint32
 	}{
 		{"resumes", true, false, 0},
-		{"begins anew", true, true, 0},
-		{"begins anew before its delay is over", true, true, 100},
+		{"starts clean", true, true, 0},
+		{"starts clean with a delayed will", true, true, 100},
 		{"has nothing to resume", false, true, 0},
 	} {
 		for when, move := range map[string]func(a *process, old *client, connect func()){
-			"after the stop": func(a *process, _ *client, connect func()) { a.stops(); connect() },
-			"while it stops": func(a *process, old *client, connect func()) {
+			"after the shutdown": func(a *process, _ *client, connect func()) { a.shutDown(); connect() },
+			"during the shutdown": func(a *process, old *client, connect func()) {
 				go a.m.Disconnect(a.t.Context(), 0)
 				<-old.unread
 				connect()
@@ -112,14 +114,14 @@ func TestWillOfClientThatMoves(t *testing.T) {
 				}
 				a := all.nodes[0]
 				old, _ := a.connect(mqtt.V5, "c", withWill(c.delay), begin)
-				a.connect(mqtt.V5, "stays away", withWill(0), begin)
+				a.connect(mqtt.V5, "stays offline", withWill(0), begin)
 				move(a, old, func() {
 					_, ack := all.nodes[1].connect(mqtt.V5, "c", begin, func(p *mqtt.Connect) { p.CleanStart = c.clean })
 					if ack.SessionPresent != (c.kept && !c.clean) {
 						t.Errorf("session present: %v", ack.SessionPresent)
 					}
 				})
-				watch.accept(watch.wantPublish("w/stays away", "gone", 1))
+				watch.accept(watch.wantPublish("w/stays offline", "gone", 1))
 				watch.nothing()
 			})
 		}

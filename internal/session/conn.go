@@ -1,8 +1,3 @@
-// Package session is MQTT's rules about clients: who may connect as whom, what a session is owed, what is sent again, and when.
-//
-// A Manager owns the sessions of the clients that are connected; package server drives one Client for each connection. What must
-// outlive a connection is in the store, and nowhere else. docs/design/sessions.md has the protocols: owners, cursors, what is durable
-// before which packet, lock order.
 package session
 
 import (
@@ -10,30 +5,34 @@ import (
 	"net/netip"
 )
 
-// Conn is the connection of one client, as the session sees it; package server implements it. No method blocks or
-// calls back into the session; all may be called on any goroutine, with the session's lock held.
+// Conn is a client's network connection, implemented by package server. Its methods never block or
+// call back into the session. They may be called on any goroutine, and with the session's lock
+// held.
 type Conn interface {
-	// Send queues a whole packet; b is copied.
+	// Send queues a complete packet. It copies b.
 	Send(b []byte)
-	// SendPublish queues header and payload as one packet. header is copied, payload is referenced until it is
-	// written (or copied when small) and must not change.
+	// SendPublish queues header and payload as one packet. It copies header. Unless payload is
+	// small, it is referenced until it has been written, so it must not be modified.
 	SendPublish(header, payload []byte)
-	// Full reports that the queue is above its high-water mark: do not send PUBLISH. When it was reported and the
-	// queue falls below the low-water mark, Client.Drained is called once, on a goroutine of the server's.
+	// Full reports whether the output queue is above its high-water mark, in which case no PUBLISH
+	// should be sent. After it has returned true, the server calls Client.Drained once, on one of
+	// its own goroutines, when the queue falls below the low-water mark.
 	Full() bool
-	// StopReading has no more packets handled, and Client.Closed called while something can still be sent. Close has to follow. Idempotent.
+	// StopReading stops the handling of packets and causes Client.Closed to be called while packets
+	// can still be sent. Close must be called afterwards. It is idempotent.
 	StopReading()
-	// Close ends the connection after what is queued was written, or after a bounded time. Idempotent.
+	// Close closes the connection once the queued packets have been written, or after a timeout. It
+	// is idempotent.
 	Close()
-	// Waits is called in Client.Packet before it blocks, because the caller may be an event loop. It is
-	// needed only for PUBLISH, its acknowledgements and PINGREQ, and not for the store.
+	// Waits must be called before Client.Packet blocks, because the caller may be an event loop.
+	// This applies only to PUBLISH, its acknowledgments and PINGREQ, and not to blocking inside the
+	// store.
 	Waits()
 	// ReadAhead is called in Client.Packet instead of Waits, before it throttles the client. The
 	// connection then keeps reading into a bounded buffer and answers PINGREQ by itself.
 	ReadAhead()
-	// Gone is called in Client.Packet. It reports whether the connection has ended with nothing
-	// left to handle after the current packet. It returns false where it cannot tell without
-	// waiting.
+	// Gone reports whether the connection has ended and has no packets left after the current one.
+	// It returns false if it cannot tell without blocking. It is called from within Client.Packet.
 	Gone() bool
 }
 

@@ -15,8 +15,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// first handles the first packet, which must be CONNECT [MQTT-3.1.0-1].
-func (c *Client) first(h mqtt.Header, body []byte) bool {
+// handleBeforeConnack handles a packet on a connection that has not been accepted yet. The first
+// packet must be CONNECT [MQTT-3.1.0-1]. It reports whether to keep reading.
+func (c *Client) handleBeforeConnack(h mqtt.Header, body []byte) bool {
 	if c.login.enhanced != nil {
 		return c.answerChallenge(h, body)
 	}
@@ -27,56 +28,59 @@ func (c *Client) first(h mqtt.Header, body []byte) bool {
 	var p mqtt.Connect
 	err := p.Decode(0, h.Flags, body)
 	c.version, c.bridge = p.Version, p.Bridge
-	c.problem = p.RequestProblem
-	if asksForPlaces(&p) {
-		c.in.stored = map[uint16]store.Position{}
+	c.wantsReasons = p.RequestProblem
+	if asksForPositions(&p) {
+		c.in.positions = map[uint16]store.Position{}
 	}
 	if err != nil {
 		c.Bad(err)
 		return false
 	}
-	fault := c.admit(&p)
+	fault := c.checkConnect(&p)
 	if fault == nil {
 		if c.login.enhanced != nil {
 			return c.challenge(&p, h.Flags, body)
 		}
-		fault = c.login.loggedIn(c.login.authenticate(&p))
+		fault = c.login.countAuthResult(c.login.authenticate(&p))
 	}
-	return c.welcome(&p, fault)
+	return c.finishConnect(&p, fault)
 }
 
-// welcome begins the session of a client that has logged in. fault is not nil when it is refused already. It reports whether to read on.
-func (c *Client) welcome(p *mqtt.Connect, fault *mqtt.Error) bool {
+// finishConnect starts the session of an authenticated client, or refuses the CONNECT if fault is
+// not nil or a later check fails. It reports whether to keep reading.
+func (c *Client) finishConnect(p *mqtt.Connect, fault *mqtt.Error) bool {
 	if fault == nil {
-		fault = c.authz.permitWill(p) // no failed login: the guard must not count it
+		// checked here so that it does not count as an authentication failure
+		fault = c.authz.checkWillPermission(p)
 	}
 	if fault == nil {
 		fault = c.beginAdmitted(p)
 	}
 	if fault != nil {
-		c.report(refused, fault)
+		c.report(msgRefused, fault)
 		c.refuse(fault.Code, fault.Reason)
 		return false
 	}
 	return c.isLive()
 }
 
-// admit checks everything about a CONNECT that needs neither login nor session, and takes over its parameters. Not nil: it is refused.
-func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
+// checkConnect runs the checks that need neither authentication nor the session, and adopts the
+// parameters of the CONNECT. A non-nil result refuses the CONNECT.
+func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	limits := &c.m.opts.Limits
-	c.clientMax = p.MaximumPacketSize // holds for a refusal too
+	c.clientMaxPacket = p.MaximumPacketSize // also applies to a CONNACK that refuses the client
 	if fault := c.identify(p); fault != nil {
 		return fault
 	}
-	if fault := c.login.admitMethod(p); fault != nil {
+	if fault := c.login.checkAuthMethod(p); fault != nil {
 		return fault
 	}
-	if fault := c.admitWill(p); fault != nil {
+	if fault := c.checkWill(p); fault != nil {
 		return fault
 	}
 	c.keepAlive = p.KeepAlive
-	if most := limits.KeepAlive / time.Second; most > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > most) {
-		c.keepAlive = uint16(min(most, math.MaxUint16))
+	if limit := limits.KeepAlive / time.Second; limit > 0 && (c.keepAlive == 0 || time.Duration(c.keepAlive) > limit) {
+		c.keepAlive = uint16(min(limit, math.MaxUint16))
 	}
 	c.out.clientAliases = min(int(p.TopicAliasMaximum), limits.TopicAliases)
 	c.out.sendWindow = min(int(p.ReceiveMaximum), limits.SendWindow)
@@ -86,17 +90,19 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 			p.SessionExpiry = neverExpires
 		}
 	}
-	if c.clientMax != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
-		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "its Maximum Packet Size leaves no room for CONNACK", Facts: []any{"limit", c.clientMax}} // without it nothing may be sent [MQTT-3.2.0-1]
+	if c.clientMaxPacket != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
+		// CONNACK must be the first packet [MQTT-3.2.0-1]
+		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK", Facts: []any{"limit", c.clientMaxPacket}}
 	}
 	knownID := c.id
 	if c.m.opts.Binding == auth.BindReplace {
 		knownID = ""
 	}
-	if fault := c.checkBans(knownID); fault != nil { // before authentication, which a banned client must not cost
+	// spare the cost of authenticating a banned client
+	if fault := c.checkBans(knownID); fault != nil {
 		return fault
 	}
-	if needsStore(p) && c.m.admission.Full() { // before a password is hashed
+	if needsStore(p) && c.m.admission.Full() { // refuse before hashing a password
 		return c.m.tooManyConnects()
 	}
 	return c.m.connections.Attempt(c.peer.Addr, c.m.opts.Now())
@@ -105,7 +111,7 @@ func (c *Client) admit(p *mqtt.Connect) *mqtt.Error {
 func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 	if len(p.ClientID) == 0 {
 		if p.Version == mqtt.V31 || p.Version == mqtt.V311 && !p.CleanStart { // [MQTT-3.1.3-8]
-			return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "an empty client id needs clean session, and MQTT 3.1.1 or later"}
+			return &mqtt.Error{Code: mqtt.ClientIDNotValid, Reason: "an empty client ID requires a clean session and MQTT 3.1.1 or later"}
 		}
 		var random [12]byte
 		_, _ = rand.Read(random[:]) // never fails
@@ -117,7 +123,7 @@ func (c *Client) identify(p *mqtt.Connect) *mqtt.Error {
 	return nil
 }
 
-// beginSession takes the client ID over, begins or resumes the session, and answers. A non-nil
+// beginSession claims the client ID, starts or resumes the session, and sends CONNACK. A non-nil
 // result refuses the CONNECT.
 func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.checkBeforeTakeover(p); fault != nil {
@@ -136,35 +142,35 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	if fault := c.m.connections.Acquire(c.limitKey(), c.m.opts.Now()); fault != nil {
 		return fault
 	}
-	c.authz.followRules() // they may have changed before SetRules could find this client
+	c.authz.applyRules() // SetRules may have run before this client was in Manager.clients
 	early, fault := c.checkStoredSession(p)
 	if fault != nil {
 		return fault
 	}
 	w := will.FromConnect(p)
 	if w != nil {
-		w.Granted = c.authz.may.Load().MayPublish(w.Topic).Own
+		w.Granted = c.authz.perms.Load().MayPublish(w.Topic).Own
 	}
 	old, err := c.connect(p, early, w)
 	if err != nil {
-		return c.storeRefuses(err)
+		return c.connackFault(err)
 	}
 	if fault := c.prepareSession(early, old); fault != nil {
 		if old != nil {
-			c.leaveAsItWas(old)
+			c.restoreSession(old)
 		}
 		return fault
 	}
 	if c.accept(p, old, w) {
-		c.connected(p.CleanStart, old != nil)
+		c.emitConnected(p.CleanStart, old != nil)
 		c.countFlapping()
 	}
-	c.joinAll()
+	c.rejoinGroups()
 	return nil
 }
 
 // checkBeforeTakeover runs the checks of beginSession in advance if the client ID is in use, so
-// that a CONNECT that is refused does not end the existing connection and cause its will.
+// that a refused CONNECT does not end the existing connection and trigger its will.
 func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
 	c.m.mu.Lock()
 	other := c.m.clients[c.id]
@@ -172,31 +178,33 @@ func (c *Client) checkBeforeTakeover(p *mqtt.Connect) *mqtt.Error {
 	if other == nil || other.principal != c.principal { // claim refuses another user's client ID
 		return nil
 	}
-	if c.login.loginHolds != nil && !c.login.loginHolds() {
-		return loginGone()
+	if c.login.stillValid != nil && !c.login.stillValid() {
+		return credentialsRevoked()
 	}
 	if fault := c.m.connections.CheckTakeover(c.limitKey(), other.limitKey()); fault != nil {
 		return fault
 	}
 	stored, err := c.m.opts.Store.Load(c.id)
 	if err != nil {
-		return c.storeRefuses(err)
+		return c.connackFault(err)
 	}
 	return c.checkSession(p, stored)
 }
 
-// prepareSession does what remains between the store's answer and CONNACK. early is the session as
-// it was checked, and old the one that is resumed. A non-nil result refuses the CONNECT.
+// prepareSession runs the steps between Store.Connect and CONNACK. early is the session as it was
+// loaded for the checks, and old is the session that is being resumed, if any. A non-nil result
+// refuses the CONNECT.
 func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
-	if fault := c.authz.judgeStored(old); fault != nil { // another node may have changed the subscriptions
+	// another node may have changed the subscriptions
+	if fault := c.authz.authorizeStored(old); fault != nil {
 		return fault
 	}
-	if c.authz.judged != nil {
-		c.authz.judged.askedAtConnect = nil
+	if c.authz.remote != nil {
+		c.authz.remote.askedAtConnect = nil
 	}
 	if old != nil {
-		if err := c.watchAgain(old); err != nil {
-			return c.storeRefuses(err)
+		if err := c.watchSubscriptions(old); err != nil {
+			return c.connackFault(err)
 		}
 	}
 	c.migrates = c.mayMigrate(old)
@@ -205,21 +213,21 @@ func (c *Client) prepareSession(early, old *store.Session) *mqtt.Error {
 		err = c.beginP2P()
 	}
 	if err != nil {
-		return c.storeRefuses(err)
+		return c.connackFault(err)
 	}
 	if fault := c.publishEarlierWills(); fault != nil {
 		return fault
 	}
-	// If the CONNECT cancelled a will, it is accepted anyway. Its own will then reports that the
-	// client has gone, which nothing else would.
+	// A CONNECT that may have canceled a will is accepted even if the client has given up. Its own
+	// will then announces that the client is gone, which would otherwise go unreported.
 	if !will.MayCancel(early) && c.hasGivenUp() {
 		return gaveUp()
 	}
 	return nil
 }
 
-// storeRefuses is storeFault for CONNACK.
-func (c *Client) storeRefuses(err error) *mqtt.Error {
+// connackFault converts a store error into an error whose reason code is valid in CONNACK.
+func (c *Client) connackFault(err error) *mqtt.Error {
 	e := storeFault(err)
 	switch e.Code {
 	case mqtt.SessionTakenOver: // CONNACK has no such code
@@ -230,17 +238,18 @@ func (c *Client) storeRefuses(err error) *mqtt.Error {
 	return e
 }
 
-// accept answers with CONNACK and resumes what the session owes, in that order. old is nil for a session that begins. It reports whether it has answered.
+// accept sends CONNACK and then resumes the stored session old, which is nil for a new session. It
+// reports whether CONNACK was sent.
 func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (accepted bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	accepted = !c.hasEnded() // by a takeover, or the stop of the server
+	accepted = !c.hasEnded() // a takeover or a shutdown may have ended the connection
 	if accepted {
 		c.m.stats.Connects.Add(1)
-		c.since = c.m.opts.Wall().UnixMilli()
+		c.connectedAt = c.m.opts.Wall().UnixMilli()
 		c.will = w
 		if old == nil {
-			c.routeP2PLocked() // messages for the client wait for CONNACK: c.mu is held
+			c.routeP2PLocked() // c.mu is held, so no message can be sent before CONNACK
 			if len(c.out.resend) > 0 {
 				c.schedule()
 			}
@@ -248,19 +257,21 @@ func (c *Client) accept(p *mqtt.Connect, old *store.Session, w *store.Will) (acc
 		a := c.connack(p, c.expiry)
 		a.SessionPresent = old != nil // [MQTT-3.2.2-2] [MQTT-3.2.2-3]
 		superseded := c.phase() == phaseSuperseded
-		c.setPhaseLocked(phaseLive) // first: a client that has its CONNACK is found by Manager.Client
+		// first, so that Manager.Client finds every client that has its CONNACK
+		c.setPhaseLocked(phaseLive)
 		c.sendPacketLocked(a)
 		if superseded {
 			c.endLocked(mqtt.SessionTakenOver, connectedAgain)
 		}
 	}
-	if old != nil { // also when it has ended: Closed writes where the session stands
+	// even if the connection has ended, because Closed stores the session's progress
+	if old != nil {
 		c.resumeSessionLocked(old)
 	}
 	return accepted
 }
 
-// connack accepts p, for a session that outlives its connection by expiry seconds.
+// connack returns the CONNACK that accepts p with the given session expiry interval, in seconds.
 func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	a := &mqtt.Connack{Code: mqtt.Success}
 	if c.version != mqtt.V5 {
@@ -288,19 +299,21 @@ func (c *Client) connack(p *mqtt.Connect, expiry uint32) *mqtt.Connack {
 	return a
 }
 
-// challenge begins the login of a CONNECT that was admitted. It reports whether to read on.
+// challenge starts enhanced authentication for a CONNECT that has passed checkConnect. It reports
+// whether to keep reading.
 func (c *Client) challenge(p *mqtt.Connect, flags byte, body []byte) bool {
 	c.login.enhanced.connect, c.login.enhanced.flags = bytes.Clone(body), flags
 	return c.stepLogin(p.AuthData)
 }
 
-// answerChallenge handles what comes before CONNACK.
+// answerChallenge handles a packet that arrives during enhanced authentication, before CONNACK. It
+// reports whether to keep reading.
 func (c *Client) answerChallenge(h mqtt.Header, body []byte) bool {
 	if h.Type == mqtt.DISCONNECT {
 		return false
 	}
 	if h.Type != mqtt.AUTH {
-		c.Bad(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "a packet that is not AUTH before the login is over"}) // [MQTT-3.1.2-30]
+		c.Bad(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "only AUTH is allowed before authentication is complete"}) // [MQTT-3.1.2-30]
 		return false
 	}
 	a, err := c.login.authPacket(h, body)
@@ -314,7 +327,8 @@ func (c *Client) answerChallenge(h mqtt.Header, body []byte) bool {
 	return c.stepLogin(a.Data)
 }
 
-// stepLogin hands the exchange what the client says, and answers. When it is over, so is CONNECT.
+// stepLogin passes the client's authentication data to the exchange and sends the response. When
+// the exchange is complete, it finishes the CONNECT.
 func (c *Client) stepLogin(data []byte) bool {
 	e := c.login.enhanced
 	answer, who, result := e.exchange.Step(data)
@@ -325,9 +339,9 @@ func (c *Client) stepLogin(data []byte) bool {
 	var p mqtt.Connect
 	err := p.Decode(0, e.flags, e.connect)
 	e.exchange, e.connect, e.data = nil, nil, answer
-	if err != nil { // it was decoded before
+	if err != nil { // should not happen, because the same bytes were decoded earlier
 		c.Bad(err)
 		return false
 	}
-	return c.welcome(&p, c.login.loggedIn(c.login.identified(who, result, &p)))
+	return c.finishConnect(&p, c.login.countAuthResult(c.login.identified(who, result, &p)))
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// What a CONNECT is answered, by version.
+// CONNECT gets the right reason code in each protocol version.
 func TestConnectAnswers(t *testing.T) {
 	type change = func(*mqtt.Connect)
 	will := func(retain bool) change {
@@ -26,14 +26,14 @@ func TestConnectAnswers(t *testing.T) {
 		want    mqtt.ReasonCode
 	}{
 		{"3.1", mqtt.V31, "a", nil, mqtt.Success},
-		{"3.1 without a client id", mqtt.V31, "", nil, mqtt.ClientIDNotValid},
-		{"3.1.1 assigns a client id", mqtt.V311, "", nil, mqtt.Success},
-		{"3.1.1 kept session without a client id [MQTT-3.1.3-8]", mqtt.V311, "", keep, mqtt.ClientIDNotValid},
-		{"5 without a client id", mqtt.V5, "", keep, mqtt.Success},
-		{"long client id", mqtt.V5, strings.Repeat("x", 60000), nil, mqtt.Success},
-		{"3.1.1 will while there are none", mqtt.V311, "a", will(false), mqtt.NotAuthorized},
-		{"5 will while there are none", mqtt.V5, "a", will(false), mqtt.ImplementationSpecific},
-		{"5 retained will while there are none [MQTT-3.2.2-13]", mqtt.V5, "a", will(true), mqtt.RetainNotSupported},
+		{"3.1 without a client ID", mqtt.V31, "", nil, mqtt.ClientIDNotValid},
+		{"3.1.1 assigns a client ID", mqtt.V311, "", nil, mqtt.Success},
+		{"3.1.1 persistent session without a client ID [MQTT-3.1.3-8]", mqtt.V311, "", keep, mqtt.ClientIDNotValid},
+		{"5 without a client ID", mqtt.V5, "", keep, mqtt.Success},
+		{"long client ID", mqtt.V5, strings.Repeat("x", 60000), nil, mqtt.Success},
+		{"3.1.1 will with wills disabled", mqtt.V311, "a", will(false), mqtt.NotAuthorized},
+		{"5 will with wills disabled", mqtt.V5, "a", will(false), mqtt.ImplementationSpecific},
+		{"5 retained will with wills disabled [MQTT-3.2.2-13]", mqtt.V5, "a", will(true), mqtt.RetainNotSupported},
 		{"5 authentication method [MQTT-4.12.0-1]", mqtt.V5, "a", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM") }, mqtt.BadAuthMethod},
 	}
 	for _, test := range tests {
@@ -50,13 +50,14 @@ func TestConnectAnswers(t *testing.T) {
 				cl.wantClosed()
 			}
 			if assigned := ack.AssignedClientID != ""; assigned != (test.id == "" && test.version == mqtt.V5) { // [MQTT-3.1.3-7]
-				t.Fatalf("assigned client id %q", ack.AssignedClientID)
+				t.Fatalf("assigned client ID %q", ack.AssignedClientID)
 			}
 		})
 	}
 }
 
-// The first packet must be CONNECT [MQTT-3.1.0-1], and a second one ends the connection [MQTT-3.1.0-2].
+// The first packet must be CONNECT [MQTT-3.1.0-1], and a second one ends the connection
+// [MQTT-3.1.0-2].
 func TestConnectFirstAndOnce(t *testing.T) {
 	b := newBroker(t)
 	cl := b.dial(mqtt.V5)
@@ -75,7 +76,8 @@ func (r refusing) Authenticate(*auth.Request) (auth.Identity, auth.Result) {
 	return auth.Identity{}, r.result
 }
 
-// A login that fails gets its code and leaves the session and the connection that exist alone.
+// A failed authentication gets the right reason code, and does not affect the existing connection
+// with that client ID.
 func TestConnectBadLogin(t *testing.T) {
 	for result, want := range map[auth.Result]mqtt.ReasonCode{auth.BadCredentials: mqtt.BadUserNameOrPassword, auth.NotAuthorized: mqtt.NotAuthorized} {
 		for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
@@ -94,7 +96,8 @@ func TestConnectBadLogin(t *testing.T) {
 	}
 }
 
-// The older connection is told 0x8E and the session goes on with the newer [MQTT-3.1.4-3].
+// A takeover disconnects the old connection with 0x8E, and the new connection continues the session
+// [MQTT-3.1.4-3].
 func TestConnectTakeover(t *testing.T) {
 	b := newBroker(t)
 	one, _ := b.connect(mqtt.V5, "a", keep)
@@ -110,7 +113,8 @@ func TestConnectTakeover(t *testing.T) {
 	one.nothing()
 }
 
-// Session Present is true exactly when there is a session [MQTT-3.2.2-2] [MQTT-3.2.2-3], over restarts too.
+// Session Present is set exactly when a session is resumed, even after a restart [MQTT-3.2.2-2]
+// [MQTT-3.2.2-3].
 func TestConnectSessionPresent(t *testing.T) {
 	tests := []struct {
 		name          string
@@ -119,12 +123,12 @@ func TestConnectSessionPresent(t *testing.T) {
 		after         func(*broker)
 		want          bool
 	}{
-		{"3.1.1 kept", mqtt.V311, keep, keep, nil, true},
+		{"3.1.1 persistent", mqtt.V311, keep, keep, nil, true},
 		{"3.1.1 clean first", mqtt.V311, nil, keep, nil, false},
 		{"3.1.1 clean second", mqtt.V311, keep, nil, nil, false},
-		{"3.1.1 kept over a restart", mqtt.V311, keep, keep, (*broker).restart, true},
-		{"5 kept", mqtt.V5, keep, keep, nil, true},
-		{"5 kept over a restart", mqtt.V5, keep, keep, (*broker).restart, true},
+		{"3.1.1 persistent across a restart", mqtt.V311, keep, keep, (*broker).restart, true},
+		{"5 persistent", mqtt.V5, keep, keep, nil, true},
+		{"5 persistent across a restart", mqtt.V5, keep, keep, (*broker).restart, true},
 		{"5 no expiry", mqtt.V5, func(p *mqtt.Connect) { p.CleanStart = false }, keep, nil, false},
 		{"5 clean start", mqtt.V5, keep, func(p *mqtt.Connect) { p.SessionExpiry = 9 }, nil, false},
 		{"5 expired", mqtt.V5, keep, keep, func(b *broker) { b.clock.move(time.Hour + time.Second) }, false},
@@ -134,7 +138,7 @@ func TestConnectSessionPresent(t *testing.T) {
 			b.clock.move(time.Hour + time.Second)
 			b.start()
 		}, false},
-		{"longer than allowed", mqtt.V311, keep, keep, func(b *broker) { b.clock.move(8 * 24 * time.Hour) }, false},
+		{"offline for longer than the maximum expiry", mqtt.V311, keep, keep, func(b *broker) { b.clock.move(8 * 24 * time.Hour) }, false},
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
@@ -147,7 +151,7 @@ func TestConnectSessionPresent(t *testing.T) {
 			}
 			one, ack := b.connect(test.version, "a", test.first)
 			if ack.SessionPresent {
-				t.Fatal("present at first")
+				t.Fatal("the first CONNACK has Session Present set")
 			}
 			one.gone()
 			if test.after != nil {
@@ -160,7 +164,7 @@ func TestConnectSessionPresent(t *testing.T) {
 	}
 }
 
-// DISCONNECT may shorten or lengthen the session's life, but not give one to a session that has none [MQTT-3.14.2-2].
+// DISCONNECT may change the session expiry interval, unless it was 0 in CONNECT [MQTT-3.14.2-2].
 func TestDisconnectExpiry(t *testing.T) {
 	b := newBroker(t)
 	cl, _ := b.connect(mqtt.V5, "a", keep)
@@ -175,8 +179,9 @@ func TestDisconnectExpiry(t *testing.T) {
 	cl.wantDisconnect(mqtt.ProtocolError)
 }
 
-// What the server decided otherwise than asked is told in CONNACK.
-func TestConnackTellsLimits(t *testing.T) {
+// CONNACK announces the server's limits, and the values that differ from those the client
+// requested.
+func TestConnackAnnouncesLimits(t *testing.T) {
 	b := newBroker(t, func(b *broker) {
 		b.limits.KeepAlive = 30 * time.Second
 		b.limits.SessionExpiry = time.Minute
@@ -196,7 +201,7 @@ func TestConnackTellsLimits(t *testing.T) {
 	cl.wantDisconnect(mqtt.KeepAliveTimeout)
 }
 
-// AUTH while no method is offered [MQTT-4.12.0-6].
+// AUTH is a protocol error if CONNECT named no authentication method [MQTT-4.12.0-6].
 func TestAuthPacket(t *testing.T) {
 	b := newBroker(t)
 	cl, _ := b.connect(mqtt.V5, "a")
@@ -204,7 +209,7 @@ func TestAuthPacket(t *testing.T) {
 	cl.wantDisconnect(mqtt.ProtocolError)
 }
 
-// A stop tells clients why, and later connections get an answer.
+// A shutdown sends MQTT 5 clients the reason, and refuses new connections with a CONNACK.
 func TestManagerDisconnect(t *testing.T) {
 	b := newBroker(t)
 	five, _ := b.connect(mqtt.V5, "a")
@@ -218,7 +223,7 @@ func TestManagerDisconnect(t *testing.T) {
 	}
 }
 
-// Sessions that outlive their connection are limited; those that exist, and those that do not outlive it, are not refused.
+// The limit on persistent sessions does not affect existing sessions or clean sessions.
 func TestConnectMaxSessions(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.Sessions = 2 })
 	for _, id := range []string{"a", "b"} {
@@ -245,7 +250,8 @@ type sendHook struct {
 
 func (s *sendHook) Send([]byte) { s.sent() }
 
-// A client counts as connected before its CONNACK leaves: the API finds every client that has its CONNACK.
+// A client counts as connected before its CONNACK is sent, so the API finds every client that has
+// received one.
 func TestConnectedBeforeConnack(t *testing.T) {
 	conn, connected := &sendHook{}, false
 	c := newBroker(t).m.Accept(conn, Peer{})

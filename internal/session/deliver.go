@@ -13,20 +13,20 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// delivery says how one message goes to one client.
+// delivery describes how one message is sent to one client.
 type delivery struct {
 	qos    byte
 	retain bool
 	dup    bool
 	ids    []uint32 // subscription identifiers; valid while link.mu is held
-	group  string   // shared subscription it comes through
-	p2p    bool     // no filter of the client matches: it is addressed to the client
+	group  string   // the shared subscription that the message came through, if any
+	p2p    bool     // only the p2p subscription matches
 
-	retained bool // the retained message of a new subscription
-	unsent   bool // it counts in ordering.unsent2
+	retained bool // a retained message that is sent for a new subscription
+	unsent   bool // counted in ordering.unsentQoS2
 }
 
-// deliver is the live path.
+// deliver handles a message that arrives through live delivery.
 func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	out.mu.Lock()
 	defer out.mu.Unlock()
@@ -34,13 +34,14 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 		return
 	}
 	d, ok := out.merge(rec, subs)
-	if ok && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 { // the router knows but some of them while the session resumes
+	// while the session resumes, the router may know only some of its subscriptions
+	if ok && d.qos == 0 && rec.QoS > 0 && len(out.subs.byName) > 1 {
 		d, ok = out.mergeMatchingLocked(rec)
 	}
 	switch {
 	case !ok:
 		if out.env.opts.Follow.On() {
-			out.noteStationLocked(rec, rec.QoS, trace.Excluded, "by No Local or permissions, or the subscription is newer")
+			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded, "excluded by No Local or permissions, or published before the subscription")
 		}
 	case d.qos > 0:
 		out.deliverLive(rec, &d)
@@ -49,15 +50,18 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	}
 }
 
-// merge makes one delivery of all subscriptions that match: the highest QoS, every identifier [MQTT-3.3.4-2] [MQTT-3.3.4-4].
+// merge combines the matching subscriptions into one delivery, with the highest QoS and all
+// subscription identifiers [MQTT-3.3.4-2] [MQTT-3.3.4-4]. ok is false if none of them accepts the
+// message.
 func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d delivery, ok bool) {
 	d.ids = out.ids[:0]
 	d.p2p = true
 	for _, s := range subs {
-		if s.Ended || !s.Wants(rec.Position) || s.NoLocal && rec.Origin == out.origin || s.Only != nil && !s.Only(rec.Topic) { // [MQTT-3.8.3-3]
+		// [MQTT-3.8.3-3]
+		if s.Ended || !s.Wants(rec.Position) || s.NoLocal && rec.Origin == out.origin || s.Only != nil && !s.Only(rec.Topic) {
 			continue
 		}
-		if rec.Retain && out.retained.wasAheadLocked(s, rec.Position) {
+		if rec.Retain && out.retained.wasSentEarlyLocked(s, rec.Position) {
 			continue
 		}
 		ok = true
@@ -72,7 +76,7 @@ func (out *sender) merge(rec *store.Record, subs []*router.Subscription) (d deli
 	return d, ok
 }
 
-// mergeMatchingLocked is merge with all subscriptions that match.
+// mergeMatchingLocked looks up all non-shared subscriptions that match rec and merges them.
 func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, ok bool) {
 	out.matched = out.subs.indexLocked(out.id).match(out.matched[:0], rec.Topic)
 	d, ok = out.merge(rec, out.matched)
@@ -80,12 +84,12 @@ func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, ok bool) 
 	return d, ok
 }
 
-// sendQoS0 sends at most once, now: the client is connected and takes it, or it is dropped.
+// sendQoS0 sends a QoS 0 message, or drops it if the client cannot keep up.
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
 	if out.conn.Full() || len(out.retained.overtaken) >= maxOvertaken {
 		out.env.stats.Dropped[DropFull].Add(1)
 		if out.env.opts.Follow.On() {
-			out.noteStationLocked(rec, 0, trace.Dropped, "the client reads too slowly for QoS 0")
+			out.traceDeliveryLocked(rec, 0, trace.Dropped, "the client is reading too slowly, so the QoS 0 message was dropped")
 		}
 		return
 	}
@@ -94,12 +98,13 @@ func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
 }
 
 func (out *sender) writeQoS0Locked(rec *store.Record, d *delivery) {
-	if !out.expired(rec) && out.fits(rec, d) && (!out.env.opts.CheckDeliveries || out.passesReadCheckLocked(rec, d)) {
+	if !out.dropIfExpired(rec) && out.fits(rec, d) && (!out.env.opts.CheckDeliveries || out.passesReadCheckLocked(rec, d)) {
 		out.writeInOrderLocked(rec, d, 0)
 	}
 }
 
-// deliverLive sends what the tail hands over, or leaves the tail: then the message waits in the store.
+// deliverLive sends a live QoS 1 or 2 message. If the message cannot be sent now, it stays in the
+// store and the session switches to catch-up.
 func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	p := out.cursors.Find(rec.Queue)
 	if p == nil {
@@ -117,7 +122,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 		out.waiting = true
 		out.env.stats.Lagging.Add(1)
 		if out.env.opts.Follow.On() {
-			out.noteStationLocked(rec, d.qos, trace.Waits, "the client reads too slowly, or has too much that it did not acknowledge")
+			out.traceDeliveryLocked(rec, d.qos, trace.Waits, "the client is reading too slowly or has too many unacknowledged messages")
 		}
 		return
 	}
@@ -127,31 +132,35 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 	}
 }
 
-// beginCursorLocked adds the cursor of a queue of which d is the first that is handed over.
+// beginCursorLocked adds a cursor for q when d is the first live delivery from that queue.
 func (out *sender) beginCursorLocked(q store.Queue, d *delivery) *cursor.Cursor {
 	if d.p2p && !slices.Contains(out.env.opts.Store.Queues(store.P2P), q) {
-		return out.cursors.At(q) // it is read because of others: what was there before is not for this session
+		// the node consumes q only for other clients, so older messages are not for this session
+		return out.cursors.At(q)
 	}
 	return out.addCursor(q)
 }
 
-// hasRoomLocked reports whether one more message of QoS 1 or 2 may be sent [MQTT-3.3.4-9].
+// hasRoomLocked reports whether one more QoS 1 or 2 message may be sent [MQTT-3.3.4-9].
 func (out *sender) hasRoomLocked() bool {
 	return out.hasWindowRoomLocked() && len(out.resend) == 0 && len(out.retained.overtaken) < maxOvertaken
 }
 
-// hasWindowRoomLocked reports whether a message may be sent that comes before new ones, such as a retained message.
+// hasWindowRoomLocked reports whether there is room for a message that takes priority over new
+// messages, such as a retained message.
 func (out *sender) hasWindowRoomLocked() bool {
-	return out.countFreeLocked() > 0 && out.oldQoS2.heldBytes <= maxHeldBytes && !out.conn.Full()
+	return out.countFreeLocked() > 0 && out.mqtt3QoS2.heldBytes <= maxHeldBytes && !out.conn.Full()
 }
 
-// countFreeLocked returns how many messages may be sent before one is acknowledged.
+// countFreeLocked returns how many more messages may be sent without an acknowledgment.
 func (out *sender) countFreeLocked() int { return out.sendWindow - out.countUnacknowledgedLocked() }
 
-// countUnacknowledgedLocked counts the messages that were sent over this connection and that the client has not acknowledged.
+// countUnacknowledgedLocked returns the number of unacknowledged messages that were sent on this
+// connection.
 func (out *sender) countUnacknowledgedLocked() int { return out.window.Len() - len(out.resend) }
 
-// continueDeliveryLocked lets deliveries go on after an acknowledgement.
+// continueDeliveryLocked resumes the deliveries that were waiting for room, such as after an
+// acknowledgment.
 func (out *sender) continueDeliveryLocked() {
 	if out.waiting {
 		out.waiting = false
@@ -162,27 +171,27 @@ func (out *sender) continueDeliveryLocked() {
 	}
 }
 
-// send puts a message of QoS 1 or 2 into the window and sends it; QoS 2 of a session that outlives its connection is
-// recorded first. There is room.
+// send adds a QoS 1 or 2 message to the window and sends it. For a persistent session, a QoS 2
+// delivery is recorded in the store first. The caller must have checked that there is room.
 func (out *sender) send(rec *store.Record, d *delivery) {
 	if !d.retained {
 		out.retained.noteOvertakenLocked(rec)
 	}
-	if out.expired(rec) || !out.fits(rec, d) {
+	if out.dropIfExpired(rec) || !out.fits(rec, d) {
 		return
 	}
 	in := store.Inflight{QoS: d.qos, At: rec.Position, Group: d.group, Retained: d.retained}
 	id := out.window.Add(inflight.Entry{Inflight: in}, out.sendWindow)
 	if d.qos == 2 && out.expiry != 0 {
-		b := beginning{id: id, rec: *rec, delivery: *d, may: out.authz.may.Load()}
+		b := pendingDelivery{id: id, rec: *rec, delivery: *d, perms: out.authz.perms.Load()}
 		b.ids = append([]uint32(nil), d.ids...)
-		out.noteUnsent2Locked(rec.Topic, &b.delivery)
-		out.records = append(out.records, b)
-		out.noteBegun2Locked(rec.Position)
+		out.noteUnsentQoS2Locked(rec.Topic, &b.delivery)
+		out.unrecorded = append(out.unrecorded, b)
+		out.noteQoS2StartedLocked(rec.Position)
 		out.schedule()
 		return
 	}
-	d.dup = !d.retained && cursor.Below(rec.Position, out.old) // [MQTT-3.3.1-1]
+	d.dup = !d.retained && cursor.Below(rec.Position, out.dupBelow) // [MQTT-3.3.1-1]
 	out.writeOrHoldLocked(rec, d, id)
 }
 
@@ -190,33 +199,34 @@ func (out *sender) isExpired(rec *store.Record) bool {
 	return rec.Expires != 0 && out.env.now() > rec.Expires
 }
 
-// expired reports that rec has expired, and counts it as dropped [MQTT-3.3.2-5].
-func (out *sender) expired(rec *store.Record) bool {
+// dropIfExpired reports whether rec has expired and, if so, counts it as dropped [MQTT-3.3.2-5].
+func (out *sender) dropIfExpired(rec *store.Record) bool {
 	if !out.isExpired(rec) {
 		return false
 	}
 	out.env.stats.Dropped[DropExpired].Add(1)
 	if out.env.opts.Follow.On() {
-		out.noteStationLocked(rec, rec.QoS, trace.Dropped, "it has expired")
+		out.traceDeliveryLocked(rec, rec.QoS, trace.Dropped, "the message has expired")
 	}
 	return true
 }
 
-// fits reports whether the client takes a packet of this size; else the message is dropped for it [MQTT-3.1.2-25].
+// fits reports whether the message fits the client's Maximum Packet Size. If not, it counts and
+// logs the message as dropped [MQTT-3.1.2-25].
 func (out *sender) fits(rec *store.Record, d *delivery) bool {
-	if out.clientMax == 0 {
+	if out.clientMaxPacket == 0 {
 		return true
 	}
 	o := out.header(rec, d, 1)
-	if o.Size() <= int(out.clientMax) {
+	if o.Size() <= int(out.clientMaxPacket) {
 		return true
 	}
 	out.env.stats.Dropped[DropLarge].Add(1)
-	out.report(notSent, &mqtt.Error{Reason: "it is larger than the client's Maximum Packet Size", Facts: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMax}})
+	out.report(msgNotSent, &mqtt.Error{Reason: "the message exceeds the client's Maximum Packet Size", Facts: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket}})
 	return false
 }
 
-// write queues the PUBLISH.
+// write encodes the PUBLISH packet and queues it on the connection.
 func (out *sender) write(rec *store.Record, d *delivery, id uint16) {
 	o := out.header(rec, d, id)
 	out.alias(&o)
@@ -226,7 +236,7 @@ func (out *sender) write(rec *store.Record, d *delivery, id uint16) {
 	out.env.stats.Out.publish(d.qos, len(rec.Payload))
 	out.count++
 	if out.env.opts.Follow.On() {
-		out.noteStationLocked(rec, d.qos, trace.Sent, "")
+		out.traceDeliveryLocked(rec, d.qos, trace.Sent, "")
 	}
 }
 
@@ -242,14 +252,15 @@ func (out *sender) header(rec *store.Record, d *delivery, id uint16) mqtt.Outgoi
 		SubscriptionIDs: d.ids,
 		PayloadLen:      len(rec.Payload),
 	}
-	if rec.Expires != 0 { // what is left of it [MQTT-3.3.2-6], in full seconds begun
+	if rec.Expires != 0 { // the remaining time, rounded up to seconds [MQTT-3.3.2-6]
 		o.HasMessageExpiry = true
 		o.MessageExpiry = uint32((max(0, rec.Expires-out.env.now()) + 999) / 1000)
 	}
 	return o
 }
 
-// alias replaces the topic by an alias; the first topics sent to a client get theirs for the length of the connection.
+// alias replaces the topic with a topic alias if possible. Aliases go to the first topics that are
+// sent to the client, and are never reassigned during the connection.
 func (out *sender) alias(o *mqtt.Outgoing) {
 	if out.clientAliases == 0 {
 		return
@@ -265,10 +276,10 @@ func (out *sender) alias(o *mqtt.Outgoing) {
 		out.aliases = map[string]uint16{}
 	}
 	o.TopicAlias = uint16(len(out.aliases) + 1)
-	out.aliases[strings.Clone(o.Topic)] = o.TopicAlias // the topic shares its memory with the payload
+	out.aliases[strings.Clone(o.Topic)] = o.TopicAlias // the topic shares memory with the payload
 }
 
-// sendStatusLocked sends the values that a new subscription matches, as retained messages.
+// sendStatusLocked sends the $SYS values that match a new subscription, as retained messages.
 func (out *sender) sendStatusLocked(s *subscription) {
 	if s.share != "" || !strings.HasPrefix(s.Filter, "$SYS") || s.retainHandling == retainNever || s.retainHandling == retainIfNew && s.replaces {
 		return
@@ -291,9 +302,10 @@ func (out *sender) sendStatusLocked(s *subscription) {
 	}
 }
 
-// mayHaveLocked reports whether the client may get rec, which was meant for it before: through a shared subscription, or, with group empty, its own.
-func (out *sender) mayHaveLocked(rec *store.Record, group string) bool {
-	may := out.authz.may.Load()
+// mayReceiveLocked reports whether the client is still allowed to receive a message that was
+// assigned to it earlier. group is the shared subscription that the message came through, if any.
+func (out *sender) mayReceiveLocked(rec *store.Record, group string) bool {
+	may := out.authz.perms.Load()
 	if may == nil {
 		return true
 	}
@@ -304,9 +316,10 @@ func (out *sender) mayHaveLocked(rec *store.Record, group string) bool {
 	return ok || may.MayRead(rec.Topic).Allowed
 }
 
-// isWithdrawnLocked reports whether the client has lost the right to b since b was made for it. Then resend ends the delivery.
-func (out *sender) isWithdrawnLocked(b *beginning, e *inflight.Entry) bool {
-	if b.may == out.authz.may.Load() || out.mayHaveLocked(&b.rec, b.group) {
+// isRevokedLocked reports whether the client has lost permission to read b since the delivery was
+// created. If so, it queues the delivery for resendAll, which abandons it.
+func (out *sender) isRevokedLocked(b *pendingDelivery, e *inflight.Entry) bool {
+	if b.perms == out.authz.perms.Load() || out.mayReceiveLocked(&b.rec, b.group) {
 		return false
 	}
 	out.resend = append(out.resend, *e)
@@ -314,7 +327,7 @@ func (out *sender) isWithdrawnLocked(b *beginning, e *inflight.Entry) bool {
 	return true
 }
 
-// sharedDeliveryLocked is the delivery of rec through the shared subscription s to a group.
+// sharedDeliveryLocked returns the delivery of rec through s, the client's subscription to group.
 func (out *sender) sharedDeliveryLocked(rec *store.Record, s *router.Subscription, group string) delivery {
 	d := delivery{qos: min(s.QoS, rec.QoS), retain: s.RetainAsPublished && rec.Retain, group: group}
 	if s.ID != 0 {

@@ -13,7 +13,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// Overlapping filters give one copy: the highest QoS and every subscription identifier [MQTT-3.3.4-2 to -4].
+// Overlapping subscriptions produce one delivery, with the highest QoS and all subscription
+// identifiers [MQTT-3.3.4-2 to -4].
 func TestDeliverOverlap(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -38,7 +39,8 @@ func TestDeliverOverlap(t *testing.T) {
 	sub.nothing()
 }
 
-// a/b, a/b/, /a/b are different topics, and wildcards at the first level do not match $ topics [MQTT-4.7.2-1] [MQTT-4.7.3-4].
+// Topics that differ only in case or in a leading or trailing slash are distinct [MQTT-4.7.2-1]
+// [MQTT-4.7.3-4].
 func TestDeliverExactTopics(t *testing.T) {
 	b := newBroker(t)
 	for _, filter := range []string{"a/b", "a/b/", "/a/b", "a/b/#", "a/+/"} {
@@ -62,7 +64,7 @@ func TestDeliverExactTopics(t *testing.T) {
 	}
 }
 
-// No Local [MQTT-3.8.3-3], Retain As Published [MQTT-3.3.1-12] [MQTT-3.3.1-13].
+// Deliveries honor No Local [MQTT-3.8.3-3] and Retain As Published [MQTT-3.3.1-12] [MQTT-3.3.1-13].
 func TestDeliverOptions(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.caps.Retain = true })
 	cl, _ := b.connect(mqtt.V5, "a")
@@ -83,7 +85,8 @@ func TestDeliverOptions(t *testing.T) {
 	}
 }
 
-// Properties travel unaltered and in their order [MQTT-3.3.2-18]; the expiry is what is left of it [MQTT-3.3.2-6].
+// Properties are forwarded unchanged and in order [MQTT-3.3.2-18], except that the message expiry
+// interval is reduced by the time spent waiting [MQTT-3.3.2-6].
 func TestDeliverProperties(t *testing.T) {
 	b := newBroker(t)
 	live, _ := b.connect(mqtt.V5, "live")
@@ -125,7 +128,7 @@ func TestDeliverProperties(t *testing.T) {
 	}
 }
 
-// Topic aliases to a subscriber, as many as it allows.
+// The server assigns topic aliases up to the subscriber's Topic Alias Maximum.
 func TestDeliverAliases(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.TopicAliasMaximum = 2 })
@@ -143,7 +146,8 @@ func TestDeliverAliases(t *testing.T) {
 	}
 }
 
-// What is larger than a client's Maximum Packet Size is not sent to it, counted, and does not stand in the way [MQTT-3.1.2-24] [MQTT-3.1.2-25].
+// A message that exceeds the client's Maximum Packet Size is dropped and counted, and does not
+// block later messages [MQTT-3.1.2-24] [MQTT-3.1.2-25].
 func TestDeliverMaximumPacketSize(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.MaximumPacketSize = 100 })
@@ -159,7 +163,8 @@ func TestDeliverMaximumPacketSize(t *testing.T) {
 	}
 }
 
-// A client gets no more than its Receive Maximum before it acknowledges [MQTT-3.3.4-9]; the rest waits in the store and comes in order.
+// A client never has more unacknowledged messages than its Receive Maximum [MQTT-3.3.4-9]. The rest
+// wait in the store and arrive in order.
 func TestDeliverReceiveMaximum(t *testing.T) {
 	for _, window := range []uint16{1, 3, 20} {
 		b := newBroker(t)
@@ -182,12 +187,12 @@ func TestDeliverReceiveMaximum(t *testing.T) {
 			open = append(open, sub.wantPublish("t", fmt.Sprint(i), 1+byte(i%2)))
 		}
 		if b.m.Stats().Lagging.Load() == 0 {
-			t.Fatal("the session never left the tail: the test shows nothing")
+			t.Fatal("the session never fell behind, so catch-up was not tested")
 		}
 	}
 }
 
-// nothingMore is a quick look for a packet that must not be there.
+// nothingMore fails the test if a packet has already arrived. Unlike nothing, it does not wait.
 func (cl *client) nothingMore() {
 	cl.t.Helper()
 	if len(cl.got) > 0 {
@@ -196,8 +201,9 @@ func (cl *client) nothingMore() {
 	}
 }
 
-// A connection that takes nothing costs no memory: QoS 0 is dropped and counted, QoS 1 and 2 wait in the store and come, in order,
-// when there is room. Meanwhile others are served.
+// Messages for a blocked connection are not buffered in memory. QoS 0 messages are dropped and
+// counted, and QoS 1 and 2 messages wait in the store and arrive in order once there is room. Other
+// clients are not affected.
 func TestDeliverSlowReader(t *testing.T) {
 	b := newBroker(t)
 	slow, _ := b.connect(mqtt.V311, "slow", keep)
@@ -221,18 +227,19 @@ func TestDeliverSlowReader(t *testing.T) {
 	slow.wantPublish("t/x", "live again", 0)
 }
 
-// wantInOrder waits for messages numbered below n that were published with QoS number%3 to topics that begin with topic:
-// QoS 1 and QoS 2 each in order (not between them: a QoS 2 delivery is recorded first), none with DUP.
+// wantInOrder expects the QoS 1 and 2 messages among n numbered messages, where message i was
+// published at QoS i%3 to a topic with the given prefix. Each QoS must arrive in order and without
+// DUP. The order between the two is not checked, because a QoS 2 delivery is recorded first.
 func (cl *client) wantInOrder(topic string, n int) {
 	cl.t.Helper()
 	next := map[byte]int{1: 1, 2: 2}
-	open := 0 // QoS 2 messages whose PUBREL has not come
+	open := 0 // QoS 2 messages that are waiting for PUBREL
 	for next[1] < n || next[2] < n || open > 0 {
 		var r received
 		select {
 		case r = <-cl.got:
 		case <-time.After(testutil.Timeout):
-			cl.t.Fatalf("nothing came; next are %v of %d", next, n)
+			cl.t.Fatalf("timed out; the next messages by QoS are %v of %d", next, n)
 		}
 		if r.h.Type == mqtt.PUBREL {
 			var a mqtt.Ack
@@ -249,7 +256,7 @@ func (cl *client) wantInOrder(topic string, n int) {
 			cl.t.Fatalf("%v: %v", r.h.Type, err)
 		}
 		if want := fmt.Sprint(next[p.QoS]); string(p.Payload) != want || p.Dup || !strings.HasPrefix(string(p.Topic), topic) {
-			cl.t.Fatalf("got %q of QoS %d on %q, DUP %v, want %q", p.Payload, p.QoS, p.Topic, p.Dup, want)
+			cl.t.Fatalf("got %q at QoS %d on %q, DUP %v, want %q", p.Payload, p.QoS, p.Topic, p.Dup, want)
 		}
 		next[p.QoS] += 3
 		open += int(p.QoS) - 1
@@ -257,7 +264,7 @@ func (cl *client) wantInOrder(topic string, n int) {
 	}
 }
 
-// A subscription made while the session catches up gets what is published from then on, and nothing older.
+// A subscription that is added during catch-up receives only the messages published after it.
 func TestDeliverSubscribeWhileLagging(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
@@ -270,7 +277,7 @@ func TestDeliverSubscribeWhileLagging(t *testing.T) {
 	sub.subscribe("b", 1)
 	pub.send("b", "3", 1)
 	sub.accept(first)
-	got := map[string]string{} // order holds for each topic only
+	got := map[string]string{} // order is only guaranteed within a topic
 	for range 2 {
 		var p mqtt.Publish
 		sub.next(mqtt.PUBLISH, &p)
@@ -283,8 +290,9 @@ func TestDeliverSubscribeWhileLagging(t *testing.T) {
 	sub.nothing()
 }
 
-// A message that is on its way while its subscription is replaced is delivered, and once [MQTT-3.8.4-3].
-func TestSubscribeAgainOnTheWay(t *testing.T) {
+// A message that is being routed while its subscription is replaced is delivered exactly once
+// [MQTT-3.8.4-3].
+func TestResubscribeDuringRouting(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub")
 	done := make(chan struct{})
@@ -299,13 +307,15 @@ func TestSubscribeAgainOnTheWay(t *testing.T) {
 	sub.subscribe("b", 2)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("a", "on its way", 1)
-	wait(t, "the second SUBSCRIBE", done) // only one goroutine at a time reads what comes
+	// only one goroutine at a time may read the client's packets
+	wait(t, "the second SUBSCRIBE", done)
 	sub.accept(sub.wantPublish("a", "on its way", 1))
 	sub.nothing()
 	b.m.opts.Router.Remove(&before)
 }
 
-// While a session resumes, the router knows but some of its subscriptions: what one of them grants with QoS 0 and another with QoS 2 comes once, with QoS 2.
+// While a session resumes, the router may know only some of its subscriptions. A message that
+// matches both a QoS 0 and a QoS 2 subscription is still delivered once, at QoS 2.
 func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -329,12 +339,14 @@ func TestDeliverWithSomeSubscriptions(t *testing.T) {
 	sub.nothing()
 }
 
-// meanwhile is a target that does something between the router's match and the delivery to the targets after it.
+// meanwhile is a router target that runs a function after the router has matched a message and
+// before it delivers to later targets.
 type meanwhile func()
 
 func (m *meanwhile) Deliver(*store.Record, []*router.Subscription) { (*m)() }
 
-// UNSUBSCRIBE ends delivery, answers per filter, and a second one says that there was none.
+// UNSUBSCRIBE stops delivery, even after a restart. UNSUBACK has a reason code for each filter,
+// including one that was not subscribed.
 func TestUnsubscribe(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -355,7 +367,7 @@ func TestUnsubscribe(t *testing.T) {
 	sub.nothing()
 }
 
-// Filters that cannot be are refused one by one.
+// Invalid filters, and filters beyond the subscription limit, are refused individually.
 func TestSubscribeRefused(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.Subscriptions = 2 })
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -370,7 +382,7 @@ func TestSubscribeRefused(t *testing.T) {
 		}
 	}
 	if code := sub.subscribe("ok/1", 2); code != mqtt.GrantedQoS2 {
-		t.Errorf("the same filter again: %v", code)
+		t.Errorf("subscribing to the same filter again: %v", code)
 	}
 	if code := sub.subscribe("$SYS/#", 0); code != mqtt.QuotaExceeded {
 		t.Errorf("$SYS/#: %v", code)

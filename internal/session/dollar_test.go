@@ -6,8 +6,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// Topics that begin with $ are ordinary ones, but for $SYS and $share, and a filter that begins with a wildcard does not match them [MQTT-4.7.2-1]: not live, retained or
-// while its session was away, and not in a shared subscription. A client gets those that are addressed to it.
+// Topics that begin with $ are ordinary topics, except for $SYS and $share. A leading wildcard does
+// not match them [MQTT-4.7.2-1] in live delivery, retained messages, catch-up or shared
+// subscriptions. p2p delivery works for them too.
 func TestDollarTopics(t *testing.T) {
 	for _, first := range []string{"$oc", "$thing", "$iothub", "$aws", "$dp", "$sys"} {
 		b := newBroker(t, meta, func(b *broker) { b.p2p = true })

@@ -8,20 +8,23 @@ import (
 )
 
 const (
-	// endsWritten is how long clients of a server that stops are kept while the ends of their sessions are written. Another node does not wait longer for them either.
-	endsWritten = time.Second
-	// drainStep is the time between two groups of clients that are sent away.
+	// drainWriteTimeout is how long a shutdown keeps clients connected while their sessions are
+	// being stored. Another node would not wait longer for the handoff either.
+	drainWriteTimeout = time.Second
+	// drainStep is the interval between two batches of disconnects.
 	drainStep = 100 * time.Millisecond
 )
 
-// Disconnect sends every client away because the server stops, spread over the time over; new ones are refused. When ctx ends, the rest goes at once. It returns when all were told.
+// Disconnect disconnects all clients for a shutdown, spread over the given duration, and refuses
+// new ones. If ctx is done, the remaining clients are disconnected immediately. It returns once all
+// clients have been notified.
 func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
-	left := m.refuseMore()
+	left := m.beginShutdown()
 	tick := time.NewTicker(drainStep)
 	defer tick.Stop()
 	for groups := int(over / drainStep); groups > 1 && len(left) > 0; groups-- {
 		n := (len(left) + groups - 1) / groups
-		m.sendAway(ctx, left[:n])
+		m.disconnectBatch(ctx, left[:n])
 		left = left[n:]
 		select {
 		case <-tick.C:
@@ -29,11 +32,11 @@ func (m *Manager) Disconnect(ctx context.Context, over time.Duration) {
 			groups = 0
 		}
 	}
-	m.sendAway(ctx, left)
+	m.disconnectBatch(ctx, left)
 }
 
-// refuseMore has later clients refused, and lists those that are there.
-func (m *Manager) refuseMore() []*Client {
+// beginShutdown makes the Manager refuse new clients, and returns the existing ones.
+func (m *Manager) beginShutdown() []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.closing = true
@@ -45,10 +48,10 @@ func (m *Manager) refuseMore() []*Client {
 	return all
 }
 
-// sendAway ends connections. First it has the ends of the sessions written, for endsWritten at most, and only then tells the clients: the next node that they come to knows by
-// then where their sessions stand.
-func (m *Manager) sendAway(ctx context.Context, clients []*Client) {
-	ctx, cancel := context.WithTimeout(ctx, endsWritten)
+// disconnectBatch disconnects clients. Before notifying them, it waits up to drainWriteTimeout for
+// their sessions to be stored, so that the node they reconnect to knows their progress.
+func (m *Manager) disconnectBatch(ctx context.Context, clients []*Client) {
+	ctx, cancel := context.WithTimeout(ctx, drainWriteTimeout)
 	defer cancel()
 	for _, c := range clients {
 		c.stopReading()
@@ -58,25 +61,26 @@ func (m *Manager) sendAway(ctx context.Context, clients []*Client) {
 		case <-c.whenGone():
 		case <-ctx.Done():
 		}
-		c.sayStopping()
+		c.sendShutdown()
 	}
 }
 
-// stopReading ends the session's part in the connection because the server stops. Closed writes that, and sayStopping has to follow.
+// stopReading stops handling packets and deliveries for a shutdown, which causes Closed to store
+// the session. sendShutdown must be called afterwards.
 func (c *Client) stopReading() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.isLive() {
-		c.endLocked(mqtt.ServerShuttingDown, stopping)
+		c.endLocked(mqtt.ServerShuttingDown, shuttingDown)
 		return
 	}
-	c.ending = Ending{ByServer, mqtt.ServerShuttingDown, stopping}
+	c.ending = Ending{ByServer, mqtt.ServerShuttingDown, shuttingDown}
 	c.stopLocked(phaseDraining)
 	c.conn.StopReading()
 }
 
-// sayStopping tells the client that the server stops, and closes the connection.
-func (c *Client) sayStopping() {
+// sendShutdown notifies a draining client of the shutdown and closes the connection.
+func (c *Client) sendShutdown() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.phase() == phaseDraining {

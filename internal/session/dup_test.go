@@ -9,8 +9,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// What was sent before a crash has DUP when it is sent again, also when a connection in between ended in order before it got there [MQTT-3.3.1-1].
-func TestDupAfterAnEndWhileCatchingUp(t *testing.T) {
+// A message that was sent before a crash is resent with DUP, even if an intermediate connection
+// ended before catch-up reached it [MQTT-3.3.1-1].
+func TestDupAfterDisconnectDuringCatchUp(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
@@ -23,21 +24,22 @@ func TestDupAfterAnEndWhileCatchingUp(t *testing.T) {
 	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 	sub, _ = b.connect(mqtt.V5, "sub", keep, narrow)
 	if p := sub.wantPublish("t", "0", 1); !p.Dup {
-		t.Error("0 came again without DUP")
+		t.Error("message 0 was resent without DUP")
 	}
 	sub.gone()
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	for _, want := range []string{"0", "1", "2"} {
 		p := sub.wantPublish("t", want, 1)
 		if !p.Dup {
-			t.Errorf("%s came again without DUP", want)
+			t.Errorf("message %s was resent without DUP", want)
 		}
 		sub.accept(p)
 	}
 }
 
-// A QoS 2 delivery that waits for its record when the connection ends makes the session go back to it; what was sent after it has DUP then.
-func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
+// If a connection ends while a QoS 2 delivery waits for its record, the session resumes from that
+// message. Later messages that were already sent then have DUP set.
+func TestDupAfterDisconnectBeforeQoS2Record(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -45,9 +47,9 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 	pub, _ := b.connect(mqtt.V5, "pub")
 	came, release := h.hold(t, store.Send2, "sub")
 	pub.send("t", "begins", 2)
-	wait(t, "the beginning", came)
+	wait(t, "the Send2 change", came)
 	pub.send("t", "waits", 2)
-	other := "other" // a topic in the same queue: a message does not overtake one of its own topic
+	other := "other" // another topic in the same queue, because messages on one topic stay in order
 	for queueOf(other) != queueOf("t") {
 		other += "x"
 	}
@@ -69,20 +71,21 @@ func TestDupAfterAnEndBeforeABeginning(t *testing.T) {
 			t.Fatal(err)
 		}
 		if string(p.Payload) == "overtakes" && !p.Dup {
-			t.Error("came again without DUP, after it was acknowledged")
+			t.Error("an acknowledged message was resent without DUP")
 		}
 	}
 }
 
-// tearing is a store that finds the next session torn, while its queue is out of reach.
-type tearing struct {
+// uncleanStore is a store that, once armed, reports an unclean disconnect for the next session and
+// makes its queue unavailable.
+type uncleanStore struct {
 	*outages
 	queue store.Queue
 	armed atomic.Bool
 }
 
 // Connect implements store.Store.
-func (s *tearing) Connect(c *store.Change) (*store.Session, error) {
+func (s *uncleanStore) Connect(c *store.Change) (*store.Session, error) {
 	old, err := s.outages.Connect(c)
 	if old != nil && s.armed.Swap(false) {
 		s.set(s.queue, true)
@@ -91,13 +94,14 @@ func (s *tearing) Connect(c *store.Change) (*store.Session, error) {
 	return old, err
 }
 
-// At implements store.Store, for times that are still to come.
-func (s *tearing) At(q store.Queue, _ int64) (int64, error) { return s.Next(q), s.check(q) }
+// At implements store.Store. It assumes that the requested time is in the future.
+func (s *uncleanStore) At(q store.Queue, _ int64) (int64, error) { return s.Next(q), s.check(q) }
 
-// The node before could not tell how far it came, and the queue is out of reach for the whole next connection. Over the one after it, the messages from before have DUP,
-// and new ones have not [MQTT-3.3.1-1].
-func TestDupOfATornSessionWhoseQueueWasAway(t *testing.T) {
-	s := &tearing{outages: &outages{}, queue: queueOf("t")}
+// The previous node could not record its progress, and the queue is unavailable throughout the next
+// connection. On the connection after that, old messages have DUP set and new ones do not
+// [MQTT-3.3.1-1].
+func TestDupAfterUncleanDisconnectAndOutage(t *testing.T) {
+	s := &uncleanStore{outages: &outages{}, queue: queueOf("t")}
 	b := newBroker(t, func(b *broker) {
 		b.wrap = func(under store.Store) store.Store {
 			s.Store = under
@@ -109,18 +113,18 @@ func TestDupOfATornSessionWhoseQueueWasAway(t *testing.T) {
 	sub.gone()
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t", "before", 1)
-	testutil.Eventually(t, "the message is handed over", func() bool { return s.Next(s.queue) > 0 })
+	testutil.Eventually(t, "the message has been routed", func() bool { return s.Next(s.queue) > 0 })
 	s.armed.Store(true)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	testutil.Eventually(t, "a read out of reach", s.wasMet)
+	testutil.Eventually(t, "a read from the unavailable queue fails", s.hasFailed)
 	sub.gone()
 	s.set(s.queue, false)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	if p := sub.wantPublish("t", "before", 1); !p.Dup {
-		t.Error("a message that the node before may have sent came without DUP")
+		t.Error("a message that the previous node may have sent lacks DUP")
 	}
 	pub.send("t", "later", 1)
 	if p := sub.wantPublish("t", "later", 1); p.Dup {
-		t.Error("a new message came with DUP")
+		t.Error("a new message has DUP set")
 	}
 }

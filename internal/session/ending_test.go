@@ -2,14 +2,16 @@ package session
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// What comes after a connection's end and before that end is written waits for the session: the router hands it to a
-// client that sends nothing any more.
+// Between the end of a connection and its Detach, the router still passes messages to the client,
+// which no longer sends them. Those messages stay pending for the session.
 func TestMessagesWhileEnding(t *testing.T) {
 	ways := map[string]func(*client){
 		"DISCONNECT": func(sub *client) { sub.c.Packet(mqtt.Header{Type: mqtt.DISCONNECT}, nil) },
@@ -25,11 +27,12 @@ func TestMessagesWhileEnding(t *testing.T) {
 			other.subscribe("t", 0)
 			pub, _ := b.connect(mqtt.V5, "pub")
 
-			sub.driving.Lock() // until it is given back the end is not written
+			sub.driving.Lock() // keeps Closed from running
 			end(sub)
 			for _, payload := range []string{"one", "two"} {
 				pub.send("t", payload, 1)
-				other.wantPublish("t", payload, 0) // so the router has dealt with it
+				// proves that the router has processed the message
+				other.wantPublish("t", payload, 0)
 			}
 			sub.driving.Unlock()
 			sub.gone()
@@ -41,8 +44,9 @@ func TestMessagesWhileEnding(t *testing.T) {
 	}
 }
 
-// What a member of a shared subscription has not acknowledged when it unsubscribes is under way to it until its connection ends
-// [MQTT-3.10.4-3]; then another member gets it, or, when there is none, its session keeps it.
+// When a member unsubscribes from a shared subscription, its unacknowledged messages stay in flight
+// until its connection ends [MQTT-3.10.4-3]. They then go to another member or, if there is none,
+// stay with its session.
 func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 	const shared = "$share/g/t"
 	for _, others := range []bool{true, false} {
@@ -68,7 +72,7 @@ func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 				if others {
 					sub.nothing()
 				} else if p := sub.wantPublish("t", "1", 1); !p.Dup || p.PacketID != sent.PacketID {
-					t.Fatalf("DUP %t, packet id %d, want %d", p.Dup, p.PacketID, sent.PacketID)
+					t.Fatalf("DUP %t, packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
 				}
 				sub.gone()
 				b.restart()
@@ -77,7 +81,7 @@ func TestUnsubscribeSharedUnacknowledged(t *testing.T) {
 	}
 }
 
-// A connection that is ended before CONNACK leaves the session as it was.
+// A connection that ends before CONNACK leaves the session unchanged.
 func TestEndBeforeConnack(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
@@ -110,7 +114,7 @@ func TestEndBeforeConnack(t *testing.T) {
 	sub.nothing()
 }
 
-// endBeforeConnack sends p and takes its connection over between the record of it and the answer.
+// endBeforeConnack sends p, and ends the connection while its Connect change is being stored.
 func (b *broker) endBeforeConnack(h *hooks, p *mqtt.Connect) {
 	b.t.Helper()
 	came, release := h.hold(b.t, store.Connect, string(p.ClientID))
@@ -120,9 +124,41 @@ func (b *broker) endBeforeConnack(h *hooks, p *mqtt.Connect) {
 		defer close(done)
 		cl.packet(p)
 	}()
-	wait(b.t, "CONNECT is on its way to the store", came)
+	wait(b.t, "CONNECT reaches the store", came)
 	cl.c.end(mqtt.SessionTakenOver, "")
 	release()
-	wait(b.t, "CONNECT is done with", done)
+	wait(b.t, "CONNECT has been handled", done)
 	cl.gone()
+}
+
+// A Send2 change reaches the session log before the Detach that relies on it, so the next
+// connection finds the delivery.
+func TestSend2PrecedesDetach(t *testing.T) {
+	h, with := hooked()
+	b := newBroker(t, with)
+	sub, _ := b.connect(mqtt.V5, "sub", keep)
+	sub.subscribe("t", 2)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	came, release := h.hold(t, store.Send2, "sub")
+	pub.send("t", "once", 2)
+	wait(t, "the Send2 change", came)
+	sub.Close()
+	select {
+	case <-sub.c.whenGone():
+		t.Error("Detach was stored before Send2")
+	case <-time.After(quiet):
+	}
+	release()
+	sub.gone()
+	sub, _ = b.connect(mqtt.V5, "sub", keep)
+	sub.accept(sub.wantPublish("t", "once", 2))
+	sub.nothing()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	at := func(kind store.ChangeKind) int {
+		return slices.IndexFunc(h.log, func(c store.Change) bool { return c.Kind == kind && c.Client == "sub" })
+	}
+	if begun, ended := at(store.Send2), at(store.Detach); begun > ended {
+		t.Errorf("Send2 is change %d, Detach %d", begun, ended)
+	}
 }

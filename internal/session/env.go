@@ -16,7 +16,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// env is the part of a Manager that the parts of its clients share. It knows no Client.
+// env is the part of a Manager that the parts of its clients use. It does not depend on Client.
 type env struct {
 	opts        Options
 	stats       Stats
@@ -28,12 +28,14 @@ type env struct {
 	sys         sys.Values
 	payloads    payloadBudget
 	rules       atomic.Pointer[acl.Rules] // see Manager.SetRules
-	heldQoS0    atomic.Int64              // bytes of QoS 0 messages held for all clients; see order.go
-	stop        chan struct{}             // closed by Manager.Close
+	// bytes of QoS 0 messages held for all clients; see order.go
+	heldQoS0 atomic.Int64
+	stop     chan struct{} // closed by Manager.Close
 }
 
-// settleRetain takes RETAIN from msg when it cannot be retained, and says why: those who are subscribed shall get it.
-func (e *env) settleRetain(msg *store.Message) error {
+// applyRetainQuota clears the RETAIN flag of msg if there is no room to retain it, and returns the
+// reason. The message can then still be delivered to current subscribers.
+func (e *env) applyRetainQuota(msg *store.Message) error {
 	if !msg.Retain {
 		return nil
 	}
@@ -45,7 +47,7 @@ func (e *env) settleRetain(msg *store.Message) error {
 	return err
 }
 
-// append appends msg and waits until it is durable, or this process stops.
+// append appends msg to the store and waits until it is durable or the Manager is closed.
 func (e *env) append(msg *store.Message) error {
 	w := waiter{make(chan error, 1)}
 	e.opts.Store.Append(msg, w, 0)
@@ -59,7 +61,7 @@ func (e *env) append(msg *store.Message) error {
 
 func (e *env) now() int64 { return e.opts.Now().UnixMilli() }
 
-// change appends to the changelog and waits until it is durable.
+// change appends ch to the session log and waits until it is durable.
 func (e *env) change(ch *store.Change) error {
 	w := waiter{make(chan error, 1)}
 	e.opts.Store.Change(ch, w, 0)
@@ -70,15 +72,17 @@ type waiter struct{ err chan error }
 
 func (w waiter) Appended(_ uint64, _ store.Position, err error) { w.err <- err }
 
-// printable reports whether name is a topic that every client bears, or nobody asks for that.
+// printable reports whether name has no control characters, or Options.ControlCharacters allows
+// them.
 func (e *env) printable(name string) bool {
 	return e.opts.ControlCharacters || topic.Printable(name)
 }
 
-// mayPublish reports whether clients may publish to name, in a will too.
+// mayPublish reports whether name is open to clients, both for PUBLISH and for will messages.
 func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Reserved) }
 
-// checkTopic says why nobody may publish p to name; nil: it is a topic of clients. checked is a name that was found to be one.
+// checkTopic returns an error if no client may publish p to the topic name. checked is a topic that
+// has already passed the check.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
 	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) || name != checked && !e.printable(name) {
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: []any{"topic", name, "key", "allowControlCharacters"}}
@@ -89,26 +93,27 @@ func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
 	return nil
 }
 
-// judgeName is what the log calls the Judge.
-func (e *env) judgeName() string {
+// authorizerName returns the name of the authorization server for log messages.
+func (e *env) authorizerName() string {
 	if e.opts.Judge == nil {
 		return ""
 	}
 	return e.opts.Judge.Name()
 }
 
-// stillWill reports whether the will of a client may be published now that it is due. What its login allowed at CONNECT holds.
-func (e *env) stillWill(client, principal string, w *store.Will) bool {
+// willAllowed reports whether a will that is now due may still be published. A permission that came
+// with the client's credentials at CONNECT remains valid.
+func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	if w.Granted {
 		return true
 	}
 	d := e.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
 	if !d.Allowed {
 		e.stats.Rejected[RejectedRight].Add(1)
-		e.log.Warn("a will is not published: its client may not publish there any more", "client", client, "user", principal, "topic", w.Topic, "rule", placeOf(d))
+		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client, "user", principal, "topic", w.Topic, "rule", ruleSource(d))
 	}
 	return d.Allowed
 }
 
-// placeOf is where a rule stands, for the log.
-func placeOf(d acl.Decision) string { return cmp.Or(d.Where, "none matches") }
+// ruleSource returns the location of the rule that made the decision, for log messages.
+func ruleSource(d acl.Decision) string { return cmp.Or(d.Where, "no matching rule") }

@@ -4,60 +4,62 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// Event is what happened to a client: CONNECT was accepted, or its connection has ended. Of one client's connections of this process each Connected comes
-// before its Disconnected, and that before the next Connected.
+// Event reports that a client has connected or disconnected. On one node, the events of a client ID
+// alternate: each Connected is followed by its Disconnected before the next Connected.
 type Event struct {
 	Kind      EventKind
 	Client    string
-	Principal string // who the session belongs to; empty: nobody who logged in
+	Principal string // the user that owns the session; empty for an anonymous client
 	Peer      Peer
 	Version   mqtt.Version
 
 	At        int64  // Unix milliseconds
-	Connected int64  // when CONNECT was accepted, Unix milliseconds: tells connections of a client apart
-	Expiry    uint32 // seconds that the session outlives the connection; 0xFFFFFFFF for ever
+	Connected int64  // when CONNECT was accepted, in Unix milliseconds; identifies the connection
+	Expiry    uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
 
-	Clean   bool // of Connected: clean session, or clean start
-	Present bool // of Connected: a session was resumed
+	Clean   bool // Connected only: the Clean Session or Clean Start flag
+	Present bool // Connected only: a session was resumed
 
-	Ending Ending // of Disconnected
+	Ending Ending // Disconnected only
 
-	// Stored, if not nil, must be closed once the event is stored or dropped; see
+	// Stored, if not nil, must be closed once the event has been stored or dropped. See
 	// Options.AwaitEvents.
 	Stored chan struct{}
 }
 
-// EventKind says what happened.
+// EventKind is the type of an Event.
 type EventKind byte
 
-// Kinds of events.
+// The kinds of events.
 const (
 	Connected EventKind = iota + 1
 	Disconnected
 )
 
-// Ending is why a connection ended.
+// Ending describes why a connection ended.
 type Ending struct {
 	By     Ender
-	Code   mqtt.ReasonCode // of DISCONNECT, whether or not the protocol's version could carry it; not of the Network
-	Reason string          // in words; of a client, what it says
+	Code   mqtt.ReasonCode // the DISCONNECT reason code, even for MQTT 3; not set if By is Network
+	Reason string          // a description, or the client's reason string
 }
 
-// Ender is who ended a connection.
+// Initiator identifies the side that ended a connection.
 type Ender byte
 
-// Enders.
+// The possible initiators.
 const (
-	Network Ender = iota // nobody said anything: the connection broke, or was closed, or the client was too slow to be told
+	// no DISCONNECT: the connection broke or was closed, or the client was too slow to receive one
+	Network Ender = iota
 	ByClient
 	ByServer
 )
 
-// Report is that a client was refused, cut off or not served, as the log says it.
+// Report describes why the node refused, disconnected or throttled a client, or failed one of its
+// operations. It corresponds to a log line.
 type Report struct {
-	What      string // "client refused", ...
-	Client    string // empty: it has not said
-	Principal string // empty: it has not logged in
+	What      string // the kind of report; see reportKind
+	Client    string // empty if the client ID is not known yet
+	Principal string // empty if the client has not authenticated
 	Peer      Peer
-	Error     *mqtt.Error // the reason, with facts for the log
+	Error     *mqtt.Error // the reason, with fields for the log
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// diary is what was told of clients.
-type diary struct {
+// eventRecorder collects client events.
+type eventRecorder struct {
 	mu  sync.Mutex
 	all []Event
 }
 
-func told() (*diary, func(*broker)) {
-	d := &diary{}
+func recordEvents() (*eventRecorder, func(*broker)) {
+	d := &eventRecorder{}
 	return d, func(b *broker) {
 		b.event = func(e *Event) {
 			d.mu.Lock()
@@ -26,8 +26,8 @@ func told() (*diary, func(*broker)) {
 	}
 }
 
-// of is what was told of client, in words.
-func (d *diary) of(client string) []string {
+// of returns the events of a client as strings.
+func (d *eventRecorder) of(client string) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var out []string
@@ -43,17 +43,18 @@ func (d *diary) of(client string) []string {
 	return out
 }
 
-func (d *diary) want(t *testing.T, client string, want ...string) {
+func (d *eventRecorder) want(t *testing.T, client string, want ...string) {
 	t.Helper()
 	if got := d.of(client); !slices.Equal(got, want) {
-		t.Errorf("told of %s:\n got %q\nwant %q", client, got, want)
+		t.Errorf("events of %s:\n got %q\nwant %q", client, got, want)
 	}
 }
 
-// Each way in which a connection ends is told with who ended it, how, and how long the session is kept.
-func TestEventsTellWhy(t *testing.T) {
-	d, tell := told()
-	b := newBroker(t, tell)
+// For each way that a connection can end, the event reports who ended it, the reason, and the
+// session expiry interval.
+func TestEventsReportCause(t *testing.T) {
+	d, record := recordEvents()
+	b := newBroker(t, record)
 
 	lost, _ := b.connect(mqtt.V5, "lost", keep)
 	lost.gone()
@@ -74,10 +75,10 @@ func TestEventsTellWhy(t *testing.T) {
 	silent.gone()
 	b.stop()
 	clean := "connected clean=true present=false expiry=0"
-	d.want(t, "twice", clean, "disconnected by=2 code=142 the client connected again expiry=0",
-		clean, "disconnected by=2 code=139 server is stopping expiry=0")
-	d.want(t, "bad", clean, "disconnected by=2 code=130 packet not allowed from a client here expiry=0")
-	d.want(t, "silent", clean, "disconnected by=2 code=141 no packet within one and a half times the keep-alive expiry=0")
+	d.want(t, "twice", clean, "disconnected by=2 code=142 a new connection took over the client ID expiry=0",
+		clean, "disconnected by=2 code=139 the server is shutting down expiry=0")
+	d.want(t, "bad", clean, "disconnected by=2 code=130 the packet is not allowed from a connected client expiry=0")
+	d.want(t, "silent", clean, "disconnected by=2 code=141 keep-alive timeout expiry=0")
 	for _, e := range d.all {
 		if e.At != b.clock.now().UnixMilli() || e.Connected != e.At || e.Peer.Listener != "tcp" {
 			t.Errorf("%+v", e)
@@ -85,10 +86,10 @@ func TestEventsTellWhy(t *testing.T) {
 	}
 }
 
-// Of a client that is not let in nothing is told.
+// A refused client causes no events.
 func TestNoEventsOfRefusals(t *testing.T) {
-	d, tell := told()
-	b := newBroker(t, tell)
+	d, record := recordEvents()
+	b := newBroker(t, record)
 	cl, ack := b.tryConnect(mqtt.V5, "no", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("x") })
 	if ack.Code != mqtt.BadAuthMethod {
 		t.Fatalf("CONNACK %v", ack.Code)
@@ -96,14 +97,15 @@ func TestNoEventsOfRefusals(t *testing.T) {
 	cl.gone()
 	b.dial(mqtt.V5).gone()
 	if len(d.all) != 0 {
-		t.Errorf("told %+v", d.all)
+		t.Errorf("unexpected events: %+v", d.all)
 	}
 }
 
-// However often a client takes itself over, its events alternate: who reads them knows at each moment whether it is connected.
+// A client's connect and disconnect events alternate even during concurrent takeovers, so a
+// consumer always knows whether it is connected.
 func TestEventsAlternate(t *testing.T) {
-	d, tell := told()
-	b := newBroker(t, tell)
+	d, record := recordEvents()
+	b := newBroker(t, record)
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
@@ -126,7 +128,8 @@ func TestEventsAlternate(t *testing.T) {
 	}
 }
 
-// Clients must not write what is told of clients: not as a message, not as a will, not behind a slash, which is the same RocketMQ topic.
+// Clients cannot publish to the events topic, either directly or with a will. A leading slash does
+// not bypass this, because it maps to the same RocketMQ topic.
 func TestReservedTopic(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.reserved, b.caps.Will = "events", true })
 	cl, _ := b.connect(mqtt.V5, "c")

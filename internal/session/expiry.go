@@ -6,30 +6,33 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// sweep removes the sessions whose expiry has passed, a bounded number at a time.
+// sweep removes up to maxSweep expired sessions.
 func (m *Manager) sweep() {
-	ids, err := m.opts.Store.Expired(m.opts.Now(), sweepMost)
+	ids, err := m.opts.Store.Expired(m.opts.Now(), maxSweep)
 	if err != nil {
-		m.log.Error("listing expired sessions failed", "err", err)
+		m.log.Error("failed to list expired sessions", "err", err)
 		return
 	}
 	for _, id := range ids {
-		m.alone(id, func(old *store.Session) {
-			if !m.over(old) {
+		m.withOfflineSession(id, func(old *store.Session) {
+			if !m.isExpired(old) {
 				return
 			}
-			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTaken) { // else another process was faster
-				m.log.Error("removing an expired session failed; it is tried again", "client", id, "err", err)
+			// another node may have been faster
+			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTaken) {
+				m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 			}
 		})
 	}
 }
 
-// sweepMost is how many sessions one sweep deals with.
-const sweepMost = 1000
+// maxSweep is the maximum number of sessions that one sweep removes.
+const maxSweep = 1000
 
-// alone calls f with the stored session of a client that is not connected, and owns the client id meanwhile.
-func (m *Manager) alone(id string, f func(*store.Session)) {
+// withOfflineSession calls f with the stored session of an offline client, and keeps the client
+// from connecting to this node until f returns. It does nothing if the client is connected here or
+// has no session.
+func (m *Manager) withOfflineSession(id string, f func(*store.Session)) {
 	c := newPlaceholder(m, id)
 	m.mu.Lock()
 	if m.closing || m.clients[id] != nil {
@@ -41,14 +44,15 @@ func (m *Manager) alone(id string, f func(*store.Session)) {
 	defer m.forget(c)
 	old, err := m.opts.Store.Load(id)
 	if err != nil {
-		m.log.Error("loading a session failed", "client", id, "err", err)
+		m.log.Error("failed to load a session", "client", id, "err", err)
 	}
 	if err == nil && old != nil {
 		f(old)
 	}
 }
 
-// remove ends a session that is not connected. If it still has a will, that is due now [MQTT-3.1.2-8].
+// remove deletes the session of an offline client. If the session still has a will, the will
+// becomes due immediately [MQTT-3.1.2-8].
 func (m *Manager) remove(old *store.Session) error {
 	ch := &store.Change{Kind: store.Remove, Client: old.Client}
 	if m.opts.Capabilities.Will && old.Will != nil && old.WillAt != 0 {
@@ -61,7 +65,7 @@ func (m *Manager) remove(old *store.Session) error {
 	return nil
 }
 
-// over reports whether the time of a session has passed that is not connected to this process.
-func (m *Manager) over(s *store.Session) bool {
+// isExpired reports whether s has expired. Its client must not be connected to this node.
+func (m *Manager) isExpired(s *store.Session) bool {
 	return s.Expiry == 0 && !s.Connected || s.ExpiresAt != 0 && m.now() >= s.ExpiresAt
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// topicIn is a topic below fair/ whose messages are in queue q.
+// topicIn returns a topic under fair/ that is stored in queue q.
 func topicIn(q store.Queue) string {
 	for i := 0; ; i++ {
 		if topic := fmt.Sprint("fair/", i); queueOf(topic) == q {
@@ -17,17 +17,17 @@ func topicIn(q store.Queue) string {
 	}
 }
 
-// A subscriber whose window is always full gets what waits in every queue, though more comes to one of them with everything that it acknowledges; so does a
-// group with such a member.
-func TestEveryQueueHasItsTurn(t *testing.T) {
+// A busy queue does not starve the others. The subscriber's window is always full, and every
+// acknowledgment adds a message to the busy queue. The same holds for a shared subscription.
+func TestNoQueueStarves(t *testing.T) {
 	for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
 		for busy := range queues {
-			t.Run(fmt.Sprint(filter, " busy ", busy), func(t *testing.T) { everyQueueHasItsTurn(t, filter, topicIn(busy)) })
+			t.Run(fmt.Sprint(filter, " busy ", busy), func(t *testing.T) { testNoQueueStarves(t, filter, topicIn(busy)) })
 		}
 	}
 }
 
-func everyQueueHasItsTurn(t *testing.T, filter, busy string) {
+func testNoQueueStarves(t *testing.T, filter, busy string) {
 	b := newBroker(t)
 	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 	sub, _ := b.connect(mqtt.V5, "sub", keep, narrow)
@@ -41,7 +41,7 @@ func everyQueueHasItsTurn(t *testing.T, filter, busy string) {
 	}
 	pub.send(busy, "missed too", 1)
 	sub, _ = b.connect(mqtt.V5, "sub", keep, narrow)
-	const turns = 20 // for each queue
+	const turns = 20 // per queue
 	for range turns * queues {
 		p := new(mqtt.Publish)
 		sub.next(mqtt.PUBLISH, p)
@@ -50,12 +50,13 @@ func everyQueueHasItsTurn(t *testing.T, filter, busy string) {
 		sub.ack(mqtt.PUBACK, p.PacketID)
 	}
 	if len(waits) > 0 {
-		t.Errorf("after %d messages nothing has come of %v", turns*queues, waits)
+		t.Errorf("after %d messages, none has arrived from %v", turns*queues, waits)
 	}
 }
 
-// A client that holds on to all messages but one gets one more for that one, alone or as the member of a group.
-func TestOneAcknowledgementIsRoomForOne(t *testing.T) {
+// A client with a full window receives one more message for each acknowledgment, including through
+// a shared subscription.
+func TestEachAckFreesOneSlot(t *testing.T) {
 	for _, filter := range []string{"fair/#", "$share/g/fair/#"} {
 		b := newBroker(t)
 		const window, missed = 10, 40

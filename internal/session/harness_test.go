@@ -23,44 +23,43 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// the timeout is how long a test waits for what must come, and quiet how long for what must not.
-const (
-	quiet = 100 * time.Millisecond
-)
+// quiet is how long a test waits to confirm that nothing arrives.
+const quiet = 100 * time.Millisecond
 
-// broker is a Manager over a real embedded store; no network is between it and its clients.
+// broker is a Manager on a real embedded store. Its clients call it directly, without a network.
 type broker struct {
-	t         testing.TB
-	fs        *vfs.MemFS
-	store     *local.Store
-	m         *Manager
-	caps      Capabilities
-	limits    Limits
-	grace     time.Duration // Options.WillGrace
-	noGrace   bool          // local.Options.NoWillGrace
-	retains   bool          // the store has its default retention time
-	clock     *clock
-	elsewhere string // Options.ServerReference
-	auth      auth.Authenticator
-	event     func(*Event)
-	reserved  string
-	p2p       bool
-	rules     *acl.Rules
-	close     bool // Options.CloseDenied
-	judge     auth.Judge
+	t               testing.TB
+	fs              *vfs.MemFS
+	store           *local.Store
+	m               *Manager
+	caps            Capabilities
+	limits          Limits
+	grace           time.Duration // Options.WillGrace
+	noGrace         bool          // local.Options.NoWillGrace
+	retains         bool          // use the store's default retention time
+	clock           *clock
+	serverReference string // Options.ServerReference
+	auth            auth.Authenticator
+	event           func(*Event)
+	reserved        string
+	p2p             bool
+	rules           *acl.Rules
+	closeDenied     bool // Options.CloseDenied
+	authorizer      auth.Judge
 
-	judgeAgain      time.Duration
-	checkDeliveries bool
-	fullAbove       int // a payload of this size fills a connection; 0: none does
-	missed          func(client, filter string) []store.Position
-	unacked         func(client string) []store.Position
-	left            func(client string, filters []string, cursor, open []store.Position)
-	log             *slog.Logger                  // nil: nothing is logged
-	wrap            func(store.Store) store.Store // what the Manager sees of the store; nil: all of it
-	open            sync.WaitGroup                // connections whose end is not written
+	reauthorizeInterval time.Duration
+	checkDeliveries     bool
+	fullAbove           int // if not 0, a payload of this size makes the connection full
+	missed              func(client, filter string) []store.Position
+	unacked             func(client string) []store.Position
+	savePositions       func(client string, filters []string, cursor, open []store.Position)
+	log                 *slog.Logger // nil discards the log
+	// if not nil, wraps the store that the Manager uses
+	wrap func(store.Store) store.Store
+	open sync.WaitGroup // connections whose end has not been stored yet
 }
 
-// clock is the time of a test; it stands still until it is moved.
+// clock is a fake clock that only advances when it is moved.
 type clock struct {
 	ms      atomic.Int64
 	started time.Time // see runningClock
@@ -123,14 +122,14 @@ func (b *broker) start() {
 	if b.wrap != nil {
 		seen = b.wrap(seen)
 	}
-	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Judge: b.judge, JudgeAgain: b.judgeAgain, CheckDeliveries: b.checkDeliveries, CloseDenied: b.close, Missed: b.missed, Unacknowledged: b.unacked, Left: b.left, WillGrace: b.grace, ServerReference: b.elsewhere})
+	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Judge: b.authorizer, JudgeAgain: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed, Unacknowledged: b.unacked, Left: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference})
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	b.store, b.m = st, m
 }
 
-// stop is a graceful stop; it may be called twice.
+// stop shuts the broker down gracefully. It is idempotent.
 func (b *broker) stop() {
 	if b.m == nil {
 		return
@@ -146,7 +145,7 @@ func (b *broker) stop() {
 	b.m = nil
 }
 
-// crash goes on with what a power loss at this moment would leave: everything that was synced and nothing else.
+// crash simulates a power loss by restarting the broker with only the data that was synced.
 func (b *broker) crash() {
 	b.t.Helper()
 	left := b.fs.CrashClone(vfs.CrashCloneCfg{})
@@ -161,21 +160,21 @@ func (b *broker) restart() {
 	b.start()
 }
 
-// client is the other end of one connection.
+// client is the test's end of a connection.
 type client struct {
 	t       testing.TB
 	b       *broker
 	c       *Client
 	version mqtt.Version
 	got     chan received
-	ahead   []received // came before those in got
+	ahead   []received // packets that were set aside, and precede those in got
 	full    atomic.Bool
 	left    atomic.Bool // the client has closed its socket
 	closed  chan struct{}
 	once    sync.Once
-	unread  chan struct{} // closed when nothing more is read
+	unread  chan struct{} // closed when the session stops reading
 	stop    sync.Once
-	driving sync.Mutex // as the server's one reading goroutine
+	driving sync.Mutex // serializes calls, like the server's reader goroutine
 }
 
 // received is one packet from the broker.
@@ -198,13 +197,13 @@ func (cl *client) SendPublish(header, payload []byte) {
 func (cl *client) take(b []byte) {
 	h, n, err := mqtt.ParseHeader(b)
 	if err != nil || n == 0 || len(b) != n+h.Length {
-		cl.t.Errorf("the session sent no whole packet: % x (%v)", b, err)
+		cl.t.Errorf("the session sent an incomplete packet: % x (%v)", b, err)
 		return
 	}
 	select {
 	case cl.got <- received{h, b[n:]}:
 	default:
-		cl.t.Error("the test does not read what the session sends")
+		cl.t.Error("the client's buffer is full because the test is not reading")
 	}
 }
 
@@ -229,7 +228,7 @@ func (cl *client) Close() {
 	cl.once.Do(func() { close(cl.closed) })
 }
 
-// dial begins a connection without CONNECT.
+// dial opens a connection without sending CONNECT.
 func (b *broker) dial(v mqtt.Version) *client {
 	cl := &client{t: b.t, b: b, version: v, got: make(chan received, 1<<16), closed: make(chan struct{}), unread: make(chan struct{})}
 	cl.c = b.m.Accept(cl, Peer{Addr: netip.MustParseAddrPort("127.0.0.1:1"), Listener: "tcp"})
@@ -244,14 +243,14 @@ func (b *broker) dial(v mqtt.Version) *client {
 	return cl
 }
 
-// packet encodes p and hands it to the session.
+// packet encodes p and passes it to the session.
 func (cl *client) packet(p packet) { cl.bytes(p.Append(nil, cl.version)) }
 
 func (cl *client) bytes(b []byte) {
 	cl.t.Helper()
 	h, n, err := mqtt.ParseHeader(b)
 	if err != nil || n == 0 {
-		cl.t.Fatalf("bad packet in a test: % x: %v", b, err)
+		cl.t.Fatalf("the test sent an invalid packet: % x: %v", b, err)
 	}
 	cl.driving.Lock()
 	defer cl.driving.Unlock()
@@ -275,7 +274,7 @@ func (cl *client) next(t mqtt.Type, p interface {
 	}
 }
 
-// packetOf takes the next packet, of which t is hoped for.
+// packetOf returns the next packet of any type. t is only used in the timeout message.
 func (cl *client) packetOf(t mqtt.Type) (r received) {
 	cl.t.Helper()
 	if len(cl.ahead) > 0 {
@@ -285,12 +284,12 @@ func (cl *client) packetOf(t mqtt.Type) (r received) {
 	select {
 	case r = <-cl.got:
 	case <-time.After(testutil.Timeout):
-		cl.t.Fatalf("no %v came", t)
+		cl.t.Fatalf("timed out waiting for %v", t)
 	}
 	return r
 }
 
-// nothing fails the test if a packet comes.
+// nothing fails the test if a packet arrives within the quiet period.
 func (cl *client) nothing() {
 	cl.t.Helper()
 	if len(cl.ahead) > 0 {
@@ -312,18 +311,18 @@ func (cl *client) wantClosed() {
 	}
 }
 
-// gone closes the connection without DISCONNECT and waits until the session's end was written.
+// gone closes the connection without DISCONNECT, and waits until that has been stored.
 func (cl *client) gone() {
 	cl.t.Helper()
 	cl.Close()
 	select {
 	case <-cl.c.whenGone():
 	case <-time.After(testutil.Timeout):
-		cl.t.Fatal("the end of the session was not written")
+		cl.t.Fatal("timed out waiting for the end of the connection to be stored")
 	}
 }
 
-// connect is a CONNECT that must succeed.
+// connect connects a client, and fails the test if it is refused.
 func (b *broker) connect(v mqtt.Version, id string, change ...func(*mqtt.Connect)) (*client, *mqtt.Connack) {
 	b.t.Helper()
 	cl, ack := b.tryConnect(v, id, change...)
@@ -346,7 +345,7 @@ func (b *broker) tryConnect(v mqtt.Version, id string, change ...func(*mqtt.Conn
 	return cl, ack
 }
 
-// keep makes a session outlive its connection, and resume.
+// keep makes a CONNECT request a persistent session and resume any existing one.
 func keep(p *mqtt.Connect) {
 	p.CleanStart = false
 	if p.Version == mqtt.V5 {
@@ -379,7 +378,7 @@ func (cl *client) publish(topic, payload string, qos byte, id uint16, change ...
 	cl.packet(p)
 }
 
-// wantPublish waits for a PUBLISH and checks what every test wants to know of it.
+// wantPublish waits for a PUBLISH and checks its topic, payload and QoS.
 func (cl *client) wantPublish(topic, payload string, qos byte) *mqtt.Publish {
 	cl.t.Helper()
 	p := &mqtt.Publish{}

@@ -8,39 +8,43 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A client can ask for messages that were published before it subscribed: a SUBSCRIBE of MQTT 5 with the user property rocketmqtt-from. Its new subscriptions begin at that time in the log, as
-// those of a session that was away since. So order, window, permissions and p2p topics are as they are for such a session. A subscription that exists goes on where it is: a client that
-// comes back and subscribes again gets nothing twice.
+// historyProperty is the user property with which an MQTT 5 SUBSCRIBE requests messages that were
+// published earlier. The new subscriptions start at the given time in the log, as if the session
+// had been offline since then. Ordering, flow control, permissions and p2p topics therefore work as
+// they do during catch-up. An existing subscription keeps its position, so a client that reconnects
+// and subscribes again gets no duplicates.
 const historyProperty = "rocketmqtt-from"
 
-// historyReaders is the number of queues that are asked at a time where a time lies in them.
+// historyReaders is the number of queues in which the start time is looked up concurrently.
 const historyReaders = 16
 
-const badHistory = "rocketmqtt-from wants a time, QoS 1 or 2, and no shared subscription"
+const badHistory = "rocketmqtt-from requires a valid time, QoS 1 or 2, and a non-shared subscription"
 
-// history is what a SUBSCRIBE asks for.
+// history is a request for past messages in a SUBSCRIBE.
 type history struct {
-	since int64 // Unix milliseconds
-	wrong bool  // it is no time
-	c     *Client
-	w     *suback
+	since   int64 // Unix milliseconds
+	invalid bool  // the value could not be parsed
+	c       *Client
+	w       *suback
 }
 
-// readHistory returns what p asks for; nil: only for what is published from now on.
+// readHistory returns the request for past messages in p, or nil if there is none.
 func (c *Client) readHistory(p *mqtt.Subscribe, w *suback) *history {
 	for _, u := range p.User {
 		if string(u.Key) == historyProperty {
 			since, ok := parseSince(string(u.Value), time.UnixMilli(c.m.now()))
-			if c.problem { // [MQTT-3.1.2-29]
-				w.User = []mqtt.UserProperty{u} // tells the client that its property means something here
+			if c.wantsReasons { // [MQTT-3.1.2-29]
+				// the echo shows the client that the property is supported
+				w.User = []mqtt.UserProperty{u}
 			}
-			return &history{since: since, wrong: !ok, c: c, w: w}
+			return &history{since: since, invalid: !ok, c: c, w: w}
 		}
 	}
 	return nil
 }
 
-// parseSince reads a time: "beginning", a duration until now, or as RFC 3339 has it.
+// parseSince parses a start time, which is "beginning", a duration before now, or an RFC 3339
+// timestamp.
 func parseSince(text string, now time.Time) (ms int64, ok bool) {
 	if text == "beginning" {
 		return 0, true
@@ -52,12 +56,13 @@ func parseSince(text string, now time.Time) (ms int64, ok bool) {
 	return max(t.UnixMilli(), 0), err == nil
 }
 
-// setStart has s begin there, or refuses it.
+// setStart makes s start at the requested time. It returns nil and an error code if the request is
+// not valid for s.
 func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription, mqtt.ReasonCode) {
-	if h.wrong || s.share != "" || s.QoS == 0 {
+	if h.invalid || s.share != "" || s.QoS == 0 {
 		e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, Facts: []any{"filter", s.name()}}
-		h.c.report(subscribeFailed, e)
-		if h.c.problem {
+		h.c.report(msgSubscriptionRefused, e)
+		if h.c.wantsReasons {
 			h.w.Reason = e.Reason
 		}
 		return nil, e.Code
@@ -66,19 +71,21 @@ func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription
 	return s, code
 }
 
-// findHistory has s, which is not routed yet, begin where it wants to. It may wait for the network. The reading goroutine's.
+// findHistory returns the start positions of s, moved back to the requested time if s is a new
+// subscription that asks for past messages. s must not be routed yet. Only the reader goroutine
+// calls it, and it may block on the network.
 func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.Position, error) {
 	if s.history == nil || c.subscription(s.name()) != nil {
 		return start, nil
 	}
-	places := make([]store.Position, len(start))
+	earlier := make([]store.Position, len(start))
 	errs := make([]error, len(start))
 	var readers sync.WaitGroup
 	for first := range min(historyReaders, len(start)) {
 		readers.Go(func() {
 			for i := first; i < len(start); i += historyReaders {
-				places[i].Queue = start[i].Queue
-				places[i].Offset, errs[i] = c.m.opts.Store.At(start[i].Queue, *s.history)
+				earlier[i].Queue = start[i].Queue
+				earlier[i].Offset, errs[i] = c.m.opts.Store.At(start[i].Queue, *s.history)
 			}
 		})
 	}
@@ -88,5 +95,5 @@ func (c *Client) findHistory(s *subscription, start []store.Position) ([]store.P
 			return nil, err
 		}
 	}
-	return s.beginBefore(start, places), nil
+	return s.beginBefore(start, earlier), nil
 }

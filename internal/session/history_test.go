@@ -8,7 +8,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// subscribeFrom subscribes with the property that asks for what is in the log.
+// subscribeFrom subscribes with the user property that requests past messages.
 func (cl *client) subscribeFrom(when, filter string, qos byte) mqtt.Suback {
 	cl.t.Helper()
 	cl.packet(&mqtt.Subscribe{PacketID: 77, Filters: []mqtt.SubscribeFilter{{Filter: []byte(filter), QoS: qos}}, User: []mqtt.UserProperty{{Key: []byte(historyProperty), Value: []byte(when)}}})
@@ -17,7 +17,7 @@ func (cl *client) subscribeFrom(when, filter string, qos byte) mqtt.Suback {
 	return ack
 }
 
-// payloads are those of the next n messages, which it acknowledges.
+// payloads acknowledges the next n messages and returns their payloads.
 func (cl *client) payloads(n int) (all []string) {
 	cl.t.Helper()
 	for range n {
@@ -29,7 +29,8 @@ func (cl *client) payloads(n int) (all []string) {
 	return all
 }
 
-// A subscription gets what was published since the time that it names, in order and once, then what is published now; a session that is kept and one that is not do.
+// A subscription receives the messages since the requested time once and in order, followed by live
+// messages. This works for both persistent and clean sessions.
 func TestSubscribeFromTime(t *testing.T) {
 	all := []string{"three hours ago", "two hours ago", "an hour ago"}
 	for when, want := range map[string][]string{"beginning": all, "100h": all, "150m": all[1:], "90m": all[2:], "30m": nil, "2030-01-01T00:30:00Z": all[1:]} {
@@ -49,10 +50,10 @@ func TestSubscribeFromTime(t *testing.T) {
 				if got := sub.payloads(len(want)); !slices.Equal(got, want) {
 					t.Errorf("got %q, want %q", got, want)
 				}
-				sub.subscribeFrom(when, "a/#", 1) // it is there: it goes on
+				sub.subscribeFrom(when, "a/#", 1) // an existing subscription keeps its position
 				pub.send("a/b", "now", 0)
 				if got := sub.payloads(1); got[0] != "now" {
-					t.Errorf("got %q, want what is published now", got)
+					t.Errorf("got %q, want the live message", got)
 				}
 				sub.gone()
 			}
@@ -60,7 +61,7 @@ func TestSubscribeFromTime(t *testing.T) {
 	}
 }
 
-// Who may not read a topic now gets nothing of it from the log either.
+// Past messages are subject to the client's current permissions.
 func TestSubscribeFromTimeObeysPermissions(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user all", "topic #", "user some", "topic read a/mine")))
 	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
@@ -75,7 +76,8 @@ func TestSubscribeFromTimeObeysPermissions(t *testing.T) {
 	sub.nothing()
 }
 
-// What cannot be had is refused, and the answer says what to change.
+// An invalid request for past messages is refused with a reason string that explains the
+// requirements.
 func TestSubscribeFromTimeRefused(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.RequestProblem = true })

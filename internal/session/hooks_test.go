@@ -11,19 +11,18 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// hooks is a store with tests' fingers in it: they may act at the moments between a step of the session's and the store's part
-// of it, and see every change in the order of the log.
+// hooks is a store that lets tests intercept operations, and records every change in log order.
 type hooks struct {
 	store.Store
 
-	mu     sync.Mutex
-	before []func(*store.Change) // called with each change before the store has it
-	refuse func(*store.Change) error
-	read   func()         // called after each Read, before its result is returned
-	load   func()         // called after each Load
-	end    func()         // called after the next End
-	log    []store.Change // what Change was called with
-	order  sync.Mutex     // of log and the store's
+	mu         sync.Mutex
+	before     []func(*store.Change) // called with each change before it is passed to the store
+	refuse     func(*store.Change) error
+	read       func()         // called after each Read, before its result is returned
+	load       func()         // called after each Load
+	afterWatch func()         // called after the next Watch
+	log        []store.Change // the changes passed to Change
+	order      sync.Mutex     // keeps log in the same order as the store
 }
 
 func hooked() (*hooks, func(*broker)) {
@@ -40,7 +39,7 @@ func hooked() (*hooks, func(*broker)) {
 
 // Change implements store.Store.
 func (h *hooks) Change(c *store.Change, done store.Completion, token uint64) {
-	if err := h.meet(c); err != nil {
+	if err := h.intercept(c); err != nil {
 		if done != nil {
 			done.Appended(token, store.Position{Offset: -1}, err)
 		}
@@ -54,16 +53,16 @@ func (h *hooks) Change(c *store.Change, done store.Completion, token uint64) {
 	h.order.Unlock()
 }
 
-// Connect implements store.Store. It is not in h.log.
+// Connect implements store.Store. Its change is not added to h.log.
 func (h *hooks) Connect(c *store.Change) (*store.Session, error) {
-	if err := h.meet(c); err != nil {
+	if err := h.intercept(c); err != nil {
 		return nil, err
 	}
 	return h.Store.Connect(c)
 }
 
-// meet calls what is to be called before the store has c.
-func (h *hooks) meet(c *store.Change) error {
+// intercept runs the hooks for c, and returns an error if the change should be rejected.
+func (h *hooks) intercept(c *store.Change) error {
 	h.mu.Lock()
 	before, refuse := slices.Clone(h.before), h.refuse
 	h.mu.Unlock()
@@ -77,8 +76,8 @@ func (h *hooks) meet(c *store.Change) error {
 }
 
 // Read implements store.Store.
-func (h *hooks) Read(from store.Position, q *store.Query, most int) ([]store.Record, int64, int64, error) {
-	recs, next, missed, err := h.Store.Read(from, q, most)
+func (h *hooks) Read(from store.Position, q *store.Query, limit int) ([]store.Record, int64, int64, error) {
+	recs, next, missed, err := h.Store.Read(from, q, limit)
 	h.mu.Lock()
 	f := h.read
 	h.mu.Unlock()
@@ -92,8 +91,8 @@ func (h *hooks) Read(from store.Position, q *store.Query, most int) ([]store.Rec
 func (h *hooks) Watch(filter string) ([]store.Position, error) {
 	v, err := h.Store.Watch(filter)
 	h.mu.Lock()
-	f := h.end
-	h.end = nil
+	f := h.afterWatch
+	h.afterWatch = nil
 	h.mu.Unlock()
 	if f != nil {
 		f()
@@ -113,14 +112,14 @@ func (h *hooks) Load(client string) (*store.Session, error) {
 	return s, err
 }
 
-// set makes the store refuse changes for which f, unless it is nil, returns an error.
+// set makes the store reject the changes for which f returns an error. nil accepts all changes.
 func (h *hooks) set(f func(*store.Change) error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.refuse = f
 }
 
-// on calls f with every change from now on that is of this kind.
+// on calls f for every future change of the given kind.
 func (h *hooks) on(kind store.ChangeKind, f func(*store.Change)) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -131,8 +130,8 @@ func (h *hooks) on(kind store.ChangeKind, f func(*store.Change)) {
 	})
 }
 
-// hold stops the next change of this kind that is about client. It returns a channel that is closed when it has come, and a function
-// that lets it go on.
+// hold blocks the client's next change of the given kind. It returns a channel that is closed when
+// the change arrives, and a function that releases it.
 func (h *hooks) hold(t testing.TB, kind store.ChangeKind, client string) (came <-chan struct{}, release func()) {
 	c, r := make(chan struct{}), make(chan struct{})
 	var done atomic.Bool
@@ -153,6 +152,6 @@ func wait(t testing.TB, what string, c <-chan struct{}) {
 	select {
 	case <-c:
 	case <-time.After(testutil.Timeout):
-		t.Fatal("not in time: ", what)
+		t.Fatal("timed out waiting for: ", what)
 	}
 }

@@ -7,20 +7,27 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A retained message that another process publishes is in the log a moment before it is among the retained ones. Who subscribes within that moment gets it neither
-// way: it lies below where the subscription begins, and was not there when the retained ones were read. The store tells of it later (store.Events.RetainedLate). While the retained ones
-// are being sent it is one of them; after that it is sent as what it is for that subscription, a message that was published after SUBSCRIBE. A session that
-// is not connected then does not get it.
+// When another node publishes a retained message, the message is in the log shortly before it
+// appears among the retained messages. A client that subscribes in between would miss it, because
+// the message is below the subscription's start and FindRetained does not return it yet.
+//
+// The store reports such a message later, through store.Events.RetainedLate. If the subscription's
+// retained messages are still being sent, the message is sent as one of them. Otherwise it is sent
+// like a message that was published after SUBSCRIBE. A session that is offline at that point does
+// not receive it.
 
-// maxLateRetained bounds the replays of a connection to which late messages are added, each as one. Beyond it the client takes nothing: they are dropped and counted.
+// maxLateRetained limits the pending replays of a connection, where each late message counts as one
+// replay. A client that reaches the limit is not reading, so further late messages are dropped and
+// counted.
 const maxLateRetained = 1000
 
-// missesRetainedLocked says that a retained message, which came to be known now, was not sent for this subscription and should have been.
+// missesRetainedLocked reports whether s should have received the late retained message at the
+// given position, but did not.
 func (s *subscription) missesRetainedLocked(at store.Position) bool {
-	return s.retainHandling <= retainIfNew && (cursor.Below(at, s.Start) || cursor.Below(at, s.routed) && !slices.Contains(s.between, at))
+	return s.retainHandling <= retainIfNew && (cursor.Below(at, s.Start) || cursor.Below(at, s.liveFrom) && !slices.Contains(s.sentLive, at))
 }
 
-// sendLateRetained has rec sent for the subscriptions that begin above it.
+// sendLateRetained queues rec for the subscriptions that missed it.
 func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
@@ -43,12 +50,13 @@ func (rd *retainedDelivery) sendLateRetained(rec *store.Record) {
 	if rd.overtaken == nil {
 		rd.overtaken = map[string]uint64{}
 	}
-	if len(rd.replays) > 0 { // what they have of this topic is older
+	if len(rd.replays) > 0 { // the pending replays have an older message for this topic
 		rd.overtaken[rec.Topic] = rd.lastReplay
 	}
 	for _, s := range begun {
 		before := slices.ContainsFunc(rd.replays, func(r *replay) bool { return r.sub == s && !r.late })
-		if before && len(rec.Payload) == 0 { // what it ends is not sent, see overtaken
+		// overtaken already suppresses the message that rec deletes
+		if before && len(rec.Payload) == 0 {
 			continue
 		}
 		rd.lastReplay++

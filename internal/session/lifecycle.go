@@ -2,7 +2,8 @@ package session
 
 import "sync/atomic"
 
-// phase is the state of a connection. It only moves down this list, and only with link.mu held.
+// phase is the state of a connection. It only advances in the order of the constants below, and
+// only with link.mu held.
 //
 //	connecting ──CONNACK──▶ live ──throttled takeover──▶ flushing
 //	    │                    ▲ │                            │
@@ -15,8 +16,8 @@ type phase int32
 const (
 	// phaseConnecting lasts until CONNECT is answered.
 	phaseConnecting phase = iota
-	// phaseSuperseded means that another connection with the same client ID is waiting. This one is
-	// still answered, and disconnected right after its CONNACK.
+	// phaseSuperseded means that a newer connection with the same client ID is waiting. This
+	// connection still gets its CONNACK, and is disconnected right after it.
 	phaseSuperseded
 	// phaseLive means that packets flow in both directions.
 	phaseLive
@@ -30,8 +31,8 @@ const (
 	phaseEnded
 )
 
-// holding is how much a connection has acquired during CONNECT, and so how much Client.Closed has to
-// give back. Each level includes those before it. Only the reader goroutine raises it.
+// holding tracks the resources that a connection has acquired during CONNECT, which Client.Closed
+// has to release. Each level includes the levels before it. Only the reader goroutine raises it.
 type holding int32
 
 const (
@@ -44,7 +45,7 @@ const (
 
 // lifecycle is the state machine of a connection. Any goroutine may read it without a lock.
 type lifecycle struct {
-	current, held atomic.Int32
+	current, acquired atomic.Int32
 }
 
 func (l *lifecycle) phase() phase { return phase(l.current.Load()) }
@@ -60,6 +61,6 @@ func (l *lifecycle) isLive() bool {
 // hasEnded reports whether deliveries and acknowledgments have stopped for good.
 func (l *lifecycle) hasEnded() bool { return l.phase() >= phaseDraining }
 
-func (l *lifecycle) holding() holding { return holding(l.held.Load()) }
+func (l *lifecycle) holding() holding { return holding(l.acquired.Load()) }
 
-func (l *lifecycle) acquire(h holding) { l.held.Store(int32(h)) }
+func (l *lifecycle) acquire(h holding) { l.acquired.Store(int32(h)) }

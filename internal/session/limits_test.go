@@ -7,7 +7,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// byPassword lets in who has the password "right".
+// byPassword accepts any client with the password "right".
 type byPassword struct{}
 
 func (byPassword) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
@@ -23,7 +23,8 @@ func withPassword(password string) func(*mqtt.Connect) {
 	}
 }
 
-// Connections are counted by address and by user. A client that comes back takes the place of its own older connection.
+// Connections are limited per address and per user. A takeover does not count as an additional
+// connection.
 func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 	for name, quota := range map[string]func(*Limits){
 		"address": func(l *Limits) { l.Address.Connections = 2 },
@@ -36,7 +37,7 @@ func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 			c, _ := b.connect(mqtt.V5, "c", login)
 			b.connect(mqtt.V5, "a", login)
 			if _, ack := b.tryConnect(mqtt.V5, "d", login); ack.Code != mqtt.QuotaExceeded {
-				t.Errorf("the third client is answered with %v", ack.Code)
+				t.Errorf("the third client got CONNACK %v", ack.Code)
 			}
 			c.gone()
 			b.connect(mqtt.V5, "d", login)
@@ -44,13 +45,14 @@ func TestConnectionsOfOneAddressAndUser(t *testing.T) {
 	}
 }
 
-// After too many logins have failed the next one is not looked at, even with the right password; one that succeeds before that begins the count anew.
+// After too many consecutive failures, the next attempt is refused even with the right password. An
+// earlier success resets the count.
 func TestFailedLogins(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.auth = byPassword{}; b.limits.FailedLogins = 3 })
 	fail := func(want mqtt.ReasonCode) {
 		t.Helper()
 		if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("wrong")); ack.Code != want {
-			t.Errorf("a wrong password is answered with %v, want %v", ack.Code, want)
+			t.Errorf("a wrong password got CONNACK %v, want %v", ack.Code, want)
 		}
 	}
 	for range 2 {
@@ -58,16 +60,16 @@ func TestFailedLogins(t *testing.T) {
 		fail(mqtt.BadUserNameOrPassword)
 		b.connect(mqtt.V5, "a", withPassword("right"))
 	}
-	for range 4 { // the fourth is the first one after which some time has to pass
+	for range 4 { // the fourth attempt is the first one that starts a pause
 		fail(mqtt.BadUserNameOrPassword)
 	}
 	if _, ack := b.tryConnect(mqtt.V5, "a", withPassword("right")); ack.Code != mqtt.ConnectionRateExceeded {
-		t.Errorf("the right password is answered with %v", ack.Code)
+		t.Errorf("the right password got CONNACK %v", ack.Code)
 	}
 }
 
-// A client that publishes more than it may is held back, and loses nothing.
-func TestPace(t *testing.T) {
+// A client that exceeds the publish rate limit is throttled without losing messages.
+func TestPublishThrottling(t *testing.T) {
 	b := newBroker(t, runningClock, func(b *broker) { b.limits.PublishRate = 500 })
 	sub, _ := b.connect(mqtt.V5, "sub")
 	sub.subscribe("t", 0)

@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/pool"
 )
 
-// link is what all parts of a Client share: the connection, the client's identity, the lifecycle and
-// the lock. It sends packets and ends the connection.
+// link holds the state that all parts of a Client share: the connection, the client's identity, the
+// lifecycle and the lock. It sends packets and ends the connection.
 type link struct {
 	lifecycle
 	env    *env
@@ -23,38 +23,42 @@ type link struct {
 	opened time.Time // when the connection was accepted
 
 	// These fields are set while CONNECT is handled and are constant afterwards.
-	id, principal string
-	origin        uint64 // hash of id, for No Local
-	version       mqtt.Version
-	problem       bool   // the client accepts reason strings
-	clientMax     uint32 // the client's Maximum Packet Size, or 0
-	since         int64  // when CONNECT was accepted in Unix milliseconds, or 0; written with mu held
+	id, principal   string
+	origin          uint64 // hash of id, for No Local
+	version         mqtt.Version
+	wantsReasons    bool   // Request Problem Information: the client accepts reason strings
+	clientMaxPacket uint32 // the client's Maximum Packet Size, or 0 for no limit
+	// when CONNECT was accepted, in Unix milliseconds, or 0; written with mu held
+	connectedAt int64
 
-	// order is held from reading the session's state until the store has the change that records it,
-	// so that the log has the changes in the right order. It is taken before mu, and never by a
-	// completion.
-	order sync.Mutex
+	// changeMu keeps the session's changes in the right order in the session log. It is held from
+	// the moment that the session's state is read until the change that records that state has been
+	// passed to the store. It is taken before mu, and never by a store.Completion.
+	changeMu sync.Mutex
 
-	// mu guards the fields below, and those of the other parts unless they say otherwise.
+	// mu guards the fields below, and the fields of the other parts unless their comments say
+	// otherwise.
 	mu      sync.Mutex
 	ending  Ending
 	expiry  uint32 // Session Expiry Interval in seconds
 	scratch []byte // buffer for encoding packets
 }
 
-// linkOwner is the Client, which passes events from one of its parts on to the others.
+// linkOwner is implemented by Client. It lets one part notify the others without depending on them.
 type linkOwner interface {
 	pool.Task
 	// stoppedLocked is called at least once when deliveries have stopped for good.
 	stoppedLocked()
-	// permissionsChangedLocked is called when messages that had to wait may have become readable.
+	// permissionsChangedLocked is called when the client may have become authorized to read
+	// messages that are waiting.
 	permissionsChangedLocked()
 }
 
-// schedule runs the client's background task at least once more.
+// schedule makes the client's background task run at least once more.
 func (l *link) schedule() { l.env.work.Schedule(l.owner) }
 
-// stopLocked stops deliveries, and moves to phaseDraining or phaseEnded unless it is in one of them.
+// stopLocked stops deliveries and moves to the phase next, which is phaseDraining or phaseEnded. It
+// keeps the current phase if that is already one of the two.
 func (l *link) stopLocked(next phase) {
 	if !l.hasEnded() {
 		l.setPhaseLocked(next)
@@ -66,7 +70,7 @@ func (l *link) limitKey() limit.Client {
 	return limit.Client{Addr: l.peer.Addr, User: l.principal, Slot: &l.slot}
 }
 
-// end sends DISCONNECT where the version has it, and closes.
+// end closes the connection. A connected MQTT 5 client is sent DISCONNECT first.
 func (l *link) end(code mqtt.ReasonCode, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -86,11 +90,12 @@ func (l *link) endLocked(code mqtt.ReasonCode, reason string) {
 	l.closeConnLocked(wasLive)
 }
 
-// closeConnLocked closes the connection; tell: the client is told why, where its version has a way.
-func (l *link) closeConnLocked(tell bool) {
-	if tell && l.version == mqtt.V5 {
+// closeConnLocked closes the connection. If notify is set, an MQTT 5 client is first sent a
+// DISCONNECT with the reason in l.ending.
+func (l *link) closeConnLocked(notify bool) {
+	if notify && l.version == mqtt.V5 {
 		d := mqtt.Disconnect{Code: l.ending.Code}
-		if l.problem {
+		if l.wantsReasons {
 			d.Reason = l.ending.Reason
 		}
 		if other := l.env.opts.ServerReference; other != "" && d.Code == mqtt.ServerShuttingDown {
@@ -106,8 +111,9 @@ type packet interface {
 	Append(dst []byte, v mqtt.Version) []byte
 }
 
-// sendPacketLocked encodes p and queues it. A client that set a Maximum Packet Size gets no larger one [MQTT-3.1.2-24]: a reason for which
-// there is no room is left out. The rest fits, unless the client chose an absurd size, and then it gets nothing.
+// sendPacketLocked encodes p and queues it. If the packet exceeds the client's Maximum Packet Size,
+// it is sent without its reason string and user properties [MQTT-3.1.2-24]. If it still does not
+// fit, which takes an absurdly small limit, it is dropped.
 func (l *link) sendPacketLocked(p packet) {
 	b := p.Append(l.scratch[:0], l.version)
 	if l.tooLarge(b) && dropReason(p) {
@@ -116,7 +122,7 @@ func (l *link) sendPacketLocked(p packet) {
 	l.sendEncodedLocked(b)
 }
 
-// sendEncodedLocked queues a packet that was appended to c.scratch.
+// sendEncodedLocked queues a packet that was encoded into l.scratch.
 func (l *link) sendEncodedLocked(b []byte) {
 	l.keepScratch(b)
 	if l.tooLarge(b) {
@@ -126,10 +132,12 @@ func (l *link) sendEncodedLocked(b []byte) {
 	l.conn.Send(b)
 }
 
-func (l *link) tooLarge(b []byte) bool { return l.clientMax != 0 && len(b) > int(l.clientMax) }
+func (l *link) tooLarge(b []byte) bool {
+	return l.clientMaxPacket != 0 && len(b) > int(l.clientMaxPacket)
+}
 
-// dropReason takes the reason string and the user properties off p, and reports whether there were any
-// [MQTT-3.2.2-19] [MQTT-3.4.2-2] [MQTT-3.5.2-2] [MQTT-3.6.2-2] [MQTT-3.7.2-2] [MQTT-3.14.2-3].
+// dropReason removes the reason string and the user properties from p, and reports whether it had
+// any [MQTT-3.2.2-19] [MQTT-3.4.2-2] [MQTT-3.5.2-2] [MQTT-3.6.2-2] [MQTT-3.7.2-2] [MQTT-3.14.2-3].
 func dropReason(p packet) bool {
 	var reason *string
 	var user *[]mqtt.UserProperty
@@ -150,30 +158,31 @@ func dropReason(p packet) bool {
 	return had
 }
 
-// keepScratch keeps the memory of b for the next packet, unless it is much.
+// keepScratch keeps b as the buffer for the next packet, unless it is large.
 func (l *link) keepScratch(b []byte) {
 	if cap(b) <= 512 {
 		l.scratch = b
 	}
 }
 
-// refuse answers a CONNECT that is not accepted, and closes [MQTT-3.1.4-5] [MQTT-3.2.2-5].
+// refuse rejects a CONNECT and closes the connection [MQTT-3.1.4-5] [MQTT-3.2.2-5].
 func (l *link) refuse(code mqtt.ReasonCode, reason string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.refuseLocked(code, reason)
 }
 
-// refuseLocked is refuse on any goroutine, once the client id is claimed.
+// refuseLocked is like refuse, but with mu held. Once the client ID has been claimed, any goroutine
+// may call it.
 func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
 	if l.hasEnded() {
 		return
 	}
 	l.stopLocked(phaseEnded)
 	l.env.stats.Refused[refusal(code)].Add(1)
-	if l.version != 0 { // else it was no CONNECT: nothing is sent
+	if l.version != 0 { // a client that sent no recognizable CONNECT gets no CONNACK
 		a := &mqtt.Connack{Code: code}
-		if l.version == mqtt.V5 && l.problem {
+		if l.version == mqtt.V5 && l.wantsReasons {
 			a.Reason = reason
 		}
 		if l.version == mqtt.V5 || code != mqtt.MalformedPacket && code != mqtt.ProtocolError { // [MQTT-3.1.4-1 in 3.1.1]
@@ -183,44 +192,45 @@ func (l *link) refuseLocked(code mqtt.ReasonCode, reason string) {
 	l.conn.Close()
 }
 
-// endForStoreLocked ends the connection since the store did not take a step of it. Nothing was acknowledged: the client
-// repeats it when it comes back.
+// endForStoreLocked ends the connection because a store operation failed. The operation was not
+// acknowledged, so the client repeats it after reconnecting.
 func (l *link) endForStoreLocked(err error) {
 	e := storeFault(err)
 	if e.Code != mqtt.SessionTakenOver {
-		l.report(cutOff, e)
+		l.report(msgDisconnected, e)
 		e.Code = mqtt.UnspecifiedError
 	}
 	l.endLocked(e.Code, e.Reason)
 }
 
-// sendAckLocked is sendPacketLocked for PUBACK, PUBREC, PUBREL and PUBCOMP. Nearly all of them say nothing but their packet id: these need no memory.
+// sendAckLocked sends a PUBACK, PUBREC, PUBREL or PUBCOMP. Unlike sendPacketLocked, it does not
+// allocate in the common case of an acknowledgment without properties.
 func (l *link) sendAckLocked(a mqtt.Ack) {
 	l.env.stats.Out.ack(a.Type)
 	if a.Reason == "" && len(a.User) == 0 {
 		l.sendEncodedLocked(a.Append(l.scratch[:0], l.version))
 		return
 	}
-	telling := a
-	l.sendPacketLocked(&telling)
+	withProperties := a
+	l.sendPacketLocked(&withProperties)
 }
 
 func (l *link) ackPacketLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) mqtt.Ack {
 	a := mqtt.Ack{Type: t, PacketID: id, Code: code}
-	if code >= mqtt.UnspecifiedError && l.problem {
+	if code >= mqtt.UnspecifiedError && l.wantsReasons {
 		a.Reason = reasonOf[code]
 	}
 	return a
 }
 
 var reasonOf = map[mqtt.ReasonCode]string{
-	mqtt.QuotaExceeded:    "the store is full, the message too large, or there are too many retained messages",
-	mqtt.TopicNameInvalid: "the first level of this topic is reserved, or has no place in the store",
+	mqtt.QuotaExceeded:    "the store is full, the message is too large, or there are too many retained messages",
+	mqtt.TopicNameInvalid: "the first-level topic is reserved or cannot be stored",
 	mqtt.UnspecifiedError: storeFailed,
 	mqtt.NotAuthorized:    mayNotPublish,
 
-	mqtt.ImplementationSpecific: judgeAway,
-	mqtt.PacketIDNotFound:       "no such packet id under way",
+	mqtt.ImplementationSpecific: authorizerUnavailable,
+	mqtt.PacketIDNotFound:       "the packet ID is not in flight",
 }
 
 // hasGivenUp reports whether the client closed the connection while its CONNECT waited. Only the
@@ -229,12 +239,12 @@ func (l *link) hasGivenUp() bool {
 	return l.env.opts.Now().Sub(l.opened) > slowConnect && l.conn.Gone()
 }
 
-// slowConnect is the time after which a closed socket means that the client gave up. Before that, it
-// may be a client that closes its side after sending and still reads the answer.
+// slowConnect is how long a CONNECT must have waited before a closed socket means that the client
+// gave up. Earlier than that, the client may only have half-closed the socket and still be reading.
 const slowConnect = 500 * time.Millisecond
 
-// checkBans returns an error if clientID, the user or the address is banned. The reason of the ban
-// is for operators, so it is logged and not sent.
+// checkBans returns an error if clientID, the user or the address is banned. The reason for the ban
+// is meant for operators, so it is logged but not sent to the client.
 func (l *link) checkBans(clientID string) *mqtt.Error {
 	b := l.env.opts.Bans.Check(clientID, l.principal, l.peer.Addr.Addr())
 	if b == nil {
@@ -243,7 +253,7 @@ func (l *link) checkBans(clientID string) *mqtt.Error {
 	return &mqtt.Error{Code: mqtt.Banned, Reason: "the client is banned", Facts: []any{"ban", string(b.Kind) + " " + b.Value, "note", b.Reason}}
 }
 
-// authRequest describes the client and its connection.
+// authRequest returns an authentication request that describes the client and its connection.
 func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 	return &auth.Request{
 		ClientID: l.id, HasUsername: hasUser, Username: user,
@@ -251,11 +261,11 @@ func (l *link) authRequest(user string, hasUser bool) *auth.Request {
 	}
 }
 
-// addressed reports whether the client has it.
-func (l *link) addressed() bool { return l.env.opts.P2P && topic.Addressable(l.id) }
+// receivesP2P reports whether the client gets the implicit p2p subscription. See p2p.go.
+func (l *link) receivesP2P() bool { return l.env.opts.P2P && topic.Addressable(l.id) }
 
-// continuesAfterLocked reports whether the connection is still open after the store has answered a
-// change with err. An error ends the connection.
+// continuesAfterLocked handles the result of a store change by ending the connection if err is not
+// nil. It reports whether the connection is still open.
 func (l *link) continuesAfterLocked(err error) bool {
 	if err != nil && !l.hasEnded() {
 		l.endForStoreLocked(err)

@@ -7,28 +7,28 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// login authenticates a client, and remembers for how long the result holds.
+// login authenticates a client and tracks how long the result stays valid.
 type login struct {
 	*link
 	authz *authorizer
 
 	// These fields are set while CONNECT is handled.
-	loginEnds  int64         // auth.Identity.Expires in Unix seconds, or 0
-	loginHolds func() bool   // auth.Identity.Holds
+	expiresAt  int64         // auth.Identity.Expires in Unix seconds, or 0
+	stillValid func() bool   // auth.Identity.StillValid
 	recheck    *auth.Recheck // auth.Identity.Recheck
 	enhanced   *enhanced     // nil if CONNECT named no authentication method
 }
 
-// Why a login ends before its connection does.
+// credentialsExpired returns the reason for disconnecting a client whose credentials have expired.
 
-func loginExpired() *mqtt.Error {
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the login has expired"}
+func credentialsExpired() *mqtt.Error {
+	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: "the credentials have expired"}
 }
 
-func loginGone() *mqtt.Error {
+func credentialsRevoked() *mqtt.Error {
 	return &mqtt.Error{
-		Code: mqtt.NotAuthorized, Reason: "the login does not hold any more",
-		Facts: []any{"hint", "its user, password, key or certificate was taken back; it may log in with new ones"},
+		Code: mqtt.NotAuthorized, Reason: "the credentials are no longer valid",
+		Facts: []any{"hint", "the user, password, key or certificate was revoked; the client can reconnect with new credentials"},
 	}
 }
 
@@ -39,11 +39,12 @@ func (li *login) authenticate(p *mqtt.Connect) *mqtt.Error {
 	return li.identified(who, result, p)
 }
 
-// identified takes over who the client is. Not nil: it is refused.
+// identified applies the result of authentication: it sets the client's identity and builds its
+// permissions. A non-nil result refuses the CONNECT.
 func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Connect) *mqtt.Error {
-	li.principal, li.loginHolds = who.Principal, who.Holds
+	li.principal, li.stillValid = who.Principal, who.Holds
 	if !who.Expires.IsZero() {
-		li.loginEnds = who.Expires.Unix()
+		li.expiresAt = who.Expires.Unix()
 	}
 	if result != auth.Allowed {
 		return li.loginFault(who, result, p)
@@ -59,12 +60,13 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if fault := li.checkBans(li.id); fault != nil {
 		return fault
 	}
-	li.authz.may.Store(li.env.rules.Load().For(li.id, li.principal, who.Rules))
-	li.authz.beginJudged(who.Tags)
+	li.authz.perms.Store(li.env.rules.Load().For(li.id, li.principal, who.Rules))
+	li.authz.initRemote(who.Tags)
 	return nil
 }
 
-// loginFault says why a login has failed; nil: it has not. p is its CONNECT, nil when the client is connected.
+// loginFault converts a failed authentication into an error, and returns nil for a successful one.
+// p is the CONNECT, or nil during reauthentication.
 func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Connect) *mqtt.Error {
 	if result == auth.Allowed {
 		return nil
@@ -94,14 +96,15 @@ func loginCode(r auth.Result) mqtt.ReasonCode {
 	return mqtt.BadUserNameOrPassword
 }
 
-// endLogin ends the connection, on any goroutine.
+// endLogin disconnects the client, or refuses it if CONNACK has not been sent yet. Any goroutine
+// may call it.
 func (li *login) endLogin(why *mqtt.Error) {
 	li.mu.Lock()
-	what, ended := refused, li.hasEnded()
+	msg, ended := msgRefused, li.hasEnded()
 	if li.isLive() {
-		what = cutOff
+		msg = msgDisconnected
 		code := why.Code
-		if code == mqtt.Banned { // only CONNACK has that code
+		if code == mqtt.Banned { // Banned is only valid in CONNACK
 			code = mqtt.AdministrativeAction
 		}
 		li.endLocked(code, why.Reason)
@@ -110,13 +113,13 @@ func (li *login) endLogin(why *mqtt.Error) {
 	}
 	li.mu.Unlock()
 	if !ended {
-		li.report(what, why)
+		li.report(msg, why)
 	}
 }
 
-// loggedIn counts the result of an authentication, which succeeded if fault is nil. A non-nil result
-// refuses the client.
-func (li *login) loggedIn(fault *mqtt.Error) *mqtt.Error {
+// countAuthResult applies the rate limits to the result of an authentication, which succeeded if
+// fault is nil. A non-nil result refuses the client.
+func (li *login) countAuthResult(fault *mqtt.Error) *mqtt.Error {
 	if fault == nil {
 		return li.env.connections.Authenticated(li.limitKey(), li.env.opts.Now())
 	}

@@ -10,18 +10,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// granting lets everybody in who gives a user name, for as long as it says.
+// granting accepts any client with a user name. The credentials of "passing" expire, and those of
+// "guest" can be revoked.
 type granting struct {
 	until time.Time
-	gone  *atomic.Bool // of users called "guest"
-	early func()       // called before the answer
+	gone  *atomic.Bool // revokes the credentials of "guest"
+	early func()       // called before Authenticate returns
 }
 
 func (g granting) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	who := auth.Identity{Principal: r.Username}
 	switch r.Username {
 	case "":
-		return auth.Identity{Fault: errors.New("it has no name")}, auth.NotKnown
+		return auth.Identity{Fault: errors.New("no user name")}, auth.NotKnown
 	case "passing":
 		who.Expires = g.until
 	case "guest":
@@ -33,8 +34,9 @@ func (g granting) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	return who, auth.Allowed
 }
 
-// A login ends the connection when its time has passed, and when what it goes by has changed; nobody else's ends.
-func TestLoginEnds(t *testing.T) {
+// A client is disconnected when its credentials expire or are revoked. Other clients are not
+// affected.
+func TestCredentialsExpireOrAreRevoked(t *testing.T) {
 	log, gone := &lines{}, new(atomic.Bool)
 	b := newBroker(t, logTo(log))
 	until := b.clock.now().Add(time.Hour)
@@ -48,17 +50,17 @@ func TestLoginEnds(t *testing.T) {
 	b.m.RecheckLogins()
 	passing.bytes([]byte{0xC0, 0})
 	if r := <-passing.got; r.h.Type != mqtt.PINGRESP {
-		t.Fatalf("before its time: %v", r.h.Type)
+		t.Fatalf("got %v before the expiry, want PINGRESP", r.h.Type)
 	}
 	b.m.ExpireLogins(until.Add(time.Second))
 	passing.wantDisconnect(mqtt.NotAuthorized)
-	log.wantLine(t, `msg="client cut off" reason="the login has expired"`, "client=one", "user=passing")
+	log.wantLine(t, `msg="client disconnected by the server" reason="the credentials have expired"`, "client=one", "user=passing")
 
 	gone.Store(true)
 	b.m.RecheckLogins()
 	guest.wantDisconnect(mqtt.NotAuthorized)
 	old.wantClosed()
-	log.wantLine(t, `msg="client cut off" reason="the login does not hold any more"`, "client=two", "user=guest")
+	log.wantLine(t, `msg="client disconnected by the server" reason="the credentials are no longer valid"`, "client=two", "user=guest")
 	stays.bytes([]byte{0xC0, 0})
 	if r := <-stays.got; r.h.Type != mqtt.PINGRESP {
 		t.Errorf("another user got %v", r.h.Type)
@@ -66,21 +68,22 @@ func TestLoginEnds(t *testing.T) {
 	m := b.m
 	b.stop()
 	if n := len(m.expiries.due); n != 0 {
-		t.Errorf("%d logins are still watched", n)
+		t.Errorf("%d expiry times are still tracked", n)
 	}
 }
 
-// A login that is taken back between its check and the session is refused: nobody slips through while a file is read again.
-func TestLoginTakenBackMeanwhile(t *testing.T) {
+// A client is refused if its credentials are revoked between authentication and the start of its
+// session, so it cannot slip through during a file reload.
+func TestCredentialsRevokedDuringConnect(t *testing.T) {
 	gone := new(atomic.Bool)
 	b := newBroker(t)
 	b.m.opts.Auth = granting{gone: gone, early: func() { gone.Store(true); b.m.RecheckLogins() }}
-	if _, ack := b.tryConnect(mqtt.V5, "one", as("guest")); ack.Code != mqtt.NotAuthorized || ack.Reason != loginGone().Reason {
+	if _, ack := b.tryConnect(mqtt.V5, "one", as("guest")); ack.Code != mqtt.NotAuthorized || ack.Reason != credentialsRevoked().Reason {
 		t.Errorf("CONNACK %v %q", ack.Code, ack.Reason)
 	}
 }
 
-// The code, the reason and the hint are those of the login that refused.
+// A refusal has the reason code, reason and hint of the authentication result.
 func TestLoginRefusals(t *testing.T) {
 	for result, want := range map[auth.Result]mqtt.ReasonCode{
 		auth.NotKnown: mqtt.BadUserNameOrPassword, auth.WrongPassword: mqtt.BadUserNameOrPassword, auth.Busy: mqtt.ServerBusy,

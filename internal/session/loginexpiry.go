@@ -8,7 +8,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// expiries are the connected clients whose login ends by itself, by the second in which it does.
+// expiries holds the connected clients whose credentials expire, indexed by the Unix second of the
+// expiry.
 type expiries struct {
 	mu  sync.Mutex
 	due map[int64]map[*Client]bool
@@ -17,13 +18,15 @@ type expiries struct {
 	next int64
 }
 
-// watchLogin has ExpireLogins find c. It reports a login that has ended since it was looked at.
+// watchLogin registers c for the expiry and the periodic recheck of its credentials. It returns an
+// error if they were revoked, or the client was banned, since authentication.
 func (c *Client) watchLogin() *mqtt.Error {
-	if c.login.loginEnds != 0 {
+	if c.login.expiresAt != 0 {
 		c.m.expiries.add(c)
 	}
-	if c.login.loginHolds != nil && !c.login.loginHolds() { // a file was read again while the client waited: RecheckLogins did not see it
-		return loginGone()
+	// RecheckLogins misses a client that was still waiting when a file was reloaded
+	if c.login.stillValid != nil && !c.login.stillValid() {
+		return credentialsRevoked()
 	}
 	if c.login.recheck != nil {
 		c.m.rechecks.schedule(c)
@@ -37,23 +40,23 @@ func (e *expiries) add(c *Client) {
 	if e.due == nil {
 		e.due = map[int64]map[*Client]bool{}
 	}
-	if e.due[c.login.loginEnds] == nil {
-		e.due[c.login.loginEnds] = map[*Client]bool{}
+	if e.due[c.login.expiresAt] == nil {
+		e.due[c.login.expiresAt] = map[*Client]bool{}
 	}
-	e.due[c.login.loginEnds][c] = true
-	e.next = min(e.next, c.login.loginEnds)
+	e.due[c.login.expiresAt][c] = true
+	e.next = min(e.next, c.login.expiresAt)
 }
 
 func (e *expiries) remove(c *Client) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	delete(e.due[c.login.loginEnds], c)
-	if len(e.due[c.login.loginEnds]) == 0 {
-		delete(e.due, c.login.loginEnds)
+	delete(e.due[c.login.expiresAt], c)
+	if len(e.due[c.login.expiresAt]) == 0 {
+		delete(e.due, c.login.expiresAt)
 	}
 }
 
-// before returns the clients whose login ends before that second.
+// before returns the clients whose credentials expire before the given Unix second.
 func (e *expiries) before(second int64) (all []*Client) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -73,18 +76,19 @@ func (e *expiries) before(second int64) (all []*Client) {
 	return all
 }
 
-// ExpireLogins ends the connections whose login ends before now.
+// ExpireLogins disconnects the clients whose credentials expired before now.
 func (m *Manager) ExpireLogins(now time.Time) {
 	for _, c := range m.expiries.before(now.Unix()) {
-		c.login.endLogin(loginExpired())
+		c.login.endLogin(credentialsExpired())
 	}
 }
 
-// RecheckLogins ends the connections whose login does not hold any more, after what logins go by has changed.
+// RecheckLogins disconnects the clients whose credentials are no longer valid. Call it after a
+// source of credentials, such as the password file, has changed.
 func (m *Manager) RecheckLogins() {
 	for _, c := range m.allClients() {
-		if c.login.loginHolds != nil && !c.login.loginHolds() {
-			c.login.endLogin(loginGone())
+		if c.login.stillValid != nil && !c.login.stillValid() {
+			c.login.endLogin(credentialsRevoked())
 		}
 	}
 }

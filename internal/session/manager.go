@@ -10,32 +10,42 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/limit"
 )
 
-// Manager owns the connected sessions and the shared subscription groups of this process.
+// Manager owns the connected sessions and the shared subscription groups of this node.
 type Manager struct {
 	env
 
-	takeovers limit.Takeovers
-	admission *throttle.Gate // limits the CONNECTs that use the store
-	expiries  expiries
-	rechecks  rechecks
-	judgeNow  chan struct{} // see JudgeNow
+	takeovers      limit.Takeovers
+	admission      *throttle.Gate // limits the CONNECTs that use the store
+	expiries       expiries
+	rechecks       rechecks
+	reauthorizeNow chan struct{} // see ReauthorizeNow
 
-	// Locks are taken in this order: link.order; Manager.mu; Groups.mu and Group.mu of package share; link.mu. Leaves are the trie's writer lock, pool.mu and the
-	// connection's queue. A message goes from its group to a member, so Group.mu comes before link.mu; UNSUBSCRIBE leaves a group with link.order held.
-	mu      sync.Mutex
-	clients map[string]*Client // by client id; from before CONNACK until the session's end was written
+	// Locks are taken in this order:
+	//
+	//	1. link.changeMu
+	//	2. Manager.mu
+	//	3. share.Groups.mu, then share.Group.mu
+	//	4. link.mu
+	//
+	// Group.mu comes before link.mu because a group passes messages to its members. It comes after
+	// link.changeMu because UNSUBSCRIBE leaves a group with that lock held. The trie's writer lock,
+	// pool.Pool.mu and the lock of the connection's output queue are leaves.
+	mu sync.Mutex
+	// by client ID, from before CONNACK until the end of the connection is stored
+	clients map[string]*Client
 	closing bool
 
-	ticked   atomic.Int64 // runs of tick, for tests
-	recorded []*Client    // memory of checkpoint
+	ticked   atomic.Int64 // counts the ticks, for tests
+	recorded []*Client    // reused by checkpoint
 
 	stopped sync.WaitGroup
 }
 
-// Stats returns the counters, which go on counting.
+// Stats returns the Manager's live counters.
 func (m *Manager) Stats() *Stats { return &m.stats }
 
-// Connected is the number of clients between CONNACK and the end of their connection, those included whose end is being written.
+// Connected returns the number of clients that hold a client ID on this node. This includes clients
+// whose connection has ended but whose session is still being stored.
 func (m *Manager) Connected() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()

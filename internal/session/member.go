@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// member is a Client, as the groups of shared subscriptions see it.
+// member is the part of a Client that shared subscription groups deliver to.
 type member struct {
 	*link
 	out *sender
@@ -20,7 +20,8 @@ var _ share.Member = (*member)(nil)
 // ID implements share.Member.
 func (m *member) ID() string { return m.id }
 
-// IsKept implements share.Member. The reading goroutine's, as joining is.
+// IsPersistent implements share.Member. It needs no lock, because only the reader goroutine joins
+// groups.
 func (m *member) IsKept() bool { return m.expiry != 0 }
 
 // Joined implements share.Member.
@@ -75,9 +76,10 @@ func (m *member) Offer(rec *store.Record, s *router.Subscription, group string) 
 	return share.Sent
 }
 
-// hasRoomForGroupsLocked is hasRoomLocked for the messages of groups: they also wait for a group's message that was set aside.
+// hasRoomForGroupsLocked is like hasRoomLocked, but also reports false while the resend of a
+// group's message is deferred, so that newer messages cannot overtake it.
 func (m *member) hasRoomForGroupsLocked() bool {
-	return m.out.hasRoomLocked() && !slices.ContainsFunc(m.out.aside, func(e inflight.Entry) bool { return e.Group != "" })
+	return m.out.hasRoomLocked() && !slices.ContainsFunc(m.out.deferred, func(e inflight.Entry) bool { return e.Group != "" })
 }
 
 // Adopt implements share.Member.
@@ -93,12 +95,13 @@ func (m *member) Adopt(group string) (adopted []store.Position) {
 	return adopted
 }
 
-// joinGroup makes the client a connected member through s.
+// joinGroup makes the client a connected member of the group that s subscribes to.
 func (m *member) joinGroup(s *subscription) *share.Group {
 	return m.env.groups.Join(m, s.share, &s.Subscription, s.since)
 }
 
-// leaveGroup ends the membership through s; what is under way is completed [MQTT-3.10.4-3].
+// leaveGroup removes the client from the group that s subscribes to. Deliveries that are in flight
+// are still completed [MQTT-3.10.4-3].
 func (m *member) leaveGroup(s *subscription) {
 	g := m.env.groups.Leave(m, s.share)
 	if g == nil {
@@ -109,7 +112,8 @@ func (m *member) leaveGroup(s *subscription) {
 	m.mu.Unlock()
 }
 
-// leaveGroups ends the connection to all groups; as a stored member the client stays.
+// leaveGroups leaves all groups at the end of the connection. A client with a persistent session
+// remains an offline member.
 func (m *member) leaveGroups() {
 	m.mu.Lock()
 	groups := m.out.groups
@@ -120,7 +124,7 @@ func (m *member) leaveGroups() {
 		g.Leave(m, !stays)
 		g.GiveBack(positionsOf(back[g.Name()]))
 		delete(back, g.Name())
-		m.settleShared(g, !stays)
+		m.releaseShared(g, !stays)
 	}
 	m.env.groups.EndUnused(groups)
 	for name, entries := range back {
@@ -130,8 +134,9 @@ func (m *member) leaveGroups() {
 	}
 }
 
-// takeSharedLocked takes what groups handed to this client and another member may have instead out of the window, by group: QoS 1, and
-// QoS 2 that was not sent. Nothing is sent any more.
+// takeSharedLocked removes from the window the messages that another member can receive instead,
+// and returns them by group. These are QoS 1 messages and QoS 2 messages that have not been sent.
+// Deliveries must have stopped.
 func (m *member) takeSharedLocked() map[string][]inflight.Entry {
 	var back map[string][]inflight.Entry
 	for _, e := range m.out.window.InOrder() {
@@ -154,8 +159,8 @@ func positionsOf(entries []inflight.Entry) []store.Position {
 	return all
 }
 
-// keepShared puts what was sent back into the window, as the client's own, since the group has ended that it came through: a delivery that began before UNSUBSCRIBE is
-// completed [MQTT-3.10.4-3].
+// keepShared puts QoS 1 messages whose group no longer exists back into the window, as the
+// session's own. A delivery that started before UNSUBSCRIBE has to be completed [MQTT-3.10.4-3].
 func (m *member) keepShared(entries []inflight.Entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,9 +172,10 @@ func (m *member) keepShared(entries []inflight.Entry) {
 	}
 }
 
-// settleShared settles the QoS 2 messages of g that a session had under way. They are its own since their delivery began [MQTT-4.8.2-4]: the group has done with
-// them, whether they are completed, or dropped with a session that ends here [MQTT-4.8.2-5].
-func (m *member) settleShared(g *share.Group, ends bool) {
+// releaseShared marks the session's in-flight QoS 2 messages as done in g. They have belonged to
+// the session since their delivery started [MQTT-4.8.2-4], so the group must not send them to
+// another member. If the session ends, they are counted as dropped [MQTT-4.8.2-5].
+func (m *member) releaseShared(g *share.Group, ends bool) {
 	m.mu.Lock()
 	entries := m.out.window.InOrder()
 	m.mu.Unlock()
@@ -184,7 +190,9 @@ func (m *member) settleShared(g *share.Group, ends bool) {
 	}
 }
 
-// adoptShared makes the client's own what came through s, which it has left, if the group has ended with that. It returns the record of that; nil: there is nothing.
+// adoptShared is called after the client has unsubscribed from s. If that ended the group, the
+// group's unacknowledged messages become the session's own. It returns the change that records
+// this, or nil if there were none.
 func (m *member) adoptShared(s *subscription) *store.Change {
 	if s.share == "" || !m.env.groups.Adopt(m, s.share) {
 		return nil

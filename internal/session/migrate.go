@@ -9,14 +9,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A client that comes from another broker on the same messages, a Java proxy, has places there (Options.Missed). When it begins a session here that outlives its connection, a subscription of it
-// begins at these, and not at the end of the log: what lies between is read as whatever a session has missed, in order and before what is new. That holds for the first
-// SUBSCRIBE of a filter only. So it ends with the first subscription that ends, and with the connection; but for a client whose connection broke before it could subscribe.
+// A client that migrates from a Java proxy on the same RocketMQ cluster has consumer offsets there
+// (Options.Missed). When it starts a persistent session here, its subscriptions start at those
+// offsets instead of at the end of the log. The messages in between are delivered by normal
+// catch-up, in order and before new messages.
+//
+// This must apply only to the first SUBSCRIBE for a filter, so migration ends with the first
+// UNSUBSCRIBE or with the connection. The exception is a client whose connection broke before it
+// could subscribe.
 
-// migrateWithin is how long a session without subscriptions may be what remains of such a connection.
+// migrateWithin is the maximum age at which a session without subscriptions is assumed to belong to
+// a client that lost its connection before it could subscribe.
 const migrateWithin = time.Minute
 
-// mayMigrate tells whether the session, which goes on from old, has had no subscription yet; of an older one that cannot be told.
+// mayMigrate reports whether the session is persistent and has never had a subscription. old is the
+// resumed session, if any. For a session older than migrateWithin this cannot be known, so the
+// result is false.
 func (c *Client) mayMigrate(old *store.Session) bool {
 	switch {
 	case c.m.opts.Missed == nil || c.expiry == 0:
@@ -28,8 +36,9 @@ func (c *Client) mayMigrate(old *store.Session) bool {
 	return !subscribed && c.m.now()-old.Created < migrateWithin.Milliseconds()
 }
 
-// migrateUnacknowledged puts what the client was sent elsewhere and has not acknowledged into the window of its new session, in the store too: it is sent first, with DUP. The reading
-// goroutine's.
+// migrateUnacknowledged adds the messages that a Java proxy sent, and the client did not
+// acknowledge, to the window of the new session and stores them. They are sent first, with DUP set.
+// Only the reader goroutine calls it.
 func (c *Client) migrateUnacknowledged(old *store.Session) error {
 	if !c.migrates || old != nil {
 		return nil
@@ -48,7 +57,9 @@ func (c *Client) migrateUnacknowledged(old *store.Session) error {
 	return c.m.change(ch)
 }
 
-// migrateSubscription has s, which is not routed yet, begin where the client has missed something elsewhere. It may wait for the network. The reading goroutine's.
+// migrateSubscription returns the start positions of s, moved back to the first messages that the
+// client did not receive from the Java proxy. s must not be routed yet. Only the reader goroutine
+// calls it, and it may block on the network.
 func (c *Client) migrateSubscription(s *subscription, start []store.Position) []store.Position {
 	if !c.migrates || s.share != "" || c.subscription(s.name()) != nil {
 		return start
@@ -56,9 +67,10 @@ func (c *Client) migrateSubscription(s *subscription, start []store.Position) []
 	return s.beginBefore(start, c.m.opts.Missed(c.id, s.Filter))
 }
 
-// beginBefore has s, which would begin at start, begin at places in the log that are below; it returns where it begins then.
-func (s *subscription) beginBefore(start, places []store.Position) []store.Position {
-	for _, at := range places {
+// beginBefore lowers the positions in start to those in earlier, adds any queues that start lacks,
+// and returns the result. It notes the changed positions in s.rewindTo.
+func (s *subscription) beginBefore(start, earlier []store.Position) []store.Position {
+	for _, at := range earlier {
 		switch i := slices.IndexFunc(start, func(p store.Position) bool { return p.Queue == at.Queue }); {
 		case i < 0:
 			start = append(start, at)
@@ -67,18 +79,24 @@ func (s *subscription) beginBefore(start, places []store.Position) []store.Posit
 		default:
 			continue
 		}
-		s.missing = append(s.missing, at)
+		s.rewindTo = append(s.rewindTo, at)
 	}
 	return start
 }
 
-// rewindLocked has the session read from the first message that s has missed. The other subscriptions have had the messages there, and do not get them again: those whose
-// start moved for that are in s.moved. A QoS 2 delivery that has begun above would have those that did not begin below it be taken for begun too (store.Session.Sent2): then s gets
-// QoS 1 [MQTT-3.8.4-7]. None may wait to be recorded: that is still to be read by its own subscription. The caller
-// schedules the session.
+// rewindLocked moves the session's cursors back to s.rewindTo. The other subscriptions have already
+// received the messages in that range, so their start positions are advanced to prevent duplicates,
+// and they are listed in s.moved.
+//
+// The store keeps only the highest position at which a QoS 2 delivery has started
+// (store.Session.Sent2), so earlier messages would wrongly count as started. In that case s is
+// downgraded to QoS 1 [MQTT-3.8.4-7].
+//
+// No QoS 2 delivery may be waiting for its record, because its subscription still needs that
+// position. The caller schedules the task.
 func (c *Client) rewindLocked(s *subscription) {
-	for _, at := range s.missing {
-		if cursor.Below(at, c.out.first2) {
+	for _, at := range s.rewindTo {
+		if cursor.Below(at, c.out.qos2StartedBelow) {
 			s.QoS = min(s.QoS, 1)
 		}
 		p := c.out.cursors.Find(at.Queue)
@@ -90,7 +108,7 @@ func (c *Client) rewindLocked(s *subscription) {
 		if p.Live {
 			now = max(now, c.m.opts.Router.Done(at.Queue))
 		}
-		if p.Since != 0 || now <= at.Offset { // it is read from before that anyway
+		if p.Since != 0 || now <= at.Offset { // catch-up already starts at or before this position
 			continue
 		}
 		for _, other := range c.subs.byName {
@@ -100,27 +118,29 @@ func (c *Client) rewindLocked(s *subscription) {
 		}
 		p.Live, p.Next = false, at.Offset
 	}
-	if len(s.missing) > 0 {
+	if len(s.rewindTo) > 0 {
 		c.out.follows = false
 	}
 }
 
-// recordAllLocked has the QoS 2 messages recorded that wait for it, before s goes back. It releases c.mu in between.
-func (c *Client) recordAllLocked(s *subscription) {
-	for len(s.missing) > 0 && len(c.out.records) > 0 && !c.hasEnded() {
+// flushQoS2Locked records the pending QoS 2 deliveries if s is about to rewind the session. It
+// releases c.mu while doing so.
+func (c *Client) flushQoS2Locked(s *subscription) {
+	for len(s.rewindTo) > 0 && len(c.out.unrecorded) > 0 && !c.hasEnded() {
 		c.mu.Unlock()
-		c.out.beginAll()
+		c.out.recordAllQoS2()
 		c.mu.Lock()
 	}
 }
 
-// beginAtLocked moves the start of s in one queue on, and reports whether it was below.
+// beginAtLocked advances the start of s in one queue to the given position, and reports whether
+// that changed it.
 func (s *subscription) beginAtLocked(at store.Position) bool {
 	i := slices.IndexFunc(s.Start, func(p store.Position) bool { return p.Queue == at.Queue })
 	if i >= 0 && s.Start[i].Offset >= at.Offset {
 		return false
 	}
-	s.Start = slices.Clone(s.Start) // the store may be reading it
+	s.Start = slices.Clone(s.Start) // the store may still be reading the slice
 	if i < 0 {
 		s.Start = append(s.Start, at)
 	} else {
@@ -129,9 +149,10 @@ func (s *subscription) beginAtLocked(at store.Position) bool {
 	return true
 }
 
-// storeBack has the store know that the session has gone back for s, and of the subscriptions that moved on. c.order is held.
-func (c *Client) storeBack(s *subscription) {
-	if len(s.missing) == 0 {
+// storeRewind stores the cursors and subscriptions that rewindLocked has changed for s. c.changeMu
+// must be held.
+func (c *Client) storeRewind(s *subscription) {
+	if len(s.rewindTo) == 0 {
 		return
 	}
 	c.mu.Lock()
@@ -139,7 +160,7 @@ func (c *Client) storeBack(s *subscription) {
 	for _, other := range s.moved {
 		changes = append(changes, &store.Change{Kind: store.Subscribe, Client: c.id, Subscription: other.stored()})
 	}
-	s.moved, s.missing = nil, nil
+	s.moved, s.rewindTo = nil, nil
 	c.mu.Unlock()
 	for _, ch := range changes {
 		c.m.opts.Store.Change(ch, nil, 0)

@@ -4,8 +4,8 @@ import (
 	"time"
 )
 
-// connected tells whoever wants to know that CONNECT was accepted. The reading goroutine's.
-func (c *Client) connected(clean, present bool) {
+// emitConnected emits the Connected event. Only the reader goroutine calls it.
+func (c *Client) emitConnected(clean, present bool) {
 	if c.m.opts.Event == nil {
 		return
 	}
@@ -14,9 +14,10 @@ func (c *Client) connected(clean, present bool) {
 	c.m.opts.Event(e)
 }
 
-// disconnected tells whoever was told of connected that the connection has ended: for reason, when nobody gave another one.
-func (c *Client) disconnected(reason string) {
-	if c.since == 0 || c.m.opts.Event == nil {
+// emitDisconnected emits the Disconnected event if the CONNECT was accepted. reason is used if
+// neither the client nor the server gave one.
+func (c *Client) emitDisconnected(reason string) {
+	if c.connectedAt == 0 || c.m.opts.Event == nil {
 		return
 	}
 	e := c.event(Disconnected)
@@ -38,12 +39,13 @@ func (c *Client) disconnected(reason string) {
 	}
 }
 
-// eventTimeout is half of the default time that another node waits for a session's handoff.
+// eventTimeout limits the wait for Event.Stored. It is half of the default time that another node
+// waits for a session's handoff.
 const eventTimeout = 500 * time.Millisecond
 
 func (c *Client) event(kind EventKind) *Event {
 	return &Event{
 		Kind: kind, Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
-		At: c.m.opts.Wall().UnixMilli(), Connected: c.since, Expiry: c.expiry,
+		At: c.m.opts.Wall().UnixMilli(), Connected: c.connectedAt, Expiry: c.expiry,
 	}
 }

@@ -9,14 +9,17 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// byOperator is what a client is told that an operator has disconnected.
-const byOperator = "an operator has ended the connection"
+// byOperator is the reason string for a client that an operator disconnects.
+const byOperator = "disconnected by an operator"
 
-// Disconnect ends the connection (0x98). Its session goes on if it outlives that, and its will is published, as after any other end that the client did not ask for.
+// Disconnect closes the connection with reason code 0x98 (Administrative action). A persistent
+// session is kept, and the will is published, as with any disconnect that the client did not
+// request.
 func (c *Client) Disconnect() { c.end(mqtt.AdministrativeAction, byOperator) }
 
-// EndSession ends the connection of a client, if it is connected to this process, and deletes its session. It returns false when there is neither. store.ErrTaken: another
-// process has the client connected.
+// EndSession disconnects a client if it is connected to this node, and deletes its session. found
+// is false if there was neither a connection nor a session. It returns store.ErrTakenOver if the
+// client is connected to another node.
 func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err error) {
 	own := newPlaceholder(m, id)
 	for {
@@ -27,7 +30,7 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 			return found, store.ErrClosed
 		}
 		if old == nil {
-			m.clients[id] = own // a client that comes back meanwhile waits, and begins anew
+			m.clients[id] = own // a client that reconnects now waits, and then gets a new session
 			m.mu.Unlock()
 			break
 		}
@@ -51,29 +54,30 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 	return true, m.remove(old)
 }
 
-// Publish publishes msg as an operator does: the rules for topics hold, permissions do not. It waits until the message is as durable as one that a client publishes.
-// Without RETAIN where there is no room to retain it: retained is false then.
+// Publish publishes msg on behalf of an operator. The topic is validated, but permissions are not
+// checked. Publish waits until the message is as durable as a client's message would be. If there
+// is no room to retain the message, it is published without RETAIN and retained is false.
 func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error) {
 	about := []any{"topic", msg.Topic}
 	switch {
 	case !topic.ValidName(msg.Topic) || !utf8.ValidString(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "not a topic name", Facts: append(about, "hint", "a topic name has 1 to 65535 bytes and no wildcard")}
+		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "invalid topic name", Facts: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards")}
 	case !m.printable(msg.Topic):
 		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: append(about, "key", "allowControlCharacters")}
 	case !m.mayPublish(msg.Topic):
 		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, Facts: about}
 	case msg.Retain && !m.opts.Capabilities.Retain:
-		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: append(about, "hint", turnOn)}
+		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: append(about, "hint", enableHint)}
 	}
-	_ = m.settleRetain(msg) // the answer tells
+	_ = m.applyRetainQuota(msg) // the result retained reports a failure
 	if err := m.append(msg); err != nil {
 		return false, storeFault(err)
 	}
 	return msg.Retain, nil
 }
 
-// SetStatus replaces the $SYS values, which are keyed by topic, and sends those that have changed to
-// their subscribers at QoS 0.
+// SetStatus replaces the $SYS values, which are keyed by topic, and sends the changed ones to their
+// subscribers at QoS 0.
 func (m *Manager) SetStatus(values map[string]string) {
 	if changed := m.sys.Set(values); len(changed) > 0 {
 		m.opts.Router.Deliver(changed)

@@ -15,13 +15,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Capabilities says what this server can do. CONNACK, CONNECT, PUBLISH and SUBSCRIBE all ask it and nothing else.
+// Capabilities lists the optional MQTT features that the node supports. It is the only source for
+// this in the handling of CONNECT, PUBLISH and SUBSCRIBE, and in CONNACK.
 type Capabilities struct {
 	Retain bool // retained messages
 	Will   bool // will messages
 }
 
-// Options configure a Manager. Store, Router, Auth and Log are demanded.
+// Options configure a Manager. Store, Router, Auth and Log are required.
 type Options struct {
 	Store  store.Store
 	Router *router.Router
@@ -30,78 +31,115 @@ type Options struct {
 
 	Capabilities Capabilities
 	Limits       Limits
-	Rules        *acl.Rules       // what clients may publish and read; nil: everything. See Manager.SetRules
-	Judge        auth.Judge       // what it refuses is refused whatever Rules say; nil: nobody is asked
-	JudgeAgain   time.Duration    // how long its answer about a subscription holds [until the connection ends]
-	CloseDenied  bool             // a client below MQTT 5 that may not publish to a topic loses its connection; else it is answered as if the message were taken
-	NoLogin      bool             // nobody can log in: who connects may end a session that somebody began who did
-	TokenNames   bool             // clients may give a token as user name: what they give is in no log
-	Now          func() time.Time // the time by which sessions and messages end; nil: time.Now
-	Wall         func() time.Time // the time that events tell; nil: Now
+	// Rules decide which topics clients may publish to and read. nil allows everything. See
+	// Manager.SetRules.
+	Rules *acl.Rules
+	// Authorizer is the optional authorization server. Its denials override Rules.
+	Judge auth.Judge
+	// ReauthorizeInterval is how often Authorizer is asked again about existing subscriptions. If
+	// it is 0, a decision lasts until the connection ends.
+	JudgeAgain time.Duration
+	// CloseDenied disconnects an MQTT 3 client that publishes without permission. By default, the
+	// message is acknowledged and dropped.
+	CloseDenied bool
+	// NoAuth means that no authentication is configured. An anonymous client may then replace a
+	// session that belongs to a user.
+	NoLogin bool
+	// TokenInUsername means that clients may send a token as their user name, so the user names
+	// that they send are never logged.
+	TokenNames bool
+	// Now is the clock for expiry, rate limits and timeouts. It defaults to time.Now.
+	Now func() time.Time
+	// Wall is the clock for the timestamps of events. It defaults to Now.
+	Wall func() time.Time
 
-	// CheckDeliveries has Judge asked about each topic that a client receives; see readcheck.go.
+	// CheckDeliveries makes the Manager ask Authorizer about each topic that a client receives. See
+	// readcheck.go.
 	CheckDeliveries bool
-	// RecheckTick is how often clients are looked for whose auth.Recheck is due; 0: none has one.
+	// RecheckTick is how often the Manager looks for clients whose auth.Recheck is due. 0 disables
+	// rechecks.
 	RecheckTick time.Duration
 	Binding     auth.Binding
-	Bans        *ban.List     // nil: there are none
-	Flapping    *ban.Flapping // nil: nobody is banned automatically
+	Bans        *ban.List     // nil disables bans
+	Flapping    *ban.Flapping // nil disables automatic bans
 
-	// WillGrace is the time that clients have to come back after the process that served them has stopped, before their wills are published; 0: none.
+	// WillGrace is how long clients have to reconnect after their node has stopped before their
+	// wills are published. 0 means no grace period.
 	WillGrace time.Duration
 
-	// ServerReference is where clients of MQTT 5 are sent when the server stops; empty: they are told that it stops.
+	// ServerReference is the server that MQTT 5 clients are redirected to at shutdown. If it is
+	// empty, they get the reason code Server shutting down instead.
 	ServerReference string
 
-	// Event is told what happens to clients, on goroutines of their connections and with no lock held; it must not block. nil: nobody is.
+	// Event, if not nil, is called when a client connects or disconnects. It runs on the
+	// connection's goroutine with no lock held, and must not block.
 	Event func(*Event)
-	// AwaitEvents makes the end of a connection wait for Event.Stored, so that it is stored before
-	// the client's next connection is announced by another process.
+	// AwaitEvents makes the end of a connection wait for Event.Stored, so that the event is stored
+	// before another node announces the client's next connection.
 	AwaitEvents bool
-	// Report is told of every client that is refused, cut off or not served, on any goroutine, with locks of the client held: it must not block, nor call the client. nil: nobody is.
+	// Report, if not nil, is called whenever a client is refused, disconnected or throttled, or one
+	// of its operations fails. It may run on any goroutine with the client's locks held, so it must
+	// not block or call the client.
 	Report func(*Report)
-	// Sample is told of one in 64 messages that clients publish: its topic, the bytes of its payload, and for how many it stands. As Report. nil: nobody is.
+	// Sample, if not nil, is called for one in 64 published messages, with the topic, the payload
+	// size and the number of messages that the sample represents. It has the same restrictions as
+	// Report.
 	Sample func(topic string, bytes, times int)
-	// Follow notes the stations of messages that somebody follows; nil: nobody can.
+	// Tracer records the steps of traced messages. nil disables tracing.
 	Follow *trace.Follower
-	// Reserved is a first level that clients may not publish to, beside those of router.MayPublish; empty: none.
+	// Reserved, if not empty, is a first-level topic that clients may not publish to, in addition
+	// to those that router.MayPublish rejects.
 	Reserved string
-	// ControlCharacters lets clients publish to topics that have some.
+	// ControlCharacters allows control characters in the topics that clients publish to.
 	ControlCharacters bool
-	// Locate says where a message is, to a client that asked with CONNECT. nil: its offset is all.
+	// Locate describes a message's position to a client that requested positions in CONNECT. If it
+	// is nil, only the offset is reported.
 	Locate func(store.Position) []mqtt.UserProperty
-	// P2P has clients get what is published to their p2p topics (topic.Addressee) without SUBSCRIBE.
+	// P2P delivers the messages on a client's p2p topics (topic.Addressee) without a SUBSCRIBE.
 	P2P bool
-	// Missed is where, in queues of what filter matches, those messages begin that a client has not had from the Java proxies that it comes from; only of queues where there are
-	// any. filter may be store.P2P. It may wait for the network, a few seconds; what it cannot find out it leaves out. nil: there is nothing to come from.
+	// Missed returns the positions of the first messages matching filter that a migrating client
+	// has not received from the Java proxies. It omits queues that have no such messages or cannot
+	// be queried. filter may be store.P2P. It may block on the network for a few seconds. nil
+	// disables migration.
 	Missed func(client, filter string) []store.Position
-	// Unacknowledged is where the messages are that such a client was sent there and has not acknowledged; Store.Get returns them. Otherwise as Missed; not nil where that is not.
+	// Unacknowledged returns the positions of the messages that the Java proxies sent to a
+	// migrating client and that it did not acknowledge. Store.Get can read them. It may block like
+	// Missed, and must be set if Missed is.
 	Unacknowledged func(client string) []store.Position
-	// Left is told where a session that is kept stands when its connection has ended, so that its client may go on elsewhere: filters are those of its subscriptions that are not
-	// shared, and store.P2P; everything below cursor was dealt with, but what is at open. It must not block; the slices are its own. nil: nobody is told.
+	// SavePositions, if not nil, receives the progress of a persistent session when its connection
+	// ends, so that the client can continue on a Java proxy. filters lists its non-shared
+	// subscriptions, including store.P2P. All messages below cursor have been processed, except for
+	// those in open. The function must not block, and may keep the slices.
 	Left func(client string, filters []string, cursor, open []store.Position)
 }
 
-// Limits bound what one client may use. A zero value stands for the default in brackets.
+// Limits bound the resources that clients may use. A zero value selects the default, which is given
+// in brackets.
 type Limits struct {
-	MaxPacket        int           // bytes of a packet that a client may send [1 MiB]
-	ReceiveMaximum   int           // QoS 1 and 2 messages that a client may have under way to us [1024]
-	SendWindow       int           // QoS 1 and 2 messages under way to a client, however large its Receive Maximum [1024]
-	OldSendWindow    int           // QoS 2 messages under way to a client below MQTT 5 [20]
-	TopicAliases     int           // topic aliases a client may use, and most that we use to it [32]; negative: none
-	Subscriptions    int           // topic filters of one client [10,000]
-	Sessions         int64         // sessions that outlive their connection, of all clients [1,000,000]
-	SessionExpiry    time.Duration // longest a session outlives its connection [7 days]; negative: for ever
-	KeepAlive        time.Duration // longest keep-alive [none]
-	Address, User    limit.Quota   // of one address, and of one user that has logged in [none]
-	FailedLogins     int           // in a row from one address, before only ten a second are looked at [any number]
-	QueuedMessages   int           // messages that a session receives of those that arrived while it was offline [all]
-	CatchUpBytes     int64         // of large payloads that were read from the log and wait for slow clients [128 MiB]
-	PendingConnects  int           // CONNECTs that use the store at a time [1024]
-	PublishRate      int           // messages a second that one client may publish [any number]
-	PublishBytes     int64         // bytes of PUBLISH packets a second [any number]
-	HandoverTimeout  time.Duration // waited for an older connection of the same client to end [10 s]
-	ProgressInterval time.Duration // between checkpoints of what was acknowledged [1 s]
+	MaxPacket      int // maximum size of an incoming packet, in bytes [1 MiB]
+	ReceiveMaximum int // QoS 1 and 2 messages in flight from a client [1024]
+	// QoS 1 and 2 messages in flight to a client, even if its Receive Maximum is higher [1024]
+	SendWindow    int
+	OldSendWindow int   // QoS 2 messages in flight to an MQTT 3 client [20]
+	TopicAliases  int   // topic aliases in each direction; negative disables them [32]
+	Subscriptions int   // subscriptions per client [10,000]
+	Sessions      int64 // total number of persistent sessions [1,000,000]
+	// maximum session expiry interval; negative means unlimited [7 days]
+	SessionExpiry time.Duration
+	KeepAlive     time.Duration // maximum keep-alive interval [unlimited]
+	Address, User limit.Quota   // quotas per address and per authenticated user [unlimited]
+	// consecutive failures after which an address is limited to ten attempts per second [unlimited]
+	FailedLogins int
+	// messages delivered from the time that a session was offline [unlimited]
+	QueuedMessages int
+	// bytes of large payloads that were read from the log and wait for slow clients [128 MiB]
+	CatchUpBytes    int64
+	PendingConnects int   // CONNECTs that use the store concurrently [1024]
+	PublishRate     int   // messages per second that a client may publish [unlimited]
+	PublishBytes    int64 // bytes of PUBLISH packets per second and client [unlimited]
+	// how long a CONNECT waits for the client's previous connection to end [10 s]
+	HandoverTimeout  time.Duration
+	ProgressInterval time.Duration // interval between checkpoints of acknowledged messages [1 s]
 }
 
 func (l Limits) withDefaults() Limits {
@@ -140,7 +178,8 @@ func (l Limits) withDefaults() Limits {
 	return l
 }
 
-// expiry caps what a client asked for, in seconds; never is math.MaxUint32.
+// expiry caps the session expiry interval that a client requested, in seconds. math.MaxUint32 means
+// never.
 func (l *Limits) expiry(asked uint32) uint32 {
 	if l.SessionExpiry < 0 {
 		return asked

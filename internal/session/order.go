@@ -21,29 +21,32 @@ import (
 
 const (
 	maxHeldQoS0    = 4 << 20  // bytes of QoS 0 messages held for one client
-	maxAllHeldQoS0 = 64 << 20 // and for all clients
-	heldOverhead   = 256      // bytes that a held message takes beside its topic and payload
+	maxAllHeldQoS0 = 64 << 20 // the same limit for all clients together
+	// memory that a held message uses in addition to its topic and payload
+	heldOverhead = 256
 )
 
-// ordering holds the messages that wait for older ones of their topic. link.mu guards it.
+// ordering holds the messages that wait for older messages on the same topic. link.mu guards it.
 type ordering struct {
-	unsent2       map[string]unsent2             // by topic
-	backlog       map[store.Queue][]*heldMessage // QoS 0 messages that wait for the session to catch up
-	backlogTopics map[string]int                 // how many of those each topic has
-	unchecked     []heldMessage                  // QoS 0 messages that wait for the authorization server
-	bytes         int                            // of all held QoS 0 messages
+	unsentQoS2 map[string]unsentQoS2 // by topic
+	// QoS 0 messages that wait for the session to catch up
+	backlog       map[store.Queue][]*heldMessage
+	backlogTopics map[string]int // the number of messages in backlog, by topic
+	// QoS 0 messages that wait for the authorization server
+	unchecked []heldMessage
+	bytes     int // total size of the held QoS 0 messages
 }
 
-// unsent2 tracks the QoS 2 deliveries of one topic that have begun but are not yet sent.
-type unsent2 struct {
+// unsentQoS2 tracks the QoS 2 deliveries of one topic that have started but are not yet sent.
+type unsentQoS2 struct {
 	begun, sent int64
 	held        []heldMessage
 }
 
-// heldMessage is a delivery that waits until a counter reaches after: unsent2.sent, or the offset
-// at which the session reads the log.
+// heldMessage is a delivery that waits until a counter reaches the value after. The counter is
+// either unsentQoS2.sent or the offset at which the session is reading the log.
 type heldMessage struct {
-	beginning
+	pendingDelivery
 	after int64
 }
 
@@ -51,10 +54,10 @@ func heldSize(rec *store.Record) int {
 	return heldOverhead + len(rec.Topic) + len(rec.Payload) + len(rec.Forward)
 }
 
-// holdLocked copies a delivery. It returns false for a QoS 0 message that exceeds the limits; the
-// send window bounds the others.
+// holdLocked copies a delivery so that it can be sent later. It returns false if a QoS 0 message
+// would exceed the memory limits. QoS 1 and 2 messages are already limited by the send window.
 func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after int64) (heldMessage, bool) {
-	h := heldMessage{beginning{delivery: *d, id: id, rec: *rec, may: out.authz.may.Load()}, after}
+	h := heldMessage{pendingDelivery{delivery: *d, id: id, rec: *rec, perms: out.authz.perms.Load()}, after}
 	h.ids = slices.Clone(d.ids)
 	if d.qos > 0 {
 		return h, true
@@ -64,7 +67,8 @@ func (out *sender) holdLocked(rec *store.Record, d *delivery, id uint16, after i
 		return h, false
 	}
 	out.countHeldLocked(size)
-	h.rec.Payload, h.rec.Forward = bytes.Clone(rec.Payload), bytes.Clone(rec.Forward) // the store only lends them
+	// the caller may reuse these bytes
+	h.rec.Payload, h.rec.Forward = bytes.Clone(rec.Payload), bytes.Clone(rec.Forward)
 	return h, true
 }
 
@@ -73,11 +77,11 @@ func (out *sender) countHeldLocked(size int) {
 	out.env.heldQoS0.Add(int64(size))
 }
 
-// releaseQoS0Locked ends the hold on a QoS 0 message, and reports whether the client may still
-// read it.
+// releaseQoS0Locked releases the memory quota of a held QoS 0 message, and reports whether the
+// client may still read the message.
 func (out *sender) releaseQoS0Locked(h *heldMessage) bool {
 	out.countHeldLocked(-heldSize(&h.rec))
-	return h.may == out.authz.may.Load() || out.mayHaveLocked(&h.rec, h.group)
+	return h.perms == out.authz.perms.Load() || out.mayReceiveLocked(&h.rec, h.group)
 }
 
 // dropHeldLocked discards the held messages when the connection ends.
@@ -86,46 +90,48 @@ func (out *sender) dropHeldLocked() {
 	out.ordering = ordering{}
 }
 
-// noteUnsent2Locked notes a QoS 2 delivery that cannot be sent at once. noteSent2Locked must
-// follow.
-func (out *sender) noteUnsent2Locked(topic string, d *delivery) {
+// noteUnsentQoS2Locked registers a QoS 2 delivery that cannot be sent immediately.
+// noteSentQoS2Locked must be called for it later.
+func (out *sender) noteUnsentQoS2Locked(topic string, d *delivery) {
 	o := &out.ordering
 	if d.unsent {
 		return
 	}
-	if o.unsent2 == nil {
-		o.unsent2 = map[string]unsent2{}
+	if o.unsentQoS2 == nil {
+		o.unsentQoS2 = map[string]unsentQoS2{}
 	}
-	t := o.unsent2[topic]
+	t := o.unsentQoS2[topic]
 	t.begun++
-	o.unsent2[topic], d.unsent = t, true
+	o.unsentQoS2[topic], d.unsent = t, true
 }
 
-// noteSent2Locked notes that a QoS 2 delivery was sent or given up, and sends what waited for it.
-func (out *sender) noteSent2Locked(topic string, d *delivery) {
+// noteSentQoS2Locked notes that a QoS 2 delivery was sent or abandoned, and sends the messages that
+// were waiting for it.
+func (out *sender) noteSentQoS2Locked(topic string, d *delivery) {
 	o := &out.ordering
-	t, found := o.unsent2[topic]
+	t, found := o.unsentQoS2[topic]
 	if !d.unsent || !found {
 		return
 	}
 	for t.sent++; len(t.held) > 0 && t.held[0].after <= t.sent; t.held = t.held[1:] {
 		h := &t.held[0]
 		e := out.window.Get(h.id)
-		if h.qos == 0 && out.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !out.isWithdrawnLocked(&h.beginning, e) {
+		if h.qos == 0 && out.releaseQoS0Locked(h) || h.qos > 0 && e != nil && !out.isRevokedLocked(&h.pendingDelivery, e) {
 			out.write(&h.rec, &h.delivery, h.id)
 		}
 		*h = heldMessage{}
 	}
 	if t.sent == t.begun {
-		delete(o.unsent2, topic)
+		delete(o.unsentQoS2, topic)
 	} else {
-		o.unsent2[topic] = t
+		o.unsentQoS2[topic] = t
 	}
 }
 
-// writeInOrderLocked writes a message of QoS 0 or 1 after the unsent QoS 2 messages of its topic.
+// writeInOrderLocked sends a QoS 0 or 1 message, or holds it until the unsent QoS 2 messages on its
+// topic have been sent.
 func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16) {
-	t, found := out.ordering.unsent2[rec.Topic]
+	t, found := out.ordering.unsentQoS2[rec.Topic]
 	if !found {
 		out.write(rec, d, id)
 		return
@@ -136,7 +142,7 @@ func (out *sender) writeInOrderLocked(rec *store.Record, d *delivery, id uint16)
 		return
 	}
 	t.held = append(t.held, h)
-	out.ordering.unsent2[rec.Topic] = t
+	out.ordering.unsentQoS2[rec.Topic] = t
 }
 
 // holdLiveLocked holds a live QoS 0 message that might overtake one in the session's backlog. It
@@ -154,14 +160,14 @@ func (out *sender) holdLiveLocked(rec *store.Record, d *delivery, subs []*router
 		out.retained.noteOvertakenLocked(rec)
 		return true
 	}
-	if follows { // it must not overtake another QoS 0 message [MQTT-4.6.0-5]
+	if follows { // drop it rather than let it overtake a held QoS 0 message [MQTT-4.6.0-5]
 		out.env.stats.Dropped[DropFull].Add(1)
 	}
 	return follows
 }
 
-// holdReplayedLocked is holdLiveLocked for a retained QoS 0 message that a subscription begins
-// with.
+// holdReplayedLocked is like holdLiveLocked, but for a retained QoS 0 message that is sent for a
+// new subscription.
 func (out *sender) holdReplayedLocked(r *replay, rec *store.Record, d *delivery) bool {
 	after := rec.Offset
 	if after < 0 {
@@ -171,8 +177,8 @@ func (out *sender) holdReplayedLocked(r *replay, rec *store.Record, d *delivery)
 	return r.sub.QoS > 0 && p != nil && !p.Live && p.Next < after && out.holdForBacklogLocked(rec, d, after)
 }
 
-// holdForBacklogLocked holds a QoS 0 message until the session has read its queue up to after. It
-// returns false if too much is held already.
+// holdForBacklogLocked holds a QoS 0 message until the session has read its queue up to the offset
+// after. It returns false if that would exceed the memory limits.
 func (out *sender) holdForBacklogLocked(rec *store.Record, d *delivery, after int64) bool {
 	o := &out.ordering
 	h, ok := out.holdLocked(rec, d, 0, after)
@@ -219,7 +225,7 @@ func (out *sender) sendHeldBeforeLocked(at store.Position) bool {
 }
 
 // sendCaughtUpHeldLocked sends the held QoS 0 messages that the session has caught up with. If the
-// connection is full, Drained schedules the rest.
+// connection is full, the rest are sent after Drained.
 func (out *sender) sendCaughtUpHeldLocked() {
 	for q := range out.ordering.backlog {
 		at := store.Position{Queue: q, Offset: store.UnknownEnd}
@@ -230,8 +236,8 @@ func (out *sender) sendCaughtUpHeldLocked() {
 	}
 }
 
-// passesReadCheckLocked reports whether a QoS 0 message can be sent now. If it has to wait, it is
-// queued.
+// passesReadCheckLocked reports whether the client is authorized to receive a QoS 0 message now. If
+// the message has to wait for the authorization server, it is queued.
 func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 	state, o := out.authz.checkReadLocked(rec.Topic), &out.ordering
 	if state == readDenied || state == readAllowed && len(o.unchecked) == 0 {
@@ -245,7 +251,8 @@ func (out *sender) passesReadCheckLocked(rec *store.Record, d *delivery) bool {
 	return false
 }
 
-// sendCheckedLocked sends the held QoS 0 messages whose topics have been authorized in the meantime.
+// sendCheckedLocked sends the held QoS 0 messages whose topics have been authorized in the
+// meantime.
 func (out *sender) sendCheckedLocked() {
 	o := &out.ordering
 	for !out.hasEnded() && len(o.unchecked) > 0 {

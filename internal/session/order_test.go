@@ -1,70 +1,98 @@
 package session
 
 import (
-	"slices"
+	"fmt"
 	"testing"
-	"time"
-
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
+	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The beginning of a QoS 2 delivery is in the log before the end of the connection that counts on it: the next connection finds it.
-func TestOrderOfBeginningAndEnd(t *testing.T) {
+// A message waits for an older QoS 2 message on its topic, but messages on other topics do not.
+func TestOrderBehindUnsentQoS2(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 2)
+	sub.subscribe("+", 2)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	came, release := h.hold(t, store.Send2, "sub")
-	pub.send("t", "once", 2)
-	wait(t, "the beginning", came)
-	sub.Close()
-	select {
-	case <-sub.c.whenGone():
-		t.Error("the end was written before the beginning")
-	case <-time.After(quiet):
+	order := []byte{2, 1, 2, 1}
+	for i, qos := range order {
+		pub.send("t", fmt.Sprint(i), qos)
 	}
+	wait(t, "the first record", came)
+	pub.send("other", "passes", 1)
+	sub.wantPublish("other", "passes", 1)
+	pub.send("t", "last", 0)
 	release()
-	sub.gone()
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.accept(sub.wantPublish("t", "once", 2))
-	sub.nothing()
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	at := func(kind store.ChangeKind) int {
-		return slices.IndexFunc(h.log, func(c store.Change) bool { return c.Kind == kind && c.Client == "sub" })
+	for i, qos := range order {
+		sub.wantPublish("t", fmt.Sprint(i), qos)
 	}
-	if begun, ended := at(store.Send2), at(store.Detach); begun > ended {
-		t.Errorf("Send2 is change %d, Detach %d", begun, ended)
+	sub.wantPublish("t", "last", 0)
+	if n := b.m.heldQoS0.Load(); n != 0 {
+		t.Errorf("%d bytes are still held", n)
 	}
 }
 
-// A checkpoint does not pass what a session has not dealt with whose connection is ending: until its end is written, a crash goes back to the
-// checkpoint.
-func TestCheckpointWhileEnding(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour }) // the test calls checkpoint itself
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("t", 1)
-	b.m.checkpoint(nil) // writes that it follows
+// A lagging subscriber receives a retained QoS 0 message in order with its backlog.
+func TestOrderBehindBacklog(t *testing.T) {
+	b := newBroker(t, meta)
+	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+	sub.subscribe("+", 1)
 	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "not acknowledged", 1)
-	sub.wantPublish("t", "not acknowledged", 1)
-	sub.driving.Lock() // until it is given back the end is not written
-	sub.c.end(mqtt.ServerBusy, "")
-	pub.send("t", "not sent", 1)
-	b.m.checkpoint(nil)
-	pub.send("other", "syncs the checkpoint", 1)
+	pub.send("other", "fills the window", 1)
+	first := sub.wantPublish("other", "fills the window", 1)
+	pub.send("t", "offline", 1, retainedBirth)
+	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) == b.store.Next(0) })
+	pub.send("t", "online", 0, retainedBirth)
+	pub.send("t", "follows", 0)
+	pub.send("t", "offline again", 1, retainedBirth)
+	pub.send("other", "live", 0)
+	sub.wantPublish("other", "live", 0)
 
-	left := b.fs.CrashClone(vfs.CrashCloneCfg{})
-	sub.driving.Unlock()
-	b.stop()
-	b.fs = left
-	b.start()
-	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	sub.accept(sub.wantPublish("t", "not acknowledged", 1))
-	sub.accept(sub.wantPublish("t", "not sent", 1))
-	sub.nothing()
+	sub.accept(first)
+	will := sub.wantPublish("t", "offline", 1)
+	sub.wantPublish("t", "online", 0)
+	sub.wantPublish("t", "follows", 0)
+	sub.accept(will)
+	sub.wantPublish("t", "offline again", 1)
+}
+
+// A session that subscribes again after resuming gets a retained QoS 0 message after its backlog.
+func TestRetainedComesAfterBacklog(t *testing.T) {
+	b := newBroker(t, meta)
+	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
+	b.watch().gone()
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("w/c", "first", 1)
+	pub.send("w/c", "offline", 1, retainedBirth)
+	pub.send("w/c", "online", 0, retainedBirth)
+	watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
+	first := watch.wantPublish("w/c", "first", 1)
+	watch.subscribe("w/#", 2)
+	watch.accept(first)
+	watch.accept(watch.wantPublish("w/c", "offline", 1))
+	watch.wantPublish("w/c", "online", 0)
+}
+
+// The messages held for a subscriber that never catches up are bounded, and freed when it leaves.
+func TestHeldQoS0IsBounded(t *testing.T) {
+	b := newBroker(t, meta)
+	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
+	sub.subscribe("t", 1)
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("t", "fills the window", 1)
+	pub.send("t", "waits", 1)
+	testutil.Eventually(t, "the subscriber lags", func() bool { return b.m.stats.Lagging.Load() == 1 })
+	for range 10 {
+		pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
+	}
+	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped[DropFull].Load(); held > maxHeldQoS0 || dropped != 3 {
+		t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
+	}
+	sub.gone()
+	if n := b.m.heldQoS0.Load(); n != 0 {
+		t.Errorf("%d bytes are still held", n)
+	}
 }

@@ -7,23 +7,25 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A client id has one owner. In this process that is who claimed it (Manager.claim); among the processes that share the store, who the store
-// says: it is asked once, before CONNACK, and tells when another process has become the owner. What is read of a session before that may be old.
+// Each client ID has a single owner. Within a node, Manager.claim decides which connection that is.
+// Among nodes, the store decides: Store.Connect is called once before CONNACK, and the store later
+// notifies the node if another one takes over. A session that is loaded before Store.Connect may be
+// stale.
 
-// checkStoredSession checks what can be known of the session before its owner is settled. early is the session as it is stored now; another process may be
-// changing it.
+// checkStoredSession runs the checks that are possible before this node owns the session. early is
+// the currently stored session, which another node may still be changing.
 func (c *Client) checkStoredSession(p *mqtt.Connect) (early *store.Session, fault *mqtt.Error) {
 	early, err := c.m.opts.Store.Load(c.id)
 	if err != nil {
-		return nil, c.storeRefuses(err)
+		return nil, c.connackFault(err)
 	}
 	if fault := c.checkSession(p, early); fault != nil {
 		return nil, fault
 	}
-	// connect ends a session that is over. Removing it here would make its will due, although its
-	// client may be back in time.
-	if early != nil && early.Principal != c.principal && !c.m.over(early) {
-		return nil, c.replace(early)
+	// An expired session is left for connect to replace. Removing it here would make its will due,
+	// even though the client may have reconnected in time to cancel it.
+	if early != nil && early.Principal != c.principal && !c.m.isExpired(early) {
+		return nil, c.replaceOtherUsersSession(early)
 	}
 	return early, nil
 }
@@ -35,34 +37,37 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
-			Facts: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise it, or lower maxSessionExpiry"},
+			Facts: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise maxSessions, or lower maxSessionExpiry"},
 		}
 	}
-	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.over(stored)) {
+	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.isExpired(stored)) {
 		stored = nil
 	}
-	return c.authz.judgeStored(stored)
+	return c.authz.authorizeStored(stored)
 }
 
-// replace ends the session that another user has left under this client id: a login was switched on or off, or a user has another name now. A client
-// that is connected keeps its session, and so does one that logs in from those that do not. Not nil: it is refused.
-func (c *Client) replace(old *store.Session) *mqtt.Error {
+// replaceOtherUsersSession deletes the session that a different user left under this client ID.
+// This happens when authentication is turned on or off, or a user is renamed. It refuses the
+// CONNECT instead if the other user is still connected, or if an anonymous client would replace a
+// user's session while authentication is on.
+func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
 	if old.Served || c.principal == "" && !c.m.opts.NoLogin {
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: somebodyElses, Facts: owner}
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, Facts: owner}
 	}
-	// In the name of its owner: so it ends for nodes of every version.
+	// The change uses the previous owner's principal, so that nodes of every version accept it.
 	if _, err := c.m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true}); err != nil {
-		return c.storeRefuses(err)
+		return c.connackFault(err)
 	}
 	c.m.opts.Store.Gone(c.id)
 	c.m.groups.Forget(old)
-	c.m.log.Info("another user's session of this client id is ended", "client", c.id, "user", c.principal, "owner", old.Principal, "address", c.peer.Addr)
+	c.m.log.Info("deleted another user's session with the same client ID", "client", c.id, "user", c.principal, "owner", old.Principal, "address", c.peer.Addr)
 	return nil
 }
 
-// connect begins or resumes the session in the store, which makes this process its owner; old is what is resumed. A session that begins with nothing and
-// leaves nothing needs no answer. Only when connect has succeeded is there something that Closed must write.
+// connect starts or resumes the session in the store, which makes this node its owner. It returns
+// the resumed session, if any. A clean session without stored state is only announced, which does
+// not wait for the store. Closed has something to store only after connect has succeeded.
 func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will) (old *store.Session, err error) {
 	expiry := c.m.opts.Limits.expiry(p.SessionExpiry)
 	if p.CleanStart && expiry == 0 && will == nil && early == nil {
@@ -90,16 +95,18 @@ func (c *Client) connect(p *mqtt.Connect, early *store.Session, will *store.Will
 	return old, nil
 }
 
-// leaveAsItWas has Closed write that the session stands where it stood before this connection, which does not get to resume it.
-func (c *Client) leaveAsItWas(old *store.Session) {
-	if old.Will != nil && old.WillAt != 0 { // connect has put this connection's in its place
+// restoreSession arranges for Closed to put the stored session back into its previous state,
+// because this connection failed to resume it.
+func (c *Client) restoreSession(old *store.Session) {
+	// connect replaced the previous will with this connection's
+	if old.Will != nil && old.WillAt != 0 {
 		c.m.opts.Store.Change(&store.Change{Kind: store.Connect, Client: c.id, Principal: old.Principal, Expiry: old.Expiry, Will: old.Will}, nil, 0)
 	}
-	c.left = old
+	c.unresumed = old
 }
 
-// detach is the change that leaves a connected session as old.
-func (m *Manager) detach(old *store.Session) *store.Change {
+// restoringDetach returns the Detach change that puts a session back into the state old.
+func (m *Manager) restoringDetach(old *store.Session) *store.Change {
 	ch := &store.Change{
 		Kind: store.Detach, Client: old.Client, Expiry: old.Expiry, ExpiresAt: old.ExpiresAt, WillAt: old.WillAt,
 		Stops: old.Stopped, Cursor: old.Cursor, SentUpTo: old.SentUpTo,
@@ -108,14 +115,15 @@ func (m *Manager) detach(old *store.Session) *store.Change {
 		ch.ExpiresAt = m.expiresAt(old.Expiry)
 	}
 	for _, in := range old.Inflight {
-		if in.QoS == 1 { // the rest has changes of its own
+		if in.QoS == 1 { // QoS 2 deliveries have their own changes
 			ch.Inflight = append(ch.Inflight, in)
 		}
 	}
 	return ch
 }
 
-// expiresAt is when a session ends whose connection ends now, Unix milliseconds; 0: never.
+// expiresAt returns when a session expires if its connection ends now, in Unix milliseconds, or 0
+// if it never expires.
 func (m *Manager) expiresAt(expiry uint32) int64 {
 	if expiry == neverExpires {
 		return 0
@@ -123,8 +131,9 @@ func (m *Manager) expiresAt(expiry uint32) int64 {
 	return m.opts.Now().Add(time.Duration(expiry) * time.Second).UnixMilli()
 }
 
-// taken is told that another process owns a client id from now on [MQTT-3.1.4-3]. It does not block.
-func (m *Manager) taken(client string) {
+// ownerChanged is the store.Events.OwnerChanged callback. It disconnects a client that another node
+// has taken over [MQTT-3.1.4-3], and does not block.
+func (m *Manager) ownerChanged(client string) {
 	m.mu.Lock()
 	c := m.clients[client]
 	m.mu.Unlock()

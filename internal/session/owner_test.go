@@ -11,9 +11,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// A client that another process takes over is told so, and what is written of its end is where it stood: whoever goes on with the
-// session sends what is owed, and nothing else [MQTT-3.1.4-3].
-func TestTaken(t *testing.T) {
+// When another node takes over a client, the client is disconnected and its exact progress is
+// stored. The next connection receives the pending messages and nothing else [MQTT-3.1.4-3].
+func TestTakenOver(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		t.Run(fmt.Sprint(v), func(t *testing.T) {
 			s, b := shareStore(t)
@@ -31,7 +31,7 @@ func TestTaken(t *testing.T) {
 			sub.ack(mqtt.PUBREC, sent[3].PacketID)
 			sub.wantAck(mqtt.PUBREL, sent[3].PacketID, mqtt.Success)
 
-			s.take("sub", true)
+			s.takeOver("sub", true)
 			if v == mqtt.V5 {
 				sub.wantDisconnect(mqtt.SessionTakenOver)
 			}
@@ -40,7 +40,7 @@ func TestTaken(t *testing.T) {
 			sub.nothing()
 			ends := s.ended()
 			if len(ends) != 1 || ends[0].Kind != store.Detach {
-				t.Fatalf("the end of the connection is %+v", ends)
+				t.Fatalf("got the final changes %+v, want one Detach", ends)
 			}
 			var ids []uint16
 			for _, in := range ends[0].Inflight {
@@ -50,12 +50,12 @@ func TestTaken(t *testing.T) {
 				t.Errorf("QoS 1 in flight is %v, want %v", ids, want)
 			}
 
-			s.back("sub")
+			s.release("sub")
 			sub, _ = b.connect(v, "sub", keep)
 			sub.wantAck(mqtt.PUBREL, sent[3].PacketID, mqtt.Success)
 			for _, i := range []int{2, 4, 5} {
 				if p := sub.wantPublish("t", fmt.Sprint(i), sent[i].QoS); !p.Dup || p.PacketID != sent[i].PacketID {
-					t.Errorf("message %d: DUP %v, packet id %d, want %d", i, p.Dup, p.PacketID, sent[i].PacketID)
+					t.Errorf("message %d: DUP %v, packet ID %d, want %d", i, p.Dup, p.PacketID, sent[i].PacketID)
 				}
 			}
 			sub.wantPublish("t", "later", 1)
@@ -64,9 +64,9 @@ func TestTaken(t *testing.T) {
 	}
 }
 
-// A QoS 2 delivery whose beginning the store does not take any more, since another process owns the session by then, has not begun: whoever goes on with the session
-// makes it.
-func TestTakenWhileADeliveryBegins(t *testing.T) {
+// If the store rejects a Send2 change because another node owns the session, the delivery has not
+// started, and the next connection makes it.
+func TestTakenOverDuringSend2(t *testing.T) {
 	s, b := shareStore(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 2)
@@ -83,25 +83,26 @@ func TestTakenWhileADeliveryBegins(t *testing.T) {
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t", "begins", 2)
 	answer := <-held
-	s.take("sub", true)
+	s.takeOver("sub", true)
 	sub.wantDisconnect(mqtt.SessionTakenOver)
 	sub.Close()
 	select {
 	case <-sub.c.whenGone():
-		t.Error("the end was written while it was not known whether the delivery has begun")
+		t.Error("Detach was stored before the result of Send2 was known")
 	case <-time.After(quiet):
 	}
-	answer(fmt.Errorf("for the test: %w", store.ErrTaken))
+	answer(fmt.Errorf("injected by the test: %w", store.ErrTaken))
 	sub.gone()
 	s.set(func() { s.hold = nil })
-	s.back("sub")
+	s.release("sub")
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.wantPublish("t", "begins", 2)
 	sub.nothing()
 }
 
-// What the store does not take since another process owns the session is not acknowledged, though this one was not told yet.
-func TestTakenNotTold(t *testing.T) {
+// If the store rejects an operation because another node owns the session, the operation is not
+// acknowledged, even if this node has not been notified of the takeover yet.
+func TestTakenOverWithoutNotification(t *testing.T) {
 	for name, step := range map[string]func(cl *client, sent *mqtt.Publish){
 		"SUBSCRIBE": func(cl *client, _ *mqtt.Publish) {
 			cl.packet(&mqtt.Subscribe{PacketID: 1, Filters: []mqtt.SubscribeFilter{{Filter: []byte("u")}}})
@@ -112,7 +113,7 @@ func TestTakenNotTold(t *testing.T) {
 		"PUBLISH": func(cl *client, _ *mqtt.Publish) { cl.publish("u", "x", 2, 1) },
 		"PUBREC":  func(cl *client, sent *mqtt.Publish) { cl.ack(mqtt.PUBREC, sent.PacketID) },
 		"PUBREL":  func(cl *client, _ *mqtt.Publish) { cl.ack(mqtt.PUBREL, 9) },
-		"a message comes": func(cl *client, _ *mqtt.Publish) {
+		"outgoing message": func(cl *client, _ *mqtt.Publish) {
 			pub, _ := cl.b.connect(mqtt.V5, "pub")
 			pub.send("t", "later", 2)
 		},
@@ -127,7 +128,7 @@ func TestTakenNotTold(t *testing.T) {
 				pub, _ := b.connect(mqtt.V5, "pub")
 				pub.send("t", "x", 2)
 				sent := cl.wantPublish("t", "x", 2)
-				s.take("c", false)
+				s.takeOver("c", false)
 				step(cl, sent)
 				if v == mqtt.V5 {
 					cl.wantDisconnect(mqtt.SessionTakenOver)
@@ -136,18 +137,18 @@ func TestTakenNotTold(t *testing.T) {
 				cl.nothing()
 				cl.gone()
 				if ends := s.ended(); len(ends) != 1 || ends[0].Kind != store.Detach {
-					t.Errorf("the end of the connection is %+v", ends)
+					t.Errorf("got the final changes %+v, want one Detach", ends)
 				}
 			})
 		}
 	}
 }
 
-// What the store says of the owner is what CONNECT is answered.
+// Ownership errors from the store are mapped to CONNACK reason codes.
 func TestConnectRefusedByOwner(t *testing.T) {
 	for err, want := range map[error]mqtt.ReasonCode{store.ErrPrincipal: mqtt.NotAuthorized, store.ErrTaken: mqtt.ServerBusy} {
 		s, b := shareStore(t)
-		s.set(func() { s.connect = func(*store.Change) error { return fmt.Errorf("for the test: %w", err) } })
+		s.set(func() { s.connect = func(*store.Change) error { return fmt.Errorf("injected by the test: %w", err) } })
 		cl, ack := b.tryConnect(mqtt.V5, "c", keep)
 		if ack.Code != want {
 			t.Errorf("%v: CONNACK %v, want %v", err, ack.Code, want)
@@ -156,22 +157,22 @@ func TestConnectRefusedByOwner(t *testing.T) {
 		cl.gone()
 		s.set(func() { s.connect = nil })
 		if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
-			t.Errorf("%v: what was refused has begun a session", err)
+			t.Errorf("%v: the refused CONNECT created a session", err)
 		}
 	}
 }
 
-// A client that is taken over before CONNACK gets no other answer than a refusal, and leaves the session as it was.
-func TestTakenBeforeConnack(t *testing.T) {
+// A client that is taken over before CONNACK is refused, and its session is unchanged.
+func TestTakenOverBeforeConnack(t *testing.T) {
 	s, b := shareStore(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
 	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "owed", 1)
-	sent := sub.wantPublish("t", "owed", 1)
+	pub.send("t", "pending", 1)
+	sent := sub.wantPublish("t", "pending", 1)
 	sub.gone()
 
-	s.set(func() { s.between = func() { s.take("sub", true) } })
+	s.set(func() { s.between = func() { s.takeOver("sub", true) } })
 	sub, ack := b.tryConnect(mqtt.V5, "sub", keep)
 	if ack.Code != mqtt.ServerBusy {
 		t.Fatalf("CONNACK %v", ack.Code)
@@ -181,19 +182,19 @@ func TestTakenBeforeConnack(t *testing.T) {
 	sub.gone()
 
 	s.set(func() { s.between = nil })
-	s.back("sub")
+	s.release("sub")
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
-	if p := sub.wantPublish("t", "owed", 1); !p.Dup || p.PacketID != sent.PacketID {
-		t.Errorf("DUP %v, packet id %d, want %d", p.Dup, p.PacketID, sent.PacketID)
+	if p := sub.wantPublish("t", "pending", 1); !p.Dup || p.PacketID != sent.PacketID {
+		t.Errorf("DUP %v, packet ID %d, want %d", p.Dup, p.PacketID, sent.PacketID)
 	}
 }
 
-// When the messages of a stored session cannot be watched its client is refused, and all of the session is as it was: what is in flight, what was
-// received, where it reads on, its will, and when it ends.
+// If Watch fails for a stored session, the client is refused. The session keeps its in-flight
+// messages, received packet IDs, cursors, will and expiry.
 func TestWatchFails(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
-			s := &sharing{elsewhere: map[string]bool{}}
+			s := &sharedStore{elsewhere: map[string]bool{}}
 			b := newBroker(t, meta, func(b *broker) {
 				b.wrap = func(under store.Store) store.Store {
 					s.Store = under
@@ -217,7 +218,8 @@ func TestWatchFails(t *testing.T) {
 			}
 			sub.ack(mqtt.PUBREC, sent[1].PacketID)
 			sub.wantAck(mqtt.PUBREL, sent[1].PacketID, mqtt.Success)
-			if name == "restart" { // a stop of the server leaves no will
+			// disconnect first, so that the will is not treated as caused by the shutdown
+			if name == "restart" {
 				sub.gone()
 			}
 			end(b)
@@ -227,7 +229,7 @@ func TestWatchFails(t *testing.T) {
 				times := 0
 				s.watch = func() error {
 					if times++; times == 2 {
-						return fmt.Errorf("for the test: %w", store.ErrAway)
+						return fmt.Errorf("injected by the test: %w", store.ErrAway)
 					}
 					return nil
 				}
@@ -239,9 +241,9 @@ func TestWatchFails(t *testing.T) {
 			}
 			sub.gone()
 			is := b.stored("sub")
-			was.Connected = false // its end is known now
+			was.Connected = false // the refused connection has stored a Detach
 			if !reflect.DeepEqual(was, is) {
-				t.Errorf("the session\n was %+v\n is  %+v", was, is)
+				t.Errorf("the session changed:\n before %+v\n after  %+v", was, is)
 			}
 
 			pub, _ = b.connect(mqtt.V5, "pub")
@@ -267,21 +269,22 @@ func TestWatchFails(t *testing.T) {
 	}
 }
 
-// stored is the session as the Manager's store has it. An empty SentUpTo is nil.
+// stored loads a client's session and normalizes it for comparison.
 func (b *broker) stored(client string) *store.Session {
 	b.t.Helper()
 	s, err := newManyQueues(b.store).Load(client)
 	if err != nil || s == nil {
 		b.t.Fatalf("session %q: %v, %v", client, s, err)
 	}
-	s.Follows = false // no connection does
+	s.Follows = false // only meaningful while the client is connected
 	if len(s.SentUpTo) == 0 {
 		s.SentUpTo = nil
 	}
 	return s
 }
 
-// A session that ends with its connection is announced, and is gone with it; one that is not, or may not be, new to the store is asked for.
+// A clean session without a will or a stored predecessor is only announced. Every other CONNECT
+// calls Store.Connect. Gone is called at the end if the session is not stored.
 func TestAnnounce(t *testing.T) {
 	noExpiry := func(p *mqtt.Connect) { p.CleanStart = false }
 	meta := func(b *broker) { b.caps.Will = true }
@@ -292,8 +295,8 @@ func TestAnnounce(t *testing.T) {
 	}{
 		{"clean", nil, func(*mqtt.Connect) {}, false, true, true},
 		{"not clean, without expiry", nil, noExpiry, true, false, true},
-		{"clean, in place of a stored one", keep, func(*mqtt.Connect) {}, true, false, true},
-		{"in place of a stored one, without expiry", keep, noExpiry, true, false, false},
+		{"clean, replacing a stored session", keep, func(*mqtt.Connect) {}, true, false, true},
+		{"resuming a stored session, without expiry", keep, noExpiry, true, false, false},
 		{"with a will", nil, withWill(0), true, false, false},
 		{"kept", nil, keep, true, false, false},
 	} {
@@ -306,33 +309,34 @@ func TestAnnounce(t *testing.T) {
 			asked := 0
 			s.set(func() { s.connect = func(*store.Change) error { asked++; return nil } })
 			cl, _ := b.connect(mqtt.V5, "c", c.with)
-			announced, gone := s.told()
+			announced, gone := s.calls()
 			if len(announced) > 0 != c.announced || asked > 0 != c.asked || len(gone) > 0 {
-				t.Errorf("announced %v, asked %d times, gone %v", announced, asked, gone)
+				t.Errorf("announced %v, Connect called %d times, gone %v", announced, asked, gone)
 			}
 			cl.gone()
-			if _, gone := s.told(); len(gone) > 0 != c.leaves {
-				t.Errorf("gone %v at the end", gone)
+			if _, gone := s.calls(); len(gone) > 0 != c.leaves {
+				t.Errorf("after the disconnect, gone is %v", gone)
 			}
 		})
 	}
 }
 
-// An announced client is ended when another process serves it.
-func TestTakenAnnounced(t *testing.T) {
+// A client that was only announced is also disconnected when another node takes it over.
+func TestAnnouncedClientTakenOver(t *testing.T) {
 	s, b := shareStore(t)
 	cl, _ := b.connect(mqtt.V5, "c")
-	s.take("c", true)
+	s.takeOver("c", true)
 	cl.wantDisconnect(mqtt.SessionTakenOver)
 	cl.gone()
-	if _, gone := s.told(); !slices.Equal(gone, []string{"c"}) {
+	if _, gone := s.calls(); !slices.Equal(gone, []string{"c"}) {
 		t.Errorf("gone: %v", gone)
 	}
-	s.take("c", true) // told late: there is nobody
+	s.takeOver("c", true) // a late notification for a disconnected client is harmless
 }
 
-// Whether there is a session, and which, is what the store said when it made this process the owner, not what was read before.
-func TestSessionPresentIsTheOwners(t *testing.T) {
+// Session Present depends on the result of Store.Connect, not on the session that was loaded
+// earlier.
+func TestSessionPresentFollowsStoreConnect(t *testing.T) {
 	s, b := shareStore(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
@@ -342,7 +346,7 @@ func TestSessionPresentIsTheOwners(t *testing.T) {
 	s.set(func() { s.load = func(*store.Session) *store.Session { return nil } })
 	sub, ack := b.connect(mqtt.V5, "sub", keep)
 	if !ack.SessionPresent {
-		t.Fatal("the session that the other process has handed over is not present")
+		t.Fatal("the session that the other node handed off is not present")
 	}
 	sub.accept(sub.wantPublish("t", "x", 1))
 	sub.gone()
@@ -355,41 +359,41 @@ func TestSessionPresentIsTheOwners(t *testing.T) {
 	}
 	s.set(func() { s.load = func(*store.Session) *store.Session { return old } })
 	if _, ack := b.connect(mqtt.V5, "sub", keep); ack.SessionPresent {
-		t.Error("a session is present that the other process has ended")
+		t.Error("a session that the other node deleted is present")
 	}
 }
 
-// A session that another process has while its connection ends with its session is not over for this one.
-func TestConnectedElsewhereIsNotOver(t *testing.T) {
+// A session without expiry that is still connected to another node is not removed as expired.
+func TestConnectedElsewhereIsNotExpired(t *testing.T) {
 	s, b := shareStore(t)
 	s.set(func() {
 		s.load = func(*store.Session) *store.Session {
 			return &store.Session{Client: "c", Connected: true, Will: &store.Will{Topic: "w"}}
 		}
 	})
-	s.take("c", false)
+	s.takeOver("c", false)
 	if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
 		t.Error("present")
 	}
 	if ends := s.ended(); len(ends) > 0 {
-		t.Errorf("written before this process is the owner: %+v", ends)
+		t.Errorf("changes were written before this node owned the session: %+v", ends)
 	}
-	s.back("c")
+	s.release("c")
 }
 
-// Sessions whose time is over, and with which another process was faster, are left to it.
-func TestSweepTaken(t *testing.T) {
+// The sweep logs no error for an expired session that another node has taken over.
+func TestSweepAfterTakeover(t *testing.T) {
 	s, b := shareStore(t, meta)
 	cl, _ := b.connect(mqtt.V5, "c", keep)
 	cl.gone()
-	s.take("c", false)
+	s.takeOver("c", false)
 	s.set(func() { s.ends = nil })
 	b.clock.move(2 * time.Hour)
 	b.ticks(2)
 }
 
-// A will is not lost when the time of its session is over while its client comes back.
-func TestWillAtTheEndOfTime(t *testing.T) {
+// A will is not lost if its session expires while the client is reconnecting.
+func TestWillWhenSessionExpiresDuringConnect(t *testing.T) {
 	s, b := shareStore(t, meta)
 	watch := b.watch()
 	cl, _ := b.connect(mqtt.V5, "c", keep, withWill(3600))
@@ -401,7 +405,7 @@ func TestWillAtTheEndOfTime(t *testing.T) {
 		}
 	})
 	if _, ack := b.connect(mqtt.V5, "c", keep); ack.SessionPresent {
-		t.Error("the session outlived its time")
+		t.Error("the expired session was resumed")
 	}
 	watch.accept(watch.wantPublish("w/c", "gone", 1))
 	b.ticks(2)

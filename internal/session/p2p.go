@@ -4,14 +4,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// With Options.P2P a client gets what is published to first/p2p/client id, or below, without SUBSCRIBE, at the QoS that it was published with. That is a subscription as every other, but for
-// its name, store.P2P, which no client can use: it begins at CONNECT, is kept with the session, has no retained messages, cannot be ended by the
-// client, and is not counted. The router finds it by the client's id, not by a filter.
+// With Options.P2P, a client receives the messages published to <first level>/p2p/<client ID> and
+// its subtopics without subscribing, at the QoS that they were published with. This is implemented
+// as an implicit subscription with the filter store.P2P, which clients cannot use themselves.
+//
+// The subscription starts at CONNECT and is stored with the session. It gets no retained messages,
+// cannot be unsubscribed, and does not count toward limits. The router looks it up by client ID
+// instead of by filter.
 
-// beginP2P gives it to a session that does not have it yet: a new one, or one that began where or when there was none. A session that outlives its connection has
-// it in the store when beginP2P returns, so before CONNACK. The reading goroutine's.
+// beginP2P adds the p2p subscription if the session lacks it, because the session is new or was
+// created while p2p was off. For a persistent session, the subscription is durable when beginP2P
+// returns, which is before CONNACK. Only the reader goroutine calls it.
 func (c *Client) beginP2P() error {
-	if !c.addressed() || c.subs.byName[store.P2P] != nil {
+	if !c.receivesP2P() || c.subs.byName[store.P2P] != nil {
 		return nil
 	}
 	s := &subscription{since: c.m.now(), retainHandling: retainNever}
@@ -21,7 +26,8 @@ func (c *Client) beginP2P() error {
 		return err
 	}
 	s.Start = c.migrateSubscription(s, s.Start)
-	if c.expiry != 0 && len(s.Start) > 0 { // else it is not kept: nothing is handed over for it alone
+	// without start positions, the store consumes no queue for p2p, so there is nothing to store
+	if c.expiry != 0 && len(s.Start) > 0 {
 		err = c.m.change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()})
 	}
 	if err != nil {
@@ -35,12 +41,14 @@ func (c *Client) beginP2P() error {
 	return nil
 }
 
-// endP2P takes it from a stored session: what is addressed to the client from here on is not kept for it.
+// endP2P removes the p2p subscription from the stored session, so that p2p messages are no longer
+// kept for the client.
 func (c *Client) endP2P() {
 	c.m.opts.Store.Change(&store.Change{Kind: store.Unsubscribe, Client: c.id, Subscription: store.Subscription{Filter: store.P2P}}, nil, 0)
 }
 
-// routeP2PLocked routes that of a session that begins; resume does it for the others.
+// routeP2PLocked routes the p2p subscription of a new session. For a resumed session,
+// resumeSessionLocked does this.
 func (c *Client) routeP2PLocked() {
 	s := c.subs.byName[store.P2P]
 	if s == nil {
@@ -49,14 +57,14 @@ func (c *Client) routeP2PLocked() {
 	s.Target = c
 	c.out.cursors.Follow(s.Start)
 	c.rewindLocked(s)
-	if len(s.missing) > 0 {
-		s.missing = nil // beginP2P has stored it
+	if len(s.rewindTo) > 0 {
+		s.rewindTo = nil // beginP2P has already stored the start positions
 		c.schedule()
 	}
 	c.routeTo(s)
 }
 
-// routeTo has the router hand over what s wants, which is not shared.
+// routeTo adds the non-shared subscription s to the router.
 func (c *Client) routeTo(s *subscription) {
 	if s.p2p() {
 		c.m.opts.Router.Address(c.id, &s.Subscription)
@@ -65,7 +73,7 @@ func (c *Client) routeTo(s *subscription) {
 	c.m.opts.Router.Add(&s.Subscription)
 }
 
-// unrouteFrom ends routeTo.
+// unrouteFrom undoes routeTo.
 func (c *Client) unrouteFrom(s *subscription) {
 	if s.p2p() {
 		c.m.opts.Router.Unaddress(c.id, &s.Subscription)

@@ -12,8 +12,9 @@ import (
 
 func withP2P(b *broker) { b.p2p = true }
 
-// What is published to first/p2p/client id, or below, reaches that client without SUBSCRIBE at the QoS that it was published with, beside those who subscribe to it;
-// who does both gets it once.
+// A message on <first level>/p2p/<client ID> or a subtopic reaches that client without a SUBSCRIBE,
+// at its original QoS. It also reaches ordinary subscribers, and a client that qualifies both ways
+// receives it once.
 func TestP2P(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		for name, change := range map[string]func(*mqtt.Connect){"kept": keep, "not kept": func(*mqtt.Connect) {}} {
@@ -34,7 +35,7 @@ func TestP2P(t *testing.T) {
 						cl.accept(cl.wantPublish(topic, payload, qos))
 					}
 				}
-				for range 3 { // each QoS
+				for range 3 { // covers each QoS
 					says("a/p2p/me", me, watch)
 					says("a/p2p/me/x/y", me, watch)
 					says("b/p2p/other/", other)
@@ -57,7 +58,7 @@ func TestP2P(t *testing.T) {
 	}
 }
 
-// It is off unless it is said, and for clients whose ids are no level of a topic.
+// p2p delivery is off by default, and does not apply to client IDs that are not valid topic levels.
 func TestP2POff(t *testing.T) {
 	b := newBroker(t)
 	me, _ := b.connect(mqtt.V5, "me", keep)
@@ -74,7 +75,8 @@ func TestP2POff(t *testing.T) {
 	plus.nothing()
 }
 
-// A session that is kept gets what was addressed to its client while it was away: from its first CONNACK on, nothing older, and nothing twice.
+// A persistent session receives the p2p messages that were published while it was offline, starting
+// from its first CONNECT and without duplicates.
 func TestP2POffline(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -82,7 +84,7 @@ func TestP2POffline(t *testing.T) {
 			pub, _ := b.connect(mqtt.V5, "pub")
 			pub.send("a/p2p/me", "older", 1)
 			b.connect(mqtt.V5, "me", keep)
-			end(b) // at once
+			end(b) // right after CONNACK
 			pub, _ = b.connect(mqtt.V5, "pub")
 			for i := range 30 {
 				pub.send("a/p2p/me", fmt.Sprint(i), byte(i%3))
@@ -102,7 +104,7 @@ func TestP2POffline(t *testing.T) {
 	}
 }
 
-// A session that ends with its connection has nothing left of it.
+// No p2p messages are kept for a session that ends with its connection.
 func TestP2PEnds(t *testing.T) {
 	b := newBroker(t, withP2P)
 	me, _ := b.connect(mqtt.V5, "me")
@@ -116,7 +118,8 @@ func TestP2PEnds(t *testing.T) {
 	me.nothing()
 }
 
-// The subscription is not the client's: it cannot make or end it, and it counts for no limit and no number.
+// A client cannot create or remove the p2p subscription, and it does not count toward limits or
+// statistics.
 func TestP2PIsNotASubscriptionOfTheClient(t *testing.T) {
 	b := newBroker(t, withP2P, func(b *broker) { b.limits.Subscriptions = 1 })
 	me, _ := b.connect(mqtt.V5, "me", keep)
@@ -140,7 +143,7 @@ func TestP2PIsNotASubscriptionOfTheClient(t *testing.T) {
 	me.accept(me.wantPublish("a/p2p/me", "x", 1))
 }
 
-// A retained message that is addressed to a client comes as it is published, and not again with each connection.
+// A retained p2p message is delivered when it is published, but not again on each connection.
 func TestP2PRetained(t *testing.T) {
 	b := newBroker(t, withP2P, func(b *broker) { b.caps.Retain = true })
 	me, _ := b.connect(mqtt.V5, "me", keep)
@@ -156,7 +159,8 @@ func TestP2PRetained(t *testing.T) {
 	me.nothing()
 }
 
-// Where it was turned off and on again, sessions that were kept go on from their next connection, without what came meanwhile.
+// After p2p is turned off and on again, a persistent session receives p2p messages from its next
+// connection on, but not those from the time in between.
 func TestP2PTurnedOff(t *testing.T) {
 	b := newBroker(t, withP2P)
 	says := func(payload string) {
@@ -188,7 +192,7 @@ func TestP2PTurnedOff(t *testing.T) {
 	me.accept(me.wantPublish("a/p2p/me", "on", 1))
 }
 
-// In a cluster it reaches the client wherever it is, and the session wherever it comes back.
+// In a cluster, p2p messages reach the client on any node, including after it moves to another one.
 func TestP2PInACluster(t *testing.T) {
 	c := newCluster(t, 2)
 	for _, p := range c.nodes {
@@ -205,9 +209,9 @@ func TestP2PInACluster(t *testing.T) {
 	me.accept(me.wantPublish("a/p2p/me", "away", 2))
 	pub.send("a/p2p/me", "moved", 1)
 	me.accept(me.wantPublish("a/p2p/me", "moved", 1))
-	// PUBCOMP has no answer. If the takeover came before its record, PUBREL would rightly be
-	// repeated.
-	testutil.Eventually(t, "the QoS 2 exchange has ended in the log", func() bool {
+	// PUBCOMP is not acknowledged, so wait for its record. If the takeover came first, PUBREL would
+	// correctly be resent.
+	testutil.Eventually(t, "the end of the QoS 2 exchange is stored", func() bool {
 		s, err := b.log.Load("me")
 		return err == nil && !slices.ContainsFunc(s.Inflight, func(in store.Inflight) bool { return in.QoS == 2 })
 	})
@@ -218,14 +222,14 @@ func TestP2PInACluster(t *testing.T) {
 	again.nothing()
 }
 
-// listing is a store that follows, for what is addressed to clients, the queue of one topic.
-type listing struct {
+// singleP2PQueue is a store that reports only one queue for store.P2P.
+type singleP2PQueue struct {
 	store.Store
 	queue store.Queue
 }
 
 // Watch implements store.Store.
-func (l *listing) Watch(filter string) ([]store.Position, error) {
+func (l *singleP2PQueue) Watch(filter string) ([]store.Position, error) {
 	v, err := l.Store.Watch(filter)
 	if filter == store.P2P {
 		v = slices.DeleteFunc(v, func(p store.Position) bool { return p.Queue != l.queue })
@@ -234,22 +238,22 @@ func (l *listing) Watch(filter string) ([]store.Position, error) {
 }
 
 // Queues implements store.Store.
-func (l *listing) Queues(filter string) []store.Queue {
+func (l *singleP2PQueue) Queues(filter string) []store.Queue {
 	if filter == store.P2P {
 		return []store.Queue{l.queue}
 	}
 	return l.Store.Queues(filter)
 }
 
-// What is addressed to a client in a queue that is not followed for that comes while others have it followed. Then it is the first one: nothing that was there before
-// is looked for.
-func TestP2PElsewhere(t *testing.T) {
+// A p2p message in a queue that is consumed only for other clients is still delivered live. The
+// session does not catch up on older messages in that queue.
+func TestP2PInUnlistedQueue(t *testing.T) {
 	other := "b"
 	for i := 0; queues > 1 && queueOf(other+"/p2p/me") == queueOf("a/p2p/me"); i++ {
 		other = fmt.Sprint("b", i)
 	}
 	b := newBroker(t, withP2P, func(b *broker) {
-		b.wrap = func(s store.Store) store.Store { return &listing{s, queueOf("a/p2p/me")} }
+		b.wrap = func(s store.Store) store.Store { return &singleP2PQueue{s, queueOf("a/p2p/me")} }
 	})
 	me, _ := b.connect(mqtt.V5, "me", keep)
 	me.gone()

@@ -8,20 +8,22 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/inflight"
 )
 
-// Discarded reports that the connection ended while messages of a throttled client were still
-// waiting. If truncated is set, the read-ahead buffer was full and the socket may have held more.
+// Discarded counts and logs the messages of a throttled client that were still waiting when its
+// connection ended. If truncated is set, the read-ahead buffer was full and the socket may have
+// held more.
 func (c *Client) Discarded(publishes int, truncated bool) {
 	c.m.stats.Rejected[RejectedThrottled].Add(int64(publishes))
-	c.report(publishRefused, &mqtt.Error{
-		Reason: "the connection ended while it was throttled",
+	c.report(msgPublishRefused, &mqtt.Error{
+		Reason: "the connection ended while the client was throttled",
 		Facts:  []any{"messages", publishes, "moreUnread", truncated, "hint", "see maxPublishRate and maxPublishBytes"},
 	})
 }
 
-// Packet handles one packet; see Conn.
+// Packet handles one packet and reports whether to keep reading. body is valid only during the
+// call. Packet may block, which applies backpressure to the client.
 func (c *Client) Packet(h mqtt.Header, body []byte) bool {
 	if !c.isLive() {
-		return c.first(h, body)
+		return c.handleBeforeConnack(h, body)
 	}
 	err := h.Check(c.version)
 	if err == nil {
@@ -53,24 +55,25 @@ func (c *Client) handle(h mqtt.Header, body []byte) error {
 		return c.login.auth(h, body)
 	}
 	// a second CONNECT [MQTT-3.1.0-2], or a packet that only servers send
-	return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "packet not allowed from a client here"}
+	return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "the packet is not allowed from a connected client"}
 }
 
-// Bad ends the connection because of what the client sent [MQTT-4.8.0-1] [MQTT-4.13.1-1].
+// InvalidPacket closes the connection because the client sent a malformed packet or violated the
+// protocol [MQTT-4.8.0-1] [MQTT-4.13.1-1].
 func (c *Client) Bad(err error) {
 	e := &mqtt.Error{Code: mqtt.UnspecifiedError, Reason: err.Error()}
 	errors.As(err, &e)
 	if !c.isLive() {
-		c.report(refused, e)
+		c.report(msgRefused, e)
 		c.refuse(e.Code, e.Reason)
 		return
 	}
-	c.report(cutOff, e)
+	c.report(msgDisconnected, e)
 	c.m.stats.Broken.Add(1)
 	c.end(e.Code, e.Reason)
 }
 
-// MaxPacket is the largest packet that the client may send now, in bytes after the fixed header.
+// MaxPacket returns the size in bytes of the largest packet that the client may currently send.
 func (c *Client) MaxPacket() int {
 	const beforeConnect = 16 << 10
 	if c.isLive() {
@@ -82,20 +85,20 @@ func (c *Client) MaxPacket() int {
 // Connected reports whether a CONNECT was accepted and the connection has not ended.
 func (c *Client) Connected() bool { return c.isLive() }
 
-// KeepAlive is the keep-alive interval that holds; 0 means none.
+// KeepAlive returns the negotiated keep-alive interval, or 0 if there is none.
 func (c *Client) KeepAlive() time.Duration { return time.Duration(c.keepAlive) * time.Second }
 
-// KeepAliveExpired ends the connection [MQTT-3.1.2-22].
+// KeepAliveExpired closes the connection after a keep-alive timeout [MQTT-3.1.2-22].
 func (c *Client) KeepAliveExpired() {
 	e := &mqtt.Error{
-		Code: mqtt.KeepAliveTimeout, Reason: "no packet within one and a half times the keep-alive",
-		Facts: []any{"keepAlive", c.KeepAlive(), "hint", "look at the device, its power and its network"},
+		Code: mqtt.KeepAliveTimeout, Reason: "keep-alive timeout",
+		Facts: []any{"keepAlive", c.KeepAlive(), "hint", "no packet arrived within 1.5 keep-alive intervals; check the device, its power and its network"},
 	}
-	c.report(cutOff, e)
+	c.report(msgDisconnected, e)
 	c.end(e.Code, e.Reason)
 }
 
-// Drained lets deliveries go on; see Conn.Full.
+// Drained resumes deliveries once the connection has room again. See Conn.Full.
 func (c *Client) Drained() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -103,7 +106,8 @@ func (c *Client) Drained() {
 	c.out.continueDeliveryLocked()
 }
 
-// Quiet frees the memory of messages in flight, if there are none. The next message allocates it again.
+// Quiet frees the buffers for in-flight messages if they are empty. The next message allocates them
+// again.
 func (c *Client) Quiet() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -127,7 +131,7 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 	defer c.mu.Unlock()
 	if d.HasSessionExpiry {
 		if d.SessionExpiry != 0 && c.expiry == 0 { // [MQTT-3.14.2-2]
-			return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "DISCONNECT sets a session expiry that CONNECT did not"}
+			return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "DISCONNECT sets a session expiry interval although it was 0 in CONNECT"}
 		}
 		c.expiry = c.m.opts.Limits.expiry(d.SessionExpiry)
 	}
@@ -138,26 +142,26 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 		c.ending = Ending{ByClient, d.Code, d.Reason}
 	}
 	c.stopLocked(phaseEnded)
-	c.conn.Close() // [MQTT-3.14.4-1] is the client's; the server closes if it does not
+	c.conn.Close() // the client should close the connection [MQTT-3.14.4-1], but may fail to
 	return nil
 }
 
-// driven is a Client as the server drives it:
+// driven lists the methods through which the server drives a Client. After Manager.Accept:
 //
-//	c := manager.Accept(conn, peer)
-//	for each packet: if !c.Packet(h, body) { stop reading }   // one goroutine; body is valid during the call; may block: back pressure
-//	c.Bad(err)             // instead of Packet, when framing failed (mqtt.Error): answers and closes
-//	c.KeepAliveExpired()   // when 1.5 x c.KeepAlive() passed without a packet
-//	c.Drained()            // see Conn.Full
-//	c.Closed(reason)       // once, last, after the reading goroutine has returned from Packet; nothing more is sent, but after Conn.StopReading
+//   - One goroutine, the reader, calls Packet for each packet until it returns false. It calls
+//     InvalidPacket instead if the input cannot be split into packets.
+//   - KeepAliveExpired is called when no packet has arrived for 1.5 times KeepAlive.
+//   - Drained is called as described at Conn.Full.
+//   - Closed is called once, last, after the reader has returned from Packet. Nothing can be sent
+//     after that, unless Conn.StopReading caused the call.
 //
-// Before CONNECT was accepted, MaxPacket is 16 KiB; afterwards the configured maximum.
+// MaxPacket is 16 KiB until CONNECT is accepted, and the configured maximum afterwards.
 type driven interface {
 	Packet(h mqtt.Header, body []byte) bool
 	Bad(err error)
 	MaxPacket() int
 	Connected() bool
-	KeepAlive() time.Duration // 0: none
+	KeepAlive() time.Duration
 	KeepAliveExpired()
 	Drained()
 	Quiet()

@@ -10,13 +10,15 @@ import (
 // publisher's copy, but every read from the log yields a new one. The payload budget makes sessions
 // share those too, and bounds the memory that slow clients keep in use.
 
-// minBudgetedPayload is about what a connection may queue when the server's own budget for queued
-// packets is used up. Smaller messages are left to that budget, so they never wait behind large ones.
+// minBudgetedPayload is roughly the number of bytes that a connection may still queue when the
+// server's own budget for queued packets is exhausted. Smaller messages count only against that
+// budget, so they never wait behind large ones.
 const minBudgetedPayload = 4 << 10
 
-// payloadBudget has the large payloads that were read from the log and are not written yet.
+// payloadBudget tracks the large payloads that were read from the log and have not been written to
+// their connections yet.
 type payloadBudget struct {
-	mu      sync.Mutex // a leaf below link.mu
+	mu      sync.Mutex // a leaf lock, taken after link.mu
 	used    int64
 	held    map[store.Position]*heldPayload
 	waiting []*link // in order of arrival
@@ -49,8 +51,9 @@ func (b *payloadBudget) hold(c *link, rec *store.Record, force bool) (shared []b
 	return h.bytes, true
 }
 
-// wakePayloadWaiters schedules as many waiting clients as there is room for. It reserves nothing, so
-// the ticker calls it too, in case they have disconnected.
+// wakePayloadWaiters schedules as many waiting clients as the budget has room for. It reserves
+// nothing for them, and they may disconnect instead of using the room, so Manager.tick also calls
+// it.
 func (e *env) wakePayloadWaiters() {
 	b := &e.payloads
 	b.mu.Lock()

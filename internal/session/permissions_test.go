@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// rulesOf are those of a file. The user all may do everything.
+// rulesOf parses lines as an ACL file, and adds the user "all" with full access.
 func rulesOf(t testing.TB, lines ...string) *acl.Rules {
 	t.Helper()
 	r, err := acl.Parse("acl", []byte(strings.Join(lines, "\n")+"\nuser all\ntopic #\n"))
@@ -26,8 +26,9 @@ func rulesOf(t testing.TB, lines ...string) *acl.Rules {
 
 func ruled(r *acl.Rules) func(*broker) { return func(b *broker) { b.rules = r } }
 
-// gets fails the test unless messages of these topics come, each once, and no others. It acknowledges them.
-func (cl *client) gets(want ...string) {
+// wantTopics expects exactly one message for each of the given topics, in any order, and
+// acknowledges them.
+func (cl *client) wantTopics(want ...string) {
 	cl.t.Helper()
 	want = slices.Clone(want)
 	var got []string
@@ -67,14 +68,15 @@ func (cl *client) gets(want ...string) {
 	}
 }
 
-// way is one on which messages come to a client. send has the messages of two topics come, and calls change before they do, but after all that the client does for them.
-type way struct {
+// deliveryPath is one way in which messages reach a client. Its send function causes messages on
+// two topics to be delivered. It calls change after the setup and before the delivery.
+type deliveryPath struct {
 	name   string
 	topics [2]string
 	send   func(b *broker, topics [2]string, change func()) *client
 }
 
-func ways() []way {
+func deliveryPaths() []deliveryPath {
 	plain := [2]string{"x/1", "ok/1"}
 	publish := func(b *broker, topics [2]string, qos byte, change ...func(*mqtt.Publish)) {
 		pub, _ := b.connect(mqtt.V5, "pub", as("all"))
@@ -91,8 +93,8 @@ func ways() []way {
 		cl, _ := b.connect(mqtt.V5, "me", as("me"), keep)
 		return cl
 	}
-	all := []way{
-		{"read on after the connection was full", plain, func(b *broker, topics [2]string, change func()) *client {
+	all := []deliveryPath{
+		{"catch-up after the connection was full", plain, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V5, "+/1", 1)
 			cl.full.Store(true)
 			change()
@@ -101,7 +103,7 @@ func ways() []way {
 			cl.c.Drained()
 			return cl
 		}},
-		{"missed while away", plain, func(b *broker, topics [2]string, change func()) *client {
+		{"catch-up after being offline", plain, func(b *broker, topics [2]string, change func()) *client {
 			subscriber(b, mqtt.V5, "+/1", 1).gone()
 			publish(b, topics, 1)
 			change()
@@ -112,7 +114,7 @@ func ways() []way {
 			change()
 			return subscriber(b, mqtt.V5, "+/1", 1)
 		}},
-		{"retained, and known late", plain, func(b *broker, topics [2]string, change func()) *client {
+		{"late retained", plain, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V5, "+/1", 1)
 			at := cl.c.subscription("+/1").Start[0]
 			at.Offset--
@@ -137,7 +139,7 @@ func ways() []way {
 			publish(b, topics, 1)
 			return cl
 		}},
-		{"p2p, missed while away", [2]string{"x/p2p/me", "ok/p2p/me/1"}, func(b *broker, topics [2]string, change func()) *client {
+		{"p2p, catch-up after being offline", [2]string{"x/p2p/me", "ok/p2p/me/1"}, func(b *broker, topics [2]string, change func()) *client {
 			again(b).gone()
 			publish(b, topics, 1)
 			change()
@@ -156,12 +158,12 @@ func ways() []way {
 		}},
 	}
 	for qos := range byte(3) {
-		all = append(all, way{fmt.Sprintf("live, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
+		all = append(all, deliveryPath{fmt.Sprintf("live, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V311, "+/1", qos)
 			change()
 			publish(b, topics, qos)
 			return cl
-		}}, way{fmt.Sprintf("shared subscription, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
+		}}, deliveryPath{fmt.Sprintf("shared subscription, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V5, "$share/g/+/1", qos)
 			change()
 			publish(b, topics, qos)
@@ -169,7 +171,7 @@ func ways() []way {
 		}})
 	}
 	for qos := byte(1); qos < 3; qos++ {
-		all = append(all, way{fmt.Sprintf("sent over the connection before, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
+		all = append(all, deliveryPath{fmt.Sprintf("resent after a reconnect, QoS %d", qos), plain, func(b *broker, topics [2]string, change func()) *client {
 			cl := subscriber(b, mqtt.V5, "+/1", qos)
 			publish(b, topics, qos)
 			for range topics {
@@ -182,12 +184,13 @@ func ways() []way {
 	return all
 }
 
-// Whatever way a message comes, a client gets it if it may read the topic, and does not if it may not, or may not any more: also while it is connected.
-func TestDeliveriesNeedTheRight(t *testing.T) {
+// On every delivery path, a client receives a message only if it may read the topic. A revocation
+// also applies to a connected client.
+func TestDeliveriesNeedPermission(t *testing.T) {
 	both := []string{"user me", "topic read ok/#", "topic read $SYS/ok/#"}
 	denied := rulesOf(t, both...)
 	allowed := rulesOf(t, append(both, "topic read x/#", "topic read $SYS/x/#")...)
-	for _, w := range ways() {
+	for _, w := range deliveryPaths() {
 		for _, c := range []struct {
 			name          string
 			before, after *acl.Rules
@@ -198,51 +201,53 @@ func TestDeliveriesNeedTheRight(t *testing.T) {
 			{"withdrawn", allowed, denied, false},
 			{"no rules", nil, nil, true},
 		} {
-			if c.before == denied && strings.HasPrefix(w.name, "sent over") {
-				continue // nothing was sent
+			if c.before == denied && strings.HasPrefix(w.name, "resent") {
+				continue // there would be no first delivery to repeat
 			}
 			t.Run(w.name+", "+c.name, func(t *testing.T) {
 				t.Parallel()
 				b := newBroker(t, meta, withP2P, ruled(c.before))
 				cl := w.send(b, w.topics, func() { b.m.SetRules(c.after) })
 				if c.want {
-					cl.gets(w.topics[:]...)
+					cl.wantTopics(w.topics[:]...)
 				} else {
-					cl.gets(w.topics[1])
+					cl.wantTopics(w.topics[1])
 				}
 			})
 		}
 	}
 }
 
-// What waits for a client that is slow to complete its QoS 2 messages does not come any more once it may not read it; the rest does.
-func TestWithdrawnWhileHeldBack(t *testing.T) {
+// A held QoS 2 message is dropped if the client loses permission to read it. The other held
+// messages are still delivered.
+func TestPermissionRevokedWhileHeld(t *testing.T) {
 	ok := []string{"user me", "topic read ok/#"}
 	b := newBroker(t, ruled(rulesOf(t, append(ok, "topic read x/#")...)))
 	cl, _ := b.connect(mqtt.V311, "me", as("me"), keep)
 	cl.subscribe("+/1", 2)
 	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 	var first []*mqtt.Publish
-	for range oldWindow {
+	for range mqtt3Window {
 		pub.send("ok/1", "first", 2)
 		first = append(first, cl.wantPublish("ok/1", "first", 2))
 	}
 	pub.send("x/1", "held", 2)
 	pub.send("ok/1", "held", 2)
-	testutil.Eventually(t, "two messages are held back", func() bool {
+	testutil.Eventually(t, "two messages are held", func() bool {
 		cl.c.mu.Lock()
 		defer cl.c.mu.Unlock()
-		return len(cl.c.out.oldQoS2.held) == 2
+		return len(cl.c.out.mqtt3QoS2.held) == 2
 	})
 	b.m.SetRules(rulesOf(t, ok...))
 	for _, p := range first {
 		cl.ack(mqtt.PUBREC, p.PacketID)
 	}
-	cl.gets("ok/1")
+	cl.wantTopics("ok/1")
 }
 
-// Each message of a shared subscription goes to a member that may read it. What none may holds up nothing.
-func TestSharedAmongRights(t *testing.T) {
+// A shared subscription dispatches each message to a member that may read it. A message that no
+// member may read does not block the others.
+func TestSharedRespectsPermissions(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user one", "topic read a/#", "user two", "topic read b/#")))
 	one, _ := b.connect(mqtt.V5, "one", as("one"))
 	two, _ := b.connect(mqtt.V5, "two", as("two"))
@@ -252,18 +257,20 @@ func TestSharedAmongRights(t *testing.T) {
 	for _, name := range []string{"a/1", "a/2", "c/1", "b/1", "a/3", "b/2"} {
 		pub.send(name, "m", 1)
 	}
-	one.gets("a/1", "a/2", "a/3")
-	two.gets("b/1", "b/2")
+	one.wantTopics("a/1", "a/2", "a/3")
+	two.wantTopics("b/1", "b/2")
 
-	one.full.Store(true) // what only it may read waits for it until it leaves, and what comes after that may too
+	// a message that only this member may read waits until it leaves, and may block later ones
+	one.full.Store(true)
 	pub.send("a/4", "m", 1)
 	pub.send("b/3", "m", 1)
 	one.gone()
-	two.gets("b/3")
+	two.wantTopics("b/3")
 }
 
-// A publish without the right is dropped. An MQTT 5 client is told; an older one believes it was taken, or loses its connection where that is asked for.
-func TestPublishNeedsTheRight(t *testing.T) {
+// A publish without permission is dropped. An MQTT 5 client gets an error code. An MQTT 3 client
+// gets a normal acknowledgment, or is disconnected if CloseDenied is set.
+func TestPublishNeedsPermission(t *testing.T) {
 	rules := rulesOf(t, "user me", "topic write ok")
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		for _, kept := range []func(*mqtt.Connect){keep, func(*mqtt.Connect) {}} {
@@ -274,7 +281,7 @@ func TestPublishNeedsTheRight(t *testing.T) {
 			me, _ := b.connect(v, "me", as("me"), kept)
 			log.take()
 			me.publish("no", "0", 0, 0)
-			log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`, "topic=no", `rule="none matches"`)
+			log.wantLine(t, `msg="publish refused" reason="the client may not publish to this topic" client=me user=me`, "topic=no", `rule="no matching rule"`)
 			code := mqtt.Success
 			if v == mqtt.V5 {
 				code = mqtt.NotAuthorized
@@ -301,18 +308,19 @@ func TestPublishNeedsTheRight(t *testing.T) {
 			me.wantAck(mqtt.PUBACK, 1, code)
 			watch.nothing()
 			if n := b.m.stats.Rejected[RejectedRight].Load(); n < 4 {
-				t.Errorf("%d refused publishes are counted, want 4 at least", n)
+				t.Errorf("%d publishes were counted as denied, want at least 4", n)
 			}
 		}
 	}
-	b := newBroker(t, ruled(rules), func(b *broker) { b.close = true })
+	b := newBroker(t, ruled(rules), func(b *broker) { b.closeDenied = true })
 	me, _ := b.connect(mqtt.V311, "me", as("me"))
 	me.publish("no", "x", 1, 1)
 	me.wantClosed()
 }
 
-// A QoS 2 message that was stored is one, though its publisher loses the right before it has heard so.
-func TestPublishedBeforeTheRightWasWithdrawn(t *testing.T) {
+// The duplicate of a stored QoS 2 message is acknowledged as successful, even if the publisher has
+// lost permission in the meantime.
+func TestDuplicatePublishAfterRevocation(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
 	me, _ := b.connect(mqtt.V5, "me", as("me"))
 	me.publish("a", "x", 2, 1)
@@ -324,8 +332,9 @@ func TestPublishedBeforeTheRightWasWithdrawn(t *testing.T) {
 	me.wantAck(mqtt.PUBCOMP, 1, mqtt.Success)
 }
 
-// SUBSCRIBE is refused when no topic of the filter may be read. A subscription whose topics may all be read costs nothing for each message.
-func TestSubscribeNeedsTheRight(t *testing.T) {
+// A subscription is refused if the client may not read any matching topic. If it may read all of
+// them, deliveries are not checked individually.
+func TestSubscribeNeedsPermission(t *testing.T) {
 	log := &lines{}
 	b := newBroker(t, logTo(log), ruled(rulesOf(t, "user me", "topic read a/#", "topic deny a/secret/#", "topic write w")))
 	for v, refused := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.UnspecifiedError, mqtt.V5: mqtt.NotAuthorized} {
@@ -336,18 +345,19 @@ func TestSubscribeNeedsTheRight(t *testing.T) {
 				t.Errorf("%v, %s: %v, want %v", v, filter, code, want)
 			}
 		}
-		log.wantLine(t, `msg="subscription refused" reason="the client may read no topic of this filter"`, "user=me", "filter=a/secret/+", "rule=acl:3")
-		for filter, whole := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
-			if s := me.c.subscription(filter); (s.Only == nil) != whole {
-				t.Errorf("%s: each message is checked: %v", filter, s.Only != nil)
+		log.wantLine(t, `msg="subscription refused" reason="the client may not read any topic that matches this filter"`, "user=me", "filter=a/secret/+", "rule=acl:3")
+		for filter, complete := range map[string]bool{"a/b/#": true, "#": false, "$share/g/a/b": true} {
+			if s := me.c.subscription(filter); (s.Only == nil) != complete {
+				t.Errorf("%s: per-message check is %v", filter, s.Only != nil)
 			}
 		}
 		me.gone()
 	}
 }
 
-// A will needs the right at CONNECT, and again when it is due, whether or not its client is connected then.
-func TestWillNeedsTheRight(t *testing.T) {
+// A will needs permission both at CONNECT and when it is due, whether the rules change before or
+// after the disconnect.
+func TestWillNeedsPermission(t *testing.T) {
 	allowed, denied := rulesOf(t, "user me", "topic write w/#"), rulesOf(t, "user me", "topic read w/#")
 	for v, code := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V311: mqtt.NotAuthorized, mqtt.V5: mqtt.NotAuthorized} {
 		b := newBroker(t, meta, ruled(denied))
@@ -355,7 +365,7 @@ func TestWillNeedsTheRight(t *testing.T) {
 		if _, ack := b.tryConnect(v, "me", as("me"), withWill(0)); ack.Code != code {
 			t.Errorf("%v: CONNACK %v", v, ack.Code)
 		}
-		old.bytes([]byte{0xC0, 0}) // who is refused ends nobody's connection
+		old.bytes([]byte{0xC0, 0}) // the refused CONNECT did not take over the connection
 		old.next(mqtt.PINGRESP, &pingreq{})
 	}
 	for _, delay := range []uint32{0, 10} {
@@ -376,10 +386,10 @@ func TestWillNeedsTheRight(t *testing.T) {
 						b.clock.move(time.Duration(delay+1) * time.Second)
 					}
 					if after != denied {
-						watch.gets("w/me")
+						watch.wantTopics("w/me")
 						return
 					}
-					testutil.Eventually(t, "the will is over", func() bool {
+					testutil.Eventually(t, "the will is discarded", func() bool {
 						s, err := b.store.Load("me")
 						return err == nil && s != nil && (s.Will == nil || s.WillAt == 0)
 					})
@@ -390,36 +400,37 @@ func TestWillNeedsTheRight(t *testing.T) {
 	}
 }
 
-// bringing lets everybody in, with rules of the login itself.
-type bringing []acl.Entry
+// withOwnRules accepts every client, and attaches these rules to its identity.
+type withOwnRules []acl.Entry
 
-func (e bringing) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
+func (e withOwnRules) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	return auth.Identity{Principal: r.Username, Rules: e}, auth.Allowed
 }
 
-// The rules that a login brings hold with a file and without, stay when the file changes, and let the will be published that they allowed.
-func TestRulesOfALogin(t *testing.T) {
+// Rules that come with the credentials apply with or without an ACL file, survive a change of the
+// file, and still authorize the will when it is due.
+func TestRulesFromCredentials(t *testing.T) {
 	for name, rules := range map[string]*acl.Rules{"no file": nil, "file": rulesOf(t, "user me", "topic deny w/#")} {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta, ruled(rules))
 			watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 			watch.subscribe("#", 1)
-			b.m.opts.Auth = bringing{{Allow: true, Actions: acl.Publish, Filter: "w/%c", Where: "token"}}
+			b.m.opts.Auth = withOwnRules{{Allow: true, Actions: acl.Publish, Filter: "w/%c", Where: "token"}}
 			me, _ := b.connect(mqtt.V5, "me", as("me"), keep, withWill(10))
 			b.m.SetRules(rulesOf(t, "user me", "topic deny w/#"))
 			me.send("w/me", "m", 1)
 			me.publish("w/you", "m", 1, 1)
 			me.wantAck(mqtt.PUBACK, 1, mqtt.NotAuthorized)
-			watch.gets("w/me")
+			watch.wantTopics("w/me")
 			me.gone()
 			b.clock.move(11 * time.Second)
-			watch.gets("w/me")
+			watch.wantTopics("w/me")
 		})
 	}
 }
 
-// Where several processes share the store, a will needs the right at whichever publishes it.
-func TestWillNeedsTheRightInACluster(t *testing.T) {
+// In a cluster, the node that publishes a will checks its permission.
+func TestWillNeedsPermissionInACluster(t *testing.T) {
 	for _, delay := range []uint32{0, 1} {
 		all := newCluster(t, 2)
 		setRules := func(lines ...string) {
@@ -437,10 +448,10 @@ func TestWillNeedsTheRightInACluster(t *testing.T) {
 			}
 			me.gone()
 			if id == "first" {
-				watch.gets("w/first")
+				watch.wantTopics("w/first")
 			}
 		}
-		testutil.Eventually(t, "no will is owed", func() bool {
+		testutil.Eventually(t, "no will is pending", func() bool {
 			list, _, err := all.nodes[1].PendingWills(time.Now().Add(time.Hour), "", 10)
 			return err == nil && len(list) == 0
 		})
@@ -448,12 +459,12 @@ func TestWillNeedsTheRightInACluster(t *testing.T) {
 	}
 }
 
-// Rules that change while a client connects hold for it.
+// Rules that change while a client is connecting apply to that client.
 func TestRulesChangeDuringConnect(t *testing.T) {
 	b := newBroker(t, ruled(rulesOf(t, "user me", "topic a")))
 	b.m.opts.Auth = granting{early: func() { go b.m.SetRules(rulesOf(t)) }}
 	me, _ := b.connect(mqtt.V5, "me", as("me"))
-	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.authz.may.Load().MayPublish("a").Allowed })
+	testutil.Eventually(t, "the client is denied", func() bool { return !me.c.authz.perms.Load().MayPublish("a").Allowed })
 }
 
 var _ store.Store = (*process)(nil)

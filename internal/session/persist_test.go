@@ -11,13 +11,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// ends are the ways in which a broker comes back.
+// ends lists the ways to restart a broker.
 var ends = map[string]func(*broker){
 	"restart":    (*broker).restart,
 	"power loss": (*broker).crash,
 }
 
-// What comes while a session is away is delivered when it is back, in order, QoS 1 and 2, and not QoS 0.
+// A resumed session receives the QoS 1 and 2 messages from its offline period in order, but not the
+// QoS 0 messages.
 func TestOfflineMessages(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -44,7 +45,8 @@ func TestOfflineMessages(t *testing.T) {
 	}
 }
 
-// What was sent and not acknowledged is sent again first, with DUP and, after an orderly end, its packet id [MQTT-4.4.0-1] [MQTT-3.3.1-1].
+// Unacknowledged messages are resent first, with DUP. After a clean disconnect or restart, they
+// keep their packet IDs [MQTT-4.4.0-1] [MQTT-3.3.1-1].
 func TestResend(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -55,11 +57,11 @@ func TestResend(t *testing.T) {
 		pub.send("t", fmt.Sprint(i), byte(1+i%2))
 		first[i] = sub.wantPublish("t", fmt.Sprint(i), byte(1+i%2))
 	}
-	sub.accept(first[2])                           // QoS 1, done
-	sub.ack(mqtt.PUBREC, first[3].PacketID)        // QoS 2, half done
-	sub.wantAck(mqtt.PUBREL, first[3].PacketID, 0) //
-	sub.gone()                                     //
-	pub.send("t", "later", 1)                      //
+	sub.accept(first[2])                    // QoS 1, done
+	sub.ack(mqtt.PUBREC, first[3].PacketID) // QoS 2, half done
+	sub.wantAck(mqtt.PUBREL, first[3].PacketID, 0)
+	sub.gone()
+	pub.send("t", "later", 1)
 	for _, how := range []string{"", "restart"} {
 		if how == "restart" {
 			b.restart()
@@ -72,7 +74,7 @@ func TestResend(t *testing.T) {
 			default:
 				p := sub.wantPublish("t", fmt.Sprint(i), was.QoS)
 				if !p.Dup || p.PacketID != was.PacketID {
-					t.Fatalf("message %d: DUP %v, packet id %d, want %d", i, p.Dup, p.PacketID, was.PacketID)
+					t.Fatalf("message %d: DUP %v, packet ID %d, want %d", i, p.Dup, p.PacketID, was.PacketID)
 				}
 			}
 		}
@@ -84,7 +86,8 @@ func TestResend(t *testing.T) {
 	}
 }
 
-// QoS 2 to a subscriber is delivered once, whatever step the broker ends at, power loss included.
+// An outgoing QoS 2 message is delivered exactly once, even after a restart or power loss at any
+// step.
 func TestQoS2OutOnce(t *testing.T) {
 	for name, end := range ends {
 		for step := range 4 {
@@ -97,13 +100,13 @@ func TestQoS2OutOnce(t *testing.T) {
 				p := sub.wantPublish("t", "x", 2)
 				id := p.PacketID
 				switch step {
-				case 1: // the client has it, the broker was not told
+				case 1: // the client has the message, but has not sent PUBREC
 				case 2:
 					sub.ack(mqtt.PUBREC, id)
 					sub.wantAck(mqtt.PUBREL, id, 0)
 				case 3:
 					sub.accept(p)
-					other, _ := b.connect(mqtt.V5, "other", keep) // makes all before it durable
+					other, _ := b.connect(mqtt.V5, "other", keep) // syncs all earlier changes
 					other.gone()
 				}
 				end(b)
@@ -112,7 +115,7 @@ func TestQoS2OutOnce(t *testing.T) {
 				case 0, 1:
 					again := sub.wantPublish("t", "x", 2)
 					if !again.Dup || again.PacketID != id {
-						t.Fatalf("DUP %v, packet id %d, want %d", again.Dup, again.PacketID, id)
+						t.Fatalf("DUP %v, packet ID %d, want %d", again.Dup, again.PacketID, id)
 					}
 					sub.accept(again)
 				case 2:
@@ -128,7 +131,8 @@ func TestQoS2OutOnce(t *testing.T) {
 	}
 }
 
-// After a power loss a QoS 1 message that was sent before comes again with DUP, and what was acknowledged long ago does not.
+// After a power loss, an unacknowledged QoS 1 message is resent with DUP. A message whose
+// acknowledgment was checkpointed is not resent.
 func TestResendAfterCrash(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -138,7 +142,7 @@ func TestResendAfterCrash(t *testing.T) {
 	sub.accept(sub.wantPublish("t", "1", 1))
 	q := queueOf("t")
 	acknowledged := b.m.opts.Router.Done(q)
-	testutil.Eventually(t, "a checkpoint says that message 1 was acknowledged", func() bool {
+	testutil.Eventually(t, "a checkpoint covers message 1", func() bool {
 		s, err := b.store.Load("sub")
 		return err == nil && s.Follows && len(s.Inflight) == 0 && cursor.Below(store.Position{Queue: q, Offset: acknowledged - 1}, s.Cursor)
 	})
@@ -150,12 +154,13 @@ func TestResendAfterCrash(t *testing.T) {
 		t.Fatal("no session")
 	}
 	if p := sub.wantPublish("t", "2", 1); !p.Dup {
-		t.Fatal("sent before, and without DUP")
+		t.Fatal("a resent message lacks DUP")
 	}
 	sub.nothing()
 }
 
-// The incoming QoS 2 exchange goes on after each step, whatever ended the broker, and the message is stored once.
+// An incoming QoS 2 exchange continues after a restart or power loss at any step, and the message
+// is stored once.
 func TestQoS2InOnce(t *testing.T) {
 	for name, end := range ends {
 		for step := range 3 {
@@ -191,7 +196,7 @@ func TestQoS2InOnce(t *testing.T) {
 	}
 }
 
-// A session that is over is removed, with its memberships, without anybody connecting.
+// An expired session and its group memberships are removed without any client connecting.
 func TestExpirySweep(t *testing.T) {
 	b := newBroker(t)
 	cl, _ := b.connect(mqtt.V5, "a", keep)
@@ -206,7 +211,8 @@ func TestExpirySweep(t *testing.T) {
 	})
 }
 
-// A QoS 2 message that was sent once does not expire any more [MQTT-4.3.3-7]; all others do [MQTT-3.3.2-5].
+// A QoS 2 message no longer expires once it has been sent [MQTT-4.3.3-7]. All other messages do
+// [MQTT-3.3.2-5].
 func TestResendExpired(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
@@ -232,7 +238,7 @@ func TestResendExpired(t *testing.T) {
 	}
 }
 
-// What the store refuses is refused to the client, and does not take effect.
+// A SUBSCRIBE or UNSUBSCRIBE that the store rejects fails for the client and has no effect.
 func TestSubscribeNotStored(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
@@ -256,7 +262,7 @@ func TestSubscribeNotStored(t *testing.T) {
 	sub.accept(sub.wantPublish("old", "1", 1))
 
 	sub.packet(&mqtt.Subscribe{PacketID: 3, Filters: []mqtt.SubscribeFilter{{Filter: []byte("old"), QoS: 0}}})
-	sub.wantDisconnect(mqtt.QuotaExceeded) // what it had is in the store, and comes back with the next connection
+	sub.wantDisconnect(mqtt.QuotaExceeded) // the next connection restores the stored subscription
 	sub.gone()
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	pub.send("old", "2", 1)

@@ -9,11 +9,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// wantIdle fails the test unless the pool comes to rest and stays so: nobody waits by running in circles.
+// wantIdle fails the test unless the pool becomes idle and stays idle, which shows that no task is
+// busy-waiting.
 func (b *broker) wantIdle() {
 	b.t.Helper()
 	rest := 0
-	testutil.Eventually(b.t, "the pool comes to rest", func() bool {
+	testutil.Eventually(b.t, "the pool is idle", func() bool {
 		if rest++; !b.m.work.Idle() {
 			rest = 0
 		}
@@ -21,8 +22,8 @@ func (b *broker) wantIdle() {
 	})
 }
 
-// A session that has no room for what it is owed costs nothing while it waits, whatever fills its window.
-func TestPoolRestsWhileSessionsWait(t *testing.T) {
+// A session with a full window uses no CPU while it waits, at both QoS 1 and QoS 2.
+func TestPoolIsIdleWhileSessionsWait(t *testing.T) {
 	for qos := byte(1); qos <= 2; qos++ {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {
 			b := newBroker(t)
@@ -45,8 +46,8 @@ func TestPoolRestsWhileSessionsWait(t *testing.T) {
 	}
 }
 
-// It also costs nothing when the session began to wait while its task was at work.
-func TestPoolRestsAfterWaitBeganInRun(t *testing.T) {
+// A session also uses no CPU if it started to wait while its task was running.
+func TestPoolIsIdleAfterWaitStartsDuringRun(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
@@ -54,9 +55,9 @@ func TestPoolRestsAfterWaitBeganInRun(t *testing.T) {
 	came, release := h.hold(t, store.Send2, "sub")
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t", "fills the window", 2)
-	wait(t, "the task records it", came)
+	wait(t, "the Send2 change", came)
 	pub.send("t", "waits", 2)
-	testutil.Eventually(t, "the session has left the tail", func() bool { return b.m.Stats().Lagging.Load() == 1 })
+	testutil.Eventually(t, "the session falls behind", func() bool { return b.m.Stats().Lagging.Load() == 1 })
 	release()
 	p := sub.wantPublish("t", "fills the window", 2)
 	b.wantIdle()

@@ -15,8 +15,8 @@ import (
 
 func retainedBirth(p *mqtt.Publish) { p.Retain = true }
 
-// A subscriber receives the will of a connection that was taken over before the first message of
-// the new one, for every QoS of the two, and the message stays retained.
+// After a takeover, a subscriber receives the old connection's will before the new connection's
+// first message, for every combination of QoS. The new message is the one that stays retained.
 func TestWillComesBeforeBirth(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		for i := range byte(18) {
@@ -44,15 +44,15 @@ func TestWillComesBeforeBirth(t *testing.T) {
 
 // A CONNECT publishes a will that is due, instead of leaving it to the sweep.
 func TestWillThatIsDueComesBeforeBirth(t *testing.T) {
-	for name, away := range map[string]func(*broker, *client){
-		"its delay is over":     func(b *broker, cl *client) { cl.gone(); b.clock.move(11 * time.Second) },
-		"a crash without grace": func(b *broker, _ *client) { b.crash(); b.clock.move(11 * time.Second) },
+	for name, goOffline := range map[string]func(*broker, *client){
+		"after the delay":                    func(b *broker, cl *client) { cl.gone(); b.clock.move(11 * time.Second) },
+		"after a crash with no grace period": func(b *broker, _ *client) { b.crash(); b.clock.move(11 * time.Second) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta, func(b *broker) { b.noGrace, b.limits.ProgressInterval = true, time.Hour })
 			b.watch().gone()
 			cl, _ := b.connect(mqtt.V5, "c", keep, withWill(10))
-			away(b, cl)
+			goOffline(b, cl)
 			cl, _ = b.connect(mqtt.V5, "c", keep, withWill(10))
 			cl.send("w/c", "here", 1)
 			watch, _ := b.connect(mqtt.V5, "watch", keep)
@@ -76,7 +76,7 @@ func (s *willRefuser) Append(m *store.Message, done store.Completion, token uint
 	s.Store.Append(m, done, token)
 }
 
-// If the previous will cannot be stored, the CONNECT is refused, and its own will is not published.
+// If the previous will cannot be stored, the CONNECT is refused and its own will is not published.
 func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
 	s := new(willRefuser)
 	b := newBroker(t, meta, func(b *broker) { b.wrap = func(inner store.Store) store.Store { s.Store = inner; return s } })
@@ -94,7 +94,7 @@ func TestConnectIsRefusedWhileTheWillCannotBeStored(t *testing.T) {
 	watch.nothing()
 }
 
-// A CONNECT that is refused leaves the client's existing connection alone.
+// A refused CONNECT does not affect the client's existing connection.
 func TestRefusedConnectTakesNothingOver(t *testing.T) {
 	for name, c := range map[string]struct {
 		limits  Limits
@@ -126,7 +126,8 @@ func TestRefusedConnectTakesNothingOver(t *testing.T) {
 	}
 }
 
-// connectInBackground sends a CONNECT with a will that has already waited for a long time.
+// connectInBackground sends a CONNECT with a will. The connection is backdated, so that a closed
+// socket counts as giving up.
 func (b *broker) connectInBackground(id string) *client {
 	cl := b.dial(mqtt.V5)
 	cl.c.opened = cl.c.opened.Add(-2 * slowConnect)
@@ -146,7 +147,7 @@ func (cl *client) wantConnack(code mqtt.ReasonCode) {
 }
 
 // While the store is slow, CONNECTs wait in a bounded queue and the rest are refused. A client that
-// has left meanwhile gets neither a session nor a will. Clean sessions are not held up.
+// disconnects while waiting gets neither a session nor a will. Clean sessions are not delayed.
 func TestAdmission(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, meta, with, func(b *broker) { b.limits.PendingConnects = 1 })
@@ -158,7 +159,7 @@ func TestAdmission(t *testing.T) {
 	for i := range waitingPerSlot {
 		waiting = append(waiting, b.connectInBackground(fmt.Sprint("waiting", i)))
 	}
-	testutil.Eventually(t, "all wait", func() bool { return b.m.admission.Full() })
+	testutil.Eventually(t, "the admission queue is full", func() bool { return b.m.admission.Full() })
 	b.connectInBackground("too many").wantConnack(mqtt.ServerBusy)
 	b.connect(mqtt.V5, "clean")
 
@@ -173,96 +174,8 @@ func TestAdmission(t *testing.T) {
 		cl.wantConnack(mqtt.Success)
 	}
 	if s, err := b.store.Load("waiting0"); s != nil || err != nil {
-		t.Errorf("a client that had left has the session %+v, %v", s, err)
+		t.Errorf("a client that gave up has the session %+v, %v", s, err)
 	}
 	b.ticks(2)
 	watch.nothing()
-}
-
-// A message waits for an older QoS 2 message of its topic, and other topics do not.
-func TestOrderBehindUnsentQoS2(t *testing.T) {
-	h, with := hooked()
-	b := newBroker(t, with)
-	sub, _ := b.connect(mqtt.V5, "sub", keep)
-	sub.subscribe("+", 2)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	came, release := h.hold(t, store.Send2, "sub")
-	order := []byte{2, 1, 2, 1}
-	for i, qos := range order {
-		pub.send("t", fmt.Sprint(i), qos)
-	}
-	wait(t, "the first record", came)
-	pub.send("other", "passes", 1)
-	sub.wantPublish("other", "passes", 1)
-	pub.send("t", "last", 0)
-	release()
-	for i, qos := range order {
-		sub.wantPublish("t", fmt.Sprint(i), qos)
-	}
-	sub.wantPublish("t", "last", 0)
-	if n := b.m.heldQoS0.Load(); n != 0 {
-		t.Errorf("%d bytes are still held", n)
-	}
-}
-
-// A lagging subscriber receives a retained QoS 0 message at its place in the backlog.
-func TestOrderBehindBacklog(t *testing.T) {
-	b := newBroker(t, meta)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.subscribe("+", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("other", "fills the window", 1)
-	first := sub.wantPublish("other", "fills the window", 1)
-	pub.send("t", "offline", 1, retainedBirth)
-	testutil.Eventually(t, "the will is routed", func() bool { return b.m.opts.Router.Done(queueOf("t")) == b.store.Next(0) })
-	pub.send("t", "online", 0, retainedBirth)
-	pub.send("t", "follows", 0)
-	pub.send("t", "offline again", 1, retainedBirth)
-	pub.send("other", "live", 0)
-	sub.wantPublish("other", "live", 0)
-
-	sub.accept(first)
-	will := sub.wantPublish("t", "offline", 1)
-	sub.wantPublish("t", "online", 0)
-	sub.wantPublish("t", "follows", 0)
-	sub.accept(will)
-	sub.wantPublish("t", "offline again", 1)
-}
-
-// A session that subscribes again after resuming gets a retained QoS 0 message after its backlog.
-func TestRetainedComesAfterBacklog(t *testing.T) {
-	b := newBroker(t, meta)
-	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
-	b.watch().gone()
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("w/c", "first", 1)
-	pub.send("w/c", "offline", 1, retainedBirth)
-	pub.send("w/c", "online", 0, retainedBirth)
-	watch, _ := b.connect(mqtt.V5, "watch", keep, narrow)
-	first := watch.wantPublish("w/c", "first", 1)
-	watch.subscribe("w/#", 2)
-	watch.accept(first)
-	watch.accept(watch.wantPublish("w/c", "offline", 1))
-	watch.wantPublish("w/c", "online", 0)
-}
-
-// The messages held for a subscriber that never catches up are bounded, and freed when it leaves.
-func TestHeldQoS0IsBounded(t *testing.T) {
-	b := newBroker(t, meta)
-	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
-	sub.subscribe("t", 1)
-	pub, _ := b.connect(mqtt.V5, "pub")
-	pub.send("t", "fills the window", 1)
-	pub.send("t", "waits", 1)
-	testutil.Eventually(t, "the subscriber lags", func() bool { return b.m.stats.Lagging.Load() == 1 })
-	for range 10 {
-		pub.send("t", string(make([]byte, maxHeldQoS0/8)), 0, retainedBirth)
-	}
-	if held, dropped := b.m.heldQoS0.Load(), b.m.stats.Dropped[DropFull].Load(); held > maxHeldQoS0 || dropped != 3 {
-		t.Errorf("%d bytes are held and %d messages dropped, want 3 dropped", held, dropped)
-	}
-	sub.gone()
-	if n := b.m.heldQoS0.Load(); n != 0 {
-		t.Errorf("%d bytes are still held", n)
-	}
 }

@@ -8,45 +8,50 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
+// saveProgress calls progress and stores the resulting change, if any.
 func (out *sender) saveProgress(v []store.Position, now int64) {
-	out.order.Lock()
-	defer out.order.Unlock()
+	out.changeMu.Lock()
+	defer out.changeMu.Unlock()
 	if ch := out.progress(v, now); ch != nil {
 		out.env.opts.Store.Change(ch, nil, 0)
 	}
 }
 
-// progress lowers v to what this session has dealt with, if it follows the checkpoint. It returns the record that the
-// session must write for itself, nil for none; then v is lowered only as far as that record leaves open.
+// progress adds this session to the checkpoint v, and returns a Progress change if the session has
+// to write its own record.
+//
+// If the session follows the checkpoint, v is lowered to the first message that the session has not
+// finished. Messages listed in the session's own record do not lower v, so a slow session writes
+// one to stop delaying the checkpoint of all others.
 func (out *sender) progress(v []store.Position, now int64) *store.Change {
-	const patience = 5000 // milliseconds that one session may hold back the checkpoint of all
+	const maxDelay = 5000 // milliseconds that one session may delay the checkpoint
 	out.mu.Lock()
 	defer out.mu.Unlock()
 	if !out.isLive() {
-		if out.follows { // it is ending: until the store knows, the checkpoint is about it
+		if out.follows { // the checkpoint applies to the session until its Detach is stored
 			out.lowerToOwnLocked(v)
 		}
 		return nil
 	}
 	live := out.cursors.Live()
-	holds := out.follows && out.holdsBackLocked(v)
+	holds := out.follows && out.delaysCheckpointLocked(v)
 	switch {
 	case !holds:
-		out.held = 0
-	case out.held == 0:
-		out.held = now
+		out.delayingSince = 0
+	case out.delayingSince == 0:
+		out.delayingSince = now
 	}
-	write := out.stale || live && !out.follows && len(out.cursors) > 0 || holds && now-out.held >= patience
-	if write && !out.follows && !out.overdue && (!live || out.window.Len() > 0) {
-		// A device that has just returned has acknowledged nothing that a record could save. It is
-		// usually done by the next tick, and then needs only one record.
-		write, out.overdue = false, true
+	write := out.stale || live && !out.follows && len(out.cursors) > 0 || holds && now-out.delayingSince >= maxDelay
+	if write && !out.follows && !out.progressDue && (!live || out.window.Len() > 0) {
+		// A device that has just reconnected has acknowledged nothing yet, so a record would save
+		// nothing. It has usually caught up by the next tick, and then needs only one record.
+		write, out.progressDue = false, true
 	}
 	var ch *store.Change
 	if write {
 		ch = out.progressLocked()
 		ch.Follows = live
-		out.follows, out.stale, out.held = live, false, 0
+		out.follows, out.stale, out.delayingSince = live, false, 0
 	}
 	if out.follows {
 		out.lowerToOwnLocked(v)
@@ -54,26 +59,27 @@ func (out *sender) progress(v []store.Position, now int64) *store.Change {
 	return ch
 }
 
-// lowerToOwnLocked lowers v, which is sorted by queue, to the oldest positions that only this session knows of.
+// lowerToOwnLocked lowers v, which is sorted by queue, to the positions from ownPositionsLocked.
 func (out *sender) lowerToOwnLocked(v []store.Position) {
 	for p := range out.ownPositionsLocked() {
-		if i, found := entry(v, p.Queue); found {
+		if i, found := findQueue(v, p.Queue); found {
 			v[i].Offset = min(v[i].Offset, p.Offset)
 		}
 	}
 }
 
-// holdsBackLocked reports whether lowerToOwnLocked would lower anything.
-func (out *sender) holdsBackLocked(v []store.Position) bool {
+// delaysCheckpointLocked reports whether lowerToOwnLocked would change v.
+func (out *sender) delaysCheckpointLocked(v []store.Position) bool {
 	for p := range out.ownPositionsLocked() {
-		if i, found := entry(v, p.Queue); found && p.Offset < v[i].Offset {
+		if i, found := findQueue(v, p.Queue); found && p.Offset < v[i].Offset {
 			return true
 		}
 	}
 	return false
 }
 
-// ownPositionsLocked are the positions that only this session knows of: where it reads on, and what it has sent since its last record.
+// ownPositionsLocked yields the positions that the session still needs and that are not in the
+// store: its catch-up cursors, and the in-flight messages sent since its last record.
 func (out *sender) ownPositionsLocked() iter.Seq[store.Position] {
 	return func(yield func(store.Position) bool) {
 		for _, p := range out.cursors {
@@ -82,29 +88,31 @@ func (out *sender) ownPositionsLocked() iter.Seq[store.Position] {
 			}
 		}
 		for e := range out.window.All() {
-			if !e.Recorded && e.Group == "" && !e.Retained && !yield(e.At) { // retained: see replayed
+			// finishReplay records retained messages
+			if !e.Recorded && e.Group == "" && !e.Retained && !yield(e.At) {
 				return
 			}
 		}
 	}
 }
 
-// entry finds the one of queue q in v, which is sorted by queue.
-func entry(v []store.Position, q store.Queue) (i int, found bool) {
+// findQueue returns the index of queue q in v, which is sorted by queue.
+func findQueue(v []store.Position, q store.Queue) (i int, found bool) {
 	return slices.BinarySearchFunc(v, q, func(p store.Position, q store.Queue) int { return cmp.Compare(p.Queue, q) })
 }
 
-// progressLocked describes where the session stands; all of its window counts as recorded from here on.
+// progressLocked returns a Progress change with the session's cursors and in-flight QoS 1 messages,
+// and marks those messages as recorded.
 func (out *sender) progressLocked() *store.Change {
 	ch := &store.Change{Kind: store.Progress, Client: out.id, Follows: out.follows, Cursor: out.cursors.Positions(out.env.opts.Router.Done)}
 	for _, e := range out.window.InOrder() {
 		switch {
-		case e.Group != "": // its group has it
+		case e.Group != "": // the group tracks it
 		case e.QoS == 1:
 			ch.Inflight = append(ch.Inflight, e.Inflight)
 			out.window.Get(e.PacketID).Recorded = true
-		case e.Retained: // the subscription is owed it
-		case !e.Recorded: // a QoS 2 delivery that has not begun: it is still to be read
+		case e.Retained: // the subscription's Replay flag covers it
+		case !e.Recorded: // an unrecorded QoS 2 message has to be read again
 			lowerTo(ch.Cursor, e.At)
 		}
 	}

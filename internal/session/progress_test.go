@@ -5,29 +5,34 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// A checkpoint allocates nothing for sessions that are idle: with many of them it would be garbage every second, and
-// memory that grows to twice what is needed.
+// A checkpoint does not allocate per idle session. With many sessions, that would create garbage
+// every second and double the heap size.
 func TestCheckpointOfIdleSessions(t *testing.T) {
 	const clients = 100
-	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour }) // the test calls checkpoint itself
+	// the test calls checkpoint itself
+	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
 	for i := range clients {
 		cl, _ := b.connect(mqtt.V5, fmt.Sprintf("idle%d", i), keep)
 		cl.subscribe("t", 1)
 	}
-	last := b.m.checkpoint(nil) // writes that they follow
-	// The store may be at that for a while, and what it allocates is counted too.
+	last := b.m.checkpoint(nil) // makes the sessions follow the checkpoint
+	// Retry, because the store may still be writing those records and its allocations are counted
+	// too.
 	testutil.Eventually(t, fmt.Sprintf("a checkpoint of %d idle sessions with few allocations", clients), func() bool {
 		return testing.AllocsPerRun(1, func() { last = b.m.checkpoint(last) }) < clients/2
 	})
 }
 
-// A session that catches up goes on where the last checkpoint found it, not where it began: else one that is slow would begin again with every crash.
+// After a crash during catch-up, a session resumes from its last recorded progress. Otherwise a
+// slow session would start over after every crash.
 func TestProgressWhileCatchingUp(t *testing.T) {
-	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour }) // the test calls checkpoint itself
+	// the test calls checkpoint itself
+	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
 	narrow := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
@@ -47,5 +52,33 @@ func TestProgressWhileCatchingUp(t *testing.T) {
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.accept(sub.wantPublish("t", "3", 1))
 	sub.accept(sub.wantPublish("t", "4", 1))
+	sub.nothing()
+}
+
+// A checkpoint does not advance past the pending messages of a session whose connection is ending.
+// Until the Detach is stored, the session would resume from the checkpoint after a crash.
+func TestCheckpointWhileEnding(t *testing.T) {
+	// the test calls checkpoint itself
+	b := newBroker(t, func(b *broker) { b.limits.ProgressInterval = time.Hour })
+	sub, _ := b.connect(mqtt.V5, "sub", keep)
+	sub.subscribe("t", 1)
+	b.m.checkpoint(nil) // makes the session follow the checkpoint
+	pub, _ := b.connect(mqtt.V5, "pub")
+	pub.send("t", "not acknowledged", 1)
+	sub.wantPublish("t", "not acknowledged", 1)
+	sub.driving.Lock() // keeps Closed from running
+	sub.c.end(mqtt.ServerBusy, "")
+	pub.send("t", "not sent", 1)
+	b.m.checkpoint(nil)
+	pub.send("other", "syncs the checkpoint", 1)
+
+	left := b.fs.CrashClone(vfs.CrashCloneCfg{})
+	sub.driving.Unlock()
+	b.stop()
+	b.fs = left
+	b.start()
+	sub, _ = b.connect(mqtt.V5, "sub", keep)
+	sub.accept(sub.wantPublish("t", "not acknowledged", 1))
+	sub.accept(sub.wantPublish("t", "not sent", 1))
 	sub.nothing()
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// publishing is the memory of one incoming PUBLISH.
+// publishing holds the reusable memory for one incoming PUBLISH.
 type publishing struct {
 	p mqtt.Publish
 	m store.Message
@@ -18,7 +18,8 @@ type publishing struct {
 
 var publishings = sync.Pool{New: func() any { return new(publishing) }}
 
-// publish handles PUBLISH: the message goes to the store, its acknowledgement into the ring of its QoS.
+// publish handles PUBLISH. It appends the message to the store and queues the acknowledgment in the
+// ring for its QoS.
 func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	pub := publishings.Get().(*publishing)
 	defer func() {
@@ -30,20 +31,21 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 		return err
 	}
 	if len(p.SubscriptionIDs) > 0 {
-		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH of a client with a subscription identifier"} // [MQTT-3.3.4-6]
+		return &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBLISH from a client contains a subscription identifier"} // [MQTT-3.3.4-6]
 	}
 	name, err := in.topicOf(p)
 	if err != nil {
 		return err
 	}
-	if n := in.env.stats.In.publish(p.QoS, len(p.Payload)); n%sampleOne == 0 && in.env.opts.Sample != nil {
-		in.env.opts.Sample(name, len(p.Payload), sampleOne)
+	if n := in.env.stats.In.publish(p.QoS, len(p.Payload)); n%sampleInterval == 0 && in.env.opts.Sample != nil {
+		in.env.opts.Sample(name, len(p.Payload), sampleInterval)
 	}
 	in.count.Add(1)
-	in.pace(len(body))
+	in.throttle(len(body))
 	if p.Retain && !in.env.opts.Capabilities.Retain {
 		in.env.stats.Rejected[RejectedRetain].Add(1)
-		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: []any{"topic", name, "hint", turnOn}} // [MQTT-3.2.2-14]
+		// [MQTT-3.2.2-14]
+		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: []any{"topic", name, "hint", enableHint}}
 	}
 	if err := in.env.checkTopic(p, name, in.checked); err != nil {
 		return in.reject(p, err)
@@ -51,19 +53,19 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	in.checked = name
 	switch d, err := in.authz.authorizePublish(p, name); {
 	case d.Allowed:
-	case !in.isLive(): // the connection ended while the authorization server was asked
+	case !in.isLive(): // the connection ended while waiting for the authorization server
 		return nil
 	case err != nil:
-		return in.failUnauthorized(p, name, err)
+		return in.failAuthzUnavailable(p, name, err)
 	default:
 		return in.deny(p, name, d)
 	}
 	in.message(&pub.m, p, name)
-	if err := in.env.settleRetain(&pub.m); err != nil {
+	if err := in.env.applyRetainQuota(&pub.m); err != nil {
 		in.env.stats.Rejected[rejection(err)].Add(1)
 		e := storeFault(err)
-		e.Code = mqtt.Success // for its publisher
-		in.report(notRetained, e)
+		e.Code = mqtt.Success // the publish itself succeeds
+		in.report(msgNotRetained, e)
 	}
 	switch p.QoS {
 	case 0:
@@ -75,7 +77,8 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	return in.publish2(&pub.m, p)
 }
 
-// topicOf is the topic name, by alias where one is used [MQTT-3.3.2-7 to -12].
+// topicOf returns the topic name of p, resolving or registering its topic alias [MQTT-3.3.2-7 to
+// -12].
 func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	if p.TopicAlias == 0 {
 		return in.intern(p.Topic), nil
@@ -84,11 +87,11 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	defer in.mu.Unlock()
 	i := int(p.TopicAlias) - 1
 	if i >= in.env.opts.Limits.TopicAliases {
-		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "topic alias above the Topic Alias Maximum"}
+		return "", &mqtt.Error{Code: mqtt.TopicAliasInvalid, Reason: "the topic alias exceeds the Topic Alias Maximum"}
 	}
 	if len(p.Topic) == 0 {
 		if i >= len(in.aliases) || in.aliases[i] == "" {
-			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "topic alias without a topic"}
+			return "", &mqtt.Error{Code: mqtt.ProtocolError, Reason: "the topic alias has not been assigned a topic"}
 		}
 		return in.aliases[i], nil
 	}
@@ -99,7 +102,8 @@ func (in *receiver) topicOf(p *mqtt.Publish) (string, error) {
 	return in.aliases[i], nil
 }
 
-// intern spares a publisher that stays with one topic an allocation per message. Only the reading goroutine calls it.
+// intern converts name to a string, without allocating if it equals the previous topic. Only the
+// reader goroutine calls it.
 func (in *receiver) intern(name []byte) string {
 	if string(name) != in.lastTopic {
 		in.lastTopic = string(name)
@@ -128,7 +132,7 @@ func (in *receiver) publish1(m *store.Message, p *mqtt.Publish) error {
 
 func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
 	in.mu.Lock()
-	if in.answerAgainLocked(p.PacketID) {
+	if in.ackDuplicateLocked(p.PacketID) {
 		in.mu.Unlock()
 		return nil
 	}
@@ -138,7 +142,7 @@ func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
 	}
 	in.received.Set(p.PacketID, inflight.Storing)
 	token := in.qos2.Push(p.PacketID)
-	if in.expiry != 0 { // the packet id is as durable as the message
+	if in.expiry != 0 { // store the packet ID atomically with the message
 		m.Client, m.PacketID = in.id, p.PacketID
 	}
 	in.mu.Unlock()
@@ -146,9 +150,10 @@ func (in *receiver) publish2(m *store.Message, p *mqtt.Publish) error {
 	return nil
 }
 
-// answerAgainLocked reports whether the QoS 2 message with this packet id came before: then the message is there, and only the answer is repeated [MQTT-4.3.3-10]. While it is on
-// its way to the store, the answer is too.
-func (in *receiver) answerAgainLocked(id uint16) bool {
+// ackDuplicateLocked reports whether a QoS 2 message with this packet ID was already received, and
+// if so repeats the PUBREC [MQTT-4.3.3-10]. If the original is still being stored, its own PUBREC
+// is pending and no second one is sent.
+func (in *receiver) ackDuplicateLocked(id uint16) bool {
 	receipt := in.received.Get(id)
 	if receipt != nil && *receipt != inflight.Storing {
 		in.qos2.Complete(in.qos2.Push(id), mqtt.Success)
@@ -157,45 +162,47 @@ func (in *receiver) answerAgainLocked(id uint16) bool {
 	return receipt != nil
 }
 
-// awaitQuotaLocked keeps what a client has under way within the Receive Maximum: who was told it must respect it
-// [MQTT-3.3.4-9], others wait.
+// awaitQuotaLocked enforces the Receive Maximum. Exceeding it is an error for an MQTT 5 client,
+// which learned it from CONNACK [MQTT-3.3.4-9]. For an MQTT 3 client, the call blocks until there
+// is room.
 func (in *receiver) awaitQuotaLocked() error {
-	most := in.env.opts.Limits.ReceiveMaximum
+	limit := in.env.opts.Limits.ReceiveMaximum
 	if in.version == mqtt.V5 {
-		if in.sent() >= most {
-			return &mqtt.Error{Code: mqtt.ReceiveMaximumExceeded, Reason: "more messages under way than the Receive Maximum allows"}
+		if in.quotaUsed() >= limit {
+			return &mqtt.Error{Code: mqtt.ReceiveMaximumExceeded, Reason: "the client has more messages in flight than the Receive Maximum allows"}
 		}
 		return nil
 	}
 	if in.space.L == nil {
 		in.space.L = &in.mu
 	}
-	for in.qos1.Len()+in.qos2.Len() >= most && !in.hasEnded() {
+	for in.qos1.Len()+in.qos2.Len() >= limit && !in.hasEnded() {
 		in.conn.Waits()
 		in.space.Wait()
 	}
 	return nil
 }
 
-// reject answers a publish that is not taken: with a reason code where there is one, else by closing: a client below MQTT 5
-// must not believe that the message arrived.
+// reject refuses a publish to an invalid topic. If the packet cannot be answered with a reason
+// code, it returns the error, which closes the connection, so that the client does not assume that
+// the message was accepted.
 func (in *receiver) reject(p *mqtt.Publish, e *mqtt.Error) error {
 	in.env.stats.Rejected[RejectedTopic].Add(1)
 	if in.version != mqtt.V5 || p.QoS == 0 {
 		return e
 	}
-	in.report(publishRefused, e)
+	in.report(msgPublishRefused, e)
 	return in.answerPublish(p, e.Code)
 }
 
-// answerPublish answers a publish that is not handed to the store.
+// answerPublish acknowledges a publish that is not passed to the store.
 func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	if p.QoS == 0 {
 		return nil
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if p.QoS == 2 && in.answerAgainLocked(p.PacketID) { // it was taken then
+	if p.QoS == 2 && in.ackDuplicateLocked(p.PacketID) { // the original was accepted earlier
 		return nil
 	}
 	if err := in.awaitQuotaLocked(); err != nil {
@@ -214,7 +221,8 @@ func (in *receiver) answerPublish(p *mqtt.Publish, code mqtt.ReasonCode) error {
 	return nil
 }
 
-// appended0 is told of QoS 0 publishes; the client is not.
+// appended0 completes QoS 0 publishes. It counts and logs failures, but sends nothing to the
+// client.
 type appended0 struct{ in *receiver }
 
 // Appended implements store.Completion.
@@ -244,7 +252,7 @@ func (a appended2) Appended(token uint64, at store.Position, err error) {
 	a.in.acknowledge2Locked()
 }
 
-// publishCode is the answer to a publish, by what the store said of it.
+// publishCode converts the result of an append into a reason code, and counts and logs a failure.
 func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 	if err == nil {
 		return mqtt.Success
@@ -253,10 +261,10 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 		return mqtt.SessionTakenOver
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
-	return in.storeCode(err, publishRefused)
+	return in.storeCode(err, msgPublishRefused)
 }
 
-// acknowledge1Locked sends the PUBACKs that are due.
+// acknowledge1Locked sends the PUBACKs that are ready, in order.
 func (in *receiver) acknowledge1Locked() {
 	for {
 		id, code, ok := in.qos1.Take()
@@ -268,7 +276,7 @@ func (in *receiver) acknowledge1Locked() {
 	in.wake()
 }
 
-// acknowledge2Locked sends the PUBRECs that are due.
+// acknowledge2Locked sends the PUBRECs that are ready, in order.
 func (in *receiver) acknowledge2Locked() {
 	for {
 		id, code, ok := in.qos2.Take()
@@ -276,7 +284,7 @@ func (in *receiver) acknowledge2Locked() {
 			break
 		}
 		if code >= mqtt.UnspecifiedError {
-			in.forget(id) // [MQTT-4.3.3-9]: the exchange is over
+			in.forget(id) // an error ends the exchange [MQTT-4.3.3-9]
 		} else if receipt := in.received.Get(id); receipt != nil && *receipt == inflight.Storing {
 			*receipt = inflight.Stored
 		}
@@ -285,7 +293,8 @@ func (in *receiver) acknowledge2Locked() {
 	in.wake()
 }
 
-// answerLocked sends an acknowledgement; below MQTT 5 a failure can only be said by closing.
+// answerLocked sends an acknowledgment. MQTT 3 has no reason codes, so a failure closes the
+// connection instead.
 func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 	if in.hasEnded() {
 		return
@@ -299,17 +308,18 @@ func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 		return
 	}
 	a := in.ackPacketLocked(t, id, code)
-	if in.stored != nil {
-		in.addPlaceToAckLocked(&a)
+	if in.positions != nil {
+		in.addPositionToAckLocked(&a)
 	}
 	in.sendAckLocked(a)
 }
 
-// deny answers a publish that the client has no right to. Below MQTT 5 it can be told by the end of the connection only [MQTT-3.3.5-2 in 3.1.1]; most come back then and
-// publish the same again, so they are answered as if it were taken.
+// deny answers a publish that the client has no permission for. In MQTT 3, the only way to signal
+// this is to close the connection [MQTT-3.3.5-2 in 3.1.1]. Most clients would then reconnect and
+// send the same message again, so by default it is acknowledged as if it had been accepted.
 func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 	in.env.stats.Rejected[RejectedRight].Add(1)
-	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, Facts: []any{"topic", name, "rule", placeOf(d)}}
+	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, Facts: []any{"topic", name, "rule", ruleSource(d)}}
 	code := e.Code
 	if in.version != mqtt.V5 {
 		if in.env.opts.CloseDenied {
@@ -317,16 +327,17 @@ func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 		}
 		code = mqtt.Success
 	}
-	in.report(publishRefused, e)
+	in.report(msgPublishRefused, e)
 	return in.answerPublish(p, code)
 }
 
-// failUnauthorized answers a publish that the authorization server could not be asked about. Before
-// MQTT 5 that ends the connection, so that the client does not assume that the message was accepted.
-func (in *receiver) failUnauthorized(p *mqtt.Publish, name string, err error) error {
+// failAuthzUnavailable answers a publish that could not be authorized because the authorization
+// server is unavailable. In MQTT 3 this closes the connection, so that the client does not assume
+// that the message was accepted.
+func (in *receiver) failAuthzUnavailable(p *mqtt.Publish, name string, err error) error {
 	in.env.stats.Rejected[RejectedFailed].Add(1)
-	e := awayFault(mqtt.ImplementationSpecific, err)
+	e := authzUnavailable(mqtt.ImplementationSpecific, err)
 	e.Facts = append(e.Facts, "topic", name)
-	in.report(publishRefused, e)
+	in.report(msgPublishRefused, e)
 	return in.answerPublish(p, e.Code)
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// All QoS of publisher and subscriber, all versions: what arrives has the lower QoS [MQTT-3.8.4-8].
+// For every combination of versions and QoS, a message is delivered at the lower of the published
+// and subscribed QoS [MQTT-3.8.4-8].
 func TestPublishMatrix(t *testing.T) {
 	for _, from := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		for _, to := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
@@ -35,7 +36,7 @@ func TestPublishMatrix(t *testing.T) {
 	}
 }
 
-// send publishes and goes through the acknowledgements.
+// send publishes a message and completes its acknowledgment flow.
 func (cl *client) send(topic, payload string, qos byte, change ...func(*mqtt.Publish)) {
 	cl.t.Helper()
 	switch qos {
@@ -65,7 +66,8 @@ func (cl *client) accept(p *mqtt.Publish) {
 	}
 }
 
-// A QoS 2 message that is sent again before PUBREL is not stored again [MQTT-4.3.3-10], over a restart neither.
+// A QoS 2 message that is repeated before PUBREL is stored only once, even across a restart
+// [MQTT-4.3.3-10].
 func TestPublishQoS2Once(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V311, "sub", keep)
@@ -94,7 +96,8 @@ func TestPublishQoS2Once(t *testing.T) {
 	sub.nothing()
 }
 
-// PUBREL for an id that is not under way: 0x92 in MQTT 5.
+// In MQTT 5, PUBREL or PUBREC for an unknown packet ID is answered with 0x92. An unknown PUBACK is
+// ignored.
 func TestPubrelUnknown(t *testing.T) {
 	b := newBroker(t)
 	cl, _ := b.connect(mqtt.V5, "a")
@@ -106,7 +109,7 @@ func TestPubrelUnknown(t *testing.T) {
 	cl.nothing()
 }
 
-// Topic aliases of a publisher [MQTT-3.3.2-7 to -12].
+// A publisher can assign, use and reassign topic aliases [MQTT-3.3.2-7 to -12].
 func TestPublishAliases(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.TopicAliases = 2 })
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -128,7 +131,8 @@ func TestPublishAliases(t *testing.T) {
 	pub.wantDisconnect(mqtt.ProtocolError)
 }
 
-// Without aliases none is used, whatever the client offers, and one of the client's is refused.
+// If topic aliases are disabled, the server assigns none even if the client allows them, and
+// rejects aliases from the client.
 func TestNoAliases(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.TopicAliases = -1 })
 	cl, ack := b.connect(mqtt.V5, "c", func(p *mqtt.Connect) { p.TopicAliasMaximum = 10 })
@@ -146,7 +150,7 @@ func TestNoAliases(t *testing.T) {
 	cl.wantDisconnect(mqtt.TopicAliasInvalid)
 }
 
-// Topics that belong to the server are refused, and MQTT 3.1.1 closes.
+// A publish to a reserved topic is refused. An MQTT 3.1.1 client is disconnected.
 func TestPublishReserved(t *testing.T) {
 	b := newBroker(t)
 	for _, topic := range []string{"$SYS/x", "$share/g/x"} {
@@ -162,7 +166,8 @@ func TestPublishReserved(t *testing.T) {
 	}
 }
 
-// RETAIN is refused at every QoS while there are no retained messages, an empty payload included [MQTT-3.2.2-14].
+// If retained messages are disabled, RETAIN is refused at every QoS, even with an empty payload
+// [MQTT-3.2.2-14].
 func TestPublishRetainRefused(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -181,7 +186,7 @@ func TestPublishRetainRefused(t *testing.T) {
 	sub.nothing()
 }
 
-// More under way than the Receive Maximum allows [MQTT-3.3.4-9] is answered 0x93.
+// A client that exceeds the Receive Maximum is disconnected with 0x93 [MQTT-3.3.4-9].
 func TestPublishReceiveMaximum(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.ReceiveMaximum = 2 })
 	cl, _ := b.connect(mqtt.V5, "a")
@@ -193,8 +198,8 @@ func TestPublishReceiveMaximum(t *testing.T) {
 	cl.wantDisconnect(mqtt.ReceiveMaximumExceeded)
 }
 
-// Acknowledgements come in the order of the publishes [MQTT-4.6.0-2] [MQTT-4.6.0-3]; an MQTT 3.1.1 client may send more than the
-// limit and waits for it.
+// Acknowledgments are sent in the order of the publishes [MQTT-4.6.0-2] [MQTT-4.6.0-3]. An MQTT
+// 3.1.1 client that exceeds the Receive Maximum is slowed down instead of disconnected.
 func TestPublishAckOrder(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.ReceiveMaximum = 8 })
 	cl, _ := b.connect(mqtt.V311, "a")
@@ -208,7 +213,7 @@ func TestPublishAckOrder(t *testing.T) {
 		select {
 		case r = <-cl.got:
 		case <-time.After(testutil.Timeout):
-			t.Fatal("acknowledgements are missing")
+			t.Fatal("timed out waiting for acknowledgments")
 		}
 		a := mqtt.Ack{Type: r.h.Type}
 		if err := a.Decode(mqtt.V311, r.h.Flags, r.body); err != nil {
@@ -225,7 +230,8 @@ func TestPublishAckOrder(t *testing.T) {
 	}
 }
 
-// A client that sends PUBREL twice may use the packet id again as soon as PUBCOMP came; that message is received once as well.
+// A client that sends PUBREL twice may reuse the packet ID as soon as it gets PUBCOMP. The new
+// message is also stored exactly once.
 func TestPubrelTwice(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, with)
@@ -236,14 +242,14 @@ func TestPubrelTwice(t *testing.T) {
 	pub.wantAck(mqtt.PUBREC, 7, mqtt.Success)
 	releases := 0
 	h.on(store.Release, func(*store.Change) {
-		if releases++; releases == 1 { // the second one comes while the store is told of the first
+		if releases++; releases == 1 { // send the second PUBREL while the first is being stored
 			pub.c.Packet(mqtt.Header{Type: mqtt.PUBREL, Flags: 2, Length: 2}, []byte{0, 7})
 		}
 	})
 	pub.ack(mqtt.PUBREL, 7)
 	pub.wantAck(mqtt.PUBCOMP, 7, mqtt.Success)
 	if releases != 1 {
-		t.Errorf("the id was released %d times", releases)
+		t.Errorf("the packet ID was released %d times", releases)
 	}
 	for range 2 {
 		pub.publish("t", "second", 2, 7)
@@ -255,7 +261,7 @@ func TestPubrelTwice(t *testing.T) {
 	sub.nothing()
 }
 
-// A subscription identifier is the server's to send [MQTT-3.3.4-6].
+// Only the server may send a subscription identifier in PUBLISH [MQTT-3.3.4-6].
 func TestPublishSubscriptionIdentifier(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -268,8 +274,8 @@ func TestPublishSubscriptionIdentifier(t *testing.T) {
 	sub.nothing()
 }
 
-// A reason for which the client has no room is left out, and the packet comes nevertheless.
-func TestAnswersFit(t *testing.T) {
+// A packet is sent without its reason string if that would exceed the client's Maximum Packet Size.
+func TestReasonStringIsDroppedToFit(t *testing.T) {
 	b := newBroker(t)
 	small := func(p *mqtt.Connect) { p.MaximumPacketSize = 32 }
 	_, ack := b.tryConnect(mqtt.V5, "refused", small, func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("X") })
@@ -293,7 +299,8 @@ func TestAnswersFit(t *testing.T) {
 	cl.wantDisconnect(mqtt.ProtocolError)
 }
 
-// Topics with control characters are refused, in wills and as response topics too, unless somebody needs them; those that are retained from before are sent to nobody.
+// Topics with control characters are refused unless they are explicitly allowed. This includes will
+// topics and response topics. Retained messages that already have such a topic are not delivered.
 func TestControlCharacters(t *testing.T) {
 	b := newBroker(t, meta)
 	const bad = "a/b\x01c"
@@ -323,6 +330,21 @@ func TestControlCharacters(t *testing.T) {
 	old.publish(bad, "x", 1, 1)
 	old.wantClosed()
 	if _, ack := b.tryConnect(mqtt.V5, "will", func(p *mqtt.Connect) { p.HasWill, p.Will = true, mqtt.Will{Topic: []byte(bad)} }); ack.Code != mqtt.TopicNameInvalid {
-		t.Errorf("a will there: CONNACK %v", ack.Code)
+		t.Errorf("will topic with a control character: CONNACK %v", ack.Code)
 	}
+}
+
+// The send quota is reset for each connection [MQTT-4.9.0-1], so unreleased packet IDs from an
+// earlier connection do not count.
+func TestQuotaAfterResume(t *testing.T) {
+	b := newBroker(t, func(b *broker) { b.limits.ReceiveMaximum = 2 })
+	pub, _ := b.connect(mqtt.V5, "pub", keep)
+	for id := uint16(1); id <= 2; id++ {
+		pub.publish("t", "x", 2, id)
+		pub.wantAck(mqtt.PUBREC, id, mqtt.Success)
+	}
+	pub.gone()
+	pub, _ = b.connect(mqtt.V5, "pub", keep)
+	pub.publish("t", "x", 2, 3)
+	pub.wantAck(mqtt.PUBREC, 3, mqtt.Success)
 }

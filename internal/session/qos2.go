@@ -5,9 +5,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// begun2 reports whether the QoS 2 delivery of the record at p began already, see store.Session.Sent2.
-func (out *sender) begun2(p store.Position) bool {
-	for _, at := range out.sent2 {
+// qos2Started reports whether an earlier connection already started the QoS 2 delivery of the
+// message at p. See store.Session.Sent2.
+func (out *sender) qos2Started(p store.Position) bool {
+	for _, at := range out.resumedQoS2 {
 		if at.Queue == p.Queue {
 			return p.Offset <= at.Offset
 		}
@@ -15,81 +16,84 @@ func (out *sender) begun2(p store.Position) bool {
 	return false
 }
 
-// beginAll records the QoS 2 messages that wait for it; each is sent when its record is durable. It reports whether the session goes on.
-func (out *sender) beginAll() bool {
+// recordAllQoS2 writes a Send2 change for every QoS 2 delivery that is waiting for one. Each
+// message is sent once its change is durable. It reports whether the connection is still open.
+func (out *sender) recordAllQoS2() bool {
 	for {
-		more, alive := out.beginNext()
+		more, alive := out.recordNextQoS2()
 		if !more {
 			return alive
 		}
 	}
 }
 
-func (out *sender) beginNext() (more, alive bool) {
-	out.order.Lock()
-	defer out.order.Unlock()
+func (out *sender) recordNextQoS2() (more, alive bool) {
+	out.changeMu.Lock()
+	defer out.changeMu.Unlock()
 	out.mu.Lock()
-	if out.hasEnded() || len(out.records) == 0 {
+	if out.hasEnded() || len(out.unrecorded) == 0 {
 		ended := out.hasEnded()
 		out.mu.Unlock()
 		return false, !ended
 	}
-	b := out.records[0]
-	out.records[0] = beginning{}
-	out.records = out.records[1:]
+	b := out.unrecorded[0]
+	out.unrecorded[0] = pendingDelivery{}
+	out.unrecorded = out.unrecorded[1:]
 	e := out.window.Get(b.id)
 	if e == nil { // acknowledged before it was sent
-		out.noteSent2Locked(b.rec.Topic, &b.delivery)
+		out.noteSentQoS2Locked(b.rec.Topic, &b.delivery)
 		out.mu.Unlock()
 		return true, true
 	}
 	e.Recorded = true
-	out.begins++
+	out.recording++
 	ch := store.Change{Kind: store.Send2, Client: out.id, Inflight: []store.Inflight{e.Inflight}}
 	out.mu.Unlock()
-	out.env.opts.Store.Change(&ch, &recorded2{out, b}, 0)
+	out.env.opts.Store.Change(&ch, &qos2Recorded{out, b}, 0)
 	return true, true
 }
 
-// recorded2 sends a QoS 2 message whose beginning is durable.
-type recorded2 struct {
+// qos2Recorded sends a QoS 2 message once its Send2 change is durable.
+type qos2Recorded struct {
 	out *sender
-	b   beginning
+	b   pendingDelivery
 }
 
 // Appended implements store.Completion.
-func (r *recorded2) Appended(_ uint64, _ store.Position, err error) {
+func (r *qos2Recorded) Appended(_ uint64, _ store.Position, err error) {
 	out := r.out
 	out.mu.Lock()
 	defer out.mu.Unlock()
-	out.noteBeginStoredLocked()
+	out.noteQoS2RecordedLocked()
 	e := out.window.Get(r.b.id)
 	if e != nil && err != nil {
-		e.Recorded = false // it has not begun: whoever goes on with the session is to read it
+		// the delivery has not started, so the next connection has to read the message again
+		e.Recorded = false
 	}
 	if !out.continuesAfterLocked(err) {
 		return
 	}
-	out.writeBegunLocked(&r.b)
+	out.writePendingLocked(&r.b)
 	out.releasePayloadsLocked()
 }
 
-// noteBeginStoredLocked notes that the store has answered the beginning of a QoS 2 delivery.
-func (out *sender) noteBeginStoredLocked() {
-	if out.begins--; out.begins == 0 && out.begun != nil {
-		close(out.begun)
-		out.begun = nil
+// noteQoS2RecordedLocked notes that the store has completed a Send2 change.
+func (out *sender) noteQoS2RecordedLocked() {
+	if out.recording--; out.recording == 0 && out.recordingDone != nil {
+		close(out.recordingDone)
+		out.recordingDone = nil
 	}
 }
 
-// awaitBegins waits until the store has answered all that was to begin, after which nothing more begins: a store that several processes share may refuse
-// it, and then it must not count as begun in what is said of the end of the connection.
-func (out *sender) awaitBegins() {
+// awaitQoS2Records waits until the store has completed all Send2 changes. Deliveries must have
+// stopped. A clustered store may reject such a change, and the Detach must then not treat that
+// delivery as started.
+func (out *sender) awaitQoS2Records() {
 	out.mu.Lock()
 	var begun chan struct{}
-	if out.begins > 0 {
+	if out.recording > 0 {
 		begun = make(chan struct{})
-		out.begun = begun
+		out.recordingDone = begun
 	}
 	out.mu.Unlock()
 	if begun != nil {
@@ -97,21 +101,23 @@ func (out *sender) awaitBegins() {
 	}
 }
 
-// noteBegun2Locked notes, for rewindLocked, that a QoS 2 delivery of the record at p is begun.
-func (out *sender) noteBegun2Locked(p store.Position) {
-	for i := range out.first2 {
-		if out.first2[i].Queue == p.Queue {
-			out.first2[i].Offset = max(out.first2[i].Offset, p.Offset+1)
+// noteQoS2StartedLocked notes, for Client.rewindLocked, that the QoS 2 delivery of the message at p
+// has started.
+func (out *sender) noteQoS2StartedLocked(p store.Position) {
+	for i := range out.qos2StartedBelow {
+		if out.qos2StartedBelow[i].Queue == p.Queue {
+			out.qos2StartedBelow[i].Offset = max(out.qos2StartedBelow[i].Offset, p.Offset+1)
 			return
 		}
 	}
-	out.first2 = append(out.first2, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
+	out.qos2StartedBelow = append(out.qos2StartedBelow, store.Position{Queue: p.Queue, Offset: p.Offset + 1})
 }
 
-// beginning is a QoS 2 delivery that is about to be recorded.
-type beginning struct {
+// pendingDelivery is a delivery that cannot be sent yet, such as a QoS 2 delivery that waits for
+// its record.
+type pendingDelivery struct {
 	delivery
-	id  uint16
-	rec store.Record
-	may *acl.Permissions // by which it was made
+	id    uint16
+	rec   store.Record
+	perms *acl.Permissions // the permissions when the delivery was created
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// queues is how many queues the tests' stores have. ROCKETMQTT_SESSION_QUEUES=1 has them as they are.
+// queues is the number of queues in the tests' stores. Set ROCKETMQTT_SESSION_QUEUES=1 to use the
+// embedded store's single queue.
 var queues = func() store.Queue {
 	if os.Getenv("ROCKETMQTT_SESSION_QUEUES") == "1" {
 		return 1
@@ -18,8 +19,9 @@ var queues = func() store.Queue {
 	return 3
 }()
 
-// manyQueues makes a store with many queues of the embedded one: each topic is in the queue that its hash chooses, and queues are handed over side by side,
-// as on RocketMQ. Offsets are those of the one log, so they have gaps.
+// manyQueues makes the embedded store look like a store with several queues. As on RocketMQ, a
+// topic's hash selects its queue, and the queues are delivered concurrently. Offsets come from the
+// single underlying log, so they have gaps.
 type manyQueues struct{ store.Store }
 
 func newManyQueues(s store.Store) store.Store {
@@ -31,7 +33,7 @@ func newManyQueues(s store.Store) store.Store {
 
 func (m *manyQueues) queue(topic string) store.Queue { return queueOf(topic) }
 
-// queueOf is the queue that a topic's messages are in.
+// queueOf returns the queue that stores a topic's messages.
 func queueOf(topic string) store.Queue {
 	return store.Queue(xxhash.Sum64String(topic)) % queues
 }
@@ -39,19 +41,19 @@ func queueOf(topic string) store.Queue {
 // Append implements store.Store.
 func (m *manyQueues) Append(msg *store.Message, done store.Completion, token uint64) {
 	if done != nil {
-		done = placed{done, m.queue(msg.Topic)}
+		done = withQueue{done, m.queue(msg.Topic)}
 	}
 	m.Store.Append(msg, done, token)
 }
 
-// placed is told of the queue that a message is in.
-type placed struct {
+// withQueue is a completion that fills in the message's queue.
+type withQueue struct {
 	store.Completion
 	queue store.Queue
 }
 
 // Appended implements store.Completion.
-func (p placed) Appended(token uint64, at store.Position, err error) {
+func (p withQueue) Appended(token uint64, at store.Position, err error) {
 	at.Queue = p.queue
 	p.Completion.Appended(token, at, err)
 }
@@ -99,7 +101,7 @@ func (m *manyQueues) Watch(filter string) ([]store.Position, error) {
 	return m.everywhere(v), nil
 }
 
-// everywhere is the same offset in every queue.
+// everywhere repeats the offsets in v for every queue.
 func (m *manyQueues) everywhere(v []store.Position) []store.Position {
 	var out []store.Position
 	for _, q := range m.all() {
@@ -111,9 +113,9 @@ func (m *manyQueues) everywhere(v []store.Position) []store.Position {
 }
 
 // Read implements store.Store.
-func (m *manyQueues) Read(from store.Position, q *store.Query, most int) ([]store.Record, int64, int64, error) {
+func (m *manyQueues) Read(from store.Position, q *store.Query, limit int) ([]store.Record, int64, int64, error) {
 	mine := func(topic string) bool { return m.queue(topic) == from.Queue && q.Match(topic) }
-	recs, next, missed, err := m.Store.Read(store.Position{Offset: from.Offset}, &store.Query{Filters: q.Filters, Match: mine}, most)
+	recs, next, missed, err := m.Store.Read(store.Position{Offset: from.Offset}, &store.Query{Filters: q.Filters, Match: mine}, limit)
 	recs = slices.Clone(recs)
 	for i := range recs {
 		recs[i].Queue = from.Queue
@@ -129,12 +131,12 @@ func (m *manyQueues) Get(at store.Position) (store.Record, error) {
 }
 
 // FindRetained implements store.Store.
-func (m *manyQueues) FindRetained(filter, after string, at []store.Position, most int) ([]store.Record, string, error) {
+func (m *manyQueues) FindRetained(filter, after string, at []store.Position, limit int) ([]store.Record, string, error) {
 	var in []store.Position
 	for _, p := range at {
 		in = []store.Position{{Offset: max(p.Offset, slices.MaxFunc(append(in, store.Position{}), byOffset).Offset)}}
 	}
-	recs, next, err := m.Store.FindRetained(filter, after, in, most)
+	recs, next, err := m.Store.FindRetained(filter, after, in, limit)
 	recs = slices.Clone(recs)
 	for i := range recs {
 		recs[i].Queue = m.queue(recs[i].Topic)
@@ -147,17 +149,17 @@ func byOffset(a, b store.Position) int { return int(a.Offset - b.Offset) }
 // Load implements store.Store.
 func (m *manyQueues) Load(client string) (*store.Session, error) {
 	s, err := m.Store.Load(client)
-	return m.seen(s), err
+	return m.translate(s), err
 }
 
 // Connect implements store.Store.
 func (m *manyQueues) Connect(c *store.Change) (*store.Session, error) {
 	old, err := m.Store.Connect(c)
-	return m.seen(old), err
+	return m.translate(old), err
 }
 
-// seen is s with what Load says of one queue said of all.
-func (m *manyQueues) seen(s *store.Session) *store.Session {
+// translate extends the SentUpTo that the embedded store sets after a crash to all queues.
+func (m *manyQueues) translate(s *store.Session) *store.Session {
 	if s != nil && s.Connected {
 		s.SentUpTo = m.everywhere(s.SentUpTo)
 	}

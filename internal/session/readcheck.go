@@ -13,15 +13,16 @@ import (
 )
 
 // With Options.CheckDeliveries, the authorization server is also asked about each topic that a
-// client receives. Deliveries run on shared goroutines and cannot wait for it. So a message whose
-// topic has no answer yet is treated like one for a slow client: at QoS 1 and 2 it waits in the
-// log, and at QoS 0 in a bounded queue. A goroutine of the client asks, and then resumes delivery.
+// client receives. Deliveries run on shared goroutines and cannot wait for it, so a message whose
+// topic has no answer yet is treated like a message for a slow client. At QoS 1 and 2 it waits in
+// the log, and at QoS 0 in a bounded queue. A separate goroutine for the client asks the server and
+// then resumes delivery.
 
 const (
-	maxReadAnswers = 10_000 // per client; when there are more, all are asked again
-	maxReadBatch   = 256    // topics that a client waits for at a time
-	// minReadAnswerTime lets an answer be used even if the cache is turned off. It is also the
-	// pause after a failure.
+	maxReadAnswers = 10_000 // cached answers per client; the cache is cleared when it is full
+	maxReadBatch   = 256    // topics per client that can wait for an answer at the same time
+	// minReadAnswerTime is the minimum lifetime of an answer, so that it can be used even if
+	// caching is turned off. It is also the delay after a failure.
 	minReadAnswerTime = time.Second
 )
 
@@ -43,8 +44,8 @@ type readAnswer struct {
 	until time.Time
 }
 
-// checkReadLocked returns whether the client may receive a topic. After readPending,
-// continueDeliveryLocked is called when there are new answers.
+// checkReadLocked returns whether the client may receive messages on a topic. If it returns
+// readPending, linkOwner.permissionsChangedLocked is called when new answers arrive.
 func (az *authorizer) checkReadLocked(topic string) readState {
 	if !az.env.opts.CheckDeliveries {
 		return readAllowed
@@ -53,11 +54,12 @@ func (az *authorizer) checkReadLocked(topic string) readState {
 }
 
 func (az *authorizer) lookUpReadLocked(topic string) readState {
-	r := &az.judged.reads
+	r := &az.remote.reads
 	if a, found := r.answers[topic]; found && time.Until(a.until) > 0 {
 		return a.state
 	}
-	if az.may.Load().MayRead(topic).Own { // the client's own rules have decided
+	// the rules that came with the client's credentials have already decided
+	if az.perms.Load().MayRead(topic).Own {
 		return readAllowed
 	}
 	if len(r.wanted) == 0 {
@@ -70,8 +72,8 @@ func (az *authorizer) lookUpReadLocked(topic string) readState {
 	return readPending
 }
 
-// checkFirstReadLocked is checkReadLocked for the first record. If that has to wait, it also asks
-// about those that follow.
+// checkFirstReadLocked calls checkReadLocked for the first record. If the answer is pending, it
+// also requests answers for the following records.
 func (az *authorizer) checkFirstReadLocked(recs []store.Record) readState {
 	state := az.checkReadLocked(recs[0].Topic)
 	for i := 1; state == readPending && i < min(len(recs), maxReadBatch); i++ {
@@ -80,33 +82,35 @@ func (az *authorizer) checkFirstReadLocked(recs []store.Record) readState {
 	return state
 }
 
-// askAboutReads runs until no topic is wanted, or the connection has ended.
+// askAboutReads asks the authorization server until no topic needs an answer or the connection has
+// ended.
 func (az *authorizer) askAboutReads() {
-	for more := true; more && az.judged.ctx.Err() == nil; {
+	for more := true; more && az.remote.ctx.Err() == nil; {
 		az.mu.Lock()
-		topics := slices.Collect(maps.Keys(az.judged.reads.wanted))
+		topics := slices.Collect(maps.Keys(az.remote.reads.wanted))
 		az.mu.Unlock()
 		answers, err := az.askAboutTopics(topics)
 		more = az.storeReadAnswers(answers)
-		if err != nil && az.judged.ctx.Err() == nil {
-			az.report(notSent, awayFault(mqtt.Success, err))
+		if err != nil && az.remote.ctx.Err() == nil {
+			az.report(msgNotSent, authzUnavailable(mqtt.Success, err))
 			select {
-			case <-az.judged.ctx.Done():
+			case <-az.remote.ctx.Done():
 			case <-time.After(minReadAnswerTime):
 			}
 		}
 	}
 }
 
-// askAboutTopics returns the answers that it got, and one of the errors.
+// askAboutTopics asks about topics concurrently. It returns the answers that it received, and one
+// of the errors if any request failed.
 func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAnswer, failure error) {
 	answers = map[string]readAnswer{}
 	var mu sync.Mutex
 	var running sync.WaitGroup
-	for worker := range min(len(topics), judgesAtOnce) {
+	for worker := range min(len(topics), maxParallelChecks) {
 		running.Go(func() {
-			for i := worker; i < len(topics); i += judgesAtOnce {
-				allowed, until, err := az.ask(az.judged.ctx, &auth.Question{Action: acl.Read, Delivery: true, Topic: topics[i]})
+			for i := worker; i < len(topics); i += maxParallelChecks {
+				allowed, until, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Read, Delivery: true, Topic: topics[i]})
 				a := readAnswer{readDenied, until}
 				if allowed {
 					a.state = readAllowed
@@ -128,15 +132,17 @@ func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAn
 	return answers, failure
 }
 
-// storeReadAnswers resumes delivery, and reports whether topics are still wanted.
+// storeReadAnswers caches answers and resumes delivery. It reports whether other topics still need
+// an answer.
 func (az *authorizer) storeReadAnswers(answers map[string]readAnswer) (more bool) {
 	az.mu.Lock()
 	defer az.mu.Unlock()
-	r := &az.judged.reads
+	r := &az.remote.reads
 	if r.answers == nil || len(r.answers)+len(answers) > maxReadAnswers {
 		r.answers = map[string]readAnswer{}
 	}
-	earliest := time.Now().Add(minReadAnswerTime) // the hook client dates answers by the system clock
+	// package hook computes expiry times with the system clock
+	earliest := time.Now().Add(minReadAnswerTime)
 	for topic, a := range answers {
 		if a.until.Before(earliest) {
 			a.until = earliest

@@ -14,12 +14,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// topicJudge allows every subscription and publish, and decides about deliveries by topic.
-type topicJudge func(ctx context.Context, q *auth.Question) (bool, error)
+// topicAuthorizer allows every subscription and publish, and calls the function to decide on
+// deliveries.
+type topicAuthorizer func(ctx context.Context, q *auth.Question) (bool, error)
 
-func (topicJudge) Name() string { return "http://judge/acl" }
+func (topicAuthorizer) Name() string { return "http://authz/acl" }
 
-func (j topicJudge) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, error) {
+func (j topicAuthorizer) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, error) {
 	if !q.Delivery || q.Client.Username == "all" {
 		return auth.Opinion{Allowed: true}, nil
 	}
@@ -27,25 +28,27 @@ func (j topicJudge) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, 
 	return auth.Opinion{Allowed: allowed}, err
 }
 
-func checkedBy(j topicJudge) func(*broker) {
-	return func(b *broker) { b.judge, b.checkDeliveries = j, true }
+func checkedBy(j topicAuthorizer) func(*broker) {
+	return func(b *broker) { b.authorizer, b.checkDeliveries = j, true }
 }
 
-// Every way in which a message reaches a client is checked.
+// Deliveries are checked on every delivery path.
 func TestDeliveriesAreChecked(t *testing.T) {
-	for _, w := range ways() {
-		if strings.HasPrefix(w.name, "sent over") { // those were allowed when they were first sent
+	for _, w := range deliveryPaths() {
+		// a resent message was checked when it was first sent
+		if strings.HasPrefix(w.name, "resent") {
 			continue
 		}
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
 			b := newBroker(t, meta, withP2P, checkedBy(func(_ context.Context, q *auth.Question) (bool, error) { return q.Topic == w.topics[0], nil }))
-			w.send(b, w.topics, func() {}).gets(w.topics[0])
+			w.send(b, w.topics, func() {}).wantTopics(w.topics[0])
 		})
 	}
 }
 
-// While the server fails, messages wait, and then arrive in order. Other clients do not wait.
+// While the authorization server is failing, messages wait, and then arrive in order. Other clients
+// do not wait.
 func TestDeliveriesWaitForTheServer(t *testing.T) {
 	for qos := range byte(3) {
 		t.Run(fmt.Sprint("QoS ", qos), func(t *testing.T) {

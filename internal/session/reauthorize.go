@@ -8,43 +8,47 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/access/acl"
 )
 
-// judgeAgain has the Judge asked again about what connected clients were allowed, when that has held for Options.JudgeAgain, or at once after JudgeNow. While the Judge is
-// away, its last answers hold: else its outage would be one of all subscribers.
-func (m *Manager) judgeAgain() {
-	var look <-chan time.Time
+// reauthorizeLoop asks the authorization server about each connected client again after
+// Options.ReauthorizeInterval, and about all clients after ReauthorizeNow. While the server is
+// unavailable, its last decisions remain in effect, because its outage would otherwise stop
+// delivery to every subscriber.
+func (m *Manager) reauthorizeLoop() {
+	var tick <-chan time.Time
 	if every := m.opts.JudgeAgain; every > 0 {
 		t := time.NewTicker(max(every/10, time.Millisecond))
 		defer t.Stop()
-		look = t.C
+		tick = t.C
 	}
 	for {
 		select {
 		case <-m.stop:
 			return
-		case <-m.judgeNow:
-			m.judgeDue(true)
-		case <-look:
-			m.judgeDue(false)
+		case <-m.reauthorizeNow:
+			m.reauthorizeDue(true)
+		case <-tick:
+			m.reauthorizeDue(false)
 		}
 	}
 }
 
-// JudgeNow has the Judge asked about all connected clients soon.
+// ReauthorizeNow requests that all connected clients be reauthorized. It does not wait for the
+// result.
 func (m *Manager) JudgeNow() {
 	select {
-	case m.judgeNow <- struct{}{}:
-	default: // it is about to be
+	case m.reauthorizeNow <- struct{}{}:
+	default: // a request is already pending
 	}
 }
 
-// judgeDue asks about the clients whose time has come, or all.
-func (m *Manager) judgeDue(all bool) {
+// reauthorizeDue reauthorizes the clients that are due, or every client if all is set. It stops at
+// the first failure.
+func (m *Manager) reauthorizeDue(all bool) {
 	var running sync.WaitGroup
 	var failed atomic.Pointer[error]
-	slots := make(chan struct{}, judgesAtOnce)
+	slots := make(chan struct{}, maxParallelChecks)
 	start := m.opts.Now()
 	for _, c := range m.allClients() {
-		if !c.isLive() || !all && start.Before(c.authz.judged.again) {
+		if !c.isLive() || !all && start.Before(c.authz.remote.nextCheck) {
 			continue
 		}
 		slots <- struct{}{}
@@ -55,7 +59,7 @@ func (m *Manager) judgeDue(all bool) {
 			c.mu.Lock()
 			will := c.will
 			c.mu.Unlock()
-			if err := c.authz.judgeConnected(will); err != nil && c.isLive() {
+			if err := c.authz.reauthorize(will); err != nil && c.isLive() {
 				failed.Store(&err)
 			}
 			<-slots
@@ -63,14 +67,15 @@ func (m *Manager) judgeDue(all bool) {
 	}
 	running.Wait()
 	if err := failed.Load(); err != nil {
-		m.log.Warn("permissions of connected clients cannot be asked for again", "err", *err, "hint", "the answers from before hold until then")
+		m.log.Warn("failed to reauthorize connected clients", "err", *err, "hint", "the previous decisions remain in effect until the authorization server responds")
 	}
 }
 
-// SetRules replaces the rules of the file, also for clients that are connected and what they have subscribed to. nil: there is no file.
+// SetRules replaces the ACL rules, and applies them to connected clients and their existing
+// subscriptions. nil means that there is no ACL file.
 func (m *Manager) SetRules(rules *acl.Rules) {
 	m.rules.Store(rules)
 	for _, c := range m.allClients() {
-		c.authz.followRules()
+		c.authz.applyRules()
 	}
 }

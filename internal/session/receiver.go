@@ -15,15 +15,16 @@ type receiver struct {
 	*link
 	authz *authorizer
 
-	count          atomic.Int64 // PUBLISH packets of this connection
+	count          atomic.Int64 // PUBLISH packets received on this connection
 	throttledUntil atomic.Int64 // Unix nanoseconds; 0 if the client was never throttled
 
 	qos1, qos2 inflight.Ring
-	received   inflight.Receipts         // QoS 2 messages that are not released yet
-	resumed    map[uint16]bool           // those that an earlier connection began
-	stored     map[uint16]store.Position // positions to report in acknowledgments; see stored.go
-	aliases    []string                  // topic of alias i+1
-	space      sync.Cond                 // signals room in the rings
+	received   inflight.Receipts // QoS 2 messages that are not released yet
+	// the packet IDs in received that came from an earlier connection
+	resumed   map[uint16]bool
+	positions map[uint16]store.Position // positions to report in acknowledgments; see position.go
+	aliases   []string                  // aliases[i] is the topic of alias i+1
+	space     sync.Cond                 // signals room in the rings
 
 	// Only the reader goroutine uses these fields.
 	lastTopic string
@@ -31,14 +32,15 @@ type receiver struct {
 	bucket    limit.Bucket
 }
 
-// forget ends the receipt of packet id.
+// forget releases the packet ID of an incoming QoS 2 message.
 func (in *receiver) forget(id uint16) {
 	in.received.Remove(id)
 	delete(in.resumed, id)
 }
 
-// sent is how much of the Receive Maximum the client has used up in this connection [MQTT-4.9.0-1].
-func (in *receiver) sent() int { return in.qos1.Len() + in.received.Len() - len(in.resumed) }
+// quotaUsed returns how much of the Receive Maximum the client is using on this connection
+// [MQTT-4.9.0-1].
+func (in *receiver) quotaUsed() int { return in.qos1.Len() + in.received.Len() - len(in.resumed) }
 
 func (in *receiver) wake() {
 	if in.space.L != nil {
@@ -46,7 +48,8 @@ func (in *receiver) wake() {
 	}
 }
 
-// pubrel ends the receipt of a QoS 2 message; the id is forgotten durably before PUBCOMP.
+// pubrel handles PUBREL. For a persistent session, the release of the packet ID is made durable
+// before PUBCOMP is sent.
 func (in *receiver) pubrel(id uint16) error {
 	durably, err := in.release(id)
 	if err != nil || !durably {
@@ -56,17 +59,19 @@ func (in *receiver) pubrel(id uint16) error {
 	return nil
 }
 
-// release answers PUBREL at once, unless the store must forget the id first.
+// release answers a PUBREL immediately if it can. If durably is true, the caller has to record the
+// release in the store first.
 func (in *receiver) release(id uint16) (durably bool, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	receipt := in.received.Get(id)
 	switch {
 	case receipt == nil:
-		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound)) // below MQTT 5 it has no code
+		// MQTT 3 omits the reason code
+		in.sendAckLocked(in.ackPacketLocked(mqtt.PUBCOMP, id, mqtt.PacketIDNotFound))
 	case *receipt == inflight.Storing:
 		return false, &mqtt.Error{Code: mqtt.ProtocolError, Reason: "PUBREL before PUBREC"}
-	case *receipt == inflight.Releasing: // it came twice: the answer to the first is on its way
+	case *receipt == inflight.Releasing: // a duplicate; the PUBCOMP for the first PUBREL is pending
 	case in.expiry == 0:
 		in.forget(id)
 		in.sendAckLocked(mqtt.Ack{Type: mqtt.PUBCOMP, PacketID: id})

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// rechecks holds the connected clients that have an auth.Recheck, with the time that it is due.
+// rechecks holds the connected clients whose credentials are checked periodically (auth.Recheck),
+// with the time of each one's next check.
 type rechecks struct {
 	mu  sync.Mutex
 	due map[*Client]time.Time
@@ -32,7 +33,7 @@ func (r *rechecks) remove(c *Client) {
 	delete(r.due, c)
 }
 
-// takeDue returns the clients that are due, and schedules their next check.
+// takeDue returns the clients whose check is due, and schedules their next one.
 func (r *rechecks) takeDue(now time.Time) (clients []*Client) {
 	all := r.all.Swap(false)
 	r.mu.Lock()
@@ -45,7 +46,7 @@ func (r *rechecks) takeDue(now time.Time) (clients []*Client) {
 	return clients
 }
 
-// RecheckNow makes every auth.Recheck due.
+// RecheckNow makes every auth.Recheck run at the next tick.
 func (m *Manager) RecheckNow() { m.rechecks.all.Store(true) }
 
 func (m *Manager) recheckLoop() {
@@ -70,7 +71,7 @@ func (m *Manager) recheckLoop() {
 func (m *Manager) recheck(ctx context.Context, clients []*Client) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	slots := make(chan struct{}, judgesAtOnce)
+	slots := make(chan struct{}, maxParallelChecks)
 	for _, c := range clients {
 		if slots <- struct{}{}; ctx.Err() != nil {
 			return
@@ -79,9 +80,9 @@ func (m *Manager) recheck(ctx context.Context, clients []*Client) {
 			defer func() { <-slots }()
 			switch valid, err := c.login.recheck.Check(ctx); {
 			case err == nil && !valid:
-				c.login.endLogin(loginGone())
+				c.login.endLogin(credentialsRevoked())
 			case err != nil && ctx.Err() == nil:
-				m.log.Warn("failed to authenticate a connected client again; it stays connected", "err", err)
+				m.log.Warn("failed to recheck a client's credentials; keeping it connected", "err", err)
 			}
 		})
 	}

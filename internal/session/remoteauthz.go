@@ -13,78 +13,88 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options.Judge is asked when the rules allow something, unless the login alone has decided: at each PUBLISH and SUBSCRIBE, and at CONNECT about the will and the stored
-// subscriptions. Its yes to a topic filter is one to all that comes through that subscription, so
-// deliveries wait for nobody (but see readcheck.go). judgeAgain asks again from time to time.
+// The authorization server (Options.Authorizer) is asked about everything that the rules allow,
+// unless the client's credentials have already decided. It is asked at each PUBLISH and SUBSCRIBE,
+// and at CONNECT about the will and the stored subscriptions. Allowing a topic filter allows every
+// message that matches it, so deliveries never wait for the server (but see readcheck.go).
+// Manager.reauthorizeLoop repeats the requests periodically.
 //
-// Whoever asks is the goroutine that reads the connection: other clients do not wait, and the client's own messages stay in order.
+// Requests are made on the connection's reader goroutine, so other clients do not wait and the
+// client's own messages stay in order.
 
-// judged is what a client needs to be asked about.
-type judged struct {
-	who    auth.Request
-	ctx    context.Context // ends with the connection
+// remoteAuthz is a client's state for requests to the authorization server.
+type remoteAuthz struct {
+	client auth.Request
+	ctx    context.Context // canceled when the connection ends
 	stop   context.CancelFunc
-	again  time.Time   // when judgeAgain asks; that goroutine's once the client is live
-	noWill atomic.Bool // its will is refused since
+	// when to reauthorize; once the client is live, only reauthorizeLoop uses it
+	nextCheck  time.Time
+	willDenied atomic.Bool // the last reauthorization denied the will
 
 	reads readChecks // link.mu guards it
 
-	askedAtConnect []auth.Question // the questions that judgeStored has had answered
+	askedAtConnect []auth.Question // the requests that authorizeStored already has answers for
 
 }
 
-// judgesAtOnce is how many topic filters of a client are asked about at a time, and how many clients by judgeAgain.
-const judgesAtOnce = 8
+// maxParallelChecks limits the concurrent requests for one client, and the number of clients that
+// are reauthorized or rechecked at a time.
+const maxParallelChecks = 8
 
-// beginJudged follows the login.
-func (az *authorizer) beginJudged(tags string) {
+// initRemote prepares requests to the authorization server, if there is one. It is called after
+// authentication.
+func (az *authorizer) initRemote(tags string) {
 	if az.env.opts.Judge == nil {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	az.judged = &judged{ctx: ctx, stop: stop, again: az.env.opts.Now().Add(az.env.opts.JudgeAgain), who: *az.authRequest(az.principal, az.principal != "")}
-	az.judged.who.Tags = tags
+	az.remote = &remoteAuthz{ctx: ctx, stop: stop, nextCheck: az.env.opts.Now().Add(az.env.opts.JudgeAgain), client: *az.authRequest(az.principal, az.principal != "")}
+	az.remote.client.Tags = tags
 }
 
-// ask has the Judge answer q.
+// ask sends q to the authorization server. If the server abstains, the request is allowed only if
+// the client has rules.
 func (az *authorizer) ask(ctx context.Context, q *auth.Question) (allowed bool, until time.Time, err error) {
-	q.Client = &az.judged.who
+	q.Client = &az.remote.client
 	o, err := az.env.opts.Judge.Judge(ctx, q)
 	if o.Silent {
-		o.Allowed = az.may.Load().Refusing(nil, "") != nil // there are rules, and they have allowed it
+		// the server is only asked about requests that the rules allow
+		o.Allowed = az.perms.Load().Refusing(nil, "") != nil
 	}
 	return o.Allowed && err == nil, o.Until, err
 }
 
-// awayFault says that the Judge has not answered.
-func awayFault(code mqtt.ReasonCode, err error) *mqtt.Error {
-	return &mqtt.Error{Code: code, Reason: judgeAway, Facts: []any{"err", err, "hint", "bring it back, or correct httpAclUrl"}}
+// authzUnavailable returns the error for a failed request to the authorization server.
+func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
+	return &mqtt.Error{Code: code, Reason: authorizerUnavailable, Facts: []any{"err", err, "hint", "restore the server or correct httpAclUrl"}}
 }
 
-// judgeWill asks about the will of a CONNECT. Not nil: it is refused.
-func (az *authorizer) judgeWill(w *mqtt.Will) *mqtt.Error {
-	allowed, _, err := az.ask(az.judged.ctx, &auth.Question{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
+// authorizeWill asks the authorization server about the will in a CONNECT. A non-nil result refuses
+// the CONNECT.
+func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
+	allowed, _, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
 	switch {
 	case allowed:
 		return nil
 	case err != nil:
-		return awayFault(mqtt.ServerUnavailable, err)
+		return authzUnavailable(mqtt.ServerUnavailable, err)
 	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotWill, Facts: []any{"topic", string(w.Topic), "rule", az.env.judgeName()}}
+	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, Facts: []any{"topic", string(w.Topic), "rule", az.env.authorizerName()}}
 }
 
-// judgeSubscribe asks about the subscriptions that a SUBSCRIBE begins, and takes those out of subs that are refused.
-func (az *authorizer) judgeSubscribe(subs []*subscription, codes []mqtt.ReasonCode) {
+// authorizeSubscribe asks the authorization server about the subscriptions in a SUBSCRIBE. For each
+// one that is refused, it sets the entry in subs to nil and the entry in codes to the reason.
+func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.ReasonCode) {
 	asked := make([]auth.Question, len(subs))
 	for i, s := range subs {
 		if s != nil {
-			asked[i] = az.questionAbout(s)
+			asked[i] = az.requestFor(s)
 		}
 	}
 	az.conn.Waits()
 	refused, err := az.askAll(asked)
 	if err != nil {
-		az.report(subscribeFailed, awayFault(mqtt.ImplementationSpecific, err))
+		az.report(msgSubscriptionRefused, authzUnavailable(mqtt.ImplementationSpecific, err))
 	}
 	for i, s := range subs {
 		switch {
@@ -97,34 +107,36 @@ func (az *authorizer) judgeSubscribe(subs []*subscription, codes []mqtt.ReasonCo
 		}
 	}
 	if err == nil {
-		az.settle(asked, refused, false)
+		az.applyDecisions(asked, refused, false)
 	}
 }
 
 func (az *authorizer) reportUnreadable(filter string) {
-	az.report(subscribeFailed, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", az.env.judgeName()}})
+	az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", az.env.authorizerName()}})
 }
 
-// questionAbout is whether the client may read what comes through s; without a topic: nobody need be asked.
-func (az *authorizer) questionAbout(s *subscription) auth.Question {
+// requestFor returns the request that asks whether the client may read through s. Its topic is
+// empty if the rules have already decided.
+func (az *authorizer) requestFor(s *subscription) auth.Question {
 	filter := s.Filter
 	if s.p2p() {
 		filter = az.p2pFilters()[0]
 	}
-	if d, _ := az.may.Load().Refusing(nil, "").MaySubscribe(filter); d.Own || !d.Allowed {
+	if d, _ := az.perms.Load().Refusing(nil, "").MaySubscribe(filter); d.Own || !d.Allowed {
 		return auth.Question{}
 	}
 	return auth.Question{Action: acl.Read, Topic: filter, QoS: s.QoS}
 }
 
-// askAll has several questions answered. The first error ends it.
+// askAll sends several requests concurrently, skipping those without a topic. The first error
+// cancels the rest.
 func (az *authorizer) askAll(asked []auth.Question) (refused []bool, err error) {
-	ctx, stop := context.WithCancel(az.judged.ctx)
+	ctx, stop := context.WithCancel(az.remote.ctx)
 	defer stop()
 	refused = make([]bool, len(asked))
 	var all sync.WaitGroup
 	var once sync.Once
-	slots := make(chan struct{}, judgesAtOnce)
+	slots := make(chan struct{}, maxParallelChecks)
 	for i := range asked {
 		if asked[i].Topic == "" {
 			continue
@@ -143,13 +155,14 @@ func (az *authorizer) askAll(asked []auth.Question) (refused []bool, err error) 
 	return refused, err
 }
 
-// settle has the answers count for subscriptions that the client has. whole: they are about all of them.
-func (az *authorizer) settle(asked []auth.Question, refused []bool, whole bool) {
+// applyDecisions updates the set of denied filters for the client's existing subscriptions, and
+// logs new denials. If complete is set, the decisions cover all subscriptions and replace the set.
+func (az *authorizer) applyDecisions(asked []auth.Question, refused []bool, complete bool) {
 	az.mu.Lock()
-	may := az.may.Load()
+	may := az.perms.Load()
 	before := may.Refused()
 	var now []string
-	if !whole {
+	if !complete {
 		now = slices.Clone(before)
 	}
 	for i := range asked {
@@ -158,13 +171,13 @@ func (az *authorizer) settle(asked []auth.Question, refused []bool, whole bool) 
 			about = both
 		}
 		now = slices.DeleteFunc(now, func(filter string) bool { return slices.Contains(about, filter) })
-		if refused[i] && (whole || az.subs.hasFilterLocked(about[0])) {
+		if refused[i] && (complete || az.subs.hasFilterLocked(about[0])) {
 			now = append(now, about...)
 		}
 	}
 	slices.Sort(now)
-	if next := may.Refusing(now, az.env.judgeName()); next != may {
-		az.permitLocked(next)
+	if next := may.Refusing(now, az.env.authorizerName()); next != may {
+		az.setPermissionsLocked(next)
 	}
 	az.mu.Unlock()
 	for _, filter := range now {
@@ -174,58 +187,61 @@ func (az *authorizer) settle(asked []auth.Question, refused []bool, whole bool) 
 	}
 }
 
-// judgeStored asks about the subscriptions of a session that is resumed, and what is addressed to the client. old is nil for a session that begins. Not nil: CONNECT is refused.
-func (az *authorizer) judgeStored(old *store.Session) *mqtt.Error {
-	if az.judged == nil {
+// authorizeStored asks the authorization server about the subscriptions of a resumed session and
+// about the client's p2p topics. old is nil for a new session. A non-nil result refuses the
+// CONNECT.
+func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
+	if az.remote == nil {
 		return nil
 	}
 	var asked []auth.Question
 	if old != nil {
 		for i := range old.Subscriptions {
 			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() {
-				asked = append(asked, az.questionAbout(s))
+				asked = append(asked, az.requestFor(s))
 			}
 		}
 	}
-	if az.addressed() {
+	if az.receivesP2P() {
 		s := &subscription{}
 		s.Filter, s.QoS = store.P2P, 2
-		asked = append(asked, az.questionAbout(s))
+		asked = append(asked, az.requestFor(s))
 	}
-	if slices.Equal(asked, az.judged.askedAtConnect) {
+	if slices.Equal(asked, az.remote.askedAtConnect) {
 		return nil
 	}
-	answered := slices.Clone(asked) // askAll changes the questions
+	answered := slices.Clone(asked) // askAll modifies the requests
 	refused, err := az.askAll(asked)
 	if err != nil {
-		return awayFault(mqtt.ServerUnavailable, err)
+		return authzUnavailable(mqtt.ServerUnavailable, err)
 	}
-	az.judged.askedAtConnect = answered
-	az.settle(asked, refused, true)
+	az.remote.askedAtConnect = answered
+	az.applyDecisions(asked, refused, true)
 	return nil
 }
 
-// judgeConnected asks about all that a connected client has subscribed to, and its will.
-func (az *authorizer) judgeConnected(will *store.Will) error {
+// reauthorize asks the authorization server again about a connected client's subscriptions and
+// will.
+func (az *authorizer) reauthorize(will *store.Will) error {
 	az.mu.Lock()
 	var asked []auth.Question
 	for _, s := range az.subs.byName {
-		asked = append(asked, az.questionAbout(s))
+		asked = append(asked, az.requestFor(s))
 	}
-	clear(az.judged.reads.answers)
+	clear(az.remote.reads.answers)
 	az.mu.Unlock()
 	refused, err := az.askAll(asked)
 	if err != nil {
 		return err
 	}
-	az.settle(asked, refused, true)
+	az.applyDecisions(asked, refused, true)
 	if will != nil && !will.Granted {
-		allowed, _, err := az.ask(az.judged.ctx, &auth.Question{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
+		allowed, _, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
 		if err != nil {
 			return err
 		}
-		az.judged.noWill.Store(!allowed)
+		az.remote.willDenied.Store(!allowed)
 	}
-	az.judged.again = az.env.opts.Now().Add(az.env.opts.JudgeAgain)
+	az.remote.nextCheck = az.env.opts.Now().Add(az.env.opts.JudgeAgain)
 	return nil
 }

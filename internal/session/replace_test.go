@@ -12,8 +12,9 @@ func as(name string) func(*mqtt.Connect) {
 	return func(p *mqtt.Connect) { p.HasUsername, p.Username = name != "", []byte(name) }
 }
 
-// Who logs in gets a client id whose session another user has left, and begins with nothing; a client that is connected keeps its own, and so does a user's session from
-// those who do not log in.
+// An authenticated user can take a client ID from another user's offline session, and starts with
+// an empty session. A connected client keeps its ID, and an anonymous client cannot replace a
+// user's session.
 func TestOtherUsersSession(t *testing.T) {
 	for _, clean := range []bool{false, true} {
 		log := &lines{}
@@ -25,7 +26,7 @@ func TestOtherUsersSession(t *testing.T) {
 		}
 		old.gone()
 		if _, ack := b.tryConnect(mqtt.V5, "device"); ack.Code != mqtt.NotAuthorized {
-			t.Fatalf("CONNACK %v without login", ack.Code)
+			t.Fatalf("CONNACK %v for an anonymous client", ack.Code)
 		}
 		if old, ack := b.connect(mqtt.V5, "device", keep, as("alice")); !ack.SessionPresent {
 			t.Fatal("alice's session is gone")
@@ -35,7 +36,7 @@ func TestOtherUsersSession(t *testing.T) {
 		log.take()
 		next, ack := b.connect(mqtt.V5, "device", keep, as("bob"), func(p *mqtt.Connect) { p.CleanStart = clean })
 		if ack.SessionPresent {
-			t.Fatal("bob has got alice's session")
+			t.Fatal("bob resumed alice's session")
 		}
 		log.wantLine(t, "level=INFO", "client=device", "user=bob", "owner=alice")
 		pub, _ := b.connect(mqtt.V5, "pub")
@@ -48,18 +49,19 @@ func TestOtherUsersSession(t *testing.T) {
 	}
 }
 
-// Where nobody can log in any more, everybody may end what users have left.
+// Once authentication is turned off, an anonymous client may replace a user's session.
 func TestLoginSwitchedOff(t *testing.T) {
 	b := newBroker(t)
 	old, _ := b.connect(mqtt.V311, "device", keep, as("alice"))
 	old.gone()
 	b.m.opts.NoLogin = true
 	if _, ack := b.connect(mqtt.V311, "device", keep); ack.SessionPresent {
-		t.Fatal("the session of a user goes on without one")
+		t.Fatal("an anonymous client resumed a user's session")
 	}
 }
 
-// The same at another node, and when the node of the session has died.
+// The rules for another user's session also apply across nodes, and after the session's node has
+// crashed.
 func TestOtherUsersSessionInACluster(t *testing.T) {
 	c := newCluster(t, 2)
 	a, b := c.nodes[0], c.nodes[1]
@@ -76,7 +78,8 @@ func TestOtherUsersSessionInACluster(t *testing.T) {
 	a.connectSoon("device", "dave")
 }
 
-// connectSoon connects once the node has heard that the client is not connected elsewhere, and wants a new session.
+// connectSoon retries a CONNECT until the node has learned that the client is no longer connected
+// elsewhere. It expects a new session.
 func (p *process) connectSoon(id, user string) *client {
 	p.t.Helper()
 	for deadline := time.Now().Add(testutil.Timeout); ; {

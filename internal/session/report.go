@@ -8,21 +8,35 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// What a line about a client begins with; e.Reason says why. docs/operations.md lists both.
+// The log messages for problems with a client. The field "reason" gives the cause.
 const (
-	refused         = "client refused"       // its CONNECT, or what it sent instead
-	cutOff          = "client cut off"       // its connection is ended by the server
-	publishRefused  = "publish refused"      // or the connection is closed for it, where the client could not be told otherwise
-	notRetained     = "message not retained" // but sent to those who are subscribed
-	subscribeFailed = "subscription refused" // it is told so in SUBACK
-	notSent         = "message not sent"     // to this client
-	heldBack        = "client held back"     // it is not read from for a while
+	msgRefused             = "client refused"
+	msgDisconnected        = "client disconnected by the server"
+	msgPublishRefused      = "publish refused"
+	msgNotRetained         = "message not retained" // but still delivered to current subscribers
+	msgSubscriptionRefused = "subscription refused"
+	msgNotSent             = "message not sent"
+	msgThrottled           = "client throttled"
 )
 
-// report says in the log why a client was refused, cut off or not served. Nothing else does, here and in package server.
-func (l *link) report(what string, e *mqtt.Error) {
+// reportKind returns the value of Report.What for a log message. These values appear in the admin
+// API, where programs match them, so they must not change with the wording of the log.
+func reportKind(msg string) string {
+	switch msg {
+	case msgDisconnected:
+		return "client cut off"
+	case msgThrottled:
+		return "client held back"
+	}
+	return msg
+}
+
+// report logs a problem with the client and passes it to the tracer and to Options.Report. msg is
+// one of the constants above. All such problems go through report, including those that package
+// server detects on an accepted connection.
+func (l *link) report(msg string, e *mqtt.Error) {
 	if l.env.opts.Follow.On() {
-		l.noteFault(what, e)
+		l.traceFault(msg, e)
 	}
 	args := make([]any, 0, 10+len(e.Facts))
 	args = append(args, "reason", e.Reason)
@@ -36,15 +50,16 @@ func (l *link) report(what string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	l.env.log.Log(severity(e), what, append(args, e.Facts...)...)
-	if tell := l.env.opts.Report; tell != nil {
-		tell(&Report{What: what, Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
+	l.env.log.Log(severity(e), msg, append(args, e.Facts...)...)
+	if notify := l.env.opts.Report; notify != nil {
+		notify(&Report{What: reportKind(msg), Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
 	}
 }
 
 func severity(e *mqtt.Error) slog.Level {
 	switch e.Code {
-	case mqtt.KeepAliveTimeout, mqtt.ServerShuttingDown, mqtt.SessionTakenOver: // devices lose their power and their network
+	// these are routine, because devices lose power and network access
+	case mqtt.KeepAliveTimeout, mqtt.ServerShuttingDown, mqtt.SessionTakenOver:
 		return slog.LevelInfo
 	case mqtt.RetainNotSupported:
 		return slog.LevelError
@@ -52,42 +67,45 @@ func severity(e *mqtt.Error) slog.Level {
 	switch e.Reason {
 	case noWills, storeFailed:
 		return slog.LevelError
-	case stopping:
+	case shuttingDown:
 		return slog.LevelInfo
 	}
 	return slog.LevelWarn
 }
 
-// CutOff is told why the server is about to end the connection by itself, with no packet; on any goroutine.
+// Disconnecting logs why the server is about to close the connection on its own initiative. Any
+// goroutine may call it.
 func (l *link) CutOff(e *mqtt.Error) {
 	if l.isLive() {
-		l.report(cutOff, e)
+		l.report(msgDisconnected, e)
 		return
 	}
-	(&link{env: l.env, peer: l.peer}).report(refused, e) // CONNECT may be on its way to c
+	// the reader goroutine may be setting the client's identity right now
+	(&link{env: l.env, peer: l.peer}).report(msgRefused, e)
 }
 
-// Reasons that stand in several places.
+// Reasons and hints that are used in several places.
 const (
-	somebodyElses   = "the client id is in use by another user"
-	connectedAgain  = "the client connected again"
-	takenElsewhere  = "the client connected to another server"
-	noWills         = "wills are turned off"
-	noRetained      = "retained messages are turned off"
-	storeFailed     = "the store is not available"
-	storeAway       = "RocketMQ does not take it now"
-	unprintable     = "the topic has control characters"
-	reservedTopic   = "the first level of this topic is reserved"
-	mayNotPublish   = "the client may not publish to this topic"
-	mayNotRead      = "the client may read no topic of this filter"
-	mayNotWill      = "the client may not publish to the topic of its will"
-	judgeAway       = "the permission server cannot be asked"
-	turnOn          = "enableMetaModule=true turns them on"
-	stopping        = "server is stopping"
-	tooManySessions = "too many sessions are kept for clients that may come back"
+	otherUsersID          = "the client ID is in use by another user"
+	connectedAgain        = "a new connection took over the client ID"
+	takenElsewhere        = "the client connected to another node"
+	noWills               = "will messages are disabled"
+	noRetained            = "retained messages are disabled"
+	storeFailed           = "the store is not available"
+	storeUnavailable      = "RocketMQ is unavailable"
+	unprintable           = "the topic contains control characters"
+	reservedTopic         = "the first-level topic is reserved"
+	mayNotPublish         = "the client may not publish to this topic"
+	mayNotRead            = "the client may not read any topic that matches this filter"
+	mayNotPublishWill     = "the client may not publish to its will topic"
+	authorizerUnavailable = "the authorization server is unavailable"
+	enableHint            = "set enableMetaModule=true to enable them"
+	shuttingDown          = "the server is shutting down"
+	tooManySessions       = "there are too many persistent sessions"
 )
 
-// storeFault is what a client is told when the store did not take something of it, and why, for the log.
+// storeFault converts a store error into a reason code and reason for the client, with fields for
+// the log.
 func storeFault(err error) *mqtt.Error {
 	say := func(code mqtt.ReasonCode, reason, hint string) *mqtt.Error {
 		e := &mqtt.Error{Code: code, Reason: reason, Facts: []any{"err", err}}
@@ -98,31 +116,31 @@ func storeFault(err error) *mqtt.Error {
 	}
 	switch {
 	case errors.Is(err, store.ErrPrincipal):
-		return say(mqtt.NotAuthorized, somebodyElses, "")
+		return say(mqtt.NotAuthorized, otherUsersID, "")
 	case errors.Is(err, store.ErrTaken):
 		return say(mqtt.SessionTakenOver, takenElsewhere, "")
 	case errors.Is(err, store.ErrFull):
-		return say(mqtt.QuotaExceeded, "the store is full", "free space on the disk, lower retentionTime, or end sessions that nobody comes back to")
+		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")
 	case errors.Is(err, store.ErrTooLarge):
 		return say(mqtt.QuotaExceeded, "the message is too large for the store", "")
 	case errors.Is(err, store.ErrQuota):
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):
-		return say(mqtt.TopicNameInvalid, "the topic has no place in the store", "")
-	case errors.Is(err, store.ErrAway): // the store says by itself what to do
-		return say(mqtt.UnspecifiedError, storeAway, "")
-	case errors.Is(err, store.ErrClosed): // PUBACK has no code for it
-		return say(mqtt.UnspecifiedError, stopping, "")
+		return say(mqtt.TopicNameInvalid, "the store cannot create a queue for the topic", "")
+	case errors.Is(err, store.ErrAway): // the store logs its own advice
+		return say(mqtt.UnspecifiedError, storeUnavailable, "")
+	case errors.Is(err, store.ErrClosed): // PUBACK has no reason code for a shutdown
+		return say(mqtt.UnspecifiedError, shuttingDown, "")
 	}
 	return say(mqtt.UnspecifiedError, storeFailed, "")
 }
 
-// storeCode reports that the store did not take something, and returns what the client is told. SessionTakenOver is told by ending the
-// connection alone.
-func (l *link) storeCode(err error, what string) mqtt.ReasonCode {
+// storeCode reports a store error and returns the reason code for the client. A takeover is not
+// reported, because the caller ends the connection instead.
+func (l *link) storeCode(err error, msg string) mqtt.ReasonCode {
 	e := storeFault(err)
 	if e.Code != mqtt.SessionTakenOver {
-		l.report(what, e)
+		l.report(msg, e)
 	}
 	return e.Code
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// lines is a log that a test reads.
+// lines collects log output for a test.
 type lines struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
@@ -26,7 +26,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return l.buf.Write(b)
 }
 
-// take returns what was written since the last call.
+// take returns the output since the last call.
 func (l *lines) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -38,7 +38,7 @@ func logTo(w io.Writer) func(*broker) {
 	return func(b *broker) { b.log = slog.New(slog.NewTextHandler(w, nil)) }
 }
 
-// wantLine fails the test unless one line of the log, and only one, has each of the texts.
+// wantLine fails the test unless exactly one log line contains all of the texts.
 func (l *lines) wantLine(t *testing.T, texts ...string) {
 	t.Helper()
 	log := l.take()
@@ -57,7 +57,8 @@ func (l *lines) wantLine(t *testing.T, texts ...string) {
 	}
 }
 
-// Who is refused, cut off or not served is named, with the reason and what to change.
+// When a client is refused or disconnected, or one of its requests fails, the log names the client,
+// the reason and the remedy.
 func TestReport(t *testing.T) {
 	log := &lines{}
 	b := newBroker(t, logTo(log), func(b *broker) { b.limits.Subscriptions = 1 })
@@ -76,7 +77,7 @@ func TestReport(t *testing.T) {
 
 	b.m.opts.Auth = everybody{}
 	b.tryConnect(mqtt.V5, "willing", func(p *mqtt.Connect) { p.HasWill, p.Will = true, mqtt.Will{Topic: []byte("w/t")} })
-	log.wantLine(t, "level=ERROR", `reason="wills are turned off"`, "client=willing", "topic=w/t", "enableMetaModule=true")
+	log.wantLine(t, "level=ERROR", `reason="will messages are disabled"`, "client=willing", "topic=w/t", "enableMetaModule=true")
 
 	cl, _ = b.connect(mqtt.V5, "user-device", func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte("alice") })
 	cl.publish("$SYS/x/y", "", 1, 1)
@@ -88,11 +89,11 @@ func TestReport(t *testing.T) {
 	cl.subscribe("two", 1)
 	log.wantLine(t, `msg="subscription refused"`, "filter=two", "limit=1", "key=maxSubscriptions")
 	cl.publish("a/#", "", 0, 0)
-	log.wantLine(t, `msg="client cut off" reason="the topic has a wildcard"`, "client=user-device", "topic=a/#")
+	log.wantLine(t, `msg="client disconnected by the server" reason="the topic has a wildcard"`, "client=user-device", "topic=a/#")
 
 	cl, _ = b.connect(mqtt.V311, "quiet", func(p *mqtt.Connect) { p.KeepAlive = 30 })
 	cl.c.KeepAliveExpired()
-	log.wantLine(t, "level=INFO", `msg="client cut off" reason="no packet within one and a half times the keep-alive"`, "client=quiet", "keepAlive=30s")
+	log.wantLine(t, "level=INFO", `msg="client disconnected by the server" reason="keep-alive timeout"`, "client=quiet", "keepAlive=30s")
 	cl, _ = b.connect(mqtt.V311, "slow")
 	cl.c.CutOff(&mqtt.Error{Reason: "it does not read", Facts: []any{"limit", 7}})
 	log.wantLine(t, `reason="it does not read"`, "client=slow", "limit=7")
@@ -101,33 +102,35 @@ func TestReport(t *testing.T) {
 	log.wantLine(t, `msg="client refused" reason="no CONNECT in time" address=127.0.0.1:1`)
 }
 
-// Two devices with one client id are named from the second takeover within a minute; one that comes back after it has lost its connection is not.
-func TestTwins(t *testing.T) {
+// A duplicate client ID is logged at the second takeover within a minute. A client that only
+// reconnects occasionally is not logged.
+func TestDuplicateClientID(t *testing.T) {
 	log := &lines{}
 	b := newBroker(t, logTo(log))
-	b.connect(mqtt.V311, "twin")
+	b.connect(mqtt.V311, "dup")
 	for range 3 {
-		b.connect(mqtt.V311, "twin")
+		b.connect(mqtt.V311, "dup")
 		if got := log.take(); got != "" {
-			t.Errorf("one takeover a minute: %s", got)
+			t.Errorf("one takeover per minute was logged: %s", got)
 		}
 		b.clock.move(time.Minute)
 	}
-	b.connect(mqtt.V311, "twin")
+	b.connect(mqtt.V311, "dup")
 	b.clock.move(time.Second)
-	b.connect(mqtt.V311, "twin")
-	log.wantLine(t, "level=WARN", `msg="client id is used by two connections"`, "client=twin", "address=127.0.0.1:1", "other=127.0.0.1:1")
+	b.connect(mqtt.V311, "dup")
+	log.wantLine(t, "level=WARN", `msg="duplicate client ID"`, "client=dup", "address=127.0.0.1:1", "other=127.0.0.1:1")
 }
 
-// Each of many connections with one client id gets its CONNACK, though others take over while it is being made.
-func TestTwinsAreAnswered(t *testing.T) {
+// When many connections with the same client ID take each other over concurrently, each one still
+// gets its CONNACK.
+func TestDuplicateClientIDsGetConnack(t *testing.T) {
 	for _, v := range []mqtt.Version{mqtt.V311, mqtt.V5} {
 		b := newBroker(t)
 		var all sync.WaitGroup
 		for range 20 {
 			all.Go(func() {
 				cl := b.dial(v)
-				cl.packet(&mqtt.Connect{Version: v, ClientID: []byte("twin"), ReceiveMaximum: 1, SessionExpiry: 9, RequestProblem: true})
+				cl.packet(&mqtt.Connect{Version: v, ClientID: []byte("dup"), ReceiveMaximum: 1, SessionExpiry: 9, RequestProblem: true})
 				ack := &mqtt.Connack{}
 				cl.next(mqtt.CONNACK, ack)
 				if ack.Code != mqtt.Success {

@@ -11,8 +11,10 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// orderForResend returns the PUBRELs in the order of their PUBRECs, then the PUBLISH packets of each QoS in the order in which they were sent [MQTT-4.6.0-1] [MQTT-4.6.0-4].
-// The store keeps both orders. Offsets only merge QoS 1 with QoS 2, since the offsets of two queues do not say which message is older.
+// orderForResend sorts in-flight messages for resending. PUBRELs come first, in the order of their
+// PUBRECs, followed by the PUBLISH packets of each QoS in their original order [MQTT-4.6.0-1]
+// [MQTT-4.6.0-4]. The store preserves both orders. Offsets are used only to interleave QoS 1 with
+// QoS 2, because offsets in different queues do not show which message is older.
 func orderForResend(stored []store.Inflight) []store.Inflight {
 	var all, qos1, qos2 []store.Inflight
 	for _, in := range stored {
@@ -35,27 +37,29 @@ func orderForResend(stored []store.Inflight) []store.Inflight {
 	return slices.Concat(all, qos1, qos2)
 }
 
-// resendAll sends the unacknowledged packets of earlier connections again, messages with DUP [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether all packets were sent.
+// resendAll resends the unacknowledged packets of earlier connections, with DUP set on PUBLISH
+// [MQTT-4.4.0-1] [MQTT-3.3.1-1]. It reports whether it got through all of them.
 func (out *sender) resendAll() bool {
 	for sent := false; ; sent = true {
 		out.mu.Lock()
 		if out.hasEnded() || len(out.resend) == 0 {
 			ended := out.hasEnded()
 			if sent {
-				out.continueDeliveryLocked() // shared subscriptions waited for these packets
+				// shared subscriptions were waiting for the resend to finish
+				out.continueDeliveryLocked()
 			}
 			out.mu.Unlock()
 			return !ended
 		}
 		e := out.resend[0]
-		if out.conn.Full() || out.oldQoS2.heldBytes > maxHeldBytes || !e.Released && out.countUnacknowledgedLocked() >= out.sendWindow {
+		if out.conn.Full() || out.mqtt3QoS2.heldBytes > maxHeldBytes || !e.Released && out.countUnacknowledgedLocked() >= out.sendWindow {
 			out.waiting = true
 			out.mu.Unlock()
 			return false
 		}
 		out.resend = out.resend[1:]
-		if !e.Released && out.isBehindAsideLocked(e.At.Queue) {
-			out.aside = append(out.aside, e)
+		if !e.Released && out.isBlockedByDeferredLocked(e.At.Queue) {
+			out.deferred = append(out.deferred, e)
 			out.mu.Unlock()
 			continue
 		}
@@ -76,14 +80,14 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 	rec, err := out.env.opts.Store.Get(e.At)
 	switch {
 	case errors.Is(err, store.ErrExpired):
-		out.report(notSent, &mqtt.Error{Reason: "it was deleted from the store before the client acknowledged it"})
+		out.report(msgNotSent, &mqtt.Error{Reason: "the message was deleted from the store before the client acknowledged it"})
 		out.env.stats.MissedOffsets.Add(1)
 		out.abandon(e)
 		return true
 	case errors.Is(err, store.ErrAway):
 		out.mu.Lock()
 		defer out.mu.Unlock()
-		out.setAsideLocked(e)
+		out.deferResendLocked(e)
 		return true
 	case err != nil:
 		return out.readFailed(e.At, err)
@@ -94,9 +98,10 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		out.mu.Unlock()
 		return false
 	}
-	may := out.mayHaveLocked(&rec, e.Group)
+	may := out.mayReceiveLocked(&rec, e.Group)
 	d := out.redeliveryLocked(&rec, e)
-	ok := may && (e.QoS == 2 || !out.expired(&rec)) && out.fits(&rec, &d) // a QoS 2 exchange is ended, whatever has expired [MQTT-4.3.3-7]
+	// a QoS 2 exchange is completed even if the message has expired [MQTT-4.3.3-7]
+	ok := may && (e.QoS == 2 || !out.dropIfExpired(&rec)) && out.fits(&rec, &d)
 	if ok {
 		out.writeOrHoldLocked(&rec, &d, e.PacketID)
 	}
@@ -108,10 +113,11 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 	return true
 }
 
-// setAsideLocked has a message sent again later, since its queue is out of reach. Newer messages of that queue wait for it, even if the queue is back
-// sooner [MQTT-4.6.0-1]. Other queues go on.
-func (out *sender) setAsideLocked(e *inflight.Entry) {
-	out.aside = append(out.aside, *e)
+// deferResendLocked postpones the resend of a message whose queue is unavailable. Newer messages
+// from that queue wait for it, even if the queue recovers before the retry [MQTT-4.6.0-1]. Other
+// queues are not affected.
+func (out *sender) deferResendLocked(e *inflight.Entry) {
+	out.deferred = append(out.deferred, *e)
 	queues := out.queuesInOrderWith(e.At.Queue)
 	out.cursors.FallBack(queues, out.env.opts.Router.Done)
 	for _, q := range queues {
@@ -122,16 +128,17 @@ func (out *sender) setAsideLocked(e *inflight.Entry) {
 	out.retryLaterLocked()
 }
 
-// isBehindAsideLocked reports whether messages of q wait for one that was set aside.
-func (out *sender) isBehindAsideLocked(q store.Queue) bool {
-	if len(out.aside) == 0 {
+// isBlockedByDeferredLocked reports whether the messages of q have to wait for a deferred resend.
+func (out *sender) isBlockedByDeferredLocked(q store.Queue) bool {
+	if len(out.deferred) == 0 {
 		return false
 	}
 	queues := out.queuesInOrderWith(q)
-	return slices.ContainsFunc(out.aside, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
+	return slices.ContainsFunc(out.deferred, func(e inflight.Entry) bool { return slices.Contains(queues, e.At.Queue) })
 }
 
-// queuesInOrderWith lists q and the queues whose messages share one order with the messages of q.
+// queuesInOrderWith returns q and any other queues whose messages must stay in order with it. See
+// store.Log.Spread.
 func (out *sender) queuesInOrderWith(q store.Queue) []store.Queue {
 	if spread := out.env.opts.Store.Spread(q); spread != nil {
 		return spread
@@ -139,16 +146,19 @@ func (out *sender) queuesInOrderWith(q store.Queue) []store.Queue {
 	return []store.Queue{q}
 }
 
-// hasEndsToFindLocked reports whether findUnknownEnds is due.
+// hasEndsToFindLocked reports whether findUnknownEnds should run now.
 func (out *sender) hasEndsToFindLocked() bool {
-	return !out.hasEnded() && !out.retrying && slices.ContainsFunc(out.old, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
+	return !out.hasEnded() && !out.retrying && slices.ContainsFunc(out.dupBelow, func(end store.Position) bool { return end.Offset == store.UnknownEnd })
 }
 
-// findUnknownEnds asks how far each queue went when this connection began, where the store could not tell then. Until a queue answers, all its messages get DUP,
-// also over later connections. No error ends the connection: an unknown end costs only that flag.
+// findUnknownEnds resolves the entries of dupBelow that are store.UnknownEnd, by asking where each
+// queue ended when this connection started. Until a queue responds, all its messages are sent with
+// DUP, even on later connections. Errors do not end the connection, because an unnecessary DUP flag
+// is the only cost.
 func (out *sender) findUnknownEnds() {
 	out.mu.Lock()
-	ends, began := slices.Clone(out.old), out.since // deliveries read the old ends meanwhile
+	// a copy, because deliveries read dupBelow concurrently
+	ends, began := slices.Clone(out.dupBelow), out.connectedAt
 	out.mu.Unlock()
 	away := false
 	for i, end := range ends {
@@ -163,13 +173,14 @@ func (out *sender) findUnknownEnds() {
 	}
 	out.mu.Lock()
 	defer out.mu.Unlock()
-	out.old = ends
+	out.dupBelow = ends
 	if away {
 		out.retryLaterLocked()
 	}
 }
 
-// redeliveryLocked returns the delivery as it was, as far as the subscriptions are still what they were.
+// redeliveryLocked reconstructs the original delivery of e from the current subscriptions, and sets
+// DUP.
 func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delivery {
 	var d delivery
 	if s := out.subs.byName[e.Group]; s != nil {
@@ -182,7 +193,7 @@ func (out *sender) redeliveryLocked(rec *store.Record, e *inflight.Entry) delive
 	return d
 }
 
-// abandon ends a delivery that cannot be made any more.
+// abandon removes a delivery that can no longer be completed.
 func (out *sender) abandon(e *inflight.Entry) {
 	out.mu.Lock()
 	_, was := out.window.Remove(e.PacketID)
@@ -193,8 +204,9 @@ func (out *sender) abandon(e *inflight.Entry) {
 	}
 }
 
-// readFailed: what is out of reach is tried again later, and holds up nothing else; anything else ends the connection.
-// It reports whether there is more to do at once.
+// readFailed handles a failed read from the store. An unavailable queue is retried later and does
+// not block the others. Any other error ends the connection. It reports whether the task should run
+// again immediately.
 func (out *sender) readFailed(from store.Position, err error) (again bool) {
 	if errors.Is(err, store.ErrAway) {
 		out.mu.Lock()
@@ -209,7 +221,7 @@ func (out *sender) readFailed(from store.Position, err error) (again bool) {
 	return false
 }
 
-// retryLaterLocked has the session read again, later, the queues whose broker did not answer.
+// retryLaterLocked starts a timer that retries the unavailable queues and the deferred resends.
 func (out *sender) retryLaterLocked() {
 	if out.retrying || out.hasEnded() {
 		return
@@ -220,8 +232,8 @@ func (out *sender) retryLaterLocked() {
 		defer out.mu.Unlock()
 		out.retrying = false
 		out.cursors.Retry()
-		out.resend = slices.Insert(out.resend, 0, out.aside...)
-		out.aside = nil
+		out.resend = slices.Insert(out.resend, 0, out.deferred...)
+		out.deferred = nil
 		out.schedule()
 	})
 }

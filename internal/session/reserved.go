@@ -7,8 +7,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// Publishable reports whether name is no topic of the server's: clients may publish there, if they have the right to. What is below reserved is refused behind a slash
-// as well, since on RocketMQ that is the same topic; empty: there is none.
+// Publishable reports whether clients may publish to the topic name, subject to their permissions.
+// It rejects the server's own topics and the first-level topic reserved, if that is not empty. A
+// leading slash does not bypass reserved, because both forms map to the same RocketMQ topic.
 func Publishable(name, reserved string) bool {
 	if !router.MayPublish(topic.First(name)) {
 		return isBridgeState(name)
@@ -16,8 +17,9 @@ func Publishable(name, reserved string) bool {
 	return reserved == "" || topic.First(strings.TrimPrefix(name, "/")) != reserved
 }
 
-// isBridgeState reports whether name is the topic on which a bridge of mosquitto's says, retained, that it is connected (1), and by its will that it is not
-// any more (0): $SYS/broker/connection/<its client id>/state. It is the only topic below $SYS that clients write, and without it no such bridge connects.
+// isBridgeState reports whether name has the form $SYS/broker/connection/<client ID>/state. A
+// mosquitto bridge publishes a retained 1 there when it connects, and 0 as its will. This is the
+// only $SYS topic that clients may publish to, because such a bridge cannot connect otherwise.
 func isBridgeState(name string) bool {
 	rest, found := strings.CutPrefix(name, "$SYS/broker/connection/")
 	id, found2 := strings.CutSuffix(rest, "/state")

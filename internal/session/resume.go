@@ -7,14 +7,14 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// watchAgain has the messages for the subscriptions of the stored session handed over again, before it can be live. unroute
-// ends that.
-func (c *Client) watchAgain(old *store.Session) error {
+// watchSubscriptions loads the subscriptions of a stored session and watches their filters, which
+// must happen before the session can go live. unroute undoes it.
+func (c *Client) watchSubscriptions(old *store.Session) error {
 	subs := make(map[string]*subscription, len(old.Subscriptions))
 	var queuedBelow []store.Position
 	for i := range old.Subscriptions {
 		s := subscriptionOf(&old.Subscriptions[i])
-		if s.p2p() && !c.addressed() {
+		if s.p2p() && !c.receivesP2P() {
 			c.endP2P()
 			continue
 		}
@@ -42,18 +42,18 @@ func (c *Client) watchAgain(old *store.Session) error {
 	return nil
 }
 
-// resumeSessionLocked takes over the stored session: its subscriptions are routed again, and a task sends first what was sent before and not
-// acknowledged, then what was missed.
+// resumeSessionLocked restores the state of a stored session and routes its subscriptions. It
+// schedules the task, which first resends unacknowledged packets and then catches up.
 func (c *Client) resumeSessionLocked(old *store.Session) {
 	for _, in := range orderForResend(old.Inflight) {
 		c.out.window.Restore(inflight.Entry{Inflight: in, Recorded: true})
 	}
 	c.out.resend = c.out.window.InOrder()
-	c.out.sent2 = old.Sent2
+	c.out.resumedQoS2 = old.Sent2
 	for _, at := range old.Sent2 {
-		c.out.noteBegun2Locked(at)
+		c.out.noteQoS2StartedLocked(at)
 	}
-	c.out.old = old.SentUpTo
+	c.out.dupBelow = old.SentUpTo
 	for _, id := range old.Received {
 		c.in.received.Set(id, inflight.Stored)
 		if c.in.resumed == nil {
@@ -72,7 +72,7 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 	}
 	c.out.rewind(old)
 	c.backlog.returning = true
-	c.oweAgain()
+	c.resumeReplays()
 	c.subs.setMany(c.subs.countFiltersLocked() > 1)
 	for _, s := range c.subs.byName {
 		if s.share == "" {
@@ -82,28 +82,31 @@ func (c *Client) resumeSessionLocked(old *store.Session) {
 	c.m.work.ScheduleIn(pool.Backlog, c)
 }
 
-// joinAll makes the client a connected member of the groups that it resumed.
-func (c *Client) joinAll() {
-	for _, s := range c.subs.byName { // the reading goroutine's, as this is
+// rejoinGroups makes the client a connected member of the groups that its resumed session
+// subscribes to.
+func (c *Client) rejoinGroups() {
+	for _, s := range c.subs.byName { // safe without the lock, because this is the reader goroutine
 		if s.share != "" {
 			c.member.joinGroup(s)
 		}
 	}
 }
 
-// oweAgain owes the retained messages that subscriptions began with and did not get.
-func (c *Client) oweAgain() {
+// resumeReplays restarts the replays of retained messages that an earlier connection did not
+// finish.
+func (c *Client) resumeReplays() {
 	if !c.m.opts.Capabilities.Retain {
 		return
 	}
 	for _, s := range c.subs.byName {
 		if s.replay {
-			c.retained.beginReplayLocked(s).routed = true // in a moment, and nothing is sent before that
+			// the caller routes s before anything is sent
+			c.retained.beginReplayLocked(s).routed = true
 		}
 	}
 }
 
-// rewind puts every cursor back to the stored cursor.
+// rewind sets the cursors to the positions in the stored session.
 func (out *sender) rewind(old *store.Session) {
 	for _, at := range old.Cursor {
 		p := out.cursors.At(at.Queue)

@@ -8,25 +8,29 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// retainedDelivery sends the retained messages that new subscriptions begin with.
+// retainedDelivery sends the retained messages that match a new subscription.
 type retainedDelivery struct {
 	*link
 	out *sender
 
-	replays    []*replay         // retained messages that are owed, in the order of the subscriptions
-	lastReplay uint64            // number of the last one that began
-	overtaken  map[string]uint64 // topic of which something newer was sent -> lastReplay then; nil without replays
-	ahead      []ahead           // retained messages that may still come from the tail
+	replays    []*replay // pending replays, in the order of their subscriptions
+	lastReplay uint64    // the number of the most recent replay
+	// overtaken maps a topic to the value of lastReplay when a newer message on it was sent. It is
+	// nil if there are no replays.
+	overtaken map[string]uint64
+	sentEarly []earlyRetained // see earlyretained.go
 }
 
-// maxOvertaken bounds the topics that are remembered while a session is sent retained messages. Beyond it live
-// messages wait until that is done.
+// maxOvertaken limits the number of topics in retainedDelivery.overtaken. At the limit, live QoS 1
+// and 2 messages wait until the replays have finished, and QoS 0 messages are dropped.
 const maxOvertaken = 1024
 
-// wantsReplay reports whether a SUBSCRIBE is answered with retained messages [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11].
+// wantsReplay reports whether retained messages are sent for the subscription [MQTT-3.3.1-9]
+// [MQTT-3.3.1-10] [MQTT-3.3.1-11].
 func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 	switch {
-	case !rd.env.opts.Capabilities.Retain || s.share != "" || !rd.env.opts.Store.MayRetain(): // a shared one gets none
+	// shared subscriptions get no retained messages
+	case !rd.env.opts.Capabilities.Retain || s.share != "" || !rd.env.opts.Store.MayRetain():
 		return false
 	case s.retainHandling == retainIfNew:
 		return !s.replaces
@@ -34,37 +38,43 @@ func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 	return s.retainHandling == retainAlways
 }
 
-// oweRetainedLocked begins the replay that SUBSCRIBE with s asks for, if it does; effective is the subscription that is, or will be, routed: s itself or the one
-// that has become it. readyReplay follows.
-func (rd *retainedDelivery) oweRetainedLocked(s, effective *subscription) {
+// requestReplayLocked queues a replay if the SUBSCRIBE for s calls for one. effective is the
+// subscription that is or will be routed: either s, or the existing subscription that took over its
+// options. readyReplay must be called afterwards.
+func (rd *retainedDelivery) requestReplayLocked(s, effective *subscription) {
 	if !rd.wantsReplay(s) {
 		return
 	}
 	s.replay, effective.replay = rd.expiry != 0, rd.expiry != 0
-	s.owed = rd.beginReplayLocked(effective)
+	s.pendingReplay = rd.beginReplayLocked(effective)
 }
 
-// readyReplay says that the subscription is routed.
+// readyReplay lets the replay for s start, now that the subscription is routed.
 func (rd *retainedDelivery) readyReplay(s *subscription) {
-	if !rd.env.opts.Capabilities.Retain || s.share != "" || s.replaces && s.owed == nil {
+	if !rd.env.opts.Capabilities.Retain || s.share != "" || s.replaces && s.pendingReplay == nil {
 		return
 	}
-	end, from := rd.routedFrom(s)
+	end, from := rd.findLiveStart(s)
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	if !s.replaces {
-		s.routed = from
+		s.liveFrom = from
 	}
-	if s.owed != nil {
-		s.owed.routed, s.owed.end, s.owed.below = true, end, slices.Clip(from)
+	if s.pendingReplay != nil {
+		s.pendingReplay.routed, s.pendingReplay.end, s.pendingReplay.liveFrom = true, end, slices.Clip(from)
 	}
 }
 
-// routedFrom is the end of the log, and from where on messages come from the tail for certain, to a subscription that is routed: not what was handed out by now, nor
-// what is below its start. The start may be above what was handed out: what was acknowledged by then was before SUBSCRIBE.
-func (rd *retainedDelivery) routedFrom(s *subscription) (end, from []store.Position) {
-	// Once more: what was handed over since the first Watch, before this was routed, is to be found retained, or told of by store.Events.RetainedLate. So FindRetained has to wait for the end
-	// as of now, which is above what Next says (a QoS 0 message is handed over before it is in the view), and RetainedLate tells only of what lies below a place that Watch returned.
+// findLiveStart is called once s is routed. It returns the end of the log, and the positions from
+// which s is certain to receive messages through live delivery. In each queue, that is the later of
+// Store.Next and the start of s. The start can be later, because it lies after every message that
+// was acknowledged before SUBSCRIBE.
+func (rd *retainedDelivery) findLiveStart(s *subscription) (end, from []store.Position) {
+	// Watch is called a second time, because a retained message may have been delivered live
+	// between the first call and the routing of s. That message has to come from FindRetained or
+	// store.Events.RetainedLate instead. FindRetained must therefore wait for the current end of
+	// the log, which can be beyond Next because a QoS 0 message is delivered before it is in the
+	// view. RetainedLate only reports messages below a position that Watch has returned.
 	end, err := rd.env.opts.Store.Watch(s.Filter)
 	if err != nil {
 		return nil, nil
@@ -82,36 +92,39 @@ func (rd *retainedDelivery) routedFrom(s *subscription) (end, from []store.Posit
 	return end, from
 }
 
-// cameMeanwhile is routedFrom for queues of recs that were not known when the subscription was routed, or when the session came back.
-func (rd *retainedDelivery) cameMeanwhile(r *replay, recs []store.Record) []store.Position {
-	if !slices.ContainsFunc(recs, func(rec store.Record) bool { return !cursor.Has(r.below, rec.Queue) }) {
+// findLiveStartOfNewQueues calls findLiveStart for the queues that were unknown when the
+// subscription was routed or the session was resumed. It does nothing unless recs includes such a
+// queue.
+func (rd *retainedDelivery) findLiveStartOfNewQueues(r *replay, recs []store.Record) []store.Position {
+	if !slices.ContainsFunc(recs, func(rec store.Record) bool { return !cursor.Has(r.liveFrom, rec.Queue) }) {
 		return nil
 	}
-	_, from := rd.routedFrom(r.sub)
-	return slices.DeleteFunc(from, func(p store.Position) bool { return cursor.Has(r.below, p.Queue) })
+	_, from := rd.findLiveStart(r.sub)
+	return slices.DeleteFunc(from, func(p store.Position) bool { return cursor.Has(r.liveFrom, p.Queue) })
 }
 
-// comesAnywayLocked reports whether rec comes to the subscription without the replay: from the tail, or, at QoS 1 and 2, as something that the session has still to read,
-// which it does when all replays are over.
-func (rd *retainedDelivery) comesAnywayLocked(r *replay, rec *store.Record) bool {
-	if reaches(rec.Position, r.below) {
+// arrivesViaLogLocked reports whether the subscription receives rec even without the replay. That
+// happens through live delivery or, at QoS 1 and 2, through catch-up, which runs after all replays.
+func (rd *retainedDelivery) arrivesViaLogLocked(r *replay, rec *store.Record) bool {
+	if reaches(rec.Position, r.liveFrom) {
 		return true
 	}
 	p := rd.out.cursors.Find(rec.Queue)
 	return p != nil && !p.Live && p.Since == 0 && rec.Offset >= p.Next && min(r.sub.QoS, rec.QoS) > 0 && r.sub.Wants(rec.Position)
 }
 
-// settleCursors finds out from where on the session, which was away, has still to read the queues of recs that came to be after it left. It may wait for the store.
-func (rd *retainedDelivery) settleCursors(s *subscription, recs []store.Record) {
+// resolveCursors determines where catch-up starts in those queues of recs that were created while
+// the session was offline. It may block on the store.
+func (rd *retainedDelivery) resolveCursors(s *subscription, recs []store.Record) {
 	for i := range recs {
-		p, unsettled := rd.unsettledCursor(s, &recs[i])
-		if !unsettled {
+		p, unresolved := rd.unresolvedCursor(s, &recs[i])
+		if !unresolved {
 			continue
 		}
 		at, err := cursor.Locate(rd.env.opts.Store, p)
 		rd.mu.Lock()
 		switch p := rd.out.cursors.At(at.Queue); {
-		case err != nil: // what is retained there is sent now, and may come once more when the queue is read
+		case err != nil: // the queue's retained messages are sent now, and catch-up may repeat them
 			p.Away = true
 			rd.out.retryLaterLocked()
 		case p.Since != 0:
@@ -121,16 +134,19 @@ func (rd *retainedDelivery) settleCursors(s *subscription, recs []store.Record) 
 	}
 }
 
-// unsettledCursor returns the cursor in the queue of rec, if it is not known yet from where on that is to be read.
-func (rd *retainedDelivery) unsettledCursor(s *subscription, rec *store.Record) (p cursor.Cursor, unsettled bool) {
+// unresolvedCursor returns the cursor for the queue of rec, and whether its offset still has to be
+// looked up.
+func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record) (p cursor.Cursor, unresolved bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
-	if rd.out.offlineSince == 0 || rec.QoS == 0 { // it was not away; or only who is there gets it
+	// a new session has no backlog, and QoS 0 is only delivered live
+	if rd.out.offlineSince == 0 || rec.QoS == 0 {
 		return cursor.Cursor{}, false
 	}
 	at := rd.out.cursors.Find(rec.Queue)
 	if at == nil {
-		if !slices.Contains(rd.env.opts.Store.Queues(s.Filter), rec.Queue) { // it has gone: nothing is read there
+		// the queue no longer exists
+		if !slices.Contains(rd.env.opts.Store.Queues(s.Filter), rec.Queue) {
 			return cursor.Cursor{}, false
 		}
 		at = rd.out.addCursor(rec.Queue)
@@ -138,9 +154,10 @@ func (rd *retainedDelivery) unsettledCursor(s *subscription, rec *store.Record) 
 	return *at, at.Since != 0 && !at.Away
 }
 
-// beginReplayLocked owes s its retained messages, once more when that has begun already. The caller schedules the task.
+// beginReplayLocked queues a replay for s. It replaces a queued replay for s that has not started,
+// and follows one that has. The caller schedules the task.
 func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
-	rd.forgetAheadLocked()
+	rd.pruneSentEarlyLocked()
 	rd.replays = slices.DeleteFunc(rd.replays, func(r *replay) bool { return r.sub.Ended || r.sub == s && !r.begun })
 	rd.lastReplay++
 	r := &replay{sub: s, number: rd.lastReplay}
@@ -151,20 +168,21 @@ func (rd *retainedDelivery) beginReplayLocked(s *subscription) *replay {
 	return r
 }
 
-// noteOvertakenLocked notes that rec is being sent: to the replays that there are, a retained message of its topic that was published before is no news.
+// noteOvertakenLocked notes that rec is being sent outside of a replay. If it has RETAIN set, the
+// pending replays must then skip the older retained message on its topic.
 func (rd *retainedDelivery) noteOvertakenLocked(rec *store.Record) {
 	if !rec.Retain {
 		return
 	}
 	for _, r := range rd.replays {
 		rd.overtaken[rec.Topic] = rd.lastReplay
-		if (!r.routed || cursor.Below(rec.Position, r.below)) && len(r.sub.between) < maxOvertaken {
-			r.sub.between = append(r.sub.between, rec.Position)
+		if (!r.routed || cursor.Below(rec.Position, r.liveFrom)) && len(r.sub.sentLive) < maxOvertaken {
+			r.sub.sentLive = append(r.sub.sentLive, rec.Position)
 		}
 	}
 }
 
-// replayAll sends the retained messages that are owed; it reports whether all of them were sent.
+// replayAll runs the pending replays, and reports whether all of them have finished.
 func (rd *retainedDelivery) replayAll() bool {
 	for {
 		r, done := rd.replaySome()
@@ -172,7 +190,7 @@ func (rd *retainedDelivery) replayAll() bool {
 			return done
 		}
 		if r.read {
-			rd.replayed(r)
+			rd.finishReplay(r)
 			continue
 		}
 		readAt := rd.env.opts.Store.Next(0)
@@ -183,16 +201,17 @@ func (rd *retainedDelivery) replayAll() bool {
 			rd.endForStoreLocked(err)
 			return false
 		}
-		came := rd.cameMeanwhile(r, recs)
-		rd.settleCursors(r.sub, recs)
+		came := rd.findLiveStartOfNewQueues(r, recs)
+		rd.resolveCursors(r.sub, recs)
 		rd.mu.Lock()
 		r.recs, r.readAt, r.after, r.read = recs, readAt, next, next == ""
-		r.below = append(r.below, came...)
+		r.liveFrom = append(r.liveFrom, came...)
 		rd.mu.Unlock()
 	}
 }
 
-// replaySome sends what was read. r is the replay that needs more; nil: there is none (done), or no room.
+// replaySome sends the retained messages that have been read so far. It returns the replay that has
+// sent its whole page, or nil if no replay can continue. done is true if there are no replays left.
 func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
@@ -205,7 +224,8 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 		}
 		r = rd.replays[0]
 		if !r.routed && !r.sub.Ended {
-			return nil, false // SUBSCRIBE is being handled; it schedules the task
+			// SUBSCRIBE is still being handled, and schedules the task when it is done
+			return nil, false
 		}
 		for len(r.recs) > 0 && !r.sub.Ended {
 			read := rd.out.authz.checkFirstReadLocked(r.recs)
@@ -214,7 +234,8 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 				return nil, false
 			}
 			if read == readAllowed {
-				rd.out.holdPayloadLocked(&r.recs[0], true) // waiting would not free the page that was read
+				// the page is already in memory, so waiting would save nothing
+				rd.out.holdPayloadLocked(&r.recs[0], true)
 				rd.sendRetainedLocked(r, &r.recs[0])
 				rd.out.releasePayloadsLocked()
 			}
@@ -228,7 +249,7 @@ func (rd *retainedDelivery) replaySome() (r *replay, done bool) {
 	}
 }
 
-// forgetReplayLocked takes the first replay, r, from the list.
+// forgetReplayLocked removes r from the pending replays.
 func (rd *retainedDelivery) forgetReplayLocked(r *replay) {
 	rd.replays = slices.DeleteFunc(rd.replays, func(o *replay) bool { return o == r })
 	if len(rd.replays) == 0 {
@@ -236,18 +257,19 @@ func (rd *retainedDelivery) forgetReplayLocked(r *replay) {
 	}
 }
 
-// sendRetainedLocked sends one retained message as the subscription gets it [MQTT-3.3.1-8].
+// sendRetainedLocked sends one retained message according to the subscription's options
+// [MQTT-3.3.1-8], unless it has to be skipped.
 func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 	s := r.sub
 	overtaken := rd.overtaken[rec.Topic] >= r.number
-	if overtaken || rd.comesAnywayLocked(r, rec) || s.NoLocal && rec.Origin == rd.origin || s.Only != nil && !s.Only(rec.Topic) {
+	if overtaken || rd.arrivesViaLogLocked(r, rec) || s.NoLocal && rec.Origin == rd.origin || s.Only != nil && !s.Only(rec.Topic) {
 		return
 	}
-	if !rd.env.printable(rec.Topic) { // from before they were refused
-		rd.report(notSent, &mqtt.Error{Reason: unprintable, Facts: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
+	if !rd.env.printable(rec.Topic) { // it was retained while control characters were allowed
+		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, Facts: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
 		return
 	}
-	rd.noteAheadLocked(s, rec.Position)
+	rd.noteSentEarlyLocked(s, rec.Position)
 	d := delivery{qos: min(s.QoS, rec.QoS), retain: !r.late || s.RetainAsPublished, retained: true}
 	if s.ID != 0 {
 		rd.out.ids = append(rd.out.ids[:0], s.ID)
@@ -260,21 +282,23 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 	}
 }
 
-// replayed ends a replay. What of it is under way is written: QoS 2 as it begins, QoS 1 with the session's progress. Then the store need
-// not know any more that it was owed.
-func (rd *retainedDelivery) replayed(r *replay) {
-	rd.out.beginAll()
-	rd.order.Lock()
-	defer rd.order.Unlock()
-	progress, settled := rd.settleReplay(r)
+// finishReplay ends a replay. It first records the messages that are in flight, QoS 2 with Send2
+// changes and QoS 1 with a Progress change, and then clears the Replay flag of the stored
+// subscription.
+func (rd *retainedDelivery) finishReplay(r *replay) {
+	rd.out.recordAllQoS2()
+	rd.changeMu.Lock()
+	defer rd.changeMu.Unlock()
+	progress, settled := rd.replayEndChanges(r)
 	if progress != nil {
 		rd.env.opts.Store.Change(progress, nil, 0)
 		rd.env.opts.Store.Change(settled, nil, 0)
 	}
 }
 
-// settleReplay takes r from the list and returns what the store must know of that; nil: nothing.
-func (rd *retainedDelivery) settleReplay(r *replay) (progress, settled *store.Change) {
+// replayEndChanges removes r from the pending replays and returns the changes that record this.
+// They are nil if there is nothing to store.
+func (rd *retainedDelivery) replayEndChanges(r *replay) (progress, settled *store.Change) {
 	rd.mu.Lock()
 	defer rd.mu.Unlock()
 	rd.forgetReplayLocked(r)

@@ -11,7 +11,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// lateQueue is a store one of whose queues comes to be later, as that of a topic whose first level is new.
+// lateQueue is a store in which one queue appears later, like the queue of a new first-level topic.
 type lateQueue struct {
 	store.Store
 	queue store.Queue
@@ -31,11 +31,12 @@ func (l *lateQueue) Queues(filter string) []store.Queue {
 
 func (l *lateQueue) isHidden(q store.Queue) bool { return q == l.queue && !l.there.Load() }
 
-// A retained message comes once to a session that was owed retained messages when it left, though its queue came to be after that: as what
-// was published while it was away. One whose queue has gone since comes as retained.
-func TestRetainedIsOwedInNewQueue(t *testing.T) {
+// A session disconnects with a pending replay, and a retained message is then published to a new
+// queue. The session receives it once, through catch-up. If the queue has since disappeared, it
+// receives it as a retained message instead.
+func TestPendingReplayWithNewQueue(t *testing.T) {
 	if queues == 1 {
-		return // it is there from the start
+		return // the only queue exists from the start
 	}
 	for _, gone := range []bool{false, true} {
 		for qos := byte(1); qos <= 2; qos++ {
@@ -70,12 +71,12 @@ func retainedInNewQueue(t *testing.T, qos byte, gone bool) {
 		sub.accept(p)
 	}
 	if !maps.Equal(retained, map[string]bool{"old/x": true, "new/x": gone}) {
-		t.Errorf("QoS %d, queue gone: %v: what came, and with RETAIN: %v", qos, gone, retained)
+		t.Errorf("QoS %d, queue gone %v: got these RETAIN flags by topic: %v", qos, gone, retained)
 	}
 	sub.nothing()
 }
 
-// inQueueOf is a topic whose messages are in the same queue as those of another.
+// inQueueOf returns a topic that is stored in the same queue as other.
 func inQueueOf(other string) string {
 	for i := 0; ; i++ {
 		if name := fmt.Sprint("t", i); queueOf(name) == queueOf(other) {
@@ -84,8 +85,10 @@ func inQueueOf(other string) string {
 	}
 }
 
-// What was retained before SUBSCRIBE comes to a session that was behind then, and left at once: it has not read so far, and its other subscription does not want it.
-func TestRetainedIsOwedToWhoIsBehind(t *testing.T) {
+// A lagging session subscribes and immediately disconnects. It still receives a message that was
+// retained before the SUBSCRIBE, even though that message is ahead of its cursor, where no
+// subscription would deliver it.
+func TestPendingReplayOfLaggingSession(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -106,8 +109,9 @@ func TestRetainedIsOwedToWhoIsBehind(t *testing.T) {
 	sub.nothing()
 }
 
-// A retained message that is published while SUBSCRIBE of a session that is behind is handled comes once: the session reads it in the log.
-func TestRetainedAgainstSubscribeOfWhoIsBehind(t *testing.T) {
+// A retained message that is published during the SUBSCRIBE of a lagging session is delivered once,
+// through catch-up.
+func TestRetainedDuringSubscribeOfLaggingSession(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, meta, with)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -116,11 +120,11 @@ func TestRetainedAgainstSubscribeOfWhoIsBehind(t *testing.T) {
 	sub.subscribe("a", 1)
 	pub.send("a", "1", 1)
 	first := sub.wantPublish("a", "1", 1)
-	for range 5 { // one for each queue at least
+	for range 5 { // at least as many messages as there are queues
 		pub.send("a", "2", 1)
 	}
 	h.mu.Lock()
-	h.end = func() { pub.send("t", "new", 1, retain) }
+	h.afterWatch = func() { pub.send("t", "new", 1, retain) }
 	h.mu.Unlock()
 	sub.subscribe("t", 1)
 	sub.accept(first)

@@ -12,7 +12,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// meta turns on what enableMetaModule does.
+// meta enables retained messages and wills, as enableMetaModule does.
 func meta(b *broker) { b.caps = Capabilities{Retain: true, Will: true} }
 
 func retain(p *mqtt.Publish) { p.Retain = true }
@@ -21,7 +21,7 @@ func handling(n byte) func(*mqtt.SubscribeFilter) {
 	return func(f *mqtt.SubscribeFilter) { f.RetainHandling = n }
 }
 
-// wantRetained is wantPublish for what a new subscription begins with.
+// wantRetained is like wantPublish, but expects a retained message for a new subscription.
 func (cl *client) wantRetained(topic, payload string, qos byte) *mqtt.Publish {
 	cl.t.Helper()
 	p := cl.wantPublish(topic, payload, qos)
@@ -31,9 +31,11 @@ func (cl *client) wantRetained(topic, payload string, qos byte) *mqtt.Publish {
 	return p
 }
 
-// The last retained message of each topic that matches comes with RETAIN, at the lower QoS; an empty one ends it [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-8].
+// A new subscription receives the last retained message of each matching topic, with RETAIN set and
+// at the lower QoS. An empty payload deletes the retained message [MQTT-3.3.1-5] [MQTT-3.3.1-6]
+// [MQTT-3.3.1-8].
 func TestRetained(t *testing.T) {
-	for name, end := range map[string]func(*broker){"at once": func(*broker) {}, "restart": (*broker).restart, "power loss": (*broker).crash} {
+	for name, end := range map[string]func(*broker){"no restart": func(*broker) {}, "restart": (*broker).restart, "power loss": (*broker).crash} {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta)
 			pub, _ := b.connect(mqtt.V5, "pub")
@@ -57,16 +59,16 @@ func TestRetained(t *testing.T) {
 	}
 }
 
-// between is a store in which something happens right after a Watch.
-type between struct {
+// afterWatch is a store that runs a function right after Watch.
+type afterWatch struct {
 	store.Store
-	then   func()       // after the next Watch; nil: nothing
-	waited atomic.Int64 // the highest offset that Retained was to wait for
-	hasty  bool         // Retained does not wait for what is being handed over, as in front of RocketMQ
+	then   func()       // if not nil, called after the next Watch
+	waited atomic.Int64 // the highest offset that FindRetained was asked to wait for
+	noWait bool         // as on RocketMQ, FindRetained does not wait for live delivery
 }
 
 // Watch implements store.Store.
-func (s *between) Watch(filter string) ([]store.Position, error) {
+func (s *afterWatch) Watch(filter string) ([]store.Position, error) {
 	at, err := s.Store.Watch(filter)
 	if then := s.then; then != nil {
 		s.then = nil
@@ -76,22 +78,23 @@ func (s *between) Watch(filter string) ([]store.Position, error) {
 }
 
 // FindRetained implements store.Store.
-func (s *between) FindRetained(filter, after string, at []store.Position, most int) ([]store.Record, string, error) {
+func (s *afterWatch) FindRetained(filter, after string, at []store.Position, limit int) ([]store.Record, string, error) {
 	for _, p := range at {
 		s.waited.Store(max(s.waited.Load(), p.Offset))
 	}
-	if s.hasty {
+	if s.noWait {
 		at = nil
 	}
-	return s.Store.FindRetained(filter, after, at, most)
+	return s.Store.FindRetained(filter, after, at, limit)
 }
 
-// What is retained, at QoS 0 too, between the start of a subscription and the moment at which it is routed is waited for: nobody handed it over.
+// A message that is retained after a subscription's start but before it is routed misses live
+// delivery, so the replay waits for it. This includes QoS 0.
 func TestRetainedWhileSubscribing(t *testing.T) {
-	var s *between
+	var s *afterWatch
 	b := newBroker(t, meta, func(b *broker) {
 		b.wrap = func(under store.Store) store.Store {
-			s = &between{Store: under}
+			s = &afterWatch{Store: under}
 			return s
 		}
 	})
@@ -109,30 +112,31 @@ func TestRetainedWhileSubscribing(t *testing.T) {
 	sub.subscribe("t", 0)
 	sub.wantRetained("t", "x", 0)
 	if waited := s.waited.Load(); waited < end {
-		t.Errorf("it was waited for what is below %d, and the message may be at %d", waited, end-1)
+		t.Errorf("the replay waited for offsets below %d, but the message may be at %d", waited, end-1)
 	}
 }
 
-// A retained message that the tail is handing over while a subscription begins comes to it once.
-func TestRetainedWhileHandedOver(t *testing.T) {
-	var s *between
+// A retained message whose live delivery is in progress when a subscription starts is delivered to
+// it once.
+func TestRetainedDuringLiveDelivery(t *testing.T) {
+	var s *afterWatch
 	b := newBroker(t, meta, func(b *broker) {
 		b.wrap = func(under store.Store) store.Store {
-			s = &between{Store: under, hasty: true}
+			s = &afterWatch{Store: under, noWait: true}
 			return s
 		}
 	})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	sub, _ := b.connect(mqtt.V5, "sub")
-	pub.send("other", "x", 1, retain) // else nobody looks for retained messages
+	pub.send("other", "x", 1, retain) // without any retained message, no replay would start
 	reached, goOn := make(chan struct{}), make(chan struct{})
 	hold := meanwhile(func() { reached <- struct{}{}; <-goOn })
 	before := router.Subscription{Filter: "t", Target: &hold}
 	b.m.opts.Router.Add(&before)
 	s.then = func() {
-		s.then = func() { // the subscription is routed now
+		s.then = func() { // the subscription is routed by the second Watch
 			pub.send("t", "x", 1, retain)
-			wait(t, "the tail", reached)
+			wait(t, "live delivery", reached)
 		}
 	}
 	sub.subscribe("t", 1)
@@ -145,7 +149,8 @@ func TestRetainedWhileHandedOver(t *testing.T) {
 	b.m.opts.Router.Remove(&before)
 }
 
-// Those who are subscribed get it as any message: RETAIN is 0, or as published when they asked for that [MQTT-3.3.1-12] [MQTT-3.3.1-13].
+// Existing subscribers receive a retained message like any other. RETAIN is cleared unless they set
+// Retain As Published [MQTT-3.3.1-12] [MQTT-3.3.1-13].
 func TestRetainedLive(t *testing.T) {
 	b := newBroker(t, meta)
 	sub, _ := b.connect(mqtt.V5, "sub")
@@ -161,7 +166,8 @@ func TestRetainedLive(t *testing.T) {
 	}
 }
 
-// Retain Handling: always, if the subscription is new, never [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]; shared subscriptions never.
+// Retain Handling selects whether retained messages are sent always, only for a new subscription,
+// or never [MQTT-3.3.1-9] [MQTT-3.3.1-10] [MQTT-3.3.1-11]. Shared subscriptions never receive them.
 func TestRetainHandling(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -188,7 +194,8 @@ type pingreq struct{}
 func (*pingreq) Append(dst []byte, _ mqtt.Version) []byte { return mqtt.AppendPingreq(dst) }
 func (*pingreq) Decode(mqtt.Version, byte, []byte) error  { return nil }
 
-// A subscription identifier, No Local, properties and what is left of the expiry hold for retained messages as well.
+// Subscription identifiers, No Local, properties and message expiry also apply to retained
+// messages.
 func TestRetainedOptions(t *testing.T) {
 	b := newBroker(t, meta)
 	cl, _ := b.connect(mqtt.V5, "c")
@@ -212,7 +219,8 @@ func TestRetainedOptions(t *testing.T) {
 	late.nothing()
 }
 
-// More than the window holds comes in its steps, every message once, and nothing that was retained before is sent after something newer.
+// A replay that exceeds the window delivers each message once, and never sends an old retained
+// message after a newer one on the same topic.
 func TestRetainedMany(t *testing.T) {
 	const topics = 500
 	b := newBroker(t, meta)
@@ -235,7 +243,7 @@ func TestRetainedMany(t *testing.T) {
 		switch string(p.Payload) {
 		case "old":
 			if last[name] != "" {
-				t.Fatalf("%s: old after %q", name, last[name])
+				t.Fatalf("%s: got the old message after %q", name, last[name])
 			}
 		case "new":
 			updated++
@@ -245,20 +253,21 @@ func TestRetainedMany(t *testing.T) {
 	}
 }
 
-// acceptAny is accept while other messages may come in between.
+// acceptAny is like accept, but tolerates other packets before PUBREL.
 func (cl *client) acceptAny(p *mqtt.Publish) {
 	cl.t.Helper()
 	switch p.QoS {
 	case 1:
 		cl.ack(mqtt.PUBACK, p.PacketID)
-	case 2: // PUBREL need not be seen before PUBCOMP: the server has recorded PUBREC when it takes that
+	case 2:
 		cl.ack(mqtt.PUBREC, p.PacketID)
 		cl.awaitPubrel(p.PacketID)
 		cl.ack(mqtt.PUBCOMP, p.PacketID)
 	}
 }
 
-// awaitPubrel takes PUBREL out of what has come; what else there is stays.
+// awaitPubrel waits for the PUBREL with the given packet ID, and keeps other packets for later
+// reads.
 func (cl *client) awaitPubrel(id uint16) {
 	cl.t.Helper()
 	deadline := time.After(testutil.Timeout)
@@ -270,13 +279,13 @@ func (cl *client) awaitPubrel(id uint16) {
 			}
 			cl.ahead = append(cl.ahead, r)
 		case <-deadline:
-			cl.t.Fatal("no PUBREL came")
+			cl.t.Fatal("timed out waiting for PUBREL")
 		}
 	}
 }
 
-// A persistent session is owed what its subscription began with: over the end of the connection, a restart, a power loss.
-func TestRetainedIsOwed(t *testing.T) {
+// A persistent session's unfinished replay continues after a restart or a power loss.
+func TestPendingReplaySurvivesRestart(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta)
@@ -302,7 +311,7 @@ func TestRetainedIsOwed(t *testing.T) {
 				p := &mqtt.Publish{}
 				sub.next(mqtt.PUBLISH, p)
 				if seen[string(p.Topic)] = true; !p.Retain {
-					t.Errorf("%s came without RETAIN", p.Topic)
+					t.Errorf("%s arrived without RETAIN", p.Topic)
 				}
 				sub.acceptAny(p)
 			}
@@ -310,8 +319,8 @@ func TestRetainedIsOwed(t *testing.T) {
 	}
 }
 
-// Once all of it was sent, it is not owed any more.
-func TestRetainedIsOwedOnce(t *testing.T) {
+// A finished replay is not repeated on later connections.
+func TestFinishedReplayIsNotRepeated(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, meta, with)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -325,7 +334,7 @@ func TestRetainedIsOwedOnce(t *testing.T) {
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
 	sub.subscribe("t", 1)
 	p := sub.wantRetained("t", "x", 1)
-	wait(t, "the store is told that it was sent", settled)
+	wait(t, "the change that clears Replay", settled)
 	sub.gone()
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	again := sub.wantPublish("t", "x", 1)
@@ -339,8 +348,9 @@ func TestRetainedIsOwedOnce(t *testing.T) {
 	sub.nothing()
 }
 
-// A retained message of QoS 0 that was published before SUBSCRIBE is there for it, and one that comes later is the last that is sent.
-func TestRetainedQoS0AgainstSubscribe(t *testing.T) {
+// A subscription that immediately follows a retained QoS 0 publish receives that message, and not
+// an older one.
+func TestRetainedQoS0RacesSubscribe(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	for i := range 200 {
@@ -352,7 +362,8 @@ func TestRetainedQoS0AgainstSubscribe(t *testing.T) {
 	}
 }
 
-// Without the module nothing of it happens, also not to what was stored with it.
+// With enableMetaModule off, stored retained messages and wills are not delivered. The retained
+// messages return when it is turned on again.
 func TestMetaOffAndOn(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -363,7 +374,7 @@ func TestMetaOffAndOn(t *testing.T) {
 	b.crash()
 	sub, ack := b.connect(mqtt.V5, "sub")
 	if ack.RetainAvailable == nil || *ack.RetainAvailable {
-		t.Error("CONNACK does not say that there are no retained messages")
+		t.Error("CONNACK does not set Retain Available to 0")
 	}
 	sub.subscribe("#", 1)
 	sub.nothing()
@@ -371,13 +382,13 @@ func TestMetaOffAndOn(t *testing.T) {
 	b.restart()
 	sub, ack = b.connect(mqtt.V5, "sub")
 	if ack.RetainAvailable != nil {
-		t.Error("CONNACK says something about retained messages")
+		t.Error("CONNACK has an unexpected Retain Available property")
 	}
 	sub.subscribe("t", 1)
 	sub.accept(sub.wantRetained("t", "x", 1))
 }
 
-// A client that subscribes over and over and does not read makes nothing grow.
+// A client that subscribes repeatedly without reading does not accumulate replays.
 func TestRetainedSubscribeFlood(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -391,15 +402,16 @@ func TestRetainedSubscribeFlood(t *testing.T) {
 	n := len(sub.c.retained.replays)
 	sub.c.mu.Unlock()
 	if n > 2 {
-		t.Errorf("%d replays are owed", n)
+		t.Errorf("%d replays are pending", n)
 	}
 	sub.full.Store(false)
 	sub.c.Drained()
 	sub.wantRetained("t", "x", 0)
 }
 
-// A retained message that is published while SUBSCRIBE is handled comes in any case, also when the router has seen it before the subscription.
-func TestRetainedAgainstSubscribe(t *testing.T) {
+// A retained message that is published during SUBSCRIBE is delivered, even if the router processes
+// it before the subscription is added.
+func TestRetainedRacesSubscribe(t *testing.T) {
 	for qos := range byte(3) {
 		h, with := hooked()
 		b := newBroker(t, meta, with)
@@ -410,9 +422,9 @@ func TestRetainedAgainstSubscribe(t *testing.T) {
 		other.wantPublish("t", "old", 0)
 		sub, _ := b.connect(mqtt.V5, "sub")
 		h.mu.Lock()
-		h.end = func() {
+		h.afterWatch = func() {
 			pub.send("t", "new", qos, retain)
-			other.wantPublish("t", "new", 0) // so the router has dealt with it
+			other.wantPublish("t", "new", 0) // proves that the router has processed the message
 		}
 		h.mu.Unlock()
 		sub.subscribe("t", 2)
@@ -421,19 +433,20 @@ func TestRetainedAgainstSubscribe(t *testing.T) {
 	}
 }
 
-// What was sent live through another subscription before SUBSCRIBE is sent as retained for the new one all the same.
+// A new subscription receives a retained message even if another subscription has already delivered
+// it live.
 func TestRetainedForSecondSubscription(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("a/old", "x", 1, retain)
 	sub, _ := b.connect(mqtt.V5, "sub", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	pub.send("a/other", "x", 1, retain)
-	sub.subscribe("a/+", 1) // its retained messages need two windows
+	sub.subscribe("a/+", 1) // the replay exceeds the window, so it stays pending
 	first := &mqtt.Publish{}
 	sub.next(mqtt.PUBLISH, first)
 	pub.send("a/new", "live", 0, retain)
 	if p := sub.wantPublish("a/new", "live", 0); p.Retain {
-		t.Error("RETAIN of a live message")
+		t.Error("a live message has RETAIN set")
 	}
 	sub.subscribe("a/new", 1)
 	sub.accept(first)
@@ -445,13 +458,13 @@ func TestRetainedForSecondSubscription(t *testing.T) {
 		sub.accept(p)
 	}
 	if !got["a/new"] {
-		t.Errorf("came with RETAIN: %v", got)
+		t.Errorf("got these RETAIN flags by topic: %v", got)
 	}
 	sub.nothing()
 }
 
-// QoS 0 that became the retained message while a session that is owed retained messages was away is among them.
-func TestRetainedIsOwedQoS0(t *testing.T) {
+// A resumed replay includes a QoS 0 message that was retained while the session was offline.
+func TestPendingReplayIncludesQoS0(t *testing.T) {
 	b := newBroker(t, meta)
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.send("t/1", "x", 1, retain)
@@ -459,17 +472,18 @@ func TestRetainedIsOwedQoS0(t *testing.T) {
 	sub.full.Store(true)
 	sub.subscribe("t/+", 1)
 	sub.gone()
-	pub.send("t/0", "while away", 0, retain)
-	pub.send("t/2", "while away", 1, retain)
+	pub.send("t/0", "while offline", 0, retain)
+	pub.send("t/2", "while offline", 1, retain)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.accept(sub.wantRetained("t/1", "x", 1))
-	got := map[string]string{} // QoS 0 waits for the backlog of its queue, so these come in either order
+	// QoS 0 waits for the backlog of its queue, so either order is possible
+	got := map[string]string{}
 	for range 2 {
 		p := &mqtt.Publish{}
 		sub.next(mqtt.PUBLISH, p)
 		got[string(p.Topic)] = fmt.Sprintf("%s, QoS %d, RETAIN %v", p.Payload, p.QoS, p.Retain)
 	}
-	if got["t/0"] != "while away, QoS 0, RETAIN true" || got["t/2"] != "while away, QoS 1, RETAIN false" {
+	if got["t/0"] != "while offline, QoS 0, RETAIN true" || got["t/2"] != "while offline, QoS 1, RETAIN false" {
 		t.Errorf("got %q", got)
 	}
 }

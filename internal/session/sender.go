@@ -18,56 +18,69 @@ type sender struct {
 	retained *retainedDelivery
 
 	// These fields are set while CONNECT is handled.
-	sendWindow    int // the most QoS 1 and 2 messages in flight
-	clientAliases int // the most topic aliases that the client accepts
+	sendWindow    int // maximum number of QoS 1 and 2 messages in flight
+	clientAliases int // maximum number of topic aliases to assign
 
-	count        int64 // PUBLISH packets of this connection
-	window       inflight.Window
-	cursors      cursor.List      // one for each queue that a subscription follows
-	offlineSince int64            // where a queue that comes to be known begins for a session that was away; 0: with what is handed over
-	resend       []inflight.Entry // sent by an earlier connection; first thing to send again, in order [MQTT-4.4.0-1]
-	aside        []inflight.Entry // of those, what is out of reach; tried again later
-	retrying     bool             // a timer runs that will
+	count   int64 // PUBLISH packets sent on this connection
+	window  inflight.Window
+	cursors cursor.List // one for each queue that the subscriptions cover
+	// offlineSince is the time, in Unix milliseconds, from which a resumed session reads a newly
+	// discovered queue. It is 0 for a new session, where such a queue starts live.
+	offlineSince int64
+	// resend holds the unacknowledged packets of earlier connections. They are sent first, in order
+	// [MQTT-4.4.0-1].
+	resend   []inflight.Entry
+	deferred []inflight.Entry // resends that wait for an unavailable queue
+	retrying bool             // the retry timer is running
 
-	payloads []store.Position // that it holds in the payloadBudget
+	payloads []store.Position // the payloads that this client holds in the payloadBudget
 
-	ordering ordering
-	oldQoS2  oldQoS2
-	records  []beginning       // QoS 2 messages in the window that wait to be recorded
-	begins   int               // of them, those that the store was told of and has not answered
-	begun    chan struct{}     // to be closed when there are none of these; nil: nobody waits
-	sent2    []store.Position  // store.Session.Sent2
-	first2   []store.Position  // above the QoS 2 deliveries that have begun, see rewindLocked
-	old      []store.Position  // store.Session.SentUpTo
-	aliases  map[string]uint16 // topic -> alias that the client knows
+	ordering      ordering
+	mqtt3QoS2     mqtt3QoS2
+	unrecorded    []pendingDelivery // QoS 2 messages in the window that still need a Send2 change
+	recording     int               // Send2 changes that the store has not completed
+	recordingDone chan struct{}     // if not nil, closed when recording reaches 0
+	resumedQoS2   []store.Position  // store.Session.Sent2 of the resumed session
+	// upper bound of the started QoS 2 deliveries; see Client.rewindLocked
+	qos2StartedBelow []store.Position
+	// store.Session.SentUpTo; messages below it are sent with DUP
+	dupBelow []store.Position
+	aliases  map[string]uint16 // the assigned topic aliases, by topic
 
-	ids     []uint32               // memory of delivery.ids
-	matched []*router.Subscription // memory of catching up
+	ids     []uint32               // reused for delivery.ids
+	matched []*router.Subscription // reused by mergeMatchingLocked
 
-	groups  []*share.Group // a member of a shared subscription
-	waiting bool           // something is owed and there was no room: acknowledgements must schedule
-	follows bool           // the last Progress said so
-	overdue bool           // the first Progress must not be postponed: it was once, or a PUBACK has arrived
-	stale   bool           // since the last Progress an entry of it was acknowledged, or the session read messages
-	held    int64          // Unix milliseconds since when the session holds the checkpoint back; 0: it does not
+	groups []*share.Group // the groups that the client is a member of
+	// a delivery is waiting for room, so an acknowledgment must schedule the task
+	waiting bool
+	follows bool // the last Progress change had Follows set
+	// the first Progress must be written now, because it was already postponed or a PUBACK has
+	// arrived
+	progressDue bool
+	// since the last Progress, a message in it was acknowledged or the session read from the log
+	stale bool
+	// when the session began to delay the checkpoint, in Unix milliseconds, or 0
+	delayingSince int64
 }
 
-// addCursor adds the cursor of a queue that came to be known.
+// addCursor adds a cursor for a newly discovered queue.
 func (out *sender) addCursor(q store.Queue) *cursor.Cursor {
 	out.cursors = append(out.cursors, cursor.Cursor{Queue: q, Live: out.offlineSince == 0, Since: out.offlineSince})
 	return &out.cursors[len(out.cursors)-1]
 }
 
-// sentUpTo is below what a message that next leaves to be read may have been sent before, by this connection or an earlier one; nil: none was.
+// sentUpTo returns, per queue, the offset below which this connection or an earlier one may have
+// sent messages. Redeliveries below it set DUP. next is the cursor that is being stored, and the
+// result is nil if no message at or above it was sent.
 func (out *sender) sentUpTo(next []store.Position, done func(store.Queue) int64) []store.Position {
 	v := out.cursors.Positions(done)
 	placed := len(v)
-	for _, p := range out.old {
+	for _, p := range out.dupBelow {
 		i := slices.IndexFunc(v, func(at store.Position) bool { return at.Queue == p.Queue })
 		if i >= 0 {
 			v[i].Offset = max(v[i].Offset, p.Offset)
 		} else {
-			v = append(v, p) // it has no cursor yet: nothing of it was handed over by this connection
+			v = append(v, p) // this connection has no position in the queue
 		}
 	}
 	ahead := len(v) > placed
@@ -80,7 +93,8 @@ func (out *sender) sentUpTo(next []store.Position, done func(store.Queue) int64)
 	return v
 }
 
-// reaches reports whether p is at or above its queue's entry in v; not where there is none: that queue was out of reach, or came to be later.
+// reaches reports whether p is at or above its queue's entry in v. It reports false if v has no
+// entry, which means that the queue was unavailable or was created later.
 func reaches(p store.Position, v []store.Position) bool {
 	for _, at := range v {
 		if at.Queue == p.Queue {

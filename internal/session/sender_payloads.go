@@ -6,9 +6,9 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// holdPayloadLocked replaces the payload of rec by the shared copy and charges it to the budget. If the
-// budget is used up it returns false, and the client is scheduled when there may be room. With force
-// it exceeds the budget instead. releasePayloadsLocked must follow.
+// holdPayloadLocked replaces the payload of rec with the shared copy and charges it to the budget.
+// If the budget is exhausted, it returns false, and the client is scheduled when there may be room.
+// If force is set, it exceeds the budget instead. releasePayloadsLocked must be called afterwards.
 func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 	if len(rec.Payload) < minBudgetedPayload || rec.Offset < 0 || out.hasEnded() {
 		return true
@@ -18,17 +18,18 @@ func (out *sender) holdPayloadLocked(rec *store.Record, force bool) bool {
 		return false
 	}
 	out.payloads = append(out.payloads, rec.Position)
-	// A retained message can outlive a log that was replaced, and then share its position with another.
+	// A retained message can outlive a log that was replaced, so a different message may have the
+	// same position.
 	if bytes.Equal(shared, rec.Payload) {
 		rec.Payload = shared
 	}
 	return true
 }
 
-// releasePayloadsLocked releases the client's payloads if its connection has written most of them. If
-// not, Drained or a completion schedules the task, which tries again.
+// releasePayloadsLocked returns the client's payloads to the budget if its connection has written
+// most of them. Otherwise Drained or a completion tries again later.
 func (out *sender) releasePayloadsLocked() {
-	if len(out.payloads) == 0 || !out.hasEnded() && (len(out.records) > 0 || out.begins > 0 || out.conn.Full()) {
+	if len(out.payloads) == 0 || !out.hasEnded() && (len(out.unrecorded) > 0 || out.recording > 0 || out.conn.Full()) {
 		return
 	}
 	b := &out.env.payloads

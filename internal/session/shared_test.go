@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// drain takes every message that comes until want have come, acknowledges them, and returns the payloads.
+// drain acknowledges messages until it has seen want distinct payloads, and returns how often each
+// one arrived.
 func drain(t *testing.T, want int, from ...*client) map[string]int {
 	t.Helper()
 	seen := map[string]int{}
@@ -49,7 +50,8 @@ func (cl *client) takes(r received, seen map[string]int) {
 	}
 }
 
-// Every message goes to one member, each member gets some [MQTT-4.8.2-4], and ordinary subscriptions are not touched.
+// Each message goes to one member, and every member gets a share [MQTT-4.8.2-4]. Ordinary
+// subscriptions are not affected.
 func TestSharedOneMember(t *testing.T) {
 	b := newBroker(t)
 	var members []*client
@@ -73,7 +75,7 @@ func TestSharedOneMember(t *testing.T) {
 	}
 	for payload, times := range drain(t, n, members...) {
 		if times != 1 {
-			t.Errorf("message %s came %d times", payload, times)
+			t.Errorf("message %s arrived %d times", payload, times)
 		}
 	}
 	for _, m := range members {
@@ -81,7 +83,8 @@ func TestSharedOneMember(t *testing.T) {
 	}
 }
 
-// QoS 1 of a member that leaves goes to another at once; QoS 2 that began stays with the session it began with.
+// When a member disconnects, its QoS 1 messages go to another member immediately. A QoS 2 delivery
+// that has started stays with its session.
 func TestSharedMemberLeaves(t *testing.T) {
 	b := newBroker(t)
 	one, _ := b.connect(mqtt.V5, "one", keep)
@@ -99,15 +102,16 @@ func TestSharedMemberLeaves(t *testing.T) {
 	one, _ = b.connect(mqtt.V5, "one", keep)
 	again := one.wantPublish("jobs", "q2", 2)
 	if !again.Dup || again.PacketID != p2.PacketID {
-		t.Fatalf("DUP %v id %d, want id %d", again.Dup, again.PacketID, p2.PacketID)
+		t.Fatalf("DUP %v, packet ID %d, want %d", again.Dup, again.PacketID, p2.PacketID)
 	}
 	one.accept(again)
 	one.nothing()
 	two.nothing()
 }
 
-// What came through a shared subscription is sent again with that subscription's identifier [MQTT-3.3.4-3].
-func TestSharedAgain(t *testing.T) {
+// A message from a shared subscription is resent with that subscription's identifier
+// [MQTT-3.3.4-3].
+func TestSharedResend(t *testing.T) {
 	b := newBroker(t)
 	one, _ := b.connect(mqtt.V5, "one", keep)
 	one.packet(&mqtt.Subscribe{PacketID: 1, SubscriptionID: 7, Filters: []mqtt.SubscribeFilter{{Filter: []byte("$share/g/jobs"), QoS: 2}}})
@@ -124,7 +128,7 @@ func TestSharedAgain(t *testing.T) {
 	one.accept(again)
 }
 
-// Without a connected member, or one that has room, messages wait; also over a restart and a power loss.
+// Messages wait while no connected member has room, even across a restart or a power loss.
 func TestSharedWaits(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -150,7 +154,7 @@ func TestSharedWaits(t *testing.T) {
 			seen := drain(t, n-len(early), two)
 			for i := range n {
 				if times := early[fmt.Sprint(i)] + seen[fmt.Sprint(i)]; times != 1 {
-					t.Errorf("message %d came %d times", i, times)
+					t.Errorf("message %d arrived %d times", i, times)
 				}
 			}
 			two.nothing()
@@ -158,7 +162,8 @@ func TestSharedWaits(t *testing.T) {
 	}
 }
 
-// A group ends with its last member: who founds it anew does not get what came in between.
+// A group is deleted with its last member. A new group with the same name does not receive the
+// messages that were published in between.
 func TestSharedEnds(t *testing.T) {
 	b := newBroker(t)
 	one, _ := b.connect(mqtt.V5, "one", keep)
@@ -181,7 +186,8 @@ func TestSharedNoLocal(t *testing.T) {
 	one.wantDisconnect(mqtt.ProtocolError)
 }
 
-// What the last member of a group has not acknowledged when it unsubscribes comes again, after a crash too [MQTT-3.10.4-3].
+// If the last member unsubscribes, its unacknowledged messages are still resent to it, even after a
+// crash [MQTT-3.10.4-3].
 func TestSharedLastMemberUnsubscribes(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -197,7 +203,7 @@ func TestSharedLastMemberUnsubscribes(t *testing.T) {
 			sub, _ = b.connect(mqtt.V5, "sub", keep)
 			p := sub.wantPublish("t", "x", 1)
 			if !p.Dup {
-				t.Error("came again without DUP")
+				t.Error("a resent message lacks DUP")
 			}
 			sub.accept(p)
 			sub.gone()
@@ -208,11 +214,12 @@ func TestSharedLastMemberUnsubscribes(t *testing.T) {
 	}
 }
 
-// readsZero is a store that, as RocketMQ's, reads messages of QoS 0 again: those whose payload is "0".
+// readsZero is a store that returns QoS 0 messages from Read, as RocketMQ does. It treats the
+// messages with the payload "0" as QoS 0.
 type readsZero struct{ store.Store }
 
-func (z readsZero) Read(from store.Position, q *store.Query, most int) ([]store.Record, int64, int64, error) {
-	recs, next, missed, err := z.Store.Read(from, q, most)
+func (z readsZero) Read(from store.Position, q *store.Query, limit int) ([]store.Record, int64, int64, error) {
+	recs, next, missed, err := z.Store.Read(from, q, limit)
 	recs = slices.Clone(recs)
 	for i := range recs {
 		if string(recs[i].Payload) == "0" {
@@ -222,7 +229,8 @@ func (z readsZero) Read(from store.Position, q *store.Query, most int) ([]store.
 	return recs, next, missed, err
 }
 
-// Messages of QoS 0 are for who is there when they come: a group that catches up is not given them, some for the second time.
+// A group that catches up skips the QoS 0 messages that were published while it had no connected
+// member.
 func TestSharedCatchesUpWithoutQoS0(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.wrap = func(s store.Store) store.Store { return readsZero{s} } })
 	sub, _ := b.connect(mqtt.V5, "sub", keep)

@@ -5,18 +5,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Snapshot says how the connected sessions stand at one moment.
+// Snapshot summarizes the connected sessions at one point in time.
 type Snapshot struct {
-	Connected     int   // sessions with a connection
-	Subscriptions int   // of those
-	Groups        int   // shared subscriptions, those without a connected member included
-	Sending       int   // messages of QoS 1 and 2 sent, or about to be, that the receiver has not acknowledged to the end
-	Receiving     int   // messages of QoS 1 and 2 received that we have not acknowledged to the end
-	Behind        int   // sessions, and groups with a member, that read the store instead of being handed what comes
-	Furthest      int64 // offsets that the last of those is behind the end
+	Connected     int   // connected sessions
+	Subscriptions int   // subscriptions of the connected sessions
+	Groups        int   // shared subscription groups, including those without a connected member
+	Sending       int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
+	Receiving     int   // incoming QoS 1 and 2 messages that are not fully acknowledged
+	Behind        int   // sessions, and groups with a connected member, that are catching up
+	Furthest      int64 // the largest distance from the end of a queue among those, in offsets
 }
 
-// Snapshot looks at every connected session, each under its lock for a moment; it is for whoever asks now and then.
+// Snapshot summarizes the connected sessions. It briefly locks each one, so it should not be called
+// often.
 func (m *Manager) Snapshot() Snapshot {
 	var s Snapshot
 	next := map[store.Queue]int64{}
@@ -52,7 +53,7 @@ func (c *Client) addToSnapshot(s *Snapshot, m *Manager, next map[store.Queue]int
 	s.addBehind(c.out.cursors, m, next)
 }
 
-// addBehind takes the places of one session or group into account. next has the ends of the queues that were asked for.
+// addBehind adds the lag of one session or group to s. next caches the ends of the queues.
 func (s *Snapshot) addBehind(ps cursor.List, m *Manager, next map[store.Queue]int64) {
 	if ps.Live() {
 		return

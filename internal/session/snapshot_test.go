@@ -19,25 +19,25 @@ func (b *broker) wantSnapshot(what string, want Snapshot) {
 	testutil.Eventually(b.t, what, func() bool { return b.m.Snapshot() == want })
 }
 
-// A survey counts what is under way in both directions, and how far those are who do not keep up.
-func TestSurvey(t *testing.T) {
+// A snapshot counts the messages in flight in both directions, and the lag of slow sessions.
+func TestSnapshot(t *testing.T) {
 	b := newBroker(t)
-	b.wantSnapshot("nobody is there", Snapshot{})
+	b.wantSnapshot("no client is connected", Snapshot{})
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 2 })
 	sub.subscribe("t", 2)
 	sub.subscribe("other", 0)
 	pub, _ := b.connect(mqtt.V5, "pub")
-	b.wantSnapshot("nothing is under way", Snapshot{Connected: 2, Subscriptions: 2})
+	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 2, Subscriptions: 2})
 
 	pub.publish("t", "", 2, 1)
 	pub.wantAck(mqtt.PUBREC, 1, mqtt.Success)
 	sub.next(mqtt.PUBLISH, &mqtt.Publish{})
-	b.wantSnapshot("PUBREL and PUBREC are owed", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1, Receiving: 1})
+	b.wantSnapshot("PUBREL and PUBREC are pending", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1, Receiving: 1})
 	pub.ack(mqtt.PUBREL, 1)
 	pub.wantAck(mqtt.PUBCOMP, 1, mqtt.Success)
-	b.wantSnapshot("PUBREC is owed", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1})
+	b.wantSnapshot("PUBREC is pending", Snapshot{Connected: 2, Subscriptions: 2, Sending: 1})
 
-	var first int64 // offset of the first message that waits
+	var first int64 // the offset of the first message that has to wait
 	for i := range 5 {
 		if i == 1 {
 			first = b.store.Next(0)
@@ -45,7 +45,7 @@ func TestSurvey(t *testing.T) {
 		pub.send("t", "x", 1)
 	}
 	testutil.Eventually(t, "the session is behind", func() bool {
-		least := b.store.Next(0) - first // checkpoints come too
+		least := b.store.Next(0) - first // checkpoints also advance the end of the log
 		s := b.m.Snapshot()
 		return s.Behind == 1 && s.Sending == 2 && s.Furthest >= least && s.Furthest <= b.store.Next(0)-first && least >= 4
 	})
@@ -53,11 +53,11 @@ func TestSurvey(t *testing.T) {
 	b.wantSnapshot("sessions without a connection are not counted", Snapshot{Connected: 1})
 }
 
-func TestSurveyOfGroups(t *testing.T) {
+func TestSnapshotOfGroups(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep, func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	sub.subscribe("$share/g/t", 1)
-	b.wantSnapshot("nothing is under way", Snapshot{Connected: 1, Subscriptions: 1, Groups: 1})
+	b.wantSnapshot("nothing is in flight", Snapshot{Connected: 1, Subscriptions: 1, Groups: 1})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	for range 3 {
 		pub.send("t", "x", 1)
@@ -67,7 +67,7 @@ func TestSurveyOfGroups(t *testing.T) {
 		return s.Behind == 1 && s.Furthest >= 2 && s.Sending == 1
 	})
 	sub.gone()
-	b.wantSnapshot("a group that nobody serves is not behind", Snapshot{Connected: 1, Groups: 1})
+	b.wantSnapshot("a group without connected members is not behind", Snapshot{Connected: 1, Groups: 1})
 }
 
 // Every packet is counted once, in its direction.
@@ -100,7 +100,7 @@ func TestTraffic(t *testing.T) {
 	}
 }
 
-// A publish or a CONNECT that is not taken is counted with its reason.
+// Refused publishes and CONNECTs are counted by reason.
 func TestRefusalsAreCounted(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.Sessions = 1 })
 	pub, _ := b.connect(mqtt.V5, "pub", keep)

@@ -20,7 +20,7 @@ func New(opts Options) (*Manager, error) {
 	if opts.Wall == nil {
 		opts.Wall = opts.Now
 	}
-	m := &Manager{clients: map[string]*Client{}, judgeNow: make(chan struct{}, 1)}
+	m := &Manager{clients: map[string]*Client{}, reauthorizeNow: make(chan struct{}, 1)}
 	m.opts, m.stop = opts, make(chan struct{})
 	m.connections.Address, m.connections.User, m.connections.MaxFailures = opts.Limits.Address, opts.Limits.User, opts.Limits.FailedLogins
 	m.rules.Store(opts.Rules)
@@ -33,13 +33,13 @@ func New(opts Options) (*Manager, error) {
 	}
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
-		Allowed: m.stillWill, SettleRetain: m.settleRetain, Append: m.append,
+		Allowed: m.willAllowed, SettleRetain: m.applyRetainQuota, Append: m.append,
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
-	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.taken, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
+	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
 	m.stopped.Go(m.tick)
 	if opts.Judge != nil {
-		m.stopped.Go(m.judgeAgain)
+		m.stopped.Go(m.reauthorizeLoop)
 	}
 	if opts.RecheckTick > 0 {
 		m.stopped.Go(m.recheckLoop)
@@ -51,10 +51,10 @@ func New(opts Options) (*Manager, error) {
 	return m, nil
 }
 
-// Close writes what was acknowledged so far, waits for the sessions that are being written, at most until ctx ends, and stops
-// all goroutines. To be called after Disconnect, when every connection was closed.
+// Close waits until all sessions have been stored or ctx is done, saves the progress of the groups,
+// and stops all goroutines. It must be called after Disconnect, once every connection is closed.
 func (m *Manager) Close(ctx context.Context) error {
-	err := m.settled(ctx)
+	err := m.awaitClients(ctx)
 	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 { // clients get no time to reconnect
 		m.wills.PublishDue(ctx.Done())
 	}
@@ -67,7 +67,8 @@ func (m *Manager) Close(ctx context.Context) error {
 	return err
 }
 
-func (m *Manager) settled(ctx context.Context) error {
+// awaitClients waits until every client has released its client ID, or ctx is done.
+func (m *Manager) awaitClients(ctx context.Context) error {
 	for {
 		m.mu.Lock()
 		var one *Client
@@ -87,7 +88,7 @@ func (m *Manager) settled(ctx context.Context) error {
 	}
 }
 
-// loadGroups brings the groups of shared subscriptions back.
+// loadGroups restores the shared subscription groups from the store.
 func (m *Manager) loadGroups() (err error) {
 	m.groups, err = share.Load(share.Options{
 		Store: m.opts.Store, Router: m.opts.Router, Log: m.log, Task: m.work.Func,

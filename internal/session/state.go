@@ -9,47 +9,48 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// State is where a connected client stands at one moment.
+// State describes a connected client at one point in time.
 type State struct {
 	Client    string
-	Principal string // who the session belongs to; empty: nobody who logged in
+	Principal string // the user that owns the session; empty for an anonymous client
 	Peer      Peer
 	Version   mqtt.Version
 	Connected time.Time // when CONNECT was accepted
 	KeepAlive time.Duration
-	Expiry    uint32 // seconds that the session outlives the connection; 0xFFFFFFFF for ever
-	Will      string // topic of the will; empty: there is none
+	Expiry    uint32 // session expiry interval in seconds; 0xFFFFFFFF means never
+	Will      string // the will topic, or empty if there is no will
 
-	Received, Sent int64 // PUBLISH packets of this connection
+	Received, Sent int64 // PUBLISH packets on this connection
 
-	Unacknowledged int   // messages of QoS 1 and 2 that were sent, and that the client has not acknowledged to the end
-	Window         int   // most of these at a time
-	Receiving      int   // messages of QoS 1 and 2 from the client that the server has not acknowledged
-	Full           bool  // the connection takes no more at present
-	Behind         bool  // the client catches up from the log
-	Lag            int64 // offsets that it is behind the end of the log; 0 also while that is not known
-	Filters        int   // subscriptions
+	Unacknowledged int   // outgoing QoS 1 and 2 messages that are not fully acknowledged
+	Window         int   // the limit for Unacknowledged
+	Receiving      int   // incoming QoS 1 and 2 messages that are not fully acknowledged
+	Full           bool  // the connection's output queue is full
+	Behind         bool  // the client is catching up from the log
+	Lag            int64 // distance from the end of the log in offsets, or 0 if unknown
+	Filters        int   // number of subscriptions
 }
 
 // Filter is a subscription of a connected client.
 type Filter struct {
-	store.Subscription // Filter as subscribed, "$share/..." included
-	// Only says which of the topics that match the client may read; nil: all.
+	store.Subscription // its Filter includes any "$share/name/" prefix
+	// Only reports whether the client may read a matching topic. It is nil if the client may read
+	// all of them.
 	Only func(topic string) bool
 }
 
-// Clients lists the connected clients, in no order. The list is the caller's.
+// Clients returns a new slice of the connected clients, in no particular order.
 func (m *Manager) Clients() []*Client {
 	m.mu.Lock()
 	all := make([]*Client, 0, len(m.clients))
 	for _, c := range m.clients {
 		all = append(all, c)
 	}
-	m.mu.Unlock() // before the clients are looked at, which takes longer than the list
+	m.mu.Unlock() // inspecting the clients takes longer than listing them, so unlock first
 	return slices.DeleteFunc(all, func(c *Client) bool { return !c.isLive() })
 }
 
-// Client returns the connected client with this id; nil: there is none.
+// Client returns the connected client with the given ID, or nil if there is none.
 func (m *Manager) Client(id string) *Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -59,10 +60,10 @@ func (m *Manager) Client(id string) *Client {
 	return nil
 }
 
-// ID is the client id.
+// ID returns the client ID.
 func (c *Client) ID() string { return c.id }
 
-// State looks at a client of Clients; false: its connection has ended.
+// State returns the client's current state, or false if its connection has ended.
 func (c *Client) State() (State, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -71,7 +72,7 @@ func (c *Client) State() (State, bool) {
 	}
 	s := State{
 		Client: c.id, Principal: c.principal, Peer: c.peer, Version: c.version,
-		Connected: time.UnixMilli(c.since), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
+		Connected: time.UnixMilli(c.connectedAt), KeepAlive: c.KeepAlive(), Expiry: c.expiry,
 		Received: c.in.count.Load(), Sent: c.out.count,
 		Unacknowledged: c.out.window.Len(), Window: c.out.sendWindow, Receiving: c.in.qos1.Len() + c.in.received.Len(),
 		Full: c.conn.Full(), Filters: c.subs.countFiltersLocked(),
@@ -83,7 +84,8 @@ func (c *Client) State() (State, bool) {
 	return s, true
 }
 
-// Filters lists the subscriptions of a client, in no order. What it gets without SUBSCRIBE is among them under the filter store.P2P.
+// Filters returns the client's subscriptions, in no particular order. The implicit p2p subscription
+// is included, with the filter store.P2P.
 func (c *Client) Filters() []Filter {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -94,7 +96,7 @@ func (c *Client) Filters() []Filter {
 	return all
 }
 
-// GroupStates lists the shared subscriptions that this process knows, in no order.
+// GroupStates returns the shared subscription groups on this node, in no particular order.
 func (m *Manager) GroupStates() []share.State { return m.groups.States() }
 
 // CatchUpBytes returns how much of Limits.CatchUpBytes is in use.

@@ -10,54 +10,57 @@ import (
 
 // Stats are the counters of a Manager.
 type Stats struct {
-	Connects  atomic.Int64 // CONNECT accepted
+	Connects  atomic.Int64 // accepted CONNECTs
 	Refused   [refusals]atomic.Int64
-	Broken    atomic.Int64 // connections ended because of what the client sent
-	TakenOver atomic.Int64 // connections ended because their client connected again
-	HeldBack  atomic.Int64 // PUBLISH packets that had to wait for Limits.PublishRate or PublishBytes
-	Rejected  [rejections]atomic.Int64
-	Lagging   atomic.Int64 // times a session or group left the tail
-	Dropped   [dropReasons]atomic.Int64
+	Broken    atomic.Int64 // connections closed because the client sent an invalid packet
+	TakenOver atomic.Int64 // connections closed because a new connection took over the client ID
+	// PUBLISH packets that had to wait for Limits.PublishRate or PublishBytes
+	HeldBack atomic.Int64
+	Rejected [rejections]atomic.Int64
+	Lagging  atomic.Int64 // times that a session or group fell back from live delivery to catch-up
+	Dropped  [dropReasons]atomic.Int64
 
 	BudgetWaits atomic.Int64 // times that a session waited for Limits.CatchUpBytes
 
 	// MissedOffsets counts log offsets that were deleted before a session or group read them. They
-	// include other topics, so they are no count of lost messages.
+	// include messages on other topics, so this is not the number of lost messages.
 	MissedOffsets atomic.Int64
 
 	In, Out Traffic
 }
 
-// Traffic counts packets in one direction. Those who receive are other goroutines than those who send; so each direction has cache lines of
-// its own.
+// Traffic counts the packets in one direction. Different goroutines receive and send, so padding
+// keeps the two directions in separate cache lines.
 type Traffic struct {
 	_        [64]byte
-	Messages [3]atomic.Int64 // PUBLISH, by QoS
-	Bytes    [3]atomic.Int64 // of their payloads
+	Messages [3]atomic.Int64 // PUBLISH packets, by QoS
+	Bytes    [3]atomic.Int64 // payload bytes, by QoS
 	Acks     [4]atomic.Int64 // PUBACK, PUBREC, PUBREL, PUBCOMP
 }
 
-// publish counts a PUBLISH and returns how many of its QoS there were.
+// publish counts a PUBLISH and returns the new total for its QoS.
 func (t *Traffic) publish(qos byte, payload int) int64 {
 	t.Bytes[qos].Add(int64(payload))
 	return t.Messages[qos].Add(1)
 }
 
-// sampleOne: one in so many messages from clients is told to Options.Sample.
-const sampleOne = 64
+// sampleInterval is the number of incoming messages per call of Options.Sample.
+const sampleInterval = 64
 
 func (t *Traffic) ack(p mqtt.Type) { t.Acks[p-mqtt.PUBACK].Add(1) }
 
-// Refusal says why a CONNECT was not accepted.
+// Refusal classifies why a CONNECT was refused.
 type Refusal int
 
-// Refusals.
+// The classes of refusals.
 const (
-	RefusedLogin       Refusal = iota // who it is, or may be
-	RefusedProtocol                   // not a CONNECT, or not a valid one
-	RefusedQuota                      // too many sessions, or no room in the store
-	RefusedUnsupported                // asks for what this server does not have
-	RefusedUnavailable                // the server is stopping, the client id is in use for too long, the store does not answer
+	// the client failed authentication or authorization, or is banned
+	RefusedLogin       Refusal = iota
+	RefusedProtocol            // the first packet was not a valid CONNECT
+	RefusedQuota               // a quota or rate limit was reached, or the store is full
+	RefusedUnsupported         // the client requested an unsupported feature
+	// the node is busy or shutting down, a takeover timed out, or the store is unavailable
+	RefusedUnavailable
 	refusals
 )
 
@@ -75,19 +78,21 @@ func refusal(code mqtt.ReasonCode) Refusal {
 	return RefusedProtocol
 }
 
-// Rejection says why a publish was not taken.
+// Rejection classifies why a publish was rejected.
 type Rejection int
 
-// Rejections.
+// The classes of rejections.
 const (
-	RejectedTopic     Rejection = iota // clients must not publish there
-	RejectedRight                      // this client must not
-	RejectedRetain                     // no retained messages are kept
-	RejectedFull                       // the disk is
-	RejectedLarge                      // above the store's limit
-	RejectedQuota                      // there are too many retained messages
-	RejectedFailed                     // the store failed, or is closed
-	RejectedThrottled                  // the connection ended while the message waited for the rate limit
+	RejectedTopic  Rejection = iota // no client may publish to the topic
+	RejectedRight                   // this client lacks permission
+	RejectedRetain                  // retained messages are disabled
+	RejectedFull                    // the disk is full
+	RejectedLarge                   // the message exceeds the store's size limit
+	RejectedQuota                   // there are too many retained messages
+	// the store or the authorization server failed, or the store is closed
+	RejectedFailed
+	// the connection ended while the message waited for the rate limit
+	RejectedThrottled
 	rejections
 )
 
@@ -105,21 +110,23 @@ func rejection(err error) Rejection {
 	return RejectedFailed
 }
 
-// DropReason says why a message did not reach one client.
+// DropReason classifies why a message was not delivered to a client.
 type DropReason int
 
-// Reasons.
+// The reasons for dropping a message.
 const (
-	DropFull       DropReason = iota // QoS 0, and the connection takes no more
-	DropExpired                      // its expiry interval passed [MQTT-3.3.2-5]
-	DropLarge                        // above the client's Maximum Packet Size [MQTT-3.1.2-25]
-	DropShared                       // QoS 2 of a shared subscription whose session ended [MQTT-4.8.2-5]
-	DropRetained                     // delivered, but not retained
-	DropQueueLimit                   // beyond Limits.QueuedMessages
+	DropFull    DropReason = iota // the client was too slow for a QoS 0 message
+	DropExpired                   // the message expired [MQTT-3.3.2-5]
+	// the message exceeds the client's Maximum Packet Size [MQTT-3.1.2-25]
+	DropLarge
+	// a session ended during a QoS 2 delivery from a shared subscription [MQTT-4.8.2-5]
+	DropShared
+	DropRetained   // the message was delivered, but not retained
+	DropQueueLimit // the backlog exceeded Limits.QueuedMessages
 	dropReasons
 )
 
-// String is the name of the reason in logs.
+// String returns the name of the log field that counts this reason.
 func (r DropReason) String() string {
 	return [...]string{"connection full", "expired", "too large for the client", "shared subscriber gone", "not retained", "maxQueuedMessages"}[r]
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// What the broker says of itself is retained for whoever subscribes, and sent again when it changes; it is in no log.
+// $SYS values are sent to new subscriptions as retained messages, and again when they change. They
+// are not stored.
 func TestStatus(t *testing.T) {
 	b := newBroker(t, meta)
 	const up, version, clients = "$SYS/broker/uptime", "$SYS/broker/version", "$SYS/broker/clients/connected"
@@ -38,6 +39,6 @@ func TestStatus(t *testing.T) {
 	}
 	all.nothing()
 	if b.store.MayRetain() {
-		t.Error("the store has something of it")
+		t.Error("a $SYS value was stored as a retained message")
 	}
 }

@@ -5,13 +5,13 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/session/router"
 )
 
-// subIndex finds, among the subscriptions of one session that are not shared, those that match a topic. It is
-// never changed, only replaced.
+// subIndex finds the non-shared subscriptions of one session that match a topic. It is immutable,
+// and is replaced when the subscriptions change.
 type subIndex struct {
 	few    []*router.Subscription
-	many   *topic.Trie[*router.Subscription] // nil while a walk through few is cheaper
-	p2p    *router.Subscription              // nil: the client is not addressed
-	client string                            // its id
+	many   *topic.Trie[*router.Subscription] // nil if scanning few is cheaper
+	p2p    *router.Subscription              // nil if the client has no p2p subscription
+	client string                            // the client ID
 }
 
 func newSubIndex(client string, subs map[string]*subscription) *subIndex {
@@ -51,13 +51,13 @@ func (x *subIndex) match(dst []*router.Subscription, name string) []*router.Subs
 	return dst
 }
 
-// matches reports whether match would find any.
+// matches reports whether any subscription matches name.
 func (x *subIndex) matches(name string) bool {
 	var room [4]*router.Subscription
 	return len(x.match(room[:0], name)) > 0
 }
 
-// filters lists the filters of subscriptions that get messages of QoS 1 and 2.
+// filters returns the filters of the subscriptions with QoS 1 or 2.
 func (x *subIndex) filters() []string {
 	all := make([]string, 0, len(x.few)+1)
 	if x.p2p != nil {

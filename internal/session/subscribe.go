@@ -10,7 +10,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// subscribe handles SUBSCRIBE: each filter is routed at once, and SUBACK sent when all are durable.
+// subscribe handles SUBSCRIBE. Each subscription is routed immediately, and SUBACK is sent once all
+// of them are durable.
 func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 	var p mqtt.Subscribe
 	if err := p.Decode(c.version, h.Flags, body); err != nil {
@@ -18,7 +19,7 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 	}
 	subs := make([]*subscription, len(p.Filters))
 	codes := make([]mqtt.ReasonCode, len(p.Filters))
-	w := &suback{c: c, left: 1, subs: subs, Suback: mqtt.Suback{Type: mqtt.SUBACK, PacketID: p.PacketID, Codes: codes}}
+	w := &suback{c: c, pending: 1, subs: subs, Suback: mqtt.Suback{Type: mqtt.SUBACK, PacketID: p.PacketID, Codes: codes}}
 	history := c.readHistory(&p, w)
 	for i := range p.Filters {
 		var err error
@@ -29,8 +30,8 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 			subs[i], codes[i] = history.setStart(subs[i], codes[i])
 		}
 	}
-	if c.authz.judged != nil {
-		c.authz.judgeSubscribe(subs, codes)
+	if c.authz.remote != nil {
+		c.authz.authorizeSubscribe(subs, codes)
 	}
 	for i, s := range subs {
 		if s == nil {
@@ -43,16 +44,17 @@ func (c *Client) subscribe(h mqtt.Header, body []byte) error {
 		codes[i] = mqtt.ReasonCode(s.QoS) // rewindLocked may have lowered it
 		c.writeSubscription(s, w, uint64(i))
 	}
-	w.one(-1, nil)
+	w.complete(-1, nil)
 	return nil
 }
 
-// newSubscription checks one filter; without a subscription, code says why.
+// newSubscription validates one filter of a SUBSCRIBE. If it returns no subscription, the reason
+// code says why. An error closes the connection.
 func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*subscription, mqtt.ReasonCode, error) {
 	filter := string(f.Filter)
 	group, inner, shared, err := topic.ParseShare(filter)
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
-		c.report(subscribeFailed, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: "not a topic filter, or its first level is reserved", Facts: []any{"filter", filter}})
+		c.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved", Facts: []any{"filter", filter}})
 		return nil, mqtt.TopicFilterInvalid, nil
 	}
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
@@ -66,7 +68,8 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	s.QoS = f.QoS
 	s.NoLocal = f.NoLocal
 	s.RetainAsPublished = f.RetainAsPublished
-	if c.bridge { // what it sends must not come back, and stays retained on its other side
+	// a bridge must not get its own messages back, and needs the RETAIN flag to forward it
+	if c.bridge {
 		s.NoLocal, s.RetainAsPublished = !shared, true
 	}
 	s.ID = p.SubscriptionID
@@ -78,12 +81,13 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	return s, mqtt.ReasonCode(f.QoS), nil
 }
 
-// route makes s effective in place of what its filter named before [MQTT-3.8.4-3]. It may wait for the store.
+// route activates s, replacing any existing subscription with the same filter [MQTT-3.8.4-3]. It
+// may block on the store.
 func (c *Client) route(s *subscription) mqtt.ReasonCode {
 	s.since = c.m.now()
 	start, err := c.m.opts.Store.Watch(s.Filter)
 	if err != nil {
-		if code := c.storeCode(err, subscribeFailed); code != mqtt.TopicNameInvalid {
+		if code := c.storeCode(err, msgSubscriptionRefused); code != mqtt.TopicNameInvalid {
 			return code
 		}
 		return mqtt.TopicFilterInvalid
@@ -91,14 +95,14 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 	start, err = c.findHistory(s, c.migrateSubscription(s, start))
 	if err != nil {
 		c.m.opts.Store.Unwatch(s.Filter)
-		return c.storeCode(err, subscribeFailed)
+		return c.storeCode(err, msgSubscriptionRefused)
 	}
-	entered := c.enter(s, start)
-	if !entered || s.replaces { // what it replaces watches
+	entered := c.addSubscription(s, start)
+	if !entered || s.replaces { // an existing subscription already watches the filter
 		c.m.opts.Store.Unwatch(s.Filter)
 	}
 	if !entered {
-		c.report(subscribeFailed, &mqtt.Error{
+		c.report(msgSubscriptionRefused, &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
 			Facts: []any{"filter", s.Filter, "limit", c.m.opts.Limits.Subscriptions, "key", "maxSubscriptions"},
 		})
@@ -108,24 +112,26 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 	if s.share != "" && !s.replaces {
 		if err := c.member.joinGroup(s).Await(); err != nil {
 			c.unrouteOne(s)
-			return c.storeCode(err, subscribeFailed)
+			return c.storeCode(err, msgSubscriptionRefused)
 		}
 	}
 	return mqtt.Success
 }
 
-// enter: a subscription that is there already takes over the options of s and stays in the router, so that no message on its way is
-// missed or seen twice.
-func (c *Client) enter(s *subscription, start []store.Position) bool {
+// addSubscription adds s to the session, and returns false if the client has too many
+// subscriptions. If a subscription with the same filter exists, it takes over the options of s and
+// stays in the router, so that no message is lost or duplicated during the change.
+func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.recordAllLocked(s)
+	c.flushQoS2Locked(s)
 	if old := c.subs.byName[s.name()]; old != nil {
 		s.replaces = true
-		s.Start, s.since = old.Start, old.since // what the old one owed is owed still
+		// messages that were pending for the old subscription stay pending
+		s.Start, s.since = old.Start, old.since
 		old.takeOptionsLocked(s)
 		c.subs.index = nil
-		c.retained.oweRetainedLocked(s, old)
+		c.retained.requestReplayLocked(s, old)
 		return true
 	}
 	if c.subs.countFiltersLocked() >= c.m.opts.Limits.Subscriptions {
@@ -140,9 +146,9 @@ func (c *Client) enter(s *subscription, start []store.Position) bool {
 	}
 	c.rewindLocked(s)
 	c.out.cursors.Follow(start)
-	c.retained.oweRetainedLocked(s, s)
+	c.retained.requestReplayLocked(s, s)
 	if n := c.subs.countFiltersLocked(); n == 2 {
-		c.subs.setMany(true) // on the first one, too
+		c.subs.setMany(true) // the first subscription needs the flag too
 	} else {
 		s.SetMany(n > 1)
 	}
@@ -150,40 +156,43 @@ func (c *Client) enter(s *subscription, start []store.Position) bool {
 	return true
 }
 
-// writeSubscription makes s durable for sessions that outlive their connection.
+// writeSubscription stores s if the session is persistent.
 func (c *Client) writeSubscription(s *subscription, w *suback, i uint64) {
 	if c.expiry == 0 {
 		return
 	}
-	c.order.Lock()
-	defer c.order.Unlock()
+	c.changeMu.Lock()
+	defer c.changeMu.Unlock()
 	c.mu.Lock()
-	w.left++
+	w.pending++
 	var upgrade *store.Change
 	if s.QoS == 2 && c.out.window.Len() > 0 {
-		// What was sent at QoS 1 and is not acknowledged must not be taken for a QoS 2 delivery begun (store.Session.Sent2).
+		// Record the unacknowledged QoS 1 messages first. Otherwise, after a crash, they could be
+		// mistaken for QoS 2 deliveries that have already started (store.Session.Sent2).
 		upgrade = c.out.progressLocked()
 	}
 	c.mu.Unlock()
 	if upgrade != nil {
 		c.m.opts.Store.Change(upgrade, nil, 0)
 	}
-	c.storeBack(s)
+	c.storeRewind(s)
 	c.m.opts.Store.Change(&store.Change{Kind: store.Subscribe, Client: c.id, Subscription: s.stored()}, w, i)
 }
 
 // suback is a SUBACK or UNSUBACK that waits for the store.
 type suback struct {
 	mqtt.Suback
-	c    *Client
-	subs []*subscription // begun, or ended; nil for a filter that is refused
-	left int             // changes under way, and one for the reading goroutine; guarded by c.mu
+	c       *Client
+	subs    []*subscription // the added or removed subscriptions; nil for a refused filter
+	pending int             // unfinished changes, plus one for the reader goroutine; c.mu guards it
 }
 
 // Appended implements store.Completion.
-func (w *suback) Appended(i uint64, _ store.Position, err error) { w.one(int(i), err) }
+func (w *suback) Appended(i uint64, _ store.Position, err error) { w.complete(int(i), err) }
 
-func (w *suback) one(i int, err error) {
+// complete handles the result of the change for filter i, and sends the packet after the last one.
+// The reader goroutine passes -1 once it has submitted all changes.
+func (w *suback) complete(i int, err error) {
 	if err != nil {
 		w.failed(i, err)
 	}
@@ -192,23 +201,25 @@ func (w *suback) one(i int, err error) {
 	if w.Type == mqtt.UNSUBACK && i >= 0 && err == nil {
 		w.c.leaveQueuesLocked(w.subs[i])
 	}
-	if w.left--; w.left == 0 && !w.c.hasEnded() {
+	if w.pending--; w.pending == 0 && !w.c.hasEnded() {
 		w.c.sendPacketLocked(&w.Suback)
 		for i, s := range w.subs {
 			if w.Type == mqtt.SUBACK && s != nil && w.Codes[i] < mqtt.UnspecifiedError {
 				w.c.out.sendStatusLocked(s)
 			}
 		}
-		if len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() { // rewindLocked
+		// rewindLocked may have moved a cursor back
+		if len(w.c.retained.replays) > 0 || !w.c.out.cursors.Live() {
 			w.c.schedule()
 		}
 	}
 }
 
-// failed takes back what the store refused. Where the session held another subscription in the store before, only a new
-// connection gets that one back: then this one ends.
+// failed rolls back a subscription that the store rejected. If the change would have replaced or
+// removed a stored subscription, only a reconnect can restore that one, so the connection is closed
+// instead.
 func (w *suback) failed(i int, err error) {
-	code := w.c.storeCode(err, subscribeFailed)
+	code := w.c.storeCode(err, msgSubscriptionRefused)
 	if code == mqtt.SessionTakenOver {
 		w.c.end(code, takenElsewhere)
 		return
@@ -230,7 +241,7 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 		return err
 	}
 	w := &suback{
-		c: c, left: 1, subs: make([]*subscription, len(p.Filters)),
+		c: c, pending: 1, subs: make([]*subscription, len(p.Filters)),
 		Suback: mqtt.Suback{Type: mqtt.UNSUBACK, PacketID: p.PacketID, Codes: make([]mqtt.ReasonCode, len(p.Filters))},
 	}
 	for i, f := range p.Filters {
@@ -238,25 +249,25 @@ func (c *Client) unsubscribe(h mqtt.Header, body []byte) error {
 			w.Codes[i] = mqtt.NoSubscriptionExisted
 		}
 	}
-	w.one(-1, nil)
+	w.complete(-1, nil)
 	return nil
 }
 
-// unsubscribeOne ends the subscription with this filter; false: there is none.
+// unsubscribeOne removes the subscription with the given filter, and reports whether it existed.
 func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
-	c.order.Lock()
-	defer c.order.Unlock()
+	c.changeMu.Lock()
+	defer c.changeMu.Unlock()
 	s := c.subscription(filter)
 	if s == nil || s.p2p() {
 		return false
 	}
 	c.unrouteOne(s)
-	c.migrates = false // the filter may come again
+	c.migrates = false // a second SUBSCRIBE for the filter must not migrate again
 	if c.expiry == 0 {
 		return true
 	}
 	c.mu.Lock()
-	w.left++
+	w.pending++
 	w.subs[i] = s
 	c.mu.Unlock()
 	if mine := c.member.adoptShared(s); mine != nil {
@@ -266,7 +277,8 @@ func (c *Client) unsubscribeOne(filter string, w *suback, i uint64) bool {
 	return true
 }
 
-// leaveQueuesLocked forgets the cursors in queues that only s had messages in: a session that comes back would read them for nothing.
+// leaveQueuesLocked drops the cursors of the queues that only s covered, so that a resumed session
+// does not read them needlessly.
 func (c *Client) leaveQueuesLocked(s *subscription) {
 	if s.share != "" {
 		return
@@ -284,14 +296,14 @@ func (c *Client) leaveQueuesLocked(s *subscription) {
 	c.out.cursors = slices.DeleteFunc(c.out.cursors, func(p cursor.Cursor) bool { return slices.Contains(left, p.Queue) })
 }
 
-// subscription is the one with this filter; nil: none.
+// subscription returns the subscription with the given filter, or nil if there is none.
 func (c *Client) subscription(filter string) *subscription {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.subs.byName[filter]
 }
 
-// unrouteOne ends s, unless another subscription has taken its place or all are being ended.
+// unrouteOne removes s, unless it has been replaced or the connection has ended.
 func (c *Client) unrouteOne(s *subscription) {
 	c.mu.Lock()
 	if c.hasEnded() || c.subs.byName[s.name()] != s {

@@ -9,22 +9,29 @@ import (
 // subscription is one entry of a subscriptionSet.
 type subscription struct {
 	router.Subscription
-	share          string // "$share/name/filter"; empty when not shared
-	replaces       bool   // there was one with this filter, which became it
+	share          string // "$share/name/filter", or empty if the subscription is not shared
+	replaces       bool   // an existing subscription with this filter took over these options
 	replay         bool   // store.Subscription.Replay; link.mu guards it
-	owed           *replay
+	pendingReplay  *replay
 	since          int64 // store.Subscription.Since
 	retainHandling byte
-	history        *int64           // Unix milliseconds from which on it wants what is in the log; nil: it begins now. See history.go
-	routed         []store.Position // messages at or above these positions certainly come from the tail; below, only those in between do. See lateretained.go
-	between        []store.Position // retained messages from Start on and below routed that came from the tail
-	missing        []store.Position // where it begins below the end of the log, until that is in the store; see rewindLocked
-	moved          []*subscription  // those whose start rewindLocked has moved, until that is
+	// the requested start time in Unix milliseconds, or nil; see history.go
+	history *int64
+	// liveFrom holds the positions from which messages are certain to arrive through live delivery.
+	// Below them, only the messages in sentLive do. See lateretained.go.
+	liveFrom []store.Position
+	// sentLive lists the retained messages between Start and liveFrom that were delivered live.
+	sentLive []store.Position
+	// rewindTo holds the start positions that are before the end of the log, until they are stored.
+	// See Client.rewindLocked.
+	rewindTo []store.Position
+	// moved lists the subscriptions whose start rewindLocked has advanced, until they are stored.
+	moved []*subscription
 }
 
 // subscriptionSet holds the subscriptions of a client. link.mu guards it.
 type subscriptionSet struct {
-	byName map[string]*subscription // by filter as subscribed
+	byName map[string]*subscription // keyed by subscription.name
 	index  *subIndex                // built on demand, and reset by every change
 }
 
@@ -36,7 +43,7 @@ func (set *subscriptionSet) indexLocked(clientID string) *subIndex {
 	return set.index
 }
 
-// name is the topic filter as subscribed.
+// name returns the topic filter as the client sent it, including any "$share/name/" prefix.
 func (s *subscription) name() string {
 	if s.share != "" {
 		return s.share
@@ -44,7 +51,7 @@ func (s *subscription) name() string {
 	return s.Filter
 }
 
-// takeOptionsLocked takes over the options of next.
+// takeOptionsLocked copies the subscription options of next to s.
 func (s *subscription) takeOptionsLocked(next *subscription) {
 	s.QoS = next.QoS
 	s.NoLocal = next.NoLocal
@@ -88,10 +95,10 @@ func (set *subscriptionSet) setMany(many bool) {
 	}
 }
 
-// p2p reports whether s is that subscription.
+// p2p reports whether s is the implicit p2p subscription.
 func (s *subscription) p2p() bool { return s.Filter == store.P2P }
 
-// countFiltersLocked returns how many subscriptions the client has made.
+// countFiltersLocked returns the number of subscriptions, excluding the p2p subscription.
 func (set *subscriptionSet) countFiltersLocked() int {
 	n := len(set.byName)
 	if set.byName[store.P2P] != nil {
@@ -110,24 +117,27 @@ func (set *subscriptionSet) hasFilterLocked(filter string) bool {
 	return false
 }
 
-// replay is the retained messages that a new subscription begins with [MQTT-3.3.1-9]. The session's task reads and
-// sends them, in the client's window as everything else.
+// replay is the delivery of retained messages to a new subscription [MQTT-3.3.1-9]. The session's
+// task reads and sends them, subject to the same flow control as other messages.
 //
-// They are the state as of the moment at which the subscription was routed: what is published later comes through the log, or, at QoS 0,
-// on its own way, and must not be followed by what it replaced. So a retained record is left out when it, by its place, if it has one,
-// comes through the log (comesAnywayLocked), or when a newer one of its topic was sent since SUBSCRIBE came (retainedDelivery.overtaken).
+// A replay represents the state at the moment when the subscription was routed. Later messages
+// arrive through the log or, at QoS 0, directly, and must never be followed by the older message
+// that they replaced. A retained message is therefore skipped if its position shows that it arrives
+// through the log (arrivesViaLogLocked), or if a newer message on its topic has been sent since
+// SUBSCRIBE (retainedDelivery.overtaken).
 type replay struct {
-	sub    *subscription
-	number uint64           // counts the replays of this connection
-	routed bool             // the subscription is, and end and below are set
-	end    []store.Position // of the log at that moment: what was appended before it is waited for
-	below  []store.Position // what is at or above is handed over by the tail for certain
-	begun  bool             // it is being read
-	after  string           // where to go on reading
-	read   bool             // all of them
-	late   bool             // it is one message that comes late; see Manager.late
-	recs   []store.Record
-	readAt int64 // the end of the embedded log before recs were read, for records without an offset
+	sub      *subscription
+	number   uint64           // sequence number within the connection
+	routed   bool             // the subscription is routed, and end and liveFrom are set
+	end      []store.Position // the end of the log when it was routed; FindRetained waits for it
+	liveFrom []store.Position // messages from these positions on arrive through live delivery
+	begun    bool             // reading has started
+	after    string           // the pagination token for FindRetained
+	read     bool             // the last page has been read
+	late     bool             // a single late message; see lateretained.go
+	recs     []store.Record
+	// the end of the embedded log before recs were read, for records without an offset
+	readAt int64
 }
 
 // Values of Retain Handling.

@@ -6,17 +6,19 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// noteTakeover is told that the client id of c goes from one connection to another: other is where one of them comes from.
+// noteTakeover records a takeover of the client ID of c, and logs a warning if takeovers repeat.
+// other identifies the other connection.
 func (m *Manager) noteTakeover(c *Client, other any) {
 	if m.takeovers.Record(c.id, m.opts.Now()) {
-		m.log.Warn("client id is used by two connections", "client", c.id, "address", c.peer.Addr, "other", other,
-			"hint", "give each device a client id of its own")
+		m.log.Warn("duplicate client ID", "client", c.id, "address", c.peer.Addr, "other", other,
+			"hint", "give each device its own client ID")
 	}
 }
 
-// giveWay ends the connection since its client has connected again [MQTT-3.1.4-3]. One whose CONNECT is still being handled is ended when that was
-// answered: clients that share an id would hear nothing otherwise. It reports whether there was something to end.
-func (c *Client) giveWay() bool {
+// supersede ends the connection because a new one has the same client ID [MQTT-3.1.4-3]. If its
+// CONNECT is still being handled, it ends right after CONNACK, because clients that share an ID
+// might otherwise never get a response. It reports whether the call had any effect.
+func (c *Client) supersede() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	switch c.phase() {
@@ -41,7 +43,8 @@ func (c *Client) takeOverLocked(reason string) {
 	}
 }
 
-// claim makes c the one owner of its client id in this process, ending the connection that was it before [MQTT-3.1.4-3]. Not nil: it is not.
+// claim makes c the only owner of its client ID on this node, and ends any previous connection with
+// that ID [MQTT-3.1.4-3]. A non-nil result refuses the CONNECT.
 func (m *Manager) claim(c *Client) *mqtt.Error {
 	deadline := time.NewTimer(m.opts.Limits.HandoverTimeout)
 	defer deadline.Stop()
@@ -55,25 +58,26 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		m.mu.Unlock()
 		switch {
 		case closing:
-			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: stopping}
+			return &mqtt.Error{Code: mqtt.ServerUnavailable, Reason: shuttingDown}
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:
-			return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: somebodyElses, Facts: []any{"other", old.peer.Addr, "owner", old.principal}}
+			return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, Facts: []any{"other", old.peer.Addr, "owner", old.principal}}
 		}
 		again := time.After(time.Minute)
 		if old.principal == c.principal {
-			if old.giveWay() {
+			if old.supersede() {
 				m.noteTakeover(c, old.peer.Addr)
 			}
 		} else {
-			again = time.After(10 * time.Millisecond) // it may turn out to be the owner, or not
+			// poll until it is clear whether the other user's CONNECT succeeds
+			again = time.After(10 * time.Millisecond)
 		}
 		select {
 		case <-old.whenGone():
 		case <-again:
 		case <-deadline.C:
-			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "an older connection of the client does not end", Facts: []any{"other", old.peer.Addr}}
+			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end", Facts: []any{"other", old.peer.Addr}}
 		}
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// tick keeps what the store knows about acknowledged messages within an interval of the truth, and ends sessions whose
-// time is over.
+// tick runs the periodic housekeeping. Above all, it stores the progress of sessions and groups,
+// and removes expired sessions.
 func (m *Manager) tick() {
 	var last []store.Position
 	var drops dropLog
@@ -27,7 +27,7 @@ func (m *Manager) tick() {
 	})
 }
 
-// everyInterval calls do once in each ProgressInterval, until the Manager stops or the store has failed.
+// everyInterval calls do once per ProgressInterval, until the Manager is closed or the store fails.
 func (m *Manager) everyInterval(do func()) {
 	t := time.NewTicker(m.opts.Limits.ProgressInterval)
 	defer t.Stop()
@@ -43,8 +43,9 @@ func (m *Manager) everyInterval(do func()) {
 	}
 }
 
-// checkpoint writes one vector for all sessions that keep up, and a record of their own for those that would hold it
-// back. last is the vector written before; the new one is returned.
+// checkpoint writes a single Checkpoint change for all sessions that are keeping up, and separate
+// Progress changes for the sessions that would delay it. last is the previous checkpoint, and the
+// new one is returned.
 func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	var v []store.Position
 	for _, q := range m.opts.Store.Queues("#") {
@@ -63,7 +64,8 @@ func (m *Manager) checkpoint(last []store.Position) []store.Position {
 	return v
 }
 
-// recordedClients appends to all the clients that the store has a session of, those included whose end is being written.
+// recordedClients appends the clients that have a stored session to all. This includes clients
+// whose connection has ended but whose Detach is not stored yet.
 func (m *Manager) recordedClients(all []*Client) []*Client {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -75,10 +77,11 @@ func (m *Manager) recordedClients(all []*Client) []*Client {
 	return all
 }
 
-// dropLog tells, now and then, what was dropped: a line for each message would let clients fill the disk.
+// dropLog logs periodic summaries of dropped messages. One line per message would let clients fill
+// the disk.
 type dropLog struct {
-	told [dropReasons]int64
-	last time.Time
+	logged [dropReasons]int64
+	last   time.Time
 }
 
 func (d *dropLog) logDrops(m *Manager) {
@@ -89,9 +92,9 @@ func (d *dropLog) logDrops(m *Manager) {
 	}
 	var args []any
 	for r := range dropReasons {
-		if n := m.stats.Dropped[r].Load(); n != d.told[r] {
-			args = append(args, slog.Int64(r.String(), n-d.told[r]))
-			d.told[r] = n
+		if n := m.stats.Dropped[r].Load(); n != d.logged[r] {
+			args = append(args, slog.Int64(r.String(), n-d.logged[r]))
+			d.logged[r] = n
 		}
 	}
 	if args != nil {

@@ -6,42 +6,44 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// Options.Follow notes the stations of messages that somebody follows. Whoever notes one asks Follow.On first, so that nothing is done while nobody does.
+// The functions in this file record the steps of traced messages. Callers check Tracer.Enabled
+// first, so that tracing costs almost nothing while no trace is active.
 
-// storeMessage hands a message to the store.
+// storeMessage appends a message to the store, and traces it if requested.
 func (l *link) storeMessage(m *store.Message, done store.Completion, token uint64) {
 	if l.env.opts.Follow.On() {
-		done = l.followPublish(m, done)
+		done = l.tracePublish(m, done)
 	}
 	l.env.opts.Store.Append(m, done, token)
 }
 
-// followPublish has the answer of the store noted, if somebody follows m.
-func (l *link) followPublish(m *store.Message, done store.Completion) store.Completion {
+// tracePublish records the receipt of m if it is being traced, and wraps done to record the store's
+// result as well.
+func (l *link) tracePublish(m *store.Message, done store.Completion) store.Completion {
 	f := l.env.opts.Follow
 	if !f.Wants(m.Topic, l.id, l.origin) {
 		return done
 	}
-	s := trace.Step{Station: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: nowhere}
+	s := trace.Step{Station: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: noPosition}
 	f.Note(s)
-	return &followed{Completion: done, f: f, step: s}
+	return &tracedPublish{Completion: done, f: f, step: s}
 }
 
-var nowhere = store.Position{Offset: -1}
+var noPosition = store.Position{Offset: -1}
 
-// followed notes what the store answers to a publish, and hands it on.
-type followed struct {
+// tracedPublish records the store's result for a publish, and then calls the wrapped completion.
+type tracedPublish struct {
 	store.Completion
 	f    *trace.Follower
 	step trace.Step
 }
 
 // Appended implements store.Completion.
-func (p *followed) Appended(token uint64, at store.Position, err error) {
+func (p *tracedPublish) Appended(token uint64, at store.Position, err error) {
 	s := p.step
 	s.Station, s.At = trace.Stored, at
 	if err != nil {
-		s.Station, s.At, s.Detail = trace.Refused, nowhere, err.Error()
+		s.Station, s.At, s.Detail = trace.Refused, noPosition, err.Error()
 	} else if s.QoS == 0 {
 		s.Detail = "QoS 0"
 	}
@@ -49,22 +51,22 @@ func (p *followed) Appended(token uint64, at store.Position, err error) {
 	p.Completion.Appended(token, at, err)
 }
 
-// noteStationLocked notes what became of a message on its way to this client.
-func (l *link) noteStationLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
+// traceDeliveryLocked records a step in the delivery of rec to this client.
+func (l *link) traceDeliveryLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
 	if f := l.env.opts.Follow; f.Wants(rec.Topic, l.id, rec.Origin) {
 		f.Note(trace.Step{Station: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
 	}
 }
 
-// noteAcknowledged notes that the client has acknowledged the message at this place.
-func (l *link) noteAcknowledged(at store.Position, qos byte) {
+// traceAck records that the client has acknowledged the message at the given position.
+func (l *link) traceAck(at store.Position, qos byte) {
 	if f := l.env.opts.Follow; f.Knows(at) {
 		f.Note(trace.Step{Station: trace.Acknowledged, Client: l.id, QoS: qos, At: at})
 	}
 }
 
-// noteFault notes what the log says of this client.
-func (l *link) noteFault(what string, e *mqtt.Error) {
+// traceFault records a problem that report is logging.
+func (l *link) traceFault(msg string, e *mqtt.Error) {
 	var name string
 	for i := 0; i+1 < len(e.Facts); i += 2 {
 		if e.Facts[i] == "topic" {
@@ -72,6 +74,6 @@ func (l *link) noteFault(what string, e *mqtt.Error) {
 		}
 	}
 	if f := l.env.opts.Follow; f.Wants(name, l.id, l.origin) {
-		f.Note(trace.Step{Station: trace.Refused, Client: l.id, Topic: name, Detail: what + ": " + e.Reason, At: nowhere})
+		f.Note(trace.Step{Station: trace.Refused, Client: l.id, Topic: name, Detail: msg + ": " + e.Reason, At: noPosition})
 	}
 }

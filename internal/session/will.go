@@ -9,48 +9,52 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// admitWill checks the will of a CONNECT. Not nil: it is refused.
-func (c *Client) admitWill(p *mqtt.Connect) *mqtt.Error {
+// checkWill validates the will of a CONNECT. A non-nil result refuses the CONNECT.
+func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	about := []any{"topic", string(p.Will.Topic)}
 	switch {
 	case !p.HasWill:
 		return nil
 	case !c.m.opts.Capabilities.Will || p.Will.Retain && !c.m.opts.Capabilities.Retain:
-		return refusedWill(p, append(about, "hint", turnOn))
+		return refusedWill(p, append(about, "hint", enableHint))
 	case !c.m.printable(string(p.Will.Topic)):
 		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: append(about, "key", "allowControlCharacters")}
 	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(string(p.Will.Topic)):
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "the topic of the will is not valid, or its first level is reserved", Facts: about}
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", Facts: about}
 	}
 	return nil
 }
 
-// refusedWill: a server that cannot keep a will refuses the connection instead of forgetting it.
+// refusedWill returns the error for a CONNECT with a will that the node does not support. Refusing
+// the connection is safer than silently ignoring the will.
 func refusedWill(p *mqtt.Connect, about []any) *mqtt.Error {
 	switch {
 	case p.Version != mqtt.V5:
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: noWills, Facts: about} // 3 would make clients try for ever
+		// clients would retry forever after return code 3 (Server unavailable)
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: noWills, Facts: about}
 	case p.Will.Retain:
 		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: about} // [MQTT-3.2.2-13]
 	}
 	return &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: noWills, Facts: about}
 }
 
-// willAtEnd is called at the end of the connection. due is when the will is to be published, in Unix milliseconds, or store.AtOnce; 0: there is none any more. spare: not if
-// the client is back by then.
-func (c *Client) willAtEnd() (due int64, spare bool) {
+// willAtEnd is called when the connection ends. due is when the will should be published, in Unix
+// milliseconds. It can also be store.Immediately, or 0 if there is no will to publish. inGrace
+// means that the node is shutting down, so the will is canceled if the client reconnects before it
+// is due.
+func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	c.mu.Lock()
 	w, expiry, stops := c.will, c.expiry, c.ending.Code == mqtt.ServerShuttingDown && c.ending.By == ByServer
 	c.mu.Unlock()
-	if w == nil || c.authz.judged != nil && c.authz.judged.noWill.Load() || !c.authz.may.Load().MayPublish(w.Topic).Allowed && !c.m.stillWill(c.id, c.principal, w) {
+	if w == nil || c.authz.remote != nil && c.authz.remote.willDenied.Load() || !c.authz.perms.Load().MayPublish(w.Topic).Allowed && !c.m.willAllowed(c.id, c.principal, w) {
 		return 0, false
 	}
 	delay := time.Duration(will.Delay(w, expiry)) * time.Second
-	if spare = stops && c.m.opts.WillGrace > 0; spare {
+	if inGrace = stops && c.m.opts.WillGrace > 0; inGrace {
 		delay = max(delay, c.m.opts.WillGrace)
 	}
 	if delay > 0 {
-		return c.m.opts.Now().Add(delay).UnixMilli(), spare
+		return c.m.opts.Now().Add(delay).UnixMilli(), inGrace
 	}
 	return store.AtOnce, false
 }
@@ -63,14 +67,14 @@ func (c *Client) publishEarlierWills() *mqtt.Error {
 	}
 	if err := c.m.wills.Await(c.id); err != nil {
 		return &mqtt.Error{
-			Code: mqtt.ServerUnavailable, Reason: "the will of its previous connection could not be stored",
+			Code: mqtt.ServerUnavailable, Reason: "the will of the client's previous connection could not be stored",
 			Facts: []any{"err", err},
 		}
 	}
 	return nil
 }
 
-// publishWill starts to publish the will once the end of the connection is durable.
+// publishWill starts to publish the will. The end of the connection must already be durable.
 func (c *Client) publishWill() {
 	c.mu.Lock()
 	w := c.will

@@ -10,7 +10,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// withWill gives CONNECT a will of QoS 1 to w/<client id> with a delay in seconds.
+// withWill adds a QoS 1 will for the topic w/<client ID>, with a delay in seconds.
 func withWill(delay uint32, change ...func(*mqtt.Will)) func(*mqtt.Connect) {
 	return func(p *mqtt.Connect) {
 		p.HasWill = true
@@ -21,7 +21,7 @@ func withWill(delay uint32, change ...func(*mqtt.Will)) func(*mqtt.Connect) {
 	}
 }
 
-// watch subscribes somebody to all wills.
+// watch connects a client that subscribes to all wills.
 func (b *broker) watch() *client {
 	b.t.Helper()
 	w, _ := b.connect(mqtt.V5, "watch", keep)
@@ -29,7 +29,8 @@ func (b *broker) watch() *client {
 	return w
 }
 
-// A will is published when its connection ends without DISCONNECT with code 0, and only then [MQTT-3.1.2-8] [MQTT-3.1.2-10] [MQTT-3.14.4-3].
+// A will is published unless the connection ends with a DISCONNECT with reason code 0
+// [MQTT-3.1.2-8] [MQTT-3.1.2-10] [MQTT-3.14.4-3].
 func TestWill(t *testing.T) {
 	for _, c := range []struct {
 		name string
@@ -48,7 +49,7 @@ func TestWill(t *testing.T) {
 	} {
 		for qos := range byte(3) {
 			for _, kept := range []bool{false, true} {
-				t.Run(fmt.Sprintf("%s, QoS %d, kept %v", c.name, qos, kept), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s, QoS %d, persistent %v", c.name, qos, kept), func(t *testing.T) {
 					t.Parallel()
 					b := newBroker(t, meta)
 					watch := b.watch()
@@ -72,22 +73,23 @@ func TestWill(t *testing.T) {
 	}
 }
 
-// A will with a delay waits for the client to come back, at most until the session ends [MQTT-3.1.3-9].
+// A delayed will waits for the client to reconnect, but no longer than until the session ends
+// [MQTT-3.1.3-9].
 func TestWillDelay(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		expiry uint32
 		away   time.Duration
-		back   func(*mqtt.Connect) // nil: the client stays away
+		back   func(*mqtt.Connect) // nil if the client stays offline
 		want   bool
 	}{
-		{"not over", 3600, 9 * time.Second, nil, false},
+		{"delay not over", 3600, 9 * time.Second, nil, false},
 		{"over", 3600, 11 * time.Second, nil, true},
-		{"the session ends before", 5, 6 * time.Second, nil, true},
+		{"the session expires first", 5, 6 * time.Second, nil, true},
 		{"the session ends with the connection", 0, 0, nil, true},
-		{"back in time", 3600, 9 * time.Second, keep, false},
-		{"back too late", 3600, 11 * time.Second, keep, true},
-		{"back with a clean start", 3600, 9 * time.Second, func(*mqtt.Connect) {}, true},
+		{"reconnects in time", 3600, 9 * time.Second, keep, false},
+		{"reconnects too late", 3600, 11 * time.Second, keep, true},
+		{"reconnects with a clean start", 3600, 9 * time.Second, func(*mqtt.Connect) {}, true},
 	} {
 		for name, end := range map[string]func(*broker){"": func(*broker) {}, ", restart": (*broker).restart, ", power loss": (*broker).crash} {
 			t.Run(c.name+name, func(t *testing.T) {
@@ -119,15 +121,15 @@ func TestWillDelay(t *testing.T) {
 	}
 }
 
-// ticks waits until the housekeeping has run n times from its beginning.
+// ticks waits for n complete runs of the housekeeping.
 func (b *broker) ticks(n int64) {
 	b.t.Helper()
 	from := b.m.ticked.Load()
 	testutil.Eventually(b.t, "housekeeping", func() bool { return b.m.ticked.Load() > from+n })
 }
 
-// After a stop and after a crash the wills of all who were connected are owed, once.
-func TestWillAfterEnd(t *testing.T) {
+// After a shutdown or a crash, the will of every client that was connected is published once.
+func TestWillAfterRestart(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
 			b := newBroker(t, meta)
@@ -158,11 +160,11 @@ func TestWillAfterEnd(t *testing.T) {
 	}
 }
 
-// slowWills is a store that answers to wills when the test says so.
+// slowWills is a store that delays appending wills until the test releases them.
 type slowWills struct {
 	store.Store
-	got     chan uint64   // what Append had of wills, by WillID
-	answers chan struct{} // closed: it answers
+	got     chan uint64   // receives the WillID of each appended will
+	answers chan struct{} // closing it releases the wills
 }
 
 // Append implements store.Store.
@@ -176,7 +178,8 @@ func (s *slowWills) Append(m *store.Message, done store.Completion, token uint64
 	go func() { <-s.answers; s.Store.Append(&msg, done, token) }()
 }
 
-// A stop does not wait for a store that is slow to publish a will. The will is handed to the store once, also by a sweep that has listed it before.
+// A shutdown does not wait for a store that is slow to append a will. The will is appended only
+// once, even if a sweep lists it too.
 func TestWillOfASlowStore(t *testing.T) {
 	slow := &slowWills{got: make(chan uint64, 9), answers: make(chan struct{})}
 	b := newBroker(t, meta, func(b *broker) { b.wrap = func(s store.Store) store.Store { slow.Store = s; return slow } })
@@ -189,7 +192,7 @@ func TestWillOfASlowStore(t *testing.T) {
 	b.m.wills.PublishDue(nil)
 	b.m.stopped.Wait()
 	if n := len(slow.got); n != 1 {
-		t.Errorf("the store was handed %d wills, want 1", n)
+		t.Errorf("the store received %d wills, want 1", n)
 	}
 	close(slow.answers)
 	testutil.Eventually(t, "the will is published", func() bool {
@@ -202,7 +205,7 @@ func TestWillOfASlowStore(t *testing.T) {
 	b.m = nil
 }
 
-// takeWills takes n wills, which are all that come now, and counts them by topic.
+// takeWills expects exactly n wills, and counts them by topic in got.
 func (b *broker) takeWills(watch *client, n int, got map[string]int) {
 	b.t.Helper()
 	for range n {
@@ -215,8 +218,9 @@ func (b *broker) takeWills(watch *client, n int, got map[string]int) {
 	watch.nothing()
 }
 
-// With a time to come back (Options.WillGrace), which begins with the next start, a client has no will that connects in it, however it begins, and the others have theirs once it is
-// over: not before, nor before their delay is.
+// A client that reconnects within Options.WillGrace after a restart has its will canceled, with or
+// without a clean start. The other wills are published once both the grace period and their delay
+// have passed.
 func TestWillGrace(t *testing.T) {
 	for name, end := range ends {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +236,7 @@ func TestWillGrace(t *testing.T) {
 			cl.packet(&mqtt.Disconnect{})
 			cl.gone()
 			b.connect(mqtt.V5, "back", keep, withWill(0))
-			b.connect(mqtt.V5, "back-anew", keep, withWill(60))
+			b.connect(mqtt.V5, "back-fresh", keep, withWill(60))
 			b.connect(mqtt.V311, "back-clean", withWill(0))
 			end(b)
 			b.clock.move(9 * time.Second)
@@ -240,9 +244,9 @@ func TestWillGrace(t *testing.T) {
 			got := map[string]int{}
 			b.takeWills(watch, 0, got)
 			if _, ack := b.connect(mqtt.V5, "back", keep); !ack.SessionPresent {
-				t.Error("the session has not outlived its broker")
+				t.Error("the session did not survive the restart")
 			}
-			b.connect(mqtt.V5, "back-anew", keep, clean)
+			b.connect(mqtt.V5, "back-fresh", keep, clean)
 			b.connect(mqtt.V311, "back-clean")
 			b.takeWills(watch, 0, got)
 			b.clock.move(2 * time.Second)
@@ -258,7 +262,7 @@ func TestWillGrace(t *testing.T) {
 	}
 }
 
-// The time to come back begins with the start, however long after the stop that is.
+// The grace period starts at startup, no matter how long the broker was down.
 func TestWillGraceAfterALongStop(t *testing.T) {
 	b := newBroker(t, meta, func(b *broker) { b.grace = 10 * time.Second })
 	watch := b.watch()
@@ -280,12 +284,13 @@ func TestWillGraceAfterALongStop(t *testing.T) {
 	}
 }
 
-// While there are no wills (enableMetaModule=false), one ends when its client connects, and with its session. The rest is published when there are wills again.
+// While wills are disabled (enableMetaModule=false), a stored will is discarded when its client
+// reconnects or its session expires. The remaining wills are published once they are enabled again.
 func TestWillsAreTurnedOffAndOn(t *testing.T) {
 	b := newBroker(t, meta)
 	watch := b.watch()
 	watch.gone()
-	for _, id := range []string{"resumes", "begins anew", "ends", "stays away"} {
+	for _, id := range []string{"resumes", "starts clean", "ends", "stays offline"} {
 		cl, _ := b.connect(mqtt.V5, id, keep, withWill(10), func(p *mqtt.Connect) {
 			if id == "ends" {
 				p.SessionExpiry = 60
@@ -297,19 +302,20 @@ func TestWillsAreTurnedOffAndOn(t *testing.T) {
 	b.restart()
 	b.clock.move(2 * time.Minute)
 	b.connect(mqtt.V5, "resumes", keep)
-	b.connect(mqtt.V5, "begins anew")
+	b.connect(mqtt.V5, "starts clean")
 	testutil.Eventually(t, "the session ends", func() bool { s, err := b.store.Load("ends"); return err == nil && s == nil })
 	b.caps = Capabilities{Will: true}
 	b.restart()
 	watch, _ = b.connect(mqtt.V5, "watch", keep)
 	got := map[string]int{}
 	b.takeWills(watch, 1, got)
-	if got["w/stays away"] != 1 {
+	if got["w/stays offline"] != 1 {
 		t.Errorf("wills: %v", got)
 	}
 }
 
-// Takeover by a client that resumes the session cancels a will with a delay; without delay, or with a clean start, it is published.
+// A takeover that resumes the session cancels a delayed will. The will is published if it has no
+// delay or the new connection starts clean.
 func TestWillTakeover(t *testing.T) {
 	for _, c := range []struct {
 		delay uint32
@@ -334,8 +340,8 @@ func TestWillTakeover(t *testing.T) {
 	}
 }
 
-// A later connection without a will, and one that is refused, never publish an old one.
-func TestWillIsNotOld(t *testing.T) {
+// A discarded will is not published by a later connection without a will, or by a refused CONNECT.
+func TestDiscardedWillIsNotPublished(t *testing.T) {
 	b := newBroker(t, meta)
 	watch := b.watch()
 	cl, _ := b.connect(mqtt.V5, "c", keep, withWill(0))
@@ -355,7 +361,7 @@ func TestWillIsNotOld(t *testing.T) {
 	watch.nothing()
 }
 
-// A will may be retained, has properties, and expires from when it is published.
+// A will can be retained and have properties. Its expiry interval starts when it is published.
 func TestWillMessage(t *testing.T) {
 	b := newBroker(t, meta)
 	watch := b.watch()
@@ -377,7 +383,7 @@ func TestWillMessage(t *testing.T) {
 	}
 }
 
-// Nobody can leave a will where he could not publish.
+// A will cannot use a reserved topic.
 func TestWillReserved(t *testing.T) {
 	b := newBroker(t, meta)
 	for v, want := range map[mqtt.Version]mqtt.ReasonCode{mqtt.V5: mqtt.TopicNameInvalid, mqtt.V311: mqtt.NotAuthorized} {
@@ -389,7 +395,8 @@ func TestWillReserved(t *testing.T) {
 	}
 }
 
-// The will of a CONNECT that is not accepted is never published: refused by the store, or ended before CONNACK.
+// The will of a CONNECT is never published if the store rejects the CONNECT or the connection ends
+// before CONNACK.
 func TestWillOfRefusedConnect(t *testing.T) {
 	h, with := hooked()
 	b := newBroker(t, meta, with)

@@ -22,11 +22,11 @@ func TestMessageOutlivesRetention(t *testing.T) {
 	pub.send("cmd/device", "expires", 1, func(p *mqtt.Publish) { p.HasMessageExpiry, p.MessageExpiry = true, 60 })
 	for range 6 {
 		b.clock.move(day)
-		pub.send("telemetry", "of others", 1)
+		pub.send("telemetry", "from another client", 1)
 	}
 	testutil.Eventually(t, "retention has deleted the first segments", func() bool { return b.store.Stats().Dropped >= 2 })
 	if kept := b.store.Stats().Kept; kept != 1 {
-		t.Errorf("%d messages are kept, want the command alone", kept)
+		t.Errorf("%d messages were kept, want only the command", kept)
 	}
 	b.crash()
 
@@ -41,7 +41,8 @@ func TestMessageOutlivesRetention(t *testing.T) {
 	}
 }
 
-// A returning session receives its oldest messages up to the limit, and everything from then on.
+// A resumed session receives its oldest queued messages up to the limit, and all messages published
+// after it reconnected.
 func TestQueuedMessagesLimit(t *testing.T) {
 	b := newBroker(t, func(b *broker) { b.limits.QueuedMessages = 3 })
 	device, _ := b.connect(mqtt.V5, "device", keep)

@@ -10,55 +10,55 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// outages is a store some of whose queues are out of reach for readers.
+// outages is a store that fails reads from the queues that are marked as unavailable.
 type outages struct {
 	store.Store
-	mu   sync.Mutex
-	away map[store.Queue]bool // guarded by mu
-	once bool                 // a queue is back after one read has failed; guarded by mu
-	met  int                  // reads that failed for that; guarded by mu
+	mu          sync.Mutex
+	unavailable map[store.Queue]bool // guarded by mu
+	once        bool                 // a queue recovers after one failed read; guarded by mu
+	failures    int                  // the number of failed reads; guarded by mu
 }
 
 func (o *outages) set(q store.Queue, away bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.away == nil {
-		o.away = map[store.Queue]bool{}
+	if o.unavailable == nil {
+		o.unavailable = map[store.Queue]bool{}
 	}
-	o.away[q] = away
+	o.unavailable[q] = away
 }
 
-// failOnce has the next read of q fail.
+// failOnce makes the next read of q fail.
 func (o *outages) failOnce(q store.Queue) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.away, o.once = map[store.Queue]bool{q: true}, true
+	o.unavailable, o.once = map[store.Queue]bool{q: true}, true
 }
 
 func (o *outages) check(q store.Queue) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.away[q] {
+	if !o.unavailable[q] {
 		return nil
 	}
-	o.met++
-	o.away[q] = !o.once
-	return fmt.Errorf("%w: for the test", store.ErrAway)
+	o.failures++
+	o.unavailable[q] = !o.once
+	return fmt.Errorf("%w: injected by the test", store.ErrAway)
 }
 
-// wasMet reports whether somebody has asked for what is out of reach.
-func (o *outages) wasMet() bool {
+// hasFailed reports whether any read has failed.
+func (o *outages) hasFailed() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return o.met > 0
+	return o.failures > 0
 }
 
 // Read implements store.Store.
-func (o *outages) Read(from store.Position, q *store.Query, most int) ([]store.Record, int64, int64, error) {
+func (o *outages) Read(from store.Position, q *store.Query, limit int) ([]store.Record, int64, int64, error) {
 	if err := o.check(from.Queue); err != nil {
 		return nil, from.Offset, 0, err
 	}
-	return o.Store.Read(from, q, most)
+	return o.Store.Read(from, q, limit)
 }
 
 // Get implements store.Store.
@@ -79,7 +79,7 @@ func withOutages() (*outages, func(*broker)) {
 	}
 }
 
-// twoTopics returns a topic of each of two queues; they are queues 0 and 1.
+// twoTopics returns one topic in queue 0 and one in queue 1.
 func twoTopics(b *broker) [2]string {
 	var m manyQueues
 	var topics [2]string
@@ -92,11 +92,12 @@ func twoTopics(b *broker) [2]string {
 	return topics
 }
 
-// While a queue is out of reach a session that comes back gets what is in the others, stays connected, and gets the rest, what was sent before with DUP, when
-// it is back.
-func TestAway(t *testing.T) {
+// While one queue is unavailable, a resumed session stays connected and receives the messages of
+// the other queues. It receives the rest when the queue recovers, with DUP on those that were
+// already sent.
+func TestUnavailableQueue(t *testing.T) {
 	if queues == 1 {
-		return // there is but one
+		return // the test needs several queues
 	}
 	o, with := withOutages()
 	b := newBroker(t, with)
@@ -116,13 +117,13 @@ func TestAway(t *testing.T) {
 	for i := range 3 {
 		sub.accept(sub.wantPublish(topics[1], fmt.Sprint("there ", i), 1))
 	}
-	testutil.Eventually(t, "a read out of reach", o.wasMet)
+	testutil.Eventually(t, "a read from the unavailable queue fails", o.hasFailed)
 	pub.send(topics[1], "live", 1)
 	sub.accept(sub.wantPublish(topics[1], "live", 1))
 	sub.nothing()
 	o.set(0, false)
 	if p := sub.wantPublish(topics[0], "unacknowledged", 1); !p.Dup {
-		t.Error("what was sent before came again without DUP")
+		t.Error("a resent message lacks DUP")
 	} else {
 		sub.accept(p)
 	}
@@ -132,8 +133,9 @@ func TestAway(t *testing.T) {
 	sub.nothing()
 }
 
-// A queue that is back a moment after the first message could not be sent again: no later message overtakes that one [MQTT-4.6.0-1].
-func TestOrderWhenAQueueComesBackDuringResend(t *testing.T) {
+// If a queue recovers right after the first resend has failed, later messages do not overtake that
+// one [MQTT-4.6.0-1].
+func TestOrderWhenQueueRecoversDuringResend(t *testing.T) {
 	for _, c := range []struct {
 		filter string
 		qos    byte
@@ -160,7 +162,8 @@ func TestOrderWhenAQueueComesBackDuringResend(t *testing.T) {
 	}
 }
 
-// Messages of two queues come again in the order in which they were sent, whatever their offsets are [MQTT-4.6.0-1].
+// Messages from two queues are resent in their original order, regardless of their offsets
+// [MQTT-4.6.0-1].
 func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
 	if queues == 1 {
 		return
@@ -186,8 +189,8 @@ func TestResendKeepsTheOrderAcrossQueues(t *testing.T) {
 	}
 }
 
-// A shared subscription waits in the same way.
-func TestAwayShared(t *testing.T) {
+// An unavailable queue does not block the other queues of a shared subscription either.
+func TestUnavailableQueueShared(t *testing.T) {
 	if queues == 1 {
 		return
 	}
@@ -203,13 +206,14 @@ func TestAwayShared(t *testing.T) {
 	o.set(0, true)
 	sub, _ = b.connect(mqtt.V5, "sub", keep)
 	sub.accept(sub.wantPublish(topics[1], "there", 1))
-	testutil.Eventually(t, "a read out of reach", o.wasMet)
+	testutil.Eventually(t, "a read from the unavailable queue fails", o.hasFailed)
 	o.set(0, false)
 	sub.accept(sub.wantPublish(topics[0], "away", 1))
 	sub.nothing()
 }
 
-// What was unsubscribed is no longer read, so a session that comes back does not ask for queues that only it was in.
+// UNSUBSCRIBE drops the cursors of queues that no other subscription covers, so a resumed session
+// does not read them.
 func TestUnsubscribedQueuesAreForgotten(t *testing.T) {
 	b := newBroker(t)
 	sub, _ := b.connect(mqtt.V5, "sub", keep)
@@ -219,22 +223,22 @@ func TestUnsubscribedQueuesAreForgotten(t *testing.T) {
 		sub.packet(&mqtt.Unsubscribe{PacketID: id, Filters: [][]byte{[]byte(filter)}})
 		sub.next(mqtt.UNSUBACK, &mqtt.Suback{Type: mqtt.UNSUBACK})
 	}
-	places := func() int {
+	earlier := func() int {
 		sub.c.mu.Lock()
 		defer sub.c.mu.Unlock()
 		return len(sub.c.out.cursors)
 	}
 	unsubscribe(10, "t/+")
-	if n := places(); n != int(queues) { // u may be in any of them
-		t.Errorf("%d places while a subscription is left, want %d", n, queues)
+	if n := earlier(); n != int(queues) { // the filter "u" covers every queue
+		t.Errorf("%d cursors with one subscription left, want %d", n, queues)
 	}
 	unsubscribe(11, "u")
-	if n := places(); n != 0 {
-		t.Errorf("%d places without a subscription", n)
+	if n := earlier(); n != 0 {
+		t.Errorf("%d cursors without a subscription, want 0", n)
 	}
 	sub.gone()
 	s, err := b.store.Load("sub")
 	if err != nil || len(s.Cursor) != 0 {
-		t.Errorf("the session stands at %v, error %v", s.Cursor, err)
+		t.Errorf("stored cursor %v, error %v; want an empty cursor", s.Cursor, err)
 	}
 }

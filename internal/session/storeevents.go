@@ -5,7 +5,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// readers lists the connected clients that are behind the log's end, and the shared subscriptions; see store.Events.Readers.
+// readers is the store.Events.Readers callback. It lists the connected clients that are catching
+// up, and the shared subscription groups.
 func (m *Manager) readers() []store.Reader {
 	var all []store.Reader
 	for _, c := range m.connected() {
@@ -34,15 +35,16 @@ func (c *Client) appendReaders(all []store.Reader) []store.Reader {
 	return all
 }
 
-// sendLateRetained is store.Events.RetainedLate.
+// sendLateRetained is the store.Events.RetainedLate callback. It passes rec to each client with a
+// matching subscription.
 func (m *Manager) sendLateRetained(rec *store.Record) {
 	if !m.opts.Capabilities.Retain {
 		return
 	}
-	told := map[*Client]bool{}
+	notified := map[*Client]bool{}
 	m.opts.Router.Match(rec.Topic, func(s *router.Subscription) {
-		if c, ok := s.Target.(*Client); ok && !told[c] {
-			told[c] = true
+		if c, ok := s.Target.(*Client); ok && !notified[c] {
+			notified[c] = true
 			c.retained.sendLateRetained(rec)
 		}
 	})

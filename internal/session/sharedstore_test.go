@@ -11,28 +11,30 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/store"
 )
 
-// sharing is a store that another process uses too: it takes clients over when the test says so.
-type sharing struct {
+// sharedStore is a store that simulates a second node, which takes over clients on request.
+type sharedStore struct {
 	store.Store
 
-	mu        sync.Mutex
-	tell      func(client string)
-	elsewhere map[string]bool // clients that the other process serves
-	announced []string
-	gone      []string
-	ends      []store.Change // of clients that are served elsewhere: Detach, Remove
+	mu           sync.Mutex
+	ownerChanged func(client string)
+	elsewhere    map[string]bool // the clients that the other node owns
+	announced    []string
+	gone         []string
+	ends         []store.Change // the Detach and Remove changes for those clients
 
-	hold func(c *store.Change, answer func(err error)) bool // called by Change: true when it answers later, and nothing is to be done until then
+	// called by Change; returns true to intercept the change and answer it later
+	hold func(c *store.Change, answer func(err error)) bool
 
-	load    func(*store.Session) *store.Session // what Load shows instead
+	load    func(*store.Session) *store.Session // replaces the result of Load
 	connect func(*store.Change) error           // called before Connect
-	between func()                              // called when Connect has succeeded, before it returns
-	watch   func() error                        // called by Watch
+	// called when Connect has succeeded, before it returns
+	between func()
+	watch   func() error // called by Watch
 }
 
-// shareStore is a broker whose store is shared, and which fails the test for every line of level Error that it logs.
-func shareStore(t testing.TB, change ...func(*broker)) (*sharing, *broker) {
-	s := &sharing{elsewhere: map[string]bool{}}
+// shareStore returns a broker on a sharedStore. Logging an error fails the test.
+func shareStore(t testing.TB, change ...func(*broker)) (*sharedStore, *broker) {
+	s := &sharedStore{elsewhere: map[string]bool{}}
 	b := newBroker(t, append(change, func(b *broker) {
 		b.log = slog.New(noErrors{slog.DiscardHandler, t})
 		b.wrap = func(under store.Store) store.Store {
@@ -43,7 +45,7 @@ func shareStore(t testing.TB, change ...func(*broker)) (*sharing, *broker) {
 	return s, b
 }
 
-// noErrors fails a test for lines of level Error.
+// noErrors is a log handler that fails the test on every error.
 type noErrors struct {
 	slog.Handler
 	t testing.TB
@@ -56,42 +58,43 @@ func (h noErrors) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// take has the other process serve client from now on; told says that this process is told now.
-func (s *sharing) take(client string, told bool) {
+// takeOver makes the other node the owner of client. If notify is set, it also notifies this node.
+func (s *sharedStore) takeOver(client string, notify bool) {
 	s.mu.Lock()
 	s.elsewhere[client] = true
-	tell := s.tell
+	ownerChanged := s.ownerChanged
 	s.mu.Unlock()
-	if told {
-		tell(client)
+	if notify {
+		ownerChanged(client)
 	}
 }
 
-// back ends that.
-func (s *sharing) back(client string) {
+// release undoes takeOver.
+func (s *sharedStore) release(client string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.elsewhere, client)
 }
 
-// set changes what the store does meanwhile.
-func (s *sharing) set(f func()) {
+// set calls f with the lock held, so that f can change the store's hooks.
+func (s *sharedStore) set(f func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f()
 }
 
-func (s *sharing) taken(client string) error {
+func (s *sharedStore) taken(client string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if client != "" && s.elsewhere[client] {
-		return fmt.Errorf("for the test: %w", store.ErrTaken)
+		return fmt.Errorf("injected by the test: %w", store.ErrTaken)
 	}
 	return nil
 }
 
-// Change implements store.Store: of a client that is served elsewhere only the end of its connection here counts.
-func (s *sharing) Change(c *store.Change, done store.Completion, token uint64) {
+// Change implements store.Store. For a client that the other node owns, it accepts only Detach and
+// Remove.
+func (s *sharedStore) Change(c *store.Change, done store.Completion, token uint64) {
 	ends := c.Kind == store.Detach || c.Kind == store.Remove
 	s.mu.Lock()
 	hold := s.hold
@@ -111,7 +114,7 @@ func (s *sharing) Change(c *store.Change, done store.Completion, token uint64) {
 }
 
 // Append implements store.Store.
-func (s *sharing) Append(m *store.Message, done store.Completion, token uint64) {
+func (s *sharedStore) Append(m *store.Message, done store.Completion, token uint64) {
 	if err := s.taken(m.Client); err != nil {
 		done.Appended(token, store.Position{Offset: -1}, err)
 		return
@@ -120,7 +123,7 @@ func (s *sharing) Append(m *store.Message, done store.Completion, token uint64) 
 }
 
 // Connect implements store.Store.
-func (s *sharing) Connect(c *store.Change) (*store.Session, error) {
+func (s *sharedStore) Connect(c *store.Change) (*store.Session, error) {
 	s.mu.Lock()
 	before, between := s.connect, s.between
 	s.mu.Unlock()
@@ -137,7 +140,7 @@ func (s *sharing) Connect(c *store.Change) (*store.Session, error) {
 }
 
 // Load implements store.Store.
-func (s *sharing) Load(client string) (*store.Session, error) {
+func (s *sharedStore) Load(client string) (*store.Session, error) {
 	sess, err := s.Store.Load(client)
 	s.mu.Lock()
 	show := s.load
@@ -149,7 +152,7 @@ func (s *sharing) Load(client string) (*store.Session, error) {
 }
 
 // Watch implements store.Store.
-func (s *sharing) Watch(filter string) ([]store.Position, error) {
+func (s *sharedStore) Watch(filter string) ([]store.Position, error) {
 	s.mu.Lock()
 	f := s.watch
 	s.mu.Unlock()
@@ -162,30 +165,30 @@ func (s *sharing) Watch(filter string) ([]store.Position, error) {
 }
 
 // Announce implements store.Store.
-func (s *sharing) Announce(client, _ string) {
+func (s *sharedStore) Announce(client, _ string) {
 	s.set(func() { s.announced = append(s.announced, client) })
 }
 
 // Gone implements store.Store.
-func (s *sharing) Gone(client string) {
+func (s *sharedStore) Gone(client string) {
 	s.set(func() { s.gone = append(s.gone, client) })
 }
 
 // Start implements store.Store.
-func (s *sharing) Start(e store.Events) {
-	s.set(func() { s.tell = e.OwnerChanged })
+func (s *sharedStore) Start(e store.Events) {
+	s.set(func() { s.ownerChanged = e.OwnerChanged })
 	s.Store.Start(e)
 }
 
-// told returns which clients were announced, and which of those or others are gone.
-func (s *sharing) told() (announced, gone []string) {
+// calls returns the clients for which Announce and Gone were called.
+func (s *sharedStore) calls() (announced, gone []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.announced), slices.Clone(s.gone)
 }
 
-// ended returns how the connections of clients that are served elsewhere ended.
-func (s *sharing) ended() []store.Change {
+// ended returns the Detach and Remove changes for clients that the other node owned.
+func (s *sharedStore) ended() []store.Change {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.ends)

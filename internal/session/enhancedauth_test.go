@@ -9,7 +9,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// scramUsers has users with the password s3cret. The password of old has no keys for SCRAM.
+// scramUsers configures users with the password s3cret. The user "old" has no SCRAM keys.
 func scramUsers(t *testing.T) func(*broker) {
 	t.Helper()
 	file := []byte("old:$6$AAECAwQFBgcICQoL$9adGnvXbm0yY3NRbGOh93Sh6RlEQLWVTN8azzdKn9qLsAisk4YqJ5OyrOqbOkJxjY0YEq5DqRYWUQZgdzzbbpQ==\n")
@@ -29,8 +29,8 @@ func scramUsers(t *testing.T) func(*broker) {
 	}
 }
 
-// talk is a client's side of SCRAM.
-func talk(t *testing.T, user, password string) *scram.ClientConversation {
+// newConversation starts the client side of a SCRAM exchange.
+func newConversation(t *testing.T, user, password string) *scram.ClientConversation {
 	t.Helper()
 	c, err := scram.SHA256.NewClient(user, password, "")
 	if err != nil {
@@ -48,7 +48,7 @@ func step(t *testing.T, talk *scram.ClientConversation, heard []byte) []byte {
 	return []byte(say)
 }
 
-// wantAuth is the AUTH that comes next.
+// wantAuth expects an AUTH packet with the given reason code, and returns its data.
 func (cl *client) wantAuth(code mqtt.ReasonCode) []byte {
 	cl.t.Helper()
 	var a mqtt.Auth
@@ -64,11 +64,11 @@ func (cl *client) sendAuthPacket(code mqtt.ReasonCode, data []byte) {
 	cl.packet(&mqtt.Auth{Code: code, Method: []byte(auth.ScramSHA256), Data: data})
 }
 
-// scramConnect begins a CONNECT by SCRAM and answers the first challenge.
+// scramConnect connects with SCRAM authentication and returns the CONNACK.
 func (b *broker) scramConnect(user, password string, change ...func(*mqtt.Connect)) (*client, *mqtt.Connack) {
 	b.t.Helper()
 	t := b.t.(*testing.T)
-	cl, talk := b.dial(mqtt.V5), talk(t, user, password)
+	cl, talk := b.dial(mqtt.V5), newConversation(t, user, password)
 	p := &mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), ReceiveMaximum: 9, RequestProblem: true}
 	p.HasAuthMethod, p.AuthMethod, p.AuthData = true, []byte(auth.ScramSHA256), step(t, talk, nil)
 	for _, f := range change {
@@ -86,7 +86,8 @@ func (b *broker) scramConnect(user, password string, change ...func(*mqtt.Connec
 	return cl, ack
 }
 
-// A client logs in by SCRAM, and again while it is connected. What it gave with CONNECT holds.
+// A client can authenticate with SCRAM, and reauthenticate while connected. The will and session
+// settings in its CONNECT take effect.
 func TestScramLogin(t *testing.T) {
 	b := newBroker(t, meta, scramUsers(t))
 	watch, _ := b.scramConnect("bob", "s3cret", func(p *mqtt.Connect) { p.ClientID = []byte("watch") })
@@ -96,14 +97,14 @@ func TestScramLogin(t *testing.T) {
 		t.Fatalf("CONNACK %v, user %q", ack.Code, cl.c.principal)
 	}
 	for range 2 {
-		again := talk(t, "alice", "s3cret")
+		again := newConversation(t, "alice", "s3cret")
 		cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, again, nil))
 		challenge := cl.wantAuth(mqtt.ContinueAuthentication)
-		cl.bytes([]byte{0xC0, 0}) // meanwhile everything goes on
+		cl.bytes([]byte{0xC0, 0}) // other packets are handled during the exchange
 		cl.next(mqtt.PINGRESP, &pingreq{})
 		cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, again, challenge))
 		if step(t, again, cl.wantAuth(mqtt.Success)); !again.Valid() {
-			t.Error("the server has not proved that it knows the password")
+			t.Error("the server did not prove that it knows the password")
 		}
 	}
 	cl.gone()
@@ -113,7 +114,8 @@ func TestScramLogin(t *testing.T) {
 	}
 }
 
-// Whatever goes wrong ends the connection with its reason code, and the log says what to do.
+// Every SCRAM failure closes the connection with the right reason code. Failed credentials are
+// logged with a hint.
 func TestScramRefused(t *testing.T) {
 	log := &lines{}
 	b := newBroker(t, scramUsers(t), logTo(log))
@@ -130,19 +132,19 @@ func TestScramRefused(t *testing.T) {
 		log.wantLine(t, `msg="client refused"`, tt.says)
 	}
 	if _, ack := b.tryConnect(mqtt.V5, "c", func(p *mqtt.Connect) { p.HasAuthMethod, p.AuthMethod = true, []byte("SCRAM-SHA-1") }); ack.Code != mqtt.BadAuthMethod {
-		t.Errorf("another method: %v", ack.Code)
+		t.Errorf("unsupported method: %v", ack.Code)
 	}
 	other := func(cl *client) { cl.packet(&mqtt.Auth{Code: mqtt.ContinueAuthentication, Method: []byte("X")}) }
 	for name, tt := range map[string]struct {
 		send func(*client)
 		want mqtt.ReasonCode
 	}{
-		"another method": {other, mqtt.BadAuthMethod},
-		"another code":   {func(cl *client) { cl.sendAuthPacket(mqtt.ReAuthenticate, nil) }, mqtt.ProtocolError},
-		"no AUTH":        {func(cl *client) { cl.bytes([]byte{0xC0, 0}) }, mqtt.ProtocolError},
+		"wrong method":             {other, mqtt.BadAuthMethod},
+		"wrong reason code":        {func(cl *client) { cl.sendAuthPacket(mqtt.ReAuthenticate, nil) }, mqtt.ProtocolError},
+		"a packet other than AUTH": {func(cl *client) { cl.bytes([]byte{0xC0, 0}) }, mqtt.ProtocolError},
 	} {
 		cl := b.dial(mqtt.V5)
-		cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256), AuthData: step(t, talk(t, "alice", "s3cret"), nil)})
+		cl.packet(&mqtt.Connect{Version: mqtt.V5, CleanStart: true, ClientID: []byte("c"), HasAuthMethod: true, AuthMethod: []byte(auth.ScramSHA256), AuthData: step(t, newConversation(t, "alice", "s3cret"), nil)})
 		cl.wantAuth(mqtt.ContinueAuthentication)
 		tt.send(cl)
 		ack := &mqtt.Connack{}
@@ -153,7 +155,7 @@ func TestScramRefused(t *testing.T) {
 	}
 	again := func(user, password string) func(*client) { // [MQTT-4.12.1-2]
 		return func(cl *client) {
-			talk := talk(t, user, password)
+			talk := newConversation(t, user, password)
 			cl.sendAuthPacket(mqtt.ReAuthenticate, step(t, talk, nil))
 			cl.sendAuthPacket(mqtt.ContinueAuthentication, step(t, talk, cl.wantAuth(mqtt.ContinueAuthentication)))
 		}
@@ -162,10 +164,10 @@ func TestScramRefused(t *testing.T) {
 		send func(*client)
 		want mqtt.ReasonCode
 	}{
-		"another method": {other, mqtt.BadAuthMethod},
-		"another code":   {func(cl *client) { cl.sendAuthPacket(mqtt.ContinueAuthentication, nil) }, mqtt.ProtocolError},
-		"wrong password": {again("alice", "x"), mqtt.NotAuthorized},
-		"another user":   {again("bob", "s3cret"), mqtt.NotAuthorized},
+		"wrong method":      {other, mqtt.BadAuthMethod},
+		"wrong reason code": {func(cl *client) { cl.sendAuthPacket(mqtt.ContinueAuthentication, nil) }, mqtt.ProtocolError},
+		"wrong password":    {again("alice", "x"), mqtt.NotAuthorized},
+		"different user":    {again("bob", "s3cret"), mqtt.NotAuthorized},
 	} {
 		cl, _ := b.scramConnect("alice", "s3cret")
 		tt.send(cl)

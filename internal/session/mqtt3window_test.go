@@ -7,11 +7,12 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
 )
 
-// oldWindow is the default of Limits.OldSendWindow.
-const oldWindow = 20
+// mqtt3Window is the default of Limits.OldSendWindow.
+const mqtt3Window = 20
 
-// Clients below MQTT 5 get 20 messages of QoS 2 at a time, also of what is sent again, and all in order. Neither messages of QoS 1 nor MQTT 5 clients wait.
-func TestOldClientsGet20(t *testing.T) {
+// MQTT 3 clients have at most 20 QoS 2 messages in flight, including resends, and receive them in
+// order. The limit does not apply to QoS 1 messages or MQTT 5 clients.
+func TestMQTT3QoS2Window(t *testing.T) {
 	const many = 50
 	for _, v := range []mqtt.Version{mqtt.V31, mqtt.V311, mqtt.V5} {
 		b := newBroker(t)
@@ -19,7 +20,7 @@ func TestOldClientsGet20(t *testing.T) {
 		old, _ := b.connect(v, "old", keep)
 		old.subscribe("1", 1)
 		old.subscribe("2", 2)
-		window := oldWindow
+		window := mqtt3Window
 		if v == mqtt.V5 {
 			window = many
 		}
@@ -49,7 +50,8 @@ func TestOldClientsGet20(t *testing.T) {
 	}
 }
 
-// A client that comes back may acknowledge what it has from its earlier connection before that is sent again. It does not come a second time then.
+// A reconnected client may acknowledge a message from its earlier connection while the resend is
+// still held. The message is then not sent again.
 func TestHeldMessageIsAcknowledged(t *testing.T) {
 	b := newBroker(t)
 	pub, _ := b.connect(mqtt.V5, "pub")
@@ -57,28 +59,29 @@ func TestHeldMessageIsAcknowledged(t *testing.T) {
 	old.subscribe("t", 2)
 	old.subscribe("last", 1)
 	var ids []uint16
-	for i := range oldWindow + 2 {
+	for i := range mqtt3Window + 2 {
 		pub.send("t", fmt.Sprint(i), 2)
 	}
-	for i := range oldWindow {
+	for i := range mqtt3Window {
 		ids = append(ids, old.wantPublish("t", fmt.Sprint(i), 2).PacketID)
 	}
 	pub.send("last", "", 1)
-	old.ack(mqtt.PUBACK, old.wantPublish("last", "", 1).PacketID) // it does not wait; those before it have their ids
+	// QoS 1 is not held, so the earlier messages now have their packet IDs
+	old.ack(mqtt.PUBACK, old.wantPublish("last", "", 1).PacketID)
 
-	held := ids[oldWindow-1] + 1 // ids follow one another
+	held := ids[mqtt3Window-1] + 1 // packet IDs are sequential
 	old.ack(mqtt.PUBREC, held)
 	old.wantAck(mqtt.PUBREL, held, mqtt.Success)
 	old.ack(mqtt.PUBREC, ids[0])
 	old.wantAck(mqtt.PUBREL, ids[0], mqtt.Success)
-	if p := old.wantPublish("t", fmt.Sprint(oldWindow+1), 2); p.PacketID != held+1 {
-		t.Errorf("packet id %d", p.PacketID)
+	if p := old.wantPublish("t", fmt.Sprint(mqtt3Window+1), 2); p.PacketID != held+1 {
+		t.Errorf("unexpected packet ID %d", p.PacketID)
 	}
 	old.nothing()
 }
 
-// Who has newer clients raises that.
-func TestOldClientsGetWhatIsSet(t *testing.T) {
+// The QoS 2 limit for MQTT 3 clients is configurable.
+func TestMQTT3QoS2WindowIsConfigurable(t *testing.T) {
 	b := newBroker(t)
 	b.m.opts.Limits.OldSendWindow = 30
 	pub, _ := b.connect(mqtt.V5, "pub")

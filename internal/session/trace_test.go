@@ -11,8 +11,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// newFollowed is a broker some of whose messages are followed.
-func newFollowed(t *testing.T, r trace.Rule) (*broker, *trace.Follower) {
+// newTracedBroker returns a broker that traces the messages matching r.
+func newTracedBroker(t *testing.T, r trace.Rule) (*broker, *trace.Follower) {
 	t.Helper()
 	b := newBroker(t)
 	f := trace.New(time.Now, func(*trace.Step) {})
@@ -23,13 +23,13 @@ func newFollowed(t *testing.T, r trace.Rule) (*broker, *trace.Follower) {
 	return b, f
 }
 
-// stationsOf waits until as many steps of the newest message were noted, and lists them.
-func stationsOf(t *testing.T, f *trace.Follower, steps int) []string {
+// stepsOf waits until the newest message has the given number of steps, and returns them sorted.
+func stepsOf(t *testing.T, f *trace.Follower, steps int) []string {
 	t.Helper()
 	var all []string
 	for end := time.Now().Add(testutil.Timeout); len(all) < steps; time.Sleep(time.Millisecond) {
 		if time.Now().After(end) {
-			t.Fatalf("noted: %v", all)
+			t.Fatalf("timed out with the steps %v", all)
 		}
 		all = nil
 		for _, m := range f.Messages(1) {
@@ -42,9 +42,10 @@ func stationsOf(t *testing.T, f *trace.Follower, steps int) []string {
 	return all
 }
 
-// Every station of a message is noted, from its publisher to each client that is subscribed: also why one does not get it.
-func TestFollowMessage(t *testing.T) {
-	b, f := newFollowed(t, trace.Rule{Filter: "f/#"})
+// A trace records every step of a message, from its publisher to each subscriber, including why a
+// subscriber did not receive it.
+func TestTraceMessage(t *testing.T) {
+	b, f := newTracedBroker(t, trace.Rule{Filter: "f/#"})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	pub.subscribe("f/1", 1, func(s *mqtt.SubscribeFilter) { s.NoLocal = true })
 	near, _ := b.connect(mqtt.V5, "near")
@@ -52,22 +53,23 @@ func TestFollowMessage(t *testing.T) {
 	slow, _ := b.connect(mqtt.V5, "slow", func(p *mqtt.Connect) { p.ReceiveMaximum = 1 })
 	slow.subscribe("f/#", 1)
 	for i := range 2 {
-		pub.send("other", "nobody follows it", 1)
+		pub.send("other", "not traced", 1)
 		pub.send("f/1", fmt.Sprint(i), 1)
 		near.ack(mqtt.PUBACK, near.wantPublish("f/1", fmt.Sprint(i), 1).PacketID)
 	}
 	want := []string{"acknowledged near", "excluded pub", "received pub", "sent near", "stored pub", "waits slow"}
-	if got := stationsOf(t, f, len(want)); !slices.Equal(got, want) {
-		t.Errorf("noted: %v, want %v", got, want)
+	if got := stepsOf(t, f, len(want)); !slices.Equal(got, want) {
+		t.Errorf("got steps %v, want %v", got, want)
 	}
 	if all := f.Messages(10); len(all) != 2 || all[0].Topic != "f/1" || all[0].From != "pub" || all[0].At.Offset <= all[1].At.Offset {
 		t.Errorf("messages: %+v", all)
 	}
 }
 
-// Who follows a client sees what it publishes, wherever that goes, what it gets, and why it was refused something.
-func TestFollowClient(t *testing.T) {
-	b, f := newFollowed(t, trace.Rule{Client: "pub"})
+// Tracing a client records the messages that it publishes, their deliveries, and the reasons why
+// its requests were refused.
+func TestTraceClient(t *testing.T) {
+	b, f := newTracedBroker(t, trace.Rule{Client: "pub"})
 	pub, _ := b.connect(mqtt.V5, "pub")
 	sub, _ := b.connect(mqtt.V5, "sub")
 	sub.subscribe("#", 0)
@@ -79,18 +81,18 @@ func TestFollowClient(t *testing.T) {
 	}
 	slices.Sort(all)
 	if want := []string{"received pub", "sent sub", "stored pub"}; !slices.Equal(all, want) {
-		t.Errorf("noted: %v, want %v", all, want)
+		t.Errorf("got steps %v, want %v", all, want)
 	}
 
 	pub.subscribe("a/#/b", 1)
 	steps := f.Steps()
-	if last := steps[len(steps)-1]; last.Station != trace.Refused || last.Detail != "subscription refused: not a topic filter, or its first level is reserved" {
+	if last := steps[len(steps)-1]; last.Station != trace.Refused || last.Detail != "subscription refused: the topic filter is invalid, or its first level is reserved" {
 		t.Errorf("the last step is %+v", last)
 	}
 	f.End("pub", "")
 	pub.send("t", "x", 0)
 	sub.wantPublish("t", "x", 0)
 	if f.On() || len(f.Steps()) != len(steps) {
-		t.Errorf("it is followed after the end: %v", f.Steps())
+		t.Errorf("steps were recorded after the trace was stopped: %v", f.Steps())
 	}
 }

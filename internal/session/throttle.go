@@ -8,24 +8,25 @@ import (
 )
 
 const (
-	// paceStep is how long a throttled client may take to notice that its connection has ended.
-	paceStep = 100 * time.Millisecond
+	// throttleStep is the longest that a throttled client sleeps before it checks whether its
+	// connection has ended.
+	throttleStep = 100 * time.Millisecond
 	// flushTime is how long a takeover waits for a throttled connection. It is well below the time
 	// that another node waits for a session's handoff.
 	flushTime = 400 * time.Millisecond
 )
 
-// pace waits until the client may publish a message of this size. Only the reader goroutine calls
-// it.
-func (in *receiver) pace(size int) {
+// throttle waits until the rate limit allows a message of the given size. Only the reader goroutine
+// calls it.
+func (in *receiver) throttle(size int) {
 	opts := &in.env.opts
 	cost := limit.PublishCost(size, opts.Limits.PublishRate, opts.Limits.PublishBytes)
 	if !in.bucket.Take(cost, opts.Now) || in.phase() != phaseLive {
 		return
 	}
 	in.env.stats.HeldBack.Add(1)
-	if in.throttledUntil.Swap(in.bucket.Due().Add(paceStep).UnixNano()) == 0 {
-		in.report(heldBack, &mqtt.Error{Reason: "it publishes more than one client may", Facts: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
+	if in.throttledUntil.Swap(in.bucket.Due().Add(throttleStep).UnixNano()) == 0 {
+		in.report(msgThrottled, &mqtt.Error{Reason: "the client exceeded the publish rate limit", Facts: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
 	}
 	in.conn.ReadAhead()
 	for in.phase() == phaseLive {
@@ -33,7 +34,7 @@ func (in *receiver) pace(size int) {
 		if left <= 0 {
 			return
 		}
-		time.Sleep(min(left, paceStep))
+		time.Sleep(min(left, throttleStep))
 	}
 }
 

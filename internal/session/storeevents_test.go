@@ -9,8 +9,8 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/internal/testsupport/testutil"
 )
 
-// The store is told of who reads it and is in no record of it: a slow client whose session ends with its connection, and a shared subscription of such clients, with
-// what was handed out and not acknowledged.
+// Readers reports the readers that have no stored session: a slow client with a clean session, and
+// a shared subscription of such clients, including its unacknowledged messages.
 func TestReaders(t *testing.T) {
 	b := newBroker(t)
 	few := func(p *mqtt.Connect) { p.ReceiveMaximum = 1 }
@@ -27,10 +27,10 @@ func TestReaders(t *testing.T) {
 	var client, group *store.Reader
 	for _, r := range b.m.readers() {
 		switch end := b.store.Next(r.From.Queue); {
-		case r.From.Offset == end: // nothing is read from this queue
+		case r.From.Offset == end: // the reader has no backlog in this queue
 			continue
 		case !slices.Equal(r.Filters, []string{"t"}) || r.From.Offset > end:
-			t.Errorf("%+v, and the queue ends at %d", r, end)
+			t.Errorf("unexpected reader %+v; the queue ends at %d", r, end)
 		}
 		if r.Client == "slow" {
 			client = &r

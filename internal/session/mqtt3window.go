@@ -1,0 +1,72 @@
+package session
+
+import (
+	"github.com/rocketmqtt/rocketmqtt/internal/protocol/mqtt"
+	"github.com/rocketmqtt/rocketmqtt/internal/store"
+)
+
+// MQTT 3 clients cannot announce a Receive Maximum. The mosquitto library before 2.0, and clients
+// built on it, keep 20 incoming QoS 2 messages and lose any beyond that. The session therefore
+// sends at most Limits.OldSendWindow of them, and one more after each PUBREL.
+//
+// The remaining messages occupy the window as if they had been sent, but are held here. That way
+// their deliveries can be recorded in batches, and messages for other topics do not wait for them.
+
+// limit on held payload bytes, above which the window accepts nothing more
+const maxHeldBytes = 256 << 10
+
+// mqtt3QoS2 tracks the QoS 2 deliveries to an MQTT 3 client. link.mu guards it.
+type mqtt3QoS2 struct {
+	unreleased map[uint16]struct{} // packet IDs for which PUBLISH was sent but PUBREL was not
+	held       []pendingDelivery   // messages that wait to be sent, in order
+	heldBytes  int                 // total size of the payloads in held
+}
+
+// writeOrHoldLocked sends a message of any QoS. It holds a QoS 2 message if an MQTT 3 client
+// already has too many in flight.
+func (out *sender) writeOrHoldLocked(rec *store.Record, d *delivery, id uint16) {
+	o := &out.mqtt3QoS2
+	switch {
+	case d.qos < 2:
+		out.writeInOrderLocked(rec, d, id)
+		return
+	case out.version == mqtt.V5:
+	case len(o.unreleased) >= out.env.opts.Limits.OldSendWindow:
+		out.noteUnsentQoS2Locked(rec.Topic, d)
+		o.held = append(o.held, pendingDelivery{delivery: *d, id: id, rec: *rec, perms: out.authz.perms.Load()})
+		o.heldBytes += len(rec.Payload)
+		return
+	default:
+		if o.unreleased == nil {
+			o.unreleased = map[uint16]struct{}{}
+		}
+		o.unreleased[id] = struct{}{}
+	}
+	out.write(rec, d, id)
+	out.noteSentQoS2Locked(rec.Topic, d)
+}
+
+// writePendingLocked continues a QoS 2 delivery that had to wait. The message is not sent if the
+// client may no longer read it, or has meanwhile acknowledged it after receiving it on an earlier
+// connection.
+func (out *sender) writePendingLocked(b *pendingDelivery) {
+	if e := out.window.Get(b.id); e != nil && !e.Released && !out.isRevokedLocked(b, e) {
+		out.writeOrHoldLocked(&b.rec, &b.delivery, b.id)
+	} else {
+		out.noteSentQoS2Locked(b.rec.Topic, &b.delivery)
+	}
+}
+
+// writeHeldLocked sends the next held messages. It is called when PUBREL has been sent for id, or
+// when that delivery has ended.
+func (out *sender) writeHeldLocked(id uint16) {
+	o := &out.mqtt3QoS2
+	delete(o.unreleased, id)
+	for len(o.held) > 0 && len(o.unreleased) < out.env.opts.Limits.OldSendWindow && !out.hasEnded() {
+		b := o.held[0]
+		o.held[0] = pendingDelivery{}
+		o.held = o.held[1:]
+		o.heldBytes -= len(b.rec.Payload)
+		out.writePendingLocked(&b)
+	}
+}
