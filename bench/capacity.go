@@ -92,7 +92,7 @@ func (c *capacity) curve(g growth) *chart.Curve {
 	for _, s := range c.steps[g.name] {
 		l.Points = append(l.Points, chart.Point{At: float64(s.n), Value: s.deliveries.perMsg})
 	}
-	return &chart.Curve{Chart: chart.Chart{Title: "CPU time per delivery", Value: "µs"}, Below: g.items, Lines: []chart.Line{l}}
+	return &chart.Curve{Chart: chart.Chart{Title: "CPU time per delivery", Value: "µs"}, XLabel: g.items, Lines: []chart.Line{l}}
 }
 
 func (c *capacity) page() string {

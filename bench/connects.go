@@ -65,7 +65,7 @@ func (b *bench) stormIDs() []string { return clientIDs(b.size(stormClients)) }
 // sequentialConnects connects clients with persistent sessions one at a time, for the default
 // measurement time. If resumed is true, it creates their sessions first.
 func (b *bench) sequentialConnects(m *meter, p *peer.Process, resumed bool) (*outcome, error) {
-	s := load.Connects{Addr: p.Addr, Clients: clientIDs(sequentialClients), Under: setupConcurrency, Patience: connectTimeout}
+	s := load.Connects{Addr: p.Addr, Clients: clientIDs(sequentialClients), MaxPending: setupConcurrency, Timeout: connectTimeout}
 	if resumed {
 		s.Clients = s.Clients[:resumedClients]
 		r, err := load.Connect(s)
@@ -78,7 +78,7 @@ func (b *bench) sequentialConnects(m *meter, p *peer.Process, resumed bool) (*ou
 		}
 		s.Present = true
 	}
-	s.Under, s.Warmup, s.Measure = 1, warmup, b.measure
+	s.MaxPending, s.Warmup, s.Measure = 1, warmup, b.measure
 	o, err := b.connect(m, s, (*load.Connected).Disconnect)
 	if o != nil {
 		o.value = float64(o.ack.Quantile(0.5)) / float64(time.Microsecond)
@@ -88,13 +88,13 @@ func (b *bench) sequentialConnects(m *meter, p *peer.Process, resumed bool) (*ou
 
 // storm connects all clients at once.
 func (b *bench) storm(m *meter, s load.Connects) (*outcome, error) {
-	s.Under, s.Patience = len(s.Clients), connectTimeout
+	s.MaxPending, s.Timeout = len(s.Clients), connectTimeout
 	return b.connect(m, s, (*load.Connected).Close)
 }
 
 // connect connects the clients of s and measures the cost. It calls end to close their connections.
 func (b *bench) connect(m *meter, s load.Connects, end func(*load.Connected)) (*outcome, error) {
-	s.Edge = m.record
+	s.OnMeasure = m.record
 	r, err := load.Connect(s)
 	if r != nil {
 		defer end(r)

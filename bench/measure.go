@@ -139,7 +139,7 @@ func (b *bench) run(p *peer.Process, s load.Spec) (*outcome, error) {
 // load runs s for the default measurement time, unless s sets its own. count selects the number
 // that the rate and the costs are based on.
 func (b *bench) load(m *meter, s load.Spec, count func(*load.Result) uint64) (*outcome, error) {
-	s.Warmup, s.Measure, s.Patience, s.Edge = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.timeout, defaultTimeout), m.record
+	s.Warmup, s.Measure, s.Timeout, s.OnMeasure = warmup, cmp.Or(s.Measure, b.measure), cmp.Or(b.timeout, defaultTimeout), m.record
 	r, err := load.Run(s)
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
@@ -161,7 +161,7 @@ func (b *bench) flood(p *peer.Process, s load.Spec) (*outcome, error) { return b
 // publish publishes the messages that a scenario needs as setup. It fails unless all of them are
 // acknowledged.
 func (b *bench) publish(p *peer.Process, s load.Spec) error {
-	s.Addr, s.Payload, s.Patience = p.Addr, payload, max(b.timeout, 5*time.Second)
+	s.Addr, s.Payload, s.Timeout = p.Addr, payload, max(b.timeout, 5*time.Second)
 	r, err := load.Run(s)
 	if err == nil && !r.None() {
 		err = fmt.Errorf("%+v", r.Faults)

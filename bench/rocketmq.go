@@ -129,7 +129,7 @@ func (b *bench) withRocketMQ(sync bool, f func(*testbed)) (err error) {
 func (f *testbed) warm() error {
 	long := min(5*f.measure, 10*time.Second)
 	for _, size := range []int{1, batchSize} {
-		if _, err := f.cluster.Flood(rocketmq.Flood{Under: 64, Batch: size, Messages: f.published, Measure: long}); err != nil {
+		if _, err := f.cluster.Flood(rocketmq.Flood{MaxInFlight: 64, Batch: size, Messages: f.published, Measure: long}); err != nil {
 			return err
 		}
 	}
@@ -142,7 +142,7 @@ func (f *testbed) warm() error {
 func (f *testbed) publishOnce() error {
 	_, err := f.withNodes(1, func(p []*peer.Process) (*outcome, error) {
 		s := publishers(p)
-		s.Total, s.Patience = len(s.Publishers), f.timeout
+		s.Total, s.Timeout = len(s.Publishers), f.timeout
 		r, err := load.Run(s)
 		if err == nil && !r.None() {
 			err = fmt.Errorf("%+v", r.Faults)

@@ -45,7 +45,7 @@ func returnComparisons() []comparison {
 // they catch up. If ownTopics is true, each client has its own topic.
 func catchUp(ownTopics bool, set ...string) func(*testbed) (*outcome, error) {
 	return func(f *testbed) (*outcome, error) {
-		return f.withProcess(peer.Proxy(f.cluster.Namesrv(), append(set, noRing)...), func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics) })
+		return f.withProcess(peer.OnRocketMQ(f.cluster.Namesrv(), append(set, noRing)...), func(p *peer.Process) (*outcome, error) { return f.catchUp(p, ownTopics) })
 	}
 }
 

@@ -63,7 +63,7 @@ func connectStorm(clean bool) func(*testbed) (*outcome, error) {
 func takeOver(clean bool) func(*testbed) (*outcome, error) {
 	return func(f *testbed) (*outcome, error) {
 		return f.withNodes(2, func(p []*peer.Process) (*outcome, error) {
-			s := load.Connects{Addr: p[0].Addr, Clients: f.stormIDs(), Clean: clean, Under: setupConcurrency, Patience: connectTimeout}
+			s := load.Connects{Addr: p[0].Addr, Clients: f.stormIDs(), Clean: clean, MaxPending: setupConcurrency, Timeout: connectTimeout}
 			first, err := load.Connect(s)
 			if err != nil {
 				return nil, err
@@ -82,7 +82,7 @@ func takeOver(clean bool) func(*testbed) (*outcome, error) {
 // back.
 func (f *testbed) bareEcho() (*outcome, error) {
 	m := f.meter()
-	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, Edge: m.record})
+	r, err := f.cluster.Tail(rocketmq.Tail{Payload: clusterPayload, Warmup: warmup, Measure: f.measure, OnMeasure: m.record})
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
 	}

@@ -98,7 +98,7 @@ func smallMessages(*testbed) []rocketmq.Message { return rocketmq.Small(clusterP
 
 // withNodes starts n nodes, calls run and stops them.
 func (f *testbed) withNodes(n int, run func([]*peer.Process) (*outcome, error)) (*outcome, error) {
-	return f.withProcesses(n, peer.Proxy(f.cluster.Namesrv()), run)
+	return f.withProcesses(n, peer.OnRocketMQ(f.cluster.Namesrv()), run)
 }
 
 // withProcesses starts n brokers of kind k, calls run and stops them.
@@ -150,7 +150,7 @@ func (f *testbed) nodeLatency(rate float64) (*outcome, error) {
 func (f *testbed) bareLatency(rate float64) (*outcome, error) {
 	m := f.meter()
 	r, err := f.cluster.Tail(rocketmq.Tail{
-		Rate: rate, Payload: clusterPayload, Warmup: warmup, Measure: lowRateFactor * f.measure, Edge: m.record,
+		Rate: rate, Payload: clusterPayload, Warmup: warmup, Measure: lowRateFactor * f.measure, OnMeasure: m.record,
 	})
 	if err = errors.Join(err, m.err); err != nil {
 		return nil, err
@@ -207,7 +207,7 @@ func floodBare(inFlight, batch int, messages func(*testbed) []rocketmq.Message) 
 	return func(f *testbed) (*outcome, error) {
 		m := f.meter()
 		r, err := f.cluster.Flood(rocketmq.Flood{
-			Under: inFlight, Batch: batch, Messages: messages(f), Warmup: warmup, Measure: f.measure, Edge: m.record,
+			MaxInFlight: inFlight, Batch: batch, Messages: messages(f), Warmup: warmup, Measure: f.measure, OnMeasure: m.record,
 		})
 		if err = errors.Join(err, m.err); err != nil {
 			return nil, err

@@ -173,7 +173,7 @@ func allowed() map[string][]string {
 		"internal/store/local/crashfs": {},
 		"internal/store/rocketmq/testkit": {
 			"internal/protocol/remoting", "internal/protocol/remoting/message", "internal/protocol/remoting/remotingtest",
-			"internal/store", "internal/store/changelog", "internal/store/local", "internal/store/rocketmq/codec",
+			"internal/store", "internal/store/changelog", "internal/store/rocketmq/codec", "internal/store/view",
 			"internal/testsupport/testutil",
 		},
 		"internal/store/rocketmq/storekit": {
@@ -204,8 +204,7 @@ func allowed() map[string][]string {
 
 		// What an address of RocketMQ looks like, files of passwords and permissions, and a server of logins.
 		"internal/config": {
-			"internal/access/acl", "internal/access/auth", "internal/access/hook", "internal/access/operator",
-			"internal/base/redact", "internal/protocol/remoting",
+			"internal/access/auth", "internal/access/hook", "internal/base/redact", "internal/protocol/remoting",
 		},
 
 		// hook asks HTTP servers, some of them who may log in and do what.

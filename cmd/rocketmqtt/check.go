@@ -29,7 +29,7 @@ func (c *checkCommand) run(stdout, stderr io.Writer) (code int) {
 		return c.explain(cfg, err, stdout, stderr)
 	}
 	werr := report.Write(stdout)
-	if werr == nil && err == nil && len(report.Differs) > 0 && cfg.Store.Type == config.StoreRocketMQ {
+	if werr == nil && err == nil && len(report.JavaDifferences) > 0 && cfg.Store.Type == config.StoreRocketMQ {
 		werr = writeSurvey(stdout, cfg)
 	}
 	if werr == nil && err == nil && cfg.Store.Type == config.StoreRocketMQ {

@@ -98,12 +98,12 @@ func (c *connection) options() (o client.Options, topic string, err error) {
 		return o, "", err
 	}
 	if c.User != "" {
-		setCredentials(&o.Connect, node.Login{User: c.User, Password: c.Password})
+		setCredentials(&o.Connect, node.Credentials{User: c.User, Password: c.Password})
 	}
 	return o, topic, c.setConnectProperties(&o.Connect)
 }
 
-func setCredentials(p *mqtt.Connect, l node.Login) {
+func setCredentials(p *mqtt.Connect, l node.Credentials) {
 	p.HasUsername, p.Username = l.User != "", []byte(l.User)
 	p.HasPassword, p.Password = l.Password != "", []byte(l.Password)
 }
@@ -139,7 +139,7 @@ func (c *connection) findNode(o *client.Options) error {
 	if o.TLS == nil || secure == nil {
 		o.TLS = secure
 	}
-	setCredentials(&o.Connect, node.SignatureLogin(cfg, string(o.Connect.ClientID)))
+	setCredentials(&o.Connect, node.SignatureCredentials(cfg, string(o.Connect.ClientID)))
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (c *connection) parseURL(o *client.Options) (topic string, err error) {
 	o.Addr = c.address(u.Hostname(), port, o.TLS != nil)
 	if u.User != nil {
 		password, _ := u.User.Password()
-		setCredentials(&o.Connect, node.Login{User: u.User.Username(), Password: password})
+		setCredentials(&o.Connect, node.Credentials{User: u.User.Username(), Password: password})
 	}
 	return topic, nil
 }

@@ -29,7 +29,7 @@ func (d *doctorCommand) run(stdout, stderr io.Writer) (code int) {
 	for _, w := range report.Warnings {
 		findings = append(findings, node.Finding{Level: node.Doubtful, Text: "configuration: " + w})
 	}
-	findings = append(findings, node.Examine(context.Background(), cfg, node.Login{User: d.User, Password: d.Password})...)
+	findings = append(findings, node.Examine(context.Background(), cfg, node.Credentials{User: d.User, Password: d.Password})...)
 	findings = append(findings, node.ExamineSecurity(cfg)...)
 	for _, f := range findings {
 		if f.Level == node.Broken {

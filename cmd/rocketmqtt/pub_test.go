@@ -125,7 +125,7 @@ func TestPubAndSubErrors(t *testing.T) {
 		"two messages":              {[]string{"pub", "-t", "a", "-m", "x", "-n"}, open, 2, []string{"-m"}},
 		"unknown version":           {[]string{"pub", "-t", "a", "-m", "x", "-V", "4.0"}, open, 2, []string{"want 5, 3.1.1 or 3.1"}},
 		"unknown format":            {[]string{"sub", "-t", "a", "-F", "%z"}, open, 2, []string{"unknown conversion %z"}},
-		"invalid --from":            {[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from wants a time"}},
+		"invalid --from":            {[]string{"sub", "-t", "a", "--from", "yesterday"}, open, 1, []string{"rocketmqtt-from requires a valid time"}},
 		"--from with QoS 0":         {[]string{"sub", "-t", "a", "--from", "1h", "-q", "0"}, open, 2, []string{"requires -q 1 or 2"}},
 		"unknown URL scheme":        {[]string{"pub", "-t", "a", "-m", "x", "-L", "http://localhost"}, nil, 2, []string{"mqtt://"}},
 		"session without client ID": {[]string{"sub", "-t", "a", "-c"}, open, 2, []string{"-c requires -i"}},

@@ -54,8 +54,8 @@ func (s *serveCommand) run(_, stderr io.Writer) (code int) {
 	go releaseMemory(ctx)
 	err = node.Run(ctx, cfg, log, node.Control{
 		Reload: reload, LogDropped: out.dropped.Load, Settings: report.Values,
-		Ready: func(*node.Node) { service.Ready() },
-		Works: service.Works, WorksEvery: service.Patience / 2,
+		Ready:    func(*node.Node) { service.Ready() },
+		Watchdog: service.PingWatchdog, WatchdogInterval: service.WatchdogTimeout / 2,
 	})
 	if err != nil {
 		log.Error("failed", "error", err)

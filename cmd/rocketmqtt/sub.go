@@ -191,7 +191,7 @@ func (s *subCommand) receive(ctx context.Context, c *client.Client, wanted *mqtt
 		case <-p.arrived:
 		case <-quiet:
 			return c.Close()
-		case <-c.Ended():
+		case <-c.Done():
 			return c.Err()
 		case <-ctx.Done():
 			return c.Close()

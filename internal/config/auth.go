@@ -18,18 +18,18 @@ func (l *loader) completeAuth(confDir string) {
 		return
 	}
 	why := "no authentication is configured"
-	if c.Authenticated() {
+	if c.HasAuthMethod() {
 		why = "authentication is configured"
 	}
 	if !l.isSet("bindAddress") {
 		c.Listeners.BindAddress, l.reasons["bindAddress"] = []string{localhost}, "default: "+why
-		if c.Authenticated() {
+		if c.HasAuthMethod() {
 			c.Listeners.BindAddress = []string{allInterfaces}
 		}
 	}
 	l.completeAnonymous(why)
 	switch {
-	case c.Authenticated() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
+	case c.HasAuthMethod() || c.Auth.AllowAnonymous && !c.Auth.LoopbackOnly:
 	case !c.Auth.AllowAnonymous:
 		l.fail("%s: no client could connect, because no authentication is configured: set passwordFile, or username and secretKey", l.withSource("allowAnonymous"))
 	case !onLoopback(c.Listeners.BindAddress):
@@ -95,7 +95,7 @@ func (l *loader) chooseMethods() (ok bool) {
 		return len(l.errs) == errs
 	}
 	for _, k := range unused {
-		if c.Authenticated() {
+		if c.HasAuthMethod() {
 			l.warn("%s has no effect because %s does not list its method", l.withSource(k), l.withSource("login"))
 		} else {
 			l.fail("%s is set, but %s accepts clients without authentication: add the method to login, or remove the key", l.withSource(k), l.withSource("login"))
@@ -126,7 +126,7 @@ func (l *loader) completeAnonymous(why string) {
 	case named:
 		c.Auth.AllowAnonymous, l.reasons["allowAnonymous"] = true, "login lists anonymous"
 	case !l.isSet("allowAnonymous"):
-		c.Auth.AllowAnonymous, c.Auth.LoopbackOnly = !c.Authenticated(), true
+		c.Auth.AllowAnonymous, c.Auth.LoopbackOnly = !c.HasAuthMethod(), true
 		l.reasons["allowAnonymous"] = "default: " + why
 		if c.Auth.AllowAnonymous {
 			l.reasons["allowAnonymous"] = "default: from this machine only"
@@ -136,7 +136,7 @@ func (l *loader) completeAnonymous(why string) {
 
 // checkMethods checks the keys of each authentication method that is in use.
 func (l *loader) checkMethods() {
-	for _, login := range l.config.AllLogins() {
+	for _, login := range l.config.AllMethods() {
 		switch login {
 		case auth.LoginToken:
 			l.checkTokens()

@@ -27,12 +27,12 @@ func TestAuthMethods(t *testing.T) {
 		"one of two":         {append(signature, "passwordFile=passwords", "login=file"), "file"},
 	} {
 		c, _ := mustLoad(t, Options{ConfDir: conf, Set: tt.set})
-		if strings.Join(c.Auth.Methods, ",") != tt.want || !c.Authenticated() || c.Auth.AllowAnonymous || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || !slices.Equal(c.Listeners.AllowedOrigins, []string{"*"}) {
+		if strings.Join(c.Auth.Methods, ",") != tt.want || !c.HasAuthMethod() || c.Auth.AllowAnonymous || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || !slices.Equal(c.Listeners.AllowedOrigins, []string{"*"}) {
 			t.Errorf("%s: %v, %+v", name, c.Auth.Methods, c)
 		}
 	}
 	c, _ := mustLoad(t, Options{ConfDir: conf, Set: []string{"login=file,anonymous", "passwordFile=passwords"}})
-	if !c.Auth.AllowAnonymous || c.Auth.LoopbackOnly || !c.Authenticated() {
+	if !c.Auth.AllowAnonymous || c.Auth.LoopbackOnly || !c.HasAuthMethod() {
 		t.Errorf("anonymous combined with another method: %+v", c)
 	}
 }

@@ -282,7 +282,7 @@ func (p Port) String() string {
 
 // HasAuthMethod reports whether an authentication method other than anonymous is configured for the
 // listeners that do not have their own list of methods.
-func (c *Config) Authenticated() bool {
+func (c *Config) HasAuthMethod() bool {
 	return slices.ContainsFunc(c.Auth.Methods, func(l string) bool { return l != auth.LoginAnonymous })
 }
 
@@ -297,7 +297,7 @@ func (c *Config) LocalIP() netip.Addr {
 
 // HealthIsLocalOnly reports whether clients can connect from other machines while metrics and
 // health checks are only reachable from this one.
-func (c *Config) HealthIsHidden() bool {
+func (c *Config) HealthIsLocalOnly() bool {
 	return c.Metrics.Enabled && c.Metrics.Port != Off && onLoopback(c.Metrics.Address) && c.acceptsRemoteClients()
 }
 

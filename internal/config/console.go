@@ -35,7 +35,7 @@ func (l *loader) completeConsole(confDir string) {
 	if !l.isSet("consolePort") {
 		other := l.keyUsingPort(c.Console.Port)
 		switch {
-		case !login && (c.Authenticated() || c.ACL.File != ""):
+		case !login && (c.HasAuthMethod() || c.ACL.File != ""):
 			c.Console.Port, l.reasons["consolePort"] = Off, "default: clients are restricted, and neither consoleUsers nor consolePassword is set"
 		case other != "":
 			c.Console.Port, l.reasons["consolePort"] = Off, "default: "+other+" uses the port"

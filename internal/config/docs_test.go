@@ -20,7 +20,7 @@ func table(keys []Key) string {
 	b.WriteString("| Key | Default | Description | Allowed values |\n| --- | --- | --- | --- |\n")
 	file := ""
 	for _, k := range keys {
-		if k.Nothing != "" {
+		if k.IgnoredReason != "" {
 			continue
 		}
 		if k.File != file {
@@ -47,12 +47,12 @@ func ignoredTable(keys []Key) string {
 	var b strings.Builder
 	b.WriteString("| Keys | Why they are ignored |\n| --- | --- |\n")
 	for i := 0; i < len(keys); {
-		if keys[i].Nothing == "" {
+		if keys[i].IgnoredReason == "" {
 			i++
 			continue
 		}
-		why, names := keys[i].Nothing, []string{}
-		for ; i < len(keys) && keys[i].Nothing == why; i++ {
+		why, names := keys[i].IgnoredReason, []string{}
+		for ; i < len(keys) && keys[i].IgnoredReason == why; i++ {
 			names = append(names, "`"+keys[i].Name+"`")
 		}
 		fmt.Fprintf(&b, "| %s | %s |\n", strings.Join(names, ", "), why)
@@ -65,14 +65,14 @@ func differingTable(keys []Key) string {
 	var b strings.Builder
 	b.WriteString("| Key | Java proxy's default | Our default | Difference |\n| --- | --- | --- | --- |\n")
 	for _, k := range keys {
-		if k.Differs == "" && k.There == "" {
+		if k.JavaDifference == "" && k.JavaDefault == "" {
 			continue
 		}
 		there, here := "", ""
-		if k.There != "" {
-			there, here = "`"+k.There+"`", "`"+k.Default+"`"
+		if k.JavaDefault != "" {
+			there, here = "`"+k.JavaDefault+"`", "`"+k.Default+"`"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, there, here, cell(k.Differs))
+		fmt.Fprintf(&b, "| `%s` | %s | %s | %s |\n", k.Name, there, here, cell(k.JavaDifference))
 	}
 	return b.String()
 }
@@ -83,7 +83,7 @@ func confFile(file string, keys []Key) string {
 	fmt.Fprintf(&b, "# %s uses the Java properties format, like the Java proxy. Every key is listed with its\n"+
 		"# default. Remove the # to change a value. See docs/configuration.md for a table of all keys.\n", file)
 	for _, k := range keys {
-		if k.File == file && k.Nothing == "" {
+		if k.File == file && k.IgnoredReason == "" {
 			fmt.Fprintf(&b, "\n%s#%s=%s\n", wrap(k.Doc+" Allowed values: "+k.Allowed+".", 100), k.Name, k.Default)
 		}
 	}

@@ -20,23 +20,23 @@ func (l *loader) reportDifferences() {
 		k := &l.keys[i]
 		s, said := l.settings[k.Name]
 		switch {
-		case said && s.file != "" && k.Differs != "":
-			l.addDifference("%s (%s) %s", k.Name, s.from, k.Differs)
-		case !said && k.There != "":
-			l.addDifference("%s is not set: the default is %s, and the Java proxy's is %s", k.Name, k.Default, k.There)
+		case said && s.file != "" && k.JavaDifference != "":
+			l.addDifference("%s (%s) %s", k.Name, s.from, k.JavaDifference)
+		case !said && k.JavaDefault != "":
+			l.addDifference("%s is not set: the default is %s, and the Java proxy's is %s", k.Name, k.Default, k.JavaDefault)
 		}
 	}
 	l.reportGeneralDifferences()
 }
 
 func (l *loader) addDifference(format string, args ...any) {
-	l.report.Differs = append(l.report.Differs, fmt.Sprintf(format, args...))
+	l.report.JavaDifferences = append(l.report.JavaDifferences, fmt.Sprintf(format, args...))
 }
 
 // isJavaConf reports whether the conf files set a key that only the Java proxy uses.
 func (l *loader) isJavaConf() bool {
 	for name, s := range l.settings {
-		if s.file != "" && l.index[name].Nothing != "" {
+		if s.file != "" && l.index[name].IgnoredReason != "" {
 			return true
 		}
 	}

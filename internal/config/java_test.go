@@ -103,7 +103,7 @@ func TestJavaKeys(t *testing.T) {
 		switch {
 		case k.Java:
 			ours[k.Name] = k
-		case k.There != "" || k.Differs != "":
+		case k.JavaDefault != "" || k.JavaDifference != "":
 			t.Errorf("%s is not a Java proxy key, so it cannot differ from the Java proxy", k.Name)
 		}
 	}
@@ -115,12 +115,12 @@ func TestJavaKeys(t *testing.T) {
 			t.Errorf("%s is not declared as a key of the Java proxy", j.name)
 		case k.File != j.file:
 			t.Errorf("%s belongs in %s, want %s", j.name, k.File, j.file)
-		case (k.Nothing != "") != (j.ourDefault == isIgnored):
-			t.Errorf("%s: reason for ignoring is %q, want %q", j.name, k.Nothing, j.ourDefault)
+		case (k.IgnoredReason != "") != (j.ourDefault == isIgnored):
+			t.Errorf("%s: reason for ignoring is %q, want %q", j.name, k.IgnoredReason, j.ourDefault)
 		case j.ourDefault == "" && k.Default != j.javaDefault, j.ourDefault != "" && j.ourDefault != isIgnored && k.Default != j.ourDefault:
 			t.Errorf("%s: default %q, want %q or %q", j.name, k.Default, j.javaDefault, j.ourDefault)
-		case k.There != "" && k.There != j.javaDefault:
-			t.Errorf("%s: the declared Java proxy default is %q, want %q", j.name, k.There, j.javaDefault)
+		case k.JavaDefault != "" && k.JavaDefault != j.javaDefault:
+			t.Errorf("%s: the declared Java proxy default is %q, want %q", j.name, k.JavaDefault, j.javaDefault)
 		}
 	}
 	for name := range ours {
@@ -167,11 +167,11 @@ func TestJavaFilesAreAccepted(t *testing.T) {
 // is reported only if those files set the key.
 func TestJavaDifferences(t *testing.T) {
 	reports := func(r *Report, text string) bool {
-		return slices.ContainsFunc(r.Differs, func(s string) bool { return strings.Contains(s, text) })
+		return slices.ContainsFunc(r.JavaDifferences, func(s string) bool { return strings.Contains(s, text) })
 	}
 	_, r := mustLoad(t, Options{ConfDir: confDir(t, ConnectConf, "mqttPort=1\nhighWater=300000\nmaxConn=5\n"), Set: []string{"metaAddr=x"}})
-	if len(r.Differs) != 0 {
-		t.Errorf("got differences for files that were not written for the Java proxy: %q", r.Differs)
+	if len(r.JavaDifferences) != 0 {
+		t.Errorf("got differences for files that were not written for the Java proxy: %q", r.JavaDifferences)
 	}
 	conf := confDir(t, ConnectConf, "highWater=300000\n", ServiceConf, "metaAddr=x\nmaxConn=7\n")
 	_, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"exporterPort=1"}})
@@ -188,7 +188,7 @@ func TestJavaDifferences(t *testing.T) {
 		"port 7001":                                              true,
 	} {
 		if reports(r, text) != want {
-			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.Differs)
+			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.JavaDifferences)
 		}
 	}
 	login := []string{"username=u", "secretKey=s", "exporterAddress=*", "enableMetaModule=false", "NAMESRV_ADDR=h:1"}
@@ -197,7 +197,7 @@ func TestJavaDifferences(t *testing.T) {
 		"bindAddress": false, "exporterAddress": false, "enableMetaModule (--set) is false: retained messages and wills are rejected": true, "startup waits until RocketMQ": true,
 	} {
 		if reports(r, text) != want {
-			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.Differs)
+			t.Errorf("report contains %q: %v, want %v; full report: %q", text, !want, want, r.JavaDifferences)
 		}
 	}
 }

@@ -26,14 +26,15 @@ type Key struct {
 	Doc     string // description for the documentation and the conf files
 	Java    bool   // the Java proxy has a key with this name
 	// if set, this Java proxy key is accepted but ignored for this reason
-	Nothing string
-	Differs string              // how the key's effect differs from the Java proxy, if it does
-	There   string              // the Java proxy's default, if it differs from ours
-	Secret  bool                // the value is never displayed
-	Hide    func(string) string // masks the secret parts of a value; may be nil
-	Exact   bool                // leading and trailing whitespace is part of the value
-	Text    bool                // the value may be any text, including quotes
-	Live    bool                // a change takes effect on SIGHUP, without a restart
+	IgnoredReason string
+	// how the key's effect differs from the Java proxy, if it does
+	JavaDifference string
+	JavaDefault    string              // the Java proxy's default, if it differs from ours
+	Secret         bool                // the value is never displayed
+	Redact         func(string) string // masks the secret parts of a value; may be nil
+	KeepSpaces     bool                // leading and trailing whitespace is part of the value
+	FreeText       bool                // the value may be any text, including quotes
+	Reloadable     bool                // a change takes effect on SIGHUP, without a restart
 
 	set func(*Config, string) error
 	get func(*Config) string
@@ -52,8 +53,8 @@ func (k *Key) mask(v string) string {
 	switch {
 	case k.Secret && v != "":
 		return hidden
-	case k.Hide != nil:
-		return k.Hide(v)
+	case k.Redact != nil:
+		return k.Redact(v)
 	}
 	return v
 }
@@ -77,17 +78,17 @@ func java(k *Key) { k.Java = true }
 
 // differs records how a key's effect differs from the Java proxy. The text follows the key's name,
 // so it starts with a verb.
-func differs(how string) option { return func(k *Key) { k.Differs = how } }
+func differs(how string) option { return func(k *Key) { k.JavaDifference = how } }
 
 // javaDefault records the Java proxy's default for a key whose default is different here.
-func javaDefault(def string) option { return func(k *Key) { k.There = def } }
+func javaDefault(def string) option { return func(k *Key) { k.JavaDefault = def } }
 
 func secret(k *Key) { k.Secret = true }
 
 // secretQuery marks a key whose value is a URL. Its query is masked because it may contain a
 // secret.
 func secretQuery(k *Key) {
-	k.Hide = func(v string) string {
+	k.Redact = func(v string) string {
 		base, query, _ := strings.Cut(v, "?")
 		if strings.Contains(base, "@") || query != "" && strings.Count(base, "/") < 3 && strings.Contains(query, "@") {
 			return hidden // the URL has a password, which may itself contain a question mark
@@ -101,17 +102,17 @@ func secretQuery(k *Key) {
 
 // keepSpaces marks a key whose value must match another system's byte for byte. The Java proxy does
 // not trim values either.
-func keepSpaces(k *Key) { k.Exact = true }
+func keepSpaces(k *Key) { k.KeepSpaces = true }
 
 // reloadable marks a key that the node applies on SIGHUP.
-func reloadable(k *Key) { k.Live = true }
+func reloadable(k *Key) { k.Reloadable = true }
 
 func alias(names ...string) option { return func(k *Key) { k.Aliases = names } }
 
 // key declares a key whose value is parsed by t and stored in the Config field that field returns.
 func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc string, opts ...option) Key {
 	k := Key{
-		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, Text: t.freeText,
+		Name: name, File: file, Default: def, Allowed: t.allowed, Doc: doc, FreeText: t.freeText,
 		set: func(c *Config, s string) error {
 			v, err := t.parse(s)
 			var entry *entryError
@@ -137,7 +138,7 @@ func key[T any](file, name, def string, t kind[T], field func(*Config) *T, doc s
 func ignored(file, why string, names ...string) []Key {
 	keys := make([]Key, len(names))
 	for i, n := range names {
-		keys[i] = Key{Name: n, File: file, Java: true, Nothing: why, Secret: strings.Contains(strings.ToLower(n), "password")}
+		keys[i] = Key{Name: n, File: file, Java: true, IgnoredReason: why, Secret: strings.Contains(strings.ToLower(n), "password")}
 	}
 	return keys
 }
@@ -146,7 +147,7 @@ func ignored(file, why string, names ...string) []Key {
 // to take effect.
 func Changed(old, next *Config) (names []string) {
 	for _, k := range Keys() {
-		if k.get != nil && !k.Live && k.get(old) != k.get(next) {
+		if k.get != nil && !k.Reloadable && k.get(old) != k.get(next) {
 			names = append(names, k.Name)
 		}
 	}

@@ -48,7 +48,7 @@ func TestKeysAndFieldsMatch(t *testing.T) {
 		"HTTP.Ports": "the ports", "HTTP.Log": "logLevel", // filled in by package node
 	}
 	for _, k := range Keys() {
-		if k.Nothing != "" {
+		if k.IgnoredReason != "" {
 			continue
 		}
 		changed := ""
@@ -122,7 +122,7 @@ func TestDistance(t *testing.T) {
 // Key descriptions end with a period and can be placed in a Markdown table.
 func TestDocs(t *testing.T) {
 	for _, k := range Keys() {
-		if k.Nothing == "" && (!strings.HasSuffix(k.Doc, ".") || strings.ContainsAny(k.Doc, "|\n")) {
+		if k.IgnoredReason == "" && (!strings.HasSuffix(k.Doc, ".") || strings.ContainsAny(k.Doc, "|\n")) {
 			t.Errorf("%s: %q", k.Name, k.Doc)
 		}
 	}

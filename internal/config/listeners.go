@@ -100,7 +100,7 @@ func (l *loader) completeListeners() {
 	}
 	for _, listener := range c.listenersInUse() {
 		bind := listener.key + "BindAddress"
-		if listener.Methods == nil && !c.Authenticated() && c.Auth.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
+		if listener.Methods == nil && !c.HasAuthMethod() && c.Auth.LoopbackOnly && l.isSet(bind) && !onLoopback(listener.BindAddress) {
 			l.fail("%s=%s exposes the broker to other machines without authentication: set passwordFile, or allow this with %sLogin=anonymous", l.withSource(bind), strings.Join(listener.BindAddress, ","), listener.key)
 		}
 		if !listener.tls && !c.Listeners.ProxyCertificates && slices.Equal(listener.Methods, []string{auth.LoginCertificate}) {
@@ -151,7 +151,7 @@ func (l *loader) keyListingMethod(login string) string {
 }
 
 // AllMethods returns the authentication methods used by any listener, without duplicates.
-func (c *Config) AllLogins() []string {
+func (c *Config) AllMethods() []string {
 	all := slices.Clone(c.Auth.Methods)
 	for _, listener := range c.listenersInUse() {
 		for _, login := range listener.Methods {
@@ -165,8 +165,8 @@ func (c *Config) AllLogins() []string {
 
 // AnyListenerAuthenticates reports whether any listener has an authentication method other than
 // anonymous.
-func (c *Config) AnyLogin() bool {
-	return slices.ContainsFunc(c.AllLogins(), func(l string) bool { return l != auth.LoginAnonymous })
+func (c *Config) AnyListenerAuthenticates() bool {
+	return slices.ContainsFunc(c.AllMethods(), func(l string) bool { return l != auth.LoginAnonymous })
 }
 
 // webSocketsNeedPassword reports whether every WebSocket client must supply a user name and
@@ -182,7 +182,7 @@ func (c *Config) webSocketsNeedPassword() bool {
 			return false
 		}
 	}
-	return c.AnyLogin()
+	return c.AnyListenerAuthenticates()
 }
 
 // acceptsRemoteClients reports whether clients on other machines can connect.

@@ -19,7 +19,7 @@ func TestListeners(t *testing.T) {
 		"WebSocket has its own address":     {strings.Join(c.Listeners.WS.BindAddress, ","), "127.0.0.1"},
 		"WebSocket has no balancers":        {len(c.Listeners.WS.Balancers), 0},
 		"global methods":                    {strings.Join(c.Auth.Methods, ","), "file"},
-		"health is not hidden from clients": {c.HealthIsHidden(), false},
+		"health is not hidden from clients": {c.HealthIsLocalOnly(), false},
 		"any origin is allowed":             {strings.Join(c.Listeners.AllowedOrigins, ","), "*"},
 	} {
 		if tt.got != tt.want {
@@ -36,7 +36,7 @@ func TestListeners(t *testing.T) {
 		t.Error("any web page is allowed to use an anonymous listener")
 	}
 	c, _ = mustLoad(t, Options{ConfDir: conf, Set: []string{"login=anonymous", "mqttWsLogin=file"}})
-	if !c.AnyLogin() || !slices.Equal(c.Listeners.TCP.BindAddress, []string{localhost}) || !slices.Equal(c.Listeners.WS.BindAddress, []string{"*"}) {
+	if !c.AnyListenerAuthenticates() || !slices.Equal(c.Listeners.TCP.BindAddress, []string{localhost}) || !slices.Equal(c.Listeners.WS.BindAddress, []string{"*"}) {
 		t.Errorf("%+v, %+v", c.Listeners.TCP, c.Listeners.WS)
 	}
 }

@@ -31,12 +31,12 @@ type Value struct {
 
 // Report is a human-readable description of the result of Load.
 type Report struct {
-	Values   []Value  // every key that has an effect, in the order of Keys
-	Access   []string // who can connect to each port
-	Limits   []string // limits that apply to clients
-	Ignored  []string // Java proxy keys that were set but have no effect, with the reasons
-	Differs  []string // differences from the Java proxy, if the files were written for it
-	Warnings []string // likely mistakes
+	Values          []Value  // every key that has an effect, in the order of Keys
+	Access          []string // who can connect to each port
+	Limits          []string // limits that apply to clients
+	Ignored         []string // Java proxy keys that were set but have no effect, with the reasons
+	JavaDifferences []string // differences from the Java proxy, if the files were written for it
+	Warnings        []string // likely mistakes
 }
 
 // Load reads, validates and completes a configuration. The Report is never nil. If the
@@ -227,15 +227,15 @@ func (l *loader) apply() {
 			l.reasons[k.Name] = "default (empty in " + s.from + ")"
 			continue
 		}
-		if k.Nothing != "" {
-			l.report.Ignored = append(l.report.Ignored, fmt.Sprintf("%s (%s): %s", k.Name, s.from, k.Nothing))
+		if k.IgnoredReason != "" {
+			l.report.Ignored = append(l.report.Ignored, fmt.Sprintf("%s (%s): %s", k.Name, s.from, k.IgnoredReason))
 			continue
 		}
-		if k.Exact && value != s.value {
+		if k.KeepSpaces && value != s.value {
 			l.warn("%s: %s has leading or trailing whitespace, which is part of the value", s.from, k.Name)
 			value = s.value
 		}
-		if !k.Text {
+		if !k.FreeText {
 			value = unquoted(value)
 		} else if why := likelyMistake(value); why != "" {
 			l.warn("%s: %s %s", s.from, k.Name, why)
@@ -285,7 +285,7 @@ func (l *loader) isSet(keys ...string) bool {
 func (l *loader) reportValues() {
 	for i := range l.keys {
 		k := &l.keys[i]
-		if k.Nothing != "" {
+		if k.IgnoredReason != "" {
 			continue
 		}
 		source := "default"

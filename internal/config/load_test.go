@@ -138,7 +138,7 @@ func TestJavaConf(t *testing.T) {
 		t.Errorf("ignored: %q", r.Ignored)
 	}
 	c, r = mustLoad(t, Options{ConfDir: conf, Set: []string{"store=embedded"}})
-	if c.Listeners.TCP.Port != 1884 || c.Connections.MaxPacket != 1<<20 || !c.Authenticated() || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || c.Auth.AllowAnonymous || c.Metrics.Port != 9091 {
+	if c.Listeners.TCP.Port != 1884 || c.Connections.MaxPacket != 1<<20 || !c.HasAuthMethod() || !slices.Equal(c.Listeners.BindAddress, []string{"*"}) || c.Auth.AllowAnonymous || c.Metrics.Port != 9091 {
 		t.Errorf("%+v", c)
 	}
 	if len(c.RocketMQ.NameServers) != 2 || len(r.Warnings) != 1 {

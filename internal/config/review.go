@@ -73,7 +73,7 @@ func (c *Config) reviewListener(listener listenerInUse) Exposure {
 
 // reviewAccess reports the ways in which clients can interfere with each other.
 func (c *Config) reviewAccess() (all []Exposure) {
-	logins := c.AllLogins()
+	logins := c.AllMethods()
 	if c.ACL.File == "" && c.HTTP.ACL.URL == "" {
 		e := Exposure{"every client may publish to and read every topic", "set aclFile; see docs/permissions.md"}
 		if slices.Contains(logins, auth.LoginToken) || slices.Contains(logins, auth.LoginHTTP) {
@@ -101,7 +101,7 @@ func (c *Config) reviewOperations() (all []Exposure) {
 		if !onLoopback(c.Console.Address) {
 			e.Text += ", without TLS"
 			e.Remedy = "put it behind a TLS reverse proxy and set consoleAddress=localhost"
-		} else if how != "with a password" && (c.AnyLogin() || c.ACL.File != "" || c.HTTP.ACL.URL != "") {
+		} else if how != "with a password" && (c.AnyListenerAuthenticates() || c.ACL.File != "" || c.HTTP.ACL.URL != "") {
 			e.Remedy = "any local user can use it to bypass client authentication and the ACL: set consolePassword"
 		}
 		all = append(all, e)

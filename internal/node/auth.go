@@ -52,7 +52,7 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 		return err
 	}
 	l.chain = auth.NewChain(common...)
-	all := &auth.ByListener{Authenticator: l.chain, Own: map[string]auth.Authenticator{}}
+	all := &auth.ByListener{Authenticator: l.chain, Overrides: map[string]auth.Authenticator{}}
 	for kind, listener := range map[server.Kind]*config.Listener{server.TCP: &c.Listeners.TCP, server.TLS: &c.Listeners.TLS, server.WS: &c.Listeners.WS, server.WSS: &c.Listeners.WSS} {
 		if listener.Methods == nil {
 			continue
@@ -61,7 +61,7 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 		if err != nil {
 			return err
 		}
-		all.Own[string(kind)] = l.chain.Beside(own...)
+		all.Overrides[string(kind)] = l.chain.WithMethods(own...)
 	}
 	l.all = all
 	if c.TLS.Enabled {
@@ -73,7 +73,7 @@ func (l *authenticators) open(c *config.Config, log *slog.Logger) error {
 
 // buildChain creates the named authentication methods in order. If loopbackOnly is set, anonymous
 // clients must connect from this machine.
-func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Login, err error) {
+func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config.Config, log *slog.Logger) (all []auth.Method, err error) {
 	// with the signature method last, it decides every client that sends a user name, so such a
 	// client gets its specific error
 	if slices.Equal(names, []string{auth.LoginSignature, auth.LoginAnonymous}) {
@@ -85,16 +85,16 @@ func (l *authenticators) buildChain(names []string, loopbackOnly bool, c *config
 		case one != nil:
 		case name == auth.LoginSignature:
 			others := slices.ContainsFunc(names, func(l string) bool { return l != auth.LoginSignature && l != auth.LoginAnonymous })
-			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, Others: others}
+			one = &auth.Signature{Username: c.Auth.Username, SecretKey: c.Auth.SecretKey, SkipOtherUsers: others}
 		case name == auth.LoginAnonymous:
-			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, Nameless: len(names) > 1}
+			one = &auth.Anonymous{LoopbackOnly: loopbackOnly, OnlyWithoutCredentials: len(names) > 1}
 		default:
 			if one, err = l.newSharedMethod(name, c, log); err != nil {
 				return nil, err
 			}
 			l.shared[name] = one
 		}
-		all = append(all, auth.Login{Name: name, Authenticator: one})
+		all = append(all, auth.Method{Name: name, Authenticator: one})
 	}
 	return all, nil
 }
@@ -104,7 +104,7 @@ func (l *authenticators) newSharedMethod(name string, c *config.Config, log *slo
 	switch name {
 	case auth.LoginFile:
 		f := auth.NewPasswordFile(&auth.Passwords{})
-		return f, watch(l.files, c.Auth.PasswordFile, c, loadPasswords, f.Renew)
+		return f, watch(l.files, c.Auth.PasswordFile, c, loadPasswords, f.Reload)
 	case auth.LoginToken:
 		return l.newTokenMethod(c, log)
 	case auth.LoginHTTP:
@@ -129,7 +129,7 @@ func (l *authenticators) newTokenMethod(c *config.Config, log *slog.Logger) (aut
 			continue
 		}
 		keys := auth.NewKeyFile(&auth.Keys{})
-		if err := watch(l.files, f.path, c, f.read, keys.Renew); err != nil {
+		if err := watch(l.files, f.path, c, f.read, keys.Reload); err != nil {
 			return nil, err
 		}
 		t.Sources = append(t.Sources, keys)

@@ -69,14 +69,14 @@ func (n *Node) openConsole(ctx context.Context) error {
 func (n *Node) activateConsole(ctx context.Context) {
 	c := &n.console
 	o := admin.Options{
-		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store, Router: n.router, History: c.history, Follow: n.tracing.Follower, Locate: n.locator(),
-		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans, Warnings: n.consoleWarnings, Promise: n.describeDurability,
+		Node: nodeName(n.cfg.Cluster.LocalAddress), Started: c.started, Sessions: n.sessions, Store: n.store, Router: n.router, History: c.history, Tracer: n.tracing.Tracer, Locate: n.locator(),
+		Snapshot: n.snapshot, Ready: n.checkReadiness, Accepting: n.store.Accepting, Bans: n.bans, Warnings: n.consoleWarnings, Durability: n.describeDurability,
 	}
 	for _, v := range n.control.Settings {
 		o.Settings = append(o.Settings, admin.Setting(v))
 	}
 	if n.rocketmq != nil {
-		o.Brokers, o.Queues, o.Others = n.brokers, n.queues, n.otherNodes
+		o.Brokers, o.Queues, o.Peers = n.brokers, n.queues, n.otherNodes
 		o.ShareBans = n.rocketmq.ShareBans
 	}
 	c.admin = admin.New(o)
@@ -87,7 +87,7 @@ func (n *Node) activateConsole(ctx context.Context) {
 	}))
 	c.server.Use(mux)
 	if c.accounts != nil && n.cfg.Console.UsersFile != "" {
-		if err := watch(n.auth.files, n.cfg.Console.UsersFile, n.cfg, loadConsoleUsers, c.accounts.Renew); err != nil {
+		if err := watch(n.auth.files, n.cfg.Console.UsersFile, n.cfg, loadConsoleUsers, c.accounts.Reload); err != nil {
 			n.applyFiles([]filewatch.Result{{Err: err}})
 		}
 	}
@@ -123,7 +123,7 @@ func (n *Node) brokers() []admin.Broker {
 		switch {
 		case b.Full:
 			state = "disk full"
-		case b.Away:
+		case b.Unavailable:
 			state = "away"
 		}
 		all = append(all, admin.Broker{Name: b.Name, Address: b.Address, State: state})

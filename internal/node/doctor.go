@@ -29,13 +29,13 @@ type Finding = cluster.Finding
 
 // Severity levels of a Finding.
 const (
-	Fine     = cluster.Fine
-	Doubtful = cluster.Doubtful
-	Broken   = cluster.Broken
+	Fine     = cluster.LevelOK
+	Doubtful = cluster.LevelWarning
+	Broken   = cluster.LevelError
 )
 
 // Credentials holds the user name and password that a client connects with.
-type Login struct{ User, Password string }
+type Credentials struct{ User, Password string }
 
 const (
 	examineTimeout = 4500 * time.Millisecond
@@ -47,7 +47,7 @@ const (
 // Examine checks for problems that prevent message delivery. It checks the RocketMQ name servers
 // and their registered brokers, the TLS certificate and the health of the local node, and it sends
 // one test message through that node. The checks run concurrently and take less than 5 s in total.
-func Examine(ctx context.Context, cfg *config.Config, login Login) []Finding {
+func Examine(ctx context.Context, cfg *config.Config, login Credentials) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	var checks []func(context.Context) []Finding
@@ -82,7 +82,7 @@ func Examine(ctx context.Context, cfg *config.Config, login Login) []Finding {
 
 func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []Finding {
 	cfg.RocketMQ.NameServers = []string{namesrv}
-	troubles := cluster.NewTroubles(nil)
+	troubles := cluster.NewProblems(nil)
 	client, err := newClient(&cfg, troubles)
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
@@ -107,7 +107,7 @@ func examineRocketMQ(ctx context.Context, cfg config.Config, namesrv string) []F
 
 // ExamineRetention reports the brokers on which sessions can outlive their messages.
 func ExamineRetention(ctx context.Context, cfg *config.Config) []Finding {
-	client, err := newClient(cfg, cluster.NewTroubles(nil))
+	client, err := newClient(cfg, cluster.NewProblems(nil))
 	if err != nil {
 		return []Finding{{Level: Broken, Text: err.Error()}}
 	}
@@ -169,7 +169,7 @@ func examineCertificate(cfg *config.Config, now time.Time) []Finding {
 
 // examineBroker checks the health of the node that runs with cfg. Unless the node reports that it
 // is not ready, it also sends a test message.
-func examineBroker(ctx context.Context, cfg *config.Config, login Login) []Finding {
+func examineBroker(ctx context.Context, cfg *config.Config, login Credentials) []Finding {
 	found, ready := examineHealth(ctx, cfg)
 	if !ready {
 		return found
@@ -260,7 +260,7 @@ func dialHost(addrs []string) string {
 }
 
 // examineMessage publishes a test message to the local broker and waits to receive it.
-func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Finding {
+func examineMessage(ctx context.Context, cfg *config.Config, login Credentials) []Finding {
 	if cfg.Listeners.TCP.Port == config.Off {
 		return nil
 	}
@@ -285,7 +285,7 @@ func examineMessage(ctx context.Context, cfg *config.Config, login Login) []Find
 
 // credentialsHint returns advice for when the test client fails to authenticate or is denied access
 // to its topic.
-func credentialsHint(cfg *config.Config, login Login) string {
+func credentialsHint(cfg *config.Config, login Credentials) string {
 	hint := "pass credentials with --user and --password"
 	if login.User != "" {
 		hint = fmt.Sprintf("check the user name and password of %s, or try a different user", login.User)
@@ -298,11 +298,11 @@ func credentialsHint(cfg *config.Config, login Login) string {
 
 // sendToSelf subscribes to a unique topic, publishes to it and returns the round-trip time. The
 // topic starts with $, so other clients' wildcard filters do not match it.
-func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Login) (time.Duration, error) {
+func sendToSelf(ctx context.Context, addr string, cfg *config.Config, login Credentials) (time.Duration, error) {
 	id := "doctor-" + rand.Text()
 	topic := []byte("$doctor/" + id)
 	if login.User == "" {
-		login = SignatureLogin(cfg, id)
+		login = SignatureCredentials(cfg, id)
 	}
 	if auth.Binding(cfg.Auth.BindClientID).Enabled() && (login.User == "" || login.User != cfg.Auth.Username) {
 		id = "" // the broker assigns a client ID that belongs to the user

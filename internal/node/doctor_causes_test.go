@@ -65,7 +65,7 @@ func TestExamineNamesTheCause(t *testing.T) {
 			}
 			var found []Finding
 			testutil.Eventually(t, "doctor reports "+c.want, func() bool {
-				found = Examine(t.Context(), cfg, Login{})
+				found = Examine(t.Context(), cfg, Credentials{})
 				return slices.ContainsFunc(found, func(f Finding) bool { return f.Level == Broken && strings.Contains(f.Text, c.want) && f.Hint != "" })
 			})
 		})

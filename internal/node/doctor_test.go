@@ -18,7 +18,7 @@ import (
 )
 
 // doctorReport runs Examine and returns one line per finding, starting with its level.
-func doctorReport(t *testing.T, cfg *config.Config, login Login) string {
+func doctorReport(t *testing.T, cfg *config.Config, login Credentials) string {
 	t.Helper()
 	var b strings.Builder
 	for _, f := range Examine(t.Context(), cfg, login) {
@@ -70,15 +70,15 @@ func TestExamine(t *testing.T) {
 	}
 	for name, c := range map[string]struct {
 		set   []string
-		login Login
+		login Credentials
 		off   bool
 		want  []string // prefix of each line
 	}{
 		"healthy":                  {want: []string{"0 the local broker is ready", "0 a test message was delivered through localhost:"}},
 		"signature authentication": {set: []string{"username=fleet", "secretKey=s3cret"}, want: []string{"0 the local broker", "0 a test message"}},
-		"password":                 {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "open"}, want: []string{"0 the local broker", "0 a test message"}},
+		"password":                 {set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "open"}, want: []string{"0 the local broker", "0 a test message"}},
 		"missing password":         {set: []string{"passwordFile=" + passwords}, want: []string{"0 the local broker", "1 no test message was sent"}},
-		"wrong password":           {set: []string{"passwordFile=" + passwords}, login: Login{"alice", "shut"}, want: []string{"0 the local broker", "1 no test message was sent"}},
+		"wrong password":           {set: []string{"passwordFile=" + passwords}, login: Credentials{"alice", "shut"}, want: []string{"0 the local broker", "1 no test message was sent"}},
 		"broker not running":       {off: true, want: []string{"2 no broker responds to the health check at http://localhost:", "2 a test message was not delivered through localhost:"}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestExamineSilentNameServer(t *testing.T) {
 	defer func() { _ = silent.Close() }()
 	asked := *cfg
 	asked.Store.Type, asked.RocketMQ.NameServers = config.StoreRocketMQ, []string{silent.Addr().String(), porttest.Addr(t)}
-	said := doctorReport(t, &asked, Login{})
+	said := doctorReport(t, &asked, Credentials{})
 	for _, want := range []string{
 		"2 name server " + asked.RocketMQ.NameServers[0] + " does not answer: timeout (check NAMESRV_ADDR",
 		"2 name server " + asked.RocketMQ.NameServers[1] + " does not answer: connection refused (check NAMESRV_ADDR",

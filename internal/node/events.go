@@ -27,7 +27,7 @@ func (n *Node) openEvents() error {
 func (n *Node) onClientEvent(e *session.Event) {
 	n.console.history.OnEvent(e)
 	if n.events != nil {
-		n.events.Tell(e)
+		n.events.Add(e)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestStopWithPendingEvents(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 3 {
-			n.events.Tell(&session.Event{Client: "c"})
+			n.events.Add(&session.Event{Client: "c"})
 		}
 		synctest.Wait() // the first event is now blocked in Append
 		begun := time.Now()

@@ -43,9 +43,9 @@ func SocketPath(cfg *config.Config) string { return filepath.Join(cfg.Store.Data
 
 // SignatureCredentials returns the credentials with which the given client ID passes signature
 // authentication. They are empty if cfg does not use that method.
-func SignatureLogin(cfg *config.Config, client string) Login {
+func SignatureCredentials(cfg *config.Config, client string) Credentials {
 	if cfg.Auth.Username == "" {
-		return Login{}
+		return Credentials{}
 	}
-	return Login{User: cfg.Auth.Username, Password: auth.Password(cfg.Auth.SecretKey, client)}
+	return Credentials{User: cfg.Auth.Username, Password: auth.Password(cfg.Auth.SecretKey, client)}
 }

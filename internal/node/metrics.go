@@ -104,9 +104,9 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 	c.Refused.Quota = from.Refused[session.RefusedQuota].Load()
 	c.Refused.Unsupported = from.Refused[session.RefusedUnsupported].Load()
 	c.Refused.Unavailable = from.Refused[session.RefusedUnavailable].Load()
-	c.Closed.Protocol = from.Broken.Load()
+	c.Closed.Protocol = from.ProtocolErrors.Load()
 	c.Closed.TakenOver = from.TakenOver.Load()
-	c.HeldBack = from.HeldBack.Load()
+	c.Throttled = from.Throttled.Load()
 	fillTraffic(&s.In, &from.In)
 	fillTraffic(&s.Out, &from.Out)
 	s.Dropped = metrics.Drops{
@@ -120,7 +120,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 	}
 	s.Rejected = metrics.Rejections{
 		Topic:    from.Rejected[session.RejectedTopic].Load(),
-		Denied:   from.Rejected[session.RejectedRight].Load(),
+		Denied:   from.Rejected[session.RejectedDenied].Load(),
 		Retain:   from.Rejected[session.RejectedRetain].Load(),
 		Full:     from.Rejected[session.RejectedFull].Load(),
 		TooLarge: from.Rejected[session.RejectedLarge].Load(),
@@ -131,7 +131,7 @@ func fillSessions(s *metrics.Snapshot, from *session.Stats, now session.Snapshot
 	}
 	s.Sessions = metrics.Sessions{
 		Connected: int64(now.Connected), Subscriptions: int64(now.Subscriptions), Shared: int64(now.Groups),
-		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.Furthest,
+		Sending: int64(now.Sending), Receiving: int64(now.Receiving), Behind: int64(now.Behind), FurthestBehind: now.MaxLag,
 		CatchUps: from.Lagging.Load(), MissedOffsets: from.MissedOffsets.Load(), BudgetWaits: from.BudgetWaits.Load(),
 	}
 }
@@ -142,7 +142,7 @@ func fillLogins(to *metrics.Logins, from *auth.Stats) {
 	to.Busy, to.Unavailable = from.Busy.Load(), from.Unavailable.Load()
 }
 
-func fillAnswers(to *metrics.Answers, from *hook.Stats) {
+func fillAnswers(to *metrics.HookResponses, from *hook.Stats) {
 	to.Allowed, to.Denied, to.Ignored, to.Unavailable = from.Allowed.Load(), from.Denied.Load(), from.Ignored.Load(), from.Failed.Load()
 }
 
@@ -180,7 +180,7 @@ func fillRocketMQ(to *metrics.RocketMQ, from *rocketmq.Stats) {
 	to.NotOK, to.Moved, to.LMQLeftOut, to.LMQNotMoved = from.NotOK.Load(), from.Moved.Load(), from.LMQLeftOut.Load(), from.LMQNotMoved.Load()
 	to.Read, to.Duplicates = from.Read.Load(), from.Duplicates.Load()
 	to.Foreign, to.Unreadable = from.Foreign.Load(), from.Unreadable.Load()
-	to.WentBack, to.Expired, to.Paused = from.WentBack.Load(), from.Expired.Load(), from.Paused.Load()
+	to.Truncations, to.Expired, to.Paused = from.Truncations.Load(), from.Expired.Load(), from.Paused.Load()
 	to.Skipped, to.Shared, to.IndexHalved = from.Skipped.Load(), from.Shared.Load(), from.Index.Evictions.Load()
 	to.IndexBackfilled = from.Index.Backfilled.Load()
 	to.RouteErrors, to.BrokersFailed = from.RouteErrors.Load(), from.BrokersFailed.Load()
@@ -189,10 +189,10 @@ func fillRocketMQ(to *metrics.RocketMQ, from *rocketmq.Stats) {
 	to.NotRegistered, to.Forgotten = from.NotRegistered.Load(), from.Forgotten.Load()
 }
 
-func fillChangelog(to *metrics.Changelog, from *changelog.Stats) {
-	to.Read, to.Void, to.Unreadable = from.Read.Load(), from.Void.Load(), from.Unreadable.Load()
+func fillChangelog(to *metrics.SessionLog, from *changelog.Stats) {
+	to.Read, to.Rejected, to.Unreadable = from.Read.Load(), from.Rejected.Load(), from.Unreadable.Load()
 	to.Appended, to.Refused, to.WillsDropped = from.Appended.Load(), from.Refused.Load(), from.WillsDropped.Load()
-	to.Taken, to.Waited = from.Taken.Load(), from.Waited.Load()
+	to.Taken, to.Waited = from.Taken.Load(), from.ForcedTakeovers.Load()
 	to.Forks, to.Resets, to.SnapshotsLoaded = from.Forks.Load(), from.Resets.Load(), from.SnapshotsLoaded.Load()
 	to.Fences, to.Fenced = from.Fences.Load(), from.Fenced.Load()
 }
@@ -209,5 +209,5 @@ func fillRetained(to *metrics.Retained, from *retained.Stats) {
 
 func fillClient(to *metrics.RocketMQ, from remoting.Stats) {
 	to.Lost, to.NoRoom, to.TimedOut = int64(from.Lost), int64(from.Refused), int64(from.Expired)
-	to.Stray, to.Requested = int64(from.Stray), int64(from.Foreign)
+	to.Stray, to.Requested = int64(from.Stray), int64(from.PeerRequests)
 }

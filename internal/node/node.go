@@ -45,7 +45,7 @@ type Node struct {
 	client     *remoting.Client  // RocketMQ client; nil when standalone
 	embedded   *local.Store      // nil on RocketMQ
 	rocketmq   *rocketmq.Store   // nil when standalone
-	troubles   *cluster.Troubles
+	troubles   *cluster.Problems
 	store      storage     // either embedded or rocketmq
 	events     *events.Log // nil if client events are disabled
 	tracing    *tracing
@@ -88,7 +88,7 @@ func Run(ctx context.Context, cfg *config.Config, log *slog.Logger, control Cont
 // That wait lasts until ctx is done. After an error, the caller must call Stop to release whatever
 // has started.
 func (n *Node) start(ctx context.Context) (err error) {
-	n.troubles = cluster.NewTroubles(n.log)
+	n.troubles = cluster.NewProblems(n.log)
 	if n.client, err = newClient(n.cfg, n.troubles); err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (n *Node) start(ctx context.Context) (err error) {
 		if n.authorizer, err = hook.NewPermissions(hookOptions(n.cfg, n.log)); err != nil {
 			return err
 		}
-		options.Judge, options.JudgeAgain, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache, n.authorizer.ChecksDeliveries()
+		options.Authorizer, options.ReauthorizeInterval, options.CheckDeliveries = n.authorizer, n.cfg.HTTP.ACL.Cache, n.authorizer.ChecksDeliveries()
 	}
 	if n.sessions, err = session.New(options); err != nil {
 		return fmt.Errorf("load sessions: %w", err)
@@ -146,7 +146,7 @@ func (n *Node) sessionOptions() session.Options {
 		Event:    n.onClientEvent,
 		Report:   n.console.history.OnReport,
 		Sample:   n.console.history.OnPublish,
-		Follow:   n.tracing.Follower,
+		Tracer:   n.tracing.Tracer,
 		Reserved: c.Topics.ClientEvents,
 		P2P:      c.Topics.P2P,
 		Locate:   n.locator(),
@@ -155,8 +155,8 @@ func (n *Node) sessionOptions() session.Options {
 		ControlCharacters: c.Topics.AllowControlCharacters,
 		Store:             n.store,
 		Router:            n.router,
-		NoLogin:           !c.AnyLogin(),
-		TokenNames:        c.JWT.In == config.TokenInUsername,
+		NoAuth:            !c.AnyListenerAuthenticates(),
+		TokenInUsername:   c.JWT.In == config.TokenInUsername,
 		CloseDenied:       c.ACL.DeniedPublish == config.DeniedClose,
 		Log:               n.log,
 		// Sessions learn whether the meta module is enabled only through Capabilities.
@@ -194,7 +194,7 @@ func (n *Node) sessionOptions() session.Options {
 	}
 	if n.rocketmq != nil { // clients can move between this node and Java proxies
 		proxies := n.rocketmq.Java()
-		o.Missed, o.Unacknowledged, o.Left = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets
+		o.Missed, o.Unacknowledged, o.SavePositions = proxies.FindMissed, proxies.FindUnacknowledged, proxies.MoveOffsets
 	}
 	return o
 }

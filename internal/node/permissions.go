@@ -46,8 +46,8 @@ func ExplainPermissions(cfg *config.Config, client, user, name string) ([]string
 			yes = "yes"
 		}
 		switch {
-		case d.Where != "":
-			return fmt.Sprintf("%-10s%s, %s", what, yes, d.Where)
+		case d.Source != "":
+			return fmt.Sprintf("%-10s%s, %s", what, yes, d.Source)
 		case rules == nil:
 			return fmt.Sprintf("%-10s%s, because aclFile is not set", what, yes)
 		}
@@ -91,13 +91,13 @@ func appendServerDecisions(cfg *config.Config, client *auth.Request, filter stri
 		if filterOnly && one.action == acl.Publish || delivery && !server.ChecksDeliveries() {
 			break
 		}
-		o, err := server.Judge(context.Background(), &auth.Question{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
+		o, err := server.Authorize(context.Background(), &auth.AuthzRequest{Client: client, Action: one.action, Delivery: delivery, Topic: filter})
 		decision := "no"
 		switch {
 		case err != nil:
 			lines = append(lines, fmt.Sprintf("%-10sno, because the request to httpAclUrl failed: %v", one.what, err))
 			continue
-		case o.Silent:
+		case o.Abstained:
 			decision = "as above (no if aclFile is not set)"
 		case o.Allowed:
 			decision = "yes"

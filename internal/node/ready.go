@@ -20,7 +20,7 @@ func (n *Node) readyAttrs() []any {
 	}
 	if n.metrics != nil {
 		args = append(args, "metrics", n.metrics.String())
-		if n.cfg.HealthIsHidden() {
+		if n.cfg.HealthIsLocalOnly() {
 			args = append(args, "hint", "health checks are only reachable from this machine; set exporterAddress=* to expose them")
 		}
 	}
@@ -39,7 +39,7 @@ func (n *Node) readyAttrs() []any {
 func (n *Node) describeDurability() (powerLoss bool, text string) {
 	switch {
 	case n.rocketmq != nil:
-		return n.rocketmq.Promise()
+		return n.rocketmq.Durability()
 	case n.cfg.Store.SyncFlush:
 		return true, "acknowledged messages survive a power loss (SYNC_FLUSH)"
 	}

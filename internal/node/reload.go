@@ -19,8 +19,8 @@ type Control struct {
 	// Watchdog is called periodically, each time after every component has returned its statistics.
 	// It is therefore not called while a component is stuck. If WatchdogInterval is set, it is the
 	// longest interval between calls.
-	Works      func()
-	WorksEvery time.Duration
+	Watchdog         func()
+	WatchdogInterval time.Duration
 }
 
 func (c *Control) ready(n *Node) {
@@ -33,7 +33,7 @@ func (c *Control) ready(n *Node) {
 // fails.
 func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 	every := statusInterval
-	if e := n.control.WorksEvery; e > 0 {
+	if e := n.control.WatchdogInterval; e > 0 {
 		every = min(every, e)
 	}
 	status, poll, purge := time.NewTicker(every), time.NewTicker(filewatch.Interval), time.NewTicker(banPurgeInterval)
@@ -52,8 +52,8 @@ func (n *Node) maintain(ctx context.Context, reload <-chan *config.Config) {
 			n.control.ready(n)
 		case <-status.C:
 			n.status.publishValues(n)
-			if n.control.Works != nil {
-				n.control.Works()
+			if n.control.Watchdog != nil {
+				n.control.Watchdog()
 			}
 		case now := <-poll.C:
 			n.applyFiles(n.auth.files.Poll(now))
@@ -85,11 +85,11 @@ func (n *Node) reload(next *config.Config) {
 		args = append(args, "renewed", n.identity.renewed)
 	}
 	if n.authorizer != nil {
-		n.authorizer.Forget()
-		n.sessions.JudgeNow()
+		n.authorizer.ClearCache()
+		n.sessions.ReauthorizeNow()
 	}
 	if n.auth.hook != nil {
-		n.auth.hook.Forget()
+		n.auth.hook.ClearCache()
 		n.sessions.RecheckNow()
 	}
 	if n.auth.keySet != nil {

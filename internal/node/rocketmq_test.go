@@ -73,18 +73,18 @@ func TestRealRocketMQ(t *testing.T) {
 	}
 
 	cfg := rocketmqConfig(t, c.Namesrv()+";127.0.0.1:1", r.exporter, append(secure, "rocketmqSecretKey=secret-of-proxy")...)
-	if said := doctorReport(t, cfg, Login{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) || !strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
+	if said := doctorReport(t, cfg, Credentials{}); !strings.Contains(said, "0 broker broker-a at "+c.Broker(0).Addr) || !strings.Contains(said, "2 name server 127.0.0.1:1 does not answer") {
 		t.Errorf("unexpected doctor report:\n%s", said)
 	}
 	cfg.RocketMQ.SecretKey = "another-secret"
-	if said := doctorReport(t, cfg, Login{}); !strings.HasPrefix(said, "2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
+	if said := doctorReport(t, cfg, Credentials{}); !strings.HasPrefix(said, "2 RocketMQ does not accept the account address="+c.Broker(0).Addr+" (check rocketmqAccessKey") {
 		t.Errorf("unexpected doctor report with a wrong secret key:\n%s", said)
 	}
 	cfg.RocketMQ.SecretKey = "secret-of-proxy"
 	if err := c.Broker(0).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, "doctor reports the missing RocketMQ broker", func() bool { return strings.Contains(doctorReport(t, cfg, Login{}), "2 no broker is registered") })
+	testutil.Eventually(t, "doctor reports the missing RocketMQ broker", func() bool { return strings.Contains(doctorReport(t, cfg, Credentials{}), "2 no broker is registered") })
 	testutil.Eventually(t, "not ready while the RocketMQ broker is unavailable", func() bool {
 		return r.responds(t, "/readyz", http.StatusServiceUnavailable, "not accepting messages: no broker") &&
 			r.responds(t, "/metrics", http.StatusOK, "\nrocketmqtt_rocketmq_unavailable 1\n")

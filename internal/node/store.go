@@ -41,7 +41,7 @@ type storage interface {
 }
 
 // newClient creates the RocketMQ client without connecting. It returns nil for the embedded store.
-func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, error) {
+func newClient(c *config.Config, troubles *cluster.Problems) (*remoting.Client, error) {
 	if c.Store.Type != config.StoreRocketMQ {
 		return nil, nil
 	}
@@ -52,7 +52,7 @@ func newClient(c *config.Config, troubles *cluster.Troubles) (*remoting.Client, 
 	return remoting.New(remoting.Options{
 		Namesrv: c.RocketMQ.NameServers,
 		TLS:     tls,
-		Refused: troubles.Refused,
+		Refused: troubles.ObserveError,
 		Credentials: remoting.Credentials{
 			AccessKey:     c.RocketMQ.AccessKey,
 			SecretKey:     c.RocketMQ.SecretKey,
@@ -170,13 +170,13 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		Client:   n.client,
 		Dir:      c.Store.DataDir,
 		Logger:   n.log,
-		Troubles: n.troubles,
+		Problems: n.troubles,
 		Context:  ctx,
 
 		SessionExpiry: negativeIfNever(c.Sessions.MaxExpiry),
 		Prefix:        registry.Prefix(c.Cluster.SystemTopicPrefix),
 		Timers: changelog.Timers{
-			Beat: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout, Handover: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
+			HeartbeatInterval: c.Cluster.HeartbeatInterval, FenceAfter: c.Cluster.NodeTimeout, HandoffTimeout: c.Cluster.HandoffTimeout, WillGrace: c.Meta.WillGrace,
 		},
 		FinalizeUpgrade: c.Cluster.FinalizeUpgrade,
 		BeforeWait:      n.beforeStoreWaits,
@@ -192,7 +192,7 @@ func rocketmqOptions(ctx context.Context, n *Node) rocketmq.Options {
 		MaxPendingBytes:   c.RocketMQ.MaxPendingBytes,
 		MaxRecentBytes:    c.RocketMQ.MaxRecentBytes,
 		MaxIndexBytes:     maxIndexBytes(c),
-		Java:              java.Settings{Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLightQueues: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed},
+		Java:              java.Settings{Dispatch: java.Dispatch(c.RocketMQ.LMQDispatch), MaxLMQs: c.RocketMQ.MaxLMQs, RetryTopic: c.RocketMQ.RetryTopic, Listed: listed},
 		Address:           hostAddress(c.LocalIP()),
 	}
 }

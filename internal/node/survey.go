@@ -12,7 +12,7 @@ import (
 // SurveyJava inspects the configured RocketMQ, and describes what a migration from its Java proxies
 // would currently involve.
 func SurveyJava(ctx context.Context, cfg *config.Config) ([]string, error) {
-	client, err := newClient(cfg, cluster.NewTroubles(slog.New(slog.DiscardHandler)))
+	client, err := newClient(cfg, cluster.NewProblems(slog.New(slog.DiscardHandler)))
 	if err != nil {
 		return nil, err
 	}

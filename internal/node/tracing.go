@@ -10,7 +10,7 @@ import (
 
 // tracing records the steps of traced messages, and forwards them to the log and to OpenTelemetry.
 type tracing struct {
-	*trace.Follower
+	*trace.Tracer
 	cancel context.CancelFunc
 	sender sync.WaitGroup // goroutine that exports spans
 }
@@ -20,16 +20,16 @@ func (n *Node) openTracing() {
 	f := &tracing{cancel: end}
 	onStep := n.logStep
 	if n.cfg.Log.TraceEndpoint != "" {
-		spans := trace.NewSpans(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), func(err error) {
+		spans := trace.NewExporter(n.cfg.Log.TraceEndpoint, nodeName(n.cfg.Cluster.LocalAddress), func(err error) {
 			n.log.Warn("failed to export spans to the OpenTelemetry collector", "err", err, "key", "otlpEndpoint")
 		})
 		f.sender.Go(func() { spans.Run(ctx) })
 		onStep = func(s *trace.Step) {
 			n.logStep(s)
-			spans.Tell(s)
+			spans.Add(s)
 		}
 	}
-	f.Follower = trace.New(time.Now, onStep)
+	f.Tracer = trace.New(time.Now, onStep)
 	n.tracing = f
 }
 
@@ -40,7 +40,7 @@ func (f *tracing) close() {
 
 // logStep logs one step of a traced message.
 func (n *Node) logStep(s *trace.Step) {
-	args := []any{"station", string(s.Station), "client", s.Client, "qos", s.QoS}
+	args := []any{"station", string(s.Kind), "client", s.Client, "qos", s.QoS}
 	if s.Topic != "" {
 		args = append(args, "topic", s.Topic)
 	}

@@ -35,7 +35,7 @@ func validate(c *config.Config) config.Validation {
 		_, err := loadRocketMQTLS(c)
 		v.check("rocketmqCaCertFile", err)
 	}
-	for _, method := range c.AllLogins() {
+	for _, method := range c.AllMethods() {
 		switch {
 		case method == auth.LoginFile && c.Auth.PasswordFile != "":
 			v.checkPasswords()

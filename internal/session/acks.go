@@ -92,7 +92,7 @@ func (out *sender) pubcomp(id uint16) error {
 // acknowledged traces a completed delivery and, if the message came through a shared subscription,
 // notifies the group.
 func (out *sender) acknowledged(e *inflight.Entry) {
-	if out.env.opts.Follow.On() {
+	if out.env.opts.Tracer.Enabled() {
 		out.traceAck(e.At, e.QoS)
 	}
 	if e.Group != "" {

@@ -28,7 +28,7 @@ func needsStore(p *mqtt.Connect) bool { return !p.CleanStart || p.SessionExpiry 
 func (m *Manager) tooManyConnects() *mqtt.Error {
 	return &mqtt.Error{
 		Code: mqtt.ServerBusy, Reason: "too many clients are connecting at once",
-		Facts: []any{"limit", m.opts.Limits.PendingConnects, "key", "maxPendingConnects"},
+		LogFields: []any{"limit", m.opts.Limits.PendingConnects, "key", "maxPendingConnects"},
 	}
 }
 

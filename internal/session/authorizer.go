@@ -55,10 +55,10 @@ func (az *authorizer) authorizePublish(p *mqtt.Publish, name string) (acl.Decisi
 	d := may.MayPublish(name)
 	grant := publishGrant{topic: name, perms: may, qos: p.QoS, retain: p.Retain}
 	var err error
-	if d.Allowed && !d.Own && az.remote != nil {
+	if d.Allowed && !d.FromAuth && az.remote != nil {
 		az.conn.Waits()
-		d, grant.remote = acl.Decision{Where: az.env.authorizerName()}, true
-		d.Allowed, grant.expires, err = az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
+		d, grant.remote = acl.Decision{Source: az.env.authorizerName()}, true
+		d.Allowed, grant.expires, err = az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: name, QoS: p.QoS, Retain: p.Retain})
 	}
 	if d.Allowed {
 		az.lastPublish = grant
@@ -71,10 +71,10 @@ func (az *authorizer) applyRules() {
 	az.mu.Lock()
 	defer az.mu.Unlock()
 	rules, may := az.env.rules.Load(), az.perms.Load()
-	if may.MadeOf(rules) {
+	if may.BuiltFrom(rules) {
 		return
 	}
-	az.setPermissionsLocked(rules.For(az.id, az.principal, may.Entries()).Refusing(may.Refused(), az.env.authorizerName()))
+	az.setPermissionsLocked(rules.For(az.id, az.principal, may.Entries()).WithDeniedFilters(may.DeniedFilters(), az.env.authorizerName()))
 }
 
 // setPermissionsLocked replaces the client's permissions and applies them to its existing
@@ -115,9 +115,9 @@ func (az *authorizer) p2pFilters() []string {
 // maySubscribe reports whether the rules let the client read at least one topic that matches
 // filter. It logs a denial.
 func (az *authorizer) maySubscribe(filter string) bool {
-	d, _ := az.perms.Load().Refusing(nil, "").MaySubscribe(filter)
+	d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter)
 	if !d.Allowed {
-		az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", ruleSource(d)}})
+		az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", ruleSource(d)}})
 	}
 	return d.Allowed
 }
@@ -131,10 +131,10 @@ func (az *authorizer) checkWillPermission(p *mqtt.Connect) *mqtt.Error {
 	name := string(p.Will.Topic)
 	d := az.perms.Load().MayPublish(name)
 	switch {
-	case d.Allowed && az.remote != nil && !d.Own:
+	case d.Allowed && az.remote != nil && !d.FromAuth:
 		return az.authorizeWill(&p.Will)
 	case d.Allowed:
 		return nil
 	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, Facts: []any{"topic", name, "rule", ruleSource(d)}}
+	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, LogFields: []any{"topic", name, "rule", ruleSource(d)}}
 }

@@ -72,7 +72,7 @@ func (b *backlog) readPage() (again bool) {
 		b.mu.Unlock()
 		return false
 	}
-	if !b.out.hasRoomLocked() || !b.pause.Over(b.out.countFreeLocked(), b.out.sendWindow, b.afterPause) {
+	if !b.out.hasRoomLocked() || !b.pause.Ready(b.out.countFreeLocked(), b.out.sendWindow, b.afterPause) {
 		b.out.waiting = true
 		b.mu.Unlock()
 		return false
@@ -206,9 +206,9 @@ func (b *backlog) dropQueuedLocked(rec *store.Record, d *delivery) {
 	limit := b.env.opts.Limits.QueuedMessages
 	b.env.stats.Dropped[DropQueueLimit].Add(1)
 	if b.queued == limit+1 {
-		b.report(msgNotSent, &mqtt.Error{Reason: reason, Facts: []any{"limit", limit, "key", "maxQueuedMessages"}})
+		b.report(msgNotSent, &mqtt.Error{Reason: reason, LogFields: []any{"limit", limit, "key", "maxQueuedMessages"}})
 	}
-	if b.env.opts.Follow.On() {
+	if b.env.opts.Tracer.Enabled() {
 		b.traceDeliveryLocked(rec, d.qos, trace.Dropped, reason)
 	}
 }

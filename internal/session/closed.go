@@ -38,8 +38,8 @@ func (c *Client) Closed(reason string) {
 		c.m.forget(c)
 		return
 	}
-	c.m.opts.Store.Change(ch, detached{c, ch.WillAt == store.AtOnce}, 0)
-	if c.m.opts.Left != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.unresumed == nil {
+	c.m.opts.Store.Change(ch, detached{c, ch.WillAt == store.Immediately}, 0)
+	if c.m.opts.SavePositions != nil && ch.Kind == store.Detach && ch.Expiry != 0 && c.unresumed == nil {
 		c.savePositions(ch)
 	}
 }
@@ -60,7 +60,7 @@ func (c *Client) savePositions(ch *store.Change) {
 			open = append(open, e.At)
 		}
 	}
-	c.m.opts.Left(c.id, filters, ch.Cursor, open)
+	c.m.opts.SavePositions(c.id, filters, ch.Cursor, open)
 }
 
 // detached is the completion of a connection's last change. It publishes the will if that is due
@@ -73,7 +73,7 @@ type detached struct {
 // Appended implements store.Completion.
 func (d detached) Appended(_ uint64, _ store.Position, err error) {
 	switch {
-	case err == nil, errors.Is(err, store.ErrTaken): // another node now owns the session
+	case err == nil, errors.Is(err, store.ErrTakenOver): // another node now owns the session
 	case errors.Is(err, store.ErrClosed): // RocketMQ did not respond before shutdown
 		d.c.m.log.Info("shut down before the end of a connection was stored", "client", d.c.id)
 	default:
@@ -109,7 +109,7 @@ func (c *Client) lastChange(willAt int64, inGrace bool) *store.Change {
 	switch {
 	case c.unresumed != nil:
 		return c.m.restoringDetach(c.unresumed)
-	case c.expiry == 0 && willAt == store.AtOnce:
+	case c.expiry == 0 && willAt == store.Immediately:
 		return &store.Change{Kind: store.Remove, Client: c.id, WillAt: willAt}
 	// a session without expiry is kept until its will is published
 	case c.expiry != 0 || willAt != 0:

@@ -82,7 +82,7 @@ func (c *cluster) start() {
 	var err error
 	p.log, err = changelog.Open(changelog.Options{
 		Dir: "view", FS: vfs.NewMem(), Queues: clusterQueues, Log: recordsOf{p},
-		Timers: changelog.Timers{Beat: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
+		Timers: changelog.Timers{HeartbeatInterval: 200 * time.Millisecond, FenceAfter: 2 * time.Second},
 		Taken:  func(client string) { p.events.OwnerChanged(client) },
 		Shared: func(filter string) { p.events.GroupChanged(filter) },
 	})
@@ -140,7 +140,7 @@ func (p *process) isDead() bool {
 type recordsOf struct{ p *process }
 
 // Unavailable implements changelog.Log.
-func (recordsOf) Away(int) error { return nil }
+func (recordsOf) Unavailable(int) error { return nil }
 
 // Append implements changelog.Log.
 func (r recordsOf) Append(q int, record []byte) {
@@ -219,7 +219,7 @@ func (p *process) Append(m *store.Message, done store.Completion, token uint64) 
 		return
 	}
 	w := &claimed{p: p, m: *m, done: done, token: token}
-	before, _, ok, err := p.log.Owing(m.Client, m.WillID)
+	before, _, ok, err := p.log.WillStatus(m.Client, m.WillID)
 	if err != nil || !ok {
 		done.Appended(token, store.Position{}, err)
 		return
@@ -239,7 +239,7 @@ type claimed struct {
 
 // Appended implements store.Completion. It publishes the will if the claim succeeded.
 func (w *claimed) Appended(_ uint64, _ store.Position, err error) {
-	got, mine, ok, failed := w.p.log.Owing(w.m.Client, w.m.WillID)
+	got, mine, ok, failed := w.p.log.WillStatus(w.m.Client, w.m.WillID)
 	if err = errors.Join(err, failed); err != nil || !ok || !mine || got != w.claim {
 		w.done.Appended(w.token, store.Position{}, err)
 		return
@@ -258,8 +258,8 @@ func (p *process) PendingWills(now time.Time, from string, max int) ([]store.Pen
 }
 
 // EarlierWills implements store.Store.
-func (p *process) OwedWills(client string) ([]store.PendingWill, error) {
-	return p.log.OwedWills(client)
+func (p *process) EarlierWills(client string) ([]store.PendingWill, error) {
+	return p.log.EarlierWills(client)
 }
 
 // Connect implements store.Store.

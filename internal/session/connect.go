@@ -22,7 +22,7 @@ func (c *Client) handleBeforeConnack(h mqtt.Header, body []byte) bool {
 		return c.answerChallenge(h, body)
 	}
 	if h.Type != mqtt.CONNECT {
-		c.Bad(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "the first packet is not CONNECT"})
+		c.InvalidPacket(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "the first packet is not CONNECT"})
 		return false
 	}
 	var p mqtt.Connect
@@ -33,7 +33,7 @@ func (c *Client) handleBeforeConnack(h mqtt.Header, body []byte) bool {
 		c.in.positions = map[uint16]store.Position{}
 	}
 	if err != nil {
-		c.Bad(err)
+		c.InvalidPacket(err)
 		return false
 	}
 	fault := c.checkConnect(&p)
@@ -92,7 +92,7 @@ func (c *Client) checkConnect(p *mqtt.Connect) *mqtt.Error {
 	}
 	if c.clientMaxPacket != 0 && c.tooLarge(c.connack(p, limits.expiry(p.SessionExpiry)).Append(nil, c.version)) {
 		// CONNACK must be the first packet [MQTT-3.2.0-1]
-		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK", Facts: []any{"limit", c.clientMaxPacket}}
+		return &mqtt.Error{Code: mqtt.PacketTooLarge, Reason: "the client's Maximum Packet Size is too small for CONNACK", LogFields: []any{"limit", c.clientMaxPacket}}
 	}
 	knownID := c.id
 	if c.m.opts.Binding == auth.BindReplace {
@@ -149,7 +149,7 @@ func (c *Client) beginSession(p *mqtt.Connect) *mqtt.Error {
 	}
 	w := will.FromConnect(p)
 	if w != nil {
-		w.Granted = c.authz.perms.Load().MayPublish(w.Topic).Own
+		w.Granted = c.authz.perms.Load().MayPublish(w.Topic).FromAuth
 	}
 	old, err := c.connect(p, early, w)
 	if err != nil {
@@ -313,7 +313,8 @@ func (c *Client) answerChallenge(h mqtt.Header, body []byte) bool {
 		return false
 	}
 	if h.Type != mqtt.AUTH {
-		c.Bad(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "only AUTH is allowed before authentication is complete"}) // [MQTT-3.1.2-30]
+		// [MQTT-3.1.2-30]
+		c.InvalidPacket(&mqtt.Error{Code: mqtt.ProtocolError, Reason: "only AUTH is allowed before authentication is complete"})
 		return false
 	}
 	a, err := c.login.authPacket(h, body)
@@ -321,7 +322,7 @@ func (c *Client) answerChallenge(h mqtt.Header, body []byte) bool {
 		err = errWrongStep() // [MQTT-4.12.0-3]
 	}
 	if err != nil {
-		c.Bad(err)
+		c.InvalidPacket(err)
 		return false
 	}
 	return c.stepLogin(a.Data)
@@ -340,7 +341,7 @@ func (c *Client) stepLogin(data []byte) bool {
 	err := p.Decode(0, e.flags, e.connect)
 	e.exchange, e.connect, e.data = nil, nil, answer
 	if err != nil { // should not happen, because the same bytes were decoded earlier
-		c.Bad(err)
+		c.InvalidPacket(err)
 		return false
 	}
 	return c.finishConnect(&p, c.login.countAuthResult(c.login.identified(who, result, &p)))

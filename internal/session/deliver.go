@@ -40,7 +40,7 @@ func (out *sender) deliver(rec *store.Record, subs []*router.Subscription) {
 	}
 	switch {
 	case !ok:
-		if out.env.opts.Follow.On() {
+		if out.env.opts.Tracer.Enabled() {
 			out.traceDeliveryLocked(rec, rec.QoS, trace.Excluded, "excluded by No Local or permissions, or published before the subscription")
 		}
 	case d.qos > 0:
@@ -88,7 +88,7 @@ func (out *sender) mergeMatchingLocked(rec *store.Record) (d delivery, ok bool) 
 func (out *sender) sendQoS0(rec *store.Record, d *delivery) {
 	if out.conn.Full() || len(out.retained.overtaken) >= maxOvertaken {
 		out.env.stats.Dropped[DropFull].Add(1)
-		if out.env.opts.Follow.On() {
+		if out.env.opts.Tracer.Enabled() {
 			out.traceDeliveryLocked(rec, 0, trace.Dropped, "the client is reading too slowly, so the QoS 0 message was dropped")
 		}
 		return
@@ -121,7 +121,7 @@ func (out *sender) deliverLive(rec *store.Record, d *delivery) {
 		out.cursors.FallBack(out.env.opts.Store.Spread(rec.Queue), out.env.opts.Router.Done)
 		out.waiting = true
 		out.env.stats.Lagging.Add(1)
-		if out.env.opts.Follow.On() {
+		if out.env.opts.Tracer.Enabled() {
 			out.traceDeliveryLocked(rec, d.qos, trace.Waits, "the client is reading too slowly or has too many unacknowledged messages")
 		}
 		return
@@ -205,7 +205,7 @@ func (out *sender) dropIfExpired(rec *store.Record) bool {
 		return false
 	}
 	out.env.stats.Dropped[DropExpired].Add(1)
-	if out.env.opts.Follow.On() {
+	if out.env.opts.Tracer.Enabled() {
 		out.traceDeliveryLocked(rec, rec.QoS, trace.Dropped, "the message has expired")
 	}
 	return true
@@ -222,7 +222,7 @@ func (out *sender) fits(rec *store.Record, d *delivery) bool {
 		return true
 	}
 	out.env.stats.Dropped[DropLarge].Add(1)
-	out.report(msgNotSent, &mqtt.Error{Reason: "the message exceeds the client's Maximum Packet Size", Facts: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket}})
+	out.report(msgNotSent, &mqtt.Error{Reason: "the message exceeds the client's Maximum Packet Size", LogFields: []any{"topic", rec.Topic, "size", o.Size(), "limit", out.clientMaxPacket}})
 	return false
 }
 
@@ -235,7 +235,7 @@ func (out *sender) write(rec *store.Record, d *delivery, id uint16) {
 	out.conn.SendPublish(b, rec.Payload)
 	out.env.stats.Out.publish(d.qos, len(rec.Payload))
 	out.count++
-	if out.env.opts.Follow.On() {
+	if out.env.opts.Tracer.Enabled() {
 		out.traceDeliveryLocked(rec, d.qos, trace.Sent, "")
 	}
 }

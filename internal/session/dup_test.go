@@ -89,7 +89,7 @@ func (s *uncleanStore) Connect(c *store.Change) (*store.Session, error) {
 	old, err := s.outages.Connect(c)
 	if old != nil && s.armed.Swap(false) {
 		s.set(s.queue, true)
-		old.Torn, old.SentUpTo = true, []store.Position{{Queue: s.queue, Offset: store.UnknownEnd}}
+		old.UncleanDisconnect, old.SentUpTo = true, []store.Position{{Queue: s.queue, Offset: store.UnknownEnd}}
 	}
 	return old, err
 }

@@ -25,7 +25,7 @@ func scramUsers(t *testing.T) func(*broker) {
 		t.Fatal(err)
 	}
 	return func(b *broker) {
-		b.auth = auth.NewChain(auth.Login{Name: auth.LoginFile, Authenticator: auth.NewPasswordFile(p)})
+		b.auth = auth.NewChain(auth.Method{Name: auth.LoginFile, Authenticator: auth.NewPasswordFile(p)})
 	}
 }
 
@@ -122,7 +122,7 @@ func TestScramRefused(t *testing.T) {
 	for _, tt := range []struct{ user, password, says string }{
 		{"alice", "S3cret", `reason="wrong user name or password" client=c`},
 		{"nobody", "s3cret", "claims=nobody"},
-		{"old", "s3cret", "rocketmqtt passwd --scram FILE USER sets a password that can"},
+		{"old", "s3cret", "create one with rocketmqtt passwd --scram FILE USER"},
 	} {
 		cl, ack := b.scramConnect(tt.user, tt.password)
 		if ack.Code != mqtt.NotAuthorized || ack.Reason != auth.BadCredentials.Reason() { // [MQTT-4.12.0-4]

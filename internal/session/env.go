@@ -85,20 +85,20 @@ func (e *env) mayPublish(name string) bool { return Publishable(name, e.opts.Res
 // has already passed the check.
 func (e *env) checkTopic(p *mqtt.Publish, name, checked string) *mqtt.Error {
 	if p.ResponseTopic != nil && !e.printable(string(p.ResponseTopic)) || name != checked && !e.printable(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: []any{"topic", name, "key", "allowControlCharacters"}}
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: []any{"topic", name, "key", "allowControlCharacters"}}
 	}
 	if name != checked && !e.mayPublish(name) {
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, Facts: []any{"topic", name}}
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: []any{"topic", name}}
 	}
 	return nil
 }
 
 // authorizerName returns the name of the authorization server for log messages.
 func (e *env) authorizerName() string {
-	if e.opts.Judge == nil {
+	if e.opts.Authorizer == nil {
 		return ""
 	}
-	return e.opts.Judge.Name()
+	return e.opts.Authorizer.Name()
 }
 
 // willAllowed reports whether a will that is now due may still be published. A permission that came
@@ -109,11 +109,11 @@ func (e *env) willAllowed(client, principal string, w *store.Will) bool {
 	}
 	d := e.rules.Load().For(client, principal, nil).MayPublish(w.Topic)
 	if !d.Allowed {
-		e.stats.Rejected[RejectedRight].Add(1)
+		e.stats.Rejected[RejectedDenied].Add(1)
 		e.log.Warn("dropped a will message because the client may no longer publish to its topic", "client", client, "user", principal, "topic", w.Topic, "rule", ruleSource(d))
 	}
 	return d.Allowed
 }
 
 // ruleSource returns the location of the rule that made the decision, for log messages.
-func ruleSource(d acl.Decision) string { return cmp.Or(d.Where, "no matching rule") }
+func ruleSource(d acl.Decision) string { return cmp.Or(d.Source, "no matching rule") }

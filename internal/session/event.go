@@ -38,18 +38,18 @@ const (
 
 // Ending describes why a connection ended.
 type Ending struct {
-	By     Ender
+	By     Initiator
 	Code   mqtt.ReasonCode // the DISCONNECT reason code, even for MQTT 3; not set if By is Network
 	Reason string          // a description, or the client's reason string
 }
 
 // Initiator identifies the side that ended a connection.
-type Ender byte
+type Initiator byte
 
 // The possible initiators.
 const (
 	// no DISCONNECT: the connection broke or was closed, or the client was too slow to receive one
-	Network Ender = iota
+	Network Initiator = iota
 	ByClient
 	ByServer
 )

@@ -19,7 +19,7 @@ func (m *Manager) sweep() {
 				return
 			}
 			// another node may have been faster
-			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTaken) {
+			if err := m.remove(old); err != nil && !errors.Is(err, store.ErrTakenOver) {
 				m.log.Error("failed to remove an expired session; will retry", "client", id, "err", err)
 			}
 		})
@@ -56,7 +56,7 @@ func (m *Manager) withOfflineSession(id string, f func(*store.Session)) {
 func (m *Manager) remove(old *store.Session) error {
 	ch := &store.Change{Kind: store.Remove, Client: old.Client}
 	if m.opts.Capabilities.Will && old.Will != nil && old.WillAt != 0 {
-		ch.WillAt = store.AtOnce
+		ch.WillAt = store.Immediately
 	}
 	if err := m.change(ch); err != nil {
 		return err

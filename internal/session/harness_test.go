@@ -45,7 +45,7 @@ type broker struct {
 	p2p             bool
 	rules           *acl.Rules
 	closeDenied     bool // Options.CloseDenied
-	authorizer      auth.Judge
+	authorizer      auth.Authorizer
 
 	reauthorizeInterval time.Duration
 	checkDeliveries     bool
@@ -122,7 +122,7 @@ func (b *broker) start() {
 	if b.wrap != nil {
 		seen = b.wrap(seen)
 	}
-	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Judge: b.authorizer, JudgeAgain: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed, Unacknowledged: b.unacked, Left: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference})
+	m, err := New(Options{Store: seen, Router: router.New(), Auth: b.auth, Log: log, Capabilities: b.caps, Limits: b.limits, Now: b.clock.now, Event: b.event, Reserved: b.reserved, P2P: b.p2p, Rules: b.rules, Authorizer: b.authorizer, ReauthorizeInterval: b.reauthorizeInterval, CheckDeliveries: b.checkDeliveries, CloseDenied: b.closeDenied, Missed: b.missed, Unacknowledged: b.unacked, SavePositions: b.savePositions, WillGrace: b.grace, ServerReference: b.serverReference})
 	if err != nil {
 		b.t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func parseSince(text string, now time.Time) (ms int64, ok bool) {
 // not valid for s.
 func (h *history) setStart(s *subscription, code mqtt.ReasonCode) (*subscription, mqtt.ReasonCode) {
 	if h.invalid || s.share != "" || s.QoS == 0 {
-		e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, Facts: []any{"filter", s.name()}}
+		e := &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: badHistory, LogFields: []any{"filter", s.name()}}
 		h.c.report(msgSubscriptionRefused, e)
 		if h.c.wantsReasons {
 			h.w.Reason = e.Reason

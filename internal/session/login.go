@@ -28,7 +28,7 @@ func credentialsExpired() *mqtt.Error {
 func credentialsRevoked() *mqtt.Error {
 	return &mqtt.Error{
 		Code: mqtt.NotAuthorized, Reason: "the credentials are no longer valid",
-		Facts: []any{"hint", "the user, password, key or certificate was revoked; the client can reconnect with new credentials"},
+		LogFields: []any{"hint", "the user, password, key or certificate was revoked; the client can reconnect with new credentials"},
 	}
 }
 
@@ -42,7 +42,7 @@ func (li *login) authenticate(p *mqtt.Connect) *mqtt.Error {
 // identified applies the result of authentication: it sets the client's identity and builds its
 // permissions. A non-nil result refuses the CONNECT.
 func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Connect) *mqtt.Error {
-	li.principal, li.stillValid = who.Principal, who.Holds
+	li.principal, li.stillValid = who.Principal, who.StillValid
 	if !who.Expires.IsZero() {
 		li.expiresAt = who.Expires.Unix()
 	}
@@ -53,7 +53,7 @@ func (li *login) identified(who auth.Identity, result auth.Result, p *mqtt.Conne
 	if err != nil {
 		return &mqtt.Error{
 			Code: mqtt.ClientIDNotValid, Reason: "the client ID does not belong to the user",
-			Facts: []any{"err", err, "key", "bindClientId"},
+			LogFields: []any{"err", err, "key", "bindClientId"},
 		}
 	}
 	li.id, li.origin, li.recheck = id, xxhash.Sum64String(id), who.Recheck
@@ -73,15 +73,15 @@ func (li *login) loginFault(who auth.Identity, result auth.Result, p *mqtt.Conne
 	}
 	var facts []any
 	switch {
-	case who.Claimed != "":
-		facts = append(facts, "claims", who.Claimed)
-	case p != nil && p.HasUsername && !li.env.opts.TokenNames && !auth.LooksLikeToken(string(p.Username)):
+	case who.ClaimedUser != "":
+		facts = append(facts, "claims", who.ClaimedUser)
+	case p != nil && p.HasUsername && !li.env.opts.TokenInUsername && !auth.LooksLikeToken(string(p.Username)):
 		facts = append(facts, "user", string(p.Username))
 	}
-	if who.Fault != nil {
-		facts = append(facts, "err", who.Fault)
+	if who.Err != nil {
+		facts = append(facts, "err", who.Err)
 	}
-	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), Facts: append(facts, "hint", result.Hint())}
+	return &mqtt.Error{Code: loginCode(result), Reason: result.Reason(), LogFields: append(facts, "hint", result.Hint())}
 }
 
 func loginCode(r auth.Result) mqtt.ReasonCode {
@@ -90,7 +90,7 @@ func loginCode(r auth.Result) mqtt.ReasonCode {
 		return mqtt.NotAuthorized
 	case auth.Busy:
 		return mqtt.ServerBusy
-	case auth.KeysAway, auth.HookAway:
+	case auth.KeysUnavailable, auth.HookUnavailable:
 		return mqtt.ServerUnavailable
 	}
 	return mqtt.BadUserNameOrPassword

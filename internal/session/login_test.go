@@ -22,11 +22,11 @@ func (g granting) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	who := auth.Identity{Principal: r.Username}
 	switch r.Username {
 	case "":
-		return auth.Identity{Fault: errors.New("no user name")}, auth.NotKnown
+		return auth.Identity{Err: errors.New("no user name")}, auth.NotKnown
 	case "passing":
 		who.Expires = g.until
 	case "guest":
-		who.Holds = func() bool { return !g.gone.Load() }
+		who.StillValid = func() bool { return !g.gone.Load() }
 	}
 	if g.early != nil {
 		g.early()

@@ -22,7 +22,7 @@ func (m *member) ID() string { return m.id }
 
 // IsPersistent implements share.Member. It needs no lock, because only the reader goroutine joins
 // groups.
-func (m *member) IsKept() bool { return m.expiry != 0 }
+func (m *member) IsPersistent() bool { return m.expiry != 0 }
 
 // Joined implements share.Member.
 func (m *member) Joined(g *share.Group) {
@@ -122,13 +122,13 @@ func (m *member) leaveGroups() {
 	m.mu.Unlock()
 	for _, g := range groups {
 		g.Leave(m, !stays)
-		g.GiveBack(positionsOf(back[g.Name()]))
+		g.Requeue(positionsOf(back[g.Name()]))
 		delete(back, g.Name())
 		m.releaseShared(g, !stays)
 	}
 	m.env.groups.EndUnused(groups)
 	for name, entries := range back {
-		if !m.env.groups.GiveBack(name, positionsOf(entries)) {
+		if !m.env.groups.Requeue(name, positionsOf(entries)) {
 			m.keepShared(entries)
 		}
 	}

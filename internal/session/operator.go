@@ -48,8 +48,8 @@ func (m *Manager) EndSession(ctx context.Context, id string) (found bool, err er
 	switch {
 	case err != nil || old == nil:
 		return found, err
-	case old.Served:
-		return true, store.ErrTaken
+	case old.ConnectedElsewhere:
+		return true, store.ErrTakenOver
 	}
 	return true, m.remove(old)
 }
@@ -61,13 +61,13 @@ func (m *Manager) Publish(msg *store.Message) (retained bool, fault *mqtt.Error)
 	about := []any{"topic", msg.Topic}
 	switch {
 	case !topic.ValidName(msg.Topic) || !utf8.ValidString(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "invalid topic name", Facts: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards")}
+		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "invalid topic name", LogFields: append(about, "hint", "a topic name must be 1 to 65535 bytes long and contain no wildcards")}
 	case !m.printable(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: append(about, "key", "allowControlCharacters")}
+		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
 	case !m.mayPublish(msg.Topic):
-		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, Facts: about}
+		return false, &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: reservedTopic, LogFields: about}
 	case msg.Retain && !m.opts.Capabilities.Retain:
-		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: append(about, "hint", enableHint)}
+		return false, &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: append(about, "hint", enableHint)}
 	}
 	_ = m.applyRetainQuota(msg) // the result retained reports a failure
 	if err := m.append(msg); err != nil {

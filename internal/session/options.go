@@ -35,19 +35,19 @@ type Options struct {
 	// Manager.SetRules.
 	Rules *acl.Rules
 	// Authorizer is the optional authorization server. Its denials override Rules.
-	Judge auth.Judge
+	Authorizer auth.Authorizer
 	// ReauthorizeInterval is how often Authorizer is asked again about existing subscriptions. If
 	// it is 0, a decision lasts until the connection ends.
-	JudgeAgain time.Duration
+	ReauthorizeInterval time.Duration
 	// CloseDenied disconnects an MQTT 3 client that publishes without permission. By default, the
 	// message is acknowledged and dropped.
 	CloseDenied bool
 	// NoAuth means that no authentication is configured. An anonymous client may then replace a
 	// session that belongs to a user.
-	NoLogin bool
+	NoAuth bool
 	// TokenInUsername means that clients may send a token as their user name, so the user names
 	// that they send are never logged.
-	TokenNames bool
+	TokenInUsername bool
 	// Now is the clock for expiry, rate limits and timeouts. It defaults to time.Now.
 	Now func() time.Time
 	// Wall is the clock for the timestamps of events. It defaults to Now.
@@ -86,7 +86,7 @@ type Options struct {
 	// Report.
 	Sample func(topic string, bytes, times int)
 	// Tracer records the steps of traced messages. nil disables tracing.
-	Follow *trace.Follower
+	Tracer *trace.Tracer
 	// Reserved, if not empty, is a first-level topic that clients may not publish to, in addition
 	// to those that router.MayPublish rejects.
 	Reserved string
@@ -110,7 +110,7 @@ type Options struct {
 	// ends, so that the client can continue on a Java proxy. filters lists its non-shared
 	// subscriptions, including store.P2P. All messages below cursor have been processed, except for
 	// those in open. The function must not block, and may keep the slices.
-	Left func(client string, filters []string, cursor, open []store.Position)
+	SavePositions func(client string, filters []string, cursor, open []store.Position)
 }
 
 // Limits bound the resources that clients may use. A zero value selects the default, which is given
@@ -138,7 +138,7 @@ type Limits struct {
 	PublishRate     int   // messages per second that a client may publish [unlimited]
 	PublishBytes    int64 // bytes of PUBLISH packets per second and client [unlimited]
 	// how long a CONNECT waits for the client's previous connection to end [10 s]
-	HandoverTimeout  time.Duration
+	TakeoverTimeout  time.Duration
 	ProgressInterval time.Duration // interval between checkpoints of acknowledged messages [1 s]
 }
 
@@ -169,8 +169,8 @@ func (l Limits) withDefaults() Limits {
 	if l.SessionExpiry == 0 {
 		l.SessionExpiry = 7 * 24 * time.Hour
 	}
-	if l.HandoverTimeout <= 0 {
-		l.HandoverTimeout = 10 * time.Second
+	if l.TakeoverTimeout <= 0 {
+		l.TakeoverTimeout = 10 * time.Second
 	}
 	if l.ProgressInterval <= 0 {
 		l.ProgressInterval = time.Second

@@ -43,7 +43,7 @@ func (o *outages) check(q store.Queue) error {
 	}
 	o.failures++
 	o.unavailable[q] = !o.once
-	return fmt.Errorf("%w: injected by the test", store.ErrAway)
+	return fmt.Errorf("%w: injected by the test", store.ErrUnavailable)
 }
 
 // hasFailed reports whether any read has failed.

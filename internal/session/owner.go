@@ -37,7 +37,7 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 	if stored == nil && limits.expiry(p.SessionExpiry) != 0 && c.m.opts.Store.CountSessions() >= limits.Sessions {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: tooManySessions,
-			Facts: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise maxSessions, or lower maxSessionExpiry"},
+			LogFields: []any{"limit", limits.Sessions, "key", "maxSessions", "hint", "raise maxSessions, or lower maxSessionExpiry"},
 		}
 	}
 	if stored != nil && (p.CleanStart || stored.Principal != c.principal || c.m.isExpired(stored)) {
@@ -52,8 +52,8 @@ func (c *Client) checkSession(p *mqtt.Connect, stored *store.Session) *mqtt.Erro
 // user's session while authentication is on.
 func (c *Client) replaceOtherUsersSession(old *store.Session) *mqtt.Error {
 	owner := []any{"owner", old.Principal}
-	if old.Served || c.principal == "" && !c.m.opts.NoLogin {
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, Facts: owner}
+	if old.ConnectedElsewhere || c.principal == "" && !c.m.opts.NoAuth {
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: owner}
 	}
 	// The change uses the previous owner's principal, so that nodes of every version accept it.
 	if _, err := c.m.opts.Store.Connect(&store.Change{Kind: store.Connect, Client: c.id, Principal: old.Principal, Clean: true}); err != nil {

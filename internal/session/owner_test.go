@@ -91,7 +91,7 @@ func TestTakenOverDuringSend2(t *testing.T) {
 		t.Error("Detach was stored before the result of Send2 was known")
 	case <-time.After(quiet):
 	}
-	answer(fmt.Errorf("injected by the test: %w", store.ErrTaken))
+	answer(fmt.Errorf("injected by the test: %w", store.ErrTakenOver))
 	sub.gone()
 	s.set(func() { s.hold = nil })
 	s.release("sub")
@@ -146,7 +146,7 @@ func TestTakenOverWithoutNotification(t *testing.T) {
 
 // Ownership errors from the store are mapped to CONNACK reason codes.
 func TestConnectRefusedByOwner(t *testing.T) {
-	for err, want := range map[error]mqtt.ReasonCode{store.ErrPrincipal: mqtt.NotAuthorized, store.ErrTaken: mqtt.ServerBusy} {
+	for err, want := range map[error]mqtt.ReasonCode{store.ErrPrincipal: mqtt.NotAuthorized, store.ErrTakenOver: mqtt.ServerBusy} {
 		s, b := shareStore(t)
 		s.set(func() { s.connect = func(*store.Change) error { return fmt.Errorf("injected by the test: %w", err) } })
 		cl, ack := b.tryConnect(mqtt.V5, "c", keep)
@@ -229,7 +229,7 @@ func TestWatchFails(t *testing.T) {
 				times := 0
 				s.watch = func() error {
 					if times++; times == 2 {
-						return fmt.Errorf("injected by the test: %w", store.ErrAway)
+						return fmt.Errorf("injected by the test: %w", store.ErrUnavailable)
 					}
 					return nil
 				}

@@ -55,7 +55,7 @@ func (c *Client) routeP2PLocked() {
 		return
 	}
 	s.Target = c
-	c.out.cursors.Follow(s.Start)
+	c.out.cursors.AddLive(s.Start)
 	c.rewindLocked(s)
 	if len(s.rewindTo) > 0 {
 		s.rewindTo = nil // beginP2P has already stored the start positions
@@ -67,7 +67,7 @@ func (c *Client) routeP2PLocked() {
 // routeTo adds the non-shared subscription s to the router.
 func (c *Client) routeTo(s *subscription) {
 	if s.p2p() {
-		c.m.opts.Router.Address(c.id, &s.Subscription)
+		c.m.opts.Router.AddP2P(c.id, &s.Subscription)
 		return
 	}
 	c.m.opts.Router.Add(&s.Subscription)
@@ -76,7 +76,7 @@ func (c *Client) routeTo(s *subscription) {
 // unrouteFrom undoes routeTo.
 func (c *Client) unrouteFrom(s *subscription) {
 	if s.p2p() {
-		c.m.opts.Router.Unaddress(c.id, &s.Subscription)
+		c.m.opts.Router.RemoveP2P(c.id, &s.Subscription)
 		return
 	}
 	c.m.opts.Router.Remove(&s.Subscription)

@@ -14,8 +14,8 @@ import (
 func (c *Client) Discarded(publishes int, truncated bool) {
 	c.m.stats.Rejected[RejectedThrottled].Add(int64(publishes))
 	c.report(msgPublishRefused, &mqtt.Error{
-		Reason: "the connection ended while the client was throttled",
-		Facts:  []any{"messages", publishes, "moreUnread", truncated, "hint", "see maxPublishRate and maxPublishBytes"},
+		Reason:    "the connection ended while the client was throttled",
+		LogFields: []any{"messages", publishes, "moreUnread", truncated, "hint", "see maxPublishRate and maxPublishBytes"},
 	})
 }
 
@@ -30,7 +30,7 @@ func (c *Client) Packet(h mqtt.Header, body []byte) bool {
 		err = c.handle(h, body)
 	}
 	if err != nil {
-		c.Bad(err)
+		c.InvalidPacket(err)
 		return false
 	}
 	return c.isLive()
@@ -60,7 +60,7 @@ func (c *Client) handle(h mqtt.Header, body []byte) error {
 
 // InvalidPacket closes the connection because the client sent a malformed packet or violated the
 // protocol [MQTT-4.8.0-1] [MQTT-4.13.1-1].
-func (c *Client) Bad(err error) {
+func (c *Client) InvalidPacket(err error) {
 	e := &mqtt.Error{Code: mqtt.UnspecifiedError, Reason: err.Error()}
 	errors.As(err, &e)
 	if !c.isLive() {
@@ -69,7 +69,7 @@ func (c *Client) Bad(err error) {
 		return
 	}
 	c.report(msgDisconnected, e)
-	c.m.stats.Broken.Add(1)
+	c.m.stats.ProtocolErrors.Add(1)
 	c.end(e.Code, e.Reason)
 }
 
@@ -92,7 +92,7 @@ func (c *Client) KeepAlive() time.Duration { return time.Duration(c.keepAlive) *
 func (c *Client) KeepAliveExpired() {
 	e := &mqtt.Error{
 		Code: mqtt.KeepAliveTimeout, Reason: "keep-alive timeout",
-		Facts: []any{"keepAlive", c.KeepAlive(), "hint", "no packet arrived within 1.5 keep-alive intervals; check the device, its power and its network"},
+		LogFields: []any{"keepAlive", c.KeepAlive(), "hint", "no packet arrived within 1.5 keep-alive intervals; check the device, its power and its network"},
 	}
 	c.report(msgDisconnected, e)
 	c.end(e.Code, e.Reason)
@@ -158,7 +158,7 @@ func (c *Client) disconnect(h mqtt.Header, body []byte) error {
 // MaxPacket is 16 KiB until CONNECT is accepted, and the configured maximum afterwards.
 type driven interface {
 	Packet(h mqtt.Header, body []byte) bool
-	Bad(err error)
+	InvalidPacket(err error)
 	MaxPacket() int
 	Connected() bool
 	KeepAlive() time.Duration

@@ -307,7 +307,7 @@ func TestPublishNeedsPermission(t *testing.T) {
 			me.publish("ok", "now", 1, 1)
 			me.wantAck(mqtt.PUBACK, 1, code)
 			watch.nothing()
-			if n := b.m.stats.Rejected[RejectedRight].Load(); n < 4 {
+			if n := b.m.stats.Rejected[RejectedDenied].Load(); n < 4 {
 				t.Errorf("%d publishes were counted as denied, want at least 4", n)
 			}
 		}
@@ -415,7 +415,7 @@ func TestRulesFromCredentials(t *testing.T) {
 			b := newBroker(t, meta, ruled(rules))
 			watch, _ := b.connect(mqtt.V5, "watch", as("all"))
 			watch.subscribe("#", 1)
-			b.m.opts.Auth = withOwnRules{{Allow: true, Actions: acl.Publish, Filter: "w/%c", Where: "token"}}
+			b.m.opts.Auth = withOwnRules{{Allow: true, Actions: acl.Publish, Filter: "w/%c", Source: "token"}}
 			me, _ := b.connect(mqtt.V5, "me", as("me"), keep, withWill(10))
 			b.m.SetRules(rulesOf(t, "user me", "topic deny w/#"))
 			me.send("w/me", "m", 1)

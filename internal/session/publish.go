@@ -45,7 +45,7 @@ func (in *receiver) publish(h mqtt.Header, body []byte) error {
 	if p.Retain && !in.env.opts.Capabilities.Retain {
 		in.env.stats.Rejected[RejectedRetain].Add(1)
 		// [MQTT-3.2.2-14]
-		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: []any{"topic", name, "hint", enableHint}}
+		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: []any{"topic", name, "hint", enableHint}}
 	}
 	if err := in.env.checkTopic(p, name, in.checked); err != nil {
 		return in.reject(p, err)
@@ -257,7 +257,7 @@ func (in *receiver) publishCode(err error) mqtt.ReasonCode {
 	if err == nil {
 		return mqtt.Success
 	}
-	if errors.Is(err, store.ErrTaken) {
+	if errors.Is(err, store.ErrTakenOver) {
 		return mqtt.SessionTakenOver
 	}
 	in.env.stats.Rejected[rejection(err)].Add(1)
@@ -318,8 +318,8 @@ func (in *receiver) answerLocked(t mqtt.Type, id uint16, code mqtt.ReasonCode) {
 // this is to close the connection [MQTT-3.3.5-2 in 3.1.1]. Most clients would then reconnect and
 // send the same message again, so by default it is acknowledged as if it had been accepted.
 func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
-	in.env.stats.Rejected[RejectedRight].Add(1)
-	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, Facts: []any{"topic", name, "rule", ruleSource(d)}}
+	in.env.stats.Rejected[RejectedDenied].Add(1)
+	e := &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublish, LogFields: []any{"topic", name, "rule", ruleSource(d)}}
 	code := e.Code
 	if in.version != mqtt.V5 {
 		if in.env.opts.CloseDenied {
@@ -337,7 +337,7 @@ func (in *receiver) deny(p *mqtt.Publish, name string, d acl.Decision) error {
 func (in *receiver) failAuthzUnavailable(p *mqtt.Publish, name string, err error) error {
 	in.env.stats.Rejected[RejectedFailed].Add(1)
 	e := authzUnavailable(mqtt.ImplementationSpecific, err)
-	e.Facts = append(e.Facts, "topic", name)
+	e.LogFields = append(e.LogFields, "topic", name)
 	in.report(msgPublishRefused, e)
 	return in.answerPublish(p, e.Code)
 }

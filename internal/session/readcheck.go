@@ -59,7 +59,7 @@ func (az *authorizer) lookUpReadLocked(topic string) readState {
 		return a.state
 	}
 	// the rules that came with the client's credentials have already decided
-	if az.perms.Load().MayRead(topic).Own {
+	if az.perms.Load().MayRead(topic).FromAuth {
 		return readAllowed
 	}
 	if len(r.wanted) == 0 {
@@ -110,7 +110,7 @@ func (az *authorizer) askAboutTopics(topics []string) (answers map[string]readAn
 	for worker := range min(len(topics), maxParallelChecks) {
 		running.Go(func() {
 			for i := worker; i < len(topics); i += maxParallelChecks {
-				allowed, until, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Read, Delivery: true, Topic: topics[i]})
+				allowed, until, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Read, Delivery: true, Topic: topics[i]})
 				a := readAnswer{readDenied, until}
 				if allowed {
 					a.state = readAllowed

@@ -16,16 +16,16 @@ import (
 
 // topicAuthorizer allows every subscription and publish, and calls the function to decide on
 // deliveries.
-type topicAuthorizer func(ctx context.Context, q *auth.Question) (bool, error)
+type topicAuthorizer func(ctx context.Context, q *auth.AuthzRequest) (bool, error)
 
 func (topicAuthorizer) Name() string { return "http://authz/acl" }
 
-func (j topicAuthorizer) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, error) {
+func (j topicAuthorizer) Authorize(ctx context.Context, q *auth.AuthzRequest) (auth.AuthzResult, error) {
 	if !q.Delivery || q.Client.Username == "all" {
-		return auth.Opinion{Allowed: true}, nil
+		return auth.AuthzResult{Allowed: true}, nil
 	}
 	allowed, err := j(ctx, q)
-	return auth.Opinion{Allowed: allowed}, err
+	return auth.AuthzResult{Allowed: allowed}, err
 }
 
 func checkedBy(j topicAuthorizer) func(*broker) {
@@ -41,7 +41,7 @@ func TestDeliveriesAreChecked(t *testing.T) {
 		}
 		t.Run(w.name, func(t *testing.T) {
 			t.Parallel()
-			b := newBroker(t, meta, withP2P, checkedBy(func(_ context.Context, q *auth.Question) (bool, error) { return q.Topic == w.topics[0], nil }))
+			b := newBroker(t, meta, withP2P, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) { return q.Topic == w.topics[0], nil }))
 			w.send(b, w.topics, func() {}).wantTopics(w.topics[0])
 		})
 	}
@@ -55,7 +55,7 @@ func TestDeliveriesWaitForTheServer(t *testing.T) {
 			t.Parallel()
 			var up atomic.Bool
 			var failures atomic.Int64
-			b := newBroker(t, checkedBy(func(_ context.Context, q *auth.Question) (bool, error) {
+			b := newBroker(t, checkedBy(func(_ context.Context, q *auth.AuthzRequest) (bool, error) {
 				if !up.Load() {
 					failures.Add(1)
 					return true, errors.New("down")

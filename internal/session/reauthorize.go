@@ -14,7 +14,7 @@ import (
 // delivery to every subscriber.
 func (m *Manager) reauthorizeLoop() {
 	var tick <-chan time.Time
-	if every := m.opts.JudgeAgain; every > 0 {
+	if every := m.opts.ReauthorizeInterval; every > 0 {
 		t := time.NewTicker(max(every/10, time.Millisecond))
 		defer t.Stop()
 		tick = t.C
@@ -33,7 +33,7 @@ func (m *Manager) reauthorizeLoop() {
 
 // ReauthorizeNow requests that all connected clients be reauthorized. It does not wait for the
 // result.
-func (m *Manager) JudgeNow() {
+func (m *Manager) ReauthorizeNow() {
 	select {
 	case m.reauthorizeNow <- struct{}{}:
 	default: // a request is already pending

@@ -33,7 +33,7 @@ type remoteAuthz struct {
 
 	reads readChecks // link.mu guards it
 
-	askedAtConnect []auth.Question // the requests that authorizeStored already has answers for
+	askedAtConnect []auth.AuthzRequest // the requests that authorizeStored already has answers for
 
 }
 
@@ -44,48 +44,48 @@ const maxParallelChecks = 8
 // initRemote prepares requests to the authorization server, if there is one. It is called after
 // authentication.
 func (az *authorizer) initRemote(tags string) {
-	if az.env.opts.Judge == nil {
+	if az.env.opts.Authorizer == nil {
 		return
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	az.remote = &remoteAuthz{ctx: ctx, stop: stop, nextCheck: az.env.opts.Now().Add(az.env.opts.JudgeAgain), client: *az.authRequest(az.principal, az.principal != "")}
+	az.remote = &remoteAuthz{ctx: ctx, stop: stop, nextCheck: az.env.opts.Now().Add(az.env.opts.ReauthorizeInterval), client: *az.authRequest(az.principal, az.principal != "")}
 	az.remote.client.Tags = tags
 }
 
 // ask sends q to the authorization server. If the server abstains, the request is allowed only if
 // the client has rules.
-func (az *authorizer) ask(ctx context.Context, q *auth.Question) (allowed bool, until time.Time, err error) {
+func (az *authorizer) ask(ctx context.Context, q *auth.AuthzRequest) (allowed bool, until time.Time, err error) {
 	q.Client = &az.remote.client
-	o, err := az.env.opts.Judge.Judge(ctx, q)
-	if o.Silent {
+	o, err := az.env.opts.Authorizer.Authorize(ctx, q)
+	if o.Abstained {
 		// the server is only asked about requests that the rules allow
-		o.Allowed = az.perms.Load().Refusing(nil, "") != nil
+		o.Allowed = az.perms.Load().WithDeniedFilters(nil, "") != nil
 	}
 	return o.Allowed && err == nil, o.Until, err
 }
 
 // authzUnavailable returns the error for a failed request to the authorization server.
 func authzUnavailable(code mqtt.ReasonCode, err error) *mqtt.Error {
-	return &mqtt.Error{Code: code, Reason: authorizerUnavailable, Facts: []any{"err", err, "hint", "restore the server or correct httpAclUrl"}}
+	return &mqtt.Error{Code: code, Reason: authorizerUnavailable, LogFields: []any{"err", err, "hint", "restore the server or correct httpAclUrl"}}
 }
 
 // authorizeWill asks the authorization server about the will in a CONNECT. A non-nil result refuses
 // the CONNECT.
 func (az *authorizer) authorizeWill(w *mqtt.Will) *mqtt.Error {
-	allowed, _, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
+	allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: string(w.Topic), QoS: w.QoS, Retain: w.Retain})
 	switch {
 	case allowed:
 		return nil
 	case err != nil:
 		return authzUnavailable(mqtt.ServerUnavailable, err)
 	}
-	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, Facts: []any{"topic", string(w.Topic), "rule", az.env.authorizerName()}}
+	return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotPublishWill, LogFields: []any{"topic", string(w.Topic), "rule", az.env.authorizerName()}}
 }
 
 // authorizeSubscribe asks the authorization server about the subscriptions in a SUBSCRIBE. For each
 // one that is refused, it sets the entry in subs to nil and the entry in codes to the reason.
 func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.ReasonCode) {
-	asked := make([]auth.Question, len(subs))
+	asked := make([]auth.AuthzRequest, len(subs))
 	for i, s := range subs {
 		if s != nil {
 			asked[i] = az.requestFor(s)
@@ -112,25 +112,25 @@ func (az *authorizer) authorizeSubscribe(subs []*subscription, codes []mqtt.Reas
 }
 
 func (az *authorizer) reportUnreadable(filter string) {
-	az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, Facts: []any{"filter", filter, "rule", az.env.authorizerName()}})
+	az.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.NotAuthorized, Reason: mayNotRead, LogFields: []any{"filter", filter, "rule", az.env.authorizerName()}})
 }
 
 // requestFor returns the request that asks whether the client may read through s. Its topic is
 // empty if the rules have already decided.
-func (az *authorizer) requestFor(s *subscription) auth.Question {
+func (az *authorizer) requestFor(s *subscription) auth.AuthzRequest {
 	filter := s.Filter
 	if s.p2p() {
 		filter = az.p2pFilters()[0]
 	}
-	if d, _ := az.perms.Load().Refusing(nil, "").MaySubscribe(filter); d.Own || !d.Allowed {
-		return auth.Question{}
+	if d, _ := az.perms.Load().WithDeniedFilters(nil, "").MaySubscribe(filter); d.FromAuth || !d.Allowed {
+		return auth.AuthzRequest{}
 	}
-	return auth.Question{Action: acl.Read, Topic: filter, QoS: s.QoS}
+	return auth.AuthzRequest{Action: acl.Read, Topic: filter, QoS: s.QoS}
 }
 
 // askAll sends several requests concurrently, skipping those without a topic. The first error
 // cancels the rest.
-func (az *authorizer) askAll(asked []auth.Question) (refused []bool, err error) {
+func (az *authorizer) askAll(asked []auth.AuthzRequest) (refused []bool, err error) {
 	ctx, stop := context.WithCancel(az.remote.ctx)
 	defer stop()
 	refused = make([]bool, len(asked))
@@ -157,10 +157,10 @@ func (az *authorizer) askAll(asked []auth.Question) (refused []bool, err error) 
 
 // applyDecisions updates the set of denied filters for the client's existing subscriptions, and
 // logs new denials. If complete is set, the decisions cover all subscriptions and replace the set.
-func (az *authorizer) applyDecisions(asked []auth.Question, refused []bool, complete bool) {
+func (az *authorizer) applyDecisions(asked []auth.AuthzRequest, refused []bool, complete bool) {
 	az.mu.Lock()
 	may := az.perms.Load()
-	before := may.Refused()
+	before := may.DeniedFilters()
 	var now []string
 	if !complete {
 		now = slices.Clone(before)
@@ -176,7 +176,7 @@ func (az *authorizer) applyDecisions(asked []auth.Question, refused []bool, comp
 		}
 	}
 	slices.Sort(now)
-	if next := may.Refusing(now, az.env.authorizerName()); next != may {
+	if next := may.WithDeniedFilters(now, az.env.authorizerName()); next != may {
 		az.setPermissionsLocked(next)
 	}
 	az.mu.Unlock()
@@ -194,7 +194,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 	if az.remote == nil {
 		return nil
 	}
-	var asked []auth.Question
+	var asked []auth.AuthzRequest
 	if old != nil {
 		for i := range old.Subscriptions {
 			if s := subscriptionOf(&old.Subscriptions[i]); !s.p2p() {
@@ -224,7 +224,7 @@ func (az *authorizer) authorizeStored(old *store.Session) *mqtt.Error {
 // will.
 func (az *authorizer) reauthorize(will *store.Will) error {
 	az.mu.Lock()
-	var asked []auth.Question
+	var asked []auth.AuthzRequest
 	for _, s := range az.subs.byName {
 		asked = append(asked, az.requestFor(s))
 	}
@@ -236,12 +236,12 @@ func (az *authorizer) reauthorize(will *store.Will) error {
 	}
 	az.applyDecisions(asked, refused, true)
 	if will != nil && !will.Granted {
-		allowed, _, err := az.ask(az.remote.ctx, &auth.Question{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
+		allowed, _, err := az.ask(az.remote.ctx, &auth.AuthzRequest{Action: acl.Publish, Topic: will.Topic, QoS: will.QoS, Retain: will.Retain})
 		if err != nil {
 			return err
 		}
 		az.remote.willDenied.Store(!allowed)
 	}
-	az.remote.nextCheck = az.env.opts.Now().Add(az.env.opts.JudgeAgain)
+	az.remote.nextCheck = az.env.opts.Now().Add(az.env.opts.ReauthorizeInterval)
 	return nil
 }

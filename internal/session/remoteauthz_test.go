@@ -30,7 +30,7 @@ type fakeAuthorizer struct {
 
 func (j *fakeAuthorizer) Name() string { return "http://authz/acl" }
 
-func (j *fakeAuthorizer) Judge(ctx context.Context, q *auth.Question) (auth.Opinion, error) {
+func (j *fakeAuthorizer) Authorize(ctx context.Context, q *auth.AuthzRequest) (auth.AuthzResult, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.asked = append(j.asked, fmt.Sprintf("%s %s %d %s", q.Client.ClientID, q.Client.Username, q.Action, q.Topic))
@@ -43,14 +43,14 @@ func (j *fakeAuthorizer) Judge(ctx context.Context, q *auth.Question) (auth.Opin
 		j.mu.Lock()
 	}
 	if j.unavailable || ctx.Err() != nil {
-		return auth.Opinion{Allowed: true}, errors.New("no answer")
+		return auth.AuthzResult{Allowed: true}, errors.New("no answer")
 	}
 	for _, word := range j.denied {
 		if q.Client.Username != "all" && strings.HasPrefix(q.Topic, word) {
-			return auth.Opinion{}, nil
+			return auth.AuthzResult{}, nil
 		}
 	}
-	return auth.Opinion{Allowed: !j.abstain, Silent: j.abstain, Until: time.Now().Add(j.until)}, nil
+	return auth.AuthzResult{Allowed: !j.abstain, Abstained: j.abstain, Until: time.Now().Add(j.until)}, nil
 }
 
 func (j *fakeAuthorizer) set(change func()) {
@@ -67,7 +67,7 @@ func (j *fakeAuthorizer) takeRequests() []string {
 	return all
 }
 
-func authorizedBy(j auth.Judge) func(*broker) { return func(b *broker) { b.authorizer = j } }
+func authorizedBy(j auth.Authorizer) func(*broker) { return func(b *broker) { b.authorizer = j } }
 
 // On every delivery path, a client receives messages only while the authorization server allows its
 // filter. A revocation also applies to a connected client.
@@ -155,7 +155,7 @@ func TestAuthorizerAbstains(t *testing.T) {
 			case "rules":
 				b.rules = rulesOf(t)
 			case "login":
-				b.auth = withOwnRules{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Where: "token"}}
+				b.auth = withOwnRules{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Source: "token"}}
 			}
 		})
 		me, _ := b.connect(mqtt.V5, "me", as("all"))
@@ -218,7 +218,7 @@ func TestPeriodicReauthorization(t *testing.T) {
 	me.subscribe("a/#", 1)
 	pub, _ := b.connect(mqtt.V5, "pub", as("all"))
 	pub.subscribe("a/will", 1)
-	allowed := func() bool { return len(me.c.authz.perms.Load().Refused()) == 0 }
+	allowed := func() bool { return len(me.c.authz.perms.Load().DeniedFilters()) == 0 }
 	j.set(func() { j.denied = []string{"a"} })
 	testutil.Eventually(t, "the permission is revoked", func() bool { return !allowed() && me.c.authz.remote.willDenied.Load() })
 	log.wantLine(t, `msg="subscription refused"`, "filter=a/#", "rule=http://authz/acl")
@@ -240,8 +240,8 @@ func TestReauthorizeNow(t *testing.T) {
 	me, _ := b.connect(mqtt.V5, "me", as("me"))
 	me.subscribe("a", 1)
 	j.set(func() { j.denied = []string{"a"} })
-	b.m.JudgeNow()
-	testutil.Eventually(t, "the permission is revoked", func() bool { return len(me.c.authz.perms.Load().Refused()) == 1 })
+	b.m.ReauthorizeNow()
+	testutil.Eventually(t, "the permission is revoked", func() bool { return len(me.c.authz.perms.Load().DeniedFilters()) == 1 })
 }
 
 // A client that waits for the authorization server does not block other clients, and ending its

@@ -54,7 +54,7 @@ func TestLoginSwitchedOff(t *testing.T) {
 	b := newBroker(t)
 	old, _ := b.connect(mqtt.V311, "device", keep, as("alice"))
 	old.gone()
-	b.m.opts.NoLogin = true
+	b.m.opts.NoAuth = true
 	if _, ack := b.connect(mqtt.V311, "device", keep); ack.SessionPresent {
 		t.Fatal("an anonymous client resumed a user's session")
 	}

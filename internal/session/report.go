@@ -35,10 +35,10 @@ func reportKind(msg string) string {
 // one of the constants above. All such problems go through report, including those that package
 // server detects on an accepted connection.
 func (l *link) report(msg string, e *mqtt.Error) {
-	if l.env.opts.Follow.On() {
+	if l.env.opts.Tracer.Enabled() {
 		l.traceFault(msg, e)
 	}
-	args := make([]any, 0, 10+len(e.Facts))
+	args := make([]any, 0, 10+len(e.LogFields))
 	args = append(args, "reason", e.Reason)
 	if l.id != "" {
 		args = append(args, "client", l.id)
@@ -50,7 +50,7 @@ func (l *link) report(msg string, e *mqtt.Error) {
 	if e.Code != mqtt.Success {
 		args = append(args, "code", e.Code.String())
 	}
-	l.env.log.Log(severity(e), msg, append(args, e.Facts...)...)
+	l.env.log.Log(severity(e), msg, append(args, e.LogFields...)...)
 	if notify := l.env.opts.Report; notify != nil {
 		notify(&Report{What: reportKind(msg), Client: l.id, Principal: l.principal, Peer: l.peer, Error: e})
 	}
@@ -75,7 +75,7 @@ func severity(e *mqtt.Error) slog.Level {
 
 // Disconnecting logs why the server is about to close the connection on its own initiative. Any
 // goroutine may call it.
-func (l *link) CutOff(e *mqtt.Error) {
+func (l *link) Disconnecting(e *mqtt.Error) {
 	if l.isLive() {
 		l.report(msgDisconnected, e)
 		return
@@ -108,16 +108,16 @@ const (
 // the log.
 func storeFault(err error) *mqtt.Error {
 	say := func(code mqtt.ReasonCode, reason, hint string) *mqtt.Error {
-		e := &mqtt.Error{Code: code, Reason: reason, Facts: []any{"err", err}}
+		e := &mqtt.Error{Code: code, Reason: reason, LogFields: []any{"err", err}}
 		if hint != "" {
-			e.Facts = append(e.Facts, "hint", hint)
+			e.LogFields = append(e.LogFields, "hint", hint)
 		}
 		return e
 	}
 	switch {
 	case errors.Is(err, store.ErrPrincipal):
 		return say(mqtt.NotAuthorized, otherUsersID, "")
-	case errors.Is(err, store.ErrTaken):
+	case errors.Is(err, store.ErrTakenOver):
 		return say(mqtt.SessionTakenOver, takenElsewhere, "")
 	case errors.Is(err, store.ErrFull):
 		return say(mqtt.QuotaExceeded, "the store is full", "free up disk space, lower retentionTime, or delete abandoned sessions")
@@ -127,7 +127,7 @@ func storeFault(err error) *mqtt.Error {
 		return say(mqtt.QuotaExceeded, "there are too many retained messages", "raise maxRetainedTopicNum or maxRetainedBytes")
 	case errors.Is(err, store.ErrTopic):
 		return say(mqtt.TopicNameInvalid, "the store cannot create a queue for the topic", "")
-	case errors.Is(err, store.ErrAway): // the store logs its own advice
+	case errors.Is(err, store.ErrUnavailable): // the store logs its own advice
 		return say(mqtt.UnspecifiedError, storeUnavailable, "")
 	case errors.Is(err, store.ErrClosed): // PUBACK has no reason code for a shutdown
 		return say(mqtt.UnspecifiedError, shuttingDown, "")

@@ -68,7 +68,7 @@ func TestReport(t *testing.T) {
 		p.HasUsername, p.Username, p.HasPassword, p.Password = true, []byte("fleet"), true, []byte("s3cret")
 	})
 	log.wantLine(t, "level=WARN", `msg="client refused" reason="wrong user name or password"`, "client=device", "user=fleet", "address=127.0.0.1:1",
-		`code="0x86 Bad User Name or Password"`, "Base64(HMAC-SHA1(secretKey, client id)), not secretKey")
+		`code="0x86 Bad User Name or Password"`, "Base64(HMAC-SHA1(secretKey, client ID)), not secretKey")
 	b.m.opts.Auth = &auth.Anonymous{LoopbackOnly: true}
 	cl := b.dial(mqtt.V5)
 	cl.c.peer.Addr = netip.MustParseAddrPort("192.0.2.1:7")
@@ -89,16 +89,16 @@ func TestReport(t *testing.T) {
 	cl.subscribe("two", 1)
 	log.wantLine(t, `msg="subscription refused"`, "filter=two", "limit=1", "key=maxSubscriptions")
 	cl.publish("a/#", "", 0, 0)
-	log.wantLine(t, `msg="client disconnected by the server" reason="the topic has a wildcard"`, "client=user-device", "topic=a/#")
+	log.wantLine(t, `msg="client disconnected by the server" reason="topic name contains a wildcard"`, "client=user-device", "topic=a/#")
 
 	cl, _ = b.connect(mqtt.V311, "quiet", func(p *mqtt.Connect) { p.KeepAlive = 30 })
 	cl.c.KeepAliveExpired()
 	log.wantLine(t, "level=INFO", `msg="client disconnected by the server" reason="keep-alive timeout"`, "client=quiet", "keepAlive=30s")
 	cl, _ = b.connect(mqtt.V311, "slow")
-	cl.c.CutOff(&mqtt.Error{Reason: "it does not read", Facts: []any{"limit", 7}})
+	cl.c.Disconnecting(&mqtt.Error{Reason: "it does not read", LogFields: []any{"limit", 7}})
 	log.wantLine(t, `reason="it does not read"`, "client=slow", "limit=7")
 	cl = b.dial(mqtt.V5)
-	cl.c.CutOff(&mqtt.Error{Reason: "no CONNECT in time"})
+	cl.c.Disconnecting(&mqtt.Error{Reason: "no CONNECT in time"})
 	log.wantLine(t, `msg="client refused" reason="no CONNECT in time" address=127.0.0.1:1`)
 }
 

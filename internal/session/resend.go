@@ -84,7 +84,7 @@ func (out *sender) resendOne(e *inflight.Entry) bool {
 		out.env.stats.MissedOffsets.Add(1)
 		out.abandon(e)
 		return true
-	case errors.Is(err, store.ErrAway):
+	case errors.Is(err, store.ErrUnavailable):
 		out.mu.Lock()
 		defer out.mu.Unlock()
 		out.deferResendLocked(e)
@@ -122,7 +122,7 @@ func (out *sender) deferResendLocked(e *inflight.Entry) {
 	out.cursors.FallBack(queues, out.env.opts.Router.Done)
 	for _, q := range queues {
 		if p := out.cursors.Find(q); p != nil {
-			p.Away = true
+			p.Unavailable = true
 		}
 	}
 	out.retryLaterLocked()
@@ -208,10 +208,10 @@ func (out *sender) abandon(e *inflight.Entry) {
 // not block the others. Any other error ends the connection. It reports whether the task should run
 // again immediately.
 func (out *sender) readFailed(from store.Position, err error) (again bool) {
-	if errors.Is(err, store.ErrAway) {
+	if errors.Is(err, store.ErrUnavailable) {
 		out.mu.Lock()
 		defer out.mu.Unlock()
-		out.cursors.At(from.Queue).Away = true
+		out.cursors.At(from.Queue).Unavailable = true
 		out.retryLaterLocked()
 		return true
 	}

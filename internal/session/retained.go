@@ -30,7 +30,7 @@ const maxOvertaken = 1024
 func (rd *retainedDelivery) wantsReplay(s *subscription) bool {
 	switch {
 	// shared subscriptions get no retained messages
-	case !rd.env.opts.Capabilities.Retain || s.share != "" || !rd.env.opts.Store.MayRetain():
+	case !rd.env.opts.Capabilities.Retain || s.share != "" || !rd.env.opts.Store.MayHaveRetained():
 		return false
 	case s.retainHandling == retainIfNew:
 		return !s.replaces
@@ -125,7 +125,7 @@ func (rd *retainedDelivery) resolveCursors(s *subscription, recs []store.Record)
 		rd.mu.Lock()
 		switch p := rd.out.cursors.At(at.Queue); {
 		case err != nil: // the queue's retained messages are sent now, and catch-up may repeat them
-			p.Away = true
+			p.Unavailable = true
 			rd.out.retryLaterLocked()
 		case p.Since != 0:
 			p.Next, p.Since = at.Offset, 0
@@ -151,7 +151,7 @@ func (rd *retainedDelivery) unresolvedCursor(s *subscription, rec *store.Record)
 		}
 		at = rd.out.addCursor(rec.Queue)
 	}
-	return *at, at.Since != 0 && !at.Away
+	return *at, at.Since != 0 && !at.Unavailable
 }
 
 // beginReplayLocked queues a replay for s. It replaces a queued replay for s that has not started,
@@ -266,7 +266,7 @@ func (rd *retainedDelivery) sendRetainedLocked(r *replay, rec *store.Record) {
 		return
 	}
 	if !rd.env.printable(rec.Topic) { // it was retained while control characters were allowed
-		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, Facts: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
+		rd.report(msgNotSent, &mqtt.Error{Reason: unprintable, LogFields: []any{"topic", rec.Topic, "key", "allowControlCharacters"}})
 		return
 	}
 	rd.noteSentEarlyLocked(s, rec.Position)

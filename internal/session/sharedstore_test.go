@@ -87,7 +87,7 @@ func (s *sharedStore) taken(client string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if client != "" && s.elsewhere[client] {
-		return fmt.Errorf("injected by the test: %w", store.ErrTaken)
+		return fmt.Errorf("injected by the test: %w", store.ErrTakenOver)
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func TestSnapshot(t *testing.T) {
 	testutil.Eventually(t, "the session is behind", func() bool {
 		least := b.store.Next(0) - first // checkpoints also advance the end of the log
 		s := b.m.Snapshot()
-		return s.Behind == 1 && s.Sending == 2 && s.Furthest >= least && s.Furthest <= b.store.Next(0)-first && least >= 4
+		return s.Behind == 1 && s.Sending == 2 && s.MaxLag >= least && s.MaxLag <= b.store.Next(0)-first && least >= 4
 	})
 	sub.gone()
 	b.wantSnapshot("sessions without a connection are not counted", Snapshot{Connected: 1})
@@ -64,7 +64,7 @@ func TestSnapshotOfGroups(t *testing.T) {
 	}
 	testutil.Eventually(t, "the group is behind", func() bool {
 		s := b.m.Snapshot()
-		return s.Behind == 1 && s.Furthest >= 2 && s.Sending == 1
+		return s.Behind == 1 && s.MaxLag >= 2 && s.Sending == 1
 	})
 	sub.gone()
 	b.wantSnapshot("a group without connected members is not behind", Snapshot{Connected: 1, Groups: 1})
@@ -117,7 +117,7 @@ func TestRefusalsAreCounted(t *testing.T) {
 	s := b.m.Stats()
 	for name, n := range map[string]int64{
 		"topic": s.Rejected[RejectedTopic].Load(), "quota": s.Refused[RefusedQuota].Load(), "unsupported": s.Refused[RefusedUnsupported].Load(),
-		"broken": s.Broken.Load(),
+		"broken": s.ProtocolErrors.Load(),
 	} {
 		if n != 1 {
 			t.Errorf("%s: counted %d times", name, n)

@@ -33,12 +33,12 @@ func New(opts Options) (*Manager, error) {
 	}
 	m.wills = will.NewPublisher(will.Options{
 		Store: opts.Store, Log: m.log, Now: opts.Now, Grace: opts.WillGrace, Stop: m.stop,
-		Allowed: m.willAllowed, SettleRetain: m.applyRetainQuota, Append: m.append,
+		Allowed: m.willAllowed, ApplyRetainQuota: m.applyRetainQuota, Append: m.append,
 	})
 	m.admission = throttle.NewGate(opts.Limits.PendingConnects, opts.Limits.PendingConnects*waitingPerSlot, admissionTimeout)
 	opts.Store.Start(store.Events{Records: opts.Router.Deliver, OwnerChanged: m.ownerChanged, GroupChanged: m.groups.Changed, RetainedLate: m.sendLateRetained, Readers: m.readers})
 	m.stopped.Go(m.tick)
-	if opts.Judge != nil {
+	if opts.Authorizer != nil {
 		m.stopped.Go(m.reauthorizeLoop)
 	}
 	if opts.RecheckTick > 0 {
@@ -58,7 +58,7 @@ func (m *Manager) Close(ctx context.Context) error {
 	if m.opts.Capabilities.Will && m.opts.WillGrace == 0 { // clients get no time to reconnect
 		m.wills.PublishDue(ctx.Done())
 	}
-	m.groups.Settle(ctx)
+	m.groups.AwaitHandoff(ctx)
 	close(m.stop)
 	m.stopped.Wait()
 	m.wills.Wait()

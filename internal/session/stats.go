@@ -10,15 +10,16 @@ import (
 
 // Stats are the counters of a Manager.
 type Stats struct {
-	Connects  atomic.Int64 // accepted CONNECTs
-	Refused   [refusals]atomic.Int64
-	Broken    atomic.Int64 // connections closed because the client sent an invalid packet
-	TakenOver atomic.Int64 // connections closed because a new connection took over the client ID
+	Connects       atomic.Int64 // accepted CONNECTs
+	Refused        [refusals]atomic.Int64
+	ProtocolErrors atomic.Int64 // connections closed because the client sent an invalid packet
+	// connections closed because a new connection took over the client ID
+	TakenOver atomic.Int64
 	// PUBLISH packets that had to wait for Limits.PublishRate or PublishBytes
-	HeldBack atomic.Int64
-	Rejected [rejections]atomic.Int64
-	Lagging  atomic.Int64 // times that a session or group fell back from live delivery to catch-up
-	Dropped  [dropReasons]atomic.Int64
+	Throttled atomic.Int64
+	Rejected  [rejections]atomic.Int64
+	Lagging   atomic.Int64 // times that a session or group fell back from live delivery to catch-up
+	Dropped   [dropReasons]atomic.Int64
 
 	BudgetWaits atomic.Int64 // times that a session waited for Limits.CatchUpBytes
 
@@ -84,7 +85,7 @@ type Rejection int
 // The classes of rejections.
 const (
 	RejectedTopic  Rejection = iota // no client may publish to the topic
-	RejectedRight                   // this client lacks permission
+	RejectedDenied                  // this client lacks permission
 	RejectedRetain                  // retained messages are disabled
 	RejectedFull                    // the disk is full
 	RejectedLarge                   // the message exceeds the store's size limit

@@ -38,7 +38,7 @@ func TestStatus(t *testing.T) {
 		c.nothing()
 	}
 	all.nothing()
-	if b.store.MayRetain() {
+	if b.store.MayHaveRetained() {
 		t.Error("a $SYS value was stored as a retained message")
 	}
 }

@@ -54,7 +54,7 @@ func (c *Client) newSubscription(p *mqtt.Subscribe, f *mqtt.SubscribeFilter) (*s
 	filter := string(f.Filter)
 	group, inner, shared, err := topic.ParseShare(filter)
 	if err != nil || !topic.ValidFilter(inner) || !router.MaySubscribe(topic.First(inner)) || inner == store.P2P {
-		c.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved", Facts: []any{"filter", filter}})
+		c.report(msgSubscriptionRefused, &mqtt.Error{Code: mqtt.TopicFilterInvalid, Reason: "the topic filter is invalid, or its first level is reserved", LogFields: []any{"filter", filter}})
 		return nil, mqtt.TopicFilterInvalid, nil
 	}
 	if shared && f.NoLocal { // [MQTT-3.8.3-4]
@@ -104,7 +104,7 @@ func (c *Client) route(s *subscription) mqtt.ReasonCode {
 	if !entered {
 		c.report(msgSubscriptionRefused, &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "the client has too many subscriptions",
-			Facts: []any{"filter", s.Filter, "limit", c.m.opts.Limits.Subscriptions, "key", "maxSubscriptions"},
+			LogFields: []any{"filter", s.Filter, "limit", c.m.opts.Limits.Subscriptions, "key", "maxSubscriptions"},
 		})
 		return mqtt.QuotaExceeded
 	}
@@ -145,7 +145,7 @@ func (c *Client) addSubscription(s *subscription, start []store.Position) bool {
 		return true
 	}
 	c.rewindLocked(s)
-	c.out.cursors.Follow(start)
+	c.out.cursors.AddLive(start)
 	c.retained.requestReplayLocked(s, s)
 	if n := c.subs.countFiltersLocked(); n == 2 {
 		c.subs.setMany(true) // the first subscription needs the flag too

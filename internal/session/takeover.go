@@ -46,7 +46,7 @@ func (c *Client) takeOverLocked(reason string) {
 // claim makes c the only owner of its client ID on this node, and ends any previous connection with
 // that ID [MQTT-3.1.4-3]. A non-nil result refuses the CONNECT.
 func (m *Manager) claim(c *Client) *mqtt.Error {
-	deadline := time.NewTimer(m.opts.Limits.HandoverTimeout)
+	deadline := time.NewTimer(m.opts.Limits.TakeoverTimeout)
 	defer deadline.Stop()
 	for {
 		m.mu.Lock()
@@ -62,7 +62,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case old == nil:
 			return nil
 		case old.holding() >= holdsOwnership && old.principal != c.principal:
-			return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, Facts: []any{"other", old.peer.Addr, "owner", old.principal}}
+			return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: otherUsersID, LogFields: []any{"other", old.peer.Addr, "owner", old.principal}}
 		}
 		again := time.After(time.Minute)
 		if old.principal == c.principal {
@@ -77,7 +77,7 @@ func (m *Manager) claim(c *Client) *mqtt.Error {
 		case <-old.whenGone():
 		case <-again:
 		case <-deadline.C:
-			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end", Facts: []any{"other", old.peer.Addr}}
+			return &mqtt.Error{Code: mqtt.ServerBusy, Reason: "timed out waiting for the client's previous connection to end", LogFields: []any{"other", old.peer.Addr}}
 		}
 	}
 }

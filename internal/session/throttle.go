@@ -24,9 +24,9 @@ func (in *receiver) throttle(size int) {
 	if !in.bucket.Take(cost, opts.Now) || in.phase() != phaseLive {
 		return
 	}
-	in.env.stats.HeldBack.Add(1)
+	in.env.stats.Throttled.Add(1)
 	if in.throttledUntil.Swap(in.bucket.Due().Add(throttleStep).UnixNano()) == 0 {
-		in.report(msgThrottled, &mqtt.Error{Reason: "the client exceeded the publish rate limit", Facts: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
+		in.report(msgThrottled, &mqtt.Error{Reason: "the client exceeded the publish rate limit", LogFields: []any{"hint", "see maxPublishRate and maxPublishBytes"}})
 	}
 	in.conn.ReadAhead()
 	for in.phase() == phaseLive {

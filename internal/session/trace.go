@@ -11,7 +11,7 @@ import (
 
 // storeMessage appends a message to the store, and traces it if requested.
 func (l *link) storeMessage(m *store.Message, done store.Completion, token uint64) {
-	if l.env.opts.Follow.On() {
+	if l.env.opts.Tracer.Enabled() {
 		done = l.tracePublish(m, done)
 	}
 	l.env.opts.Store.Append(m, done, token)
@@ -20,12 +20,12 @@ func (l *link) storeMessage(m *store.Message, done store.Completion, token uint6
 // tracePublish records the receipt of m if it is being traced, and wraps done to record the store's
 // result as well.
 func (l *link) tracePublish(m *store.Message, done store.Completion) store.Completion {
-	f := l.env.opts.Follow
+	f := l.env.opts.Tracer
 	if !f.Wants(m.Topic, l.id, l.origin) {
 		return done
 	}
-	s := trace.Step{Station: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.Publish(), At: noPosition}
-	f.Note(s)
+	s := trace.Step{Kind: trace.Received, Client: l.id, Topic: m.Topic, QoS: m.QoS, Publish: f.NextPublishID(), At: noPosition}
+	f.Record(s)
 	return &tracedPublish{Completion: done, f: f, step: s}
 }
 
@@ -34,46 +34,46 @@ var noPosition = store.Position{Offset: -1}
 // tracedPublish records the store's result for a publish, and then calls the wrapped completion.
 type tracedPublish struct {
 	store.Completion
-	f    *trace.Follower
+	f    *trace.Tracer
 	step trace.Step
 }
 
 // Appended implements store.Completion.
 func (p *tracedPublish) Appended(token uint64, at store.Position, err error) {
 	s := p.step
-	s.Station, s.At = trace.Stored, at
+	s.Kind, s.At = trace.Stored, at
 	if err != nil {
-		s.Station, s.At, s.Detail = trace.Refused, noPosition, err.Error()
+		s.Kind, s.At, s.Detail = trace.Refused, noPosition, err.Error()
 	} else if s.QoS == 0 {
 		s.Detail = "QoS 0"
 	}
-	p.f.Note(s)
+	p.f.Record(s)
 	p.Completion.Appended(token, at, err)
 }
 
 // traceDeliveryLocked records a step in the delivery of rec to this client.
-func (l *link) traceDeliveryLocked(rec *store.Record, qos byte, at trace.Station, detail string) {
-	if f := l.env.opts.Follow; f.Wants(rec.Topic, l.id, rec.Origin) {
-		f.Note(trace.Step{Station: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
+func (l *link) traceDeliveryLocked(rec *store.Record, qos byte, at trace.StepKind, detail string) {
+	if f := l.env.opts.Tracer; f.Wants(rec.Topic, l.id, rec.Origin) {
+		f.Record(trace.Step{Kind: at, Client: l.id, Topic: rec.Topic, QoS: qos, Detail: detail, At: rec.Position})
 	}
 }
 
 // traceAck records that the client has acknowledged the message at the given position.
 func (l *link) traceAck(at store.Position, qos byte) {
-	if f := l.env.opts.Follow; f.Knows(at) {
-		f.Note(trace.Step{Station: trace.Acknowledged, Client: l.id, QoS: qos, At: at})
+	if f := l.env.opts.Tracer; f.HasSteps(at) {
+		f.Record(trace.Step{Kind: trace.Acknowledged, Client: l.id, QoS: qos, At: at})
 	}
 }
 
 // traceFault records a problem that report is logging.
 func (l *link) traceFault(msg string, e *mqtt.Error) {
 	var name string
-	for i := 0; i+1 < len(e.Facts); i += 2 {
-		if e.Facts[i] == "topic" {
-			name, _ = e.Facts[i+1].(string)
+	for i := 0; i+1 < len(e.LogFields); i += 2 {
+		if e.LogFields[i] == "topic" {
+			name, _ = e.LogFields[i+1].(string)
 		}
 	}
-	if f := l.env.opts.Follow; f.Wants(name, l.id, l.origin) {
-		f.Note(trace.Step{Station: trace.Refused, Client: l.id, Topic: name, Detail: msg + ": " + e.Reason, At: noPosition})
+	if f := l.env.opts.Tracer; f.Wants(name, l.id, l.origin) {
+		f.Record(trace.Step{Kind: trace.Refused, Client: l.id, Topic: name, Detail: msg + ": " + e.Reason, At: noPosition})
 	}
 }

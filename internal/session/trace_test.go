@@ -12,19 +12,19 @@ import (
 )
 
 // newTracedBroker returns a broker that traces the messages matching r.
-func newTracedBroker(t *testing.T, r trace.Rule) (*broker, *trace.Follower) {
+func newTracedBroker(t *testing.T, r trace.Rule) (*broker, *trace.Tracer) {
 	t.Helper()
 	b := newBroker(t)
 	f := trace.New(time.Now, func(*trace.Step) {})
-	b.m.opts.Follow = f
-	if _, err := f.Follow(r); err != nil {
+	b.m.opts.Tracer = f
+	if _, err := f.Start(r); err != nil {
 		t.Fatal(err)
 	}
 	return b, f
 }
 
 // stepsOf waits until the newest message has the given number of steps, and returns them sorted.
-func stepsOf(t *testing.T, f *trace.Follower, steps int) []string {
+func stepsOf(t *testing.T, f *trace.Tracer, steps int) []string {
 	t.Helper()
 	var all []string
 	for end := time.Now().Add(testutil.Timeout); len(all) < steps; time.Sleep(time.Millisecond) {
@@ -34,7 +34,7 @@ func stepsOf(t *testing.T, f *trace.Follower, steps int) []string {
 		all = nil
 		for _, m := range f.Messages(1) {
 			for _, s := range m.Steps {
-				all = append(all, fmt.Sprintf("%s %s", s.Station, s.Client))
+				all = append(all, fmt.Sprintf("%s %s", s.Kind, s.Client))
 			}
 		}
 	}
@@ -77,7 +77,7 @@ func TestTraceClient(t *testing.T) {
 	sub.wantPublish("t", "x", 0)
 	var all []string
 	for _, s := range f.Steps() {
-		all = append(all, fmt.Sprintf("%s %s", s.Station, s.Client))
+		all = append(all, fmt.Sprintf("%s %s", s.Kind, s.Client))
 	}
 	slices.Sort(all)
 	if want := []string{"received pub", "sent sub", "stored pub"}; !slices.Equal(all, want) {
@@ -86,13 +86,13 @@ func TestTraceClient(t *testing.T) {
 
 	pub.subscribe("a/#/b", 1)
 	steps := f.Steps()
-	if last := steps[len(steps)-1]; last.Station != trace.Refused || last.Detail != "subscription refused: the topic filter is invalid, or its first level is reserved" {
+	if last := steps[len(steps)-1]; last.Kind != trace.Refused || last.Detail != "subscription refused: the topic filter is invalid, or its first level is reserved" {
 		t.Errorf("the last step is %+v", last)
 	}
-	f.End("pub", "")
+	f.Stop("pub", "")
 	pub.send("t", "x", 0)
 	sub.wantPublish("t", "x", 0)
-	if f.On() || len(f.Steps()) != len(steps) {
+	if f.Enabled() || len(f.Steps()) != len(steps) {
 		t.Errorf("steps were recorded after the trace was stopped: %v", f.Steps())
 	}
 }

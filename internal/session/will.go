@@ -18,9 +18,9 @@ func (c *Client) checkWill(p *mqtt.Connect) *mqtt.Error {
 	case !c.m.opts.Capabilities.Will || p.Will.Retain && !c.m.opts.Capabilities.Retain:
 		return refusedWill(p, append(about, "hint", enableHint))
 	case !c.m.printable(string(p.Will.Topic)):
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, Facts: append(about, "key", "allowControlCharacters")}
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: unprintable, LogFields: append(about, "key", "allowControlCharacters")}
 	case !topic.ValidName(p.Will.Topic) || !c.m.mayPublish(string(p.Will.Topic)):
-		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", Facts: about}
+		return &mqtt.Error{Code: mqtt.TopicNameInvalid, Reason: "the will topic is invalid, or its first level is reserved", LogFields: about}
 	}
 	return nil
 }
@@ -31,11 +31,11 @@ func refusedWill(p *mqtt.Connect, about []any) *mqtt.Error {
 	switch {
 	case p.Version != mqtt.V5:
 		// clients would retry forever after return code 3 (Server unavailable)
-		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: noWills, Facts: about}
+		return &mqtt.Error{Code: mqtt.NotAuthorized, Reason: noWills, LogFields: about}
 	case p.Will.Retain:
-		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, Facts: about} // [MQTT-3.2.2-13]
+		return &mqtt.Error{Code: mqtt.RetainNotSupported, Reason: noRetained, LogFields: about} // [MQTT-3.2.2-13]
 	}
-	return &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: noWills, Facts: about}
+	return &mqtt.Error{Code: mqtt.ImplementationSpecific, Reason: noWills, LogFields: about}
 }
 
 // willAtEnd is called when the connection ends. due is when the will should be published, in Unix
@@ -56,7 +56,7 @@ func (c *Client) willAtEnd() (due int64, inGrace bool) {
 	if delay > 0 {
 		return c.m.opts.Now().Add(delay).UnixMilli(), inGrace
 	}
-	return store.AtOnce, false
+	return store.Immediately, false
 }
 
 // publishEarlierWills returns once no earlier connection of the client has a will that is due.
@@ -68,7 +68,7 @@ func (c *Client) publishEarlierWills() *mqtt.Error {
 	if err := c.m.wills.Await(c.id); err != nil {
 		return &mqtt.Error{
 			Code: mqtt.ServerUnavailable, Reason: "the will of the client's previous connection could not be stored",
-			Facts: []any{"err", err},
+			LogFields: []any{"err", err},
 		}
 	}
 	return nil

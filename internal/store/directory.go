@@ -7,26 +7,26 @@ import "time"
 type Directory interface {
 	// Clients returns one page of the stored clients that match q, sorted by CompareClients. To get
 	// the following page, pass next as q.After. next is empty on the last page.
-	Clients(q *ClientQuery) (found []Known, next string, err error)
+	Clients(q *ClientQuery) (found []ClientInfo, next string, err error)
 	// CompareClients compares two client IDs in the sort order that Clients uses.
 	CompareClients(a, b string) int
 }
 
 // ClientQuery selects the clients that Directory.Clients returns.
 type ClientQuery struct {
-	After  string    // list only IDs that sort after this one; empty for the first page
-	Prefix string    // list only IDs with this prefix
-	Part   string    // list only IDs that contain this string
-	Limit  int       // maximum number of clients to return; must be positive
-	Until  time.Time // when to return a partial page; zero for no deadline
+	After     string    // list only IDs that sort after this one; empty for the first page
+	Prefix    string    // list only IDs with this prefix
+	Substring string    // list only IDs that contain this string
+	Limit     int       // maximum number of clients to return; must be positive
+	Deadline  time.Time // when to return a partial page; zero for no deadline
 }
 
 // ClientInfo summarizes a stored client.
-type Known struct {
-	Client    string
-	Principal string
-	Kept      bool // the session outlives the connection
-	Served    bool // the client is currently connected to another node
+type ClientInfo struct {
+	Client             string
+	Principal          string
+	Persistent         bool // the session outlives the connection
+	ConnectedElsewhere bool // the client is currently connected to another node
 	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 if the session never
 	// expires or the client is still connected.
 	ExpiresAt int64
@@ -34,7 +34,7 @@ type Known struct {
 
 // ShouldStop reports whether a search has reached its limit or its deadline, given how many clients
 // it has found and how many it has examined.
-func (q *ClientQuery) IsOver(found, examined int) bool {
+func (q *ClientQuery) ShouldStop(found, examined int) bool {
 	const step = 256 // the clock is read only once per this many client IDs
-	return found >= q.Limit || examined%step == step-1 && !q.Until.IsZero() && time.Now().After(q.Until)
+	return found >= q.Limit || examined%step == step-1 && !q.Deadline.IsZero() && time.Now().After(q.Deadline)
 }

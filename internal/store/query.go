@@ -36,4 +36,4 @@ func (q *Query) State(create func() any) any {
 func (q *Query) Cancel() { q.canceled.Store(true) }
 
 // IsCanceled reports whether Cancel was called.
-func (q *Query) IsCancelled() bool { return q.canceled.Load() }
+func (q *Query) IsCanceled() bool { return q.canceled.Load() }

@@ -61,7 +61,7 @@ type Sessions interface {
 	PendingWills(now time.Time, from string, max int) (list []PendingWill, next string, err error)
 	// EarlierWills lists the wills of the client's earlier connections that are due and no longer
 	// belong to its session. The owner of the client ID publishes them before it sends CONNACK.
-	OwedWills(client string) ([]PendingWill, error)
+	EarlierWills(client string) ([]PendingWill, error)
 	// CountSessions returns the number of persistent sessions.
 	CountSessions() int64
 }
@@ -78,8 +78,8 @@ type Session struct {
 	// connected, this means that its node crashed.
 	Connected bool
 	// ConnectedElsewhere is true if the client is currently connected to another node.
-	Served  bool
-	Created int64 // Unix milliseconds
+	ConnectedElsewhere bool
+	Created            int64 // Unix milliseconds
 
 	Subscriptions []Subscription
 	// Cursor holds one position per queue. Every message below it has been acknowledged or skipped,
@@ -113,7 +113,7 @@ type Session struct {
 	// UncleanDisconnect is true if the progress of the last connection is not known exactly,
 	// because its node could not record it. Only a clustered store sets it. SentUpTo then covers
 	// every message that may have been sent.
-	Torn bool
+	UncleanDisconnect bool
 }
 
 // UnknownEnd is the offset in Session.SentUpTo of a queue whose end could not be determined because
@@ -168,7 +168,7 @@ type PendingWill struct {
 }
 
 // Immediately is the value of Change.WillAt for a will that is due as soon as the connection ends.
-const AtOnce int64 = 1
+const Immediately int64 = 1
 
 // Receipt describes an incoming QoS 2 message that is about to be stored. It is used by stores that
 // keep messages apart from the session log, and therefore cannot write a message and its packet ID
@@ -208,7 +208,7 @@ type Group struct {
 	Outstanding []Position
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
 	// and must not be sent to another member [MQTT-4.8.2-4].
-	Exact []Position
+	QoS2Started []Position
 }
 
 // Reader describes the progress of a connected client or a shared subscription group in one queue.

@@ -44,11 +44,11 @@ type Shares interface {
 // Share is this node's assignment in a shared subscription group whose members may be connected to
 // several nodes.
 type Share struct {
-	Version int64      // increases with every update of the group
-	Born    int64      // distinguishes the group from earlier groups with the same name
-	Founded []Position // Subscription.Start of the group's first subscription
-	Since   int64      // Subscription.Since of the group's first subscription
-	Members int        // number of members on this node, as last reported
+	Version    int64      // increases with every update of the group
+	Generation int64      // distinguishes the group from earlier groups with the same name
+	Founded    []Position // Subscription.Start of the group's first subscription
+	Since      int64      // Subscription.Since of the group's first subscription
+	Members    int        // number of members on this node, as last reported
 
 	// Mine is the set of units that this node holds. It dispatches only their messages.
 	Mine Units
@@ -66,7 +66,7 @@ type Share struct {
 
 	// QoS2Started lists the messages whose QoS 2 delivery has started. Each is bound to one session
 	// and must not be sent to another member [MQTT-4.8.2-4].
-	Exact []Position
+	QoS2Started []Position
 }
 
 // ShareReport is a node's report on its state in a shared subscription group. Progress that it
@@ -79,8 +79,8 @@ type ShareReport struct {
 	Since int64 // see Share.Since
 	// Generation is the Share.Generation of the group that the report refers to, or 0 if the node
 	// does not know it yet. If it does not match, only Members and Take are applied.
-	Born int64
-	Seen int64 // the latest Share.Version that the node has seen
+	Generation int64
+	Seen       int64 // the latest Share.Version that the node has seen
 
 	Members int // number of members that are connected to this node
 	// Units is the set of units that the node holds. It has processed their messages below Cursor,
@@ -92,7 +92,7 @@ type ShareReport struct {
 	// They may belong to any unit, including units that the node no longer holds.
 	Outstanding []Position
 	Give        Units      // the subset of Units that the node releases
-	Back        []Position // unacknowledged messages that the node returns for redelivery
+	Returned    []Position // unacknowledged messages that the node returns for redelivery
 	Take        Units      // units that the node acquires, unless another node holds them
 }
 

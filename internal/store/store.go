@@ -35,7 +35,7 @@ var (
 	ErrQuota = errors.New("store: quota exceeded")
 	// ErrUnavailable means that the server needed for the operation is not responding. The caller
 	// should retry later.
-	ErrAway = errors.New("store: unavailable")
+	ErrUnavailable = errors.New("store: unavailable")
 	// ErrTopic means that the store has no queue for the message's topic and is not allowed to
 	// create one.
 	ErrTopic = errors.New("store: topic refused")
@@ -47,7 +47,7 @@ var (
 	ErrPrincipal = errors.New("store: session belongs to another principal")
 	// ErrTakenOver means that another node owns the client ID, so this node's changes to the
 	// session are rejected.
-	ErrTaken = errors.New("store: session taken over")
+	ErrTakenOver = errors.New("store: session taken over")
 )
 
 // P2P is a pseudo filter that stands for the topics addressed to a single client (see
@@ -121,16 +121,16 @@ type Record struct {
 // Order orders a record relative to the records of other queues; see Log.Spread. A store with a
 // single queue leaves it zero.
 type Order struct {
-	Log   uint64 // identifies the physical log that LogOffset refers to
-	Place int64
-	Time  int64 // when the record was stored, in Unix milliseconds by that log's clock
+	Log       uint64 // identifies the physical log that LogOffset refers to
+	LogOffset int64
+	Time      int64 // when the record was stored, in Unix milliseconds by that log's clock
 }
 
 // Before reports whether the record with order o was stored before the other one. The result is
 // exact if both are in the same physical log, and otherwise relies on their timestamps.
 func (o *Order) Before(other *Order) bool {
 	if o.Log == other.Log {
-		return o.Place < other.Place
+		return o.LogOffset < other.LogOffset
 	}
 	return o.Time < other.Time
 }
@@ -230,7 +230,7 @@ type Retained interface {
 	// MayHaveRetained reports whether any retained message may exist. It is false only if none is
 	// stored and this node is not writing one. A retained message that another node is still
 	// writing is reported later through Events.RetainedLate.
-	MayRetain() bool
+	MayHaveRetained() bool
 }
 
 // Events holds the callbacks of a store. They may be called on any goroutine, and only Records may

@@ -18,7 +18,7 @@ import (
 func TestBrokerKilled(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.NoFailover(), "queueFailover=2m")
-	o.Errors = true
+	o.AllowErrors = true
 	c := newWorkload(t, addresses(startNodes(t, 3, o)))
 	c.populate("broker", 4, 4)
 	c.publish(publishInterval, 1<<30)

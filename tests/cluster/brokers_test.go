@@ -18,7 +18,7 @@ func TestOneBrokerKilled(t *testing.T) {
 	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true, Brokers: 2})
 	o := nodeOptions(cluster, nil, "queueFailover=3s")
 	// Messages in flight to the killed broker are refused, because it may have stored them.
-	o.Errors = true
+	o.AllowErrors = true
 	c := newWorkload(t, addresses(startNodes(t, 3, o)))
 	c.ordered = false
 	c.populate("brokers", 4, 4)

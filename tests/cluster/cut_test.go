@@ -18,7 +18,7 @@ func TestCut(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	cut := relay.New(t, cluster)
 	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
-	o.Errors = true // the node logs that it was declared dead
+	o.AllowErrors = true // the node logs that it was declared dead
 	nodes := startWithRelay(t, cut, o)
 	c := newWorkload(t, addresses(nodes))
 	c.populate("cut", 4, 4)

@@ -23,7 +23,7 @@ func TestEverythingDown(t *testing.T) {
 	began := time.Now()
 	cluster := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, SyncFlush: true})
 	o := nodeOptions(cluster, broker.Failover(), "queueFailover=2m")
-	o.Errors = true
+	o.AllowErrors = true
 	o.NoRace = sessions > 100
 	nodes := startNodes(t, 3, o)
 	c := newWorkload(t, addresses(nodes))

@@ -14,7 +14,7 @@ import (
 // that die. Only the wills of the dead clients are published, once each.
 func TestFleetOfAStoppedNode(t *testing.T) {
 	nodes := startNodes(t, 3, fleetOptions(t))
-	f := &fleet.Fleet{Name: "fleet-stopped", Size: testutil.Scale(t, 1000), Home: nodes[0].TCP, Then: []string{nodes[1].TCP, nodes[2].TCP}}
+	f := &fleet.Fleet{Name: "fleet-stopped", Size: testutil.Scale(t, 1000), Home: nodes[0].TCP, Fallbacks: []string{nodes[1].TCP, nodes[2].TCP}}
 	f.Start(t)
 	f.Watch(nodes[2].TCP)
 	began := time.Now()
@@ -28,7 +28,7 @@ func TestFleetOfAStoppedNode(t *testing.T) {
 func TestFleetOfASingleNode(t *testing.T) {
 	t.Parallel()
 	node := startNodes(t, 1, fleetOptions(t, "willGrace="+willGrace.String()))[0]
-	f := &fleet.Fleet{Name: "fleet-alone", Size: testutil.Scale(t, 200), Home: node.TCP, Then: []string{node.TCP}}
+	f := &fleet.Fleet{Name: "fleet-alone", Size: testutil.Scale(t, 200), Home: node.TCP, Fallbacks: []string{node.TCP}}
 	f.Start(t)
 	f.Watch(node.TCP)
 	node.Stop()

@@ -19,7 +19,7 @@ import (
 func TestPause(t *testing.T) {
 	cluster := rocketmqtest.Shared(t)
 	o := nodeOptions(cluster, broker.Failover())
-	o.Errors = true // the node logs that it was declared dead
+	o.AllowErrors = true // the node logs that it was declared dead
 	nodes := startNodes(t, 3, o)
 	t.Run("short", func(t *testing.T) { pause(t, nodes, "pause-short", broker.NodeTimeout()/2) })
 	t.Run("long", func(t *testing.T) { pause(t, nodes, "pause-long", 2*broker.NodeTimeout()) })

@@ -217,7 +217,7 @@ func (m *willScenario) checkExactlyOnce() {
 // willOptions returns the options for nodes with the meta module on.
 func willOptions(c *rocketmqtest.Cluster, timers broker.Timers, set ...string) broker.Options {
 	o := nodeOptions(c, timers, append(set, "enableMetaModule=true")...)
-	o.Errors = true // a node logs that it was declared dead
+	o.AllowErrors = true // a node logs that it was declared dead
 	return o
 }
 
@@ -322,7 +322,7 @@ func willsOfAStoppedNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 // wills from other nodes to the nodes that have the module, even if it owns the sessions by then.
 func willsWithoutMetaOnOneNode(t *testing.T, cluster *rocketmqtest.Cluster) {
 	off := nodeOptions(cluster, broker.Failover(), "willGrace=0")
-	off.Errors = true // it logs an error when it refuses a will
+	off.AllowErrors = true // it logs an error when it refuses a will
 	nodes := append(startNodes(t, 2, willOptions(cluster, broker.Failover(), "willGrace=0")), startNodes(t, 1, off)...)
 	m := newWillScenario(t, "wills-mixed", nodes[0].TCP, nodes[2].TCP)
 	if _, _, err := mqtttest.Open(nodes[2].TCP, m.all[0].hello("elsewhere")); !mqtttest.IsRefused(err, mqtt.ImplementationSpecific) {

@@ -69,8 +69,8 @@ func TestMQTT(t *testing.T) {
 	runAll(t, catalog(), &brokers{
 		open:   broker.Start(t, broker.Options{}),
 		login:  broker.Start(t, broker.Options{Set: loginSet(t)}),
-		noMeta: broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true}),
-		full:   broker.Start(t, broker.Options{Set: []string{"diskReserve=1048576GB"}, Errors: true}),
+		noMeta: broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, AllowErrors: true}),
+		full:   broker.Start(t, broker.Options{Set: []string{"diskReserve=1048576GB"}, AllowErrors: true}),
 	})
 }
 

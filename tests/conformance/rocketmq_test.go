@@ -19,7 +19,7 @@ func TestRocketMQ(t *testing.T) {
 	runAll(t, onRocketMQ(t), &brokers{
 		open:        on(broker.Options{Set: []string{"enableMetaModule=true"}}),
 		login:       on(broker.Options{Set: append(loginSet(t), "enableMetaModule=true")}),
-		noMeta:      on(broker.Options{Errors: true}),
+		noMeta:      on(broker.Options{AllowErrors: true}),
 		topicPrefix: "conf/",
 	})
 }

@@ -207,7 +207,7 @@ func TestFlow(t *testing.T) {
 	if end := mqtttest.Await[mqtt.Disconnect](pump); end.Code != mqtt.AdministrativeAction {
 		t.Errorf("DISCONNECT reason code %v", end.Code)
 	}
-	br.waitForText("an operator has ended the connection")
+	br.waitForText("disconnected by an operator")
 	br.checkNoViolations()
 }
 

@@ -32,7 +32,7 @@ import (
 	"github.com/rocketmqtt/rocketmqtt/tests/internal/broker"
 )
 
-const revokedReason = "the login does not hold any more"
+const revokedReason = "the credentials are no longer valid"
 
 func startLocal(t *testing.T, set ...string) *broker.Broker {
 	t.Helper()

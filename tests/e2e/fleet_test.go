@@ -12,7 +12,7 @@ import (
 // Only the wills of the dead clients are published, once each.
 func TestFleetOverRestart(t *testing.T) {
 	b := broker.Start(t, broker.Options{Kind: broker.Rocketmqtt})
-	f := &fleet.Fleet{Name: "fleet", Size: 1000, Home: b.TCP, Then: []string{b.TCP}}
+	f := &fleet.Fleet{Name: "fleet", Size: 1000, Home: b.TCP, Fallbacks: []string{b.TCP}}
 	f.Start(t)
 	f.Watch(b.TCP)
 	began := time.Now()

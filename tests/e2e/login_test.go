@@ -122,7 +122,7 @@ func TestPasswordFile(t *testing.T) {
 	}
 	runTool(t, "mosquitto_passwd", "-D", file, "old")
 	runTool(t, "mosquitto_passwd", "-b", file, "third", "s3cret 3")
-	wantDisconnect(t, old, "the login does not hold any more")
+	wantDisconnect(t, old, "the credentials are no longer valid")
 	testutil.Eventually(t, "the new user can connect", func() bool { ok, _ := canPublish(t, b, "mqttv5", "-u", "third", "-P", "s3cret 3"); return ok })
 	if err := other.Send(wire.Ping{}); err != nil {
 		t.Fatal(err)
@@ -165,7 +165,7 @@ func TestHangupReadsPasswords(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantDisconnect(t, c, "the login does not hold any more")
+	wantDisconnect(t, c, "the credentials are no longer valid")
 	t.Logf("disconnected after %v", time.Since(start))
 	if ok, printed := canPublish(t, b, "mqttv5", "-u", "alice", "-P", "s3cret 2"); !ok {
 		t.Errorf("cannot connect with the new password: %s", printed)
@@ -308,7 +308,7 @@ func TestCertificateLogin(t *testing.T) {
 	}
 	open := connectOver(t, mqtttest.New(t, nc, mqtt.V5), &mqtt.Connect{ClientID: []byte("pump-7")})
 	c.revoke(device)
-	wantDisconnect(t, open, "the login does not hold any more")
+	wantDisconnect(t, open, "the credentials are no longer valid")
 	if ok, _ := byCertificate("pump-7"); ok {
 		t.Error("a revoked certificate was accepted")
 	}
@@ -345,7 +345,7 @@ func TestTokenLogin(t *testing.T) {
 	}
 	const leeway = 30 * time.Second // the clock skew that the broker tolerates
 	ends := connectAs(t, b.TCP, &mqtt.Connect{ClientID: []byte("c"), HasPassword: true, Password: []byte(token("c", time.Second-leeway))})
-	wantDisconnect(t, ends, "the login has expired")
+	wantDisconnect(t, ends, "the credentials have expired")
 	if strings.Contains(b.Log(), "eyJ") {
 		t.Errorf("the log contains a token:\n%s", b.Log())
 	}

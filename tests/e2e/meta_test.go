@@ -127,7 +127,7 @@ func TestWillOverOutage(t *testing.T) {
 // the same client ID is unaffected. The log names the client, the topic, and the setting that
 // enables the feature.
 func TestMetaOff(t *testing.T) {
-	b := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true})
+	b := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, AllowErrors: true})
 	forEachInTurn(t, func(t *testing.T, l library, v mqtt.Version) {
 		open, topic := l.open(t, b), prefix(t)
 		watch := open()
@@ -185,7 +185,7 @@ func TestMetaOff(t *testing.T) {
 // meta module is off.
 func TestMosquittoMeta(t *testing.T) {
 	on := broker.Start(t, broker.Options{})
-	off := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, Errors: true})
+	off := broker.Start(t, broker.Options{Set: []string{"enableMetaModule=false"}, AllowErrors: true})
 	forMosquitto(t, func(t *testing.T, version string) {
 		topic := prefix(t)
 		mosquittoPub(t, on, version, topic+"/r", "", "-q", "1", "-r", "-m", "kept")

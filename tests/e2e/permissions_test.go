@@ -104,5 +104,5 @@ func TestHTTPPermissions(t *testing.T) {
 	if code := publish("pump", "pump"); code != mqtt.ImplementationSpecific {
 		t.Errorf("with the server down, a publish returned %v", code)
 	}
-	testutil.Eventually(t, "the broker logs that the server is unavailable", func() bool { return strings.Contains(b.Log(), `reason="the permission server cannot be asked"`) })
+	testutil.Eventually(t, "the broker logs that the server is unavailable", func() bool { return strings.Contains(b.Log(), `reason="the authorization server is unavailable"`) })
 }

@@ -27,7 +27,7 @@ func TestGarbage(t *testing.T) {
 		growth = 8 * mib
 	)
 	// the broker logs an error when it refuses a retained message
-	b := broker.Start(t, broker.Options{NoRace: true, Errors: true})
+	b := broker.Start(t, broker.Options{NoRace: true, AllowErrors: true})
 	victim := mqtttest.Connect(t, b.TCP, hello(mqtt.V5, "bystander"))
 	sendGarbage(t, b, conns, seed)
 	descriptors := openDescriptors(t, b)

@@ -59,7 +59,7 @@ func TestFewDescriptors(t *testing.T) {
 		sockets     = 600
 	)
 	b := broker.Start(t, broker.Options{
-		NoRace: true, Descriptors: descriptors, Set: []string{"segmentSize=1MB", "maxPacketSizeInByte=64KB"},
+		NoRace: true, MaxOpenFiles: descriptors, Set: []string{"segmentSize=1MB", "maxPacketSizeInByte=64KB"},
 	})
 	if log := b.Log(); !strings.Contains(log, "ulimit -n") {
 		t.Errorf("the log does not warn about the reduced connection limit:\n%s", log)

@@ -34,7 +34,7 @@ func TestLogIsBounded(t *testing.T) {
 	}
 	pub.Publish("t", "", 1)
 	limit := int(time.Since(began)/time.Second) + 11
-	for _, cause := range []string{"client refused", "publish refused", "client cut off"} {
+	for _, cause := range []string{"client refused", "publish refused", "client disconnected by the server"} {
 		if lines := strings.Count(b.Log(), cause); lines < 1 || lines > limit || limit > n/2 {
 			t.Errorf("%d lines of %q, want 1 to %d of %d", lines, cause, limit, n)
 		}

@@ -75,7 +75,7 @@ func checkPermissions(t *testing.T, c *rocketmqtest.Cluster, as func(account, se
 	testutil.Must(t, err)
 	account := func(name string, topic, group []string) []string {
 		t.Helper()
-		testutil.Must(t, c.Account(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, map[string][]string{
+		testutil.Must(t, c.CreateAccount(rocketmqtest.ACL{AccessKey: name, SecretKey: secret}, map[string][]string{
 			"Topic:*": topic, "Group:CID_RMQ_SYS_LMQ_PULL": group, "Group:CID_RMQ_SYS_mqtt_event": append(group, "Get"),
 		}))
 		return append(as(name, secret), "enableMetaModule=true")

@@ -23,7 +23,7 @@ func TestBrokers(t *testing.T) {
 	c := rocketmqtest.Start(t, rocketmqtest.Options{Version: rocketmqtest.V540, Brokers: 2, SyncFlush: true})
 	o := nodeOptions(c, "queueFailover=3s")
 	// Messages in flight to the killed broker are refused, because it may have stored them.
-	o.Errors = true
+	o.AllowErrors = true
 	nodes := []*broker.Broker{broker.Start(t, o), broker.Start(t, o)}
 	var live, offline [2]mqtttest.Inbox
 	ids := []string{idOnBroker(0), idOnBroker(1)} // one session on each broker

@@ -20,7 +20,7 @@ import (
 func (s *site) checkDiskFull() {
 	t := s.t
 	o := nodeOptions(s.c, "queueFailover=2s")
-	o.Errors = true // refusals are logged as errors
+	o.AllowErrors = true // refusals are logged as errors
 	n := broker.Start(t, o)
 	var box, offline, late mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, n.TCP, "full", &box).Subscribe(1, "full/#"))

@@ -95,7 +95,8 @@ func restartNamesrv(t *testing.T, c *rocketmqtest.Cluster, l *load, n *broker.Br
 // that each MQTT version allows, and memory stays bounded.
 func longOutage(t *testing.T, c *rocketmqtest.Cluster) {
 	o := nodeOptions(c, "queueFailover=2s", "maxPendingBytes=8MB", "maxRecentBytes=8MB")
-	o.Errors, o.NoRace = true, true // refusals are logged as errors, and the test measures memory
+	// refusals are logged as errors, and the test measures memory
+	o.AllowErrors, o.NoRace = true, true
 	n := broker.Start(t, o)
 	other := node(t, c)
 	var boxes [2]mqtttest.Inbox

@@ -22,7 +22,7 @@ func TestPausedNode(t *testing.T) {
 	t.Parallel()
 	c := rocketmqtest.Shared(t)
 	o := nodeOptions(c)
-	o.Errors = true // the node logs that it was declared dead
+	o.AllowErrors = true // the node logs that it was declared dead
 	a, b := broker.Start(t, o), broker.Start(t, nodeOptions(c))
 	var got, left, right mqtttest.Inbox
 	testutil.Must(t, mqtttest.ConnectAsync(t, b.TCP, "stopped-watch", &got).Subscribe(2, "stopped/#"))

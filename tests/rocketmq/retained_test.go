@@ -123,7 +123,7 @@ func TestRetainedIsTheSameEverywhere(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
 	relayed := nodeOptions(c, metaOn...)
-	relayed.Namesrv, relayed.Timers, relayed.Errors = cut.Namesrv, broker.Failover(), true
+	relayed.Namesrv, relayed.Timers, relayed.AllowErrors = cut.Namesrv, broker.Failover(), true
 	nodes := []*broker.Broker{failoverNode(t, c, metaOn...), broker.Start(t, relayed), failoverNode(t, c, metaOn...)}
 	r := &race{t: t, name: "race", box: &mqtttest.Inbox{}}
 	testutil.Must(t, mqtttest.ConnectAsync(t, nodes[2].TCP, "race-all", r.box).Subscribe(1, r.name+"/#"))
@@ -180,7 +180,7 @@ func TestRetainedSentTwice(t *testing.T) {
 	c := rocketmqtest.Shared(t)
 	cut := relay.New(t, c)
 	o := nodeOptions(c, metaOn...)
-	o.Namesrv, o.Timers, o.Errors = cut.Namesrv, broker.NoFailover(), true
+	o.Namesrv, o.Timers, o.AllowErrors = cut.Namesrv, broker.NoFailover(), true
 	relayed := broker.Start(t, o)
 	other := node(t, c, metaOn...)
 	pub, steady := mqtttest.ConnectAsync(t, relayed.TCP, "twice-pub", &mqtttest.Inbox{}, mqtttest.Persistent), mqtttest.ConnectAsync(t, other.TCP, "twice-steady", &mqtttest.Inbox{})

@@ -77,8 +77,8 @@ func revokeWritePermission(t *testing.T, c *rocketmqtest.Cluster, n *broker.Brok
 		what       string
 		take, give func() error
 	}{
-		{"brokerPermission=4", func() error { return b.Permit(t.Context(), 4) }, func() error { return b.Permit(t.Context(), 6) }},
-		{"wipeWritePerm", func() error { return b.PermitAtNameServer(t.Context(), false) }, func() error { return b.PermitAtNameServer(t.Context(), true) }},
+		{"brokerPermission=4", func() error { return b.SetPermission(t.Context(), 4) }, func() error { return b.SetPermission(t.Context(), 6) }},
+		{"wipeWritePerm", func() error { return b.SetWritableAtNameServer(t.Context(), false) }, func() error { return b.SetWritableAtNameServer(t.Context(), true) }},
 		{"the topic's perm", func() error { return perm(remoting.PermRead) }, func() error { return perm(remoting.PermRead | remoting.PermWrite) }},
 	} {
 		testutil.Must(t, s.take())

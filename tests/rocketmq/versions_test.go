@@ -30,7 +30,7 @@ func TestVersions(t *testing.T) {
 			o := nodeOptions(c, fmt.Sprint("maxFirstTopics=", maxFirstTopics), "queueFailover=60s")
 			// While the broker's disk is full, no node can write heartbeats, and the first node to
 			// recover declares the others dead.
-			o.Errors = v == rocketmqtest.V497
+			o.AllowErrors = v == rocketmqtest.V497
 			s := &site{t: t, c: c, a: broker.Start(t, o), b: broker.Start(t, o)}
 			s.checkLateTopic()
 			s.checkAcrossNodes()

@@ -57,7 +57,7 @@ func TestConformance(t *testing.T) {
 			TooLarge:     4 << 20,
 			LongestTopic: 20_000,
 			ManyQueues:   true,
-			Later:        true,
+			QoS0ViaLog:   true,
 			Shared:       true,
 		}
 	})

@@ -89,8 +89,8 @@ type Line struct {
 // Curve is a line chart with a logarithmic x-axis.
 type Curve struct {
 	Chart
-	Below string // label of the x-axis
-	Lines []Line
+	XLabel string // label of the x-axis
+	Lines  []Line
 }
 
 // SVG draws the curve.
@@ -113,7 +113,7 @@ func (c *Curve) SVG() ([]byte, error) {
 		}
 	}
 	p.X.Scale, p.X.Tick.Marker = plot.LogScale{}, plot.TickerFunc(powerOfTenTicks)
-	p.X.Label.Text, p.Y.Label.Text, p.Y.Min, p.Y.Tick.Marker = c.Below, c.Value, 0, plot.TickerFunc(groupedTicks)
+	p.X.Label.Text, p.Y.Label.Text, p.Y.Min, p.Y.Tick.Marker = c.XLabel, c.Value, 0, plot.TickerFunc(groupedTicks)
 	return render(p, curveHeight)
 }
 

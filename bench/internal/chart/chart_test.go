@@ -25,7 +25,7 @@ func TestChartsContainLabels(t *testing.T) {
 		Series: []Series{{"rocketmqtt", 0, []float64{2, 3}}, {"mosquitto", 1, []float64{1, 0}}},
 	}
 	curve := &Curve{
-		Chart: Chart{Title: "Memory", Value: "KiB"}, Below: "connections",
+		Chart: Chart{Title: "Memory", Value: "KiB"}, XLabel: "connections",
 		Lines: []Line{{"per connection", []Point{{10, 5}, {100, 4}, {1000, 4}}}},
 	}
 	dir := os.Getenv("CHARTS") // set CHARTS to a directory to save the charts for inspection

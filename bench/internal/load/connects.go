@@ -17,19 +17,19 @@ const dialsAtOnce = 32
 
 // Connects describes a workload in which each client connects once and stays connected.
 type Connects struct {
-	Addr    netip.AddrPort
-	Clients []string // client IDs
-	Clean   bool     // Clean Session flag of CONNECT
-	Present bool     // expected Session Present flag of every CONNACK
-	Under   int      // maximum connections waiting for CONNACK
+	Addr       netip.AddrPort
+	Clients    []string // client IDs
+	Clean      bool     // Clean Session flag of CONNECT
+	Present    bool     // expected Session Present flag of every CONNACK
+	MaxPending int      // maximum connections waiting for CONNACK
 
 	// No new connection is opened once Warmup and Measure have both elapsed. If Measure is 0, all
 	// Clients connect.
 	Warmup, Measure time.Duration
-	Patience        time.Duration // Timeout ends the run if no CONNACK arrives for this long.
+	Timeout         time.Duration // Timeout ends the run if no CONNACK arrives for this long.
 
 	// OnMeasure is called at the beginning and at the end of the measurement.
-	Edge func(begin bool)
+	OnMeasure func(begin bool)
 }
 
 // Connected is the result of Connect. Elapsed, Done and Time cover the measurement, while Faults
@@ -119,19 +119,19 @@ func (c *connecting) updatePhase() {
 }
 
 func (c *connecting) markMeasurement(begin bool) {
-	if c.spec.Edge != nil {
-		c.spec.Edge(begin)
+	if c.spec.OnMeasure != nil {
+		c.spec.OnMeasure(begin)
 	}
 }
 
 // canDial reports whether another client may connect now.
 func (c *connecting) canDial() bool {
-	return !c.stopped && c.next < len(c.spec.Clients) && c.pending < c.spec.Under
+	return !c.stopped && c.next < len(c.spec.Clients) && c.pending < c.spec.MaxPending
 }
 
 // done reports whether the last client has been answered or the timeout has expired.
 func (c *connecting) done() bool {
-	return c.stopped && c.pending == 0 || time.Duration(c.at-c.progress) > c.spec.Patience
+	return c.stopped && c.pending == 0 || time.Duration(c.at-c.progress) > c.spec.Timeout
 }
 
 func (c *connecting) finish() {

@@ -16,7 +16,7 @@ func clients(n int) (ids []string) {
 
 func connect(t *testing.T, s Connects) *Connected {
 	t.Helper()
-	s.Patience = testTimeout
+	s.Timeout = testTimeout
 	r, err := Connect(s)
 	if err != nil {
 		t.Fatal(err)
@@ -29,7 +29,7 @@ func TestConnects(t *testing.T) {
 	b := broker(t)
 	const n = 200
 	callbacks := 0
-	s := Connects{Addr: b.Addr, Clients: clients(n), Under: n, Edge: func(bool) { callbacks++ }}
+	s := Connects{Addr: b.Addr, Clients: clients(n), MaxPending: n, OnMeasure: func(bool) { callbacks++ }}
 	for _, present := range []bool{false, true} {
 		s.Present = present
 		r := connect(t, s)
@@ -54,7 +54,7 @@ func TestConnectsStopAfterMeasure(t *testing.T) {
 	b := broker(t)
 	const n = 1_000_000
 	r := connect(t, Connects{
-		Addr: b.Addr, Clients: clients(n), Clean: true, Under: 1, Warmup: 20 * time.Millisecond, Measure: 50 * time.Millisecond,
+		Addr: b.Addr, Clients: clients(n), Clean: true, MaxPending: 1, Warmup: 20 * time.Millisecond, Measure: 50 * time.Millisecond,
 	})
 	defer r.Close()
 	all := uint64(len(r.conns))
@@ -66,7 +66,7 @@ func TestConnectsStopAfterMeasure(t *testing.T) {
 // A wrong Session Present flag, a refused CONNECT and a failed connection each count as a fault.
 func TestConnectFaults(t *testing.T) {
 	b := broker(t)
-	s := Connects{Addr: b.Addr, Clients: clients(10), Present: true, Under: 10}
+	s := Connects{Addr: b.Addr, Clients: clients(10), Present: true, MaxPending: 10}
 	r := connect(t, s)
 	r.Close()
 	if r.Faults != (Faults{Damaged: 10}) {

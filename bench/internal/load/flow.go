@@ -207,8 +207,8 @@ func (f *flow) updatePhase() {
 }
 
 func (f *flow) markMeasurement(begin bool) {
-	if f.spec.Edge != nil {
-		f.spec.Edge(begin)
+	if f.spec.OnMeasure != nil {
+		f.spec.OnMeasure(begin)
 	}
 	f.at = f.now()
 	if begin {
@@ -221,7 +221,7 @@ func (f *flow) markMeasurement(begin bool) {
 
 // done reports whether every message has arrived or the timeout has expired.
 func (f *flow) done() bool {
-	quiet := time.Duration(f.at-f.progress) > f.spec.Patience
+	quiet := time.Duration(f.at-f.progress) > f.spec.Timeout
 	missing := f.received+f.result.Lost < f.expected
 	if !f.stopped {
 		if quiet && missing {
@@ -268,8 +268,8 @@ func (f *flow) finish() {
 	if !f.measured {
 		f.end = f.progress
 		r.Elapsed = time.Duration(f.end - f.begin)
-		if f.spec.Edge != nil {
-			f.spec.Edge(false)
+		if f.spec.OnMeasure != nil {
+			f.spec.OnMeasure(false)
 		}
 	}
 	r.Lost = f.expected - min(f.expected, f.received)

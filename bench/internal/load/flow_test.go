@@ -62,7 +62,7 @@ const testTimeout = 60 * time.Second
 
 func run(t *testing.T, s Spec) *Result {
 	t.Helper()
-	s.Patience = testTimeout
+	s.Timeout = testTimeout
 	r, err := Run(s)
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +81,7 @@ func TestPairs(t *testing.T) {
 		callbacks := 0
 		r := run(t, Spec{
 			Addr: b.Addr, QoS: qos, Payload: 128, Publishers: pubs, Subscribers: subs, Window: 64, Credit: 256,
-			Warmup: 50 * time.Millisecond, Measure: 200 * time.Millisecond, Edge: func(bool) { callbacks++ },
+			Warmup: 50 * time.Millisecond, Measure: 200 * time.Millisecond, OnMeasure: func(bool) { callbacks++ },
 		})
 		if r.Sent == 0 || r.Delivered == 0 || r.Latency.N() == 0 || callbacks != 2 || r.Elapsed < 100*time.Millisecond {
 			t.Errorf("QoS %d: %d sent, %d delivered, %d measurement callbacks, %s", qos, r.Sent, r.Delivered, callbacks, r.Elapsed)
@@ -157,7 +157,7 @@ func TestLossIsCounted(t *testing.T) {
 	b := broker(t)
 	pubs := []Publisher{{Topics: []string{"a", "nobody"}}}
 	r, err := Run(Spec{
-		Addr: b.Addr, Payload: 128, Publishers: pubs, Total: 300, Credit: 100, Patience: 200 * time.Millisecond,
+		Addr: b.Addr, Payload: 128, Publishers: pubs, Total: 300, Credit: 100, Timeout: 200 * time.Millisecond,
 		Subscribers: []Subscriber{{Filters: []string{"a"}, Streams: 2}},
 	})
 	if err != nil {
@@ -187,7 +187,7 @@ func TestStepAllocatesNothing(t *testing.T) {
 			pubs, subs := pairs(2)
 			f, err := open(Spec{
 				Addr: b.Addr, QoS: qos, Payload: 128, Publishers: pubs, Subscribers: subs, Window: 64, Credit: 256, Rate: rate,
-				Measure: time.Hour, Patience: testTimeout,
+				Measure: time.Hour, Timeout: testTimeout,
 			})
 			if err != nil {
 				t.Fatal(err)

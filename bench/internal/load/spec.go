@@ -45,11 +45,11 @@ type Spec struct {
 	Total int
 	// Expect is the number of deliveries to expect from messages that were published earlier. They
 	// are measured from the first SUBSCRIBE or CONNECT.
-	Expect   int
-	Patience time.Duration
+	Expect  int
+	Timeout time.Duration
 
 	// OnMeasure is called at the beginning and at the end of the measurement.
-	Edge func(begin bool)
+	OnMeasure func(begin bool)
 }
 
 // Result is the result of a load. Counts and latencies cover the measurement, while Faults covers

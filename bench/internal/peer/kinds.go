@@ -86,7 +86,7 @@ func Kinds() []Kind {
 
 // OnRocketMQ returns rocketmqtt on the RocketMQ with the given name server, with the given settings
 // and with the meta module disabled.
-func Proxy(namesrv string, settings ...string) Kind {
+func OnRocketMQ(namesrv string, settings ...string) Kind {
 	return Kind{Name: Ours, Program: "rocketmqtt", args: withSettings(append(settings, "NAMESRV_ADDR="+namesrv, "enableMetaModule=false")...)}
 }
 

@@ -47,7 +47,7 @@ func Missing() error { return rocketmqtest.Available(Version) }
 // flushDiskType=SYNC_FLUSH if sync is true. If measuring is false, RocketMQ is tuned to use less
 // CPU, so its performance is not representative.
 func Start(dir string, sync, measuring bool) (*Cluster, error) {
-	started, err := rocketmqtest.Launch(rocketmqtest.Options{Version: Version, SyncFlush: sync, Measuring: measuring, Dir: dir})
+	started, err := rocketmqtest.Launch(rocketmqtest.Options{Version: Version, SyncFlush: sync, Benchmark: measuring, Dir: dir})
 	if err != nil {
 		return nil, fmt.Errorf("start RocketMQ: %w", err)
 	}

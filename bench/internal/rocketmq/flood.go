@@ -19,14 +19,14 @@ const responseTimeout = 10 * time.Second
 
 // Flood describes a run in which the bare client sends as fast as its in-flight limit allows.
 type Flood struct {
-	Under    int       // maximum requests awaiting a response
-	Batch    int       // messages per request, all for one queue; 1 disables batching
-	Messages []Message // sent round-robin
+	MaxInFlight int       // maximum requests awaiting a response
+	Batch       int       // messages per request, all for one queue; 1 disables batching
+	Messages    []Message // sent round-robin
 
 	Warmup, Measure time.Duration
 
 	// OnMeasure is called at the beginning and at the end of the measurement.
-	Edge func(begin bool)
+	OnMeasure func(begin bool)
 }
 
 // FloodResult is the result of a Flood. Except for Refused, it covers only the measurement.
@@ -97,7 +97,7 @@ func (c *Cluster) Flood(spec Flood) (*FloodResult, error) {
 		return nil, err
 	}
 	f := &flood{spec: spec, client: client, addr: c.addr, ids: ids, turns: newTurns(spec.Messages)}
-	for range spec.Under {
+	for range spec.MaxInFlight {
 		f.slots.Add(1)
 		f.newSlot().send()
 	}
@@ -111,8 +111,8 @@ func (c *Cluster) Flood(spec Flood) (*FloodResult, error) {
 
 // markMeasurement begins or ends the measurement. Ending it also stops the sending.
 func (f *flood) markMeasurement(begin bool) time.Time {
-	if f.spec.Edge != nil {
-		f.spec.Edge(begin)
+	if f.spec.OnMeasure != nil {
+		f.spec.OnMeasure(begin)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()

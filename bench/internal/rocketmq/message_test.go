@@ -33,7 +33,7 @@ func TestFloodStoresItsMessages(t *testing.T) {
 	}
 	found := 0
 	for _, size := range []int{1, 4} {
-		if _, err := c.Flood(Flood{Under: 2, Batch: size, Messages: want, Measure: time.Millisecond}); err != nil {
+		if _, err := c.Flood(Flood{MaxInFlight: 2, Batch: size, Messages: want, Measure: time.Millisecond}); err != nil {
 			t.Fatal(err)
 		}
 		found = checkStored(t, c, want, found+2*size)

@@ -31,7 +31,7 @@ type Tail struct {
 	Warmup, Measure time.Duration
 
 	// OnMeasure is called at the beginning and at the end of the measurement.
-	Edge func(begin bool)
+	OnMeasure func(begin bool)
 }
 
 // TailResult is the result of a Tail. Latencies run from the scheduled send time and cover the
@@ -164,8 +164,8 @@ func (t *tail) sleepUntil(at int64) {
 }
 
 func (t *tail) markMeasurement(begin bool) {
-	if t.spec.Edge != nil {
-		t.spec.Edge(begin)
+	if t.spec.OnMeasure != nil {
+		t.spec.OnMeasure(begin)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -99,7 +99,7 @@ func TestDecisions(t *testing.T) {
 		}{{"publish", p.MayPublish(tt.topic), tt.publish}, {"read", p.MayRead(tt.topic), tt.read}} {
 			want := Decision{Allowed: !strings.HasPrefix(ask.want, "no")}
 			if line := strings.TrimPrefix(strings.TrimPrefix(ask.want, "no"), " "); line != "" {
-				want.Where = "acl.conf:" + line
+				want.Source = "acl.conf:" + line
 			}
 			if ask.got != want {
 				t.Errorf("client %q of user %q, %s %q: %+v, want %+v", tt.client, tt.user, ask.what, tt.topic, ask.got, want)
@@ -135,10 +135,10 @@ func TestParseErrors(t *testing.T) {
 // Rules from the authentication method take precedence over the ACL file.
 func TestEntries(t *testing.T) {
 	entries := []Entry{
-		{Actions: Read, Filter: "a/secret", Where: "1"},
-		{Allow: true, Actions: Read, Filter: "a/#", Where: "2"},
-		{Allow: true, Actions: Publish, Filter: "dev/%c", Where: "3"},
-		{Actions: Publish | Read, Filter: "b/#/c", Where: "4"}, // invalid filter
+		{Actions: Read, Filter: "a/secret", Source: "1"},
+		{Allow: true, Actions: Read, Filter: "a/#", Source: "2"},
+		{Allow: true, Actions: Publish, Filter: "dev/%c", Source: "3"},
+		{Actions: Publish | Read, Filter: "b/#/c", Source: "4"}, // invalid filter
 	}
 	var none *Rules
 	for _, rules := range []*Rules{none, parse(t, "user u\ntopic a/#\ntopic f")} {
@@ -216,7 +216,7 @@ pattern read $SYS/#
 		case d.Allowed:
 			got = "some"
 		}
-		if where, ok := strings.CutPrefix(d.Where, "acl.conf:"); ok {
+		if where, ok := strings.CutPrefix(d.Source, "acl.conf:"); ok {
 			got += " " + where
 		}
 		if got != want {

@@ -15,7 +15,7 @@ type Entry struct {
 	// All makes the rule match every topic, including those that begin with $. Filter is ignored.
 	All bool
 	// Source identifies the rule in messages, for example "acl.conf:12" or "token of device-7".
-	Where string
+	Source string
 }
 
 // Action is a set of operations on a topic.

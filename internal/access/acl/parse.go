@@ -87,7 +87,7 @@ func (p *parser) line(line, where string) error {
 
 // rule parses the rest of a line that begins with "topic" or "pattern".
 func (p *parser) rule(kind, rest, where string) error {
-	e := Entry{Allow: true, Actions: Publish | Read, Filter: rest, Where: where}
+	e := Entry{Allow: true, Actions: Publish | Read, Filter: rest, Source: where}
 	access, filter, two := strings.Cut(rest, " ")
 	known := e.setAccess(access)
 	switch {

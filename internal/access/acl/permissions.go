@@ -29,9 +29,9 @@ type Permissions struct {
 
 // Decision is the result of a permission check.
 type Decision struct {
-	Allowed bool
-	Where   string // the rule that decided, or empty if no rule matched
-	Own     bool   // the authentication method's rules decided without the ACL file
+	Allowed  bool
+	Source   string // the rule that decided, or empty if no rule matched
+	FromAuth bool   // the authentication method's rules decided without the ACL file
 }
 
 // MayPublish decides whether the client may publish to a topic.
@@ -40,7 +40,7 @@ func (p *Permissions) MayPublish(name string) Decision { return p.decide(Publish
 // MayRead decides whether the client may receive messages on a topic.
 func (p *Permissions) MayRead(name string) Decision {
 	if p != nil && slices.ContainsFunc(p.deniedFilters, func(filter string) bool { return topic.Match(filter, name) }) {
-		return Decision{Where: p.deniedBy}
+		return Decision{Source: p.deniedBy}
 	}
 	return p.decide(Read, name, "")
 }
@@ -48,8 +48,8 @@ func (p *Permissions) MayRead(name string) Decision {
 // WithDeniedFilters returns permissions that equal p, except that subscriptions with the given
 // filters receive nothing. The list replaces any filters that p already denies. by is reported as
 // the source of these denials.
-func (p *Permissions) Refusing(filters []string, by string) *Permissions {
-	if slices.Equal(p.Refused(), filters) {
+func (p *Permissions) WithDeniedFilters(filters []string, by string) *Permissions {
+	if slices.Equal(p.DeniedFilters(), filters) {
 		return p
 	}
 	next := &Permissions{unrestricted: true}
@@ -63,7 +63,7 @@ func (p *Permissions) Refusing(filters []string, by string) *Permissions {
 }
 
 // DeniedFilters returns the filters that were passed to WithDeniedFilters.
-func (p *Permissions) Refused() []string {
+func (p *Permissions) DeniedFilters() []string {
 	if p == nil {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (p *Permissions) Refused() []string {
 }
 
 // BuiltFrom reports whether p was built from the ACL file r.
-func (p *Permissions) MadeOf(r *Rules) bool {
+func (p *Permissions) BuiltFrom(r *Rules) bool {
 	if p == nil {
 		return r == nil
 	}
@@ -105,16 +105,16 @@ func (p *Permissions) decide(a Action, name, filter string) Decision {
 	}
 	for i := range p.authRules {
 		if r := &p.authRules[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
-			return Decision{r.Allow, r.Where, true}
+			return Decision{r.Allow, r.Source, true}
 		}
 	}
 	if r := p.section.find(a, name); r != nil {
-		return Decision{Allowed: r.Allow, Where: r.Where}
+		return Decision{Allowed: r.Allow, Source: r.Source}
 	}
 	patterns := p.patterns()
 	for i := range patterns {
 		if r := &patterns[i]; r.Actions&a != 0 && r.matches(name, filter, p) {
-			return Decision{Allowed: r.Allow, Where: r.Where}
+			return Decision{Allowed: r.Allow, Source: r.Source}
 		}
 	}
 	return Decision{}

@@ -17,7 +17,7 @@ func (p *Permissions) MaySubscribe(filter string) (d Decision, only func(name st
 	case p == nil:
 		return Decision{Allowed: true}, nil
 	case slices.Contains(p.deniedFilters, filter):
-		return Decision{Where: p.deniedBy}, nil
+		return Decision{Source: p.deniedBy}, nil
 	case p.unrestricted:
 		return Decision{Allowed: true}, nil
 	}
@@ -50,17 +50,17 @@ func (p *Permissions) coverage(filter string) (d Decision, allTopics bool) {
 		case !some || decided:
 		case r.Allow:
 			if !d.Allowed {
-				d = Decision{Allowed: true, Where: r.Where}
+				d = Decision{Allowed: true, Source: r.Source}
 			}
 			if all {
-				d.Own = n <= len(p.authRules)
+				d.FromAuth = n <= len(p.authRules)
 				return d, len(denied) == 0
 			}
 		case all: // this deny covers the filter, so later rules are irrelevant
 			if !d.Allowed {
-				d = Decision{Where: r.Where}
+				d = Decision{Source: r.Source}
 			}
-			d.Own = n <= len(p.authRules)
+			d.FromAuth = n <= len(p.authRules)
 			return d, false
 		default:
 			denied = append(denied, ruleLevels)

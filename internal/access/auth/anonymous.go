@@ -7,7 +7,7 @@ type Anonymous struct {
 	LoopbackOnly bool
 	// OnlyWithoutCredentials accepts only clients that send neither a user name nor a password, and
 	// leaves the others to the next authentication method.
-	Nameless bool
+	OnlyWithoutCredentials bool
 }
 
 // AnonymousHint tells an operator how to admit clients that were refused with NotAuthorized.
@@ -16,7 +16,7 @@ const AnonymousHint = "without authentication, only local clients may connect: s
 // Authenticate implements Authenticator.
 func (a *Anonymous) Authenticate(r *Request) (Identity, Result) {
 	// Many clients send a field that was left blank as an empty string.
-	if a.Nameless && (r.Username != "" || len(r.Password) > 0) {
+	if a.OnlyWithoutCredentials && (r.Username != "" || len(r.Password) > 0) {
 		return Identity{}, NotKnown
 	}
 	if a.LoopbackOnly && !r.Remote.Addr().Unmap().IsLoopback() {

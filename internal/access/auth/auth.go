@@ -65,7 +65,7 @@ type Identity struct {
 	// StillValid reports whether the credentials would still be accepted. For example, the user may
 	// have been removed from a reloaded password file. If it is nil, the credentials stay valid
 	// until Expires. It is safe for concurrent use and does not block.
-	Holds func() bool
+	StillValid func() bool
 	// Recheck, if not nil, repeats the authentication periodically.
 	Recheck *Recheck
 	// OwnsClientID is set if the credentials are only valid for this client ID.
@@ -74,9 +74,9 @@ type Identity struct {
 	Tags string
 
 	// Err explains a refusal for the log. It never contains a secret.
-	Fault error
+	Err error
 	// ClaimedUser is the unverified user name that the client sent in an Exchange, for the log.
-	Claimed string
+	ClaimedUser string
 }
 
 // Recheck periodically asks a remote server whether a connected client is still allowed.

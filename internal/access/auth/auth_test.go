@@ -70,7 +70,7 @@ func TestSignature(t *testing.T) {
 // withAnonymous returns a chain that accepts clients without credentials and passes all others to
 // a.
 func withAnonymous(a Authenticator) Authenticator {
-	return NewChain(Login{LoginAnonymous, &Anonymous{Nameless: true}}, Login{LoginSignature, a})
+	return NewChain(Method{LoginAnonymous, &Anonymous{OnlyWithoutCredentials: true}}, Method{LoginSignature, a})
 }
 
 // MQTT 5 allows a password without a user name. Such a client is neither authenticated nor treated

@@ -9,17 +9,17 @@ import (
 
 // Authorizer is an external source of permissions, which is consulted in addition to the ACL file
 // and the rules from the authentication method. It must be safe for concurrent use.
-type Judge interface {
+type Authorizer interface {
 	// Authorize may block on the network until ctx is done. An error means that no decision is
 	// available, and must never be treated as an allow.
-	Judge(ctx context.Context, q *Question) (Opinion, error)
+	Authorize(ctx context.Context, q *AuthzRequest) (AuthzResult, error)
 	// Name identifies the authorizer in messages.
 	Name() string
 }
 
 // AuthzRequest asks whether a client may publish to a topic, or read all topics that match a
 // filter.
-type Question struct {
+type AuthzRequest struct {
 	Client *Request   // Username is the verified principal, and there is no password
 	Action acl.Action // acl.Publish or acl.Read
 	// Delivery marks an acl.Read request for a single topic that a subscription has matched.
@@ -30,10 +30,10 @@ type Question struct {
 }
 
 // AuthzResult is the decision of an Authorizer.
-type Opinion struct {
+type AuthzResult struct {
 	Allowed bool
 	// Abstained leaves the decision to the ACL rules. If there are none, access is denied.
-	Silent bool
+	Abstained bool
 	// Until is how long the result may be cached. Zero means that it must not be cached.
 	Until time.Time
 }

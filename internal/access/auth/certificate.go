@@ -28,10 +28,10 @@ func (c *Certificate) Authenticate(r *Request) (Identity, Result) {
 	case r.ProxyCommonName != "" && c.Name == CommonName:
 		name = r.ProxyCommonName
 	default:
-		return Identity{Fault: errors.New("no client certificate")}, NotKnown
+		return Identity{Err: errors.New("no client certificate")}, NotKnown
 	}
 	if err := checkName(name); err != nil {
-		return Identity{Fault: err}, NamelessCertificate
+		return Identity{Err: err}, NamelessCertificate
 	}
 	return Identity{Principal: name}, Allowed
 }

@@ -123,10 +123,10 @@ func TestRevocations(t *testing.T) {
 	var stillValid []func() bool
 	for _, q := range []*Request{stays, goes, other} {
 		who, result := r.Authenticate(q)
-		if result != Allowed || !who.Holds() || r.VerifyConnection(*q.TLS) != nil {
+		if result != Allowed || !who.StillValid() || r.VerifyConnection(*q.TLS) != nil {
 			t.Fatalf("before the revocation: %v", result)
 		}
-		stillValid = append(stillValid, who.Holds)
+		stillValid = append(stillValid, who.StillValid)
 	}
 	both := pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: a.revoke(t, soon, 6, 7)})
 	both = append(both, pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: b.revoke(t, soon, 8)})...)
@@ -174,8 +174,8 @@ func TestRemovedCA(t *testing.T) {
 	renewed := *kept.cert
 	renewed.SerialNumber = big.NewInt(9)
 	trust.SetCAs([]*x509.Certificate{kept.sign(t, &renewed)})
-	if !stays.Holds() || goes.Holds() || trust.VerifyConnection(*resumed.TLS) == nil {
-		t.Errorf("StillValid = %v with a renewed CA (want true), and %v with a removed CA (want false)", stays.Holds(), goes.Holds())
+	if !stays.StillValid() || goes.StillValid() || trust.VerifyConnection(*resumed.TLS) == nil {
+		t.Errorf("StillValid = %v with a renewed CA (want true), and %v with a removed CA (want false)", stays.StillValid(), goes.StillValid())
 	}
 }
 

@@ -17,14 +17,14 @@ const (
 )
 
 // Method is a named authentication method in a Chain.
-type Login struct {
+type Method struct {
 	Name string // one of the Login constants
 	Authenticator
 }
 
 // Chain tries authentication methods in order. The first method that recognizes the client decides.
 type Chain struct {
-	methods []Login
+	methods []Method
 	stats   *Stats
 }
 
@@ -38,10 +38,10 @@ type Stats struct {
 }
 
 // NewChain returns a Chain of the given methods. The caller must not modify them afterwards.
-func NewChain(methods ...Login) *Chain { return &Chain{methods, new(Stats)} }
+func NewChain(methods ...Method) *Chain { return &Chain{methods, new(Stats)} }
 
 // WithMethods returns a new Chain of the given methods that shares c's counters.
-func (c *Chain) Beside(methods ...Login) *Chain { return &Chain{methods, c.stats} }
+func (c *Chain) WithMethods(methods ...Method) *Chain { return &Chain{methods, c.stats} }
 
 // Stats returns the live counters.
 func (c *Chain) Stats() *Stats { return c.stats }
@@ -55,14 +55,14 @@ func (c *Chain) Authenticate(r *Request) (Identity, Result) {
 			c.stats.count(l.Name, result)
 			return who, result
 		}
-		if who.Fault != nil {
-			errs = append(errs, l.Name+": "+who.Fault.Error())
+		if who.Err != nil {
+			errs = append(errs, l.Name+": "+who.Err.Error())
 		}
 	}
 	if errs == nil {
 		return Identity{}, NotKnown
 	}
-	return Identity{Fault: errors.New(strings.Join(errs, "; "))}, NotKnown
+	return Identity{Err: errors.New(strings.Join(errs, "; "))}, NotKnown
 }
 
 // Begin implements Exchanger.
@@ -95,7 +95,7 @@ func (s *Stats) count(login string, r Result) {
 	switch r {
 	case Busy:
 		s.Busy.Add(1)
-	case KeysAway, HookAway:
+	case KeysUnavailable, HookUnavailable:
 		s.Unavailable.Add(1)
 	case Allowed:
 		s.of(login).Add(1)

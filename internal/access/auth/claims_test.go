@@ -125,7 +125,7 @@ func TestBinding(t *testing.T) {
 }
 
 func TestBlankCredentialsAreAnonymous(t *testing.T) {
-	if _, result := (&Anonymous{Nameless: true}).Authenticate(&Request{HasUsername: true, HasPassword: true}); result != Allowed {
+	if _, result := (&Anonymous{OnlyWithoutCredentials: true}).Authenticate(&Request{HasUsername: true, HasPassword: true}); result != Allowed {
 		t.Error(result)
 	}
 }

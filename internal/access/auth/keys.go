@@ -185,7 +185,7 @@ func NewKeyFile(first *Keys) *KeyFile {
 func (f *KeyFile) Keys(string) (*Keys, error) { return f.current.Load(), nil }
 
 // Reload replaces the keys. Identities from tokens that a removed key signed become invalid.
-func (f *KeyFile) Renew(next *Keys) { f.Replace(next) }
+func (f *KeyFile) Reload(next *Keys) { f.Replace(next) }
 
 // Replace is like Reload, but also reports whether a key was removed.
 func (f *KeyFile) Replace(next *Keys) (removed bool) {

@@ -3,11 +3,11 @@ package auth
 // ByListener selects an Authenticator by the listener that the client connected to.
 type ByListener struct {
 	Authenticator                          // the default for listeners without an override
-	Own           map[string]Authenticator // keyed by Request.Listener
+	Overrides     map[string]Authenticator // keyed by Request.Listener
 }
 
 func (l *ByListener) at(listener string) Authenticator {
-	if own := l.Own[listener]; own != nil {
+	if own := l.Overrides[listener]; own != nil {
 		return own
 	}
 	return l.Authenticator

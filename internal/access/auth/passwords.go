@@ -162,7 +162,7 @@ func NewPasswordFile(p *Passwords) *PasswordFile {
 
 // Reload replaces the users. The identities of users who were removed, or whose hash changed,
 // become invalid.
-func (f *PasswordFile) Renew(next *Passwords) {
+func (f *PasswordFile) Reload(next *Passwords) {
 	old := f.current.Load()
 	kept := map[*user]bool{}
 	for i, u := range next.all {
@@ -183,7 +183,7 @@ func (f *PasswordFile) Renew(next *Passwords) {
 // timing does not reveal which users exist.
 func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	if !r.HasUsername {
-		return Identity{Fault: errors.New("no user name")}, NotKnown
+		return Identity{Err: errors.New("no user name")}, NotKnown
 	}
 	users := f.current.Load()
 	u := users.users[r.Username]
@@ -208,7 +208,7 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	}
 	switch {
 	case u == nil:
-		return Identity{Fault: errors.New("no such user")}, NotKnown
+		return Identity{Err: errors.New("no such user")}, NotKnown
 	case !right || !r.HasPassword:
 		return Identity{}, WrongPassword
 	}
@@ -216,7 +216,7 @@ func (f *PasswordFile) Authenticate(r *Request) (Identity, Result) {
 	return u.identity(), Allowed
 }
 
-func (u *user) identity() Identity { return Identity{Principal: u.name, Holds: u.stillValid} }
+func (u *user) identity() Identity { return Identity{Principal: u.name, StillValid: u.stillValid} }
 
 func (u *user) stillValid() bool { return !u.removed.Load() }
 

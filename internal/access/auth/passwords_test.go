@@ -51,7 +51,7 @@ func TestPasswordFile(t *testing.T) {
 			}
 		}
 		for range 2 { // the second attempt hits the cache
-			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name || !who.Holds() {
+			if who, result := f.Authenticate(request("c", name+":s3cret")); result != Allowed || who.Principal != name || !who.StillValid() {
 				t.Errorf("%s: %+v, %v", name, who, result)
 			}
 		}
@@ -118,10 +118,10 @@ func TestPasswordFileReload(t *testing.T) {
 		if result != Allowed {
 			t.Fatalf("%s: %v", name, result)
 		}
-		stillValid[name] = who.Holds
+		stillValid[name] = who.StillValid
 	}
-	f.Renew(mustParse(t, "new:"+one+"\nchanges:"+other+"\nstays:"+one+"\n"))
-	f.Renew(mustParse(t, "stays:"+one+"\nnew:"+one+"\nchanges:"+other+"\n"))
+	f.Reload(mustParse(t, "new:"+one+"\nchanges:"+other+"\nstays:"+one+"\n"))
+	f.Reload(mustParse(t, "stays:"+one+"\nnew:"+one+"\nchanges:"+other+"\n"))
 	for name, want := range map[string]bool{"stays": true, "changes": false, "goes": false} {
 		if got := stillValid[name](); got != want {
 			t.Errorf("%s: StillValid = %v", name, got)
@@ -137,9 +137,9 @@ func TestPasswordFileReload(t *testing.T) {
 // The first method that recognizes the client decides, and its counter is incremented.
 func TestChain(t *testing.T) {
 	c := NewChain(
-		Login{LoginFile, NewPasswordFile(mustParse(t, "alice:"+vectors()["sha"]))},
-		Login{LoginSignature, &Signature{Username: "fleet", SecretKey: "s3cret", Others: true}},
-		Login{LoginAnonymous, &Anonymous{Nameless: true}},
+		Method{LoginFile, NewPasswordFile(mustParse(t, "alice:"+vectors()["sha"]))},
+		Method{LoginSignature, &Signature{Username: "fleet", SecretKey: "s3cret", SkipOtherUsers: true}},
+		Method{LoginAnonymous, &Anonymous{OnlyWithoutCredentials: true}},
 	)
 	for login, want := range map[string]struct {
 		who    string
@@ -158,8 +158,8 @@ func TestChain(t *testing.T) {
 		if result != want.result || who.Principal != want.who {
 			t.Errorf("%q: %+v, %v", login, who, result)
 		}
-		if result == NotKnown && who.Fault.Error() != "file: no such user; signature: different user name" {
-			t.Errorf("%q: %v", login, who.Fault)
+		if result == NotKnown && who.Err.Error() != "file: no such user; signature: different user name" {
+			t.Errorf("%q: %v", login, who.Err)
 		}
 	}
 	if s := c.Stats(); s.File.Load() != 1 || s.Signature.Load() != 1 || s.Anonymous.Load() != 1 || s.Busy.Load() != 0 {

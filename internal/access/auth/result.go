@@ -16,9 +16,9 @@ const (
 	NamelessCertificate // the certificate has no usable name (0x87, 5)
 	BadToken            // the token is invalid (0x86, 4)
 	TokenExpired        // the token has expired (0x86, 4)
-	KeysAway            // the keys to verify the token are unavailable (0x88, 3)
+	KeysUnavailable     // the keys to verify the token are unavailable (0x88, 3)
 	HookDenied          // the authentication server refused (0x87, 5)
-	HookAway            // the authentication server is unavailable (0x88, 3)
+	HookUnavailable     // the authentication server is unavailable (0x88, 3)
 	WrongProof          // an Exchange failed (0x87)
 	NoScram             // the user has no SCRAM hash; the client must not learn this (0x87)
 	Continues           // an Exchange needs another step
@@ -40,9 +40,9 @@ var refusals = [numResults]struct{ reason, hint string }{
 	NamelessCertificate: {reason: "the certificate has no user name", hint: "certificateUser selects the certificate field that holds the user name"},
 	BadToken:            {reason: "the token is not valid", hint: "see err for details; check jwtKeyFile, jwtSecretFile, jwtKeysUrl and jwtClaims"},
 	TokenExpired:        {reason: "the token has expired", hint: "the client needs a new token; also check the clocks"},
-	KeysAway:            {reason: "tokens cannot be verified right now", hint: "check that jwtKeysUrl returns the keys; the client can retry"},
+	KeysUnavailable:     {reason: "tokens cannot be verified right now", hint: "check that jwtKeysUrl returns the keys; the client can retry"},
 	HookDenied:          {reason: "the authentication server denied access", hint: "the server is set by httpLoginUrl; see err if its response was not a plain refusal"},
-	HookAway:            {reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry"},
+	HookUnavailable:     {reason: "the authentication server is unavailable", hint: "restore the server or correct httpLoginUrl; the client can retry"},
 	WrongProof:          {reason: wrongCredentials, hint: "set a new password with rocketmqtt passwd --scram FILE USER"},
 	NoScram:             {reason: wrongCredentials, hint: "the user has no SCRAM-SHA-256 hash: create one with rocketmqtt passwd --scram FILE USER"},
 }

@@ -17,7 +17,7 @@ const maxRules = 1000
 
 // SuperuserRules allows everything. where names the source in logs.
 func SuperuserRules(where string) []acl.Entry {
-	return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Where: where}}
+	return []acl.Entry{{Allow: true, Actions: acl.Publish | acl.Read, All: true, Source: where}}
 }
 
 // ParseRules parses permissions in EMQX's format, the fields is_superuser and acl, from a token or
@@ -164,7 +164,7 @@ func (p *ruleParser) parseGrants(grants map[string]any) error {
 			return err
 		}
 	}
-	p.entries = append(p.entries, acl.Entry{Actions: acl.Publish | acl.Read, All: true, Where: p.where})
+	p.entries = append(p.entries, acl.Entry{Actions: acl.Publish | acl.Read, All: true, Source: p.where})
 	return nil
 }
 
@@ -174,7 +174,7 @@ func (p *ruleParser) add(allow bool, action acl.Action, filters []any) error {
 	}
 	for _, value := range filters {
 		text, _ := value.(string)
-		e := acl.Entry{Allow: allow, Actions: action, Where: p.where}
+		e := acl.Entry{Allow: allow, Actions: action, Source: p.where}
 		if e.Filter, e.Exact = strings.CutPrefix(text, "eq "); !e.Exact {
 			var err error
 			if e.Filter, err = p.expand(text); err != nil {

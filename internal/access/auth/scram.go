@@ -132,20 +132,20 @@ type scramExchange struct {
 // Step implements Exchange.
 func (e *scramExchange) Step(data []byte) (answer []byte, who Identity, result Result) {
 	reply, err := e.conversation.Step(string(data))
-	who.Claimed = e.name
+	who.ClaimedUser = e.name
 	switch {
 	case err == nil && !e.conversation.Done():
 		return []byte(reply), who, Continues
 	case err == nil && e.conversation.Valid() && e.user != nil && e.user.hash.kind == scramHash:
 		if e.hasConnectName && e.connectName != e.name || e.conversation.AuthzID() != "" && e.conversation.AuthzID() != e.name {
-			who.Fault = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
+			who.Err = errors.New("the user name in the CONNECT or the SCRAM authzid differs from the SCRAM user")
 			return nil, who, WrongProof
 		}
 		return []byte(reply), e.user.identity(), Allowed
 	case e.user != nil && e.user.hash.kind != scramHash:
 		return nil, who, NoScram
 	case e.name == "":
-		who.Fault = errors.New("the client's first message is not valid SCRAM")
+		who.Err = errors.New("the client's first message is not valid SCRAM")
 	}
 	return nil, who, WrongProof
 }

@@ -21,7 +21,7 @@ func TestScramExample(t *testing.T) {
 		t.Fatalf("%v, %s\nwant %s", result, answer, want)
 	}
 	answer, who, result := e.Step([]byte("c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="))
-	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; string(answer) != want || result != Allowed || who.Principal != "user" || !who.Holds() {
+	if want := "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="; string(answer) != want || result != Allowed || who.Principal != "user" || !who.StillValid() {
 		t.Fatalf("%v, %+v, %s\nwant %s", result, who, answer, want)
 	}
 }
@@ -65,7 +65,7 @@ func TestScram(t *testing.T) {
 	first := map[string]string{}
 	for range 2 { // the second round simulates a restart
 		f := NewPasswordFile(mustParse(t, file))
-		chain := NewChain(Login{LoginAnonymous, &Anonymous{}}, Login{LoginFile, f})
+		chain := NewChain(Method{LoginAnonymous, &Anonymous{}}, Method{LoginFile, f})
 		for _, tt := range []struct {
 			name, password, connect, as string
 			want                        Result
@@ -80,7 +80,7 @@ func TestScram(t *testing.T) {
 			{"nobody", "pencil", "", "", WrongProof},
 		} {
 			challenge, who, result := scramLogin(t, NewTrust(chain), request("c", tt.connect), tt.name, tt.password, tt.as)
-			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.Claimed != tt.name {
+			if result != tt.want || who.Principal != "" != (result == Allowed) || result != Allowed && who.ClaimedUser != tt.name {
 				t.Errorf("%+v: %v, %+v", tt, result, who)
 			}
 			if result.Reason() != BadCredentials.Reason() && result != Allowed {
@@ -100,8 +100,8 @@ func TestScram(t *testing.T) {
 	}
 	for _, message := range []string{"", "n", "n,,n=user", "p=tls-unique,,n=user,r=x", "n,,m=x,n=user,r=x", "n,,n=us=er,r=x", "\xff"} {
 		e := NewPasswordFile(mustParse(t, file)).Begin(ScramSHA256, request("c", ""))
-		if answer, who, result := e.Step([]byte(message)); result != WrongProof || answer != nil || who.Fault == nil {
-			t.Errorf("%q: %v, %s, %v", message, result, answer, who.Fault)
+		if answer, who, result := e.Step([]byte(message)); result != WrongProof || answer != nil || who.Err == nil {
+			t.Errorf("%q: %v, %s, %v", message, result, answer, who.Err)
 		}
 	}
 	if NewPasswordFile(mustParse(t, file)).Begin("SCRAM-SHA-1", request("c", "")) != nil {

@@ -16,7 +16,7 @@ type Signature struct {
 	SecretKey string
 	// SkipOtherUsers leaves clients with a different user name, or none, to the next authentication
 	// method instead of refusing them.
-	Others bool
+	SkipOtherUsers bool
 }
 
 // SignatureHint tells an operator which credentials a client that was refused with BadCredentials
@@ -27,8 +27,8 @@ const SignatureHint = "the user name must match the username setting, and the pa
 // timing does not reveal how much of either was correct.
 func (s *Signature) Authenticate(r *Request) (Identity, Result) {
 	name := equal(s.Username, r.Username)
-	if s.Others && (!name || !r.HasUsername) {
-		return Identity{Fault: errors.New("different user name")}, NotKnown
+	if s.SkipOtherUsers && (!name || !r.HasUsername) {
+		return Identity{Err: errors.New("different user name")}, NotKnown
 	}
 	password := equal(Password(s.SecretKey, r.ClientID), string(r.Password))
 	// Anyone can sign with an empty key, so a Signature without a key must refuse every client.

@@ -39,33 +39,33 @@ func (t *Token) Authenticate(r *Request) (Identity, Result) {
 	token, _, err := jwt.NewParser(jwt.WithJSONNumber()).ParseUnverified(text, claims)
 	switch {
 	case errors.Is(err, jwt.ErrTokenMalformed):
-		return Identity{Fault: errors.New("no token")}, NotKnown
+		return Identity{Err: errors.New("no token")}, NotKnown
 	case err != nil:
-		return Identity{Fault: err}, BadToken
+		return Identity{Err: err}, BadToken
 	case token.Header["crit"] != nil: // lists extensions that the recipient must support
-		return Identity{Fault: errors.New("the token has a crit header, which is not supported")}, BadToken
+		return Identity{Err: errors.New("the token has a crit header, which is not supported")}, BadToken
 	}
 	k, err := t.verify(token)
 	switch {
 	case errors.Is(err, errNoKeys):
-		return Identity{Fault: err}, KeysAway
+		return Identity{Err: err}, KeysUnavailable
 	case err != nil:
-		return Identity{Fault: err}, BadToken
+		return Identity{Err: err}, BadToken
 	}
 	if err := jwt.NewValidator(jwt.WithExpirationRequired(), jwt.WithLeeway(leeway)).Validate(claims); err != nil {
 		if errors.Is(err, jwt.ErrTokenExpired) {
-			return Identity{Fault: err}, TokenExpired
+			return Identity{Err: err}, TokenExpired
 		}
-		return Identity{Fault: err}, BadToken
+		return Identity{Err: err}, BadToken
 	}
 	if err := errors.Join(checkType(token, claims), checkKeyIssuer(k, claims), checkConfirmation(r, claims)); err != nil {
-		return Identity{Fault: err}, BadToken
+		return Identity{Err: err}, BadToken
 	}
 	who, err := t.identify(r, claims)
 	if err != nil {
-		return Identity{Fault: err}, BadToken
+		return Identity{Err: err}, BadToken
 	}
-	who.Holds = func() bool { return !k.removed.Load() }
+	who.StillValid = func() bool { return !k.removed.Load() }
 	return who, Allowed
 }
 

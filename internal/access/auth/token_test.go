@@ -143,12 +143,12 @@ func TestToken(t *testing.T) {
 			t.Errorf("%s: %v, %+v", name, result, who)
 		}
 		if result != Allowed {
-			if who.Fault == nil || len(tt.token) > 20 && strings.Contains(who.Fault.Error(), tt.token[len(tt.token)-10:]) {
-				t.Errorf("%s: the error is missing or leaks the token: %v", name, who.Fault)
+			if who.Err == nil || len(tt.token) > 20 && strings.Contains(who.Err.Error(), tt.token[len(tt.token)-10:]) {
+				t.Errorf("%s: the error is missing or leaks the token: %v", name, who.Err)
 			}
 			continue
 		}
-		if left := time.Until(who.Expires); left <= 0 || left > time.Hour+leeway || !who.Holds() {
+		if left := time.Until(who.Expires); left <= 0 || left > time.Hour+leeway || !who.StillValid() {
 			t.Errorf("%s: the identity expires in %v", name, left)
 		}
 	}
@@ -170,7 +170,7 @@ func TestTokenWithoutKeys(t *testing.T) {
 	s := newSigners(t)
 	login := &Token{Sources: []KeySource{noKeys{}, NewKeyFile(SecretKey(s.hmac))}, UserClaim: "sub"}
 	claims := jwt.MapClaims{"sub": "alice", "exp": in(time.Hour)}
-	for key, want := range map[string]Result{string(s.hmac): Allowed, "another": KeysAway} {
+	for key, want := range map[string]Result{string(s.hmac): Allowed, "another": KeysUnavailable} {
 		r := &Request{HasPassword: true, Password: []byte(sign(t, jwt.SigningMethodHS256, []byte(key), claims, nil))}
 		if who, result := login.Authenticate(r); result != want {
 			t.Errorf("%v, %+v; want %v", result, who, want)
@@ -190,9 +190,9 @@ func TestKeyFileReload(t *testing.T) {
 	}
 	byEC, _ := ask(jwt.SigningMethodES256, s.ec)
 	byRSA, _ := ask(jwt.SigningMethodRS256, s.rsa)
-	file.Renew(mustKeys(t, append(publicPEM(t, s.ed.Public()), publicPEM(t, &s.ec.PublicKey)...)))
-	if !byEC.Holds() || byRSA.Holds() {
-		t.Errorf("StillValid = %v for the kept key (want true), and %v for the removed key (want false)", byEC.Holds(), byRSA.Holds())
+	file.Reload(mustKeys(t, append(publicPEM(t, s.ed.Public()), publicPEM(t, &s.ec.PublicKey)...)))
+	if !byEC.StillValid() || byRSA.StillValid() {
+		t.Errorf("StillValid = %v for the kept key (want true), and %v for the removed key (want false)", byEC.StillValid(), byRSA.StillValid())
 	}
 	if _, result := ask(jwt.SigningMethodRS256, s.rsa); result != BadToken {
 		t.Errorf("a token signed by the removed key: %v", result)
@@ -270,23 +270,23 @@ func TestInvalidKeys(t *testing.T) {
 // too much.
 func TestParseRules(t *testing.T) {
 	all := acl.Publish | acl.Read
-	rest := acl.Entry{Actions: all, All: true, Where: "w"}
+	rest := acl.Entry{Actions: all, All: true, Source: "w"}
 	for text, want := range map[string][]acl.Entry{
 		`{}`:                       nil,
 		`{"acl":[]}`:               {},
-		`{"is_superuser":true}`:    {{Allow: true, Actions: all, All: true, Where: "w"}},
+		`{"is_superuser":true}`:    {{Allow: true, Actions: all, All: true, Source: "w"}},
 		`{"is_superuser":"1"}`:     SuperuserRules("w"),
 		`{"is_superuser":"false"}`: nil,
 		`{"is_superuser":[true]}`:  nil,
 		`{"acl":[{"permission":"deny","action":"pub","topic":"${cert_common_name}/#","qos":"2,1,0","retain":null}]}`: {
-			{Actions: acl.Publish, Filter: "pump/#", Where: "w"},
+			{Actions: acl.Publish, Filter: "pump/#", Source: "w"},
 		},
 		`{"is_superuser":false,"acl":{}}`: {rest},
 		`{"acl":{"sub":["eq b/#"],"pub":["a/${username}"]}}`: {
-			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Where: "w"}, {Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Where: "w"}, rest,
+			{Allow: true, Actions: acl.Publish, Filter: "a/%u", Source: "w"}, {Allow: true, Actions: acl.Read, Filter: "b/#", Exact: true, Source: "w"}, rest,
 		},
 		`{"acl":[{"permission":"deny","action":"all","topics":["x","y"],"qos":[0,1,2],"retain":"all"},{"permission":"allow","action":"publish","topic":"t/${clientid}"}]}`: {
-			{Actions: all, Filter: "x", Where: "w"}, {Actions: all, Filter: "y", Where: "w"}, {Allow: true, Actions: acl.Publish, Filter: "t/%c", Where: "w"},
+			{Actions: all, Filter: "x", Source: "w"}, {Actions: all, Filter: "y", Source: "w"}, {Allow: true, Actions: acl.Publish, Filter: "t/%c", Source: "w"},
 		},
 	} {
 		if got, err := ParseRules(decode(t, text), &Request{ProxyCommonName: "pump"}, "w"); err != nil || !reflect.DeepEqual(got, want) {

@@ -89,8 +89,8 @@ func (t *Trust) bind(who *Identity, state *tls.ConnectionState) {
 	if state == nil || len(state.VerifiedChains) == 0 {
 		return
 	}
-	chains, stillValid := state.VerifiedChains, who.Holds
-	who.Holds = func() bool { return t.verify(chains) == nil && (stillValid == nil || stillValid()) }
+	chains, stillValid := state.VerifiedChains, who.StillValid
+	who.StillValid = func() bool { return t.verify(chains) == nil && (stillValid == nil || stillValid()) }
 	if end := lastExpiry(chains); who.Expires.IsZero() || end.Before(who.Expires) {
 		who.Expires = end
 	}

@@ -60,7 +60,7 @@ func (c *client) Close() { c.http.CloseIdleConnections() }
 func (c *client) Stats() *Stats { return &c.stats }
 
 // ClearCache discards all cached answers.
-func (c *client) Forget() { c.cache.clear() }
+func (c *client) ClearCache() { c.cache.clear() }
 
 // call is one request to a server.
 type call struct {
@@ -92,11 +92,11 @@ func (c *client) ask(ctx context.Context, q call) (Answer, error) {
 		}
 		return Answer{}, fmt.Errorf("%s: %w", q.endpoint.base, withoutURL(err))
 	}
-	[...]*atomic.Int64{Deny: &c.stats.Denied, Allow: &c.stats.Allowed, Ignore: &c.stats.Ignored}[a.Verdict].Add(1)
+	[...]*atomic.Int64{Deny: &c.stats.Denied, Allow: &c.stats.Allowed, Ignore: &c.stats.Ignored}[a.Decision].Add(1)
 	if !q.endpoint.isLogin {
 		a.Fields = nil
 	}
-	if (a.Verdict == Allow || c.cacheDenial) && (!q.endpoint.isLogin || len(resp.body) <= maxCachedResponse) {
+	if (a.Decision == Allow || c.cacheDenial) && (!q.endpoint.isLogin || len(resp.body) <= maxCachedResponse) {
 		return c.cache.put(key, a), nil
 	}
 	c.cache.remove(key)

@@ -44,7 +44,7 @@ func TestPlaceholders(t *testing.T) {
 		tt.hook.URL = s.url + "/" + tt.hook.URL
 		who, result := newLogin(t, Options{Login: tt.hook, Ports: map[string]int{"tcp": 1883}}).Authenticate(client)
 		if got := s.take(); result != auth.Allowed || !slices.Equal(got, []string{tt.want}) {
-			t.Errorf("%v, %v:\n got %s\nwant %s", result, who.Fault, got, tt.want)
+			t.Errorf("%v, %v:\n got %s\nwant %s", result, who.Err, got, tt.want)
 		}
 	}
 	newLogin(t, Options{Preset: VerneMQ, Login: Hook{URL: s.url}}).Authenticate(connectAs("", ""))
@@ -67,8 +67,8 @@ func TestClientsRefusedWithoutRequest(t *testing.T) {
 		"no password":      {Options{Preset: RabbitMQ}, connectAs("u", ""), auth.NotKnown},
 	} {
 		tt.options.Login.URL = s.url
-		if who, result := newLogin(t, tt.options).Authenticate(tt.client); result != tt.want || who.Fault == nil || s.take() != nil {
-			t.Errorf("%s: %v, %v", name, result, who.Fault)
+		if who, result := newLogin(t, tt.options).Authenticate(tt.client); result != tt.want || who.Err == nil || s.take() != nil {
+			t.Errorf("%s: %v, %v", name, result, who.Err)
 		}
 	}
 }
@@ -106,8 +106,8 @@ func TestUnavailableServer(t *testing.T) {
 	for _, url := range []string{slow, gone.URL} {
 		l := newLogin(t, Options{Login: Hook{URL: url + "/x?p=${password}", Timeout: 50 * time.Millisecond}})
 		who, result := l.Authenticate(connectAs("u", "s3cret"))
-		if text := fmt.Sprint(who.Fault); result != auth.HookAway || strings.Contains(text, "s3cret") || !strings.Contains(text, url+"/x: ") {
-			t.Errorf("%v, %v", result, who.Fault)
+		if text := fmt.Sprint(who.Err); result != auth.HookUnavailable || strings.Contains(text, "s3cret") || !strings.Contains(text, url+"/x: ") {
+			t.Errorf("%v, %v", result, who.Err)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func TestTransientFailures(t *testing.T) {
 	})}})
 	for i := range 3 {
 		if who, result := l.Authenticate(connectAs("u", "p")); result != auth.Allowed {
-			t.Errorf("login %d: %v, %v", i, result, who.Fault)
+			t.Errorf("login %d: %v, %v", i, result, who.Err)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestCache(t *testing.T) {
 	}
 
 	p := newPermissions(t, Options{ACL: Hook{URL: s.url, Cache: time.Hour}})
-	q := &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"}
+	q := &auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"}
 	for i, tt := range []struct {
 		reply    reply
 		forget   bool
@@ -158,9 +158,9 @@ func TestCache(t *testing.T) {
 		requests int
 	}{{reply{status: 429}, false, false, 1}, {deny, false, false, 1}, {allow, false, false, 0}, {allow, true, true, 1}} {
 		if s.set("", tt.reply); tt.forget {
-			p.Forget()
+			p.ClearCache()
 		}
-		if got, _ := p.Judge(t.Context(), q); got.Allowed != tt.allowed || len(s.take()) != tt.requests {
+		if got, _ := p.Authorize(t.Context(), q); got.Allowed != tt.allowed || len(s.take()) != tt.requests {
 			t.Errorf("request %d: %+v", i, got)
 		}
 	}
@@ -197,7 +197,7 @@ func TestSuperuser(t *testing.T) {
 		stillIs   bool
 		checkFail bool
 	}{
-		{reply{status: 500}, auth.HookAway, false, true}, {reply{200, "", "ignore"}, auth.Allowed, false, false}, {deny, auth.Allowed, false, false},
+		{reply{status: 500}, auth.HookUnavailable, false, true}, {reply{200, "", "ignore"}, auth.Allowed, false, false}, {deny, auth.Allowed, false, false},
 	} {
 		s.set("/super", tt.reply)
 		if valid, err := who.Recheck.Check(t.Context()); valid != tt.stillIs || (err != nil) != tt.checkFail {
@@ -231,7 +231,7 @@ func TestEveryRabbitMQPathDenies(t *testing.T) {
 		s.set(path, reply{200, "", "deny"})
 		o := Options{Preset: RabbitMQ, Login: Hook{URL: s.url + "/user"}, VhostURL: s.url + "/vhost", ACL: Hook{URL: s.url + "/topic"}, ResourceURL: s.url + "/resource"}
 		_, result := newLogin(t, o).Authenticate(connectAs("u", "p"))
-		authz, err := newPermissions(t, o).Judge(t.Context(), &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
+		authz, err := newPermissions(t, o).Authorize(t.Context(), &auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "a"})
 		if err != nil || (result == auth.Allowed) == authz.Allowed {
 			t.Errorf("%s denies: %v, %+v, %v", path, result, authz, err)
 		}
@@ -250,7 +250,7 @@ func TestSlowUserDoesNotDelayOthers(t *testing.T) {
 		w.WriteHeader(http.StatusNoContent)
 	}) + "?${username}"}})
 	ask := func(user string) {
-		if got, err := p.Judge(t.Context(), &auth.Question{Client: connectAs(user, ""), Topic: "a"}); !got.Allowed {
+		if got, err := p.Authorize(t.Context(), &auth.AuthzRequest{Client: connectAs(user, ""), Topic: "a"}); !got.Allowed {
 			t.Errorf("%s: %v", user, err)
 		}
 	}
@@ -300,9 +300,9 @@ func TestFairLimiter(t *testing.T) {
 
 func BenchmarkCachedPermission(b *testing.B) {
 	p := newPermissions(b, Options{ACL: Hook{URL: newServer(b, allow).url, Cache: time.Hour}})
-	q := &auth.Question{Client: connectAs("u", ""), Action: acl.Publish, Topic: "devices/pump-7/state"}
+	q := &auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Publish, Topic: "devices/pump-7/state"}
 	for b.Loop() {
-		if o, err := p.Judge(b.Context(), q); err != nil || !o.Allowed {
+		if o, err := p.Authorize(b.Context(), q); err != nil || !o.Allowed {
 			b.Fatal(o, err)
 		}
 	}

@@ -126,22 +126,22 @@ func TestRequests(t *testing.T) {
 			client := connectAs("u", "p")
 			who, result := newLogin(t, o).Authenticate(client)
 			if expect(tt.login); result != auth.Allowed {
-				t.Fatalf("%v, %v", result, who.Fault)
+				t.Fatalf("%v, %v", result, who.Err)
 			}
 			client.Tags = who.Tags
 			p := newPermissions(t, o)
-			ask := func(q auth.Question) {
+			ask := func(q auth.AuthzRequest) {
 				t.Helper()
 				q.Client = client
-				if authz, err := p.Judge(t.Context(), &q); err != nil || !authz.Allowed {
+				if authz, err := p.Authorize(t.Context(), &q); err != nil || !authz.Allowed {
 					t.Errorf("%s: %+v, %v", q.Topic, authz, err)
 				}
 			}
-			ask(auth.Question{Action: acl.Publish, Topic: "a/b", QoS: 1, Retain: true})
+			ask(auth.AuthzRequest{Action: acl.Publish, Topic: "a/b", QoS: 1, Retain: true})
 			expect(tt.publish)
-			ask(auth.Question{Action: acl.Read, Topic: "a/+/#", QoS: 2})
+			ask(auth.AuthzRequest{Action: acl.Read, Topic: "a/+/#", QoS: 2})
 			if p.ChecksDeliveries() {
-				ask(auth.Question{Action: acl.Read, Delivery: true, Topic: "a/b/c"})
+				ask(auth.AuthzRequest{Action: acl.Read, Delivery: true, Topic: "a/b/c"})
 			}
 			expect(tt.subscribe)
 		})
@@ -239,15 +239,15 @@ var responses = []struct {
 
 func TestResponses(t *testing.T) {
 	s := newServer(t, reply{})
-	letters := map[auth.Result]byte{auth.Allowed: 'A', auth.HookDenied: 'd', auth.NotKnown: 'i', auth.HookAway: '?'}
+	letters := map[auth.Result]byte{auth.Allowed: 'A', auth.HookDenied: 'd', auth.NotKnown: 'i', auth.HookUnavailable: '?'}
 	for column, p := range protocols {
 		l := newLogin(t, Options{Preset: p.preset, Login: Hook{URL: s.url, Answer: p.answer}})
 		for _, tt := range responses {
 			s.set("", tt.reply)
 			who, result := l.Authenticate(connectAs("u", "s3cret"))
 			want := strings.ReplaceAll(tt.want, " ", "")[column]
-			if letters[result] != want || (who.Principal == "u") != (result == auth.Allowed) || strings.Contains(fmt.Sprint(who.Fault), "s3cret") {
-				t.Errorf("%v: %d %.60s: got %c, want %c (%v)", p, tt.status, tt.body, letters[result], want, who.Fault)
+			if letters[result] != want || (who.Principal == "u") != (result == auth.Allowed) || strings.Contains(fmt.Sprint(who.Err), "s3cret") {
+				t.Errorf("%v: %d %.60s: got %c, want %c (%v)", p, tt.status, tt.body, letters[result], want, who.Err)
 			}
 		}
 	}
@@ -272,8 +272,8 @@ func TestAuthorizationResponses(t *testing.T) {
 	} {
 		s.set("", tt.reply)
 		p := newPermissions(t, Options{Preset: tt.preset, ACL: Hook{URL: s.url}})
-		got, _ := p.Judge(t.Context(), &auth.Question{Client: connectAs("u", ""), Action: acl.Read, Topic: "a/#", QoS: 1})
-		if got.Allowed != tt.allowed || got.Silent {
+		got, _ := p.Authorize(t.Context(), &auth.AuthzRequest{Client: connectAs("u", ""), Action: acl.Read, Topic: "a/#", QoS: 1})
+		if got.Allowed != tt.allowed || got.Abstained {
 			t.Errorf("%s, %v: %+v", tt.preset, tt.reply, got)
 		}
 	}
@@ -351,7 +351,7 @@ func checkOnlyListedAllows(t *testing.T, r reply) (allows int) {
 	for _, p := range protocols {
 		for _, isLogin := range []bool{true, false} {
 			a, err := presetOf(p.preset, p.answer).decode(&response{status: r.status, mediaType: r.mediaType, body: []byte(r.body), isLogin: isLogin})
-			if a.Verdict != Allow {
+			if a.Decision != Allow {
 				continue
 			}
 			if allows++; err != nil || !isListedAllow(p.preset, p.answer, r) {

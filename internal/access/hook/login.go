@@ -65,9 +65,9 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 		switch {
 		// RabbitMQ never sends such clients to its server
 		case r.Username == "" || len(r.Password) == 0:
-			return auth.Identity{Fault: errors.New("missing user name or password")}, auth.NotKnown
+			return auth.Identity{Err: errors.New("missing user name or password")}, auth.NotKnown
 		case strings.Contains(r.Username, ":"):
-			return auth.Identity{Fault: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
+			return auth.Identity{Err: errors.New("the user name selects a virtual host, which is not supported")}, auth.HookDenied
 		}
 	}
 	q := call{values: clientValues(&l.opts, r), group: addressGroup(r)}
@@ -77,21 +77,21 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 	a, err := l.askUser(context.Background(), q)
 	switch {
 	case err != nil:
-		return auth.Identity{Fault: err}, auth.HookAway
-	case a.Verdict == Ignore:
-		return auth.Identity{Fault: errors.New("the server does not know the client")}, auth.NotKnown
-	case a.Verdict == Deny:
-		return auth.Identity{Fault: a.Reason}, auth.HookDenied
+		return auth.Identity{Err: err}, auth.HookUnavailable
+	case a.Decision == Ignore:
+		return auth.Identity{Err: errors.New("the server does not know the client")}, auth.NotKnown
+	case a.Decision == Deny:
+		return auth.Identity{Err: a.Reason}, auth.HookDenied
 	}
 	who, where := auth.Identity{Principal: r.Username, Expires: a.Expires, Tags: a.Tags}, "HTTP login of "+r.Username
 	if who.Rules, err = auth.ParseRules(a.Fields, r, where); err != nil {
-		return auth.Identity{Fault: err}, auth.HookAway
+		return auth.Identity{Err: err}, auth.HookUnavailable
 	}
 	// If this request fails, the client is told to try again. Connecting it with fewer rights would
 	// silently drop the messages of an MQTT 3 client.
 	isSuperuser, err := l.askSuperuser(context.Background(), q)
 	if err != nil {
-		return auth.Identity{Fault: err}, auth.HookAway
+		return auth.Identity{Err: err}, auth.HookUnavailable
 	}
 	switch {
 	case l.opts.Recheck > 0:
@@ -109,11 +109,11 @@ func (l *Login) Authenticate(r *auth.Request) (auth.Identity, auth.Result) {
 func (l *Login) askUser(ctx context.Context, q call) (Answer, error) {
 	q.endpoint = l.user
 	a, err := l.ask(ctx, q)
-	if err != nil || a.Verdict != Allow || l.vhost == nil {
+	if err != nil || a.Decision != Allow || l.vhost == nil {
 		return a, err
 	}
 	q.endpoint, q.values["tags"] = l.vhost, a.Tags
-	if vhost, err := l.ask(ctx, q); err != nil || vhost.Verdict != Allow {
+	if vhost, err := l.ask(ctx, q); err != nil || vhost.Decision != Allow {
 		return Answer{Reason: errors.New("httpVhostUrl denies access to the virtual host")}, err
 	}
 	return a, nil
@@ -125,7 +125,7 @@ func (l *Login) askSuperuser(ctx context.Context, q call) (bool, error) {
 	}
 	q.endpoint = l.superuser
 	a, err := l.ask(ctx, q)
-	return a.Verdict == Allow, err
+	return a.Decision == Allow, err
 }
 
 // recheckSuperuser returns a Recheck that repeats only the superuser request. It keeps the password
@@ -145,7 +145,7 @@ func (l *Login) recheckAll(q call, r *auth.Request, who *auth.Identity, wasSuper
 	rules, tags, where := who.Rules, who.Tags, "HTTP login of "+r.Username
 	return &auth.Recheck{Interval: l.opts.Recheck, Check: func(ctx context.Context) (bool, error) {
 		a, err := l.askUser(ctx, q)
-		if err != nil || a.Verdict != Allow {
+		if err != nil || a.Decision != Allow {
 			return false, err
 		}
 		now, bad := auth.ParseRules(a.Fields, client, where)

@@ -64,7 +64,7 @@ func (p *Permissions) ChecksDeliveries() bool { return p.opts.Preset == GoAuth }
 var toRoutingKey = strings.NewReplacer("/", ".", "+", "*")
 
 // Authorize implements auth.Authorizer.
-func (p *Permissions) Judge(ctx context.Context, question *auth.Question) (auth.Opinion, error) {
+func (p *Permissions) Authorize(ctx context.Context, question *auth.AuthzRequest) (auth.AuthzResult, error) {
 	v := clientValues(&p.opts, question.Client)
 	q := call{endpoint: p.publish, values: v, group: "user " + question.Client.Username}
 	if question.Client.Username == "" {
@@ -82,19 +82,19 @@ func (p *Permissions) Judge(ctx context.Context, question *auth.Question) (auth.
 	v["qos"], v["retain"] = strconv.Itoa(int(question.QoS)), strconv.FormatBool(question.Retain)
 
 	a, err := p.ask(ctx, q)
-	if err == nil && a.Verdict == Allow && p.resource != nil {
+	if err == nil && a.Decision == Allow && p.resource != nil {
 		a, err = p.askResources(ctx, q, question, a)
 	}
 	if a.Reason != nil {
 		p.log.Warn("treating the authorization server's response as a denial", "reason", a.Reason.Error(),
 			"client", question.Client.ClientID, "topic", question.Topic)
 	}
-	return auth.Opinion{Allowed: a.Verdict == Allow, Silent: a.Verdict == Ignore, Until: a.Until}, err
+	return auth.AuthzResult{Allowed: a.Decision == Allow, Abstained: a.Decision == Ignore, Until: a.Until}, err
 }
 
 // askResources asks about the exchange and the queue that RabbitMQ would use. topic is the answer
 // about the topic, which was an allow.
-func (p *Permissions) askResources(ctx context.Context, q call, question *auth.Question, topic Answer) (Answer, error) {
+func (p *Permissions) askResources(ctx context.Context, q call, question *auth.AuthzRequest, topic Answer) (Answer, error) {
 	type access struct{ resource, name, permission string }
 	needed := []access{{"exchange", "amq.topic", q.values["permission"]}}
 	if question.Action == acl.Read {
@@ -105,7 +105,7 @@ func (p *Permissions) askResources(ctx context.Context, q call, question *auth.Q
 	for _, n := range needed {
 		q.values["resource"], q.values["name"], q.values["permission"] = n.resource, n.name, n.permission
 		a, err := p.ask(ctx, q)
-		if err != nil || a.Verdict != Allow {
+		if err != nil || a.Decision != Allow {
 			return a, err
 		}
 		if a.Until.Before(topic.Until) {

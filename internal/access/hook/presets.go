@@ -87,7 +87,7 @@ func presetOf(name, answer string) preset {
 func decodeAny(r *response) (Answer, error) {
 	switch {
 	case r.status == http.StatusNoContent:
-		return Answer{Verdict: Allow}, nil
+		return Answer{Decision: Allow}, nil
 	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
 		return Answer{}, nil
 	case r.status/100 != 2:
@@ -129,11 +129,11 @@ func decodeEMQX4(r *response) (Answer, error) {
 func decodeEMQX5(r *response) (Answer, error) {
 	switch {
 	case r.status == http.StatusNoContent:
-		return Answer{Verdict: Allow}, nil
+		return Answer{Decision: Allow}, nil
 	case r.status != http.StatusOK:
 		a, err := r.refusal()
 		if err == nil && r.isLogin && r.status/100 == 4 && r.status != http.StatusUnauthorized && r.status != http.StatusForbidden {
-			a = Answer{Verdict: Ignore}
+			a = Answer{Decision: Ignore}
 		}
 		return a, err
 	case r.mediaType != "" && r.mediaType != mediaJSON && r.mediaType != mediaForm:

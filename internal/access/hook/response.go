@@ -15,23 +15,23 @@ import (
 )
 
 // Decision is a server's decision about one request.
-type Verdict int
+type Decision int
 
 // The possible decisions. The zero value denies.
 const (
-	Deny Verdict = iota
+	Deny Decision = iota
 	Allow
 	Ignore // the next authentication method, or the ACL file, decides
 )
 
 // Answer is a decoded response.
 type Answer struct {
-	Verdict Verdict
-	Reason  error          // explains a denial that was not a plain refusal
-	Fields  map[string]any // may contain is_superuser and acl; nil if the protocol has none
-	Tags    string         // RabbitMQ's user tags
-	Expires time.Time      // from expire_at; zero means never
-	Until   time.Time      // when the cache entry expires; zero if it is not cached
+	Decision Decision
+	Reason   error          // explains a denial that was not a plain refusal
+	Fields   map[string]any // may contain is_superuser and acl; nil if the protocol has none
+	Tags     string         // RabbitMQ's user tags
+	Expires  time.Time      // from expire_at; zero means never
+	Until    time.Time      // when the cache entry expires; zero if it is not cached
 }
 
 const (
@@ -254,7 +254,7 @@ func (b *body) answer() (Answer, error) {
 	case denies:
 		return Answer{}, nil
 	case ignores:
-		return Answer{Verdict: Ignore}, nil
+		return Answer{Decision: Ignore}, nil
 	case silent, garbled:
 		return Answer{}, errors.New("the body is not an allow, deny or ignore in this protocol; see httpPreset")
 	case allows:
@@ -263,13 +263,13 @@ func (b *body) answer() (Answer, error) {
 		return Answer{Reason: err}, nil
 	}
 	if !b.authoritative {
-		return Answer{Verdict: Allow}, nil
+		return Answer{Decision: Allow}, nil
 	}
 	expires, err := parseExpiry(b.fields["expire_at"])
 	if err != nil {
 		return Answer{Reason: err}, nil
 	}
-	return Answer{Verdict: Allow, Fields: b.fields, Expires: expires}, nil
+	return Answer{Decision: Allow, Fields: b.fields, Expires: expires}, nil
 }
 
 // checkSupported rejects an allow that also requests a modification we do not implement. Most such

@@ -10,7 +10,7 @@ import (
 )
 
 // Caller identifies the sender of a console or API request.
-type Who struct {
+type Caller struct {
 	Name string // empty if no login was required
 	Role Role
 	From string // the IP address, or "this machine" for the Unix socket
@@ -47,42 +47,42 @@ func NewAccounts(u *Users) *Accounts {
 }
 
 // Reload replaces the users.
-func (a *Accounts) Renew(next *Users) {
+func (a *Accounts) Reload(next *Users) {
 	a.users.Store(next)
-	a.file.Renew(next.passwords)
+	a.file.Reload(next.passwords)
 }
 
 // LoginResult is the outcome of a login attempt.
-type Answer int
+type LoginResult int
 
 // The outcomes of a login attempt.
 const (
-	Welcome Answer = iota
-	Wrong          // wrong user name or password
-	TooMany        // not checked: too many attempts from this address, or in total
+	LoginOK        LoginResult = iota
+	LoginFailed                // wrong user name or password
+	LoginThrottled             // not checked: too many attempts from this address, or in total
 )
 
 // LogIn checks a user name and password. After a success, stillValid reports whether the user still
 // has the same password and role.
-func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Who, stillValid func() bool, outcome Answer) {
+func (a *Accounts) LogIn(name, password string, from netip.Addr) (who Caller, stillValid func() bool, outcome LoginResult) {
 	from = network(from)
 	if !a.allowAttempt(from, time.Now()) {
-		return Who{}, nil, TooMany
+		return Caller{}, nil, LoginThrottled
 	}
 	id, result := a.file.Authenticate(&auth.Request{HasUsername: true, Username: name, HasPassword: true, Password: []byte(password)})
 	switch result {
 	case auth.Allowed:
 	case auth.Busy:
-		return Who{}, nil, TooMany
+		return Caller{}, nil, LoginThrottled
 	default:
 		a.recordFailure(from, time.Now())
-		return Who{}, nil, Wrong
+		return Caller{}, nil, LoginFailed
 	}
 	a.mu.Lock()
 	delete(a.failures, from)
 	a.mu.Unlock()
 	role := a.users.Load().roles[id.Principal]
-	return Who{Name: id.Principal, Role: role}, func() bool { return id.Holds() && a.users.Load().roles[id.Principal] == role }, Welcome
+	return Caller{Name: id.Principal, Role: role}, func() bool { return id.StillValid() && a.users.Load().roles[id.Principal] == role }, LoginOK
 }
 
 // network returns the address under which failures are counted. IPv6 addresses are grouped by /64,

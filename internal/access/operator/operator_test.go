@@ -35,8 +35,8 @@ func TestUsers(t *testing.T) {
 	for _, c := range []struct {
 		name, password string
 		role           Role
-		answer         Answer
-	}{{"alice", "a", Operator, Welcome}, {"bob", "b", Viewer, Welcome}, {"shop", "c", Publisher, Welcome}, {"alice", "b", Nobody, Wrong}, {"", "", Nobody, Wrong}, {"eve", "a", Nobody, Wrong}} {
+		answer         LoginResult
+	}{{"alice", "a", Operator, LoginOK}, {"bob", "b", Viewer, LoginOK}, {"shop", "c", Publisher, LoginOK}, {"alice", "b", NoRole, LoginFailed}, {"", "", NoRole, LoginFailed}, {"eve", "a", NoRole, LoginFailed}} {
 		who, _, outcome := a.LogIn(c.name, c.password, here)
 		if who.Role != c.role || outcome != c.answer {
 			t.Errorf("%s: %+v, %v", c.name, who, outcome)
@@ -56,7 +56,7 @@ func TestReload(t *testing.T) {
 	for text, still := range map[string]bool{"alice:" + old + ":operator": true, "alice:" + old: false, "alice:" + next + ":operator": false, "bob:" + old: false} {
 		a := NewAccounts(parse(t, "alice:"+old+":operator"))
 		_, stillValid, _ := a.LogIn("alice", "a", netip.Addr{})
-		a.Renew(parse(t, text))
+		a.Reload(parse(t, text))
 		if stillValid() != still {
 			t.Errorf("after reloading %q, the login is valid: %v", text, stillValid())
 		}
@@ -68,14 +68,14 @@ func TestLoginRateLimit(t *testing.T) {
 	a := NewAccounts(parse(t, "alice:"+hash(t, "a")))
 	one, other := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2")
 	for range freeAttempts {
-		if _, _, outcome := a.LogIn("alice", "x", one); outcome != Wrong {
+		if _, _, outcome := a.LogIn("alice", "x", one); outcome != LoginFailed {
 			t.Fatal(outcome)
 		}
 	}
-	if _, _, outcome := a.LogIn("alice", "a", one); outcome != TooMany {
+	if _, _, outcome := a.LogIn("alice", "a", one); outcome != LoginThrottled {
 		t.Errorf("one attempt over the limit: %v", outcome)
 	}
-	if _, _, outcome := a.LogIn("alice", "a", other); outcome != Welcome {
+	if _, _, outcome := a.LogIn("alice", "a", other); outcome != LoginOK {
 		t.Errorf("from another address: %v", outcome)
 	}
 }
@@ -86,7 +86,7 @@ func TestWithAdmin(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if who, _, outcome := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); outcome != Welcome || who.Role != Operator {
+	if who, _, outcome := NewAccounts(parse(t, string(b))).LogIn(Admin, "secret", netip.Addr{}); outcome != LoginOK || who.Role != Operator {
 		t.Errorf("%+v, %v", who, outcome)
 	}
 	if _, err := WithAdmin([]byte("admin:x"), "secret"); err == nil {

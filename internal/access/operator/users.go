@@ -16,7 +16,7 @@ type Role string
 
 // The roles.
 const (
-	Nobody    Role = ""
+	NoRole    Role = ""
 	Viewer    Role = "viewer"    // may view everything except payloads
 	Operator  Role = "operator"  // may view and do everything
 	Publisher Role = "publisher" // may only publish; intended for backend services
@@ -27,8 +27,8 @@ type Right int
 
 // The rights.
 const (
-	See     Right = iota // view clients, topics and settings
-	Act                  // disconnect, delete sessions, clear retained messages, read payloads
+	View    Right = iota // view clients, topics and settings
+	Manage               // disconnect, delete sessions, clear retained messages, read payloads
 	Publish              // publish to any topic
 )
 
@@ -38,7 +38,7 @@ func (r Role) May(do Right) bool {
 	case Operator:
 		return true
 	case Viewer:
-		return do == See
+		return do == View
 	case Publisher:
 		return do == Publish
 	}
@@ -58,7 +58,7 @@ func ParseUsers(b []byte) (*Users, error) {
 	var plain bytes.Buffer // the file with the roles removed
 	for line := range bytes.Lines(b) {
 		name, text, role := splitRole(string(line))
-		if role == Nobody {
+		if role == NoRole {
 			role = Viewer
 		}
 		u.roles[name] = role
@@ -104,7 +104,7 @@ func (u *Users) Names(role Role) (all []string) {
 func RolesIn(file []byte) map[string]Role {
 	all := map[string]Role{}
 	for line := range bytes.Lines(file) {
-		if name, _, role := splitRole(string(line)); role != Nobody && !strings.HasPrefix(name, "#") {
+		if name, _, role := splitRole(string(line)); role != NoRole && !strings.HasPrefix(name, "#") {
 			all[name] = role
 		}
 	}

@@ -42,7 +42,7 @@ func (a *Admin) EndSession(ctx context.Context, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
 	defer cancel()
 	switch found, err := a.opts.Sessions.EndSession(ctx, id); {
-	case errors.Is(err, store.ErrTaken):
+	case errors.Is(err, store.ErrTakenOver):
 		return errOnOtherNode()
 	case err != nil:
 		return storeError(err)
@@ -116,12 +116,12 @@ func publishError(e *mqtt.Error) *Error {
 	if e.Code == mqtt.UnspecifiedError || e.Code == mqtt.QuotaExceeded {
 		out.Kind = Unavailable
 	}
-	for i := 0; i+1 < len(e.Facts); i += 2 {
-		switch e.Facts[i] {
+	for i := 0; i+1 < len(e.LogFields); i += 2 {
+		switch e.LogFields[i] {
 		case "hint":
-			out.Hint = fmt.Sprint(e.Facts[i+1])
+			out.Hint = fmt.Sprint(e.LogFields[i+1])
 		case "key":
-			out.Hint = fmt.Sprintf("see the %v setting in docs/configuration.md", e.Facts[i+1])
+			out.Hint = fmt.Sprintf("see the %v setting in docs/configuration.md", e.LogFields[i+1])
 		}
 	}
 	return out

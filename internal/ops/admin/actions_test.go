@@ -32,7 +32,7 @@ func TestDisconnect(t *testing.T) {
 		t.Errorf("DISCONNECT reason code %v", d.Code)
 	}
 	one, err := n.Admin.Client("dev-1")
-	if err != nil || one.State != admin.Away || len(one.Filters) != 1 {
+	if err != nil || one.State != admin.Offline || len(one.Filters) != 1 {
 		t.Errorf("after the disconnect: %+v, %v", one, err)
 	}
 	mustFail(t, n.Admin.Disconnect("dev-1"), admin.Conflict)

@@ -31,7 +31,7 @@ type Options struct {
 	Store    Store
 	Router   *router.Router
 	History  *History
-	Follow   *trace.Follower
+	Tracer   *trace.Tracer
 	Settings []Setting
 	Bans     *ban.List
 
@@ -47,7 +47,7 @@ type Options struct {
 	// Warnings lists the problems that need attention, each in the form "problem; remedy".
 	Warnings func() []string
 	// Durability describes which failures an acknowledged message survives.
-	Promise func() (powerLoss bool, text string)
+	Durability func() (powerLoss bool, text string)
 	// Brokers lists the RocketMQ brokers. It is nil on a standalone node, which uses the embedded
 	// log.
 	Brokers func() []Broker
@@ -56,7 +56,7 @@ type Options struct {
 	// Queues lists the RocketMQ queues that this node reads. It is nil on a standalone node.
 	Queues func() []Queue
 	// Peers lists the other nodes that share the store. It is nil on a standalone node.
-	Others func() []Node
+	Peers func() []Node
 }
 
 // Store is the part of the store that Admin uses.

@@ -18,7 +18,7 @@ type ClientState string
 const (
 	Online    ClientState = "online"    // connected to this node
 	Elsewhere ClientState = "elsewhere" // connected to another node
-	Away      ClientState = "away"      // not connected, but has a persistent session
+	Offline   ClientState = "away"      // not connected, but has a persistent session
 )
 
 // Client describes one client at a point in time.
@@ -80,7 +80,7 @@ func (a *Admin) Client(id string) (*Client, error) {
 	if err != nil {
 		return nil, storeError(err)
 	}
-	one := &Client{ID: id, State: Away, Filters: []Filter{}}
+	one := &Client{ID: id, State: Offline, Filters: []Filter{}}
 	if stored != nil {
 		one.fillFromSession(stored)
 	}
@@ -106,7 +106,7 @@ func errClientNotFound(id string) *Error {
 // fillFromSession fills in c from its stored session.
 func (c *Client) fillFromSession(s *store.Session) {
 	c.User = s.Principal
-	if s.Served {
+	if s.ConnectedElsewhere {
 		c.State = Elsewhere
 	}
 	c.Session = &Session{Created: time.UnixMilli(s.Created), Expiry: s.Expiry}

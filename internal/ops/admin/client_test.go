@@ -42,7 +42,7 @@ func TestClient(t *testing.T) {
 	c.MustSend(&mqtt.Disconnect{})
 	testutil.Eventually(t, "the client is offline", func() bool {
 		one, err = n.Admin.Client("dev-1")
-		return err == nil && one.State == admin.Away && one.Session.Expires != nil
+		return err == nil && one.State == admin.Offline && one.Session.Expires != nil
 	})
 	if one.Connection != nil || one.User != "alice" || len(one.Filters) != 2 {
 		t.Errorf("offline: %+v", one)

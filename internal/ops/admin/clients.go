@@ -26,7 +26,7 @@ type ClientPage struct {
 
 const (
 	// MaxPageSize is the maximum number of entries on a page.
-	MostListed = 1000
+	MaxPageSize = 1000
 	// searchTime limits a substring search. When it runs out, the page holds the matches so far and
 	// a cursor from which to continue.
 	searchTime = 100 * time.Millisecond
@@ -36,8 +36,8 @@ const (
 // form *text*. The page starts after the client ID after. It merges this node's connections with
 // the stored sessions of all nodes into one ordered list.
 func (a *Admin) Clients(search, after string, limit int) (*ClientPage, error) {
-	q := &store.ClientQuery{After: after, Limit: min(max(limit, 1), MostListed), Until: time.Now().Add(searchTime)}
-	q.Prefix, q.Part = splitSearch(search)
+	q := &store.ClientQuery{After: after, Limit: min(max(limit, 1), MaxPageSize), Deadline: time.Now().Add(searchTime)}
+	q.Prefix, q.Substring = splitSearch(search)
 	a.scanMu.Lock() // one scan at a time, so that frequent requests cannot slow down clients
 	defer a.scanMu.Unlock()
 	stored, next, err := a.opts.Store.Clients(q)
@@ -95,7 +95,7 @@ func (a *Admin) onlineClients(q *store.ClientQuery, last string) []*session.Clie
 	var first []*session.Client
 	for _, c := range a.opts.Sessions.Clients() {
 		id := c.ID()
-		if !strings.HasPrefix(id, q.Prefix) || !strings.Contains(id, q.Part) || q.After != "" && compare(id, q.After) <= 0 || last != "" && compare(id, last) > 0 {
+		if !strings.HasPrefix(id, q.Prefix) || !strings.Contains(id, q.Substring) || q.After != "" && compare(id, q.After) <= 0 || last != "" && compare(id, last) > 0 {
 			continue
 		}
 		full := len(first) > q.Limit
@@ -120,10 +120,10 @@ func entryOf(c *session.Client) (ClientEntry, bool) {
 	return ClientEntry{ID: s.Client, User: s.Principal, State: Online, Connection: connectionOf(&s)}, true
 }
 
-func storedEntry(k *store.Known) ClientEntry {
-	e := ClientEntry{ID: k.Client, User: k.Principal, State: Away}
+func storedEntry(k *store.ClientInfo) ClientEntry {
+	e := ClientEntry{ID: k.Client, User: k.Principal, State: Offline}
 	switch {
-	case k.Served:
+	case k.ConnectedElsewhere:
 		e.State = Elsewhere
 	case k.ExpiresAt != 0:
 		e.Expires = new(time.UnixMilli(k.ExpiresAt))

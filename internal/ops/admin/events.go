@@ -228,14 +228,14 @@ func eventOf(r *session.Report) Event {
 		e.Code = r.Error.Code.String()
 	}
 	var about []string
-	for i := 0; i+1 < len(r.Error.Facts); i += 2 {
-		switch text := cloneTruncated(fmt.Sprint(r.Error.Facts[i+1])); r.Error.Facts[i] {
+	for i := 0; i+1 < len(r.Error.LogFields); i += 2 {
+		switch text := cloneTruncated(fmt.Sprint(r.Error.LogFields[i+1])); r.Error.LogFields[i] {
 		case "hint":
 			e.Hint = text
 		case "user":
 			e.User = text
 		default:
-			about = append(about, fmt.Sprintf("%v=%s", r.Error.Facts[i], text))
+			about = append(about, fmt.Sprintf("%v=%s", r.Error.LogFields[i], text))
 		}
 	}
 	e.About = strings.Join(about, " ")
@@ -292,7 +292,7 @@ func (h *History) OnEvent(e *session.Event) { h.events.connection(e) }
 func (h *History) OnReport(r *session.Report) { h.events.report(r) }
 
 // RecordAction records an operator's action.
-func (h *History) Note(e Event) {
+func (h *History) RecordAction(e Event) {
 	h.events.mu.Lock()
 	defer h.events.mu.Unlock()
 	e.Client, e.User, e.About, e.Reason = cloneTruncated(e.Client), cloneTruncated(e.User), cloneTruncated(e.About), cloneTruncated(e.Reason)
@@ -330,7 +330,7 @@ func (a *Admin) Events(q EventQuery) EventPage {
 	ev := a.opts.History.events
 	ev.mu.Lock()
 	defer ev.mu.Unlock()
-	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MostListed)
+	q.Client, q.Limit = cloneTruncated(q.Client), min(max(q.Limit, 1), MaxPageSize)
 	p := EventPage{Events: []Event{}}
 	rings := []*ring{&ev.disconnects, &ev.refusals, &ev.actions}
 	at := make([]int, len(rings))

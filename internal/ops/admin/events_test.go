@@ -156,11 +156,11 @@ func TestOverview(t *testing.T) {
 	before := *s
 	n.History.Record(&before, time.Now().Add(-10*time.Second))
 	s.In.Messages[1], s.Sessions.Connected = 1000, 7
-	if o := n.Admin.Overview(); o.Health != admin.Well || len(o.Problems) != 0 || o.Clients != 7 || o.Rates.Received < 50 || o.Rates.Received > 100 {
+	if o := n.Admin.Overview(); o.Health != admin.HealthOK || len(o.Problems) != 0 || o.Clients != 7 || o.Rates.Received < 50 || o.Rates.Received > 100 {
 		t.Errorf("%+v", o)
 	}
 	warnings = []string{"a broker is unavailable; start it"}
-	if o := n.Admin.Overview(); o.Health != admin.Look || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
+	if o := n.Admin.Overview(); o.Health != admin.HealthWarning || len(o.Problems) != 1 || o.Problems[0].Hint != "start it" {
 		t.Errorf("%+v", o)
 	}
 	n.History.Record(s, time.Now())
@@ -192,7 +192,7 @@ func TestTopTopics(t *testing.T) {
 			n.History.OnPublish("busy", 1, 64)
 		}
 	}
-	if busiest := n.Admin.Loudest(false, 3); len(busiest) != 3 || busiest[0].Topic != "busy" {
+	if busiest := n.Admin.TopTopics(false, 3); len(busiest) != 3 || busiest[0].Topic != "busy" {
 		t.Errorf("%+v", busiest)
 	}
 }

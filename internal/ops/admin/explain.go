@@ -159,7 +159,7 @@ func (e *explainer) checkPublishes() bool {
 
 // refusedPublish returns the most recent refused publish to the topic, or nil.
 func (e *explainer) refusedPublish() *Event {
-	return find(e.a.Events(EventQuery{What: "publish refused", Limit: MostListed}).Events, func(ev *Event) bool {
+	return find(e.a.Events(EventQuery{What: "publish refused", Limit: MaxPageSize}).Events, func(ev *Event) bool {
 		return e.now.Sub(ev.Time) < recentWindow && (hasFact(ev, "topic", e.topic) || lacksRocketMQTopic(ev, e.topic))
 	})
 }
@@ -190,7 +190,7 @@ func find(events []Event, is func(*Event) bool) *Event {
 // similarTopic returns a topic that clients do publish to and that differs from e.topic only in
 // case, spaces or slashes. It returns "" if there is none.
 func (e *explainer) similarTopic() string {
-	for _, l := range e.a.Loudest(false, MostListed) {
+	for _, l := range e.a.TopTopics(false, MaxPageSize) {
 		if l.Topic != e.topic && normalize(l.Topic) == normalize(e.topic) {
 			return l.Topic
 		}

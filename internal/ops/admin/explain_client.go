@@ -89,7 +89,7 @@ func (e *explainer) explainAbsence() bool {
 	case ev == nil:
 		return e.stop("no client with this ID has connected since the node started", "check the exact spelling of the ID, and the address and port that the device connects to")
 	case ev.What == "client refused":
-		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/operations.md"))
+		return e.stop(fmt.Sprintf("the client was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 	}
 	// many programs exit when a subscription is refused
 	if refused := e.refusedSubscription(); refused != nil {
@@ -161,7 +161,7 @@ func (e *explainer) checkDelivery() bool {
 	if ev := find(e.events, func(ev *Event) bool {
 		return ev.What == "message not sent" && e.now.Sub(ev.Time) < recentWindow && hasFact(ev, "topic", e.topic)
 	}); ev != nil {
-		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/operations.md"))
+		return e.stop(fmt.Sprintf("a message was not sent to the client %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 	}
 	direct, qos := false, byte(0)
 	var shared, noLocal string
@@ -179,7 +179,7 @@ func (e *explainer) checkDelivery() bool {
 			noLocal = f.Filter
 		}
 	}
-	if qos == 0 && e.client.State == Away {
+	if qos == 0 && e.client.State == Offline {
 		return e.stop("the client is offline and subscribed with QoS 0, and QoS 0 messages are only delivered to connected clients", "subscribe and publish with QoS 1")
 	}
 	if noLocal != "" {
@@ -215,10 +215,10 @@ func (e *explainer) checkSharedGroup(name string) bool {
 func (e *explainer) checkBacklog() bool {
 	c := e.client.Connection
 	switch {
-	case e.client.State == Away:
+	case e.client.State == Offline:
 		ev := find(e.events, func(ev *Event) bool { return ev.What == "client refused" })
 		if ev != nil {
-			return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/operations.md"))
+			return e.stop(fmt.Sprintf("the client is offline, and was refused %s: %s", e.ago(ev.Time), ev.Reason), cmp.Or(ev.Hint, "look up the reason in docs/log-messages.md"))
 		}
 		return e.stop("the client is offline, so its messages are kept in its session", "reconnect with the same client ID and clean start off")
 	case c == nil:

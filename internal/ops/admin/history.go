@@ -31,7 +31,7 @@ type sample struct {
 
 const (
 	// RecordInterval is how often Record must be called.
-	RecordEvery = 10 * time.Second
+	RecordInterval = 10 * time.Second
 
 	finePoints    = 360
 	finePerCoarse = 6 // fine points that are averaged into one coarse point

@@ -18,8 +18,8 @@ type Node struct {
 // Nodes returns this node and the other nodes that it believes to be alive.
 func (a *Admin) Nodes() []Node {
 	all := []Node{{Name: a.opts.Node, Self: true}}
-	if a.opts.Others != nil {
-		all = append(all, a.opts.Others()...)
+	if a.opts.Peers != nil {
+		all = append(all, a.opts.Peers()...)
 	}
 	return all
 }
@@ -83,7 +83,7 @@ func (a *Admin) Groups() ([]Group, error) {
 		all = append(all, *g)
 	}
 	slices.SortFunc(all, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
-	return all[:min(len(all), MostListed)], nil
+	return all[:min(len(all), MaxPageSize)], nil
 }
 
 // Storage describes the message store.
@@ -120,7 +120,7 @@ type Broker struct {
 func (a *Admin) Storage() Storage {
 	now, before := a.takeSnapshots()
 	st := Storage{Kind: "embedded"}
-	st.PowerLoss, st.Durability = a.opts.Promise()
+	st.PowerLoss, st.Durability = a.opts.Durability()
 	if a.opts.Brokers != nil {
 		st.Kind, st.Brokers = "rocketmq", a.opts.Brokers()
 	}

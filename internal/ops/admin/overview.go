@@ -49,9 +49,9 @@ type Problem struct {
 
 // The values of Overview.Health.
 const (
-	Well = "well"
-	Look = "look"
-	Ill  = "ill"
+	HealthOK       = "well"
+	HealthWarning  = "look"
+	HealthCritical = "ill"
 )
 
 const (
@@ -85,9 +85,9 @@ func (a *Admin) takeSnapshots() (now, before sample) {
 // Overview returns the health and load of the node.
 func (a *Admin) Overview() Overview {
 	now, before := a.takeSnapshots()
-	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: Well, Problems: []Problem{}}
+	o := Overview{Node: a.opts.Node, Version: metrics.Version(), Started: a.opts.Started, Store: "embedded", Health: HealthOK, Problems: []Problem{}}
 	if err := a.opts.Ready(); err != nil {
-		o.Health = Ill
+		o.Health = HealthCritical
 		o.Problems = append(o.Problems, ProblemOf(err.Error()))
 	}
 	for _, alert := range metrics.Active(now.s, a.opts.History.hourAgo()) {
@@ -96,8 +96,8 @@ func (a *Admin) Overview() Overview {
 	for _, w := range a.opts.Warnings() {
 		o.Problems = append(o.Problems, ProblemOf(w))
 	}
-	if len(o.Problems) > 0 && o.Health == Well {
-		o.Health = Look
+	if len(o.Problems) > 0 && o.Health == HealthOK {
+		o.Health = HealthWarning
 	}
 	if now.s == nil {
 		return o
@@ -107,7 +107,7 @@ func (a *Admin) Overview() Overview {
 	} else if now.s.Store != nil {
 		o.Retained = now.s.Store.Retained
 	}
-	_, o.Durability = a.opts.Promise()
+	_, o.Durability = a.opts.Durability()
 	s := &now.s.Sessions
 	o.Clients, o.Sessions, o.Subscriptions = s.Connected, s.Stored, s.Subscriptions
 	o.Behind, o.Lag, o.Unacknowledged = s.Behind, s.FurthestBehind, s.Sending

@@ -31,7 +31,7 @@ func (a *Admin) Retained(filter, after string, limit int) (*RetainedPage, error)
 		return nil, &Error{Kind: Invalid, Title: "invalid page cursor", Detail: "after must be the value of next from the previous page", Hint: "start again without after"}
 	}
 	p := &RetainedPage{Messages: []Seen{}}
-	limit = min(max(limit, 1), MostListed)
+	limit = min(max(limit, 1), MaxPageSize)
 	err = a.eachRetained(filter, string(cursor), limit, func(rec *store.Record) { p.Messages = append(p.Messages, seenOf(rec, time.Time{})) }, func(next string) {
 		p.Next = base64.RawURLEncoding.EncodeToString([]byte(next))
 	})

@@ -58,7 +58,7 @@ func (a *Admin) Top(by string, limit int) []Busy {
 	case ByUnacknowledged:
 		value = func(b *Busy) float64 { return float64(b.Unacknowledged) }
 	}
-	limit = min(max(limit, 0), MostListed)
+	limit = min(max(limit, 0), MaxPageSize)
 	first := make([]Busy, 0, limit+1)
 	for _, b := range a.scanClients() {
 		v := value(&b)

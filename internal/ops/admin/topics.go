@@ -87,7 +87,7 @@ type Loud struct {
 
 // TopTopics returns the topics to which this node's clients have published the most in the last one
 // to two minutes, ranked by messages or by bytes.
-func (a *Admin) Loudest(byBytes bool, limit int) []Loud {
+func (a *Admin) TopTopics(byBytes bool, limit int) []Loud {
 	t := a.opts.History.topics
 	now := time.Now()
 	t.mu.Lock()
@@ -112,7 +112,7 @@ func (a *Admin) Loudest(byBytes bool, limit int) []Loud {
 	}
 	names := slices.SortedFunc(maps.Keys(total), func(a, b string) int { return cmp.Or(cmp.Compare(value(b), value(a)), cmp.Compare(a, b)) })
 	busiest := []Loud{}
-	for _, name := range names[:min(len(names), max(limit, 0), MostListed)] {
+	for _, name := range names[:min(len(names), max(limit, 0), MaxPageSize)] {
 		l := total[name]
 		busiest = append(busiest, Loud{Topic: name, Messages: float64(l.messages) / max(seconds, 1), Bytes: float64(l.bytes) / max(seconds, 1)})
 	}

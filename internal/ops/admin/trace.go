@@ -41,12 +41,12 @@ type FollowedStep struct {
 
 // StartTrace starts tracing the matching messages for the given number of minutes. 0 selects the
 // default duration.
-func (a *Admin) Follow(client, filter string, minutes int) (FollowRule, error) {
+func (a *Admin) StartTrace(client, filter string, minutes int) (FollowRule, error) {
 	r := trace.Rule{Client: client, Filter: filter}
 	if minutes > 0 {
 		r.Until = time.Now().Add(time.Duration(minutes) * time.Minute)
 	}
-	r, err := a.opts.Follow.Follow(r)
+	r, err := a.opts.Tracer.Start(r)
 	if err != nil {
 		return FollowRule{}, &Error{Kind: Invalid, Title: "cannot start the trace", Detail: err.Error()}
 	}
@@ -54,18 +54,18 @@ func (a *Admin) Follow(client, filter string, minutes int) (FollowRule, error) {
 }
 
 // StopTrace removes the trace rule with the given client and filter.
-func (a *Admin) Unfollow(client, filter string) { a.opts.Follow.End(client, filter) }
+func (a *Admin) StopTrace(client, filter string) { a.opts.Tracer.Stop(client, filter) }
 
 // Traces returns the active trace rules and up to limit of the most recently traced messages.
-func (a *Admin) Following(limit int) Following {
+func (a *Admin) Traces(limit int) Following {
 	out := Following{Rules: []FollowRule{}, Messages: []FollowedMessage{}}
-	for _, r := range a.opts.Follow.Rules() {
+	for _, r := range a.opts.Tracer.Rules() {
 		out.Rules = append(out.Rules, FollowRule(r))
 	}
-	for _, m := range a.opts.Follow.Messages(limit) {
+	for _, m := range a.opts.Tracer.Messages(limit) {
 		one := FollowedMessage{Topic: m.Topic, From: m.From, Place: a.formatPosition(m.At)}
 		for _, s := range m.Steps {
-			one.Steps = append(one.Steps, FollowedStep{s.Time, string(s.Station), s.Client, s.QoS, s.Detail})
+			one.Steps = append(one.Steps, FollowedStep{s.Time, string(s.Kind), s.Client, s.QoS, s.Detail})
 		}
 		out.Messages = append(out.Messages, one)
 	}

@@ -28,7 +28,7 @@ const (
 func requireRight(right operator.Right) func(huma.Context, func(huma.Context)) {
 	return func(ctx huma.Context, next func(huma.Context)) {
 		r, w := humago.Unwrap(ctx)
-		if role := WhoOf(r.Context()).Role; !role.May(right) {
+		if role := CallerOf(r.Context()).Role; !role.May(right) {
 			(&Fault{
 				Title: "your role does not allow this", Status: http.StatusForbidden, Detail: "your role is " + string(role),
 				Hint: "to get full access, end your line in the consoleUsers file with :operator",

@@ -23,13 +23,13 @@ func (api *API) banRoutes() {
 		After string `query:"after" doc:"The value of next from the previous page."`
 		Limit int    `query:"limit" minimum:"1" maximum:"1000" default:"100"`
 	}
-	route(api, operator.See, http.MethodGet, "/bans", "List the active bans", func(_ context.Context, in *list) (admin.BanPage, error) {
+	route(api, operator.View, http.MethodGet, "/bans", "List the active bans", func(_ context.Context, in *list) (admin.BanPage, error) {
 		return api.admin.Bans(in.After, in.Limit), nil
 	})
-	route(api, operator.Act, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
+	route(api, operator.Manage, http.MethodPost, "/bans", "Ban a client ID, a user or a network on all nodes, and disconnect its clients",
 		func(ctx context.Context, in *newBan) (admin.Ban, error) {
 			b := &in.Body
-			added, err := api.admin.Ban(ctx, b.Kind, b.Value, b.Reason, WhoOf(ctx).Name, time.Duration(b.Seconds)*time.Second)
+			added, err := api.admin.Ban(ctx, b.Kind, b.Value, b.Reason, CallerOf(ctx).Name, time.Duration(b.Seconds)*time.Second)
 			api.audit(ctx, "ban "+b.Kind, b.Value, err)
 			return added, err
 		})
@@ -37,7 +37,7 @@ func (api *API) banRoutes() {
 		Kind  string `query:"kind" required:"true" enum:"client,user,address"`
 		Value string `query:"value" required:"true" minLength:"1"`
 	}
-	route(api, operator.Act, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
+	route(api, operator.Manage, http.MethodDelete, "/bans", "Lift a ban", func(ctx context.Context, in *key) (done, error) {
 		err := api.admin.LiftBan(ctx, in.Kind, in.Value)
 		api.audit(ctx, "lift ban of "+in.Kind, in.Value, err)
 		return done{err == nil}, err

@@ -36,13 +36,13 @@ type callerKey struct{}
 
 // CallerOf returns the sender of a request. The role is operator.NoRole if the sender has not
 // logged in.
-func WhoOf(ctx context.Context) operator.Who {
-	who, _ := ctx.Value(callerKey{}).(operator.Who)
+func CallerOf(ctx context.Context) operator.Caller {
+	who, _ := ctx.Value(callerKey{}).(operator.Caller)
 	return who
 }
 
 // WithCaller returns a copy of ctx that carries the given caller.
-func As(ctx context.Context, who operator.Who) context.Context {
+func WithCaller(ctx context.Context, who operator.Caller) context.Context {
 	return context.WithValue(ctx, callerKey{}, who)
 }
 
@@ -71,10 +71,10 @@ func (g *Gate) wrap(next http.Handler) http.Handler {
 			problem.write(w)
 			return
 		}
-		if who.Role != operator.Nobody {
+		if who.Role != operator.NoRole {
 			listen.Authenticated(r.Context())
 		}
-		next.ServeHTTP(w, r.WithContext(context.WithValue(As(r.Context(), who), validKey{}, valid)))
+		next.ServeHTTP(w, r.WithContext(context.WithValue(WithCaller(r.Context(), who), validKey{}, valid)))
 	})
 }
 
@@ -92,10 +92,10 @@ func setHeaders(h http.Header) {
 
 // identify authenticates a request by its cookie or by HTTP Basic authentication. It also returns
 // the function behind StillValid, which may be nil.
-func (g *Gate) identify(r *http.Request) (who operator.Who, valid func() bool, problem *Fault) {
+func (g *Gate) identify(r *http.Request) (who operator.Caller, valid func() bool, problem *Fault) {
 	from := g.addressOf(r)
 	if g.accounts == nil {
-		return operator.Who{Role: operator.Operator, From: from.String()}, nil, checkLocal(r, from)
+		return operator.Caller{Role: operator.Operator, From: from.String()}, nil, checkLocal(r, from)
 	}
 	if who, ok := g.logins.find(r); ok {
 		who.From = from.String()
@@ -103,7 +103,7 @@ func (g *Gate) identify(r *http.Request) (who operator.Who, valid func() bool, p
 	}
 	name, password, ok := r.BasicAuth()
 	if !ok {
-		return operator.Who{From: from.String()}, nil, nil
+		return operator.Caller{From: from.String()}, nil, nil
 	}
 	who, valid, answer := g.accounts.LogIn(name, password, from)
 	who.From = from.String()
@@ -118,11 +118,11 @@ func (g *Gate) addressOf(r *http.Request) netip.Addr {
 	return client.Addr().Unmap()
 }
 
-func refusedLogin(answer operator.Answer) *Fault {
+func refusedLogin(answer operator.LoginResult) *Fault {
 	switch answer {
-	case operator.Wrong:
+	case operator.LoginFailed:
 		return &Fault{Title: "wrong user name or password", Status: http.StatusUnauthorized, Hint: "set a new password with rocketmqtt passwd FILE USER, where FILE is the consoleUsers file"}
-	case operator.TooMany:
+	case operator.LoginThrottled:
 		return &Fault{Title: "too many failed logins", Status: http.StatusTooManyRequests, Hint: "wait a second and try again"}
 	}
 	return nil

@@ -18,7 +18,7 @@ type logins struct {
 }
 
 type login struct {
-	who        operator.Who
+	who        operator.Caller
 	stillValid func() bool // reports whether the password and role are unchanged
 	expires    time.Time
 }
@@ -29,25 +29,25 @@ const (
 	maxLogins     = 1000 // at the limit, a new login evicts the oldest
 )
 
-func (l *logins) find(r *http.Request) (operator.Who, bool) {
+func (l *logins) find(r *http.Request) (operator.Caller, bool) {
 	c, err := r.Cookie(cookieName)
 	if err != nil {
-		return operator.Who{}, false
+		return operator.Caller{}, false
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	one := l.all[c.Value]
 	if one == nil {
-		return operator.Who{}, false
+		return operator.Caller{}, false
 	}
 	if time.Now().After(one.expires) || !one.stillValid() {
 		delete(l.all, c.Value)
-		return operator.Who{}, false
+		return operator.Caller{}, false
 	}
 	return one.who, true
 }
 
-func (l *logins) add(who operator.Who, stillValid func() bool) (token string) {
+func (l *logins) add(who operator.Caller, stillValid func() bool) (token string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.all == nil {

@@ -61,7 +61,7 @@ func New(a *admin.Admin, history *admin.History, log *slog.Logger) *API {
 
 // ServeHTTP implements http.Handler.
 func (api *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if WhoOf(r.Context()).Role == operator.Nobody {
+	if CallerOf(r.Context()).Role == operator.NoRole {
 		w.Header().Set("WWW-Authenticate", `Basic realm="rocketmqtt", charset="UTF-8"`)
 		(&Fault{Title: "authentication is required", Status: http.StatusUnauthorized, Hint: "send the name and password of a user from consoleUsers: curl -u name:password"}).write(w)
 		return
@@ -104,7 +104,7 @@ func operationID(method, path string) string {
 // Audit records an operator's action in the log and on the Activity page. err is nil if the action
 // succeeded.
 func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action, about string, err error) {
-	who := WhoOf(ctx)
+	who := CallerOf(ctx)
 	// the value comes from the request and may be megabytes long
 	about = fmt.Sprintf("%.1024s", about)
 	result := "done"
@@ -112,7 +112,7 @@ func Audit(ctx context.Context, log *slog.Logger, history *admin.History, action
 		result = fmt.Sprintf("%.1024s", err)
 	}
 	log.Info("operator", "action", action, "about", about, "who", who.Name, "from", who.From, "result", result)
-	history.Note(admin.Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})
+	history.RecordAction(admin.Event{What: action, About: about, User: who.Name, Address: who.From, Reason: result})
 }
 
 func (api *API) audit(ctx context.Context, action, about string, err error) {
@@ -121,16 +121,16 @@ func (api *API) audit(ctx context.Context, action, about string, err error) {
 
 // LogPayloadAccess logs that a user has read payloads. The logger is rate limited, because an open
 // page reads them every few seconds.
-func LookedAt(log *throttle.Logger, who operator.Who, about string) {
+func LogPayloadAccess(log *throttle.Logger, who operator.Caller, about string) {
 	log.Info("payloads read", "about", about, "user", who.Name, "from", who.From)
 }
 
 // hidePayloads removes the payloads from messages unless the caller may read them, in which case it
 // logs the access.
 func (api *API) hidePayloads(ctx context.Context, about string, messages []admin.Seen) {
-	who := WhoOf(ctx)
-	if who.Role.May(operator.Act) {
-		LookedAt(api.throttledLog, who, about)
+	who := CallerOf(ctx)
+	if who.Role.May(operator.Manage) {
+		LogPayloadAccess(api.throttledLog, who, about)
 		return
 	}
 	for i := range messages {

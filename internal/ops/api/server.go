@@ -61,9 +61,9 @@ func NewServer(gate *Gate, first http.Handler, log slog.Handler) *Server {
 	s.port = serving(gate.wrap(current))
 	s.socket = serving(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		// the socket's file mode controls access
-		who := operator.Who{Name: "command", Role: operator.Operator, From: "this machine"}
+		who := operator.Caller{Name: "command", Role: operator.Operator, From: "this machine"}
 		listen.Authenticated(r.Context())
-		current.ServeHTTP(w, r.WithContext(As(r.Context(), who)))
+		current.ServeHTTP(w, r.WithContext(WithCaller(r.Context(), who)))
 	}))
 	s.portLimit, s.socketLimit = listen.LimitHTTP(s.port, maxConns), listen.LimitHTTP(s.socket, maxConns)
 	return s

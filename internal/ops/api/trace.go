@@ -23,11 +23,11 @@ func (api *API) traceRoutes() {
 	type list struct {
 		Limit int `query:"limit" minimum:"1" maximum:"1000" default:"50" doc:"The maximum number of messages."`
 	}
-	route(api, operator.See, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step", func(_ context.Context, in *list) (admin.Following, error) {
-		return api.admin.Following(in.Limit), nil
+	route(api, operator.View, http.MethodGet, "/follow", "List the traced messages, with a timestamp for each step", func(_ context.Context, in *list) (admin.Following, error) {
+		return api.admin.Traces(in.Limit), nil
 	})
-	route(api, operator.Act, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes", func(ctx context.Context, in *followed) (admin.FollowRule, error) {
-		r, err := api.admin.Follow(in.Body.Client, in.Body.Filter, in.Body.Minutes)
+	route(api, operator.Manage, http.MethodPost, "/follow", "Trace the messages of a client or a topic for a few minutes", func(ctx context.Context, in *followed) (admin.FollowRule, error) {
+		r, err := api.admin.StartTrace(in.Body.Client, in.Body.Filter, in.Body.Minutes)
 		api.audit(ctx, "follow", strings.TrimSpace(in.Body.Client+" "+in.Body.Filter), err)
 		return r, err
 	})
@@ -38,9 +38,9 @@ func (api *API) traceRoutes() {
 	type ended struct {
 		Following []admin.FollowRule `json:"following" doc:"The trace rules that are still active."`
 	}
-	route(api, operator.Act, http.MethodDelete, "/follow", "Stop a trace", func(ctx context.Context, in *end) (ended, error) {
-		api.admin.Unfollow(in.Client, in.Filter)
+	route(api, operator.Manage, http.MethodDelete, "/follow", "Stop a trace", func(ctx context.Context, in *end) (ended, error) {
+		api.admin.StopTrace(in.Client, in.Filter)
 		api.audit(ctx, "follow no longer", strings.TrimSpace(in.Client+" "+in.Filter), nil)
-		return ended{api.admin.Following(1).Rules}, nil
+		return ended{api.admin.Traces(1).Rules}, nil
 	})
 }

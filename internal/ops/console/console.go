@@ -99,7 +99,7 @@ type view func(r *http.Request) (page string, data any, err error)
 // handleView registers a page that requires the View right.
 func (c *Console) handleView(path string, f view) {
 	c.mux.HandleFunc("GET "+path, func(w http.ResponseWriter, r *http.Request) {
-		if !c.allow(w, r, operator.See) {
+		if !c.allow(w, r, operator.View) {
 			return
 		}
 		page, data, err := f(r)
@@ -124,7 +124,7 @@ func (e *redirect) Error() string { return "see " + e.path }
 // redirected to the path that f returns.
 func (c *Console) handleAction(path string, f func(r *http.Request) (then string, err error)) {
 	c.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
-		if !c.allow(w, r, operator.Act) {
+		if !c.allow(w, r, operator.Manage) {
 			return
 		}
 		const maxFormBytes = 4 << 20
@@ -145,9 +145,9 @@ func (c *Console) handleAction(path string, f func(r *http.Request) (then string
 // allow reports whether the caller has the given right. If not, it redirects to the login page or
 // responds with 403.
 func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.Right) bool {
-	who := api.WhoOf(r.Context())
+	who := api.CallerOf(r.Context())
 	switch {
-	case who.Role == operator.Nobody:
+	case who.Role == operator.NoRole:
 		http.Redirect(w, r, "/login?to="+url.QueryEscape(r.URL.RequestURI()), http.StatusSeeOther)
 		return false
 	case !who.Role.May(right):
@@ -163,7 +163,7 @@ func (c *Console) allow(w http.ResponseWriter, r *http.Request, right operator.R
 type frame struct {
 	Page     string
 	Node     string
-	Who      operator.Who
+	Who      operator.Caller
 	Operator bool
 	Login    bool // the console requires a login
 	Note     string
@@ -181,10 +181,10 @@ var notes = map[string]string{
 }
 
 func (c *Console) show(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
-	who := api.WhoOf(r.Context())
+	who := api.CallerOf(r.Context())
 	var out bytes.Buffer
 	err := c.pages[page].ExecuteTemplate(&out, "frame", &frame{
-		Page: page, Node: c.Node, Who: who, Operator: who.Role.May(operator.Act), Login: c.Gate.NeedsLogin(),
+		Page: page, Node: c.Node, Who: who, Operator: who.Role.May(operator.Manage), Login: c.Gate.NeedsLogin(),
 		Note: notes[r.URL.Query().Get("note")], Search: r.URL.Query().Get("search"), Data: data,
 	})
 	if err != nil {
@@ -214,7 +214,7 @@ func (c *Console) audit(r *http.Request, action, about string, err error) {
 
 // showLogin shows the login form, or redirects a user who is already logged in.
 func (c *Console) showLogin(w http.ResponseWriter, r *http.Request) {
-	if api.WhoOf(r.Context()).Role != operator.Nobody {
+	if api.CallerOf(r.Context()).Role != operator.NoRole {
 		http.Redirect(w, r, localPath(r.URL.Query().Get("to")), http.StatusSeeOther)
 		return
 	}

@@ -109,7 +109,7 @@ var values = regexp.MustCompile(`value="[^"]*"`)
 func TestNamesAreEscaped(t *testing.T) {
 	b := open(t, false)
 	const evil = `"><img src=x onerror=alert(1)>'&` + "\u202e"
-	if _, err := b.node.Admin.Follow("", "#", 0); err != nil {
+	if _, err := b.node.Admin.StartTrace("", "#", 0); err != nil {
 		t.Fatal(err)
 	}
 	c := b.node.Connect(evil, func(p *mqtt.Connect) { p.HasUsername, p.Username = true, []byte(evil) })
@@ -181,7 +181,7 @@ func TestActions(t *testing.T) {
 	if _, at, _ := b.post("/client/delete", url.Values{"id": {"pump-7"}}); at != "/clients?note=deleted" {
 		t.Errorf("after deleting: %s", at)
 	}
-	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") || !strings.Contains(page, "an operator has ended the connection") {
+	if _, _, page := b.get("/client?id=pump-7"); !strings.Contains(page, "is not connected and has no session") || !strings.Contains(page, "disconnected by an operator") {
 		t.Errorf("the page does not explain why the client is gone:\n%s", page)
 	}
 }

@@ -17,19 +17,19 @@ type tracePage struct {
 
 func (c *Console) traces(r *http.Request) (string, any, error) {
 	q := r.URL.Query()
-	return "follow", &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: c.Admin.Following(pageRows)}, nil
+	return "follow", &tracePage{Client: q.Get("client"), Filter: q.Get("filter"), Following: c.Admin.Traces(pageRows)}, nil
 }
 
 func (c *Console) startTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	_, err := c.Admin.Follow(client, filter, 0)
+	_, err := c.Admin.StartTrace(client, filter, 0)
 	c.audit(r, "follow", client+" "+filter, err)
 	return "/follow", err
 }
 
 func (c *Console) stopTrace(r *http.Request) (string, error) {
 	client, filter := r.PostFormValue("client"), r.PostFormValue("filter")
-	c.Admin.Unfollow(client, filter)
+	c.Admin.StopTrace(client, filter)
 	c.audit(r, "follow no longer", client+" "+filter, nil)
 	return "/follow?client=" + url.QueryEscape(client) + "&filter=" + url.QueryEscape(filter), nil
 }

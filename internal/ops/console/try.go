@@ -15,7 +15,7 @@ import (
 // connectTestClient bridges the test client's WebSocket to the broker. The test client speaks MQTT
 // and authenticates like any other client.
 func (c *Console) connectTestClient(w http.ResponseWriter, r *http.Request) {
-	if !c.allow(w, r, operator.Act) {
+	if !c.allow(w, r, operator.Manage) {
 		return
 	}
 	// Accept rejects other origins

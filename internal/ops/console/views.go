@@ -30,7 +30,7 @@ type overviewPage struct {
 func (c *Console) overview(r *http.Request) (string, any, error) {
 	p := &overviewPage{
 		Overview: c.Admin.Overview(), Nodes: c.Admin.Nodes(), Day: r.URL.Query().Get("span") == "day",
-		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.Loudest(false, fewRows),
+		Slowest: c.Admin.Top(admin.ByLag, fewRows), TopTopics: c.Admin.TopTopics(false, fewRows),
 	}
 	if len(p.Slowest) == 0 {
 		p.Busiest = c.Admin.Top(admin.BySent, fewRows)
@@ -88,7 +88,7 @@ func (p *topicsPage) Single() bool { return !strings.ContainsAny(p.Filter, "+#")
 func (c *Console) topics(r *http.Request) (string, any, error) {
 	p := &topicsPage{Filter: r.URL.Query().Get("filter")}
 	if p.Filter == "" {
-		p.TopTopics = c.Admin.Loudest(false, pageRows)
+		p.TopTopics = c.Admin.TopTopics(false, pageRows)
 		return "topics", p, nil
 	}
 	var err error
@@ -104,8 +104,8 @@ func (c *Console) topics(r *http.Request) (string, any, error) {
 	if p.Single() {
 		p.Receivers = c.Admin.Receivers(p.Filter)
 	}
-	if who := api.WhoOf(r.Context()); who.Role.May(operator.Act) {
-		api.LookedAt(c.payloadLog, who, p.Filter)
+	if who := api.CallerOf(r.Context()); who.Role.May(operator.Manage) {
+		api.LogPayloadAccess(c.payloadLog, who, p.Filter)
 	} else {
 		for _, list := range [][]admin.Seen{p.Watched.Messages, p.Retained.Messages} {
 			for i := range list {

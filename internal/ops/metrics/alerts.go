@@ -9,12 +9,12 @@ type Alert struct {
 	Hint string // the remedy
 	// Firing reports whether the condition holds. before is the snapshot from an hour ago, or the
 	// oldest one if the process started more recently.
-	Is func(now, before *Snapshot) bool
+	Firing func(now, before *Snapshot) bool
 }
 
 // onIncrease returns an alert that fires if a counter has increased within the last hour.
 func onIncrease(name string, count func(*Snapshot) int64, text, hint string) Alert {
-	return Alert{Name: name, Text: text, Hint: hint, Is: func(now, before *Snapshot) bool { return count(now) > count(before) }}
+	return Alert{Name: name, Text: text, Hint: hint, Firing: func(now, before *Snapshot) bool { return count(now) > count(before) }}
 }
 
 // onRocketMQIncrease is like onIncrease, for a counter that only exists on RocketMQ.
@@ -36,37 +36,37 @@ func Alerts() []Alert {
 	return []Alert{
 		{
 			Name: "StoreFailed", Text: "A node's store has failed.",
-			Hint: "Check the node's log for the cause, fix it, and restart the node.",
-			Is:   func(now, _ *Snapshot) bool { return now.Failed },
+			Hint:   "Check the node's log for the cause, fix it, and restart the node.",
+			Firing: func(now, _ *Snapshot) bool { return now.Failed },
 		},
 		{
 			Name: "StoreFull", Text: "A node is refusing messages because its disk is full.",
-			Hint: "Free up disk space, or lower retentionTime.",
-			Is:   func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.Full },
+			Hint:   "Free up disk space, or lower retentionTime.",
+			Firing: func(now, _ *Snapshot) bool { return now.Store != nil && now.Store.Full },
 		},
 		{
 			Name: "RocketMQUnavailable", Text: "RocketMQ is not accepting messages.",
-			Hint: "Run rocketmqtt doctor to find the cause.",
-			Is:   func(now, _ *Snapshot) bool { return now.RocketMQ != nil && now.RocketMQ.Unavailable },
+			Hint:   "Run rocketmqtt doctor to find the cause.",
+			Firing: func(now, _ *Snapshot) bool { return now.RocketMQ != nil && now.RocketMQ.Unavailable },
 		},
 		{
 			Name: "DiskNearlyFull", Text: "A node's disk is nearly full. Messages will be refused when free space falls to diskReserve.",
 			Hint: "Free up disk space, or lower retentionTime.",
-			Is: func(now, _ *Snapshot) bool {
+			Firing: func(now, _ *Snapshot) bool {
 				return now.Store != nil && !now.Store.Full && now.Store.DiskFree < 2*now.Store.DiskReserve
 			},
 		},
 		{
 			Name: "ConnectionsNearLimit", Text: "A node is close to its connection limit and will soon refuse clients.",
 			Hint: "Raise maxConn and the process's open file limit.",
-			Is: func(now, _ *Snapshot) bool {
+			Firing: func(now, _ *Snapshot) bool {
 				return float64(now.Connections.Open) > nearLimit*float64(now.Connections.Limit)
 			},
 		},
 		{
 			Name: "SubscribersFallBehind", Text: "A subscriber has been lagging for hours and is falling further behind.",
 			Hint: "Run rocketmqtt top to find it. It acknowledges too slowly: give it a larger Receive Maximum, or split the load with a shared subscription.",
-			Is: func(now, before *Snapshot) bool {
+			Firing: func(now, before *Snapshot) bool {
 				return before.Sessions.FurthestBehind > highLag && now.Sessions.FurthestBehind > before.Sessions.FurthestBehind
 			},
 		},
@@ -76,7 +76,7 @@ func Alerts() []Alert {
 			"Clients were offline for longer than messages are kept.", "Raise retentionTime, or on RocketMQ the brokers' fileReservedTime."),
 		onRocketMQIncrease("RocketMQBrokerFailed", func(r *RocketMQ) int64 { return r.BrokersFailed },
 			"A RocketMQ broker stopped responding, and its topics moved to another broker.", "Run rocketmqtt doctor to find the broker and the cause."),
-		onRocketMQIncrease("RocketMQLogWentBack", func(r *RocketMQ) int64 { return r.WentBack },
+		onRocketMQIncrease("RocketMQLogWentBack", func(r *RocketMQ) int64 { return r.Truncations },
 			"A RocketMQ broker has lost messages that it had acknowledged.", "Check the broker's disk, and that it has flushDiskType=SYNC_FLUSH and a slave."),
 		onRocketMQIncrease("RocketMQMessagesExpired", func(r *RocketMQ) int64 { return r.Expired },
 			"RocketMQ deleted messages before a node had read them.", "Raise fileReservedTime, or give the brokers more disk space."),
@@ -94,7 +94,7 @@ func Active(now, before *Snapshot) (all []Alert) {
 		before = now
 	}
 	for _, a := range Alerts() {
-		if a.Is(now, before) {
+		if a.Firing(now, before) {
 			all = append(all, a)
 		}
 	}

@@ -189,7 +189,7 @@ func messages() []family {
 			p(d.NotRetained, "not_retained")
 			p(d.QueueLimit, "queue_limit")
 		}, "Messages dropped, counted once per receiver. full: a QoS 0 message for a slow client whose backlog reached highWater. expired: the message expired. too_large: above the client's Maximum Packet Size. shared_gone: a QoS 2 message of a shared subscription whose member's session ended. not_retained: delivered but not retained; see quota in publishes_refused_total. queue_limit: maxQueuedMessages was exceeded."),
-		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.HeldBack },
+		single(counter, "publishes_held_back_total", func(s *Snapshot) int64 { return s.Connections.Throttled },
 			"Publishes that were throttled because their client exceeded maxPublishRate or maxPublishBytes."),
 		labeled(counter, "publishes_refused_total", "reason", func(s *Snapshot, p put) {
 			r := &s.Rejected

@@ -61,7 +61,7 @@ func rocketmqReading() []family {
 			"Messages read that were written by RocketMQ producers or Java proxies."),
 		rocketmqCounter("unreadable_messages_total", func(r *RocketMQ) int64 { return r.Unreadable },
 			"Messages read that were skipped because they are corrupt, have no valid MQTT topic, or are a Java proxy's redelivery to one of its own clients. The log names the first one; check the mqttTopic property that its producer sets."),
-		rocketmqCounter("log_went_back_total", func(r *RocketMQ) int64 { return r.WentBack },
+		rocketmqCounter("log_went_back_total", func(r *RocketMQ) int64 { return r.Truncations },
 			"Times a queue was truncated below an offset that had already been read, because its broker lost messages in a crash. flushDiskType=SYNC_FLUSH on the brokers prevents this."),
 		rocketmqCounter("expired_offsets_total", func(r *RocketMQ) int64 { return r.Expired },
 			"Offsets that brokers deleted before they were read, including offsets of other topics. Raise the brokers' fileReservedTime."),
@@ -82,7 +82,7 @@ func rocketmqSessions() []family {
 	return []family{
 		rocketmqCounter("session_records_read_total", func(r *RocketMQ) int64 { return r.Sessions.Read },
 			"Records read from the session log, which holds the sessions of all nodes."),
-		rocketmqCounter("session_records_void_total", func(r *RocketMQ) int64 { return r.Sessions.Void },
+		rocketmqCounter("session_records_void_total", func(r *RocketMQ) int64 { return r.Sessions.Rejected },
 			"Session log records that were rejected because a conflicting record came first, or because they were duplicates. A small number is normal."),
 		rocketmqCounter("session_records_unreadable_total", func(r *RocketMQ) int64 { return r.Sessions.Unreadable },
 			"Session log records that this version cannot read. If this keeps growing, some nodes run a newer version: upgrade all nodes to the same version."),

@@ -8,8 +8,8 @@ type Snapshot struct {
 	Connections Connections
 	Sessions    Sessions
 	Logins      Logins
-	Permissions Answers // responses of the authorization server
-	Bans        int64   // active bans
+	Permissions HookResponses // responses of the authorization server
+	Bans        int64         // active bans
 	In, Out     Traffic
 	Dropped     Drops
 	Rejected    Rejections
@@ -33,7 +33,7 @@ type Connections struct {
 	QueuedBytes        int64 // waiting to be written
 	PartialBytes       int64 // read but not yet processed
 	Discarded          int64 // packets for connections that were closing
-	HeldBack           int64 // publishes delayed by a rate limit
+	Throttled          int64 // publishes delayed by a rate limit
 }
 
 // Logins counts successful authentications by method, and clients that were told to retry.
@@ -44,7 +44,7 @@ type Logins struct {
 }
 
 // HookResponses counts the responses of an HTTP hook server.
-type Answers struct{ Allowed, Denied, Ignored, Unavailable int64 }
+type HookResponses struct{ Allowed, Denied, Ignored, Unavailable int64 }
 
 // Refusals counts refused connections by reason.
 type Refusals struct{ Limit, Handshake, Login, Protocol, Quota, Unsupported, Unavailable int64 }
@@ -121,7 +121,7 @@ type RocketMQ struct {
 	Read, Duplicates, Foreign, Unreadable int64 // messages
 	Discarded                             int64 // messages
 	IndexBytes, IndexBackfilled           int64
-	WentBack                              int64 // truncated queues
+	Truncations                           int64 // truncated queues
 	Expired, Skipped                      int64 // offsets
 	Shared, IndexHalved                   int64 // pulls, evictions
 	Paused                                int64 // process pauses
@@ -131,7 +131,7 @@ type RocketMQ struct {
 	NotRegistered               int64 // invalid messages in the topic registry
 	Forgotten                   int64 // topics that are no longer looked up
 
-	Sessions Changelog
+	Sessions SessionLog
 	Retained Retained
 
 	NotRetained, RetainedUnread int64 // messages, queues
@@ -142,14 +142,14 @@ type RocketMQ struct {
 }
 
 // SessionLog holds the metrics of the session log, which all nodes share.
-type Changelog struct {
-	Forks                            int64 // sessions
-	Resets, SnapshotsLoaded          int64 // counted per queue
-	Read, Void, Unreadable, Appended int64 // records
-	Taken, Waited                    int64 // sessions lost to other nodes, forced takeovers
-	Fences, Fenced                   int64 // times this node fenced another, and was fenced
-	Refused                          int64 // session changes
-	WillsDropped                     int64
+type SessionLog struct {
+	Forks                                int64 // sessions
+	Resets, SnapshotsLoaded              int64 // counted per queue
+	Read, Rejected, Unreadable, Appended int64 // records
+	Taken, Waited                        int64 // sessions lost to other nodes, forced takeovers
+	Fences, Fenced                       int64 // times this node fenced another, and was fenced
+	Refused                              int64 // session changes
+	WillsDropped                         int64
 }
 
 // Retained holds the metrics of the retained messages that all nodes share, and of their log.

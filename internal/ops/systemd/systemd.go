@@ -20,7 +20,7 @@ type Service struct {
 
 	// WatchdogTimeout is how long systemd waits for the next PingWatchdog before it restarts the
 	// service (WatchdogSec). It is 0 if the watchdog is disabled.
-	Patience time.Duration
+	WatchdogTimeout time.Duration
 }
 
 // New returns a Service that is configured from the environment variables that systemd sets.
@@ -28,7 +28,7 @@ func New(getenv func(string) string, log *slog.Logger) *Service {
 	s := &Service{log: log, socket: getenv("NOTIFY_SOCKET")}
 	micros, err := strconv.ParseInt(getenv("WATCHDOG_USEC"), 10, 64)
 	if pid := getenv("WATCHDOG_PID"); err == nil && (pid == "" || pid == strconv.Itoa(os.Getpid())) {
-		s.Patience = time.Duration(micros) * time.Microsecond
+		s.WatchdogTimeout = time.Duration(micros) * time.Microsecond
 	}
 	return s
 }
@@ -48,8 +48,8 @@ func (s *Service) Reloading() {
 }
 
 // PingWatchdog reports that the service is not stuck.
-func (s *Service) Works() {
-	if s.Patience > 0 {
+func (s *Service) PingWatchdog() {
+	if s.WatchdogTimeout > 0 {
 		s.notifySystemd("WATCHDOG=1")
 	}
 }

@@ -17,7 +17,7 @@ type Message struct {
 
 // Messages groups the recorded steps by message, and returns up to limit messages, newest first. A
 // step that concerns a client rather than a message forms its own entry.
-func (f *Follower) Messages(limit int) []Message {
+func (f *Tracer) Messages(limit int) []Message {
 	steps := f.Steps()
 	positions := map[uint64]store.Position{} // keyed by Step.Publish
 	for i := range steps {
@@ -65,7 +65,7 @@ func (m *Message) add(s *Step) {
 }
 
 // Steps returns the recorded steps in chronological order.
-func (f *Follower) Steps() []Step {
+func (f *Tracer) Steps() []Step {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	all := slices.Concat(f.steps[f.next:], f.steps[:f.next])

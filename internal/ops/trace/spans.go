@@ -27,7 +27,7 @@ import (
 //
 // The protocol needs only five JSON types, so it is implemented here. The OpenTelemetry library
 // would make up a third of the broker's dependencies.
-type Spans struct {
+type Exporter struct {
 	url     string
 	query   string // the URL's query, which may contain a secret and is kept out of errors
 	node    string
@@ -55,17 +55,17 @@ const (
 
 // NewExporter returns an Exporter for the collector at endpoint, for example
 // "http://localhost:4318". failed is called for each batch that could not be sent.
-func NewSpans(endpoint, node string, failed func(error)) *Spans {
+func NewExporter(endpoint, node string, failed func(error)) *Exporter {
 	endpoint, query, _ := strings.Cut(endpoint, "?")
 	endpoint = strings.TrimSuffix(endpoint, "/")
-	return &Spans{
+	return &Exporter{
 		url: endpoint + "/v1/traces", query: query, node: node, client: &http.Client{Timeout: spanTimeout}, failed: failed, steps: make(chan Step, maxQueuedSteps),
 		received: map[uint64]Step{}, sent: map[delivery]Step{},
 	}
 }
 
 // Add queues a step for export. It does not block.
-func (s *Spans) Tell(step *Step) {
+func (s *Exporter) Add(step *Step) {
 	select {
 	case s.steps <- *step:
 	default:
@@ -74,7 +74,7 @@ func (s *Spans) Tell(step *Step) {
 }
 
 // Run sends spans until ctx is done.
-func (s *Spans) Run(ctx context.Context) {
+func (s *Exporter) Run(ctx context.Context) {
 	tick := time.NewTicker(flushInterval)
 	defer tick.Stop()
 	var batch []span
@@ -101,12 +101,12 @@ func (s *Spans) Run(ctx context.Context) {
 }
 
 // spanOf returns the span that step completes. If step opens a span instead, it returns false.
-func (s *Spans) spanOf(step *Step) (span, bool) {
+func (s *Exporter) spanOf(step *Step) (span, bool) {
 	if len(s.received)+len(s.sent) > maxOpenSpans {
 		clear(s.received)
 		clear(s.sent)
 	}
-	switch step.Station {
+	switch step.Kind {
 	case Received:
 		s.received[step.Publish] = *step
 		return span{}, false
@@ -129,7 +129,7 @@ func (s *Spans) spanOf(step *Step) (span, bool) {
 			return s.newSpan("deliver", &began, step), true
 		}
 	}
-	return s.newSpan(string(step.Station), step, step), true
+	return s.newSpan(string(step.Kind), step, step), true
 }
 
 // The subset of OTLP that Exporter uses.
@@ -164,13 +164,13 @@ const (
 	statusError  = 2
 )
 
-func (s *Spans) newSpan(what string, began, ended *Step) span {
+func (s *Exporter) newSpan(what string, began, ended *Step) span {
 	trace, publish := ids(ended)
 	one := span{
 		TraceID: trace, SpanID: publish, Name: what + " " + began.Topic, Kind: kindProducer,
 		Start: strconv.FormatInt(began.Time.UnixNano(), 10), End: strconv.FormatInt(ended.Time.UnixNano(), 10),
 		Attributes: attributes("messaging.system", "mqtt", "messaging.destination.name", began.Topic, "messaging.client.id", began.Client,
-			"mqtt.qos", strconv.Itoa(int(began.QoS)), "mqtt.station", string(ended.Station)),
+			"mqtt.qos", strconv.Itoa(int(began.QoS)), "mqtt.station", string(ended.Kind)),
 	}
 	if ended.Publish == 0 {
 		one.Parent, one.Kind = publish, kindConsumer
@@ -179,7 +179,7 @@ func (s *Spans) newSpan(what string, began, ended *Step) span {
 	if ended.Detail != "" {
 		one.Attributes = append(one.Attributes, attributes("mqtt.detail", ended.Detail)...)
 	}
-	if ended.Station == Refused || ended.Station == Dropped {
+	if ended.Kind == Refused || ended.Kind == Dropped {
 		one.Status = status{statusError, ended.Detail}
 	}
 	return one
@@ -220,7 +220,7 @@ func attributes(pairs ...string) []attribute {
 }
 
 // send posts a batch of spans to the collector.
-func (s *Spans) send(ctx context.Context, batch []span) error {
+func (s *Exporter) send(ctx context.Context, batch []span) error {
 	type scope struct {
 		Spans []span `json:"spans"`
 	}

@@ -27,7 +27,7 @@ func TestSpans(t *testing.T) {
 		got <- body.ResourceSpans[0].ScopeSpans[0].Spans
 	}))
 	defer collector.Close()
-	s := NewSpans(collector.URL, "node", func(err error) { t.Error(err) })
+	s := NewExporter(collector.URL, "node", func(err error) { t.Error(err) })
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() { defer close(done); s.Run(ctx) }()
@@ -36,14 +36,14 @@ func TestSpans(t *testing.T) {
 	at := store.Position{Queue: 7, Offset: 42}
 	began := time.UnixMilli(1_700_000_000_000)
 	for i, step := range []Step{
-		{Station: Received, Client: "pub", Topic: "t", QoS: 1, Publish: 1, At: store.Position{Offset: -1}},
-		{Station: Stored, Client: "pub", Topic: "t", QoS: 1, Publish: 1, At: at},
-		{Station: Sent, Client: "sub", Topic: "t", QoS: 1, At: at},
-		{Station: Dropped, Client: "slow", Topic: "t", At: at, Detail: "it has expired"},
-		{Station: Acknowledged, Client: "sub", QoS: 1, At: at},
+		{Kind: Received, Client: "pub", Topic: "t", QoS: 1, Publish: 1, At: store.Position{Offset: -1}},
+		{Kind: Stored, Client: "pub", Topic: "t", QoS: 1, Publish: 1, At: at},
+		{Kind: Sent, Client: "sub", Topic: "t", QoS: 1, At: at},
+		{Kind: Dropped, Client: "slow", Topic: "t", At: at, Detail: "the message has expired"},
+		{Kind: Acknowledged, Client: "sub", QoS: 1, At: at},
 	} {
 		step.Time = began.Add(time.Duration(i) * time.Millisecond)
-		s.Tell(&step)
+		s.Add(&step)
 	}
 	var all []span
 	for len(all) < 3 {
@@ -61,7 +61,7 @@ func TestSpans(t *testing.T) {
 	if delivered.Name != "deliver t" || delivered.Start != "1700000000002000000" || delivered.End != "1700000000004000000" || delivered.Status.Code != 0 {
 		t.Errorf("delivery: %+v", delivered)
 	}
-	if dropped.Status != (status{statusError, "it has expired"}) {
+	if dropped.Status != (status{statusError, "the message has expired"}) {
 		t.Errorf("dropped: %+v", dropped)
 	}
 	for _, one := range all[1:] {
@@ -80,7 +80,7 @@ func TestEndpointQuery(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	}))
 	defer collector.Close()
-	err := NewSpans(collector.URL+"/?key=s3cret", "node", nil).send(t.Context(), nil)
+	err := NewExporter(collector.URL+"/?key=s3cret", "node", nil).send(t.Context(), nil)
 	if err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("the error is missing or leaks the query: %v", err)
 	}

@@ -19,46 +19,46 @@ import (
 // Limits and defaults of tracing.
 const (
 	MaxRules        = 16
-	MaxTime         = time.Hour
-	UsualTime       = 10 * time.Minute
+	MaxDuration     = time.Hour
+	DefaultDuration = 10 * time.Minute
 	maxSteps        = 5000   // the size of the ring buffer; the oldest steps are overwritten
 	maxStepsPerRule = 50_000 // a rule ends after it has matched this many steps
 )
 
 // StepKind identifies what happened to a message.
-type Station string
+type StepKind string
 
 // The kinds of steps, in the order in which a message passes through them.
 const (
 	// Received means that this node received the message from its publisher.
-	Received Station = "received"
+	Received StepKind = "received"
 	// Refused means that the message was refused, or that another error occurred with it or its
 	// client. Detail has the reason.
-	Refused Station = "refused"
+	Refused StepKind = "refused"
 	// Stored means that the message is in the log, so the publisher gets its acknowledgment.
-	Stored Station = "stored"
+	Stored StepKind = "stored"
 	// Waits means that the message stays in the log for now, because the subscriber reads too
 	// slowly or has too many unacknowledged messages.
-	Waits Station = "waits"
+	Waits StepKind = "waits"
 	// Excluded means that a matching subscription skipped the message because of No Local or
 	// permissions, or because the subscription is newer than the message.
-	Excluded Station = "excluded"
+	Excluded StepKind = "excluded"
 	// Dropped means that the message was dropped for this subscriber.
-	Dropped Station = "dropped"
+	Dropped StepKind = "dropped"
 	// Sent means that the message was sent to the subscriber.
-	Sent Station = "sent"
+	Sent StepKind = "sent"
 	// Acknowledged means that the subscriber acknowledged the message.
-	Acknowledged Station = "acknowledged"
+	Acknowledged StepKind = "acknowledged"
 )
 
 // Step is one event in the trace of a message.
 type Step struct {
-	Time    time.Time
-	Station Station
-	Client  string // the publisher up to Stored, and a subscriber after that
-	Topic   string // empty if only the position is known
-	QoS     byte
-	Detail  string
+	Time   time.Time
+	Kind   StepKind
+	Client string // the publisher up to Stored, and a subscriber after that
+	Topic  string // empty if only the position is known
+	QoS    byte
+	Detail string
 
 	// Publish links the Received, Refused and Stored steps of one publish. It is 0 for other steps.
 	Publish uint64
@@ -85,7 +85,7 @@ func (r *rule) wants(name, client string, origin uint64) bool {
 }
 
 // Tracer holds the active rules and the recorded steps. On a nil Tracer, Enabled returns false.
-type Follower struct {
+type Tracer struct {
 	now    func() time.Time
 	onStep func(*Step)
 
@@ -99,27 +99,27 @@ type Follower struct {
 }
 
 // New returns a Tracer that also passes each recorded step to onStep, which must not block.
-func New(now func() time.Time, onStep func(*Step)) *Follower {
-	return &Follower{now: now, onStep: onStep, known: map[store.Position]int{}}
+func New(now func() time.Time, onStep func(*Step)) *Tracer {
+	return &Tracer{now: now, onStep: onStep, known: map[store.Position]int{}}
 }
 
 // Enabled reports whether any trace is active.
-func (f *Follower) On() bool { return f != nil && f.rules.Load() != nil }
+func (f *Tracer) Enabled() bool { return f != nil && f.rules.Load() != nil }
 
 // Start begins tracing the messages that r selects, and replaces any rule with the same client and
 // filter. If r.Until is zero, the trace lasts for DefaultDuration.
-func (f *Follower) Follow(r Rule) (Rule, error) {
+func (f *Tracer) Start(r Rule) (Rule, error) {
 	now := f.now()
 	if r.Until.IsZero() {
-		r.Until = now.Add(UsualTime)
+		r.Until = now.Add(DefaultDuration)
 	}
 	switch {
 	case r.Client == "" && r.Filter == "":
 		return r, errors.New("specify a client, a topic filter, or both")
 	case r.Filter != "" && !topic.ValidFilter(r.Filter):
 		return r, fmt.Errorf("%q is not a valid topic filter", r.Filter)
-	case r.Until.Sub(now) > MaxTime:
-		return r, fmt.Errorf("a trace can last at most %v", MaxTime)
+	case r.Until.Sub(now) > MaxDuration:
+		return r, fmt.Errorf("a trace can last at most %v", MaxDuration)
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -139,14 +139,14 @@ func (f *Follower) Follow(r Rule) (Rule, error) {
 }
 
 // Stop removes the rule with the given client and filter.
-func (f *Follower) End(client, filter string) {
+func (f *Tracer) Stop(client, filter string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.setLocked(f.currentLocked(f.now()), func(r *rule) bool { return r.Client != client || r.Filter != filter })
 }
 
 // Rules returns the active rules.
-func (f *Follower) Rules() []Rule {
+func (f *Tracer) Rules() []Rule {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	var all []Rule
@@ -157,7 +157,7 @@ func (f *Follower) Rules() []Rule {
 }
 
 // currentLocked returns a new slice of the rules that are still active.
-func (f *Follower) currentLocked(now time.Time) []*rule {
+func (f *Tracer) currentLocked(now time.Time) []*rule {
 	var all []*rule
 	if rules := f.rules.Load(); rules != nil {
 		for _, r := range *rules {
@@ -169,7 +169,7 @@ func (f *Follower) currentLocked(now time.Time) []*rule {
 	return all
 }
 
-func (f *Follower) setLocked(all []*rule, keep func(*rule) bool) {
+func (f *Tracer) setLocked(all []*rule, keep func(*rule) bool) {
 	var kept []*rule
 	for _, r := range all {
 		if keep(r) {
@@ -185,7 +185,7 @@ func (f *Follower) setLocked(all []*rule, keep func(*rule) bool) {
 
 // Wants reports whether any rule selects a message with the given topic, client and publisher hash.
 // It counts a step against each matching rule, and removes rules that have ended.
-func (f *Follower) Wants(name, client string, origin uint64) bool {
+func (f *Tracer) Wants(name, client string, origin uint64) bool {
 	rules := f.rules.Load()
 	if rules == nil {
 		return false
@@ -210,10 +210,10 @@ func (f *Follower) Wants(name, client string, origin uint64) bool {
 }
 
 // NextPublishID returns a new value for Step.Publish.
-func (f *Follower) Publish() uint64 { return f.publishes.Add(1) }
+func (f *Tracer) NextPublishID() uint64 { return f.publishes.Add(1) }
 
 // Record stores a step and passes it to the onStep callback.
-func (f *Follower) Note(s Step) {
+func (f *Tracer) Record(s Step) {
 	if s.Time.IsZero() {
 		s.Time = f.now()
 	}
@@ -232,7 +232,7 @@ func (f *Follower) Note(s Step) {
 	f.onStep(&s)
 }
 
-func (f *Follower) forgetLocked(at store.Position) {
+func (f *Tracer) forgetLocked(at store.Position) {
 	if n := f.known[at]; n > 1 {
 		f.known[at] = n - 1
 	} else {
@@ -241,7 +241,7 @@ func (f *Follower) forgetLocked(at store.Position) {
 }
 
 // HasSteps reports whether the ring holds a step of the message at the given position.
-func (f *Follower) Knows(at store.Position) bool {
+func (f *Tracer) HasSteps(at store.Position) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.known[at] > 0

@@ -194,7 +194,7 @@ func (c *Client) ping(every time.Duration) {
 }
 
 // Done returns a channel that is closed when the connection has ended. Err then returns the reason.
-func (c *Client) Ended() <-chan struct{} { return c.ended }
+func (c *Client) Done() <-chan struct{} { return c.ended }
 
 // Err returns the error that ended the connection. It returns nil while the connection is open and
 // after a clean Close.

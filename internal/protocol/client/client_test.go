@@ -147,7 +147,7 @@ func TestNoMoreMessages(t *testing.T) {
 	got := 0
 	o.Message = func(*mqtt.Publish) bool { got++; return false }
 	c := connect(t, o)
-	<-c.Ended()
+	<-c.Done()
 	if err := c.Err(); err != nil || got != 1 {
 		t.Errorf("%d messages, %v", got, err)
 	}
@@ -171,7 +171,7 @@ func TestQoS2IsDeliveredOnce(t *testing.T) {
 	got := 0
 	o.Message = func(*mqtt.Publish) bool { got++; return true }
 	c := connect(t, o)
-	<-c.Ended()
+	<-c.Done()
 	if got != 1 {
 		t.Errorf("the message was delivered %d times", got)
 	}

@@ -60,7 +60,7 @@ type Error struct {
 	Reason string // Reason is sent to the peer and logged. It never contains bytes from the peer.
 	// LogFields are slog key-value pairs, such as topic, size, limit and hint. They are not sent to
 	// the peer.
-	Facts []any
+	LogFields []any
 }
 
 // Error returns e.Reason.

@@ -22,7 +22,7 @@ func (p *Publish) Decode(v Version, flags byte, body []byte) error {
 	p.Topic = r.string() // [MQTT-3.3.2-1]
 	if hasWildcard(p.Topic) {
 		// [MQTT-3.3.2-2]
-		return &Error{Code: TopicNameInvalid, Reason: "topic name contains a wildcard", Facts: []any{"topic", string(p.Topic)}}
+		return &Error{Code: TopicNameInvalid, Reason: "topic name contains a wildcard", LogFields: []any{"topic", string(p.Topic)}}
 	}
 	if p.QoS > 0 { // [MQTT-2.2.1-2]
 		p.PacketID = r.packetID()

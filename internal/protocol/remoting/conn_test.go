@@ -240,7 +240,7 @@ func TestRequestsFromPeer(t *testing.T) {
 	if a := receive(t, answer); a.Code != CodeNotSupported {
 		t.Errorf("%+v", a)
 	}
-	if n := c.Stats().Foreign; n != 2 {
+	if n := c.Stats().PeerRequests; n != 2 {
 		t.Errorf("%d", n)
 	}
 }

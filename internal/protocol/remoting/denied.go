@@ -7,10 +7,10 @@ type Denied struct {
 	// Resource is "Topic:fleet" or "Group:g" in ACL 2.0, and "topic:fleet" or "group:g" in ACL 1.0.
 	// It is empty if no particular resource was named.
 	Resource string
-	// Right is the missing permission, as the ACL spells it (see requiredPermission). It is empty
-	// if authentication failed.
-	Right string
-	Plain bool // set for ACL 1.0 (plain_acl.yml), used by 4.x and 5.0 to 5.2
+	// Permission is the missing permission, as the ACL spells it (see requiredPermission). It is
+	// empty if authentication failed.
+	Permission string
+	Plain      bool // set for ACL 1.0 (plain_acl.yml), used by 4.x and 5.0 to 5.2
 }
 
 // Denied returns the details of an access control error. It returns false if e has another cause.
@@ -24,7 +24,7 @@ func (e *ResponseError) Denied() (Denied, bool) {
 	// AclAuthorizationHandler
 	if _, rest, ok := strings.Cut(e.Remark, " has no permission to access "); ok {
 		resource, _, _ := strings.Cut(rest, " from ")
-		return Denied{Resource: resource, Right: requiredPermission(e.Request)}, true
+		return Denied{Resource: resource, Permission: requiredPermission(e.Request)}, true
 	}
 	// DefaultAuthenticationHandler, UserAuthorizationHandler
 	for _, authFailure := range []string{"username cannot be null", "check signature failed", " is not found", " not found.", " is disabled"} {
@@ -44,11 +44,11 @@ func (e *ResponseError) deniedPlain() (Denied, bool) {
 	}
 	d := Denied{Plain: true}
 	if strings.HasPrefix(why, "Need admin permission") {
-		d.Right = "admin"
+		d.Permission = "admin"
 	} else if resource, ok := strings.CutPrefix(why, "No default permission for "); ok {
 		// The location of the exception follows the comma.
 		d.Resource, _, _ = strings.Cut(resource, ",")
-		d.Right = strings.ToUpper(requiredPermission(e.Request))
+		d.Permission = strings.ToUpper(requiredPermission(e.Request))
 	}
 	return d, true
 }

@@ -53,7 +53,7 @@ type Outcome uint8
 // Outcomes of a pull.
 const (
 	Messages Outcome = iota // Body contains messages
-	Caught                  // the queue ends at the requested offset
+	CaughtUp                // the queue ends at the requested offset
 	// the broker no longer has the messages between the requested and the next offset
 	Missing
 	// The queue ends before the requested offset, because messages were lost or this is a different
@@ -87,7 +87,7 @@ func (r *PullResult) Outcome(offset int64) (o Outcome, next int64) {
 	case r.Status != OffsetIllegal && next > offset:
 		return Missing, next
 	case r.Status == NoNewMessage:
-		return Caught, offset
+		return CaughtUp, offset
 	}
 	return Unclear, offset
 }

@@ -19,7 +19,7 @@ func TestOutcome(t *testing.T) {
 		goOn                         int64
 	}{
 		{"FOUND", Found, 12, 15, 10, 20, Messages, 15},
-		{"OFFSET_OVERFLOW_ONE", NoNewMessage, 20, 20, 10, 20, Caught, 20},
+		{"OFFSET_OVERFLOW_ONE", NoNewMessage, 20, 20, 10, 20, CaughtUp, 20},
 		{"OFFSET_OVERFLOW_ONE from a slave, since 5.0", NoMatched, 20, 20, 10, 20, Unclear, 20},
 		{"OFFSET_TOO_SMALL", OffsetIllegal, 3, 10, 10, 20, Missing, 10},
 		{"OFFSET_TOO_SMALL from a slave", NoMatched, 3, 3, 10, 20, Missing, 10},
@@ -27,11 +27,11 @@ func TestOutcome(t *testing.T) {
 		{"OFFSET_OVERFLOW_BADLY from a slave", NoMatched, 25, 25, 10, 20, Truncated, 25},
 		{"OFFSET_FOUND_NULL", NoNewMessage, 12, 16, 10, 20, Missing, 16},
 		{"OFFSET_FOUND_NULL, the next file does not exist yet", NoNewMessage, 12, 300_000, 10, 20, Missing, 20},
-		{"OFFSET_FOUND_NULL from a slave", NoNewMessage, 12, 12, 10, 20, Caught, 12},
+		{"OFFSET_FOUND_NULL from a slave", NoNewMessage, 12, 12, 10, 20, CaughtUp, 12},
 		{"MESSAGE_WAS_REMOVING", NoMatched, 12, 16, 10, 20, Missing, 16},
 		{"RocksDB fails", NoMatched, 12, 12, 10, 20, Unclear, 12},
 		{"OFFSET_RESET", OffsetIllegal, 12, 18, 10, 20, Unclear, 12},
-		{"NO_MESSAGE_IN_QUEUE", NoNewMessage, 0, 0, 0, 0, Caught, 0},
+		{"NO_MESSAGE_IN_QUEUE", NoNewMessage, 0, 0, 0, 0, CaughtUp, 0},
 		{"NO_MATCHED_LOGIC_QUEUE", OffsetIllegal, 12, 0, 0, 0, Truncated, 12},
 	} {
 		r := PullResult{Status: c.code, NextOffset: c.next, MinOffset: c.minimum, MaxOffset: c.limit}

@@ -13,8 +13,8 @@ type ResponseError struct {
 // Error implements error.
 func (e *ResponseError) Error() string {
 	text := fmt.Sprintf("%s responded with code %d: %s", e.Addr, e.Code, e.Remark)
-	if d, ok := e.Denied(); ok && d.Right != "" {
-		text += fmt.Sprintf(" (the account lacks the %s permission)", d.Right)
+	if d, ok := e.Denied(); ok && d.Permission != "" {
+		text += fmt.Sprintf(" (the account lacks the %s permission)", d.Permission)
 	}
 	return text
 }

@@ -42,8 +42,8 @@ func TestOutcomes(t *testing.T) {
 		{1, "java.lang.RuntimeException: message body size exceeded, org.apache.rocketmq.store.MessageExtEncoder.encode(MessageExtEncoder.java:1)", TooLarge},
 		{1, "java.lang.RuntimeException: message size exceeded, org.apache.rocketmq.store.dledger.DLedgerCommitLog$MessageSerializer.serialize", TooLarge},
 		{3, " request type 320 not supported", MessageRefused},
-		{2017, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded.", LightQueuesFull},
-		{1, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]broker config enableLmq and enableMultiDispatch, lmq consumeQueue num exceed maxLmqConsumeQueueNum", LightQueuesFull},
+		{2017, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]lmq consume queue num exceeded.", LMQQuotaExceeded},
+		{1, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]broker config enableLmq and enableMultiDispatch, lmq consumeQueue num exceed maxLmqConsumeQueueNum", LMQQuotaExceeded},
 		{9999, "from a future version", Unexplained},
 	} {
 		err := &ResponseError{Code: test.code, Remark: test.remark}

@@ -20,7 +20,7 @@ const (
 	TooLarge       // a message or the entire request is too large
 	MessageRefused // the topic does not accept one of the messages
 	// The LMQ quota is exhausted. The broker would accept the message without its LMQ.
-	LightQueuesFull
+	LMQQuotaExceeded
 )
 
 // sendErrors lists every error response to a send in RocketMQ 4.9.7 to 5.5.0. The first matching
@@ -95,8 +95,8 @@ var sendErrors = [...]struct {
 
 	// HookUtils.handleLmqQuota returns this in 5.5 with enableLmqQuota=true. Earlier brokers define
 	// the response with code 1, but never send it.
-	{CodeLMQQuotaExceeded, "", LightQueuesFull},
-	{CodeSystemError, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]", LightQueuesFull},
+	{CodeLMQQuotaExceeded, "", LMQQuotaExceeded},
+	{CodeSystemError, "[LMQ_CONSUME_QUEUE_NUM_EXCEEDED]", LMQQuotaExceeded},
 }
 
 // Outcome classifies an error response to a send. Busy, Unavailable and Forbidden have the same

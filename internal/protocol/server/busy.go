@@ -37,11 +37,11 @@ func busyConnack(body []byte) []byte {
 	return []byte{byte(mqtt.CONNACK) << 4, 2, 0, 3} // 3.1.1: connection refused, server unavailable
 }
 
-// Bad implements Client.
-func (b *busyClient) Bad(error) {}
+// InvalidPacket implements Client.
+func (b *busyClient) InvalidPacket(error) {}
 
 // Disconnecting implements Client.
-func (b *busyClient) CutOff(*mqtt.Error) {}
+func (b *busyClient) Disconnecting(*mqtt.Error) {}
 
 // MaxPacket implements Client.
 func (b *busyClient) MaxPacket() int { return busyMaxPacket }

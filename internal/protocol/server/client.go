@@ -24,10 +24,10 @@ type Client interface {
 	// blocks, no more input is read and the keep-alive timeout is suspended. See
 	// session.Conn.Waits.
 	Packet(h mqtt.Header, body []byte) bool
-	// Bad is called instead of Packet, at most once, with an *mqtt.Error if the input is not a
-	// valid packet or is too large. It sends the response that the protocol version requires, and
-	// the server then closes the connection.
-	Bad(err error)
+	// InvalidPacket is called instead of Packet, at most once, with an *mqtt.Error if the input is
+	// not a valid packet or is too large. It sends the response that the protocol version requires,
+	// and the server then closes the connection.
+	InvalidPacket(err error)
 	// MaxPacket returns the current maximum packet size in bytes, including the fixed header. The
 	// server calls it for each packet until Connected returns true, and once more after that.
 	MaxPacket() int
@@ -36,7 +36,7 @@ type Client interface {
 	Connected() bool
 	// Disconnecting is called before the server closes the connection on its own initiative, so
 	// that the reason can be logged. Closed follows.
-	CutOff(e *mqtt.Error)
+	Disconnecting(e *mqtt.Error)
 	// KeepAlive returns the keep-alive interval, or 0 if there is none. It is called once Connected
 	// returns true, and the result applies for the rest of the connection.
 	KeepAlive() time.Duration

@@ -15,13 +15,13 @@ const fewConnections = 1000
 // fitFileLimit lowers Options.MaxConn to the number of connections that the open file limit allows.
 func (s *Server) fitFileLimit(openFiles uint64) error {
 	o := &s.opts
-	if openFiles >= uint64(o.MaxConn+o.Courtesy+reservedFDs) {
+	if openFiles >= uint64(o.MaxConn+o.MaxRefusing+reservedFDs) {
 		return nil
 	}
-	room := int(openFiles) - o.Courtesy - reservedFDs
+	room := int(openFiles) - o.MaxRefusing - reservedFDs
 	if room < 1 {
 		return fmt.Errorf("server: the open file limit is %d, but at least %d is required: raise it (ulimit -n, or LimitNOFILE in systemd)",
-			openFiles, o.Courtesy+reservedFDs+1)
+			openFiles, o.MaxRefusing+reservedFDs+1)
 	}
 	// The limit is logged with each refused connection, and also now if it is very low.
 	s.fdLimited = true

@@ -20,7 +20,7 @@ func TestFitFileLimit(t *testing.T) {
 		{10 + reservedFDs, 0},
 		{0, 0},
 	} {
-		s := &Server{opts: Options{MaxConn: 1000, Courtesy: 10}, log: slog.New(slog.DiscardHandler)}
+		s := &Server{opts: Options{MaxConn: 1000, MaxRefusing: 10}, log: slog.New(slog.DiscardHandler)}
 		err := s.fitFileLimit(c.openFiles)
 		switch {
 		case c.want == 0 && (err == nil || !strings.Contains(err.Error(), "ulimit -n")):

@@ -40,7 +40,7 @@ func detectProtocol(b []byte) protocol {
 // listener. It returns nil if the protocol is the expected one or is unknown.
 func (k Kind) wrongPort(p protocol) *mqtt.Error {
 	say := func(reason, hint string) *mqtt.Error {
-		return &mqtt.Error{Code: mqtt.MalformedPacket, Reason: reason, Facts: []any{"hint", hint}}
+		return &mqtt.Error{Code: mqtt.MalformedPacket, Reason: reason, LogFields: []any{"hint", hint}}
 	}
 	secure, web := k == TLS || k == WSS, k == WS || k == WSS
 	switch {

@@ -22,16 +22,16 @@ func (n *packetLog) Packet(h mqtt.Header, body []byte) bool {
 	n.packets = append(n.packets, fmt.Sprintf("%d/%d/%d:%s", h.Type, h.Flags, h.Length, body))
 	return true
 }
-func (n *packetLog) Bad(error)                { n.bad++ }
-func (n *packetLog) MaxPacket() int           { return n.max }
-func (n *packetLog) Connected() bool          { return false }
-func (n *packetLog) KeepAlive() time.Duration { return 0 }
-func (n *packetLog) KeepAliveExpired()        {}
-func (n *packetLog) Discarded(int, bool)      {}
-func (n *packetLog) CutOff(*mqtt.Error)       {}
-func (n *packetLog) Drained()                 {}
-func (n *packetLog) Quiet()                   {}
-func (n *packetLog) Closed(string)            {}
+func (n *packetLog) InvalidPacket(error)       { n.bad++ }
+func (n *packetLog) MaxPacket() int            { return n.max }
+func (n *packetLog) Connected() bool           { return false }
+func (n *packetLog) KeepAlive() time.Duration  { return 0 }
+func (n *packetLog) KeepAliveExpired()         {}
+func (n *packetLog) Discarded(int, bool)       {}
+func (n *packetLog) Disconnecting(*mqtt.Error) {}
+func (n *packetLog) Drained()                  {}
+func (n *packetLog) Quiet()                    {}
+func (n *packetLog) Closed(string)             {}
 
 // FuzzFraming splits a stream at arbitrary points, and checks that the Client receives the same
 // packets as from the unsplit stream. The buffers must stay within twice the received bytes plus 64

@@ -42,14 +42,14 @@ func (l *listener) explainTLSError(err string, e *handshakeInput) *mqtt.Error {
 	}
 	for _, k := range tlsFailures {
 		if strings.Contains(err, k.err) {
-			e := &mqtt.Error{Reason: k.reason, Facts: []any{"err", err}}
+			e := &mqtt.Error{Reason: k.reason, LogFields: []any{"err", err}}
 			if k.hint != "" {
-				e.Facts = append(e.Facts, "hint", k.hint)
+				e.LogFields = append(e.LogFields, "hint", k.hint)
 			}
 			return e
 		}
 	}
-	return &mqtt.Error{Reason: "TLS handshake failed", Facts: []any{"err", err}}
+	return &mqtt.Error{Reason: "TLS handshake failed", LogFields: []any{"err", err}}
 }
 
 // tlsFailures maps error texts of crypto/tls to explanations. It matches text because that package

@@ -157,7 +157,7 @@ func TestConnectTimeoutEndsWithConnect(t *testing.T) {
 // Above MaxConn, a CONNECT is refused in the client's protocol version. Above MaxRefusing, the
 // socket is closed immediately. Freed slots are reused.
 func TestMaxConn(t *testing.T) {
-	h := start(t, Options{MaxConn: 2, Courtesy: 1}, nil)
+	h := start(t, Options{MaxConn: 2, MaxRefusing: 1}, nil)
 	first, r := h.connect()
 	h.connect()
 	for _, c := range []struct {

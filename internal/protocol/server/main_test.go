@@ -90,7 +90,7 @@ func (r *recorder) Packet(h mqtt.Header, body []byte) bool {
 	return r.answer(h)
 }
 
-func (r *recorder) Bad(err error) {
+func (r *recorder) InvalidPacket(err error) {
 	r.checkNotClosed("Bad")
 	r.mu.Lock()
 	r.bad = append(r.bad, err)
@@ -120,7 +120,7 @@ func (r *recorder) Quiet() {
 	r.quiet.Add(1)
 }
 
-func (r *recorder) CutOff(e *mqtt.Error) {
+func (r *recorder) Disconnecting(e *mqtt.Error) {
 	r.checkNotClosed("Disconnecting")
 	r.mu.Lock()
 	defer r.mu.Unlock()

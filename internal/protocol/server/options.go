@@ -20,8 +20,8 @@ type Options struct {
 	// is too low]. Up to MaxRefusing [64] additional connections at a time are kept open to refuse
 	// their CONNECT with "server busy" ("server unavailable" in 3.1.1). Any others are closed
 	// immediately.
-	MaxConn  int
-	Courtesy int
+	MaxConn     int
+	MaxRefusing int
 
 	// ConnectTimeout limits the time from accepting a socket to accepting its CONNECT, including
 	// handshakes [10 s].
@@ -97,7 +97,7 @@ func (o *Options) Validate() error {
 		value int64
 	}{
 		{"MaxConn", int64(o.MaxConn)},
-		{"Courtesy", int64(o.Courtesy)},
+		{"Courtesy", int64(o.MaxRefusing)},
 		{"ConnectTimeout", int64(o.ConnectTimeout)},
 		{"PacketTimeout", int64(o.PacketTimeout)},
 		{"WriteTimeout", int64(o.WriteTimeout)},
@@ -126,7 +126,7 @@ func (o *Options) withDefaults() Options {
 		d.Log = slog.Default()
 	}
 	orInt(&d.MaxConn, 100_000)
-	orInt(&d.Courtesy, 64)
+	orInt(&d.MaxRefusing, 64)
 	orInt(&d.ConnectTimeout, 10*time.Second)
 	orInt(&d.PacketTimeout, time.Minute)
 	orInt(&d.WriteTimeout, 30*time.Second)

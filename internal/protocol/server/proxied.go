@@ -50,7 +50,7 @@ func (s *sock) readHeader() error {
 			if errors.Is(err, proxyproto.ErrNoProxyProtocol) && r.Buffered() == 0 {
 				return // The peer is only probing the port.
 			}
-			s.c.l.logRefusal(s.peer(), &mqtt.Error{Reason: "a load balancer sent no valid PROXY header", Facts: []any{
+			s.c.l.logRefusal(s.peer(), &mqtt.Error{Reason: "a load balancer sent no valid PROXY header", LogFields: []any{
 				"err", err, "key", "proxyProtocolTrustedIPs", "hint", "enable the PROXY protocol on this load balancer, or remove its address from this setting",
 			}})
 			return

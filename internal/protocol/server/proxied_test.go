@@ -135,7 +135,7 @@ func TestProxyHeaderRefused(t *testing.T) {
 			if h.Stats().Handshakes == 0 && c.log != "" {
 				for _, err := range h.next().failures() {
 					if rejection := (*mqtt.Error)(nil); errors.As(err, &rejection) {
-						log.logger().Warn("refused", rejection.Facts...)
+						log.logger().Warn("refused", rejection.LogFields...)
 					}
 				}
 			}

@@ -201,10 +201,10 @@ func (c *conn) awaitOutputRoom() {
 func (c *conn) tooLarge() *mqtt.Error {
 	e := &mqtt.Error{
 		Code: mqtt.PacketTooLarge, Reason: "packet is larger than the maximum packet size",
-		Facts: []any{"size", c.packetSize, "limit", c.maxPacketSize()},
+		LogFields: []any{"size", c.packetSize, "limit", c.maxPacketSize()},
 	}
 	if c.connected { // The limit before CONNECT is not configurable.
-		e.Facts = append(e.Facts, "key", "maxPacketSizeInByte")
+		e.LogFields = append(e.LogFields, "key", "maxPacketSizeInByte")
 	}
 	return e
 }
@@ -238,7 +238,7 @@ func (c *conn) compactInput() bool {
 // returns false.
 func (c *conn) rejectInput(err error) bool {
 	if !c.stop.Load() {
-		c.client.Bad(err)
+		c.client.InvalidPacket(err)
 		c.closeAfterFlush(err.Error())
 	}
 	return false

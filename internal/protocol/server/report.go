@@ -12,7 +12,7 @@ func (c *conn) disconnect(e *mqtt.Error, abort bool) {
 	dead, opened := c.dead, c.opened.Load()
 	if !dead && opened {
 		// The Client does the logging, because it knows the client ID.
-		c.goCallbackLocked(func() { c.client.CutOff(e) })
+		c.goCallbackLocked(func() { c.client.Disconnecting(e) })
 	}
 	c.mu.Unlock()
 	if !dead && !opened {
@@ -24,14 +24,14 @@ func (c *conn) disconnect(e *mqtt.Error, abort bool) {
 // logRefusal logs why a connection was refused before it had a Client. It uses the same format as
 // session.Client.
 func (l *listener) logRefusal(peer netip.AddrPort, e *mqtt.Error) {
-	l.s.throttledLog.Warn("client refused", append([]any{"reason", e.Reason, "address", peer, "listener", l.kind}, e.Facts...)...)
+	l.s.throttledLog.Warn("client refused", append([]any{"reason", e.Reason, "address", peer, "listener", l.kind}, e.LogFields...)...)
 }
 
 // logTooManyConns logs that a connection was refused because of the connection limit.
 func (l *listener) logTooManyConns(peer netip.AddrPort) {
-	e := &mqtt.Error{Reason: "too many connections", Facts: []any{"limit", l.s.opts.MaxConn, "key", "maxConn"}}
+	e := &mqtt.Error{Reason: "too many connections", LogFields: []any{"limit", l.s.opts.MaxConn, "key", "maxConn"}}
 	if l.s.fdLimited {
-		e.Facts = []any{"limit", l.s.opts.MaxConn, "hint", hintRaiseOpenFiles}
+		e.LogFields = []any{"limit", l.s.opts.MaxConn, "hint", hintRaiseOpenFiles}
 	}
 	l.logRefusal(peer, e)
 }

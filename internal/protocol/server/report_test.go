@@ -144,7 +144,7 @@ func TestHandshakeFailuresAreExplained(t *testing.T) {
 // which knows the client's identity.
 func TestDisconnectReasonIsReported(t *testing.T) {
 	log := &logBuffer{}
-	h := start(t, Options{Log: log.logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, Courtesy: 1}, nil)
+	h := start(t, Options{Log: log.logger(), PacketTimeout: 100 * time.Millisecond, MaxConn: 1, MaxRefusing: 1}, nil)
 	c, r := h.connect()
 	h.dial()
 	testutil.Eventually(t, "a log line", func() bool { return strings.Contains(log.String(), `reason="too many connections"`) })
@@ -165,7 +165,7 @@ func TestTooLargeIsExplained(t *testing.T) {
 	send(t, c, []byte{0x30, 0x80, 0x01})
 	r.waitClosed()
 	var e *mqtt.Error
-	if !errors.As(r.failures()[0], &e) || fmt.Sprint(e.Facts) != "[size 131 limit 100 key maxPacketSizeInByte]" {
+	if !errors.As(r.failures()[0], &e) || fmt.Sprint(e.LogFields) != "[size 131 limit 100 key maxPacketSizeInByte]" {
 		t.Errorf("%+v", e)
 	}
 }

@@ -134,7 +134,7 @@ func (s *Server) admit(c *conn) bool {
 	}
 	if len(s.conns)-s.overLimit >= s.opts.MaxConn {
 		s.stats.refused.Add(1)
-		if s.overLimit >= s.opts.Courtesy {
+		if s.overLimit >= s.opts.MaxRefusing {
 			return false
 		}
 		s.overLimit++

@@ -63,7 +63,7 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request, o *Listener) 
 	nc, buffered, _, err := ws.HTTPUpgrader{Protocol: isSubprotocol}.Upgrade(r, w)
 	if err != nil {
 		l.s.stats.handshakes.Add(1)
-		l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", Facts: []any{"err", err}})
+		l.logRefusal(c.sock.peer(), &mqtt.Error{Reason: "WebSocket handshake failed", LogFields: []any{"err", err}})
 		if nc != nil { // Otherwise net/http still owns the connection.
 			_ = nc.Close()
 		}
@@ -87,12 +87,12 @@ func (o *Listener) checkRequest(r *http.Request, peer netip.AddrPort) (client ne
 	switch {
 	case !ok:
 		return client, http.StatusBadRequest, &mqtt.Error{
-			Reason: "a trusted proxy sent a malformed X-Forwarded-For header", Facts: []any{"key", "forwardedForTrustedIPs"},
+			Reason: "a trusted proxy sent a malformed X-Forwarded-For header", LogFields: []any{"key", "forwardedForTrustedIPs"},
 		}
 	case !o.allows(r, peer.Addr()):
 		return client, http.StatusForbidden, &mqtt.Error{
 			Reason: "the origin of the web page is not allowed",
-			Facts: []any{
+			LogFields: []any{
 				"origin", r.Header.Get("Origin"), "key", "allowedOrigins", "hint", "add the origin to allowedOrigins, or require all clients to authenticate",
 			},
 		}

@@ -18,8 +18,8 @@ import (
 type Cursor struct {
 	Queue store.Queue
 	// the router delivers the records from Next on; otherwise they are read from the store
-	Live bool
-	Away bool // the last read found the queue unavailable
+	Live        bool
+	Unavailable bool // the last read found the queue unavailable
 
 	// Pending is set before a Read, and stays set if that returns store.ErrPending. Setting it
 	// afterwards could miss the call of store.Query.Ready.
@@ -30,7 +30,7 @@ type Cursor struct {
 }
 
 // IsBlocked reports whether the queue cannot be read right now. A timer or a callback unblocks it.
-func (c *Cursor) IsBlocked() bool { return c.Away || c.Pending }
+func (c *Cursor) IsBlocked() bool { return c.Unavailable || c.Pending }
 
 // List holds one cursor per queue. It is short, so it is searched linearly.
 type List []Cursor
@@ -55,7 +55,7 @@ func (l *List) At(q store.Queue) *Cursor {
 }
 
 // AddLive adds a live cursor at each position in start whose queue has no cursor yet.
-func (l *List) Follow(start []store.Position) {
+func (l *List) AddLive(start []store.Position) {
 	for _, p := range start {
 		if c := l.At(p.Queue); c.Next == 0 && c.Live {
 			c.Next = p.Offset
@@ -147,7 +147,7 @@ func (l List) Lag(next func(store.Queue) int64) (behind bool, offsets int64) {
 // Retry clears the Unavailable flags, so that those queues are read again.
 func (l List) Retry() {
 	for i := range l {
-		l[i].Away = false
+		l[i].Unavailable = false
 	}
 }
 
@@ -183,7 +183,7 @@ func (l List) Positions(done func(store.Queue) int64) []store.Position {
 func (l List) Together(c *Cursor, spread []store.Queue) []Cursor {
 	all := []Cursor{*c}
 	for _, q := range spread {
-		if other := l.Find(q); other != nil && other != c && !other.Live && !other.Away {
+		if other := l.Find(q); other != nil && other != c && !other.Live && !other.Unavailable {
 			all = append(all, *other)
 		}
 	}

@@ -31,7 +31,7 @@ func (s *spreadLog) appendLocked(n int) {
 		if n := len(s.queues[q]); n > 0 {
 			at.Offset += s.queues[q][n-1].Offset + 1
 		}
-		s.queues[q] = append(s.queues[q], store.Record{Position: at, Topic: "t", Order: store.Order{Place: s.place}})
+		s.queues[q] = append(s.queues[q], store.Record{Position: at, Topic: "t", Order: store.Order{LogOffset: s.place}})
 	}
 }
 
@@ -87,8 +87,8 @@ func TestPagesOfSeveralQueuesAreInOrder(t *testing.T) {
 					t.Fatal(err)
 				}
 				for _, r := range pg.Records {
-					if place++; r.Order.Place != place {
-						t.Fatalf("got message %d, want %d", r.Order.Place, place)
+					if place++; r.Order.LogOffset != place {
+						t.Fatalf("got message %d, want %d", r.Order.LogOffset, place)
 					}
 				}
 				for i, at := range pg.Next {

@@ -12,7 +12,7 @@ const pauseTime = 2 * time.Millisecond
 
 // Ready reports whether to read now, given the free slots and the total size of the window. If not,
 // the callback then is called when the pause is over.
-func (p *Pause) Over(free, window int, then func()) bool {
+func (p *Pause) Ready(free, window int, then func()) bool {
 	if free >= min(64, (window+1)/2) || p.ended {
 		p.ended = false
 		return true

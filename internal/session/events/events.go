@@ -104,7 +104,7 @@ func New(o Options) *Log {
 func (l *Log) Stats() *Stats { return &l.stats }
 
 // Add queues an event. It does not block, and does not keep e.
-func (l *Log) Tell(e *session.Event) {
+func (l *Log) Add(e *session.Event) {
 	ev := event{level: level(e.Client), body: body(e, l.opts.Node), stored: e.Stored}
 	if !l.put(ev) {
 		ev.finish()

@@ -66,15 +66,15 @@ func TestBody(t *testing.T) {
 	peer := session.Peer{Addr: netip.MustParseAddrPort("[::ffff:10.0.0.9]:1"), Listener: "wss"}
 	g := open()
 	l := newLog(g, 0)
-	l.Tell(&session.Event{
+	l.Add(&session.Event{
 		Kind: session.Connected, Client: "c 1", Principal: "fleet", Peer: peer, Version: mqtt.V5, At: 5, Connected: 5, Expiry: 60, Present: true,
 	})
-	l.Tell(&session.Event{
+	l.Add(&session.Event{
 		Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V311, At: 9, Connected: 5,
 		Ending: session.Ending{By: session.ByServer, Code: mqtt.SessionTakenOver, Reason: strings.Repeat("\u2605", 100)},
 	})
-	l.Tell(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V31, Ending: session.Ending{Reason: "gone"}})
-	l.Tell(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V5, Ending: session.Ending{By: session.ByClient}})
+	l.Add(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V31, Ending: session.Ending{Reason: "gone"}})
+	l.Add(&session.Event{Kind: session.Disconnected, Client: "c 1", Peer: peer, Version: mqtt.V5, Ending: session.Ending{By: session.ByClient}})
 	closed(t, l)
 	common := `"node":"n","remoteIp":"10.0.0.9","listener":"wss",`
 	for i, want := range []string{
@@ -145,10 +145,10 @@ func TestFull(t *testing.T) {
 		g := shut()
 		one := (&event{level: "0", body: body(&session.Event{Client: "0"}, "n")}).size()
 		l := newLog(g, 3*one)
-		l.Tell(&session.Event{Client: "0"})
+		l.Add(&session.Event{Client: "0"})
 		synctest.Wait() // the first event is now blocked in Append
 		for i := range 5 {
-			l.Tell(&session.Event{Client: fmt.Sprint(i + 1)})
+			l.Add(&session.Event{Client: fmt.Sprint(i + 1)})
 		}
 		if n := l.Stats().Full.Load(); n != 2 {
 			t.Errorf("%d dropped, want 2", n)
@@ -158,7 +158,7 @@ func TestFull(t *testing.T) {
 		if got := clients(g); !slices.Equal(got, []string{"0", "1", "2", "3"}) || l.Stats().Stored.Load() != 4 {
 			t.Errorf("stored %v; %d counted", got, l.Stats().Stored.Load())
 		}
-		l.Tell(&session.Event{Client: "late"})
+		l.Add(&session.Event{Client: "late"})
 		if l.Stats().Refused.Load() != 1 {
 			t.Error("an event added after Close was not counted as refused")
 		}
@@ -171,7 +171,7 @@ func TestRefused(t *testing.T) {
 	g.err = store.ErrFull
 	l := newLog(g, 0)
 	for range 3 {
-		l.Tell(&session.Event{Client: "c"})
+		l.Add(&session.Event{Client: "c"})
 	}
 	closed(t, l)
 	if l.Stats().Refused.Load() != 3 || l.Stats().Stored.Load() != 0 {
@@ -186,7 +186,7 @@ func TestCloseInTime(t *testing.T) {
 		g := shut()
 		l := newLog(g, 0)
 		for range 3 {
-			l.Tell(&session.Event{Client: "c"})
+			l.Add(&session.Event{Client: "c"})
 		}
 		synctest.Wait()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -211,7 +211,7 @@ func TestOrder(t *testing.T) {
 	for c := range 8 {
 		all.Go(func() {
 			for i := range 200 {
-				l.Tell(&session.Event{Client: fmt.Sprint(c), At: int64(i)})
+				l.Add(&session.Event{Client: fmt.Sprint(c), At: int64(i)})
 			}
 		})
 	}
@@ -238,7 +238,7 @@ func TestStored(t *testing.T) {
 	g := shut()
 	l := newLog(g, 0)
 	waits := &session.Event{Kind: session.Disconnected, Client: "c", Stored: make(chan struct{})}
-	l.Tell(waits)
+	l.Add(waits)
 	select {
 	case <-waits.Stored:
 		t.Error("Stored was closed before the event was stored")
@@ -248,6 +248,6 @@ func TestStored(t *testing.T) {
 	<-waits.Stored
 	closed(t, l)
 	late := &session.Event{Kind: session.Disconnected, Client: "c", Stored: make(chan struct{})}
-	l.Tell(late)
+	l.Add(late)
 	<-late.Stored
 }

@@ -152,7 +152,7 @@ func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
 		if now.Before(u.nextAttempt) {
 			return &mqtt.Error{
 				Code: mqtt.ConnectionRateExceeded, Reason: "too many failed authentication attempts from this address",
-				Facts: []any{"limit", g.MaxFailures, "key", "maxFailedLogins"},
+				LogFields: []any{"limit", g.MaxFailures, "key", "maxFailedLogins"},
 			}
 		}
 		u.nextAttempt = now.Add(failedPause)
@@ -160,7 +160,7 @@ func (g *Connections) Attempt(addr netip.AddrPort, now time.Time) *mqtt.Error {
 	if !u.allowConnect(now, g.Address.ConnectRate) {
 		return &mqtt.Error{
 			Code: mqtt.ConnectionRateExceeded, Reason: "the connect rate limit for this address was exceeded",
-			Facts: []any{"limit", g.Address.ConnectRate, "key", "maxConnectRatePerAddress"},
+			LogFields: []any{"limit", g.Address.ConnectRate, "key", "maxConnectRatePerAddress"},
 		}
 	}
 	return nil
@@ -183,7 +183,7 @@ func (g *Connections) Authenticated(c Client, now time.Time) *mqtt.Error {
 	if rate := g.User.ConnectRate; rate != 0 && c.User != "" && !track(&g.users, c.User, now).allowConnect(now, rate) {
 		return &mqtt.Error{
 			Code: mqtt.ConnectionRateExceeded, Reason: "the connect rate limit for this user was exceeded",
-			Facts: []any{"limit", rate, "key", "maxConnectRatePerUser"},
+			LogFields: []any{"limit", rate, "key", "maxConnectRatePerUser"},
 		}
 	}
 	if u := g.addresses[network(c.Addr)]; u != nil {
@@ -222,13 +222,13 @@ func (g *Connections) checkLocked(c Client, skipAddress, skipUser bool) *mqtt.Er
 	if limit := g.Address.Connections; !skipAddress && g.addresses[network(c.Addr)].reaches(limit) {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "too many connections from this address",
-			Facts: []any{"limit", limit, "key", "maxConnPerAddress"},
+			LogFields: []any{"limit", limit, "key", "maxConnPerAddress"},
 		}
 	}
 	if limit := g.User.Connections; !skipUser && g.users[c.User].reaches(limit) {
 		return &mqtt.Error{
 			Code: mqtt.QuotaExceeded, Reason: "too many connections for this user",
-			Facts: []any{"limit", limit, "key", "maxConnPerUser"},
+			LogFields: []any{"limit", limit, "key", "maxConnPerUser"},
 		}
 	}
 	return nil

@@ -69,7 +69,7 @@ func (gs *Groups) newGroup(name, filter string, start []store.Position) *Group {
 	}
 	g.part.units = store.AllUnits
 	g.sub.Start = start
-	g.cursors.Follow(start)
+	g.cursors.AddLive(start)
 	return g
 }
 
@@ -247,7 +247,7 @@ func (g *Group) findRoomLocked() int {
 		free += takes
 		window += size
 	}
-	if free == 0 || !g.pause.Over(free, window, g.endPause) {
+	if free == 0 || !g.pause.Ready(free, window, g.endPause) {
 		return 0
 	}
 	g.waiting.Store(false)
@@ -334,10 +334,10 @@ func (g *Group) dispatchReturnedOne(rec *store.Record, at store.Position, err er
 // noteReadFailure handles a failed read from the store. An unavailable queue is retried later and
 // does not block the others. It reports whether the task should run again immediately.
 func (g *Group) noteReadFailure(from store.Position, err error) (again bool) {
-	if errors.Is(err, store.ErrAway) {
+	if errors.Is(err, store.ErrUnavailable) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.cursors.At(from.Queue).Away = true
+		g.cursors.At(from.Queue).Unavailable = true
 		if !g.retrying && !g.ended {
 			g.retrying = true
 			time.AfterFunc(cursor.RetryAfter, g.retryUnavailable)
@@ -367,7 +367,7 @@ func (g *Group) Acked(p store.Position) {
 
 // Requeue takes back the unacknowledged messages of a departing member, so that they are dispatched
 // again.
-func (g *Group) GiveBack(messages []store.Position) {
+func (g *Group) Requeue(messages []store.Position) {
 	if len(messages) == 0 {
 		return
 	}
@@ -409,7 +409,7 @@ func (g *Group) restore(from *store.Group) {
 		g.cursors = append(g.cursors, cursor.Cursor{Queue: at.Queue, Next: at.Offset})
 	}
 	g.qos2Started = map[store.Position]struct{}{}
-	for _, p := range from.Exact {
+	for _, p := range from.QoS2Started {
 		g.qos2Started[p] = struct{}{}
 	}
 	for _, p := range from.Outstanding {

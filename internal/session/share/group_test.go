@@ -26,7 +26,7 @@ type client struct {
 }
 
 func (c *client) ID() string                    { return c.id }
-func (c *client) IsKept() bool                  { return false }
+func (c *client) IsPersistent() bool            { return false }
 func (c *client) Joined(*Group)                 {}
 func (c *client) Room() (free, window int)      { return c.room, 100 }
 func (c *client) Adopt(string) []store.Position { return nil }
@@ -133,7 +133,7 @@ func TestMembersTakeTurns(t *testing.T) {
 		t.Errorf("with all members full: %+v, cursor %+v", s, g.cursors[0])
 	}
 	g.Leave(a, true)
-	g.GiveBack([]store.Position{{Offset: 1}, {Offset: 3}})
+	g.Requeue([]store.Position{{Offset: 1}, {Offset: 3}})
 	g.Acked(store.Position{Offset: 0})
 	if s := g.state(); !slices.Equal(s.Members, []string{"b"}) || s.Pending != 5 || !slices.Equal(g.returned, []store.Position{{Offset: 1}, {Offset: 3}}) {
 		t.Errorf("after a left: %+v, returned messages %v", s, g.returned)

@@ -137,7 +137,7 @@ func (g *Group) join(m Member, through *router.Subscription) {
 	if g.groups.clustered {
 		return
 	}
-	if m.IsKept() {
+	if m.IsPersistent() {
 		if len(g.stored) == 0 {
 			g.founded = through.Start
 		}
@@ -198,10 +198,10 @@ func (gs *Groups) EndUnused(some []*Group) {
 
 // Requeue calls Group.Requeue for a group that the member has already left. It returns false if the
 // group no longer exists.
-func (gs *Groups) GiveBack(name string, messages []store.Position) bool {
+func (gs *Groups) Requeue(name string, messages []store.Position) bool {
 	g := gs.find(name)
 	if g != nil {
-		g.GiveBack(messages)
+		g.Requeue(messages)
 	}
 	return g != nil
 }

@@ -11,7 +11,7 @@ type Member interface {
 	// ID returns the client ID.
 	ID() string
 	// IsPersistent reports whether the client remains a member after its connection ends.
-	IsKept() bool
+	IsPersistent() bool
 	// Joined is called when the client has joined g. From then on, it must call g.Resume whenever
 	// it gains room.
 	Joined(g *Group)

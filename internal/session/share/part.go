@@ -74,7 +74,7 @@ func (g *Group) syncShare() bool {
 	sh, err := g.opts.Store.Share(g.name, seen)
 	if err != nil {
 		switch {
-		case errors.Is(err, store.ErrAway):
+		case errors.Is(err, store.ErrUnavailable):
 			g.part.changed.Store(true) // saveReport schedules the retry
 		case !errors.Is(err, store.ErrClosed):
 			g.opts.Log.Error("failed to look up a shared subscription", "group", g.name, "err", err)
@@ -108,14 +108,14 @@ func (g *Group) applyShareLocked(sh *store.Share, queues []store.Queue) {
 		p.units, p.ahead, p.share, p.reportedMembers = 0, [store.ShareUnits][]store.Position{}, store.Share{}, 0
 		return
 	}
-	if sh.Born != p.share.Born {
+	if sh.Generation != p.share.Generation {
 		p.units = 0
 	}
 	p.share, p.reportedMembers = *sh, sh.Members
 	p.units &= sh.Mine // other nodes took any missing units after declaring this node dead
 	g.since = sh.Since
 	g.qos2Started = map[store.Position]struct{}{}
-	for _, at := range sh.Exact {
+	for _, at := range sh.QoS2Started {
 		g.qos2Started[at] = struct{}{}
 	}
 	if taken := sh.Mine &^ p.units &^ g.releasedUnitsLocked(); taken != 0 {
@@ -279,14 +279,14 @@ func (g *Group) sendReport() {
 func (g *Group) newReportLocked() *store.ShareReport {
 	p := &g.part
 	r := &store.ShareReport{
-		Filter: g.name, Start: g.founded, Since: g.since, Born: p.share.Born, Seen: p.share.Version,
+		Filter: g.name, Start: g.founded, Since: g.since, Generation: p.share.Generation, Seen: p.share.Version,
 		Members: len(g.members), Units: p.units, Cursor: g.cursors.Positions(g.opts.Router.Done),
 		Give: p.share.Give & p.units, Take: p.share.Take,
 	}
 	if r.Members == 0 {
 		r.Give, r.Take = p.units, 0
-		r.Back, g.returned = g.returned, nil
-		for _, at := range r.Back {
+		r.Returned, g.returned = g.returned, nil
+		for _, at := range r.Returned {
 			delete(g.outstanding, at)
 		}
 	}
@@ -339,12 +339,12 @@ func (r reported) Appended(_ uint64, _ store.Position, err error) {
 	for _, w := range joins {
 		w <- err
 	}
-	if err != nil && !errors.Is(err, store.ErrTaken) && !errors.Is(err, store.ErrClosed) {
+	if err != nil && !errors.Is(err, store.ErrTakenOver) && !errors.Is(err, store.ErrClosed) {
 		g.opts.Log.Warn("failed to store the progress of a shared subscription; will retry", "group", g.name, "err", err)
 	}
 	// after ErrTakenOver, this node was declared dead: reread the assignment, and leave the retry
 	// to saveReport
-	if err == nil || errors.Is(err, store.ErrTaken) {
+	if err == nil || errors.Is(err, store.ErrTakenOver) {
 		g.scheduleSync()
 	}
 }
@@ -366,11 +366,11 @@ func (g *Group) Await() error {
 		g.sendReport()
 		select {
 		case err := <-w:
-			if err != nil && !errors.Is(err, store.ErrTaken) {
+			if err != nil && !errors.Is(err, store.ErrTakenOver) {
 				return err
 			}
 		case <-t.C:
-			return fmt.Errorf("%w: timed out after %v while joining the group %.200q", store.ErrAway, joinTimeout, g.name)
+			return fmt.Errorf("%w: timed out after %v while joining the group %.200q", store.ErrUnavailable, joinTimeout, g.name)
 		}
 	}
 }
@@ -412,7 +412,7 @@ const handoffTimeout = 2 * time.Second
 
 // AwaitHandoff waits until all groups have been handed off to the other nodes, until ctx is done,
 // or for handoffTimeout. All members must have left.
-func (gs *Groups) Settle(ctx context.Context) {
+func (gs *Groups) AwaitHandoff(ctx context.Context) {
 	gs.mu.Lock()
 	if !gs.clustered || len(gs.byName) == 0 {
 		gs.mu.Unlock()

@@ -28,7 +28,7 @@ func (p *Publisher) Await(client string) error {
 	for poll := minWillPoll; ; poll = min(2*poll, maxWillPoll) {
 		// The store is checked before the wills in flight, because it forgets a QoS 0 will before
 		// the will is delivered.
-		earlier, err := p.opts.Store.OwedWills(client)
+		earlier, err := p.opts.Store.EarlierWills(client)
 		if err != nil {
 			return err
 		}

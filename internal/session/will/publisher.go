@@ -23,7 +23,7 @@ type Options struct {
 	Allowed func(client, principal string, w *store.Will) bool
 	// ApplyRetainQuota clears the RETAIN flag of a message that cannot be retained, and returns the
 	// reason.
-	SettleRetain func(*store.Message) error
+	ApplyRetainQuota func(*store.Message) error
 	// Append stores a message and waits until it is durable. Once Stop is closed, it returns
 	// ErrStopping.
 	Append func(*store.Message) error
@@ -208,7 +208,7 @@ func (p *Publisher) publishPendingWill(o *store.PendingWill, w *willInFlight) {
 // appendWill appends msg, which is the client's will. It clears RETAIN if there is no room to
 // retain the message.
 func (p *Publisher) appendWill(client string, msg *store.Message) error {
-	if err := p.opts.SettleRetain(msg); err != nil {
+	if err := p.opts.ApplyRetainQuota(msg); err != nil {
 		p.opts.Log.Warn("no room to retain a will message; publishing it without RETAIN", "client", client, "topic", msg.Topic, "err", err)
 	}
 	return p.opts.Append(msg)

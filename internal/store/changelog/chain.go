@@ -150,7 +150,7 @@ const (
 // later heartbeat instead, and done is called immediately.
 func (c *Changelog) Change(ch *store.Change, done store.Completion, token uint64) {
 	it := queuedChange{kind: ch.Kind, done: done, token: token, shutdown: ch.Stops}
-	if err := view.Sound(ch); err != nil {
+	if err := view.Validate(ch); err != nil {
 		it.notifyCaller(fmt.Errorf("change of kind %d: %w", ch.Kind, err))
 		return
 	}
@@ -244,11 +244,11 @@ func (c *Changelog) acceptChange(ch *chain, it queuedChange, e *effects) error {
 		ch.final = &it
 	case ch.role == roleHandingOff:
 		c.advance(ch, e)
-		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTaken)
+		return fmt.Errorf("client %.200q: %w", ch.key, store.ErrTakenOver)
 	case c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending:
 		c.stats.Refused.Add(1)
 		c.advance(ch, e)
-		return fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrAway)
+		return fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrUnavailable)
 	default:
 		c.queueChange(ch, it)
 	}
@@ -453,7 +453,7 @@ func (c *Changelog) onChangesReadBack(ch *chain, f *inFlightRecord, valid bool, 
 	// This node cannot validate the group's records yet (legacy_guess.go), so the caller must retry
 	// later.
 	if _, isGroup := shareFilter(ch.key); isGroup && !valid && f.base == ch.head.last {
-		err := fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrAway)
+		err := fmt.Errorf("the history of group %.200q is not known yet: %w", ch.key[1:], store.ErrUnavailable)
 		for i := range f.items {
 			c.untrackPending(ch.q, &f.items[i])
 			e.call(func() { f.items[i].notifyCaller(err) })
@@ -502,7 +502,7 @@ func (c *Changelog) completeChange(it *queuedChange, valid bool, key string, e *
 	c.untrackPending(c.queueOf(key), it)
 	var err error
 	if !valid {
-		err = fmt.Errorf("client %.200q: %w", key, store.ErrTaken)
+		err = fmt.Errorf("client %.200q: %w", key, store.ErrTakenOver)
 	}
 	e.call(func() { it.notifyCaller(err) })
 }

@@ -28,7 +28,7 @@ type Log interface {
 	Append(q int, record []byte)
 	// Unavailable returns the reason why queue q cannot be written at the moment, or nil if no
 	// problem is known. It must not block.
-	Away(q int) error
+	Unavailable(q int) error
 }
 
 // Entry is a record as it is stored in the log.
@@ -151,7 +151,7 @@ type localQueue struct {
 
 	sent       []sentRecord // chain records that may be in flight, in the order they were sent
 	checkpoint checkpointBuffer
-	retention  *view.Due // set by SetRetention; nil until then
+	retention  *view.RefreshCutoff // set by SetRetention; nil until then
 	repair     repairProgress
 }
 
@@ -214,14 +214,14 @@ func (c *Changelog) Stats() *Stats { return &c.stats }
 
 // Stats holds the counters of a Changelog.
 type Stats struct {
-	Read, Void atomic.Int64 // records read, and how many of them were rejected
+	Read, Rejected atomic.Int64 // records read, and how many of them were rejected
 	// Unreadable counts the records skipped in whole or in part because they are damaged or from a
 	// later version.
 	Unreadable atomic.Int64
 	Appended   atomic.Int64 // records appended, not counting retries by the Log
 	Taken      atomic.Int64 // client ids that another node took over from this one
 	// The number of takeovers by this node in which the previous owner did not hand off in time.
-	Waited atomic.Int64
+	ForcedTakeovers atomic.Int64
 	// Fences counts the fence records that this node appended, and Fenced the times that other
 	// nodes fenced it.
 	Fences, Fenced atomic.Int64

@@ -14,7 +14,7 @@ import (
 
 // Clients lists the clients of all nodes, including those whose session ends with the connection;
 // see store.Directory.
-func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
+func (c *Changelog) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -32,31 +32,31 @@ func (c *Changelog) Clients(q *store.ClientQuery) (found []store.Known, next str
 		first = append(headKey(q.After), 0)
 	}
 	last, scanned := q.After, -1
-	err = kv.Range(c.db, first, kv.After(headKey(q.Prefix)), func(dbKey, value []byte) error {
-		if scanned++; q.IsOver(len(found), scanned) {
+	err = kv.Range(c.db, first, kv.PrefixEnd(headKey(q.Prefix)), func(dbKey, value []byte) error {
+		if scanned++; q.ShouldStop(len(found), scanned) {
 			next = last
 			return kv.Stop
 		}
 		last = string(dbKey[1:])
-		if !strings.Contains(last, q.Part) {
+		if !strings.Contains(last, q.Substring) {
 			return nil
 		}
 		var h head
 		if err := h.decode(value); err != nil || h.tombstone {
 			return err
 		}
-		k := store.Known{Client: last, Principal: h.principal, Served: h.owner != 0 && h.owner != self[c.queueOf(last)]}
+		k := store.ClientInfo{Client: last, Principal: h.principal, ConnectedElsewhere: h.owner != 0 && h.owner != self[c.queueOf(last)]}
 		session, err := view.HeadOf(c.db, last)
 		if err != nil {
 			return err
 		}
 		if session != nil {
-			k.Kept, k.Principal = true, session.Principal
+			k.Persistent, k.Principal = true, session.Principal
 			if !session.Connected {
-				k.ExpiresAt = session.Due
+				k.ExpiresAt = session.ExpiresAt
 			}
 		}
-		if k.Kept || h.owner != 0 { // otherwise the key exists only for a pending will
+		if k.Persistent || h.owner != 0 { // otherwise the key exists only for a pending will
 			found = append(found, k)
 		}
 		return nil

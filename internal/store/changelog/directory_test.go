@@ -23,10 +23,10 @@ func TestClients(t *testing.T) {
 
 	for _, c := range []struct {
 		n    *node
-		want []store.Known
+		want []store.ClientInfo
 	}{
-		{a, []store.Known{{Client: "dev-1", Kept: true}, {Client: "dev-2", Kept: true, Served: true}, {Client: "dev-3", Kept: true, ExpiresAt: 1 << 50}, {Client: "dev-4"}}},
-		{b, []store.Known{{Client: "dev-1", Kept: true, Served: true}, {Client: "dev-2", Kept: true}, {Client: "dev-3", Kept: true, ExpiresAt: 1 << 50}, {Client: "dev-4", Served: true}}},
+		{a, []store.ClientInfo{{Client: "dev-1", Persistent: true}, {Client: "dev-2", Persistent: true, ConnectedElsewhere: true}, {Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50}, {Client: "dev-4"}}},
+		{b, []store.ClientInfo{{Client: "dev-1", Persistent: true, ConnectedElsewhere: true}, {Client: "dev-2", Persistent: true}, {Client: "dev-3", Persistent: true, ExpiresAt: 1 << 50}, {Client: "dev-4", ConnectedElsewhere: true}}},
 	} {
 		q := store.ClientQuery{Limit: 3}
 		got, next, err := c.n.c.Clients(&q)
@@ -49,7 +49,7 @@ func TestClients(t *testing.T) {
 			}
 		}
 	}
-	for q, want := range map[store.ClientQuery]int{{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0, {Part: "-3", Limit: 9}: 1, {Prefix: "dev", After: "a", Limit: 9}: 4} {
+	for q, want := range map[store.ClientQuery]int{{Prefix: "dev-2", Limit: 9}: 1, {Prefix: "e", Limit: 9}: 0, {Substring: "-3", Limit: 9}: 1, {Prefix: "dev", After: "a", Limit: 9}: 4} {
 		if got, _, err := a.c.Clients(&q); err != nil || len(got) != want {
 			t.Errorf("%+v: %+v, %v", q, got, err)
 		}

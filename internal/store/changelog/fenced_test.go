@@ -30,7 +30,7 @@ func TestFencedWithRemoveInFlight(t *testing.T) {
 	for range 5 {
 		w.tick()
 	}
-	removed.mustFail(t, store.ErrTaken)
+	removed.mustFail(t, store.ErrTakenOver)
 	if !x.done || x.err != nil || x.old == nil {
 		t.Fatalf("connect: done %v, session %+v, error %v", x.done, x.old, x.err)
 	}

@@ -16,8 +16,8 @@ import (
 // droppingLog is a Log that discards every record.
 type droppingLog struct{}
 
-func (droppingLog) Append(int, []byte) {}
-func (droppingLog) Away(int) error     { return nil }
+func (droppingLog) Append(int, []byte)    {}
+func (droppingLog) Unavailable(int) error { return nil }
 
 // A full disk fails the view and is reported once. Later reads return the error, and Close does not
 // hang.

@@ -135,7 +135,7 @@ func (n *node) Append(q int, record []byte) {
 }
 
 // Unavailable implements Log.
-func (n *node) Away(int) error { return n.unavailable }
+func (n *node) Unavailable(int) error { return n.unavailable }
 
 func (w *world) append(q int, record []byte) {
 	w.log[q] = append(w.log[q], Entry{Offset: int64(len(w.log[q])), Time: w.now.UnixMilli(), Data: record})
@@ -278,8 +278,8 @@ func detach(client string, offset int64) store.Change {
 
 // olderThan returns the argument for Renew and SetRetention that marks all records older than d as
 // about to be trimmed.
-func (c *Changelog) olderThan(d time.Duration) []view.Due {
-	return slices.Repeat([]view.Due{{Before: c.opts.Now().Add(-d).UnixMilli()}}, len(c.queues))
+func (c *Changelog) olderThan(d time.Duration) []view.RefreshCutoff {
+	return slices.Repeat([]view.RefreshCutoff{{Before: c.opts.Now().Add(-d).UnixMilli()}}, len(c.queues))
 }
 
 // mustAgree fails the test if the running nodes differ in their head or session for client.

@@ -74,7 +74,7 @@ func (c *Changelog) Tick() {
 	if closed {
 		return
 	}
-	c.RepeatBeats()
+	c.RepeatHeartbeats()
 	var e effects
 	now := c.opts.Now()
 	for q := range c.queues {
@@ -187,7 +187,7 @@ func (qu *queue) extendDeadlinesLocked(d time.Duration, now time.Time) {
 // q. The node has applied everything that other nodes wrote to q before that time, and has made the
 // resulting calls to Options.Taken. It returns the zero time if no heartbeat has been read back
 // yet.
-func (c *Changelog) Heard(q int) time.Time {
+func (c *Changelog) CaughtUpAt(q int) time.Time {
 	c.queues[q].readMu.Lock()
 	defer c.queues[q].readMu.Unlock()
 	return c.queues[q].heartbeats.caughtUpAt
@@ -218,7 +218,7 @@ func (c *Changelog) appendHeartbeatLocked(q int, now time.Time, e *effects) {
 		return
 	}
 	c.seq++
-	b.inFlight, b.appendedAt, b.nextAt = true, now, now.Add(c.opts.Beat)
+	b.inFlight, b.appendedAt, b.nextAt = true, now, now.Add(c.opts.HeartbeatInterval)
 	b.sentPositions = b.changedPositions(c.local[q].checkpoint.current)
 	r := record{kind: kindHeartbeat, node: c.local[q].nodeID, seq: c.seq, base: none, baseTime: c.queues[q].announcedOrigin(now), key: nodeKey(c.local[q].processID)}
 	if p := c.queues[q].peers[r.node]; p != nil {

@@ -15,12 +15,12 @@ func TestCaughtUpAtFollowsEffects(t *testing.T) {
 	a, b := w.nodes[0], w.nodes[1]
 	w.mustConnect(a, "c")
 	q := a.c.queueOf("c")
-	before := a.c.Heard(q)
+	before := a.c.CaughtUpAt(q)
 	if before.IsZero() {
 		t.Fatal("no heartbeat was read back")
 	}
 	var whenTaken time.Time
-	a.c.opts.Taken = func(string) { whenTaken = a.c.Heard(q) }
+	a.c.opts.Taken = func(string) { whenTaken = a.c.CaughtUpAt(q) }
 
 	a.paused = true
 	b.connect("c", store.Change{Expiry: 1000})
@@ -32,7 +32,7 @@ func TestCaughtUpAtFollowsEffects(t *testing.T) {
 	if whenTaken != before {
 		t.Errorf("CaughtUpAt during Taken = %v, want %v", whenTaken, before)
 	}
-	if h := a.c.Heard(q); h != heartbeat {
+	if h := a.c.CaughtUpAt(q); h != heartbeat {
 		t.Errorf("CaughtUpAt after the read = %v, want %v", h, heartbeat)
 	}
 }
@@ -48,13 +48,13 @@ func TestCaughtUpAtAfterFence(t *testing.T) {
 	a.paused = false
 	w.read(a)
 	for q := range worldQueues {
-		if h := a.c.Heard(q); !h.IsZero() {
+		if h := a.c.CaughtUpAt(q); !h.IsZero() {
 			t.Errorf("queue %d: CaughtUpAt = %v, want zero", q, h)
 		}
 	}
 	w.tick()
 	for q := range worldQueues {
-		if h := a.c.Heard(q); h != w.now {
+		if h := a.c.CaughtUpAt(q); h != w.now {
 			t.Errorf("queue %d: CaughtUpAt = %v, want %v", q, h, w.now)
 		}
 	}
@@ -100,7 +100,7 @@ func TestBusyReaderIsNotFenced(t *testing.T) {
 	a.c.queues[0].readMu.Lock()
 	for end := w.now.Add(maxHeartbeatLag - time.Second); w.now.Before(end); {
 		w.tick()
-		a.c.RepeatBeats()
+		a.c.RepeatHeartbeats()
 		w.settle()
 	}
 	a.c.queues[0].readMu.Unlock()

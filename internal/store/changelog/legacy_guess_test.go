@@ -60,7 +60,7 @@ func (w *world) retryConnect(n *node, client string, minutes int) *connectResult
 		if a.done && a.err == nil {
 			return a
 		}
-		if !a.done || !errors.Is(a.err, store.ErrAway) {
+		if !a.done || !errors.Is(a.err, store.ErrUnavailable) {
 			w.t.Fatalf("connect %s: done %v, error %v", client, a.done, a.err)
 		}
 	}

@@ -74,7 +74,7 @@ func (c *Changelog) correctLateStatesLocked(q int, now time.Time, e *effects) er
 		}
 		return nil
 	})
-	qu.legacy.late = lateStates{mayExist: scanned > 0, next: now.Add(c.opts.Beat)}
+	qu.legacy.late = lateStates{mayExist: scanned > 0, next: now.Add(c.opts.HeartbeatInterval)}
 	if err != nil {
 		return err
 	}

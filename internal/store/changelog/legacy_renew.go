@@ -16,7 +16,7 @@ import (
 // continue at, or "" when it is done.
 //
 // Renew does nothing unless an upgrade from 04ad1fd is in progress.
-func (c *Changelog) Renew(from string, retention []view.Due) (next string, err error) {
+func (c *Changelog) Renew(from string, retention []view.RefreshCutoff) (next string, err error) {
 	// limits on records appended and keys examined, so that the caller can call Tick in between
 	const maxRecords, maxKeys = 500, 5000
 	done, err := c.keeper.Use()
@@ -68,7 +68,7 @@ func (c *Changelog) findQueuesToRenew() []bool {
 }
 
 // needsRenewal reports whether this node should rewrite a key now.
-func (c *Changelog) needsRenewal(key string, h *head, retention view.Due) bool {
+func (c *Changelog) needsRenewal(key string, h *head, retention view.RefreshCutoff) bool {
 	if h.tombstone || h.prevOwner != 0 || h.since >= retention.Before {
 		return false
 	}

@@ -132,7 +132,7 @@ func TestSharesState(t *testing.T) {
 	}
 	w.settle()
 	w.mustAgree(shareName(jobs))
-	if after := ss[1].part(t); after.Mine != before.Mine || after.Born != before.Born {
+	if after := ss[1].part(t); after.Mine != before.Mine || after.Generation != before.Generation {
 		t.Fatalf("the group changed from %+v to %+v", before, after)
 	}
 }
@@ -151,7 +151,7 @@ func TestLogBeginsBeforeRepeatedHeartbeat(t *testing.T) {
 	}
 	for range 3 {
 		w.now = w.now.Add(time.Second)
-		a.c.RepeatBeats()
+		a.c.RepeatHeartbeats()
 	}
 	a.stop(t)
 	for range 8 { // the other node fences it

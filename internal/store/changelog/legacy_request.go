@@ -96,7 +96,7 @@ func (c *Changelog) requestAllStatesLocked(q int, e *effects) error {
 // must be held.
 func (c *Changelog) awaitStateLocked(ch *chain) {
 	ch.awaitingState = ch.head.candidates[len(ch.head.candidates)-1] + 1
-	ch.deadline = c.opts.Now().Add(stateTimeoutFactor * c.opts.Handover)
+	ch.deadline = c.opts.Now().Add(stateTimeoutFactor * c.opts.HandoffTimeout)
 	c.waiting[ch] = struct{}{}
 }
 

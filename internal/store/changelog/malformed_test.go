@@ -76,7 +76,7 @@ func TestMalformedFinal(t *testing.T) {
 	d.Inflight = []store.Inflight{{PacketID: 1, QoS: 1}, {PacketID: 1, QoS: 1}}
 	w.appendRaw(a, kindFinal, "c", view.AppendChange(nil, &d))
 	w.settle()
-	if !x.done || x.err != nil || x.old == nil || !x.old.Torn {
+	if !x.done || x.err != nil || x.old == nil || !x.old.UncleanDisconnect {
 		t.Fatalf("connect result: %+v", x)
 	}
 	w.mustAgree("c")

@@ -14,7 +14,7 @@ import (
 
 // openView opens the Pebble database, and rebuilds it if it is damaged.
 func (c *Changelog) openView() error {
-	c.keeper.Told = c.opts.Failed
+	c.keeper.OnFailure = c.opts.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: c.opts.Dir, FS: c.opts.FS, CacheBytes: 96 << 20, MemTableBytes: 16 << 20, Files: 500,
 		Failed: c.keeper.Failed,
@@ -125,7 +125,7 @@ func (c *Changelog) lookUp(client string) (head, error) {
 
 // LoadOffline is like Load, but returns nil if the view shows the client as connected. In that case
 // it is cheaper than Load.
-func (c *Changelog) LoadAway(client string) (*store.Session, error) {
+func (c *Changelog) LoadOffline(client string) (*store.Session, error) {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return nil, err
@@ -159,6 +159,6 @@ func (c *Changelog) Load(client string) (*store.Session, error) {
 	if err := h.decode(value); err != nil {
 		return nil, fmt.Errorf("read the head of client %.200q: %w", client, err)
 	}
-	s.SentUpTo, s.Torn, s.Served = h.sentUpTo, h.unclean, h.owner != 0
+	s.SentUpTo, s.UncleanDisconnect, s.ConnectedElsewhere = h.sentUpTo, h.unclean, h.owner != 0
 	return s, nil
 }

@@ -18,7 +18,7 @@ import (
 // and store.ErrTaken if another node has requested it in the meantime.
 func (c *Changelog) Connect(ch *store.Change, done func(old *store.Session, err error)) {
 	if err := c.whyUnavailable(c.queueOf(ch.Client)); err != nil {
-		done(nil, fmt.Errorf("%w: %w", store.ErrAway, err))
+		done(nil, fmt.Errorf("%w: %w", store.ErrUnavailable, err))
 		return
 	}
 	c.requestOwnership(ch, done)
@@ -30,7 +30,7 @@ func (c *Changelog) whyUnavailable(q int) error {
 	if c.AwaitsSnapshot(q) {
 		return errNoSnapshot
 	}
-	return c.opts.Log.Away(q)
+	return c.opts.Log.Unavailable(q)
 }
 
 // Announce is like Connect for a session that ends with its connection, except that the caller does
@@ -74,7 +74,7 @@ func (c *Changelog) submitConnect(client string, j *connectRequest) {
 	}
 	if waited { // the caller broke the contract of Connect; keep the earlier request
 		c.mu.Unlock()
-		j.fail(fmt.Errorf("client %.200q: its previous connection has not ended yet: %w", client, store.ErrAway))
+		j.fail(fmt.Errorf("client %.200q: its previous connection has not ended yet: %w", client, store.ErrUnavailable))
 		return
 	}
 	if chain.role == roleHandingOff {
@@ -162,7 +162,7 @@ func (c *Changelog) onConnectReadBack(ch *chain, o *outcome, e *effects) {
 		c.yieldConnect(ch, e)
 	case ch.head.prevOwner != 0:
 		j.sessionPresent = o.sessionPresent
-		ch.role, ch.deadline = roleWaiting, c.opts.Now().Add(c.opts.Handover)
+		ch.role, ch.deadline = roleWaiting, c.opts.Now().Add(c.opts.HandoffTimeout)
 		c.waiting[ch] = struct{}{}
 	default:
 		j.sessionPresent = o.sessionPresent
@@ -288,7 +288,7 @@ func (c *Changelog) reconcile(ch *chain, e *effects) {
 // in the meantime [MQTT-3.1.4-3].
 func (c *Changelog) yieldConnect(ch *chain, e *effects) {
 	delete(c.waiting, ch)
-	c.failConnect(ch, store.ErrTaken, e)
+	c.failConnect(ch, store.ErrTakenOver, e)
 }
 
 // failConnect fails the chain's connect request with err. For an announced connection, the chain
@@ -336,11 +336,11 @@ func (c *Changelog) forceTakeovers() {
 	for _, ch := range sortByKey(overdue) {
 		if ch.awaitingState != 0 {
 			c.stopAwaitingState(ch)
-			c.failConnect(ch, store.ErrAway, &e)
+			c.failConnect(ch, store.ErrUnavailable, &e)
 			c.advance(ch, &e)
 			continue
 		}
-		c.stats.Waited.Add(1)
+		c.stats.ForcedTakeovers.Add(1)
 		c.log.Info("the previous node did not hand off a session in time; taking it over", "client", ch.key)
 		c.send(ch, kindTake, nil, nil, &e)
 	}

@@ -21,7 +21,7 @@ func TestReconnectToAnotherNode(t *testing.T) {
 	sub.mustSucceed(t)
 	end.mustSucceed(t)
 	old := w.mustConnect(b, "c")
-	if old == nil || len(old.Subscriptions) != 1 || old.Cursor[0].Offset != 5 || old.Torn || old.SentUpTo[0].Offset != 5 {
+	if old == nil || len(old.Subscriptions) != 1 || old.Cursor[0].Offset != 5 || old.UncleanDisconnect || old.SentUpTo[0].Offset != 5 {
 		t.Fatalf("resumed session = %+v", old)
 	}
 	w.mustAgree("c")
@@ -42,11 +42,11 @@ func TestTakeover(t *testing.T) {
 		t.Fatalf("before the handoff: connect done %v; Taken calls on the previous owner: %v", to.done, a.taken)
 	}
 	late := a.change(subscribe("c", "late"))
-	late.mustFail(t, store.ErrTaken)
+	late.mustFail(t, store.ErrTakenOver)
 	final := a.change(detach("c", 9))
 	w.settle()
 	final.mustSucceed(t)
-	if !to.done || to.err != nil || to.old == nil || to.old.Cursor[0].Offset != 9 || to.old.Torn || len(to.old.Subscriptions) != 1 {
+	if !to.done || to.err != nil || to.old == nil || to.old.Cursor[0].Offset != 9 || to.old.UncleanDisconnect || len(to.old.Subscriptions) != 1 {
 		t.Fatalf("takeover result: %+v", to)
 	}
 	more := b.change(subscribe("c", "b"))
@@ -70,13 +70,13 @@ func TestForcedTakeover(t *testing.T) {
 	}
 	w.tick()
 	w.tick()
-	if !to.done || to.err != nil || to.old == nil || !to.old.Torn {
+	if !to.done || to.err != nil || to.old == nil || !to.old.UncleanDisconnect {
 		t.Fatalf("takeover result: %+v", to)
 	}
 	a.release()
 	a.paused = false
 	w.settle()
-	late.mustFail(t, store.ErrTaken)
+	late.mustFail(t, store.ErrTakenOver)
 	if s, err := b.c.Load("c"); err != nil || len(s.Subscriptions) != 0 {
 		t.Fatalf("session = %+v, %v; want no subscriptions", s, err)
 	}
@@ -197,7 +197,7 @@ func TestFence(t *testing.T) {
 	}
 	x := b.connect("c", store.Change{Expiry: 1000})
 	w.settle()
-	if !x.done || x.err != nil || x.old == nil || !x.old.Torn {
+	if !x.done || x.err != nil || x.old == nil || !x.old.UncleanDisconnect {
 		t.Fatalf("%+v", x)
 	}
 	if h, err := b.c.headOf("clean"); err != nil || !h.tombstone {
@@ -223,7 +223,7 @@ func TestFencedNodeContinues(t *testing.T) {
 	if len(a.taken) != 1 {
 		t.Fatalf("Taken calls: %v, want one", a.taken)
 	}
-	before.mustFail(t, store.ErrTaken)
+	before.mustFail(t, store.ErrTakenOver)
 	end := a.change(detach("c", 4))
 	w.settle()
 	end.mustSucceed(t)

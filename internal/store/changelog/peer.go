@@ -179,7 +179,7 @@ func (x *txn) applyFence(r *record) (bool, error) {
 	if err := x.fenceShares(node, x.putShare); err != nil {
 		return false, err
 	}
-	if err := x.EndCheckpoint(int64(node)); err != nil {
+	if err := x.DeleteCheckpoint(int64(node)); err != nil {
 		return false, err
 	}
 	return true, x.putPeer(node, p)
@@ -247,8 +247,8 @@ func (x *txn) orphan(key string, h *head) error {
 		return nil
 	}
 	h.unclean = true
-	if err := x.Settle(key); err != nil {
+	if err := x.ApplyFinalCheckpoint(key); err != nil {
 		return err
 	}
-	return x.LoseConnection(x.rec, key)
+	return x.MarkConnectionLost(x.rec, key)
 }

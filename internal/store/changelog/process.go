@@ -73,7 +73,7 @@ func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 	defer c.mu.Unlock()
 	return !c.isPartlyFencedLocked(func(q int, node uint64, p *peer) {
 		// a node without a process ID has sent no heartbeat yet, so wait for one or for its timeout
-		if p.process != 0 && c.readsOwnHeartbeatsLocked(q, now) && now.Sub(p.lastFenceAttempt) >= c.opts.Beat {
+		if p.process != 0 && c.readsOwnHeartbeatsLocked(q, now) && now.Sub(p.lastFenceAttempt) >= c.opts.HeartbeatInterval {
 			p.lastFenceAttempt = now
 			c.appendFence(q, node, p.last, e)
 		}
@@ -84,5 +84,5 @@ func (c *Changelog) fenceEverywhereLocked(now time.Time, e *effects) bool {
 // queue q. If not, it cannot draw conclusions from the silence of other nodes. readMu must be held.
 func (c *Changelog) readsOwnHeartbeatsLocked(q int, now time.Time) bool {
 	qu := &c.queues[q]
-	return qu.serving && now.Sub(qu.heartbeats.lastReadAt) <= 2*c.opts.Beat
+	return qu.serving && now.Sub(qu.heartbeats.lastReadAt) <= 2*c.opts.HeartbeatInterval
 }

@@ -52,11 +52,11 @@ func TestPartlyFencedNodeKeepsNoUnits(t *testing.T) {
 	if !taken {
 		t.Errorf("the other node holds units %016b, want all", ss[1].units)
 	}
-	if !begun.done || !errors.Is(begun.err, store.ErrTaken) {
+	if !begun.done || !errors.Is(begun.err, store.ErrTakenOver) {
 		t.Errorf("late delivery: done %v, error %v; want ErrTaken", begun.done, begun.err)
 	}
-	if sh := ss[1].part(t); len(sh.Exact) != 0 {
-		t.Errorf("the late delivery was started: %v", sh.Exact)
+	if sh := ss[1].part(t); len(sh.QoS2Started) != 0 {
+		t.Errorf("the late delivery was started: %v", sh.QoS2Started)
 	}
 	rejoined := ss[0].report(nil)
 	w.settle()

@@ -199,7 +199,7 @@ func (c *Changelog) applyRecordLocked(x *txn, rec *readRecord) (err error) {
 		c.skipUnreadable(q, x.rec.Offset, x.malformed)
 	}
 	if !rec.accepted {
-		c.stats.Void.Add(1)
+		c.stats.Rejected.Add(1)
 	}
 	c.noteNodeLocked(qu, q, rec)
 	if rec.kind == kindHeartbeat {
@@ -251,7 +251,7 @@ func (c *Changelog) noteNodeLocked(qu *queue, q int, rec *readRecord) {
 	case rec.kind == kindHeartbeat && rec.mine:
 		now := c.opts.Now()
 		// the heartbeats of other nodes were probably delayed just as long
-		if gap := now.Sub(qu.heartbeats.lastReadAt); gap > 2*c.opts.Beat && !qu.heartbeats.lastReadAt.IsZero() {
+		if gap := now.Sub(qu.heartbeats.lastReadAt); gap > 2*c.opts.HeartbeatInterval && !qu.heartbeats.lastReadAt.IsZero() {
 			qu.extendDeadlinesLocked(gap, now)
 		}
 		qu.heartbeats.onReadBack(rec.accepted, rec.seq, now)

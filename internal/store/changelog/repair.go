@@ -115,7 +115,7 @@ func (c *Changelog) clearLocked(q int, from int64, keep keepMode) error {
 	}
 	// node IDs are specific to this queue, so other queues are unaffected
 	for node := range qu.peers {
-		if err := x.EndCheckpoint(int64(node)); err != nil {
+		if err := x.DeleteCheckpoint(int64(node)); err != nil {
 			return err
 		}
 	}
@@ -252,7 +252,7 @@ func (c *Changelog) repairSomeLocked(q int, e *effects) error {
 	prefix := queueKey(keyRepair, uint16(q))
 	scanned, next := 0, ""
 	var obsolete [][]byte
-	err := kv.Range(c.db, repairKey(uint16(q), r.next), kv.After(prefix), func(dbKey, value []byte) error {
+	err := kv.Range(c.db, repairKey(uint16(q), r.next), kv.PrefixEnd(prefix), func(dbKey, value []byte) error {
 		key := string(dbKey[len(prefix):])
 		if scanned++; scanned > maxRepairs {
 			next = key
@@ -331,11 +331,11 @@ func (c *Changelog) onRepairReadBack(ch *chain, valid bool, e *effects) {
 	case !ch.head.isUnknown():
 		c.findLostLocked(ch)
 	case ch.role == roleConnecting:
-		c.failConnect(ch, store.ErrAway, e)
+		c.failConnect(ch, store.ErrUnavailable, e)
 	}
 }
 
-var errUnconfirmed = fmt.Errorf("%w: the session log does not show whether the CONNECT was accepted", store.ErrAway)
+var errUnconfirmed = fmt.Errorf("%w: the session log does not show whether the CONNECT was accepted", store.ErrUnavailable)
 
 // resumeInFlight resolves a record that was in flight while its queue was being reread.
 func (c *Changelog) resumeInFlight(ch *chain, e *effects) {

@@ -126,7 +126,7 @@ func replay(b *testing.B, log *fileLog, dir string, sessions int) *Changelog {
 	}
 	all.Wait()
 	took := time.Since(began)
-	read, rejected := c.Stats().Read.Load(), c.Stats().Void.Load()
+	read, rejected := c.Stats().Read.Load(), c.Stats().Rejected.Load()
 	b.ReportMetric(0, "ns/op")
 	b.ReportMetric(took.Seconds(), "s")
 	b.ReportMetric((cpuTime(b) - spent).Seconds(), "cpu-s")
@@ -222,5 +222,5 @@ func measurePeriodic(b *testing.B, log *fileLog, dir string) {
 // discardLog keeps the node under measurement from changing the log.
 type discardLog struct{}
 
-func (discardLog) Append(int, []byte) {}
-func (discardLog) Away(int) error     { return nil }
+func (discardLog) Append(int, []byte)    {}
+func (discardLog) Unavailable(int) error { return nil }

@@ -102,7 +102,7 @@ func (l *fileLog) end(q int) {
 func (l *fileLog) Append(q int, record []byte) { l.add(q, record) }
 
 // Unavailable implements Log.
-func (l *fileLog) Away(int) error { return nil }
+func (l *fileLog) Unavailable(int) error { return nil }
 
 // flush makes everything readable, and returns the size of the log.
 func (l *fileLog) flush() (bytes int64) {

@@ -104,10 +104,10 @@ func (s *share) report(id uint64, r *store.ShareReport, offset int64) {
 		s.nodes = slices.Insert(s.nodes, i, shareNode{id: id})
 	}
 	s.nodes[i].members = int64(r.Members)
-	if r.Born == s.created {
+	if r.Generation == s.created {
 		s.nodes[i].outstanding = r.Outstanding
 		s.progress(id, r)
-		for _, p := range r.Back {
+		for _, p := range r.Returned {
 			s.redeliver(p, offset)
 		}
 	}

@@ -37,7 +37,7 @@ func (s *sharer) part(t *testing.T) *store.Share {
 
 func (s *sharer) report(change func(*store.ShareReport)) *changeResult {
 	r := &store.ShareReport{
-		Filter: jobs, Start: []store.Position{at(7, 100)}, Since: 5, Born: s.born, Seen: s.seen, Members: s.members,
+		Filter: jobs, Start: []store.Position{at(7, 100)}, Since: 5, Generation: s.born, Seen: s.seen, Members: s.members,
 		Units: s.units, Cursor: s.cursor, Outstanding: s.outstanding,
 	}
 	if change != nil {
@@ -59,7 +59,7 @@ func (w *world) rebalance(t *testing.T, sharers ...*sharer) {
 			if sh == nil || s.n.closed {
 				continue
 			}
-			s.born, s.seen, s.units, s.redeliveries = sh.Born, sh.Version, sh.Mine, append(s.redeliveries, sh.Redo...)
+			s.born, s.seen, s.units, s.redeliveries = sh.Generation, sh.Version, sh.Mine, append(s.redeliveries, sh.Redo...)
 			if sh.Give|sh.Take != 0 {
 				asked = true
 				s.report(func(r *store.ShareReport) { r.Give, r.Take = sh.Give, sh.Take })
@@ -171,7 +171,7 @@ func TestSharesGiveBack(t *testing.T) {
 	for !b.units.Has(store.UnitOf(at(7, theirs))) {
 		theirs++
 	}
-	a.report(func(r *store.ShareReport) { r.Back = []store.Position{at(7, theirs)} })
+	a.report(func(r *store.ShareReport) { r.Returned = []store.Position{at(7, theirs)} })
 	w.settle()
 	if sh := b.part(t); !reflect.DeepEqual(sh.Redo, []store.Position{at(7, theirs)}) {
 		t.Fatalf("redeliveries: %v", sh.Redo)
@@ -273,7 +273,7 @@ func TestSharesFenced(t *testing.T) {
 	a.n.paused = false
 	a.n.release()
 	w.settle()
-	late.mustFail(t, store.ErrTaken)
+	late.mustFail(t, store.ErrTakenOver)
 	if sh := a.part(t); sh.Mine != 0 || sh.Members != 0 {
 		t.Fatalf("Share = %+v, want no members or units", sh)
 	}

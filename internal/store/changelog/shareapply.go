@@ -99,7 +99,7 @@ func (x *txn) shareChange(s *share, node uint64, filter string, b []byte) (*shar
 	if err := x.addPeer(node); err != nil { // so that the node can be fenced
 		return s, err
 	}
-	return s, x.PassExact(filter, s.isBelowCursor, s.pending())
+	return s, x.PruneQoS2Started(filter, s.isBelowCursor, s.pending())
 }
 
 // fenceShares removes a node from each of the queue's groups that it takes part in, and calls

@@ -17,14 +17,14 @@ func appendReport(b []byte, r *store.ShareReport) []byte {
 	b = append(b, shareReports)
 	b = view.AppendPositions(b, r.Start)
 	b = binary.AppendVarint(b, r.Since)
-	b = binary.AppendVarint(binary.AppendVarint(b, r.Born), r.Seen)
+	b = binary.AppendVarint(binary.AppendVarint(b, r.Generation), r.Seen)
 	b = binary.AppendUvarint(b, uint64(r.Members))
 	for _, us := range []store.Units{r.Units, r.Give, r.Take} {
 		b = binary.AppendUvarint(b, uint64(us))
 	}
 	b = view.AppendPositions(b, r.Cursor)
 	b = view.AppendPositions(b, r.Outstanding)
-	b = view.AppendPositions(b, r.Back)
+	b = view.AppendPositions(b, r.Returned)
 	b = binary.AppendUvarint(b, uint64(len(r.Ahead)))
 	for _, a := range r.Ahead {
 		b = view.AppendPositions(binary.AppendUvarint(b, uint64(a.Unit)), a.At)
@@ -36,10 +36,10 @@ func appendReport(b []byte, r *store.ShareReport) []byte {
 func parseReport(b []byte) (r store.ShareReport, err error) {
 	d := newDecoder(b)
 	r.Start, r.Since = d.Positions(), d.Int()
-	r.Born, r.Seen = d.Int(), d.Int()
+	r.Generation, r.Seen = d.Int(), d.Int()
 	r.Members = int(min(d.Uint(), 1<<31))
 	r.Units, r.Give, r.Take = store.Units(d.Uint()), store.Units(d.Uint()), store.Units(d.Uint())
-	r.Cursor, r.Outstanding, r.Back = d.Positions(), d.Positions(), d.Positions()
+	r.Cursor, r.Outstanding, r.Returned = d.Positions(), d.Positions(), d.Positions()
 	for n := min(d.Uint(), store.ShareUnits); n > 0 && d.Err == nil; n-- {
 		r.Ahead = append(r.Ahead, store.ShareAhead{Unit: int(min(d.Uint(), store.ShareUnits)), At: d.Positions()})
 	}

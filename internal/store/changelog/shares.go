@@ -70,7 +70,7 @@ func (c *Changelog) lockQueues() (done func()) {
 // Report appends this node's report on its part in a group; see store.Store.
 func (c *Changelog) Report(r *store.ShareReport, done store.Completion, token uint64) {
 	it := queuedChange{done: done, token: token}
-	err := view.Nameable(r.Filter)
+	err := view.ValidateName(r.Filter)
 	if err == nil {
 		it.body = appendReport(nil, r)
 		err = c.enqueue(shareName(r.Filter), it)
@@ -93,7 +93,7 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	me, ready := c.local[q].nodeID, c.local[q].ready
 	c.mu.Unlock()
 	if !ready {
-		return nil, fmt.Errorf("group %.200q: the session log is still being read: %w", filter, store.ErrAway)
+		return nil, fmt.Errorf("group %.200q: the session log is still being read: %w", filter, store.ErrUnavailable)
 	}
 	s, err := shareOf(c.db, q, filter)
 	if err != nil || s == nil {
@@ -103,13 +103,13 @@ func (c *Changelog) Share(filter string, seen int64) (*store.Share, error) {
 	if at, orphaned := c.groupWatch.orphaned[filter]; orphaned && (!c.oldestHeartbeatLocked().After(at) || c.isPartlyFencedLocked(func(int, uint64, *peer) {})) {
 		out.Take &^= s.orphanedUnits()
 	}
-	out.Exact, err = view.Exact(c.db, filter)
+	out.QoS2Started, err = view.QoS2Started(c.db, filter)
 	return out, err
 }
 
 // part returns the units that node me holds, and those that it should give up or take.
 func (s *share) part(me uint64, filter string, seen int64) *store.Share {
-	out := &store.Share{Version: s.version, Born: s.created, Founded: s.start, Since: s.since}
+	out := &store.Share{Version: s.version, Generation: s.created, Founded: s.start, Since: s.since}
 	if n := s.node(me); n != nil {
 		out.Members = int(n.members)
 	}
@@ -178,7 +178,7 @@ func (c *Changelog) watchShares(e *effects) {
 	if now.Before(w.next) {
 		return
 	}
-	w.next = now.Add(c.opts.Beat)
+	w.next = now.Add(c.opts.HeartbeatInterval)
 	caughtUp := c.oldestHeartbeatLocked()
 	orphaned := filtersBefore(w.orphaned, caughtUp)
 	if len(orphaned) > 0 && !c.fenceEverywhereLocked(now, e) {

@@ -300,9 +300,9 @@ func (conn *simConn) onConnectDone(old *store.Session, err error) {
 		if conn.will != nil {
 			conn.will.abandoned = true
 		}
-	case errors.Is(err, store.ErrAway):
+	case errors.Is(err, store.ErrUnavailable):
 		c.reject(conn.write)
-	case errors.Is(err, store.ErrTaken):
+	case errors.Is(err, store.ErrTakenOver):
 		s.note(stepRejected, conn.n.slot, c.q, c.name, int64(store.Connect))
 	default:
 		s.failf("%s: node %d completed a connect in state %d with error %v", c.name, conn.n.slot, conn.state, err)
@@ -320,7 +320,7 @@ func (conn *simConn) resume(old *store.Session) {
 	if old != nil {
 		conn.cursor, conn.sent1, conn.next2 = offsetIn(old.Cursor, simData), offsetIn(old.SentUpTo, simData), offsetIn(old.Sent2, simData2)+1
 		c.cursorMax = max(c.cursorMax, conn.cursor)
-		if old.Torn {
+		if old.UncleanDisconnect {
 			conn.sent1 = conn.s.pos
 		}
 		conn.restoreInFlight(old)

@@ -106,7 +106,7 @@ func (n *simNode) Append(q int, data []byte) {
 }
 
 // Unavailable implements Log.
-func (n *simNode) Away(q int) error {
+func (n *simNode) Unavailable(q int) error {
 	if n.unreachable[q] {
 		return errSimUnreachable
 	}

@@ -250,7 +250,7 @@ func (s *sim) followJump(n *simNode, q int, next int64) bool {
 // isRereading reports whether a query has failed. A failure is allowed only while the queue is
 // being read.
 func (n *simNode) isRereading(q int, err error) bool {
-	if n.begun[q] || !errors.Is(err, store.ErrAway) {
+	if n.begun[q] || !errors.Is(err, store.ErrUnavailable) {
 		n.s.must(err)
 	}
 	return err != nil

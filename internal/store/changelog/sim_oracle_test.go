@@ -400,7 +400,7 @@ func (c *simClient) checkPositions(conn *simConn, old *store.Session) {
 	if at := offsetIn(old.Cursor, simData); at < c.cursor || at > c.cursorMax && c.taintSeq == 0 {
 		c.s.failf("%s: the cursor is %d, want between %d and %d", c.name, at, c.cursor, c.cursorMax)
 	}
-	if before := c.previousTenure(conn.tenure); before != nil && !old.Torn && offsetIn(old.SentUpTo, simData) < before.sent1 {
+	if before := c.previousTenure(conn.tenure); before != nil && !old.UncleanDisconnect && offsetIn(old.SentUpTo, simData) < before.sent1 {
 		c.s.failf("%s: the device received QoS 1 offset %d, but after a clean handoff SentUpTo is only %d", c.name, before.sent1, offsetIn(old.SentUpTo, simData))
 	}
 }
@@ -451,5 +451,5 @@ func classifyResult(err error) (accepted, known bool) {
 	if err == nil {
 		return true, true
 	}
-	return false, errors.Is(err, store.ErrTaken) || errors.Is(err, store.ErrAway)
+	return false, errors.Is(err, store.ErrTakenOver) || errors.Is(err, store.ErrUnavailable)
 }

@@ -101,7 +101,7 @@ func (c *simClient) checkHandoff(conn *simConn, old *store.Session) {
 		case m.kind == kindFinal && m.node == before.id && (len(last) > 1 || qu.mayBeFenced(m.node, before.connectSeq, m.seq)):
 			uncertain = true // the final record may have been rejected
 		case m.kind == kindFinal && m.node == before.id:
-			if m.hasPosition && (old.Torn || offsetIn(old.Cursor, simData) < m.cursor) {
+			if m.hasPosition && (old.UncleanDisconnect || offsetIn(old.Cursor, simData) < m.cursor) {
 				c.s.failf("%s: node %d handed off the session at %d, but node %d did not receive its position", c.name, before.node, m.seq, t.node)
 			}
 			return

@@ -199,7 +199,7 @@ func TestTakeoverDuringReread(t *testing.T) {
 	w.settle()
 	q := a.c.queueOf("c")
 	w.truncate(q, len(w.log[q]))
-	if !errors.Is(x.err, store.ErrTaken) {
+	if !errors.Is(x.err, store.ErrTakenOver) {
 		t.Errorf("connect result: %+v, want ErrTaken", x)
 	}
 }
@@ -215,6 +215,6 @@ func TestChangesWhileAnotherNodeOwns(t *testing.T) {
 	b.change(detach("c", 3)).settled(w).mustSucceed(t)
 	a.release()
 	w.settle()
-	first.mustFail(t, store.ErrTaken)
-	second.mustFail(t, store.ErrTaken)
+	first.mustFail(t, store.ErrTakenOver)
+	second.mustFail(t, store.ErrTakenOver)
 }

@@ -45,7 +45,7 @@ func (r simReported) Appended(_ uint64, _ store.Position, err error) {
 	}
 	if r.sh.pending = false; err == nil {
 		r.sh.report = nil
-	} else if !errors.Is(err, store.ErrTaken) && !errors.Is(err, store.ErrAway) {
+	} else if !errors.Is(err, store.ErrTakenOver) && !errors.Is(err, store.ErrUnavailable) {
 		r.n.s.failf("node %d: a report failed: %v", r.n.slot, err)
 	}
 }
@@ -86,7 +86,7 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 	sh.known = *known
 	if sh.report == nil {
 		sh.report = &store.ShareReport{
-			Filter: filter, Start: []store.Position{{Queue: 1, Offset: sh.at}}, Born: known.Born, Seen: known.Version, Members: sh.members,
+			Filter: filter, Start: []store.Position{{Queue: 1, Offset: sh.at}}, Generation: known.Generation, Seen: known.Version, Members: sh.members,
 			Units: known.Mine, Cursor: []store.Position{{Queue: 1, Offset: sh.at}}, Give: known.Give, Take: known.Take,
 		}
 		if sh.members == 0 {
@@ -96,7 +96,7 @@ func (s *sim) reportShare(n *simNode, sh *simShare) bool {
 		}
 	}
 	// a group whose records cannot be validated (legacy_guess.go) is never created
-	unstable := known.Born != 0 && (known.Members != sh.members || known.Give|known.Take != 0)
+	unstable := known.Generation != 0 && (known.Members != sh.members || known.Give|known.Take != 0)
 	sh.pending = true
 	n.c.Report(sh.report, simReported{n, sh, n.c}, 0)
 	return unstable

@@ -209,7 +209,7 @@ func (s *sim) awaitSnapshots() {
 	if slices.ContainsFunc(s.nodes, func(n *simNode) bool { return n.legacy }) {
 		return
 	}
-	retention := make([]view.Due, simQueues)
+	retention := make([]view.RefreshCutoff, simQueues)
 	// like package registry, use the midpoint between the start of the log and now
 	for q := range retention {
 		now := s.now.UnixMilli()

@@ -110,7 +110,7 @@ var simActions = [...]simAction{
 	}},
 	{10, simOften, func(s *sim) {
 		if n := s.node(); n.awake() {
-			n.c.RepeatBeats()
+			n.c.RepeatHeartbeats()
 		}
 	}},
 	{40, simOften, func(s *sim) { s.connect(s.anyClient(), s.node()) }},

@@ -85,7 +85,7 @@ func (n *simNode) gateOpen() bool {
 	}
 	for q := range simQueues {
 		withinTimeout := n.s.now.Sub(n.woke) < simGateTimeout
-		if n.c.Heard(q).Before(n.woke) && (withinTimeout || !n.unreachable[q]) {
+		if n.c.CaughtUpAt(q).Before(n.woke) && (withinTimeout || !n.unreachable[q]) {
 			return false
 		}
 	}
@@ -127,7 +127,7 @@ func (conn *simConn) announceBirth() {
 	if conn.online {
 		return
 	}
-	pending, err := n.c.OwedWills(c.name)
+	pending, err := n.c.EarlierWills(c.name)
 	if n.isRereading(c.q, err) {
 		return
 	}
@@ -142,7 +142,7 @@ func (n *simNode) publishWill(w *simWill) {
 	if n.sending[w.id] != nil {
 		return
 	}
-	before, _, ok, err := n.c.Owing(w.client.name, uint64(w.id))
+	before, _, ok, err := n.c.WillStatus(w.client.name, uint64(w.id))
 	if n.isRereading(w.client.q, err) || !ok {
 		return
 	}
@@ -205,10 +205,10 @@ func (x *simSending) Appended(_ uint64, _ store.Position, err error) {
 	if n.sending[w.id] != x {
 		n.s.failf("node %d: the claim of will %d for %s completed twice", n.slot, w.id, w.client.name)
 	}
-	if err != nil && !errors.Is(err, store.ErrAway) {
+	if err != nil && !errors.Is(err, store.ErrUnavailable) {
 		n.s.failf("node %d: a claim failed: %v", n.slot, err)
 	}
-	got, mine, ok, failed := n.c.Owing(w.client.name, uint64(w.id))
+	got, mine, ok, failed := n.c.WillStatus(w.client.name, uint64(w.id))
 	if n.isRereading(w.client.q, failed) || err != nil || !ok || !mine || got != x.claim || n.elapsed() >= x.deadline {
 		delete(n.sending, w.id)
 		return
@@ -287,7 +287,7 @@ func (o simSentWill) Appended(_ uint64, _ store.Position, err error) {
 	if !x.n.up || x.n.c != x.by {
 		return // the process has ended
 	}
-	if x.n.sending[x.will.id] != x || err != nil && !errors.Is(err, store.ErrAway) {
+	if x.n.sending[x.will.id] != x || err != nil && !errors.Is(err, store.ErrUnavailable) {
 		x.n.s.failf("node %d: WillSent for will %d completed twice or failed: %v", x.n.slot, x.will.id, err)
 	}
 	delete(x.n.sending, x.will.id)

@@ -185,7 +185,7 @@ func (w *simWill) endsWith(how simEnd, removed bool) (at int64) {
 		return due.UnixMilli()
 	case removed || w.delay == 0:
 		w.mayBeDue(now)
-		return store.AtOnce
+		return store.Immediately
 	}
 	w.mayBeDue(now.Add(w.delay))
 	return now.Add(w.delay).UnixMilli()
@@ -197,7 +197,7 @@ func (w *simWill) ended(at, seq int64) {
 	switch at {
 	case 0:
 		w.forbid("its client sent DISCONNECT")
-	case store.AtOnce:
+	case store.Immediately:
 		w.certainDue = w.client.s.now
 	default:
 		w.certainDue = time.UnixMilli(at)

@@ -426,7 +426,7 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 	if conn.announced || !conn.stored || !stops && (e == 0 || s.rng.IntN(10) == 0) {
 		ch = conn.ch(store.Remove)
 		if conn.will.endsWith(how, true) != 0 {
-			ch.WillAt = store.AtOnce
+			ch.WillAt = store.Immediately
 		}
 		if conn.mayOwn() || c.taintSeq != 0 {
 			c.reset(d.write)
@@ -450,7 +450,7 @@ func (s *sim) finishAs(conn *simConn, how simEnd) {
 				c.expiresAt = at
 			}
 		}
-		if ch.WillAt == 0 || ch.WillAt == store.AtOnce {
+		if ch.WillAt == 0 || ch.WillAt == store.Immediately {
 			c.regs[regWill].issue(d.write, 0)
 		}
 	}

@@ -221,13 +221,13 @@ func (x *txn) loadItem(qu *queue, item []byte) error {
 		d.Err = errShort
 	case itemKey:
 		key, h := d.String(), new(head)
-		if stored := d.Bytes(); d.Err == nil && h.decode(stored) == nil && view.Nameable(key) == nil {
+		if stored := d.Bytes(); d.Err == nil && h.decode(stored) == nil && view.ValidateName(key) == nil {
 			return x.loadKey(key, h, d.B)
 		}
 		d.Err = errShort
 	case itemExact:
 		if filter, at := d.String(), d.Positions(); d.Err == nil && len(at) == 1 && filter != "" {
-			return x.ImportExact(filter, at[0])
+			return x.ImportQoS2Started(filter, at[0])
 		}
 	}
 	if d.Err != nil {

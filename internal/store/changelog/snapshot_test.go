@@ -114,7 +114,7 @@ func TestStartDoesNotDependOnHistory(t *testing.T) {
 	if read, loaded := n.c.stats.Read.Load(), n.c.stats.SnapshotsLoaded.Load(); read > 2*worldQueues*w.snapshots.MinRecords || loaded != worldQueues {
 		t.Errorf("the new node applied %d of %d records and loaded %d snapshots", read, a.c.stats.Read.Load(), loaded)
 	}
-	if a.c.stats.SnapshotsLoaded.Load()+a.c.stats.Resets.Load()+a.c.stats.Void.Load() != 0 {
+	if a.c.stats.SnapshotsLoaded.Load()+a.c.stats.Resets.Load()+a.c.stats.Rejected.Load() != 0 {
 		t.Errorf("the snapshots affected their writer: %+v", &a.c.stats)
 	}
 }
@@ -179,7 +179,7 @@ func TestNodeWithoutASnapshotAsksForOne(t *testing.T) {
 	w.skip(w.nodes[0])
 	w.tick()
 	n := w.start(vfs.NewMem())
-	if a := n.connect("c0", store.Change{Expiry: 1000}); !a.done || !errors.Is(a.err, store.ErrAway) {
+	if a := n.connect("c0", store.Change{Expiry: 1000}); !a.done || !errors.Is(a.err, store.ErrUnavailable) {
 		t.Fatalf("CONNECT before the snapshot: %+v", a)
 	}
 	w.runUntil("the new node is synced", n.isSynced)

@@ -36,7 +36,7 @@ type SnapshotLimits struct {
 
 // SetRetention tells the Changelog which records of each queue the log will trim soon. A snapshot
 // that is among them is replaced by a new one.
-func (c *Changelog) SetRetention(retention []view.Due) {
+func (c *Changelog) SetRetention(retention []view.RefreshCutoff) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for q := range c.local {
@@ -62,7 +62,7 @@ func (c *Changelog) beginSnapshotLocked(q int, now time.Time, e *effects) {
 func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 	qu, me := &c.queues[q], c.local[q].nodeID
 	s := &qu.snapshots
-	if now.Sub(qu.heartbeats.lastReadAt) > 2*c.opts.Beat || !qu.allSupportSnapshots(me) {
+	if now.Sub(qu.heartbeats.lastReadAt) > 2*c.opts.HeartbeatInterval || !qu.allSupportSnapshots(me) {
 		return false
 	}
 	if s.status == synced && !c.isSnapshotDueLocked(q) {
@@ -70,7 +70,7 @@ func (c *Changelog) mayBeginSnapshotLocked(q int, now time.Time) bool {
 	}
 	// An unsynced node resets the queue only if no synced node has sent a heartbeat for the whole
 	// timeout.
-	if s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.Beat < c.opts.FenceAfter {
+	if s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.HeartbeatInterval < c.opts.FenceAfter {
 		return false
 	}
 	for node, a := range s.others {
@@ -155,7 +155,7 @@ func (c *Changelog) startWriterLocked(q int) error {
 	c.mu.Lock()
 	closed := c.closed
 	c.mu.Unlock()
-	if closed || s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.Beat < c.opts.FenceAfter {
+	if closed || s.status != synced && time.Duration(s.heartbeatsAlone)*c.opts.HeartbeatInterval < c.opts.FenceAfter {
 		return nil
 	}
 	w := &snapshotWriter{q: q, begin: s.attempt, lineage: s.lineage, view: c.db.NewSnapshot(), from: []byte{keyHead}}
@@ -297,7 +297,7 @@ func (w *snapshotWriter) addKeys(c *Changelog, size int) (err error) {
 	// A QoS 2 delivery is recorded in its session's queue but belongs to the group. Every snapshot
 	// therefore includes all the deliveries that its writer knows of, and the group's next report
 	// removes the finished ones.
-	return view.EachExact(w.view, func(filter string, at store.Position) {
+	return view.EachQoS2Started(w.view, func(filter string, at store.Position) {
 		w.addItem(view.AppendPositions(view.AppendString([]byte{itemExact}, filter), []store.Position{at}))
 	})
 }

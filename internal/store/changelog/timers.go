@@ -10,12 +10,12 @@ import (
 // values. A zero value selects the default shown in brackets.
 type Timers struct {
 	// HeartbeatInterval is the time between this node's heartbeats [1 s].
-	Beat time.Duration
+	HeartbeatInterval time.Duration
 	// FenceAfter is how long another node may be silent before this node fences it. Only time
 	// during which this node can read its own heartbeats back is counted [6 s].
 	FenceAfter time.Duration
 	// HandoffTimeout is how long the previous owner of a session has to hand it off [1 s].
-	Handover time.Duration
+	HandoffTimeout time.Duration
 	// WillGrace is how long after a node's last heartbeat its clients may reconnect without their
 	// wills being published [no grace].
 	WillGrace time.Duration
@@ -24,9 +24,9 @@ type Timers struct {
 // WithDefaults returns t with the defaults in place of zero values.
 func (t Timers) WithDefaults() Timers {
 	return Timers{
-		Beat:       cmp.Or(t.Beat, time.Second),
-		FenceAfter: cmp.Or(t.FenceAfter, 6*time.Second),
-		Handover:   cmp.Or(t.Handover, time.Second),
-		WillGrace:  t.WillGrace,
+		HeartbeatInterval: cmp.Or(t.HeartbeatInterval, time.Second),
+		FenceAfter:        cmp.Or(t.FenceAfter, 6*time.Second),
+		HandoffTimeout:    cmp.Or(t.HandoffTimeout, time.Second),
+		WillGrace:         t.WillGrace,
 	}
 }

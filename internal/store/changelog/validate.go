@@ -65,7 +65,7 @@ func (x *txn) apply(r *record) (o outcome, err error) {
 	}
 	h := x.newHead()
 	if o.before == nil {
-		x.Absent(r.key)
+		x.MarkAbsent(r.key)
 	} else {
 		h = *o.before
 	}
@@ -211,7 +211,7 @@ func (x *txn) skipHandoff(h *head, o *outcome) {
 // isExpired reports whether a session has expired. A session with an expiry interval of 0 ended
 // with its connection, whether or not that was recorded [MQTT-3.1.2-23].
 func (x *txn) isExpired(s *view.Head) bool {
-	return s.Expiry == 0 || s.Due != 0 && s.Due <= x.rec.Time
+	return s.Expiry == 0 || s.ExpiresAt != 0 && s.ExpiresAt <= x.rec.Time
 }
 
 // removeAll removes the session or group of a key.
@@ -261,7 +261,7 @@ func (x *txn) parse(b []byte, client string, k store.ChangeKind) (c store.Change
 		err = errMisplaced
 	}
 	if err == nil {
-		err = view.Sound(&c)
+		err = view.Validate(&c)
 	}
 	if err != nil {
 		x.malformed = fmt.Errorf("change of kind %d for client %.200q: %w", c.Kind, client, err)

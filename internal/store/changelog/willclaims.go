@@ -86,7 +86,7 @@ func (c *Changelog) collectPendingWills(key string, now time.Time, list []store.
 }
 
 // EarlierWills lists the pending wills of a client's earlier connections; see store.Store.
-func (c *Changelog) OwedWills(client string) (list []store.PendingWill, err error) {
+func (c *Changelog) EarlierWills(client string) (list []store.PendingWill, err error) {
 	h, err := c.lookUp(client)
 	if err == nil {
 		err = c.checkReady(client)
@@ -109,7 +109,7 @@ func (c *Changelog) checkReady(key string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.local[c.queueOf(key)].ready {
-		return fmt.Errorf("%w: the session log is still being read", store.ErrAway)
+		return fmt.Errorf("%w: the session log is still being read", store.ErrUnavailable)
 	}
 	return nil
 }
@@ -184,7 +184,7 @@ func (c *Changelog) nodeID(q int) uint64 {
 // WillStatus looks up a will that is pending or can be claimed from its session. It returns the
 // will's current claim, if any, and whether this node holds that claim. ok is false if there is no
 // such will.
-func (c *Changelog) Owing(client string, id uint64) (claim Claim, mine, ok bool, err error) {
+func (c *Changelog) WillStatus(client string, id uint64) (claim Claim, mine, ok bool, err error) {
 	done, err := c.keeper.Use()
 	if err != nil {
 		return Claim{}, false, false, err
@@ -236,7 +236,7 @@ func (c *Changelog) enqueueWillStep(client string, s *willStep, done store.Compl
 		return
 	}
 	if c.pendingBytes+int64(len(it.body)) > c.opts.MaxPending {
-		err = fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrAway)
+		err = fmt.Errorf("%d bytes of session changes are already pending: %w", c.pendingBytes, store.ErrUnavailable)
 		c.stats.Refused.Add(1)
 	} else {
 		c.trackPending(ch, &it)
@@ -285,7 +285,7 @@ func (c *Changelog) onWillsReadBack(ch *chain, f *inFlightRecord, valid bool, e 
 		return
 	// the key does not exist, or this node cannot validate its records yet (legacy_guess.go)
 	default:
-		err = fmt.Errorf("the history of client %.200q is not known yet: %w", ch.key, store.ErrAway)
+		err = fmt.Errorf("the history of client %.200q is not known yet: %w", ch.key, store.ErrUnavailable)
 	}
 	for i := range f.items {
 		it := &f.items[i]

@@ -59,7 +59,7 @@ func (w *world) wantPending(want ...uint64) {
 // reports whether it succeeded.
 func (n *node) claim(id uint64, claim Claim) (mine bool) {
 	n.w.t.Helper()
-	before, _, _, err := n.c.Owing("c", id)
+	before, _, _, err := n.c.WillStatus("c", id)
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -67,7 +67,7 @@ func (n *node) claim(id uint64, claim Claim) (mine bool) {
 	n.c.ClaimWill("c", id, before, claim, o)
 	n.w.settle()
 	o.mustSucceed(n.w.t)
-	_, mine, _, err = n.c.Owing("c", id)
+	_, mine, _, err = n.c.WillStatus("c", id)
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
@@ -134,8 +134,8 @@ func TestConcurrentWillClaims(t *testing.T) {
 		n.c.ClaimWill("c", 1, Claim{}, Claim{Since: int64(5 + i)}, new(changeResult))
 	}
 	w.settle()
-	_, one, _, _ := b.c.Owing("c", 1)
-	claim, two, _, _ := c.c.Owing("c", 1)
+	_, one, _, _ := b.c.WillStatus("c", 1)
+	claim, two, _, _ := c.c.WillStatus("c", 1)
 	if one == two || claim.Since != 5 {
 		t.Errorf("claimed by b: %v, by c: %v; the claim is %+v", one, two, claim)
 	}
@@ -154,7 +154,7 @@ func TestWillClaimedByADeadNode(t *testing.T) {
 	w.wantPending(1)
 	c.c.ClaimWill("c", 1, Claim{}, Claim{Since: 6}, new(changeResult))
 	w.settle()
-	if got, mine, ok, err := c.c.Owing("c", 1); got != first || mine || !ok || err != nil {
+	if got, mine, ok, err := c.c.WillStatus("c", 1); got != first || mine || !ok || err != nil {
 		t.Fatalf("a claim that ignored the previous one had an effect: %+v, %v, %v, %v", got, mine, ok, err)
 	}
 	if !c.claim(1, Claim{Since: 6}) {
@@ -164,7 +164,7 @@ func TestWillClaimedByADeadNode(t *testing.T) {
 	c.c.ReleaseWill("c", 1, Claim{Since: 6}, o)
 	w.settle()
 	o.mustSucceed(t)
-	if got, mine, ok, _ := w.nodes[3].c.Owing("c", 1); got != (Claim{}) || mine || !ok {
+	if got, mine, ok, _ := w.nodes[3].c.WillStatus("c", 1); got != (Claim{}) || mine || !ok {
 		t.Errorf("after the release: %+v, %v, %v", got, mine, ok)
 	}
 }
@@ -189,7 +189,7 @@ func TestLateReleaseOfAWill(t *testing.T) {
 	slow.c.ReleaseWill("c", 1, claim, nil)
 	slow.paused = false
 	w.settle()
-	if got, _, ok, err := w.nodes[3].c.Owing("c", 1); got != claim || !ok || err != nil {
+	if got, _, ok, err := w.nodes[3].c.WillStatus("c", 1); got != claim || !ok || err != nil {
 		t.Errorf("the claim is %+v, %v, %v", got, ok, err)
 	}
 }
@@ -282,7 +282,7 @@ func TestWillAtTakeover(t *testing.T) {
 		then   func(*world, *node)
 		want   bool
 	}{
-		{"previous owner reports the will as due", 0, 1000, false, handOff(store.Detach, store.AtOnce), true},
+		{"previous owner reports the will as due", 0, 1000, false, handOff(store.Detach, store.Immediately), true},
 		{"client had sent DISCONNECT", 0, 1000, false, handOff(store.Detach, 0), false},
 		{"resumed within the delay", 9, 1000, false, handOff(store.Detach, 1<<50), false},
 		{"no answer", 0, 1000, false, silent, true},
@@ -290,7 +290,7 @@ func TestWillAtTakeover(t *testing.T) {
 		{"clean start", 9, 1000, true, handOff(store.Detach, 1<<50), true},
 		{"clean start after DISCONNECT", 9, 1000, true, handOff(store.Detach, 0), false},
 		{"clean start, no answer", 9, 1000, true, silent, true},
-		{"ends with its connection", 9, 0, false, handOff(store.Remove, store.AtOnce), true},
+		{"ends with its connection", 9, 0, false, handOff(store.Remove, store.Immediately), true},
 		{"ends with its connection, after DISCONNECT", 9, 0, false, handOff(store.Remove, 0), false},
 		{"ends with its connection, no answer", 9, 0, true, silent, true},
 	} {
@@ -344,7 +344,7 @@ func TestFinalOfAnotherSession(t *testing.T) {
 	w.settle()
 	a.change(detach("c", 77))
 	w.settle()
-	if s, err := b.c.Load("c"); !to.done || to.err != nil || err != nil || len(s.Cursor) != 0 || s.Torn || s.SentUpTo != nil {
+	if s, err := b.c.Load("c"); !to.done || to.err != nil || err != nil || len(s.Cursor) != 0 || s.UncleanDisconnect || s.SentUpTo != nil {
 		t.Errorf("connect result: %+v; session = %+v, %v", to, s, err)
 	}
 }
@@ -421,14 +421,14 @@ func TestPendingWillsAreKept(t *testing.T) {
 		}
 	}
 	w.settle()
-	if got, mine, ok, err := b.c.Owing("c", 1); got != claim || !mine || !ok || err != nil {
+	if got, mine, ok, err := b.c.WillStatus("c", 1); got != claim || !mine || !ok || err != nil {
 		t.Errorf("after Renew: %+v, %v, %v, %v", got, mine, ok, err)
 	}
 	w.mustAgree("c")
 	c := w.nodes[2]
 	c.stop(t)
 	restarted := w.start(c.fs)
-	if got, mine, ok, err := restarted.c.Owing("c", 1); got != claim || mine || !ok || err != nil {
+	if got, mine, ok, err := restarted.c.WillStatus("c", 1); got != claim || mine || !ok || err != nil {
 		t.Errorf("after a restart: %+v, %v, %v, %v", got, mine, ok, err)
 	}
 	w.kill(b)
@@ -444,7 +444,7 @@ func TestTooManyWills(t *testing.T) {
 	for id := range uint64(maxPendingWills + 2) {
 		w.connectWithWill(n, willOf(id+1, 0), 1000)
 		end := detach("c", 1)
-		end.WillAt = store.AtOnce
+		end.WillAt = store.Immediately
 		n.change(end)
 		w.settle()
 	}

@@ -135,7 +135,7 @@ func (x *Index) removeSatisfiedLocked(q store.Queue, b *backfill, served *waiter
 		}
 		w.From = x.covered.gap(q, w.From).From
 		hasGap := w.From < w.To && w.From >= floor && !x.closed.Load()
-		if resume := isReader && (w == served || query.IsCancelled()); hasGap && !resume {
+		if resume := isReader && (w == served || query.IsCanceled()); hasGap && !resume {
 			continue
 		}
 		delete(b.waiters, query)

@@ -199,7 +199,7 @@ func TestAwaitCallsBack(t *testing.T) {
 // After a failed backfill, the reader must scan instead of waiting again, so that it gets the
 // store's error itself.
 func TestFailedBackfillMakesReadersScan(t *testing.T) {
-	f := newFixture(t, Options{Fill: func(store.Queue, Range) error { return store.ErrAway }})
+	f := newFixture(t, Options{Fill: func(store.Queue, Range) error { return store.ErrUnavailable }})
 	f.write(0, 0, fleetTopics(1000, 100)...)
 	if wasted := f.check(0, 0, "+/+/7/#"); wasted != 990 {
 		t.Errorf("read %d non-matching messages", wasted)

@@ -16,7 +16,7 @@ import (
 // The methods may be called concurrently.
 type Keeper struct {
 	// OnFailure is called once, on any goroutine, with the first failure. It must not block.
-	Told func(error)
+	OnFailure func(error)
 
 	failure atomic.Pointer[error]
 	// using is held for reading while the database is in use. It is acquired before any of the
@@ -37,7 +37,7 @@ func (k *Keeper) Failed() error {
 // afterwards.
 func (k *Keeper) Fail(err error) {
 	if k.failure.CompareAndSwap(nil, &err) {
-		k.Told(err)
+		k.OnFailure(err)
 	}
 }
 

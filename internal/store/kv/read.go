@@ -29,7 +29,7 @@ func AppendValue(r pebble.Reader, b, key []byte) ([]byte, error) {
 // Each calls f for every key with the given prefix, in order, until f returns an error. Stop ends
 // the iteration without an error. The slices are valid only during the call.
 func Each(r pebble.Reader, prefix []byte, f func(key, value []byte) error) error {
-	return Range(r, prefix, After(prefix), f)
+	return Range(r, prefix, PrefixEnd(prefix), f)
 }
 
 // Range is like Each, for the keys in [first, last).
@@ -62,7 +62,7 @@ var Stop = errors.New("stop") //nolint:errname,revive,staticcheck // a sentinel,
 
 // PrefixEnd returns the smallest key that sorts after all keys with the given prefix, or nil if
 // there is none.
-func After(prefix []byte) []byte {
+func PrefixEnd(prefix []byte) []byte {
 	end := bytes.Clone(prefix)
 	for i := len(end) - 1; i >= 0; i-- {
 		if end[i]++; end[i] != 0 {
@@ -77,7 +77,7 @@ func After(prefix []byte) []byte {
 func Get(r pebble.Reader, key []byte) ([]byte, error) { return AppendValue(r, []byte{}, key) }
 
 // ReadCounter returns the signed varint that is stored under key, or 0 if the key does not exist.
-func Counted(r pebble.Reader, key []byte) (int64, error) {
+func ReadCounter(r pebble.Reader, key []byte) (int64, error) {
 	value, err := Get(r, key)
 	if err != nil || value == nil {
 		return 0, err

@@ -14,7 +14,7 @@ import (
 // diskView opens the view in dir with OpenOrRebuild.
 func diskView(t *testing.T, dir string, load func(db *pebble.DB) error) (db *pebble.DB, rebuilt error) {
 	t.Helper()
-	k := &Keeper{Told: func(err error) { t.Errorf("OnFailure was called with %v", err) }}
+	k := &Keeper{OnFailure: func(err error) { t.Errorf("OnFailure was called with %v", err) }}
 	rebuilt, err := OpenOrRebuild(&OpenOptions{
 		Dir: dir, FS: vfs.Default, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, Files: 10, Failed: k.Failed, Fail: k.Fail, Warn: func(string) {},
 	}, func(opened *pebble.DB) error {
@@ -92,7 +92,7 @@ func TestViewThatDoesNotLoad(t *testing.T) {
 	if !errors.Is(rebuilt, errShort) || tries != 2 {
 		t.Errorf("rebuilt because of %v, after %d calls of load", rebuilt, tries)
 	}
-	k := &Keeper{Told: func(error) {}}
+	k := &Keeper{OnFailure: func(error) {}}
 	if _, err := OpenOrRebuild(&OpenOptions{Dir: dir, FS: vfs.Default, Failed: k.Failed, Fail: k.Fail}, nil); err == nil {
 		t.Error("opened a view that is already in use")
 	}

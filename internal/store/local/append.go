@@ -104,7 +104,7 @@ func (s *Store) Change(c *store.Change, done store.Completion, token uint64) {
 		completeWithError(done, token, s.disk.fullError())
 		return
 	}
-	if err := view.Sound(c); err != nil {
+	if err := view.Validate(c); err != nil {
 		// An invalid change must not reach the log, because every later replay would fail on it.
 		completeWithError(done, token, fmt.Errorf("change of kind %d: %w", c.Kind, err))
 		return

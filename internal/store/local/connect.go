@@ -28,7 +28,7 @@ func (s *Store) Connect(c *store.Change) (*store.Session, error) {
 		return nil, nil
 	}
 	if s.shouldPublishWill(stored, old != nil) {
-		ch.WillAt, stored.Will, stored.WillAt = store.AtOnce, nil, 0
+		ch.WillAt, stored.Will, stored.WillAt = store.Immediately, nil, 0
 	}
 	if err := s.changeSync(ch); err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 )
 
 // Clients implements store.Directory. It lists the clients that have a stored session.
-func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
+func (s *Store) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
 	err = s.withView(func() error { found, next, err = view.Clients(s.view.db, q); return err })
 	return found, next, err
 }

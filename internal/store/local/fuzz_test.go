@@ -37,7 +37,7 @@ func FuzzMessage(f *testing.F) {
 		h := header{kind: kindMessage, flags: flags, topicLen: topicLen, length: uint32(len(body))}
 		var p messageParts
 		var err error
-		storetest.Bounded(t, len(body), 1, func() { p, err = parseMessage(&h, body) })
+		storetest.CheckAllocs(t, len(body), 1, func() { p, err = parseMessage(&h, body) })
 		topic := messageTopic(&h, body)
 		if err != nil {
 			return
@@ -67,7 +67,7 @@ func FuzzView(f *testing.F) {
 	f.Add([]byte{1, 64, 0, 0, 0, 1, 2, 3, 4})
 	f.Add((&marks{positions: [16]uint32{64, 900}}).encode())
 	f.Fuzz(func(t *testing.T, b []byte) {
-		storetest.Bounded(t, len(b), 100, func() {
+		storetest.CheckAllocs(t, len(b), 100, func() {
 			new(viewState).decode(b) //nolint:errcheck,gosec // any result is acceptable
 			m := parseMarks(1, b)
 			if near, pos := m.nearest(130, 200); near != -1 && (near < 130 || near > 200 || pos < segmentHeader) {

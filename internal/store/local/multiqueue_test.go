@@ -280,7 +280,7 @@ func multiQueueBackend(changelog storetest.Backend, places []storetest.Backend) 
 			}
 		},
 		TooLarge: changelog.TooLarge,
-		Prefix:   "case", ManyQueues: true, Later: true, NoRetained: true,
+		Prefix:   "case", ManyQueues: true, QoS0ViaLog: true, NoRetained: true,
 		Now: func() time.Time { return time.UnixMilli(1 << 41) }, // deliberately not the test clock
 	}
 }

@@ -119,7 +119,7 @@ func (s *Store) RoomToRetain(m *store.Message) error {
 
 // MayHaveRetained implements store.Retained. Once a retained message has been published, it stays
 // true for the rest of the run.
-func (s *Store) MayRetain() bool { return s.sawRetained.Load() || s.view.retained.Load() > 0 }
+func (s *Store) MayHaveRetained() bool { return s.sawRetained.Load() || s.view.retained.Load() > 0 }
 
 // hasExpired reports whether the retained message rec, whose header is h, has expired at now.
 func (s *Store) hasExpired(h *header, rec *store.Record, now int64) bool {

@@ -80,7 +80,7 @@ func (t *txn) change(h *header, c *store.Change) error {
 	switch {
 	case c.Kind == store.WillDone && c.Will != nil:
 		return t.deleteWill(c.Client, willNumber(c.Will.ID))
-	case c.WillAt == store.AtOnce && (c.Kind == store.Connect || c.Kind == store.Remove):
+	case c.WillAt == store.Immediately && (c.Kind == store.Connect || c.Kind == store.Remove):
 		if err := t.detachWill(c.Client); err != nil {
 			return err
 		}

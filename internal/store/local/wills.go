@@ -63,7 +63,7 @@ func (s *Store) appendWill(m *store.Message, done store.Completion, token uint64
 type afterSink struct{ store.Completion }
 
 // EarlierWills implements store.Sessions.
-func (s *Store) OwedWills(client string) (list []store.PendingWill, err error) {
+func (s *Store) EarlierWills(client string) (list []store.PendingWill, err error) {
 	err = s.withView(func() error {
 		return kv.Each(s.view.db, detachedWillPrefix(client), func(_, value []byte) error {
 			d := view.Decoder{B: value}

@@ -43,7 +43,7 @@ func (q Quota) Fits(r pebble.Reader, key, count []byte, size, have int64) error 
 	if !isNew || q.Topics <= 0 {
 		return nil
 	}
-	n, err := kv.Counted(r, count)
+	n, err := kv.ReadCounter(r, count)
 	if err != nil {
 		return err
 	}

@@ -40,7 +40,7 @@ func fill(b *testing.B, v *View, round int64) {
 	for i := range int64(benchMessages) {
 		m := &store.Message{Topic: fmt.Sprintf("keep/%d/state", i), Payload: make([]byte, 128), QoS: 1}
 		rec := AppendRecord(nil, m, 1)
-		Place(rec, store.Position{Queue: 1, Offset: round*benchMessages + i})
+		SetPosition(rec, store.Position{Queue: 1, Offset: round*benchMessages + i})
 		q := v.QueueOf(m.Topic)
 		if waits[q] = append(waits[q], view.Entry{Offset: round*benchMessages + i, Time: 1, Data: rec}); len(waits[q]) == 100 {
 			read(q)

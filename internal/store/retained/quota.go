@@ -9,7 +9,7 @@ import (
 // CheckQuota returns an error that wraps store.ErrQuota if retaining m would exceed a limit.
 // Records that have not reached the view yet are not counted, so concurrent publishes on any node
 // can overshoot the limits.
-func (v *View) Fits(m *store.Message) error {
+func (v *View) CheckQuota(m *store.Message) error {
 	if len(m.Payload) == 0 {
 		return nil
 	}

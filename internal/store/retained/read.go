@@ -274,7 +274,7 @@ func (v *View) Wait(ctx context.Context, q int, offset int64) error {
 }
 
 // Watch registers the positions at which subscriptions start; see Options.Late.
-func (v *View) Watched(at []store.Position) {
+func (v *View) Watch(at []store.Position) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, p := range at {

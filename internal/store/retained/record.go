@@ -48,7 +48,7 @@ func AppendRecord(b []byte, m *store.Message, now int64) []byte {
 }
 
 // SetPosition writes the message's position into an encoded record.
-func Place(rec []byte, at store.Position) {
+func SetPosition(rec []byte, at store.Position) {
 	binary.BigEndian.PutUint64(rec[atQueue:], uint64(at.Queue))
 	binary.BigEndian.PutUint64(rec[atOffset:], uint64(at.Offset))
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // RenewOptions selects the records that Renew returns.
-type Due struct {
-	Queues []view.Due // for each queue of the log, which records will be trimmed soon
+type RenewOptions struct {
+	Queues []view.RefreshCutoff // for each queue of the log, which records will be trimmed soon
 	// Chosen reports whether this node is the live node responsible for a topic. Lost records are
 	// rewritten regardless.
 	Chosen func(topic string) bool
@@ -17,7 +17,7 @@ type Due struct {
 
 // Renew returns a batch of records that the caller must append to the log again, omitting expired
 // messages. Pass "" as after to start, and then the returned next, which is "" at the end.
-func (v *View) Renew(after string, opts *Due) (recs [][]byte, next string, err error) {
+func (v *View) Renew(after string, opts *RenewOptions) (recs [][]byte, next string, err error) {
 	done, err := v.keeper.Use()
 	if err != nil {
 		return nil, "", err
@@ -98,7 +98,7 @@ func (v *View) expire(e *entry) error {
 		}
 		tomb := *current
 		tomb.raw = AppendRecord(nil, &store.Message{Topic: e.rec.Topic}, e.rec.time)
-		Place(tomb.raw, e.rec.Position)
+		SetPosition(tomb.raw, e.rec.Position)
 		tomb.rec = record{}
 		if err := tomb.rec.decode(tomb.raw); err != nil {
 			return err

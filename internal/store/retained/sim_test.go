@@ -150,7 +150,7 @@ func (s *sim) publish(n *simNode) {
 	}
 	s.count.published++
 	rec := AppendRecord(nil, &store.Message{Topic: simTopic(i), Payload: []byte(payload), QoS: 1}, s.now.UnixMilli())
-	Place(rec, store.Position{Queue: store.Queue(i), Offset: s.last[i]})
+	SetPosition(rec, store.Position{Queue: store.Queue(i), Offset: s.last[i]})
 	n.net = append(n.net, simPacket{rec, s.now})
 }
 
@@ -226,7 +226,7 @@ func (s *sim) rebuild(n *simNode, q int, gap bool) {
 
 // renew makes a node rewrite the records that were lost or were stored before the given time.
 func (s *sim) renew(n *simNode, before time.Time) {
-	opts := &Due{Queues: slices.Repeat([]view.Due{{Before: before.UnixMilli()}}, simQueues), Chosen: func(topic string) bool { return s.chosen(topic) == n }}
+	opts := &RenewOptions{Queues: slices.Repeat([]view.RefreshCutoff{{Before: before.UnixMilli()}}, simQueues), Chosen: func(topic string) bool { return s.chosen(topic) == n }}
 	for after := ""; ; {
 		recs, next, err := n.v.Renew(after, opts)
 		s.check(err)

@@ -111,7 +111,7 @@ func Open(o Options) (*View, error) {
 		o.FS = vfs.Default
 	}
 	v := &View{opts: o, queues: make([]queue, o.Queues), next: make([]int64, o.Queues), watched: map[store.Queue]int64{}}
-	v.keeper.Told = o.Failed
+	v.keeper.OnFailure = o.Failed
 	rebuilt, err := kv.OpenOrRebuild(&kv.OpenOptions{
 		Dir: o.Dir, FS: o.FS, CacheBytes: 64 << 20, MemTableBytes: 16 << 20, Files: 500,
 		Failed: v.keeper.Failed, Fail: v.keeper.Fail, Warn: func(text string) { o.Logger.Warn("warning from the retained message view's database", "text", text) },

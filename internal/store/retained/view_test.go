@@ -51,7 +51,7 @@ func (w *world) node(o Options) *View {
 func (w *world) rec(topic, payload string, q store.Queue, offset int64) []byte {
 	m := &store.Message{Topic: topic, Payload: []byte(payload), QoS: 1}
 	b := AppendRecord(nil, m, w.now)
-	Place(b, store.Position{Queue: q, Offset: offset})
+	SetPosition(b, store.Position{Queue: q, Offset: offset})
 	return b
 }
 
@@ -225,7 +225,7 @@ func TestTombstones(t *testing.T) {
 // already trimmed.
 func (w *world) renew(v *View, chosen bool, dropped int64) [][]byte {
 	w.t.Helper()
-	d := Due{Queues: []view.Due{{Before: w.now - 36*3600_000, Dropped: dropped}}, Chosen: func(string) bool { return chosen }}
+	d := RenewOptions{Queues: []view.RefreshCutoff{{Before: w.now - 36*3600_000, Dropped: dropped}}, Chosen: func(string) bool { return chosen }}
 	var all [][]byte
 	for after := ""; ; {
 		recs, next, err := v.Renew(after, &d)
@@ -338,14 +338,14 @@ func TestQuota(t *testing.T) {
 		payload string
 		ok      bool
 	}{"a/1": {"y", true}, "a/3": {"y", false}, "a/4": {"", true}, "b/1": {"y", true}, "c": {strings.Repeat("x", 400), false}} {
-		err := v.Fits(&store.Message{Topic: topic, Payload: []byte(c.payload)})
+		err := v.CheckQuota(&store.Message{Topic: topic, Payload: []byte(c.payload)})
 		if (err == nil) != c.ok || err != nil && !errors.Is(err, store.ErrQuota) {
 			t.Errorf("%s: %v", topic, err)
 		}
 	}
 	w.append(w.rec("a/1", "", 1, 7))
 	w.read(v)
-	check(t, v.Fits(&store.Message{Topic: "a/3", Payload: []byte("y")}))
+	check(t, v.CheckQuota(&store.Message{Topic: "a/3", Payload: []byte("y")}))
 }
 
 // An expired message is not returned and is swept. An older message does not replace it.
@@ -354,7 +354,7 @@ func TestExpiry(t *testing.T) {
 	v := w.node(Options{KeepFor: time.Hour})
 	m := &store.Message{Topic: "a", Payload: []byte("short"), Expires: w.now + 60_000}
 	b := AppendRecord(nil, m, w.now)
-	Place(b, store.Position{Queue: 1, Offset: 9})
+	SetPosition(b, store.Position{Queue: 1, Offset: 9})
 	w.append(b, w.rec("b", "long", 1, 10))
 	w.want(w.read(v), "a=short b=long")
 	w.now += 70_000
@@ -374,7 +374,7 @@ func TestLate(t *testing.T) {
 	v := w.node(Options{})
 	w.append(w.rec("before", "x", 1, 3))
 	w.read(v)
-	v.Watched([]store.Position{{Queue: 1, Offset: 10}})
+	v.Watch([]store.Position{{Queue: 1, Offset: 10}})
 	w.append(w.rec("above", "x", 1, 10), w.rec("late", "x", 1, 9), w.rec("late", "older", 1, 8), w.rec("before", "x", 1, 3), w.rec("ended", "", 1, 7), w.rec("elsewhere", "x", 2, 1))
 	w.read(v)
 	var got []string

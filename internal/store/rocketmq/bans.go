@@ -62,7 +62,7 @@ func (s *Store) ShareBans(ctx context.Context) error {
 	var due int64
 	for _, b := range s.cluster.Masters() {
 		if q := s.registry.QueueOn(b); q != nil {
-			queues, due = append(queues, q), max(due, s.registry.DueOn(b).Before)
+			queues, due = append(queues, q), max(due, s.registry.RenewalCutoff(b).Before)
 		}
 	}
 	for _, note := range s.opts.Bans.Unshared(due) {
@@ -73,7 +73,7 @@ func (s *Store) ShareBans(ctx context.Context) error {
 		}
 		writes.Wait()
 		if !slices.Contains(errs, nil) {
-			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrAway), errors.Join(errs...))
+			return errors.Join(fmt.Errorf("no broker accepts writes to %s: %w", s.registry.Topic(), store.ErrUnavailable), errors.Join(errs...))
 		}
 		s.opts.Bans.Merge(note, now)
 	}

@@ -26,7 +26,7 @@ func TestCatchUpSkips(t *testing.T) {
 	open := func() (*openedStore, *cluster.Queue) {
 		s, err := p.open()
 		testutil.Must(t, err)
-		q, err := s.registry.FindPlace("index/rare")
+		q, err := s.registry.SelectQueue("index/rare")
 		testutil.Must(t, err)
 		_, err = s.Watch("index/#")
 		testutil.Must(t, err)
@@ -36,12 +36,12 @@ func TestCatchUpSkips(t *testing.T) {
 	var noise []string
 	for i := 0; len(noise) < 20; i++ {
 		name := fmt.Sprint("index/n", i)
-		if at, err := s.registry.FindPlace(name); err == nil && at == q {
+		if at, err := s.registry.SelectQueue(name); err == nil && at == q {
 			noise = append(noise, name)
 		}
 	}
 	const n = 5120
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	var rare, everything []string
 	for i := range n {
 		m := store.Message{Topic: noise[i%len(noise)], QoS: 1, Payload: fmt.Append(nil, i)}
@@ -127,11 +127,11 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	testutil.Must(t, err)
 	defer func() { testutil.Must(t, s.Close()) }()
 	s.Start(store.Events{})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Expiry: 3600})
 	testutil.Must(t, err)
 	for i, filter := range []string{"sleeping/7/cmd", "archived/#"} {
-		q, err := s.registry.FindPlace(filter[:9] + "x")
+		q, err := s.registry.SelectQueue(filter[:9] + "x")
 		testutil.Must(t, err)
 		_, err = s.Watch(filter)
 		testutil.Must(t, err)
@@ -148,7 +148,7 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 			now = now.Add(time.Hour)
 			s.consumer.LeaveIdle(now)
 		}
-		return s.consumer.CountFollowers()
+		return s.consumer.CountTailers()
 	}
 	queues := len(s.Queues("sleeping/#"))
 	if got := followersAfterLinger(); got != queues {
@@ -159,7 +159,7 @@ func TestIndexingGoesOnForOfflineSessions(t *testing.T) {
 	s, err = p.open()
 	testutil.Must(t, err)
 	s.Start(store.Events{})
-	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.consumer.CountFollowers() == queues })
+	testutil.Eventually(t, "the topic is consumed again", func() bool { return s.consumer.CountTailers() == queues })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "sleeper", Clean: true})
 	testutil.Must(t, err)
 	testutil.Eventually(t, "consuming stops when the session ends", func() bool { return followersAfterLinger() == 0 })

@@ -36,7 +36,7 @@ func TestCloseWhileSessionLogIsUnavailable(t *testing.T) {
 	if err := c.Broker(0).Kill(); err != nil {
 		t.Fatal(err)
 	}
-	done := testkit.NewAnswers(t)
+	done := testkit.NewResults(t)
 	s.Append(&store.Message{Topic: "close", Client: "close", PacketID: 1, Payload: []byte("x"), QoS: 2}, done, 0)
 	closed := make(chan error, 1)
 	go func() { closed <- s.Close() }()

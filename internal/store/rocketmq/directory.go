@@ -8,26 +8,26 @@ import (
 )
 
 // Clients lists the clients of all nodes; see store.Directory.
-func (s *Store) Clients(q *store.ClientQuery) (found []store.Known, next string, err error) {
-	return s.SharedLog().Clients(q)
+func (s *Store) Clients(q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
+	return s.SessionLog().Clients(q)
 }
 
 // eachSubscription implements consume.Options.EachSubscription.
 func (s *Store) eachSubscription(visit func(*store.Subscription) (more bool)) {
 	// The error can be ignored, because a failing view stops the store.
-	_ = s.SharedLog().EachSubscription(visit)
+	_ = s.SessionLog().EachSubscription(visit)
 }
 
 // CompareClients compares client IDs in the order in which Clients returns them.
 func (s *Store) CompareClients(a, b string) int { return cmp.Compare(a, b) }
 
 // Nodes returns the other nodes that this node believes to be alive.
-func (s *Store) Nodes() []changelog.Node { return s.SharedLog().Nodes() }
+func (s *Store) Nodes() []changelog.Node { return s.SessionLog().Nodes() }
 
 // BrokerState is this node's knowledge of a RocketMQ broker.
 type BrokerState struct {
 	Name, Address string
-	Away          bool // the broker accepts no messages, so they go to other brokers
+	Unavailable   bool // the broker accepts no messages, so they go to other brokers
 	Full          bool // the broker's disk is full
 }
 
@@ -36,7 +36,7 @@ func (s *Store) Brokers() []BrokerState {
 	masters := s.cluster.Masters()
 	all := make([]BrokerState, 0, len(masters))
 	for _, b := range masters {
-		all = append(all, BrokerState{Name: b.Name, Address: b.Addr(), Away: b.HasFailed(), Full: s.opts.Troubles.HasFullDisk(b.Addr())})
+		all = append(all, BrokerState{Name: b.Name, Address: b.Addr(), Unavailable: b.HasFailed(), Full: s.opts.Problems.HasFullDisk(b.Addr())})
 	}
 	return all
 }

@@ -33,7 +33,7 @@ func TestDurability(t *testing.T) {
 		group       = "not a power loss of all"
 		unknown     = "not known"
 	)
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	var conf atomic.Pointer[string] // nil means that access control denies the request
 	f.Brokers[0].Hook = func(r *remotingtest.Request) bool {
 		now := conf.Load()
@@ -74,7 +74,7 @@ func TestDurability(t *testing.T) {
 			s = strict
 		}
 		s.cluster.CheckDurability(t.Context())
-		certain, text := s.Promise()
+		certain, text := s.Durability()
 		for _, part := range []string{slave, noSlaveWait, late, power, cache, weak, group, unknown} {
 			want := false
 			for _, w := range test.want {
@@ -94,17 +94,17 @@ func TestDurability(t *testing.T) {
 		}
 	}
 
-	_, before := s.Promise()
+	_, before := s.Durability()
 	f.Brokers[0].Server.Stop()
 	s.cluster.CheckDurability(t.Context())
-	if _, text := s.Promise(); text != before {
+	if _, text := s.Durability(); text != before {
 		t.Errorf("with the broker down: %q, want the previous %q", text, before)
 	}
 	f.Brokers[0].Server.Restart()
 	conf.Store(nil)
 	testutil.Eventually(t, "the durability becomes unknown", func() bool {
 		s.cluster.CheckDurability(t.Context())
-		_, text := s.Promise()
+		_, text := s.Durability()
 		return strings.Contains(text, unknown)
 	})
 }

@@ -26,7 +26,7 @@ func TestFaults(t *testing.T) {
 
 func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
 	const publishers, each = 8, 150
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Version = "V5_4_0"
 	var mu sync.Mutex
 	random := rand.New(rand.NewPCG(seed, 0))
@@ -52,7 +52,7 @@ func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{QueueFailover: testutil.Timeout, Java: java.Settings{Dispatch: lmq}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		wg.Go(func() {
@@ -87,7 +87,7 @@ func runFaults(t *testing.T, seed uint64, lmq java.Dispatch) {
 
 // checkLog checks that originals are in order, and that each duplicate is marked with a range that
 // includes its original.
-func checkLog(t *testing.T, b *testkit.FarmBroker) {
+func checkLog(t *testing.T, b *testkit.FakeBroker) {
 	t.Helper()
 	b.Mu.Lock()
 	defer b.Mu.Unlock()

@@ -29,7 +29,7 @@ func serveSession(t *testing.T, node *Store, client, topic string) (start []stor
 		{Kind: store.Subscribe, Client: client, Subscription: store.Subscription{Filter: topic, QoS: 1, Start: start}},
 		{Kind: store.Progress, Client: client, Cursor: start, Follows: true},
 	} {
-		done := testkit.NewAnswers(t)
+		done := testkit.NewResults(t)
 		node.Change(c, done, 0)
 		if a := done.Wait(1)[0]; a.Err != nil {
 			t.Fatal(a.Err)
@@ -94,7 +94,7 @@ func TestForcedTakeoverWithUnavailableQueue(t *testing.T) {
 	last := sendOne(t, here, topic)
 	const noRoute store.Queue = 1
 	cursor := append(serveSession(t, here, client, topic), store.Position{Queue: noRoute, Offset: 5})
-	done := testkit.NewAnswers(t)
+	done := testkit.NewResults(t)
 	here.Change(&store.Change{Kind: store.Progress, Client: client, Cursor: cursor}, done, 0)
 	testutil.Must(t, done.Wait(1)[0].Err)
 	old, err := there.Connect(&store.Change{Kind: store.Connect, Client: client, Expiry: 3600})
@@ -111,7 +111,7 @@ func TestForcedTakeoverWithUnavailableQueue(t *testing.T) {
 // sendOne appends a message and returns its position.
 func sendOne(t *testing.T, s *Store, topic string) store.Position {
 	t.Helper()
-	done := testkit.NewAnswers(t)
+	done := testkit.NewResults(t)
 	s.Append(&store.Message{Topic: topic, Payload: []byte("x"), QoS: 1}, done, 0)
 	a := done.Wait(1)[0]
 	if a.Err != nil {

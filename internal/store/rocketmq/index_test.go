@@ -24,8 +24,8 @@ import (
 // broker can be made to store a request late.
 type scriptedQueue struct {
 	t      *testing.T
-	farm   *testkit.Farm
-	broker *testkit.FarmBroker
+	farm   *testkit.FakeCluster
+	broker *testkit.FakeBroker
 	dir    string
 	store  *Store
 	key    store.Queue
@@ -34,7 +34,7 @@ type scriptedQueue struct {
 }
 
 func newScriptedQueue(t *testing.T) *scriptedQueue {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1
 	return &scriptedQueue{t: t, farm: f, broker: f.Brokers[0], dir: t.TempDir(), clock: time.Now().Add(-time.Hour).UnixMilli()}
 }
@@ -166,7 +166,7 @@ func TestIndexEqualsScan(t *testing.T) {
 				}
 			}
 			truncate := func() {
-				q.broker.CutQueue(max(1, len(q.log())-rng.IntN(60)), "", 0, 0)
+				q.broker.TruncateQueue(max(1, len(q.log())-rng.IntN(60)), "", 0, 0)
 				late = nil
 			}
 			write()
@@ -223,7 +223,7 @@ func TestTailerLooksBackOnDemand(t *testing.T) {
 			lowest.Store(1 << 30)
 			q.broker.Hook = func(r *remotingtest.Request) bool {
 				// Ignore the small pulls of a search by time.
-				if limit, _ := strconv.Atoi(r.Fields["maxMsgNums"]); r.Code == testkit.AskPull && limit > 2 {
+				if limit, _ := strconv.Atoi(r.Fields["maxMsgNums"]); r.Code == testkit.CodePull && limit > 2 {
 					offset, _ := strconv.ParseInt(r.Fields["queueOffset"], 10, 64)
 					lowest.Store(min(lowest.Load(), offset))
 				}

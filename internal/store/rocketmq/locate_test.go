@@ -17,7 +17,7 @@ func TestLocate(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, q := range route.Queues() {
-		want := Place{"log", q.Broker.Name, q.Name.ID, 5}
+		want := Location{"log", q.Broker.Name, q.Name.ID, 5}
 		if got, known := s.Locate(store.Position{Queue: q.Key, Offset: 5}); !known || got != want {
 			t.Errorf("got %+v, %v, want %+v", got, known, want)
 		}

@@ -23,7 +23,7 @@ type losses struct {
 // dataLost is called when q's broker has lost stored data, and logs each loss once. messages is the
 // number of messages that q is known to have lost.
 func (s *Store) dataLost(q *cluster.Queue, messages int64) {
-	s.stats.WentBack.Add(1)
+	s.stats.Truncations.Add(1)
 	conn := s.client.Generation(q.Broker.Addr(), remoting.LinkPull)
 	l := &s.losses
 	l.mu.Lock()

@@ -35,13 +35,13 @@ func TestSlaveIsBehind(t *testing.T) {
 		{"a former master", fmt.Sprintf(`{0:%q,1:%q}`, other.Server.Addr(), p.Server.Addr()), false},
 	} {
 		p.On(func(r *remotingtest.Request) bool {
-			if r.Code == testkit.AskCluster {
+			if r.Code == testkit.CodeGetClusterInfo {
 				r.Reply(0, "", nil, fmt.Appendf(nil, `{"brokerAddrTable":{%q:{"brokerAddrs":%s,"brokerName":%q}}}`, q.Name.Broker, c.brokers, q.Name.Broker))
 			}
-			return r.Code == testkit.AskCluster
+			return r.Code == testkit.CodeGetClusterInfo
 		})
 		got, err := s.logs.CompareCheckpoint(t.Context(), q, read)
-		if c.truncated && (err != nil || got.Truncated != 0) || !c.truncated && !errors.Is(err, store.ErrAway) {
+		if c.truncated && (err != nil || got.Truncated != 0) || !c.truncated && !errors.Is(err, store.ErrUnavailable) {
 			t.Errorf("%s: truncated at %d, %v", c.what, got.Truncated, err)
 		}
 	}

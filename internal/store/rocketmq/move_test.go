@@ -30,14 +30,14 @@ func topicOn(t *testing.T, s *testStore, broker string, n int) string {
 
 func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 	const publishers, each = 8, 60
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	s := startStore(t, f, Options{QueueFailover: 2 * time.Second})
 	topics := make([]string, publishers)
 	for i := range topics {
 		topics[i] = topicOn(t, s, "broker-a", i)
 	}
 	testkit.StopBroker(t, s.client, f.Brokers[0])
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		wg.Go(func() {
@@ -72,11 +72,11 @@ func TestMessagesOfADeadBrokerMoveInOrder(t *testing.T) {
 }
 
 func TestPossiblyStoredMessageDoesNotMove(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { return testkit.Reply{Lost: true, Append: true} }
 	s := startStore(t, f, Options{QueueFailover: 400 * time.Millisecond})
 	topic := topicOn(t, s, "broker-a", 0)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish(topic, "0", a, 0)
 	testutil.Eventually(t, "the first message is sent", func() bool { return len(f.Brokers[0].Requests()) > 0 })
 	s.publish(topic, "1", a, 1)
@@ -92,7 +92,7 @@ func TestPossiblyStoredMessageDoesNotMove(t *testing.T) {
 }
 
 func TestMessagesLeaveReadOnlyQueue(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	a0 := f.Brokers[0]
 	a0.Plan = func(int, []testkit.Sent) testkit.Reply {
 		a0.Mu.Lock()
@@ -107,7 +107,7 @@ func TestMessagesLeaveReadOnlyQueue(t *testing.T) {
 	a0.Mu.Lock()
 	a0.ReadOnly = true
 	a0.Mu.Unlock()
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i := range 5 {
 		s.publish(topic, fmt.Sprint(i), a, uint64(i))
 	}
@@ -126,11 +126,11 @@ func TestRejectionByWritableQueueFailsThePublish(t *testing.T) {
 }
 
 func TestQoS2MovesWithItsReceipt(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	s := startStore(t, f, Options{QueueFailover: time.Second})
 	topic := topicOn(t, s, "broker-a", 0)
 	testkit.StopBroker(t, s.client, f.Brokers[0])
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i := range 5 {
 		s.Append(&store.Message{Topic: topic, Payload: []byte(fmt.Sprint(i)), QoS: 2, Client: "c", PacketID: uint16(i + 1)}, a, uint64(i))
 	}
@@ -155,17 +155,17 @@ func TestQoS2MovesWithItsReceipt(t *testing.T) {
 // A QoS 2 message that is waiting for the session log when its broker fails moves together with the
 // other messages, ahead of later ones.
 func TestQoS2WaitingForSessionLogMovesInOrder(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	s := startStore(t, f, Options{})
 	topic := topicOn(t, s, "broker-a", 0)
 	release := f.System.HoldSessionLog()
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publish := func(i int) {
 		s.Append(&store.Message{Topic: topic, Payload: []byte(fmt.Sprint(i)), QoS: 2, Client: "c", PacketID: uint16(i + 1)}, a, uint64(i))
 	}
 	publish(0)
 	publish(1)
-	s.producer.GiveUpBroker(s.queue(t, topic).Broker)
+	s.producer.FailOver(s.queue(t, topic).Broker)
 	publish(2)
 	release()
 	testkit.InOrder(t, a.WaitAppended(3))

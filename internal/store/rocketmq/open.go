@@ -40,7 +40,7 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.build()
 	s.readBans()
-	s.cluster.Tasks.Go(s.cluster.WatchTroubles)
+	s.cluster.Tasks.Go(s.cluster.WatchProblems)
 	if err := s.awaitRocketMQ(o.Context); err != nil {
 		s.stop()
 		return nil, errors.Join(err, s.Keeper.Close(), s.CloseRetained())
@@ -60,7 +60,7 @@ func Open(o Options) (*Store, error) {
 func (s *Store) build() {
 	o := &s.opts
 	s.cluster = cluster.New(cluster.Options{
-		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Troubles: o.Troubles, Clock: o.Clock,
+		Client: s.client, Log: s.log, Context: s.ctx, Stats: &s.stats.clusterStats, Problems: o.Problems, Clock: o.Clock,
 		Name: o.Cluster, DefaultTopic: o.DefaultTopic, ProbeTopic: o.Prefix.Sessions(), QueueFailover: o.QueueFailover, RouteInterval: o.RouteInterval, RequireSendOK: o.RequireSendOK,
 		SessionExpiry: o.SessionExpiry, BeforeWait: o.BeforeWait,
 		QueuesOf: s.queuesOf, RouteChanged: func(topic string) { s.consumer.RouteChanged(topic) },
@@ -86,10 +86,10 @@ func (s *Store) build() {
 	s.producer = produce.New(produce.Options{
 		Cluster: s.cluster, Logs: s.logs, Stats: &s.stats.produceStats, IDs: s.ids, Node: s.node, Clock: o.Clock, Monotonic: o.Monotonic,
 		QueueFailover: o.QueueFailover, MaxBatchBytes: o.MaxBatchBytes, MaxPendingBytes: o.MaxPendingBytes, RequireSendOK: o.RequireSendOK,
-		AddLightQueues: func(e *codec.Encoder, topic string, out codec.Encoded) (codec.Encoded, int) {
-			return s.java.AddLightQueues(e, topic, out)
+		AddLMQs: func(e *codec.Encoder, topic string, out codec.Encoded) (codec.Encoded, int) {
+			return s.java.AddLMQs(e, topic, out)
 		},
-		Place: s.registry.FindPlace, Pulse: func() *pulse.Pulse { return s.Pulse() },
+		SelectQueue: s.registry.SelectQueue, Pulse: func() *pulse.Pulse { return s.Pulse() },
 	})
 	s.consumer = consume.New(consume.Options{
 		Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Stats: &s.stats.consumeStats, Logger: o.Logger, Clock: o.Clock,
@@ -134,7 +134,7 @@ func (s *Store) Accepting() error {
 
 // Durability describes which failures acknowledged messages survive, based on the last known broker
 // settings. powerLoss is true only if they are certain to survive a power loss.
-func (s *Store) Promise() (powerLoss bool, text string) { return s.cluster.Durability() }
+func (s *Store) Durability() (powerLoss bool, text string) { return s.cluster.Durability() }
 
 // awaitRocketMQ retries the startup steps that need RocketMQ until they succeed. It logs which step
 // is blocked, while cluster.Problems logs the underlying cause.
@@ -200,7 +200,7 @@ func (s *Store) openRetained(ctx context.Context) (*retain.Messages, error) {
 	return retain.Open(ctx, retain.Options{
 		Limits: *o.Retained, Cluster: s.cluster, Registry: s.registry, Logs: s.logs, Producer: s.producer, Stats: &s.stats.retainStats, Logger: o.Logger, Clock: o.Clock,
 		Topic: o.Prefix.Retained(), Dir: o.Dir, NewLog: s.newNodeLog, QueueFailover: o.QueueFailover, MaxMessageBytes: o.MaxMessageBytes, MaxPendingBytes: o.MaxPendingBytes / 2,
-		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SharedLog().Chosen,
+		FailView: s.FailView, Failed: s.Failed(), Chosen: s.SessionLog().Chosen,
 	})
 }
 
@@ -229,7 +229,7 @@ func (s *Store) runMaintenance() {
 // broker, the same again for messages that move to another broker, and a little more for the last
 // request.
 func (s *Store) Close() error {
-	return s.CloseWithin(2*s.opts.QueueFailover + produce.RequestTimeout + sessions.LeavePatience)
+	return s.CloseWithin(2*s.opts.QueueFailover + produce.RequestTimeout + sessions.LeaveTimeout)
 }
 
 // CloseWithin rejects new appends, waits for the pending ones, saves the read checkpoints, and
@@ -240,10 +240,10 @@ func (s *Store) CloseWithin(timeout time.Duration) error {
 		until := time.Now().Add(timeout)
 		// Reserve time for Leave, so that it reaches the healthy brokers even if others are
 		// unresponsive.
-		leaveTime := min(sessions.LeavePatience, timeout/3)
-		s.producer.Close(time.Until(until)-leaveTime, s.Rooms()...)
+		leaveTime := min(sessions.LeaveTimeout, timeout/3)
+		s.producer.Close(time.Until(until)-leaveTime, s.Budgets()...)
 		s.java.FinishMoves()
-		s.Leave(max(leaveTime, min(sessions.LeavePatience, time.Until(until))))
+		s.Leave(max(leaveTime, min(sessions.LeaveTimeout, time.Until(until))))
 		s.stop()
 		s.closed = errors.Join(s.Keeper.Close(), s.CloseRetained())
 	})
@@ -252,7 +252,7 @@ func (s *Store) CloseWithin(timeout time.Duration) error {
 
 // stop stops all goroutines and closes the index.
 func (s *Store) stop() {
-	s.consumer.StopFollowing()
+	s.consumer.StopTailing()
 	s.cancel()
 	s.cluster.Tasks.Wait()
 	s.consumer.CloseIndex()
@@ -269,4 +269,4 @@ func (s *Store) Stats() *Stats { return &s.stats }
 func (s *Store) IndexBytes() int64 { return s.consumer.IndexBytes() }
 
 // ChangelogStats returns the live counters of the session log.
-func (s *Store) ChangelogStats() *changelog.Stats { return s.SharedLog().Stats() }
+func (s *Store) ChangelogStats() *changelog.Stats { return s.SessionLog().Stats() }

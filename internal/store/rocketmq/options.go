@@ -24,7 +24,7 @@ type Options struct {
 
 	// Problems receives the client's error responses, and lets health checks report problems while
 	// Open is still waiting [a private instance].
-	Troubles *cluster.Troubles
+	Problems *cluster.Problems
 
 	Prefix registry.Prefix // prefix of the system topics [MQTT_SYS_]
 	// SessionExpiry is the maximum session expiry interval, used only to warn if it exceeds the
@@ -88,8 +88,8 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Troubles == nil {
-		o.Troubles = cluster.NewTroubles(o.Logger)
+	if o.Problems == nil {
+		o.Problems = cluster.NewProblems(o.Logger)
 	}
 	if o.Prefix == "" {
 		o.Prefix = registry.DefaultPrefix

@@ -16,11 +16,11 @@ import (
 // The broker does not respond to the pulls of queue 0 for which isStuck returns true.
 func sendToTwoQueues(t *testing.T, isStuck func(pull *remotingtest.Request) bool) *checkingSink {
 	t.Helper()
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 2
 	b := f.Brokers[0]
 	b.Hook = func(r *remotingtest.Request) bool {
-		return r.Code == testkit.AskPull && r.Fields["queueId"] == "0" && isStuck(r)
+		return r.Code == testkit.CodePull && r.Fields["queueId"] == "0" && isStuck(r)
 	}
 	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})
 	h := &checkingSink{t: t}

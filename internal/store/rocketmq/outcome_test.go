@@ -29,7 +29,7 @@ func TestErrorAfterAppendIsResentWithMark(t *testing.T) {
 		{Code: 1, Remark: "UNKNOWN_ERROR"},
 	}
 	for _, lmq := range []java.Dispatch{java.Never, java.Always} {
-		f := testkit.StartFarm(t, 1, "t")
+		f := testkit.StartFakeCluster(t, 1, "t")
 		f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 			if n%2 == 1 {
 				return testkit.Reply{Append: true}
@@ -40,7 +40,7 @@ func TestErrorAfterAppendIsResentWithMark(t *testing.T) {
 		}
 		s := startStore(t, f, Options{Java: java.Settings{Dispatch: lmq}})
 		beginSession(t, s)
-		a := testkit.NewAnswers(t)
+		a := testkit.NewResults(t)
 		for i := range results {
 			s.publishQoS2(uint16(i+1), "x", a, uint64(i))
 			a.WaitAppended(i + 1)
@@ -80,12 +80,12 @@ func TestAccessControlWithoutACode(t *testing.T) {
 // A topic with cleanup.policy=COMPACTION requires KEYS, and rejects other messages with the same
 // code as an oversized message. The error must quote the broker instead of blaming the size.
 func TestErrorQuotesTheBroker(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Code: 13, Remark: "Required message key is missing"}
 	}
 	s := startStore(t, f, Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish("t/a", "x", a, 0)
 	if text := a.Wait(1)[0].Err.Error(); !strings.Contains(text, "Required message key is missing") || strings.Contains(text, store.ErrTooLarge.Error()) {
 		t.Errorf("the publish completed with %s", text)
@@ -94,11 +94,11 @@ func TestErrorQuotesTheBroker(t *testing.T) {
 
 // A broker that has reached its LMQ quota gets the message with only the LMQs that it already has.
 func TestBrokerLMQQuota(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Version, f.KV = "V5_5_0", map[string]string{"t": "t/+,t/#"}
 	b := f.Brokers[0]
 	b.Hook = func(r *remotingtest.Request) bool {
-		if r.Code != 30 || !strings.HasPrefix(r.Fields["topic"], codec.LightQueuePrefix) {
+		if r.Code != 30 || !strings.HasPrefix(r.Fields["topic"], codec.LMQPrefix) {
 			return false
 		}
 		// The two wildcard LMQs get the offset 0, which means that they do not exist.
@@ -112,7 +112,7 @@ func TestBrokerLMQQuota(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i, payload := range []string{"0", "1", "2"} {
 		s.publish("t/long", payload, a, uint64(i))
 	}

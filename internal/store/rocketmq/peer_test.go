@@ -66,7 +66,7 @@ func selectedQueue(t testing.TB, s *Store, topic string) (q *cluster.Queue) {
 	t.Helper()
 	testutil.Eventually(t, topic+" has a queue", func() bool {
 		var err error
-		q, err = s.registry.FindPlace(topic)
+		q, err = s.registry.SelectQueue(topic)
 		return err == nil
 	})
 	return q

@@ -23,14 +23,14 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	client, err := remoting.New(remoting.Options{Namesrv: []string{c.Namesrv()}})
 	testutil.Must(t, err)
 	defer client.Close()
-	out := &testkit.Lines{}
+	out := &testkit.LogBuffer{}
 	log := slog.New(slog.NewTextHandler(out, nil))
-	problems := cluster.NewTroubles(log)
+	problems := cluster.NewProblems(log)
 	opened := make(chan *Store)
 	began := time.Now()
 	go func() {
 		s, err := Open(Options{
-			Client: client, Dir: t.TempDir(), Logger: log, Troubles: problems, Context: t.Context(), RouteInterval: 300 * time.Millisecond,
+			Client: client, Dir: t.TempDir(), Logger: log, Problems: problems, Context: t.Context(), RouteInterval: 300 * time.Millisecond,
 			Clock: func() time.Time { return time.Now().Add(-10 * time.Minute) },
 		})
 		if err != nil {
@@ -46,7 +46,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	expectProblem("a broker cannot be reached at its registered address", "address=127.0.0.2:", "broker="+b.Name, "brokerIP1")
 	testutil.Eventually(t, "the node is waiting", func() bool { return out.HasLine("waiting for RocketMQ", "127.0.0.2:") })
 	t.Logf("both were logged after %v", time.Since(began))
-	if f := cluster.Examine(t.Context(), client, c.Namesrv()); len(f) != 2 || f[1].Level != cluster.Broken || !strings.HasPrefix(f[1].Text, "broker "+b.Name+" registered the address 127.0.0.2:") || !strings.Contains(f[1].Hint, "brokerIP1") {
+	if f := cluster.Examine(t.Context(), client, c.Namesrv()); len(f) != 2 || f[1].Level != cluster.LevelError || !strings.HasPrefix(f[1].Text, "broker "+b.Name+" registered the address 127.0.0.2:") || !strings.Contains(f[1].Hint, "brokerIP1") {
 		t.Errorf("Examine returned %+v", f)
 	}
 	select {
@@ -63,7 +63,7 @@ func TestProblemsOfARealBroker(t *testing.T) {
 	expectProblem("the clock of a broker differs", "address="+b.Addr, "ahead=10m", "NTP")
 	testutil.Eventually(t, "the address problem is resolved", func() bool { return !hasProblem(problems, "a broker cannot be reached") })
 
-	testutil.Must(t, b.CreateTyped("typed", "FIFO"))
+	testutil.Must(t, b.CreateTypedTopic("typed", "FIFO"))
 	if got := selectedTopic(t, s, "typed/x"); got != "typed" {
 		t.Errorf("typed/x goes to topic %s", got)
 	}
@@ -74,6 +74,6 @@ func TestProblemsOfARealBroker(t *testing.T) {
 }
 
 // hasProblem reports whether the description of any ongoing problem contains the given text.
-func hasProblem(t *cluster.Troubles, what string) bool {
+func hasProblem(t *cluster.Problems, what string) bool {
 	return strings.Contains(strings.Join(t.Lines(), "\n"), what)
 }

@@ -8,7 +8,7 @@ func (s *Store) queuesOf(topic string) int32 {
 	case s.opts.Prefix.Registry():
 		return 1
 	case s.opts.Prefix.Sessions(), s.opts.Prefix.Retained():
-		return registry.QueuesOfLogs
+		return registry.LogQueuesPerBroker
 	}
 	return s.opts.TopicQueues
 }

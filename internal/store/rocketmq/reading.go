@@ -8,7 +8,7 @@ func (s *Store) Start(e store.Events) {
 	s.Keeper.Start(store.Events{OwnerChanged: e.OwnerChanged, GroupChanged: e.GroupChanged})
 	s.SetRetainedLate(e.RetainedLate)
 	if e.Records != nil {
-		s.consumer.Follow(e.Records)
+		s.consumer.SetSink(e.Records)
 	}
 }
 

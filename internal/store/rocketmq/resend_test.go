@@ -18,9 +18,9 @@ import (
 
 // publishTwoBatches publishes n messages to t/a, so that the first message forms one batch and all
 // others form a second batch. plan handles the requests after the first, numbered from 0.
-func publishTwoBatches(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply) (*testkit.Farm, *testStore, *testkit.Answers) {
+func publishTwoBatches(t *testing.T, o Options, n int, plan func(n int, batch []testkit.Sent) testkit.Reply) (*testkit.FakeCluster, *testStore, *testkit.Results) {
 	t.Helper()
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	first, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, batch []testkit.Sent) testkit.Reply {
 		if n == 0 {
@@ -31,7 +31,7 @@ func publishTwoBatches(t *testing.T, o Options, n int, plan func(n int, batch []
 		return plan(n-1, batch)
 	}
 	s := startStore(t, f, o)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish("t/a", "0", a, 0)
 	<-first
 	for i := 1; i < n; i++ {
@@ -161,9 +161,9 @@ func TestDegradedSendStatusIsNotRetried(t *testing.T) {
 
 func TestMessagesTimeOutUntilBrokerRecovers(t *testing.T) {
 	const failover = 400 * time.Millisecond
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := startStore(t, f, Options{QueueFailover: failover})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish("t/a", "0", a, 0)
 	a.WaitAppended(1)
 	f.Brokers[0].Server.Stop()
@@ -177,7 +177,7 @@ func TestMessagesTimeOutUntilBrokerRecovers(t *testing.T) {
 		t.Errorf("failed after %v, before %v had passed", d, failover)
 	}
 	for _, one := range list[1:] {
-		if !errors.Is(one.Err, store.ErrAway) || !strings.Contains(one.Err.Error(), "broker-a") {
+		if !errors.Is(one.Err, store.ErrUnavailable) || !strings.Contains(one.Err.Error(), "broker-a") {
 			t.Errorf("append %d: %v", one.Token, one.Err)
 		}
 	}
@@ -198,7 +198,7 @@ func TestBusyBrokerIsNotMarkedFailed(t *testing.T) {
 		return testkit.Reply{Code: 2, Remark: "busy"}
 	})
 	for _, one := range a.Wait(3)[1:] {
-		if !errors.Is(one.Err, store.ErrAway) || !strings.Contains(one.Err.Error(), "busy") {
+		if !errors.Is(one.Err, store.ErrUnavailable) || !strings.Contains(one.Err.Error(), "busy") {
 			t.Errorf("append %d: %v", one.Token, one.Err)
 		}
 	}
@@ -211,7 +211,7 @@ func TestBusyBrokerIsNotMarkedFailed(t *testing.T) {
 // own deadline.
 func TestEachMessageHasItsOwnDeadline(t *testing.T) {
 	const failover = time.Second
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	var busy atomic.Bool
 	busy.Store(true)
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
@@ -221,7 +221,7 @@ func TestEachMessageHasItsOwnDeadline(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{QueueFailover: failover})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish("t/a", "0", a, 0)
 	testutil.Eventually(t, "the first message has used up part of its time", func() bool { return s.stats.Resent.Load() > 3 })
 	s.publish("t/a", "1", a, 1)

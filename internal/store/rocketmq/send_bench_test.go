@@ -88,7 +88,7 @@ func BenchmarkAppend(b *testing.B) {
 			wg.Go(func() { serveInstantly(nc) })
 		}
 	})
-	f := testkit.StartFarm(b, 1, "t")
+	f := testkit.StartFakeCluster(b, 1, "t")
 	f.Brokers[0].Server.Stop()
 	f.Address = l.Addr().String()
 	s := startStore(b, f, Options{})
@@ -104,7 +104,7 @@ func appendAll(b *testing.B, s *Store, publishers int) {
 	topics := make([]string, publishers)
 	for p := range topics {
 		topics[p] = "t/" + strconv.Itoa(p)
-		if _, err := s.registry.FindPlace(topics[p]); err != nil {
+		if _, err := s.registry.SelectQueue(topics[p]); err != nil {
 			b.Fatal(err)
 		}
 	}

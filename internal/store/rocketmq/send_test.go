@@ -14,9 +14,9 @@ import (
 
 func TestAppendKeepsOrderAndReportsPositions(t *testing.T) {
 	const publishers, each = 16, 200
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := startStore(t, f, Options{})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		wg.Go(func() {
@@ -48,7 +48,7 @@ func TestAppendKeepsOrderAndReportsPositions(t *testing.T) {
 }
 
 func TestMessagesAreBatchedWhileOneIsInFlight(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	first, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
@@ -58,7 +58,7 @@ func TestMessagesAreBatchedWhileOneIsInFlight(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.publish("t/a", "0", results, 0)
 	<-first
 	for i := range 100 {
@@ -72,9 +72,9 @@ func TestMessagesAreBatchedWhileOneIsInFlight(t *testing.T) {
 }
 
 func TestBatchesAreLimited(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := startStore(t, f, Options{MaxBatchBytes: 10_000})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	for i := range 100 {
 		s.publish("t/a", strings.Repeat("x", 1000), results, uint64(i))
 	}
@@ -88,11 +88,11 @@ func TestBatchesAreLimited(t *testing.T) {
 
 func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
 	const limit = 64 << 10
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	release := make(chan struct{})
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { <-release; return testkit.Reply{Append: true} }
 	s := startStore(t, f, Options{MaxPendingBytes: limit})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range 8 {
 		wg.Go(func() {
@@ -112,9 +112,9 @@ func TestPublishersWaitBeyondMaxPendingBytes(t *testing.T) {
 }
 
 func TestTooLarge(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := startStore(t, f, Options{MaxMessageBytes: 1000})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.publish("t/a", strings.Repeat("x", 1001), results, 0)
 	s.publish("t/"+strings.Repeat("x", 40_000), "", results, 1)
 	for _, one := range results.Wait(2) {
@@ -128,7 +128,7 @@ func TestTooLarge(t *testing.T) {
 }
 
 func TestCloseRefusesAndWaits(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	asked, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
@@ -138,14 +138,14 @@ func TestCloseRefusesAndWaits(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.publish("t/a", "0", results, 0)
 	<-asked
 	s.publish("t/a", "1", results, 1)
 	closed := make(chan error)
 	go func() { closed <- s.Close() }()
 	testutil.Eventually(t, "closing", s.producer.IsClosed)
-	late := testkit.NewAnswers(t)
+	late := testkit.NewResults(t)
 	s.publish("t/a", "2", late, 0)
 	if one := late.Wait(1)[0]; !errors.Is(one.Err, store.ErrClosed) {
 		t.Errorf("an append after Close: %v", one.Err)
@@ -161,14 +161,14 @@ func TestCloseRefusesAndWaits(t *testing.T) {
 }
 
 func TestQoS0CompletesImmediately(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	release := make(chan struct{})
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 		<-release
 		return testkit.Reply{Code: 13, Remark: testkit.TooLargeRemark}
 	}
 	s := startStore(t, f, Options{})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("x")}, results, 0)
 	if one := results.WaitAppended(1)[0]; one.At.Offset != -1 {
 		t.Errorf("the reported position is %v, want offset -1", one.At)

@@ -18,7 +18,7 @@ import (
 // its memory, which would stall the session log. The store is closed when the test ends.
 func sendingNode(t *testing.T, b *rocketmqtest.Broker, o Options) *testStore {
 	t.Helper()
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Name, f.Address = b.Name, b.Addr
 	queues := int32(f.Topics["t"])
 	testutil.Must(t, f.Connect(t).CreateTopic(t.Context(), b.Addr, remoting.TopicConfig{Topic: "t", ReadQueues: queues, WriteQueues: queues}))
@@ -38,13 +38,13 @@ func TestSettingsOfARealBroker(t *testing.T) {
 	s := sendingNode(t, c.Broker(0), Options{RequireSendOK: true, Java: java.Settings{Dispatch: java.Always}})
 	durabilityHas := func(text string) bool {
 		s.cluster.CheckDurability(t.Context())
-		_, now := s.Promise()
+		_, now := s.Durability()
 		return strings.Contains(now, text)
 	}
 	if !durabilityHas("not always a broker crash (transientStorePoolEnable=true on broker-a)") {
 		t.Error("the durability does not mention that messages are only in the broker's memory")
 	}
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publish("t/a", "in memory", a, 0)
 	a.WaitAppended(1)
 	q := s.queue(t, "t/a")

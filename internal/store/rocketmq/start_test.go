@@ -16,7 +16,7 @@ type testStore struct {
 
 // startStore opens a store on f that is closed when the test ends. It fills in the required
 // options.
-func startStore(t testing.TB, f *testkit.Farm, o Options) *testStore {
+func startStore(t testing.TB, f *testkit.FakeCluster, o Options) *testStore {
 	t.Helper()
 	o.Client, o.Logger, o.Dir = f.Connect(t), testkit.Logger(), t.TempDir()
 	s, err := Open(o)
@@ -49,7 +49,7 @@ func beginSession(t *testing.T, s *testStore) {
 // queue returns the queue that an MQTT topic's messages go to.
 func (s *testStore) queue(t testing.TB, topic string) *queuelog.Log {
 	t.Helper()
-	q, err := s.registry.FindPlace(topic)
+	q, err := s.registry.SelectQueue(topic)
 	if err != nil {
 		t.Fatal(err)
 	}

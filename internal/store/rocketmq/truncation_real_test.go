@@ -57,7 +57,7 @@ func TestNodesAgreeOnPositionsAfterTruncation(t *testing.T) {
 		for i := range 10 {
 			payload := fmt.Sprint(what, " ", i)
 			testutil.Eventually(t, payload+" is accepted", func() bool {
-				done := testkit.NewAnswers(t)
+				done := testkit.NewResults(t)
 				one.Append(&store.Message{Topic: "back/x", Payload: []byte(payload), QoS: 1}, done, 0)
 				return done.Wait(1)[0].Err == nil
 			})

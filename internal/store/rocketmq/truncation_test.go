@@ -20,7 +20,7 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 	for _, moved := range []bool{false, true} {
 		for _, c := range []string{"tailing", "started at the end", "stopped tailing"} {
 			t.Run(fmt.Sprintf("%s, moved %t", c, moved), func(t *testing.T) {
-				f := testkit.StartFarm(t, 1, "t")
+				f := testkit.StartFakeCluster(t, 1, "t")
 				f.Topics["t"] = 1
 				b := f.Brokers[0]
 				s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}, RouteInterval: 20 * time.Millisecond})
@@ -36,11 +36,11 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 					return at[0]
 				}
 				if c == "started at the end" {
-					b.CutQueue(0, "old", 20, now)
+					b.TruncateQueue(0, "old", 20, now)
 				}
 				at := watch()
 				if at.Offset == 0 {
-					b.CutQueue(0, "old", 20, now)
+					b.TruncateQueue(0, "old", 20, now)
 					testutil.Eventually(t, "the old messages are delivered", func() bool { return h.count("old") == 20 })
 					at.Offset = 20
 				}
@@ -51,7 +51,7 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 				}
 
 				b.Server.Stop()
-				b.CutQueue(15, "new", 12, now+1000)
+				b.TruncateQueue(15, "new", 12, now+1000)
 				if moved {
 					b.ServeAt(remotingtest.Start(t, b.Handle))
 				} else {
@@ -71,7 +71,7 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 				if len(recs) != 12 || string(recs[0].Payload) != "new 0" || recs[0].Offset <= at.Offset {
 					t.Errorf("%d messages from %v, the first is %q at %v", len(recs), at, recs[0].Payload, recs[0].Position)
 				}
-				if n := s.stats.WentBack.Load(); n != 1 {
+				if n := s.stats.Truncations.Load(); n != 1 {
 					t.Errorf("%d truncations were counted, want 1", n)
 				}
 			})
@@ -82,7 +82,7 @@ func TestNewMessagesAfterTruncation(t *testing.T) {
 // After a truncation, the position that is recorded for a new message is above those of the lost
 // messages, even if the topic is not being tailed at the time.
 func TestPositionAfterTruncation(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1
 	b := f.Brokers[0]
 	s := startStore(t, f, Options{StaticFirstTopics: []string{"t"}})
@@ -92,16 +92,16 @@ func TestPositionAfterTruncation(t *testing.T) {
 	if _, err := s.Watch("t/#"); err != nil {
 		t.Fatal(err)
 	}
-	b.CutQueue(0, "old", 20, time.Now().Add(-time.Minute).UnixMilli())
+	b.TruncateQueue(0, "old", 20, time.Now().Add(-time.Minute).UnixMilli())
 	testutil.Eventually(t, "the old messages are delivered", func() bool { return h.count("old") == 20 })
 	s.Unwatch("t/#")
 	s.consumer.LeaveIdle(time.Now())
 	s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
 
 	b.Server.Stop()
-	b.CutQueue(5, "", 0, 0)
+	b.TruncateQueue(5, "", 0, 0)
 	b.Server.Restart()
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.publishQoS2(1, "new", a, 0)
 	if one := a.Wait(1)[0]; one.Err != nil || one.At.Offset <= 20 {
 		t.Errorf("the new message is at %v: %v", one.At, one.Err)
@@ -111,9 +111,9 @@ func TestPositionAfterTruncation(t *testing.T) {
 // If a different broker with a shorter queue takes over the master's old address, the node does not
 // mistake that for a truncation, and delivers the master's messages exactly once.
 func TestAnotherBrokerAtTheAddress(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1
-	b, other := f.Brokers[0], &testkit.FarmBroker{Farm: f, Log: map[string][]testkit.Sent{}}
+	b, other := f.Brokers[0], &testkit.FakeBroker{Cluster: f, Log: map[string][]testkit.Sent{}}
 	var taken atomic.Bool
 	b.Server = remotingtest.Start(t, func(r *remotingtest.Request) {
 		if taken.Load() {
@@ -129,18 +129,18 @@ func TestAnotherBrokerAtTheAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	now := time.Now().UnixMilli()
-	b.CutQueue(0, "old", 20, now)
+	b.TruncateQueue(0, "old", 20, now)
 	testutil.Eventually(t, "the old messages are delivered", func() bool { return h.count("old") == 20 })
 
-	other.CutQueue(0, "other", 5, now)
+	other.TruncateQueue(0, "other", 5, now)
 	before := b.Server
 	// Move the master first, or the name server would list it at the other broker's address.
 	b.ServeAt(remotingtest.Start(t, b.Handle))
 	taken.Store(true)
 	before.CloseConns()
-	b.CutQueue(20, "new", 5, now+1000)
+	b.TruncateQueue(20, "new", 5, now+1000)
 	testutil.Eventually(t, "the new messages are delivered", func() bool { return h.count("new") == 5 })
-	if n := s.stats.WentBack.Load(); n != 0 || h.count("old") != 20 || h.count("other") != 0 {
+	if n := s.stats.Truncations.Load(); n != 0 || h.count("old") != 20 || h.count("other") != 0 {
 		t.Errorf("%d truncations; %d old messages, %d from the other broker", n, h.count("old"), h.count("other"))
 	}
 }
@@ -148,11 +148,11 @@ func TestAnotherBrokerAtTheAddress(t *testing.T) {
 // If the consume queue file with the next messages is missing, the broker responds with a higher
 // next offset, and readers skip ahead instead of waiting.
 func TestMissingQueueFile(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Topics["t"] = 1
 	b := f.Brokers[0]
 	b.Hook = func(r *remotingtest.Request) bool {
-		if r.Code != testkit.AskPull || r.Fields["queueOffset"] != "0" {
+		if r.Code != testkit.CodePull || r.Fields["queueOffset"] != "0" {
 			return false
 		}
 		b.Mu.Lock()
@@ -171,7 +171,7 @@ func TestMissingQueueFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.CutQueue(0, "x", 20, time.Now().UnixMilli())
+	b.TruncateQueue(0, "x", 20, time.Now().UnixMilli())
 	testutil.Eventually(t, "the messages after the missing file are delivered", func() bool { return h.count("x") == 10 })
 	recs, _, missed, err := s.Read(at[0], &store.Query{Filters: []string{"t/#"}, Match: func(string) bool { return true }}, 1<<20)
 	if err != nil || len(recs) != 10 {

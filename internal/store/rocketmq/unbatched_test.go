@@ -18,7 +18,7 @@ import (
 // go to one queue, because the broker's version is unknown and it may lose LMQ entries.
 func TestUnbatchedKeepsOrder(t *testing.T) {
 	const publishers, each = 16, 100
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	var mu sync.Mutex
 	inFlight := map[string]int{}
 	f.Brokers[0].Plan = func(_ int, batch []testkit.Sent) testkit.Reply {
@@ -38,7 +38,7 @@ func TestUnbatchedKeepsOrder(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	var wg sync.WaitGroup
 	for p := range publishers {
 		wg.Go(func() {
@@ -58,7 +58,7 @@ func TestUnbatchedKeepsOrder(t *testing.T) {
 // When messages are sent individually, a permanently rejected message fails on its own, and later
 // messages with the same topic are still sent.
 func TestUnbatchedBadMessageFailsAlone(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Plan = func(_ int, batch []testkit.Sent) testkit.Reply {
 		if batch[0].Payload == "bad" {
 			return testkit.Reply{Code: 13, Remark: testkit.TooLargeRemark}
@@ -66,7 +66,7 @@ func TestUnbatchedBadMessageFailsAlone(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i, payload := range []string{"0", "bad", "2", "bad", "4"} {
 		s.publish("t/a", payload, a, uint64(i))
 	}
@@ -82,7 +82,7 @@ func TestUnbatchedBadMessageFailsAlone(t *testing.T) {
 
 // When messages are sent individually, those that a queue rejects move to another broker in order.
 func TestUnbatchedMovesToAnotherBroker(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	s := startStore(t, f, Options{Java: java.Settings{Dispatch: java.Always}})
 	q := s.queue(t, "t/a")
 	from, to := f.Brokers[0], f.Brokers[1]
@@ -95,7 +95,7 @@ func TestUnbatchedMovesToAnotherBroker(t *testing.T) {
 		from.ReadOnly = true
 		return testkit.Reply{Code: 16, Remark: "the broker has no permission to write"}
 	}
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i := range 5 {
 		s.publish("t/a", fmt.Sprint(i), a, uint64(i))
 	}

@@ -64,7 +64,7 @@ func TestWatchAgain(t *testing.T) {
 		s.Unwatch("again/+")
 		s.consumer.LeaveIdle(time.Now())
 		s.consumer.LeaveIdle(time.Now().Add(2 * consume.Linger))
-		if n := s.consumer.CountFollowers(); n != 0 {
+		if n := s.consumer.CountTailers(); n != 0 {
 			t.Fatalf("%d queues are still being tailed", n)
 		}
 		// A few of these may be delivered as if they had been published after the next watch.

@@ -135,7 +135,7 @@ func (f *fixture) load(client string) *store.Session {
 	if err != nil {
 		f.Fatalf("load %q: %v", client, err)
 	}
-	s = Normal(s)
+	s = Normalize(s)
 	if s != nil && s.Connected && f.backend.ManyQueues {
 		s.SentUpTo = nil
 	}
@@ -188,5 +188,5 @@ func (f *fixture) groups() []store.Group {
 	if err != nil {
 		f.Fatalf("groups: %v", err)
 	}
-	return NormalGroups(g)
+	return NormalizeGroups(g)
 }

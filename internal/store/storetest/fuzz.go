@@ -10,7 +10,7 @@ import (
 
 // CheckAllocs fails the test if f allocates more than factor*n bytes plus 64 KiB. Nothing else may
 // run concurrently.
-func Bounded(t *testing.T, n, factor int, f func()) {
+func CheckAllocs(t *testing.T, n, factor int, f func()) {
 	t.Helper()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)

@@ -24,8 +24,8 @@ func testGroups(f *fixture) {
 	}
 	check := func(step string) {
 		f.Helper()
-		if got := f.groups(); !reflect.DeepEqual(got, NormalGroups(want)) {
-			f.Errorf("%s:\n got %+v\nwant %+v", step, got, NormalGroups(want))
+		if got := f.groups(); !reflect.DeepEqual(got, NormalizeGroups(want)) {
+			f.Errorf("%s:\n got %+v\nwant %+v", step, got, NormalizeGroups(want))
 		}
 	}
 	check("subscribe")
@@ -35,7 +35,7 @@ func testGroups(f *fixture) {
 		f.change(store.Change{Kind: store.Send2, Client: "x", Inflight: []store.Inflight{in}})
 	}
 	f.change(store.Change{Kind: store.Done2, Client: "x", Inflight: []store.Inflight{{PacketID: 20, Group: filter}}})
-	want[0].Exact = []store.Position{at(20), at(25), at(30)}
+	want[0].QoS2Started = []store.Position{at(20), at(25), at(30)}
 	check("Send2 and Done2")
 	if s := f.load("x"); s.Sent2 != nil || len(s.Inflight) != 2 || s.Inflight[0].Group != filter {
 		f.Errorf("the member's session is %+v", s)
@@ -45,7 +45,7 @@ func testGroups(f *fixture) {
 		Cursor: atAll(30), Outstanding: []store.Position{at(25), at(28)},
 	}
 	f.change(progress)
-	want[0].Cursor, want[0].Outstanding, want[0].Exact = atAll(30), []store.Position{at(25), at(28)}, []store.Position{at(25), at(30)}
+	want[0].Cursor, want[0].Outstanding, want[0].QoS2Started = atAll(30), []store.Position{at(25), at(28)}, []store.Position{at(25), at(30)}
 	check("progress")
 	f.reopen()
 	check("reopen")

@@ -240,10 +240,10 @@ func testQoS0(f *fixture) {
 	if diff := diffMessage(&recs[1], &m); diff != "" {
 		f.Errorf("the sink received a record with %s", diff)
 	}
-	if f.backend.Later && recs[1].Offset < 0 {
+	if f.backend.QoS0ViaLog && recs[1].Offset < 0 {
 		f.Errorf("delivered with position %v, which is not in the log", recs[1].Position)
 	}
-	if !f.backend.Later && recs[1].Position != at {
+	if !f.backend.QoS0ViaLog && recs[1].Position != at {
 		f.Errorf("delivered with position %v, but completed with %v", recs[1].Position, at)
 	}
 	big := store.Message{Topic: "t", Payload: make([]byte, 200_000)}
@@ -251,7 +251,7 @@ func testQoS0(f *fixture) {
 	if recs := f.sink.records(f.T, 3); len(recs[2].Payload) != 200_000 {
 		f.Errorf("a large payload arrived with %d bytes", len(recs[2].Payload))
 	}
-	if !f.backend.Later {
+	if !f.backend.QoS0ViaLog {
 		f.readAll(everything(), 1<<20, 1) // only the QoS 1 message is in the log
 	}
 }

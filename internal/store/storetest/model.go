@@ -138,7 +138,7 @@ func (m *Model) Received(client string, id uint16) {
 // Apply applies a change that was made at now, in Unix milliseconds.
 func (m *Model) Apply(c *store.Change, now int64) {
 	m.step++
-	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.AtOnce && (c.Kind == store.Connect || c.Kind == store.Remove) {
+	if s := m.sessions[c.Client]; s != nil && s.Will != nil && c.WillAt == store.Immediately && (c.Kind == store.Connect || c.Kind == store.Remove) {
 		m.detachedWills = append(m.detachedWills, modelWill{c.Client, s.Will.ID})
 	}
 	switch c.Kind {
@@ -363,7 +363,7 @@ func (m *Model) Session(client string) *store.Session {
 		return slices.ContainsFunc(s.released, same) || slices.ContainsFunc(s.qos2, same)
 	}
 	out.Inflight = slices.Concat(s.released, slices.DeleteFunc(slices.Clone(s.Inflight), again), s.qos2)
-	return Normal(&out)
+	return Normalize(&out)
 }
 
 // Clients lists the clients that have a session, sorted.
@@ -374,10 +374,10 @@ func (m *Model) Groups() []store.Group {
 	var out []store.Group
 	for _, g := range m.groups {
 		n := g.Group
-		n.Members, n.Exact = slices.Collect(maps.Keys(g.members)), slices.Collect(maps.Keys(g.qos2Started))
+		n.Members, n.QoS2Started = slices.Collect(maps.Keys(g.members)), slices.Collect(maps.Keys(g.qos2Started))
 		out = append(out, n)
 	}
-	return NormalGroups(out)
+	return NormalizeGroups(out)
 }
 
 // Expired lists the clients whose sessions have expired at now, sorted.

@@ -13,7 +13,7 @@ import (
 // Inflight keeps its order, which is significant: released messages in the order of their PUBRECs,
 // then QoS 1 messages as in the last Progress, then QoS 2 messages in the order in which they were
 // sent.
-func Normal(s *store.Session) *store.Session {
+func Normalize(s *store.Session) *store.Session {
 	if s == nil {
 		return nil
 	}
@@ -31,14 +31,14 @@ func Normal(s *store.Session) *store.Session {
 }
 
 // NormalizeGroups is like Normalize, for groups.
-func NormalGroups(list []store.Group) []store.Group {
+func NormalizeGroups(list []store.Group) []store.Group {
 	out := sorted(list, func(a, b store.Group) int { return cmp.Compare(a.Filter, b.Filter) })
 	for i := range out {
 		g := &out[i]
 		g.Members = sorted(g.Members, cmp.Compare[string])
 		g.Founded = sorted(g.Founded, comparePositions)
 		g.Cursor, g.Outstanding = sorted(g.Cursor, comparePositions), sorted(g.Outstanding, comparePositions)
-		g.Exact = sorted(g.Exact, comparePositions)
+		g.QoS2Started = sorted(g.QoS2Started, comparePositions)
 	}
 	return out
 }

@@ -113,7 +113,7 @@ func (s *Script) randomWillAt() int64 {
 	if s.Shared || s.Rng.IntN(2) == 0 {
 		return 0
 	}
-	return store.AtOnce
+	return store.Immediately
 }
 
 func (s *Script) will(client string) *store.Will {
@@ -232,7 +232,7 @@ func compareChangelog(s store.Store, m *Model, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if got, want := NormalGroups(groups), m.Groups(); !reflect.DeepEqual(got, want) {
+	if got, want := NormalizeGroups(groups), m.Groups(); !reflect.DeepEqual(got, want) {
 		return fmt.Errorf("groups:\n got %+v\nwant %+v", got, want)
 	}
 	if got, want := s.CountSessions(), int64(len(m.Clients())); got != want {
@@ -284,7 +284,7 @@ func compareSession(s store.Store, m *Model, client string) error {
 	if err != nil {
 		return err
 	}
-	got = Normal(got)
+	got = Normalize(got)
 	if got != nil && got.Connected && m.opened == nil {
 		got.SentUpTo = nil
 	}
@@ -315,7 +315,7 @@ func compareRetained(s store.Store, m *Model) error {
 	if !maps.Equal(got, m.retained) {
 		return fmt.Errorf("retained topics or payloads differ: got topics %q, want %q", slices.Sorted(maps.Keys(got)), m.RetainedTopics())
 	}
-	if len(got) > 0 && !s.MayRetain() {
+	if len(got) > 0 && !s.MayHaveRetained() {
 		return errors.New("MayHaveRetained is false")
 	}
 	return nil

@@ -45,7 +45,7 @@ func testRetained(f *fixture) {
 	if f.backend.NoRetained {
 		return
 	}
-	if f.store.MayRetain() {
+	if f.store.MayHaveRetained() {
 		f.Error("MayHaveRetained is true in an empty store")
 	}
 	message := func(name, payload string) store.Message {
@@ -74,7 +74,7 @@ func testRetained(f *fixture) {
 	if f.crash() {
 		f.expectRetained("deleted, then crashed", "a/b=3")
 	}
-	if !f.store.MayRetain() {
+	if !f.store.MayHaveRetained() {
 		f.Error("MayHaveRetained is false")
 	}
 	f.append(store.Message{Topic: "short", Payload: []byte("x"), QoS: 2, Retain: true, Expires: f.millis() + 1000})
@@ -145,7 +145,7 @@ func testRetainedQoS0(f *fixture) {
 			f.Fatalf("after message %d was delivered at %v, the retained messages are %v", i, at, got)
 		}
 	}
-	if !f.backend.Later {
+	if !f.backend.QoS0ViaLog {
 		f.readAll(everything(), 1000, 0)
 	}
 	f.store.Append(&store.Message{Topic: "t", Retain: true}, nil, 0)
@@ -238,13 +238,13 @@ func testDetachedWills(f *fixture) {
 		f.append(store.Message{Topic: "w", Payload: []byte{byte(id)}, QoS: qos, Client: "c", Will: true, WillID: id, Withdrawn: withdrawn})
 	}
 	connect(1, 0, 0)
-	connect(2, 1, store.AtOnce)
-	connect(3, 2, store.AtOnce)
+	connect(2, 1, store.Immediately)
+	connect(3, 2, store.Immediately)
 	connect(4, 1, 0) // discards will 3, because its client reconnected in time
 	expectPending("replaced", "c", "c")
 	publish(3, 2, false)
 	f.reopen()
-	f.change(store.Change{Kind: store.Remove, Client: "c", WillAt: store.AtOnce})
+	f.change(store.Change{Kind: store.Remove, Client: "c", WillAt: store.Immediately})
 	expectPending("removed", "c", "c", "c")
 	for range 2 {
 		publish(1, 0, false)

@@ -31,8 +31,8 @@ func (f *fixture) expect(step string, want store.Session) {
 	if f.backend.Shared {
 		want.Created = 0
 	}
-	if !reflect.DeepEqual(got, Normal(&want)) {
-		f.Errorf("%s:\n got %+v\nwant %+v", step, *got, *Normal(&want))
+	if !reflect.DeepEqual(got, Normalize(&want)) {
+		f.Errorf("%s:\n got %+v\nwant %+v", step, *got, *Normalize(&want))
 	}
 }
 

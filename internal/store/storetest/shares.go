@@ -50,7 +50,7 @@ func (s *sharing) part() *store.Share {
 
 // observe bases the next report on sh.
 func (s *sharing) observe(sh *store.Share) {
-	s.next.Born, s.next.Seen, s.next.Units = sh.Born, sh.Version, sh.Mine
+	s.next.Generation, s.next.Seen, s.next.Units = sh.Generation, sh.Version, sh.Mine
 }
 
 // testShares tests a group in a clustered store, with a single node.
@@ -80,7 +80,7 @@ func testShares(f *fixture) {
 	s.next.Cursor, s.next.Outstanding = atAll(60), []store.Position{at(50), at(51)}
 	s.report(func(r *store.ShareReport) {
 		r.Ahead = []store.ShareAhead{{Unit: 4, At: atAll(68)}}
-		r.Back, r.Outstanding = []store.Position{at(51)}, r.Outstanding[:1]
+		r.Returned, r.Outstanding = []store.Position{at(51)}, r.Outstanding[:1]
 	})
 	sh = s.part()
 	if !slices.Equal(sh.At[3], atAll(60)) || !slices.Equal(sh.At[4], atAll(68)) || !slices.Equal(sh.Redo, []store.Position{at(51)}) {

@@ -37,7 +37,7 @@ type Backend struct {
 	// will to be removed. SentUpTo of a connected session is not checked.
 	ManyQueues bool
 	// QoS0ViaLog means that QoS 0 messages are written to the log and delivered from there.
-	Later bool
+	QoS0ViaLog bool
 	// LongestTopic is the maximum topic length in bytes, given the properties of the suite's
 	// messages. If it is set, topics are also limited to about a hundred levels. 0 means the MQTT
 	// limit.

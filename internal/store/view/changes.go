@@ -8,7 +8,7 @@ import (
 // exist is ignored, because its writer lost a race against Remove.
 func (t *Txn) Change(r *Record, c *store.Change) error {
 	t.rec = r
-	if err := Sound(c); err != nil {
+	if err := Validate(c); err != nil {
 		return err
 	}
 	switch c.Kind {

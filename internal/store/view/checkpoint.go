@@ -69,4 +69,4 @@ func merge(a, b []store.Position, pick func(a, b int64) int64) []store.Position 
 
 // DeleteCheckpoint deletes the checkpoint of a run that has ended. The checkpoint must already have
 // been applied to that run's sessions.
-func (t *Txn) EndCheckpoint(run int64) error { return t.Delete(NumberKey(keyCheckpoint, run, "")) }
+func (t *Txn) DeleteCheckpoint(run int64) error { return t.Delete(NumberKey(keyCheckpoint, run, "")) }

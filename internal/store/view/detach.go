@@ -9,7 +9,7 @@ func (t *Txn) detach(c *store.Change, head *Head) error {
 	if err := t.unindex(c.Client, head); err != nil {
 		return err
 	}
-	head.Expiry, head.Due, head.Stopped = c.Expiry, c.ExpiresAt, c.Stops
+	head.Expiry, head.ExpiresAt, head.Stopped = c.Expiry, c.ExpiresAt, c.Stops
 	if err := t.scheduleWill(c.Client, head, c.WillAt); err != nil {
 		return err
 	}

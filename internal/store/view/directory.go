@@ -31,7 +31,7 @@ func CompareClients(a, b string) int {
 
 // Clients lists the clients that have a stored session; see store.Directory. Keys are sorted by the
 // length of the client ID, so skipping the IDs without the prefix costs one seek per length.
-func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next string, err error) {
+func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.ClientInfo, next string, err error) {
 	it, err := r.NewIter(&pebble.IterOptions{LowerBound: []byte{keySession}, UpperBound: []byte{keySession + 1}})
 	if err != nil {
 		return nil, "", fmt.Errorf("list clients: %w", err)
@@ -39,7 +39,7 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 	defer it.Close() //nolint:errcheck // it.Error is checked below
 	first := namePrefix(nil, keySession, q.Prefix)
 	if q.After != "" && CompareClients(q.After, q.Prefix) >= 0 {
-		first = kv.After(namePrefix(nil, keySession, q.After))
+		first = kv.PrefixEnd(namePrefix(nil, keySession, q.After))
 	}
 	last := q.After
 	examined := -1
@@ -52,11 +52,11 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 			ok = it.SeekGE(first)
 			continue
 		}
-		if examined++; q.IsOver(len(found), examined) {
+		if examined++; q.ShouldStop(len(found), examined) {
 			return found, last, nil
 		}
 		last = string(name)
-		if strings.Contains(last, q.Part) && len(rest) == 1 && rest[0] == partHead {
+		if strings.Contains(last, q.Substring) && len(rest) == 1 && rest[0] == partHead {
 			h, d := Head{}, Decoder{B: it.Value()}
 			h.read(&d)
 			if err := d.end(); err != nil {
@@ -64,7 +64,7 @@ func Clients(r pebble.Reader, q *store.ClientQuery) (found []store.Known, next s
 			}
 			found = append(found, clientInfo(last, &h))
 		}
-		ok = it.SeekGE(kv.After(namePrefix(nil, keySession, last)))
+		ok = it.SeekGE(kv.PrefixEnd(namePrefix(nil, keySession, last)))
 	}
 	if err := it.Error(); err != nil {
 		return nil, "", fmt.Errorf("list clients: %w", err)
@@ -87,10 +87,10 @@ func nextPrefixKey(prefix string, name []byte) []byte {
 	return append([]byte{keySession, byte(length >> 8), byte(length)}, prefix...)
 }
 
-func clientInfo(client string, h *Head) store.Known {
-	k := store.Known{Client: client, Principal: h.Principal, Kept: true}
+func clientInfo(client string, h *Head) store.ClientInfo {
+	k := store.ClientInfo{Client: client, Principal: h.Principal, Persistent: true}
 	if !h.Connected {
-		k.ExpiresAt = h.Due
+		k.ExpiresAt = h.ExpiresAt
 	}
 	return k
 }

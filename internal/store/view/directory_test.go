@@ -32,15 +32,15 @@ func TestClients(t *testing.T) {
 		{Prefix: "\xff"},
 		{Prefix: "nobody"},
 		{Prefix: strings.Repeat("d", 300)},
-		{Part: "7"},
-		{Prefix: "dev-", Part: "44"},
+		{Substring: "7"},
+		{Prefix: "dev-", Substring: "44"},
 		{Prefix: "d", After: "dev-250"},
 		{After: "zzzzzzzzzz"},
 		{Prefix: "dev-", After: "a"},
 	} {
 		var want []string
 		for _, name := range all {
-			if (q.After == "" || CompareClients(name, q.After) > 0) && strings.HasPrefix(name, q.Prefix) && strings.Contains(name, q.Part) {
+			if (q.After == "" || CompareClients(name, q.After) > 0) && strings.HasPrefix(name, q.Prefix) && strings.Contains(name, q.Substring) {
 				want = append(want, name)
 			}
 		}
@@ -59,7 +59,7 @@ func TestClients(t *testing.T) {
 			q.After = next
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("prefix %.10q, substring %q: %d clients, want %d: %q", q.Prefix, q.Part, len(got), len(want), got)
+			t.Errorf("prefix %.10q, substring %q: %d clients, want %d: %q", q.Prefix, q.Substring, len(got), len(want), got)
 		}
 	}
 }

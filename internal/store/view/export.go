@@ -17,7 +17,7 @@ import (
 // does not exist.
 func ExportSession(dst []byte, it *pebble.Iterator, client string) ([]byte, error) {
 	prefix := namePrefix(nil, keySession, client)
-	it.SetBounds(prefix, kv.After(prefix))
+	it.SetBounds(prefix, kv.PrefixEnd(prefix))
 	for ok := it.First(); ok; ok = it.Next() {
 		value, err := it.ValueAndErr()
 		if err != nil {
@@ -73,7 +73,7 @@ func (t *Txn) ImportCheckpoint(run int64, b []byte) error {
 }
 
 // EachQoS2Started calls f for every started QoS 2 delivery of every group.
-func EachExact(r pebble.Reader, f func(filter string, at store.Position)) error {
+func EachQoS2Started(r pebble.Reader, f func(filter string, at store.Position)) error {
 	return kv.Each(r, []byte{keyGroup}, func(key, _ []byte) error {
 		if filter, rest := splitName(key); len(rest) > 0 && rest[0] == partStarted {
 			if at, ok := parseStartedPosition(rest[1:]); ok {
@@ -86,6 +86,6 @@ func EachExact(r pebble.Reader, f func(filter string, at store.Position)) error 
 
 // ImportQoS2Started records that a group's QoS 2 delivery has started. It does nothing if the group
 // has no members.
-func (t *Txn) ImportExact(filter string, at store.Position) error {
+func (t *Txn) ImportQoS2Started(filter string, at store.Position) error {
 	return t.markStarted("", &store.Inflight{Group: filter, At: at})
 }

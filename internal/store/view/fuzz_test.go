@@ -20,7 +20,7 @@ func FuzzChange(f *testing.F) {
 		var c store.Change
 		var err error
 		// A position takes 2 bytes when encoded and 16 in memory.
-		storetest.Bounded(t, len(body), 16, func() { c, err = ParseChange(body) })
+		storetest.CheckAllocs(t, len(body), 16, func() { c, err = ParseChange(body) })
 		if err != nil {
 			return
 		}
@@ -41,7 +41,7 @@ func FuzzValues(f *testing.F) {
 	f.Add(sessionKey("client", partFilter))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		// Each of the six decoders may allocate 16 times its input.
-		storetest.Bounded(t, len(b), 100, func() {
+		storetest.CheckAllocs(t, len(b), 100, func() {
 			for _, read := range []func(*Decoder){
 				new(Head).read, new(groupHead).read, new(progress).read, new(checkpoint).read,
 				func(d *Decoder) { d.outgoingQoS2() }, func(d *Decoder) { d.receipt() },

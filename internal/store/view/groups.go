@@ -112,7 +112,7 @@ func (t *Txn) groupProgress(c *store.Change) error {
 	}
 	g.cursor, g.outstanding = c.Cursor, c.Outstanding
 	below := func(p store.Position) bool { return isBelow(p, g.cursor) }
-	if err := t.PassExact(filter, below, g.outstanding); err != nil {
+	if err := t.PruneQoS2Started(filter, below, g.outstanding); err != nil {
 		return err
 	}
 	return t.putGroup(filter, g)
@@ -120,7 +120,7 @@ func (t *Txn) groupProgress(c *store.Change) error {
 
 // PruneQoS2Started deletes a group's records of started QoS 2 deliveries that are below its cursor
 // and not in pending. Those messages will never be dispatched again.
-func (t *Txn) PassExact(filter string, below func(p store.Position) bool, pending []store.Position) error {
+func (t *Txn) PruneQoS2Started(filter string, below func(p store.Position) bool, pending []store.Position) error {
 	t.lockGroups()
 	prefix := groupKey(filter, partStarted)
 	// Use a set, because both lists can have thousands of entries.
@@ -146,7 +146,7 @@ func (t *Txn) PassExact(filter string, below func(p store.Position) bool, pendin
 }
 
 // QoS2Started lists the messages of a group whose QoS 2 delivery has started.
-func Exact(r pebble.Reader, filter string) (list []store.Position, err error) {
+func QoS2Started(r pebble.Reader, filter string) (list []store.Position, err error) {
 	prefix := groupKey(filter, partStarted)
 	err = kv.Each(r, prefix, func(key, _ []byte) error {
 		if p, ok := parseStartedPosition(key[len(prefix):]); ok {

@@ -33,7 +33,7 @@ func TestReplaceKeepsGroups(t *testing.T) {
 		store.Group{Filter: "$share/own/a", Members: []string{"c"}, Founded: at(9), Cursor: at(9)},
 		store.Group{Filter: "$share/left/a", Members: []string{"d"}, Founded: at(5), Cursor: at(5)},
 		store.Group{
-			Filter: "$share/alone/a", Members: []string{"c"}, Founded: at(5), Cursor: at(50), Outstanding: append(at(30), at(40)...), Exact: at(40),
+			Filter: "$share/alone/a", Members: []string{"c"}, Founded: at(5), Cursor: at(50), Outstanding: append(at(30), at(40)...), QoS2Started: at(40),
 		},
 	)
 }
@@ -46,14 +46,14 @@ func TestReplaceKeepsDeliveriesOfGroups(t *testing.T) {
 		connectChange("c"), subscribeChange("c", "$share/g/a", 5), qos2Change(store.Send2, 1, 40, "$share/g/a"), qos2Change(store.Send2, 2, 70, "$share/g/a"),
 		qos2Change(store.Send2, 3, 70, "$share/over"),
 	}
-	group := store.Group{Filter: "$share/g/a", Members: []string{"c"}, Founded: at(5), Cursor: at(5), Exact: append(at(40), at(70)...)}
+	group := store.Group{Filter: "$share/g/a", Members: []string{"c"}, Founded: at(5), Cursor: at(5), QoS2Started: append(at(40), at(70)...)}
 	empty := open(t)
 	replace(t, empty, 1, "c", dumpOf(t, changes...))
 	expectGroups(t, empty, group)
 
 	passed := open(t)
 	write(t, passed, 1, append(changes, groupProgressChange("$share/g/a", 50))...)
-	group.Cursor, group.Exact = at(50), at(70)
+	group.Cursor, group.QoS2Started = at(50), at(70)
 	replace(t, passed, 2, "c", dumpOf(t, changes...))
 	expectGroups(t, passed, group)
 }

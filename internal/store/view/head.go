@@ -9,7 +9,7 @@ type Head struct {
 	Expiry    uint32 // session expiry interval in seconds
 	// ExpiresAt is when the session expires, in Unix milliseconds. It is 0 if the session never
 	// expires or its connection is not known to have ended.
-	Due int64
+	ExpiresAt int64
 	// WillDue is when the will is due, in Unix milliseconds. It is 0 if there is no will or the
 	// connection is not known to have ended.
 	WillDue   int64
@@ -22,7 +22,7 @@ type Head struct {
 func (h *Head) encode(b []byte) []byte {
 	b = binary.AppendUvarint(b, bit(h.Connected, 1)|bit(h.Stopped, 2))
 	b = binary.AppendUvarint(b, uint64(h.Expiry))
-	b = binary.AppendVarint(b, h.Due)
+	b = binary.AppendVarint(b, h.ExpiresAt)
 	b = binary.AppendVarint(b, h.WillDue)
 	b = binary.AppendVarint(b, h.Run)
 	b = binary.AppendVarint(b, h.Created)
@@ -33,7 +33,7 @@ func (h *Head) read(d *Decoder) {
 	f := d.Uint()
 	h.Connected, h.Stopped = f&1 != 0, f&2 != 0
 	h.Expiry = d.uint32()
-	h.Due, h.WillDue, h.Run, h.Created = d.Int(), d.Int(), d.Int(), d.Int()
+	h.ExpiresAt, h.WillDue, h.Run, h.Created = d.Int(), d.Int(), d.Int(), d.Int()
 	h.Principal = d.String()
 }
 
@@ -73,7 +73,7 @@ func (t *Txn) Head(client string) (*Head, error) {
 
 // MarkAbsent tells the transaction that the client has no session. This saves a lookup, and lookups
 // of missing keys are the most expensive ones.
-func (t *Txn) Absent(client string) { t.lastHead = headCache{valid: true, client: client} }
+func (t *Txn) MarkAbsent(client string) { t.lastHead = headCache{valid: true, client: client} }
 
 // putHead writes a session's Head and adds the session to the indexes. unindex removes it from
 // them.
@@ -95,7 +95,7 @@ func (t *Txn) unindex(client string, h *Head) error {
 			return err
 		}
 	}
-	h.Connected, h.Due, h.WillDue = false, 0, 0
+	h.Connected, h.ExpiresAt, h.WillDue = false, 0, 0
 	return nil
 }
 
@@ -110,8 +110,8 @@ func (h *Head) indexEntries() (list []indexEntry) {
 	if h.Connected {
 		list = append(list, indexEntry{keyConnected, h.Run})
 	}
-	if h.Due != 0 {
-		list = append(list, indexEntry{keyExpiry, h.Due})
+	if h.ExpiresAt != 0 {
+		list = append(list, indexEntry{keyExpiry, h.ExpiresAt})
 	}
 	if h.WillDue != 0 {
 		list = append(list, indexEntry{keyWill, h.WillDue})

@@ -47,7 +47,7 @@ func decodeGroupKey(groups *[]store.Group, key, value []byte) error {
 		if !ok {
 			return store.ErrCorrupt
 		}
-		g.Exact = append(g.Exact, p)
+		g.QoS2Started = append(g.QoS2Started, p)
 	default:
 		return store.ErrCorrupt
 	}

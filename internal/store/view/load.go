@@ -97,7 +97,7 @@ func (w *sessionState) load() *store.Session {
 	out, h, p := &w.session, &w.head, &w.progress
 	out.Principal, out.Expiry = h.Principal, h.Expiry
 	if !h.Connected {
-		out.ExpiresAt = h.Due
+		out.ExpiresAt = h.ExpiresAt
 	}
 	out.Connected, out.Stopped, out.Created, out.WillAt = h.Connected, h.Stopped, h.Created, h.WillDue
 	out.Cursor, out.Follows, out.SentUpTo = p.cursor, p.follows, p.sentUpTo

@@ -27,6 +27,6 @@ func (t *Txn) removeSession(client string, keepGroups map[string]bool) error {
 		return err
 	}
 	t.sessions--
-	t.Absent(client)
+	t.MarkAbsent(client)
 	return t.DeleteAll(namePrefix(nil, keySession, client))
 }

@@ -53,7 +53,7 @@ func checkReplaced(t *testing.T, x *Txn, dump []byte) {
 	t.Helper()
 	var w *sessionState
 	var err error
-	storetest.Bounded(t, len(dump), 40, func() { w, err = parseDump("c", dump) })
+	storetest.CheckAllocs(t, len(dump), 40, func() { w, err = parseDump("c", dump) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -32,7 +32,7 @@ func (t *Txn) EndRunsBelow(r *Record) error {
 			return err
 		}
 		for _, l := range list {
-			if err := t.LoseConnection(r, l.client); err != nil {
+			if err := t.MarkConnectionLost(r, l.client); err != nil {
 				return err
 			}
 			if err := t.Delete(l.key); err != nil {
@@ -55,10 +55,10 @@ const neverExpires = 0xFFFFFFFF
 
 // MarkConnectionLost sets the expiry time and the will's due time of a session whose node has died,
 // counting from r.Time.
-func (t *Txn) LoseConnection(r *Record, client string) error {
+func (t *Txn) MarkConnectionLost(r *Record, client string) error {
 	t.rec = r
 	head, err := t.Head(client)
-	if err != nil || head == nil || !head.Connected || head.Due != 0 || head.WillDue != 0 {
+	if err != nil || head == nil || !head.Connected || head.ExpiresAt != 0 || head.WillDue != 0 {
 		return err
 	}
 	w, err := t.Will(client)
@@ -69,14 +69,14 @@ func (t *Txn) LoseConnection(r *Record, client string) error {
 		head.WillDue = t.rec.Time + 1000*int64(min(w.Delay, head.Expiry))
 	}
 	if head.Expiry != neverExpires {
-		head.Due = t.rec.Time + 1000*int64(head.Expiry)
+		head.ExpiresAt = t.rec.Time + 1000*int64(head.Expiry)
 	}
 	return t.putHead(client, head)
 }
 
 // ApplyFinalCheckpoint applies the last checkpoint of a run that has ended to one of its sessions.
 // Checkpoints no longer advance the session after that.
-func (t *Txn) Settle(client string) error {
+func (t *Txn) ApplyFinalCheckpoint(client string) error {
 	head, err := t.Head(client)
 	if err != nil || head == nil {
 		return err

@@ -33,7 +33,7 @@ type Entry struct {
 
 // RefreshCutoff specifies which records of a queue must be rewritten because the log is about to
 // delete them. Times are in Unix milliseconds.
-type Due struct {
+type RefreshCutoff struct {
 	// Records stored before this time are rewritten by the node that is responsible for them.
 	Before int64
 	// Records stored before this time have already been deleted from the log. The responsible node

@@ -19,7 +19,7 @@ var (
 
 // Validate checks that c has the fields that its kind requires. It is called before a change is
 // written, and again when it is read.
-func Sound(c *store.Change) error {
+func Validate(c *store.Change) error {
 	if tooLong(c.Client) || tooLong(c.Subscription.Filter) {
 		return errNameTooLong
 	}
@@ -64,7 +64,7 @@ func validateSend2(list []store.Inflight) error {
 }
 
 // ValidateName returns store.ErrTooLarge if a client ID or filter is too long to be part of a key.
-func Nameable(name string) error {
+func ValidateName(name string) error {
 	if tooLong(name) {
 		return errNameTooLong
 	}

@@ -11,7 +11,7 @@ import (
 // Validate accepts valid changes and rejects invalid ones.
 func TestValidate(t *testing.T) {
 	for _, c := range storetest.Changes() {
-		if err := Sound(&c); err != nil {
+		if err := Validate(&c); err != nil {
 			t.Errorf("a change of kind %d: %v", c.Kind, err)
 		}
 	}
@@ -31,11 +31,11 @@ func TestValidate(t *testing.T) {
 		"Receive with packet ID 0":            {Kind: store.Receive},
 		"Note without a queue":                {Kind: store.Note},
 	} {
-		if Sound(&c) == nil {
+		if Validate(&c) == nil {
 			t.Errorf("%s: the change was accepted", name)
 		}
 	}
-	if err := Sound(&store.Change{Kind: store.Subscribe, Client: long}); !errors.Is(err, store.ErrTooLarge) {
+	if err := Validate(&store.Change{Kind: store.Subscribe, Client: long}); !errors.Is(err, store.ErrTooLarge) {
 		t.Errorf("client ID too long: %v, want ErrTooLarge", err)
 	}
 }

@@ -23,7 +23,7 @@ const (
 )
 
 // Range is a range of consecutive TCP ports that are reserved until Close.
-type Row struct {
+type Range struct {
 	First int
 
 	// Each port is locked by binding the UDP port with the same number. That does not conflict with
@@ -32,10 +32,10 @@ type Row struct {
 }
 
 // Reserve reserves n consecutive ports that are neither in use nor already reserved.
-func Reserve(n int) (*Row, error) {
+func Reserve(n int) (*Range, error) {
 	var err error
 	for range tries {
-		r := &Row{First: firstPort + rand.IntN(lastPort-firstPort-n)}
+		r := &Range{First: firstPort + rand.IntN(lastPort-firstPort-n)}
 		if err = r.lock(n); err == nil {
 			return r, nil
 		}
@@ -44,7 +44,7 @@ func Reserve(n int) (*Row, error) {
 	return nil, fmt.Errorf("found no %d consecutive free ports in %d attempts: %w", n, tries, err)
 }
 
-func (r *Row) lock(n int) error {
+func (r *Range) lock(n int) error {
 	for port := r.First; port < r.First+n; port++ {
 		lock, err := net.ListenPacket("udp", "127.0.0.1:"+strconv.Itoa(port))
 		if err != nil {
@@ -61,7 +61,7 @@ func (r *Row) lock(n int) error {
 }
 
 // Close releases the ports.
-func (r *Row) Close() {
+func (r *Range) Close() {
 	for _, lock := range r.locks {
 		_ = lock.Close()
 	}

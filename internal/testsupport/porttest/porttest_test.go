@@ -13,7 +13,7 @@ func TestPortIsNotReservedTwice(t *testing.T) {
 	}
 	defer r.Close()
 	for port := r.First; port < r.First+4; port++ {
-		other := &Row{First: port}
+		other := &Range{First: port}
 		if other.lock(1) == nil {
 			t.Errorf("port %d was reserved twice", port)
 		}
@@ -36,7 +36,7 @@ func TestPortInUseIsNotReserved(t *testing.T) {
 	}
 	defer func() { _ = l.Close() }()
 	_, port, _ := net.SplitHostPort(l.Addr().String())
-	r := new(Row)
+	r := new(Range)
 	r.First, _ = strconv.Atoi(port)
 	defer r.Close()
 	if r.lock(1) == nil {

@@ -37,7 +37,7 @@ func (s *Server) archiveFlags(java string) []string {
 	quiet := "-Xlog:cds*=off" // tests parse the server's output
 	dir := archivesPath(s.c.lib, java)
 	switch {
-	case s.c.opts.Measuring || dir == "":
+	case s.c.opts.Benchmark || dir == "":
 		return nil
 	case s.c.archive != "":
 		return []string{quiet, "-XX:ArchiveClassesAtExit=" + filepath.Join(s.c.archive, s.archiveName())}

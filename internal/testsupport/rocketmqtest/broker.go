@@ -28,7 +28,7 @@ func brokerName(i int) string { return "broker-" + string(rune('a'+i)) }
 func (c *Cluster) newBroker(i int) error {
 	name := brokerName(i)
 	heap := []string{"-Xms128m", "-Xmx768m", "-XX:MaxDirectMemorySize=512m"}
-	if c.opts.Measuring {
+	if c.opts.Benchmark {
 		heap = []string{"-Xms2g", "-Xmx2g", "-XX:MaxDirectMemorySize=1g"}
 	}
 	s, err := c.newServer(name, "org.apache.rocketmq.broker.BrokerStartup", heap...)
@@ -66,7 +66,7 @@ func (b *Broker) configure() {
 	if b.c.opts.SyncFlush {
 		b.conf["flushDiskType"] = "SYNC_FLUSH"
 	}
-	if b.c.opts.Measuring {
+	if b.c.opts.Benchmark {
 		delete(b.conf, "mappedFileSizeCommitLog")
 	} else {
 		b.reduceIdleCPU()

@@ -44,7 +44,7 @@ type Options struct {
 
 	// Benchmark configures the servers for performance measurements: both JIT compilers, the G1
 	// collector, a 2 GB heap, and the default commit log file size of 1 GB. Startup takes longer.
-	Measuring bool
+	Benchmark bool
 
 	// Dir is the parent of the cluster's directory. It defaults to the system's temporary
 	// directory.

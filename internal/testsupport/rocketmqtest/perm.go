@@ -13,14 +13,14 @@ const (
 
 // SetPermission changes the brokerPermission of a running broker: 6 is read-write, 4 is read-only,
 // and 2 is write-only. The name server has the new value by the time it returns.
-func (b *Broker) Permit(ctx context.Context, perm int) error {
+func (b *Broker) SetPermission(ctx context.Context, perm int) error {
 	b.Conf("brokerPermission", strconv.Itoa(perm))
 	return b.register(ctx)
 }
 
 // SetWritableAtNameServer revokes or restores the write permission of all of the broker's topics in
 // the name server's routes. The broker is not informed.
-func (b *Broker) PermitAtNameServer(ctx context.Context, write bool) error {
+func (b *Broker) SetWritableAtNameServer(ctx context.Context, write bool) error {
 	code := wipeWritePerm
 	if write {
 		code = addWritePerm

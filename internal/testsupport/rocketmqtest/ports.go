@@ -15,7 +15,7 @@ const (
 )
 
 // ports are the ports of one server.
-type ports struct{ *porttest.Row }
+type ports struct{ *porttest.Range }
 
 func reservePorts() (ports, error) {
 	reserved, err := porttest.Reserve(portsEach)

@@ -109,7 +109,7 @@ func (s *Server) command() (*exec.Cmd, error) {
 	if err := os.WriteFile(conf, properties(s.conf), 0o600); err != nil {
 		return nil, err
 	}
-	args := append(jvmFlags(s.c.opts.Measuring), s.archiveFlags(java)...)
+	args := append(jvmFlags(s.c.opts.Benchmark), s.archiveFlags(java)...)
 	args = append(args, s.heap...)
 	for _, name := range slices.Sorted(maps.Keys(s.props)) {
 		args = append(args, "-D"+name+"="+s.props[name])

@@ -9,7 +9,7 @@ const createTopic = 17 // RequestCode.UPDATE_AND_CREATE_TOPIC
 
 // CreateTypedTopic creates a single-queue topic on a 5.x broker for one message type: NORMAL, FIFO,
 // DELAY or TRANSACTION. If the topic exists, it changes the topic's type.
-func (b *Broker) CreateTyped(topic, messageType string) error {
+func (b *Broker) CreateTypedTopic(topic, messageType string) error {
 	fields := map[string]string{
 		"topic": topic, "defaultTopic": "TBW102", "readQueueNums": "1", "writeQueueNums": "1", "perm": "6", "topicFilterType": "SINGLE_TAG", "topicSysFlag": "0",
 		"order": "false", "attributes": "+message.type=" + messageType,

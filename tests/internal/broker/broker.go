@@ -66,7 +66,7 @@ type Options struct {
 
 	// MaxOpenFiles limits the process's file descriptors. If it is 0, the test's limit is
 	// inherited.
-	Descriptors int
+	MaxOpenFiles int
 
 	// Program is the path of a rocketmqtt binary to run instead of the one built from this working
 	// tree; see Released.
@@ -80,7 +80,7 @@ type Options struct {
 	Exporter bool
 
 	// AllowErrors is for tests that deliberately make the broker log errors.
-	Errors bool
+	AllowErrors bool
 }
 
 // Broker is a broker process. TCP and WS are its host:port addresses, which do not change across
@@ -315,7 +315,7 @@ func (b *Broker) Log() string {
 // forbiddenLogTexts returns the strings that fail the test if they appear in rocketmqtt's log.
 func (b *Broker) forbiddenLogTexts() []string {
 	all := []string{"DATA RACE", "panic:", "fatal error:"}
-	if !b.opts.Errors {
+	if !b.opts.AllowErrors {
 		all = append(all, "level=ERROR")
 	}
 	return all

@@ -48,7 +48,7 @@ func (b *Broker) command() (*exec.Cmd, error) {
 	for _, s := range b.opts.Settings() {
 		args = append(args, "--set", s)
 	}
-	if n := b.opts.Descriptors; n > 0 {
+	if n := b.opts.MaxOpenFiles; n > 0 {
 		args = append([]string{"-c", `ulimit -n "$0" && exec "$@"`, strconv.Itoa(n), bin}, args...)
 		bin = "/bin/sh"
 	}

@@ -26,10 +26,10 @@ const (
 // Fleet is a set of Size devices, of which every tenth dies when its connection ends. Their client
 // IDs and topics begin with Name.
 type Fleet struct {
-	Name string
-	Size int
-	Home string   // the address that the devices connect to first
-	Then []string // the addresses that the devices try in turn when reconnecting
+	Name      string
+	Size      int
+	Home      string   // the address that the devices connect to first
+	Fallbacks []string // the addresses that the devices try in turn when reconnecting
 
 	t       testing.TB
 	dialing chan struct{}
@@ -53,7 +53,7 @@ func (f *Fleet) Start(t testing.TB) {
 			if drain(conn); dies(i) {
 				return
 			}
-			if conn = f.connect(i, f.Then); conn != nil {
+			if conn = f.connect(i, f.Fallbacks); conn != nil {
 				go drain(conn)
 			}
 		})

@@ -63,7 +63,7 @@ func Start(t testing.TB, o Options) *Node {
 	testutil.Must(t, err)
 	t.Cleanup(func() { testutil.Must(t, bans.Close()) })
 	so := session.Options{
-		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Follow: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
+		Store: n.Store, Router: router.New(), Event: n.History.OnEvent, Report: n.History.OnReport, Sample: n.History.OnPublish, Tracer: trace.New(time.Now, func(*trace.Step) {}), Auth: acceptAll{}, Log: log, Capabilities: session.Capabilities{Retain: true, Will: true},
 		Bans: bans, Limits: session.Limits{ProgressInterval: 10 * time.Millisecond},
 	}
 	if o.Session != nil {
@@ -84,11 +84,11 @@ func Start(t testing.TB, o Options) *Node {
 	}
 	t.Cleanup(n.stop)
 	ao := admin.Options{
-		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Follow: so.Follow,
+		Node: "node-1", Started: time.Now(), Sessions: n.Sessions, Store: n.Store, Router: so.Router, History: n.History, Tracer: so.Tracer,
 		Bans:     bans,
 		Settings: []admin.Setting{{Key: "mqttPort", Value: "1883", Source: "default"}},
 		Snapshot: n.snapshot, Ready: func() error { return nil }, Accepting: n.Store.Accepting, Warnings: func() []string { return nil },
-		Promise: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
+		Durability: func() (bool, string) { return true, "acknowledged messages survive a power loss" },
 	}
 	if o.Admin != nil {
 		o.Admin(&ao)

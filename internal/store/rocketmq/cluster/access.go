@@ -12,7 +12,7 @@ func (c *Cluster) CheckAccess(ctx context.Context, topics []string) error {
 	var refused error
 	for _, b := range c.Masters() {
 		for _, topic := range topics {
-			ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+			ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 			_, err := c.Client.MaxOffset(ctx, b.Addr(), topic, 0)
 			cancel()
 			if err == nil || !IsForbidden(err) {

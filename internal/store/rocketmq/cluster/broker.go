@@ -59,7 +59,7 @@ func (b *Broker) HasFailed() bool { return b.failed.Load() }
 
 // IsUnresponsive reports whether a request to the broker got no response since the last time that
 // the node looked for new masters.
-func (b *Broker) IsSilent() bool { return b.unresponsive.Load() }
+func (b *Broker) IsUnresponsive() bool { return b.unresponsive.Load() }
 
 // MarkFailed records that a broker accepted no messages for QueueFailover. Until the broker
 // responds again, its topics use their queues on other brokers, if they have any. The caller must
@@ -128,7 +128,7 @@ func (c *Cluster) probeFailed(now time.Time) {
 			toProbe = append(toProbe, b)
 		}
 	}
-	SideBySide(toProbe, func(b *Broker) {
+	ForEachParallel(toProbe, func(b *Broker) {
 		q := b.probeQueue.Load()
 		if q == nil {
 			return
@@ -146,7 +146,7 @@ func (c *Cluster) probeFailed(now time.Time) {
 
 // ForEachParallel calls f for each element of list with bounded concurrency, and waits for all
 // calls to return.
-func SideBySide[T any](list []T, f func(T)) {
+func ForEachParallel[T any](list []T, f func(T)) {
 	const concurrency = 8
 	var (
 		next atomic.Int64

@@ -45,7 +45,7 @@ type health struct {
 
 // WatchProblems periodically checks for problems that RocketMQ's ordinary responses do not reveal,
 // until the store closes.
-func (c *Cluster) WatchTroubles() {
+func (c *Cluster) WatchProblems() {
 	k := checker{cluster: c, health: map[*Broker]*health{}, checked: map[string]time.Time{}}
 	for wait := 250 * time.Millisecond; c.Context.Err() == nil; wait = min(2*wait, checkInterval) {
 		masters := c.Masters()
@@ -57,9 +57,9 @@ func (c *Cluster) WatchTroubles() {
 				k.health[b] = &health{addr: addr}
 			}
 		}
-		SideBySide(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
+		ForEachParallel(masters, func(b *Broker) { k.checkBroker(b, k.health[b]) })
 		k.checkTopicTypes()
-		c.opts.Troubles.resolveOld(addrs)
+		c.opts.Problems.resolveOld(addrs)
 		Pause(c.Context, wait)
 	}
 }
@@ -68,7 +68,7 @@ func (c *Cluster) WatchTroubles() {
 // never responded at its address is reported as unreachable at once; any other broker is reported
 // after two failed checks.
 func (c *checker) checkBroker(b *Broker, h *health) {
-	t := c.cluster.opts.Troubles
+	t := c.cluster.opts.Problems
 	ctx, cancel := context.WithTimeout(c.cluster.Context, checkTimeout)
 	defer cancel()
 	version, err := c.cluster.Client.BrokerVersion(ctx, h.addr, c.cluster.opts.ProbeTopic)
@@ -105,7 +105,7 @@ func (c *checker) checkClock(b *Broker, h *health) {
 	if err != nil {
 		return // This broker version uses a different format.
 	}
-	t := c.cluster.opts.Troubles
+	t := c.cluster.opts.Problems
 	if ahead := found.Sub(c.cluster.opts.Clock()); ahead.Abs() >= maxClockSkew {
 		t.report(clockSkewed, h.addr, "", "broker", b.Name, "address", h.addr, "ahead", ahead.Round(time.Minute))
 	} else {
@@ -171,9 +171,9 @@ func (c *checker) checkTopicType(topic string, b *Broker) bool {
 	case err != nil:
 		return false
 	case conf.MessageType == "" || conf.MessageType == "NORMAL" || conf.MessageType == "MIXED" || conf.MessageType == "UNSPECIFIED":
-		c.cluster.opts.Troubles.resolve(typeNotNormal, topic)
+		c.cluster.opts.Problems.resolve(typeNotNormal, topic)
 	default:
-		c.cluster.opts.Troubles.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType, "broker", b.Name, "address", b.Addr())
+		c.cluster.opts.Problems.report(typeNotNormal, topic, "", "topic", topic, "type", conf.MessageType, "broker", b.Name, "address", b.Addr())
 	}
 	return true
 }
@@ -186,18 +186,18 @@ func (c *Cluster) noteNameServers(info remoting.ClusterInfo, err error) {
 		return // A canceled request says nothing about the name servers.
 	}
 	if err != nil && IsUnreachable(err) {
-		c.opts.Troubles.report(noNamesrv, where, hintFor(err), "err", err)
+		c.opts.Problems.report(noNamesrv, where, hintFor(err), "err", err)
 		return
 	}
-	c.opts.Troubles.resolve(noNamesrv, where)
+	c.opts.Problems.resolve(noNamesrv, where)
 	if err != nil {
 		return
 	}
 	for _, b := range info.Brokers {
 		if b.Addrs[0] != "" {
-			c.opts.Troubles.resolve(noBroker, where)
+			c.opts.Problems.resolve(noBroker, where)
 			return
 		}
 	}
-	c.opts.Troubles.report(noBroker, where, "")
+	c.opts.Problems.report(noBroker, where, "")
 }

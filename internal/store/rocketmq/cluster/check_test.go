@@ -18,9 +18,9 @@ func TestClockIsCheckedRarely(t *testing.T) {
 	// Never respond to the clock request.
 	p.On(func(r *remotingtest.Request) bool { return r.Code == askClock })
 	c := openCluster(t, p.Server.Addr(), Options{ProbeTopic: "t", RouteInterval: time.Hour})
-	c.Tasks.Go(c.WatchTroubles)
-	testutil.Eventually(t, "the broker's health is checked repeatedly", func() bool { return p.Asked[askOffset].Load() >= 4 })
-	if n := p.Asked[askClock].Load(); n != 1 {
+	c.Tasks.Go(c.WatchProblems)
+	testutil.Eventually(t, "the broker's health is checked repeatedly", func() bool { return p.RequestCount[askOffset].Load() >= 4 })
+	if n := p.RequestCount[askClock].Load(); n != 1 {
 		t.Errorf("the broker's clock was requested %d times, want 1", n)
 	}
 }

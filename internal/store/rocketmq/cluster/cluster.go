@@ -52,7 +52,7 @@ type Options struct {
 	Log      *throttle.Logger
 	Context  context.Context // canceled when the store closes
 	Stats    *Stats
-	Troubles *Troubles
+	Problems *Problems
 	Clock    func() time.Time
 
 	// Name is the RocketMQ cluster to use. If it is empty, all registered brokers are used.
@@ -108,8 +108,8 @@ func (c *Cluster) BeforeWait() {
 }
 
 // DiscoverBrokers fetches the broker list from the name servers, with a timeout.
-func (c *Cluster) Learn(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, LookTimeout)
+func (c *Cluster) DiscoverBrokers(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, LookupTimeout)
 	defer cancel()
 	return c.FetchBrokers(ctx)
 }
@@ -122,9 +122,9 @@ func (c *Cluster) KeepUpdated() {
 }
 
 // QueryTimeout is the timeout of a RocketMQ request that a client is waiting for.
-const AskTimeout = 5 * time.Second
+const QueryTimeout = 5 * time.Second
 
 // QueryContext returns the context for a RocketMQ request that a client is waiting for.
-func (c *Cluster) AskContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(c.Context, AskTimeout)
+func (c *Cluster) QueryContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(c.Context, QueryTimeout)
 }

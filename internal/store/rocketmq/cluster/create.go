@@ -16,8 +16,8 @@ import (
 // Timing of topic creation.
 const (
 	createTimeout = 3 * time.Second       // timeout for creating a topic on one broker
-	FirstPause    = 20 * time.Millisecond // first delay between retries; doubled after each attempt
-	LongestPause  = time.Second           // longest delay between retries
+	MinBackoff    = 20 * time.Millisecond // first delay between retries; doubled after each attempt
+	MaxBackoff    = time.Second           // longest delay between retries
 )
 
 // ErrRefused means that a topic does not exist and that every broker refuses to create it.
@@ -27,7 +27,7 @@ var ErrRefused = errors.New("refused by RocketMQ")
 // ErrRefused if creation is not allowed. Any other error explains why the topic was not writable
 // when ctx ended. The caller must hold t.CreateLock.
 func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
-	wait := FirstPause
+	wait := MinBackoff
 	// Brokers that have the topic after its creation. The name servers learn of them one by one.
 	var created []string
 	var routeDeadline time.Time
@@ -57,18 +57,18 @@ func (c *Cluster) EnsureTopicLocked(ctx context.Context, t *Topic) error {
 			}
 			return err
 		}
-		wait = min(2*wait, LongestPause)
+		wait = min(2*wait, MaxBackoff)
 	}
 }
 
 // EnsureTopic is like EnsureTopicLocked, but acquires t.CreateLock itself.
 func (c *Cluster) EnsureTopic(ctx context.Context, t *Topic) error {
 	select {
-	case t.Making <- struct{}{}:
+	case t.CreateLock <- struct{}{}:
 	case <-ctx.Done():
 		return fmt.Errorf("waiting for the creation of topic %s: %w", t.Name, ctx.Err())
 	}
-	defer func() { <-t.Making }()
+	defer func() { <-t.CreateLock }()
 	if len(t.Writable()) > 0 {
 		return nil
 	}
@@ -109,7 +109,7 @@ func (c *Cluster) createTopic(ctx context.Context, topic string, queues int32) (
 		refused int
 		lacking []*Broker
 	)
-	SideBySide(masters, func(b *Broker) {
+	ForEachParallel(masters, func(b *Broker) {
 		err := c.CreateTopicOn(ctx, b, topic, queues)
 		mu.Lock()
 		defer mu.Unlock()
@@ -219,6 +219,6 @@ func (c *Cluster) noteRepaired(topic, broker string) {
 
 // UnavailableError returns the error for a publish whose RocketMQ topic could not be resolved in
 // time.
-func AwayError(topic string, err error) error {
-	return fmt.Errorf("%w: RocketMQ topic %q: %w; check that the name servers and brokers are running and reachable", store.ErrAway, topic, err)
+func UnavailableError(topic string, err error) error {
+	return fmt.Errorf("%w: RocketMQ topic %q: %w; check that the name servers and brokers are running and reachable", store.ErrUnavailable, topic, err)
 }

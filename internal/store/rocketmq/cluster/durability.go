@@ -70,7 +70,7 @@ func (c *Cluster) CheckDurability(ctx context.Context) {
 	}
 	brokers := map[string]brokerDurability{}
 	var mu sync.Mutex
-	SideBySide(masters, func(b *Broker) {
+	ForEachParallel(masters, func(b *Broker) {
 		conf, err := c.Client.BrokerConfig(ctx, b.Addr())
 		mu.Lock()
 		defer mu.Unlock()
@@ -205,12 +205,12 @@ func durabilityOf(brokers map[string]brokerDurability, strict bool) durability {
 func (c *Cluster) Accepting() error {
 	masters := c.Masters()
 	for _, b := range masters {
-		if !b.HasFailed() && !c.opts.Troubles.has(diskFull, b.Addr()) {
+		if !b.HasFailed() && !c.opts.Problems.has(diskFull, b.Addr()) {
 			return nil
 		}
 	}
 	if len(masters) == 0 {
 		return errors.New("no RocketMQ broker is registered with the name servers")
 	}
-	return errors.New(strings.Join(append([]string{"no RocketMQ broker is accepting messages"}, c.opts.Troubles.Lines()...), "; "))
+	return errors.New(strings.Join(append([]string{"no RocketMQ broker is accepting messages"}, c.opts.Problems.Lines()...), "; "))
 }

@@ -23,9 +23,9 @@ type Level int
 
 // The severities of a Finding, in increasing order.
 const (
-	Fine Level = iota
-	Doubtful
-	Broken
+	LevelOK Level = iota
+	LevelWarning
+	LevelError
 )
 
 // Examine diagnoses a RocketMQ cluster. It fetches the broker list from a name server and then
@@ -38,16 +38,16 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 		if hint == "" {
 			hint = noNamesrv.info().hint
 		}
-		return []Finding{{Broken, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
+		return []Finding{{LevelError, fmt.Sprintf("name server %s does not answer: %v", namesrv, err), hint}}
 	}
 	all := []Finding{{Text: fmt.Sprintf("name server %s: %v, %d brokers", namesrv, time.Since(began).Round(time.Millisecond), len(info.Brokers))}}
 	if len(info.Brokers) == 0 {
-		return append(all, Finding{Broken, noBroker.info().text, noBroker.info().hint})
+		return append(all, Finding{LevelError, noBroker.info().text, noBroker.info().hint})
 	}
 	var mu sync.Mutex
 	found := map[string][]Finding{}
 	names := slices.Sorted(maps.Keys(info.Brokers))
-	SideBySide(names, func(name string) {
+	ForEachParallel(names, func(name string) {
 		f := examineBroker(ctx, client, name, info.Brokers[name].Addrs[0])
 		mu.Lock()
 		defer mu.Unlock()
@@ -62,19 +62,19 @@ func Examine(ctx context.Context, client *remoting.Client, namesrv string) []Fin
 // examineBroker diagnoses the master of one broker.
 func examineBroker(ctx context.Context, client *remoting.Client, name, addr string) []Finding {
 	if addr == "" {
-		return []Finding{{Broken, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"}}
+		return []Finding{{LevelError, "broker " + name + " has no master, so it accepts no messages", "start its master, or promote a slave"}}
 	}
 	began := time.Now()
 	state, err := client.BrokerRuntime(ctx, addr)
 	switch took := time.Since(began); {
 	case err != nil && IsUnreachable(err):
-		return []Finding{{Broken, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err), brokerUnreachable.info().hint}}
+		return []Finding{{LevelError, fmt.Sprintf("broker %s registered the address %s, which does not answer: %v", name, addr, err), brokerUnreachable.info().hint}}
 	case err != nil:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err), "it responds, but the account lacks a permission; see docs/rocketmq.md"}}
+		return []Finding{{LevelWarning, fmt.Sprintf("broker %s at %s does not report its status: %v", name, addr, err), "it responds, but the account lacks a permission; see docs/rocketmq.md"}}
 	default:
 		all := []Finding{{Text: fmt.Sprintf("broker %s at %s: %v, RocketMQ %s", name, addr, took.Round(time.Millisecond), state["brokerVersionDesc"])}}
 		if found, err := clockOf(state); err == nil && time.Until(found).Abs() >= maxClockSkew {
-			all = append(all, Finding{Broken, fmt.Sprintf("the clock of broker %s differs from the local clock by %v", name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint})
+			all = append(all, Finding{LevelError, fmt.Sprintf("the clock of broker %s differs from the local clock by %v", name, time.Until(found).Round(time.Minute)), clockSkewed.info().hint})
 		}
 		return append(all, examineSettings(ctx, client, name, addr)...)
 	}
@@ -92,12 +92,12 @@ func examineSettings(ctx context.Context, client *remoting.Client, name, addr st
 func examineDurability(name string, k brokerDurability) []Finding {
 	switch {
 	case k.setting == dledger5:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), dledger5Hint}}
+		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), dledger5Hint}}
 	case k.replicated:
 	case k.level == durabilityWeak:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), "docs/rocketmq.md lists the durability of each setting"}}
+		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a crash can lose acknowledged messages", name, k.setting), "docs/rocketmq.md lists the durability of each setting"}}
 	case k.level == durabilityPageCache:
-		return []Finding{{Doubtful, fmt.Sprintf("broker %s has %s: a power loss can lose acknowledged messages", name, k.setting), "set flushDiskType=SYNC_FLUSH to prevent this"}}
+		return []Finding{{LevelWarning, fmt.Sprintf("broker %s has %s: a power loss can lose acknowledged messages", name, k.setting), "set flushDiskType=SYNC_FLUSH to prevent this"}}
 	}
 	return nil
 }

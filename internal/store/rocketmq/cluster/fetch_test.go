@@ -21,7 +21,7 @@ import (
 func openCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	t.Helper()
 	c := newCluster(t, namesrv, o)
-	testutil.Must(t, c.Learn(t.Context()))
+	testutil.Must(t, c.DiscoverBrokers(t.Context()))
 	c.KeepUpdated()
 	return c
 }
@@ -31,8 +31,8 @@ func newCluster(t testing.TB, namesrv string, o Options) *Cluster {
 	client, err := remoting.New(remoting.Options{Namesrv: []string{namesrv}})
 	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	if o.Troubles == nil {
-		o.Troubles = NewTroubles(nil)
+	if o.Problems == nil {
+		o.Problems = NewProblems(nil)
 	}
 	o.Client, o.Context, o.Stats, o.Clock = client, ctx, new(Stats), time.Now
 	o.Log = throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now)
@@ -57,7 +57,7 @@ func TestFetchesAreShared(t *testing.T) {
 	r := s.HoldTopic("f", false)
 	defer s.ReleaseTopic(r)
 	r.fetchLock <- struct{}{} // Simulate a fetch in progress.
-	before := p.Asked[testkit.AskRoute].Load()
+	before := p.RequestCount[testkit.CodeGetRoute].Load()
 	const callers = 50
 	var wg sync.WaitGroup
 	for range callers {
@@ -75,7 +75,7 @@ func TestFetchesAreShared(t *testing.T) {
 	<-r.fetchLock
 	wg.Wait()
 	// One fetch is expected, plus a few for callers that arrived slightly late.
-	if n := p.Asked[testkit.AskRoute].Load() - before; n < 1 || n > callers/2 {
+	if n := p.RequestCount[testkit.CodeGetRoute].Load() - before; n < 1 || n > callers/2 {
 		t.Errorf("%d callers caused %d fetches", callers, n)
 	}
 }
@@ -88,7 +88,7 @@ func TestCanceledFetchDoesNotFailOthers(t *testing.T) {
 	var first atomic.Bool
 	held := make(chan struct{})
 	p.On(func(r *remotingtest.Request) bool {
-		if r.Code == testkit.AskRoute && r.Fields["topic"] == "f" && !first.Swap(true) {
+		if r.Code == testkit.CodeGetRoute && r.Fields["topic"] == "f" && !first.Swap(true) {
 			close(held)
 			return true // Never respond to the first request.
 		}

@@ -19,7 +19,7 @@ import (
 // The remoting client reports every error response here, so packages that wait or are rejected do
 // not have to explain why. All other problems are reported by WatchProblems and FetchBrokers. The
 // methods are safe for concurrent use.
-type Troubles struct {
+type Problems struct {
 	log *slog.Logger
 	now func() time.Time
 
@@ -110,16 +110,16 @@ func (c cause) info() causeInfo {
 }
 
 // NewProblems returns an empty Problems. log may be nil.
-func NewTroubles(log *slog.Logger) *Troubles {
+func NewProblems(log *slog.Logger) *Problems {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return &Troubles{log: log, now: time.Now, all: map[problemKey]*problem{}}
+	return &Problems{log: log, now: time.Now, all: map[problemKey]*problem{}}
 }
 
 // report records a problem and logs it if it is new. If hint is empty, the default hint for the
 // cause is used.
-func (t *Troubles) report(c cause, where, hint string, fields ...any) {
+func (t *Problems) report(c cause, where, hint string, fields ...any) {
 	t.mu.Lock()
 	at := problemKey{c, where}
 	known := t.all[at]
@@ -135,7 +135,7 @@ func (t *Troubles) report(c cause, where, hint string, fields ...any) {
 	}
 }
 
-func (t *Troubles) countLocked(c cause) (n int) {
+func (t *Problems) countLocked(c cause) (n int) {
 	for at := range t.all {
 		if at.cause == c {
 			n++
@@ -145,7 +145,7 @@ func (t *Troubles) countLocked(c cause) (n int) {
 }
 
 // resolve removes a problem and logs that it is resolved.
-func (t *Troubles) resolve(c cause, where string) {
+func (t *Problems) resolve(c cause, where string) {
 	t.mu.Lock()
 	at := problemKey{c, where}
 	was := t.all[at]
@@ -167,18 +167,18 @@ func (tr *problem) locationFields() (fields []any) {
 }
 
 // has reports whether the given problem is ongoing.
-func (t *Troubles) has(c cause, where string) bool {
+func (t *Problems) has(c cause, where string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.all[problemKey{c, where}] != nil
 }
 
 // HasFullDisk reports whether the broker at addr is rejecting messages because its disk is full.
-func (t *Troubles) HasFullDisk(addr string) bool { return t.has(diskFull, addr) }
+func (t *Problems) HasFullDisk(addr string) bool { return t.has(diskFull, addr) }
 
 // resolveOld resolves problems that have not been observed recently, and silently drops broker
 // problems whose address is not in brokers.
-func (t *Troubles) resolveOld(brokers map[string]bool) {
+func (t *Problems) resolveOld(brokers map[string]bool) {
 	var over []problemKey
 	t.mu.Lock()
 	for at, tr := range t.all {
@@ -197,7 +197,7 @@ func (t *Troubles) resolveOld(brokers map[string]bool) {
 }
 
 // Lines describes each ongoing problem in one line. It omits topic and account names.
-func (t *Troubles) Lines() []string {
+func (t *Problems) Lines() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	lines := make([]string, 0, len(t.all))
@@ -217,7 +217,7 @@ func (t *Troubles) Lines() []string {
 
 // ObserveError inspects an error response from RocketMQ and reports the problem that it reveals, if
 // any. It is the error callback of remoting.Options.
-func (t *Troubles) Refused(e *remoting.ResponseError) {
+func (t *Problems) ObserveError(e *remoting.ResponseError) {
 	if e.Code == remoting.CodeServiceNotAvailable && strings.Contains(e.Remark, "disk") {
 		t.report(diskFull, e.Addr, "", "address", e.Addr, "answer", e.Remark)
 		return
@@ -225,21 +225,21 @@ func (t *Troubles) Refused(e *remoting.ResponseError) {
 	d, ok := e.Denied()
 	switch {
 	case !ok:
-	case d.Right == "":
+	case d.Permission == "":
 		t.report(accountRejected, e.Addr, "", "address", e.Addr, "answer", e.Remark)
 	default:
-		t.report(permissionMissing, d.Right+" "+d.Resource, howToGrant(d), "address", e.Addr, "right", d.Right, "resource", d.Resource)
+		t.report(permissionMissing, d.Permission+" "+d.Resource, howToGrant(d), "address", e.Addr, "right", d.Permission, "resource", d.Resource)
 	}
 }
 
 // howToGrant explains how to grant a missing permission in the ACL version that denied it.
 func howToGrant(d remoting.Denied) string {
 	switch {
-	case d.Right == "admin":
+	case d.Permission == "admin":
 		return "set admin: true for the account in the brokers' plain_acl.yml, or create the topics yourself"
 	case d.Plain:
 		return "add the topic or group with PUB|SUB to the account in the brokers' plain_acl.yml"
-	case d.Right == "Create":
+	case d.Permission == "Create":
 		return "run mqadmin updateAcl with -a Create for the account and resource, or create the topics yourself"
 	}
 	return "run mqadmin updateAcl with this permission for the account and resource"

@@ -15,8 +15,8 @@ import (
 // Each problem is logged once when it begins and once when it is resolved. Error responses are
 // classified by the fix that they need.
 func TestProblems(t *testing.T) {
-	out := &testkit.Lines{}
-	tr := NewTroubles(slog.New(slog.NewTextHandler(out, nil)))
+	out := &testkit.LogBuffer{}
+	tr := NewProblems(slog.New(slog.NewTextHandler(out, nil)))
 	now := time.Now()
 	tr.now = func() time.Time { return now }
 	for _, tt := range []struct {
@@ -35,8 +35,8 @@ func TestProblems(t *testing.T) {
 	} {
 		tt.e.Addr = "b:1"
 		before := out.Count("\n")
-		tr.Refused(&tt.e)
-		tr.Refused(&tt.e)
+		tr.ObserveError(&tt.e)
+		tr.ObserveError(&tt.e)
 		if n := out.Count("\n") - before; n != min(len(tt.want), 1) || !out.HasLine(tt.want...) && n > 0 {
 			t.Errorf("%v: %d lines, want one with %v\n%s", &tt.e, n, tt.want, out.String())
 		}
@@ -45,7 +45,7 @@ func TestProblems(t *testing.T) {
 		t.Errorf("got %d problems, want 7: %q", n, tr.Lines())
 	}
 	for i := range 100 { // Clients control the topic names that get denied.
-		tr.Refused(&remoting.ResponseError{Code: 16, Request: 17, Addr: "b:1", Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i)})
+		tr.ObserveError(&remoting.ResponseError{Code: 16, Request: 17, Addr: "b:1", Remark: fmt.Sprintf("User:u has no permission to access Topic:t%d from ::1, no matched policies.", i)})
 	}
 	if n := out.Count("right="); n != maxProblemsPerCause {
 		t.Errorf("%d lines about missing permissions", n)
@@ -86,15 +86,15 @@ func TestClockOf(t *testing.T) {
 // registers.
 func TestNoBroker(t *testing.T) {
 	p := testkit.StartPeer(t)
-	out := &testkit.Lines{}
-	s := newCluster(t, p.Server.Addr(), Options{Troubles: NewTroubles(slog.New(slog.NewTextHandler(out, nil)))})
+	out := &testkit.LogBuffer{}
+	s := newCluster(t, p.Server.Addr(), Options{Problems: NewProblems(slog.New(slog.NewTextHandler(out, nil)))})
 	s.noteNameServers(remoting.ClusterInfo{}, nil)
 	s.noteNameServers(remoting.ClusterInfo{}, nil)
 	if n := out.Count("no broker is registered"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, out.String())
 	}
 	testutil.Must(t, s.FetchBrokers(context.Background()))
-	if !out.HasLine("a broker is registered") || len(s.opts.Troubles.Lines()) != 0 {
+	if !out.HasLine("a broker is registered") || len(s.opts.Problems.Lines()) != 0 {
 		t.Errorf("after a broker registered: %s", out.String())
 	}
 }

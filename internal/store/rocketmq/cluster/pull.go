@@ -12,10 +12,10 @@ import (
 )
 
 // ErrStop is returned by a callback to stop an iteration over messages early.
-var ErrEnough = errors.New("iteration stopped")
+var ErrStop = errors.New("iteration stopped")
 
 // RetryDelay is how long to wait before retrying a broker that does not respond.
-const AwayPause = 250 * time.Millisecond
+const RetryDelay = 250 * time.Millisecond
 
 // PullGroup is the consumer group of all pulls. The Java proxy uses the same group, so existing ACL
 // rules also apply to this broker. The prefix marks it as a system group, which does not have to be
@@ -25,26 +25,26 @@ const PullGroup = "CID_RMQ_SYS_LMQ_PULL"
 // Limits for pull requests.
 const (
 	// Messages per response; brokers apply their own limit, 32 by default.
-	PullMost     = 1024
-	maxPullBytes = 1 << 20          // bytes per response; only 5.x brokers honor this limit
-	pullTimeout  = 5 * time.Second  // timeout of a pull that is not a long poll
-	PullHold     = 15 * time.Second // how long a broker may hold a long poll
+	MaxPullMessages = 1024
+	maxPullBytes    = 1 << 20          // bytes per response; only 5.x brokers honor this limit
+	pullTimeout     = 5 * time.Second  // timeout of a pull that is not a long poll
+	LongPollTimeout = 15 * time.Second // how long a broker may hold a long poll
 	// Extra time for a long poll, because the broker checks for expired polls only every 5 s
 	// (PullRequestHoldService).
 	longPollSlack = 15 * time.Second
 )
 
 // PullResponse is the result of a pull, or its error.
-type PullAnswer struct {
+type PullResponse struct {
 	remoting.PullResult
 	Err error
 }
 
 // StartPull requests up to limit messages from q, starting at a broker offset. The returned channel
 // is buffered, so the caller may abandon it.
-func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Duration) <-chan PullAnswer {
-	answer := make(chan PullAnswer, 1)
-	c.Pull(q, offset, limit, hold, func(res remoting.PullResult, err error) { answer <- PullAnswer{res, err} })
+func (c *Cluster) StartPull(q *Queue, offset int64, limit int32, hold time.Duration) <-chan PullResponse {
+	answer := make(chan PullResponse, 1)
+	c.Pull(q, offset, limit, hold, func(res remoting.PullResult, err error) { answer <- PullResponse{res, err} })
 	return answer
 }
 
@@ -77,7 +77,7 @@ func pullTimeoutFor(hold time.Duration) time.Duration {
 
 // AwaitPull waits for the response to a pull, or until ctx is done. If the broker has restarted,
 // the response may come from a different log than earlier responses did.
-func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullAnswer) (remoting.PullResult, error) {
+func (c *Cluster) AwaitPull(ctx context.Context, q *Queue, answer <-chan PullResponse) (remoting.PullResult, error) {
 	return c.AwaitPoll(ctx, q, answer, nil)
 }
 
@@ -86,7 +86,7 @@ var ErrOverdue = errors.New("the long poll response is overdue")
 
 // AwaitPoll is like AwaitPull, but for a long poll. It returns ErrOverdue when it receives from
 // overdue.
-func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
+func (c *Cluster) AwaitPoll(ctx context.Context, q *Queue, answer <-chan PullResponse, overdue <-chan struct{}) (remoting.PullResult, error) {
 	select {
 	case a := <-answer:
 		if a.Err != nil {
@@ -111,7 +111,7 @@ func (c *Cluster) ReadError(q *Queue, err error) error {
 	if IsUnreachable(err) {
 		q.Broker.unresponsive.Store(true)
 	}
-	return fmt.Errorf("%w: topic %s on broker %s: %w", store.ErrAway, q.Name.Topic, q.Name.Broker, err)
+	return fmt.Errorf("%w: topic %s on broker %s: %w", store.ErrUnavailable, q.Name.Topic, q.Name.Broker, err)
 }
 
 // EachMessage calls f for each message in a pull response until f returns an error. An incomplete

@@ -56,7 +56,7 @@ func (q *Queue) NoteOtherWriters() {
 func (q *Queue) MasterAddr() (string, error) {
 	addr := q.Broker.Addr()
 	if addr == "" {
-		return "", fmt.Errorf("%w: no route lists broker %s for topic %s", store.ErrAway, q.Name.Broker, q.Name.Topic)
+		return "", fmt.Errorf("%w: no route lists broker %s for topic %s", store.ErrUnavailable, q.Name.Broker, q.Name.Topic)
 	}
 	return addr, nil
 }

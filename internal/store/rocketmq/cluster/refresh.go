@@ -14,7 +14,7 @@ import (
 
 // Limits for route lookups.
 const (
-	LookTimeout         = 5 * time.Second // timeout of a routine request to the name servers
+	LookupTimeout       = 5 * time.Second // timeout of a routine request to the name servers
 	maxAbsentPerRefresh = 256             // nonexistent topics that are looked up in one refresh
 )
 
@@ -36,23 +36,23 @@ func (c *Cluster) refreshRoutes() {
 // the routes of a limited number of nonexistent topics. If the name servers do not respond, the
 // previous state is kept.
 func (c *Cluster) refreshOnce() {
-	ctx, cancel := context.WithTimeout(c.Context, LookTimeout)
+	ctx, cancel := context.WithTimeout(c.Context, LookupTimeout)
 	err := c.FetchBrokers(ctx)
 	cancel()
 	if err != nil && IsUnreachable(err) {
-		c.LogNameServersAway(err)
+		c.LogRefreshFailure(err)
 		return
 	}
 	c.repairTopics()
 	var failed, gaveUp atomic.Bool
-	SideBySide(c.topicsToRefresh(maxAbsentPerRefresh), func(topic string) {
+	ForEachParallel(c.topicsToRefresh(maxAbsentPerRefresh), func(topic string) {
 		if gaveUp.Load() || c.Context.Err() != nil {
 			return
 		}
 		if err := c.refreshTopic(topic); err != nil {
 			failed.Store(true)
 			gaveUp.Store(gaveUp.Load() || IsUnreachable(err))
-			c.LogNameServersAway(err)
+			c.LogRefreshFailure(err)
 		}
 	})
 	if err == nil && !failed.Load() && c.refreshFailed.Swap(false) {
@@ -63,7 +63,7 @@ func (c *Cluster) refreshOnce() {
 
 // refreshTopic refreshes the route of one topic. A nonexistent topic is not an error.
 func (c *Cluster) refreshTopic(topic string) error {
-	ctx, cancel := context.WithTimeout(c.Context, LookTimeout)
+	ctx, cancel := context.WithTimeout(c.Context, LookupTimeout)
 	defer cancel()
 	t := c.HoldTopic(topic, false)
 	defer c.ReleaseTopic(t)
@@ -74,7 +74,7 @@ func (c *Cluster) refreshTopic(topic string) error {
 }
 
 // LogRefreshFailure logs, once per outage, that routes cannot be fetched from the name servers.
-func (c *Cluster) LogNameServersAway(err error) {
+func (c *Cluster) LogRefreshFailure(err error) {
 	if c.Context.Err() == nil && !c.refreshFailed.Swap(true) {
 		c.Log.Warn("failed to refresh routes; using the last known routes", "err", err)
 	}

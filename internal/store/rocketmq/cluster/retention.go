@@ -41,7 +41,7 @@ func examineRetention(broker string, conf map[string]string, sessionExpiry time.
 		expiry = fmt.Sprintf("expire after %g hours", sessionExpiry.Round(6*time.Minute).Hours())
 	}
 	text := fmt.Sprintf("sessions can outlive their messages on %s: %s, but sessions %s", broker, setting, expiry)
-	return []Finding{{Level: Doubtful, Text: text, Hint: retentionHint}}
+	return []Finding{{Level: LevelWarning, Text: text, Hint: retentionHint}}
 }
 
 // ExamineRetention returns a finding for each broker on which sessions can outlive their messages.

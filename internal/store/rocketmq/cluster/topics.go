@@ -44,7 +44,7 @@ type Topic struct {
 	otherWriters atomic.Bool // see Queue.HasOtherWriters
 
 	// A semaphore that is held while the topic is created and prepared for publishing.
-	Making chan struct{}
+	CreateLock chan struct{}
 
 	mu      sync.Mutex
 	hosts   []*host // sorted by broker name
@@ -166,7 +166,7 @@ func (c *Cluster) HoldTopic(topic string, wanted bool) *Topic {
 		t = c.absent[topic]
 	}
 	if t == nil {
-		t = &Topic{Name: topic, fetchLock: make(chan struct{}, 1), Making: make(chan struct{}, 1)}
+		t = &Topic{Name: topic, fetchLock: make(chan struct{}, 1), CreateLock: make(chan struct{}, 1)}
 		c.absent[topic] = t
 	}
 	t.users++

@@ -131,8 +131,8 @@ func roundTrip(t *testing.T, e *Encoder, d *Decoder, m *store.Message) Decoded {
 		t.Fatalf("%q: %v", m.Topic, err)
 	}
 	checkRecord(t, &got.Record, m)
-	if !got.Ours || string(got.Key) != testKey || got.StoredAt != 1_790_000_000_123 {
-		t.Errorf("from node %t, key %q, stored at %d", got.Ours, got.Key, got.StoredAt)
+	if !got.FromNode || string(got.Key) != testKey || got.StoredAt != 1_790_000_000_123 {
+		t.Errorf("from node %t, key %q, stored at %d", got.FromNode, got.Key, got.StoredAt)
 	}
 	return got
 }

@@ -32,10 +32,10 @@ var (
 // Decoded is a message read from RocketMQ. Record and Key alias the bytes of the stored message,
 // except for a payload that had to be decompressed.
 type Decoded struct {
-	Record store.Record // the caller fills in Position
-	Key    []byte       // the UNIQ_KEY property; nil if the message has none
-	Ours   bool         // whether a rocketmqtt node wrote the message
-	Resent bool         // whether the message is a resend, so that the original may precede it
+	Record   store.Record // the caller fills in Position
+	Key      []byte       // the UNIQ_KEY property; nil if the message has none
+	FromNode bool         // whether a rocketmqtt node wrote the message
+	Resent   bool         // whether the message is a resend, so that the original may precede it
 	// Whether a Java proxy stored the message as a redelivery for one of its own clients.
 	retry    bool
 	After    ResentAfter // where the original may be; valid only if Resent is true
@@ -98,7 +98,7 @@ func (d *Decoder) DecodeAny(m *message.Message) (Decoded, error) {
 	if bytes.EqualFold(f.empty, []byte("true")) {
 		body = nil
 	}
-	s := Decoded{Key: f.key, Ours: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
+	s := Decoded{Key: f.key, FromNode: len(f.node) > 0, retry: isRetry(f.dispatch), StoredAt: m.StoreTimestamp}
 	s.Record = store.Record{
 		Topic: name, Payload: body, QoS: f.qosLevel(), Retain: string(f.retain) == "1",
 		Origin: f.origin(), Expires: f.expiry(m), Forward: d.appendForward(&f, m.Properties),

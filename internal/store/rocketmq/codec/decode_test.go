@@ -53,8 +53,8 @@ func TestTopicOfForeignMessages(t *testing.T) {
 		"INNER_MULTI_DISPATCH\x01%\x02":                          "/",
 	} {
 		got, err := d.Decode(storedMessage([]byte("x"), props))
-		if err != nil || got.Record.Topic != want || got.Ours {
-			t.Errorf("%q: %q, from node %t, %v; want %q", props, got.Record.Topic, got.Ours, err, want)
+		if err != nil || got.Record.Topic != want || got.FromNode {
+			t.Errorf("%q: %q, from node %t, %v; want %q", props, got.Record.Topic, got.FromNode, err, want)
 		}
 	}
 	m := storedMessage(nil, "")
@@ -79,7 +79,7 @@ func TestRecordOfAJavaProxy(t *testing.T) {
 		"CLUSTER\x01DefaultCluster\x02IS_EMPTY_MSG\x01true\x02qosLevel\x012\x02extData\x01{\"qosLevel\":\"2\"}\x02originMqttTopic\x01t1/a\x02retryTimes\x010\x02TAGS\x01MQTT_COMMON\x02TRACE_ON\x01true\x02"
 	got, err := NewDecoder().Decode(storedMessage([]byte(emptyBody), props))
 	r := got.Record
-	if err != nil || got.Ours || r.Topic != "t1/a" || r.QoS != 2 || len(r.Payload) != 0 || r.Retain || r.Origin != 0 || r.Expires != 0 || r.Forward != nil {
+	if err != nil || got.FromNode || r.Topic != "t1/a" || r.QoS != 2 || len(r.Payload) != 0 || r.Retain || r.Origin != 0 || r.Expires != 0 || r.Forward != nil {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -122,9 +122,9 @@ const (
 // Encoded is a message in the form in which it is sent to RocketMQ. Its slices are valid until the
 // Encoder is used again, and Body may alias the payload. The caller may append to both.
 type Encoded struct {
-	Props       []byte
-	Body        []byte
-	LightQueues bool // whether Props lists any LMQs
+	Props   []byte
+	Body    []byte
+	HasLMQs bool // whether Props lists any LMQs
 }
 
 // Encoder converts publishes into RocketMQ messages. The zero value is ready to use. It is not safe

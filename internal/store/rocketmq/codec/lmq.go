@@ -31,10 +31,10 @@ const (
 	// Added by the broker; holds one offset per LMQ name.
 	propDispatchOffsets = "INNER_MULTI_QUEUE_OFFSET"
 
-	LightQueuePrefix  = "%LMQ%"        // MixAll.LMQ_PREFIX
-	retryQueuePrefix  = "%LMQ%%retry%" // TopicUtils.getRetryTopic
-	queueSeparator    = ','            // MixAll.MULTI_DISPATCH_QUEUE_SPLITTER
-	MaxLightQueueName = 255            // in bytes; the broker creates a directory with this name
+	LMQPrefix        = "%LMQ%"        // MixAll.LMQ_PREFIX
+	retryQueuePrefix = "%LMQ%%retry%" // TopicUtils.getRetryTopic
+	queueSeparator   = ','            // MixAll.MULTI_DISPATCH_QUEUE_SPLITTER
+	MaxLMQName       = 255            // in bytes; the broker creates a directory with this name
 	// Bytes that the broker may add to the message for each LMQ name.
 	offsetOverhead = 20
 )
@@ -52,16 +52,16 @@ func ParseWildcard(filter string) (Wildcard, bool) {
 	if !topic.HasWildcard(w.Filter) || !topic.ValidFilter(w.Filter) || !utf8.ValidString(w.Filter) {
 		return w, false
 	}
-	name, ok := AppendLightQueue(nil, w.Filter)
+	name, ok := AppendLMQName(nil, w.Filter)
 	w.Queue = string(name)
 	return w, ok
 }
 
 // AppendLMQName appends the LMQ name of an MQTT topic or filter to dst; for example, t1/a becomes
 // %LMQ%t1%a%. If the name would be unsafe, it returns dst unchanged and false.
-func AppendLightQueue(dst []byte, topicOrFilter string) ([]byte, bool) {
+func AppendLMQName(dst []byte, topicOrFilter string) ([]byte, bool) {
 	from := len(dst)
-	dst = append(dst, LightQueuePrefix...)
+	dst = append(dst, LMQPrefix...)
 	for i := range len(topicOrFilter) {
 		c := topicOrFilter[i]
 		if c == '/' {
@@ -72,15 +72,15 @@ func AppendLightQueue(dst []byte, topicOrFilter string) ([]byte, bool) {
 	if strings.IndexByte(topicOrFilter, '/') >= 0 && topicOrFilter[len(topicOrFilter)-1] != '/' {
 		dst = append(dst, '%')
 	}
-	if !IsHarmless(dst[from:]) {
+	if !IsSafeLMQName(dst[from:]) {
 		return dst[:from], false
 	}
 	return dst, true
 }
 
 // IsSafeLMQName reports whether a broker can safely create an LMQ with this name.
-func IsHarmless(name []byte) bool {
-	if len(name) > MaxLightQueueName || !utf8.Valid(name) || bytes.IndexByte(name, queueSeparator) >= 0 {
+func IsSafeLMQName(name []byte) bool {
+	if len(name) > MaxLMQName || !utf8.Valid(name) || bytes.IndexByte(name, queueSeparator) >= 0 {
 		return false
 	}
 	return bytes.IndexFunc(name, unicode.IsControl) < 0
@@ -133,12 +133,12 @@ func (d *dispatch) exact(name string) string {
 
 // add adds the LMQ of a topic and returns its name, or "" if it was omitted.
 func (d *dispatch) add(name string) string {
-	var buf [MaxLightQueueName + 1]byte
-	if len(name) > MaxLightQueueName {
+	var buf [MaxLMQName + 1]byte
+	if len(name) > MaxLMQName {
 		d.omitted++
 		return ""
 	}
-	b, ok := AppendLightQueue(buf[:0], name)
+	b, ok := AppendLMQName(buf[:0], name)
 	queue := string(b)
 	if !ok || !d.allow(queue) {
 		d.omitted++
@@ -165,7 +165,7 @@ func (d *dispatch) put(name string) string {
 
 // AddLMQs adds the list of LMQs to out, which must be the message that e encoded last. omitted is
 // the number of LMQs that could not be listed; see appendDispatch.
-func (e *Encoder) AddLightQueues(out Encoded, name string, wildcards []Wildcard, allow func(name string) bool) (_ Encoded, omitted int) {
+func (e *Encoder) AddLMQs(out Encoded, name string, wildcards []Wildcard, allow func(name string) bool) (_ Encoded, omitted int) {
 	const overhead = len(PropDispatch) + 2 + len(propDispatchOffsets) + 2
 	from := len(e.props)
 	e.props = append(e.props, PropDispatch+"\x01"...)
@@ -176,12 +176,12 @@ func (e *Encoder) AddLightQueues(out Encoded, name string, wildcards []Wildcard,
 		return out, omitted
 	}
 	e.props = append(e.props, '\x02')
-	return Encoded{Props: e.props[:len(e.props):len(e.props)], Body: out.Body, LightQueues: true}, omitted
+	return Encoded{Props: e.props[:len(e.props):len(e.props)], Body: out.Body, HasLMQs: true}, omitted
 }
 
 // FilterLMQs returns a message's properties without the LMQs for which has returns false. omitted
 // is the number of LMQs removed.
-func LimitLightQueues(props []byte, has func(name string) (bool, error)) (out []byte, omitted int, err error) {
+func FilterLMQs(props []byte, has func(name string) (bool, error)) (out []byte, omitted int, err error) {
 	value, _ := message.Property(props, PropDispatch)
 	var kept []string
 	for name := range strings.SplitSeq(string(value), string(queueSeparator)) {

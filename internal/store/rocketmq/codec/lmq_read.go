@@ -19,7 +19,7 @@ var errRetry = errors.New("the message is a Java proxy's redelivery to one of it
 func topicFromLMQs(names []byte, keep func([]byte) []byte) []byte {
 	var last []byte
 	eachLMQ(names, func(name []byte) {
-		if queue := bytes.TrimPrefix(name, []byte(LightQueuePrefix)); len(queue) > 0 && !bytes.ContainsAny(queue, "+#") {
+		if queue := bytes.TrimPrefix(name, []byte(LMQPrefix)); len(queue) > 0 && !bytes.ContainsAny(queue, "+#") {
 			last = queue
 		}
 	})

@@ -80,7 +80,7 @@ func dedupe(w []Wildcard) []Wildcard {
 // An LMQ name that could stop a broker is omitted, but the message still goes to the LMQs of
 // matching wildcards.
 func TestUnsafeLMQNamesAreOmitted(t *testing.T) {
-	long := strings.Repeat("x", MaxLightQueueName-len("%LMQ%t1%%"))
+	long := strings.Repeat("x", MaxLMQName-len("%LMQ%t1%%"))
 	for name, want := range map[string]string{
 		"t1/a,b":     "%LMQ%t1%#%",
 		"t1/a,":      "%LMQ%t1%#%",

@@ -89,7 +89,7 @@ func (c *Consumer) Subscribed() []string { return c.tail.subscribed() }
 func (c *Consumer) PutDecoder(d *codec.Decoder) { c.decoders.Put(d) }
 
 // StopTailing stops all goroutines that tail topics.
-func (c *Consumer) StopFollowing() { c.tail.close() }
+func (c *Consumer) StopTailing() { c.tail.close() }
 
 // CountTailers returns the number of queues that are being tailed.
-func (c *Consumer) CountFollowers() int { return len(c.tail.tailers()) }
+func (c *Consumer) CountTailers() int { return len(c.tail.tailers()) }

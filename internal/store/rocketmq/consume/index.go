@@ -87,7 +87,7 @@ func (c *Consumer) verifyIndex(q *queuelog.Log) error {
 	if v.done.Load() {
 		return nil
 	}
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	if err := x.Verify(q.Key, func(at int64, sum uint64) (bool, error) { return c.hasMessage(ctx, q, at, sum) }); err != nil {
 		return c.cluster.ReadError(q.Queue, err)
@@ -147,12 +147,12 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	var records []index.Record
 	bytes, start := 0, p.Next
 	_, err = p.Each(ctx, decoder, func(m *queuelog.Message) (more bool, err error) {
-		rec := index.Record{Offset: q.Offsets.Logical(m.Offset), Sum: messageSum(m.Place, m.StoredAt)}
+		rec := index.Record{Offset: q.Offsets.Logical(m.Offset), Sum: messageSum(m.PhysicalOffset, m.StoredAt)}
 		duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
-		if !m.Bad && !m.Ours {
+		if !m.Undeliverable && !m.FromNode {
 			q.NoteOtherWriters()
 		}
-		duplicate, err := duplicates.IsSecond(ctx, &m.Decoded, m.Offset)
+		duplicate, err := duplicates.IsDuplicate(ctx, &m.Decoded, m.Offset)
 		if err != nil {
 			return false, err
 		}
@@ -165,20 +165,20 @@ func (c *Consumer) fill(key store.Queue, gap index.Range) error {
 	})
 	switch {
 	case p.Epoch != q.Offsets.Epoch():
-		return queuelog.ErrMoved
+		return queuelog.ErrOffsetsChanged
 	// Readers scan the expired range, which is how they learn that they missed messages.
 	case p.Oldest > start:
 		x.Expire(key, q.Offsets.Logical(p.Oldest))
 		gap.From = q.Offsets.Logical(p.Oldest)
 	case p.Next == start:
-		return cmp.Or(err, fmt.Errorf("%w: offset %d of %s cannot be read now", store.ErrAway, start, q.Name))
+		return cmp.Or(err, fmt.Errorf("%w: offset %d of %s cannot be read now", store.ErrUnavailable, start, q.Name))
 	}
 	x.Add(key, index.Range{From: gap.From, To: min(gap.To, q.Offsets.LogicalBefore(p.Next))}, records)
 	return nil
 }
 
 func (c *Consumer) ensureMapped(q *queuelog.Log, logical int64) error {
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	return c.logs.EnsureMapped(ctx, q, logical)
 }

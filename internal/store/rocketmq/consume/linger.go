@@ -108,7 +108,7 @@ func (c *Consumer) ResumeIndexing() {
 	}
 	var indexed []string
 	for _, name := range c.registry.TopicsOf("#") {
-		ctx, cancel := c.cluster.AskContext()
+		ctx, cancel := c.cluster.QueryContext()
 		route, err := c.cluster.FetchTopic(ctx, name)
 		cancel()
 		if err == nil && slices.ContainsFunc(route.Queues(), func(q *cluster.Queue) bool { return x.Covers(q.Key) }) {

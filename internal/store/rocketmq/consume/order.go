@@ -82,7 +82,7 @@ func (c *Consumer) Spread(key store.Queue) []store.Queue {
 
 // orderOf returns the sort key that orders message m of q among the messages of all queues.
 func orderOf(q *cluster.Queue, m *message.Message) store.Order {
-	return store.Order{Log: q.Broker.LogID, Place: m.PhysicalOffset, Time: m.StoreTimestamp}
+	return store.Order{Log: q.Broker.LogID, LogOffset: m.PhysicalOffset, Time: m.StoreTimestamp}
 }
 
 // join adds a lane for a queue.

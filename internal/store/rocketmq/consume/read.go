@@ -95,7 +95,7 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 			return rec, nil
 		}
 	}
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	if err := c.logs.EnsureMapped(ctx, q, at.Offset); err != nil {
 		return rec, err
@@ -110,7 +110,7 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 		return rec, err
 	}
 	if outcome, _ := res.Outcome(offset); outcome == remoting.Unclear {
-		return rec, fmt.Errorf("%w: offset %d of %s cannot be read now", store.ErrAway, at.Offset, q.Name)
+		return rec, fmt.Errorf("%w: offset %d of %s cannot be read now", store.ErrUnavailable, at.Offset, q.Name)
 	}
 	decoder := c.GetDecoder()
 	defer c.decoders.Put(decoder)
@@ -125,9 +125,9 @@ func (c *Consumer) Get(at store.Position) (rec store.Record, err error) {
 		}
 		st.Record.Position = at
 		rec = st.Record
-		return cluster.ErrEnough
+		return cluster.ErrStop
 	})
-	if errors.Is(err, cluster.ErrEnough) {
+	if errors.Is(err, cluster.ErrStop) {
 		return rec, nil
 	}
 	return rec, cmp.Or(err, gone)

@@ -50,7 +50,7 @@ func (r *reading) connect() error {
 	if r.ctx != nil {
 		return nil
 	}
-	r.ctx, r.cancel = r.c.cluster.AskContext()
+	r.ctx, r.cancel = r.c.cluster.QueryContext()
 	r.decoder = r.c.GetDecoder()
 	err := r.c.logs.EnsureMapped(r.ctx, r.q, r.from)
 	r.epoch = r.q.Offsets.Epoch()
@@ -105,7 +105,7 @@ func (r *reading) result(next int64, err error) ([]store.Record, int64, int64, e
 	case errors.Is(err, queuelog.ErrBeyondEnd) && next == r.from:
 		return nil, r.from, 0, r.c.logs.CheckBeyondEnd(r.ctx, r.q, r.from)
 	case r.ctx != nil && r.epoch != r.q.Offsets.Epoch():
-		return nil, r.from, 0, queuelog.ErrMoved
+		return nil, r.from, 0, queuelog.ErrOffsetsChanged
 	case next > r.from:
 		err = nil
 	}
@@ -232,23 +232,23 @@ func (r *reading) takeIfWanted(m *queuelog.Message, logical int64, exact bool) e
 	if !exact {
 		r.duplicates.Observe(&m.Decoded, m.Offset, m.StoredAt)
 	}
-	if m.Bad {
+	if m.Undeliverable {
 		return nil // The tailer counts and logs undeliverable messages.
 	}
-	if !m.Ours {
+	if !m.FromNode {
 		r.q.NoteOtherWriters()
 	}
 	if !r.query.Match(m.Record.Topic) {
 		return nil
 	}
 	if !exact {
-		if duplicate, err := r.duplicates.IsSecond(r.ctx, &m.Decoded, m.Offset); err != nil || duplicate {
+		if duplicate, err := r.duplicates.IsDuplicate(r.ctx, &m.Decoded, m.Offset); err != nil || duplicate {
 			return err
 		}
 	}
 	rec := m.Record
 	rec.Position = store.Position{Queue: r.q.Key, Offset: logical}
-	rec.Order = store.Order{Log: r.q.Broker.LogID, Place: m.Place, Time: m.StoredAt}
+	rec.Order = store.Order{Log: r.q.Broker.LogID, LogOffset: m.PhysicalOffset, Time: m.StoredAt}
 	r.take(&rec)
 	return nil
 }

@@ -15,7 +15,7 @@ func TestTruncationDuringRead(t *testing.T) {
 	q.Offsets.Truncate(15)
 	for _, from := range []int64{10, 20} {
 		r := &reading{q: q, ctx: t.Context(), from: from, recs: make([]store.Record, 20-from)}
-		if recs, at, missed, err := r.result(20, nil); !errors.Is(err, store.ErrAway) || at != from || len(recs) > 0 || missed > 0 {
+		if recs, at, missed, err := r.result(20, nil); !errors.Is(err, store.ErrUnavailable) || at != from || len(recs) > 0 || missed > 0 {
 			t.Errorf("from %d: %d messages, next offset %d, %v", from, len(recs), at, err)
 		}
 	}

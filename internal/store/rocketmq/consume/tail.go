@@ -56,7 +56,7 @@ func (t *tail) init() {
 }
 
 // SetSink sets the function that receives live messages; see store.Events.
-func (c *Consumer) Follow(sink func(batch []store.Record)) { c.tail.sink.Store(&sink) }
+func (c *Consumer) SetSink(sink func(batch []store.Record)) { c.tail.sink.Store(&sink) }
 
 // Next returns the logical offset just after the last message of q that was passed to the sink; see
 // store.Store.
@@ -95,7 +95,7 @@ func (c *Consumer) At(key store.Queue, ms int64) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	if err := c.logs.EnsureCurrent(ctx, q); err != nil {
 		return 0, err

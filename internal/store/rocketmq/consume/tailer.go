@@ -133,7 +133,7 @@ func (f *tailer) anchorAt(ctx context.Context, offset int64) (queuelog.Checkpoin
 	f.puller.Epoch = f.q.Offsets.Epoch()
 	cp, err := f.c.logs.CheckpointAt(ctx, f.q, offset)
 	if err == nil && !f.raise(&cp) {
-		err = queuelog.ErrMoved
+		err = queuelog.ErrOffsetsChanged
 	}
 	return cp, err
 }
@@ -160,7 +160,7 @@ func (f *tailer) run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			f.noteUnavailable(err)
 			f.restart()
-			cluster.Pause(ctx, cluster.AwayPause)
+			cluster.Pause(ctx, cluster.RetryDelay)
 		}
 	}
 	f.recent.tidy(time.Time{})
@@ -186,8 +186,8 @@ func (f *tailer) raise(at *queuelog.Checkpoint) bool {
 
 // pollOnce waits for one pull response and processes it.
 func (f *tailer) pollOnce(ctx context.Context) error {
-	res, err := f.puller.Pull(ctx, cluster.PullHold)
-	if errors.Is(err, queuelog.ErrMoved) {
+	res, err := f.puller.Pull(ctx, cluster.LongPollTimeout)
+	if errors.Is(err, queuelog.ErrOffsetsChanged) {
 		f.restart()
 		return nil
 	}
@@ -205,7 +205,7 @@ func (f *tailer) pollOnce(ctx context.Context) error {
 	case remoting.Missing:
 		f.skipTo(next)
 	case remoting.Unclear:
-		cluster.Pause(ctx, cluster.AwayPause/10)
+		cluster.Pause(ctx, cluster.RetryDelay/10)
 	}
 	return nil
 }
@@ -314,14 +314,14 @@ func (f *tailer) readRecord(ctx context.Context, m *message.Message) (rec store.
 			"queue", f.q.Name.ID, "offset", m.QueueOffset, "err", err)
 		return rec, false, nil
 	}
-	if !st.Ours {
+	if !st.FromNode {
 		f.c.stats.Foreign.Add(1)
 		f.q.NoteOtherWriters()
 	}
 	if strings.HasSuffix(st.Record.Topic, "/") && !f.c.trailingSlashes.Load() {
 		f.c.trailingSlashes.Store(true)
 	}
-	duplicate, err := f.duplicates.IsSecond(ctx, &st, m.QueueOffset)
+	duplicate, err := f.duplicates.IsDuplicate(ctx, &st, m.QueueOffset)
 	if err != nil {
 		return rec, false, err
 	}

@@ -133,7 +133,7 @@ func (c *Consumer) beginNew(f *topicTail) {
 	if len(starting) == 0 {
 		return
 	}
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	forEachTailer(starting, func(tl *tailer) {
 		select {
@@ -213,7 +213,7 @@ func (f *topicTail) awaitPrevious() {
 // receives only later messages.
 func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 	f.awaitPrevious()
-	ctx, cancel := c.cluster.AskContext()
+	ctx, cancel := c.cluster.QueryContext()
 	defer cancel()
 	r, err := c.cluster.FetchTopic(ctx, f.topic)
 	switch {
@@ -222,7 +222,7 @@ func (c *Consumer) setUpTopic(f *topicTail, wildcardSince int64) error {
 		return nil // RouteChanged starts the tailers once the topic exists.
 	default:
 		if r = c.cluster.KnownTopic(f.topic); r == nil {
-			return errors.Join(store.ErrAway, err)
+			return errors.Join(store.ErrUnavailable, err)
 		}
 	}
 	fresh := c.fetchEnds(ctx, f, r.Queues())

@@ -24,7 +24,7 @@ const (
 
 // AddLMQs adds the list of LMQs to the message that e has just encoded. omitted is the number of
 // LMQs that the message should be in but cannot be.
-func (p *Proxies) AddLightQueues(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int) {
+func (p *Proxies) AddLMQs(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int) {
 	table := p.wildcards.Load()
 	if table == nil {
 		return out, 0
@@ -35,9 +35,9 @@ func (p *Proxies) AddLightQueues(e *codec.Encoder, topic string, out codec.Encod
 		// to another one.
 		return out, 0
 	}
-	out, left = e.AddLightQueues(out, topic, (*table)[first], p.mayWrite)
+	out, left = e.AddLMQs(out, topic, (*table)[first], p.mayWrite)
 	if left > 0 {
-		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it", "topic", topic[:min(len(topic), codec.MaxLightQueueName)], "queues", left,
+		p.log.Warn("omitted some LMQs from a message; Java proxy clients may miss it", "topic", topic[:min(len(topic), codec.MaxLMQName)], "queues", left,
 			"hint", "its topic contains a comma or a control character or is too long, it matches more filters than fit into a message, or maxLmqQueues has been reached")
 	}
 	return out, left

@@ -21,10 +21,10 @@ import (
 // A stored message has exactly the body and properties that the Java proxy would have written, plus
 // the properties specific to rocketmqtt.
 func TestGoldenRecordForJavaProxies(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t1")
+	f := testkit.StartFakeCluster(t, 1, "t1")
 	f.KV = map[string]string{"ALL_FIRST_TOPICS": "t1", "LMQ_CONNECT_NODES": "10.0.0.1", "t1": "t1/+,t1/#,t1/x/+"}
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i, m := range []store.Message{
 		{Topic: "t1/a", Payload: []byte("hello"), QoS: 0},
 		{Topic: "t1/a", Payload: []byte("hello"), QoS: 1, Origin: 0xAB},
@@ -60,10 +60,10 @@ func TestGoldenRecordForJavaProxies(t *testing.T) {
 
 // Messages are written to LMQs as soon as a Java proxy is detected, and not before.
 func TestJavaProxiesAreDetected(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t1")
+	f := testkit.StartFakeCluster(t, 1, "t1")
 	f.Version, f.KV = "V5_4_0", map[string]string{"t1": "t1/+"}
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.Publish("t1/a", "before", a, 0)
 	a.WaitAppended(1)
 	f.Mu.Lock()
@@ -93,10 +93,10 @@ func TestRecentJavaProxiesAreDetected(t *testing.T) {
 		ago  time.Duration
 		want string
 	}{{time.Hour, "%LMQ%t1%a%"}, {java.Linger + time.Hour, ""}} {
-		f := testkit.StartFarm(t, 2, "t1")
+		f := testkit.StartFakeCluster(t, 2, "t1")
 		f.Version, f.KV, f.LastConsumed = "V5_4_0", map[string]string{"ALL_FIRST_TOPICS": "t1"}, time.Now().Add(-c.ago).UnixMilli()
 		s := storekit.Open(t, f, rocketmq.Options{})
-		a := testkit.NewAnswers(t)
+		a := testkit.NewResults(t)
 		s.Publish("t1/a", "x", a, 0)
 		a.WaitAppended(1)
 		for _, m := range append(f.Brokers[0].Appended(), f.Brokers[1].Appended()...) {
@@ -110,10 +110,10 @@ func TestRecentJavaProxiesAreDetected(t *testing.T) {
 // With lmqDispatch=never, no wildcards are loaded and no LMQs are written, even if Java proxies are
 // running.
 func TestDispatchNever(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t1")
+	f := testkit.StartFakeCluster(t, 1, "t1")
 	f.KV, f.JavaProxies = map[string]string{"t1": "t1/+"}, []string{"10.0.0.1@1#1"}
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Never}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.Publish("t1/a", "x", a, 0)
 	a.WaitAppended(1)
 	if m := f.Brokers[0].Appended()[0]; m.Property(codec.PropDispatch) != "" || s.Java().Wildcards() != nil {
@@ -124,7 +124,7 @@ func TestDispatchNever(t *testing.T) {
 // Only one queue per topic is used on 5.0 and 5.1 brokers, and all queues on other versions.
 func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 	for version, want := range map[string]int{"V5_1_4": 1, "V5_0_0": 1, "": 1, "V5_2_0": 4, "V5_4_0": 4, "V4_9_7": 4} {
-		f := testkit.StartFarm(t, 1, "t")
+		f := testkit.StartFakeCluster(t, 1, "t")
 		f.Version = version
 		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}})
 		seen := map[int32]bool{}
@@ -141,10 +141,10 @@ func TestOneQueueOnBrokersThatLoseEntries(t *testing.T) {
 
 // The number of client-named LMQs is bounded, and LMQs beyond the limit are counted as omitted.
 func TestLMQsAreBounded(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.KV = map[string]string{"t": "t/#"}
-	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, MaxLightQueues: 3}})
-	a := testkit.NewAnswers(t)
+	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, MaxLMQs: 3}})
+	a := testkit.NewResults(t)
 	for i := range 8 {
 		s.Publish(fmt.Sprint("t/", i%4), "x", a, uint64(i))
 		a.WaitAppended(i + 1)
@@ -162,9 +162,9 @@ func TestLMQsAreBounded(t *testing.T) {
 
 // A message whose MQTT 5 properties leave no space for LMQ names is still accepted.
 func TestNoSpaceForLMQNames(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	user := mqtt.Properties{User: []mqtt.UserProperty{{Key: []byte("k"), Value: []byte(strings.Repeat("x", 31_750))}}}
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("x"), QoS: 1, Forward: user.Append(nil)}, a, 0)
 	a.WaitAppended(1)

@@ -49,7 +49,7 @@ func (p *Proxies) CountWaiting() int {
 
 // SelectQueue returns the queue for an MQTT topic.
 func (p *Proxies) SelectQueue(topic string) (*cluster.Queue, error) {
-	return p.registry.FindPlace(topic)
+	return p.registry.SelectQueue(topic)
 }
 
 // HasTrailingSlashes reports whether the node has read a message whose topic ends in a slash.

@@ -27,7 +27,7 @@ func newKVTopics(p *Proxies) *kvTopics { return &kvTopics{p: p, watched: map[str
 // has been applied. This must happen before sessions reconnect, because p2p messages for their
 // clients are stored in these topics.
 func (p *Proxies) watchListed(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, cluster.LookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.LookupTimeout)
 	defer cancel()
 	applied := make(chan struct{})
 	p.cluster.Tasks.Go(func() {
@@ -53,7 +53,7 @@ func (l *kvTopics) run() {
 // refresh reads the list and updates the watches to match. If the list cannot be read, the previous
 // one stays in effect.
 func (l *kvTopics) refresh() {
-	ctx, cancel := context.WithTimeout(l.p.ctx, cluster.LookTimeout)
+	ctx, cancel := context.WithTimeout(l.p.ctx, cluster.LookupTimeout)
 	defer cancel()
 	value, err := l.p.client.KV(ctx, kvNamespace, kvFirstTopics)
 	if err != nil && !errors.Is(err, remoting.ErrNotFound) {

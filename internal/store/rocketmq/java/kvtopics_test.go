@@ -19,7 +19,7 @@ import (
 func TestListedFirstTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.ServeStoredMessages()
-	out := &testkit.Lines{}
+	out := &testkit.LogBuffer{}
 	client, err := remoting.New(remoting.Options{Namesrv: []string{p.Server.Addr()}})
 	testutil.Must(t, err)
 	t.Cleanup(client.Close)
@@ -32,8 +32,8 @@ func TestListedFirstTopics(t *testing.T) {
 	const askKV = 101
 	read := func() {
 		t.Helper()
-		from := p.Asked[askKV].Load()
-		testutil.Eventually(t, "the list is read", func() bool { return p.Asked[askKV].Load() > from+2 })
+		from := p.RequestCount[askKV].Load()
+		testutil.Eventually(t, "the list is read", func() bool { return p.RequestCount[askKV].Load() > from+2 })
 	}
 	list := func(value string) {
 		t.Helper()

@@ -210,11 +210,11 @@ func (p *Proxies) eachEntry(ctx context.Context, l lmqRef, from, to int64, f fun
 		at := from
 		err = cluster.EachMessage(res.Body, func(m *message.Message) error {
 			if at++; at > to {
-				return cluster.ErrEnough
+				return cluster.ErrStop
 			}
 			return f(at-1, m)
 		})
-		if errors.Is(err, cluster.ErrEnough) {
+		if errors.Is(err, cluster.ErrStop) {
 			return nil
 		}
 		if err != nil {
@@ -268,10 +268,10 @@ func (p *Proxies) findOtherSpelling(ctx context.Context, filter string, l lmqRef
 	err := p.eachEntry(ctx, l, from, to, func(at int64, m *message.Message) error {
 		if !topic.Match(filter, d.TopicOf(m)) {
 			first = at
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		if left--; left == 0 {
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		return nil
 	})
@@ -288,7 +288,7 @@ func (p *Proxies) findFirstUnacknowledged(ctx context.Context, one *departure, g
 	at = old
 	err = p.eachEntry(ctx, l, old, old+maxRetries, func(n int64, m *message.Message) error {
 		if at, ok := p.positionOf(l.b, m); ok && slices.Contains(one.open, at) {
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		at = n + 1
 		return nil
@@ -357,9 +357,9 @@ func (p *Proxies) findOldestUnfinished(ctx context.Context, one *departure, b *c
 			if oldest == 0 || m.StoreTimestamp < oldest {
 				oldest = m.StoreTimestamp
 			}
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		})
-		if err != nil && !errors.Is(err, cluster.ErrEnough) {
+		if err != nil && !errors.Is(err, cluster.ErrStop) {
 			return 0, err
 		}
 	}

@@ -104,7 +104,7 @@ func TestMoveOffsets(t *testing.T) {
 	}
 	for _, old := range []bool{false, true} {
 		l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}, old: old}
-		f := testkit.StartFarm(t, 1, "t1")
+		f := testkit.StartFakeCluster(t, 1, "t1")
 		f.Version, f.KV, f.Brokers[0].Hook = "V5_4_0", map[string]string{"t1": "t1/+"}, l.handle
 		s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
 		for _, c := range cases {
@@ -134,10 +134,10 @@ func TestMoveOffsetsStopsAtOtherSpelling(t *testing.T) {
 	}
 	entries[70].name = "t1/a/"
 	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": entries}, offsets: map[string]int64{}}}
-	f := testkit.StartFarm(t, 1, "t1")
+	f := testkit.StartFakeCluster(t, 1, "t1")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always}, StaticFirstTopics: []string{"t1"}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.Publish("t1/b/", "x", a, 0)
 	testutil.Eventually(t, "a topic with a trailing slash is seen", s.Java().HasTrailingSlashes)
 	for old, want := range map[int64]int64{5: 70, 69: 70, 70: 70, 71: 300} {
@@ -163,7 +163,7 @@ func TestMoveOffsetsOfRetryLMQ(t *testing.T) {
 		entries = append(entries, lmqEntry{topic: "retry", queue: uint32(i % 4), offset: i})
 	}
 	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries, "%LMQ%t1%a%": {{topic: "t1", offset: 100}}}, offsets: map[string]int64{}}}
-	f := testkit.StartFarm(t, 1, "t1", "retry")
+	f := testkit.StartFakeCluster(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Always, RetryTopic: "retry"}, StaticFirstTopics: []string{"t1"}})
 	open := []store.Position{{Queue: cluster.QueueName{Topic: "retry", Broker: "broker-a", ID: 2}.Key(), Offset: 6}}
@@ -192,9 +192,9 @@ func TestMoveOffsetsOfRetryLMQ(t *testing.T) {
 // and the number of distinct offsets are bounded.
 func TestMoveOffsetsIsBounded(t *testing.T) {
 	l := &offsetBroker{lmqBroker: lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}}}, offsets: map[string]int64{}}}
-	f := testkit.StartFarm(t, 1, "t1")
+	f := testkit.StartFakeCluster(t, 1, "t1")
 	f.Version, f.KV, f.Brokers[0].Hook = "V5_4_0", map[string]string{}, l.handle
-	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Never, MaxLightQueues: 10}, StaticFirstTopics: []string{"t1"}})
+	s := storekit.Open(t, f, rocketmq.Options{Java: java.Settings{Dispatch: java.Never, MaxLMQs: 10}, StaticFirstTopics: []string{"t1"}})
 	cursor := []store.Position{{Queue: cluster.QueueName{Topic: "t1", Broker: "broker-a", ID: 0}.Key(), Offset: 1}}
 	s.Java().MoveOffsets("c", []string{"t1/a"}, cursor, nil)
 	s.Java().FinishMoves()

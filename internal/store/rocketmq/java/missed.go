@@ -27,7 +27,7 @@ import (
 // any session that was offline.
 
 const (
-	missedTimeout = cluster.AskTimeout // timeout of all requests for one filter
+	missedTimeout = cluster.QueryTimeout // timeout of all requests for one filter
 	// Limit on LMQ entries read; queues not seen by then start at the time of the last entry.
 	maxMissedEntries = 1024
 	// Limit on queues that are searched by time; with more, they start at their end.
@@ -70,7 +70,7 @@ func (p *Proxies) queryBrokers(client string, lists [][]*queuelog.Log, query fun
 	ctx, cancel := context.WithTimeout(p.ctx, missedTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	cluster.SideBySide(lists, func(queues []*queuelog.Log) {
+	cluster.ForEachParallel(lists, func(queues []*queuelog.Log) {
 		b := queues[0].Broker
 		found, err := query(ctx, queues)
 		p.noteResult(b, client, err)
@@ -92,8 +92,8 @@ func (p *Proxies) noteResult(b *cluster.Broker, client string, err error) {
 // there is no such LMQ, because Java proxies do not accept the filter or because a name would be
 // unsafe.
 func lmqOf(client, filter string) (group, lmq string, ok bool) {
-	group = codec.LightQueuePrefix + client
-	if !codec.IsHarmless([]byte(group)) {
+	group = codec.LMQPrefix + client
+	if !codec.IsSafeLMQName([]byte(group)) {
 		return "", "", false
 	}
 	if filter == store.P2P {
@@ -101,7 +101,7 @@ func lmqOf(client, filter string) (group, lmq string, ok bool) {
 	} else if _, all := codec.FirstLevelOfFilter(filter); all {
 		return "", "", false
 	}
-	name, ok := codec.AppendLightQueue(nil, filter)
+	name, ok := codec.AppendLMQName(nil, filter)
 	return group, string(name), ok
 }
 

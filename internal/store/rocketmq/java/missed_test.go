@@ -58,7 +58,7 @@ func (l *lmqBroker) handle(r *remotingtest.Request) bool {
 			r.Reply(0, "", map[string]string{"offset": strconv.FormatInt(at, 10)}, nil)
 		}
 		return true
-	case r.Code == 11 && strings.HasPrefix(lmq, codec.LightQueuePrefix):
+	case r.Code == 11 && strings.HasPrefix(lmq, codec.LMQPrefix):
 		l.pull(r, l.entries[lmq])
 		return true
 	}
@@ -92,7 +92,7 @@ func (l *lmqBroker) pull(r *remotingtest.Request, entries []lmqEntry) {
 // openWithLMQs opens a store that has the static topic t1, on a single broker whose LMQs are served
 // by l.
 func openWithLMQs(t *testing.T, l *lmqBroker, o rocketmq.Options, version string) *storekit.Store {
-	f := testkit.StartFarm(t, 1, "t1", "t2")
+	f := testkit.StartFakeCluster(t, 1, "t1", "t2")
 	f.Version = version
 	f.Brokers[0].Hook = l.handle
 	o.StaticFirstTopics = append(o.StaticFirstTopics, "t1")
@@ -154,7 +154,7 @@ func TestMissedEntriesThatWereLost(t *testing.T) {
 			entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{topic: "t1"}, {topic: "t1", offset: 1}, {topic: "t1", offset: 4}}},
 			offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": 2},
 		}
-		f := testkit.StartFarm(t, 1, "t1")
+		f := testkit.StartFakeCluster(t, 1, "t1")
 		f.Version, f.Brokers[0].Hook = version, l.handle
 		for i := range int64(6) {
 			f.Brokers[0].Log["t1/0"] = append(f.Brokers[0].Log["t1/0"], testkit.Sent{At: 1000 + i})
@@ -246,7 +246,7 @@ func TestMissedBrokerDoesNotAnswer(t *testing.T) {
 
 // Each broker is searched using its own offset and its own LMQ.
 func TestMissedOnEachBroker(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t1")
+	f := testkit.StartFakeCluster(t, 2, "t1")
 	f.Version = "V5_4_0"
 	for i, b := range f.Brokers {
 		l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%t1%a%": {{"t1", 0, 10 + i, ""}, {"t1", 0, 20 + i, ""}}}, offsets: map[string]int64{"%LMQ%c %LMQ%t1%a%": int64(i)}}
@@ -269,7 +269,7 @@ func TestUnacknowledged(t *testing.T) {
 		entries = append(entries, lmqEntry{"retry", uint32(i % 4), i / 4, ""})
 	}
 	l := &lmqBroker{entries: map[string][]lmqEntry{"%LMQ%%retry%c%": entries}, offsets: map[string]int64{"%LMQ%c %LMQ%%retry%c%": 2}}
-	f := testkit.StartFarm(t, 1, "t1", "retry")
+	f := testkit.StartFakeCluster(t, 1, "t1", "retry")
 	f.Version, f.Brokers[0].Hook = "V5_4_0", l.handle
 	for q := range 4 { // Fill the queues of the retry topic.
 		entry := message.BatchEntry{Body: []byte(strconv.Itoa(q)), Properties: []byte(codec.PropDispatch + "\x01%LMQ%%retry%c%\x02" + codec.PropTopic + "\x01t1/a\x02")}

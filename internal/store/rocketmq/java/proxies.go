@@ -44,8 +44,8 @@ type Proxies struct {
 type Settings struct {
 	Dispatch Dispatch // when messages are written to LMQs [Auto]
 	// Limit on client-named LMQs that this node writes to within a few days [20,000].
-	MaxLightQueues int
-	RetryTopic     string // topic in which Java proxies store unacknowledged messages [not read]
+	MaxLMQs    int
+	RetryTopic string // topic in which Java proxies store unacknowledged messages [not read]
 
 	// Listed, if set, makes the node tail the first-level topics that the name servers list under
 	// ALL_FIRST_TOPICS, up to Options.MaxFirstTopics of them. It reports whether clients may use a
@@ -83,12 +83,12 @@ func New(o Options) *Proxies {
 	if o.Dispatch == "" {
 		o.Dispatch = Auto
 	}
-	if o.MaxLightQueues == 0 {
-		o.MaxLightQueues = 20_000
+	if o.MaxLMQs == 0 {
+		o.MaxLMQs = 20_000
 	}
 	c := o.Cluster
 	p := &Proxies{opts: o, cluster: c, registry: o.Registry, logs: o.Logs, consumer: o.Consumer, client: c.Client, log: c.Log, stats: o.Stats, ctx: c.Context}
-	p.written.limit, p.moved.limit = o.MaxLightQueues, o.MaxLightQueues
+	p.written.limit, p.moved.limit = o.MaxLMQs, o.MaxLMQs
 	return p
 }
 
@@ -109,7 +109,7 @@ func (p *Proxies) Open(ctx context.Context) error {
 // first-level topics listed by the name servers are being tailed, or until ctx is done.
 func (p *Proxies) Start(ctx context.Context) {
 	if p.opts.RetryTopic != "" {
-		query, cancel := p.cluster.AskContext()
+		query, cancel := p.cluster.QueryContext()
 		// Sessions may have positions in the retry topic. If it does not exist yet, the cluster
 		// keeps polling for it.
 		_, _ = p.cluster.FetchTopic(query, p.opts.RetryTopic)

@@ -51,7 +51,7 @@ func (u *evidence) surveyBroker(ctx context.Context, client *remoting.Client, na
 	if last, err := client.LastConsumed(ctx, addr, proxyGroup); err == nil && last.After(u.last) {
 		u.last = last
 	}
-	clients, err := client.GroupsWithOffsets(ctx, addr, codec.LightQueuePrefix)
+	clients, err := client.GroupsWithOffsets(ctx, addr, codec.LMQPrefix)
 	if err != nil {
 		note("did not report which sessions it stores: %v", err)
 	}

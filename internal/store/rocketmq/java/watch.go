@@ -129,7 +129,7 @@ func (p *Proxies) findLastProxies(ctx context.Context) {
 	}
 	_, configured := kv[kvFirstTopics]
 	var mu sync.Mutex
-	cluster.SideBySide(query, func(b *cluster.Broker) {
+	cluster.ForEachParallel(query, func(b *cluster.Broker) {
 		var last time.Time
 		var err error
 		if configured {
@@ -168,7 +168,7 @@ func (p *Proxies) findProxies(ctx context.Context) []string {
 		all    []string
 		denial error
 	)
-	cluster.SideBySide(p.cluster.Masters(), func(b *cluster.Broker) {
+	cluster.ForEachParallel(p.cluster.Masters(), func(b *cluster.Broker) {
 		ids, err := p.client.ConsumerIDs(ctx, b.Addr(), proxyGroup)
 		mu.Lock()
 		defer mu.Unlock()

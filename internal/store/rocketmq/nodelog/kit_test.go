@@ -36,7 +36,7 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 	ctx, cancel := context.WithCancel(context.Background())
 	const failover = 10 * time.Second
 	o.Cluster = cluster.New(cluster.Options{
-		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Troubles: cluster.NewTroubles(nil), Clock: time.Now,
+		Client: client, Log: throttle.New(slog.New(handler), time.Second, time.Now), Context: ctx, Stats: &cluster.Stats{}, Problems: cluster.NewProblems(nil), Clock: time.Now,
 		ProbeTopic: registry.DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: 5 * time.Second,
 		QueuesOf: func(string) int32 { return 1 }, RouteChanged: func(string) {}, ClientTopics: func() []string { return nil },
 		NamesReserved: func(map[string]struct{}) {}, Refreshed: func() {},
@@ -56,7 +56,7 @@ func newLogWithHandler(t *testing.T, p *testkit.Peer, o Options, handler slog.Ha
 		o.Cluster.Tasks.Wait()
 		client.Close()
 	})
-	testutil.Must(t, o.Cluster.Learn(t.Context()))
+	testutil.Must(t, o.Cluster.DiscoverBrokers(t.Context()))
 	topic, err := o.Cluster.FetchTopic(t.Context(), "log")
 	testutil.Must(t, err)
 	return New(o, []cluster.QueueName{topic.Queues()[0].Name})

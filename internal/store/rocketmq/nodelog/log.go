@@ -39,8 +39,8 @@ type Options struct {
 	Producer *produce.Producer
 	IDs      *message.IDs
 
-	Name  string // human-readable name of the log
-	Waits string // what is affected while a broker is unavailable, for log messages
+	Name   string // human-readable name of the log
+	Impact string // what is affected while a broker is unavailable, for log messages
 
 	// Fail is called when the view has failed, which stops the store.
 	Fail   func(error)
@@ -55,7 +55,7 @@ type Options struct {
 	Elapsed func() time.Duration
 	// ProgressInterval is how often the remaining backlog is logged at startup. The default is 10
 	// s.
-	TellEvery time.Duration
+	ProgressInterval time.Duration
 }
 
 // View is the state that a node derives from a Log. Its errors are local failures from which only a
@@ -111,7 +111,7 @@ func (l *Log) Read(ctx context.Context, v View) {
 		begun.Wait()
 		close(done)
 	}()
-	progress := time.NewTicker(cmp.Or(l.opts.TellEvery, defaultProgressInterval))
+	progress := time.NewTicker(cmp.Or(l.opts.ProgressInterval, defaultProgressInterval))
 	defer progress.Stop()
 	for {
 		select {

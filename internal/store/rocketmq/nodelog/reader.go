@@ -78,7 +78,7 @@ func (r *Reader) outageErr() error {
 }
 
 // CatchUpErr returns the reason why the reader has not caught up with the queue, or nil if it has.
-func (r *Reader) Unread() error {
+func (r *Reader) CatchUpErr() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.catchUpErr
@@ -86,10 +86,10 @@ func (r *Reader) Unread() error {
 
 // IsReachable reports whether the queue's broker is responding. If it is not, the outage has been
 // logged, and callers should not wait for records in this queue.
-func (r *Reader) Answers() bool { return !r.IsDeaf() && r.outageErr() == nil }
+func (r *Reader) IsReachable() bool { return !r.IsFailing() && r.outageErr() == nil }
 
 // IsFailing reports whether the last read attempt failed.
-func (r *Reader) IsDeaf() bool {
+func (r *Reader) IsFailing() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.readErr != nil
@@ -130,13 +130,13 @@ func (r *Reader) run() {
 		}
 		r.setReadErr(err)
 		if !r.down && r.log.outages.noteOutage(r.q.Queue, false) {
-			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Waits+" until it responds")
+			r.log.cluster.Log.Warn("failed to read a system log from a broker", "log", r.log.opts.Name, "topic", r.q.Name.Topic, "broker", r.q.Name.Broker, "err", err, "hint", r.log.opts.Impact+" until it responds")
 		}
 		r.down = true
 		if !r.caughtUp {
 			r.setCatchUpErr(err)
 		}
-		cluster.Pause(ctx, cluster.AwayPause)
+		cluster.Pause(ctx, cluster.RetryDelay)
 	}
 }
 
@@ -171,7 +171,7 @@ func (r *Reader) step(ctx context.Context) error {
 			close(r.ready)
 		}
 	}
-	hold := cluster.PullHold
+	hold := cluster.LongPollTimeout
 	if !r.caughtUp {
 		hold = 0
 	}
@@ -200,7 +200,7 @@ func (r *Reader) step(ctx context.Context) error {
 		// There are no more messages, despite the end offset that the broker reported.
 		r.end = r.checkpoint.Offset
 	case outcome == remoting.Unclear:
-		cluster.Pause(ctx, cluster.AwayPause)
+		cluster.Pause(ctx, cluster.RetryDelay)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (v slowView) Begin(int) error {
 func TestProgressIsLogged(t *testing.T) {
 	p := testkit.StartPeer(t)
 	reported, writer := io.Pipe()
-	l := newLogWithHandler(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, TellEvery: time.Millisecond}, slog.NewTextHandler(writer, nil))
+	l := newLogWithHandler(t, p, Options{Name: "the log", Fail: func(err error) { t.Error(err) }, ProgressInterval: time.Millisecond}, slog.NewTextHandler(writer, nil))
 	v := slowView{begin: make(chan struct{})}
 	read := make(chan struct{})
 	go func() {
@@ -64,7 +64,7 @@ func TestReaderRecoversWithoutNewRecords(t *testing.T) {
 	p := testkit.StartPeer(t)
 	var pulls atomic.Int64
 	p.On(func(r *remotingtest.Request) bool {
-		if r.Code != testkit.AskPull || r.Fields["topic"] != "log" {
+		if r.Code != testkit.CodePull || r.Fields["topic"] != "log" {
 			return false
 		}
 		first := pulls.Add(1) == 1
@@ -76,7 +76,7 @@ func TestReaderRecoversWithoutNewRecords(t *testing.T) {
 	l := newLog(t, p, Options{Fail: func(err error) { t.Error(err) }})
 	l.Read(t.Context(), noView{})
 	r := l.Queues[0].Reader
-	testutil.Eventually(t, "the reader recovers", func() bool { return pulls.Load() > 1 && !r.IsDeaf() })
+	testutil.Eventually(t, "the reader recovers", func() bool { return pulls.Load() > 1 && !r.IsFailing() })
 }
 
 // resumingView is a View that has read up to offset 5, and that records whether it was rebuilt.
@@ -100,7 +100,7 @@ func TestTrimmedCheckpointIsNotTrusted(t *testing.T) {
 		p := testkit.StartPeer(t)
 		var resumed atomic.Bool
 		p.On(func(r *remotingtest.Request) bool {
-			if r.Code != testkit.AskPull || r.Fields["topic"] != "log" {
+			if r.Code != testkit.CodePull || r.Fields["topic"] != "log" {
 				return false
 			}
 			if r.Fields["queueOffset"] != "4" {

@@ -41,9 +41,10 @@ type Writer struct {
 
 // Record is a record to be written to a Log.
 type Record struct {
-	Data []byte        // owned by the Writer after Append
-	Due  time.Duration // when to stop retrying, on the clock of Options.Elapsed
-	Done func(error)   // if not nil, called once with the result, on any goroutine; must not block
+	Data     []byte        // owned by the Writer after Append
+	Deadline time.Duration // when to stop retrying, on the clock of Options.Elapsed
+	// if not nil, called once with the result, on any goroutine; must not block
+	Done func(error)
 }
 
 func (r *Record) finish(err error) {
@@ -64,7 +65,7 @@ func (w *Writer) Append(r Record) {
 	batch := w.takeBatchLocked()
 	w.mu.Unlock()
 	if batch != nil {
-		w.send(batch, cluster.FirstPause)
+		w.send(batch, cluster.MinBackoff)
 	}
 }
 
@@ -144,7 +145,7 @@ func (w *Writer) handleSuccess(batch []Record, offset int64) {
 	next := w.endBatchLocked()
 	w.mu.Unlock()
 	if next != nil {
-		w.send(next, cluster.FirstPause)
+		w.send(next, cluster.MinBackoff)
 	}
 	for i := range batch {
 		batch[i].finish(nil)
@@ -172,7 +173,7 @@ func (w *Writer) handleFailure(batch []Record, wait time.Duration, err error) {
 	for i := range failed {
 		failed[i].finish(wrapped)
 	}
-	longer := min(2*wait, cluster.LongestPause)
+	longer := min(2*wait, cluster.MaxBackoff)
 	if len(retry) > 0 {
 		l.opts.Producer.RunLater(wait, func() { w.send(retry, longer) })
 		return
@@ -209,9 +210,9 @@ func (w *Writer) noteFailure(now time.Duration, err error) error {
 // partition splits the records of a failed message into those to resend and those that have expired
 // or can never be written.
 func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry, failed []Record) {
-	permanent := produce.IsLasting(err)
+	permanent := produce.IsPermanent(err)
 	for _, r := range batch {
-		if r.Due <= now || permanent && len(batch) == 1 {
+		if r.Deadline <= now || permanent && len(batch) == 1 {
 			failed = append(failed, r)
 		} else {
 			retry = append(retry, r)
@@ -229,7 +230,7 @@ func (w *Writer) partition(batch []Record, now time.Duration, err error) (retry,
 
 // Failure returns the error of the last write attempt, or nil if it succeeded, and the time at
 // which writes began to fail, on the clock of Options.Elapsed.
-func (w *Writer) Silence() (since time.Duration, err error) {
+func (w *Writer) Failure() (since time.Duration, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.failingSince, w.writeErr

@@ -30,7 +30,7 @@ func stored(t *testing.T, p *testkit.Peer) (messages []string) {
 
 // isWrite reports whether r writes to the log.
 func isWrite(r *remotingtest.Request) bool {
-	return r.Code == testkit.AskSend && r.Fields["b"] == "log"
+	return r.Code == testkit.CodeSend && r.Fields["b"] == "log"
 }
 
 // While a broker rejects writes, records accumulate and the outage is reported once. After it
@@ -53,7 +53,7 @@ func TestRecordsAccumulateDuringOutage(t *testing.T) {
 		w.Append(Record{Data: []byte(record)})
 	}
 	testutil.Eventually(t, "the message is resent", func() bool { return tries.Load() > 2 })
-	if _, err := w.Silence(); err == nil || reported.Load() != 1 {
+	if _, err := w.Failure(); err == nil || reported.Load() != 1 {
 		t.Errorf("the writer's error is %v, reported %d times; want an error reported once", err, reported.Load())
 	}
 	if w.Flush(time.Millisecond) {
@@ -66,7 +66,7 @@ func TestRecordsAccumulateDuringOutage(t *testing.T) {
 	if got := stored(t, p); !slices.Equal(got, []string{"a", "b c"}) {
 		t.Errorf("stored: %q", got)
 	}
-	if _, err := w.Silence(); err != nil || w.Written() != 2 {
+	if _, err := w.Failure(); err != nil || w.Written() != 2 {
 		t.Errorf("after two messages: error %v, written up to %d", err, w.Written())
 	}
 	refused := make(chan error, 1)
@@ -99,7 +99,7 @@ func TestBadRecordFailsAlone(t *testing.T) {
 	for _, record := range []string{"first", "bad", "good"} {
 		reported := make(chan error, 1)
 		done[record] = reported
-		w.Append(Record{Data: []byte(record), Due: 2, Done: func(err error) { reported <- err }})
+		w.Append(Record{Data: []byte(record), Deadline: 2, Done: func(err error) { reported <- err }})
 	}
 	testutil.Eventually(t, "the first message is sent", func() bool { return first.Load() != nil })
 	first.Load().Reply(0, "", map[string]string{"msgId": "7F0000010000000000000000", "queueId": "0", "queueOffset": "0"}, nil)
@@ -125,7 +125,7 @@ func TestRecordFailsAtItsDeadline(t *testing.T) {
 	var now atomic.Int64
 	w := newLog(t, p, Options{Unwritable: func(*cluster.Queue, error) { now.Store(5) }, Elapsed: func() time.Duration { return time.Duration(now.Load()) }}).Queues[0].Writer
 	reported := make(chan error, 1)
-	w.Append(Record{Data: []byte("a"), Due: 5, Done: func(err error) { reported <- err }})
+	w.Append(Record{Data: []byte("a"), Deadline: 5, Done: func(err error) { reported <- err }})
 	if err := <-reported; err == nil || !strings.Contains(err.Error(), "topic log on broker broker-a") {
 		t.Errorf("the record completed with %v", err)
 	}

@@ -25,7 +25,7 @@ func (o *Outbox) PutAnnounced(from Sender, seq uint64) {
 		o.mu.Unlock()
 		return
 	}
-	a.Due = o.producer.Deadline()
+	a.Deadline = o.producer.Deadline()
 	o.putLocked(&a.Item, a.raw)
 }
 
@@ -40,7 +40,7 @@ func (o *Outbox) Withdraw(from Sender, seq uint64) (size int64, ok bool) {
 
 func (o *Outbox) withdrawLocked(from Sender, seq uint64) (a announced, ok bool) {
 	for i, a := range o.announced {
-		if a.From == from && a.seq == seq {
+		if a.Sender == from && a.seq == seq {
 			o.announced = append(o.announced[:i], o.announced[i+1:]...)
 			return a, true
 		}
@@ -57,7 +57,7 @@ func (o *Outbox) PutEncoded(e *Item, raw []byte) {
 
 // putLocked implements PutEncoded. The caller must hold o.mu, which putLocked releases.
 func (o *Outbox) putLocked(e *Item, raw []byte) {
-	o.findBatchLocked(e.Size, e.LightQueues, true).addRaw(e, raw)
+	o.findBatchLocked(e.Size, e.HasLMQs, true).addRaw(e, raw)
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
 	if next != nil {

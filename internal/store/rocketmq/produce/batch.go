@@ -16,7 +16,7 @@ const (
 	minBatchMessages = 8    // lower bound of the batch limit when the broker is busy
 
 	// Bytes reserved per message for the property that marks a resend (codec.AppendResentAfter).
-	ResendRoom = 64
+	ResendOverhead = 64
 
 	maxKeptBatchBytes = 2 << 20 // larger buffers are not reused
 )
@@ -42,18 +42,18 @@ type batch struct {
 
 // Item is one message in a batch.
 type Item struct {
-	Topic string           // MQTT topic
-	done  store.Completion // receives the result; nil if Sender receives it or no one does
-	token uint64
-	From  Sender        // receives the result; nil for most messages
-	Size  int64         // bytes acquired from Producer.budget
-	end   int           // end of the item in batch.buf; it begins where the previous item ends
-	Due   time.Duration // when the message times out, on the clock of Producer.Elapsed
+	Topic    string           // MQTT topic
+	done     store.Completion // receives the result; nil if Sender receives it or no one does
+	token    uint64
+	Sender   Sender        // receives the result; nil for most messages
+	Size     int64         // bytes acquired from Producer.budget
+	end      int           // end of the item in batch.buf; it begins where the previous item ends
+	Deadline time.Duration // when the message times out, on the clock of Producer.Elapsed
 
 	qos0        bool // the publisher does not wait for a result
-	LightQueues bool // the message lists LMQs
+	HasLMQs     bool // the message lists LMQs
 	Moved       bool // the message has already moved from its original queue
-	Unsure      bool // the message may already be in the queue, so it is marked as a resend
+	MaybeStored bool // the message may already be in the queue, so it is marked as a resend
 }
 
 func newBatch() *batch {
@@ -65,7 +65,7 @@ func newBatch() *batch {
 // EntrySize returns the number of bytes that a message takes up in a batch and in the producer's
 // budget.
 func EntrySize(out codec.Encoded) int {
-	return message.BatchEntrySize(len(out.Body), len(out.Props)) + ResendRoom
+	return message.BatchEntrySize(len(out.Body), len(out.Props)) + ResendOverhead
 }
 
 // hasRoomFor reports whether an item of the given size fits into the batch. lmq says whether the
@@ -95,7 +95,7 @@ func (b *batch) addItem(e *Item, buf []byte) {
 	e.end = len(buf)
 	b.items = append(b.items, *e)
 	b.bytes += int(e.Size)
-	b.lmq = b.lmq || e.LightQueues
+	b.lmq = b.lmq || e.HasLMQs
 }
 
 // raw returns the encoded bytes of item i. They alias the batch's buffer.
@@ -125,7 +125,7 @@ func (b *batch) takeFirst(n int) []Item {
 // countExpired returns the number of items at the front of the batch whose deadline has passed.
 func (b *batch) countExpired(now time.Duration) int {
 	n := 0
-	for n < len(b.items) && b.items[n].Due <= now {
+	for n < len(b.items) && b.items[n].Deadline <= now {
 		n++
 	}
 	return n
@@ -134,7 +134,7 @@ func (b *batch) countExpired(now time.Duration) int {
 // haveSenders reports whether any of the items has a Sender. Notifying a Sender may block.
 func haveSenders(items []Item) bool {
 	for i := range items {
-		if items[i].From != nil {
+		if items[i].Sender != nil {
 			return true
 		}
 	}

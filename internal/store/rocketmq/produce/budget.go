@@ -40,7 +40,7 @@ func (b *Budget) Init(upper int64, beforeWait func()) {
 // Acquire takes n bytes from the budget, blocking until they are available. If no bytes are in use,
 // it succeeds even if n exceeds the capacity. After the budget is closed, it returns
 // store.ErrClosed.
-func (b *Budget) Take(n int64) error {
+func (b *Budget) Acquire(n int64) error {
 	if b.closing.Load() {
 		return store.ErrClosed
 	}
@@ -71,7 +71,7 @@ func (b *Budget) try(n int64) bool {
 }
 
 // Release returns n bytes to the budget.
-func (b *Budget) Give(n int64) {
+func (b *Budget) Release(n int64) {
 	b.used.Add(-n)
 	if b.queued.Load() > 0 || b.closing.Load() {
 		b.mu.Lock()

@@ -13,7 +13,7 @@ func TestBudget(t *testing.T) {
 	var b Budget
 	b.Init(100, func() {})
 	// An oversized request succeeds while the budget is unused.
-	if err := b.Take(1000); err != nil {
+	if err := b.Acquire(1000); err != nil {
 		t.Fatal(err)
 	}
 	order := make(chan string, 3)
@@ -21,7 +21,7 @@ func TestBudget(t *testing.T) {
 	take := func(name string, n int64) {
 		before := b.queued.Load()
 		wg.Go(func() {
-			if err := b.Take(n); err != nil {
+			if err := b.Acquire(n); err != nil {
 				name += ": " + err.Error()
 			}
 			order <- name
@@ -30,7 +30,7 @@ func TestBudget(t *testing.T) {
 	}
 	take("large", 90)
 	take("small", 20)
-	b.Give(1000)
+	b.Release(1000)
 	if first := <-order; first != "large" {
 		t.Errorf("%s was served first, want large", first)
 	}
@@ -46,7 +46,7 @@ func TestBudget(t *testing.T) {
 		t.Error("the budget is idle although 90 bytes are in use")
 	default:
 	}
-	b.Give(90)
+	b.Release(90)
 	<-b.idle
 	wg.Wait()
 }

@@ -33,7 +33,7 @@ func (w *unbatched) resendToExistingLMQs(i int) {
 	entry, _, err := message.DecodeBatchEntry(w.b.raw(i))
 	left := 0
 	if err == nil {
-		one.props, left, err = codec.LimitLightQueues(entry.Properties, has)
+		one.props, left, err = codec.FilterLMQs(entry.Properties, has)
 	}
 	if err != nil {
 		w.handleResponse(i, remoting.SendResult{}, fmt.Errorf("check the LMQs of a message: %w: %w", remoting.ErrNotSent, err))

@@ -16,7 +16,7 @@ type moving struct {
 
 // FailOver marks a broker as failed, and moves the messages waiting in its outboxes to the queues
 // that their topics now map to.
-func (p *Producer) GiveUpBroker(br *cluster.Broker) {
+func (p *Producer) FailOver(br *cluster.Broker) {
 	boxes := p.findOutboxes(func(o *Outbox) bool { return o.Log.Broker == br })
 	p.gate.close()
 	defer p.gate.open()
@@ -44,7 +44,7 @@ func (p *Producer) moveMessages(o *Outbox) {
 func (p *Producer) findNewQueues(o *Outbox) map[string]*cluster.Queue {
 	targets := map[string]*cluster.Queue{}
 	for _, topic := range o.topics() {
-		if q, err := p.opts.Place(topic); err == nil && q != o.Log.Queue {
+		if q, err := p.opts.SelectQueue(topic); err == nil && q != o.Log.Queue {
 			targets[topic] = q
 		}
 	}
@@ -104,7 +104,7 @@ func (o *Outbox) idleBatchesLocked() []*batch {
 	return o.queue
 }
 
-func (e *Item) movable() bool { return !e.Unsure && !e.Moved }
+func (e *Item) movable() bool { return !e.MaybeStored && !e.Moved }
 
 // takeMovable removes and returns the movable messages whose topics are in targets.
 func (o *Outbox) takeMovable(targets map[string]*cluster.Queue) []moving {
@@ -148,10 +148,10 @@ func (b *batch) takeMovable(list []moving, targets map[string]*cluster.Queue) []
 func (p *Producer) putMoved(m *moving) {
 	m.Moved = true
 	to := p.OutboxOf(m.to)
-	if m.From != nil && m.From.MoveTo(to, &m.Item, m.raw) {
+	if m.Sender != nil && m.Sender.MoveTo(to, &m.Item, m.raw) {
 		return
 	}
-	m.Due = p.Deadline()
+	m.Deadline = p.Deadline()
 	to.PutEncoded(&m.Item, m.raw)
 }
 

@@ -72,7 +72,7 @@ func (o *Outbox) put(e *Item, out codec.Encoded, epoch uint64) (bool, error) {
 		}
 		return false, nil
 	}
-	e.Due = o.producer.Deadline()
+	e.Deadline = o.producer.Deadline()
 	err := b.add(e, out)
 	next := o.takeNextBatchLocked()
 	o.mu.Unlock()
@@ -89,7 +89,7 @@ func (o *Outbox) admitLocked(e *Item, epoch uint64) (*batch, bool) {
 		if p.closed.Load() || !p.gate.openSince(epoch) {
 			return nil, false
 		}
-		if b := o.findBatchLocked(e.Size, e.LightQueues, false); b != nil {
+		if b := o.findBatchLocked(e.Size, e.HasLMQs, false); b != nil {
 			return b, true
 		}
 		p.cluster.BeforeWait()
@@ -184,7 +184,7 @@ func (o *Outbox) send(b *batch) {
 // requestTimeout returns the timeout of a request whose first message is e.
 func (o *Outbox) requestTimeout(e *Item) time.Duration {
 	floor := min(minRequestTimeout, o.producer.opts.QueueFailover/4)
-	return min(RequestTimeout, max(e.Due-o.producer.Elapsed(), floor))
+	return min(RequestTimeout, max(e.Deadline-o.producer.Elapsed(), floor))
 }
 
 // appended completes a batch that the broker has stored. It sends the next batch before it reports
@@ -273,7 +273,7 @@ func (o *Outbox) notifyOutcome(out *outcome) {
 	if out.b != nil {
 		p.recycleBatch(out.b)
 	}
-	p.budget.Give(size)
+	p.budget.Release(size)
 }
 
 // noteTruncation records that the queue was truncated at the broker offset truncatedAt, so that new
@@ -289,11 +289,11 @@ func (o *Outbox) noteTruncation(truncatedAt int64) {
 // position wins. It retries, because the pull connection may recover a little later than the send
 // connection.
 func (o *Outbox) ensureCurrent() {
-	ctx, cancel := o.producer.cluster.AskContext()
+	ctx, cancel := o.producer.cluster.QueryContext()
 	defer cancel()
 	err := o.producer.logs.EnsureCurrent(ctx, o.Log)
 	for err != nil && !cluster.IsForbidden(err) && ctx.Err() == nil {
-		cluster.Pause(ctx, cluster.AwayPause/10)
+		cluster.Pause(ctx, cluster.RetryDelay/10)
 		err = o.producer.logs.EnsureCurrent(ctx, o.Log)
 	}
 	// A node that is not allowed to read the queue has no positions to compare.
@@ -314,10 +314,10 @@ func (p *Producer) notify(e *Item, at store.Position, err error) {
 	if err != nil {
 		at = store.Position{}
 	}
-	maybeStored := e.Unsure || err != nil && isAppended(err)
+	maybeStored := e.MaybeStored || err != nil && isAppended(err)
 	switch {
-	case e.From != nil:
-		e.From.Ended(at, err, maybeStored)
+	case e.Sender != nil:
+		e.Sender.Ended(at, err, maybeStored)
 	case e.done != nil:
 		e.done.Appended(e.token, at, err)
 	}

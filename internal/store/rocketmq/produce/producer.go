@@ -59,10 +59,10 @@ type Options struct {
 	RequireSendOK bool
 
 	// SelectQueue returns the queue for an MQTT topic. It may block.
-	Place func(topic string) (*cluster.Queue, error)
+	SelectQueue func(topic string) (*cluster.Queue, error)
 	// AddLMQs adds the list of LMQs to the message that e encoded last, and returns the number of
 	// LMQs that had to be omitted.
-	AddLightQueues func(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int)
+	AddLMQs func(e *codec.Encoder, topic string, out codec.Encoded) (with codec.Encoded, left int)
 	// Pulse returns the detector of process pauses, or nil if pauses do not matter.
 	Pulse func() *pulse.Pulse
 }
@@ -120,7 +120,7 @@ func (p *Producer) Encode(m *store.Message, key string, use func(out codec.Encod
 
 // addLMQs adds the list of LMQs to the message that e encoded last.
 func (p *Producer) addLMQs(e *codec.Encoder, topic string, out codec.Encoded) codec.Encoded {
-	out, left := p.opts.AddLightQueues(e, topic, out)
+	out, left := p.opts.AddLMQs(e, topic, out)
 	if left > 0 {
 		p.stats.LMQLeftOut.Add(int64(left))
 	}
@@ -255,10 +255,10 @@ func (p *Producer) WaitingPublishers() int32 { return p.budget.queued.Load() }
 
 // AcquireBytes takes size bytes from the budget of pending messages, blocking until they are
 // available.
-func (p *Producer) TakeRoom(size int64) error { return p.budget.Take(size) }
+func (p *Producer) AcquireBytes(size int64) error { return p.budget.Acquire(size) }
 
 // ReleaseBytes returns size bytes to the budget of pending messages.
-func (p *Producer) GiveRoom(size int64) { p.budget.Give(size) }
+func (p *Producer) ReleaseBytes(size int64) { p.budget.Release(size) }
 
 // BatchLimit returns the current maximum number of messages in a request to q. The limit is reduced
 // while the broker is busy.

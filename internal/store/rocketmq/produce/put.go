@@ -16,7 +16,7 @@ func (p *Producer) Append(m *store.Message, r Recorder, done store.Completion, t
 		e.done, e.qos0 = nil, true
 	}
 	if r != nil {
-		e.From = &recordedSend{record: r, done: e.done, token: token}
+		e.Sender = &recordedSend{record: r, done: e.done, token: token}
 	}
 	sc := p.scratches.Get().(*scratch)
 	sc.key = p.opts.IDs.AppendNext(sc.key[:0])
@@ -50,19 +50,19 @@ func EncodeEntry(out codec.Encoded, resend bool, after codec.ResentAfter) ([]byt
 
 // enqueue selects the queue for a message and puts the message into that queue's outbox.
 func (p *Producer) enqueue(e *Item, out codec.Encoded) error {
-	e.Size, e.LightQueues = int64(EntrySize(out)), out.LightQueues
-	if err := p.budget.Take(e.Size); err != nil {
+	e.Size, e.HasLMQs = int64(EntrySize(out)), out.HasLMQs
+	if err := p.budget.Acquire(e.Size); err != nil {
 		return err
 	}
 	for {
 		epoch := p.gate.epoch()
-		q, err := p.opts.Place(e.Topic)
+		q, err := p.opts.SelectQueue(e.Topic)
 		ok := false
 		if err == nil {
 			ok, err = p.OutboxOf(q).put(e, out, epoch)
 		}
 		if err != nil {
-			p.budget.Give(e.Size)
+			p.budget.Release(e.Size)
 			return err
 		}
 		if ok {

@@ -53,7 +53,7 @@ func classifyFailure(err error, n int) (v failureAction, maybeStored bool) {
 }
 
 // IsPermanent reports whether a message was rejected for a reason that retrying cannot fix.
-func IsLasting(err error) bool {
+func IsPermanent(err error) bool {
 	v, _ := classifyFailure(err, 1)
 	return v == actionFail
 }
@@ -102,11 +102,11 @@ func (o *Outbox) markMaybeStored(b *batch) error {
 // that readers can drop duplicates. Messages that already have the property are unchanged.
 // ResendOverhead accounts for the added bytes.
 func (b *batch) markResent(after codec.ResentAfter) error {
-	buf := make([]byte, 0, len(b.buf)-b.from+ResendRoom*len(b.items))
+	buf := make([]byte, 0, len(b.buf)-b.from+ResendOverhead*len(b.items))
 	ends := make([]int, len(b.items))
 	for i := range b.items {
 		raw := b.raw(i)
-		if b.items[i].Unsure {
+		if b.items[i].MaybeStored {
 			buf = append(buf, raw...)
 		} else {
 			var err error
@@ -117,7 +117,7 @@ func (b *batch) markResent(after codec.ResentAfter) error {
 		ends[i] = len(buf)
 	}
 	for i := range b.items {
-		b.items[i].end, b.items[i].Unsure = ends[i], true
+		b.items[i].end, b.items[i].MaybeStored = ends[i], true
 	}
 	b.buf, b.from = buf, 0
 	return nil
@@ -130,7 +130,7 @@ func appendMarked(dst, raw []byte, after codec.ResentAfter) ([]byte, error) {
 		// This would be a bug, because the producer encoded the entry itself.
 		return dst, fmt.Errorf("mark a message as resent: %w", err)
 	}
-	props := make([]byte, 0, len(one.Properties)+ResendRoom)
+	props := make([]byte, 0, len(one.Properties)+ResendOverhead)
 	dst, err = message.AppendBatchEntry(dst, one.Flag, one.Body, codec.AppendResentAfter(append(props, one.Properties...), after))
 	if err != nil {
 		return dst, fmt.Errorf("mark a message as resent: %w", err)
@@ -150,7 +150,7 @@ func (o *Outbox) sendAgain(b *batch, err error) {
 	delay := min(lower<<min(b.tries, 8), upper)
 	b.tries++
 	b.err = err
-	left := b.items[0].Due - o.producer.Elapsed()
+	left := b.items[0].Deadline - o.producer.Elapsed()
 	o.mu.Lock()
 	o.requested = false // From here on, the messages may move to another outbox.
 	if isBusy(err) {
@@ -179,7 +179,7 @@ func (o *Outbox) resumeBatch(b *batch) {
 	case br.HasFailed():
 		p.moveMessages(o)
 	case expired && !isBusy(b.err) && !errors.Is(b.err, ErrPaused):
-		p.GiveUpBroker(br)
+		p.FailOver(br)
 	}
 	o.mu.Lock()
 	o.expireMessagesLocked(now, refusal)
@@ -267,7 +267,7 @@ func (o *Outbox) permanentError(err error) error {
 // unavailableError returns the error for a message that no broker accepted before its deadline.
 func (o *Outbox) unavailableError(err error) error {
 	if errors.Is(err, ErrPaused) {
-		return fmt.Errorf("%w: %w", store.ErrAway, err)
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	what := "did not respond"
 	advice := "check that the broker is running and reachable from this host"
@@ -279,7 +279,7 @@ func (o *Outbox) unavailableError(err error) error {
 		what, advice = "accepted no messages", "check its disk space, its slaves and its own log"
 	}
 	return fmt.Errorf("%w: broker %s of topic %s %s for %v; %s: %w",
-		store.ErrAway, o.Log.Name.Broker, o.Log.Name.Topic, what, o.producer.opts.QueueFailover, advice, err)
+		store.ErrUnavailable, o.Log.Name.Broker, o.Log.Name.Topic, what, o.producer.opts.QueueFailover, advice, err)
 }
 
 // errNotDurable is the error for a message that was stored with weaker durability than

@@ -17,7 +17,7 @@ type Sender interface {
 	MoveTo(to *Outbox, e *Item, raw []byte) bool
 	// MaybeSentElsewhere is called before each request. It reports whether another node may also
 	// have sent the message, and if so, where that node's message may be stored.
-	Doubt() (after codec.ResentAfter, maybeSent bool)
+	MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool)
 }
 
 // Recorder records a message as retained, after RocketMQ has stored the message and before its
@@ -54,7 +54,9 @@ func (s *recordedSend) Ended(at store.Position, err error, maybeStored bool) {
 
 func (s *recordedSend) MoveTo(*Outbox, *Item, []byte) bool { return false }
 
-func (s *recordedSend) Doubt() (after codec.ResentAfter, maybeSent bool) { return after, false }
+func (s *recordedSend) MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool) {
+	return after, false
+}
 
 // markPossibleDuplicates marks the messages in b as resends if another node may have sent any of
 // them. It is called just before b is sent.
@@ -63,10 +65,10 @@ func (b *batch) markPossibleDuplicates() error {
 	anyMaybeSent := false
 	for i := range b.items {
 		e := &b.items[i]
-		if e.From == nil || e.Unsure {
+		if e.Sender == nil || e.MaybeStored {
 			continue
 		}
-		at, maybeSent := e.From.Doubt()
+		at, maybeSent := e.Sender.MaybeSentElsewhere()
 		switch {
 		case !maybeSent:
 		case !anyMaybeSent:

@@ -123,7 +123,7 @@ func (w *unbatched) send(i int) {
 // or on the goroutine of sendReady if the client rejects the request immediately.
 func (w *unbatched) handleResponse(i int, res remoting.SendResult, err error) {
 	if err != nil && w.list[i].lmqRetries < 2 {
-		if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.LightQueuesFull {
+		if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.LMQQuotaExceeded {
 			w.o.producer.cluster.Tasks.Go(func() { w.resendToExistingLMQs(i) })
 			return
 		}
@@ -235,14 +235,14 @@ func (w *unbatched) settleLocked(refused map[int]error) {
 // endOrKeepLocked handles a message whose request failed, either by failing it or by keeping it in
 // the batch for a retry. The caller must hold the outbox's mutex.
 func (w *unbatched) endOrKeepLocked(e *Item, raw []byte, refused error, maybeStored bool, after codec.ResentAfter) {
-	if refused == nil && maybeStored && !e.Unsure {
+	if refused == nil && maybeStored && !e.MaybeStored {
 		resend, err := appendMarked(nil, raw, after)
 		if err == nil {
 			raw = resend
 		}
 		refused = err
 	}
-	e.Unsure = e.Unsure || maybeStored
+	e.MaybeStored = e.MaybeStored || maybeStored
 	if refused != nil {
 		w.o.addOutcomeLocked(outcome{items: []Item{*e}, err: refused})
 		return

@@ -16,14 +16,14 @@ import (
 // FindByTime returns the broker offset of the first message in q that was stored at or after ms, in
 // Unix milliseconds. If there is no such message, it returns the end of the queue.
 func (l *Logs) FindByTime(ctx context.Context, q *Log, ms int64) (int64, error) {
-	wait := func(ctx context.Context, _ *cluster.Queue, response <-chan cluster.PullAnswer) (remoting.PullResult, error) {
+	wait := func(ctx context.Context, _ *cluster.Queue, response <-chan cluster.PullResponse) (remoting.PullResult, error) {
 		return l.awaitPull(ctx, q, response, nil)
 	}
 	return l.findByTime(ctx, q, ms, wait)
 }
 
 // findByTime implements FindByTime, using wait to receive the responses to its pulls.
-func (l *Logs) findByTime(ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullAnswer) (remoting.PullResult, error)) (int64, error) {
+func (l *Logs) findByTime(ctx context.Context, q *Log, ms int64, wait func(context.Context, *cluster.Queue, <-chan cluster.PullResponse) (remoting.PullResult, error)) (int64, error) {
 	addr, err := q.MasterAddr()
 	if err != nil {
 		return 0, err
@@ -96,7 +96,7 @@ func skipMissing(at int64, pull func(at int64) (remoting.PullResult, error)) (re
 		}
 		outcome, next = res.Outcome(at)
 		if outcome == remoting.Unclear {
-			return res, 0, fmt.Errorf("%w: a broker cannot read its log", store.ErrAway)
+			return res, 0, fmt.Errorf("%w: a broker cannot read its log", store.ErrUnavailable)
 		}
 	}
 	return res, next, nil

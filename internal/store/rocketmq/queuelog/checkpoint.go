@@ -23,8 +23,8 @@ type Checkpoint struct {
 	// Key is the UNIQ_KEY of the message before Offset, or empty if it has none.
 	Key string `json:"Key"`
 
-	Bends  []truncation `json:"Bends,omitempty"`
-	Spread bool         `json:"Spread,omitempty"` // see cluster.Queue.HasOtherWriters
+	Truncations []truncation `json:"Bends,omitempty"`
+	Spread      bool         `json:"Spread,omitempty"` // see cluster.Queue.HasOtherWriters
 }
 
 // CheckpointAfter returns the checkpoint just after message m.
@@ -72,8 +72,8 @@ func (l *Logs) loadCheckpointLocked(ctx context.Context, q *Log) error {
 		if cp.Spread {
 			q.NoteOtherWriters()
 		}
-		if cp.Bends != nil {
-			q.Offsets.truncations.Store(&cp.Bends)
+		if cp.Truncations != nil {
+			q.Offsets.truncations.Store(&cp.Truncations)
 		}
 	}
 	before := q.Offsets.LogicalBefore(cp.Offset)
@@ -102,13 +102,13 @@ func (l *Logs) checkGeneration(ctx context.Context, q *Log, generation uint64) e
 	}
 	c, err := l.compareLocked(ctx, q)
 	if err == nil && c.Generation != generation {
-		return ErrMoved // The response is older than the offset mapping.
+		return ErrOffsetsChanged // The response is older than the offset mapping.
 	}
 	return err
 }
 
 // ErrOffsetsChanged means that the offset mapping of a queue changed while a request was in flight.
-var ErrMoved = fmt.Errorf("%w: the queue was truncated, or the connection to its broker changed, during the request", store.ErrAway)
+var ErrOffsetsChanged = fmt.Errorf("%w: the queue was truncated, or the connection to its broker changed, during the request", store.ErrUnavailable)
 
 // compareLocked compares q with the last checkpoint, and records a truncation if the checkpointed
 // message was lost. The caller must hold q.Offsets.mu.
@@ -227,7 +227,7 @@ func (cp *Checkpoint) isIntact(res *remoting.PullResult) (bool, error) {
 // SaveCheckpoint saves how far this node has read q.
 func (l *Logs) SaveCheckpoint(q *Log, cp Checkpoint) {
 	if history := q.Offsets.truncations.Load(); history != nil {
-		cp.Bends = *history
+		cp.Truncations = *history
 	}
 	cp.Spread = q.HasOtherWriters()
 	value, err := json.Marshal(cp)
@@ -244,7 +244,7 @@ func (l *Logs) FindLog(key store.Queue) (*Log, error) {
 	if q := l.KnownLog(key); q != nil {
 		return q, nil
 	}
-	return nil, fmt.Errorf("%w: no route lists queue %x", store.ErrAway, uint64(key))
+	return nil, fmt.Errorf("%w: no route lists queue %x", store.ErrUnavailable, uint64(key))
 }
 
 // CheckBeyondEnd is called when a reader's logical offset is beyond the end of q. This means that

@@ -45,8 +45,8 @@ const maxLookback = 1 << 16
 
 // IsDuplicate reports whether the message at a broker offset duplicates an earlier message. It may
 // have to read the queue.
-func (d *Duplicates) IsSecond(ctx context.Context, st *codec.Decoded, offset int64) (bool, error) {
-	if !st.Ours {
+func (d *Duplicates) IsDuplicate(ctx context.Context, st *codec.Decoded, offset int64) (bool, error) {
+	if !st.FromNode {
 		return false, nil
 	}
 	if !st.Resent {
@@ -162,15 +162,15 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 	latest := since + l.opts.QueueFailover.Milliseconds() + 2*store.ClockSkew
 	err = l.scan(ctx, q, max(from, q.Offsets.Broker(at.Offset)), end, func(m *message.Message) error {
 		if m.StoreTimestamp > latest {
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		if k, fromNode := codec.KeyOf(m); fromNode && string(k) == key {
 			found, ok = store.Position{Queue: q.Key, Offset: q.Offsets.Logical(m.QueueOffset)}, true
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		return nil
 	})
-	if errors.Is(err, cluster.ErrEnough) {
+	if errors.Is(err, cluster.ErrStop) {
 		err = nil
 	}
 	return found, ok, err
@@ -178,8 +178,8 @@ func (l *Logs) FindKey(ctx context.Context, at store.Position, since int64, key 
 
 // FindOriginal returns the position of the first occurrence of the message that is stored at the
 // given position.
-func (d *Duplicates) FindFirst(at store.Position) (first store.Position, err error) {
-	ctx, cancel := d.L.cluster.AskContext()
+func (d *Duplicates) FindOriginal(at store.Position) (first store.Position, err error) {
+	ctx, cancel := d.L.cluster.QueryContext()
 	defer cancel()
 	if err := d.L.EnsureMapped(ctx, d.Q, at.Offset); err != nil {
 		return first, err
@@ -192,7 +192,7 @@ func (d *Duplicates) FindFirst(at store.Position) (first store.Position, err err
 		return err
 	})
 	if err == nil && !found {
-		err = fmt.Errorf("%w: the message appended at offset %d of %s is not readable", store.ErrAway, at.Offset, d.Q.Name)
+		err = fmt.Errorf("%w: the message appended at offset %d of %s is not readable", store.ErrUnavailable, at.Offset, d.Q.Name)
 	}
 	return first, err
 }

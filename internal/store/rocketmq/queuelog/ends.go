@@ -79,4 +79,4 @@ func (l *Logs) ReadEnd(ctx context.Context, q *Log) (int64, error) {
 
 // QueryEnd calls query to get the end of q, coalescing concurrent calls. The result comes from a
 // query that started during this call.
-func (q *Log) AskEnd(query func() (int64, error)) (int64, error) { return q.ends.do(query) }
+func (q *Log) QueryEnd(query func() (int64, error)) (int64, error) { return q.ends.do(query) }

@@ -121,7 +121,7 @@ func (d *Duplicates) Observe(st *codec.Decoded, offset, storedAt int64) {
 		d.read, d.readEpoch = readRange{offset, offset, storedAt + 1}, epoch
 	}
 	d.read.to++
-	if st.Ours && st.Resent {
+	if st.FromNode && st.Resent {
 		d.Q.resends.addKey(d.readEpoch, st.Key, offset)
 	}
 }

@@ -38,8 +38,8 @@ type Options struct {
 
 // Stats holds the monotonic counters of Logs.
 type Stats struct {
-	WentBack atomic.Int64 // times that a queue was truncated
-	Shared   atomic.Int64 // pulls avoided by sharing another session's response
+	Truncations atomic.Int64 // times that a queue was truncated
+	Shared      atomic.Int64 // pulls avoided by sharing another session's response
 }
 
 // New returns an empty Logs.

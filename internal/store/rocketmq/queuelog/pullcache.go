@@ -34,8 +34,8 @@ type sharedPull struct {
 	offset int64 // broker offset
 	limit  int64 // number of messages requested
 
-	waiting  []chan<- cluster.PullAnswer // nil once the response has arrived
-	response cluster.PullAnswer
+	waiting  []chan<- cluster.PullResponse // nil once the response has arrived
+	response cluster.PullResponse
 	arrived  time.Time // when the response arrived
 	size     int       // bytes charged to the cache; 0 if it is not cached
 
@@ -52,22 +52,22 @@ const (
 
 // start is like cluster.StartPull, but shares the pull with other readers. The response may begin
 // before offset.
-func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-chan cluster.PullAnswer) {
-	response := make(chan cluster.PullAnswer, 1)
+func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-chan cluster.PullResponse) {
+	response := make(chan cluster.PullResponse, 1)
 	key := blockKey{q, q.Offsets.Epoch(), offset / pullBlockSize}
 	r.mu.Lock()
 	i := slices.IndexFunc(r.known[key], func(p *sharedPull) bool {
 		return p.offset == offset || p.offset < offset && offset < p.response.NextOffset
 	})
 	if i < 0 {
-		p := &sharedPull{key: key, offset: offset, limit: limit, waiting: []chan<- cluster.PullAnswer{response}}
+		p := &sharedPull{key: key, offset: offset, limit: limit, waiting: []chan<- cluster.PullResponse{response}}
 		if r.known == nil {
 			r.known = map[blockKey][]*sharedPull{}
 		}
 		r.known[key] = append(r.known[key], p)
 		r.mu.Unlock()
 		l.cluster.Pull(q.Queue, offset, int32(limit), 0, func(res remoting.PullResult, err error) {
-			r.handleResponse(p, cluster.PullAnswer{PullResult: res, Err: err})
+			r.handleResponse(p, cluster.PullResponse{PullResult: res, Err: err})
 		})
 		return p, response
 	}
@@ -83,7 +83,7 @@ func (r *pullCache) start(l *Logs, q *Log, offset, limit int64) (*sharedPull, <-
 }
 
 // handleResponse passes a response to all waiting readers, and caches it if it contains messages.
-func (r *pullCache) handleResponse(p *sharedPull, response cluster.PullAnswer) {
+func (r *pullCache) handleResponse(p *sharedPull, response cluster.PullResponse) {
 	r.mu.Lock()
 	waiting := p.waiting
 	p.waiting = nil

@@ -15,7 +15,7 @@ const pullAhead = 4
 
 // awaitPull waits like cluster.AwaitPoll, and then verifies that the response comes from the log
 // that q's offset mapping describes.
-func (l *Logs) awaitPull(ctx context.Context, q *Log, response <-chan cluster.PullAnswer, overdue <-chan struct{}) (remoting.PullResult, error) {
+func (l *Logs) awaitPull(ctx context.Context, q *Log, response <-chan cluster.PullResponse, overdue <-chan struct{}) (remoting.PullResult, error) {
 	res, err := l.cluster.AwaitPoll(ctx, q.Queue, response, overdue)
 	if err == nil {
 		err = l.checkGeneration(ctx, q, res.Generation)
@@ -53,7 +53,7 @@ type Puller struct {
 
 type pendingPull struct {
 	offset   int64
-	response <-chan cluster.PullAnswer
+	response <-chan cluster.PullResponse
 	shared   *sharedPull // nil if the pull is not shared
 }
 
@@ -75,10 +75,10 @@ func (p *Puller) Pull(ctx context.Context, hold time.Duration) (remoting.PullRes
 	p.inFlight, p.shared = p.inFlight[1:], f.shared
 	res, err := p.L.awaitPull(ctx, p.Q, f.response, overdue)
 	if errors.Is(err, cluster.ErrOverdue) {
-		res, err = p.L.PullOnce(ctx, p.Q, p.Next, cluster.PullMost)
+		res, err = p.L.PullOnce(ctx, p.Q, p.Next, cluster.MaxPullMessages)
 	}
 	if err == nil && p.Epoch != p.Q.Offsets.Epoch() {
-		err = ErrMoved
+		err = ErrOffsetsChanged
 	}
 	if err != nil {
 		p.inFlight = nil
@@ -110,7 +110,7 @@ func (p *Puller) Each(ctx context.Context, d *codec.Decoder, visit func(*Message
 		switch outcome, next := res.Outcome(p.Next); outcome {
 		case remoting.Truncated:
 			return missed, ErrBeyondEnd
-		case remoting.Caught, remoting.Unclear:
+		case remoting.CaughtUp, remoting.Unclear:
 			return missed, nil
 		case remoting.Missing:
 			missed += min(next, p.Limit) - p.Next
@@ -176,7 +176,7 @@ func (p *Puller) decode(res *remoting.PullResult, d *codec.Decoder) ([]Message, 
 
 // pullSize returns the number of messages to request in a pull at the given offset.
 func (p *Puller) pullSize(offset int64) int64 {
-	limit := int64(cluster.PullMost)
+	limit := int64(cluster.MaxPullMessages)
 	if p.Share {
 		limit = pullBlockSize - offset%pullBlockSize
 	}

@@ -24,9 +24,9 @@ const truncationTag = "MQTT_SYS_BEND"
 // truncationNote is the body of a registry note about a truncated queue. It lists all truncations
 // that are still relevant, newest last.
 type truncationNote struct {
-	Queue store.Queue  `json:"queue"`
-	Name  string       `json:"name"` // human-readable name of the queue
-	Bends []truncation `json:"bends"`
+	Queue       store.Queue  `json:"queue"`
+	Name        string       `json:"name"` // human-readable name of the queue
+	Truncations []truncation `json:"bends"`
 }
 
 // truncations holds the truncations that were read from the registry. The zero value is empty.
@@ -48,13 +48,13 @@ func (b *truncations) applyNote(e *truncationNote, at int64, generation uint64) 
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	known := b.queues[e.Queue]
-	if epochOf(e.Bends) > epochOf(known.list) {
-		known.list, known.name, known.generation = e.Bends, e.Name, generation
+	if epochOf(e.Truncations) > epochOf(known.list) {
+		known.list, known.name, known.generation = e.Truncations, e.Name, generation
 	}
 	if known.list == nil {
 		return
 	}
-	if epochOf(e.Bends) == epochOf(known.list) {
+	if epochOf(e.Truncations) == epochOf(known.list) {
 		known.at = max(known.at, at)
 	}
 	if b.queues == nil {
@@ -116,7 +116,7 @@ func (b *truncations) toRenew(isOld func(q store.Queue, at int64) bool) []trunca
 // malformed.
 func parseTruncationNote(body []byte) *truncationNote {
 	e := new(truncationNote)
-	if err := json.Unmarshal(body, e); err != nil || epochOf(e.Bends) == 0 {
+	if err := json.Unmarshal(body, e); err != nil || epochOf(e.Truncations) == 0 {
 		return nil
 	}
 	return e
@@ -155,7 +155,7 @@ func (l *Logs) noteTruncationLocked(ctx context.Context, q *Log, truncatedAt, ne
 	if !l.adoptLocked(q) {
 		q.Offsets.Truncate(truncatedAt)
 	}
-	l.stats.WentBack.Add(1)
+	l.stats.Truncations.Add(1)
 	l.cluster.Log.Warn("a queue was truncated and messages were lost; continuing with new messages",
 		"topic", q.Name.Topic, "broker", q.Name.Broker, "queue", q.Name.ID, "offset", truncatedAt, "lost", next-q.Offsets.LogicalBefore(truncatedAt),
 		"address", q.Broker.Addr(), "hint", "flushDiskType=SYNC_FLUSH protects against a crash, and brokerRole=SYNC_MASTER against a change of master")
@@ -177,11 +177,11 @@ func (l *Logs) shareTruncation(ctx context.Context, q *Log, list []truncation) e
 		}
 		err := l.writeTruncation(ctx, notes, &truncationNote{q.Key, q.Name.String(), list})
 		if cluster.IsForbidden(err) {
-			l.registry.StopWriting(err)
+			l.registry.SuspendWrites(err)
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("%w: failed to record the truncation of queue %s: %w", store.ErrAway, q.Name, err)
+			return fmt.Errorf("%w: failed to record the truncation of queue %s: %w", store.ErrUnavailable, q.Name, err)
 		}
 	}
 }
@@ -230,7 +230,7 @@ func (l *Logs) EnsureMapped(ctx context.Context, q *Log, at int64) error {
 	defer q.Offsets.mu.Unlock()
 	l.adoptLocked(q)
 	if at>>epochShift > q.Offsets.Epoch() {
-		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet", store.ErrAway, q.Name)
+		return fmt.Errorf("%w: another node has seen a truncation of queue %s that this node does not know of yet", store.ErrUnavailable, q.Name)
 	}
 	return nil
 }

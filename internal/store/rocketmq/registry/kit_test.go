@@ -57,7 +57,7 @@ func newNode(t testing.TB, namesrv string, o nodeOptions) *testNode {
 	failover := cmp.Or(o.QueueFailover, 10*time.Second)
 	c := cluster.New(cluster.Options{
 		Client: client, Log: throttle.New(slog.New(slog.DiscardHandler), time.Second, time.Now), Context: ctx, Stats: &n.stats.clusterCounters,
-		Troubles: cluster.NewTroubles(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
+		Problems: cluster.NewProblems(nil), Clock: time.Now, DefaultTopic: o.DefaultTopic, ProbeTopic: DefaultPrefix.Registry(), QueueFailover: failover, RouteInterval: cmp.Or(o.RouteInterval, 5*time.Second),
 		QueuesOf: func(topic string) int32 {
 			if topic == DefaultPrefix.Registry() {
 				return 1
@@ -92,7 +92,7 @@ func selectedQueue(t testing.TB, n *testNode, topic string) (q *cluster.Queue) {
 	t.Helper()
 	testutil.Eventually(t, topic+" has a queue", func() bool {
 		var err error
-		q, err = n.FindPlace(topic)
+		q, err = n.SelectQueue(topic)
 		return err == nil
 	})
 	return q

@@ -26,7 +26,8 @@ import (
 // has any. A node that has determined the winner writes it to all brokers marked as settled, and a
 // settled layout is authoritative on whichever broker it is found.
 const (
-	QueuesOfLogs = 8 // queues of a system log on each broker that exists when the topic is created
+	// queues of a system log on each broker that exists when the topic is created
+	LogQueuesPerBroker = 8
 
 	layoutTag = "MQTT_SYS_LAYOUT"
 
@@ -150,11 +151,11 @@ func (r *Registry) readLayoutFrom(ctx context.Context, q *cluster.Queue, topic s
 			found = l
 		}
 		if found.Settled {
-			return cluster.ErrEnough
+			return cluster.ErrStop
 		}
 		return nil
 	})
-	if errors.Is(err, cluster.ErrEnough) {
+	if errors.Is(err, cluster.ErrStop) {
 		err = nil
 	}
 	return found, err
@@ -293,7 +294,7 @@ func (n *notes) recordLayout(q *cluster.Queue, topic string, at int64) {
 // scan calls f for each message of a registry queue with an offset in [from, to).
 func (r *Registry) scan(ctx context.Context, q *cluster.Queue, from, to int64, f func(*message.Message) error) error {
 	for from < to {
-		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.PullMost, 0))
+		res, err := r.cluster.AwaitPull(ctx, q, r.cluster.StartPull(q, from, cluster.MaxPullMessages, 0))
 		if err != nil {
 			return err
 		}

@@ -123,7 +123,7 @@ func TestNodesCreateTopicConcurrently(t *testing.T) {
 	chosen := make([]cluster.QueueName, len(nodes))
 	for i, s := range nodes {
 		wg.Go(func() {
-			q, err := s.FindPlace("at-once/topic")
+			q, err := s.SelectQueue("at-once/topic")
 			if err != nil {
 				t.Error(err)
 				return
@@ -155,7 +155,7 @@ func TestDeletedTopicIsRecreated(t *testing.T) {
 	}
 	testutil.Eventually(t, "the topic has no writable queues", func() bool { return len(r.Writable()) == 0 })
 	testutil.Eventually(t, "the topic is recreated", func() bool {
-		_, err := s.FindPlace("deleted/a")
+		_, err := s.SelectQueue("deleted/a")
 		return err == nil && r.IsPresent()
 	})
 }
@@ -176,7 +176,7 @@ func TestNameServerRestart(t *testing.T) {
 	}
 	testutil.Eventually(t, "the name server reports that the topic does not exist", func() bool { return !s.cluster.KnownTopic("f").IsPresent() })
 	testutil.Eventually(t, "twice QueueFailover has passed", func() bool {
-		if got, err := s.FindPlace("f/a"); err != nil || got != q {
+		if got, err := s.SelectQueue("f/a"); err != nil || got != q {
 			t.Fatalf("SelectQueue returned %v, %v", got, err)
 		}
 		return droppedFor(s.cluster.KnownTopic("f"), q.Broker) > 2*time.Second
@@ -185,7 +185,7 @@ func TestNameServerRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "the broker has registered again", s.cluster.KnownTopic("f").IsPresent)
-	if got, err := s.FindPlace("f/a"); err != nil || got != q || s.stats.TopicsCreated.Load() != created {
+	if got, err := s.SelectQueue("f/a"); err != nil || got != q || s.stats.TopicsCreated.Load() != created {
 		t.Errorf("SelectQueue returned %v, %v; %d topics were created", got, err, s.stats.TopicsCreated.Load()-created)
 	}
 }
@@ -283,7 +283,7 @@ func TestAccessDenied(t *testing.T) {
 				Version: version, ACL: &rocketmqtest.ACL{AccessKey: "somebody", SecretKey: "12345678"},
 			})
 			s := openNode(t, c.Namesrv(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
-			_, err := s.FindPlace("f/a")
+			_, err := s.SelectQueue("f/a")
 			if !errors.Is(err, store.ErrTopic) {
 				t.Errorf("%v, want ErrTopic", err)
 			}
@@ -317,7 +317,7 @@ func TestNewBrokerReservesItsName(t *testing.T) {
 	// listed replaces the name server's broker list. An empty string restores broker-a.
 	listed := func(brokers string) {
 		p.On(func(r *remotingtest.Request) bool {
-			if r.Code != testkit.AskCluster || brokers == "" {
+			if r.Code != testkit.CodeGetClusterInfo || brokers == "" {
 				return false
 			}
 			r.Reply(0, "", nil, []byte(brokers))

@@ -129,7 +129,7 @@ func (r *noteReader) readAll(ctx context.Context) (added []string, err error) {
 // run tails the queue until the store closes.
 func (r *noteReader) run() {
 	for r.registry.cluster.Context.Err() == nil {
-		hold := cluster.PullHold
+		hold := cluster.LongPollTimeout
 		if r.rereading {
 			hold = 0
 		}
@@ -156,17 +156,17 @@ func (r *noteReader) restart() {
 
 // findRegistered fetches the route for a first-level topic that another node has registered.
 func (r *Registry) findRegistered(f string) {
-	ctx, cancel := context.WithTimeout(r.cluster.Context, cluster.LookTimeout)
+	ctx, cancel := context.WithTimeout(r.cluster.Context, cluster.LookupTimeout)
 	defer cancel()
 	if _, err := r.cluster.FetchTopic(ctx, f); err != nil && !errors.Is(err, remoting.ErrTopicNotExist) {
-		r.cluster.LogNameServersAway(err) // The cluster keeps polling for the topic.
+		r.cluster.LogRefreshFailure(err) // The cluster keeps polling for the topic.
 	}
 	r.opts.Changed(f)
 }
 
 // step performs one pull, and returns the first-level topics that were not known yet.
 func (r *noteReader) step(ctx context.Context, hold time.Duration) (added []string, err error) {
-	res, err := r.registry.cluster.AwaitPull(ctx, r.q, r.registry.cluster.StartPull(r.q, r.next, cluster.PullMost, hold))
+	res, err := r.registry.cluster.AwaitPull(ctx, r.q, r.registry.cluster.StartPull(r.q, r.next, cluster.MaxPullMessages, hold))
 	if err != nil {
 		return nil, err
 	}
@@ -183,7 +183,7 @@ func (r *noteReader) step(ctx context.Context, hold time.Duration) (added []stri
 		r.next = next
 	case outcome == remoting.Unclear && hold > 0:
 		cluster.Pause(ctx, readRetryDelay)
-	case r.rereading && outcome == remoting.Caught:
+	case r.rereading && outcome == remoting.CaughtUp:
 		r.rereading = false
 		r.registry.RenewNow() // Rewrite the notes that were not found again.
 	}

@@ -46,8 +46,9 @@ type retention struct {
 	reserved time.Duration // the broker's fileReservedTime
 	asked    time.Time     // when fileReservedTime was last requested
 	first    int64         // last seen minimum offset of the queue from retentionProbeQueue
-	oldestAt int64         // store time of the broker's oldest message; 0 if it has deleted none
-	cutoff   view.Due      // cutoff of the current or last rewrite; guarded by renewal.mu
+	// store time of the broker's oldest message; 0 if it has deleted none
+	oldestAt int64
+	cutoff   view.RefreshCutoff // cutoff of the current or last rewrite; guarded by renewal.mu
 }
 
 func (r *renewal) init() {
@@ -106,7 +107,7 @@ func (r *Registry) checkRetention(ctx context.Context, now int64) (expiring bool
 		left := float64(now - horizon)
 		r.renewal.mu.Lock()
 		if horizon+int64(r.renewal.fraction*left) > t.cutoff.Before {
-			t.cutoff = view.Due{Before: horizon + int64(left/2), Dropped: t.oldestAt}
+			t.cutoff = view.RefreshCutoff{Before: horizon + int64(left/2), Dropped: t.oldestAt}
 			expiring = true
 		}
 		r.renewal.mu.Unlock()
@@ -124,7 +125,7 @@ func (r *Registry) fetchRetention(ctx context.Context, b *cluster.Broker) *reten
 		r.renewal.brokers[b.Name] = t
 	}
 	r.renewal.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, cluster.AskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, cluster.QueryTimeout)
 	defer cancel()
 	if time.Since(t.asked) > retentionConfigInterval {
 		if conf, err := r.cluster.Client.BrokerConfig(ctx, b.Addr()); err == nil {
@@ -175,15 +176,15 @@ func (r *Registry) storedAt(ctx context.Context, q *cluster.Queue, offset int64)
 // milliseconds, needs to be rewritten.
 func (r *Registry) IsOld(q store.Queue, at int64) bool {
 	qu := r.cluster.FindQueue(q)
-	return qu != nil && at < r.DueOn(qu.Broker).Before
+	return qu != nil && at < r.RenewalCutoff(qu.Broker).Before
 }
 
 // RenewalCutoff returns the cutoff that determines which records on a broker need to be rewritten.
-func (r *Registry) DueOn(b *cluster.Broker) view.Due {
+func (r *Registry) RenewalCutoff(b *cluster.Broker) view.RefreshCutoff {
 	r.renewal.mu.Lock()
 	defer r.renewal.mu.Unlock()
 	if t := r.renewal.brokers[b.Name]; t != nil {
 		return t.cutoff
 	}
-	return view.Due{}
+	return view.RefreshCutoff{}
 }

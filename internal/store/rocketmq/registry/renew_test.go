@@ -79,7 +79,7 @@ func TestRetentionFromOldestMessage(t *testing.T) {
 			r.Reply(remoting.CodeNoPermission, "only administrators are allowed", nil, nil)
 		case codeGetMinOffset:
 			r.Reply(0, "", map[string]string{"offset": "7"}, nil)
-		case testkit.AskPull:
+		case testkit.CodePull:
 			r.Reply(0, "", map[string]string{"nextBeginOffset": "8", "minOffset": "7", "maxOffset": "8", "suggestWhichBrokerId": "0"}, storedMessage(7, oldestAt))
 		default:
 			return false
@@ -89,7 +89,7 @@ func TestRetentionFromOldestMessage(t *testing.T) {
 	if !s.checkRetention(t.Context(), now) {
 		t.Error("no rewrite was triggered")
 	}
-	if expiring := s.DueOn(s.cluster.Masters()[0]); expiring != (view.Due{Before: now - 5*minute, Dropped: oldestAt}) {
+	if expiring := s.RenewalCutoff(s.cluster.Masters()[0]); expiring != (view.RefreshCutoff{Before: now - 5*minute, Dropped: oldestAt}) {
 		t.Errorf("records older than %v are rewritten, want 5m", time.Duration(now-expiring.Before)*time.Millisecond)
 	}
 	if s.checkRetention(t.Context(), now+minute) {

@@ -21,8 +21,8 @@ func TestNameServerDown(t *testing.T) {
 	failed := s.stats.RouteErrors.Load()
 	p.Server.Stop()
 	began := time.Now()
-	_, err := s.FindPlace("g/x")
-	if !errors.Is(err, store.ErrAway) {
+	_, err := s.SelectQueue("g/x")
+	if !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("got %v, want an unavailable error", err)
 	}
 	if d := time.Since(began); d < 250*time.Millisecond || d > 20*time.Second {
@@ -34,7 +34,7 @@ func TestNameServerDown(t *testing.T) {
 	}
 	p.Server.Restart()
 	testutil.Eventually(t, "the name server is used again", func() bool {
-		_, err := s.FindPlace("g/x")
+		_, err := s.SelectQueue("g/x")
 		return err == nil
 	})
 }
@@ -44,11 +44,11 @@ func TestNameServerUnresponsive(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openNode(t, p.Server.Addr(), nodeOptions{QueueFailover: 200 * time.Millisecond})
 	p.On(func(*remotingtest.Request) bool { return true })
-	if _, err := s.FindPlace("f/x"); !errors.Is(err, store.ErrAway) {
+	if _, err := s.SelectQueue("f/x"); !errors.Is(err, store.ErrUnavailable) {
 		t.Errorf("got %v, want an unavailable error", err)
 	}
 	s.cancel()
-	if _, err := s.FindPlace("f/x"); !errors.Is(err, store.ErrClosed) {
+	if _, err := s.SelectQueue("f/x"); !errors.Is(err, store.ErrClosed) {
 		t.Errorf("after closing: got %v, want ErrClosed", err)
 	}
 }
@@ -56,7 +56,7 @@ func TestNameServerUnresponsive(t *testing.T) {
 func TestFailedBrokerIsProbed(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openNode(t, p.Server.Addr(), nodeOptions{})
-	q, err := s.FindPlace("f/x")
+	q, err := s.SelectQueue("f/x")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestFailedBrokerIsProbed(t *testing.T) {
 	if !q.Broker.HasFailed() || s.stats.BrokersFailed.Load() != 1 {
 		t.Errorf("failed %t, %d times", q.Broker.HasFailed(), s.stats.BrokersFailed.Load())
 	}
-	if got, err := s.FindPlace("f/x"); err != nil || got != q {
+	if got, err := s.SelectQueue("f/x"); err != nil || got != q {
 		t.Errorf("with no other broker, SelectQueue returned %v, %v", got, err)
 	}
 	p.Server.Restart()

@@ -42,7 +42,7 @@ func (r *Registry) Open(ctx context.Context) error {
 	if r.opened {
 		return nil
 	}
-	if err := r.cluster.Learn(ctx); err != nil {
+	if err := r.cluster.DiscoverBrokers(ctx); err != nil {
 		return fmt.Errorf("fetch the RocketMQ broker list: %w", err)
 	}
 	if err := r.checkTopics(); err != nil {
@@ -76,7 +76,7 @@ func (r *Registry) checkTopics() error {
 // QueueFailover while it queries the name servers or creates a topic. It fails if the topic is not
 // allowed, RocketMQ is unavailable or the store is closed. For a known topic it takes no lock and
 // does not allocate.
-func (r *Registry) FindPlace(topic string) (*cluster.Queue, error) {
+func (r *Registry) SelectQueue(topic string) (*cluster.Queue, error) {
 	if target := r.cachedTopic(codec.FirstLevel(topic)); target != nil {
 		if q := r.opts.Choose(topic, target.Writable()); q != nil {
 			return q, nil
@@ -135,12 +135,12 @@ func (r *Registry) selectQueueSlow(topic string) (*cluster.Queue, error) {
 	case errors.Is(err, store.ErrTopic):
 		return nil, err
 	default:
-		return nil, cluster.AwayError(codec.FirstLevel(topic), err)
+		return nil, cluster.UnavailableError(codec.FirstLevel(topic), err)
 	}
 	if q := r.opts.Choose(topic, target.Writable()); q != nil {
 		return q, nil
 	}
-	return nil, cluster.AwayError(target.Name, errors.New("no broker accepts its messages"))
+	return nil, cluster.UnavailableError(target.Name, errors.New("no broker accepts its messages"))
 }
 
 // resolveTopic finds or creates the RocketMQ topic for a first-level topic, and waits until it is
@@ -257,17 +257,17 @@ func (r *Registry) ensureDefaultTopic(ctx context.Context, f string) (*cluster.T
 // lockCreation acquires the topic's creation lock and one of the slots for concurrent creations.
 // The returned function releases both.
 func (r *Registry) lockCreation(ctx context.Context, t *cluster.Topic) (end func(), err error) {
-	for _, gate := range []chan struct{}{t.Making, r.createSlots} {
+	for _, gate := range []chan struct{}{t.CreateLock, r.createSlots} {
 		select {
 		case gate <- struct{}{}:
 		case <-ctx.Done():
 			if gate == r.createSlots {
-				<-t.Making
+				<-t.CreateLock
 			}
 			return nil, fmt.Errorf("topic %q is waiting for the creation of other topics: %w", t.Name, ctx.Err())
 		}
 	}
-	return func() { <-r.createSlots; <-t.Making }, nil
+	return func() { <-r.createSlots; <-t.CreateLock }, nil
 }
 
 // TopicsOf returns the RocketMQ topics that may contain messages matching filter. The topics do not

@@ -28,11 +28,11 @@ func TestNewFirstLevelBecomesATopic(t *testing.T) {
 	if s.cluster.KnownTopic("MQTT_DEFAULT") != nil {
 		t.Error("the default topic was created although it is not needed")
 	}
-	before := p.Asked[testkit.AskRoute].Load() + p.Asked[testkit.AskCreate].Load()
+	before := p.RequestCount[testkit.CodeGetRoute].Load() + p.RequestCount[testkit.CodeCreateTopic].Load()
 	if selectedTopic(t, s, "/f/b") != "f" {
 		t.Error("a leading slash changed the topic")
 	}
-	if now := p.Asked[testkit.AskRoute].Load() + p.Asked[testkit.AskCreate].Load(); now != before {
+	if now := p.RequestCount[testkit.CodeGetRoute].Load() + p.RequestCount[testkit.CodeCreateTopic].Load(); now != before {
 		t.Errorf("%d more requests for a known topic", now-before)
 	}
 }
@@ -46,7 +46,7 @@ func TestTopicThatExists(t *testing.T) {
 	if n := len(s.cluster.KnownTopic("f").Writable()); n != 5 {
 		t.Errorf("%d queues, want the original 5", n)
 	}
-	if n := p.Asked[testkit.AskCreate].Load(); n != 1 {
+	if n := p.RequestCount[testkit.CodeCreateTopic].Load(); n != 1 {
 		t.Errorf("%d topics were created, want only the registry", n)
 	}
 }
@@ -67,14 +67,14 @@ func TestDefaultTopic(t *testing.T) {
 			t.Errorf("%s/x goes to topic %s", first, got)
 		}
 	}
-	asked := p.Asked[testkit.AskRoute].Load()
+	asked := p.RequestCount[testkit.CodeGetRoute].Load()
 	for i := range 100 {
 		if got := selectedTopic(t, s, fmt.Sprintf("device-%d/x", i)); got != "MQTT_DEFAULT" {
 			t.Fatalf("a first-level topic beyond the limit goes to topic %s", got)
 		}
 	}
 	// Allow for background route refreshes.
-	if n := p.Asked[testkit.AskRoute].Load() - asked; n > 20 {
+	if n := p.RequestCount[testkit.CodeGetRoute].Load() - asked; n > 20 {
 		t.Errorf("%d routes were requested", n)
 	}
 }
@@ -82,11 +82,11 @@ func TestDefaultTopic(t *testing.T) {
 func TestNoDefaultTopic(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openNode(t, p.Server.Addr(), nodeOptions{})
-	if _, err := s.FindPlace("Größe/x"); !errors.Is(err, store.ErrTopic) {
+	if _, err := s.SelectQueue("Größe/x"); !errors.Is(err, store.ErrTopic) {
 		t.Errorf("%v, want ErrTopic", err)
 	}
-	p.Deny(testkit.AskCreate, "f")
-	if _, err := s.FindPlace("f/x"); !errors.Is(err, store.ErrTopic) {
+	p.Deny(testkit.CodeCreateTopic, "f")
+	if _, err := s.SelectQueue("f/x"); !errors.Is(err, store.ErrTopic) {
 		t.Errorf("with creation denied: %v, want ErrTopic", err)
 	}
 }
@@ -96,14 +96,14 @@ func TestCreationDenied(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("MQTT_DEFAULT", 2)
 	p.AddTopic("there", 2)
-	p.Deny(testkit.AskCreate, "")
+	p.Deny(testkit.CodeCreateTopic, "")
 	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
 	for range 10 {
 		if got := selectedTopic(t, s, "f/x"); got != "MQTT_DEFAULT" {
 			t.Errorf("f/x goes to topic %s", got)
 		}
 	}
-	if n := p.Asked[testkit.AskCreate].Load(); n != 1 {
+	if n := p.RequestCount[testkit.CodeCreateTopic].Load(); n != 1 {
 		t.Errorf("%d attempts to create the topic, want 1", n)
 	}
 	// Creating the registry is denied as well, so only this node knows the topic.
@@ -130,7 +130,7 @@ func TestListOfBrokersDenied(t *testing.T) {
 	p := testkit.StartPeer(t)
 	p.AddTopic("MQTT_DEFAULT", 2)
 	p.AddTopic("there", 2)
-	p.Deny(testkit.AskCluster, "")
+	p.Deny(testkit.CodeGetClusterInfo, "")
 	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
 	for topic, want := range map[string]string{"there/x": "there", "f/x": "MQTT_DEFAULT", "broker-a/x": "MQTT_DEFAULT"} {
 		if got := selectedTopic(t, s, topic); got != want {
@@ -141,14 +141,14 @@ func TestListOfBrokersDenied(t *testing.T) {
 
 func TestDefaultTopicDenied(t *testing.T) {
 	p := testkit.StartPeer(t)
-	p.Deny(testkit.AskCreate, "")
+	p.Deny(testkit.CodeCreateTopic, "")
 	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT"})
 	for range 5 {
-		if _, err := s.FindPlace("Größe/x"); !errors.Is(err, store.ErrTopic) {
+		if _, err := s.SelectQueue("Größe/x"); !errors.Is(err, store.ErrTopic) {
 			t.Errorf("%v, want ErrTopic", err)
 		}
 	}
-	if n := p.Asked[testkit.AskCreate].Load(); n != 1 {
+	if n := p.RequestCount[testkit.CodeCreateTopic].Load(); n != 1 {
 		t.Errorf("%d attempts to create the topic, want 1", n)
 	}
 }
@@ -182,13 +182,13 @@ func TestConcurrentPublishersCreateOnce(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 50 {
 		wg.Go(func() {
-			if q, err := s.FindPlace(fmt.Sprintf("f/%d", i)); err != nil || q.Name.Topic != "f" {
+			if q, err := s.SelectQueue(fmt.Sprintf("f/%d", i)); err != nil || q.Name.Topic != "f" {
 				t.Error(q, err)
 			}
 		})
 	}
 	wg.Wait()
-	if n := p.Asked[testkit.AskCreate].Load(); n != 2 {
+	if n := p.RequestCount[testkit.CodeCreateTopic].Load(); n != 2 {
 		t.Errorf("%d topics were created, want f and the registry", n)
 	}
 	if got := p.Queue(DefaultPrefix.Registry(), 0); len(got) != 1 {
@@ -199,7 +199,7 @@ func TestConcurrentPublishersCreateOnce(t *testing.T) {
 func TestStaticFirstTopics(t *testing.T) {
 	p := testkit.StartPeer(t)
 	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", StaticFirstTopics: []string{"st"}, MaxFirstTopics: 1})
-	if n := p.Asked[testkit.AskCreate].Load(); n != 0 {
+	if n := p.RequestCount[testkit.CodeCreateTopic].Load(); n != 0 {
 		t.Errorf("%d topics were created at startup", n)
 	}
 	for filter, want := range map[string][]string{
@@ -232,7 +232,7 @@ func TestSelectQueueDoesNotAllocate(t *testing.T) {
 	s := openNode(t, p.Server.Addr(), nodeOptions{DefaultTopic: "MQTT_DEFAULT", MaxFirstTopics: 1})
 	for _, topic := range []string{"f/some/topic", "Größe/x", "beyond-the-limit/x"} {
 		selectedTopic(t, s, topic)
-		testkit.Allocates(t, "SelectQueue for "+topic, 0, func() { _, _ = s.FindPlace(topic) })
+		testkit.Allocates(t, "SelectQueue for "+topic, 0, func() { _, _ = s.SelectQueue(topic) })
 	}
 }
 
@@ -243,7 +243,7 @@ func BenchmarkSelectQueue(b *testing.B) {
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
-			_, _ = s.FindPlace("f/some/topic")
+			_, _ = s.SelectQueue("f/some/topic")
 		}
 	})
 }

@@ -97,7 +97,7 @@ func (r *Registry) register(ctx context.Context, f string) (isNew bool, err erro
 	e := entry{}
 	if !r.isWriteSuspended() {
 		if e, err = r.writeFirstLevel(ctx, f); cluster.IsForbidden(err) || errors.Is(err, cluster.ErrRefused) {
-			r.StopWriting(err)
+			r.SuspendWrites(err)
 		} else if err != nil {
 			return false, fmt.Errorf("failed to register %q in topic %s: %w", f, r.topic, err)
 		}
@@ -116,7 +116,7 @@ func (r *Registry) isWriteSuspended() bool {
 }
 
 // SuspendWrites stops writing notes for a while, because access control denied a write.
-func (r *Registry) StopWriting(err error) {
+func (r *Registry) SuspendWrites(err error) {
 	r.notes.suspendedUntil.Store(time.Now().Add(writeSuspension).UnixMilli())
 	r.cluster.Log.Warn("not allowed to register first-level topics", "topic", r.topic, "err", err,
 		"hint", "allow the account to create, write and read the topic; until then, filters that begin with + or # on other nodes match only staticFirstTopics and topics that those nodes have published to")
@@ -127,7 +127,7 @@ func (r *Registry) StopWriting(err error) {
 func (r *Registry) writeFirstLevel(ctx context.Context, f string) (entry, error) {
 	t := r.cluster.HoldTopic(r.topic, true)
 	defer r.cluster.ReleaseTopic(t)
-	for wait := cluster.FirstPause; ; wait = min(2*wait, cluster.LongestPause) {
+	for wait := cluster.MinBackoff; ; wait = min(2*wait, cluster.MaxBackoff) {
 		if err := r.cluster.EnsureTopic(ctx, t); err != nil {
 			return entry{}, err
 		}

@@ -62,12 +62,12 @@ func (l *Messages) findOriginals(q *queuelog.Log, d *originalFinder) {
 			return
 		}
 		for {
-			at, err := finder.FindFirst(c.at)
+			at, err := finder.FindOriginal(c.at)
 			if err == nil || l.producer.Elapsed() >= c.deadline || l.ctx.Err() != nil {
 				c.done(at, err)
 				break
 			}
-			cluster.Pause(l.ctx, cluster.AwayPause)
+			cluster.Pause(l.ctx, cluster.RetryDelay)
 		}
 	}
 }

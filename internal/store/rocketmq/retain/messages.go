@@ -111,7 +111,7 @@ func Open(ctx context.Context, o Options) (*Messages, error) {
 		return nil, err
 	}
 	from := o.NewLog(nodelog.Options{
-		Name: "the retained message log", Waits: "retained messages stored on it may be missing or stale",
+		Name: "the retained message log", Impact: "retained messages stored on it may be missing or stale",
 		Fail: l.fail, Failed: o.Failed, Unwritable: l.warnUnwritable, Elapsed: o.Producer.Elapsed,
 	}, names)
 	for _, q := range from.Queues {
@@ -184,9 +184,9 @@ func (l *Messages) RenewRetained() {
 	if l == nil {
 		return
 	}
-	due := retained.Due{Chosen: l.opts.Chosen}
+	due := retained.RenewOptions{Chosen: l.opts.Chosen}
 	for _, q := range l.queues {
-		due.Queues = append(due.Queues, l.registry.DueOn(q.Broker))
+		due.Queues = append(due.Queues, l.registry.RenewalCutoff(q.Broker))
 	}
 	for after := ""; l.ctx.Err() == nil; {
 		recs, next, err := l.view.Renew(after, &due)
@@ -210,7 +210,7 @@ func (l *Messages) rewrite(recs [][]byte) {
 	for _, rec := range recs {
 		written.Add(1)
 		q := l.queues[l.view.QueueOf(retained.TopicOf(rec))]
-		q.Writer.Append(nodelog.Record{Data: rec, Due: l.producer.Deadline(), Done: func(err error) {
+		q.Writer.Append(nodelog.Record{Data: rec, Deadline: l.producer.Deadline(), Done: func(err error) {
 			if err != nil {
 				l.registry.RenewLater()
 			}
@@ -237,7 +237,7 @@ func (l *Messages) FindRetained(filter, after string, _ []store.Position, maxByt
 // wait blocks until the view has caught up with the current end of every queue that may hold topics
 // matching filter.
 func (l *Messages) wait(filter string) {
-	ctx, cancel := l.cluster.AskContext()
+	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 	if !strings.ContainsAny(filter, "+#") {
 		l.waitFor(ctx, l.queues[l.view.QueueOf(filter)])
@@ -251,7 +251,7 @@ func (l *Messages) wait(filter string) {
 }
 
 func (l *Messages) waitFor(ctx context.Context, q *queue) {
-	if !q.Reader.Answers() {
+	if !q.Reader.IsReachable() {
 		l.opts.Stats.RetainedUnread.Add(1)
 		return
 	}
@@ -259,7 +259,7 @@ func (l *Messages) waitFor(ctx context.Context, q *queue) {
 		// Messages that are still in flight are reported later through store.Events.RetainedLate.
 		return
 	}
-	end, err := q.AskEnd(func() (int64, error) {
+	end, err := q.QueryEnd(func() (int64, error) {
 		addr, err := q.MasterAddr()
 		if err != nil {
 			return 0, err
@@ -283,24 +283,24 @@ func (l *Messages) RoomToRetain(m *store.Message) error {
 		return nil
 	}
 	l.cluster.BeforeWait()
-	err := l.view.Fits(m)
+	err := l.view.CheckQuota(m)
 	if !errors.Is(err, store.ErrQuota) {
 		return err
 	}
-	ctx, cancel := l.cluster.AskContext()
+	ctx, cancel := l.cluster.QueryContext()
 	defer cancel()
 	for _, q := range l.queues {
-		if q.Reader.Answers() {
+		if q.Reader.IsReachable() {
 			if err := l.view.Wait(ctx, q.Number, q.Writer.Written()); err != nil {
 				break // Decide based on what has been read so far.
 			}
 		}
 	}
-	return l.view.Fits(m)
+	return l.view.CheckQuota(m)
 }
 
-// MayRetain returns false if this node knows of no retained message; see store.Store.
-func (l *Messages) MayRetain() bool {
+// MayHaveRetained returns false if this node knows of no retained message; see store.Store.
+func (l *Messages) MayHaveRetained() bool {
 	if l == nil {
 		return false
 	}
@@ -335,7 +335,7 @@ func (l *Messages) GetRetained(at store.Position) (rec store.Record, found bool)
 // NoteWatched records the start positions of a new subscription.
 func (l *Messages) NoteWatched(at []store.Position) {
 	if l != nil {
-		l.view.Watched(at)
+		l.view.Watch(at)
 	}
 }
 
@@ -348,7 +348,7 @@ func (l *Messages) CloseRetained() error {
 }
 
 // Budgets returns the additional budgets that produce.Producer.Close must wait for.
-func (l *Messages) Rooms() []*produce.Budget {
+func (l *Messages) Budgets() []*produce.Budget {
 	if l == nil {
 		return nil
 	}

@@ -28,11 +28,11 @@ func (l *Messages) warnUnwritable(q *cluster.Queue, err error) {
 // checkWritable returns an error if writes to this queue have been failing for at least timeout, in
 // which case new retained messages for it should be rejected.
 func (q *queue) checkWritable(now, timeout time.Duration) error {
-	since, err := q.Writer.Silence()
+	since, err := q.Writer.Failure()
 	if err == nil || now-since < timeout {
 		return nil
 	}
-	return fmt.Errorf("%w: cannot store retained messages: %w", store.ErrAway, err)
+	return fmt.Errorf("%w: cannot store retained messages: %w", store.ErrUnavailable, err)
 }
 
 // pendingRecord is the record of a retained message that is being published. The message is
@@ -54,10 +54,10 @@ func (l *Messages) Admit(m *store.Message) (produce.Recorder, error) {
 		return nil, err
 	}
 	r := &pendingRecord{l: l, q: q, size: int64(retained.SizeOf(m))}
-	if limit := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendRoom; r.size > limit {
+	if limit := int64(l.opts.MaxMessageBytes) + codec.MaxProperties + produce.ResendOverhead; r.size > limit {
 		return nil, fmt.Errorf("publish to %.200q with RETAIN: %d bytes with topic and properties, the limit is %d: %w", m.Topic, r.size, limit, store.ErrTooLarge)
 	}
-	if err := l.budget.Take(r.size); err != nil {
+	if err := l.budget.Acquire(r.size); err != nil {
 		return nil, err
 	}
 	l.published.Store(true)
@@ -94,10 +94,10 @@ func (r *pendingRecord) Write(at store.Position, err error, maybeStored bool, do
 
 // record appends the record, with at as the message's position.
 func (r *pendingRecord) record(at store.Position, due time.Duration, done func(error)) {
-	retained.Place(r.rec, at)
-	r.q.Writer.Append(nodelog.Record{Data: r.rec, Due: due, Done: func(err error) {
+	retained.SetPosition(r.rec, at)
+	r.q.Writer.Append(nodelog.Record{Data: r.rec, Deadline: due, Done: func(err error) {
 		if err != nil {
-			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrAway, err)
+			err = fmt.Errorf("%w: failed to record the message as retained: %w", store.ErrUnavailable, err)
 		}
 		r.recorded(err, done)
 	}})
@@ -118,5 +118,5 @@ func (r *pendingRecord) Forget() { r.release() }
 // release unregisters r and returns its bytes to the budget.
 func (r *pendingRecord) release() {
 	r.q.pending.end(r.gen)
-	r.l.budget.Give(r.size)
+	r.l.budget.Release(r.size)
 }

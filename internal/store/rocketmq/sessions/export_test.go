@@ -54,7 +54,7 @@ func (k *Keeper) PendingBytes() int64 { return k.producer.PendingBytes() }
 // SelectQueue returns the queue for an MQTT topic.
 func (k *Keeper) SelectQueue(t testing.TB, topic string) *cluster.Queue {
 	t.Helper()
-	q, err := k.registry.FindPlace(topic)
+	q, err := k.registry.SelectQueue(topic)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -127,7 +127,7 @@ func (k *Keeper) Append(m *store.Message, retain produce.Recorder, done store.Co
 }
 
 // SessionLog returns this node's view of the session log.
-func (k *Keeper) SharedLog() *changelog.Changelog { return k.sessionLog.Changelog }
+func (k *Keeper) SessionLog() *changelog.Changelog { return k.sessionLog.Changelog }
 
 // BusyQueue returns a session log queue on the given broker, or nil if there is none.
 func (k *Keeper) BusyQueue(b *cluster.Broker) *cluster.Queue {
@@ -148,7 +148,7 @@ func (k *Keeper) RenewOld(expiring bool) { k.sessionLog.renewOld(expiring) }
 func (k *Keeper) FailView(log, dir string, err error) { k.sessionLog.failView(log, dir, err) }
 
 // LeaveTimeout is normally enough time for Leave to finish.
-const LeavePatience = 3 * time.Second
+const LeaveTimeout = 3 * time.Second
 
 // Leave records that this node's clients have disconnected, and then stops writing to RocketMQ. It
 // waits up to timeout for the remaining records to be written.

@@ -57,7 +57,7 @@ func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
 	// even if the broker is healthy.
 	inGrace := l.k.opts.Monotonic().Sub(woke) < pauseTimeout
 	for _, q := range l.queues {
-		if l.Changelog.Heard(q.Number).Before(woke) && (inGrace || !isUnreachable(q)) {
+		if l.Changelog.CaughtUpAt(q.Number).Before(woke) && (inGrace || !isUnreachable(q)) {
 			return false
 		}
 	}
@@ -66,6 +66,6 @@ func (l *sessionLog) hasCaughtUp(woke time.Time) bool {
 
 // isUnreachable reports whether the last read or write on the queue failed.
 func isUnreachable(q *nodelog.Queue) bool {
-	_, err := q.Writer.Silence()
-	return err != nil || q.Reader.IsDeaf()
+	_, err := q.Writer.Failure()
+	return err != nil || q.Reader.IsFailing()
 }

@@ -43,11 +43,11 @@ func TestPause(t *testing.T) {
 	if s.Pulse().Alive() { // The gate must close even before the next tick.
 		t.Fatal("the node keeps serving after a pause")
 	}
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.Append(&store.Message{Topic: "paused/a", Payload: []byte("x"), QoS: 1}, a, 0)
 	a.WaitAppended(1)
 	for n := range s.CountQueues() {
-		if h := s.SharedLog().Heard(n); h.Before(woke) {
+		if h := s.SessionLog().CaughtUpAt(n); h.Before(woke) {
 			t.Errorf("the message was sent although the last heartbeat read in queue %d was appended %v before the pause ended", n, woke.Sub(h))
 		}
 	}

@@ -23,17 +23,17 @@ func (j *jumpingClock) jump(d time.Duration) { j.by.Add(int64(d)) }
 // While the pause gate is closed, outboxes send nothing and no broker is marked as failed. A
 // waiting message either fails at its deadline, or is sent in order when the gate opens.
 func TestOutboxesAtThePauseGate(t *testing.T) {
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	clock := &jumpingClock{}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 2 * time.Second, Monotonic: clock.now})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.Publish("t/a", "before", results, 0)
 	results.WaitAppended(1)
 
 	release := f.System.HoldSessionLog() // The gate stays closed until a new heartbeat returns.
 	clock.jump(2 * time.Hour)
 	s.Publish("t/a", "late", results, 1)
-	if one := results.Wait(2)[1]; !errors.Is(one.Err, store.ErrAway) || !errors.Is(one.Err, produce.ErrPaused) {
+	if one := results.Wait(2)[1]; !errors.Is(one.Err, store.ErrUnavailable) || !errors.Is(one.Err, produce.ErrPaused) {
 		t.Errorf("the publish completed with %v", one.Err)
 	}
 	if err := s.Accepting(); !errors.Is(err, produce.ErrPaused) {
@@ -65,7 +65,7 @@ func TestOutboxesAtThePauseGate(t *testing.T) {
 // the same queue, and no message moves.
 func TestBatchInFlightDuringPause(t *testing.T) {
 	const stop = time.Hour
-	f := testkit.StartFarm(t, 2, "t")
+	f := testkit.StartFakeCluster(t, 2, "t")
 	clock := &jumpingClock{}
 	arrived, answer := make(chan struct{}, 1), make(chan struct{})
 	for _, b := range f.Brokers {
@@ -79,7 +79,7 @@ func TestBatchInFlightDuringPause(t *testing.T) {
 		}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
-	results := testkit.NewAnswers(t)
+	results := testkit.NewResults(t)
 	s.Publish("t/a", "in flight", results, 0)
 	<-arrived
 	s.Publish("t/a", "queued", results, 1)

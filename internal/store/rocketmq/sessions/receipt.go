@@ -100,7 +100,7 @@ func (rs *receipts) findStored(r *receipt) bool {
 	ctx, cancel := context.WithTimeout(rs.k.ctx, rs.k.opts.QueueFailover)
 	defer cancel()
 	at, ok, err := rs.searchOnce(ctx, r)
-	for wait := cluster.FirstPause; errors.Is(err, store.ErrAway); wait = min(2*wait, cluster.LongestPause) {
+	for wait := cluster.MinBackoff; errors.Is(err, store.ErrUnavailable); wait = min(2*wait, cluster.MaxBackoff) {
 		if cluster.Pause(ctx, wait); ctx.Err() != nil {
 			break
 		}
@@ -122,7 +122,7 @@ func (rs *receipts) findStored(r *receipt) bool {
 func (rs *receipts) searchOnce(ctx context.Context, r *receipt) (at store.Position, ok bool, err error) {
 	// This run has not fetched the topic's route yet.
 	if rs.k.cluster.FindQueue(r.durable.At.Queue) == nil {
-		_, _ = rs.k.registry.FindPlace(r.topic) // If this fails, FindKey reports the error.
+		_, _ = rs.k.registry.SelectQueue(r.topic) // If this fails, FindKey reports the error.
 	}
 	return rs.k.logs.FindKey(ctx, r.durable.At, r.durable.Since, r.durable.Key)
 }
@@ -132,12 +132,12 @@ func (rs *receipts) send(r *receipt, m *store.Message) error {
 	p := rs.k.producer
 	return p.Encode(m, r.durable.Key, func(out codec.Encoded, key string) error {
 		size := int64(produce.EntrySize(out))
-		if err := p.TakeRoom(size); err != nil {
+		if err := p.AcquireBytes(size); err != nil {
 			return err
 		}
 		err := p.WithOutbox(func() (*cluster.Queue, error) { return rs.selectQueue(r) }, func(o *produce.Outbox) error { return r.sendTo(o, out, key) })
 		if err != nil {
-			p.GiveRoom(size)
+			p.ReleaseBytes(size)
 		}
 		return err
 	})
@@ -151,7 +151,7 @@ func (rs *receipts) selectQueue(r *receipt) (*cluster.Queue, error) {
 			return q, nil
 		}
 	}
-	return rs.k.registry.FindPlace(r.topic)
+	return rs.k.registry.SelectQueue(r.topic)
 }
 
 // sendTo records in the session log that the message goes to o's queue. No message moves between
@@ -160,13 +160,13 @@ func (r *receipt) sendTo(o *produce.Outbox, out codec.Encoded, key string) error
 	if r.set.k.producer.IsClosed() {
 		return store.ErrClosed
 	}
-	e := produce.Item{Topic: r.topic, From: r, Size: int64(produce.EntrySize(out)), LightQueues: out.LightQueues}
+	e := produce.Item{Topic: r.topic, Sender: r, Size: int64(produce.EntrySize(out)), HasLMQs: out.HasLMQs}
 	var after codec.ResentAfter
-	if e.Unsure = r.durable.Key != "" && r.durable.At.Queue == o.Log.Key; e.Unsure {
+	if e.MaybeStored = r.durable.Key != "" && r.durable.At.Queue == o.Log.Key; e.MaybeStored {
 		// The search did not find the message, but an earlier request may still be in flight.
 		after = codec.ResentAfter{Offset: o.Log.Offsets.Broker(r.durable.At.Offset), Since: r.durable.Since}
 	}
-	raw, err := produce.EncodeEntry(out, e.Unsure, after)
+	raw, err := produce.EncodeEntry(out, e.MaybeStored, after)
 	if err != nil {
 		return err
 	}
@@ -180,7 +180,7 @@ func (r *receipt) sendTo(o *produce.Outbox, out codec.Encoded, key string) error
 func (r *receipt) announce(o *produce.Outbox, e *produce.Item, raw []byte) {
 	seq := r.seq.Add(1)
 	r.outbox.Store(o)
-	if !e.Unsure {
+	if !e.MaybeStored {
 		r.durable.At = store.Position{Queue: o.Log.Key, Offset: o.Log.Offsets.Logical(o.LastAcked())}
 	}
 	r.durable.Since = r.set.k.now()
@@ -197,7 +197,7 @@ func (r *receipt) MoveTo(to *produce.Outbox, e *produce.Item, raw []byte) bool {
 }
 
 // MaybeSentElsewhere implements produce.Sender. No other node sends this message.
-func (r *receipt) Doubt() (after codec.ResentAfter, maybeSent bool) { return after, false }
+func (r *receipt) MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool) { return after, false }
 
 // Appended implements store.Completion for the Receive record.
 func (r *receipt) Appended(seq uint64, _ store.Position, err error) {
@@ -219,7 +219,7 @@ func (r *receipt) fail(err error, size int64) {
 	for _, w := range rs.leave(r, false) {
 		w.notify(store.Position{}, err)
 	}
-	rs.k.producer.GiveRoom(size)
+	rs.k.producer.ReleaseBytes(size)
 }
 
 // Ended implements produce.Sender. It appends the outcome to the session log before it notifies the
@@ -311,7 +311,7 @@ func (rs *receipts) enter(m *store.Message, w waiter) (r *receipt, pending bool,
 	case !r.inFlight:
 		pending = true
 	case len(r.waiters) >= maxWaiters:
-		return nil, false, fmt.Errorf("%w: message %d of %.200q is still in flight", store.ErrAway, m.PacketID, m.Client)
+		return nil, false, fmt.Errorf("%w: message %d of %.200q is still in flight", store.ErrUnavailable, m.PacketID, m.Client)
 	default:
 		r.waiters = append(r.waiters, w)
 		return nil, false, nil

@@ -23,13 +23,13 @@ func publishQoS2(s *storekit.Store, id uint16, payload string, done store.Comple
 
 // loggedKinds returns the kinds of all changes that s has submitted to the session log for client
 // c.
-func loggedKinds(t *testing.T, f *testkit.Farm, s *storekit.Store) []store.ChangeKind {
+func loggedKinds(t *testing.T, f *testkit.FakeCluster, s *storekit.Store) []store.ChangeKind {
 	t.Helper()
 	return testkit.Kinds(f.System.SyncChanges(t, s, "c"))
 }
 
 func TestQoS2IsLoggedBeforeItIsSent(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	var at []store.ChangeKind
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 		at = testkit.Kinds(f.System.Changes(t, "c"))
@@ -37,7 +37,7 @@ func TestQoS2IsLoggedBeforeItIsSent(t *testing.T) {
 	}
 	s := storekit.Open(t, f, rocketmq.Options{})
 	beginSession(t, s)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 7, "x", a, 0)
 	a.WaitAppended(1)
 	if want := []store.ChangeKind{store.Connect, store.Receive}; !slices.Equal(at, want) {
@@ -62,9 +62,9 @@ func beginSession(t *testing.T, s *storekit.Store) {
 
 func TestQoS2KeepsOrder(t *testing.T) {
 	const n = 300
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	for i := range n {
 		publishQoS2(s, uint16(i+1), string(rune('a'+i%26)), a, uint64(i))
 	}
@@ -77,11 +77,11 @@ func TestQoS2KeepsOrder(t *testing.T) {
 }
 
 func TestQoS2InFlightIsNotSentTwice(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	arrived, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply { close(arrived); <-release; return testkit.Reply{Append: true} }
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
 	<-arrived
 	publishQoS2(s, 1, "x", a, 1) // The client resends the message on another connection.
@@ -93,12 +93,12 @@ func TestQoS2InFlightIsNotSentTwice(t *testing.T) {
 }
 
 func TestQoS2RejectionIsLogged(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 		return testkit.Reply{Code: 13, Remark: testkit.TooLargeRemark}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
 	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrTooLarge) {
 		t.Errorf("the publish completed with %v", one.Err)
@@ -113,7 +113,7 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 	for _, stored := range []bool{true, false} {
 		name := map[bool]string{true: "stored", false: "not stored"}[stored]
 		t.Run(name, func(t *testing.T) {
-			f := testkit.StartFarm(t, 1, "t")
+			f := testkit.StartFakeCluster(t, 1, "t")
 			var lost atomic.Bool
 			lost.Store(true)
 			f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
@@ -124,9 +124,9 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 			}
 			s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 			beginSession(t, s)
-			a := testkit.NewAnswers(t)
+			a := testkit.NewResults(t)
 			publishQoS2(s, 1, "x", a, 0)
-			if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
+			if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
 				t.Fatalf("the publish completed with %v", one.Err)
 			}
 			lost.Store(false)
@@ -137,7 +137,7 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 				t.Fatal(err)
 			}
 			testutil.Eventually(t, "the broker recovers", func() bool { return !s.SelectQueue(t, "t/a").Broker.HasFailed() })
-			again := testkit.NewAnswers(t)
+			again := testkit.NewResults(t)
 			publishQoS2(s, 1, "x", again, 0)
 			if one := again.WaitAppended(1)[0]; one.At.Offset != 0 {
 				t.Errorf("the reported position is %v, want offset 0", one.At)
@@ -158,7 +158,7 @@ func TestQoS2ResendSearchesAfterUnknownOutcome(t *testing.T) {
 }
 
 func TestQoS2OfEndedSessionDoesNotAffectNextSession(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	arrived, release := make(chan struct{}), make(chan struct{})
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
 		if n == 0 {
@@ -168,7 +168,7 @@ func TestQoS2OfEndedSessionDoesNotAffectNextSession(t *testing.T) {
 		return testkit.Reply{Append: true}
 	}
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "old", a, 0)
 	<-arrived
 	s.ForgetReceipts("c")
@@ -184,14 +184,14 @@ func TestQoS2OfEndedSessionDoesNotAffectNextSession(t *testing.T) {
 }
 
 func TestQoS2StaysPendingWhileQueueIsUnavailable(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 	q := s.SelectQueue(t, "t/a")
 	testkit.StopBroker(t, s.Client, f.Brokers[0])
 	s.SetPending("c", []store.Receipt{{PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}), At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli()}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
-	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
+	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
 		t.Errorf("the publish completed with %v", one.Err)
 	}
 	if left, inFlight := s.CountReceipts("c"), s.CountInFlight("c"); left != 1 || inFlight != 0 {
@@ -202,15 +202,15 @@ func TestQoS2StaysPendingWhileQueueIsUnavailable(t *testing.T) {
 // If a client resends a pending message while the broker is restarting, the node waits for the
 // broker instead of rejecting the message.
 func TestQoS2WaitsForQueueToRecover(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout})
 	q := s.SelectQueue(t, "t/a")
 	testkit.StopBroker(t, s.Client, f.Brokers[0])
 	s.SetPending("c", []store.Receipt{{PacketID: 1, Key: "K", Sum: sessions.SumOf(&store.Message{Topic: "t/a", Payload: []byte("x")}), At: store.Position{Queue: q.Key}, Since: time.Now().UnixMilli()}})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	var sent sync.WaitGroup
 	sent.Go(func() { publishQoS2(s, 1, "x", a, 0) })
-	testutil.Eventually(t, "the broker is found to be unresponsive", q.Broker.IsSilent)
+	testutil.Eventually(t, "the broker is found to be unresponsive", q.Broker.IsUnresponsive)
 	f.Brokers[0].Server.Restart()
 	a.WaitAppended(1)
 	sent.Wait()
@@ -219,7 +219,7 @@ func TestQoS2WaitsForQueueToRecover(t *testing.T) {
 // In MQTT 5, a client may reuse a packet ID after an error. The new message must not be mistaken
 // for the first one, whatever happened to that.
 func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	var lost atomic.Bool
 	lost.Store(true)
 	f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
@@ -227,9 +227,9 @@ func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
 	}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 	beginSession(t, s)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "refused, but stored", a, 0)
-	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
+	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
 		t.Fatalf("the first publish completed with %v", one.Err)
 	}
 	lost.Store(false)
@@ -247,7 +247,7 @@ func TestQoS2PacketIDReuseAfterUnknownOutcome(t *testing.T) {
 // see its packet ID. When the client resends the message after it has been stored, it must not be
 // stored again.
 func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	arrived, release := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
@@ -256,7 +256,7 @@ func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 	}
 	s := storekit.Open(t, f, rocketmq.Options{})
 	beginSession(t, s)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	publishQoS2(s, 1, "x", a, 0)
 	<-arrived
 	if sess, err := s.Load("c"); err != nil || len(sess.Received) != 0 || len(sess.Pending) != 0 {
@@ -272,7 +272,7 @@ func TestQoS2StoredAfterSessionLoadIsNotSentTwice(t *testing.T) {
 	if got := f.Brokers[0].Appended(); len(got) != 1 {
 		t.Errorf("appended %d times", len(got))
 	}
-	released := testkit.NewAnswers(t)
+	released := testkit.NewResults(t)
 	s.Change(&store.Change{Kind: store.Release, Client: "c", PacketID: 1}, released, 0)
 	released.WaitAppended(1)
 	publishQoS2(s, 1, "x", a, 2) // After PUBREL, the same packet ID and payload are a new message.

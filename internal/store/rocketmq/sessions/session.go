@@ -45,7 +45,7 @@ func (k *Keeper) Connect(c *store.Change) (*store.Session, error) {
 		return nil, nil
 	}
 	k.takeReceipts(old)
-	if old.Torn { // Another node was serving the session until a moment ago.
+	if old.UncleanDisconnect { // Another node was serving the session until a moment ago.
 		old.SentUpTo = k.findSentUpTo(old)
 	}
 	return old, nil
@@ -64,7 +64,7 @@ func (k *Keeper) takeReceipts(sess *store.Session) {
 func (k *Keeper) findSentUpTo(sess *store.Session) []store.Position {
 	var v []store.Position
 	at := map[store.Queue]bool{}
-	ctx, cancel := k.cluster.AskContext()
+	ctx, cancel := k.cluster.QueryContext()
 	defer cancel()
 	add := func(key store.Queue) {
 		if at[key] {

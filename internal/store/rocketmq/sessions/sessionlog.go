@@ -62,7 +62,7 @@ func (k *Keeper) openSessionLog(ctx context.Context) (*sessionLog, error) {
 	}
 	l := &sessionLog{k: k, names: names, dir: filepath.Join(k.opts.Dir, nodelog.ViewDir("sessions", names)), failed: make(chan struct{})}
 	from := k.opts.NewLog(nodelog.Options{
-		Name: "the session log", Waits: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed, Unwritable: l.warnUnwritable,
+		Name: "the session log", Impact: "the sessions stored on it are unavailable", Fail: l.fail, Failed: l.failed, Unwritable: l.warnUnwritable,
 	}, names)
 	l.queues = from.Queues
 	l.Changelog, err = changelog.Open(changelog.Options{
@@ -89,7 +89,7 @@ func (l *sessionLog) awaitSnapshots(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
 	defer cancel()
 	for n := range l.queues {
-		for ctx.Err() == nil && (l.AwaitsSnapshot(n) || l.queues[n].Reader.Unread() != nil && l.queues[n].Reader.Answers()) {
+		for ctx.Err() == nil && (l.AwaitsSnapshot(n) || l.queues[n].Reader.CatchUpErr() != nil && l.queues[n].Reader.IsReachable()) {
 			cluster.Pause(ctx, tickInterval)
 		}
 	}
@@ -110,12 +110,12 @@ func (l *sessionLog) Append(n int, record []byte) {
 	l.queues[n].Writer.Append(nodelog.Record{Data: record})
 }
 
-// Away implements changelog.Log.
-func (l *sessionLog) Away(n int) error {
-	if err := l.queues[n].Reader.Unread(); err != nil {
+// Unavailable implements changelog.Log.
+func (l *sessionLog) Unavailable(n int) error {
+	if err := l.queues[n].Reader.CatchUpErr(); err != nil {
 		return err
 	}
-	_, err := l.queues[n].Writer.Silence()
+	_, err := l.queues[n].Writer.Failure()
 	if outcome, answered := cluster.OutcomeOf(err); answered && outcome == remoting.Busy {
 		// A broker reports busy for any request that has queued for 200 ms, and usually accepts the
 		// next one, so let Connect wait.
@@ -163,12 +163,12 @@ func (l *sessionLog) runTimers() {
 // repeatHeartbeats keeps sending heartbeats even while this node is busy applying records. It runs
 // until the store closes.
 func (l *sessionLog) repeatHeartbeats() {
-	tick := time.NewTicker(l.k.opts.Timers.Beat)
+	tick := time.NewTicker(l.k.opts.Timers.HeartbeatInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			l.RepeatBeats()
+			l.RepeatHeartbeats()
 		case <-l.k.ctx.Done():
 			return
 		}
@@ -181,9 +181,9 @@ func (l *sessionLog) renewOld(expiring bool) {
 	if !l.caughtUp.Swap(false) && !expiring {
 		return
 	}
-	cutoffs := make([]view.Due, len(l.queues))
+	cutoffs := make([]view.RefreshCutoff, len(l.queues))
 	for n, q := range l.queues {
-		cutoffs[n] = l.k.registry.DueOn(q.Broker)
+		cutoffs[n] = l.k.registry.RenewalCutoff(q.Broker)
 	}
 	l.SetRetention(cutoffs)
 	for from := ""; l.k.ctx.Err() == nil; {
@@ -263,13 +263,13 @@ type connectResult struct {
 // Connect implements store.Sessions. It waits, up to a timeout, for RocketMQ and for a handoff from
 // the previous owner.
 func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
-	offline, err := l.LoadAway(c.Client)
+	offline, err := l.LoadOffline(c.Client)
 	if err != nil {
 		return nil, err
 	}
 	done := make(chan connectResult, 1)
 	l.Changelog.Connect(c, func(old *store.Session, err error) { done <- connectResult{old, err} })
-	timeout := l.k.opts.Timers.Handover + connectMargin
+	timeout := l.k.opts.Timers.HandoffTimeout + connectMargin
 	t := time.NewTimer(timeout)
 	defer t.Stop()
 	var r connectResult
@@ -277,7 +277,7 @@ func (l *sessionLog) Connect(c *store.Change) (*store.Session, error) {
 	case r = <-done:
 	case <-t.C:
 		if l.Abandon(c.Client) {
-			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q", store.ErrAway, timeout, c.Client)
+			return nil, fmt.Errorf("%w: timed out after %v waiting for the session log to assign the client ID %.200q", store.ErrUnavailable, timeout, c.Client)
 		}
 		r = <-done
 	}

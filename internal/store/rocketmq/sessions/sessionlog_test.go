@@ -26,13 +26,13 @@ func TestConnectWaitsForABusyBroker(t *testing.T) {
 
 	var sends atomic.Int64
 	p.On(func(r *remotingtest.Request) bool {
-		if r.Code != testkit.AskSend || sends.Add(1) > 5*registry.QueuesOfLogs {
+		if r.Code != testkit.CodeSend || sends.Add(1) > 5*registry.LogQueuesPerBroker {
 			return false
 		}
 		r.Reply(remoting.CodeSystemBusy, "[TIMEOUT_CLEAN_QUEUE]broker busy, start flow control for a while", nil, nil)
 		return true
 	})
-	testutil.Eventually(t, "the heartbeats are resent", func() bool { return sends.Load() > 2*registry.QueuesOfLogs })
+	testutil.Eventually(t, "the heartbeats are resent", func() bool { return sends.Load() > 2*registry.LogQueuesPerBroker })
 	_, err = s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 60})
 	testutil.Must(t, err)
 }

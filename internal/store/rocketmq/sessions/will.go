@@ -74,7 +74,7 @@ func (k *Keeper) appendWill(m *store.Message, retain produce.Recorder, done stor
 
 func (w *willSend) claimWill(m *store.Message) error {
 	log := w.k.sessionLog
-	before, _, ok, err := log.Owing(w.client, w.id)
+	before, _, ok, err := log.WillStatus(w.client, w.id)
 	if err != nil {
 		return err
 	}
@@ -109,7 +109,7 @@ func (w *willSend) findSent(before changelog.Claim) (at store.Position, found bo
 	defer cancel()
 	// This run has not fetched the topic's route yet.
 	if k.cluster.FindQueue(before.At.Queue) == nil {
-		_, _ = k.registry.FindPlace(w.topic) // If this fails, FindKey reports the error.
+		_, _ = k.registry.SelectQueue(w.topic) // If this fails, FindKey reports the error.
 	}
 	at, found, err = k.logs.FindKey(ctx, before.At, before.Since, willKey(w.client, w.id))
 	if q := k.cluster.FindQueue(before.At.Queue); q != nil {
@@ -125,7 +125,7 @@ func (w *willSend) encode(m *store.Message) error {
 		return fmt.Errorf("will of %.200q: payload of %d bytes, the limit is %d: %w", w.client, len(m.Payload), k.opts.MaxMessageBytes, store.ErrTooLarge)
 	}
 	if !w.isRetry {
-		q, err := k.registry.FindPlace(w.topic)
+		q, err := k.registry.SelectQueue(w.topic)
 		if err != nil {
 			return err
 		}
@@ -142,17 +142,17 @@ func (w *willSend) encode(m *store.Message) error {
 			return err
 		}
 		size := int64(produce.EntrySize(out))
-		if err := k.producer.TakeRoom(size); err != nil {
+		if err := k.producer.AcquireBytes(size); err != nil {
 			return err
 		}
-		w.lmq, w.size = out.LightQueues, size
+		w.lmq, w.size = out.HasLMQs, size
 		return nil
 	})
 }
 
 // Appended implements store.Completion for the claim.
 func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
-	got, claimedHere, ok, failed := w.k.sessionLog.Owing(w.client, w.id)
+	got, claimedHere, ok, failed := w.k.sessionLog.WillStatus(w.client, w.id)
 	switch err = errors.Join(err, failed); {
 	case err != nil:
 		w.fail(err)
@@ -161,7 +161,7 @@ func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 		w.releaseBytes()
 		w.notify(store.Position{}, nil)
 	case w.k.producer.Elapsed() >= w.deadline:
-		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q", store.ErrAway, w.client))
+		w.fail(fmt.Errorf("%w: the session log took too long to confirm this node's claim on the will of %.200q", store.ErrUnavailable, w.client))
 	default:
 		w.put()
 	}
@@ -172,7 +172,7 @@ func (w *willSend) Appended(_ uint64, _ store.Position, err error) {
 func (w *willSend) put() {
 	raw := w.raw
 	w.raw = nil
-	w.outbox.PutEncoded(&produce.Item{Topic: w.topic, From: w, Size: w.size, LightQueues: w.lmq, Due: w.deadline, Moved: true, Unsure: w.isRetry}, raw)
+	w.outbox.PutEncoded(&produce.Item{Topic: w.topic, Sender: w, Size: w.size, HasLMQs: w.lmq, Deadline: w.deadline, Moved: true, MaybeStored: w.isRetry}, raw)
 }
 
 // MoveTo implements produce.Sender. It is never called, because put marks the message as already
@@ -181,7 +181,7 @@ func (w *willSend) MoveTo(*produce.Outbox, *produce.Item, []byte) bool { return 
 
 // MaybeSentElsewhere implements produce.Sender. If this process was paused after it claimed the
 // will, other nodes may have declared it dead and sent the will themselves.
-func (w *willSend) Doubt() (after codec.ResentAfter, maybeSent bool) {
+func (w *willSend) MaybeSentElsewhere() (after codec.ResentAfter, maybeSent bool) {
 	if w.pausedBefore == w.k.pulse.Stopped() {
 		return after, false
 	}
@@ -235,7 +235,7 @@ func (w *willSend) fail(err error) {
 
 func (w *willSend) releaseBytes() {
 	if w.size > 0 {
-		w.k.producer.GiveRoom(w.size)
+		w.k.producer.ReleaseBytes(w.size)
 		w.size = 0
 	}
 }

@@ -28,24 +28,24 @@ func leaveWill(t *testing.T, s *storekit.Store, id uint64) {
 	will := &store.Will{ID: id, Topic: "t/a", Payload: []byte("gone")}
 	_, err := s.Connect(&store.Change{Kind: store.Connect, Client: "c", Expiry: 1000, Will: will})
 	testutil.Must(t, err)
-	a := testkit.NewAnswers(t)
-	s.Change(&store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: store.AtOnce}, a, 0)
+	a := testkit.NewResults(t)
+	s.Change(&store.Change{Kind: store.Detach, Client: "c", Expiry: 1000, WillAt: store.Immediately}, a, 0)
 	a.WaitAppended(1)
 }
 
 // willSteps returns the steps and the last claim of a will of client c. To include every step that
 // s has already submitted, it first appends a step for a nonexistent will and waits for it.
-func willSteps(t *testing.T, f *testkit.Farm, s *storekit.Store, id uint64) ([]string, changelog.Claim) {
+func willSteps(t *testing.T, f *testkit.FakeCluster, s *storekit.Store, id uint64) ([]string, changelog.Claim) {
 	t.Helper()
-	a := testkit.NewAnswers(t)
-	s.SharedLog().WillSent("c", math.MaxUint64, a)
+	a := testkit.NewResults(t)
+	s.SessionLog().WillSent("c", math.MaxUint64, a)
 	a.WaitAppended(1)
 	return f.System.WillSteps("c", id)
 }
 
 func TestWillIsClaimedBeforeItIsSent(t *testing.T) {
 	for qos := range byte(3) {
-		f := testkit.StartFarm(t, 1, "t")
+		f := testkit.StartFakeCluster(t, 1, "t")
 		var when []string
 		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 			when, _ = f.System.WillSteps("c", 7)
@@ -53,7 +53,7 @@ func TestWillIsClaimedBeforeItIsSent(t *testing.T) {
 		}
 		s := storekit.Open(t, f, rocketmq.Options{})
 		leaveWill(t, s, 7)
-		a := testkit.NewAnswers(t)
+		a := testkit.NewResults(t)
 		appendWill(s, 7, qos, a, 0)
 		one := a.WaitAppended(1)[0]
 		if want := []string{"claimed"}; !slices.Equal(when, want) {
@@ -72,9 +72,9 @@ func TestWillIsClaimedBeforeItIsSent(t *testing.T) {
 // A will that is not pending, or that another node has claimed, is not sent, and the append
 // succeeds.
 func TestWillOfAnotherNode(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{})
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	appendWill(s, 1, 1, a, 0)
 	a.WaitAppended(1)
 	// A rival claim is stored just before the node's own, but the node has not read it yet. The
@@ -83,11 +83,11 @@ func TestWillOfAnotherNode(t *testing.T) {
 		id := uint64(2 + i)
 		leaveWill(t, s, id)
 		testutil.Eventually(t, "the rival sees the will", func() bool {
-			pending, err := rival.OwedWills("c")
+			pending, err := rival.EarlierWills("c")
 			return err == nil && slices.ContainsFunc(pending, func(w store.PendingWill) bool { return w.Will.ID == id })
 		})
 		release := f.System.HoldSessionLog()
-		rival.SharedLog().ClaimWill("c", id, changelog.Claim{}, changelog.Claim{Since: 1}, nil)
+		rival.SessionLog().ClaimWill("c", id, changelog.Claim{}, changelog.Claim{Since: 1}, nil)
 		testutil.Eventually(t, "the rival's claim is stored", func() bool {
 			steps, _ := f.System.WillSteps("c", id)
 			return len(steps) > 0
@@ -105,10 +105,10 @@ func TestWillOfAnotherNode(t *testing.T) {
 // A will that its client is no longer allowed to publish is marked as sent without sending a
 // message.
 func TestWillThatIsWithdrawn(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	s := storekit.Open(t, f, rocketmq.Options{})
 	leaveWill(t, s, 7)
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	s.Append(&store.Message{Topic: "t/a", Payload: []byte("gone"), QoS: 1, Client: "c", Will: true, WillID: 7, Withdrawn: true}, a, 0)
 	a.WaitAppended(1)
 	got, _ := willSteps(t, f, s, 7)
@@ -124,7 +124,7 @@ func TestWillThatIsWithdrawn(t *testing.T) {
 // position. If it is not there, the node sends it to the same queue, marked as a resend.
 func TestWillOfADeadNode(t *testing.T) {
 	for _, stored := range []bool{true, false} {
-		f := testkit.StartFarm(t, 1, "t")
+		f := testkit.StartFakeCluster(t, 1, "t")
 		var lost atomic.Bool
 		lost.Store(true)
 		f.Brokers[0].Plan = func(n int, _ []testkit.Sent) testkit.Reply {
@@ -135,9 +135,9 @@ func TestWillOfADeadNode(t *testing.T) {
 		}
 		s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 		leaveWill(t, s, 7)
-		a := testkit.NewAnswers(t)
+		a := testkit.NewResults(t)
 		appendWill(s, 7, 1, a, 0)
-		if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
+		if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
 			t.Fatalf("the append completed with %v", one.Err)
 		}
 		steps, claim := willSteps(t, f, s, 7)
@@ -148,7 +148,7 @@ func TestWillOfADeadNode(t *testing.T) {
 		testutil.Eventually(t, "the broker recovers", func() bool { return !s.SelectQueue(t, "t/a").Broker.HasFailed() })
 		testutil.Must(t, s.Close())
 		again := storekit.Open(t, f, rocketmq.Options{}) // another node
-		b := testkit.NewAnswers(t)
+		b := testkit.NewResults(t)
 		appendWill(again, 7, 1, b, 0)
 		if one := b.WaitAppended(1)[0]; one.At.Queue != claim.At.Queue {
 			t.Errorf("the reported position is %v", one.At)
@@ -166,7 +166,7 @@ func TestWillOfADeadNode(t *testing.T) {
 // can never be sent is removed.
 func TestWillThatIsRefused(t *testing.T) {
 	for code, want := range map[int32][]string{1: {"claimed", "released"}, 13: {"claimed", "released", "sent"}} {
-		f := testkit.StartFarm(t, 1, "t")
+		f := testkit.StartFakeCluster(t, 1, "t")
 		f.Brokers[0].Plan = func(int, []testkit.Sent) testkit.Reply {
 			if code == 1 {
 				return testkit.Reply{Code: 16, Remark: "no permission"}
@@ -175,7 +175,7 @@ func TestWillThatIsRefused(t *testing.T) {
 		}
 		s := storekit.Open(t, f, rocketmq.Options{QueueFailover: 300 * time.Millisecond})
 		leaveWill(t, s, 7)
-		a := testkit.NewAnswers(t)
+		a := testkit.NewResults(t)
 		appendWill(s, 7, 1, a, 0)
 		if one := a.Wait(1)[0]; one.Err == nil {
 			t.Error("the append succeeded")
@@ -190,17 +190,17 @@ func TestWillThatIsRefused(t *testing.T) {
 // A node whose claim is confirmed only after the deadline does not send the will, because another
 // node may have sent it by then.
 func TestWillClaimedTooLongAgo(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	const failover = 300 * time.Millisecond
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: failover})
 	leaveWill(t, s, 7)
 	release := f.System.HoldSessionLog()
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	appendWill(s, 7, 1, a, 0)
 	claimed := time.Now()
 	testutil.Eventually(t, "the deadline has passed", func() bool { return time.Since(claimed) > failover })
 	release()
-	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrAway) {
+	if one := a.Wait(1)[0]; !errors.Is(one.Err, store.ErrUnavailable) {
 		t.Errorf("the append completed with %v", one.Err)
 	}
 	if got := f.Brokers[0].Requests(); len(got) != 0 {
@@ -215,12 +215,12 @@ func TestWillClaimedTooLongAgo(t *testing.T) {
 // A node that is paused between claiming and sending a will may be declared dead, and another node
 // may send the will. The node therefore marks its own message as a resend.
 func TestWillClaimedBeforePause(t *testing.T) {
-	f := testkit.StartFarm(t, 1, "t")
+	f := testkit.StartFakeCluster(t, 1, "t")
 	clock := &jumpingClock{}
 	s := storekit.Open(t, f, rocketmq.Options{QueueFailover: testutil.Timeout, Monotonic: clock.now})
 	leaveWill(t, s, 7)
 	release := f.System.HoldSessionLog()
-	a := testkit.NewAnswers(t)
+	a := testkit.NewResults(t)
 	appendWill(s, 7, 1, a, 0)
 	clock.jump(time.Hour)
 	testutil.Eventually(t, "the pause is detected", func() bool { return s.Stats().Paused.Load() > 0 })

@@ -19,7 +19,7 @@ type Store struct {
 }
 
 // Open opens a store on f that is closed when the test ends. It fills in the required options.
-func Open(t testing.TB, f *testkit.Farm, o rocketmq.Options) *Store {
+func Open(t testing.TB, f *testkit.FakeCluster, o rocketmq.Options) *Store {
 	t.Helper()
 	s := &Store{Client: f.Connect(t)}
 	o.Client, o.Logger, o.Dir = s.Client, testkit.Logger(), t.TempDir()

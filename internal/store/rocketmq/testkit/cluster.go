@@ -22,9 +22,9 @@ import (
 
 // FakeCluster is an in-memory name server with in-memory brokers. The brokers unpack batches, and
 // the test decides what happens to each. They refuse to create topics.
-type Farm struct {
+type FakeCluster struct {
 	NameServer *remotingtest.Server
-	Brokers    []*FarmBroker
+	Brokers    []*FakeBroker
 	System     *SystemBroker
 	Address    string // if set, the name server lists this address for each of Brokers
 
@@ -39,10 +39,10 @@ type Farm struct {
 }
 
 // FakeBroker is one broker of a FakeCluster.
-type FarmBroker struct {
-	Farm   *Farm
-	Name   string
-	Server *remotingtest.Server
+type FakeBroker struct {
+	Cluster *FakeCluster
+	Name    string
+	Server  *remotingtest.Server
 	// Plan decides the fate of the n-th send request, counting from 0, and may block. If it is nil,
 	// every request succeeds. It must be set before the first request.
 	Plan func(n int, batch []Sent) Reply
@@ -74,13 +74,13 @@ type Sent struct {
 
 // StartFakeCluster starts a FakeCluster with the given number of brokers, each of which has four
 // queues of every topic. It is stopped when the test ends.
-func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
-	f := &Farm{Topics: map[string]int{}}
+func StartFakeCluster(t testing.TB, brokers int, topics ...string) *FakeCluster {
+	f := &FakeCluster{Topics: map[string]int{}}
 	for _, topic := range topics {
 		f.Topics[topic] = 4
 	}
 	for i := range brokers {
-		b := &FarmBroker{Farm: f, Name: fmt.Sprint("broker-", string(rune('a'+i))), Log: map[string][]Sent{}}
+		b := &FakeBroker{Cluster: f, Name: fmt.Sprint("broker-", string(rune('a'+i))), Log: map[string][]Sent{}}
 		b.Server = remotingtest.Start(t, b.Handle)
 		f.Brokers = append(f.Brokers, b)
 	}
@@ -90,7 +90,7 @@ func StartFarm(t testing.TB, brokers int, topics ...string) *Farm {
 }
 
 // Connect returns a client for the cluster, which is closed when the test ends.
-func (f *Farm) Connect(t testing.TB) *remoting.Client {
+func (f *FakeCluster) Connect(t testing.TB) *remoting.Client {
 	t.Helper()
 	client, err := remoting.New(remoting.Options{Namesrv: []string{f.NameServer.Addr()}, BackoffMax: 100 * time.Millisecond})
 	testutil.Must(t, err)
@@ -99,7 +99,7 @@ func (f *Farm) Connect(t testing.TB) *remoting.Client {
 }
 
 // handle serves the requests to the name server.
-func (f *Farm) handle(r *remotingtest.Request) {
+func (f *FakeCluster) handle(r *remotingtest.Request) {
 	f.Mu.Lock()
 	queues := f.Topics[r.Fields["topic"]]
 	kv, err := json.Marshal(map[string]any{"table": f.KV})
@@ -107,7 +107,7 @@ func (f *Farm) handle(r *remotingtest.Request) {
 	f.Mu.Unlock()
 	brokers, override := f.Brokers, f.Address
 	if strings.HasPrefix(r.Fields["topic"], systemPrefix) {
-		brokers, override, queues = []*FarmBroker{f.System.broker}, "", 1
+		brokers, override, queues = []*FakeBroker{f.System.broker}, "", 1
 	}
 	var datas, list, table, names []string
 	for _, b := range brokers {
@@ -141,8 +141,8 @@ func (f *Farm) handle(r *remotingtest.Request) {
 }
 
 // Handle serves the requests to the broker.
-func (b *FarmBroker) Handle(r *remotingtest.Request) {
-	r.Version = b.Farm.versionOrdinal()
+func (b *FakeBroker) Handle(r *remotingtest.Request) {
+	r.Version = b.Cluster.versionOrdinal()
 	if b.Hook != nil && b.Hook(r) {
 		return
 	}
@@ -169,7 +169,7 @@ func (b *FarmBroker) Handle(r *remotingtest.Request) {
 
 // versionOrdinal returns the value that brokers of Version put into their response headers (enum
 // MQVersion.Version), or 0 if they report no version.
-func (f *Farm) versionOrdinal() int32 {
+func (f *FakeCluster) versionOrdinal() int32 {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	var major, minor, patch int32
@@ -180,14 +180,14 @@ func (f *Farm) versionOrdinal() int32 {
 }
 
 // describeConsumers serves the requests about the Java proxies' consumer group.
-func (b *FarmBroker) describeConsumers(r *remotingtest.Request) {
-	b.Farm.Mu.Lock()
-	defer b.Farm.Mu.Unlock()
+func (b *FakeBroker) describeConsumers(r *remotingtest.Request) {
+	b.Cluster.Mu.Lock()
+	defer b.Cluster.Mu.Unlock()
 	switch {
-	case r.Code == 38 && len(b.Farm.JavaProxies) > 0:
-		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumerIdList":[%q]}`, b.Farm.JavaProxies[0]))
+	case r.Code == 38 && len(b.Cluster.JavaProxies) > 0:
+		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumerIdList":[%q]}`, b.Cluster.JavaProxies[0]))
 	case r.Code == 208:
-		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumeTps":0.0,"offsetTable":{{"brokerName":%q,"queueId":0,"topic":"t1"}:{"brokerOffset":9,"consumerOffset":7,"lastTimestamp":%d,"pullOffset":7}}}`, b.Name, b.Farm.LastConsumed))
+		r.Reply(0, "", nil, fmt.Appendf(nil, `{"consumeTps":0.0,"offsetTable":{{"brokerName":%q,"queueId":0,"topic":"t1"}:{"brokerOffset":9,"consumerOffset":7,"lastTimestamp":%d,"pullOffset":7}}}`, b.Name, b.Cluster.LastConsumed))
 	case r.Code == 38:
 		r.Reply(1, "no consumer for this group, "+r.Fields["consumerGroup"], nil, nil)
 	default:
@@ -195,7 +195,7 @@ func (b *FarmBroker) describeConsumers(r *remotingtest.Request) {
 	}
 }
 
-func (b *FarmBroker) send(r *remotingtest.Request) {
+func (b *FakeBroker) send(r *remotingtest.Request) {
 	var batch []Sent
 	if r.Code == 310 { // SEND_MESSAGE_V2
 		one, err := message.AppendBatchEntry(nil, 0, r.Body, []byte(r.Fields["i"]))
@@ -241,7 +241,7 @@ func (b *FarmBroker) send(r *remotingtest.Request) {
 	}
 }
 
-func (b *FarmBroker) pull(r *remotingtest.Request, key string) {
+func (b *FakeBroker) pull(r *remotingtest.Request, key string) {
 	at, _ := strconv.Atoi(r.Fields["queueOffset"])
 	b.Mu.Lock()
 	log := b.Log[key]
@@ -255,7 +255,7 @@ func (b *FarmBroker) pull(r *remotingtest.Request, key string) {
 }
 
 // Appended returns the messages in all queues of the broker, one queue after another.
-func (b *FarmBroker) Appended() []Sent {
+func (b *FakeBroker) Appended() []Sent {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	var all []Sent
@@ -266,7 +266,7 @@ func (b *FarmBroker) Appended() []Sent {
 }
 
 // Requests returns the send requests that the broker has received.
-func (b *FarmBroker) Requests() [][]Sent {
+func (b *FakeBroker) Requests() [][]Sent {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	return slices.Clone(b.requests)
@@ -290,7 +290,7 @@ func (m *Sent) Properties() map[string]string {
 // TruncateQueue truncates queue 0 of topic t at the offset end. It then appends n application
 // messages with the payloads "prefix 0" to "prefix n-1", stored one millisecond apart starting at
 // the time from.
-func (b *FarmBroker) CutQueue(end int, what string, n int, from int64) {
+func (b *FakeBroker) TruncateQueue(end int, what string, n int, from int64) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	log := b.Log["t/0"][:end:end]
@@ -303,7 +303,7 @@ func (b *FarmBroker) CutQueue(end int, what string, n int, from int64) {
 }
 
 // ServeAt makes the name server list s as the broker's address from now on.
-func (b *FarmBroker) ServeAt(s *remotingtest.Server) {
+func (b *FakeBroker) ServeAt(s *remotingtest.Server) {
 	b.Mu.Lock()
 	defer b.Mu.Unlock()
 	b.Server = s
@@ -320,7 +320,7 @@ func Payloads(list []Sent) string {
 
 // StopBroker stops a broker and waits until the client has noticed. Before that, a request written
 // to the dead connection would have an unknown outcome.
-func StopBroker(t *testing.T, client *remoting.Client, b *FarmBroker) {
+func StopBroker(t *testing.T, client *remoting.Client, b *FakeBroker) {
 	t.Helper()
 	b.Server.Stop()
 	testutil.Eventually(t, "the connection is lost", func() bool {

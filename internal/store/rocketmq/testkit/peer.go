@@ -11,19 +11,19 @@ import (
 
 // Request codes of the remoting protocol.
 const (
-	AskPull    = 11
-	AskCreate  = 17
-	AskRoute   = 105
-	AskCluster = 106
-	AskSend    = 310
+	CodePull           = 11
+	CodeCreateTopic    = 17
+	CodeGetRoute       = 105
+	CodeGetClusterInfo = 106
+	CodeSend           = 310
 )
 
 // Peer is a combined name server and broker that counts requests and lets the test intercept them.
 type Peer struct {
 	remotingtest.Broker
-	Server *remotingtest.Server
-	Asked  [1024]atomic.Int64 // number of requests received, indexed by request code
-	hook   atomic.Pointer[func(*remotingtest.Request) bool]
+	Server       *remotingtest.Server
+	RequestCount [1024]atomic.Int64 // number of requests received, indexed by request code
+	hook         atomic.Pointer[func(*remotingtest.Request) bool]
 }
 
 // StartPeer starts a Peer, which is stopped when the test ends.
@@ -31,7 +31,7 @@ func StartPeer(t testing.TB) *Peer {
 	t.Helper()
 	p := &Peer{}
 	p.Hook = func(r *remotingtest.Request) bool {
-		p.Asked[r.Code].Add(1)
+		p.RequestCount[r.Code].Add(1)
 		h := p.hook.Load()
 		return h != nil && (*h)(r)
 	}

@@ -77,7 +77,7 @@ func Kinds(changes []store.Change) (kinds []store.ChangeKind) {
 // submitted for the client is stored. To do so, it appends a change without effect after them.
 func (s *SystemBroker) SyncChanges(t testing.TB, node store.Sessions, client string) []store.Change {
 	t.Helper()
-	done := NewAnswers(t)
+	done := NewResults(t)
 	node.Change(&store.Change{Kind: store.Unsubscribe, Client: client, Subscription: store.Subscription{Filter: barrierFilter}}, done, 0)
 	testutil.Must(t, done.Wait(1)[0].Err)
 	return s.Changes(t, client)

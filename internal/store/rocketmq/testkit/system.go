@@ -19,7 +19,7 @@ const (
 // the other brokers, so that the session log keeps working when a test stops or scripts them. The
 // name server lists it only in the routes of the system topics.
 type SystemBroker struct {
-	broker *FarmBroker
+	broker *FakeBroker
 
 	mu     sync.Mutex
 	held   bool
@@ -32,8 +32,8 @@ type parkedPull struct {
 	expires time.Time
 }
 
-func startSystemBroker(t testing.TB, f *Farm) *SystemBroker {
-	s := &SystemBroker{broker: &FarmBroker{Farm: f, Name: "broker-system", Log: map[string][]Sent{}}}
+func startSystemBroker(t testing.TB, f *FakeCluster) *SystemBroker {
+	s := &SystemBroker{broker: &FakeBroker{Cluster: f, Name: "broker-system", Log: map[string][]Sent{}}}
 	s.broker.Server = remotingtest.Start(t, s.handle)
 	return s
 }
@@ -58,7 +58,7 @@ func (s *SystemBroker) setHeld(held bool) {
 func (s *SystemBroker) handle(r *remotingtest.Request) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r.Code == AskPull {
+	if r.Code == CodePull {
 		ms, _ := strconv.Atoi(r.Fields["suspendTimeoutMillis"])
 		s.parked = append(s.parked, parkedPull{r, time.Now().Add(time.Duration(ms) * time.Millisecond)})
 	} else {

@@ -29,28 +29,28 @@ func Allocates(t *testing.T, what string, limit float64, f func()) {
 }
 
 // LogBuffer captures log output for a test to inspect. It is safe for concurrent use.
-type Lines struct {
+type LogBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer
 }
 
-func (l *Lines) Write(b []byte) (int, error) {
+func (l *LogBuffer) Write(b []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.Write(b)
 }
 
-func (l *Lines) String() string {
+func (l *LogBuffer) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
 
 // Count returns the number of occurrences of substr in the output.
-func (l *Lines) Count(what string) int { return strings.Count(l.String(), what) }
+func (l *LogBuffer) Count(what string) int { return strings.Count(l.String(), what) }
 
 // HasLine reports whether any single line contains all of the given substrings.
-func (l *Lines) HasLine(what ...string) bool {
+func (l *LogBuffer) HasLine(what ...string) bool {
 	for line := range strings.Lines(l.String()) {
 		all := true
 		for _, w := range what {
